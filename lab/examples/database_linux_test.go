@@ -29,11 +29,14 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	db2.direct("database-pair.toml")
 	c.patroni(db2, "192.0.2.3")
 	db2.await("haldir status | head -n 1",
-		"Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
-	defer c.write()()
+		"Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. "+
+			"Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
+	stopWriting := c.write()
+	defer stopWriting()
 	c.patroni(db1, "192.0.2.2")
 	c.leads(db2, db1)
-	if out := db1.run("haldir check --director; haldir upgrade"); strings.Contains(out, "tracker http") {
+	out := db1.run("haldir check --director; haldir upgrade")
+	if strings.Contains(out, "tracker http") {
 		t.Errorf("haldir check warns of a healthy replica:\n%s", out)
 	}
 	tests := map[string]string{
@@ -64,7 +67,9 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	}
 
 	t.Log("a partition, in which the client still reaches the old leader")
-	const cut = "nft 'add table netdev cut; add chain netdev cut in { type filter hook ingress device eth0 priority 0; }; add rule netdev cut in ip saddr { %s } drop'"
+	const cut = "nft 'add table netdev cut; " +
+		"add chain netdev cut in { type filter hook ingress device eth0 priority 0; }; " +
+		"add rule netdev cut in ip saddr { %s } drop'"
 	db1.run(fmt.Sprintf(cut, "192.0.2.3, 192.0.2.5"))
 	db2.run(fmt.Sprintf(cut, "192.0.2.2"))
 	c.takesWrites(db2)
@@ -89,17 +94,18 @@ func newCluster(t *testing.T) *cluster {
 	if len(servers) == 0 {
 		t.Fatal("PostgreSQL is not installed")
 	}
+	folder := strings.TrimSuffix(servers[0], "/bin/postgres")
 	s := newSite(t)
 	c := &cluster{
 		site:    s,
-		version: strings.Split(servers[0], "/")[4],
+		version: filepath.Base(folder),
 		client:  s.host("client").plug("eth0", "lan", "192.0.2.9/24"),
 		db1:     s.host("db1").plug("eth0", "lan", "192.0.2.2/24"),
 		db2:     s.host("db2").plug("eth0", "lan", "192.0.2.3/24"),
 	}
 	c.client.run("ip address add 192.0.2.5/24 dev eth0")
-	c.client.Start(t, "etcd",
-		"etcd --data-dir /var/lib/etcd --listen-client-urls http://192.0.2.5:2379 --advertise-client-urls http://192.0.2.5:2379")
+	c.client.Start(t, "etcd", "etcd --data-dir /var/lib/etcd "+
+		"--listen-client-urls http://192.0.2.5:2379 --advertise-client-urls http://192.0.2.5:2379")
 	return c
 }
 
@@ -107,14 +113,18 @@ func newCluster(t *testing.T) *cluster {
 // With the default timers, a demoted PostgreSQL may wait a minute for a client or a replica that it no longer reaches.
 func (c *cluster) patroni(h host, address string) {
 	file := "/etc/patroni/" + c.version + "-test.yml"
-	h.run(`rm -rf /etc/postgresql/*; install -d -o postgres -g postgres /var/lib/postgresql /var/log/postgresql /run/postgresql
+	variables := fmt.Sprintf("file=%s address=%s version=%s", file, address, c.version)
+	h.run(variables + `
+		rm -rf /etc/postgresql/*
+		install -d -o postgres -g postgres /var/lib/postgresql /var/log/postgresql /run/postgresql
 		printf 'etcd3:\n  hosts: 192.0.2.5:2379\n' >/etc/patroni/dcs.yml
-		pg_createconfig_patroni --port=5432 --hostip=` + address + ` --network=192.0.2.0/24 ` + c.version + ` test
-		sed -i 's/ttl: 30/ttl: 14/; s/loop_wait: 10/loop_wait: 2/; s/retry_timeout: 10/retry_timeout: 4/; s/^#\( *- host .*\) md5/\1 trust/' ` + file + `
-		sed -i 's/^\( *\)unix_socket_directories:.*/&\n\1authentication_timeout: 5s\n\1wal_sender_timeout: 10s/' ` + file + `
-		grep -x '  listen: ` + address + `:8008' ` + file)
-	h.Start(c, "patroni",
-		"setpriv --reuid=postgres --regid=postgres --init-groups env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
+		pg_createconfig_patroni --port=5432 --hostip=$address --network=192.0.2.0/24 $version test
+		sed -i 's/ttl: 30/ttl: 14/; s/loop_wait: 10/loop_wait: 2/; s/retry_timeout: 10/retry_timeout: 4/' $file
+		sed -i 's/^#\( *- host .*\) md5/\1 trust/' $file
+		sed -i 's/^\( *\)unix_socket_directories:.*/&\n\1authentication_timeout: 5s\n\1wal_sender_timeout: 10s/' $file
+		grep -x "  listen: $address:8008" $file`)
+	h.Start(c, "patroni", "setpriv --reuid=postgres --regid=postgres --init-groups "+
+		"env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
 }
 
 // statement returns a command that writes to the virtual address, and prints the member that has accepted that.

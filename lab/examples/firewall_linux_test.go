@@ -13,14 +13,27 @@ import (
 // rules translate the LAN to the virtual address, and forward only connections whose beginning they know.
 const rules = `nft -f - <<END
 table ip firewall {
-	chain input { type filter hook input priority 0; policy drop; iifname { lo, eth2 } accept; ip protocol 112 accept; udp dport 9513 accept; }
-	chain forward { type filter hook forward priority 0; policy drop; ct state established accept; iifname eth1 tcp flags & (syn|ack) == syn accept; }
-	chain out { type nat hook postrouting priority 100; ip saddr 10.0.0.0/24 oifname eth0 snat to 192.0.2.100; }
+	chain input {
+		type filter hook input priority 0; policy drop;
+		iifname { lo, eth2 } accept
+		ip protocol 112 accept
+		udp dport 9513 accept
+	}
+	chain forward {
+		type filter hook forward priority 0; policy drop;
+		ct state established accept
+		iifname eth1 tcp flags & (syn|ack) == syn accept
+	}
+	chain out {
+		type nat hook postrouting priority 100;
+		ip saddr 10.0.0.0/24 oifname eth0 snat to 192.0.2.100
+	}
 }
 END
 sysctl -w net.ipv4.ip_forward=1`
 
-const conntrackd = `cp /usr/share/doc/conntrackd/examples/sync/primary-backup.sh /etc/conntrackd/; chmod 755 /etc/conntrackd/primary-backup.sh
+const conntrackd = `cp /usr/share/doc/conntrackd/examples/sync/primary-backup.sh /etc/conntrackd/
+chmod 755 /etc/conntrackd/primary-backup.sh
 cat >/etc/conntrackd/conntrackd.conf <<END
 Sync {
 	Mode FTFW {
@@ -50,17 +63,21 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	client := s.host("client").plug("eth0", "inside", "10.0.0.9/24")
 	server := s.host("server").plug("eth0", "outside", "192.0.2.9/24")
 	client.run("ip route add default via 10.0.0.1")
-	var firewalls []host
-	for i := 2; i <= 3; i++ {
-		h := s.host(fmt.Sprint("fw", i-1)).plug("eth0", "outside", fmt.Sprintf("192.0.2.%d/24", i)).
-			plug("eth1", "inside", fmt.Sprintf("10.0.0.%d/24", i)).plug("eth2", "cable", fmt.Sprintf("198.51.100.%d/24", i))
-		h.run(rules + "\n" + fmt.Sprintf(conntrackd, i, 5-i))
+	// own and peer are host numbers.
+	startFirewall := func(name string, own, peer int) host {
+		h := s.host(name)
+		h.plug("eth0", "outside", fmt.Sprintf("192.0.2.%d/24", own))
+		h.plug("eth1", "inside", fmt.Sprintf("10.0.0.%d/24", own))
+		h.plug("eth2", "cable", fmt.Sprintf("198.51.100.%d/24", own))
+		h.run(rules + "\n" + fmt.Sprintf(conntrackd, own, peer))
 		h.Start(t, "conntrackd", "conntrackd")
 		h.await("conntrackd -s", "")
 		h.direct("firewall-pair.toml")
-		firewalls = append(firewalls, h)
+		return h
 	}
-	firewalls[0].await("haldir status --check", "OK: fw1")
+	master := startFirewall("fw1", 2, 3)
+	backup := startFirewall("fw2", 3, 2)
+	master.await("haldir status --check", "OK: fw1")
 
 	var listener net.Listener
 	var near net.Conn
@@ -77,13 +94,14 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	go func() {
 		ticker := time.NewTicker(2 * time.Millisecond)
 		defer ticker.Stop()
-		for err := error(nil); err == nil; <-ticker.C {
-			_, err = far.Write([]byte{0})
+		for {
+			if _, err := far.Write([]byte{0}); err != nil {
+				return
+			}
+			<-ticker.C
 		}
 	}()
-	for i, command := range []string{"haldir failover", "haldir failback"} {
-		master := firewalls[i]
-		backup := firewalls[1-i]
+	for _, command := range []string{"haldir failover", "haldir failback"} {
 		backup.await("conntrackd -e | grep -o 'ESTABLISHED.*dport=7000'", "ESTABLISHED")
 		master.run(command)
 		backup.await("haldir status --check", "OK: "+backup.name)
@@ -96,5 +114,6 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 		if err != nil {
 			t.Fatalf("after %s: %v", command, err)
 		}
+		master, backup = backup, master
 	}
 }

@@ -32,10 +32,12 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 			"web2", "lvs2",
 			`interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval),
 		)
-		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(testenv.Page(t, "etc/examples/proxy-pair.toml")), 0o644)
+		text := testenv.Page(t, "etc/examples/proxy-pair.toml")
+		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(text), 0o644)
 	}
 	lvs1.each(testenv.Commands(t, "docs/security.md", "haldir pair key"))
-	lvs2.Write(t, "/etc/haldir/pair.key", lvs1.run("cat /etc/haldir/pair.key")+"\n", 0o600)
+	key := lvs1.run("cat /etc/haldir/pair.key")
+	lvs2.Write(t, "/etc/haldir/pair.key", key+"\n", 0o600)
 	for _, h := range []host{lvs1, lvs2} {
 		configure(h, 300)
 		h.Write(t, "/etc/haproxy/haproxy.cfg",
@@ -70,21 +72,23 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 	lvs1.run("cd /run\n" + testenv.Commands(t, "docs/troubleshooting.md", "haldir version"))
 	lvs1.run(testenv.InSentence(t, "docs/reference/host.md", "ip -d address") +
 		testenv.InSentence(t, "docs/reference/host.md", "ip route show"))
-	for command, want := range map[string]string{
+	outputs := map[string]string{
 		testenv.InSentence(t, "docs/troubleshooting.md", "tcpdump"):     "192.0.2.2 > 224.0.0.18: VRRP",
 		testenv.InSentence(t, "docs/reference/realserver.md", "arping"): "reply from 192.0.2.100",
-	} {
+	}
+	for command, want := range outputs {
 		lvs2.until("timeout 2 "+command, want, func(out string, _ error) bool { return strings.Contains(out, want) })
 	}
 
 	// The pair is healthy only if both nodes have loaded the edited file.
-	for i, block := range []string{
+	reloads := []string{
 		testenv.Commands(t, "docs/configuration.md", "haldir reload --dry-run"),
 		testenv.Commands(t, "docs/configuration.md", "haldir reload --confirm"),
-	} {
+	}
+	for i, block := range reloads {
 		healthy()
 		for _, h := range []host{lvs2, lvs1} {
-			configure(h, 310+10*i)
+			configure(h, 310+10*i) // a new interval for each reload
 			h.each(block)
 		}
 	}
@@ -110,7 +114,15 @@ func (s *site) followGuidesForServices() {
 
 func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
 	h := newSite(t).host("lvs1").plug("eth0", "lan", "192.0.2.2/24")
-	const instance = "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n virtual_ipaddress {\n  192.0.2.100/24\n }\n}\n"
+	const instance = `vrrp_instance VI_1 {
+ interface eth0
+ virtual_router_id 51
+ priority %d
+ virtual_ipaddress {
+  192.0.2.100/24
+ }
+}
+`
 	h.Write(t, "/etc/keepalived/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
 	h.Write(t, "/run/lvs2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
 	h.run("cd /run\n" + testenv.Commands(t, "docs/keepalived.md", "haldir import") +
@@ -121,7 +133,8 @@ func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
 func TestCommandsSetUpARealServerByHand(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t) // such a kernel also has tunnels, and nftables for ARP
-	newSite(t).host("rs1").plug("eth0", "lan", "192.0.2.11/24").run(
+	rs1 := newSite(t).host("rs1").plug("eth0", "lan", "192.0.2.11/24")
+	rs1.run(
 		testenv.Commands(t, "docs/reference/realserver.md", "table 100") +
 			testenv.Commands(t, "docs/reference/realserver.md", "accept_redirects") +
 			testenv.Commands(t, "docs/reference/realserver.md", "ip route del") +

@@ -14,15 +14,33 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
 	s := newSite(t)
 	ours := s.host("lvs1").plug("eth0", "lan", "192.0.2.1/24")
 	theirs := s.host("lvs2").plug("eth0", "lan", "192.0.2.2/24")
-	theirs.run(`printf '%s\n' 'vrrp_instance V {' 'interface eth0' 'virtual_router_id 51' 'priority 150' 'virtual_ipaddress {' 192.0.2.100/24 } \
-		'authentication {' 'auth_type PASS' 'auth_pass right' } } >/run/keepalived.conf`)
+	theirs.Write(t, "/run/keepalived.conf", `vrrp_instance V {
+  interface eth0
+  virtual_router_id 51
+  priority 150
+  virtual_ipaddress {
+    192.0.2.100/24
+  }
+  authentication {
+    auth_type PASS
+    auth_pass right
+  }
+}
+`, 0o644)
 	theirs.Start(t, "rival", "keepalived --dont-fork --log-console --vrrp --use-file /run/keepalived.conf")
 	theirs.await("ip address show eth0 | grep -o 192.0.2.100", "192.0.2.100")
-	ours.run(`printf '%s\n' '[[vrrp]]' 'name = "edge"' 'interface = "eth0"' 'router_id = 51' 'version = 2' 'priority = { lvs1 = 100, lvs2 = 150 }' \
-		'addresses = ["192.0.2.100/24"]' 'authentication = "typo"' >/etc/haldir/haldir.toml`)
+	ours.Write(t, "/etc/haldir/haldir.toml", `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+version = 2
+priority = { lvs1 = 100, lvs2 = 150 }
+addresses = ["192.0.2.100/24"]
+authentication = "typo"
+`, 0o644)
 	ours.Start(t, "haldir", "haldir run")
 	ours.await("haldir status | head -n 1", "Two masters")
-	// A dropped advert alone is a problem for only four seconds.
+	// A dropped advert alone is a problem for only four seconds, so wait until lvs1 has been master for eight.
 	ours.await(`haldir status | grep -qE 'here. +master +100 +([89]|[1-9][0-9]+)s'`, "")
 	ours.run("haldir status | grep 'the adverts of 192.0.2.2 are dropped: authentication'")
 }

@@ -12,11 +12,21 @@ import (
 // The commands for OpenRC add their files, and keep what the folders contain.
 func TestOpenRCCommandsOnlyAddFiles(t *testing.T) {
 	s := newSite(t)
-	files, _, _ := strings.Cut(testenv.Commands(t, "docs/install.md", "rc-update"), "rc-update")
-	s.host("web1").run(
-		"mount -t tmpfs sbin /usr/sbin; touch /usr/sbin/sshd; mkdir -p /etc/init.d /run/unpacked/usr/sbin; cd /run/unpacked\n" +
-			"cp '" + s.haldir + "' usr/sbin/haldir; cp '" + testenv.Path(t, "etc/examples") + "'/* .\n" + files +
-			"\n/usr/sbin/haldir version; test -x /etc/init.d/haldir; ls /usr/sbin/sshd /etc/haldir/haldir.toml")
+	commands := testenv.Commands(t, "docs/install.md", "rc-update")
+	install, _, _ := strings.Cut(commands, "rc-update")
+	script := []string{
+		"mount -t tmpfs sbin /usr/sbin",
+		"touch /usr/sbin/sshd",
+		"mkdir -p /etc/init.d /run/unpacked/usr/sbin",
+		"cd /run/unpacked",
+		"cp '" + s.haldir + "' usr/sbin/haldir",
+		"cp '" + testenv.Path(t, "etc/examples") + "'/* .",
+		install,
+		"/usr/sbin/haldir version",
+		"test -x /etc/init.d/haldir",
+		"ls /usr/sbin/sshd /etc/haldir/haldir.toml",
+	}
+	s.host("web1").run(strings.Join(script, "\n"))
 }
 
 func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
@@ -26,13 +36,14 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	disk, err := os.MkdirTemp("/var/tmp", "haldir-test-") // systemd keeps its own key on no temporary file system
 	testenv.Must(t, err)
 	defer func() { _ = os.RemoveAll(disk) }()
-	h.run("mkdir /var/lib/systemd; mount --bind " + disk +
-		" /var/lib/systemd; echo 0123456789abcdef0123456789abcdef >/etc/machine-id\n" +
-		testenv.Commands(t, "docs/security.md", "haldir pair key"))
+	h.run("mkdir /var/lib/systemd; mount --bind " + disk + " /var/lib/systemd")
+	h.run("echo 0123456789abcdef0123456789abcdef >/etc/machine-id")
+	h.run(testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	want := h.run("haldir pair key >/run/new.key; cat /run/new.key /etc/haldir/pair.key")
 	h.run("cd /run\n" + testenv.Commands(t, "docs/reference/pair.md", "systemd-creds encrypt") +
 		testenv.Commands(t, "docs/reference/pair.md", "systemd-creds decrypt"))
-	const decrypt = "test ! -e /etc/haldir/pair.key; systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"
+	h.run("test ! -e /etc/haldir/pair.key")
+	const decrypt = "systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"
 	if got := h.run(decrypt); got != want {
 		t.Errorf("the credential has\n%s\nwant\n%s", got, want)
 	}
@@ -44,22 +55,30 @@ func TestREADMEMakesAPair(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "haproxy", "haproxy")
 	s := newSite(t)
-	files := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(testenv.Page(t, "README.md"))
-	check, rest, _ := strings.Cut(testenv.Commands(t, "README.md", "systemctl enable --now haldir"), "\n")
+	readme := testenv.Page(t, "README.md")
+	firstTOML := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(readme)
+	config := firstTOML[1]
+	// The three commands check the file, start haldir, and show the status.
+	commands := testenv.Commands(t, "README.md", "systemctl enable --now haldir")
+	check, rest, _ := strings.Cut(commands, "\n")
 	_, status, _ := strings.Cut(rest, "\n")
 	web1 := s.host("web1").plug("eth0", "lan", "192.0.2.1/24")
 	web2 := s.host("web2").plug("eth0", "lan", "192.0.2.2/24")
 	for _, h := range []host{web1, web2} {
-		h.run("printf 'frontend web\\n mode http\\n bind *:80\\n http-request return status 200\\n' >/run/proxy.cfg; haproxy -D -f /run/proxy.cfg\n" +
-			"cat >/etc/haldir/haldir.toml <<'END'\n" + files[1] + "END\n" + check)
+		h.Write(t, "/run/proxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.run("haproxy -D -f /run/proxy.cfg")
+		h.Write(t, "/etc/haldir/haldir.toml", config, 0o644)
+		h.run(check)
 		h.Start(t, "haldir", "haldir run")
 	}
 	web2.await(status, "OK: web1 serves, web2 can take over.")
 
 	// The commands of a remedy open the firewall that has caused it.
-	web2.run("nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; iifname lo accept; udp dport 9513 accept; }'")
-	const remedy = `haldir status | sed -n '1s/.*Remedy: //p'`
-	web2.await(remedy, "nft insert")
-	web2.run(web2.run(remedy))
+	web2.run("nft 'add table inet filter; add chain inet filter input " +
+		"{ type filter hook input priority 0; policy drop; iifname lo accept; udp dport 9513 accept; }'")
+	const printRemedy = `haldir status | sed -n '1s/.*Remedy: //p'`
+	web2.await(printRemedy, "nft insert")
+	remedy := web2.run(printRemedy)
+	web2.run(remedy)
 	web2.await(status, "OK: web1 serves, web2 can take over.")
 }

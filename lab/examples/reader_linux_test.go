@@ -15,7 +15,8 @@ var (
 	// fileHeading matches the first line of a file, as "# /etc/haldir/haldir.toml on lvs1, lvs2 and rs1".
 	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
 	// looking matches commands that change nothing. Like a reader, the test repeats them until the output is right.
-	looking = regexp.MustCompile(`^(curl|promtool query|ip -brief|haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
+	looking = regexp.MustCompile(`^(curl|promtool query|ip -brief|` +
+		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
 	// varying matches the parts of an output that differ between runs: MAC addresses, times, ports of clients and
 	// durations.
 	varying = regexp.MustCompile(`\b(\w\w(:\w\w){5}|\d\d:\d\d:\d\d(\.\d+)?|\d{5}|(\d[\d.]* ?(µs|ms|s|m))+)\b`)
@@ -27,8 +28,9 @@ func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
 		if m := fileHeading.FindStringSubmatch(b.Text); m != nil {
-			for _, h := range s.named(m[2]) {
-				h.Write(s, m[1], b.Text, 0o644)
+			path, machines := m[1], m[2]
+			for _, h := range s.named(machines) {
+				h.Write(s, path, b.Text, 0o644)
 			}
 		} else if b.Language == "console" {
 			s.play(b.Text)
@@ -56,15 +58,16 @@ func (s *site) play(block string) {
 	lines := strings.Split(strings.TrimSpace(block), "\n")
 	for len(lines) > 0 {
 		m := prompt.FindStringSubmatch(lines[0])
-		end := 1
 		if m == nil {
 			s.Fatalf("%q has no prompt", lines[0])
 		}
+		machines, command := m[1], m[2]
+		end := 1
 		for end < len(lines) && !prompt.MatchString(lines[end]) {
 			end++
 		}
-		for _, h := range s.named(m[1]) {
-			h.expect(m[2], lines[1:end])
+		for _, h := range s.named(machines) {
+			h.expect(command, lines[1:end])
 		}
 		lines = lines[end:]
 	}
@@ -77,8 +80,12 @@ const asOnTerminal = `set -o pipefail; curl() { command curl --no-progress-meter
 func (h host) expect(command string, want []string) {
 	h.site.Helper()
 	start := time.Now()
-	h.until(asOnTerminal+command, "success, or the lines\n"+strings.Join(want, "\n"), func(out string, err error) bool {
-		good := len(missingLines(out, want)) == 0 && (err == nil || len(want) > 0)
+	description := "success, or the lines\n" + strings.Join(want, "\n")
+	h.until(asOnTerminal+command, description, func(out string, err error) bool {
+		good := err == nil
+		if len(want) > 0 {
+			good = len(missingLines(out, want)) == 0
+		}
 		if good {
 			h.site.Logf("%s# %s (%.1f s)\n%s", h.name, command, time.Since(start).Seconds(), out)
 		} else if !looking.MatchString(command) {
@@ -92,16 +99,21 @@ func (h host) expect(command string, want []string) {
 // parts that vary. In a wanted line, … stands for any text.
 func missingLines(out string, want []string) (missing []string) {
 	essence := func(line string) string {
-		return varying.ReplaceAllString(strings.Join(strings.Fields(line), " "), "~")
+		singleSpaced := strings.Join(strings.Fields(line), " ")
+		return varying.ReplaceAllString(singleSpaced, "~")
 	}
 	got := strings.Split(out, "\n")
 	for _, line := range want {
-		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(essence(line)), "…", ".*") + "$")
-		switch i := slices.IndexFunc(got, func(line string) bool { return pattern.MatchString(essence(line)) }); {
-		case line == "" || line == "…":
-		case i < 0:
+		if line == "" || line == "…" {
+			continue
+		}
+		quoted := regexp.QuoteMeta(essence(line))
+		pattern := regexp.MustCompile("^" + strings.ReplaceAll(quoted, "…", ".*") + "$")
+		matches := func(printed string) bool { return pattern.MatchString(essence(printed)) }
+		i := slices.IndexFunc(got, matches)
+		if i < 0 {
 			missing = append(missing, line)
-		default:
+		} else {
 			got = slices.Delete(got, i, i+1)
 		}
 	}
@@ -110,7 +122,7 @@ func missingLines(out string, want []string) (missing []string) {
 
 // systemctl stands in for systemd, which cannot run in the guest. It runs the ExecStart line of a unit in /etc/units.
 const systemctl = `#!/bin/bash
-unit=${!#}
+unit=${!#} # the last argument
 case $1 in enable | start | stop | restart) ;; *) exit 2 ;; esac
 if [[ $1 == stop || $1 == restart ]] && [ -s /run/$unit.main ]; then
 	read -r pid </run/$unit.main
@@ -118,7 +130,9 @@ if [[ $1 == stop || $1 == restart ]] && [ -s /run/$unit.main ]; then
 	while [ -e /proc/$pid ]; do sleep 0.3; done
 	: >/run/$unit.main
 fi
-[[ $1 == stop || $1 == enable && $2 != --now || -s /run/$unit.main ]] && exit
+[[ $1 == stop ]] && exit
+[[ $1 == enable && $2 != --now ]] && exit
+[[ -s /run/$unit.main ]] && exit # it runs already
 while IFS== read -r key command; do
 	[ "$key" = ExecStart ] || continue
 	eval "exec ${command#/usr/sbin/}" >>/run/services.log 2>&1 </dev/null &
@@ -130,7 +144,7 @@ done </etc/units/$unit.service
 func (s *site) server(name string) host {
 	h := s.host(name)
 	h.Write(s, "/usr/local/sbin/systemctl", systemctl, 0o755)
-	for name, text := range map[string]string{
+	files := map[string]string{
 		"/etc/units/haldir.service":            testenv.Page(s, "etc/systemd/haldir.service"),
 		"/etc/units/haldir-realserver.service": testenv.Page(s, "etc/systemd/haldir-realserver.service"),
 		"/etc/units/haproxy.service":           "ExecStart=haproxy -db -f /etc/haproxy/haproxy.cfg\n",
@@ -138,8 +152,9 @@ func (s *site) server(name string) host {
 		"/etc/units/prometheus.service":        "ExecStart=prometheus --config.file=/etc/prometheus/prometheus.yml\n",
 		"/var/lib/nginx/.keep":                 "",
 		"/var/log/nginx/error.log":             "",
-	} {
-		h.Write(s, name, text, 0o644)
+	}
+	for path, text := range files {
+		h.Write(s, path, text, 0o644)
 	}
 	s.Cleanup(func() {
 		if s.Failed() {

@@ -47,11 +47,12 @@ func TestRemediesMendANode(t *testing.T) {
 	for _, h := range []host{lvs1, lvs2} {
 		h.Write(t, "/etc/haldir/haldir.toml", remediesFile+`hmac = "enforce"`, 0o644)
 	}
-	const starts = "timeout 1 haldir run || [ $? = 124 ]"
+	const starts = "timeout 1 haldir run || [ $? = 124 ]" // timeout exits with 124 if haldir was still running
 	lvs1.mends("true", starts, `haldir pair key > [^)]+`)
 	lvs1.mends("chmod 644 /etc/haldir/pair.key", starts, `chmod [^)]+`)
 	lvs1.mends("chown nobody /etc/haldir/pair.key", starts, `chown [^)]+`)
-	lvs2.Write(t, "/etc/haldir/pair.key", lvs1.run("cat /etc/haldir/pair.key"), 0o600)
+	key := lvs1.run("cat /etc/haldir/pair.key")
+	lvs2.Write(t, "/etc/haldir/pair.key", key, 0o600)
 
 	lvs1.Start(t, "haldir", "haldir run")
 	lvs2.Start(t, "haldir", "haldir run")
@@ -59,7 +60,9 @@ func TestRemediesMendANode(t *testing.T) {
 	lvs2.mends("ip address add 192.0.2.100/24 dev eth0", "haldir status", `ip address del [^)]+`)
 	lvs2.mends("ip address add 192.0.2.100/24 dev eth0", "haldir doctor --no-probe", `ip address del \S+ dev \w+`)
 	// The processes are stopped first, so that none can react to the death of another.
-	const crash = `all="$(cat /run/haldir.pid) $(haldir status --json | jq '.processes[].pid')"; kill -STOP $all; kill -KILL $all`
+	const crash = `all="$(cat /run/haldir.pid) $(haldir status --json | jq '.processes[].pid')"
+		kill -STOP $all
+		kill -KILL $all`
 	lvs1.mends(crash, "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
 }
 

@@ -34,7 +34,12 @@ type host struct {
 // newSite returns a site without machines. It builds haldir, unless HALDIR_BINARY names it.
 func newSite(t *testing.T) *site {
 	testenv.Long(t)
-	s := &site{t, testenv.NewMachine(t, testenv.NewNetns(t)), os.Getenv("HALDIR_BINARY"), make(map[string]host)}
+	s := &site{
+		T:        t,
+		switches: testenv.NewMachine(t, testenv.NewNetns(t)),
+		haldir:   os.Getenv("HALDIR_BINARY"),
+		hosts:    make(map[string]host),
+	}
 	if s.haldir == "" {
 		s.haldir = filepath.Join(t.TempDir(), "haldir")
 		build := exec.Command("go", "build", "-o", s.haldir, testenv.Path(t, "cmd/haldir"))
@@ -47,18 +52,25 @@ func newSite(t *testing.T) *site {
 
 // host adds a machine with its own /etc, an empty /var/lib, and haldir.
 func (s *site) host(name string) host {
-	h := host{testenv.NewMachine(s, testenv.NewNetns(s), "/etc"), s, name}
+	machine := testenv.NewMachine(s, testenv.NewNetns(s), "/etc")
+	h := host{Machine: machine, site: s, name: name}
 	// Each further process would slow down the tests in the guest.
-	h.run("echo " + name + " >/proc/sys/kernel/hostname; echo 127.0.1.1 " + name + " >>/etc/hosts\n" +
-		"printf 'empty %s tmpfs mode=755,X-mount.mkdir\\n' /etc/haldir /var/lib /var/log /usr/local/sbin >/run/fstab; mount -a -T /run/fstab\n" +
-		"ln -s '" + s.haldir + "' /usr/local/sbin/haldir")
+	script := []string{
+		"echo " + name + " >/proc/sys/kernel/hostname",
+		"echo 127.0.1.1 " + name + " >>/etc/hosts",
+		`printf 'empty %s tmpfs mode=755,X-mount.mkdir\n' /etc/haldir /var/lib /var/log /usr/local/sbin >/run/fstab`,
+		"mount -a -T /run/fstab",
+		"ln -s '" + s.haldir + "' /usr/local/sbin/haldir",
+	}
+	h.run(strings.Join(script, "\n"))
 	s.hosts[name] = h
 	return h
 }
 
 // plug connects a new interface to a switch. The port of the switch is called HOST.INTERFACE.
 func (h host) plug(ifname, lan, address string) host {
-	s, port := h.site, h.name+"."+ifname
+	s := h.site
+	port := h.name + "." + ifname
 	s.switches.Do(s, func() {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = lan
@@ -99,7 +111,8 @@ func (h host) await(script, beginning string) {
 // until repeats a script until its result is good. want describes such a result.
 func (h host) until(script, want string, good func(out string, err error) bool) {
 	h.site.Helper()
-	for start := time.Now(); ; {
+	start := time.Now()
+	for {
 		began := time.Now()
 		out, err := h.Try(script)
 		if good(out, err) {
@@ -108,6 +121,8 @@ func (h host) until(script, want string, good func(out string, err error) bool) 
 		if time.Since(start) > 2*testenv.Patience { // several steps of a whole pair, also in the guest
 			h.site.Fatalf("%s# %s: %v, want %s, got\n%s", h.name, script, err, want, out)
 		}
-		<-time.After(max(200*time.Millisecond, time.Since(began))) // leave the processor to the daemons half of the time
+		// Leave the processor to the daemons half of the time.
+		pause := max(200*time.Millisecond, time.Since(began))
+		<-time.After(pause)
 	}
 }

@@ -83,7 +83,8 @@ func TestOnlyEssentialsOfAnOutputAreCompared(t *testing.T) {
 	}
 	for want, matches := range tests {
 		missing := missingLines(out, strings.Split(want, "\n"))
-		if (len(missing) == 0) != matches {
+		matched := len(missing) == 0
+		if matched != matches {
 			t.Errorf("%q: missing lines: %q", want, missing)
 		}
 	}
