@@ -63,7 +63,7 @@ func observe(o *guest.Options, outcomes map[string]*outcome) {
 	o.Stdout = &stdout
 	o.Stderr = &stderr
 	o.OnResult = func(r guest.Result) {
-		outcomes[r.Name] = &outcome{stdout.String(), stderr.String(), r}
+		outcomes[r.Name] = &outcome{Stdout: stdout.String(), Stderr: stderr.String(), Result: r}
 		stdout.Reset()
 		stderr.Reset()
 	}
@@ -90,7 +90,8 @@ func TestGuestRunsPrograms(t *testing.T) {
 		Progress: func(step string) { t.Log(step) },
 	}
 	observe(&o, outcomes)
-	bash := o.Files.AddProgram("bash") == nil
+	bashErr := o.Files.AddProgram("bash")
+	hasBash := bashErr == nil
 	steps := []guest.Step{
 		program(t, "ipvs", nil), program(t, "three", nil), program(t, "streams", nil), program(t, "much", nil),
 		program(t, "suicide", nil), program(t, "orphan", nil), program(t, "processes", nil), program(t, "cpus", nil),
@@ -102,7 +103,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 		program(t, "forever", func(s *guest.Step) { s.Timeout = 5 * time.Second }),
 		{Name: "absent", Args: []string{"no-such-program"}},
 	}
-	if bash {
+	if hasBash {
 		steps = append(steps, guest.Step{Name: "bash", Args: []string{"bash", "-c", "echo $BASH_VERSINFO; exit 7"}})
 	}
 	results, err := guest.RunAll(t.Context(), o, steps)
@@ -146,14 +147,17 @@ func TestGuestRunsPrograms(t *testing.T) {
 		}
 	}
 	const heading = "IP Virtual Server version 1.2"
-	if got := outcomes["ipvs"]; !strings.HasPrefix(got.Stdout, heading) || got.Result.ExitStatus() != 0 {
+	got := outcomes["ipvs"]
+	if !strings.HasPrefix(got.Stdout, heading) || got.Result.ExitStatus() != 0 {
 		t.Errorf("/proc/net/ip_vs: %+v", got)
 	}
-	if got := outcomes["modules"].Stdout; !strings.Contains(got, "sch_tbf ") || !strings.Contains(got, "sch_sfq ") {
-		t.Errorf("/proc/modules = %s, want %v", got, o.Modules)
+	modules := outcomes["modules"].Stdout
+	if !strings.Contains(modules, "sch_tbf ") || !strings.Contains(modules, "sch_sfq ") {
+		t.Errorf("/proc/modules = %s, want %v", modules, o.Modules)
 	}
-	if got := outcomes["cpuinfo"].Stdout; !strings.Contains(got, " cx8 ") || strings.Contains(got, " cx16 ") {
-		t.Errorf("/proc/cpuinfo = %s, want a kernel that does not use cmpxchg16b", got)
+	cpuinfo := outcomes["cpuinfo"].Stdout
+	if !strings.Contains(cpuinfo, " cx8 ") || strings.Contains(cpuinfo, " cx16 ") {
+		t.Errorf("/proc/cpuinfo = %s, want a kernel that does not use cmpxchg16b", cpuinfo)
 	}
 	forever := outcomes["forever"]
 	timedOut := forever.Result.TimedOut && forever.Result.ExitStatus() == 124
@@ -161,8 +165,11 @@ func TestGuestRunsPrograms(t *testing.T) {
 		t.Errorf("a program that exceeded its timeout: %+v, want it ended by SIGQUIT, with its goroutines on stderr",
 			forever)
 	}
-	got := outcomes["bash"]
-	if bash && (got.Stdout == "\n" || got.Result.Status != 7) {
+	if !hasBash {
+		return
+	}
+	got = outcomes["bash"]
+	if got.Stdout == "\n" || got.Result.Status != 7 {
 		t.Errorf("bash: %+v, want its version and status 7", got)
 	}
 }

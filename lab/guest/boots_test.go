@@ -18,12 +18,12 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 		want  error
 		tried int
 	}{
-		"at once":             {[]boot{fine}, nil, 1},
-		"after two panics":    {[]boot{panicked, panicked, fine}, nil, 3},
-		"always a panic":      {[]boot{panicked, panicked, panicked, fine}, ErrPanic, 3},
-		"a panic of programs": {[]boot{ran, fine}, ErrPanic, 1},
-		"after it hung":       {[]boot{{err: ErrBoot}, fine}, nil, 2},
-		"another failure":     {[]boot{{err: ErrClock}, fine}, ErrClock, 1},
+		"at once":             {boots: []boot{fine}, tried: 1},
+		"after two panics":    {boots: []boot{panicked, panicked, fine}, tried: 3},
+		"always a panic":      {boots: []boot{panicked, panicked, panicked, fine}, tried: 3, want: ErrPanic},
+		"a panic of programs": {boots: []boot{ran, fine}, tried: 1, want: ErrPanic},
+		"after it hung":       {boots: []boot{{err: ErrBoot}, fine}, tried: 2},
+		"another failure":     {boots: []boot{{err: ErrClock}, fine}, tried: 1, want: ErrClock},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -39,8 +39,11 @@ func TestCommandRunsAProgramOfTheHost(t *testing.T) {
 	status, stdout, stderr := guestrun(t.Context(), t,
 		"-C", "/proc", "-cpus", "1", "-memory", "512", "-env", "WORD=hello", "--", "sh", "-c", script)
 	want := "/proc hello 0\n"
-	if status != 7 || stdout != want || !strings.HasSuffix(stderr, "QEMU\nwarning\n") {
-		t.Errorf("status %d, output %q and %q, want 7, %q and the warning", status, stdout, stderr, want)
+	if status != 7 || stdout != want {
+		t.Errorf("status %d and output %q, want 7 and %q", status, stdout, want)
+	}
+	if !strings.HasSuffix(stderr, "QEMU\nwarning\n") {
+		t.Errorf("standard error %q, want the warning", stderr)
 	}
 }
 

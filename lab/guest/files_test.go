@@ -51,12 +51,14 @@ func TestAddProgramFindsWhatLddFinds(t *testing.T) {
 	if err != nil {
 		t.Skip("needs bash")
 	}
-	want := realPaths(t, append(linked(t, bash), bash))
+	libraries := linked(t, bash)
+	want := realPaths(t, append(libraries, bash))
 	files := Files{}
 	if err := files.AddProgram("bash"); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(want, realPaths(t, slices.Collect(maps.Keys(files)))); diff != "" {
+	added := slices.Collect(maps.Keys(files))
+	if diff := cmp.Diff(want, realPaths(t, added)); diff != "" {
 		t.Errorf("unexpected files (-want +got)\n%s", diff)
 	}
 }

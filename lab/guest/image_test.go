@@ -114,7 +114,8 @@ func TestImageIsTheSameEveryTime(t *testing.T) {
 	}
 	last := 0
 	for _, name := range slices.Sorted(maps.Keys(img)) {
-		i := bytes.Index(first.Bytes(), []byte(name[1:]+"\x00"))
+		archivedName := strings.TrimPrefix(name, "/") + "\x00"
+		i := strings.Index(first.String(), archivedName)
 		if i <= last {
 			t.Errorf("%s is at %d, want it after %d", name, i, last)
 		}

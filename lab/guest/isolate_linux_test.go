@@ -11,11 +11,11 @@ import (
 func TestBackgroundProgramsHaveLowPriorityUntilForeground(t *testing.T) {
 	testenv.Root(t) // others cannot raise a priority
 	nice := func(pid int) int {
-		left, err := syscall.Getpriority(syscall.PRIO_PROCESS, pid)
+		priority, err := syscall.Getpriority(syscall.PRIO_PROCESS, pid)
 		if err != nil {
 			t.Error(err)
 		}
-		return 20 - left
+		return 20 - priority // the kernel returns 20 - nice
 	}
 	normal := nice(syscall.Getpid())
 	background(func() {

@@ -3,6 +3,7 @@ package guest
 import (
 	"archive/tar"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"os"
@@ -123,8 +124,9 @@ func (d *debian) ran(t *testing.T) []string {
 
 // signed appends a signature in the format of the kernel build.
 func signed(module, signature string) string {
-	length := "\x00\x00\x00" + string(rune(len(signature)))
-	return module + signature + "\x00\x00\x02\x00\x00\x00\x00\x00" + length + signatureMark
+	info := []byte{0, 0, 2, 0, 0, 0, 0, 0} // 2 stands for PKCS #7
+	info = binary.BigEndian.AppendUint32(info, uint32(len(signature)))
+	return module + signature + string(info) + signatureMark
 }
 
 func (d *debian) needsRoot(t *testing.T) {
@@ -157,8 +159,11 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 		t.Errorf("unexpected commands (-want +got)\n%s", diff)
 	}
 	image, err := os.ReadFile(kernel.Image)
-	if err != nil || string(image) != "the kernel" || kernel.Release != "6.1.0-9-cloud-amd64" {
-		t.Errorf("kernel %+v has the image %q, %v", kernel, image, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(image) != "the kernel" || kernel.Release != "6.1.0-9-cloud-amd64" {
+		t.Errorf("kernel %+v has the image %q", kernel, image)
 	}
 
 	again, err := Prepare(t.Context(), "", nil)
@@ -255,7 +260,10 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 	for i, mirror := range mirrors {
 		dir := t.TempDir()
 		lists := filepath.Join(dir, "lists")
-		if err := errors.Join(os.Mkdir(lists, 0o755), downloadLists(t.Context(), dir, "5.10")); err != nil {
+		if err := os.Mkdir(lists, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := downloadLists(t.Context(), dir, "5.10"); err != nil {
 			t.Fatal(err)
 		}
 		source, err := os.ReadFile(filepath.Join(dir, sourcesName))
@@ -275,7 +283,10 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 	d.write(t, "refuse-apt-get-update", "")
 	_, err := refresh(t.Context(), t.TempDir(), "5.10")
 	const noMirror = "kernel 5.10 is in Debian's release bullseye, which no mirror has"
-	if err == nil || !strings.Contains(err.Error(), noMirror) || !strings.Contains(err.Error(), "E: refused") {
+	if err == nil {
+		t.Fatal("without any mirror: no error")
+	}
+	if !strings.Contains(err.Error(), noMirror) || !strings.Contains(err.Error(), "E: refused") {
 		t.Errorf("without any mirror: %v, want an error with the release and the output of apt", err)
 	}
 }
@@ -314,7 +325,8 @@ func TestPrepareWithoutDebianNamesRemedy(t *testing.T) {
 	}
 	_, err := Prepare(t.Context(), "", nil)
 	namesProgram := errors.Is(err, ErrUnprepared) && strings.Contains(err.Error(), "no dpkg-deb")
-	if !namesProgram || !strings.Contains(err.Error(), filepath.Join(d.cache, cacheVersion, DefaultKernel)) {
+	folder := filepath.Join(d.cache, cacheVersion, DefaultKernel)
+	if !namesProgram || !strings.Contains(err.Error(), folder) {
 		t.Errorf("without dpkg-deb: %v, want the missing program, and the folder for a kernel", err)
 	}
 	if err := os.Remove(filepath.Join(d.dir, qemuProgram)); err != nil {
@@ -382,11 +394,14 @@ func TestOnlyOneProcessPreparesAGuest(t *testing.T) {
 	unlock := lock(t.Context(), nil)
 	waiting := make(chan string, 1)
 	locked := make(chan func())
-	go func() { locked <- lock(t.Context(), func(step string) { waiting <- step }) }()
+	progress := func(step string) { waiting <- step }
+	go func() { locked <- lock(t.Context(), progress) }()
 	<-waiting
 	unlock()
-	defer (<-locked)()
+	unlockSecond := <-locked
+	defer unlockSecond()
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
-	lock(interrupted, nil)() // returns although the lock is held
+	unlockThird := lock(interrupted, nil) // returns although the lock is held
+	unlockThird()
 }

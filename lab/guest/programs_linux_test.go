@@ -125,14 +125,14 @@ func processes() int {
 		}
 		name, rest, _ := strings.Cut(string(text), ") ")
 		fields := strings.Fields(rest)
-		const kthread, parent, state = "2", 1, 0
+		state, parent := fields[0], fields[1]
 		pid, _, _ := strings.Cut(name, " ")
-		if pid != kthread && fields[parent] != kthread {
-			s := fields[state]
-			if s != "Z" {
-				s = "alive"
+		const kthreadd = "2" // the parent of all kernel threads
+		if pid != kthreadd && parent != kthreadd {
+			if state != "Z" {
+				state = "alive"
 			}
-			fmt.Println(fields[parent], s)
+			fmt.Println(parent, state)
 		}
 	}
 	return 0
@@ -140,19 +140,21 @@ func processes() int {
 
 func variables() int {
 	release, inside := guest.Inside()
-	fmt.Println(os.Getenv("COMMON"), os.Getenv("NO_COLOR"), os.Getenv("HOME"),
-		inside && strings.Contains(release, "cloud"), guest.Needed(context.Background()))
+	onCloudKernel := inside && strings.Contains(release, "cloud")
+	needsGuest := guest.Needed(context.Background())
+	fmt.Println(os.Getenv("COMMON"), os.Getenv("NO_COLOR"), os.Getenv("HOME"), onCloudKernel, needsGuest)
 	return 0
 }
 
 // links adds interfaces and a queueing discipline whose modules the kernel must load on demand.
 func links() int {
-	for _, link := range []netlink.Link{
+	all := []netlink.Link{
 		&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "d0"}},
 		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "v0"}, PeerName: "v1"},
 		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "b0"}},
 		&netlink.Iptun{LinkAttrs: netlink.LinkAttrs{Name: "t0"}, Local: []byte{127, 0, 0, 1}, Remote: []byte{127, 0, 0, 2}},
-	} {
+	}
+	for _, link := range all {
 		if err := netlink.LinkAdd(link); err != nil {
 			fmt.Println("adding", link.Attrs().Name, err)
 			return 1
@@ -169,7 +171,8 @@ func links() int {
 	}
 	fmt.Println("added", err)
 	lo, err := netlink.LinkByName("lo")
-	fmt.Println("lo is up", err == nil && lo.Attrs().RawFlags&unix.IFF_UP != 0)
+	up := err == nil && lo.Attrs().RawFlags&unix.IFF_UP != 0
+	fmt.Println("lo is up", up)
 	return 0
 }
 

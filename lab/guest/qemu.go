@@ -119,7 +119,8 @@ func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames
 	defer runtime.UnlockOSThread()
 	stdin, inErr := cmd.StdinPipe()
 	frames, outErr := cmd.StdoutPipe()
-	err = errors.Join(inErr, outErr, cmd.Start())
+	startErr := cmd.Start()
+	err = errors.Join(inErr, outErr, startErr)
 	consoleWriter.Close()
 	if err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)

@@ -47,9 +47,14 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 
 func TestConverseCollectsOutputAndResults(t *testing.T) {
 	want := []Result{{Name: "first", Status: 3}, {Name: "second", Signal: 9, TimedOut: true, Took: 2 * time.Second}}
-	frames := sent(t, ready,
-		wire.Frame{Stdout: []byte("\x1b[1mone\r")}, wire.Frame{Stderr: []byte("two\n")}, ended(0, want[0]),
-		wire.Frame{Stdout: []byte("three")}, ended(0, want[1]))
+	frames := sent(t,
+		ready,
+		wire.Frame{Stdout: []byte("\x1b[1mone\r")},
+		wire.Frame{Stderr: []byte("two\n")},
+		ended(0, want[0]),
+		wire.Frame{Stdout: []byte("three")},
+		ended(0, want[1]),
+	)
 	var steps, stdout, stderr bytes.Buffer
 	s := newSession(t, &stdout, &stderr)
 	if err := s.converse(&steps, frames); err != nil {
@@ -72,15 +77,16 @@ func TestConverseCollectsOutputAndResults(t *testing.T) {
 }
 
 func TestConverseRefuses(t *testing.T) {
+	cut := sent(t, ready)
+	cut.Truncate(20)
+	tooFast := sent(t, wire.Frame{Clock: time.Second}, ended(11*time.Second, Result{}))
 	tests := map[string]struct {
 		frames *bytes.Buffer
 		want   error
 	}{
-		"an early end": {sent(t, ready), io.EOF},
-		"a cut frame":  {bytes.NewBuffer(sent(t, ready).Bytes()[:20]), io.ErrUnexpectedEOF},
-		"a clock that is fast": {
-			sent(t, wire.Frame{Clock: time.Second}, ended(11*time.Second, Result{})), ErrClock,
-		},
+		"an early end":         {sent(t, ready), io.EOF},
+		"a cut frame":          {cut, io.ErrUnexpectedEOF},
+		"a clock that is fast": {tooFast, ErrClock},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -166,7 +172,8 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 			want := test.text + "\n\tqemu: a word"
 			if test.log != "" {
 				want += "\nthe end of its kernel log:"
-				for line := range strings.FieldsFuncSeq(test.log, func(r rune) bool { return r == '\n' || r == '\r' }) {
+				endsLine := func(r rune) bool { return r == '\n' || r == '\r' }
+				for line := range strings.FieldsFuncSeq(test.log, endsLine) {
 					want += "\n\t" + line
 				}
 			}
@@ -226,7 +233,10 @@ func TestGuestWaitsForBegin(t *testing.T) {
 		s.begin = func() { started = true }
 		result := make(chan error)
 		var steps bytes.Buffer
-		boot := func() { result <- s.converse(&steps, sent(t, ready, wire.Frame{}, wire.Frame{})) }
+		boot := func() {
+			frames := sent(t, ready, wire.Frame{}, wire.Frame{})
+			result <- s.converse(&steps, frames)
+		}
 		go boot()
 		synctest.Wait()
 		if started || steps.Len() > 0 {
