@@ -30,16 +30,26 @@ func archive(t *testing.T) []byte {
 }
 
 func TestWriterWritesTheseBytes(t *testing.T) {
-	field := func(values ...string) string { return "070701" + strings.Join(values, "") }
-	const zero = "00000000"
-	want := field(zero, "000041ed", zero, zero, "00000001", zero, "00000000", zero, zero, zero, zero, "00000004", zero) +
-		"etc\x00\x00\x00" +
-		field(zero, "000081a0", zero, zero, "00000001", zero, "00000005", zero, zero, zero, zero, "00000008", zero) +
-		"etc/odd\x00\x00\x00" + "hello\x00\x00\x00" +
-		field(zero, "0000a1ff", zero, zero, "00000001", zero, "00000007", zero, zero, zero, zero, "00000005", zero) +
-		"link\x00\x00" + "etc/odd\x00" +
-		field(zero, "00008000", zero, zero, "00000001", zero, zero, zero, zero, zero, zero, "0000000b", zero) +
-		"TRAILER!!!\x00" + "\x00\x00\x00"
+	header := func(mode, size, nameSize string) string {
+		const magic = "070701"
+		const zero = "00000000"
+		fields := []string{
+			zero, // inode
+			mode,
+			zero, zero, // user and group
+			"00000001", // number of links
+			zero,       // time of modification
+			size,
+			zero, zero, zero, zero, // device numbers
+			nameSize,
+			zero, // checksum
+		}
+		return magic + strings.Join(fields, "")
+	}
+	want := header("000041ed", "00000000", "00000004") + "etc\x00\x00\x00" +
+		header("000081a0", "00000005", "00000008") + "etc/odd\x00\x00\x00" + "hello\x00\x00\x00" +
+		header("0000a1ff", "00000007", "00000005") + "link\x00\x00" + "etc/odd\x00" +
+		header("00008000", "00000000", "0000000b") + "TRAILER!!!\x00" + "\x00\x00\x00"
 	if diff := cmp.Diff(want, string(archive(t))); diff != "" {
 		t.Errorf("unexpected archive (-want +got)\n%s", diff)
 	}
