@@ -1,6 +1,7 @@
 package tsc_test
 
 import (
+	"math"
 	"runtime"
 	"testing"
 
@@ -9,7 +10,8 @@ import (
 
 func TestMeasurementsAgree(t *testing.T) {
 	first, ok := tsc.KHz()
-	if ok != (runtime.GOARCH == "amd64") {
+	hasCounter := runtime.GOARCH == "amd64"
+	if ok != hasCounter {
 		t.Fatalf("KHz on %s = %v", runtime.GOARCH, ok)
 	}
 	if !ok {
@@ -19,7 +21,8 @@ func TestMeasurementsAgree(t *testing.T) {
 	if first < 500_000 || first > 10_000_000 {
 		t.Errorf("KHz = %d, want between 0.5 and 10 GHz", first)
 	}
-	if off := float64(second-first) / float64(first); off > 0.005 || off < -0.005 {
+	difference := float64(second-first) / float64(first)
+	if math.Abs(difference) > 0.005 {
 		t.Errorf("two measurements: %d and %d kHz, want a difference below 0.5 %%", first, second)
 	}
 }
