@@ -17,6 +17,10 @@ func (s bulk) key(i int) ipvsctl.ServiceKey {
 	return ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr(bulkVIP), Port: uint16(10000 + i)}
 }
 
+// complete reports whether a service in the kernel has all its real servers.
+func (s bulk) complete(live ipvsctl.LiveService) bool { return len(live.Dests) == s.servers }
+
+// server returns the address of the j-th real server of the i-th service.
 func (s bulk) server(i, j int) string { return fmt.Sprintf("10.%d.%d.%d", j, i/250, i%250+1) }
 
 // weight returns the weight of a real server: special for the last one of the middle service,
@@ -30,8 +34,14 @@ func (s bulk) weight(i, j, special int) int {
 
 func (s bulk) haldir(special int, load string) string {
 	var t strings.Builder
-	fmt.Fprintf(&t, "[[vrrp]]\nname = \"edge\"\ninterface = \"lan\"\nrouter_id = 51\npriority = 150\ninterval = \"1s\"\naddresses = [\"%s/24\"]\n",
-		bulkVIP)
+	fmt.Fprintf(&t, `[[vrrp]]
+name = "edge"
+interface = "lan"
+router_id = 51
+priority = 150
+interval = "1s"
+addresses = ["%s/24"]
+`, bulkVIP)
 	for i := range s.services {
 		fmt.Fprintf(&t, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"%s:%d\"]\nscheduler = \"wrr\"\nload = %q\n",
 			i, bulkVIP, 10000+i, load)

@@ -1,6 +1,7 @@
 package ipvsbench
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -41,7 +42,8 @@ func launch(b *testing.B, ns *testenv.Netns, program string, args ...string) (pi
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
 		if text, err := os.ReadFile(log.Name()); err == nil && b.Failed() {
-			b.Logf("the end of the log of %s:\n%s", program, text[max(len(text)-4000, 0):])
+			tailStart := max(len(text)-4000, 0)
+			b.Logf("the end of the log of %s:\n%s", program, text[tailStart:])
 		}
 		_ = log.Close()
 	})
@@ -105,7 +107,9 @@ func (c contender) memory(b *testing.B) int {
 		if err != nil {
 			continue
 		}
-		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+		// The state and the parent follow the name, which is in parentheses.
+		afterName := bytes.LastIndexByte(stat, ')') + 1
+		fields := strings.Fields(string(stat[afterName:]))
 		parents[pid], _ = strconv.Atoi(fields[1])
 	}
 	sum := 0

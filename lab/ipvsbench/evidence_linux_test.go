@@ -15,7 +15,7 @@ import (
 func BenchmarkTrafficReading(b *testing.B) {
 	for _, entries := range []uint32{10_000, 500_000} {
 		b.Run(fmt.Sprint(entries), func(b *testing.B) {
-			w := newWay(b, false)
+			w := newWay(b, plainNAT)
 			w.fill(entries)
 			kernel := evidence.Kernel{
 				Services:    w.ipvs.ReadServices,

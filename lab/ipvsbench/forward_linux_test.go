@@ -42,6 +42,12 @@ type way struct {
 	echo, flow       *net.UDPConn
 }
 
+// The values of the parameter replaceSource.
+const (
+	plainNAT  = false
+	sourceNAT = true
+)
+
 func newWay(b *testing.B, replaceSource bool) *way {
 	testenv.IPVS(b)
 	w := &way{
@@ -83,11 +89,19 @@ func newWay(b *testing.B, replaceSource bool) *way {
 			_, err = snat.Set(b.Context(), rules)
 			err = errors.Join(err, netif.WriteSysctl(netif.IPVSConntrack, "1"))
 		}
-		return errors.Join(err, w.load(table), netif.WriteSysctl("net/ipv4/ip_forward", "1"),
-			testenv.SetUp("front", "198.51.100.1/24"), testenv.SetUp("back", "10.0.0.1/24"))
+		return errors.Join(
+			err,
+			w.load(table),
+			netif.WriteSysctl("net/ipv4/ip_forward", "1"),
+			testenv.SetUp("front", "198.51.100.1/24"),
+			testenv.SetUp("back", "10.0.0.1/24"),
+		)
 	})
 	w.in(real, func() (err error) {
-		err = errors.Join(testenv.SetUp("back", "10.0.0.11/24"), netlink.RouteAdd(&netlink.Route{Gw: inside.AsSlice()}))
+		err = testenv.SetUp("back", "10.0.0.11/24")
+		if err == nil {
+			err = netlink.RouteAdd(&netlink.Route{Gw: inside.AsSlice()})
+		}
 		if err == nil {
 			w.listener, err = net.Listen("tcp", server.String())
 		}
@@ -131,7 +145,8 @@ func (w *way) connect() error {
 	if err != nil {
 		return err
 	}
-	from := accepted.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	remote := accepted.RemoteAddr().(*net.TCPAddr)
+	from := remote.AddrPort().Addr().Unmap()
 	if from != w.source {
 		err = fmt.Errorf("the server sees %s, want %s", from, w.source)
 	}
@@ -171,16 +186,18 @@ func (w *way) round(c *costs) {
 
 // report reports the tenth percentiles, because other work on the machine only adds time.
 func (c costs) report(b *testing.B, name string) {
-	for unit, all := range map[string][]time.Duration{"connection": c.connections, "exchange": c.exchanges} {
+	byUnit := map[string][]time.Duration{"connection": c.connections, "exchange": c.exchanges}
+	for unit, all := range byUnit {
 		slices.Sort(all)
-		b.ReportMetric(float64(all[len(all)/10].Microseconds()), name+"-µs/"+unit)
+		p10 := all[len(all)/10]
+		b.ReportMetric(float64(p10.Microseconds()), name+"-µs/"+unit)
 	}
 }
 
 // BenchmarkSourceNAT measures NAT and source NAT in alternating rounds.
 func BenchmarkSourceNAT(b *testing.B) {
-	plain := newWay(b, false)
-	replacing := newWay(b, true)
+	plain := newWay(b, plainNAT)
+	replacing := newWay(b, sourceNAT)
 	var without, with costs
 	for range rounds {
 		plain.round(&without)
@@ -200,7 +217,7 @@ func BenchmarkConnectionTable(b *testing.B) {
 	for _, bits := range []int{20, 12} {
 		b.Run(fmt.Sprint("conn_tab_bits=", bits), func(b *testing.B) {
 			reloadIPVS(b, release, fmt.Sprint("conn_tab_bits=", bits))
-			w := newWay(b, false)
+			w := newWay(b, plainNAT)
 			info, err := w.ipvs.Info(b.Context())
 			if err != nil || info.ConnTableSize != 1<<bits {
 				b.Fatalf("the table has %d buckets (%v)", info.ConnTableSize, err)
@@ -249,11 +266,13 @@ func reloadIPVS(b *testing.B, release, parameter string) {
 func (w *way) fill(count uint32) {
 	daemon := ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: "front", ID: 1}.Canonical()
 	run := func(daemons ...ipvsctl.SyncDaemon) {
-		result, err := ipvsctl.ReconcileSync(w.Context(), w.ipvs, daemons, func(ipvsctl.SyncDaemon) bool { return true })
-		testenv.Must(w, errors.Join(append(result.Failed, err)...))
+		ownsAll := func(ipvsctl.SyncDaemon) bool { return true }
+		result, err := ipvsctl.ReconcileSync(w.Context(), w.ipvs, daemons, ownsAll)
+		testenv.Must(w, err)
+		testenv.Must(w, errors.Join(result.Failed...))
 	}
 	run(daemon)
-	defer run()
+	defer run() // stops the daemon
 	var conn *net.UDPConn
 	w.in(w.client, func() (err error) {
 		group := net.UDPAddrFromAddrPort(netip.AddrPortFrom(daemon.Group, daemon.Port))
@@ -261,20 +280,13 @@ func (w *way) fill(count uint32) {
 		return err
 	})
 	defer func() { _ = conn.Close() }()
-	const perMessage, size, burst, established, lifetime = 40, 36, 2000, 1, 900
-	be := binary.BigEndian
+	const perMessage = 40
+	const burst = 2000
 	for n := uint32(0); n < count; {
-		message := append(be.AppendUint16([]byte{0, daemon.ID}, 8+perMessage*size), perMessage, 1, 0, 0)
+		message := syncHeader(daemon.ID, perMessage)
 		for range perMessage {
 			n++
-			message = append(message, 0, unix.IPPROTO_TCP, 0, size, 0, 0, 0, 0, 0, established)
-			message = be.AppendUint16(message, uint16(1024+n%60000))
-			message = be.AppendUint16(message, virtual.Port())
-			message = be.AppendUint16(message, server.Port())
-			message = be.AppendUint32(message, 0)
-			message = be.AppendUint32(message, lifetime)
-			message = be.AppendUint32(message, 100<<24|64<<16+n)
-			message = slices.Concat(message, virtual.Addr().AsSlice(), server.Addr().AsSlice())
+			message = appendSyncEntry(message, n)
 		}
 		_, err := conn.Write(message)
 		testenv.Must(w, err)
@@ -282,4 +294,45 @@ func (w *way) fill(count uint32) {
 			await(w.B, w.ipvs, webKey, func(s ipvsctl.LiveService) bool { return s.Dests[0].ActiveConns >= n })
 		}
 	}
+}
+
+// The sizes of the kernel's struct ip_vs_sync_mesg and struct ip_vs_sync_v4.
+const (
+	syncHeaderSize = 8
+	syncEntrySize  = 36
+)
+
+// syncHeader returns the beginning of a message of a synchronisation daemon.
+func syncHeader(id, entries uint8) []byte {
+	const reserved = 0
+	const version = 1
+	size := syncHeaderSize + uint16(entries)*syncEntrySize
+	header := []byte{reserved, id}
+	header = binary.BigEndian.AppendUint16(header, size)
+	return append(header, entries, version, reserved, reserved)
+}
+
+// appendSyncEntry appends the connection of the n-th client to such a message.
+func appendSyncEntry(message []byte, n uint32) []byte {
+	const (
+		typeIPv4    = 0
+		noFlags     = 0
+		established = 1
+		noMark      = 0
+		lifetime    = 900              // seconds
+		firstClient = 100<<24 | 64<<16 // 100.64.0.0
+	)
+	clientPort := uint16(1024 + n%60000)
+	be := binary.BigEndian
+	message = append(message, typeIPv4, unix.IPPROTO_TCP)
+	message = be.AppendUint16(message, syncEntrySize)
+	message = be.AppendUint32(message, noFlags)
+	message = be.AppendUint16(message, established)
+	message = be.AppendUint16(message, clientPort)
+	message = be.AppendUint16(message, virtual.Port())
+	message = be.AppendUint16(message, server.Port())
+	message = be.AppendUint32(message, noMark)
+	message = be.AppendUint32(message, lifetime)
+	message = be.AppendUint32(message, firstClient+n)
+	return slices.Concat(message, virtual.Addr().AsSlice(), server.Addr().AsSlice())
 }

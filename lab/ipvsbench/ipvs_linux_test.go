@@ -17,7 +17,8 @@ import (
 // kernel takes to get all entries after a start, and one entry after the change of its weight. It
 // also measures the memory of the daemon. If HALDIR_BENCH_ALONE is set, it runs only haldir.
 func BenchmarkIPVS(b *testing.B) {
-	for _, size := range []bulk{{1000, 10}, {10000, 4}} {
+	sizes := []bulk{{services: 1000, servers: 10}, {services: 10000, servers: 4}}
+	for _, size := range sizes {
 		b.Run(fmt.Sprintf("%dx%d", size.services, size.servers), func(b *testing.B) {
 			for b.Loop() {
 				ours := measure(b, size, startHaldir)
@@ -29,7 +30,9 @@ func BenchmarkIPVS(b *testing.B) {
 				theirs := measure(b, size, startKeepalived)
 				theirs.report(b, "keepalived")
 				b.ReportMetric(ours.loaded.Seconds()/theirs.loaded.Seconds(), "load-ratio")
-				b.ReportMetric((ours.started+ours.loaded).Seconds()/(theirs.started+theirs.loaded).Seconds(), "start-to-last-ratio")
+				ourTotal := ours.started + ours.loaded
+				theirTotal := theirs.started + theirs.loaded
+				b.ReportMetric(ourTotal.Seconds()/theirTotal.Seconds(), "start-to-last-ratio")
 				b.ReportMetric(ours.weight.Seconds()/theirs.weight.Seconds(), "weight-ratio")
 			}
 		})
@@ -67,14 +70,14 @@ func measure(b *testing.B, size bulk, start func(*testing.B, *testenv.Netns, bul
 	await(b, h, size.key(0), func(ipvsctl.LiveService) bool { return true })
 	f := figures{started: time.Since(began), reloads: bulkReloads()}
 	began = time.Now()
-	await(b, h, size.key(size.services-1), func(s ipvsctl.LiveService) bool { return len(s.Dests) == size.servers })
+	await(b, h, size.key(size.services-1), size.complete)
 	f.loaded = time.Since(began)
 	settle := bulkSettle()
 	during(settle)
 	f.memory = c.memory(b)
 	middle := size.key(size.services / 2)
 	for i := range f.reloads {
-		special := 20 + i%2
+		special := 20 + i%2 // differs from the previous weight
 		if err := os.WriteFile(c.config, []byte(c.text(special)), 0o600); err != nil {
 			b.Fatal(err)
 		}
@@ -83,7 +86,7 @@ func measure(b *testing.B, size bulk, start func(*testing.B, *testenv.Netns, bul
 			b.Fatal(err)
 		}
 		await(b, h, middle, func(s ipvsctl.LiveService) bool {
-			return len(s.Dests) == size.servers && s.Dests[size.servers-1].Weight == uint32(special)
+			return size.complete(s) && s.Dests[size.servers-1].Weight == uint32(special)
 		})
 		if took := time.Since(began); f.weight == 0 || took < f.weight {
 			f.weight = took

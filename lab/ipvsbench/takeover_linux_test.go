@@ -16,7 +16,7 @@ import (
 // BenchmarkTakeover measures the time from becoming master until the kernel has the last service
 // with load = "master", and compares it with the time that the kernel needs for the same messages.
 func BenchmarkTakeover(b *testing.B) {
-	size := bulk{1000, 10}
+	size := bulk{services: 1000, servers: 10}
 	var all, kernels []time.Duration
 	for b.Loop() {
 		kernel := applied(b, size)
@@ -27,10 +27,11 @@ func BenchmarkTakeover(b *testing.B) {
 		}
 		c := haldirWith(b, ns, func(special int) string { return size.haldir(special, "master") })
 		await(b, h, size.key(0), func(ipvsctl.LiveService) bool { return true })
-		await(b, h, size.key(size.services-1), func(s ipvsctl.LiveService) bool { return len(s.Dests) == size.servers })
+		await(b, h, size.key(size.services-1), size.complete)
 		complete := time.Now()
 		status, err := api.NewClient(c.socket).Status(context.Background())
-		if err := errors.Join(err, h.Close()); err != nil {
+		closeErr := h.Close()
+		if err := errors.Join(err, closeErr); err != nil {
 			b.Fatal(err)
 		}
 		c.end()
@@ -68,7 +69,8 @@ func applied(b *testing.B, size bulk) time.Duration {
 	began := time.Now()
 	err = errors.Join(h.Apply(b.Context(), ops)...)
 	took := time.Since(began)
-	if err = errors.Join(err, h.Close()); err != nil {
+	closeErr := h.Close()
+	if err := errors.Join(err, closeErr); err != nil {
 		b.Fatal(err)
 	}
 	return took
