@@ -32,11 +32,12 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			changes := lvs3.watchAddresses()
 			lvs2.serve()
 			for _, h := range []*host{lvs1, lvs2, lvs3} {
-				h.run(s.example("proxy-anycast.toml", `process = "bird"`, d.tracker(h)))
+				config := s.example("proxy-anycast.toml", `process = "bird"`, d.tracker(h))
+				h.run(config)
 			}
 			s.awaitRoutes(lvs1, lvs2)
 			client := s.startRequests("udp", 5*time.Millisecond, 20)
-			lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because tcp 127.0.0.1:80 is down, tcp [::1]:80 is down.")
+			lvs3.awaitWithdrawnBecause("tcp 127.0.0.1:80 is down, tcp [::1]:80 is down.")
 			lvs3.command("status --check", 2)
 			lvs1.command("status --check", 0, "OK: lvs1 offers 203.0.113.10 and 2001:db8:a::10 to the routers.")
 			if seen := changes(); len(seen) > 0 {
@@ -78,10 +79,10 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			client.loseNone("the time after the withdrawal")
 			client.stop()
 
-			s.switchSessions("disable", 3, 4)
-			lvs2.awaitVerdict("Withdrawn: lvs2 does not offer 203.0.113.10 and 2001:db8:a::10, because bgp-session is down")
+			s.switchSessions("disable", 3, 4) // those of lvs2
+			lvs2.awaitWithdrawnBecause("bgp-session is down")
 			lvs2.signal(d.process, syscall.SIGKILL)
-			lvs2.awaitVerdict("Withdrawn: lvs2 does not offer 203.0.113.10 and 2001:db8:a::10, because process " + d.process)
+			lvs2.awaitWithdrawnBecause("process " + d.process)
 		})
 	}
 }
@@ -143,11 +144,11 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 			var done sync.WaitGroup
 			done.Go(func() { _, _ = h.api().Failover(h.Context(), api.FailoverRequest{Shutdown: true}) })
 			h.Cleanup(done.Wait)
-			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because the host is shutting down")
+			h.awaitWithdrawnBecause("the host is shutting down")
 		},
 		"stop": func(h *host) {
 			h.signal("haldir", syscall.SIGTERM)
-			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still accepts packets for")
+			h.awaitWithdrawnBecause("haldir is stopping; it still accepts packets for")
 		},
 	}
 	for cause, withdraw := range tests {
@@ -185,10 +186,10 @@ func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 // crash kills a process, and waits for its replacement.
 func (h *host) crash(role supervisor.Role) {
 	h.Helper()
-	pid := h.awaitVerdict("").Process(role).PID
+	pid := h.status().Process(role).PID
 	testenv.Must(h.T, syscall.Kill(pid, syscall.SIGKILL))
 	h.await("a new "+string(role), func() (string, bool) {
-		now := h.awaitVerdict("").Process(role)
+		now := h.status().Process(role)
 		return fmt.Sprint(now), now.PID != 0 && now.PID != pid
 	})
 }
@@ -207,7 +208,7 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 		t.Errorf("the reload has returned before the new address was offered:\n%s", has)
 	}
 	h.command("failover", 1, "haldir maintenance on withdraws them")
-	slower := strings.Replace(fmt.Sprintf(loneConfig, "1m", h.dir), "100ms", "200ms", 1)
+	slower := strings.Replace(original, "100ms", "200ms", 1)
 	h.write("haldir.toml", slower) // a new tracker has no result yet
 	h.command("reload", 0)
 	h.awaitVerdict("OK: lvs1 offers")
@@ -222,8 +223,14 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 }
 
 func TestAnycastNextToVirtualRouter(t *testing.T) {
-	h := loneNode(t, "1m",
-		"[[vrrp]]\nname = 'inner'\ninterface = 'eth0'\nrouter_id = 7\npriority = { lvs1 = 100 }\ninterval = '500ms'\naddresses = ['192.0.2.100/24']\n")
+	h := loneNode(t, "1m", `[[vrrp]]
+name = 'inner'
+interface = 'eth0'
+router_id = 7
+priority = { lvs1 = 100 }
+interval = '500ms'
+addresses = ['192.0.2.100/24']
+`)
 	h.command("status", 0, "OK: lvs1 has the address", "OK: lvs1 offers 203.0.113.10")
 	h.ip("link set any0 down")
 	h.awaitWithdrawal()
@@ -254,13 +261,18 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 			own = "10.0.2.2"
 			gateway = "10.0.2.1"
 		}
-		h.bird(s.example("anycast-bird.conf", "haldir0", "routed0", "192.0.2.2", own, "192.0.2.1", gateway))
+		h.bird(s.example("anycast-bird.conf",
+			"haldir0", "routed0",
+			"192.0.2.2", own,
+			"192.0.2.1", gateway,
+		))
 		h.run(s.example("routed-pair.toml"))
 	}
 	serves := func(master *host, gateway string) {
 		t.Helper()
 		s.router.await("the route to "+master.name, func() (string, bool) {
-			hops := fmt.Sprint(s.routes()[vips[0]])
+			routes := s.routes()
+			hops := fmt.Sprint(routes[vips[0]])
 			return hops, hops == "["+gateway+"]"
 		})
 		if answer, err := s.ask("tcp", vips[0]); !strings.Contains(answer, master.name) {
@@ -277,7 +289,7 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	serves(lvs1, "192.0.2.2")
 	lvs2.command("maintenance off", 0)
 	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")
-	s.switchSessions("disable", 1)
+	s.switchSessions("disable", 1) // that of lvs1
 	serves(lvs2, "10.0.2.2")
 	lvs2.awaitVerdict("Not redundant: lvs2 serves")
 }

@@ -1,7 +1,6 @@
 package routed
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -31,7 +30,10 @@ type daemon struct {
 	start   func(*host)
 }
 
-var daemons = []daemon{{"BIRD", "bird", (*host).startBIRD}, {"FRR", "bgpd", (*host).startFRR}}
+var daemons = []daemon{
+	{name: "BIRD", process: "bird", start: (*host).startBIRD},
+	{name: "FRR", process: "bgpd", start: (*host).startFRR},
+}
 
 // routerConfig accepts the routes of all nodes as equal paths. With its interval, BFD tolerates a busy machine.
 const routerConfig = `
@@ -47,7 +49,10 @@ template bgp node { local as 64512; bfd on; passive; error wait time 1, 1; }
 func (s *site) startRouter(neighbours ...netip.Addr) {
 	config := routerConfig
 	for _, a := range neighbours {
-		channel := map[bool]string{true: "ipv4", false: "ipv6"}[a.Is4()]
+		channel := "ipv6"
+		if a.Is4() {
+			channel = "ipv4"
+		}
 		config += fmt.Sprintf("protocol bgp from node { neighbor %s as 64513; %s { import all; export none; }; }\n",
 			a, channel)
 	}
@@ -64,11 +69,23 @@ func (h *host) addresses() []netip.Addr {
 
 func (h *host) bird(config string) {
 	bird := testenv.Program(h.T, "bird", "bird")
-	h.start("bird", bird, "-f", "-c", h.write("bird.conf", config), "-s", filepath.Join(h.dir, "bird.ctl"))
+	file := h.write("bird.conf", config)
+	h.start("bird", bird, "-f", "-c", file, "-s", filepath.Join(h.dir, "bird.ctl"))
+}
+
+// birdc runs a command of BIRD, and returns its output.
+func (h *host) birdc(words ...string) string {
+	h.Helper()
+	birdc := testenv.Program(h.T, "bird", "birdc")
+	socket := filepath.Join(h.dir, "bird.ctl")
+	args := append([]string{"-s", socket}, words...)
+	out, _ := h.try(exec.Command(birdc, args...))
+	return out
 }
 
 func (h *host) startBIRD() {
-	h.bird(h.example("anycast-bird.conf", "router id 192.0.2.2", "router id "+h.addresses()[0].String()))
+	routerID := h.addresses()[0].String()
+	h.bird(h.example("anycast-bird.conf", "router id 192.0.2.2", "router id "+routerID))
 }
 
 // startFRR starts the daemons. Each takes its part of the one file, as vtysh would give it to them. The longer hold
@@ -84,20 +101,22 @@ func (h *host) startFRR() {
 	uid, err := strconv.Atoi(who.Uid)
 	testenv.Must(h.T, err)
 	dir := filepath.Join(h.dir, "frr")
-	testenv.Must(h.T, errors.Join(os.Mkdir(dir, 0o755), os.Chown(dir, uid, -1)))
+	testenv.Must(h.T, os.Mkdir(dir, 0o755))
+	testenv.Must(h.T, os.Chown(dir, uid, -1))
 	for _, path := range programs {
 		name := filepath.Base(path)
+		file := "/dev/null"
+		if name == "bgpd" {
+			file = config
+		}
 		args := []string{
-			path, "-f", "/dev/null", "-P", "0",
+			path, "-f", file, "-P", "0",
 			"-i", filepath.Join(dir, name+".pid"),
 			"-z", filepath.Join(dir, "zserv"),
 			"--vty_socket", dir,
 			"--log", "stdout",
 		}
-		switch name {
-		case "bgpd":
-			args[2] = config
-		case "bfdd":
+		if name == "bfdd" {
 			args = append(args, "--bfdctl", filepath.Join(dir, "bfdd.sock"))
 		}
 		h.start(name, args...)
@@ -110,7 +129,8 @@ func (h *host) startFRR() {
 
 // tracker returns the keys of a tracker of the daemon on one host. All hosts see each other's processes.
 func (d daemon) tracker(h *host) string {
-	return fmt.Sprintf("process = %q, arguments = %q", d.process, filepath.Join(h.dir, strings.ToLower(d.name)+".conf"))
+	config := filepath.Join(h.dir, strings.ToLower(d.name)+".conf")
+	return fmt.Sprintf("process = %q, arguments = %q", d.process, config)
 }
 
 // trackersOf returns the key track of a packaged example, with its value.
@@ -122,11 +142,10 @@ func (s *site) trackersOf(name string) string {
 // startRouter.
 func (s *site) switchSessions(command string, numbers ...int) {
 	s.Helper()
-	birdc := testenv.Program(s.T, "bird", "birdc")
-	socket := filepath.Join(s.router.dir, "bird.ctl")
+	confirmation := command + "d" // "disabled" or "enabled"
 	for _, n := range numbers {
-		out, _ := s.router.try(exec.Command(birdc, "-s", socket, command, fmt.Sprint("bgp", n)))
-		if !strings.Contains(out, command+"d") {
+		out := s.router.birdc(command, fmt.Sprint("bgp", n))
+		if !strings.Contains(out, confirmation) {
 			s.Fatalf("birdc %s: %s", command, out)
 		}
 	}
@@ -144,15 +163,19 @@ func (s *site) routes() map[netip.Addr][]netip.Addr {
 	})
 	testenv.Must(s.T, err)
 	all := make(map[netip.Addr][]netip.Addr)
-	for _, r := range slicesx.Filter(list, func(r netlink.Route) bool { return r.Protocol == unix.RTPROT_BIRD }) {
+	for _, r := range list {
+		if r.Protocol != unix.RTPROT_BIRD {
+			continue
+		}
 		to, _ := netip.AddrFromSlice(r.Dst.IP)
+		to = to.Unmap()
 		gateways := slicesx.Map(r.MultiPath, func(hop *netlink.NexthopInfo) net.IP { return hop.Gw })
 		for _, gateway := range append(gateways, r.Gw) {
 			if a, ok := netip.AddrFromSlice(gateway); ok {
-				all[to.Unmap()] = append(all[to.Unmap()], a.Unmap())
+				all[to] = append(all[to], a.Unmap())
 			}
 		}
-		slices.SortFunc(all[to.Unmap()], netip.Addr.Compare)
+		slices.SortFunc(all[to], netip.Addr.Compare)
 	}
 	return all
 }
@@ -175,10 +198,10 @@ func (s *site) awaitRoutes(nodes ...*host) {
 // awaitSessions waits until the router has so many sessions of BGP, and of BFD.
 func (s *site) awaitSessions(n int) {
 	s.Helper()
-	for query, state := range map[string]string{"show protocols": "Established", "show bfd sessions": " Up "} {
+	upStates := map[string]string{"show protocols": "Established", "show bfd sessions": " Up "}
+	for query, state := range upStates {
 		s.router.await(query, func() (string, bool) {
-			birdc := testenv.Program(s.T, "bird", "birdc")
-			out, _ := s.router.try(exec.Command(birdc, "-s", filepath.Join(s.router.dir, "bird.ctl"), query))
+			out := s.router.birdc(query)
 			return out, strings.Count(out, state) == n
 		})
 	}
@@ -186,9 +209,12 @@ func (s *site) awaitSessions(n int) {
 
 // threeNodes returns three nodes, and starts BIRD on the router with sessions for them.
 func (s *site) threeNodes() (lvs1, lvs2, lvs3 *host) {
-	nodes := []*host{s.member("lvs1", 2), s.member("lvs2", 3), s.member("lvs3", 4)}
-	s.startRouter(slices.Concat(slicesx.Map(nodes, (*host).addresses)...)...)
-	return nodes[0], nodes[1], nodes[2]
+	lvs1 = s.member("lvs1", 2)
+	lvs2 = s.member("lvs2", 3)
+	lvs3 = s.member("lvs3", 4)
+	neighbours := slices.Concat(lvs1.addresses(), lvs2.addresses(), lvs3.addresses())
+	s.startRouter(neighbours...)
+	return lvs1, lvs2, lvs3
 }
 
 // startDaemons starts a routing daemon on each node, and waits for its sessions in both families.

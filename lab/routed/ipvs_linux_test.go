@@ -23,9 +23,14 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	s := newSite(t)
-	config := s.example("dr-anycast.toml", s.trackersOf("dr-anycast.toml"), "linger = '1m'",
-		`:80"`, `:80-81"`, `type = "tcp"`, `port = 80, every = "20s", timeout = "20s"`)
-	for _, h := range []*host{s.member("rs1", 11), s.member("rs2", 12)} {
+	config := s.example("dr-anycast.toml",
+		s.trackersOf("dr-anycast.toml"), "linger = '1m'",
+		`:80"`, `:80-81"`,
+		`type = "tcp"`, `port = 80, every = "20s", timeout = "20s"`,
+	)
+	rs1 := s.member("rs1", 11)
+	rs2 := s.member("rs2", 12)
+	for _, h := range []*host{rs1, rs2} {
 		h.write("haldir.toml", config)
 		h.command("realserver apply", 0)
 		h.serve()
@@ -45,7 +50,7 @@ func TestRouterFollowsDirectors(t *testing.T) {
 
 	changes := lvs3.watchAddresses()
 	lvs3.run(strings.Replace(config, "port = 80,", "port = 82, fall = 1,", 1))
-	lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because all real servers are down")
+	lvs3.awaitWithdrawnBecause("all real servers are down")
 	if seen := changes(); len(seen) > 0 {
 		t.Errorf("the node without real servers had addresses: %q", seen)
 	}
@@ -126,7 +131,11 @@ func (h *host) echo() {
 	testenv.Must(h.T, err)
 	h.Cleanup(func() { _ = listener.Close() })
 	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
 			go func() {
 				defer conn.Close()
 				_, _ = io.Copy(conn, conn) // the client notices an error
@@ -138,7 +147,8 @@ func (h *host) echo() {
 // connect opens so many connections to the echo servers at each address.
 func (s *site) connect(each int) (conns []net.Conn) {
 	for i := range each * len(vips) {
-		conn, err := s.dial("tcp", netip.AddrPortFrom(vips[i%len(vips)], 81))
+		vip := vips[i%len(vips)]
+		conn, err := s.dial("tcp", netip.AddrPortFrom(vip, 81))
 		testenv.Must(s.T, err)
 		s.Cleanup(func() { _ = conn.Close() })
 		conns = append(conns, conn)
@@ -164,9 +174,14 @@ func exchange(conns []net.Conn, size int) error {
 // lvs1, and its own errors to lvs2, which does not know the connections.
 func (s *site) wantErrorsThroughAnyDirector() {
 	routes := func(verb string) {
-		s.router.ip("route "+verb+" 203.0.113.10 via 192.0.2.3", "route "+verb+" 2001:db8:a::10 via 2001:db8::3",
-			"route "+verb+" 203.0.113.10 via 192.0.2.2 table 7", "route "+verb+" 2001:db8:a::10 via 2001:db8::2 table 7",
-			"route "+verb+" 198.51.100.7 dev wan mtu lock 1280", "route "+verb+" 2001:db8:c::7 dev wan mtu lock 1280")
+		s.router.ip(
+			"route "+verb+" 203.0.113.10 via 192.0.2.3",
+			"route "+verb+" 2001:db8:a::10 via 2001:db8::3",
+			"route "+verb+" 203.0.113.10 via 192.0.2.2 table 7",
+			"route "+verb+" 2001:db8:a::10 via 2001:db8::2 table 7",
+			"route "+verb+" 198.51.100.7 dev wan mtu lock 1280",
+			"route "+verb+" 2001:db8:c::7 dev wan mtu lock 1280",
+		)
 	}
 	routes("add")
 	s.router.ip("rule add from 198.51.100.7 lookup 7")
@@ -175,7 +190,8 @@ func (s *site) wantErrorsThroughAnyDirector() {
 	if out, status := s.router.try(addRule); status != 0 {
 		s.Fatal(out)
 	}
-	if err := exchange(s.connect(1), 5000); err != nil {
+	conns := s.connect(1)
+	if err := exchange(conns, 5000); err != nil {
 		s.Errorf("behind a smaller MTU: %v", err)
 	}
 	routes("del")

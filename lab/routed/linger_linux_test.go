@@ -3,7 +3,6 @@ package routed
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -39,7 +38,11 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"without the key":                 (*lingerPair).hasNoLinger,
 	}
 	for name, setup := range tests {
-		running.Go(func() { t.Run(name, func(t *testing.T) { setup(newSite(t).lingerPair()) }) })
+		subtest := func(t *testing.T) {
+			p := newSite(t).lingerPair()
+			setup(p)
+		}
+		running.Go(func() { t.Run(name, subtest) })
 	}
 	running.Wait()
 }
@@ -73,6 +76,7 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 // forgetNeighbours makes the router and the node one ask for their neighbours again, when the function use sends
 // packets. That node must not answer for the addresses, nor name them as the sender of its questions.
 func (p *lingerPair) forgetNeighbours(use func()) {
+	// @th,64,128 is the target address of a neighbour advertisement.
 	p.router.nft(`table bridge watch { counter claims {}; chain in { type filter hook prerouting priority 0;
 		iifname one arp saddr ip 203.0.113.10 counter name claims;
 		iifname one icmpv6 type nd-neighbor-advert @th,64,128 0x20010db8000a00000000000000000010 counter name claims; }; }`)
@@ -179,14 +183,15 @@ func (p *lingerPair) losesProcesses() {
 // kill kills one process of haldir, and waits for its replacement.
 func (h *host) kill(role supervisor.Role) {
 	h.Helper()
-	s := h.awaitVerdict("")
+	s := h.status()
 	pid := s.Process(role).PID
 	if pid <= 0 {
 		h.Fatalf("%s has no %s", h.name, role)
 	}
 	testenv.Must(h.T, syscall.Kill(pid, syscall.SIGKILL))
 	h.awaitStatus("a new "+string(role), func(s api.Status) bool {
-		return !slices.Contains([]int{0, pid}, s.Process(role).PID)
+		newPID := s.Process(role).PID
+		return newPID != 0 && newPID != pid
 	})
 }
 
@@ -241,7 +246,7 @@ func (p *lingerPair) hasNoLinger() {
 	p.two.sysctl("ipv4/conf/all/arp_ignore")
 	p.two.ip(fmt.Sprintf("address add %s/32 dev lo", vips[0]))
 	p.two.command("failback", 0)
-	p.wantReset(kept[1:])
+	p.wantReset(kept[1:]) // all but the connection to the address on lo
 	p.two.awaitNoTraces()
 	testenv.Await(p.T, "the server to see a socket close", func() bool { return server.aborted.Load() > 0 })
 	if server.open.Load() == 0 {
@@ -260,10 +265,16 @@ func TestLingerBesideIPVS(t *testing.T) {
 	real.talk(":82")
 	p.one.talk(anyAddress)
 	p.two.talk(anyAddress)
+	const service = `[[service]]
+name = 'web%d'
+listen = ['%s']
+forward = 'dr'
+stateless = true
+real = [{ address = '%s' }]
+`
 	keys := longLinger
 	for i, server := range []string{"192.0.2.11", "2001:db8::11"} {
-		keys += fmt.Sprintf("[[service]]\nname = 'web%d'\nlisten = ['%s']\nforward = 'dr'\nstateless = true\nreal = [{ address = '%s' }]\n",
-			i, netip.AddrPortFrom(vips[i], 82), server)
+		keys += fmt.Sprintf(service, i, netip.AddrPortFrom(vips[i], 82), server)
 	}
 	p.start(keys, keys)
 	old := p.clientsOf("one")
@@ -271,7 +282,9 @@ func TestLingerBesideIPVS(t *testing.T) {
 	p.one.command("failover", 0, "may finish on this node")
 	old.survive("the failover")
 	closeAll(p.open(talkPort, "two"))
-	testenv.Must(t, askAll(slices.Concat(balanced, p.open(82, "real"))))
+	recent := p.open(82, "real")
+	testenv.Must(t, askAll(balanced))
+	testenv.Must(t, askAll(recent))
 	old.finish()
 	p.one.awaitNoTraces()
 	p.two.awaitNoTraces()

@@ -69,17 +69,20 @@ func (h *host) awaitStatus(what string, met func(api.Status) bool) {
 	h.Helper()
 	h.await(what, func() (string, bool) {
 		s, err := h.api().Status(h.Context())
-		return fmt.Sprint(s.Pair.Text, s.Lingers, s.Relays, s.Problems, err), err == nil && met(s)
+		state := fmt.Sprint(s.Pair.Text, s.Lingers, s.Relays, s.Problems, err)
+		return state, err == nil && met(s)
 	})
 }
 
 // awaitRole waits until both routers of a node have a state, the host has followed, and the other node was heard.
 func (h *host) awaitRole(state string) {
 	h.Helper()
+	wantPresent := state == "master"
 	h.awaitStatus(state, func(s api.Status) bool {
 		for _, r := range s.Routers {
 			present := r.Addresses[0].Present
-			if r.State != state || present == nil || *present != (state == "master") {
+			hostFollowed := present != nil && *present == wantPresent
+			if r.State != state || !hostFollowed {
 				return false
 			}
 		}
@@ -98,7 +101,8 @@ func (h *host) awaitLingering(connections int) {
 // nft runs the program nft with a script, and returns its output.
 func (h *host) nft(script string) string {
 	h.Helper()
-	out, status := h.try(exec.Command(testenv.Program(h.T, "root", "nft"), script))
+	nft := testenv.Program(h.T, "root", "nft")
+	out, status := h.try(exec.Command(nft, script))
 	if status != 0 {
 		h.Fatalf("%s: nft %s: %s", h.name, script, out)
 	}
@@ -137,7 +141,11 @@ func (h *host) talk(addresses ...string) *talker {
 		testenv.Must(h.T, err)
 		h.Cleanup(func() { _ = listener.Close() })
 		go func() {
-			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			for {
+				conn, err := listener.Accept()
+				if err != nil {
+					return
+				}
 				t.open.Add(1)
 				go t.answer(conn, h.name)
 			}
@@ -261,7 +269,9 @@ func (c *clients) survive(what string) {
 // finish checks that no request has failed, and closes the connections.
 func (c *clients) finish() {
 	c.Helper()
-	testenv.Must(c.T, errors.Join(c.stop(), askAll(c.busy), askAll(c.idle)))
+	testenv.Must(c.T, c.stop())
+	testenv.Must(c.T, askAll(c.busy))
+	testenv.Must(c.T, askAll(c.idle))
 	closeAll(c.busy)
 	closeAll(c.idle)
 }
@@ -291,7 +301,8 @@ func (s *site) keepConnecting() (finish func()) {
 func (s *site) wantReset(all []conversation) {
 	s.Helper()
 	for _, c := range all {
-		testenv.Must(s.T, c.SetDeadline(time.Now().Add(testenv.Patience/2)))
+		deadline := time.Now().Add(testenv.Patience / 2)
+		testenv.Must(s.T, c.SetDeadline(deadline))
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			s.Errorf("the idle connection to %s: %v, want a reset", c.RemoteAddr(), err)
 		}

@@ -64,7 +64,8 @@ func buildSite(t *testing.T) *site {
 	s := &site{T: t, dir: dir, haldir: os.Getenv("HALDIR_BINARY")}
 	if s.haldir == "" {
 		s.haldir = filepath.Join(dir, "haldir")
-		if out, err := exec.Command("go", "build", "-o", s.haldir, "../../cmd/haldir").CombinedOutput(); err != nil {
+		build := exec.Command("go", "build", "-o", s.haldir, "../../cmd/haldir")
+		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("building haldir: %v\n%s", err, out)
 		}
 	}
@@ -82,7 +83,14 @@ func buildSite(t *testing.T) *site {
 }
 
 func (s *site) host(name string, number int) *host {
-	h := &host{testenv.NewNetns(s.T), s, name, filepath.Join(s.dir, name), number, make(map[string]*program)}
+	h := &host{
+		Netns:    testenv.NewNetns(s.T),
+		site:     s,
+		name:     name,
+		dir:      filepath.Join(s.dir, name),
+		number:   number,
+		programs: make(map[string]*program),
+	}
 	testenv.Must(s.T, os.Mkdir(h.dir, 0o755))
 	h.Do(s.T, func() {
 		paths := []string{
@@ -162,7 +170,7 @@ func (h *host) start(name string, argv ...string) {
 	cmd.Stdout, cmd.Stderr = log, log
 	h.Do(h.T, func() { err = cmd.Start() })
 	testenv.Must(h.T, err)
-	p := &program{cmd.Process, make(chan struct{})}
+	p := &program{Process: cmd.Process, ended: make(chan struct{})}
 	go func() {
 		_ = cmd.Wait() // tests end most programs by a signal
 		close(p.ended)
@@ -171,7 +179,8 @@ func (h *host) start(name string, argv ...string) {
 	h.Cleanup(func() {
 		if h.Failed() {
 			text, _ := os.ReadFile(log.Name())
-			h.Logf("%s on %s:\n%s", name, h.name, text[max(0, len(text)-3000):])
+			tailStart := max(0, len(text)-3000)
+			h.Logf("%s on %s:\n%s", name, h.name, text[tailStart:])
 		}
 		p.killAll()
 	})
@@ -183,11 +192,13 @@ func (p *program) killAll() {
 		return
 	}
 	var children []int
+	parentLine := fmt.Sprintf("\nPPid:\t%d\n", p.Pid)
 	others, _ := filepath.Glob("/proc/[0-9]*/status")
 	for _, path := range others {
 		text, _ := os.ReadFile(path)
-		if strings.Contains(string(text), fmt.Sprintf("\nPPid:\t%d\n", p.Pid)) {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+		if strings.Contains(string(text), parentLine) {
+			folder := filepath.Dir(path)
+			pid, _ := strconv.Atoi(filepath.Base(folder))
 			children = append(children, pid)
 		}
 	}
@@ -216,7 +227,8 @@ func (h *host) awaitEnd(name string) {
 // await waits until a function reports success. It is for conditions that are expensive to read.
 func (h *host) await(what string, met func() (state string, ok bool)) {
 	h.Helper()
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		looked := time.Now()
 		state, ok := met()
 		if ok {
@@ -225,7 +237,8 @@ func (h *host) await(what string, met func() (state string, ok bool)) {
 		if time.Since(began) > testenv.Patience {
 			h.Fatalf("%s: waited in vain for %s: %s", h.name, what, state)
 		}
-		<-time.After(max(50*time.Millisecond, retry.PollPause(time.Since(looked), time.Since(began))))
+		pause := retry.PollPause(time.Since(looked), time.Since(began))
+		<-time.After(max(50*time.Millisecond, pause))
 	}
 }
 
@@ -246,7 +259,8 @@ func (s *site) example(name string, replacements ...string) string {
 
 // run starts haldir with a configuration.
 func (h *host) run(config string) {
-	h.start("haldir", h.haldir, "run", "--uptime", "1h", "--node", h.name, "-c", h.write("haldir.toml", config),
+	file := h.write("haldir.toml", config)
+	h.start("haldir", h.haldir, "run", "--uptime", "1h", "--node", h.name, "-c", file,
 		"--run-dir", h.dir, "--state-dir", filepath.Join(h.dir, "state"))
 }
 
@@ -258,7 +272,8 @@ func (h *host) command(line string, wantStatus int, wants ...string) {
 		args = append(args, "-c", filepath.Join(h.dir, "haldir.toml"))
 	}
 	out, status := h.try(exec.Command(h.haldir, args...))
-	if status != wantStatus || slices.ContainsFunc(wants, func(want string) bool { return !strings.Contains(out, want) }) {
+	missing := func(want string) bool { return !strings.Contains(out, want) }
+	if status != wantStatus || slices.ContainsFunc(wants, missing) {
 		h.Errorf("%s: haldir %s ends with %d, want %d and %q:\n%s", h.name, line, status, wantStatus, wants, out)
 	}
 }
@@ -271,9 +286,23 @@ func (h *host) awaitVerdict(beginning string) (s api.Status) {
 	h.await(beginning, func() (string, bool) {
 		var err error
 		s, err = h.api().Status(h.Context())
-		return fmt.Sprint(s.Pair.Text, s.Problems, err), err == nil && strings.HasPrefix(s.Pair.Text, beginning)
+		state := fmt.Sprint(s.Pair.Text, s.Problems, err)
+		return state, err == nil && strings.HasPrefix(s.Pair.Text, beginning)
 	})
 	return s
+}
+
+// status waits until the node answers, and returns its status.
+func (h *host) status() api.Status {
+	h.Helper()
+	const anyVerdict = ""
+	return h.awaitVerdict(anyVerdict)
+}
+
+// awaitWithdrawnBecause waits until the node reports that it offers neither address, and its reason begins with a text.
+func (h *host) awaitWithdrawnBecause(reason string) {
+	h.Helper()
+	h.awaitVerdict("Withdrawn: " + h.name + " does not offer 203.0.113.10 and 2001:db8:a::10, because " + reason)
 }
 
 // awaitWell waits for a verdict without problems.
@@ -288,9 +317,9 @@ func (h *host) awaitWell(beginning string) {
 // upgrade replaces all processes, and waits for the new ones.
 func (h *host) upgrade() {
 	h.Helper()
-	before := h.awaitVerdict("")
+	before := h.status()
 	h.command("upgrade", 0)
-	after := h.awaitVerdict("")
+	after := h.status()
 	if after.Process(supervisor.Director).PID == before.Process(supervisor.Director).PID {
 		h.Errorf("the upgrade of %s has not replaced the director process", h.name)
 	}
@@ -380,7 +409,8 @@ func (r *requests) loseNone(what string) {
 	testenv.Await(r.T, "requests", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return len(r.lost) > 0 || min(r.ended[vips[0]], r.ended[vips[1]]) >= r.enough
+		fewest := min(r.ended[vips[0]], r.ended[vips[1]])
+		return len(r.lost) > 0 || fewest >= r.enough
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
