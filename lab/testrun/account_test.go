@@ -31,7 +31,8 @@ const said = `
 
 func scan(t *testing.T, text string) *testjson.Execution {
 	t.Helper()
-	e, err := testjson.ScanTestOutput(testjson.ScanConfig{Stdout: strings.NewReader(strings.TrimSpace(text))})
+	output := strings.NewReader(strings.TrimSpace(text))
+	e, err := testjson.ScanTestOutput(testjson.ScanConfig{Stdout: output})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,11 +42,17 @@ func scan(t *testing.T, text string) *testjson.Execution {
 func TestOutcomesIgnoreSubtests(t *testing.T) {
 	e := scan(t, said+`{"Action":"output","Package":"p","Output":"FAIL\n"}
 {"Action":"fail","Package":"p"}`)
-	want := outcomes{{"p", "TestLong"}: leftToTestAll, {"p", "TestLacks"}: skipped, {"p", "TestLacksAPart"}: passed, {"p", "TestFails"}: failed}
+	want := outcomes{
+		{"p", "TestLong"}:       leftToTestAll,
+		{"p", "TestLacks"}:      skipped,
+		{"p", "TestLacksAPart"}: passed,
+		{"p", "TestFails"}:      failed,
+	}
 	if diff := cmp.Diff(want, outcomesOf(e)); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)
 	}
-	if diff := cmp.Diff([]name{{"p", "TestLacks"}, {"p", "TestLacksAPart"}}, skippedTests(e), cmp.AllowUnexported(name{})); diff != "" {
+	wantSkipped := []name{{"p", "TestLacks"}, {"p", "TestLacksAPart"}}
+	if diff := cmp.Diff(wantSkipped, skippedTests(e), cmp.AllowUnexported(name{})); diff != "" {
 		t.Errorf("unexpected tests for the guest (-want +got)\n%s", diff)
 	}
 }
@@ -54,14 +61,21 @@ func TestAPackageThatCrashesHasFailed(t *testing.T) {
 	for _, status := range []string{"exit status 2", "signal: killed", "FAIL p [build failed]"} {
 		e := scan(t, `{"Action":"output","Package":"p","Output":"`+status+`\n"}
 {"Action":"fail","Package":"p"}`)
-		if diff := cmp.Diff(outcomes{{"p", ""}: failed}, outcomesOf(e)); diff != "" {
+		if diff := cmp.Diff(outcomes{{pkg: "p"}: failed}, outcomesOf(e)); diff != "" {
 			t.Errorf("%s: unexpected outcomes (-want +got)\n%s", status, diff)
 		}
 	}
 }
 
 func TestTheLastLineCountsEachTestOnce(t *testing.T) {
-	here := outcomes{{"p", "A"}: passed, {"p", "B"}: skipped, {"p", "C"}: skipped, {"p", "D"}: flaky, {"p", "E"}: failed, {"p", "F"}: leftToTestAll}
+	here := outcomes{
+		{"p", "A"}: passed,
+		{"p", "B"}: skipped,
+		{"p", "C"}: skipped,
+		{"p", "D"}: flaky,
+		{"p", "E"}: failed,
+		{"p", "F"}: leftToTestAll,
+	}
 	here.merge(outcomes{{"p", "B"}: passed, {"p", "A"}: skipped})
 	var out bytes.Buffer
 	here.summary(&out)
@@ -78,17 +92,22 @@ FAILED p E
 }
 
 func TestRepetitionOfAPackageHasTheSameTests(t *testing.T) {
-	tests := []name{{"p", "A"}, {"p", "B"}, {"q", "C"}}
-	for _, test := range []struct {
+	wholePackage := name{pkg: "p"}
+	a := name{"p", "A"}
+	b := name{"p", "B"}
+	all := []name{a, b, {"q", "C"}}
+	tests := []struct {
 		failed name
 		tests  []name
 		want   []name
 	}{
-		{name{"p", ""}, tests, tests[:2]},
-		{name{"p", "B"}, tests, tests[1:2]},
-		{name{"p", ""}, nil, []name{{"p", ""}}},
-	} {
-		if diff := cmp.Diff(test.want, test.failed.toRepeat(test.tests), cmp.AllowUnexported(name{})); diff != "" {
+		{failed: wholePackage, tests: all, want: []name{a, b}},
+		{failed: b, tests: all, want: []name{b}},
+		{failed: wholePackage, tests: nil, want: []name{wholePackage}},
+	}
+	for _, test := range tests {
+		got := test.failed.toRepeat(test.tests)
+		if diff := cmp.Diff(test.want, got, cmp.AllowUnexported(name{})); diff != "" {
 			t.Errorf("%q among %v: unexpected tests (-want +got)\n%s", test.failed, test.tests, diff)
 		}
 	}
@@ -104,7 +123,11 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	const pkg = "github.com/haldir-lb/haldir/lab/testrun/testdata/story"
-	want := outcomes{{pkg, "TestFailsOnce"}: flaky, {pkg, "TestFails"}: failed, {pkg, "TestPasses"}: passed}
+	want := outcomes{
+		{pkg, "TestFailsOnce"}: flaky,
+		{pkg, "TestFails"}:     failed,
+		{pkg, "TestPasses"}:    passed,
+	}
 	if diff := cmp.Diff(want, r.found); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, &out)
 	}
@@ -117,9 +140,25 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 }
 
 func TestRepeatedPackageIncludesItsFailedTests(t *testing.T) {
-	found := outcomes{{"p", ""}: failed, {"p", "A"}: failed, {"p", "B"}: passed, {"q", "C"}: failed}
-	found.mergeRepetition(name{"p", ""}, outcomes{{"p", "A"}: passed, {"p", "B"}: passed, {"p", "D"}: passed})
-	want := outcomes{{"p", ""}: flaky, {"p", "A"}: flaky, {"p", "B"}: passed, {"p", "D"}: passed, {"q", "C"}: failed}
+	found := outcomes{
+		{pkg: "p"}: failed,
+		{"p", "A"}: failed,
+		{"p", "B"}: passed,
+		{"q", "C"}: failed,
+	}
+	repetition := outcomes{
+		{"p", "A"}: passed,
+		{"p", "B"}: passed,
+		{"p", "D"}: passed,
+	}
+	found.mergeRepetition(name{pkg: "p"}, repetition)
+	want := outcomes{
+		{pkg: "p"}: flaky,
+		{"p", "A"}: flaky,
+		{"p", "B"}: passed,
+		{"p", "D"}: passed,
+		{"q", "C"}: failed,
+	}
 	if diff := cmp.Diff(want, found); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)
 	}

@@ -151,7 +151,8 @@ func byPackage(tests []name) [][]name {
 		if i == 0 || tests[i-1].pkg != t.pkg {
 			groups = append(groups, nil)
 		}
-		groups[len(groups)-1] = append(groups[len(groups)-1], t)
+		last := len(groups) - 1
+		groups[last] = append(groups[last], t)
 	}
 	return groups
 }

@@ -20,7 +20,7 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 	var events, printed bytes.Buffer
 	c := &converter{ctx: t.Context(), program: strings.TrimSpace(string(test2json)), events: &events}
 	var guests [][]string
-	err = c.follow([]guest.Step{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}, func(steps []guest.Step) ([]guest.Result, error) {
+	runGuest := func(steps []guest.Step) ([]guest.Result, error) {
 		var names []string
 		for _, s := range steps {
 			names = append(names, s.Name)
@@ -36,15 +36,25 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 			c.end(guest.Result{Name: s.Name})
 		}
 		return nil, nil
-	}, func(format string, args ...any) { fmt.Fprintf(&printed, format, args...) })
+	}
+	printf := func(format string, args ...any) { fmt.Fprintf(&printed, format, args...) }
+	steps := []guest.Step{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}
+	err = c.follow(steps, runGuest, printf)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff([][]string{{"a", "b", "c", "d"}, {"c", "d"}}, guests); diff != "" {
 		t.Errorf("unexpected packages in the guests (-want +got)\n%s", diff)
 	}
-	want := outcomes{{"a", "TestOne"}: passed, {"b", "TestOne"}: failed, {"b", ""}: failed, {"c", "TestOne"}: passed, {"d", "TestOne"}: passed}
-	if diff := cmp.Diff(want, outcomesOf(scan(t, events.String()))); diff != "" {
+	want := outcomes{
+		{"a", "TestOne"}: passed,
+		{"b", "TestOne"}: failed,
+		{pkg: "b"}:       failed,
+		{"c", "TestOne"}: passed,
+		{"d", "TestOne"}: passed,
+	}
+	e := scan(t, events.String())
+	if diff := cmp.Diff(want, outcomesOf(e)); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)
 	}
 	if !strings.Contains(printed.String(), guest.ErrHung.Error()) {
@@ -54,7 +64,8 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 
 func TestGuestThatRunsNothingIsAnError(t *testing.T) {
 	c := &converter{ctx: t.Context()}
-	err := c.follow([]guest.Step{{Name: "a"}}, func([]guest.Step) ([]guest.Result, error) { return nil, guest.ErrBoot }, t.Logf)
+	neverBoots := func([]guest.Step) ([]guest.Result, error) { return nil, guest.ErrBoot }
+	err := c.follow([]guest.Step{{Name: "a"}}, neverBoots, t.Logf)
 	if err != guest.ErrBoot {
 		t.Errorf("follow = %v, want ErrBoot", err)
 	}

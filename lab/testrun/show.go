@@ -31,7 +31,10 @@ func (s show) Event(event testjson.TestEvent, e *testjson.Execution) error {
 	}
 	pkg := e.Package(event.Package)
 	packageFailed := event.PackageEvent() && event.Action == testjson.ActionFail
-	if packageFailed && (endedEarly(pkg) || len(pkg.Failed) == 0) {
+	if !packageFailed {
+		return s.Format(event, e)
+	}
+	if endedEarly(pkg) || len(pkg.Failed) == 0 {
 		s.printf("%s", strings.Join(packageLog(pkg), ""))
 	}
 	return s.Format(event, e)
