@@ -27,11 +27,13 @@ func TestMarkWaitsForPendingRequests(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				now := time.Now()
 				s := ledger.New("udp", now, time.Second)
-				seq := s.Sent(0, 0, 0)
+				const at, late, skipped = 0, 0, 0
+				seq := s.Sent(at, late, skipped)
 				if test.answered != 0 {
 					time.AfterFunc(test.answered, func() { s.Done(seq, time.Since(now), ledger.Answered, "a", 0) })
 				}
-				if err := (&Client{streams: []*ledger.Ledger{s}}).Mark(t.Context(), "next"); err != nil {
+				client := &Client{streams: []*ledger.Ledger{s}}
+				if err := client.Mark(t.Context(), "next"); err != nil {
 					t.Error(err)
 				}
 				got := time.Since(now)
@@ -51,7 +53,11 @@ func TestClientConnectsToTheTargetsInTCP(t *testing.T) {
 	}
 	defer func() { _ = listener.Close() }()
 	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
 			greet(conn, "a")
 			_ = conn.Close()
 		}
@@ -68,7 +74,8 @@ func TestClientConnectsToTheTargetsInTCP(t *testing.T) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
-	if err := client.Until(ctx, "tcp", "an answer", func(tick Tick) bool { return tick.Answered["a"] > 0 }); err != nil {
+	answered := func(tick Tick) bool { return tick.Answered["a"] > 0 }
+	if err := client.Until(ctx, "tcp", "an answer", answered); err != nil {
 		t.Error(err)
 	}
 }

@@ -22,7 +22,8 @@ func TestDelayedResponderLosesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client, err := net.Dial("udp", fmt.Sprintf("127.0.0.1:%d", bound.(*unix.SockaddrInet4).Port))
+	port := bound.(*unix.SockaddrInet4).Port
+	client, err := net.Dial("udp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		t.Fatal(err)
 	}
