@@ -21,7 +21,7 @@ func BenchmarkAsked(b *testing.B) {
 		lost := map[string]uint64{}
 		n := drills(50)
 		both(b, func(haldir, keepalived string) {
-			p := newPair(b, 100*time.Millisecond, true, haldir, keepalived)
+			p := newPair(b, 100*time.Millisecond, withPreemption, haldir, keepalived)
 			end := p.forgetful()
 			for i := range n {
 				p.handOverAndBack(i)
@@ -40,8 +40,8 @@ func BenchmarkAsked(b *testing.B) {
 		result := func(program string) string {
 			return fmt.Sprintf("%d of %d; %d", clean[program], n, lost[program])
 		}
-		record(fmt.Sprintf("return of a better master while a neighbour asks every %v: without loss; lost", forgetEvery), "",
-			result("haldir"), result("keepalived"), "-")
+		title := fmt.Sprintf("return of a better master while a neighbour asks every %v: without loss; lost", forgetEvery)
+		record(title, "", result("haldir"), result("keepalived"), "-")
 	}
 }
 

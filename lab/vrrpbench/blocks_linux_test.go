@@ -58,7 +58,7 @@ func compareSizes(b *testing.B, what string, count int, text func(count, variant
 
 // measureJobs returns the processor time of a check, of a start, and of a reload with the changed text.
 func measureJobs(b *testing.B, haldir, text, changed string) map[string]time.Duration {
-	m := newMany(b, 1, 1, time.Second)
+	m := newSingle(b, time.Second)
 	conf := filepath.Join(m.dir, "haldir.toml")
 	runDir := filepath.Join(m.dir, "a")
 	run := func(arguments ...string) (cpu time.Duration, err error) {

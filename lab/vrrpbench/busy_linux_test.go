@@ -50,7 +50,7 @@ func busyMachine(b *testing.B, routers int) {
 	for b.Loop() {
 		measure := func(start func(m *many) *program) string {
 			m := newMany(b, routers, 1, interval)
-			w := listen(b, m.b, 1, interval)
+			w := listen(b, m.b, m.links, interval)
 			p := start(m)
 			w.all(routers)
 			during(8 * time.Second)

@@ -3,6 +3,7 @@ package vrrpbench
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,13 +37,13 @@ func BenchmarkKubernetesNode(b *testing.B) {
 // compareAmong measures both programs. It calls fill in the network namespace of each node.
 func compareAmong(b *testing.B, crowd string, fill func(*testing.B)) {
 	haldir, keepalived := needs(b)
-	m := newMany(b, 1, 1, 100*time.Millisecond)
+	m := newSingle(b, 100*time.Millisecond)
 	m.a.Do(b, func() { fill(b) })
 	m.b.Do(b, func() { fill(b) })
 	m.extra = `routes = ["198.51.100.0/24 via 10.0.0.9 dev link0"]`
 	h := m.beside(func(node string) *program { return m.haldir(haldir, node) })
 
-	m = newMany(b, 1, 1, 100*time.Millisecond)
+	m = newSingle(b, 100*time.Millisecond)
 	m.a.Do(b, func() { fill(b) })
 	m.b.Do(b, func() { fill(b) })
 	m.extra = "virtual_routes {\n 198.51.100.0/24 via 10.0.0.9 dev link0\n }"
@@ -61,7 +62,8 @@ func compareAmong(b *testing.B, crowd string, fill func(*testing.B)) {
 func addRoutes(b *testing.B) {
 	var batch strings.Builder
 	for i := range 200_000 {
-		fmt.Fprintf(&batch, "route add %d.%d.%d.0/24 via 10.0.0.9 proto bird\n", 11+i>>16, i>>8&255, i&255)
+		network := netip.AddrFrom4([4]byte{11 + byte(i>>16), byte(i >> 8), byte(i), 0})
+		fmt.Fprintf(&batch, "route add %s/24 via 10.0.0.9 proto bird\n", network)
 	}
 	feed(b, batch.String(), "ip", "-batch", "-")
 }
@@ -159,7 +161,7 @@ func BenchmarkProxyExample(b *testing.B) {
 	const proxy = "frontend web\n mode http\n timeout client 5s\n bind :80\n http-request return status 200\n"
 	for b.Loop() {
 		for _, others := range []int{300, 3000} {
-			m := newMany(b, 1, 1, 100*time.Millisecond)
+			m := newSingle(b, 100*time.Millisecond)
 			m.a.Do(b, func() { testenv.Must(b, testenv.SetUp("lo")) })
 			crowd := begin(b, m.inside("a"), m.logPath("crowd"), "sh", "-c",
 				`for i in $(seq $0); do sleep 3600 & done; wait`, fmt.Sprint(others))
@@ -168,11 +170,14 @@ func BenchmarkProxyExample(b *testing.B) {
 			m.write(proxyFile, proxy)
 			server := begin(b, m.inside("a"), m.logPath("haproxy"), haproxy, "-f", proxyFile)
 			adverts := listen(b, m.b, m.links, m.interval)
-			node := m.haldirWith(haldir, "a", strings.NewReplacer("eth0", linkName(0), "web1", "a").Replace(string(example)))
+			names := strings.NewReplacer("eth0", linkName(0), "web1", "a")
+			config := names.Replace(string(example))
+			node := m.haldirWith(haldir, "a", config)
 			adverts.all(m.count)
 			during(span(15 * time.Second)) // let the start and the announcements finish
-			idle := fmt.Sprintf("%.2f", node.load(span(30*time.Second)))
-			record(fmt.Sprintf("the proxy example among %d processes: CPU", others), "% of a core", idle, "-", "at most 1.5")
+			idle := node.load(span(30 * time.Second))
+			title := fmt.Sprintf("the proxy example among %d processes: CPU", others)
+			record(title, "% of a core", fmt.Sprintf("%.2f", idle), "-", "at most 1.5")
 			node.stop()
 			server.kill()
 			crowd.kill()

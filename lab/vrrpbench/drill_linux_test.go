@@ -23,7 +23,7 @@ var intervals = []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, t
 func both(b *testing.B, drill func(haldir, keepalived string)) {
 	b.Helper()
 	haldir, keepalived := needs(b)
-	drill(haldir, "")
+	drill(haldir, noKeepalived)
 	drill(haldir, keepalived)
 }
 
@@ -45,7 +45,7 @@ func BenchmarkHostDeath(b *testing.B) {
 			for b.Loop() {
 				outages := map[string][]time.Duration{}
 				both(b, func(haldir, keepalived string) {
-					p := newPair(b, interval, false, haldir, keepalived)
+					p := newPair(b, interval, withoutPreemption, haldir, keepalived)
 					outages[p.of()] = p.deaths(count(interval, 50))
 				})
 				required := "no longer than keepalived"
@@ -64,7 +64,9 @@ func BenchmarkHostDeath(b *testing.B) {
 // byTimers returns the longest outage that the VRRP timers allow after the death of the master,
 // plus 5 ms for everything else.
 func byTimers(interval time.Duration) time.Duration {
-	return 3*interval + 6*interval/256 + 5*time.Millisecond
+	const backupPriority = 250
+	skew := (256 - backupPriority) * interval / 256
+	return 3*interval + skew + 5*time.Millisecond
 }
 
 // deaths lets the master die n times, on alternate nodes, and returns the outages.
@@ -84,7 +86,8 @@ func (p *pair) deaths(n int) (outages []time.Duration) {
 // death lets the master die for the i-th time, and returns when the other node served.
 func (p *pair) death(i int) (served time.Time) {
 	p.Helper()
-	master, backup := i%2, (i+1)%2
+	master := i % 2
+	backup := 1 - master
 	p.mark(fmt.Sprint("death ", i))
 	p.advert(backup)
 	during(phase(i, p.Spec.Lab.Interval))
@@ -150,7 +153,7 @@ func BenchmarkProcessDeath(b *testing.B) {
 }
 
 func killOne(b *testing.B, interval time.Duration, haldir string, role supervisor.Role) {
-	p := newPair(b, interval, true, haldir, "")
+	p := newPair(b, interval, withPreemption, haldir, noKeepalived)
 	conflicts := p.watchOwners()
 	before, err := p.nodes[0].AwaitState(p.ctx, "master")
 	p.must(err)
@@ -241,12 +244,13 @@ func killKeepalived(b *testing.B, interval time.Duration, haldir, keepalived str
 	shared := 0
 	n := count(interval, 10)
 	for i := range n {
-		p := newPair(b, interval, true, haldir, keepalived)
+		p := newPair(b, interval, withPreemption, haldir, keepalived)
 		conflicts := p.watchOwners()
 		p.mark("kill")
 		p.advert(1)
 		during(phase(i, interval))
-		p.must(syscall.Kill(keepalivedChild(b, p.keepalivedConf(0)), syscall.SIGKILL))
+		child := keepalivedChild(b, p.keepalivedConf(0))
+		p.must(syscall.Kill(child, syscall.SIGKILL))
 		during(5 * interval) // longer than a backup waits
 		p.servedBy(0)
 		shared += len(conflicts())

@@ -25,7 +25,8 @@ const floodRate = 100_000
 // malformed adverts of its own VRID, and with both.
 func BenchmarkFlood(b *testing.B) {
 	haldir, keepalived := needs(b)
-	const routers, interval = 20, 100 * time.Millisecond
+	const routers = 20
+	const interval = 100 * time.Millisecond
 	for b.Loop() {
 		for _, kind := range []string{"foreign", "malformed", "mixed"} {
 			m := newMany(b, routers, 1, interval)
@@ -53,7 +54,7 @@ type flooded struct {
 // flood measures one program. socket is the path of its API, or empty.
 func (m *many) flood(kind string, start func() *program, socket string) (f flooded) {
 	m.Helper()
-	w := listen(m.B, m.b, 1, m.interval)
+	w := listen(m.B, m.b, m.links, m.interval)
 	p := start()
 	w.all(m.count)
 	during(8 * time.Second)
@@ -65,7 +66,8 @@ func (m *many) flood(kind string, start func() *program, socket string) (f flood
 	stop := m.send(m.packets(kind))
 	during(span(10 * time.Second))
 	took := time.Since(since).Seconds()
-	f.rate = float64(stop()) / took
+	sent := stop()
+	f.rate = float64(sent) / took
 	f.cpu = 100 * (p.cpu() - cpu).Seconds() / took
 	f.late = lateness(w.late())
 	f.memory = fmt.Sprintf("%.1f, %.1f", before, p.pss())
@@ -172,8 +174,10 @@ func (m *many) send(packets [][]byte) (stop func() uint64) {
 	})
 	const together = 200
 	batch := make([]ipv4.Message, together)
+	group := &net.IPAddr{IP: vrrp.Group.AsSlice()}
 	for i := range batch {
-		batch[i] = ipv4.Message{Buffers: [][]byte{packets[i%len(packets)]}, Addr: &net.IPAddr{IP: vrrp.Group.AsSlice()}}
+		packet := packets[i%len(packets)]
+		batch[i] = ipv4.Message{Buffers: [][]byte{packet}, Addr: group}
 	}
 	var sent atomic.Uint64
 	ctx, cancel := context.WithCancel(context.Background())
@@ -181,9 +185,11 @@ func (m *many) send(packets [][]byte) (stop func() uint64) {
 	go func() {
 		defer close(done)
 		defer conn.Close()
-		for began := time.Now(); ctx.Err() == nil; {
+		began := time.Now()
+		for ctx.Err() == nil {
 			// Send all packets that are due, as far as the machine can.
-			for due := time.Since(began).Seconds() * floodRate; float64(sent.Load()) < due && ctx.Err() == nil; {
+			due := time.Since(began).Seconds() * floodRate
+			for float64(sent.Load()) < due && ctx.Err() == nil {
 				n, err := conn.WriteBatch(batch, 0)
 				if err != nil && ctx.Err() == nil {
 					m.Error(err)

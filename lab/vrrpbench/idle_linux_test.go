@@ -13,10 +13,10 @@ func BenchmarkIdle(b *testing.B) {
 	for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
 		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
-				h := newMany(b, 1, 1, interval)
-				k := newMany(b, 1, 1, interval)
-				atH := listen(b, h.b, 1, interval)
-				atK := listen(b, k.b, 1, interval)
+				h := newSingle(b, interval)
+				k := newSingle(b, interval)
+				atH := listen(b, h.b, h.links, interval)
+				atK := listen(b, k.b, k.links, interval)
 				masters := [2]*program{h.haldir(haldir, "a"), k.keepalived(keepalived, "a")}
 				atH.all(1)
 				atK.all(1)
@@ -42,8 +42,14 @@ func meter(nodes [2]*program) func(name string) {
 		row := func(what, unit, format string, value func(i int) float64) {
 			record(name+": "+what, unit, fmt.Sprintf(format, value(0)), fmt.Sprintf(format, value(1)), "-")
 		}
-		row("wake-ups", "a second", "%.0f", func(i int) float64 { return float64(nodes[i].wakeUps()-wakeUps[i]) / seconds })
-		row("CPU", "% of a core", "%.2f", func(i int) float64 { return 100 * (nodes[i].cpu() - cpu[i]).Seconds() / seconds })
+		row("wake-ups", "a second", "%.0f", func(i int) float64 {
+			count := nodes[i].wakeUps() - wakeUps[i]
+			return float64(count) / seconds
+		})
+		row("CPU", "% of a core", "%.2f", func(i int) float64 {
+			used := nodes[i].cpu() - cpu[i]
+			return 100 * used.Seconds() / seconds
+		})
 		row("memory (PSS)", "MB", "%.1f", func(i int) float64 { return nodes[i].pss() })
 		row("of that, not backed by files", "MB", "%.1f", func(i int) float64 { return nodes[i].memory("Pss_Anon") })
 	}

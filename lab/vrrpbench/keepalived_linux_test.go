@@ -30,7 +30,8 @@ func keepalivedGlobals(node string, more ...string) string {
 func beginKeepalived(b *testing.B, inside func(func()), log, binary, conf string) *program {
 	b.Helper()
 	arguments := testenv.KeepalivedArguments(testenv.KeepalivedVRRP, conf)
-	return begin(b, inside, log, append([]string{binary}, arguments...)...)
+	argv := append([]string{binary}, arguments...)
+	return begin(b, inside, log, argv...)
 }
 
 // keepalivedChild returns the ID of the VRRP process of the keepalived with the configuration in the file conf.

@@ -86,7 +86,9 @@ func quantile(all []time.Duration) func(float64) time.Duration {
 		if len(sorted) == 0 {
 			return 0
 		}
-		return sorted[min(len(sorted)-1, int(q*float64(len(sorted))))]
+		rank := int(q * float64(len(sorted)))
+		last := len(sorted) - 1
+		return sorted[min(rank, last)]
 	}
 }
 

@@ -18,7 +18,11 @@ type figures struct {
 // with one address each, on a master and a backup.
 func BenchmarkManyRouters(b *testing.B) {
 	haldir, keepalived := needs(b)
-	for _, size := range []struct{ count, links int }{{255, 1}, {1000, 4}} {
+	sizes := []struct{ count, links int }{
+		{count: 255, links: 1},
+		{count: 1000, links: 4},
+	}
+	for _, size := range sizes {
 		for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
 			name := fmt.Sprintf("%d at %v", size.count, interval)
 			b.Run(name, func(b *testing.B) {
@@ -40,7 +44,8 @@ func (m *many) measure(start func(node string) *program) (f figures) {
 	atA := listen(m.B, m.a, m.links, m.interval)
 	began := time.Now()
 	a := start("a")
-	f.start = atB.all(m.count).Sub(began)
+	allOnA := atB.all(m.count)
+	f.start = allOnA.Sub(began)
 	b := start("b")
 	during(20 * time.Second) // let the start and the announcements finish
 	f.sockets = m.rawSockets()
@@ -52,7 +57,8 @@ func (m *many) measure(start func(node string) *program) (f figures) {
 	f.pss = a.pss()
 	atA.reset()
 	a.kill()
-	f.death = atA.all(m.count).Sub(atB.latest())
+	allOnB := atA.all(m.count)
+	f.death = allOnB.Sub(atB.latest())
 	b.stop()
 	return f
 }
@@ -70,7 +76,8 @@ func (m *many) report(name string, h, k figures) {
 	}
 	record(name+": memory (PSS) of the master", "MB", percent(h.pss), percent(k.pss), limit)
 	bound := func(priority int) string {
-		return fmt.Sprintf("at most %.0f, 1.1 x %.0f", 1.1*ms(m.floor(priority)), ms(m.floor(priority)))
+		floor := ms(m.floor(priority))
+		return fmt.Sprintf("at most %.0f, 1.1 x %.0f", 1.1*floor, floor)
 	}
 	record(name+": all master after the start", "ms", whole(h.start), whole(k.start), bound(priorityA))
 	record(name+": all master after the death", "ms", whole(h.death), whole(k.death), bound(priorityB))

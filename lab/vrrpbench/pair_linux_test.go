@@ -32,6 +32,13 @@ type pair struct {
 	client     *lab.ClientRun
 }
 
+// Arguments of newPair. With noKeepalived as the path of keepalived, the pair runs haldir.
+const (
+	withPreemption    = true
+	withoutPreemption = false
+	noKeepalived      = ""
+)
+
 // newPair starts a pair; the first node becomes master.
 func newPair(b *testing.B, interval time.Duration, preempt bool, haldir, keepalived string) *pair {
 	b.Helper()
@@ -65,12 +72,9 @@ func newPairOf(b *testing.B, spec lab.Spec, haldir, keepalived string) *pair {
 		nodes:      [2]*lab.Node{cluster.Node("d1"), cluster.Node("d2")},
 	}
 	p.must(cluster.StartServers(p.ctx))
-	for i := range p.nodes {
-		p.start(i)
-		if i == 0 {
-			p.master(0)
-		}
-	}
+	p.start(0)
+	p.master(0)
+	p.start(1)
 	p.client, err = cluster.StartClient(p.ctx, nil)
 	p.must(err)
 	p.servedBy(0)
@@ -99,6 +103,7 @@ func (p *pair) start(i int) {
 		p.must(n.StartDirector())
 		return
 	}
+	priority := 254 - 4*i // as in the lab's configuration of haldir
 	mode := ""
 	if !p.Spec.Lab.Preempt {
 		mode = "  nopreempt\n"
@@ -121,7 +126,7 @@ vrrp_instance lab {
     %s/24 dev %s
   }
 }
-`, p.yieldFile(i), lab.Interface, 254-4*i, p.Spec.Lab.Interval.Seconds(), mode, p.Spec.VIP(), lab.Interface)
+`, p.yieldFile(i), lab.Interface, priority, p.Spec.Lab.Interval.Seconds(), mode, p.Spec.VIP(), lab.Interface)
 	p.must(os.WriteFile(p.keepalivedConf(i), []byte(text), 0o644))
 	p.programs[i] = beginKeepalived(p.B, p.inside(n), n.LogPath("keepalived"), p.keepalived, p.keepalivedConf(i))
 }
@@ -237,7 +242,8 @@ func (p *pair) master(i int) {
 
 func (p *pair) has(i int, address netip.Addr, want bool) {
 	p.Helper()
-	testenv.Await(p.B, fmt.Sprintf("%s of %s to have the address: %v", p.nodes[i].Name, p.of(), want), func() bool {
+	what := fmt.Sprintf("%s of %s to have the address: %v", p.nodes[i].Name, p.of(), want)
+	testenv.Await(p.B, what, func() bool {
 		has, err := p.nodes[i].Has(address)
 		p.must(err)
 		return has == want
@@ -248,7 +254,8 @@ func (p *pair) has(i int, address netip.Addr, want bool) {
 // belongs to the next event.
 func (p *pair) servedBy(i int) {
 	p.Helper()
-	name, good := p.nodes[i].Name, 0
+	name := p.nodes[i].Name
+	good := 0
 	ctx, cancel := context.WithTimeout(p.ctx, testenv.Patience)
 	defer cancel()
 	var last traffic.Tick

@@ -44,7 +44,8 @@ func watchPauses(b *testing.B) *pauses {
 		ready := make(chan error)
 		watch := func() {
 			ready <- pinFirst(cpu)
-			for last := time.Now(); ; {
+			last := time.Now()
+			for {
 				select {
 				case <-p.done:
 					return
@@ -91,10 +92,12 @@ func (p *pauses) stop() string {
 
 // pinFirst binds this thread to one processor and gives it the highest priority there.
 func pinFirst(cpu int) error {
+	const thisThread = 0
 	var only unix.CPUSet
 	only.Set(cpu)
-	if err := unix.SchedSetaffinity(0, &only); err != nil {
+	if err := unix.SchedSetaffinity(thisThread, &only); err != nil {
 		return err
 	}
-	return unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 99}, 0)
+	highest := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 99}
+	return unix.SchedSetAttr(thisThread, highest, 0)
 }

@@ -83,12 +83,12 @@ func recordPlanned(how string, haldir, keepalived map[string]cost) {
 // BenchmarkPlanned stops the preferred node cleanly and starts it again. It also moves the address while both nodes
 // run.
 func BenchmarkPlanned(b *testing.B) {
-	for _, interval := range intervals[1:] {
+	for _, interval := range []time.Duration{100 * time.Millisecond, time.Second} {
 		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
 				costs := map[string]map[string]cost{}
 				both(b, func(haldir, keepalived string) {
-					p := newPair(b, interval, true, haldir, keepalived)
+					p := newPair(b, interval, withPreemption, haldir, keepalived)
 					costs[p.of()] = p.planned(count(interval, 100))
 				})
 				recordPlanned(fmt.Sprintf("at %v", interval), costs["haldir"], costs["keepalived"])
@@ -104,9 +104,11 @@ func BenchmarkPlannedVirtualMAC(b *testing.B) {
 		b.Run(interval.String(), func(b *testing.B) {
 			haldir, _ := needs(b)
 			for b.Loop() {
-				spec := pairSpec(interval, true)
+				spec := pairSpec(interval, withPreemption)
 				spec.Lab.VMAC = true
-				recordPlanned(fmt.Sprintf("with vmac at %v", interval), newPairOf(b, spec, haldir, "").planned(drills(50)), nil)
+				p := newPairOf(b, spec, haldir, noKeepalived)
+				costs := p.planned(drills(50))
+				recordPlanned(fmt.Sprintf("with vmac at %v", interval), costs, nil)
 			}
 		})
 	}

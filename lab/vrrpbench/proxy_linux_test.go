@@ -39,7 +39,7 @@ func BenchmarkProxy(b *testing.B) {
 	haldir, keepalived := needs(b)
 	for b.Loop() {
 		n := drills(20)
-		p := newProxyPair(b, haldir, "")
+		p := newProxyPair(b, haldir, noKeepalived)
 		ours := p.handoversUnderLoad(n)
 		ratios := p.lingerRatios(drills(7))
 		p.end()
@@ -53,7 +53,8 @@ func BenchmarkProxy(b *testing.B) {
 		}
 		slices.Sort(ratios)
 		what := fmt.Sprintf("rate of new connections during a linger, %d runs: median (range)", len(ratios))
-		result := fmt.Sprintf("%.2f (%.2f to %.2f)", ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
+		median := ratios[len(ratios)/2]
+		result := fmt.Sprintf("%.2f (%.2f to %.2f)", median, slices.Min(ratios), slices.Max(ratios))
 		record(what, "of the usual rate", result, "-", "-")
 	}
 }
@@ -77,7 +78,7 @@ func (r requests) String() string { return fmt.Sprintf("%d of %d", r.failed, r.a
 func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
 	b.Helper()
 	haproxy := testenv.Program(b, "haproxy", "haproxy")
-	spec := pairSpec(100*time.Millisecond, true)
+	spec := pairSpec(100*time.Millisecond, withPreemption)
 	spec.Lab.Extra = `linger = "30s"`
 	spec.Client.UDP = 100 // only to see which node serves
 	p := newPairOf(b, spec, haldir, keepalived)
@@ -87,7 +88,10 @@ func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
 		begin(b, p.inside(n), n.LogPath("haproxy"), haproxy, "-db", "-f", config)
 		testenv.Await(b, "HAProxy on "+n.Name, func() bool {
 			conn, err := p.dial(n.Address.String())
-			return err == nil && conn.Close() == nil
+			if err == nil {
+				err = conn.Close()
+			}
+			return err == nil
 		})
 	}
 	// Otherwise the client would run out of ports.
@@ -165,7 +169,10 @@ func (p *pair) handoversUnderLoad(n int) map[connectionKind]requests {
 		}
 		for kind, result := range results {
 			r := result()
-			sums[kind] = requests{sums[kind].answered + r.answered, sums[kind].failed + r.failed}
+			sum := sums[kind]
+			sum.answered += r.answered
+			sum.failed += r.failed
+			sums[kind] = sum
 		}
 	}
 	return sums
@@ -177,11 +184,11 @@ func (p *pair) lingerRatios(n int) (ratios []float64) {
 	p.Helper()
 	for range n {
 		p.rest()
-		usual := p.startLoad(newConnections)()
+		usual := p.runLoad(newConnections)
 		open, err := p.dial(p.Spec.VIP().String())
 		p.must(err)
 		p.moveAddress()
-		lingering := p.startLoad(newConnections)()
+		lingering := p.runLoad(newConnections)
 		if !p.lingers(0) && !p.lingers(1) {
 			p.Fatal("the linger ended during the measurement")
 		}
@@ -214,6 +221,13 @@ func (p *pair) startLoad(kind connectionKind) (result func() requests) {
 		}
 		return r
 	}
+}
+
+// runLoad is like startLoad, but waits for the result.
+func (p *pair) runLoad(kind connectionKind) requests {
+	p.Helper()
+	wait := p.startLoad(kind)
+	return wait()
 }
 
 // sumOf adds up the numbers that the group of a pattern matches in a text.

@@ -15,20 +15,21 @@ import (
 func BenchmarkRehearsed(b *testing.B) {
 	const interval = 100 * time.Millisecond
 	haldir := needsHaldir(b)
-	for _, drill := range []struct {
+	faults := []struct {
 		name    string
 		preempt bool
 		do      func(p *pair, i int) time.Time
 	}{
-		{"failover", true, (*pair).handOverOnRequest},
-		{"speaker", true, killing(supervisor.Speaker)},
-		{"director", true, killing(supervisor.Director)},
-		{"checker", true, killing(supervisor.Checker)},
-		{"node", false, (*pair).death},
-	} {
+		{"failover", withPreemption, (*pair).handOverOnRequest},
+		{"speaker", withPreemption, killing(supervisor.Speaker)},
+		{"director", withPreemption, killing(supervisor.Director)},
+		{"checker", withPreemption, killing(supervisor.Checker)},
+		{"node", withoutPreemption, (*pair).death},
+	}
+	for _, drill := range faults {
 		b.Run(drill.name, func(b *testing.B) {
 			for b.Loop() {
-				p := newPair(b, interval, drill.preempt, haldir, "")
+				p := newPair(b, interval, drill.preempt, haldir, noKeepalived)
 				reports, tries := p.undisturbed(drills(100), func(i int) time.Time { return drill.do(p, i) })
 				var outages []time.Duration
 				lost := uint64(0)
@@ -53,16 +54,18 @@ func BenchmarkRehearsed(b *testing.B) {
 func (p *pair) undisturbed(n int, drill func(i int) time.Time) (reports []traffic.Report, tries int) {
 	p.Helper()
 	machine := watchPauses(p.B)
-	counts := make(map[string]bool)
-	for ; len(counts) < n && tries < 10*n; tries++ {
+	calm := make(map[string]bool) // the numbers of the runs without a pause
+	for ; len(calm) < n && tries < 10*n; tries++ {
 		begun := time.Now()
-		if over := drill(tries); !machine.within(begun, over) {
-			counts[fmt.Sprint(tries)] = true
+		ended := drill(tries)
+		if !machine.within(begun, ended) {
+			calm[fmt.Sprint(tries)] = true
 		}
 	}
 	machine.stop()
 	for _, r := range p.account() {
-		if kind, i, _ := strings.Cut(r.Phase, " "); kind != "return" && counts[i] {
+		kind, number, _ := strings.Cut(r.Phase, " ")
+		if kind != "return" && calm[number] {
 			reports = append(reports, r)
 		}
 	}

@@ -40,11 +40,19 @@ func newMany(b *testing.B, count, links int, interval time.Duration) *many {
 	for i := range links {
 		m.a.Connect(b, linkName(i), m.b)
 		for host, ns := range []*testenv.Netns{m.a, m.b} {
-			ns.Do(b, func() { testenv.Must(b, testenv.SetUp(linkName(i), fmt.Sprintf("10.%d.0.%d/16", i, host+1))) })
+			address := fmt.Sprintf("10.%d.0.%d/16", i, host+1)
+			ns.Do(b, func() { testenv.Must(b, testenv.SetUp(linkName(i), address)) })
 		}
 	}
 	m.awaitLinks()
 	return m
+}
+
+// newSingle returns two hosts with one virtual router on one link.
+func newSingle(b *testing.B, interval time.Duration) *many {
+	b.Helper()
+	const count, links = 1, 1
+	return newMany(b, count, links, interval)
 }
 
 // awaitLinks waits until the kernel reports all links as running. That can be a second after they have a carrier, and
@@ -66,10 +74,12 @@ func (m *many) awaitLinks() {
 
 // each calls f for each virtual router.
 func (m *many) each(f func(link, vrid int, address netip.Prefix)) {
-	per := (m.count + m.links - 1) / m.links
+	perLink := (m.count + m.links - 1) / m.links // rounded up
 	for n := range m.count {
-		link, vrid := n/per, n%per+1
-		f(link, vrid, netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(link), 1, byte(vrid)}), 16))
+		link := n / perLink
+		vrid := n%perLink + 1
+		address := netip.AddrFrom4([4]byte{10, byte(link), 1, byte(vrid)})
+		f(link, vrid, netip.PrefixFrom(address, 16))
 	}
 }
 
@@ -77,7 +87,8 @@ const priorityA, priorityB = 200, 100
 
 // floor returns the time after which the VRRP timers let a backup become master.
 func (m *many) floor(priority int) time.Duration {
-	return 3*m.interval + time.Duration(256-priority)*m.interval/256
+	skew := time.Duration(256-priority) * m.interval / 256
+	return 3*m.interval + skew
 }
 
 func (m *many) inside(node string) func(func()) {
@@ -95,8 +106,15 @@ func (m *many) haldir(binary, node string) *program {
 	m.Helper()
 	var text strings.Builder
 	m.each(func(link, vrid int, address netip.Prefix) {
-		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d-%d\"\ninterface = %q\nrouter_id = %d\npriority = { a = %d, b = %d }\ninterval = %q\naddresses = [%q]\n%s\n",
-			link, vrid, linkName(link), vrid, priorityA, priorityB, m.interval, address, m.extra)
+		fmt.Fprintf(&text, `[[vrrp]]
+name = "r%d-%d"
+interface = %q
+router_id = %d
+priority = { a = %d, b = %d }
+interval = %q
+addresses = [%q]
+%s
+`, link, vrid, linkName(link), vrid, priorityA, priorityB, m.interval, address, m.extra)
 	})
 	return m.haldirWith(binary, node, text.String())
 }
@@ -122,8 +140,19 @@ func (m *many) keepalived(binary, node string) *program {
 	// By default it sends five announcements of an address before it turns to the next one. haldir spreads its own.
 	text.WriteString(keepalivedGlobals(node, "vrrp_garp_master_repeat 1"))
 	m.each(func(link, vrid int, address netip.Prefix) {
-		fmt.Fprintf(&text, "vrrp_instance r%d_%d {\n  version 3\n  state BACKUP\n  interface %s\n  virtual_router_id %d\n  priority %d\n  advert_int %v\n  virtual_ipaddress {\n    %s dev %s\n  }\n  %s\n}\n",
-			link, vrid, linkName(link), vrid, priority, m.interval.Seconds(), address, linkName(link), m.extra)
+		fmt.Fprintf(&text, `vrrp_instance r%d_%d {
+  version 3
+  state BACKUP
+  interface %s
+  virtual_router_id %d
+  priority %d
+  advert_int %v
+  virtual_ipaddress {
+    %s dev %s
+  }
+  %s
+}
+`, link, vrid, linkName(link), vrid, priority, m.interval.Seconds(), address, linkName(link), m.extra)
 	})
 	conf := filepath.Join(m.dir, node+".conf")
 	m.write(conf, text.String())
@@ -145,7 +174,7 @@ func (m *many) rawSockets() int {
 		if err != nil {
 			m.Error(err)
 		}
-		n = strings.Count(string(text), ":0070 ")
+		n = strings.Count(string(text), ":0070 ") // the protocol number of VRRP, in place of a port
 	})
 	return n
 }

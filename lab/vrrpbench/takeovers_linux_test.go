@@ -15,14 +15,20 @@ import (
 // gets the first and the last of their addresses.
 func BenchmarkManyTakeovers(b *testing.B) {
 	haldir, keepalived := needs(b)
-	const count, links, interval = 1000, 4, 100 * time.Millisecond
+	const (
+		count    = 1000
+		links    = 4
+		interval = 100 * time.Millisecond
+	)
 	for b.Loop() {
 		var h, k takeovers
 		for range drills(4) {
 			m := newMany(b, count, links, interval)
-			h.add(m.takeOver(func(node string) *program { return m.haldir(haldir, node) }))
+			startHaldir := func(node string) *program { return m.haldir(haldir, node) }
+			h.add(m.takeOver(startHaldir))
 			m = newMany(b, count, links, interval)
-			k.add(m.takeOver(func(node string) *program { return m.keepalived(keepalived, node) }))
+			startKeepalived := func(node string) *program { return m.keepalived(keepalived, node) }
+			k.add(m.takeOver(startKeepalived))
 		}
 		name := fmt.Sprintf("takeover of %d routers at %v: ", count, interval)
 		record(name+"last address after the first", "ms", quantiles(h.spread), quantiles(k.spread), "less than keepalived")

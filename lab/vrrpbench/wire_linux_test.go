@@ -2,6 +2,7 @@ package vrrpbench
 
 import (
 	"encoding/binary"
+	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -70,23 +71,25 @@ func capture(index int) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	for _, set := range []func() error{
-		func() error { return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: ipv4, Ifindex: index}) },
-		func() error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1) },
-		func() error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20) },
-		func() error {
-			return unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 100_000})
-		},
-	} {
-		if err := set(); err != nil {
-			_ = unix.Close(fd)
-			return -1, err
-		}
+	err = errors.Join(
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: ipv4, Ifindex: index}),
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20),
+		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 100_000}),
+	)
+	if err != nil {
+		_ = unix.Close(fd)
+		return -1, err
 	}
 	return fd, nil
 }
 
 func (w *wire) read(fd, link int) {
+	const (
+		shortestIPHeader = 20
+		offsetProtocol   = 9
+		vrrpHeader       = 8
+	)
 	packet := make([]byte, 2048)
 	control := make([]byte, 256)
 	for w.b.Context().Err() == nil {
@@ -99,14 +102,20 @@ func (w *wire) read(fd, link int) {
 		}
 		l, ok := from.(*unix.SockaddrLinklayer)
 		incoming := ok && l.Pkttype != unix.PACKET_OUTGOING
-		if !incoming || n < 28 || packet[9] != vrrp.Protocol {
+		isVRRP := n >= shortestIPHeader+vrrpHeader && packet[offsetProtocol] == vrrp.Protocol
+		if !incoming || !isVRRP {
 			continue
 		}
-		head := int(packet[0]&15) * 4
-		if n < head+8 || packet[head+2] == 0 {
+		ipHeader := int(packet[0]&0x0f) * 4
+		if n < ipHeader+vrrpHeader {
+			continue
+		}
+		advert := packet[ipHeader:n]
+		vrid, priority := advert[1], advert[2]
+		if priority == 0 {
 			continue // ignore priority 0, which a resigning master sends
 		}
-		w.note(flow{link, packet[head+1]}, arrival(control[:oobn]))
+		w.note(flow{link: link, vrid: vrid}, arrival(control[:oobn]))
 	}
 }
 
@@ -116,7 +125,9 @@ func arrival(control []byte) time.Time {
 	if err == nil {
 		for _, m := range messages {
 			if m.Header.Type == unix.SO_TIMESTAMPNS && len(m.Data) >= 16 {
-				return time.Unix(int64(binary.NativeEndian.Uint64(m.Data)), int64(binary.NativeEndian.Uint64(m.Data[8:])))
+				seconds := binary.NativeEndian.Uint64(m.Data)
+				nanoseconds := binary.NativeEndian.Uint64(m.Data[8:])
+				return time.Unix(int64(seconds), int64(nanoseconds))
 			}
 		}
 	}
@@ -166,7 +177,8 @@ func (w *wire) all(count int) time.Time {
 func (w *wire) latest() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.MaxFunc(slices.Collect(maps.Values(w.last)), time.Time.Compare)
+	times := slices.Collect(maps.Values(w.last))
+	return slices.MaxFunc(times, time.Time.Compare)
 }
 
 // late returns the delays of the adverts. An advert is late if more than an interval has passed
