@@ -20,12 +20,16 @@ import (
 func main() {
 	epoch, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
 	check(err)
+	folder := os.Args[1]
+	version := os.Args[2]
+	layers := os.Args[3:]
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-	for _, arg := range os.Args[3:] {
+	for _, arg := range layers {
 		arch, file, _ := strings.Cut(arg, "=")
 		layer, err := tarball.LayerFromFile(file, tarball.WithMediaType(types.OCILayer))
 		check(err)
-		base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+		base := mutate.MediaType(empty.Image, types.OCIManifestSchema1)
+		base = mutate.ConfigMediaType(base, types.OCIConfigJSON)
 		image, err := mutate.ConfigFile(base, &v1.ConfigFile{
 			OS:           "linux",
 			Architecture: arch,
@@ -37,7 +41,7 @@ func main() {
 				StopSignal: "SIGTERM",
 				Labels: map[string]string{
 					"org.opencontainers.image.title":    "haldir",
-					"org.opencontainers.image.version":  os.Args[2],
+					"org.opencontainers.image.version":  version,
 					"org.opencontainers.image.licenses": "Apache-2.0",
 				},
 			},
@@ -46,12 +50,13 @@ func main() {
 		image, err = mutate.AppendLayers(image, layer)
 		check(err)
 		platform := &v1.Platform{OS: "linux", Architecture: arch}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: platform}})
+		manifest := mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: platform}}
+		index = mutate.AppendManifests(index, manifest)
 	}
 	// Container engines find the image by this name in the outer index.
-	annotations := map[string]string{"org.opencontainers.image.ref.name": "haldir:" + os.Args[2]}
+	annotations := map[string]string{"org.opencontainers.image.ref.name": "haldir:" + version}
 	named := mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: annotations}}
-	_, err = layout.Write(os.Args[1], mutate.AppendManifests(empty.Index, named))
+	_, err = layout.Write(folder, mutate.AppendManifests(empty.Index, named))
 	check(err)
 }
 
