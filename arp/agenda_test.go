@@ -43,6 +43,12 @@ func follow(a *agenda, from, until time.Time) map[Target][]time.Duration {
 	}
 }
 
+// roundsOf is like follow, but returns only the rounds of one target.
+func roundsOf(t Target, a *agenda, from, until time.Time) []time.Duration {
+	rounds := follow(a, from, until)
+	return rounds[t]
+}
+
 func unpaced() pace { return pace{interval: 0, burst: 1} }
 
 func TestSchedule(t *testing.T) {
@@ -71,7 +77,7 @@ func TestSchedule(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			a := newAgenda(unpaced())
 			a.set(start, map[Target]Schedule{target(1): test.schedule})
-			got := follow(a, start, start.Add(10*time.Second))[target(1)]
+			got := roundsOf(target(1), a, start, start.Add(10*time.Second))
 			if d := diff.Diff(test.want, got); d != "" {
 				t.Errorf("rounds (-want +got):\n%s", d)
 			}
@@ -101,8 +107,9 @@ func TestChangedScheduleTakesOverWithoutANewBurst(t *testing.T) {
 	a := newAgenda(unpaced())
 	a.set(start, map[Target]Schedule{target(1): {Burst: 2, Spacing: 100 * ms}})
 	follow(a, start, start.Add(time.Second))
-	a.set(start.Add(time.Second), map[Target]Schedule{target(1): {Burst: 5, Spacing: 100 * ms, Refresh: 3 * time.Second}})
-	got := follow(a, start.Add(time.Second), start.Add(7*time.Second))[target(1)]
+	changed := Schedule{Burst: 5, Spacing: 100 * ms, Refresh: 3 * time.Second}
+	a.set(start.Add(time.Second), map[Target]Schedule{target(1): changed})
+	got := roundsOf(target(1), a, start.Add(time.Second), start.Add(7*time.Second))
 	if want := []time.Duration{3100 * ms, 6100 * ms}; !slices.Equal(got, want) {
 		t.Errorf("rounds %v, want %v", got, want)
 	}
@@ -115,8 +122,10 @@ func TestRequestsCauseExtraRounds(t *testing.T) {
 	a.requestSeen(start, target(1)) // not announced yet
 	a.requestSeen(start, target(2)) // not ours
 	var got []time.Duration
-	for _, at := range []time.Duration{0, 5 * ms, 5*ms + repeatSpacing/2, 30 * ms, overlap + ms, 2 * time.Second} {
-		got = append(got, follow(a, start, start.Add(at))[target(1)]...)
+	requests := []time.Duration{0, 5 * ms, 5*ms + repeatSpacing/2, 30 * ms, overlap + ms, 2 * time.Second}
+	for _, at := range requests {
+		rounds := roundsOf(target(1), a, start, start.Add(at))
+		got = append(got, rounds...)
 		a.requestSeen(start.Add(at), target(1))
 	}
 	want := []time.Duration{0, repeatSpacing, 5 * ms, 5*ms + repeatSpacing, 20 * ms, 30 * ms, 60 * ms, 1060 * ms}
@@ -127,7 +136,8 @@ func TestRequestsCauseExtraRounds(t *testing.T) {
 	a.set(start, map[Target]Schedule{target(1): {Burst: 1}})
 	follow(a, start, start)
 	a.requestSeen(start.Add(5*ms), target(1))
-	if got := follow(a, start, start.Add(time.Second))[target(1)]; !slices.Equal(got, []time.Duration{5 * ms}) {
+	got = roundsOf(target(1), a, start, start.Add(time.Second))
+	if !slices.Equal(got, []time.Duration{5 * ms}) {
 		t.Errorf("rounds after the last of the schedule: %v, want one at 5ms", got)
 	}
 }
@@ -137,7 +147,7 @@ func TestRepeatStartsOver(t *testing.T) {
 	a.set(start, map[Target]Schedule{target(1): {Burst: 2, Spacing: 100 * ms, Again: time.Second}})
 	follow(a, start, start.Add(10*time.Second))
 	a.repeat(start.Add(20*time.Second), "")
-	got := follow(a, start.Add(20*time.Second), start.Add(30*time.Second))[target(1)]
+	got := roundsOf(target(1), a, start.Add(20*time.Second), start.Add(30*time.Second))
 	want := []time.Duration{20000 * ms, 20100 * ms, 21000 * ms, 21100 * ms}
 	if !slices.Equal(got, want) {
 		t.Errorf("rounds %v, want %v", got, want)
@@ -153,7 +163,7 @@ func TestAFailedRoundIsNotLost(t *testing.T) {
 		t.Errorf("next try at %v, want 700ms", due.Sub(start))
 	}
 	a.retry(start.Add(300 * ms))
-	got := follow(a, start.Add(300*ms), start.Add(10*time.Second))[target(1)]
+	got := roundsOf(target(1), a, start.Add(300*ms), start.Add(10*time.Second))
 	want := []time.Duration{300 * ms, 400 * ms, 1300 * ms, 1400 * ms}
 	if !slices.Equal(got, want) {
 		t.Errorf("rounds %v, want %v", got, want)
@@ -168,7 +178,7 @@ func TestALateLoopDoesNotPileUpRounds(t *testing.T) {
 	a.set(start, map[Target]Schedule{target(1): {Burst: 3, Spacing: 100 * ms}})
 	e, _ := a.take(start)
 	a.sent(start, e)
-	got := follow(a, start.Add(5*time.Second), start.Add(9*time.Second))[target(1)]
+	got := roundsOf(target(1), a, start.Add(5*time.Second), start.Add(9*time.Second))
 	if want := []time.Duration{5000 * ms, 5100 * ms}; !slices.Equal(got, want) {
 		t.Errorf("rounds %v, want %v", got, want)
 	}
@@ -240,7 +250,8 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 				if !ok {
 					t.Fatalf("the deadline %v has passed at %v, but no round is due", due, now)
 				}
-				if rapid.IntRange(0, 9).Draw(t, "fate") == 0 {
+				fails := rapid.IntRange(0, 9).Draw(t, "fate") == 0
+				if fails {
 					a.failed(e, errors.New("no"), now.Add(5*ms))
 					continue
 				}
@@ -257,7 +268,8 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 				}
 			} else {
 				set := map[Target]Schedule{}
-				for _, host := range rapid.SliceOfNDistinct(rapid.IntRange(1, 8), 0, 8, rapid.ID).Draw(t, "hosts") {
+				hosts := rapid.SliceOfNDistinct(rapid.IntRange(1, 8), 0, 8, rapid.ID).Draw(t, "hosts")
+				for _, host := range hosts {
 					set[target(host)] = schedule
 				}
 				a.set(now, set)
@@ -271,7 +283,8 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 					}
 				}
 			}
-			deliver(now.Add(time.Duration(rapid.IntRange(0, 60).Draw(t, "pause")) * ms))
+			pause := time.Duration(rapid.IntRange(0, 60).Draw(t, "pause")) * ms
+			deliver(now.Add(pause))
 		}
 		deliver(now.Add(time.Hour))
 		for target, left := range owed {

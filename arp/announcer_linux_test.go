@@ -34,12 +34,21 @@ func startAnnouncer(t *testing.T) *Announcer {
 	return a
 }
 
+// The operations of ARP (RFC 826).
+const (
+	opRequest = 1
+	opReply   = 2
+)
+
 // wire is the expected form of an announcement on the wire.
-func wire(form byte, mac net.HardwareAddr, target net.HardwareAddr, addr [4]byte) []byte {
+func wire(op byte, mac net.HardwareAddr, target net.HardwareAddr, addr [4]byte) []byte {
 	var b []byte
 	b = append(b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)
 	b = append(b, mac...)
-	b = append(b, 0x08, 0x06, 0, 1, 8, 0, 6, 4, 0, form)
+	b = append(b, 0x08, 0x06) // EtherType: ARP
+	b = append(b, 0, 1, 8, 0) // types of the addresses: Ethernet and IPv4
+	b = append(b, 6, 4)       // their lengths
+	b = append(b, 0, op)
 	b = append(b, mac...)
 	b = append(b, addr[:]...)
 	b = append(b, target...)
@@ -56,7 +65,9 @@ func TestFramesOnTheWire(t *testing.T) {
 	addr := [4]byte{192, 0, 2, 9}
 	var want [][]byte
 	for range 4 {
-		want = append(want, wire(1, h.mac, make(net.HardwareAddr, 6), addr), wire(2, h.mac, h.mac, addr))
+		request := wire(opRequest, h.mac, make(net.HardwareAddr, 6), addr)
+		reply := wire(opReply, h.mac, h.mac, addr)
+		want = append(want, request, reply)
 	}
 	if diff := cmp.Diff(want, frames(t, listener, 100*ms)); diff != "" {
 		t.Errorf("frames (-want +got):\n%s", diff)
@@ -80,7 +91,8 @@ func TestNeighboursFollowAnAnnouncement(t *testing.T) {
 	// The kernel ignores changes within its locktime of 1 s.
 	a.Set(map[Target]Schedule{on("br0", "192.0.2.9"): {Burst: 3, Spacing: 1100 * ms}})
 	testenv.Await(t, "the neighbour's entry", func() bool {
-		return bytes.Equal(neighbours(t, h)["192.0.2.9"], l.bridge.HardwareAddr)
+		table := neighbours(t, h)
+		return bytes.Equal(table["192.0.2.9"], l.bridge.HardwareAddr)
 	})
 }
 
@@ -132,7 +144,7 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 		must(t, netlink.LinkSetUp(peer))
 		listener := sniff(t, "eth7p")
 		must(t, netlink.LinkSetUp(pair))
-		want := wire(1, address, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
+		want := wire(opRequest, address, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
 		testenv.Await(t, fmt.Sprintf("announcements from %v", address), func() bool {
 			all := frames(t, listener, 20*ms)
 			return len(all) > 0 && bytes.Equal(all[0], want)
@@ -141,7 +153,9 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 		testenv.Await(t, "the problem of a vanished interface", func() bool { return state()[lost].Problem != "" })
 	}
 	before := state()[other]
-	testenv.Await(t, "announcements on the other interface", func() bool { return state()[other].Frames > before.Frames })
+	testenv.Await(t, "announcements on the other interface", func() bool {
+		return state()[other].Frames > before.Frames
+	})
 	if before.Problem != "" {
 		t.Errorf("problem of the other interface: %s", before.Problem)
 	}
@@ -164,12 +178,12 @@ func TestAnnouncerNoticesANewHardwareAddress(t *testing.T) {
 	bridge, err := netlink.LinkByName("br0")
 	must(t, err)
 	must(t, netlink.LinkSetHardwareAddr(bridge, address))
-	want := wire(2, address, address, [4]byte{192, 0, 2, 9})
+	want := wire(opReply, address, address, [4]byte{192, 0, 2, 9})
 	testenv.Await(t, "announcements with the new address", func() bool {
 		buf := make([]byte, 256)
 		n, _, err := listener.ReadFrom(buf)
 		must(t, err)
-		return bytes.Equal(buf[:min(n, 42)], want)
+		return bytes.Equal(buf[:min(n, len(want))], want)
 	})
 }
 
@@ -225,11 +239,13 @@ func TestTheFirstAnnouncementAfterTheInterfaceWasDownIsSent(t *testing.T) {
 			must(t, netlink.LinkSetDown(eth0))
 			must(t, netlink.LinkSetUp(eth0))
 			target := netip.MustParseAddr(addr)
-			if err := port.Announce(formsOf(target, false)[0], target); err != nil {
+			const movingMAC = false
+			forms := formsOf(target, movingMAC)
+			if err := port.Announce(forms[0], target); err != nil {
 				t.Errorf("announcing %s: %v", addr, err)
 			}
 			must(t, netlink.LinkSetDown(eth0))
-			if err := port.Announce(formsOf(target, false)[0], target); !errors.Is(err, unix.ENETDOWN) {
+			if err := port.Announce(forms[0], target); !errors.Is(err, unix.ENETDOWN) {
 				t.Errorf("announcing %s while the interface is down: %v, want ENETDOWN", addr, err)
 			}
 			must(t, netlink.LinkSetUp(eth0))

@@ -50,7 +50,8 @@ func (p fakePort) Announce(form Form, addr netip.Addr) error {
 	if err := p.lan.broken[p.ifname]; err != nil {
 		return err
 	}
-	p.lan.frames = append(p.lan.frames, fmt.Sprintf("%v %s %v %v", time.Since(p.lan.begin), p.ifname, form, addr))
+	frame := fmt.Sprintf("%v %s %v %v", time.Since(p.lan.begin), p.ifname, form, addr)
+	p.lan.frames = append(p.lan.frames, frame)
 	return nil
 }
 
@@ -156,7 +157,8 @@ func TestSetBeforeRunIsKeptAndNeverBlocks(t *testing.T) {
 		lan := &fakeLAN{begin: time.Now()}
 		a := NewAnnouncer(lan.open, slog.New(slog.DiscardHandler))
 		for i := range 100 { // without a reader
-			a.Set(map[Target]Schedule{on("eth0", fmt.Sprintf("192.0.2.%d", i)): {Burst: 1}})
+			address := fmt.Sprintf("192.0.2.%d", i)
+			a.Set(map[Target]Schedule{on("eth0", address): {Burst: 1}})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -185,9 +187,18 @@ func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
 		}
 		status, err := a.Status(t.Context())
-		if err != nil || len(status) != 2 || status[1].Problem != "no such network interface" || status[1].Frames != 0 ||
-			!status[1].Last.IsZero() || status[1].Next.IsZero() || status[0].Problem != "" {
-			t.Errorf("status %+v, %v, want the problem of eth1 and a next try", status, err)
+		if err != nil || len(status) != 2 {
+			t.Fatalf("status %+v, %v, want two targets", status, err)
+		}
+		eth0, eth1 := status[0], status[1]
+		if eth0.Problem != "" {
+			t.Errorf("eth0 has the problem %q", eth0.Problem)
+		}
+		if eth1.Problem != "no such network interface" || eth1.Next.IsZero() {
+			t.Errorf("status %+v, want the problem of eth1 and a next try", eth1)
+		}
+		if eth1.Frames != 0 || !eth1.Last.IsZero() {
+			t.Errorf("status %+v, want nothing sent on eth1", eth1)
 		}
 		lan.mu.Lock()
 		lan.frames = nil
@@ -234,9 +245,11 @@ func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 		lan.stale = true
 		lan.mu.Unlock()
 		pass(10 * time.Second)
-		if lan.opened != 2 || lan.closed != 1 || len(lan.frames) != 6 {
-			t.Errorf("opened %d, closed %d, frames %q; want 2, 1, and 6 frames: the second round is sent again on the new port",
-				lan.opened, lan.closed, lan.frames)
+		if lan.opened != 2 || lan.closed != 1 {
+			t.Errorf("opened %d, closed %d; want 2 and 1", lan.opened, lan.closed)
+		}
+		if len(lan.frames) != 6 {
+			t.Errorf("frames %q, want 6: the second round is sent again on the new port", lan.frames)
 		}
 		a.Set(nil)
 		pass(0)
@@ -347,7 +360,8 @@ func TestLateAnnouncementsWaitForSure(t *testing.T) {
 			t.Error(err)
 		}
 		want := []string{
-			"0s eth0 request 192.0.2.1", "0s eth0 reply 192.0.2.1", "0s eth0 request 192.0.2.2", "0s eth0 reply 192.0.2.2",
+			"0s eth0 request 192.0.2.1", "0s eth0 reply 192.0.2.1",
+			"0s eth0 request 192.0.2.2", "0s eth0 reply 192.0.2.2",
 			"1s eth0 request 192.0.2.1", "1s eth0 reply 192.0.2.1",
 		}
 		if diff := cmp.Diff(want, lan.frames); diff != "" {

@@ -15,11 +15,15 @@ import (
 // A switch that returns frames to their sender makes a master answer its own probe from the virtual MAC address.
 func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 	virtual := net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}
-	for _, c := range [][2]string{{"192.0.2.9/24", "192.0.2.7/24"}, {"2001:db8::9/64", "2001:db8::7/64"}} {
-		t.Run(c[0], func(t *testing.T) {
+	tests := []struct{ vip, neighbour string }{
+		{"192.0.2.9/24", "192.0.2.7/24"},
+		{"2001:db8::9/64", "2001:db8::7/64"},
+	}
+	for _, test := range tests {
+		t.Run(test.vip, func(t *testing.T) {
 			l := newLAN(t)
 			master := l.add(t, "192.0.2.2/24")
-			other := l.add(t, c[1])
+			other := l.add(t, test.neighbour)
 			port, err := netlink.LinkByName("port1")
 			must(t, err)
 			must(t, netlink.LinkSetHairpin(port, true))
@@ -29,15 +33,17 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 				must(t, os.WriteFile("/proc/sys/net/ipv4/conf/eth0/arp_ignore", []byte("1"), 0))
 				attributes := netlink.LinkAttrs{Name: "virtual", ParentIndex: eth0.Attrs().Index, HardwareAddr: virtual}
 				must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attributes, Mode: netlink.MACVLAN_MODE_PRIVATE}))
-				must(t, testenv.SetUp("virtual", c[0]))
+				must(t, testenv.SetUp("virtual", test.vip))
 			}
 			master.ns.Do(t, hold)
-			vip := netip.MustParsePrefix(c[0]).Addr()
-			neighbour := netip.MustParsePrefix(c[1]).Addr()
+			vip := netip.MustParsePrefix(test.vip).Addr()
+			neighbour := netip.MustParsePrefix(test.neighbour).Addr()
 			var got map[netip.Addr]net.HardwareAddr
 			ask := func(what string, until netip.Addr) {
 				testenv.Await(t, what, func() bool {
-					master.ns.Do(t, func() { got, err = ReachAll(t.Context(), "eth0", []netip.Addr{vip, neighbour}, 300*ms) })
+					master.ns.Do(t, func() {
+						got, err = ReachAll(t.Context(), "eth0", []netip.Addr{vip, neighbour}, 300*ms)
+					})
 					return err == nil && got[until] != nil
 				})
 			}
@@ -65,7 +71,8 @@ func TestOnlyAFurtherAnswerIsASecondMaster(t *testing.T) {
 		client    = netip.MustParseAddr("192.0.2.7")
 		answer    = Claim{Address: vip, MAC: virtual}
 	)
-	newLAN(t).add(t, "192.0.2.2/24").ns.Do(t, func() {
+	master := newLAN(t).add(t, "192.0.2.2/24")
+	master.ns.Do(t, func() {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)
 		must(t, netlink.LinkSetHardwareAddr(eth0, virtual))

@@ -13,12 +13,16 @@ import (
 func TestFilterPassesOnlyRequestsThatClaimAnAddress(t *testing.T) {
 	filter, err := bpf.NewVM(withSender())
 	testenv.Must(t, err)
-	for from, want := range map[netip.Addr]bool{{}: false, netip.MustParseAddr("192.0.2.9"): true} {
+	var noSender netip.Addr
+	tests := map[netip.Addr]bool{noSender: false, netip.MustParseAddr("192.0.2.9"): true}
+	for from, want := range tests {
 		data, err := request(net.HardwareAddr{2, 1, 1, 1, 1, 1}, from, netip.MustParseAddr("192.0.2.100"))
 		testenv.Must(t, err)
 		passed, err := filter.Run(data)
 		testenv.Must(t, err)
-		if _, claims := parseClaim(data); claims != want || (passed > 0) != want {
+		passes := passed > 0
+		_, claims := parseClaim(data)
+		if claims != want || passes != want {
 			t.Errorf("a request from %v: %d bytes pass, and it is a claim: %v, want %v", from, passed, claims, want)
 		}
 	}

@@ -15,6 +15,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
+// Lengths and offsets in an Ethernet frame.
+const (
+	ethernetHeaderLen = 14
+	frameSenderAt     = 28 // the sender's IPv4 address in an ARP frame
+	arpFrameLen       = 42 // without padding
+)
+
 // lan is a bridge br0 in the test's namespace, to which hosts are connected.
 type lan struct {
 	bridge *net.Interface
@@ -90,7 +97,7 @@ func frames(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
 		if err != nil {
 			return all
 		}
-		all = append(all, buf[:min(n, 42)])
+		all = append(all, buf[:min(n, arpFrameLen)])
 	}
 }
 

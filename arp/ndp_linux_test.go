@@ -18,6 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
+// frameMessageAt is the offset of a neighbour discovery message in an Ethernet frame.
+const frameMessageAt = ethernetHeaderLen + rawip.Header6
+
 // hold adds IPv6 addresses to a host's eth0, without duplicate address detection.
 func (h host) hold(t *testing.T, addrs ...netip.Addr) {
 	t.Helper()
@@ -46,7 +49,11 @@ func discovery(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
 			return all
 		}
 		frame := buf[:n]
-		if n >= 14+rawip.Header6+messageLen6 && bytes.Equal(frame[14+rawip.Header6+8:][:16], vip6.AsSlice()) {
+		if n < frameMessageAt+messageLen6 {
+			continue
+		}
+		message := frame[frameMessageAt:]
+		if bytes.Equal(message[targetAt:messageLen6], vip6.AsSlice()) {
 			all = append(all, frame)
 		}
 	}
@@ -76,11 +83,14 @@ func TestAdvertisementsOnTheWire(t *testing.T) {
 	listener := sniff6(t, "br0")
 	h.ns.Do(t, func() { forward(t, "eth0") })
 	h.announce(t, Target{Interface: "eth0", Address: vip6}, Schedule{Burst: 2, Spacing: 20 * ms, Again: 200 * ms}, 4)
-	body, _, err := advertisement(h.mac, vip6, true)
+	body, _, err := advertisement(h.mac, vip6, asRouter)
 	must(t, err)
-	frame := append([]byte{0x33, 0x33, 0, 0, 0, 1}, h.mac...)
-	frame = append(append(frame, 0x86, 0xdd), body...)
-	if diff := cmp.Diff([][]byte{frame, frame, frame, frame}, discovery(t, listener, 100*ms)); diff != "" {
+	allNodesMAC := []byte{0x33, 0x33, 0, 0, 0, 1}
+	etherType := []byte{0x86, 0xdd}
+	frame := slices.Concat(allNodesMAC, []byte(h.mac), etherType, body)
+	want := [][]byte{frame, frame, frame, frame}
+	got := discovery(t, listener, 100*ms)
+	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("frames (-want +got):\n%s", diff)
 	}
 }
@@ -111,7 +121,7 @@ func TestRouterFlagFollowsForwarding(t *testing.T) {
 	})
 	var got []byte
 	for _, frame := range discovery(t, listener, 100*ms) {
-		got = append(got, frame[14+rawip.Header6+4])
+		got = append(got, frame[frameMessageAt+flagsAt])
 	}
 	want := []byte{flagOverride, flagOverride | flagRouter}
 	if !bytes.Equal(got, want) {
@@ -217,7 +227,9 @@ func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 		h.ns.Do(t, func() {
 			eth0, err := netlink.LinkByName("eth0")
 			must(t, err)
-			addresses := testenv.List(t, func() ([]netlink.Addr, error) { return netlink.AddrList(eth0, netlink.FAMILY_V6) })
+			addresses := testenv.List(t, func() ([]netlink.Addr, error) {
+				return netlink.AddrList(eth0, netlink.FAMILY_V6)
+			})
 			for _, a := range addresses {
 				if a.Flags&unix.IFA_F_DADFAILED != 0 {
 					t.Errorf("a probe made %v a duplicate", a.IP)
@@ -231,14 +243,14 @@ func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 func TestProbeIgnoresForgedAdvertisements(t *testing.T) {
 	l := newLAN(t)
 	hostile := l.add(t)
-	other, to, err := advertisement(hostile.mac, netip.MustParseAddr("2001:db8::8"), true)
+	other, to, err := advertisement(hostile.mac, netip.MustParseAddr("2001:db8::8"), asRouter)
 	must(t, err)
-	wrongSum, _, err := advertisement(hostile.mac, vip6, true)
+	wrongSum, _, err := advertisement(hostile.mac, vip6, asRouter)
 	must(t, err)
-	wrongSum[rawip.Header6+2]++
-	far, _, err := advertisement(hostile.mac, vip6, true)
+	wrongSum[messageAt+checksumAt]++
+	far, _, err := advertisement(hostile.mac, vip6, asRouter)
 	must(t, err)
-	far[7] = 64
+	far[hopLimitAt] = 64
 	var conn *packet.Conn
 	hostile.ns.Do(t, func() {
 		port, err := Open("eth0")
@@ -293,7 +305,8 @@ func TestAskByIPv6FromAnAddress(t *testing.T) {
 		answers, err = Ask(t.Context(), Question{Interface: "br0", Address: vip6, Wait: 200 * ms, Count: 1, From: own})
 		return err != nil || len(answers) > 0
 	})
-	if err != nil || len(answers) != 1 || !bytes.Equal(answers[0].MAC, owner.mac) {
-		t.Errorf("answers %v, %v, want that of the owner", answers, err)
+	must(t, err)
+	if len(answers) != 1 || !bytes.Equal(answers[0].MAC, owner.mac) {
+		t.Errorf("answers %v, want that of the owner", answers)
 	}
 }

@@ -18,6 +18,20 @@ var (
 	local6 = netip.MustParseAddr("fe80::9")
 )
 
+// asRouter is the argument of advertisement that sets the router flag.
+const asRouter = true
+
+// Offsets in an IPv6 packet with a neighbour discovery message.
+const (
+	lengthAt       = 4 // the length of the message
+	lengthLowAt    = 5 // its low octet
+	nextHeaderAt   = 6
+	hopLimitAt     = 7
+	messageAt      = rawip.Header6
+	optionAt       = messageAt + messageLen6
+	optionLengthAt = optionAt + 1
+)
+
 func octets(t *testing.T, words string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.ReplaceAll(words, " ", ""))
@@ -47,7 +61,7 @@ func TestNeighbourDiscoveryOctets(t *testing.T) {
 		{
 			name: "unsolicited advertisement, RFC 9568 section 6.4.1: R set, S clear, O set",
 			build: func() ([]byte, net.HardwareAddr, error) {
-				return advertisement(mac, vip6, true)
+				return advertisement(mac, vip6, asRouter)
 			},
 			want: literalAdvertisement,
 			to:   "33:33:00:00:00:01",
@@ -69,11 +83,12 @@ func TestNeighbourDiscoveryOctets(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"192.0.2.1", "::ffff:192.0.2.1", "fe80::1%eth0"} {
-		if _, _, err := advertisement(mac, netip.MustParseAddr(bad), true); !errors.Is(err, errors.ErrUnsupported) {
+		_, _, err := advertisement(mac, netip.MustParseAddr(bad), asRouter)
+		if !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("advertisement of %s: error %v, want ErrUnsupported", bad, err)
 		}
 	}
-	_, _, err := advertisement(net.HardwareAddr{1, 2, 3, 4, 5, 6, 7, 8}, vip6, true)
+	_, _, err := advertisement(net.HardwareAddr{1, 2, 3, 4, 5, 6, 7, 8}, vip6, asRouter)
 	if !errors.Is(err, ErrNoARP) {
 		t.Errorf("advertisement at an address of 8 octets: error %v, want ErrNoARP", err)
 	}
@@ -81,9 +96,10 @@ func TestNeighbourDiscoveryOctets(t *testing.T) {
 
 // sign6 corrects the checksum of an ICMPv6 message.
 func sign6(packet []byte) {
-	sum := packet[rawip.Header6+2 : rawip.Header6+4]
+	sum := packet[messageAt+checksumAt : messageAt+flagsAt]
 	clear(sum)
-	p, _ := rawip.Parse(append([]byte{0x60}, packet[1:]...))
+	asVersion6 := append([]byte{0x60}, packet[1:]...)
+	p, _ := rawip.Parse(asVersion6)
 	binary.BigEndian.PutUint16(sum, p.Checksum())
 }
 
@@ -96,57 +112,64 @@ func TestParseAdvertisement(t *testing.T) {
 		b[i] = v
 		return b
 	}
-	fixed := func(b []byte) []byte {
+	signed := func(b []byte) []byte {
 		sign6(b)
 		return b
 	}
-	bare := func() []byte { // without option
-		b := bytes.Clone(good[:rawip.Header6+messageLen6])
-		b[5] = messageLen6
-		return fixed(b)
+	shortened := func(messageLen int) []byte {
+		b := bytes.Clone(good[:messageAt+messageLen])
+		b[lengthLowAt] = byte(messageLen)
+		return signed(b)
 	}
+	last := len(good) - 1
 	tests := []struct {
 		name string
 		give []byte
-		want string // MAC; empty: refused
+		want string // the MAC address; empty if the packet is refused
 	}{
 		{"as sent", good, "02:00:00:00:00:07"},
 		{"padded", append(bytes.Clone(good), 0, 0, 0, 0), "02:00:00:00:00:07"},
-		{"no option: the sender's address counts", bare(), "02:00:00:00:00:01"},
-		{"another option: the sender's address counts", fixed(changed(64, 1)), "02:00:00:00:00:01"},
+		{"no option: the sender's address counts", shortened(messageLen6), "02:00:00:00:00:01"},
+		{"another option: the sender's address counts", signed(changed(optionAt, 1)), "02:00:00:00:00:01"},
 		{"nothing", nil, ""},
 		{"39 octets", good[:39], ""},
 		{"version 4", changed(0, 0x45), ""},
-		{"UDP", changed(6, 17), ""},
-		{"The IP Hop Limit field has a value of 255", changed(7, 254), ""},
-		{"cut", good[:71], ""},
-		{"length beyond the end", changed(5, 33), ""},
-		{"ICMP Checksum is valid", changed(71, 8), ""},
-		{"ICMP Code is 0", fixed(changed(41, 1)), ""},
+		{"UDP", changed(nextHeaderAt, 17), ""},
+		{"The IP Hop Limit field has a value of 255", changed(hopLimitAt, 254), ""},
+		{"cut", good[:last], ""},
+		{"length beyond the end", changed(lengthLowAt, 33), ""},
+		{"ICMP Checksum is valid", changed(last, 8), ""},
+		{"ICMP Code is 0", signed(changed(messageAt+codeAt, 1)), ""},
 		{"a solicitation", octets(t, literalSolicitation), ""},
-		{"ICMP length is 24 or more octets", func() []byte {
-			b := bytes.Clone(good[:63])
-			b[5] = 23
-			return fixed(b)
-		}(), ""},
-		{"Target Address is not a multicast address", fixed(changed(48, 0xff)), ""},
-		{"All included options have a length that is greater than zero", fixed(changed(65, 0)), ""},
-		{"option beyond the end", fixed(changed(65, 2)), ""},
+		{"ICMP length is 24 or more octets", shortened(23), ""},
+		{"Target Address is not a multicast address", signed(changed(messageAt+targetAt, 0xff)), ""},
+		{"All included options have a length that is greater than zero", signed(changed(optionLengthAt, 0)), ""},
+		{"option beyond the end", signed(changed(optionLengthAt, 2)), ""},
 	}
 	for _, test := range tests {
 		claim, ok := parseAdvertisement(test.give, from)
-		if ok != (test.want != "") || (ok && (claim.MAC.String() != test.want || claim.Address != vip6 || !claim.Announced)) {
+		valid := test.want != ""
+		if ok != valid {
 			t.Errorf("%s: %+v, %v, want %q", test.name, claim, ok, test.want)
 		}
+		if !ok {
+			continue
+		}
+		if claim.MAC.String() != test.want {
+			t.Errorf("%s: MAC %v, want %q", test.name, claim.MAC, test.want)
+		}
+		if claim.Address != vip6 || !claim.Announced {
+			t.Errorf("%s: %+v, want an announcement of %v", test.name, claim, vip6)
+		}
 	}
-	solicited := fixed(changed(44, flagSolicited))
+	solicited := signed(changed(messageAt+flagsAt, flagSolicited))
 	if claim, ok := parseAdvertisement(solicited, from); !ok || claim.Announced {
 		t.Errorf("a solicited advertisement: %+v, %v, want a reply", claim, ok)
 	}
 }
 
 func FuzzParseAdvertisement(f *testing.F) {
-	good, _, err := advertisement(net.HardwareAddr{2, 0, 0, 0, 0, 7}, vip6, true)
+	good, _, err := advertisement(net.HardwareAddr{2, 0, 0, 0, 0, 7}, vip6, asRouter)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -154,13 +177,17 @@ func FuzzParseAdvertisement(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if len(data) > rawip.Header6+4 { // a random packet almost never has the right checksum
-			length := int(data[4])<<8 | int(data[5])
+			length := int(binary.BigEndian.Uint16(data[lengthAt:]))
 			if length >= 4 && len(data) >= rawip.Header6+length {
 				sign6(data)
 			}
 		}
 		claim, ok := parseAdvertisement(data, net.HardwareAddr{2, 0, 0, 0, 0, 1})
-		if ok && (len(claim.MAC) != 6 || claim.Address.IsMulticast() || !claim.Address.IsValid()) {
+		if !ok {
+			return
+		}
+		unicast := claim.Address.IsValid() && !claim.Address.IsMulticast()
+		if len(claim.MAC) != 6 || !unicast {
 			t.Errorf("% x is read as %+v", data, claim)
 		}
 	})

@@ -18,7 +18,10 @@ func (l *lan) addSecond(t *testing.T) net.HardwareAddr {
 	t.Helper()
 	bridge, err := netlink.LinkByName("br0")
 	must(t, err)
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "port0", MasterIndex: bridge.Attrs().Index}, PeerName: "eth1"}
+	pair := &netlink.Veth{
+		LinkAttrs: netlink.LinkAttrs{Name: "port0", MasterIndex: bridge.Attrs().Index},
+		PeerName:  "eth1",
+	}
 	must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 	must(t, netlink.LinkSetUp(pair))
@@ -42,7 +45,8 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 	other := l.add(t, "192.0.2.7/24")
 	vip := netip.MustParseAddr("192.0.2.9")
 	neighbour := netip.MustParseAddr("192.0.2.7")
-	if answer := owners(t, vip, 1)[0]; !answer.Own || !bytes.Equal(answer.MAC, second) {
+	answer := owners(t, vip, 1)[0]
+	if !answer.Own || !bytes.Equal(answer.MAC, second) {
 		t.Errorf("answer %+v, want that of eth1, %v", answer, second)
 	}
 	// The answer of the neighbour proves that there was enough time for one of eth1.
@@ -96,7 +100,8 @@ func TestAnnouncementOfOwnInterfaceIsNoClaim(t *testing.T) {
 	a := NewAnnouncer(Open, quiet())
 	a.Renew("br0", l.bridge.HardwareAddr)
 	held := func(a netip.Addr) bool { return a == vip }
-	go func() { ended <- a.Claims(ctx, "eth1", held, func(c Claim) { claims <- c }) }()
+	sink := func(c Claim) { claims <- c }
+	go func() { ended <- a.Claims(ctx, "eth1", held, sink) }()
 	own, err := Open("br0")
 	must(t, err)
 	defer func() { _ = own.Close() }()

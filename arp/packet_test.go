@@ -16,7 +16,14 @@ var (
 
 // The expected packets are written by hand, independently of the library.
 func TestPacketsOctetByOctet(t *testing.T) {
-	head := []byte{0, 1, 8, 0, 6, 4, 0}
+	var (
+		requestHeader = []byte{0, 1, 8, 0, 6, 4, 0, 1}
+		replyHeader   = []byte{0, 1, 8, 0, 6, 4, 0, 2}
+		ourMAC        = []byte{2, 0, 0, 0, 0, 7}
+		zeroMAC       = []byte{0, 0, 0, 0, 0, 0}
+		address       = []byte{192, 0, 2, 9}
+		zeroAddress   = []byte{0, 0, 0, 0}
+	)
 	tests := []struct {
 		name  string
 		build func() ([]byte, error)
@@ -25,17 +32,17 @@ func TestPacketsOctetByOctet(t *testing.T) {
 		{
 			name:  "request form, RFC 5227 section 2.3",
 			build: func() ([]byte, error) { return announcement(RequestForm, mac, vip) },
-			want:  append(head[:7:7], 1, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9, 0, 0, 0, 0, 0, 0, 192, 0, 2, 9),
+			want:  slices.Concat(requestHeader, ourMAC, address, zeroMAC, address),
 		},
 		{
 			name:  "reply form, RFC 5944 section 4.6",
 			build: func() ([]byte, error) { return announcement(ReplyForm, mac, vip) },
-			want:  append(head[:7:7], 2, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9),
+			want:  slices.Concat(replyHeader, ourMAC, address, ourMAC, address),
 		},
 		{
 			name:  "probe, RFC 5227 section 2.1.1",
 			build: func() ([]byte, error) { return request(mac, netip.Addr{}, vip) },
-			want:  append(head[:7:7], 1, 2, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 192, 0, 2, 9),
+			want:  slices.Concat(requestHeader, ourMAC, zeroAddress, zeroMAC, address),
 		},
 	}
 	for _, test := range tests {
@@ -56,13 +63,22 @@ func TestParseClaim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	with := func(changes ...byte) []byte {
-		data := bytes.Clone(reply)
-		for change := range slices.Chunk(changes, 2) {
-			data[change[0]] = change[1]
-		}
+	// These are the offsets of one octet of each field.
+	const (
+		hardwareType   = 1
+		protocolType   = 2
+		hardwareLength = 4
+		protocolLength = 5
+		operation      = 7
+		targetAddress  = 27
+	)
+	changed := func(data []byte, offset int, value byte) []byte {
+		data = bytes.Clone(data)
+		data[offset] = value
 		return data
 	}
+	asRequest := changed(reply, operation, 1)
+	padding := make([]byte, 18)
 	ask, err := request(mac, netip.Addr{}, vip)
 	if err != nil {
 		t.Fatal(err)
@@ -72,26 +88,30 @@ func TestParseClaim(t *testing.T) {
 		data              []byte
 		claims, announced bool
 	}{
-		{"reply to everybody", reply, true, true},
-		{"padded", append(bytes.Clone(reply), make([]byte, 18)...), true, true},
-		{"request for itself", with(7, 1), true, true},
-		{"reply to another address", with(27, 1), true, false},
-		{"request for another address", with(7, 1, 27, 1), true, false},
-		{"probe", ask, false, false},
-		{"RARP operation", with(7, 3), false, false},
-		{"hardware type", with(1, 6), false, false},
-		{"protocol type", with(2, 0x86), false, false},
-		{"hardware length 250", with(4, 250), false, false},
-		{"protocol length 16", with(5, 16), false, false},
-		{"cut", reply[:27], false, false},
-		{"empty", nil, false, false},
+		{name: "reply to everybody", data: reply, claims: true, announced: true},
+		{name: "padded", data: slices.Concat(reply, padding), claims: true, announced: true},
+		{name: "request for itself", data: asRequest, claims: true, announced: true},
+		{name: "reply to another address", data: changed(reply, targetAddress, 1), claims: true},
+		{name: "request for another address", data: changed(asRequest, targetAddress, 1), claims: true},
+		{name: "probe", data: ask},
+		{name: "RARP operation", data: changed(reply, operation, 3)},
+		{name: "hardware type", data: changed(reply, hardwareType, 6)},
+		{name: "protocol type", data: changed(reply, protocolType, 0x86)},
+		{name: "hardware length 250", data: changed(reply, hardwareLength, 250)},
+		{name: "protocol length 16", data: changed(reply, protocolLength, 16)},
+		{name: "cut", data: reply[:27]},
+		{name: "empty"},
 	}
 	for _, test := range tests {
 		got, ok := parseClaim(test.data)
 		if ok != test.claims {
 			t.Errorf("%s: claims %v, want %v", test.name, ok, test.claims)
 		}
-		if ok && (got.Address != vip || !bytes.Equal(got.MAC, mac) || got.Announced != test.announced) {
+		if !ok {
+			continue
+		}
+		rightSender := got.Address == vip && bytes.Equal(got.MAC, mac)
+		if !rightSender || got.Announced != test.announced {
 			t.Errorf("%s: claim %+v, want %v at %v, announced %v", test.name, got, vip, mac, test.announced)
 		}
 	}
@@ -108,10 +128,17 @@ func FuzzParseClaim(f *testing.F) {
 	f.Add([]byte{0, 1, 8, 0, 250, 4, 0, 2})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		claim, ok := parseClaim(data)
-		if ok && (len(claim.MAC) != 6 || !claim.Address.Is4() || claim.Address.IsUnspecified() || len(data) < 28) {
+		if !ok {
+			return
+		}
+		if len(data) < 28 {
+			t.Fatalf("claim %+v of % x, which is too short", claim, data)
+		}
+		if !claim.Address.Is4() || claim.Address.IsUnspecified() {
 			t.Errorf("claim %+v of % x", claim, data)
 		}
-		if ok && !bytes.Equal(data[8:14], claim.MAC) {
+		senderMAC := data[8:14]
+		if !bytes.Equal(senderMAC, claim.MAC) {
 			t.Errorf("MAC %v of % x", claim.MAC, data)
 		}
 	})
@@ -127,7 +154,8 @@ func TestCollectKeepsOneAnswerPerStation(t *testing.T) {
 	if len(answers) != maxAnswers {
 		t.Errorf("%d answers, want %d", len(answers), maxAnswers)
 	}
-	if again := collect(answers[:2:2], answers[1].MAC, ms); len(again) != 2 {
+	two := slices.Clip(answers[:2])
+	if again := collect(two, answers[1].MAC, ms); len(again) != 2 {
 		t.Errorf("a second answer of one station counts as %d stations, want 2", len(again))
 	}
 }

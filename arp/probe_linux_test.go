@@ -78,7 +78,8 @@ func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 	if diff := cmp.Diff(want, got, sameAddress); diff != "" {
 		t.Errorf("owners (-want +got):\n%s", diff)
 	}
-	_, err := ReachAll(t.Context(), "br0", append(asked, netip.MustParseAddr("2001:db8::1")), 300*ms)
+	bothFamilies := append(asked, netip.MustParseAddr("2001:db8::1"))
+	_, err := ReachAll(t.Context(), "br0", bothFamilies, 300*ms)
 	if err == nil {
 		t.Error("it asks for addresses of two families at once")
 	}
@@ -101,8 +102,8 @@ func TestProbeDoesNotChangeNeighbourTables(t *testing.T) {
 			t.Errorf("neighbours after a probe: %v, want none", table)
 		}
 	}
-	want := wire(1, l.bridge.HardwareAddr, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
-	copy(want[28:32], []byte{0, 0, 0, 0})
+	want := wire(opRequest, l.bridge.HardwareAddr, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
+	copy(want[frameSenderAt:], []byte{0, 0, 0, 0})
 	for _, frame := range asked {
 		if !bytes.Equal(frame, want) {
 			t.Errorf("probe % x, want % x", frame, want)
@@ -214,7 +215,9 @@ func testClaims(t *testing.T, form Form, address, another netip.Addr) {
 	claims := make(chan Claim, 100)
 	ended := make(chan error, 1)
 	held := func(a netip.Addr) bool { return a == address }
-	go func() { ended <- NewAnnouncer(Open, quiet()).Claims(ctx, "br0", held, func(c Claim) { claims <- c }) }()
+	sink := func(c Claim) { claims <- c }
+	a := NewAnnouncer(Open, quiet())
+	go func() { ended <- a.Claims(ctx, "br0", held, sink) }()
 	var port Port
 	other.ns.Do(t, func() {
 		var err error
@@ -233,7 +236,8 @@ func testClaims(t *testing.T, form Form, address, another netip.Addr) {
 			return false
 		}
 	})
-	if claim.Address != address || !bytes.Equal(claim.MAC, other.mac) || !claim.Announced {
+	rightSender := claim.Address == address && bytes.Equal(claim.MAC, other.mac)
+	if !rightSender || !claim.Announced {
 		t.Errorf("claim %+v, want %v at %v, announced", claim, address, other.mac)
 	}
 	cancel()
@@ -246,22 +250,27 @@ func testClaims(t *testing.T, form Form, address, another netip.Addr) {
 // request first.
 func TestRequestAfterTakeoverRepeatsAnnouncement(t *testing.T) {
 	for held, from := range map[string]string{"192.0.2.9": "192.0.2.8", "2001:db8::9": "2001:db8::8"} {
-		t.Run(held, func(t *testing.T) { testToldAgain(t, netip.MustParseAddr(held), netip.MustParseAddr(from)) })
+		t.Run(held, func(t *testing.T) {
+			testAnnouncedAgain(t, netip.MustParseAddr(held), netip.MustParseAddr(from))
+		})
 	}
 }
 
-func testToldAgain(t *testing.T, address, from netip.Addr) {
+func testAnnouncedAgain(t *testing.T, address, from netip.Addr) {
 	l := newLAN(t)
 	other := l.add(t)
 	a := startAnnouncer(t)
 	held := func(a netip.Addr) bool { return a == address }
 	go func() { _ = a.Claims(t.Context(), "br0", held, func(Claim) {}) }()
 	a.Set(map[Target]Schedule{{"br0", address}: {Burst: 1}})
+	const movingMAC = false
+	framesPerRound := len(formsOf(address, movingMAC))
+	question := Question{Interface: "eth0", Address: address, From: from, Wait: 5 * ms, Count: 1}
 	frames := uint64(0)
 	testenv.Await(t, "another round", func() bool {
-		frames += uint64(len(formsOf(address, false)))
+		frames += uint64(framesPerRound)
 		other.ns.Do(t, func() {
-			_, err := Ask(t.Context(), Question{Interface: "eth0", Address: address, From: from, Wait: 5 * ms, Count: 1})
+			_, err := Ask(t.Context(), question)
 			must(t, err)
 		})
 		status, err := a.Status(t.Context())
@@ -292,11 +301,12 @@ func TestAskFromAnAddress(t *testing.T) {
 		Count:     2,
 		From:      netip.MustParseAddr("192.0.2.5"),
 	})
-	if err != nil || len(answers) != 1 || !bytes.Equal(answers[0].MAC, owner.mac) {
-		t.Fatalf("answers %v, %v, want that of the owner", answers, err)
+	must(t, err)
+	if len(answers) != 1 || !bytes.Equal(answers[0].MAC, owner.mac) {
+		t.Fatalf("answers %v, want that of the owner", answers)
 	}
-	want := wire(1, l.bridge.HardwareAddr, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
-	copy(want[28:32], []byte{192, 0, 2, 5})
+	want := wire(opRequest, l.bridge.HardwareAddr, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
+	copy(want[frameSenderAt:], []byte{192, 0, 2, 5})
 	asked := 0
 	for _, frame := range frames(t, listener, 50*ms) {
 		if bytes.Equal(frame, want) {
@@ -332,10 +342,12 @@ func TestClaimsIgnoresOtherVLANs(t *testing.T) {
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	claim, err := announcement(RequestForm, mac, vip)
 	must(t, err)
-	frame := func(tag ...byte) []byte {
-		f := append(append(broadcast(), mac...), tag...)
-		return append(append(f, 0x08, 0x06), append(claim, make([]byte, 30)...)...)
-	}
+	macs := append([]byte(broadcast()), mac...)
+	vlanTag := []byte{0x81, 0, 0, 100}
+	etherType := []byte{0x08, 0x06}
+	padding := make([]byte, 30)
+	tagged := slices.Concat(macs, vlanTag, etherType, claim, padding)
+	untagged := slices.Concat(macs, etherType, claim, padding)
 	listener, _, err := listen("br0", etherTypeARP, anyARP())
 	must(t, err)
 	defer func() { _ = listener.Close() }()
@@ -345,17 +357,19 @@ func TestClaimsIgnoresOtherVLANs(t *testing.T) {
 		conn, err := packet.Listen(ifi, packet.Raw, 0x8100, nil)
 		must(t, err)
 		defer func() { _ = conn.Close() }()
-		for _, f := range [][]byte{frame(0x81, 0, 0, 100), frame()} {
+		for _, f := range [][]byte{tagged, untagged} {
 			_, err = conn.WriteTo(f, &packet.Addr{HardwareAddr: broadcast()})
 			must(t, err)
 		}
 	})
 	heard := 0
-	for wait := 10 * time.Second; ; wait = 100 * ms {
+	wait := 10 * time.Second
+	for {
 		got, err := receive(listener, time.Now().Add(wait), parseARP)
 		if err != nil {
 			break
 		}
+		wait = 100 * ms // a second frame would follow at once
 		if got.Address == vip {
 			heard++
 		}
