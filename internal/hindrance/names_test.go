@@ -18,8 +18,11 @@ func TestNamesSurviveJSON(t *testing.T) {
 		t.Errorf("%s was read as %#v, error %v", data, got, err)
 	}
 	names := got.Subjects
-	if len(names.All()) != 3 || !names.Has(long) || !names.Has("two\nlines") || names.Has("a") {
-		t.Errorf("the names are %q", names.All())
+	if len(names.All()) != 3 || names.Has("a") {
+		t.Errorf("the names are %q, want three whole ones", names.All())
+	}
+	if !names.Has(long) || !names.Has("two\nlines") {
+		t.Errorf("the names are %q, want the long one and that with two lines", names.All())
 	}
 }
 
