@@ -28,12 +28,15 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 			network.Do(t, func() {
 				must(t, testenv.SetUp("eth0"))
 				if !test.carrier {
-					must(t, netlink.LinkSetDown(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}}))
+					farEnd := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}}
+					must(t, netlink.LinkSetDown(farEnd))
 				}
 			})
 			host.Do(t, func() {
 				must(t, testenv.SetUp("eth0", "192.0.2.11/24"))
-				testenv.Await(t, "the state of the link", func() bool { return testenv.Running("eth0") == test.carrier })
+				testenv.Await(t, "the state of the link", func() bool {
+					return testenv.Running("eth0") == test.carrier
+				})
 				eth0, err := net.InterfaceByName("eth0")
 				testenv.Must(t, err)
 				must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: eth0.Index, Gw: gateway}))
@@ -41,7 +44,9 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 					must(t, netlink.NeighSet(&netlink.Neigh{LinkIndex: eth0.Index, IP: gateway, State: test.before}))
 				}
 
-				must(t, pendingBeacon{Beacon{Node: "lvs1"}, "eth0", netip.MustParseAddr("192.0.2.12")}.send())
+				to := netip.MustParseAddr("192.0.2.12")
+				beacon := pendingBeacon{Beacon: Beacon{Node: "lvs1"}, ifname: "eth0", to: to}
+				must(t, beacon.send())
 
 				neighbours, err := netlink.NeighList(eth0.Index, netlink.FAMILY_V4)
 				must(t, err)

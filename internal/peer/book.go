@@ -266,7 +266,8 @@ func (b *Book) forget(now time.Time) {
 		useless := e.peer.At.IsZero() || e.peer.At.Before(newest[e.peer.Node])
 		expected := b.Expects != nil && b.Expects(e.node, e.peer.From)
 		longGone := silentFor > forgetAfter && !expected
-		if longGone || (useless && silentFor > Silence) {
+		abandoned := useless && silentFor > Silence
+		if longGone || abandoned {
 			delete(b.peers, run)
 		}
 	}

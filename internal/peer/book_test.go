@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -20,6 +21,7 @@ func says(t *testing.T, node, run string, seq uint64) Datagram {
 	return Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: datagrams[0]}
 }
 
+// names returns "node/run#seq " for each peer.
 func names(peers []Peer) string {
 	text := ""
 	for _, p := range peers {
@@ -48,7 +50,8 @@ func TestAnotherMachineOfTheSameNameIsAPeer(t *testing.T) {
 func TestLateMessagesAndCopiesChangeNothing(t *testing.T) {
 	b := NewBook("a")
 	for _, seq := range []uint64{5, 4, 5} {
-		b.Hear(epoch.Add(time.Duration(seq)), says(t, "lvs2", "b", seq))
+		at := epoch.Add(time.Duration(seq))
+		b.Hear(at, says(t, "lvs2", "b", seq))
 	}
 	peers := b.Peers(epoch)
 	const want = "lvs2/b#5 "
@@ -66,7 +69,7 @@ func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 		d.Interface = "eth1"
 		return d
 	}
-	for _, heard := range []struct {
+	steps := []struct {
 		after time.Duration
 		Datagram
 		want string
@@ -75,10 +78,12 @@ func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 		{time.Second, other(2), "192.0.2.2"},
 		{Silence, other(3), "192.0.2.2"},
 		{Silence + time.Second, other(4), "198.51.100.2"},
-	} {
-		b.Hear(epoch.Add(heard.after), heard.Datagram)
-		if b.Peers(epoch)[0].From.String() != heard.want {
-			t.Errorf("after %v it is at %s, want %s", heard.after, b.Peers(epoch)[0].From, heard.want)
+	}
+	for _, step := range steps {
+		b.Hear(epoch.Add(step.after), step.Datagram)
+		p := b.Peers(epoch)[0]
+		if p.From.String() != step.want {
+			t.Errorf("after %v it is at %s, want %s", step.after, p.From, step.want)
 		}
 	}
 }
@@ -149,7 +154,8 @@ func TestStrangersCannotFillTheBook(t *testing.T) {
 	b := NewBook("a")
 	refused := 0
 	for i := range 10 * maxPeers {
-		if !b.Hear(epoch, says(t, "n"+fmt.Sprint(i), "r"+fmt.Sprint(i), 1)) {
+		stranger := says(t, fmt.Sprint("n", i), fmt.Sprint("r", i), 1)
+		if accepted := b.Hear(epoch, stranger); !accepted {
 			refused++
 		}
 	}
@@ -162,17 +168,20 @@ func TestStrangersCannotFillTheBook(t *testing.T) {
 func TestInventedNamesMakeRoomForDirectors(t *testing.T) {
 	b := NewBook("a")
 	b.Expects = func(node string, _ netip.Addr) bool { return node == "lvs2" }
-	flood := func(at time.Time, node string) {
+	// flood sends messages of many runs. A # in the pattern of the node's name stands for their number.
+	flood := func(at time.Time, pattern string) {
 		for i := range 10 * maxPeers {
-			b.Hear(at, says(t, fmt.Sprintf(node, fmt.Sprint(i)), fmt.Sprint("r", i, at.Unix()), 1))
+			node := strings.ReplaceAll(pattern, "#", fmt.Sprint(i))
+			run := fmt.Sprint("r", i, at.Unix())
+			b.Hear(at, says(t, node, run, 1))
 		}
 	}
 	has := func(at time.Time, run string) bool {
 		return slices.ContainsFunc(b.Peers(at), func(p Peer) bool { return p.Run == run })
 	}
-	flood(epoch, "n%s")
+	flood(epoch, "n#")
 	b.Hear(epoch, says(t, "lvs2", "real", 1))
-	flood(epoch, "m%s")
+	flood(epoch, "m#")
 	if !has(epoch, "real") {
 		t.Error("a director that is awaited has no room")
 	}
@@ -183,7 +192,7 @@ func TestInventedNamesMakeRoomForDirectors(t *testing.T) {
 	}
 	// Forged messages with the name of a director can displace it, but only until its next datagram, which may be
 	// a repetition.
-	flood(later, "lvs2%.0s")
+	flood(later, "lvs2")
 	b.Hear(later, says(t, "lvs2", "real", 1))
 	if !has(later, "real") || !has(later, "another") {
 		t.Errorf("others of the same name keep a director out: %s", names(b.Peers(later)))
@@ -219,7 +228,8 @@ func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
 }
 
 func TestBeaconCountsOnlyAfterOneRouter(t *testing.T) {
-	beacon := Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: Beacon{Node: "lvs2"}.Encode()}
+	payload := Beacon{Node: "lvs2"}.Encode()
+	beacon := Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: payload}
 	for ttl, want := range map[int]bool{255: false, 254: true, 253: false} {
 		if got := accepts([]Path{{Interface: "eth0"}}, beacon, ttl); got != want {
 			t.Errorf("TTL %d: accepted = %v, want %v", ttl, got, want)
@@ -288,7 +298,8 @@ func TestMessagesDifferByEachField(t *testing.T) {
 	var empty Message
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[Message]()) {
 		var m Message
-		switch v := reflect.ValueOf(&m).Elem().FieldByIndex(field.Index); v.Kind() {
+		v := reflect.ValueOf(&m).Elem().FieldByIndex(field.Index)
+		switch v.Kind() {
 		case reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		case reflect.Pointer:
@@ -302,7 +313,8 @@ func TestMessagesDifferByEachField(t *testing.T) {
 		default:
 			v.SetUint(1)
 		}
-		if same := m; m.Equal(&empty) || !m.Equal(&same) {
+		same := m
+		if m.Equal(&empty) || !m.Equal(&same) {
 			t.Errorf("a message with %s equals an empty one, or not itself", field.Name)
 		}
 	}
@@ -348,13 +360,13 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		seconds     int
 		links, lost []string
 	}{
-		{10, []string{"eth0"}, nil}, // a firewall may always have dropped them on eth1
-		{3, []string{"eth1", "eth0"}, nil},
-		{3, []string{"eth0"}, nil},
-		{5, []string{"eth0"}, []string{"eth1"}},
-		{1, []string{"eth0", "eth1"}, nil},
-		{20, nil, nil},
-		{2, []string{"eth0"}, nil},
+		{seconds: 10, links: []string{"eth0"}}, // a firewall may always have dropped them on eth1
+		{seconds: 3, links: []string{"eth1", "eth0"}},
+		{seconds: 3, links: []string{"eth0"}},
+		{seconds: 5, links: []string{"eth0"}, lost: []string{"eth1"}},
+		{seconds: 1, links: []string{"eth0", "eth1"}},
+		{seconds: 20},
+		{seconds: 2, links: []string{"eth0"}},
 	}
 	for i, step := range steps {
 		if got := hear(step.seconds, step.links...); !slices.Equal(got, step.lost) {

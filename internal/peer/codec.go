@@ -138,10 +138,13 @@ func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 			p.begin()
 		}
 		p.left -= need
-		to := list(&p.pages[len(p.pages)-1])
+		lastPage := &p.pages[len(p.pages)-1]
+		to := list(lastPage)
 		*to = append(*to, entry)
 	}
 }
+
+func (c *Connections) hasValidAge() bool { return c.Ago >= 0 && c.Ago <= maxAgo }
 
 // decode reads one datagram. It rejects values beyond the limits of a message. It never rejects a text, but makes it
 // printable.
@@ -163,11 +166,12 @@ func decode(data []byte) (page, error) {
 		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed",
 			len(p.Serves), MaxServes)
 	case len(p.Unserved) > pageUnserved:
-		return page{}, fmt.Errorf("reading a peer's message: %d services without real servers, but at most %d are allowed",
+		return page{}, fmt.Errorf(
+			"reading a peer's message: %d services without real servers, but at most %d are allowed",
 			len(p.Unserved), pageUnserved)
 	case len(p.Keys) > MaxKeys:
 		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed", len(p.Keys), MaxKeys)
-	case p.Connections != nil && (p.Connections.Ago < 0 || p.Connections.Ago > maxAgo):
+	case p.Connections != nil && !p.Connections.hasValidAge():
 		return page{}, fmt.Errorf("reading a peer's message: connections counted %d ms ago", p.Connections.Ago)
 	case !validWants || !validTells || len(p.Events) > MaxEvents:
 		return page{}, fmt.Errorf("reading a peer's message: invalid time of events: %d ms, requested %d ms",

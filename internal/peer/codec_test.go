@@ -14,21 +14,27 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
+// hostExamined is the last argument of Router.Hindered.
+const hostExamined = true
+
 func sample(notUp int) Message {
+	edge := Router{Name: "edge", State: "backup", Priority: 100, Without: netip.MustParseAddr("192.0.2.100")}
+	lack := hindrance.Of(hindrance.Host, "eth1").Described("eth1 does not exist")
+	edge = edge.Hindered(hindrance.Hindrance{}, lack, hostExamined)
 	m := Message{
 		Node:    "lvs2",
 		Run:     "0123456789abcdef",
 		Seq:     7,
 		Release: "v1.2.3",
 		Config:  strings.Repeat("ab", 32),
-		Routers: []Router{Router{Name: "edge", State: "backup", Priority: 100, Without: netip.MustParseAddr("192.0.2.100")}.
-			Hindered(hindrance.Hindrance{}, hindrance.Of(hindrance.Host, "eth1").Described("eth1 does not exist"), true)},
+		Routers: []Router{edge},
 		Heard:   []Heard{{Address: netip.MustParseAddr("192.0.2.100"), MAC: "02:00:00:00:00:01", Ago: 1500}},
 		Orders:  []Order{{Service: "web", Real: "192.0.2.11", What: "drain"}},
 		Targets: 5000,
 	}
 	for i := range notUp {
-		m.NotUp = append(m.NotUp, NotUp{ID: fmt.Sprintf("tcp 192.0.2.11:%d", 10000+i), Status: "down", Reason: "timeout"})
+		id := fmt.Sprintf("tcp 192.0.2.11:%d", 10000+i)
+		m.NotUp = append(m.NotUp, NotUp{ID: id, Status: "down", Reason: "timeout"})
 	}
 	return m
 }
@@ -53,7 +59,8 @@ func TestMessagesAreReadAsTheyWereWritten(t *testing.T) {
 		book := NewBook("self")
 		for i, d := range datagrams {
 			complete := book.Hear(epoch, Datagram{Payload: d})
-			if complete != (i == len(datagrams)-1) {
+			isLast := i == len(datagrams)-1
+			if complete != isLast {
 				t.Errorf("complete after %d of %d = %v", i+1, len(datagrams), complete)
 			}
 		}
@@ -80,19 +87,24 @@ func TestEntriesThatDoNotFitMakeAPartialMessage(t *testing.T) {
 		book.Hear(epoch, Datagram{Payload: d})
 	}
 	peers := book.Peers(epoch)
-	if len(peers) != 1 || !peers[0].Partial || len(peers[0].NotUp) < 100 || peers[0].Targets != 5000 {
-		t.Errorf("peers = %d", len(peers))
+	if len(peers) != 1 {
+		t.Fatalf("peers = %d, want 1", len(peers))
+	}
+	p := peers[0]
+	if !p.Partial {
+		t.Error("the message is not partial")
+	}
+	if len(p.NotUp) < 100 || p.Targets != 5000 {
+		t.Errorf("%d of %d targets are not up, want at least 100 of 5000", len(p.NotUp), p.Targets)
 	}
 }
 
 func TestDecodeRefusesInvalidMessages(t *testing.T) {
-	good := func() string {
-		d, err := Encode(sample(1))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(d[0])
-	}()
+	datagrams, err := Encode(sample(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	good := string(datagrams[0])
 	tests := map[string]struct{ text, reason string }{
 		"empty":        {"", "unexpected end"},
 		"no message":   {"hello", "invalid character"},
@@ -135,7 +147,8 @@ func FuzzHear(f *testing.F) {
 				t.Errorf("a peer that cannot be shown: %q", p.Node)
 			}
 		}
-		if len(book.Peers(epoch.Add(2*forgetAfter))) != 0 {
+		muchLater := epoch.Add(2 * forgetAfter)
+		if len(book.Peers(muchLater)) != 0 {
 			t.Error("a peer is never forgotten")
 		}
 	})
@@ -153,7 +166,8 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 		r := Router{Name: fmt.Sprintf("r%d", i), State: "backup", Priority: 100}
 		if i%2 == 1 {
 			r = Router{Name: r.Name, State: "init", Priority: 150}
-			r = r.Hindered(hindrance.Of(hindrance.Tracker, "uplink").Described("uplink down"), hindrance.Hindrance{}, true)
+			bar := hindrance.Of(hindrance.Tracker, "uplink").Described("uplink down")
+			r = r.Hindered(bar, hindrance.Hindrance{}, hostExamined)
 		}
 		m.Routers = append(m.Routers, r)
 		names = append(names, r.Name)
@@ -199,7 +213,8 @@ func TestRoutersThatAllDifferLeaveRoom(t *testing.T) {
 		book.Hear(epoch, Datagram{Payload: d})
 	}
 	if heard := book.Peers(epoch)[0]; len(heard.Routers) < 100 || !heard.Partial {
-		t.Errorf("%d routers were received, partial = %v; want 100 or more, and true", len(heard.Routers), heard.Partial)
+		t.Errorf("%d routers were received, partial = %v; want 100 or more, and true",
+			len(heard.Routers), heard.Partial)
 	}
 }
 
@@ -211,8 +226,13 @@ func TestLongestReasonLeavesRoomForTheRouters(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p, err := decode(datagrams[0]); err != nil || p.Partial || len(p.Routers) != 1 || p.Reason != m.Reason {
-			t.Errorf("with a reason of %s: %+v, %v", character, p, err)
+		p, err := decode(datagrams[0])
+		if err != nil {
+			t.Fatalf("with a reason of %s: %v", character, err)
+		}
+		whole := !p.Partial && len(p.Routers) == 1
+		if !whole || p.Reason != m.Reason {
+			t.Errorf("with a reason of %s: %+v", character, p)
 		}
 	}
 }

@@ -7,9 +7,15 @@ import (
 )
 
 func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
-	for sent, want := range map[int64]int64{-3_600_000: 0, 5: 5, math.MaxInt64: maxDuration.Milliseconds()} {
+	tests := map[int64]int64{
+		-3_600_000:    0,
+		5:             5,
+		math.MaxInt64: maxDuration.Milliseconds(),
+	}
+	for sent, want := range tests {
 		router := Router{Name: "edge", For: sent, Led: 7, Move: Move{State: Away, Again: sent}}
-		datagrams, err := Encode(Message{Node: "lvs2", Run: "a", Routers: []Router{router}, Heard: []Heard{{Ago: sent}}})
+		m := Message{Node: "lvs2", Run: "a", Routers: []Router{router}, Heard: []Heard{{Ago: sent}}}
+		datagrams, err := Encode(m)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -21,7 +27,9 @@ func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
 		if got.For != want || got.Move.Again != want || p.Heard[0].Ago != want {
 			t.Errorf("%d ms became %+v and %+v, want %v", sent, got, p.Heard[0], time.Duration(want)*time.Millisecond)
 		}
-		if known := sent >= 0; (got.Led != 0) != known {
+		ageKnown := sent >= 0
+		hasLed := got.Led != 0
+		if hasLed != ageKnown {
 			t.Errorf("after %d ms in its state, the sender has led for %d ms", sent, got.Led)
 		}
 	}

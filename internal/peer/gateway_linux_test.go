@@ -25,14 +25,15 @@ func TestOnlyAFailedGatewayCutsARouteOff(t *testing.T) {
 			entry := &netlink.Neigh{
 				LinkIndex:    index,
 				IP:           net.ParseIP(address),
-				HardwareAddr: net.HardwareAddr{2, 5: 1},
+				HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1},
 				State:        state,
 			}
 			testenv.Must(t, netlink.NeighSet(entry))
 		}
 		for address, state := range states {
 			route := netlink.Route{LinkIndex: index, Gw: net.ParseIP(address)}
-			if got := gatewayUnreachable(route); got != (state == netlink.NUD_FAILED) {
+			want := state == netlink.NUD_FAILED
+			if got := gatewayUnreachable(route); got != want {
 				t.Errorf("cut off = %v for a gateway in state %d", got, state)
 			}
 		}

@@ -39,7 +39,9 @@ var (
 	// oldUnit matches the name of a unit, and what happened to it.
 	oldUnit = lazyregexp.New(`([^\s(]+\.[a-z]+) (was stopped|has failed|ended|did not start)`)
 	// oldHost matches the subject of what a host lacks.
-	oldHost = lazyregexp.New(`^(\S+) (?:does not exist|has no carrier)$|^cannot add ([^\s/]+)/\d+: | service ([^\s:]+)|` +
+	oldHost = lazyregexp.New(`^(\S+) (?:does not exist|has no carrier)$|` +
+		`^cannot add ([^\s/]+)/\d+: |` +
+		` service ([^\s:]+)|` +
 		`^the kernel has no (ip_vs)$`)
 	// oldTracker matches the name of the first tracker that is down, or whose file contains a negative number.
 	oldTracker = lazyregexp.New(`^(.+?) (?:down|contains -\d+)(?:, |$)`)

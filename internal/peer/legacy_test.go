@@ -43,10 +43,13 @@ func TestTextsOfEarlierReleases(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := fillHindrances(Router{State: test.state, BarText: test.why, LackText: test.lacks})
-		if read := cmp.Or(got.Bar, got.Lack).Described(""); read != test.want {
+		read := cmp.Or(got.Bar, got.Lack)
+		read.Detail = ""
+		if read != test.want {
 			t.Errorf("%q, %q: %#v, want %#v", test.why, test.lacks, read, test.want)
 		}
-		if sent := got.Hindered(got.Bar, got.Lack, test.lacks != ""); sent != got {
+		examined := test.lacks != ""
+		if sent := got.Hindered(got.Bar, got.Lack, examined); sent != got {
 			t.Errorf("sent %#v, want %#v", sent, got)
 		}
 	}
@@ -65,8 +68,10 @@ func TestKindOutweighsText(t *testing.T) {
 
 func TestKindOfALaterReleaseStillHinders(t *testing.T) {
 	future := hindrance.Of("future").Described("something new")
-	got := fillHindrances(Router{State: "init"}.Hindered(future, future, true))
-	if !got.Bar.Bars() || !got.Lack.Harms() || got.Lack.String() != "something new" {
+	sent := Router{State: "init"}.Hindered(future, future, hostExamined)
+	got := fillHindrances(sent)
+	hinders := got.Bar.Bars() && got.Lack.Harms()
+	if !hinders || got.Lack.String() != "something new" {
 		t.Errorf("read as %#v", got)
 	}
 }

@@ -45,7 +45,9 @@ func TestNoTextHidesItsSender(t *testing.T) {
 
 // Releases up to 0.4.0 drop a datagram with a text that is unprintable or too long, or with more than three services.
 func TestEarlierReleasesAcceptEveryDatagram(t *testing.T) {
-	for _, text := range append(slices.Collect(maps.Keys(hostileTexts)), strings.Repeat("\xff", 200)) {
+	texts := slices.Collect(maps.Keys(hostileTexts))
+	texts = append(texts, strings.Repeat("\xff", 200))
+	for _, text := range texts {
 		m := hostile(text)
 		m.Unserved = append(m.Unserved, "b", "c", "d")
 		datagrams, err := Encode(m)

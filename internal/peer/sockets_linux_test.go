@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"testing"
@@ -31,7 +30,8 @@ func twoNodes(t *testing.T, interfaces int) (a, b *testenv.Netns, paths []Path) 
 func connect(t *testing.T, a, b *testenv.Netns, name string, network int) {
 	a.Connect(t, name, b)
 	for i, ns := range []*testenv.Netns{a, b} {
-		ns.Do(t, func() { must(t, testenv.SetUp(name, fmt.Sprintf("10.9.%d.%d/24", network, i+1))) })
+		address := fmt.Sprintf("10.9.%d.%d/24", network, i+1)
+		ns.Do(t, func() { must(t, testenv.SetUp(name, address)) })
 	}
 }
 
@@ -40,16 +40,15 @@ func talk(t *testing.T, ns *testenv.Netns, paths []Path) <-chan Datagram {
 	ctx, cancel := context.WithCancel(t.Context())
 	heard := make(chan Datagram)
 	ended := make(chan struct{}, 2)
-	u := NewUDP(slog.New(slog.NewTextHandler(io.Discard, nil)))
+	u := NewUDP(slog.New(slog.DiscardHandler))
+	sink := func(d Datagram) {
+		select {
+		case heard <- d:
+		case <-ctx.Done():
+		}
+	}
 	go func() {
-		ns.Do(t, func() {
-			must(t, u.Run(ctx, func(d Datagram) {
-				select {
-				case heard <- d:
-				case <-ctx.Done():
-				}
-			}))
-		})
+		ns.Do(t, func() { must(t, u.Run(ctx, sink)) })
 		ended <- struct{}{}
 	}()
 	go func() {
@@ -76,7 +75,8 @@ func awaitFrom(t *testing.T, heard <-chan Datagram, paths []Path) {
 	for _, p := range paths {
 		silent[p.Interface] = true
 	}
-	for limit := time.After(20 * time.Second); len(silent) > 0; {
+	limit := time.After(20 * time.Second)
+	for len(silent) > 0 {
 		select {
 		case d := <-heard:
 			delete(silent, d.Interface)
@@ -127,7 +127,8 @@ func TestMessagesOverIPv6UseMembershipOfTheSpeaker(t *testing.T) {
 			t.Cleanup(func() { _ = speaker.Close() })
 			ifi, err := net.InterfaceByName("eth0")
 			must(t, err)
-			must(t, ipv6.NewPacketConn(speaker).JoinGroup(ifi, &net.UDPAddr{IP: group6.AsSlice()}))
+			group := &net.UDPAddr{IP: group6.AsSlice()}
+			must(t, ipv6.NewPacketConn(speaker).JoinGroup(ifi, group))
 		})
 	}
 	heard := talk(t, a, paths)

@@ -69,7 +69,10 @@ func TestBothSidesProveTheKey(t *testing.T) {
 			text := <-read
 			delivered := err == nil && text == "hello"
 			refused := err != nil && strings.Contains(err.Error(), c.want) && text == ""
-			if (c.want == "" && !delivered) || (c.want != "" && !refused) {
+			if c.want == "" && !delivered {
+				t.Errorf("the client gets %v, and the server %q, want the text delivered", err, text)
+			}
+			if c.want != "" && !refused {
 				t.Errorf("the client gets %v, and the server %q, want %q", err, text, c.want)
 			}
 		})

@@ -77,7 +77,8 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 				errs = append(errs, err)
 			}
 		}
-		if err := errors.Join(errs...); lastErr.Record(err) {
+		err := errors.Join(errs...)
+		if isNew := lastErr.Record(err); isNew {
 			u.log.Warn("sending to the other nodes failed; retrying", "error", err)
 		}
 	}

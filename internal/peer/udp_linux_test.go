@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -16,14 +15,15 @@ import (
 
 // A peer accepts messages only from the address in its configuration. The kernel would choose a different source.
 func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
-	for _, peers := range [][2]string{
+	tests := []struct{ from, to string }{
 		{"10.9.0.1", "10.9.0.2"},
 		{"2001:db8:9::1", "2001:db8:9::2"},
 		{"fe80::9:1", "fe80::9:2"},
-	} {
-		t.Run(peers[0], func(t *testing.T) {
-			from := netip.MustParseAddr(peers[0])
-			to := netip.MustParseAddr(peers[1])
+	}
+	for _, test := range tests {
+		t.Run(test.from, func(t *testing.T) {
+			from := netip.MustParseAddr(test.from)
+			to := netip.MustParseAddr(test.to)
 			a := testenv.NewNetns(t)
 			b := testenv.NewNetns(t)
 			a.Connect(t, "eth0", b)
@@ -35,7 +35,7 @@ func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 			paths := []Path{{Interface: "eth0", IPv6: from.Is6(), Peers: []netip.Addr{from, to}}}
 			heard := make(chan Datagram, 100)
 			run := func(ns *testenv.Netns, text string, sink func(Datagram)) {
-				u := NewUDP(slog.New(slog.NewTextHandler(io.Discard, nil)))
+				u := NewUDP(slog.New(slog.DiscardHandler))
 				ended := make(chan struct{})
 				go func() {
 					defer close(ended)
@@ -46,8 +46,10 @@ func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 					<-ended
 				})
 				go func() {
-					for again := time.NewTicker(20 * time.Millisecond); ctx.Err() == nil; <-again.C {
+					again := time.NewTicker(20 * time.Millisecond)
+					for ctx.Err() == nil {
 						u.Send(paths, [][]byte{[]byte(text)})
+						<-again.C
 					}
 				}()
 			}
