@@ -15,22 +15,42 @@ func TestBackoff(t *testing.T) {
 		name   string
 		deaths []death
 	}{
-		{"a long life is followed by a start at once", []death{{life: time.Hour}, {life: shortLife}, {life: time.Hour}}},
+		{"a long life is followed by a start at once", []death{
+			{life: time.Hour},
+			{life: shortLife},
+			{life: time.Hour},
+		}},
 		{"short lives", []death{
-			{0, 0, false}, {0, 0, false}, {0, 10 * ms, false}, {0, 20 * ms, false}, {0, 40 * ms, false}, {0, 80 * ms, false},
-			{0, 160 * ms, false}, {0, 320 * ms, false}, {0, 640 * ms, false}, {0, time.Second, true}, {0, time.Second, true},
+			{delay: 0},
+			{delay: 0},
+			{delay: 10 * ms},
+			{delay: 20 * ms},
+			{delay: 40 * ms},
+			{delay: 80 * ms},
+			{delay: 160 * ms},
+			{delay: 320 * ms},
+			{delay: 640 * ms},
+			{delay: time.Second, looping: true},
+			{delay: time.Second, looping: true},
 		}},
 		{"a longer life forgives", []death{
-			{shortLife - 1, 0, false}, {0, 0, false}, {0, 10 * ms, false},
-			{shortLife, 0, false}, {0, 0, false}, {0, 0, false}, {0, 10 * ms, false},
+			{life: shortLife - 1},
+			{life: 0},
+			{life: 0, delay: 10 * ms},
+			{life: shortLife},
+			{life: 0},
+			{life: 0},
+			{life: 0, delay: 10 * ms},
 		}},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			var b backoff
 			for i, d := range test.deaths {
-				if delay, looping := b.died(d.life); delay != d.delay || looping != d.looping {
-					t.Errorf("death %d after %v: delay %v, looping %v; want %v, %v", i+1, d.life, delay, looping, d.delay, d.looping)
+				delay, looping := b.died(d.life)
+				if delay != d.delay || looping != d.looping {
+					t.Errorf("death %d after %v: delay %v, looping %v; want %v, %v",
+						i+1, d.life, delay, looping, d.delay, d.looping)
 				}
 			}
 		})

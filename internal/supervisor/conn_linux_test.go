@@ -179,7 +179,8 @@ func TestLinkIsForManySenders(t *testing.T) {
 		for s := range senders {
 			all.Go(func() {
 				for i := range each {
-					if err := a.Send("n", fmt.Sprint(s, "/", i), [2]int{s, i}); err != nil {
+					key := fmt.Sprint(s, "/", i)
+					if err := a.Send("n", key, [2]int{s, i}); err != nil {
 						t.Error(err)
 					}
 				}
@@ -191,10 +192,11 @@ func TestLinkIsForManySenders(t *testing.T) {
 			if err := receive(t, b).Decode(&got); err != nil {
 				t.Fatal(err)
 			}
-			if got[1] != next[got[0]] {
-				t.Fatalf("sender %d: message %d came, want %d", got[0], got[1], next[got[0]])
+			sender, number := got[0], got[1]
+			if number != next[sender] {
+				t.Fatalf("sender %d: message %d came, want %d", sender, number, next[sender])
 			}
-			next[got[0]]++
+			next[sender]++
 		}
 		all.Wait()
 	})
@@ -288,7 +290,8 @@ func TestSuccessorOfAReaderThatDiedInAMessageSkipsItsRest(t *testing.T) {
 func TestReaderOutlivesAWriterThatDiedInAMessage(t *testing.T) {
 	w := newWire(t)
 	reader := conn(t, w.b)
-	torn, err := json.Marshal(Message{Kind: "torn", Body: json.RawMessage(`"` + strings.Repeat("x", 200<<10) + `"`)})
+	body := `"` + strings.Repeat("x", 200<<10) + `"`
+	torn, err := json.Marshal(Message{Kind: "torn", Body: json.RawMessage(body)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,12 +308,13 @@ func TestReaderOutlivesAWriterThatDiedInAMessage(t *testing.T) {
 func TestReaderSkipsInvalidRecords(t *testing.T) {
 	w := newWire(t)
 	reader := conn(t, w.b)
-	for _, r := range [][]byte{
+	invalid := [][]byte{
 		[]byte("x"),
 		bytes.Repeat([]byte{0xff}, 100),
 		records(t, 1, []byte("{no json"))[0],
 		records(t, 2, nil)[0],
-	} {
+	}
+	for _, r := range invalid {
 		if _, err := w.a.Write(r); err != nil {
 			t.Fatal(err)
 		}

@@ -32,7 +32,8 @@ func TestDepositOutlivesItsOwner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	(&Inherited{deposit: int(theirs)}).Deposit(int(f.Fd()))
+	speaker := &Inherited{deposit: int(theirs)}
+	speaker.Deposit(int(f.Fd()))
 	if err := errors.Join(f.Close(), syscall.Close(int(theirs))); err != nil {
 		t.Fatal(err)
 	}

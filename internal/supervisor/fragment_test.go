@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -39,7 +40,9 @@ func TestFragmentsRoundTrip(t *testing.T) {
 		{0, 1}, {1, 1}, {room, 1}, {room + 1, 2}, {3 * room, 3}, {5 << 20, 161},
 	}
 	for _, test := range tests {
-		data := bytes.Repeat([]byte("haldir!"), test.size/7+1)[:test.size]
+		pattern := []byte("haldir!")
+		data := bytes.Repeat(pattern, test.size/len(pattern)+1)
+		data = data[:test.size]
 		all := records(t, 7, data)
 		if len(all) != test.records {
 			t.Errorf("%d bytes travel in %d records, want %d", test.size, len(all), test.records)
@@ -73,32 +76,35 @@ func TestFragmentsStopAtAnError(t *testing.T) {
 
 func TestAssemblerSkipsTornMessages(t *testing.T) {
 	const room = recordSize - headerSize
-	long := func(c byte) []byte { return bytes.Repeat([]byte{c}, 2*room+5) }
-	a := records(t, 1, long('a'))
-	b := records(t, 2, long('b'))
+	const threeRecords, twoRecords = 2*room + 5, room + 1
+	textA := strings.Repeat("a", threeRecords)
+	textB := strings.Repeat("b", threeRecords)
+	textC := strings.Repeat("c", threeRecords)
+	textD := strings.Repeat("d", twoRecords)
+	a := records(t, 1, []byte(textA))
+	b := records(t, 2, []byte(textB))
 	// A restarted writer numbers its messages from 1 again.
-	again := records(t, 1, long('c'))
-	shorter := records(t, 1, long('d')[:room+1])
+	again := records(t, 1, []byte(textC))
+	shorter := records(t, 1, []byte(textD))
 	short := records(t, 3, []byte("short"))[0]
 	tests := []struct {
 		name string
 		in   [][]byte
 		want []string
 	}{
-		{"whole", slices.Concat(a, b), []string{string(long('a')), string(long('b'))}},
-		{"the reader starts in the middle", slices.Concat(a[1:], b), []string{string(long('b'))}},
-		{"the reader starts at the last record", slices.Concat(a[2:], b), []string{string(long('b'))}},
-		{"the writer died in the middle", slices.Concat(a[:2], again), []string{string(long('c'))}},
-		{"the writer died, the next message has other records", slices.Concat(a[:1], shorter),
-			[]string{string(long('d')[:room+1])}},
+		{"whole", slices.Concat(a, b), []string{textA, textB}},
+		{"the reader starts in the middle", slices.Concat(a[1:], b), []string{textB}},
+		{"the reader starts at the last record", slices.Concat(a[2:], b), []string{textB}},
+		{"the writer died in the middle", slices.Concat(a[:2], again), []string{textC}},
+		{"the writer died, the next message has other records", slices.Concat(a[:1], shorter), []string{textD}},
 		{"a record is missing", slices.Concat(a[:1], a[2:], [][]byte{short}), []string{"short"}},
 		{"a record twice", [][]byte{a[0], a[1], a[1], a[2], short}, []string{"short"}},
 		{"two messages interleaved", [][]byte{a[0], b[0], a[1], b[1], a[2], b[2], short}, []string{"short"}},
 		{"the end of another message", [][]byte{a[0], b[1], b[2], short}, []string{"short"}},
 		{"the end of a longer message of the same number", [][]byte{shorter[0], again[1], short}, []string{"short"}},
 		{"the count changes", [][]byte{a[0], shorter[1], short}, []string{"short"}},
-		{"a record without a header", [][]byte{a[0], a[1], {1, 2, 3}, a[2]}, []string{string(long('a'))}},
-		{"an empty record", [][]byte{a[0], a[1], {}, a[2]}, []string{string(long('a'))}},
+		{"a record without a header", [][]byte{a[0], a[1], {1, 2, 3}, a[2]}, []string{textA}},
+		{"an empty record", [][]byte{a[0], a[1], {}, a[2]}, []string{textA}},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -111,9 +117,11 @@ func TestAssemblerSkipsTornMessages(t *testing.T) {
 
 func TestAssemblerRefusesCountsOutOfRange(t *testing.T) {
 	for _, count := range []uint32{0, maxRecords + 1, 1<<32 - 1} {
-		r := binary.BigEndian.AppendUint32(nil, 1)
-		r = binary.BigEndian.AppendUint32(r, 0)
-		r = append(binary.BigEndian.AppendUint32(r, count), "data"...)
+		const number, index = 1, 0
+		r := binary.BigEndian.AppendUint32(nil, number)
+		r = binary.BigEndian.AppendUint32(r, index)
+		r = binary.BigEndian.AppendUint32(r, count)
+		r = append(r, "data"...)
 		var a assembler
 		if data, ok := a.add(r); ok || a.data != nil {
 			t.Errorf("a message of %d records: %q is kept", count, data)
@@ -123,8 +131,11 @@ func TestAssemblerRefusesCountsOutOfRange(t *testing.T) {
 
 // FuzzAssembler splits its input into records.
 func FuzzAssembler(f *testing.F) {
-	f.Add([]byte("\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02ab\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x02cd"),
-		uint16(14))
+	const (
+		firstOfTwo  = "\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02ab"
+		secondOfTwo = "\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x02cd"
+	)
+	f.Add([]byte(firstOfTwo+secondOfTwo), uint16(len(firstOfTwo)))
 	f.Add([]byte("\x00\x00\x00\x01\xff\xff\xff\xff\xff\xff\xff\xff"), uint16(12))
 	f.Add(bytes.Repeat([]byte{0}, 100), uint16(13))
 	f.Fuzz(func(t *testing.T, in []byte, size uint16) {
@@ -144,7 +155,7 @@ func FuzzAssembler(f *testing.F) {
 			}
 		}
 		// After any records, a complete message must still arrive.
-		got := []string(nil)
+		var got []string
 		for _, r := range records(t, 9, in) {
 			if data, ok := a.add(r); ok {
 				got = append(got, string(data))

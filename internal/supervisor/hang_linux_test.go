@@ -43,9 +43,9 @@ func TestActivityOfAProcess(t *testing.T) {
 		traced  bool
 		want    activity
 	}{
-		"sleeps":   {[]string{"sleep", "1000"}, false, asleep},
-		"computes": {[]string{"sh", "-c", "while :; do :; done"}, false, busy},
-		"traced":   {[]string{"sleep", "1000"}, true, traced},
+		"sleeps":   {command: []string{"sleep", "1000"}, want: asleep},
+		"computes": {command: []string{"sh", "-c", "while :; do :; done"}, want: busy},
+		"traced":   {command: []string{"sleep", "1000"}, traced: true, want: traced},
 	}
 	for name, test := range tests {
 		cmd := exec.Command(test.command[0], test.command[1:]...)
@@ -64,7 +64,10 @@ func TestActivityOfAProcess(t *testing.T) {
 		}
 		_ = cmd.Process.Kill()
 		stat := fmt.Sprintf("/proc/%d/stat", cmd.Process.Pid)
-		for state := ""; state != "Z" && time.Now().Before(end); state, _ = StateOf(stat) {
+		for time.Now().Before(end) {
+			if state, _ := StateOf(stat); state == "Z" { // a zombie
+				break
+			}
 			runtime.Gosched()
 		}
 		if got := activityOf(cmd.Process.Pid); got != busy {

@@ -17,15 +17,20 @@ type watched struct {
 // until checks the process at the required times, until end or until the process is found to hang.
 func (w *watched) until(end time.Duration) (hung bool) {
 	for w.now < end && !hung {
-		w.now = max(w.now+ms, min(w.nextCheck, end))
-		hung = w.checkHang(w.now, w.now-time.Second, func() activity { return w.doing })
+		next := min(w.nextCheck, end)
+		w.now = max(w.now+ms, next)
+		late := w.now - time.Second
+		hung = w.checkHang(w.now, late, func() activity { return w.doing })
 	}
 	return hung
 }
 
+func alwaysAsleep() activity { return asleep }
+
 func TestIdleProcessWithoutHeartbeatIsHung(t *testing.T) {
 	w := &watched{}
-	if !w.until(time.Minute) || w.now > time.Second+3*recheckInterval {
+	hung := w.until(time.Minute)
+	if !hung || w.now > time.Second+3*recheckInterval {
 		t.Errorf("replaced after %v, want soon after a second", w.now)
 	}
 }
@@ -34,11 +39,13 @@ func TestSuspendedMachineIsNoHang(t *testing.T) {
 	w := &watched{now: 900 * ms}
 	for range 100 { // the supervisor was suspended too
 		w.now += time.Minute
-		if w.checkHang(w.now, w.now-time.Second, func() activity { return asleep }) {
+		if w.checkHang(w.now, w.now-time.Second, alwaysAsleep) {
 			t.Fatal("a process was replaced by a supervisor that has just woken up")
 		}
 	}
-	if w.checkHang(w.now+recheckInterval, 0, nil) || w.nextCheck != 0 {
+	const notLate = 0
+	hung := w.checkHang(w.now+recheckInterval, notLate, nil)
+	if hung || w.nextCheck != 0 {
 		t.Error("it is still suspected after it showed itself")
 	}
 }
@@ -54,13 +61,16 @@ func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 		w := &watched{now: time.Second}
 		for _, at := range looks {
 			w.now = time.Second + at
-			if w.checkHang(w.now, at, func() activity { return asleep }) {
+			if w.checkHang(w.now, at, alwaysAsleep) {
 				t.Fatalf("%s: replaced %v after its heartbeat was due", name, at)
 			}
 		}
 		resumed := w.now
-		if !w.until(time.Minute) || w.now-resumed < delay || w.now-resumed > delay+3*recheckInterval {
-			t.Errorf("%s: replaced %v after a delay of %v, want as much time again", name, w.now-resumed, delay)
+		hung := w.until(time.Minute)
+		grace := w.now - resumed
+		inTime := grace >= delay && grace <= delay+3*recheckInterval
+		if !hung || !inTime {
+			t.Errorf("%s: replaced %v after a delay of %v, want as much time again", name, grace, delay)
 		}
 	}
 }
@@ -76,8 +86,13 @@ func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
 	for name, test := range tests {
 		w := &watched{doing: test.doing}
 		hung := w.until(time.Hour)
-		if hung != (test.until > 0) || (hung && (w.now < test.until || w.now > test.until+time.Second)) {
-			t.Errorf("%s: replaced: %v, after %v, want it after %v", name, hung, w.now, test.until)
+		wantHung := test.until > 0
+		if hung != wantHung {
+			t.Errorf("%s: replaced: %v, want %v", name, hung, wantHung)
+		}
+		inTime := w.now >= test.until && w.now <= test.until+time.Second
+		if hung && !inTime {
+			t.Errorf("%s: replaced after %v, want it after %v", name, w.now, test.until)
 		}
 	}
 }
@@ -90,10 +105,12 @@ func TestPausesBetweenHangsGrow(t *testing.T) {
 		start := w.now
 		for hung := false; !hung; {
 			w.now += recheckInterval
-			hung = w.checkHang(w.now, w.now-start-ms, func() activity { return asleep })
+			hung = w.checkHang(w.now, w.now-start-ms, alwaysAsleep)
 		}
-		last, pause = pause, w.now-start
-		if n > 0 && n < maxSeries && pause < last*3/2 {
+		last = pause
+		pause = w.now - start
+		mustGrow := n > 0 && n < maxSeries
+		if mustGrow && pause < last*3/2 {
 			t.Errorf("process %d was replaced after %v, its predecessor after %v", n+1, pause, last)
 		}
 	}

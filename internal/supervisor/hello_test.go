@@ -34,7 +34,8 @@ func TestHelloHasTheTimeWithoutAProcess(t *testing.T) {
 }
 
 func TestNewHelloReadsItsEnvironment(t *testing.T) {
-	name, value, _ := strings.Cut(DiedEnvironment(time.Now().Add(-time.Minute)), "=")
+	died := time.Now().Add(-time.Minute)
+	name, value, _ := strings.Cut(DiedEnvironment(died), "=")
 	t.Setenv(name, value)
 	h := NewHello()
 	if h.PID != os.Getpid() || h.Down < time.Minute || h.Down > 2*time.Minute {

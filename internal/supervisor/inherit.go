@@ -67,7 +67,8 @@ func (s *supervisor) become() error {
 		if peer != Supervisor {
 			peerEnd = s.ends[peer][Director]
 		}
-		state.Files = append(state.Files, int(s.ends[Director][peer]), int(peerEnd))
+		directorEnd := s.ends[Director][peer]
+		state.Files = append(state.Files, int(directorEnd), int(peerEnd))
 	}
 
 	for _, fd := range state.descriptors() {

@@ -46,7 +46,8 @@ func InvocationOf(pid int) (Invocation, error) {
 
 // splitAtNUL splits a list in which each text ends with a zero byte.
 func splitAtNUL(list []byte) []string {
-	return strings.Split(strings.TrimSuffix(string(list), "\x00"), "\x00")
+	texts := strings.TrimSuffix(string(list), "\x00")
+	return strings.Split(texts, "\x00")
 }
 
 // Again starts the same program in the same way, and does not wait for it.
@@ -75,7 +76,8 @@ func (i Invocation) Again() error {
 func StateOf(stat string) (state, parent string) {
 	text, _ := os.ReadFile(stat)
 	// The name, in parentheses, can contain any character.
-	afterName := text[bytes.LastIndexByte(text, ')')+1:]
+	nameEnd := bytes.LastIndexByte(text, ')')
+	afterName := text[nameEnd+1:]
 	fields := strings.Fields(string(afterName))
 	if len(fields) > 1 {
 		return fields[0], fields[1]

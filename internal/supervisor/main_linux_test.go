@@ -77,7 +77,7 @@ func act(role Role) int {
 	}
 	arrivals := make(chan arrival)
 	ready := Ready{Director: os.Getpid()}
-	know := func(speaker int) {
+	sendReady := func(speaker int) {
 		ready.Speaker = speaker
 		_ = in.Links[Supervisor].Send(KindReady, "", ready)
 	}
@@ -85,7 +85,7 @@ func act(role Role) int {
 		_ = link.Send(KindHello, "", NewHello())
 		go func() {
 			for m := range link.Receive() {
-				arrivals <- arrival{peer, m, true}
+				arrivals <- arrival{peer: peer, m: m, ok: true}
 			}
 			arrivals <- arrival{peer: peer}
 		}()
@@ -128,17 +128,18 @@ func act(role Role) int {
 				continue
 			}
 			report(event{What: "message", Peer: a.peer, Kind: a.m.Kind, Body: a.m.Body})
+			speakerToDirector := role == Director && a.peer == Speaker
 			switch a.m.Kind {
 			case KindHello:
 				_ = in.Links[a.peer].Send("known", "", os.Getpid())
 				var from Hello
-				if role == Director && a.peer == Speaker && a.m.Decode(&from) == nil {
-					know(from.PID)
+				if speakerToDirector && a.m.Decode(&from) == nil {
+					sendReady(from.PID)
 				}
 			case "known":
 				var pid int
-				if role == Director && a.peer == Speaker && a.m.Decode(&pid) == nil {
-					know(pid)
+				if speakerToDirector && a.m.Decode(&pid) == nil {
+					sendReady(pid)
 				}
 			case "question":
 				_ = in.Links[a.peer].Send("answer", "", nil)

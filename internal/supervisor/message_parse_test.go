@@ -21,7 +21,9 @@ func TestMessageIsParsedLikeJSON(t *testing.T) {
 		var want Message
 		invalid := json.Unmarshal([]byte(text), &want)
 		got, err := parseMessage([]byte(text))
-		if (err == nil) != (invalid == nil) || !reflect.DeepEqual(got, want) {
+		parsed := err == nil
+		valid := invalid == nil
+		if parsed != valid || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %q, %v; want %q, %v", text, got, err, want, invalid)
 		}
 	}

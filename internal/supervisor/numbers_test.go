@@ -21,8 +21,12 @@ func TestNumbersOutliveTheirProcess(t *testing.T) {
 	}
 	first := open()
 	var file unix.Stat_t
-	if err := unix.Stat(path, &file); err != nil || file.Blocks*512 < file.Size {
-		t.Errorf("%d of %d bytes are reserved, %v: a full disk would end the speaker", file.Blocks*512, file.Size, err)
+	if err := unix.Stat(path, &file); err != nil {
+		t.Fatal(err)
+	}
+	const blockSize = 512
+	if reserved := file.Blocks * blockSize; reserved < file.Size {
+		t.Errorf("%d of %d bytes are reserved: a full disk would end the speaker", reserved, file.Size)
 	}
 	own := first.Place("")
 	own.Store(1)
@@ -68,8 +72,9 @@ func TestNumbersAreRestoredAfterAReboot(t *testing.T) {
 	if heard != 7 || both != 9 {
 		t.Errorf("restored %d and %d, want 7 and 9", heard, both)
 	}
-	Numbers(nil).Restore(before.All()) // the file could not be opened
-	if Numbers(nil).Place("").Load() != 0 {
+	var withoutFile Numbers // the file could not be opened
+	withoutFile.Restore(before.All())
+	if withoutFile.Place("").Load() != 0 {
 		t.Error("without a file, a new place is not zero")
 	}
 }

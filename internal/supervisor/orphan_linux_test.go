@@ -153,7 +153,8 @@ func TestInheritNamesTheMissingLink(t *testing.T) {
 	defer null.Close()
 	cmd.ExtraFiles = []*os.File{null, null} // no socket
 	var exit *exec.ExitError
-	if err := cmd.Run(); !errors.As(err, &exit) || exit.ExitCode() != 3 {
+	err = cmd.Run()
+	if !errors.As(err, &exit) || exit.ExitCode() != 3 {
 		t.Errorf("a speaker without a link ended with %v, want exit status 3", err)
 	}
 	a.wait("the error", func(e event) bool { return strings.Contains(e.What, "inheriting the link to the director") })
@@ -165,7 +166,8 @@ func TestLockIsForOneNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Lock(dir); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), dir) {
+	_, err = Lock(dir)
+	if !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("the second Lock = %v, want %v with the folder", err, ErrLocked)
 	}
 	if err := lock.Close(); err != nil {

@@ -33,10 +33,26 @@ func TestOutboxKeepsTheNewestOfAKindAndKey(t *testing.T) {
 		puts []put
 		want []string
 	}{
-		{"order", []put{{"a", "", 1}, {"b", "", 2}, {"c", "", 3}}, []string{"a:1", "b:2", "c:3"}},
-		{"replaced and moved to the end", []put{{"a", "", 1}, {"b", "", 2}, {"a", "", 3}}, []string{"b:2", "a:3"}},
-		{"other key", []put{{"a", "x", 1}, {"a", "y", 2}, {"a", "x", 3}}, []string{"a:2", "a:3"}},
-		{"kind and key are not run together", []put{{"ab", "c", 1}, {"a", "bc", 2}}, []string{"ab:1", "a:2"}},
+		{
+			name: "order",
+			puts: []put{{"a", "", 1}, {"b", "", 2}, {"c", "", 3}},
+			want: []string{"a:1", "b:2", "c:3"},
+		},
+		{
+			name: "replaced and moved to the end",
+			puts: []put{{"a", "", 1}, {"b", "", 2}, {"a", "", 3}},
+			want: []string{"b:2", "a:3"},
+		},
+		{
+			name: "other key",
+			puts: []put{{"a", "x", 1}, {"a", "y", 2}, {"a", "x", 3}},
+			want: []string{"a:2", "a:3"},
+		},
+		{
+			name: "kind and key are not run together",
+			puts: []put{{"ab", "c", 1}, {"a", "bc", 2}},
+			want: []string{"ab:1", "a:2"},
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

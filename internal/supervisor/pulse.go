@@ -36,7 +36,10 @@ func NewPulse(clock func() time.Duration) *Pulse {
 	return &Pulse{beats: new(beats), clock: clock, timer: alarm.Runtime}
 }
 
-func (p *Pulse) of(role Role) *beat { return &p.beats[slices.Index(heartbeatRoles[:], role)] }
+func (p *Pulse) of(role Role) *beat {
+	i := slices.Index(heartbeatRoles[:], role)
+	return &p.beats[i]
+}
 
 // Beat records a heartbeat of a role, and the time within which the next heartbeat is due.
 func (p *Pulse) Beat(role Role, within time.Duration) {

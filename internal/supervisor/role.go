@@ -70,7 +70,8 @@ func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 	in := &Inherited{Orphaned: orphaned, Links: make(map[Role]*Conn), deposit: inheritedFile(depositVariable)}
 	for i, peer := range peers[role] {
 		fd := uintptr(firstDescriptor + 1 + i)
-		conn, err := NewConn(os.NewFile(fd, fmt.Sprintf("%d (%s)", fd, peer)), log)
+		name := fmt.Sprintf("%d (%s)", fd, peer)
+		conn, err := NewConn(os.NewFile(fd, name), log)
 		if err != nil {
 			in.Close()
 			return nil, fmt.Errorf("inheriting the link to the %s: %w", peer, err)

@@ -37,7 +37,8 @@ func newAudience(t *testing.T) *audience {
 	go func() {
 		defer close(a.read)
 		defer r.Close()
-		for lines := bufio.NewScanner(r); lines.Scan(); {
+		lines := bufio.NewScanner(r)
+		for lines.Scan() {
 			var e event
 			if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 				t.Errorf("an actor wrote %q", lines.Bytes())
@@ -101,18 +102,27 @@ func (a *audience) wait(what string, match func(event) bool) event {
 // started returns the IDs of all processes that a role has had.
 func (a *audience) started(role Role) []int {
 	var pids []int
-	for _, e := range a.all(func(e event) bool { return e.Role == role && e.What == "start" }) {
+	isStart := func(e event) bool { return e.Role == role && e.What == "start" }
+	for _, e := range a.all(isStart) {
 		pids = append(pids, e.PID)
 	}
 	return pids
 }
 
+// latest returns the ID of the latest process of a role.
+func (a *audience) latest(role Role) int {
+	pids := a.started(role)
+	return pids[len(pids)-1]
+}
+
 // successor waits for a process of a role with a different ID than these.
 func (a *audience) successor(role Role, than ...int) int {
 	a.t.Helper()
-	return a.wait("a new "+string(role), func(e event) bool {
-		return e.Role == role && e.What == "start" && !slices.Contains(than, e.PID)
-	}).PID
+	start := a.wait("a new "+string(role), func(e event) bool {
+		isStart := e.Role == role && e.What == "start"
+		return isStart && !slices.Contains(than, e.PID)
+	})
+	return start.PID
 }
 
 // told waits until the supervisor has sent the director a state of a role that want accepts.
@@ -139,11 +149,17 @@ func (a *audience) hello(speaker int) Hello {
 	a.t.Helper()
 	var h Hello
 	a.wait("a hello", func(e event) bool {
-		m := Message{Kind: e.Kind, Body: e.Body}
-		return e.Role == Director && e.Peer == Speaker && e.Kind == KindHello && m.Decode(&h) == nil && h.PID == speaker
+		speakerToDirector := e.Role == Director && e.Peer == Speaker
+		if !speakerToDirector || e.Kind != KindHello {
+			return false
+		}
+		err := json.Unmarshal(e.Body, &h)
+		return err == nil && h.PID == speaker
 	})
 	return h
 }
+
+func isChildren(e event) bool { return e.Kind == KindChildren }
 
 func childrenOf(t *testing.T, e event) Children {
 	t.Helper()
@@ -163,7 +179,7 @@ type stage struct {
 	result     chan error
 
 	onTerm   map[Role]string                   // reaction of the actors to SIGTERM
-	commands map[Role]func() (*exec.Cmd, bool) // replace actors
+	commands map[Role]func() (*exec.Cmd, bool) // their commands replace actors, if the second result is true
 	// next replaces actors of the new program.
 	next map[Role]func() (*exec.Cmd, bool)
 	// commanded has the roles in the order of their starts. The supervisor owns it until it ends.
@@ -282,19 +298,30 @@ func (s *stage) play() (speaker, director, checker int) {
 // met waits until the latest processes of two roles have answered each other.
 func (s *stage) met(a, b Role) {
 	s.t.Helper()
-	for _, pair := range [][2]Role{{a, b}, {b, a}} {
-		of := s.started(pair[0])
-		peer := s.started(pair[1])
-		from := []byte(jsonOf(s.t, peer[len(peer)-1]))
-		s.wait(string(pair[0])+" to hear of "+string(pair[1]), func(e event) bool {
-			if e.Role != pair[0] || e.PID != of[len(of)-1] || e.Peer != pair[1] {
-				return false
-			}
+	s.heard(a, b)
+	s.heard(b, a)
+}
+
+// heard waits until the latest process of receiver has learned the ID of the latest process of sender.
+func (s *stage) heard(receiver, sender Role) {
+	s.t.Helper()
+	receiverPID := s.latest(receiver)
+	senderPID := s.latest(sender)
+	s.wait(string(receiver)+" to hear of "+string(sender), func(e event) bool {
+		atReceiver := e.Role == receiver && e.PID == receiverPID
+		if !atReceiver || e.Peer != sender {
+			return false
+		}
+		switch e.Kind {
+		case "known":
+			return string(e.Body) == jsonOf(s.t, senderPID)
+		case KindHello:
 			var h Hello
-			return (e.Kind == "known" && string(e.Body) == string(from)) ||
-				(e.Kind == KindHello && json.Unmarshal(e.Body, &h) == nil && h.PID == peer[len(peer)-1])
-		})
-	}
+			err := json.Unmarshal(e.Body, &h)
+			return err == nil && h.PID == senderPID
+		}
+		return false
+	})
 }
 
 func jsonOf(t *testing.T, v any) string {

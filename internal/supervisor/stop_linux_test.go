@@ -13,7 +13,8 @@ import (
 // terms returns the roles that got SIGTERM, in order.
 func (a *audience) terms() []Role {
 	var roles []Role
-	for _, e := range a.all(func(e event) bool { return e.What == "term" }) {
+	isTerm := func(e event) bool { return e.What == "term" }
+	for _, e := range a.all(isTerm) {
 		roles = append(roles, e.Role)
 	}
 	return roles
@@ -97,12 +98,16 @@ func TestStopWhileAProcessWaitsForItsRestart(t *testing.T) {
 	tests := []struct {
 		victim  Role
 		cleanup bool
-	}{{Checker, false}, {Director, true}, {Speaker, true}}
+	}{
+		{Checker, false},
+		{Director, true},
+		{Speaker, true},
+	}
 	for _, test := range tests {
 		t.Run(string(test.victim), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
-			starts, then := 0, 0
+			var starts, startsBeforeStop int
 			s.commands[test.victim] = func() (*exec.Cmd, bool) {
 				starts++
 				cmd, _ := looping()
@@ -110,7 +115,7 @@ func TestStopWhileAProcessWaitsForItsRestart(t *testing.T) {
 			}
 			s.supervisor.Log = slog.New(onWarning(func(message string) {
 				if message == "process keeps dying" {
-					then = starts
+					startsBeforeStop = starts
 					s.ask() // before the delay has passed
 				}
 			}))
@@ -124,8 +129,8 @@ func TestStopWhileAProcessWaitsForItsRestart(t *testing.T) {
 			if terms := s.terms(); slices.Contains(terms, test.victim) {
 				t.Errorf("asked to end were %v, of which the %s was not running", terms, test.victim)
 			}
-			if starts != then || then < freeRestarts {
-				t.Errorf("%d starts, of which %d before the stop", starts, then)
+			if starts != startsBeforeStop || startsBeforeStop < freeRestarts {
+				t.Errorf("%d starts, of which %d before the stop", starts, startsBeforeStop)
 			}
 		})
 	}

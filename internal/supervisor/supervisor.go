@@ -273,7 +273,8 @@ func (s *supervisor) handleMessage(m Message) {
 	switch m.Kind {
 	case KindHello:
 		var from Hello
-		if m.Decode(&from) == nil && from.PID == s.children[Director].PID {
+		err := m.Decode(&from)
+		if err == nil && from.PID == s.children[Director].PID {
 			s.children[Director].handlesReload = true
 		}
 		s.sendChildren()

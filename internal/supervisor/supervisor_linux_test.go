@@ -31,8 +31,11 @@ func TestKilledProcessIsFollowedByAnotherOnTheSameLinks(t *testing.T) {
 				}
 			}
 			c := s.told("the director to be told of the successor", victim, func(c Child) bool { return c.PID == next })
-			if c.Restarts != 1 || c.LastExit != "signal: killed" || c.Down <= 0 || c.Since.IsZero() {
-				t.Errorf("the director got %+v, want one restart after a kill, and how long the role was down", c)
+			if c.Restarts != 1 || c.LastExit != "signal: killed" {
+				t.Errorf("the director got %+v, want one restart after a kill", c)
+			}
+			if c.Down <= 0 || c.Since.IsZero() {
+				t.Errorf("the director got %+v, want how long the role was down, and since when it runs", c)
 			}
 			for _, role := range []Role{Speaker, Director, Checker} {
 				if n := len(s.started(role)); role != victim && n != 1 {
@@ -65,10 +68,11 @@ func TestDirectorGetsTheStateOfAllProcesses(t *testing.T) {
 	began := time.Now()
 	speaker, director, checker := s.play()
 	e := s.wait("the director to be told", func(e event) bool {
-		return e.Kind == KindChildren && strings.Count(string(e.Body), `"pid":0`) == 0
+		return e.Kind == KindChildren && !strings.Contains(string(e.Body), `"pid":0`)
 	})
 	told := childrenOf(t, e)
-	if told.Supervisor != os.Getpid() || told.Since.Before(began.Add(-patience)) || told.Since.After(time.Now()) {
+	implausible := told.Since.Before(began.Add(-patience)) || told.Since.After(time.Now())
+	if told.Supervisor != os.Getpid() || implausible {
 		t.Errorf("the supervisor is reported as process %d since %v, want %d since %v",
 			told.Supervisor, told.Since, os.Getpid(), began)
 	}
@@ -79,7 +83,10 @@ func TestDirectorGetsTheStateOfAllProcesses(t *testing.T) {
 		if group, err := syscall.Getpgid(c.PID); err != nil || group != c.PID {
 			t.Errorf("the %s is in process group %d (%v), want one of its own", c.Role, group, err)
 		}
-		if c.Restarts != 0 || c.LastExit != "" || c.Since.Before(began) || c.Scheduling == "" {
+		if c.Restarts != 0 || c.LastExit != "" {
+			t.Errorf("a child that has just started is reported to have died before: %+v", c)
+		}
+		if c.Since.Before(began) || c.Scheduling == "" {
 			t.Errorf("got a report about a child that has just started: %+v", c)
 		}
 	}
@@ -109,17 +116,18 @@ func TestReloadReachesOnlyTheDirector(t *testing.T) {
 	if err := s.ended(); err != nil {
 		t.Error(err)
 	}
-	if all := s.all(func(e event) bool { return e.What == "hup" }); len(all) != 1 {
+	all := s.all(func(e event) bool { return e.What == "hup" })
+	if len(all) != 1 {
 		t.Errorf("the signal reached %v, want only the director", all)
 	}
 }
 
 func TestReloadWaitsForADirectorThatListens(t *testing.T) {
 	s := newStage(t)
-	deaf := true
+	starts := 0
 	s.commands[Director] = func() (*exec.Cmd, bool) {
-		defer func() { deaf = false }()
-		return exec.Command("sleep", "0.1"), deaf
+		starts++
+		return exec.Command("sleep", "0.1"), starts == 1 // the first director never listens
 	}
 	s.begin()
 	s.reload <- syscall.SIGHUP
@@ -129,7 +137,7 @@ func TestReloadWaitsForADirectorThatListens(t *testing.T) {
 func TestEveryHelloOfTheDirectorIsAnswered(t *testing.T) {
 	s := newStage(t)
 	s.play()
-	told := func() int { return len(s.all(func(e event) bool { return e.Kind == KindChildren })) }
+	told := func() int { return len(s.all(isChildren)) }
 	for range 8 { // more messages than the starts cause
 		before := told()
 		s.reload <- syscall.SIGHUP // makes the actor send hello again
@@ -228,7 +236,8 @@ func TestStartThatFailsOnceIsMadeAgain(t *testing.T) {
 			var asked atomic.Int32
 			const failing = 4 // some at once, some after a delay
 			s.commands[victim] = func() (*exec.Cmd, bool) {
-				if n := asked.Add(1); n > 1 && n <= 1+failing {
+				restart := asked.Add(1) - 1 // 0 for the first start
+				if restart >= 1 && restart <= failing {
 					return missing()
 				}
 				return nil, false
@@ -251,9 +260,9 @@ func TestStartThatFailsOnceIsMadeAgain(t *testing.T) {
 
 func TestRepeatedStartFailuresEndNode(t *testing.T) {
 	s := newStage(t)
-	var first atomic.Bool
+	var started atomic.Bool
 	s.commands[Director] = func() (*exec.Cmd, bool) {
-		if first.CompareAndSwap(false, true) {
+		if first := started.CompareAndSwap(false, true); first {
 			return nil, false
 		}
 		return missing()

@@ -28,10 +28,22 @@ func (a *audience) undone(reason string) {
 			return false
 		}
 		told := childrenOf(a.t, e)
-		return strings.Contains(told.Problem, reason) && !slices.ContainsFunc(told.Children, func(c Child) bool {
-			return len(a.all(func(e event) bool { return e.PID == c.PID && e.What == "start" && e.Kind == "" })) == 0
-		})
+		for _, c := range told.Children {
+			if !a.runsOldProgram(c.PID) {
+				return false
+			}
+		}
+		return strings.Contains(told.Problem, reason)
 	})
+}
+
+// runsOldProgram reports whether a process has reported a start without nextVariable.
+func (a *audience) runsOldProgram(pid int) bool {
+	starts := a.all(func(e event) bool {
+		oldStart := e.What == "start" && e.Kind == ""
+		return oldStart && e.PID == pid
+	})
+	return len(starts) > 0
 }
 
 func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
@@ -39,10 +51,8 @@ func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
 	_, director, _ := s.play()
 	askForUpgrade(t, director)
 	s.undone(errCannotBecome.Error())
-	speakers := s.started(Speaker)
-	c := s.told("of a speaker that was replaced twice", Speaker, func(c Child) bool {
-		return c.PID == speakers[len(speakers)-1]
-	})
+	speaker := s.latest(Speaker)
+	c := s.told("of a speaker that was replaced twice", Speaker, func(c Child) bool { return c.PID == speaker })
 	if c.Restarts != 0 || c.LastExit != "" || c.Down <= 0 {
 		t.Errorf("got %+v, want no crash, and how long there was no speaker", c)
 	}
@@ -61,8 +71,12 @@ func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
 }
 
 func TestProgramThatDoesNotWorkIsReplacedByTheOldOne(t *testing.T) {
+	programs := map[string]func() (*exec.Cmd, bool){
+		"it dies":              looping,
+		"it cannot be started": missing,
+	}
 	for _, victim := range []Role{Director, Speaker, Checker} {
-		for name, broken := range map[string]func() (*exec.Cmd, bool){"it dies": looping, "it cannot be started": missing} {
+		for name, broken := range programs {
 			t.Run(string(victim)+", "+name, func(t *testing.T) {
 				t.Parallel()
 				s := newStage(t)
@@ -86,9 +100,9 @@ func TestProgramThatDoesNotWorkIsReplacedByTheOldOne(t *testing.T) {
 
 func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 	tests := []struct {
-		victim         Role
-		upgrade, alone time.Duration // time limits
-		want           string
+		victim           Role
+		upgrade, speaker time.Duration // time limits
+		want             string
 	}{
 		{Speaker, patience, 200 * time.Millisecond, "the new speaker was not ready within"},
 		{Speaker, 200 * time.Millisecond, patience, "the new program was not ready within"},
@@ -100,7 +114,7 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 			s := newStage(t)
 			s.next[test.victim] = func() (*exec.Cmd, bool) { return exec.Command("sleep", "infinity"), true }
 			s.supervisor.upgradeTimeout = test.upgrade
-			s.supervisor.speakerTimeout = test.alone
+			s.supervisor.speakerTimeout = test.speaker
 			_, director, _ := s.play()
 			askForUpgrade(t, director)
 			s.undone(test.want)
@@ -237,15 +251,16 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 	director := a.successor(Director)
 	a.successor(Speaker) // wait for each process, because one that is replaced at once may not report its start
 	a.successor(Checker)
-	first := childrenOf(t, a.wait("the director to be told", func(e event) bool { return e.Kind == KindChildren }))
+	firstReport := a.wait("the director to be told", isChildren)
+	first := childrenOf(t, firstReport)
 	// The supervisor also keeps the links between other processes open. Their messages must not wake it.
-	ownAlone := func(when string) {
+	wantOnlyOwnLink := func(when string) {
 		t.Helper()
 		if sockets := polledSockets(t, cmd.Process.Pid); len(sockets) != 1 {
 			t.Errorf("%s, the supervisor is woken by %v, want only its own link", when, sockets)
 		}
 	}
-	ownAlone("at first")
+	wantOnlyOwnLink("at first")
 	sockets := func() (n int) {
 		for _, file := range descriptors(t, cmd.Process.Pid) {
 			if strings.HasPrefix(file, "socket:") {
@@ -273,13 +288,14 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 		now = childrenOf(t, e)
 		return !now.Since.Equal(first.Since)
 	})
-	ownAlone("after it followed")
+	wantOnlyOwnLink("after it followed")
 	if n := sockets(); n != before {
-		t.Errorf("the supervisor has %d sockets after the upgrade, want the previous %d: the links, and the deposit of the speaker",
-			n, before)
+		t.Errorf("the supervisor has %d sockets after the upgrade, want the previous %d: "+
+			"the links, and the deposit of the speaker", n, before)
 	}
 	if now.Supervisor != cmd.Process.Pid || now.Problem != "" {
-		t.Errorf("got supervisor %d with problem %q, want %d without a problem", now.Supervisor, now.Problem, cmd.Process.Pid)
+		t.Errorf("got supervisor %d with problem %q, want %d without a problem",
+			now.Supervisor, now.Problem, cmd.Process.Pid)
 	}
 	if locked, err := Locked(runDir, lockName); !locked || err != nil {
 		t.Errorf("the run directory is locked: %v, %v", locked, err)
@@ -291,12 +307,15 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 		}
 		kill(t, c.PID)
 		next := a.successor(c.Role, all...)
-		a.told("the director to be told of the next", c.Role, func(c Child) bool { return c.PID == next && c.Restarts == 1 })
+		a.told("the director to be told of the next", c.Role, func(c Child) bool {
+			return c.PID == next && c.Restarts == 1
+		})
 		files := descriptors(t, next)
 		shared := slices.ContainsFunc(files, func(f string) bool { return strings.Contains(f, "haldir-director") })
+		isDirector := c.Role == Director
 		if slices.Contains(files, filepath.Join(runDir, lockName)) {
 			t.Errorf("the %s holds the lock of its supervisor: %v", c.Role, files)
-		} else if shared != (c.Role == Director) {
+		} else if shared != isDirector {
 			t.Errorf("the %s has the memory of the director: %v", c.Role, shared)
 		} else if shared && !os.SameFile(memory, memoryOf(next)) {
 			t.Error("the director has lost its memory")
