@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,8 @@ import (
 // run makes one check of a type.
 func run(t *testing.T, kind string, o healthcheck.Options) healthcheck.Result {
 	t.Helper()
-	check, err := Types()[kind](o)
+	newChecker := Types()[kind]
+	check, err := newChecker(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,20 +50,24 @@ func TestNumber(t *testing.T) {
 		{strings.Repeat(" ", 100), healthcheck.Inconclusive, "too long for a number"},
 	}
 	for i, test := range tests {
-		path := write(t, filepath.Join(folder, string(rune('a'+i))), test.text)
+		path := write(t, filepath.Join(folder, strconv.Itoa(i)), test.text)
 		got := run(t, TypeNumber, Encode(Number{Path: path}))
 		if got.Outcome != test.outcome || !strings.Contains(got.Detail, test.detail) {
 			t.Errorf("%q: %+v, want %v with %q", test.text, got, test.outcome, test.detail)
 		}
-		if (got.Reason == ReasonNumber) != (test.outcome == healthcheck.Pass) {
+		hasNumber := got.Reason == ReasonNumber
+		wantNumber := test.outcome == healthcheck.Pass
+		if hasNumber != wantNumber {
 			t.Errorf("%q: reason %q", test.text, got.Reason)
 		}
 	}
-	got := run(t, TypeNumber, Encode(Number{Path: filepath.Join(folder, "none")}))
+	missing := Number{Path: filepath.Join(folder, "none")}
+	got := run(t, TypeNumber, Encode(missing))
 	if got.Outcome != healthcheck.Pass || got.Detail != "0" {
 		t.Errorf("no file: %+v, want 0", got)
 	}
-	if got := run(t, TypeNumber, Encode(Number{Path: folder})); got.Outcome != healthcheck.Inconclusive {
+	got = run(t, TypeNumber, Encode(Number{Path: folder}))
+	if got.Outcome != healthcheck.Inconclusive {
 		t.Errorf("a folder: %+v, want inconclusive", got)
 	}
 }
@@ -78,7 +84,8 @@ func FuzzParseNumber(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		n, err := ParseNumber(text)
-		if err == nil && (n < -MaxWeight || n > MaxWeight) {
+		inRange := n >= -MaxWeight && n <= MaxWeight
+		if err == nil && !inRange {
 			t.Errorf("%q is %d", text, n)
 		}
 	})
@@ -132,7 +139,8 @@ func TestProcess(t *testing.T) {
 			t.Errorf("%+v: %+v, want outcome %v with %q", test.spec, got, want, test.detail)
 		}
 	}
-	got := run(t, TypeProcess, Encode(Process{Name: "x", Root: filepath.Join(root, "none")}))
+	withoutProc := Process{Name: "x", Root: filepath.Join(root, "none")}
+	got := run(t, TypeProcess, Encode(withoutProc))
 	if got.Outcome != healthcheck.Inconclusive {
 		t.Errorf("without /proc: %+v, want inconclusive", got)
 	}
@@ -156,8 +164,9 @@ func TestOptionsThatCannotBe(t *testing.T) {
 		TypeNeighbour: {"", "{}"},
 	}
 	for kind, options := range tests {
+		newChecker := Types()[kind]
 		for _, o := range options {
-			if _, err := Types()[kind](o); err == nil {
+			if _, err := newChecker(o); err == nil {
 				t.Errorf("%s accepts %q", kind, o)
 			}
 		}

@@ -7,7 +7,14 @@ import (
 	"pgregory.net/rapid"
 )
 
+// The states that Debounce.See is given.
+const (
+	linkUp   = true
+	linkDown = false
+)
+
 func TestDebounce(t *testing.T) {
+	const noDeadline = 0
 	begin := time.Unix(1000, 0)
 	d := Debounce{UpDelay: 2 * time.Second, DownDelay: time.Second}
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
@@ -15,29 +22,34 @@ func TestDebounce(t *testing.T) {
 		t.Helper()
 		d.Advance(at(when))
 		due, waits := d.Deadline()
-		if d.Status() != status || waits != (deadline > 0) || (waits && !due.Equal(at(deadline))) {
-			t.Errorf("after %d ms: %v, deadline %v (%v), want %v and %d ms",
-				when, d.Status(), due.Sub(begin), waits, status, deadline)
+		if d.Status() != status {
+			t.Errorf("after %d ms: %v, want %v", when, d.Status(), status)
+		}
+		if wantsDeadline := deadline != noDeadline; waits != wantsDeadline {
+			t.Errorf("after %d ms: has a deadline: %v, want %v", when, waits, wantsDeadline)
+		}
+		if waits && !due.Equal(at(deadline)) {
+			t.Errorf("after %d ms: deadline %v, want %d ms", when, due.Sub(begin), deadline)
 		}
 	}
-	want(0, Unknown, 0)
-	d.See(at(0), true)
-	want(0, Up, 0) // the first state takes effect at once
-	d.See(at(100), false)
+	want(0, Unknown, noDeadline)
+	d.See(at(0), linkUp)
+	want(0, Up, noDeadline) // the first state takes effect at once
+	d.See(at(100), linkDown)
 	want(1099, Up, 1100)
-	d.See(at(1099), true)
-	want(1099, Up, 0) // it came up again before the delay
-	d.See(at(2000), false)
-	d.See(at(2500), false) // the same state again
-	want(3000, Down, 0)
-	d.See(at(4000), true)
+	d.See(at(1099), linkUp)
+	want(1099, Up, noDeadline) // it came up again before the delay
+	d.See(at(2000), linkDown)
+	d.See(at(2500), linkDown) // the same state again
+	want(3000, Down, noDeadline)
+	d.See(at(4000), linkUp)
 	want(5999, Down, 6000)
-	want(6000, Up, 0)
+	want(6000, Up, noDeadline)
 }
 
 func TestFirstLinkDownIsDelayedToo(t *testing.T) {
 	d := Debounce{DownDelay: time.Second}
-	d.See(time.Unix(0, 0), false)
+	d.See(time.Unix(0, 0), linkDown)
 	if d.Status() != Unknown {
 		t.Errorf("%v at once, want unknown", d.Status())
 	}
@@ -50,17 +62,20 @@ func TestFirstLinkDownIsDelayedToo(t *testing.T) {
 // A link that never stays down for the delay is never down.
 func TestFlappingIsNeverDown(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d := Debounce{UpDelay: time.Duration(rapid.IntRange(0, 100).Draw(t, "up")), DownDelay: 10}
+		upTo := func(most int, label string) time.Duration {
+			return time.Duration(rapid.IntRange(0, most).Draw(t, label))
+		}
+		d := Debounce{UpDelay: upTo(100, "up"), DownDelay: 10}
 		now := time.Unix(0, 0)
-		d.See(now, true)
+		d.See(now, linkUp)
 		for range rapid.IntRange(1, 50).Draw(t, "flaps") {
-			d.See(now, false)
-			now = now.Add(time.Duration(rapid.IntRange(0, 9).Draw(t, "gap")))
-			d.See(now, true)
+			d.See(now, linkDown)
+			now = now.Add(upTo(9, "gap"))
+			d.See(now, linkUp)
 			if d.Status() == Down {
 				t.Fatalf("down after a gap shorter than the delay")
 			}
-			now = now.Add(time.Duration(rapid.IntRange(0, 200).Draw(t, "run")))
+			now = now.Add(upTo(200, "run"))
 		}
 	})
 }

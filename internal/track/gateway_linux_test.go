@@ -40,7 +40,7 @@ func newGateway(t *testing.T) gateway {
 	g := gateway{t, testenv.NewNetns(t)}
 	must(t, netlink.LinkSetNsFd(peer, g.ns.Fd()))
 	g.ns.Do(t, func() { must(t, testenv.SetUp("uplinkp")) })
-	g.address(true)
+	g.changeAddresses(netlink.AddrAdd)
 	must(t, testenv.SetUp("uplink", "192.0.2.1/24"))
 	return g
 }
@@ -53,18 +53,15 @@ func parse(t *testing.T, text string) *netlink.Addr {
 	return a
 }
 
-// address adds the addresses of the gateway, or removes them.
-func (g gateway) address(there bool) {
+// changeAddresses adds the addresses of the gateway, or removes them.
+func (g gateway) changeAddresses(change func(netlink.Link, *netlink.Addr) error) {
 	g.t.Helper()
 	g.ns.Do(g.t, func() {
 		link, err := netlink.LinkByName("uplinkp")
 		must(g.t, err)
 		for _, text := range []string{"192.0.2.254/24", "2001:db8::254/64"} {
-			if there {
-				must(g.t, netlink.AddrAdd(link, parse(g.t, text)))
-			} else {
-				must(g.t, netlink.AddrDel(link, parse(g.t, text)))
-			}
+			address := parse(g.t, text)
+			must(g.t, change(link, address))
 		}
 	})
 }
@@ -128,7 +125,10 @@ func TestGatewayIsFollowed(t *testing.T) {
 		for {
 			met := true
 			for id, want := range want {
-				met = met && last[id].Status == want.status && (want.reason == "" || last[id].Reason == want.reason)
+				rightReason := want.reason == "" || last[id].Reason == want.reason
+				if last[id].Status != want.status || !rightReason {
+					met = false
+				}
 			}
 			if met {
 				return
@@ -155,9 +155,9 @@ func TestGatewayIsFollowed(t *testing.T) {
 			t.Errorf("by ARP: an answer of %s, want %s", last["arp"].Detail, mac)
 		}
 	})
-	g.address(false)
+	g.changeAddresses(netlink.AddrDel)
 	silent := state{healthcheck.Down, ReasonSilent}
 	await("without the address", map[string]state{"ping": {healthcheck.Down, ""}, "arp": silent, "nd": silent})
-	g.address(true)
+	g.changeAddresses(netlink.AddrAdd)
 	await("with the address again", map[string]state{"ping": answered, "arp": answered, "nd": answered})
 }

@@ -10,6 +10,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
+// The values of the argument late of Judge.
+const (
+	stillWaiting = false
+	waitIsOver   = true
+)
+
 func TestJudge(t *testing.T) {
 	eligible := func(priority uint8, why string) EffectivePriority {
 		return EffectivePriority{Priority: priority, Eligible: true, Why: why}
@@ -65,7 +71,12 @@ func TestJudge(t *testing.T) {
 			factors: []Factor{last(Down), weighted(60, Up)},
 			before:  running,
 			late:    false,
-			want:    EffectivePriority{Priority: 1, Eligible: true, LastResort: true, Why: "interface eth1 down, script up: +60"},
+			want: EffectivePriority{
+				Priority:   1,
+				Eligible:   true,
+				LastResort: true,
+				Why:        "interface eth1 down, script up: +60",
+			},
 		},
 		{
 			name:    "last resort up",
@@ -263,7 +274,7 @@ func TestJudge(t *testing.T) {
 }
 
 func factors(t *rapid.T) []Factor {
-	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Factor {
+	factor := rapid.Custom(func(t *rapid.T) Factor {
 		return Factor{
 			Name:   fmt.Sprintf("f%d", rapid.IntRange(0, 99).Draw(t, "name")),
 			Status: Status(rapid.IntRange(0, 2).Draw(t, "status")),
@@ -273,7 +284,8 @@ func factors(t *rapid.T) []Factor {
 
 			LastResort: rapid.Bool().Draw(t, "last resort"),
 		}
-	}), 0, 6).Draw(t, "factors")
+	})
+	return rapid.SliceOfN(factor, 0, 6).Draw(t, "factors")
 }
 
 // A tracker with a weight never turns an ordinary priority into that of an owner, or the reverse, and
@@ -282,12 +294,17 @@ func factors(t *rapid.T) []Factor {
 func TestPriorityStaysInRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.Uint8Range(1, 255).Draw(t, "base")
-		before := EffectivePriority{Priority: rapid.Uint8().Draw(t, "before"), Eligible: rapid.Bool().Draw(t, "eligible")}
+		before := EffectivePriority{
+			Priority: rapid.Uint8().Draw(t, "before"),
+			Eligible: rapid.Bool().Draw(t, "eligible"),
+		}
 		got := Judge(base, factors(t), before, rapid.Bool().Draw(t, "late"))
 		if before.Eligible && before.Priority == 0 {
 			return // no router has priority 0
 		}
-		if got.Priority == 0 || (got.Priority == Owner) != (base == Owner && !got.LastResort) {
+		isOwner := got.Priority == Owner
+		wantOwner := base == Owner && !got.LastResort
+		if got.Priority == 0 || isOwner != wantOwner {
 			t.Fatalf("priority %d of base %d", got.Priority, base)
 		}
 	})
@@ -302,13 +319,15 @@ func TestAFailureNeverHelps(t *testing.T) {
 			all[i].Status = Up
 			all[i].Reads = false
 		}
-		better := Judge(base, all, EffectivePriority{}, false)
+		better := Judge(base, all, EffectivePriority{}, stillWaiting)
 		if len(all) > 0 {
 			all = slices.Clone(all)
-			all[rapid.IntRange(0, len(all)-1).Draw(t, "which")].Status = Down
+			failing := rapid.IntRange(0, len(all)-1).Draw(t, "which")
+			all[failing].Status = Down
 		}
-		worse := Judge(base, all, EffectivePriority{}, false)
-		if worse.Priority > better.Priority || (worse.Eligible && !better.Eligible) {
+		worse := Judge(base, all, EffectivePriority{}, stillWaiting)
+		becameEligible := worse.Eligible && !better.Eligible
+		if worse.Priority > better.Priority || becameEligible {
 			t.Fatalf("%+v became %+v by a failure", better, worse)
 		}
 	})
@@ -319,9 +338,9 @@ func TestOrderDecidesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.Uint8Range(1, 255).Draw(t, "base")
 		all := factors(t)
-		a := Judge(base, all, EffectivePriority{}, true)
+		a := Judge(base, all, EffectivePriority{}, waitIsOver)
 		slices.Reverse(all)
-		b := Judge(base, all, EffectivePriority{}, true)
+		b := Judge(base, all, EffectivePriority{}, waitIsOver)
 		if a.Priority != b.Priority || a.Eligible != b.Eligible || a.Waiting != b.Waiting {
 			t.Fatalf("%+v in one order, %+v in the other", a, b)
 		}
@@ -361,7 +380,8 @@ func TestBarNamesKindAndTrackers(t *testing.T) {
 		{[]Factor{excused, replica}, hindrance.Of(hindrance.NotLeader)},
 	}
 	for _, test := range tests {
-		got := Judge(100, test.factors, EffectivePriority{}, false).Bar.Described("")
+		got := Judge(100, test.factors, EffectivePriority{}, stillWaiting).Bar
+		got.Detail = ""
 		if got != test.want {
 			t.Errorf("%+v: %#v, want %#v", test.factors, got, test.want)
 		}

@@ -45,7 +45,8 @@ func TestLackCountsAfterAWhile(t *testing.T) {
 
 func TestPriorityWithALack(t *testing.T) {
 	for _, base := range []uint8{1, 100, Owner} {
-		before := Judge(base, []Factor{{Name: "script", Weight: -1, Status: Down}}, EffectivePriority{}, false)
+		script := Factor{Name: "script", Weight: -1, Status: Down}
+		before := Judge(base, []Factor{script}, EffectivePriority{}, stillWaiting)
 		got := before.WithLack("eth1 does not exist")
 		want := EffectivePriority{
 			Priority:   LastResort,

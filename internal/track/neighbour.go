@@ -32,12 +32,20 @@ func (s Neighbour) checker() (healthcheck.Checker, error) {
 		answer, found, err := arp.Reach(ctx, s.Interface, t.Address.Addr(), wait)
 		switch {
 		case found:
-			return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered, Detail: answer.MAC.String()}
+			return healthcheck.Result{
+				Outcome: healthcheck.Pass,
+				Reason:  healthcheck.ReasonAnswered,
+				Detail:  answer.MAC.String(),
+			}
 		case errors.Is(err, context.Canceled):
 			return inconclusive(err)
 		case err != nil && !errors.Is(err, context.DeadlineExceeded):
 			// For example, the interface does not exist.
-			return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonUnreachable, Detail: err.Error()}
+			return healthcheck.Result{
+				Outcome: healthcheck.Fail,
+				Reason:  healthcheck.ReasonUnreachable,
+				Detail:  err.Error(),
+			}
 		}
 		return healthcheck.Result{
 			Outcome: healthcheck.Fail,

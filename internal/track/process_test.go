@@ -16,12 +16,14 @@ import (
 func fakeProcess(tb testing.TB, root string, pid int, name string) {
 	folder := filepath.Join(root, strconv.Itoa(pid))
 	testenv.Must(tb, os.MkdirAll(folder, 0o755))
-	for file, text := range map[string]string{
+	files := map[string]string{
 		"comm":    name + "\n",
 		"cmdline": name + "\x00",
 		"stat":    "1 (" + name + ") S",
-	} {
-		testenv.Must(tb, os.WriteFile(filepath.Join(folder, file), []byte(text), 0o644))
+	}
+	for file, text := range files {
+		path := filepath.Join(folder, file)
+		testenv.Must(tb, os.WriteFile(path, []byte(text), 0o644))
 	}
 }
 

@@ -227,7 +227,10 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 // bar returns the value of the field Bar.
 func (s EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance {
 	failing := func(f Factor) bool { return f.Fails() && !f.Follows }
-	awaited := func(f Factor) bool { return f.Status == Unknown && (f.required() || !late) }
+	awaited := func(f Factor) bool {
+		worthWaiting := f.required() || !late
+		return f.Status == Unknown && worthWaiting
+	}
 	switch {
 	case slices.ContainsFunc(factors, failing):
 		return hindrance.Of(hindrance.Tracker, namesOf(factors, failing)...).Described(s.Why)
