@@ -11,7 +11,8 @@ import (
 )
 
 func TestValidateNamesEveryFault(t *testing.T) {
-	if err := new(config(100)).Validate(); err != nil {
+	good := config(100)
+	if err := good.Validate(); err != nil {
 		t.Errorf("a good configuration: %v", err)
 	}
 	for _, interval := range []time.Duration{MinInterval, MaxInterval} {
@@ -28,7 +29,7 @@ func TestValidateNamesEveryFault(t *testing.T) {
 		Addresses:    []netip.Addr{vip, netip.IPv6Loopback(), alpha6.WithZone("eth0"), netip.AddrFrom16(vip.As16())},
 	}
 	err := bad.Validate()
-	for _, want := range []string{
+	faults := []string{
 		"no interface configured",
 		"VRID 0",
 		"priority 0",
@@ -37,19 +38,24 @@ func TestValidateNamesEveryFault(t *testing.T) {
 		"address ::1: must be IPv4 like the first one",
 		"address fe80::1%eth0: must be an IPv4 or IPv6 address without zone",
 		"address ::ffff:192.0.2.100: must be an IPv4 or IPv6 address without zone",
-	} {
+	}
+	for _, want := range faults {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate = %v, lacks %q", err, want)
 		}
 	}
-	err = new(RouterConfig{}).Validate()
-	if !strings.Contains(err.Error(), "without a name") || !strings.Contains(err.Error(), "0 addresses: must be 1..255") {
-		t.Errorf("Validate of nothing = %v", err)
+	var empty RouterConfig
+	err = empty.Validate()
+	for _, want := range []string{"without a name", "0 addresses: must be 1..255"} {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("Validate of nothing = %v, lacks %q", err, want)
+		}
 	}
 }
 
 func TestStateText(t *testing.T) {
-	for state, want := range map[State]string{Init: "init", Backup: "backup", Master: "master", Leaving: "leaving"} {
+	names := map[State]string{Init: "init", Backup: "backup", Master: "master", Leaving: "leaving"}
+	for state, want := range names {
 		text, err := state.MarshalText()
 		if err != nil || string(text) != want || state.String() != want {
 			t.Errorf("%d: MarshalText, String = %q, %q (%v), want %q", state, text, state, err, want)
@@ -126,8 +132,8 @@ func TestTypesSurviveJSON(t *testing.T) {
 	if err := json.Unmarshal(text, &got); err != nil {
 		t.Fatal(err)
 	}
-	d := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b }))
-	if d != "" {
+	sameAddress := cmp.Comparer(func(a, b netip.Addr) bool { return a == b })
+	if d := cmp.Diff(want, got, sameAddress); d != "" {
 		t.Errorf("after JSON (-want +got):\n%s", d)
 	}
 }

@@ -19,7 +19,8 @@ func rules(t *testing.T) map[int]string {
 		t.Fatal(err)
 	}
 	rows := map[int]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\| (\d+) \|.*$`).FindAllSubmatch(text, -1) {
+	numberedRow := regexp.MustCompile(`(?m)^\| (\d+) \|.*$`)
+	for _, m := range numberedRow.FindAllSubmatch(text, -1) {
 		number, err := strconv.Atoi(string(m[1]))
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +54,8 @@ func deviations(t *testing.T) map[string]bool {
 		t.Fatal(err)
 	}
 	known := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^\| (\d{4} [^:|]+):`).FindAllSubmatch(text, -1) {
+	rowWithSections := regexp.MustCompile(`(?m)^\| (\d{4} [^:|]+):`)
+	for _, m := range rowWithSections.FindAllSubmatch(text, -1) {
 		for _, section := range sections(string(m[1])) {
 			known[section] = true
 		}
@@ -64,7 +66,7 @@ func deviations(t *testing.T) map[string]bool {
 // Every rule has a test, or is an intentional deviation that docs/development/deviations.md explains.
 func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 	rows := rules(t)
-	told := deviations(t)
+	explained := deviations(t)
 	for number := 1; number <= len(rows); number++ {
 		row := rows[number]
 		if row == "" {
@@ -72,9 +74,13 @@ func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 		} else if !strings.Contains(row, "`Test") && !strings.Contains(row, "deviation") {
 			t.Errorf("rule %d has neither a test nor a deviation: %s", number, row)
 		}
+		if !strings.Contains(row, "deviation") {
+			continue
+		}
+		const sourceColumn = 3
 		cells := strings.Split(row, "|")
-		isTold := func(s string) bool { return told[s] }
-		if strings.Contains(row, "deviation") && !slices.ContainsFunc(sections(cells[3]), isTold) {
+		isExplained := func(s string) bool { return explained[s] }
+		if !slices.ContainsFunc(sections(cells[sourceColumn]), isExplained) {
 			t.Errorf("rule %d is a deviation of which docs/development/deviations.md has no row: %s", number, row)
 		}
 	}
@@ -90,7 +96,9 @@ func TestDropReasonsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	for r := Accepted + 1; r < dropReasons; r++ {
-		if !regexp.MustCompile(`(?m)^\|[^|]*\b` + regexp.QuoteMeta(r.String()) + `\b`).Match(text) {
+		name := regexp.QuoteMeta(r.String())
+		inFirstCell := regexp.MustCompile(`(?m)^\|[^|]*\b` + name + `\b`)
+		if !inFirstCell.Match(text) {
 			t.Errorf("docs/reference/vrrp.md does not explain %q", r)
 		}
 	}

@@ -15,7 +15,9 @@ func TestForeseeCallsBeforeTakeover(t *testing.T) {
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(4 * time.Second)
 		w.took()
-		b.Foresee(func(t vrrp.Transition) { w.note("b: foresees %s to %s in %v", t.From, t.To, time.Until(t.At)) })
+		b.Foresee(func(t vrrp.Transition) {
+			w.note("b: foresees %s to %s in %v", t.From, t.To, time.Until(t.At))
+		})
 		time.Sleep(2 * time.Second)
 		w.want("4.21875s a sends 200", "5.21875s a sends 200")
 		a.crash()

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // FuzzParseFor is FuzzParse for the other modes: IPv6, unicast, and version 2 with
@@ -36,14 +34,11 @@ func FuzzParseFor(f *testing.F) {
 		reason := p.ParseFor(&m.cfg, d)
 		if reason == DropChecksum { // random input hardly ever has a valid checksum
 			d.Payload = slices.Clone(payload)
-			d.Payload[6], d.Payload[7] = 0, 0
-			acc := rawip.Sum(0, d.Payload)
+			var pseudo uint32
 			if m.cfg.version() == 3 {
-				acc += pseudoHeader(m.source, m.destination, len(payload))
+				pseudo = pseudoHeader(m.source, m.destination, len(payload))
 			}
-			check := ^rawip.Fold(acc)
-			d.Payload[6] = byte(check >> 8)
-			d.Payload[7] = byte(check)
+			writeChecksum(d.Payload, pseudo)
 			reason = p.ParseFor(&m.cfg, d)
 			if reason == DropChecksum {
 				t.Fatalf("%x is dropped because of its checksum, which is correct", d.Payload)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // Parsing never panics. An accepted advert has the same meaning after it is encoded and
@@ -22,10 +20,8 @@ func FuzzParse(f *testing.F) {
 		reason := p.Parse(&Datagram{Source: alpha, Destination: Group, TTL: ttl, Payload: payload})
 		if reason == DropChecksum { // random input hardly ever has a valid checksum
 			payload = slices.Clone(payload)
-			payload[6], payload[7] = 0, 0
-			check := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(payload)), payload))
-			payload[6] = byte(check >> 8)
-			payload[7] = byte(check)
+			pseudo := pseudoHeader(alpha, Group, len(payload))
+			writeChecksum(payload, pseudo)
 			reason = p.Parse(datagram(payload))
 			if reason == DropChecksum {
 				t.Fatalf("%x has the right checksum and is dropped for it", payload)
@@ -46,13 +42,29 @@ func FuzzParse(f *testing.F) {
 		}
 		// Only the reserved bits and the form of the checksum may differ.
 		same := slices.Clone(payload)
-		same[4] &= 0x0f
-		copy(same[6:8], written[6:8])
+		same[intervalStart] &= 0x0f
+		copy(same[checksumStart:headerLen], written[checksumStart:headerLen])
 		if !bytes.Equal(same, written) {
 			t.Errorf("%x is encoded as %x", payload, written)
 		}
 	})
 }
+
+// The operations in a script of FuzzMachine. Each is followed by two bytes, which are its arguments.
+const (
+	opStart = iota
+	opAdvance
+	opPacket
+	opStop
+	opFault
+	opSetAdvert
+	opSetPreempt
+	opSource
+	opResume
+	opAdvanceOnTime
+	opWake
+	opCount
+)
 
 // These invariants hold after each event, for any order of events.
 func FuzzMachine(f *testing.F) {
@@ -64,37 +76,42 @@ func FuzzMachine(f *testing.F) {
 		now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		m := NewMachine(cfg, beta, now)
 		for len(script) >= 3 {
-			op := script[0] % 11
+			op := script[0] % opCount
 			a := script[1]
 			b := script[2]
 			script = script[3:]
+			elapsed := time.Duration(a)*100*time.Millisecond + time.Duration(b)
 			before := m.state
 			var actions []Action
 			switch op {
-			case 0:
+			case opStart:
 				actions = m.Step(now, Event{Kind: EventStart, Reason: ReasonStart})
-			case 1: // on time or late, by up to 25 s
-				now = now.Add(time.Duration(a)*100*time.Millisecond + time.Duration(b))
+			case opAdvance: // on time or late, by up to 25 s
+				now = now.Add(elapsed)
 				actions = m.Advance(now)
-			case 2:
-				from := []netip.Addr{alpha, gamma}[b%2]
+			case opPacket:
+				from := alpha
+				if b%2 == 1 {
+					from = gamma
+				}
 				heard := &Packet{VRID: 51, Priority: a, Interval: MinInterval * time.Duration(1+int(b)*16)}
 				actions = m.Step(now, Event{Kind: EventPacket, From: from, Packet: heard})
-			case 3:
+			case opStop:
 				actions = m.Step(now, Event{Kind: EventStop, Reason: ReasonShutdown})
-			case 4:
+			case opFault:
 				actions = m.Step(now, Event{Kind: EventFault, Reason: ReasonLinkDown})
-			case 5:
+			case opSetAdvert:
 				cfg.Priority = max(a, 1)
 				cfg.Interval = MinInterval * time.Duration(1+int(b))
 				actions = m.Step(now, Event{Kind: EventConfigure, Config: &cfg})
-			case 6:
+			case opSetPreempt:
 				cfg.Preempt = a%2 == 0
 				cfg.PreemptDelay = time.Duration(b) * time.Second
 				actions = m.Step(now, Event{Kind: EventConfigure, Config: &cfg})
-			case 7:
-				actions = m.Step(now, Event{Kind: EventSource, From: netip.AddrFrom4([4]byte{198, 51, 100, a})})
-			case 8:
+			case opSource:
+				source := netip.AddrFrom4([4]byte{198, 51, 100, a})
+				actions = m.Step(now, Event{Kind: EventSource, From: source})
+			case opResume:
 				actions = m.Step(now, Event{
 					Kind: EventResume,
 					Resume: &Resume{
@@ -105,9 +122,9 @@ func FuzzMachine(f *testing.F) {
 						Silent:         time.Duration(a) * 50 * time.Millisecond,
 					},
 				})
-			case 10:
-				actions = m.Step(now, Event{Kind: EventWake, Slept: time.Duration(a)*100*time.Millisecond + time.Duration(b)})
-			case 9: // exactly on time
+			case opWake:
+				actions = m.Step(now, Event{Kind: EventWake, Slept: elapsed})
+			case opAdvanceOnTime:
 				if deadline, ok := m.Deadline(); ok && deadline.After(now) {
 					now = deadline
 				}
@@ -132,7 +149,8 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 			}
 			sent = append(sent, p.Priority)
 		case ActionTransition:
-			if a.Transition.From != state || !a.Transition.At.Equal(now) || a.Transition.Reason == "" {
+			continues := a.Transition.From == state && a.Transition.At.Equal(now)
+			if !continues || a.Transition.Reason == "" {
 				t.Fatalf("transition %+v in state %v at %v", a.Transition, state, now)
 			}
 			if a.Transition.From == a.Transition.To && a.Transition.Reason != ReasonRival {
@@ -145,7 +163,8 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 		t.Fatalf("state is %v, but transitions end in %v", m.state, state)
 	}
 	deadline, running := m.Deadline()
-	if running != (m.state != Init) {
+	needsTimer := m.state != Init
+	if running != needsTimer {
 		t.Fatalf("state %v, timer running: %v", m.state, running)
 	}
 	switch m.state {
@@ -156,15 +175,20 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 	case Backup:
 		reasonsToYield := []Reason{ReasonHigherPriority, ReasonHigherAddress, ReasonSeniority}
 		yielded := before == Master && slices.Contains(reasonsToYield, m.reason)
-		if yielded != (len(sent) == 1) {
+		sentLastAdvert := len(sent) == 1
+		if yielded != sentLastAdvert {
 			t.Fatalf("sent %v on the way from %v to %v: %v", sent, before, m.state, m.reason)
 		}
 	case Master:
-		if slices.Contains(sent, 0) || deadline.After(now.Add(m.cfg.Interval)) || m.master != m.source {
+		resigned := slices.Contains(sent, 0)
+		late := deadline.After(now.Add(m.cfg.Interval))
+		if resigned || late || m.master != m.source {
 			t.Fatalf("master sent %v, next in %v, master %v", sent, deadline.Sub(now), m.master)
 		}
 	case Leaving:
-		if len(sent) > 1 || (len(sent) == 1 && sent[0] != 0) || deadline.After(now.Add(HandoverBound(MaxInterval))) {
+		onlyResigned := len(sent) == 0 || slices.Equal(sent, []uint8{0})
+		bound := now.Add(HandoverBound(MaxInterval))
+		if !onlyResigned || deadline.After(bound) {
 			t.Fatalf("leaving, sent %v, until in %v", sent, deadline.Sub(now))
 		}
 	}

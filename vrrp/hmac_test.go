@@ -52,15 +52,17 @@ func vectors(t *testing.T) (all []vector) {
 // A router accepts the packets of keepalived, and sends the same octets.
 func TestHMACMatchesKeepalived(t *testing.T) {
 	for _, v := range vectors(t) {
-		header := 20
+		ipHeaderLen := 20
 		if v.Source.Is6() {
-			header = 40
+			ipHeaderLen = 40
 		}
-		advert := decode(t, v.Packet)[header:]
+		packet := decode(t, v.Packet)
+		advert := packet[ipHeaderLen:]
+		key := HMACKey{ID: v.KeyID, Secret: decode(t, v.Key)}
 		cfg := RouterConfig{
 			Version:  v.Version,
 			Interval: time.Second,
-			HMAC:     &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: v.KeyID, Secret: decode(t, v.Key)}}},
+			HMAC:     &HMAC{Mode: HMACEnforce, Keys: []HMACKey{key}},
 		}
 		if !v.Destination.IsMulticast() {
 			cfg.Peers = []netip.Addr{v.Source}
@@ -71,7 +73,7 @@ func TestHMACMatchesKeepalived(t *testing.T) {
 		switch {
 		case v.KeyID == 0:
 			want = DropUnsigned
-		case advert[3] == 0:
+		case advert[countStart] == 0:
 			want = DropCount
 		}
 		if got := p.ParseFor(&cfg, d); got != want || p.number != v.number() {
@@ -110,6 +112,7 @@ func TestHMACIsEnforced(t *testing.T) {
 		return b
 	}
 	end := len(plain)
+	last := end + trailerLen - 1
 	tests := []struct {
 		what    string
 		give    []byte
@@ -119,14 +122,14 @@ func TestHMACIsEnforced(t *testing.T) {
 	}{
 		{"a signed advert", signed, alpha, Accepted, Accepted},
 		{"an unsigned one", plain, alpha, DropUnsigned, Accepted},
-		{"half a trailer", signed[:end+14], alpha, DropLength, DropLength},
+		{"half a trailer", signed[:end+trailerLen/2], alpha, DropLength, DropLength},
 		{"two trailers", append(bytes.Clone(signed), signed[end:]...), alpha, DropLength, DropLength},
-		{"a different scheme", changed(end, 2), alpha, DropTrailer, Accepted},
-		{"a reserved bit", changed(end+3, 1), alpha, DropTrailer, Accepted},
-		{"a different key", changed(end+1, 2), alpha, DropKey, Accepted},
-		{"a changed priority", changed(2, 200), alpha, DropHMAC, Accepted},
-		{"a changed number", changed(end+5, 1), alpha, DropHMAC, Accepted},
-		{"a changed HMAC", changed(end+27, signed[end+27]+1), alpha, DropHMAC, Accepted},
+		{"a different scheme", changed(end+trailerScheme, 2), alpha, DropTrailer, Accepted},
+		{"a reserved bit", changed(end+trailerReserved+1, 1), alpha, DropTrailer, Accepted},
+		{"a different key", changed(end+trailerKeyID, 2), alpha, DropKey, Accepted},
+		{"a changed priority", changed(priorityStart, 200), alpha, DropHMAC, Accepted},
+		{"a changed number", changed(end+trailerNumber+1, 1), alpha, DropHMAC, Accepted},
+		{"a changed HMAC", changed(last, signed[last]+1), alpha, DropHMAC, Accepted},
 	}
 	for _, test := range tests {
 		for _, mode := range []HMACMode{HMACReceive, HMACPermissive, HMACEnforce} {
@@ -156,7 +159,8 @@ func TestSequenceNumbersAreTimes(t *testing.T) {
 		t.Errorf("number %x, want %x", got, want)
 	}
 	for _, d := range []time.Duration{0, time.Second, -1500 * time.Millisecond, 24 * time.Hour} {
-		if got := timeAhead(numberAt(at.Add(d)), numberAt(at)); got != d {
+		later := numberAt(at.Add(d))
+		if got := timeAhead(later, numberAt(at)); got != d {
 			t.Errorf("%v later is %v ahead", d, got)
 		}
 	}
@@ -170,8 +174,10 @@ func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
 		t.Errorf("the first number is %x, want the time %x", last, want)
 	}
 	for _, step := range []time.Duration{0, -24 * time.Hour, time.Second, time.Second + time.Microsecond} {
-		next := l.nextNumber(at.Add(step))
-		if !isNewer(next, last) || (step > 0 && timeAhead(next, numberAt(at.Add(step))) > time.Millisecond) {
+		now := at.Add(step)
+		next := l.nextNumber(now)
+		needlesslyAhead := step > 0 && timeAhead(next, numberAt(now)) > time.Millisecond
+		if !isNewer(next, last) || needlesslyAhead {
 			t.Errorf("%v after the first number, %x follows %x", step, next, last)
 		}
 		last = next

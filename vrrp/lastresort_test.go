@@ -21,7 +21,7 @@ func TestMasterOfLastResortIsRelieved(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{lastResort(config(200))}, nil)
 		b.Set([]vrrp.RouterConfig{lastResort(config(100))}, nil)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.took()
 		a.Standing("edge", vrrp.LastResort, "")
 		time.Sleep(700 * time.Millisecond)

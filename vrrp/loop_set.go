@@ -231,7 +231,8 @@ func (l *loop) open(key linkKey, port Port) *link {
 	ctx, cancel := context.WithCancel(l.ctx)
 	lnk.stopKeeper = cancel
 	l.links[key] = lnk
-	want := &wanted{virtual: l.virtualAddresses(), owned: l.ownedAddresses(), peers: l.peerLists()[key]}
+	lists := l.peerLists()
+	want := &wanted{virtual: l.virtualAddresses(), owned: l.ownedAddresses(), peers: lists[key]}
 	lnk.keeper.wanted.Store(want)
 	l.keepers.Go(func() { lnk.keeper.run(ctx) })
 	return lnk

@@ -67,8 +67,8 @@ func TestStalledMasterListensBeforeItSpeaks(t *testing.T) {
 		silence time.Duration
 		want    []string
 	}{
-		{3007812500, []string{"send 128"}},
-		{3007812501, []string{"master to backup: own silence outlasted the peer's patience"}},
+		{masterDown254, []string{"send 128"}},
+		{masterDown254 + 1, []string{"master to backup: own silence outlasted the peer's patience"}},
 	}
 	for _, test := range tests {
 		b := started(t, config(128))
@@ -87,7 +87,7 @@ func TestStalledMasterHearsItsSuccessor(t *testing.T) {
 	b := mastered(t, config(200))
 	b.now = b.now.Add(5 * time.Second)
 	b.want(b.hear(alpha, 100), "master to backup: own silence outlasted the peer's patience")
-	b.wantDeadline(3218750 * time.Microsecond)
+	b.wantDeadline(masterDown200)
 
 	cfg := config(200)
 	cfg.Preempt = false
@@ -97,7 +97,7 @@ func TestStalledMasterHearsItsSuccessor(t *testing.T) {
 	b.sleep(time.Second)
 	b.hear(alpha, 100)
 	b.wantState(Backup)
-	b.wantDeadline(3218750 * time.Microsecond)
+	b.wantDeadline(masterDown200)
 }
 
 // The owner wins in any case.
@@ -114,7 +114,7 @@ func TestResume(t *testing.T) {
 		resume   Resume
 		want     []string
 		deadline time.Duration
-		since    bool
+		since    bool // the router keeps Resume.Since
 	}{
 		{
 			name:     "master within the patience",
@@ -135,7 +135,7 @@ func TestResume(t *testing.T) {
 		{
 			name:     "master after the patience",
 			priority: 128,
-			resume:   Resume{State: Master, Silent: 3007812500},
+			resume:   Resume{State: Master, Silent: masterDown254},
 			want:     []string{"init to backup: own silence outlasted the peer's patience"},
 			deadline: 3500 * time.Millisecond,
 			since:    false,
@@ -195,7 +195,8 @@ func TestResume(t *testing.T) {
 			test.resume.Since = since
 			b.want(b.step(Event{Kind: EventResume, Resume: &test.resume}), test.want...)
 			b.wantDeadline(test.deadline)
-			if _, got, _ := b.m.State(); got.Equal(since) != test.since {
+			_, got, _ := b.m.State()
+			if kept := got.Equal(since); kept != test.since {
 				t.Errorf("since = %v; want the time of the earlier process: %v", got, test.since)
 			}
 		})
@@ -262,7 +263,9 @@ func TestSourceChange(t *testing.T) {
 // Returned messages must stay unchanged, because they are sent later.
 func TestMessagesAreNotOverwritten(t *testing.T) {
 	b := mastered(t, config(128))
-	first := b.m.Step(b.now, Event{Kind: EventPacket, From: alpha, Packet: &Packet{Interval: time.Second}})[0].Message
+	resignation := &Packet{Priority: 0, Interval: time.Second}
+	actions := b.m.Step(b.now, Event{Kind: EventPacket, From: alpha, Packet: resignation})
+	first := actions[0].Message
 	before := string(first)
 	cfg := config(90)
 	b.step(Event{Kind: EventConfigure, Config: &cfg})

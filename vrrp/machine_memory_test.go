@@ -44,13 +44,14 @@ func TestAnswerIsNotLaterThanTheNextAdvert(t *testing.T) {
 func TestStalledMasterReportsItsSilence(t *testing.T) {
 	b := mastered(t, config(128))
 	b.now = b.m.sentAt.Add(5 * time.Second)
-	if got := b.m.Advance(b.now)[0].Transition; got.Silent != 5*time.Second {
+	actions := b.m.Advance(b.now)
+	if got := actions[0].Transition; got.Silent != 5*time.Second {
 		t.Errorf("transition = %+v, want 5 s of silence", got)
 	}
 	b = newBench(t, config(128))
 	resume := Resume{State: Master, Silent: 6 * time.Second}
-	got := b.m.Step(b.now, Event{Kind: EventResume, Resume: &resume})[0].Transition
-	if got.Silent != 6*time.Second {
+	actions = b.m.Step(b.now, Event{Kind: EventResume, Resume: &resume})
+	if got := actions[0].Transition; got.Silent != 6*time.Second {
 		t.Errorf("resumed: transition = %+v, want 6 s of silence", got)
 	}
 }
@@ -65,10 +66,11 @@ func TestStalledMasterKnowsNoMaster(t *testing.T) {
 
 func TestStalledMasterListensWhateverHappensFirst(t *testing.T) {
 	cfg := config(200)
-	for name, ev := range map[string]Event{
+	events := map[string]Event{
 		"configuration": {Kind: EventConfigure, Config: &cfg},
 		"source":        {Kind: EventSource, From: gamma},
-	} {
+	}
+	for name, ev := range events {
 		b := mastered(t, config(128))
 		b.now = b.now.Add(5 * time.Second)
 		t.Log(name)
@@ -125,7 +127,8 @@ func TestMastersIntervalFollowsItsConfiguration(t *testing.T) {
 // Callers build the Resume of the next process from transitions, so these must be complete.
 func TestTransitionHasWhatAResumeNeeds(t *testing.T) {
 	b := mastered(t, config(128))
-	if got := b.m.Step(b.now, Event{Kind: EventHandover})[1].Transition; got.To != Leaving || !got.Ceded {
+	handedOver := b.m.Step(b.now, Event{Kind: EventHandover})
+	if got := handedOver[1].Transition; got.To != Leaving || !got.Ceded {
 		t.Errorf("handover: transition = %+v, want Ceded", got)
 	}
 	b = newBench(t, config(128))

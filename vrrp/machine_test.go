@@ -7,6 +7,19 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+)
+
+// Skew_Time and Active_Down_Interval (RFC 9568, 6.1) at an interval of one second, for the priority in the name.
+const (
+	skew150 = 414_062_500 * time.Nanosecond
+	skew200 = 218_750 * time.Microsecond
+
+	masterDown100 = 3_609_375 * time.Microsecond
+	masterDown150 = 3*time.Second + skew150
+	masterDown200 = 3*time.Second + skew200
+	masterDown254 = 3_007_812_500 * time.Nanosecond
+	masterDown255 = 3_003_906_250 * time.Nanosecond
 )
 
 // bench drives one Machine by hand. Time passes only when a method says so.
@@ -56,7 +69,8 @@ func mastered(t *testing.T, cfg RouterConfig) *bench {
 	return b
 }
 
-// did describes the actions of a Machine.
+// did describes the actions of a Machine: "send PRIORITY", with the interval unless it is one second, and
+// "FROM to TO: REASON".
 type did []string
 
 func (b *bench) words(actions []Action) did {
@@ -95,7 +109,8 @@ func (b *bench) sleep(d time.Duration) did {
 			return words
 		}
 		b.now = deadline
-		words = append(words, b.words(b.m.Advance(b.now))...)
+		actions := b.m.Advance(b.now)
+		words = append(words, b.words(actions)...)
 	}
 }
 
@@ -141,8 +156,7 @@ func (b *bench) wantDeadline(want time.Duration) {
 
 func (b *bench) want(got did, want ...string) {
 	b.Helper()
-	nilIsEmpty := cmp.Transformer("", func(d did) []string { return append([]string{}, d...) })
-	if d := cmp.Diff(did(want), got, nilIsEmpty); d != "" {
+	if d := cmp.Diff(did(want), got, cmpopts.EquateEmpty()); d != "" {
 		b.Errorf("unexpected actions (-want +got):\n%s", d)
 	}
 }

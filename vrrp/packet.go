@@ -102,7 +102,8 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	}
 
 	start := len(b)
-	b = append(b, version<<4|typeAdvert, p.VRID, p.Priority, byte(len(p.Addresses)))
+	versionAndType := version<<4 | typeAdvert
+	b = append(b, versionAndType, p.VRID, p.Priority, byte(len(p.Addresses)))
 	if version == 2 {
 		b = append(b, authType(p.Authentication), byte(p.Interval/time.Second))
 	} else {

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 var (
@@ -64,10 +62,10 @@ func TestIPv6ParseReadsLiteralOctets(t *testing.T) {
 // The receive checks of RFC 9568, section 7.1, as far as they differ for IPv6.
 func TestIPv6ReceiveChecks(t *testing.T) {
 	plainSum := slices.Clone(literal6)
-	plainSum[6], plainSum[7] = 0, 0
-	check := ^rawip.Fold(rawip.Sum(0, plainSum))
-	plainSum[6] = byte(check >> 8)
-	plainSum[7] = byte(check)
+	const noPseudoHeader = 0
+	writeChecksum(plainSum, noPseudoHeader)
+	mapped := netip.AddrFrom16(alpha.As16())
+	version2 := append([]byte{0x21}, literal6[1:]...)
 	tests := []struct {
 		rule string
 		give *Datagram
@@ -80,7 +78,7 @@ func TestIPv6ReceiveChecks(t *testing.T) {
 		{"one family", &Datagram{Source: alpha6, Destination: Group, TTL: 255, Payload: literal6}, DropFamily},
 		{"one family", &Datagram{Source: alpha, Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
 		{"addresses as they are on the wire",
-			&Datagram{Source: netip.AddrFrom16(alpha.As16()), Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
+			&Datagram{Source: mapped, Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
 		{"addresses as they are on the wire",
 			&Datagram{Source: alpha6.WithZone("eth0"), Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
 		{"no addresses at all", &Datagram{TTL: 255, Payload: literal6}, DropFamily},
@@ -89,7 +87,7 @@ func TestIPv6ReceiveChecks(t *testing.T) {
 		{"checksum of another source",
 			&Datagram{Source: beta6, Destination: Group6, TTL: 255, Payload: literal6}, DropChecksum},
 		{"checksum without pseudo-header, which is right over IPv4 alone", datagram6(plainSum), DropChecksum},
-		{"version 2 is of IPv4", datagram6(append([]byte{0x21}, literal6[1:]...)), DropVersion},
+		{"version 2 is of IPv4", datagram6(version2), DropVersion},
 	}
 	for _, test := range tests {
 		var p Packet
@@ -112,7 +110,8 @@ func TestIPv6LinkLocalAddressIsSentFirst(t *testing.T) {
 		cfg := config(100)
 		cfg.Addresses = slices.Clone(test.give)
 		var p Packet
-		reason := p.Parse(datagram6(resignation(t, cfg, alpha6)))
+		message := resignation(t, cfg, alpha6)
+		reason := p.Parse(datagram6(message))
 		if reason != Accepted || !slices.Equal(p.Addresses, test.want) {
 			t.Errorf("%v is sent as %v (%v), want %v", test.give, p.Addresses, reason, test.want)
 		}

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 var (
@@ -82,7 +80,7 @@ func TestParseReadsLiteralOctets(t *testing.T) {
 			continue
 		}
 		rightHeader := p.VRID == 51 && p.Priority == 150 && p.Interval == time.Second
-		if !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, 100})}) {
+		if !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{vip}) {
 			t.Errorf("%s: Parse = %+v", name, p)
 		}
 	}
@@ -91,11 +89,9 @@ func TestParseReadsLiteralOctets(t *testing.T) {
 // TestReceiveChecks has one row for each check of RFC 9568, section 7.1, and for related checks.
 // The checksum is correct except in the rows that test it.
 func TestReceiveChecks(t *testing.T) {
+	const versionAndType = 0 // the offset of their octet
 	fix := func(b []byte) []byte {
-		b[6], b[7] = 0, 0
-		c := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(b)), b))
-		b[6] = byte(c >> 8)
-		b[7] = byte(c)
+		writeChecksum(b, pseudoHeader(alpha, Group, len(b)))
 		return b
 	}
 	changed := func(i int, v byte) []byte {
@@ -103,6 +99,8 @@ func TestReceiveChecks(t *testing.T) {
 		b[i] = v
 		return fix(b)
 	}
+	extraAddress := append(slices.Clone(literal), 0, 0, 0, 0)
+	lastBitFlipped := append(slices.Clone(literal[:11]), 101)
 	six := netip.MustParseAddr("fe80::1")
 	tests := []struct {
 		rule string
@@ -116,29 +114,29 @@ func TestReceiveChecks(t *testing.T) {
 		{"IPv4 only", &Datagram{Source: six, Destination: Group, TTL: 255, Payload: literal}, DropFamily},
 		{"destination is the group",
 			&Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: literal}, DropDestination},
-		{"MUST verify the VRRP version: 2", datagram(changed(0, 0x21)), DropVersion},
-		{"MUST verify the VRRP version: 0", datagram(changed(0, 0x01)), DropVersion},
-		{"MUST verify the VRRP version: 15", datagram(changed(0, 0xf1)), DropVersion},
-		{"MUST verify that the type is 1: 0", datagram(changed(0, 0x30)), DropType},
-		{"MUST verify that the type is 1: 2", datagram(changed(0, 0x32)), DropType},
+		{"MUST verify the VRRP version: 2", datagram(changed(versionAndType, 0x21)), DropVersion},
+		{"MUST verify the VRRP version: 0", datagram(changed(versionAndType, 0x01)), DropVersion},
+		{"MUST verify the VRRP version: 15", datagram(changed(versionAndType, 0xf1)), DropVersion},
+		{"MUST verify that the type is 1: 0", datagram(changed(versionAndType, 0x30)), DropType},
+		{"MUST verify that the type is 1: 2", datagram(changed(versionAndType, 0x32)), DropType},
 		{"complete packet: nothing at all", datagram(nil), DropLength},
 		{"complete packet: 7 octets", datagram(literal[:7]), DropLength},
 		{"complete packet: no list", datagram(literal[:8]), DropLength},
 		{"complete packet: list cut", datagram(literal[:11]), DropLength},
-		{"complete packet: count promises more", datagram(changed(3, 2)), DropLength},
-		{"complete packet: more than promised", datagram(fix(append(slices.Clone(literal), 0, 0, 0, 0))), DropLength},
-		{"MUST verify the VRRP checksum: one bit", datagram(append(slices.Clone(literal[:11]), 101)), DropChecksum},
+		{"complete packet: count promises more", datagram(changed(countStart, 2)), DropLength},
+		{"complete packet: more than promised", datagram(fix(extraAddress)), DropLength},
+		{"MUST verify the VRRP checksum: one bit", datagram(lastBitFlipped), DropChecksum},
 		{"MUST verify the VRRP checksum: zero",
 			datagram([]byte{0x31, 51, 150, 1, 0, 100, 0, 0, 192, 0, 2, 100}), DropChecksum},
 		{"MUST verify the VRRP checksum: of another source",
 			&Datagram{Source: beta, Destination: Group, TTL: 255, Payload: literal}, DropChecksum},
 		{"count 0 MUST be ignored", datagram(fix([]byte{0x31, 51, 150, 0, 0, 100, 0, 0})), DropCount},
-		{"MUST verify that Max Advertise Interval is not 0", datagram(changed(5, 0)), DropInterval},
+		{"MUST verify that Max Advertise Interval is not 0", datagram(changed(intervalStart+1, 0)), DropInterval},
 		{"reserved bits do not make an interval",
 			datagram(fix([]byte{0x31, 51, 150, 1, 0xf0, 0, 0, 0, 192, 0, 2, 100})), DropInterval},
-		{"VRID is 1..255", datagram(changed(1, 0)), DropVRID},
-		{"reserved bits are ignored on reception", datagram(changed(4, 0xf0)), Accepted},
-		{"any priority, also 0", datagram(changed(2, 0)), Accepted},
+		{"VRID is 1..255", datagram(changed(vridStart, 0)), DropVRID},
+		{"reserved bits are ignored on reception", datagram(changed(intervalStart, 0xf0)), Accepted},
+		{"any priority, also 0", datagram(changed(priorityStart, 0)), Accepted},
 	}
 	for _, test := range tests {
 		var p Packet
@@ -160,14 +158,23 @@ func TestParseOfTheLongestMessage(t *testing.T) {
 	p.Version = 2
 	p.Interval = MaxInterval2
 	b2, err := p.Append(nil, alpha, Group)
-	if err != nil || len(b) != 8+4*255 || len(b2) != len(b)+8 || len(b2)+60+trailerLen != MaxDatagram {
-		t.Errorf("length = %d and %d (%v), want %d and 8 more, with a header and a trailer at most %d",
-			len(b), len(b2), err, 8+4*255, MaxDatagram)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const wantLen = 8 + 4*255 // the header and the addresses
+	if len(b) != wantLen || len(b2) != wantLen+8 {
+		t.Errorf("length = %d and %d, want %d and 8 more", len(b), len(b2), wantLen)
+	}
+	const longestIPHeader = 60
+	if n := longestIPHeader + len(b2) + trailerLen; n != MaxDatagram {
+		t.Errorf("length with a header and a trailer = %d, want %d", n, MaxDatagram)
 	}
 	var got Packet
-	reason := got.Parse(datagram(b))
-	if reason != Accepted || got.Interval != 40950*time.Millisecond || !slices.Equal(got.Addresses, p.Addresses) {
-		t.Errorf("Parse = %v, interval %v, %d addresses", reason, got.Interval, len(got.Addresses))
+	if reason := got.Parse(datagram(b)); reason != Accepted {
+		t.Fatalf("dropped for %v", reason)
+	}
+	if got.Interval != 40950*time.Millisecond || !slices.Equal(got.Addresses, p.Addresses) {
+		t.Errorf("parsed interval %v and %d addresses", got.Interval, len(got.Addresses))
 	}
 }
 
@@ -181,9 +188,12 @@ func TestResignationIsAnAdvertOfPriorityZero(t *testing.T) {
 		Addresses: []netip.Addr{vip},
 	}
 	var p Packet
-	reason := p.Parse(datagram(resignation(t, cfg, alpha)))
-	if reason != Accepted || p.VRID != 51 || p.Priority != 0 || p.Interval != time.Second {
-		t.Errorf("it parses to %+v, %v", p, reason)
+	message := resignation(t, cfg, alpha)
+	if reason := p.Parse(datagram(message)); reason != Accepted {
+		t.Fatalf("dropped for %v", reason)
+	}
+	if p.VRID != 51 || p.Priority != 0 || p.Interval != time.Second {
+		t.Errorf("it parses to %+v", p)
 	}
 }
 

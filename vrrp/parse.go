@@ -113,9 +113,11 @@ func layout(header []byte, family Family) (end, length int) {
 
 // appendAddresses reads the addresses in a message.
 func appendAddresses(all []netip.Addr, b []byte, family Family) []netip.Addr {
-	for size := family.addressLen(); len(b) >= size; b = b[size:] {
+	size := family.addressLen()
+	for len(b) >= size {
 		a, _ := netip.AddrFromSlice(b[:size])
 		all = append(all, a)
+		b = b[size:]
 	}
 	return all
 }

@@ -91,7 +91,8 @@ func (rej *rejected) incompatible(cfg *RouterConfig) *Incompatible {
 func (rej *rejected) problem(cfg *RouterConfig) string {
 	i := rej.incompatible(cfg)
 	if i == nil {
-		const format = "router_id %d is also used by %s for %s: ignored (remedy: a router_id that is free in this network)"
+		const format = "router_id %d is also used by %s for %s: ignored " +
+			"(remedy: a router_id that is free in this network)"
 		return fmt.Sprintf(format, cfg.VRID, rej.from, rej.foreignUse(cfg))
 	}
 	text := fmt.Sprintf("the adverts of %s are dropped: %s", i.From, i.Why)

@@ -103,9 +103,14 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	grows := !unknown && isNewer(number, newest)
 	newerThanWrongClock := wrong == 0 || isNewer(number, wrong)
 	passedFirewall := s.early && !d.Early
+	firstOfLiveSender := false
+	if unknown {
+		firstOfLiveSender = matchesClock || l.isLive(r, s, number)
+	}
+	plausible := matchesClock || newerThanWrongClock
 	switch {
-	case unknown && (matchesClock || l.isLive(r, s, number)): // the first advert of this sender
-	case grows && (matchesClock || newerThanWrongClock): // the usual case
+	case firstOfLiveSender:
+	case grows && plausible: // the usual case
 	case number == newest && passedFirewall: // the same packet, received before and now behind the firewall
 	case matchesClock && timeAhead(newest, clock) > window: // the sender's clock was ahead, and has been corrected
 		if wrong == 0 || isNewer(newest, wrong) {
@@ -125,7 +130,8 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	own := l.lastNumber.Load()
 	ownBehind := own == 0 || isNewer(number, own)
 	ownFarAhead := timeAhead(own, clock) > 2*window
-	if ownBehind || (matchesClock && ownFarAhead) {
+	returnToClock := matchesClock && ownFarAhead
+	if ownBehind || returnToClock {
 		l.lastNumber.Store(number)
 	}
 	return Accepted

@@ -14,7 +14,8 @@ func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
 	s := &signer{newest: new(atomic.Uint64), wrong: new(atomic.Uint64), early: true}
 	s.newest.Store(numberAt(now))
 	r := &router{cfg: &RouterConfig{Interval: time.Second}, signers: map[netip.Addr]*signer{source: s}}
-	got := new(loop).checkNumber(now, r, &Datagram{Source: source, Early: true}, numberAt(now))
+	var l loop
+	got := l.checkNumber(now, r, &Datagram{Source: source, Early: true}, numberAt(now))
 	if got != DropReplay {
 		t.Errorf("%q, want %q", got, DropReplay)
 	}
@@ -22,8 +23,10 @@ func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
 
 func TestLengthOfAnHMACKey(t *testing.T) {
 	for octets, want := range map[int]bool{31: false, 32: true, 64: true, 65: false} {
-		h := &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: 1, Secret: make([]byte, octets)}}}
-		if err := h.validate(); (err == nil) != want {
+		key := HMACKey{ID: 1, Secret: make([]byte, octets)}
+		h := &HMAC{Mode: HMACEnforce, Keys: []HMACKey{key}}
+		err := h.validate()
+		if valid := err == nil; valid != want {
 			t.Errorf("%d octets: %v", octets, err)
 		}
 	}

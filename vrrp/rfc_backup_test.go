@@ -13,7 +13,7 @@ func TestStartupEntersBackup(t *testing.T) {
 	b := newBench(t, config(200))
 	b.want(b.sleep(time.Hour))
 	b.want(b.step(Event{Kind: EventStart, Reason: ReasonStart}), "init to backup: start")
-	b.wantDeadline(3218750 * time.Microsecond)
+	b.wantDeadline(masterDown200)
 }
 
 // RFC 9568, 6.4.1: "If the Priority = 255, i.e., the router owns the IPvX address
@@ -30,7 +30,7 @@ func TestStartupOfTheOwnerEntersMaster(t *testing.T) {
 // state." The advert comes first.
 func TestBackupTakesOverFromASilentMaster(t *testing.T) {
 	b := started(t, config(100))
-	b.want(b.sleep(3609375*time.Microsecond - 1))
+	b.want(b.sleep(masterDown100 - 1))
 	b.want(b.sleep(1), "send 100", "backup to master: master silent")
 	b.wantDeadline(time.Second)
 }
@@ -42,8 +42,8 @@ func TestBackupWaitsSkewTimeAfterPriorityZero(t *testing.T) {
 	b.hear(alpha, 200)
 	b.sleep(300 * time.Millisecond)
 	b.want(b.hear(alpha, 0))
-	b.wantDeadline(414062500)
-	b.want(b.sleep(414062500), "send 150", "backup to master: master resigned")
+	b.wantDeadline(skew150)
+	b.want(b.sleep(skew150), "send 150", "backup to master: master resigned")
 }
 
 // RFC 9568, 6.1: Skew_Time is calculated from Active_Adver_Interval, which is that of the
@@ -61,8 +61,8 @@ func TestAdvertAfterPriorityZeroIsFollowed(t *testing.T) {
 	b.hear(alpha, 0)
 	b.sleep(100 * time.Millisecond)
 	b.want(b.hear(gamma, 200))
-	b.wantDeadline(3414062500)
-	b.want(b.sleep(3414062500), "send 150", "backup to master: master silent")
+	b.wantDeadline(masterDown150)
+	b.want(b.sleep(masterDown150), "send 150", "backup to master: master silent")
 }
 
 // RFC 9568, 6.4.2: "If Preempt_Mode is False, or if the Priority in the
@@ -85,7 +85,7 @@ func TestBackupFollows(t *testing.T) {
 			b := started(t, cfg)
 			b.sleep(3 * time.Second)
 			b.want(b.hear(alpha, test.priority))
-			b.wantDeadline(3609375 * time.Microsecond)
+			b.wantDeadline(masterDown100)
 			if master, _ := b.m.Master(); master != alpha {
 				t.Errorf("master = %v, want %v", master, alpha)
 			}
@@ -100,7 +100,7 @@ func TestBackupFollowsEqualPriorityOfAnyAddress(t *testing.T) {
 		b := started(t, config(100))
 		b.sleep(time.Second)
 		b.hear(from, 100)
-		b.wantDeadline(3609375 * time.Microsecond)
+		b.wantDeadline(masterDown100)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestBackupPreemptsALowerPriority(t *testing.T) {
 	if master, _ := b.m.Master(); master != alpha {
 		t.Errorf("master = %v, want the known master %v", master, alpha)
 	}
-	b.want(b.sleep(218750*time.Microsecond - 1))
+	b.want(b.sleep(skew200 - 1))
 	b.want(b.sleep(1), "send 200", "backup to master: took over from a lower priority")
 }
 
@@ -138,7 +138,7 @@ func TestBackupPreemptsALowerPriority(t *testing.T) {
 func TestDiscardedAdvertChangesNoInterval(t *testing.T) {
 	b := started(t, config(200))
 	b.hearEvery(alpha, 100, 40*time.Second)
-	b.wantDeadline(3218750 * time.Microsecond)
+	b.wantDeadline(masterDown200)
 	if _, interval := b.m.Master(); interval != time.Second {
 		t.Errorf("Active_Adver_Interval = %v, want 1s", interval)
 	}
@@ -152,15 +152,15 @@ func TestPreemptDelay(t *testing.T) {
 	b := started(t, cfg)
 	for range 10 { // at 0 s..9 s
 		b.want(b.hear(alpha, 100))
-		b.wantDeadline(3218750 * time.Microsecond)
+		b.wantDeadline(masterDown200)
 		b.want(b.sleep(time.Second))
 	}
 	// From 10 s on adverts are discarded; the last one that counted came at 9 s.
 	b.want(b.hear(alpha, 100))
-	b.wantDeadline(2218750 * time.Microsecond)
+	b.wantDeadline(2*time.Second + skew200)
 	b.sleep(time.Second)
 	b.hear(alpha, 100)
-	b.want(b.sleep(1218750*time.Microsecond), "send 200", "backup to master: took over from a lower priority")
+	b.want(b.sleep(time.Second+skew200), "send 200", "backup to master: took over from a lower priority")
 }
 
 // The delay applies only while the master is running, and starts again with the next one.
@@ -168,7 +168,7 @@ func TestPreemptDelayDoesNotProlongAnOutage(t *testing.T) {
 	cfg := config(200)
 	cfg.PreemptDelay = time.Minute
 	b := started(t, cfg)
-	b.want(b.sleep(3218750*time.Microsecond), "send 200", "backup to master: master silent")
+	b.want(b.sleep(masterDown200), "send 200", "backup to master: master silent")
 
 	b = started(t, cfg)
 	b.hear(alpha, 100)
@@ -193,7 +193,7 @@ func TestOwnerPreemptsWhateverPreemptModeSays(t *testing.T) {
 	b.wantState(Backup)
 	b.sleep(time.Second)
 	b.hear(alpha, 254)
-	b.wantDeadline(2003906250)
+	b.wantDeadline(masterDown255 - time.Second)
 }
 
 // RFC 9568, 6.4.2: "If a Shutdown event is received, then: Cancel the
@@ -212,13 +212,13 @@ func TestBackupThatOversleptListensOnceMore(t *testing.T) {
 	b := started(t, config(200))
 	b.hear(alpha, 250)
 	b.want(b.stall(10 * time.Second))
-	b.wantDeadline(1218750 * time.Microsecond)
+	b.wantDeadline(time.Second + skew200)
 	b.want(b.stall(10*time.Second), "send 200", "backup to master: master silent")
 
 	b = started(t, config(200))
 	b.stall(10 * time.Second)
 	b.want(b.hear(alpha, 250)) // the master is still alive
-	b.wantDeadline(3218750 * time.Microsecond)
+	b.wantDeadline(masterDown200)
 	b.stall(10 * time.Second) // and the timer may be late once more
 	b.wantState(Backup)
 }
@@ -226,5 +226,5 @@ func TestBackupThatOversleptListensOnceMore(t *testing.T) {
 // A timer that is a little late takes over at once.
 func TestBackupTakesOverLate(t *testing.T) {
 	b := started(t, config(200))
-	b.want(b.stall(4218750*time.Microsecond), "send 200", "backup to master: master silent")
+	b.want(b.stall(masterDown200+time.Second), "send 200", "backup to master: master silent")
 }

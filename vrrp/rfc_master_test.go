@@ -80,7 +80,8 @@ func TestTieComparesAddressesUnsignedInNetworkOrder(t *testing.T) {
 	for from, yields := range tests {
 		b := mastered(t, config(100))
 		b.hear(netip.MustParseAddr(from), 100)
-		if state, _, _ := b.m.State(); (state == Backup) != yields {
+		state, _, _ := b.m.State()
+		if yielded := state == Backup; yielded != yields {
 			t.Errorf("after a tie with %s: %v, yields should be %v", from, state, yields)
 		}
 	}
@@ -259,10 +260,11 @@ func TestMasterResigns(t *testing.T) {
 // A resigned master keeps the addresses until the successor's first advert and a little
 // longer.
 func TestLeavingEndsAfterTheSuccessor(t *testing.T) {
-	for interval, linger := range map[time.Duration]time.Duration{
+	lingers := map[time.Duration]time.Duration{
 		time.Second:           100 * time.Millisecond,
 		50 * time.Millisecond: 50 * time.Millisecond,
-	} {
+	}
+	for interval, linger := range lingers {
 		cfg := config(100)
 		cfg.Interval = interval
 		b := mastered(t, cfg)

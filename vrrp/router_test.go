@@ -40,7 +40,8 @@ func TestMismatchIsOfOneRouter(t *testing.T) {
 	cfg := config(100)
 	r := &router{cfg: &cfg, machine: NewMachine(cfg, beta, time.Time{})}
 	good := &Packet{Interval: time.Second, Addresses: []netip.Addr{vip}}
-	if !r.recordMismatch(alpha, &Packet{Interval: 2 * time.Second, Addresses: []netip.Addr{vip}}) {
+	slower := &Packet{Interval: 2 * time.Second, Addresses: []netip.Addr{vip}}
+	if reported := r.recordMismatch(alpha, slower); !reported {
 		t.Error("a different interval is not reported")
 	}
 	r.recordMismatch(gamma, good)
@@ -54,11 +55,17 @@ func TestMismatchIsOfOneRouter(t *testing.T) {
 	}
 }
 
+// idleLoop returns a loop that does not run, and has neither a network nor a sink.
+func idleLoop(t *testing.T) *loop {
+	speaker := NewSpeaker(nil, nil, slog.New(slog.DiscardHandler))
+	return newLoop(t.Context(), speaker)
+}
+
 // A router and its machine share one copy of the configuration, which later changes of the
 // desired configuration do not affect.
 func TestRouterOwnsItsConfiguration(t *testing.T) {
 	desired := config(100)
-	l := newLoop(t.Context(), NewSpeaker(nil, nil, slog.New(slog.DiscardHandler)))
+	l := idleLoop(t)
 	refused := config(100)
 	refused.VRID = 0
 	l.add(time.Time{}, &refused)
@@ -72,16 +79,18 @@ func TestRouterOwnsItsConfiguration(t *testing.T) {
 	}
 	desired.Priority = 90
 	l.reconfigure(time.Time{}, r, &desired)
-	if r.cfg != r.machine.cfg || r.cfg == &desired || r.cfg.Priority != 90 {
-		t.Errorf("after a change the router does not use the configuration of its machine, or has priority %d instead of 90",
-			r.cfg.Priority)
+	if r.cfg != r.machine.cfg || r.cfg == &desired {
+		t.Error("after a change the router does not use the configuration of its machine")
+	}
+	if r.cfg.Priority != 90 {
+		t.Errorf("after a change the router has priority %d, want 90", r.cfg.Priority)
 	}
 }
 
 // Problems of a configuration, or of sending as master, end with their cause.
 func TestProblemsAreCleared(t *testing.T) {
 	desired := config(100)
-	l := newLoop(t.Context(), NewSpeaker(nil, nil, slog.New(slog.DiscardHandler)))
+	l := idleLoop(t)
 	r := &router{cfg: &desired, source: alpha, link: &link{carrier: true}, usable: true}
 	l.makeMachine(time.Time{}, r)
 	added := netip.MustParseAddr("192.0.2.101")
@@ -96,7 +105,8 @@ func TestProblemsAreCleared(t *testing.T) {
 	}
 
 	r.sendProblem = "operation not permitted"
-	for state, want := range map[State]string{Master: r.sendProblem, Leaving: r.sendProblem, Backup: "", Init: ""} {
+	problems := map[State]string{Master: r.sendProblem, Leaving: r.sendProblem, Backup: "", Init: ""}
+	for state, want := range problems {
 		r.machine.state = state
 		if got := r.problem(time.Time{}); got != want {
 			t.Errorf("%v: problem %q, want %q", state, got, want)
@@ -122,7 +132,8 @@ func TestAnotherFormOfChecksumIsAProblem(t *testing.T) {
 		cfg.Checksum = test.ours
 		r := &router{cfg: &cfg, machine: NewMachine(cfg, beta, time.Time{})}
 		r.recordMismatch(alpha, &Packet{Interval: time.Second, Addresses: []netip.Addr{vip}, Checksum: test.theirs})
-		if !strings.Contains(r.mismatch, test.want) || (test.want == "") != (r.mismatch == "") {
+		unexpected := test.want == "" && r.mismatch != ""
+		if unexpected || !strings.Contains(r.mismatch, test.want) {
 			t.Errorf("ours %q, theirs %q: %q, want %q", test.ours, test.theirs, r.mismatch, test.want)
 		}
 	}
@@ -142,7 +153,9 @@ func TestStrangersShareNoAddressOfTheirOwn(t *testing.T) {
 		from         netip.Addr
 		stranger     bool
 	}{
-		"one in common":             {list("192.0.2.100", "192.0.2.101"), list("192.0.2.101", "192.0.2.102"), alpha, false},
+		"one in common": {
+			list("192.0.2.100", "192.0.2.101"), list("192.0.2.101", "192.0.2.102"), alpha, false,
+		},
 		"none in common":            {list("192.0.2.100"), list("192.0.2.200"), alpha, true},
 		"none in common, of a peer": {list("192.0.2.100"), list("192.0.2.200"), peer, false},
 		"link-local in common":      {list("fe80::1", "2001:db8::100"), list("fe80::1", "2001:db8::200"), alpha, true},
@@ -163,8 +176,9 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 	const free = "ignored (remedy: a router_id that is free in this network)"
 	cfg := config(100) // version 3, for 192.0.2.100
 	other := slices.Clone(literal2)
-	other[headerLen+3] = 200
-	carp := append([]byte{0x21, 51, 0, 7, 0, 1, 0, 0}, make([]byte, 28)...)
+	other[headerLen+3] = 200 // the address becomes 192.0.2.200
+	carpHeader := []byte{0x21, 51, 0, 7, 0, 1, 0, 0}
+	carp := append(carpHeader, make([]byte, 28)...)
 	tests := map[string]struct {
 		payload []byte
 		reason  DropReason
@@ -173,7 +187,8 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 		"version 2 for other addresses": {other, DropVersion,
 			"router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
 		"version 2 for our address": {literal2, DropVersion,
-			"the adverts of 198.51.100.1 are dropped: version 2 instead of 3 (remedy: the same version on all nodes; keepalived calls it vrrp_version)"},
+			"the adverts of 198.51.100.1 are dropped: version 2 instead of 3 " +
+				"(remedy: the same version on all nodes; keepalived calls it vrrp_version)"},
 		"unsigned, for other addresses": {other, DropUnsigned,
 			"router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
 		"CARP":      {carp, DropVersion, "router_id 51 is also used by 198.51.100.1 for CARP: " + free},
@@ -182,7 +197,7 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 	}
 	for name, test := range tests {
 		var u rejected
-		u.reject(&Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: test.payload}, test.reason, time.Time{})
+		u.reject(datagram(test.payload), test.reason, time.Time{})
 		if got := u.problem(&cfg); got != test.want {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}

@@ -46,8 +46,9 @@ func TestScenarios(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s:%v", file, err)
 				}
-				d := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(string(got), "\n"))
-				if d != "" {
+				wantLines := strings.Split(string(want), "\n")
+				gotLines := strings.Split(string(got), "\n")
+				if d := cmp.Diff(wantLines, gotLines); d != "" {
 					t.Errorf("%s (-want +got):\n%s", file, d)
 				}
 			})
@@ -61,8 +62,9 @@ const dashes = "----"
 func play(text []byte, w wire) ([]byte, error) {
 	s := newSimulation(w)
 	var out bytes.Buffer
-	expected := false
-	for i, line := range strings.Split(strings.TrimRight(string(text), "\n"), "\n") {
+	expected := false // the line is expected output, which the current output replaces
+	trimmed := strings.TrimRight(string(text), "\n")
+	for i, line := range strings.Split(trimmed, "\n") {
 		switch {
 		case line == "":
 			expected = false

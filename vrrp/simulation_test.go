@@ -215,7 +215,10 @@ func (s *simulation) run(d time.Duration) {
 		for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 			n := s.nodes[name]
 			at, ok := n.wakes()
-			if (ok && at.Before(next)) || (ok && who == nil && at.Equal(next)) {
+			if !ok || at.After(next) {
+				continue
+			}
+			if who == nil || at.Before(next) {
 				next, who = at, n
 			}
 		}
@@ -241,7 +244,8 @@ func (n *simNode) wakes() (time.Time, bool) {
 	}
 	at, ok := n.m.Deadline()
 	at = at.Add(n.behind)
-	if len(n.inbox) > 0 || (ok && at.Before(n.awakeFrom)) {
+	dueWhileStalled := ok && at.Before(n.awakeFrom)
+	if len(n.inbox) > 0 || dueWhileStalled {
 		return n.awakeFrom, true
 	}
 	return at, ok
@@ -255,13 +259,15 @@ func (s *simulation) wake(n *simNode) {
 		s.step(n, Event{Kind: EventPacket, From: from[i], Packet: &inbox[i]})
 	}
 	s.tell(n)
-	s.perform(n, n.m.Advance(s.clock(n)))
+	actions := n.m.Advance(s.clock(n))
+	s.perform(n, actions)
 }
 
 func (s *simulation) step(n *simNode, ev Event) {
 	if n.m != nil {
 		s.tell(n)
-		s.perform(n, n.m.Step(s.clock(n), ev))
+		actions := n.m.Step(s.clock(n), ev)
+		s.perform(n, actions)
 	}
 }
 
@@ -272,7 +278,8 @@ func (s *simulation) clock(n *simNode) time.Time { return s.now.Add(-n.behind) }
 func (s *simulation) tell(n *simNode) {
 	if d := n.slept; d > 0 {
 		n.slept = 0
-		s.perform(n, n.m.Step(s.clock(n), Event{Kind: EventWake, Slept: d}))
+		actions := n.m.Step(s.clock(n), Event{Kind: EventWake, Slept: d})
+		s.perform(n, actions)
 	}
 }
 
@@ -291,7 +298,7 @@ func (s *simulation) perform(n *simNode, actions []Action) {
 }
 
 func (s *simulation) send(from *simNode, message []byte) {
-	s.saySend(fmt.Sprintf("%s sends %d", from.name, message[2]))
+	s.saySend(fmt.Sprintf("%s sends %d", from.name, message[priorityStart]))
 	for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 		to := s.nodes[name]
 		if to == from || to.m == nil || !s.together(from.name, name) {
@@ -303,7 +310,7 @@ func (s *simulation) send(from *simNode, message []byte) {
 			s.say(fmt.Sprintf("%s drops: %v", name, reason))
 			continue
 		}
-		s.flying = append(s.flying, flight{s.now.Add(s.delay), to, from.source, p})
+		s.flying = append(s.flying, flight{at: s.now.Add(s.delay), to: to, from: from.source, packet: p})
 	}
 }
 
@@ -321,9 +328,8 @@ func (s *simulation) deliver(f flight) {
 }
 
 func (s *simulation) together(a, b string) bool {
-	return s.groups == nil || slices.ContainsFunc(s.groups, func(g []string) bool {
-		return slices.Contains(g, a) && slices.Contains(g, b)
-	})
+	hasBoth := func(g []string) bool { return slices.Contains(g, a) && slices.Contains(g, b) }
+	return s.groups == nil || slices.ContainsFunc(s.groups, hasBoth)
 }
 
 func (s *simulation) say(what string) {

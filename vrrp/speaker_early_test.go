@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"testing"
 	"time"
 
@@ -65,7 +64,13 @@ func TestBackupTakesOverIfItCannotListenBeforeTheFirewall(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			return len(slices.DeleteFunc(all, func(r vrrp.RouterStatus) bool { return r.State != vrrp.Master }))
+			n := 0
+			for _, r := range all {
+				if r.State == vrrp.Master {
+					n++
+				}
+			}
+			return n
 		}
 		time.Sleep(5 * time.Second)
 		if n := masters(); n != 0 {

@@ -34,7 +34,11 @@ func TestFamiliesAreIndependent(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200), config6(100)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100), config6(200)}, nil)
 		time.Sleep(10 * time.Second)
-		want := map[string][2]vrrp.State{"a": {vrrp.Master, vrrp.Backup}, "b": {vrrp.Backup, vrrp.Master}}
+		want := map[string][2]vrrp.State{ // over IPv4 and over IPv6
+			"a": {vrrp.Master, vrrp.Backup},
+			"b": {vrrp.Backup, vrrp.Master},
+		}
+		linkLocal := map[string]netip.Addr{"a": alpha6, "b": beta6}
 		for name, n := range map[string]*node{"a": a, "b": b} {
 			all, err := n.Status(w.Context())
 			if err != nil || len(all) != 2 {
@@ -47,7 +51,7 @@ func TestFamiliesAreIndependent(t *testing.T) {
 				}
 			}
 			got := all[1].Source
-			if (name == "a" && got != alpha6) || (name == "b" && got != beta6) {
+			if got != linkLocal[name] {
 				w.Errorf("source of %s = %v, want its own link-local address", name, got)
 			}
 		}
@@ -108,7 +112,8 @@ func TestIPv6LongestAdvertIsReceived(t *testing.T) {
 		full := func(priority uint8) vrrp.RouterConfig {
 			cfg := config6(priority)
 			for i := len(cfg.Addresses); i < vrrp.MaxAddresses; i++ {
-				cfg.Addresses = append(cfg.Addresses, netip.AddrFrom16([16]byte{0: 0x20, 1: 0x01, 14: 1, 15: byte(i)}))
+				address := netip.AddrFrom16([16]byte{0: 0x20, 1: 0x01, 14: 1, 15: byte(i)}) // 2001::1xx
+				cfg.Addresses = append(cfg.Addresses, address)
 			}
 			return cfg
 		}

@@ -51,7 +51,11 @@ func (p *walledPort) Receive(into []vrrp.Datagram) (int, error) {
 
 // A report about the firewall must end even if no later advert can show the end.
 func TestReportAboutTheFirewallEnds(t *testing.T) {
-	const sent, received, nothing = "{In:false Out:true}", "{In:true Out:false}", "{In:false Out:false}"
+	const (
+		sent     = "{In:false Out:true}"
+		received = "{In:true Out:false}"
+		nothing  = "{In:false Out:false}"
+	)
 	tests := []struct {
 		name     string
 		priority uint8 // the other router has 100
@@ -114,7 +118,9 @@ func TestReportAboutTheFirewallEnds(t *testing.T) {
 				host := &walled{Host: w.lan.Host("a", "eth0", alpha)}
 				speaker := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
 				var reports []string
-				speaker.Blocked(func(router string, now vrrp.Blocked) { reports = append(reports, fmt.Sprintf("%+v", now)) })
+				speaker.Blocked(func(router string, now vrrp.Blocked) {
+					reports = append(reports, fmt.Sprintf("%+v", now))
+				})
 				ctx, cancel := context.WithCancel(context.Background())
 				ended := make(chan error, 1)
 				go func() { ended <- speaker.Run(ctx) }()

@@ -56,7 +56,8 @@ func (w *world) wantRoles(state vrrp.State, nodes ...*node) {
 	w.Helper()
 	for _, n := range nodes {
 		got := n.roles()
-		if len(got) == 0 || slices.ContainsFunc(got, func(s vrrp.State) bool { return s != state }) {
+		differs := func(s vrrp.State) bool { return s != state }
+		if len(got) == 0 || slices.ContainsFunc(got, differs) {
 			w.Errorf("a group is %v, want %v as a whole", got, state)
 		}
 	}
@@ -109,7 +110,10 @@ func TestGroupFollowsTheMasterThatAnyMemberHears(t *testing.T) {
 				w.wantTransitions()
 				w.wantRoles(vrrp.Master, a)
 				all, _ := b.Status(w.Context())
-				deaf := all[family/6] // 0 for IPv4, 1 for IPv6
+				deaf := all[0]
+				if family == vrrp.IPv6 {
+					deaf = all[1]
+				}
 				want := "hears no master, while another member of the group hears one"
 				if deaf.Problem != want {
 					w.Errorf("problem of %s = %q, want %q", deaf.Name, deaf.Problem, want)
@@ -241,7 +245,8 @@ func TestGroupRunsAsOne(t *testing.T) {
 			"a edge: master to leaving: the group cannot run",
 		}
 		for _, want := range wanted {
-			if !slices.ContainsFunc(got, func(line string) bool { return strings.HasSuffix(line, want) }) {
+			matches := func(line string) bool { return strings.HasSuffix(line, want) }
+			if !slices.ContainsFunc(got, matches) {
 				w.Errorf("%q lacks %q", got, want)
 			}
 		}
@@ -261,9 +266,14 @@ func TestGroupLeavesAsOne(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		lines := w.took()
-		noResignation := func(s string) bool { return !strings.HasSuffix(s, "a sends 0") }
-		if n := len(slices.DeleteFunc(slices.Clone(lines), noResignation)); n != 2 {
-			w.Errorf("%d adverts of priority 0, want one over each family: %q", n, lines)
+		resignations := 0
+		for _, line := range lines {
+			if strings.HasSuffix(line, "a sends 0") {
+				resignations++
+			}
+		}
+		if resignations != 2 {
+			w.Errorf("%d adverts of priority 0, want one over each family: %q", resignations, lines)
 		}
 		wanted := []string{
 			"4s a edge: master to leaving: shutdown",
@@ -282,12 +292,15 @@ func TestGroupLeavesAsOne(t *testing.T) {
 func TestMembershipChangeKeepsRole(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.groupNode("a", alpha, alpha6)
-		a.Set(dual(200, 200)[:1], nil)
+		both := dual(200, 200)
+		onlyIPv4 := both[:1]
+		a.Set(onlyIPv4, nil)
 		time.Sleep(4 * time.Second)
 		w.took()
-		a.Set(dual(200, 200), nil)
-		w.wantTransitions("4s a edge/ipv6: init to backup: start", "4s a edge/ipv6: backup to master: the group is master")
-		a.Set(dual(200, 200)[:1], nil)
+		a.Set(both, nil)
+		w.wantTransitions("4s a edge/ipv6: init to backup: start",
+			"4s a edge/ipv6: backup to master: the group is master")
+		a.Set(onlyIPv4, nil)
 		w.wantTransitions("4s a edge/ipv6: master to leaving: removed from the configuration")
 		time.Sleep(10 * time.Second)
 		w.wantTransitions("8s a edge/ipv6: leaving to init: no successor heard")
@@ -302,7 +315,8 @@ func TestLeavingMemberReleasesTheGroup(t *testing.T) {
 		w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool { return to == "b" && f == vrrp.IPv6 })
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
-		b.Set(dual(100, 100)[1:], nil)
+		onlyIPv6 := dual(100, 100)[1:]
+		b.Set(onlyIPv6, nil)
 		w.wantTransitions("9s b edge: backup to init: removed from the configuration",
 			"9s b edge/ipv6: backup to master: master silent",
 			"9s a edge/ipv6: master to master: second master heard, staying master")
@@ -399,7 +413,8 @@ func TestNewGroupReportsWhyItCannotRun(t *testing.T) {
 
 		b := w.groupNode("b", beta) // without a link-local address
 		b.Set(dual(100, 100), nil)
-		w.wantTransitions("1s b edge/ipv6: init to init: no source address", "1s b edge: init to init: the group cannot run")
+		w.wantTransitions("1s b edge/ipv6: init to init: no source address",
+			"1s b edge: init to init: the group cannot run")
 	})
 }
 
@@ -420,8 +435,12 @@ func TestGroupDoesNotWaitForAnAddressThatIsStillChecked(t *testing.T) {
 		a.Link("eth0", true) // reports that the address can be used
 		synctest.Wait()
 		all, err := a.Status(w.Context())
-		if err != nil || len(all) != 2 || all[1].Source != alpha6 || all[1].Sent == 0 || all[1].Problem != "" {
-			w.Errorf("IPv6 has the status %+v, %v; want adverts from %v at once", all, err, alpha6)
+		if err != nil || len(all) != 2 {
+			w.Fatalf("Status = %+v, %v, want two routers", all, err)
+		}
+		six := all[1]
+		if six.Source != alpha6 || six.Sent == 0 || six.Problem != "" {
+			w.Errorf("IPv6 has the status %+v; want adverts from %v at once", six, alpha6)
 		}
 	})
 }

@@ -15,10 +15,10 @@ func TestHandoverOnRequest(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.took()
 		a.Handover([]string{"edge", "no such router"})
-		time.Sleep(709375 * time.Microsecond)
+		time.Sleep(skew100 + handoverLinger)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: handed over on request",
 			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
 			"3.928125s a: leaving to backup: successor heard")
@@ -113,7 +113,7 @@ func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 		w.want("0s a: init to init: maintenance")
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		w.want("10s a: init to backup: eligible again")
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.want("13.21875s a sends 200", "13.21875s a: backup to master: master silent")
 
 		// The router is eligible again before the handover has ended.
@@ -214,7 +214,8 @@ func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		b.Link("eth0", false)
 		time.Sleep(time.Minute)
-		if got := a.status(); got.Problem != "" || !strings.Contains(got.Rejected, "version 2 instead of 3") {
+		got := a.status()
+		if got.Problem != "" || !strings.Contains(got.Rejected, "version 2 instead of 3") {
 			w.Errorf("the problem is %q, and the last rejection %q", got.Problem, got.Rejected)
 		}
 		if got := a.status().Incompatible; got == nil || got.Why != "version 2 instead of 3" {

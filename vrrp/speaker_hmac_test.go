@@ -12,9 +12,11 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
+// signed returns a router whose secret repeats the octet key.
 func signed(priority uint8, mode vrrp.HMACMode, key byte) []vrrp.RouterConfig {
 	cfg := config(priority)
-	cfg.HMAC = &vrrp.HMAC{Mode: mode, Keys: []vrrp.HMACKey{{ID: 1, Secret: bytes.Repeat([]byte{key}, 32)}}}
+	keys := []vrrp.HMACKey{{ID: 1, Secret: bytes.Repeat([]byte{key}, 32)}}
+	cfg.HMAC = &vrrp.HMAC{Mode: mode, Keys: keys}
 	return []vrrp.RouterConfig{cfg}
 }
 
@@ -32,9 +34,16 @@ func (n numbers) place(name string) *atomic.Uint64 {
 func remembered(times map[string]time.Duration) numbers {
 	n := numbers{}
 	for name, ahead := range times {
-		n.place(name).Store(at(time.Now().Add(ahead)))
+		when := time.Now().Add(ahead)
+		n.place(name).Store(at(when))
 	}
 	return n
+}
+
+// ownNumberAhead returns the numbers of a node whose own last number is ahead of the clock.
+func ownNumberAhead(by time.Duration) numbers {
+	const own = ""
+	return remembered(map[string]time.Duration{own: by})
 }
 
 // at returns the sequence number for a time.
@@ -48,25 +57,35 @@ func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
-		for _, mode := range []vrrp.HMACMode{
+		modes := []vrrp.HMACMode{
 			vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce, vrrp.HMACPermissive, vrrp.HMACReceive,
-		} {
+		}
+		for _, mode := range modes {
 			b.Set(signed(100, mode, 1), nil)
 			time.Sleep(5 * time.Second)
 			a.Set(signed(200, mode, 1), nil)
 			time.Sleep(5 * time.Second)
 			got := b.status()
-			if got.State != vrrp.Backup || got.Problem != "" || got.HMAC != nil {
-				w.Errorf("%s: b is %v, problem %q, and its status has the key: %v", mode, got.State, got.Problem, got.HMAC != nil)
+			if got.State != vrrp.Backup || got.Problem != "" {
+				w.Errorf("%s: b is %v, problem %q", mode, got.State, got.Problem)
 			}
-			if signed := mode != vrrp.HMACReceive; got.Heard == nil || (got.Heard.Key == 1) != signed {
+			if got.HMAC != nil {
+				w.Errorf("%s: the status of b has the key", mode)
+			}
+			if got.Heard == nil {
+				w.Fatalf("%s: b has heard nothing", mode)
+			}
+			signed := mode != vrrp.HMACReceive
+			heardKey := got.Heard.Key == 1
+			if heardKey != signed {
 				w.Errorf("%s: b has heard %+v, want key 1 if adverts are signed: %v", mode, got.Heard, signed)
 			}
 		}
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
 		got := b.status()
-		if got.State != vrrp.Backup || got.Entered["master"] != 0 || len(got.Dropped) != 0 {
+		stayedBackup := got.State == vrrp.Backup && got.Entered["master"] == 0
+		if !stayedBackup || len(got.Dropped) != 0 {
 			w.Errorf("b is %v, and was master %d times; dropped %v", got.State, got.Entered["master"], got.Dropped)
 		}
 	})
@@ -92,7 +111,8 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 			got := a.status()
 			namesSender := strings.Contains(got.Problem, beta.String())
 			if got.State != vrrp.Master || !namesSender || !strings.Contains(got.Problem, test.want) {
-				w.Errorf("a is %v, problem %q; want a master that names the sender: %s", got.State, got.Problem, test.want)
+				w.Errorf("a is %v, problem %q; want a master that names the sender: %s",
+					got.State, got.Problem, test.want)
 			}
 		}
 		a.Set(signed(100, vrrp.HMACPermissive, 1), nil)
@@ -153,9 +173,11 @@ func TestDamagedCopyDoesNotReplaceAnAdvert(t *testing.T) {
 		for range 10 {
 			w.took()
 			damaged := bytes.Clone(last.Message)
-			damaged[7]++
+			const checksumLowOctet = 7
+			damaged[checksumLowOctet]++
 			for _, message := range [][]byte{damaged, last.Message} {
-				w.lan.Inject(vrrp.Datagram{Source: last.Source, Destination: last.Destination, TTL: 255, Payload: message})
+				d := vrrp.Datagram{Source: last.Source, Destination: last.Destination, TTL: 255, Payload: message}
+				w.lan.Inject(d)
 			}
 			time.Sleep(time.Second)
 		}
@@ -190,7 +212,8 @@ func TestRecordedAdvertsOfAnUnknownRouterDoNotEndAMaster(t *testing.T) {
 		}
 		got := b.status()
 		tookOverOnce := got.State == vrrp.Master && got.Entered["master"] == 1
-		if !tookOverOnce || len(recorded) < 10 || got.Dropped["repeated"] != uint64(len(recorded)) {
+		droppedAll := got.Dropped["repeated"] == uint64(len(recorded))
+		if !tookOverOnce || !droppedAll || len(recorded) < 10 {
 			w.Errorf("b is %v, was master %d times, and has dropped %v of %d recordings",
 				got.State, got.Entered["master"], got.Dropped, len(recorded))
 		}
@@ -205,8 +228,8 @@ func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 		inBubble(t, func(w *world) {
 			a := w.node("a", alpha)
 			b := w.node("b", beta)
-			a.Remember(remembered(map[string]time.Duration{"": clocks[0]}).place)
-			b.Remember(remembered(map[string]time.Duration{"": clocks[1]}).place)
+			a.Remember(ownNumberAhead(clocks[0]).place)
+			b.Remember(ownNumberAhead(clocks[1]).place)
 			w.lan.Partition([]string{"a"}, []string{"b"})
 			a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 			b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
@@ -215,7 +238,9 @@ func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			ofA := a.status()
 			ofB := b.status()
-			if ofA.State != vrrp.Master || ofB.State != vrrp.Backup || ofA.Dropped["repeated"]+ofB.Dropped["repeated"] > 1 {
+			settled := ofA.State == vrrp.Master && ofB.State == vrrp.Backup
+			dropped := ofA.Dropped["repeated"] + ofB.Dropped["repeated"]
+			if !settled || dropped > 1 {
 				w.Errorf("%v ahead: a is %v and has dropped %v, b is %v and has dropped %v",
 					clocks, ofA.State, ofA.Dropped, ofB.State, ofB.Dropped)
 			}
@@ -226,7 +251,10 @@ func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 // Neither a wrong clock nor its correction changes a role. Sequence numbers are times, so the numbers that a node
 // remembers show what the clocks said before.
 func TestClocksDoNotMatterToAPair(t *testing.T) {
-	const day, since1970 = 24 * time.Hour, 50 * 365 * 24 * time.Hour
+	const (
+		day       = 24 * time.Hour
+		since1970 = 50 * 365 * day
+	)
 	type memory = map[string]time.Duration
 	own := ""
 	ofAlpha := "edge " + alpha.String()
@@ -234,7 +262,8 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 	tests := []struct {
 		what        string
 		alpha, beta memory
-		lost        bool // alpha has lost its file and the time, so beta refuses its adverts until alpha has heard beta
+		// alpha has lost its file and the time, so beta refuses its adverts until alpha has heard beta.
+		lost bool
 	}{
 		{
 			what: "new nodes",
@@ -288,24 +317,26 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 			b.Remember(remembered(test.beta).place)
 			a.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 			time.Sleep(5 * time.Second)
-			check := func(when string, priority uint8, masterA, masterB uint64) {
+			type takeovers struct{ a, b uint64 }
+			check := func(when string, priority uint8, want takeovers) {
 				t.Helper()
 				b.Set(signed(priority, vrrp.HMACEnforce, 1), nil)
 				time.Sleep(10 * time.Second)
 				ofA := a.status()
 				ofB := b.status()
-				wrongTakeovers := ofA.Entered["master"] != masterA || ofB.Entered["master"] != masterB
-				wrongDrops := len(ofA.Dropped) > 0 || (len(ofB.Dropped) > 0 && !test.lost)
+				wrongTakeovers := ofA.Entered["master"] != want.a || ofB.Entered["master"] != want.b
+				wrongDropsOfB := len(ofB.Dropped) > 0 && !test.lost
+				wrongDrops := len(ofA.Dropped) > 0 || wrongDropsOfB
 				if wrongTakeovers || wrongDrops {
 					w.Errorf("%s, %s: a was master %d times and dropped %v, b %d times and %v",
 						test.what, when, ofA.Entered["master"], ofA.Dropped, ofB.Entered["master"], ofB.Dropped)
 				}
 			}
 			if !test.lost {
-				check("b is the backup", 50, 1, 0)
+				check("b is the backup", 50, takeovers{a: 1, b: 0})
 			}
-			check("b takes over", 200, 1, 1)
-			check("a takes over", 50, 2, 1)
+			check("b takes over", 200, takeovers{a: 1, b: 1})
+			check("a takes over", 50, takeovers{a: 2, b: 1})
 		})
 	}
 }
@@ -316,7 +347,7 @@ func TestKeepalivedCorrectsItsClock(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var recorded []vrrptest.Frame
 		w.lan.Tap(func(f vrrptest.Frame) { recorded = append(recorded, f) })
-		keepalived := remembered(map[string]time.Duration{"": 24 * time.Hour})
+		keepalived := ownNumberAhead(24 * time.Hour)
 		memory := numbers{}
 		clock := keepalived.place("")
 		own := memory.place("")
@@ -338,7 +369,8 @@ func TestKeepalivedCorrectsItsClock(t *testing.T) {
 		if got := b.status(); got.Entered["master"] != 0 || len(got.Dropped) != 0 {
 			w.Errorf("b was master %d times, and has dropped %v", got.Entered["master"], got.Dropped)
 		}
-		if next := own.Load(); next > at(time.Now().Add(time.Second)) {
+		highest := at(time.Now().Add(time.Second))
+		if next := own.Load(); next > highest {
 			w.Errorf("b would sign its adverts with a time that keepalived does not accept: %x", next)
 		}
 		f := recorded[0] // from the time when the clock was wrong

@@ -25,7 +25,7 @@ func (w *world) pair() (a, b *node) {
 	b = w.node("b", beta)
 	a.Set([]vrrp.RouterConfig{config(200)}, nil)
 	b.Set([]vrrp.RouterConfig{config(100)}, nil)
-	time.Sleep(3218750 * time.Microsecond)
+	time.Sleep(masterDown200)
 	w.took()
 	return a, b
 }
@@ -157,7 +157,8 @@ func TestDroppedPacketsAreCountedAndHaveNoEffect(t *testing.T) {
 			inject(stranger, 255, good[:1])
 			time.Sleep(100 * time.Millisecond)
 		}
-		time.Sleep(18750 * time.Microsecond)
+		const elapsed = 3200 * time.Millisecond
+		time.Sleep(masterDown200 - elapsed)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		got := a.status()
 		want := map[string]uint64{"TTL not 255": 32, "version": 32, "length": 32, "checksum": 32}
@@ -165,7 +166,9 @@ func TestDroppedPacketsAreCountedAndHaveNoEffect(t *testing.T) {
 			w.Errorf("received %d, dropped (-want +got):\n%s", got.Received, d)
 		}
 		a.crash()
-		for _, reason := range append([]string{"unknown VRID"}, keys(want)...) {
+		reasons := slices.Collect(maps.Keys(want))
+		reasons = append(reasons, "unknown VRID")
+		for _, reason := range reasons {
 			if n := strings.Count(a.log.String(), reason); n > 1 {
 				w.Errorf("%d log lines about %q, want at most one a minute", n, reason)
 			}
@@ -194,30 +197,30 @@ func TestGarbageHasNoEffect(t *testing.T) {
 					b[j] = byte(random.Uint32())
 				}
 			} else {
-				b[random.IntN(len(b))] ^= byte(1 + random.IntN(255))
-				b = b[:len(b)-random.IntN(2)*random.IntN(len(b))]
+				damaged := random.IntN(len(b))
+				b[damaged] ^= byte(1 + random.IntN(255))
+				shorten := random.IntN(2) == 1
+				cut := random.IntN(len(b))
+				if shorten {
+					b = b[:len(b)-cut]
+				}
 			}
 			w.lan.Inject(vrrp.Datagram{Source: stranger, Destination: vrrp.Group, TTL: 255, Payload: b})
 			if i%100 == 0 {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}
-		time.Sleep(1218750*time.Microsecond - 1)
+		const elapsed = 2 * time.Second
+		time.Sleep(masterDown200 - elapsed - time.Nanosecond)
 		w.want()
 		time.Sleep(time.Nanosecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		got := a.status()
-		if got.Received != 0 || got.Dropped["checksum"] < 1000 || got.Dropped["length"] < 1000 {
+		manyDropped := got.Dropped["checksum"] >= 1000 && got.Dropped["length"] >= 1000
+		if got.Received != 0 || !manyDropped {
 			w.Errorf("received %d, dropped %v", got.Received, got.Dropped)
 		}
 	})
-}
-
-func keys(m map[string]uint64) (k []string) {
-	for key := range maps.Keys(m) {
-		k = append(k, key)
-	}
-	return k
 }
 
 // advert is one that another router sends, of priority 250.
@@ -266,7 +269,8 @@ func TestStrangerWithTheSameVRIDIsIgnored(t *testing.T) {
 		if got.State != vrrp.Master || got.Dropped["other addresses"] != 10 {
 			w.Errorf("state %v, dropped %v, want master and 10 for their addresses", got.State, got.Dropped)
 		}
-		b.wantProblem("router_id 51 is also used by 198.51.100.9 for 198.51.100.200: ignored (remedy: a router_id that is free in this network)")
+		b.wantProblem("router_id 51 is also used by 198.51.100.9 for 198.51.100.200: " +
+			"ignored (remedy: a router_id that is free in this network)")
 	})
 }
 
@@ -279,13 +283,15 @@ func TestPreviousAddressesCountUntilTheOtherNodeHasTheNewOnes(t *testing.T) {
 		b.Set([]vrrp.RouterConfig{next}, nil)
 		time.Sleep(10 * time.Second)
 		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha {
-			w.Errorf("state %v, master %v before the change of the master, want backup of %v", got.State, got.Master, alpha)
+			w.Errorf("state %v, master %v before the change of the master, want backup of %v",
+				got.State, got.Master, alpha)
 		}
 		next.Priority = a.status().Priority
 		a.Set([]vrrp.RouterConfig{next}, nil)
 		time.Sleep(10 * time.Second)
 		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha {
-			w.Errorf("state %v, master %v after the change of the master, want backup of %v", got.State, got.Master, alpha)
+			w.Errorf("state %v, master %v after the change of the master, want backup of %v",
+				got.State, got.Master, alpha)
 		}
 		b.wantProblem("")
 		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, vip)
@@ -304,7 +310,8 @@ func TestBackupFollowsItsMasterToNewAddresses(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, netip.MustParseAddr("198.51.100.201"))
 		got := b.status()
-		if got.State != vrrp.Backup || got.Master != alpha || got.Dropped["other addresses"] != 1 {
+		followsA := got.State == vrrp.Backup && got.Master == alpha
+		if !followsA || got.Dropped["other addresses"] != 1 {
 			w.Errorf("state %v, master %v, dropped %v, want backup of %v, and one advert of the stranger",
 				got.State, got.Master, got.Dropped, alpha)
 		}
@@ -317,7 +324,8 @@ func TestDroppedAdvertsAreAProblem(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		synctest.Wait()
 		w.advert(beta, 254, time.Second, vip)
-		a.wantProblem("the adverts of 198.51.100.2 are dropped: TTL not 255 (remedy: the same peers on all nodes, or none)")
+		a.wantProblem("the adverts of 198.51.100.2 are dropped: TTL not 255 " +
+			"(remedy: the same peers on all nodes, or none)")
 		time.Sleep(5 * time.Second)
 		a.wantProblem("")
 	})
@@ -351,8 +359,11 @@ func TestStatusShowsTheMasterAndItsAge(t *testing.T) {
 		if got.Heard == nil || *got.Heard != want {
 			w.Errorf("heard %+v, want %+v", got.Heard, want)
 		}
-		if got.Master != alpha || got.Source != beta || got.Reason != vrrp.ReasonStart || !got.Since.Equal(w.start) {
-			w.Errorf("status = %+v", got)
+		if got.Master != alpha || got.Source != beta {
+			w.Errorf("master %v, source %v, want %v and %v", got.Master, got.Source, alpha, beta)
+		}
+		if got.Reason != vrrp.ReasonStart || !got.Since.Equal(w.start) {
+			w.Errorf("reason %q since %v, want the start at %v", got.Reason, got.Since, w.start)
 		}
 	})
 }
@@ -385,7 +396,8 @@ func TestStuckLogDelaysNothing(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if sent != 1001+10 {
+		const atStart, afterFlaps, regular = 1, 1000, 10
+		if sent != atStart+afterFlaps+regular {
 			w.Errorf("%d adverts, want 1011", sent)
 		}
 		cancel()

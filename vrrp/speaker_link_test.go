@@ -52,7 +52,7 @@ func TestVanishedInterface(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.node("a", alpha)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		time.Sleep(3218750*time.Microsecond + 500*time.Millisecond)
+		time.Sleep(masterDown200 + 500*time.Millisecond)
 		w.took()
 		a.host.SetExists(false)
 		time.Sleep(time.Second) // the check at 4 s finds it
@@ -113,7 +113,7 @@ func TestCarrierChanges(t *testing.T) {
 		a.Link("eth0", true)
 		w.want("10s a: init to backup: start")
 		a.Link("eth0", true)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.want("13.21875s a sends 200", "13.21875s a: backup to master: master silent")
 		a.Link("eth1", false) // this interface is not used
 		w.want()
@@ -178,8 +178,10 @@ func TestOwnerSendsFromItsOnlyAddress(t *testing.T) {
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		time.Sleep(10 * time.Second)
-		if got := a.status(); got.State != vrrp.Master || got.Source != vip || got.Problem != "" {
-			w.Errorf("the owner is %v, source %v, problem %q; want master from %v", got.State, got.Source, got.Problem, vip)
+		got := a.status()
+		if got.State != vrrp.Master || got.Source != vip || got.Problem != "" {
+			w.Errorf("the owner is %v, source %v, problem %q; want master from %v",
+				got.State, got.Source, got.Problem, vip)
 		}
 		if got := b.status(); got.State != vrrp.Backup || got.Master != vip {
 			w.Errorf("the other one is %v of %v, want backup of %v", got.State, got.Master, vip)
@@ -202,8 +204,10 @@ func TestOwnerOfLastResortSendsFromItsOnlyAddress(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		owner := a.status()
 		other := b.status()
-		if owner.State != vrrp.Backup || owner.Source != vip || other.State != vrrp.Master {
-			w.Errorf("next to another router, the owner is %v from %v, and the other one %v; want backup from %v, and master",
+		relieved := owner.State == vrrp.Backup && other.State == vrrp.Master
+		if !relieved || owner.Source != vip {
+			w.Errorf("next to another router, the owner is %v from %v, and the other one %v; "+
+				"want backup from %v, and master",
 				owner.State, owner.Source, other.State, vip)
 		}
 		b.crash()

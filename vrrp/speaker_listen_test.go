@@ -37,7 +37,8 @@ func TestListeningBeforeTheFirstSetCounts(t *testing.T) {
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		a.Set([]vrrp.RouterConfig{heard, later}, nil)
 		w.want("3.3s a sends 0", "3.3s a: master to leaving: removed from the configuration")
-		time.Sleep(1918749 * time.Microsecond)
+		const sinceSet = 1300 * time.Millisecond
+		time.Sleep(masterDown200 - sinceSet - time.Microsecond)
 		w.want()
 		time.Sleep(time.Microsecond)
 		w.want("5.21875s a sends 200", "5.21875s a sends 200",
@@ -62,12 +63,30 @@ func TestListeningBeforeTheFirstSetCountsForUnicast(t *testing.T) {
 // Set comes late.
 func TestListeningBeforeTheFirstSetLeavesAnIntervalToHear(t *testing.T) {
 	tests := []struct {
-		name                     string
-		read, set, master, after time.Duration
+		name      string
+		read, set time.Duration // when Listen and Set are called
+		master    time.Duration // when the router takes over
+		after     time.Duration // how long the test waits after Set
 	}{
-		{"read at once, and the routers known late", 0, 3200 * time.Millisecond, 3218750 * time.Microsecond, time.Second},
-		{"read late", 2500 * time.Millisecond, 3 * time.Second, 3718750 * time.Microsecond, time.Second},
-		{"the routers known when all timers have run out", 0, time.Minute, 61218750 * time.Microsecond, 2 * time.Second},
+		{
+			name:   "read at once, and the routers known late",
+			set:    3200 * time.Millisecond,
+			master: masterDown200,
+			after:  time.Second,
+		},
+		{
+			name:   "read late",
+			read:   2500 * time.Millisecond,
+			set:    3 * time.Second,
+			master: 3500*time.Millisecond + skew200,
+			after:  time.Second,
+		},
+		{
+			name:   "the routers known when all timers have run out",
+			set:    time.Minute,
+			master: 61*time.Second + skew200,
+			after:  2 * time.Second,
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -159,6 +178,7 @@ func TestTheSourceIsNoVirtualAddressAfterListeningEarly(t *testing.T) {
 // On a host that has just booted, switches may not forward yet. That delays only routers
 // that start from nothing, and not those that resume.
 func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
+	const masterDown = masterDown200 / 10 // at an interval of 100 ms
 	follows := map[string]vrrp.Resume{"r": {State: vrrp.Backup, Master: beta, MasterInterval: 100 * time.Millisecond}}
 	tests := []struct {
 		name   string
@@ -168,11 +188,17 @@ func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 		resume map[string]vrrp.Resume
 		master time.Duration
 	}{
-		{"just booted", true, true, 0, nil, time.Second},
-		{"just booted, and nothing listened", true, false, 0, nil, time.Second},
-		{"up for long", false, true, 0, nil, 321875 * time.Microsecond},
-		{"after a crash", true, true, 0, follows, 321875 * time.Microsecond},
-		{"a router that is added later", true, true, 5 * time.Second, nil, 5321875 * time.Microsecond},
+		{name: "just booted", fresh: true, port: true, master: time.Second},
+		{name: "just booted, and nothing listened", fresh: true, master: time.Second},
+		{name: "up for long", port: true, master: masterDown},
+		{name: "after a crash", fresh: true, port: true, resume: follows, master: masterDown},
+		{
+			name:   "a router that is added later",
+			fresh:  true,
+			port:   true,
+			later:  5 * time.Second,
+			master: 5*time.Second + masterDown,
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

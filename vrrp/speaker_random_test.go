@@ -19,19 +19,24 @@ import (
 
 // A handover is interrupted, with and without a second node.
 func TestGroupRecoversFromEventsDuringAHandover(t *testing.T) {
-	alone := []groupStep{{0, 1, "eth0 down"}, {0, 1, "eth1 down"}, {5 * time.Second, 0, "reload"}}
+	const a, b = 0, 1
+	alone := []groupStep{
+		{node: b, event: "eth0 down"},
+		{node: b, event: "eth1 down"},
+		{after: 5 * time.Second, node: a, event: "reload"},
+	}
+	handover := groupStep{node: a, event: "handover"}
+	soon := func(event string) groupStep { return groupStep{after: 100 * time.Millisecond, node: a, event: event} }
 	tests := map[string][]groupStep{
-		"short link failure": {
-			{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}, {100 * time.Millisecond, 0, "eth0 up"},
-		},
-		"link failure":         {{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}},
-		"failed tracker":       {{0, 0, "handover"}, {100 * time.Millisecond, 0, "ineligible"}},
-		"member that is added": {{0, 0, "handover"}, {100 * time.Millisecond, 0, "third member"}},
+		"short link failure":   {handover, soon("eth0 down"), soon("eth0 up")},
+		"link failure":         {handover, soon("eth0 down")},
+		"failed tracker":       {handover, soon("ineligible")},
+		"member that is added": {handover, soon("third member")},
 	}
 	for name, steps := range tests {
 		for _, before := range [][]groupStep{nil, alone} {
 			synctest.Test(t, func(t *testing.T) {
-				problem := playGroup(t, append(slices.Clone(before), steps...))
+				problem := playGroup(t, slices.Concat(before, steps))
 				if problem != "" {
 					t.Errorf("%s, without a peer: %v: %s", name, before != nil, problem)
 				}
@@ -112,7 +117,8 @@ func (n *groupMember) start(t *testing.T) {
 			Displaced:      r.Displaced,
 		}
 	}
-	n.Speaker = vrrp.NewSpeaker(n.links, func(r vrrp.Transition) { n.roles[r.Router] = r }, slog.New(slog.DiscardHandler))
+	remember := func(r vrrp.Transition) { n.roles[r.Router] = r }
+	n.Speaker = vrrp.NewSpeaker(n.links, remember, slog.New(slog.DiscardHandler))
 	ctx, crash := context.WithCancel(t.Context())
 	n.crash = crash
 	go func() { _ = n.Run(ctx) }()
@@ -134,9 +140,10 @@ func (n *groupMember) routers() []vrrp.RouterConfig {
 		c.Name = name
 		c.Group = "all"
 		c.VRID = uint8(51 + i)
-		c.Interface = []string{"eth0", "eth1", "eth0"}[i]
-		c.Addresses = []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})}
+		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})
+		c.Addresses = []netip.Addr{address}
 		if name == "inside" {
+			c.Interface = "eth1"
 			c.Ineligible = n.ineligible
 		}
 		all = append(all, c)
@@ -153,16 +160,18 @@ func (n *groupMember) link(ifname string, up bool) {
 // playGroup returns a problem at the end, or an empty string.
 func playGroup(t *testing.T, steps []groupStep) string {
 	lans := map[string]*vrrptest.LAN{"eth0": vrrptest.NewLAN(), "eth1": vrrptest.NewLAN()}
+	priorities := map[string]uint8{"a": 150, "b": 100}
 	var nodes []*groupMember
 	for i, name := range []string{"a", "b"} {
 		n := &groupMember{
 			links:    twoLinks{},
 			down:     map[string]bool{},
 			roles:    map[string]vrrp.Transition{},
-			priority: []uint8{150, 100}[i],
+			priority: priorities[name],
 		}
+		address := netip.AddrFrom4([4]byte{198, 51, 100, byte(1 + i)})
 		for ifname, lan := range lans {
-			n.links[ifname] = lan.Host(name, ifname, netip.AddrFrom4([4]byte{198, 51, 100, byte(1 + i)}))
+			n.links[ifname] = lan.Host(name, ifname, address)
 		}
 		n.start(t)
 		nodes = append(nodes, n)
@@ -171,7 +180,8 @@ func playGroup(t *testing.T, steps []groupStep) string {
 	for _, s := range steps {
 		time.Sleep(s.after)
 		n := nodes[s.node]
-		switch ifname, _, _ := strings.Cut(s.event, " "); s.event {
+		ifname, _, _ := strings.Cut(s.event, " ")
+		switch s.event {
 		case "eth0 down", "eth1 down":
 			n.link(ifname, false)
 		case "eth0 up", "eth1 up":
@@ -184,7 +194,7 @@ func playGroup(t *testing.T, steps []groupStep) string {
 			n.third = s.event == "third member"
 			n.reload()
 		case "priority":
-			n.priority ^= 1
+			n.priority ^= 1 // one up, and the next time down again
 			n.reload()
 		case "ineligible", "eligible":
 			n.ineligible = ""
@@ -207,7 +217,8 @@ func playGroup(t *testing.T, steps []groupStep) string {
 	for _, n := range nodes {
 		n.link("eth0", true)
 		n.link("eth1", true)
-		n.third, n.ineligible = true, ""
+		n.third = true
+		n.ineligible = ""
 		n.reload()
 	}
 	time.Sleep(20 * time.Second)
@@ -219,7 +230,8 @@ func playGroup(t *testing.T, steps []groupStep) string {
 
 // groupProblem compares the states of both nodes with their links.
 func groupProblem(t *testing.T, nodes []*groupMember) string {
-	masters, able := map[string]int{}, 0
+	masters := map[string]int{}
+	able := 0
 	var seen []string
 	problem := ""
 	for i, n := range nodes {
@@ -233,7 +245,8 @@ func groupProblem(t *testing.T, nodes []*groupMember) string {
 		}
 		for _, r := range all {
 			seen = append(seen, fmt.Sprintf("%c %s %v (%s)", 'a'+i, r.Name, r.State, r.Reason))
-			if runs != (r.State != vrrp.Init) || r.State != all[0].State {
+			takesPart := r.State != vrrp.Init
+			if takesPart != runs || r.State != all[0].State {
 				problem = "a member does not take part with its group"
 			}
 			if r.State == vrrp.Master {
@@ -241,7 +254,8 @@ func groupProblem(t *testing.T, nodes []*groupMember) string {
 			}
 		}
 	}
-	if able > 0 && (masters["edge"] != 1 || masters["inside"] != 1) {
+	oneMasterEach := masters["edge"] == 1 && masters["inside"] == 1
+	if able > 0 && !oneMasterEach {
 		problem = "not one master"
 	}
 	if problem == "" {

@@ -38,7 +38,8 @@ func TestRemovedRouterStaysRemoved(t *testing.T) {
 		a.Link("eth0", false)
 		a.Link("eth0", true)
 		time.Sleep(10 * time.Second)
-		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration", "0s a: leaving to init: link down")
+		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration",
+			"0s a: leaving to init: link down")
 	})
 }
 

@@ -22,7 +22,8 @@ func TestUnicastAdvertsComeFromTheListedAddress(t *testing.T) {
 			w.Errorf("a is %v and sends from %v, want a master that sends from %v", got.State, got.Source, alpha)
 		}
 		got := b.status()
-		if got.State != vrrp.Backup || got.Master != alpha || got.Source != beta || len(got.Dropped) != 0 {
+		followsA := got.State == vrrp.Backup && got.Master == alpha
+		if !followsA || got.Source != beta || len(got.Dropped) != 0 {
 			w.Errorf("b = %+v, want a backup of %v that drops nothing", got, alpha)
 		}
 	})
@@ -63,14 +64,17 @@ func TestEachListOfPeersHasItsSource(t *testing.T) {
 		time.Sleep(time.Second)
 		one, two = statuses()
 		bothMasters := one.State == vrrp.Master && two.State == vrrp.Master
-		if !bothMasters || one.Source != alpha6 || two.Source != global || two.Problem != "" {
+		rightSources := one.Source == alpha6 && two.Source == global
+		if !bothMasters || !rightSources || two.Problem != "" {
 			w.Errorf("routers = %+v and %+v, want masters that send from %v and %v", one, two, alpha6, global)
 		}
 		host.SetAddresses(alpha6)
 		time.Sleep(2 * time.Second)
 		one, two = statuses()
-		if one.State != vrrp.Master || two.State != vrrp.Init || two.Reason != vrrp.ReasonNoSource {
-			w.Errorf("routers are %v and %v (%v), want the one whose address is gone in init", one.State, two.State, two.Reason)
+		twoLostSource := two.State == vrrp.Init && two.Reason == vrrp.ReasonNoSource
+		if one.State != vrrp.Master || !twoLostSource {
+			w.Errorf("routers are %v and %v (%v), want the one whose address is gone in init",
+				one.State, two.State, two.Reason)
 		}
 	})
 }

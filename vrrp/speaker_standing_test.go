@@ -44,10 +44,10 @@ func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.took()
 		a.Standing("edge", 200, vrrp.ReasonTracker)
-		time.Sleep(709375 * time.Microsecond)
+		time.Sleep(skew100 + handoverLinger)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: tracker down",
 			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
 			"3.928125s a: leaving to init: successor heard")

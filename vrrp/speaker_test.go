@@ -26,6 +26,22 @@ var (
 	vip   = netip.MustParseAddr("192.0.2.100")
 )
 
+// Skew_Time and Active_Down_Interval (RFC 9568, 6.1) at an interval of one second, for the priority in the name.
+const (
+	skew100 = 609_375 * time.Microsecond
+	skew150 = 414_062_500 * time.Nanosecond
+	skew200 = 218_750 * time.Microsecond
+
+	masterDown100 = 3*time.Second + skew100
+	masterDown200 = 3*time.Second + skew200
+)
+
+// handoverLinger is how long a router stays in state Leaving after it has heard its successor.
+const handoverLinger = 100 * time.Millisecond
+
+// priorityAt is the offset of the priority in an advert.
+const priorityAt = 2
+
 func config(priority uint8) vrrp.RouterConfig {
 	return vrrp.RouterConfig{
 		Name:      "edge",
@@ -39,7 +55,7 @@ func config(priority uint8) vrrp.RouterConfig {
 }
 
 // world is a LAN with a record of all events, in order and with the time since the start of
-// the test.
+// the test. An event is "TIME NODE sends PRIORITY" or "TIME NODE: FROM to TO: REASON".
 type world struct {
 	*testing.T
 	lan   *vrrptest.LAN
@@ -56,7 +72,7 @@ func inBubble(t *testing.T, fn func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, lan: vrrptest.NewLAN(), start: time.Now()}
 		w.lan.Tap(func(f vrrptest.Frame) {
-			w.note("%s sends %d", f.From, f.Message[2])
+			w.note("%s sends %d", f.From, f.Message[priorityAt])
 		})
 		fn(w)
 	})
@@ -65,7 +81,8 @@ func inBubble(t *testing.T, fn func(w *world)) {
 func (w *world) note(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.lines = append(w.lines, time.Since(w.start).String()+" "+fmt.Sprintf(format, args...))
+	event := fmt.Sprintf(format, args...)
+	w.lines = append(w.lines, time.Since(w.start).String()+" "+event)
 }
 
 // took waits until all goroutines are idle, and returns the events since the last call.
@@ -172,14 +189,14 @@ func TestElectionAndFailover(t *testing.T) {
 		w.want("0s a: init to backup: start")
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		w.want("0s b: init to backup: start")
-		time.Sleep(3218750*time.Microsecond - 1)
+		time.Sleep(masterDown200 - 1)
 		w.want()
 		time.Sleep(time.Nanosecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		time.Sleep(2 * time.Second)
 		w.want("4.21875s a sends 200", "5.21875s a sends 200")
 		a.crash()
-		time.Sleep(3609375*time.Microsecond - 1)
+		time.Sleep(masterDown100 - 1)
 		w.want()
 		time.Sleep(time.Nanosecond)
 		w.want("8.828125s b sends 100", "8.828125s b: backup to master: master silent")
@@ -192,12 +209,12 @@ func TestHandoverIsMakeBeforeBreak(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(150)}, nil)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.took()
 		done := make(chan error, 1)
 		go func() { done <- a.Shutdown(context.Background()) }()
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: shutdown")
-		time.Sleep(414062500)
+		time.Sleep(skew150)
 		w.want("3.6328125s b sends 150", "3.6328125s b: backup to master: master resigned")
 		select {
 		case <-done:
@@ -259,7 +276,7 @@ func TestSetIsIdempotentAndReconfigures(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
-		time.Sleep(3218750*time.Microsecond + 300*time.Millisecond)
+		time.Sleep(masterDown200 + 300*time.Millisecond)
 		w.took()
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
@@ -289,7 +306,7 @@ func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		w.took()
 		a.Set(nil, nil)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: removed from the configuration")
@@ -297,7 +314,7 @@ func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 		if got.State != vrrp.Leaving || got.Reason != vrrp.ReasonRemoved {
 			w.Errorf("status while handing over = %v, %v", got.State, got.Reason)
 		}
-		time.Sleep(609375*time.Microsecond + 100*time.Millisecond)
+		time.Sleep(skew100 + handoverLinger)
 		w.want("3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
 			"3.928125s a: leaving to init: successor heard")
 		if all, err := a.Status(w.Context()); err != nil || len(all) != 0 {
@@ -361,7 +378,7 @@ func TestResumedSpeakerStaysMaster(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
-		time.Sleep(3218750 * time.Microsecond)
+		time.Sleep(masterDown200)
 		since := a.status().Since
 		a.crash()
 		time.Sleep(2 * time.Second)
@@ -384,7 +401,8 @@ func TestResumeCountsTheTimeUntilTheInterfaceIsOpen(t *testing.T) {
 		host := w.lan.Host("a", "eth0", alpha)
 		host.SetExists(false)
 		a := w.on("a", host)
-		a.Set([]vrrp.RouterConfig{config(200)}, map[string]vrrp.Resume{"edge": {State: vrrp.Master, Silent: 2 * time.Second}})
+		asMaster := vrrp.Resume{State: vrrp.Master, Silent: 2 * time.Second}
+		a.Set([]vrrp.RouterConfig{config(200)}, map[string]vrrp.Resume{"edge": asMaster})
 		time.Sleep(1500 * time.Millisecond)
 		host.SetExists(true)
 		time.Sleep(time.Second)
@@ -428,8 +446,13 @@ func TestManyRoutersOnOneLink(t *testing.T) {
 		w.took()
 		time.Sleep(time.Second)
 		lines := w.took()
-		if len(lines) != 2550 || !strings.HasPrefix(lines[0], "100ms ") || !strings.HasPrefix(lines[2549], "1s ") {
-			w.Errorf("%d adverts in a second, from %q to %q, want 2550", len(lines), lines[0], lines[len(lines)-1])
+		if len(lines) != 2550 {
+			w.Fatalf("%d adverts in a second, want 2550", len(lines))
+		}
+		first := lines[0]
+		last := lines[len(lines)-1]
+		if !strings.HasPrefix(first, "100ms ") || !strings.HasPrefix(last, "1s ") {
+			w.Errorf("adverts from %q to %q, want from 100ms to 1s", first, last)
 		}
 		all, err := a.Status(w.Context())
 		byName := func(x, y vrrp.RouterStatus) int { return strings.Compare(x.Name, y.Name) }

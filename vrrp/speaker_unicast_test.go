@@ -30,7 +30,8 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 		w.took()
 		time.Sleep(4300 * time.Millisecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent", "4.21875s a sends 200")
-		if got := b.status(); got.Received != 2 || got.Master != alpha || len(got.Dropped) != 0 {
+		got := b.status()
+		if got.Received != 2 || got.Master != alpha || len(got.Dropped) != 0 {
 			w.Errorf("b received %d, master %v, dropped %v", got.Received, got.Master, got.Dropped)
 		}
 		if got := a.status(); got.Sent != 2 {
@@ -44,8 +45,9 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 			"5.009375s a: leaving to init: successor heard")
 		c.Set([]vrrp.RouterConfig{config(250)}, nil)
 		time.Sleep(10 * time.Second)
-		got := b.status()
-		if got.State != vrrp.Master || got.Dropped["destination"] == 0 || got.Received != 3 {
+		got = b.status()
+		ignoresMulticast := got.Dropped["destination"] > 0 && got.Received == 3
+		if got.State != vrrp.Master || !ignoresMulticast {
 			w.Errorf("b is %v, received %d, dropped %v; want master that ignores multicast",
 				got.State, got.Received, got.Dropped)
 		}
@@ -67,7 +69,8 @@ func TestUnicastStrangersAreDropped(t *testing.T) {
 			w.lan.Inject(vrrp.Datagram{Source: stranger, Destination: beta, TTL: 255, Payload: m})
 			time.Sleep(100 * time.Millisecond)
 		}
-		time.Sleep(9375 * time.Microsecond)
+		const elapsed = 3600 * time.Millisecond
+		time.Sleep(masterDown100 - elapsed)
 		w.want("3.609375s b sends 100", "3.609375s b: backup to master: master silent")
 		d := cmp.Diff(map[string]uint64{"not a peer": 36}, b.status().Dropped)
 		if d != "" {

@@ -67,11 +67,15 @@ func TestManyOtherVRIDsAreLoggedOneByOne(t *testing.T) {
 		a := w.node("a", alpha)
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		time.Sleep(1500 * time.Millisecond)
+		inject := func(payload ...byte) {
+			w.lan.Inject(vrrp.Datagram{Source: beta, Destination: vrrp.Group, TTL: 255, Payload: payload})
+		}
+		const versionAndType = 0x31
 		for range 10 * 60 {
 			for vrid := range uint8(6) {
-				w.lan.Inject(vrrp.Datagram{Source: beta, Destination: vrrp.Group, TTL: 255, Payload: []byte{0x31, 100 + vrid}})
+				inject(versionAndType, 100+vrid)
 			}
-			w.lan.Inject(vrrp.Datagram{Source: beta, Destination: vrrp.Group, TTL: 255, Payload: []byte{0x31}})
+			inject(versionAndType)
 			time.Sleep(time.Second)
 		}
 		got := a.link()

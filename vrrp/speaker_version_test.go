@@ -28,14 +28,16 @@ func TestVersion2ElectionAndFailover(t *testing.T) {
 		time.Sleep(3300 * time.Millisecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		got := b.status()
-		if got.Master != alpha || got.Received != 1 || len(got.Dropped) != 0 || got.Heard.Checksum != "" {
-			w.Errorf("b: master %v, received %d, dropped %v, heard %+v", got.Master, got.Received, got.Dropped, got.Heard)
+		heardAOnce := got.Master == alpha && got.Received == 1
+		if !heardAOnce || len(got.Dropped) != 0 || got.Heard.Checksum != "" {
+			w.Errorf("b: master %v, received %d, dropped %v, heard %+v",
+				got.Master, got.Received, got.Dropped, got.Heard)
 		}
 		if got.Authentication != "" || got.Version != 2 {
 			w.Errorf("status shows version %d and password %q, want 2 and none", got.Version, got.Authentication)
 		}
 		a.crash()
-		time.Sleep(3609375 * time.Microsecond)
+		time.Sleep(masterDown100)
 		w.want("6.828125s b sends 100", "6.828125s b: backup to master: master silent")
 		b.crash()
 		text := b.log.String()
@@ -70,7 +72,7 @@ func TestVersion2DropsMismatchedAdverts(t *testing.T) {
 			inject(vrrp.Packet{Version: 2, Interval: 2 * time.Second, Authentication: "secret"})
 			time.Sleep(time.Second)
 		}
-		time.Sleep(218750 * time.Microsecond)
+		time.Sleep(skew200)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		want := map[string]uint64{"version": 3, "authentication": 6, "other interval": 3}
 		if d := cmp.Diff(want, a.status().Dropped); d != "" {

@@ -16,7 +16,8 @@ func TestOnlyAMasterSpeaksFromTheVirtualMAC(t *testing.T) {
 		w.lan.Tap(func(f vrrptest.Frame) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			via[f.From][f.Message[2]] = f.Via
+			priority := f.Message[priorityAt]
+			via[f.From][priority] = f.Via
 		})
 		with := func(priority uint8) []vrrp.RouterConfig {
 			cfg := config(priority)
@@ -30,7 +31,10 @@ func TestOnlyAMasterSpeaksFromTheVirtualMAC(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		a.Handover([]string{"edge"})
 		time.Sleep(5 * time.Second)
-		want := map[string]map[uint8]string{"a": {200: "vr4.51.eth0", 0: ""}, "b": {100: "vr4.51.eth0"}}
+		want := map[string]map[uint8]string{
+			"a": {200: "vr4.51.eth0", 0: ""},
+			"b": {100: "vr4.51.eth0"},
+		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for host, all := range want {

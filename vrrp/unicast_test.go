@@ -24,13 +24,15 @@ func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 	for _, a := range actions[:2] {
 		var p Packet
 		d := &Datagram{Source: beta, Destination: a.To, TTL: 255, Payload: a.Message}
-		reason := p.ParseFor(new(unicast(100, beta)), d)
+		receiver := unicast(100, beta)
+		reason := p.ParseFor(&receiver, d)
 		if a.Kind != ActionSend || reason != Accepted || p.Priority != 255 {
 			t.Errorf("advert to %v is dropped by its receiver: %v", a.To, reason)
 		}
 		to = append(to, a.To)
 	}
-	if len(actions) != 3 || !slices.Equal(to, []netip.Addr{alpha, gamma}) || actions[2].Transition.To != Master {
+	endsAsMaster := len(actions) == 3 && actions[2].Transition.To == Master
+	if !endsAsMaster || !slices.Equal(to, []netip.Addr{alpha, gamma}) {
 		t.Errorf("adverts to %v, %d actions, want alpha and gamma, and then the transition", to, len(actions))
 	}
 	actions = m.Step(now, Event{Kind: EventSource, From: gamma})
@@ -38,7 +40,10 @@ func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 		t.Errorf("after a change of the source: %+v, want adverts to alpha and beta", actions)
 	}
 	actions = m.Step(now, Event{Kind: EventStop, Reason: ReasonShutdown})
-	if len(actions) != 3 || actions[0].Message[2] != 0 || actions[1].Message[2] != 0 {
+	if len(actions) != 3 {
+		t.Fatalf("after a stop: %+v, want two adverts and a transition", actions)
+	}
+	if actions[0].Message[priorityStart] != 0 || actions[1].Message[priorityStart] != 0 {
 		t.Errorf("after a stop: %+v, want priority 0 for both", actions)
 	}
 }
@@ -80,13 +85,15 @@ func TestUnicastReceiveChecks(t *testing.T) {
 	}
 	var p Packet
 	d := &Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: to(gamma)}
-	if got := p.ParseFor(new(unicast(100, alpha)), d); got != DropChecksum {
+	receiver := unicast(100, alpha)
+	if got := p.ParseFor(&receiver, d); got != DropChecksum {
 		t.Errorf("checksum of another destination: %v, want %v", got, DropChecksum)
 	}
 }
 
 func TestValidateOfPeers(t *testing.T) {
-	if err := new(unicast(100, alpha, beta)).Validate(); err != nil {
+	good := unicast(100, alpha, beta)
+	if err := good.Validate(); err != nil {
 		t.Error(err)
 	}
 	limit := config(100)
@@ -144,14 +151,27 @@ func resignation(t *testing.T, cfg RouterConfig, source netip.Addr) []byte {
 
 func TestResignReachesGroupOrPeers(t *testing.T) {
 	var r recorder
-	if err := Resign(&r, new(config(100)), beta); err != nil || len(r.group) != 1 || len(r.to) != 0 || r.group[0][2] != 0 {
-		t.Errorf("Resign = %v, sent %x and %x", err, r.group, r.to)
+	multicast := config(100)
+	if err := Resign(&r, &multicast, beta); err != nil {
+		t.Fatal(err)
 	}
+	if len(r.group) != 1 || len(r.to) != 0 {
+		t.Fatalf("sent %x and %+v, want one advert to the group", r.group, r.to)
+	}
+	if message := r.group[0]; message[priorityStart] != 0 {
+		t.Errorf("sent %x, want priority 0", message)
+	}
+
 	r = recorder{}
-	err := Resign(&r, new(unicast(100, alpha, beta, gamma)), beta)
-	toPeersOnly := len(r.group) == 0 && len(r.to) == 2
-	if err != nil || !toPeersOnly || r.to[1].To != gamma || r.to[1].Message[2] != 0 {
-		t.Errorf("Resign = %v, sent %x and %+v", err, r.group, r.to)
+	withPeers := unicast(100, alpha, beta, gamma)
+	if err := Resign(&r, &withPeers, beta); err != nil {
+		t.Fatal(err)
+	}
+	if len(r.group) != 0 || len(r.to) != 2 {
+		t.Fatalf("sent %x and %+v, want two adverts to peers", r.group, r.to)
+	}
+	if last := r.to[1]; last.To != gamma || last.Message[priorityStart] != 0 {
+		t.Errorf("the last advert is %+v, want priority 0 to %v", last, gamma)
 	}
 	if err := Resign(&r, &RouterConfig{}, beta); err == nil {
 		t.Error("Resign of an impossible configuration succeeds")

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 func config2(priority uint8) RouterConfig {
@@ -50,24 +48,29 @@ func TestVersion2ParseReadsLiteralOctets(t *testing.T) {
 		cfg := config2(100)
 		cfg.Authentication = password
 		p := Packet{Authentication: "left over", Checksum: ChecksumRFC9568}
-		reason := p.ParseFor(&cfg, datagram(octets))
-		rightHeader := p.Version == 2 && p.VRID == 51 && p.Priority == 150 && p.Interval == time.Second
+		if reason := p.ParseFor(&cfg, datagram(octets)); reason != Accepted {
+			t.Fatalf("with password %q: dropped for %v", password, reason)
+		}
+		rightHeader := p.Version == 2 && p.VRID == 51 && p.Priority == 150
+		rightContent := p.Interval == time.Second && slices.Equal(p.Addresses, []netip.Addr{vip})
 		leftOver := p.Checksum != "" || p.Authentication != ""
-		if reason != Accepted || !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{vip}) || leftOver {
-			t.Errorf("ParseFor with password %q = %+v, %v", password, p, reason)
+		if !rightHeader || !rightContent || leftOver {
+			t.Errorf("ParseFor with password %q = %+v", password, p)
 		}
 	}
 }
 
 // The receive checks of RFC 3768, section 7.1, as far as they differ from version 3.
 func TestVersion2ReceiveChecks(t *testing.T) {
+	const (
+		authDataStart  = 12
+		last           = 19 // the offset of the last octet
+		noPseudoHeader = 0
+	)
 	changed := func(octets []byte, i int, v byte) []byte {
 		b := slices.Clone(octets)
 		b[i] = v
-		b[6], b[7] = 0, 0
-		c := ^rawip.Fold(rawip.Sum(0, b))
-		b[6] = byte(c >> 8)
-		b[7] = byte(c)
+		writeChecksum(b, noPseudoHeader)
 		return b
 	}
 	secret := config2(100)
@@ -75,10 +78,7 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 	full := secret
 	full.Authentication = "secret\x01" // all 8 octets are compared
 	withPseudo := slices.Clone(literal2)
-	withPseudo[6], withPseudo[7] = 0, 0
-	c := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(withPseudo)), withPseudo))
-	withPseudo[6] = byte(c >> 8)
-	withPseudo[7] = byte(c)
+	writeChecksum(withPseudo, pseudoHeader(alpha, Group, len(withPseudo)))
 	tests := []struct {
 		rule string
 		cfg  RouterConfig
@@ -87,24 +87,30 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 	}{
 		{"MUST verify the VRRP version: 3 to a router of version 2", config2(100), literal, DropVersion},
 		{"MUST verify the VRRP version: 2 to a router of version 3", config(100), literal2, DropVersion},
-		{"complete packet: authentication data is missing", config2(100), literal2[:12], DropLength},
-		{"complete packet: authentication data is cut", config2(100), literal2[:19], DropLength},
-		{"complete packet: count promises more", config2(100), changed(literal2, 3, 2), DropLength},
+		{"complete packet: authentication data is missing", config2(100), literal2[:authDataStart], DropLength},
+		{"complete packet: authentication data is cut", config2(100), literal2[:last], DropLength},
+		{"complete packet: count promises more", config2(100), changed(literal2, countStart, 2), DropLength},
 		{"MUST verify the VRRP checksum: of the message with pseudo-header", config2(100), withPseudo, DropChecksum},
 		{"MUST verify the VRRP checksum: one bit of the authentication data",
-			secret, append(slices.Clone(literal2Auth[:19]), 1), DropChecksum},
-		{"MUST verify that the Auth Type matches: none for a router with a password", secret, literal2, DropAuthentication},
+			secret, append(slices.Clone(literal2Auth[:last]), 1), DropChecksum},
+		{"MUST verify that the Auth Type matches: none for a router with a password",
+			secret, literal2, DropAuthentication},
 		{"MUST verify that the Auth Type matches: a password for a router without",
 			config2(100), literal2Auth, DropAuthentication},
-		{"MUST verify that the Auth Type matches: 2", secret, changed(literal2Auth, 4, 2), DropAuthentication},
-		{"MUST verify that the Auth Type matches: 255", config2(100), changed(literal2, 4, 255), DropAuthentication},
-		{"perform that authentication method: another password", secret, changed(literal2Auth, 12, 'S'), DropAuthentication},
+		{"MUST verify that the Auth Type matches: 2",
+			secret, changed(literal2Auth, authTypeStart, 2), DropAuthentication},
+		{"MUST verify that the Auth Type matches: 255",
+			config2(100), changed(literal2, authTypeStart, 255), DropAuthentication},
+		{"perform that authentication method: another password",
+			secret, changed(literal2Auth, authDataStart, 'S'), DropAuthentication},
 		{"perform that authentication method: a longer password", full, literal2Auth, DropAuthentication},
-		{"authentication data of type 0 is ignored on reception", config2(100), changed(literal2, 19, 7), Accepted},
-		{"MUST verify that the Adver Interval is the same: 2 s", config2(100), changed(literal2, 5, 2), DropOtherInterval},
-		{"MUST verify that the Adver Interval is the same: 0 s", config2(100), changed(literal2, 5, 0), DropOtherInterval},
-		{"any priority, also 0", config2(100), changed(literal2, 2, 0), Accepted},
-		{"VRID is 1..255", config2(100), changed(literal2, 1, 0), DropVRID},
+		{"authentication data of type 0 is ignored on reception", config2(100), changed(literal2, last, 7), Accepted},
+		{"MUST verify that the Adver Interval is the same: 2 s",
+			config2(100), changed(literal2, interval2Start, 2), DropOtherInterval},
+		{"MUST verify that the Adver Interval is the same: 0 s",
+			config2(100), changed(literal2, interval2Start, 0), DropOtherInterval},
+		{"any priority, also 0", config2(100), changed(literal2, priorityStart, 0), Accepted},
+		{"VRID is 1..255", config2(100), changed(literal2, vridStart, 0), DropVRID},
 	}
 	for _, test := range tests {
 		var p Packet
@@ -126,7 +132,8 @@ func TestVersion2Timers(t *testing.T) {
 	b.wantDeadline(30*time.Second + 500*time.Millisecond)
 	b.step2(alpha, 0, 10*time.Second)
 	b.wantDeadline(500 * time.Millisecond)
-	want := 30*time.Second + time.Second*2/256
+	const skew254 = time.Second * (256 - 254) / 256
+	want := 30*time.Second + skew254
 	if got := cfg.Patience(); got != want {
 		t.Errorf("patience = %v, want %v", got, want)
 	}
@@ -164,7 +171,8 @@ func TestVersion2TakesOverAndAdvertises(t *testing.T) {
 	var p Packet
 	d := &Datagram{Source: beta, Destination: Group, TTL: 255, Payload: actions[0].Message}
 	reason := p.ParseFor(new(config2(1)), d)
-	if reason != Accepted || p.Priority != 128 || actions[1].Transition.To != Master {
+	advertised := reason == Accepted && p.Priority == 128
+	if !advertised || actions[1].Transition.To != Master {
 		t.Errorf("actions = %+v: %v", actions, reason)
 	}
 }
@@ -181,13 +189,14 @@ func TestValidateOfVersions(t *testing.T) {
 			f(c)
 		})
 	}
-	for _, good := range []*RouterConfig{
+	valid := []*RouterConfig{
 		change(func(c *RouterConfig) { c.Version = 3 }),
 		change2(func(c *RouterConfig) { c.Interval = MaxInterval2 }),
 		change2(func(c *RouterConfig) { c.Authentication = "12345678" }),
 		change(func(c *RouterConfig) { c.Checksum = ChecksumRFC9568 }),
 		change(func(c *RouterConfig) { c.Checksum = ChecksumRFC5798 }),
-	} {
+	}
+	for _, good := range valid {
 		if err := good.Validate(); err != nil {
 			t.Error(err)
 		}
@@ -201,9 +210,13 @@ func TestValidateOfVersions(t *testing.T) {
 		"interval 4m16s: must be a multiple of 1s from 1s to 4m15s": change2(func(c *RouterConfig) {
 			c.Interval = 256 * time.Second
 		}),
-		"authentication: version 3 does not support it":   change(func(c *RouterConfig) { c.Authentication = "x" }),
-		"authentication: 9 octets: must be at most 8":     change2(func(c *RouterConfig) { c.Authentication = "123456789" }),
-		"authentication: must not contain NUL":            change2(func(c *RouterConfig) { c.Authentication = "a\x00b" }),
+		"authentication: version 3 does not support it": change(func(c *RouterConfig) { c.Authentication = "x" }),
+		"authentication: 9 octets: must be at most 8": change2(func(c *RouterConfig) {
+			c.Authentication = "123456789"
+		}),
+		"authentication: must not contain NUL": change2(func(c *RouterConfig) {
+			c.Authentication = "a\x00b"
+		}),
 		`checksum "none": must be "rfc5798" or "rfc9568"`: change(func(c *RouterConfig) { c.Checksum = "none" }),
 		`checksum "rfc9568": only version 3 over IPv4 has this setting`: change2(func(c *RouterConfig) {
 			c.Checksum = ChecksumRFC9568
@@ -239,7 +252,8 @@ func TestPasswordCausesWarning(t *testing.T) {
 // RFC 9568, 5.2.8: "For the IPv4 address family, the checksum calculation only includes the
 // VRRP message". This form is sent if it is configured; Parse accepts and reports both.
 func TestChecksumForms(t *testing.T) {
-	for form, octets := range map[Checksum][]byte{"": literal, ChecksumRFC5798: literal, ChecksumRFC9568: literal9568} {
+	forms := map[Checksum][]byte{"": literal, ChecksumRFC5798: literal, ChecksumRFC9568: literal9568}
+	for form, octets := range forms {
 		p := Packet{VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip}, Checksum: form}
 		got, err := p.Append(nil, alpha, Group)
 		if err != nil || !bytes.Equal(got, octets) {
@@ -265,7 +279,8 @@ func TestVersion2SupportsOnlyIPv4(t *testing.T) {
 	six := slices.Clone(literal6)
 	six[0] = 0x21
 	var p Packet
-	if got := p.ParseFor(new(config2(100)), datagram6(six)); got != DropVersion {
+	cfg := config2(100)
+	if got := p.ParseFor(&cfg, datagram6(six)); got != DropVersion {
 		t.Errorf("ParseFor over IPv6 = %v, want %v", got, DropVersion)
 	}
 }
