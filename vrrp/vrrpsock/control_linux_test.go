@@ -25,29 +25,28 @@ func controlOf(level, kind int, data []byte) []byte {
 }
 
 func TestParseControl(t *testing.T) {
-	limit := controlOf(unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT, []byte{255, 0, 0, 0})
-	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
-		limit = controlOf(unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT, []byte{0, 0, 0, 255})
-	}
-	info := controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, append(vrrp.Group6.AsSlice(), 0, 0, 0, 0))
+	hopLimit := binary.NativeEndian.AppendUint32(nil, 255)
+	limit := controlOf(unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT, hopLimit)
+	destinationAndIndex := append(vrrp.Group6.AsSlice(), 0, 0, 0, 0)
+	info := controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, destinationAndIndex)
 	other := controlOf(unix.SOL_SOCKET, unix.SO_TIMESTAMP, make([]byte, 16))
 	var d vrrp.Datagram
 	for _, good := range [][]byte{slices.Concat(limit, info), slices.Concat(info, other, limit)} {
 		d = vrrp.Datagram{}
-		if !parseControl(good, &d) || d.TTL != 255 || d.Destination != vrrp.Group6 {
+		ok := parseControl(good, &d)
+		if !ok || d.TTL != 255 || d.Destination != vrrp.Group6 {
 			t.Errorf("parseControl(%x) = %+v", good, d)
 		}
 	}
+	shortInfo := controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 12))
+	otherLevel := controlOf(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, hopLimit)
 	tests := map[string][]byte{
-		"nothing":           nil,
-		"no hop limit":      info,
-		"no destination":    limit,
-		"cut":               slices.Concat(limit, info)[:len(limit)+10],
-		"short destination": slices.Concat(limit, controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 12))),
-		"hop limit of another kind": slices.Concat(
-			controlOf(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, []byte{255, 0, 0, 0}),
-			info,
-		),
+		"nothing":                   nil,
+		"no hop limit":              info,
+		"no destination":            limit,
+		"cut":                       slices.Concat(limit, info[:10]),
+		"short destination":         slices.Concat(limit, shortInfo),
+		"hop limit of another kind": slices.Concat(otherLevel, info),
 	}
 	for name, bad := range tests {
 		if parseControl(bad, &d) {
@@ -65,28 +64,34 @@ func TestParseAddressReply(t *testing.T) {
 		data := binary.NativeEndian.AppendUint32([]byte{unix.AF_INET6, 128, flags, 0}, index)
 		return []netlink.Message{{Header: netlink.Header{Type: kind}, Data: data}}
 	}
-	cut := reply(unix.RTM_NEWADDR, 0, 7)
+	const (
+		index   = 7
+		noFlags = 0
+	)
+	address := func(flags byte) []netlink.Message { return reply(unix.RTM_NEWADDR, flags, index) }
+	cut := address(noFlags)
 	cut[0].Data = cut[0].Data[:6]
 	tests := []struct {
-		name string
-		give []netlink.Message
-		want bool
-		bad  bool
+		name   string
+		give   []netlink.Message
+		usable bool
+		bad    bool
 	}{
-		{"permanent", reply(unix.RTM_NEWADDR, unix.IFA_F_PERMANENT, 7), true, false},
-		{"being checked", reply(unix.RTM_NEWADDR, unix.IFA_F_TENTATIVE, 7), false, false},
-		{"being checked, optimistic", reply(unix.RTM_NEWADDR, unix.IFA_F_TENTATIVE|unix.IFA_F_OPTIMISTIC, 7), true, false},
-		{"a duplicate", reply(unix.RTM_NEWADDR, unix.IFA_F_DADFAILED|unix.IFA_F_PERMANENT, 7), false, false},
-		{"of another interface", reply(unix.RTM_NEWADDR, 0, 8), false, false},
-		{"an error", reply(unix.NLMSG_ERROR, 0, 7), false, true},
-		{"of another type", reply(unix.RTM_NEWROUTE, 0, 7), false, true},
-		{"cut", cut, false, true},
-		{"empty", nil, false, true},
+		{name: "permanent", give: address(unix.IFA_F_PERMANENT), usable: true},
+		{name: "being checked", give: address(unix.IFA_F_TENTATIVE)},
+		{name: "being checked, optimistic", give: address(unix.IFA_F_TENTATIVE | unix.IFA_F_OPTIMISTIC), usable: true},
+		{name: "a duplicate", give: address(unix.IFA_F_DADFAILED | unix.IFA_F_PERMANENT)},
+		{name: "of another interface", give: reply(unix.RTM_NEWADDR, noFlags, index+1)},
+		{name: "an error", give: reply(unix.NLMSG_ERROR, noFlags, index), bad: true},
+		{name: "of another type", give: reply(unix.RTM_NEWROUTE, noFlags, index), bad: true},
+		{name: "cut", give: cut, bad: true},
+		{name: "empty", bad: true},
 	}
 	for _, test := range tests {
-		got, err := parseAddressReply(test.give, 7)
-		if got.usable != test.want || (err != nil) != test.bad {
-			t.Errorf("%s: %v, %v, want %v", test.name, got, err, test.want)
+		got, err := parseAddressReply(test.give, index)
+		failed := err != nil
+		if got.usable != test.usable || failed != test.bad {
+			t.Errorf("%s: %v, %v, want %v", test.name, got, err, test.usable)
 		}
 	}
 }

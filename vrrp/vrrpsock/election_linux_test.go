@@ -139,14 +139,23 @@ func elect(a, b *host, first, second vrrp.RouterConfig) (master, backup *directo
 	return master, backup
 }
 
+// wantNoTrouble asserts that a router has dropped no packet, and reports no problem.
+func wantNoTrouble(t *testing.T, got vrrp.RouterStatus) {
+	t.Helper()
+	if len(got.Dropped) != 0 || got.Problem != "" {
+		t.Errorf("dropped %v, problem %q, want neither", got.Dropped, got.Problem)
+	}
+}
+
 func TestElectionOnRealSockets(t *testing.T) {
 	s := newSegment(t)
 	a, b := elect(s.host("a", alpha), s.host("b", beta), config(200, fast), config(100, fast))
 	got := b.status()
 	followsA := got.State == vrrp.Backup && got.Master == alpha
-	if !followsA || got.Heard.Priority != 200 || len(got.Dropped) != 0 || got.Problem != "" {
+	if !followsA || got.Heard.Priority != 200 {
 		t.Errorf("status of b = %+v", got)
 	}
+	wantNoTrouble(t, got)
 
 	// A planned handover.
 	a.shutdown()
@@ -160,12 +169,15 @@ func TestElectionOnRealSockets(t *testing.T) {
 	b.await(vrrp.Backup, yields...)
 
 	// a crashes; b waits for 3 intervals and its skew.
-	testenv.Await(t, "b to hear a", func() bool { return b.status().State == vrrp.Backup && b.status().Master == alpha })
+	testenv.Await(t, "b to hear a", func() bool {
+		return b.status().State == vrrp.Backup && b.status().Master == alpha
+	})
 	a.stop()
 	took := b.await(vrrp.Master, vrrp.ReasonMasterDown)
 	now := time.Now()
 	got = b.status()
-	silent := took.At.Sub(now.Add(-got.Heard.Age))
+	lastHeard := now.Add(-got.Heard.Age)
+	silent := took.At.Sub(lastHeard)
 	down := vrrp.MasterDownInterval(100, fast)
 	if silent < down || silent > 10*down {
 		t.Errorf("takeover after %v of silence, want %v or little more", silent, down)
@@ -177,30 +189,32 @@ func TestElectionOnRealSockets(t *testing.T) {
 
 // Each node has an address before the one that the list of peers has.
 func TestUnicastElectionBetweenListedAddresses(t *testing.T) {
-	for _, addresses := range [][4]string{
+	tests := []struct{ otherA, otherB, listedA, listedB string }{
 		{"192.0.2.1", "192.0.2.2", "10.9.0.1", "10.9.0.2"},
 		{"2001:db8::1", "2001:db8::2", "fd00:9::1", "fd00:9::2"},
-	} {
-		t.Run(addresses[2], func(t *testing.T) {
-			var all []netip.Addr
-			for _, text := range addresses {
-				all = append(all, netip.MustParseAddr(text))
-			}
+	}
+	for _, test := range tests {
+		t.Run(test.listedA, func(t *testing.T) {
+			listedA := netip.MustParseAddr(test.listedA)
+			listedB := netip.MustParseAddr(test.listedB)
 			first := config(200, fast)
 			second := config(100, fast)
-			if all[0].Is6() {
+			if listedA.Is6() {
 				first.Addresses = []netip.Addr{vip6}
 				second.Addresses = []netip.Addr{vip6}
 			}
-			first.Peers = all[2:]
-			second.Peers = all[2:]
+			first.Peers = []netip.Addr{listedA, listedB}
+			second.Peers = first.Peers
 			s := newSegment(t)
-			a, b := elect(s.host("a", all[0], all[2]), s.host("b", all[1], all[3]), first, second)
+			hostA := s.host("a", netip.MustParseAddr(test.otherA), listedA)
+			hostB := s.host("b", netip.MustParseAddr(test.otherB), listedB)
+			a, b := elect(hostA, hostB, first, second)
 			got := b.status()
-			followsA := got.State == vrrp.Backup && got.Master == all[2]
-			if !followsA || got.Source != all[3] || len(got.Dropped) != 0 || got.Problem != "" {
+			followsA := got.State == vrrp.Backup && got.Master == listedA
+			if !followsA || got.Source != listedB {
 				t.Errorf("status of b = %+v", got)
 			}
+			wantNoTrouble(t, got)
 			a.shutdown()
 			b.await(vrrp.Master, vrrp.ReasonMasterResigned)
 		})

@@ -15,7 +15,8 @@ func TestNoPacketSocketDelaysTheEndOfTheProcess(t *testing.T) {
 	h.ns.Do(t, func() {
 		text, err := os.ReadFile("/proc/thread-self/net/packet")
 		h.must(err)
-		if n := bytes.Count(text, []byte("\n")) - 1; n != 0 {
+		const headingLines = 1
+		if n := bytes.Count(text, []byte("\n")) - headingLines; n != 0 {
 			t.Errorf("%d packet sockets, want none", n)
 		}
 	})

@@ -18,8 +18,9 @@ func TestFilterAcceptsItsVRIDsAndNoOther(t *testing.T) {
 		{vrrp.IPv4, withOption, 25},
 		{vrrp.IPv6, withOption[24:], 1},
 	}
+	sets := [][]uint8{{}, {0}, {1}, {255}, {51}, {31, 32, 33}, {1, 64, 65, 128, 200, 255}}
 	for _, test := range tests {
-		for _, set := range [][]uint8{{}, {0}, {1}, {255}, {51}, {31, 32, 33}, {1, 64, 65, 128, 200, 255}} {
+		for _, set := range sets {
 			var vrids vrrp.VRIDs
 			for _, v := range set {
 				vrids.Add(v)
@@ -47,7 +48,8 @@ func TestFilterAcceptsItsVRIDsAndNoOther(t *testing.T) {
 				}
 				want := slices.Contains(set, 0)
 				if got := n > 0; got != want {
-					t.Errorf("%v filter of %v accepts %d octets without VRID: %v, want %v", test.family, set, len(short), got, want)
+					t.Errorf("%v filter of %v accepts %d octets without VRID: %v, want %v",
+						test.family, set, len(short), got, want)
 				}
 			}
 		}

@@ -1,6 +1,7 @@
 package vrrpsock_test
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"strings"
@@ -20,7 +21,8 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	a := s.host("a", alpha)
 	stranger := s.host("b", beta).mustOpen()
 	log := &lines{}
-	speaker := vrrp.NewSpeaker(a, func(vrrp.Transition) {}, slog.New(slog.NewTextHandler(log, nil)))
+	logger := slog.New(slog.NewTextHandler(log, nil))
+	speaker := vrrp.NewSpeaker(a, func(vrrp.Transition) {}, logger)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- speaker.Run(ctx) }()
@@ -34,21 +36,18 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	}
 	testenv.Await(t, "the owner to be master", func() bool { return status().State == vrrp.Master })
 
-	own := func(change func([]byte) []byte) []byte { return change(message(t, beta, 51)) }
+	const versionAndTypeAt, checksumAt = 0, 6
+	good := message(t, beta, 51)
+	changed := func(offset int, value byte) []byte {
+		b := bytes.Clone(good)
+		b[offset] = value
+		return b
+	}
 	kinds := map[vrrp.DropReason][]byte{
-		vrrp.DropChecksum: own(func(b []byte) []byte {
-			b[6] ^= 0xff
-			return b
-		}),
-		vrrp.DropLength: own(func(b []byte) []byte { return b[:len(b)-1] }),
-		vrrp.DropVersion: own(func(b []byte) []byte {
-			b[0] = 0x41
-			return b
-		}),
-		vrrp.DropType: own(func(b []byte) []byte {
-			b[0] = 0x3f
-			return b
-		}),
+		vrrp.DropChecksum: changed(checksumAt, ^good[checksumAt]),
+		vrrp.DropLength:   good[:len(good)-1],
+		vrrp.DropVersion:  changed(versionAndTypeAt, 0x41),
+		vrrp.DropType:     changed(versionAndTypeAt, 0x3f),
 	}
 	before := status()
 	for round := range rounds {
@@ -81,7 +80,8 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	testenv.Await(t, "further adverts", func() bool { return status().Sent > sent+1 })
 
 	after := status()
-	if after.State != vrrp.Master || !after.Since.Equal(before.Since) || after.Received != 0 {
+	stayedMaster := after.State == vrrp.Master && after.Since.Equal(before.Since)
+	if !stayedMaster || after.Received != 0 {
 		t.Errorf("the router is %v since %v and accepted %d packets, want master since %v and none",
 			after.State, after.Since, after.Received, before.Since)
 	}
@@ -91,9 +91,7 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	// A port accepts unknown VRIDs only from a second after the start on.
 	var link vrrp.LinkStatus
 	testenv.Await(t, "the other VRID to be heard", func() bool {
-		if _, err := stranger.Send(beta, [][]byte{message(t, beta, 52)}); err != nil {
-			t.Fatal(err)
-		}
+		sendAdvert(t, stranger, beta, 52)
 		all, err := speaker.Links(t.Context())
 		if err != nil || len(all) != 1 {
 			t.Fatalf("links %+v, %v", all, err)
@@ -107,9 +105,7 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	testenv.Await(t, "the other VRID to be kept out", func() bool {
 		before, _ := speaker.Links(t.Context())
 		for range together {
-			if _, err := stranger.Send(beta, [][]byte{message(t, beta, 52)}); err != nil {
-				t.Fatal(err)
-			}
+			sendAdvert(t, stranger, beta, 52)
 		}
 		after, _ := speaker.Links(t.Context())
 		return before[0].Dropped["unknown VRID"] == after[0].Dropped["unknown VRID"]

@@ -5,37 +5,60 @@ import (
 	"encoding/binary"
 	"net"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// frame is an Ethernet frame with an IPv4 advert of VRID 51, to be changed.
+// Offsets in an Ethernet frame.
+const (
+	etherTypeAt = 12
+	ipAt        = 14
+)
+
+// Offsets in an IPv4 header (RFC 791).
+const (
+	ipVersionAt     = 0 // the lower four bits are the length of the header, in words of 4 octets
+	ipTOSAt         = 1
+	ipLengthAt      = 2
+	ipIDAt          = 4
+	ipFragmentAt    = 6 // the flags and the offset
+	ipTTLAt         = 8
+	ipProtocolAt    = 9
+	ipChecksumAt    = 10
+	ipSourceAt      = 12
+	ipDestinationAt = 16
+	ipHeaderLen     = 20 // without options
+)
+
+// frame returns an Ethernet frame with an IPv4 advert. The function change may modify the packet, or be nil.
 func frame(tb testing.TB, vrid uint8, change func(ip []byte)) []byte {
 	tb.Helper()
 	m := message(tb, alpha, vrid)
 	ip := []byte{0x45, 0xc0, 0, byte(20 + len(m)), 0, 0, 0, 0, 255, vrrp.Protocol, 0, 0}
-	ip = append(append(ip, alpha.AsSlice()...), vrrp.Group.AsSlice()...)
-	ip = append(ip, m...)
+	ip = slices.Concat(ip, alpha.AsSlice(), vrrp.Group.AsSlice(), m)
 	if change != nil {
 		change(ip)
 	}
-	header := int(ip[0]&0xf) * 4
-	acc := uint32(0)
-	ip[10], ip[11] = 0, 0
-	for i := 0; i < header; i += 2 {
-		acc += uint32(binary.BigEndian.Uint16(ip[i:]))
-	}
-	for acc > 0xffff {
-		acc = acc>>16 + acc&0xffff
-	}
-	binary.BigEndian.PutUint16(ip[10:], ^uint16(acc))
-	mac := []byte{0x01, 0, 0x5e, 0, 0, 0x12, 0x02, 0, 0, 0, 0, 0x99, 0x08, 0}
-	return append(mac, ip...)
+	setHeaderChecksum(ip)
+	groupMAC := []byte{0x01, 0, 0x5e, 0, 0, 0x12}
+	senderMAC := []byte{0x02, 0, 0, 0, 0, 0x99}
+	etherType := []byte{0x08, 0}
+	return slices.Concat(groupMAC, senderMAC, etherType, ip)
+}
+
+// setHeaderChecksum corrects the checksum of an IPv4 header.
+func setHeaderChecksum(ip []byte) {
+	headerLen := 4 * int(ip[ipVersionAt]&0xf)
+	binary.BigEndian.PutUint16(ip[ipChecksumAt:], 0)
+	sum := rawip.Checksum(ip[:headerLen])
+	binary.BigEndian.PutUint16(ip[ipChecksumAt:], sum)
 }
 
 // inject sends a frame unchanged from a host's eth0.
@@ -62,34 +85,34 @@ func TestForeignPacketsAreFilteredOut(t *testing.T) {
 	b := s.host("b", beta)
 	to := b.mustOpen()
 	b.do(func(eth0 netlink.Link) { s.must(netlink.SetPromiscOn(eth0)) })
-	for name, f := range map[string][]byte{
-		"first fragment": frame(t, 1, func(ip []byte) { ip[6] = 0x20 }),
-		"last fragment":  frame(t, 2, func(ip []byte) { ip[5], ip[7] = 9, 1 }),
-		"UDP":            frame(t, 3, func(ip []byte) { ip[9] = unix.IPPROTO_UDP }),
-		"another group":  frame(t, 4, func(ip []byte) { ip[19] = 5 }),
-		"IPv4 length":    frame(t, 5, func(ip []byte) { ip[3] = 200 }),
-		"another host's MAC": func() []byte {
-			f := frame(t, 6, nil)
-			copy(f, []byte{2, 0, 0, 0, 0, 0x77})
-			return f
-		}(),
-		"a VLAN": func() []byte {
-			f := frame(t, 7, nil)
-			return append(append(bytes.Clone(f[:12]), 0x81, 0, 0, 9), f[12:]...)
-		}(),
-		"header checksum": func() []byte {
-			f := frame(t, 8, nil)
-			f[14+11]++
-			return f
-		}(),
-	} {
+	toOtherHost := frame(t, 6, nil)
+	copy(toOtherHost, []byte{2, 0, 0, 0, 0, 0x77})
+	vlanTag := []byte{0x81, 0, 0, 9}
+	tagged := slices.Insert(frame(t, 7, nil), etherTypeAt, vlanTag...)
+	wrongSum := frame(t, 8, nil)
+	wrongSum[ipAt+ipChecksumAt+1]++
+	const moreFragments = 0x20
+	foreign := map[string][]byte{
+		"first fragment": frame(t, 1, func(ip []byte) { ip[ipFragmentAt] = moreFragments }),
+		"last fragment": frame(t, 2, func(ip []byte) {
+			binary.BigEndian.PutUint16(ip[ipIDAt:], 9)
+			binary.BigEndian.PutUint16(ip[ipFragmentAt:], 1)
+		}),
+		"UDP":                frame(t, 3, func(ip []byte) { ip[ipProtocolAt] = unix.IPPROTO_UDP }),
+		"another group":      frame(t, 4, func(ip []byte) { copy(ip[ipDestinationAt:], []byte{224, 0, 0, 5}) }),
+		"IPv4 length":        frame(t, 5, func(ip []byte) { binary.BigEndian.PutUint16(ip[ipLengthAt:], 200) }),
+		"another host's MAC": toOtherHost,
+		"a VLAN":             tagged,
+		"header checksum":    wrongSum,
+	}
+	for name, f := range foreign {
 		t.Log(name)
 		a.inject(f)
 	}
 	a.inject(frame(t, 99, nil))
-	if got := receive(t, to); len(got) != 1 || got[0].Payload[1] != 99 {
+	if got := receive(t, to); len(got) != 1 || got[0].Payload[vridAt] != 99 {
 		for _, d := range got {
-			t.Errorf("received VRID %d", d.Payload[1])
+			t.Errorf("received VRID %d", d.Payload[vridAt])
 		}
 	}
 }
@@ -102,22 +125,16 @@ func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 	b := s.host("b", beta)
 	to := b.mustOpen()
 	odd := frame(t, 51, func(ip []byte) {
-		ip[1] = 0    // type of service
-		ip[4] = 0xbe // identification
-		ip[5] = 0xef
-		ip[6] = 0x40 // don't fragment
+		ip[ipTOSAt] = 0
+		binary.BigEndian.PutUint16(ip[ipIDAt:], 0xbeef)
+		ip[ipFragmentAt] = 0x40 // don't fragment
 	})
-	withOptions := frame(t, 51, nil)
-	withOptions = append(append(bytes.Clone(withOptions[:34]), 0x94, 4, 0, 0), withOptions[34:]...)
-	withOptions[14] = 0x46
-	withOptions[17] += 4
-	acc := uint32(0)
-	withOptions[24] = 0
-	withOptions[25] = 0
-	for i := 14; i < 38; i += 2 {
-		acc += uint32(binary.BigEndian.Uint16(withOptions[i:]))
-	}
-	binary.BigEndian.PutUint16(withOptions[24:], ^uint16(acc>>16+acc&0xffff))
+	routerAlert := []byte{0x94, 4, 0, 0}
+	withOptions := slices.Insert(frame(t, 51, nil), ipAt+ipHeaderLen, routerAlert...)
+	ip := withOptions[ipAt:]
+	ip[ipVersionAt] = 0x46 // a header of 6 words
+	binary.BigEndian.PutUint16(ip[ipLengthAt:], uint16(len(ip)))
+	setHeaderChecksum(ip)
 	tests := map[string][]byte{
 		"odd header": odd,
 		"padding":    append(frame(t, 51, nil), make([]byte, 30)...),
@@ -143,7 +160,7 @@ func TestGroupsAreJoined(t *testing.T) {
 		h.ns.Do(t, func() {
 			text, err := os.ReadFile("/proc/thread-self/net/igmp")
 			h.must(err)
-			four = bytes.Contains(text, []byte("120000E0"))
+			four = bytes.Contains(text, []byte("120000E0")) // 224.0.0.18, last octet first
 			text, err = os.ReadFile("/proc/thread-self/net/igmp6")
 			h.must(err)
 			six = bytes.Contains(text, []byte("ff020000000000000000000000000012"))

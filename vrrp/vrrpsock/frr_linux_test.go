@@ -198,14 +198,12 @@ func TestInteroperabilityFRRAsMaster(t *testing.T) {
 			d := b.direct(m.of(100))
 			testenv.Await(t, "FRR to be master", func() bool {
 				got := d.status()
-				return got.State == vrrp.Backup && got.Heard != nil && got.Heard.Age < 2*m.cfg.Interval && got.Received > 4
+				heardLately := got.Heard != nil && got.Heard.Age < 2*m.cfg.Interval
+				return got.State == vrrp.Backup && heardLately && got.Received > 4
 			})
 			got := d.status()
-			heard := got.Heard
-			heardRight := heard.Priority == 200 && heard.Interval == m.cfg.Interval && heard.Checksum == m.checksum()
-			if !heardRight || len(got.Dropped) != 0 || got.Problem != "" {
-				t.Errorf("status = %+v, heard %+v, want a backup that heard nothing wrong", got, got.Heard)
-			}
+			m.wantHeard(t, got.Heard, 200)
+			wantNoTrouble(t, got)
 			if m.alpha.Is4() && got.Master != m.alpha {
 				t.Errorf("master = %v, want %v", got.Master, m.alpha)
 			}
@@ -236,7 +234,8 @@ func TestInteroperabilityFRRAsBackup(t *testing.T) {
 				before := d.status()
 				testenv.Await(t, "six adverts", func() bool { return d.status().Sent > before.Sent+5 })
 				got := d.status()
-				if got.State != vrrp.Master || got.Received != before.Received || len(got.Dropped) != 0 {
+				heardNothing := got.Received == before.Received && len(got.Dropped) == 0
+				if got.State != vrrp.Master || !heardNothing {
 					t.Errorf("status = %+v, want a master that heard nothing of a backup", got)
 				}
 			}

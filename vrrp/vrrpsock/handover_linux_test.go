@@ -37,9 +37,7 @@ func TestFilePortReceivesEarlierPackets(t *testing.T) {
 	b := s.host("b", beta)
 	from := a.mustOpen()
 	socket := b.hear()
-	if _, err := from.Send(alpha, [][]byte{message(t, alpha, 51)}); err != nil {
-		t.Fatal(err)
-	}
+	sendAdvert(t, from, alpha, 51)
 	ifname, to, err := b.take(socket)
 	if err != nil {
 		t.Fatal(err)
@@ -51,9 +49,7 @@ func TestFilePortReceivesEarlierPackets(t *testing.T) {
 	if got := receive(t, to); len(got) != 1 || got[0].Source != alpha {
 		t.Errorf("received %+v, want the packet that arrived before FilePort", got)
 	}
-	if _, err := to.Send(beta, [][]byte{message(t, beta, 51)}); err != nil {
-		t.Fatal(err)
-	}
+	sendAdvert(t, to, beta, 51)
 	got := receive(t, from)
 	if len(got) != 1 || got[0].Source != beta || got[0].TTL != 255 {
 		t.Errorf("it sends %+v", got)

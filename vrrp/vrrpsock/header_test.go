@@ -20,6 +20,13 @@ var withOption = []byte{
 	0,
 }
 
+// Offsets in an IPv4 header.
+const (
+	versionAndLengthAt = 0
+	totalLengthLowAt   = 3 // the low octet
+	protocolAt         = 9
+)
+
 func TestParseHeader(t *testing.T) {
 	var d vrrp.Datagram
 	if !parseHeader(withOption, &d) {
@@ -38,14 +45,15 @@ func TestParseHeader(t *testing.T) {
 	tests := map[string]func([]byte) []byte{
 		"nothing":                 func([]byte) []byte { return nil },
 		"19 octets":               func(b []byte) []byte { return b[:19] },
-		"version 6":               setOctet(0, 0x66),
-		"protocol 17":             setOctet(9, 17),
-		"header of 16 octets":     setOctet(0, 0x44),
-		"header beyond the total": setOctet(0, 0x47),
-		"total beyond the end":    setOctet(3, 28),
+		"version 6":               setOctet(versionAndLengthAt, 0x66),
+		"protocol 17":             setOctet(protocolAt, 17),
+		"header of 16 octets":     setOctet(versionAndLengthAt, 0x44),
+		"header beyond the total": setOctet(versionAndLengthAt, 0x47),
+		"total beyond the end":    setOctet(totalLengthLowAt, 28),
 	}
 	for name, change := range tests {
-		if parseHeader(change(slices.Clone(withOption)), &d) {
+		bad := change(slices.Clone(withOption))
+		if parseHeader(bad, &d) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -53,7 +61,7 @@ func TestParseHeader(t *testing.T) {
 
 func TestParseHeaderWithoutPayload(t *testing.T) {
 	b := slices.Clone(withOption)
-	b[3] = 24
+	b[totalLengthLowAt] = 24
 	var d vrrp.Datagram
 	if !parseHeader(b, &d) || len(d.Payload) != 0 {
 		t.Errorf("payload = %x, want an accepted packet with none", d.Payload)
@@ -65,7 +73,12 @@ func FuzzParseHeader(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var d vrrp.Datagram
-		if parseHeader(b, &d) && (len(d.Payload)+rawip.Header4 > len(b) || d.Source.Is4() != d.Destination.Is4()) {
+		if !parseHeader(b, &d) {
+			return
+		}
+		fits := len(d.Payload)+rawip.Header4 <= len(b)
+		oneFamily := d.Source.Is4() == d.Destination.Is4()
+		if !fits || !oneFamily {
 			t.Errorf("parseHeader(%x) = %+v", b, d)
 		}
 	})

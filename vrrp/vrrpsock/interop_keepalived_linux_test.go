@@ -59,6 +59,17 @@ func (m mode) checksum() vrrp.Checksum {
 	return vrrp.ChecksumRFC5798
 }
 
+// wantHeard asserts that an advert had this priority, and the interval and checksum of the mode.
+func (m mode) wantHeard(t *testing.T, heard *vrrp.Heard, priority uint8) {
+	t.Helper()
+	if heard.Priority != priority || heard.Interval != m.cfg.Interval {
+		t.Errorf("heard %+v, want priority %d every %v", heard, priority, m.cfg.Interval)
+	}
+	if heard.Checksum != m.checksum() {
+		t.Errorf("heard the checksum %q, want %q", heard.Checksum, m.checksum())
+	}
+}
+
 // keepalived as master: it is elected, crashes, comes back, and resigns.
 func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 	needKeepalived(t)
@@ -70,18 +81,17 @@ func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 			a := s.host("a", m.alpha)
 			b := s.host("b", m.beta)
 			k := a.keepalived(m.cfg, 200)
-			k.awaitRole(true)
+			k.awaitRole(vrrp.Master)
 			d := b.direct(m.of(100))
 			d.await(vrrp.Backup, vrrp.ReasonStart)
 			testenv.Await(t, "adverts of keepalived", func() bool { return d.status().Received > 4 })
 			got := d.status()
 			follows := got.State == vrrp.Backup && got.Master == m.alpha
-			heardRight := func(h *vrrp.Heard) bool {
-				return h.Priority == 200 && h.Interval == m.cfg.Interval && h.Checksum == m.checksum()
+			if !follows || got.Sent != 0 {
+				t.Errorf("status = %+v, want a backup of %v that has sent nothing", got, m.alpha)
 			}
-			if !follows || !heardRight(got.Heard) || len(got.Dropped) != 0 || got.Problem != "" || got.Sent != 0 {
-				t.Errorf("status = %+v, heard %+v, want a backup that heard nothing wrong", got, got.Heard)
-			}
+			m.wantHeard(t, got.Heard, 200)
+			wantNoTrouble(t, got)
 
 			k.kill()
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
@@ -91,7 +101,7 @@ func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 
 			k = a.keepalived(m.cfg, 200)
 			d.await(vrrp.Backup, yields...)
-			k.awaitRole(true)
+			k.awaitRole(vrrp.Master)
 
 			k.terminate()
 			d.await(vrrp.Master, vrrp.ReasonMasterResigned)
@@ -117,23 +127,25 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 			})
 			sent := d.status().Sent
 			testenv.Await(t, "five adverts", func() bool { return d.status().Sent > sent+5 })
-			k.awaitRole(false)
+			k.awaitRole(vrrp.Backup)
 
 			d.shutdown()
 			d.await(vrrp.Init, vrrp.ReasonSuccessor)
-			k.awaitRole(true)
+			k.awaitRole(vrrp.Master)
 			d.stop()
 
 			d = a.direct(m.of(200))
 			d.await(vrrp.Backup, vrrp.ReasonStart)
 			d.await(vrrp.Master, preempts...)
-			k.awaitRole(false)
+			k.awaitRole(vrrp.Backup)
 
 			d.stop() // without a last advert
-			k.awaitRole(true)
+			k.awaitRole(vrrp.Master)
 			text := k.text()
-			if strings.Contains(text, "Invalid") || strings.Contains(text, "bad ") || strings.Contains(text, "checksum") {
-				t.Errorf("keepalived complains:\n%s", text)
+			for _, complaint := range []string{"Invalid", "bad ", "checksum"} {
+				if strings.Contains(text, complaint) {
+					t.Errorf("keepalived complains with %q:\n%s", complaint, text)
+				}
 			}
 		})
 	}
@@ -149,7 +161,7 @@ func TestInteroperabilityRefusesAnotherPassword(t *testing.T) {
 	cfg := config(0, time.Second)
 	cfg.Version = 2
 	cfg.Authentication = "secret"
-	a.keepalived(cfg, 200).awaitRole(true)
+	a.keepalived(cfg, 200).awaitRole(vrrp.Master)
 	cfg.Authentication = "Secret"
 	cfg.Priority = 100
 	d := b.direct(cfg)
@@ -181,22 +193,26 @@ func TestInteroperabilityOfEqualPriorities(t *testing.T) {
 			d := a.direct(cfg)
 			k := b.keepalived(cfg, 100)
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
-			k.awaitRole(true)
+			k.awaitRole(vrrp.Master)
 			s.partition(false, a, b)
 			want := vrrp.Master
 			if test.keepalived == beta {
 				want = vrrp.Backup
 				d.await(vrrp.Backup, vrrp.ReasonHigherAddress, vrrp.ReasonStalled)
 			} else {
-				k.awaitRole(false)
+				k.awaitRole(vrrp.Backup)
 			}
 			before := d.status()
 			testenv.Await(t, "ten adverts", func() bool {
 				now := d.status()
 				return now.Sent > before.Sent+10 || now.Received > before.Received+10
 			})
-			if got := d.status().State; got != want || k.has(vip) != (want == vrrp.Backup) {
-				t.Errorf("haldir is %v, keepalived holds the address: %v; want haldir to be %v", got, k.has(vip), want)
+			if got := d.status().State; got != want {
+				t.Errorf("haldir is %v, want %v", got, want)
+			}
+			keepalivedStays := want == vrrp.Backup
+			if holds := k.has(vip); holds != keepalivedStays {
+				t.Errorf("keepalived holds the address: %v, want %v", holds, keepalivedStays)
 			}
 		})
 	}

@@ -21,8 +21,12 @@ func keepalivedConf(cfg vrrp.RouterConfig, priority uint8, has func(netip.Addr) 
 		version = 3
 	}
 	line("global_defs {\n\tvrrp_version %d\n}", version)
-	line("vrrp_instance edge {\n\tstate BACKUP\n\tinterface eth0\n\tvirtual_router_id %d\n\tpriority %d\n\tadvert_int %.2f",
-		cfg.VRID, priority, cfg.Interval.Seconds())
+	line("vrrp_instance edge {")
+	line("\tstate BACKUP")
+	line("\tinterface eth0")
+	line("\tvirtual_router_id %d", cfg.VRID)
+	line("\tpriority %d", priority)
+	line("\tadvert_int %.2f", cfg.Interval.Seconds())
 	if cfg.Family() == vrrp.IPv6 {
 		line("\tnative_ipv6")
 	}

@@ -112,9 +112,9 @@ func (k *keepalived) ended() {
 }
 
 // awaitRole waits until keepalived holds the virtual address, or does not.
-func (k *keepalived) awaitRole(master bool) {
+func (k *keepalived) awaitRole(role vrrp.State) {
 	k.Helper()
-	testenv.Await(k.TB, fmt.Sprintf("keepalived to be master: %v", master), func() bool {
-		return k.has(k.cfg.Addresses[0]) == master
+	testenv.Await(k.TB, fmt.Sprintf("keepalived to be %v", role), func() bool {
+		return k.has(k.cfg.Addresses[0]) == role.Holds()
 	})
 }

@@ -23,7 +23,8 @@ func BenchmarkManyRouters(b *testing.B) {
 			s := newSegment(b)
 			var speakers []*vrrp.Speaker
 			for i := range nodes {
-				h := s.host(fmt.Sprint("h", i), netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)}))
+				address := netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)})
+				h := s.host(fmt.Sprint("h", i), address)
 				sp := vrrp.NewSpeaker(h, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
 				speakers = append(speakers, sp)
 				ctx, cancel := context.WithCancel(context.Background())
@@ -52,8 +53,10 @@ func BenchmarkManyRouters(b *testing.B) {
 				<-time.After(time.Second)
 			}
 			elapsed := time.Since(start).Seconds()
-			b.ReportMetric(100*(cpuTime(b)-cpu).Seconds()/elapsed, "cpu-%")
-			b.ReportMetric(float64(sent(b, speakers[0])-before)/elapsed, "adverts/s")
+			busy := cpuTime(b) - cpu
+			adverts := sent(b, speakers[0]) - before
+			b.ReportMetric(100*busy.Seconds()/elapsed, "cpu-%")
+			b.ReportMetric(float64(adverts)/elapsed, "adverts/s")
 		})
 	}
 }

@@ -2,6 +2,7 @@ package vrrpsock_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"math"
 	"net"
@@ -34,17 +35,32 @@ func TestIPv6AdvertOnTheWire(t *testing.T) {
 	if n, err := p.Send(alpha6, [][]byte{want}); n != 1 || err != nil {
 		t.Fatalf("Send = %d, %v", n, err)
 	}
-	frame := tap.next(t, func(f []byte) bool { return f[12] == 0x86 && f[13] == 0xdd && f[20] == vrrp.Protocol })
+	const ( // offsets in an IPv6 header
+		nextHeaderAt  = 6
+		hopLimitAt    = 7
+		sourceAt      = 8
+		destinationAt = 24
+		headerLen     = 40
+	)
+	frame := tap.next(t, func(f []byte) bool {
+		etherType := binary.BigEndian.Uint16(f[etherTypeAt:])
+		return etherType == unix.ETH_P_IPV6 && f[ipAt+nextHeaderAt] == vrrp.Protocol
+	})
 	if got := net.HardwareAddr(frame[:6]).String(); got != "33:33:00:00:00:12" {
 		t.Errorf("destination MAC = %s", got)
 	}
-	ip := frame[14:]
-	rightFields := ip[0] == 0x6c && ip[1]&0xf0 == 0 && ip[7] == 255
-	if !rightFields || !bytes.Equal(ip[8:24], alpha6.AsSlice()) || !bytes.Equal(ip[24:40], vrrp.Group6.AsSlice()) {
-		t.Errorf("IPv6 header = %x", ip[:40])
+	ip := frame[ipAt:]
+	versionAndClass := binary.BigEndian.Uint16(ip) >> 4 // the first 12 bits
+	if versionAndClass != 0x6c0 || ip[hopLimitAt] != 255 {
+		t.Errorf("IPv6 header = %x, want version 6, class 0xc0 and hop limit 255", ip[:headerLen])
 	}
-	if !bytes.Equal(ip[40:40+len(want)], want) {
-		t.Errorf("message = %x, want %x", ip[40:], want)
+	source := ip[sourceAt:destinationAt]
+	destination := ip[destinationAt:headerLen]
+	if !bytes.Equal(source, alpha6.AsSlice()) || !bytes.Equal(destination, vrrp.Group6.AsSlice()) {
+		t.Errorf("sent from %x to %x, want from %v to %v", source, destination, alpha6, vrrp.Group6)
+	}
+	if got := ip[headerLen:]; !bytes.HasPrefix(got, want) {
+		t.Errorf("message = %x, want %x", got, want)
 	}
 }
 
@@ -60,7 +76,11 @@ func TestIPv6ReceiveShowsHopLimitAndDestination(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := receive(t, to)
-	if len(got) != 1 || got[0].TTL != 64 || got[0].Destination != beta6 || got[0].Source != alpha6 {
+	if len(got) != 1 {
+		t.Fatalf("received %+v, want one", got)
+	}
+	d := got[0]
+	if d.TTL != 64 || d.Destination != beta6 || d.Source != alpha6 {
 		t.Errorf("received %+v, want one of hop limit 64 from %v to %v", got, alpha6, beta6)
 	}
 }
@@ -76,9 +96,7 @@ func TestIPv6WorksWithoutTheOptionMulticastAll(t *testing.T) {
 			return vrrpsock.Network{}.Open6(ifname)
 		})
 	})
-	if _, err := from.Send(alpha6, [][]byte{message(t, alpha6, 51)}); err != nil {
-		t.Fatal(err)
-	}
+	sendAdvert(t, from, alpha6, 51)
 	if got := receive(t, to); len(got) != 1 || got[0].Destination != vrrp.Group6 {
 		t.Errorf("received %+v, want one advert to %v", got, vrrp.Group6)
 	}
@@ -107,7 +125,8 @@ func refuseOption(tb testing.TB, level, option uint32) {
 		filter[i] = unix.SockFilter{Code: p.Op, Jt: p.Jt, Jf: p.Jf, K: p.K}
 	}
 	all := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if err := unix.Prctl(unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&all)), 0, 0); err != nil {
+	err = unix.Prctl(unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&all)), 0, 0)
+	if err != nil {
 		tb.Errorf("installing a seccomp filter: %v", err)
 	}
 }
@@ -195,16 +214,20 @@ func TestIPv6ResignationIsDelivered(t *testing.T) {
 	}
 	var got vrrp.Packet
 	for _, d := range receive(t, to) {
-		reason := got.Parse(&d)
-		if reason != vrrp.Accepted || got.VRID != 51 || got.Priority != 0 || got.Addresses[0] != local6 {
-			t.Errorf("received %+v (%v), want priority 0 of VRID 51, %v first", got, reason, local6)
+		if reason := got.Parse(&d); reason != vrrp.Accepted {
+			t.Fatalf("the advert is dropped: %v", reason)
+		}
+		if got.VRID != 51 || got.Priority != 0 || got.Addresses[0] != local6 {
+			t.Errorf("received %+v, want priority 0 of VRID 51, %v first", got, local6)
 		}
 	}
 }
 
 func TestIPv6SockDoesNotAllocatePerAdvert(t *testing.T) {
 	s := newSegment(t)
-	wantNoAllocations(t, s.host("a", alpha6).mustOpen6(), s.host("b", beta6).mustOpen6(), alpha6)
+	from := s.host("a", alpha6).mustOpen6()
+	to := s.host("b", beta6).mustOpen6()
+	wantNoAllocations(t, from, to, alpha6)
 }
 
 func TestIPv6ElectionOnRealSockets(t *testing.T) {
@@ -217,9 +240,10 @@ func TestIPv6ElectionOnRealSockets(t *testing.T) {
 	a, b := elect(s.host("a", alpha6), s.host("b", beta6), six(200), six(100))
 	got := b.status()
 	followsA := got.State == vrrp.Backup && got.Master == alpha6
-	if !followsA || got.Source != beta6 || len(got.Dropped) != 0 || got.Problem != "" {
+	if !followsA || got.Source != beta6 {
 		t.Errorf("status of b = %+v", got)
 	}
+	wantNoTrouble(t, got)
 	a.shutdown()
 	b.await(vrrp.Master, vrrp.ReasonMasterResigned)
 	a.await(vrrp.Init, vrrp.ReasonSuccessor)

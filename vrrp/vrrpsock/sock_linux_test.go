@@ -2,9 +2,11 @@ package vrrpsock_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -30,17 +32,24 @@ func TestAdvertOnTheWire(t *testing.T) {
 	if n, err := p.Send(alpha, [][]byte{want}); n != 1 || err != nil {
 		t.Fatalf("Send = %d, %v", n, err)
 	}
-	frame := tap.next(t, func(f []byte) bool { return f[12] == 8 && f[13] == 0 && f[23] == vrrp.Protocol })
+	frame := tap.next(t, func(f []byte) bool {
+		etherType := binary.BigEndian.Uint16(f[etherTypeAt:])
+		return etherType == unix.ETH_P_IP && f[ipAt+ipProtocolAt] == vrrp.Protocol
+	})
 	if got := net.HardwareAddr(frame[:6]).String(); got != "01:00:5e:00:00:12" {
 		t.Errorf("destination MAC = %s", got)
 	}
-	ip := frame[14:]
-	rightFields := ip[0] == 0x45 && ip[1] == 0xc0 && ip[8] == 255
-	if !rightFields || !bytes.Equal(ip[12:16], alpha.AsSlice()) || !bytes.Equal(ip[16:20], []byte{224, 0, 0, 18}) {
-		t.Errorf("IP header = %x", ip[:20])
+	ip := frame[ipAt:]
+	if ip[ipVersionAt] != 0x45 || ip[ipTOSAt] != 0xc0 || ip[ipTTLAt] != 255 {
+		t.Errorf("IP header = %x, want no options, TOS 0xc0 and TTL 255", ip[:ipHeaderLen])
 	}
-	if !bytes.Equal(ip[20:20+len(want)], want) {
-		t.Errorf("message = %x, want %x", ip[20:], want)
+	source := ip[ipSourceAt:ipDestinationAt]
+	destination := ip[ipDestinationAt:ipHeaderLen]
+	if !bytes.Equal(source, alpha.AsSlice()) || !bytes.Equal(destination, []byte{224, 0, 0, 18}) {
+		t.Errorf("sent from %v to %v, want from %v to 224.0.0.18", source, destination, alpha)
+	}
+	if got := ip[ipHeaderLen:]; !bytes.HasPrefix(got, want) {
+		t.Errorf("message = %x, want %x", got, want)
 	}
 }
 
@@ -59,7 +68,9 @@ func TestReceiveFillsDatagrams(t *testing.T) {
 		got = append(got, receive(t, to)...)
 	}
 	for i, d := range got {
-		if d.Source != alpha || d.Destination != vrrp.Group || d.TTL != 255 || !bytes.Equal(d.Payload, want[i]) {
+		addressed := d.Source == alpha && d.Destination == vrrp.Group
+		intact := d.TTL == 255 && bytes.Equal(d.Payload, want[i])
+		if !addressed || !intact {
 			t.Errorf("datagram %d = from %v to %v, TTL %d, %x", i, d.Source, d.Destination, d.TTL, d.Payload)
 		}
 	}
@@ -130,7 +141,8 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 		eth1, err := netlink.LinkByName("eth1")
 		s2.must(err)
 		s2.must(netlink.LinkSetUp(eth1))
-		s2.must(netlink.AddrAdd(eth1, b.address(netip.MustParseAddr("203.0.113.2"))))
+		address := b.address(netip.MustParseAddr("203.0.113.2"))
+		s2.must(netlink.AddrAdd(eth1, address))
 	})
 	var onEth1 vrrp.Port
 	testenv.Await(t, "eth1 to run", func() bool {
@@ -143,16 +155,12 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 	fromA := a.mustOpen()
 	fromC := c.mustOpen()
 	sourceC := netip.MustParseAddr("203.0.113.3")
-	if _, err := fromC.Send(sourceC, [][]byte{message(t, sourceC, 7)}); err != nil {
-		t.Fatal(err)
-	}
-	if got := receive(t, onEth1); len(got) != 1 || got[0].Payload[1] != 7 {
+	sendAdvert(t, fromC, sourceC, 7)
+	if got := receive(t, onEth1); len(got) != 1 || got[0].Payload[vridAt] != 7 {
 		t.Fatalf("eth1 received %+v, want VRID 7", got)
 	}
-	if _, err := fromA.Send(alpha, [][]byte{message(t, alpha, 51)}); err != nil {
-		t.Fatal(err)
-	}
-	if got := receive(t, onEth0); len(got) != 1 || got[0].Payload[1] != 51 {
+	sendAdvert(t, fromA, alpha, 51)
+	if got := receive(t, onEth0); len(got) != 1 || got[0].Payload[vridAt] != 51 {
 		t.Errorf("eth0 received %+v, want only VRID 51", got)
 	}
 }
@@ -172,7 +180,7 @@ func TestListenLimitsToVRIDs(t *testing.T) {
 	if _, err := from.Send(alpha, adverts); err != nil {
 		t.Fatal(err)
 	}
-	if got := receive(t, to); len(got) != 1 || got[0].Payload[1] != 52 {
+	if got := receive(t, to); len(got) != 1 || got[0].Payload[vridAt] != 52 {
 		t.Errorf("received %+v, want only VRID 52", got)
 	}
 }
@@ -183,14 +191,8 @@ func TestOwnAdvertsAreNotReceived(t *testing.T) {
 	b := s.host("b", beta)
 	pa := a.mustOpen()
 	pb := b.mustOpen()
-	for _, send := range []struct {
-		p    vrrp.Port
-		from netip.Addr
-	}{{pa, alpha}, {pb, beta}} {
-		if _, err := send.p.Send(send.from, [][]byte{message(t, send.from, 51)}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	sendAdvert(t, pa, alpha, 51)
+	sendAdvert(t, pb, beta, 51)
 	if got := receive(t, pa); len(got) != 1 || got[0].Source != beta {
 		t.Errorf("received %+v, want only the one from %v", got, beta)
 	}
@@ -274,7 +276,8 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 	wantError("interface eth0 does not exist")
 	h2 := &host{segment: s, ns: h.ns}
 	h2.ns.Do(t, func() {
-		s.must(netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth9"}))
+		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth9"}
+		s.must(netlink.LinkAdd(veth))
 		for _, name := range []string{"eth9", "eth0"} {
 			link, err := netlink.LinkByName(name)
 			s.must(err)
@@ -298,7 +301,8 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 	for _, test := range tests {
 		bits := test.more.BitLen()
 		single := func(a netip.Addr) *netlink.Addr {
-			return &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(bits, bits)}, Flags: unix.IFA_F_NODAD}
+			prefix := &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(bits, bits)}
+			return &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD}
 		}
 		changes := make(chan struct{}, 5)
 		changed := make(chan struct{})
@@ -376,7 +380,8 @@ func TestResignationIsDelivered(t *testing.T) {
 	s := newSegment(t)
 	from := s.host("a", alpha).mustOpen()
 	p := s.host("b", beta).mustOpen()
-	if err := vrrp.Resign(from, new(config(100, time.Second)), alpha); err != nil {
+	cfg := config(100, time.Second)
+	if err := vrrp.Resign(from, &cfg, alpha); err != nil {
 		t.Fatal(err)
 	}
 	var got vrrp.Packet
@@ -392,7 +397,9 @@ func TestResignationIsDelivered(t *testing.T) {
 // advert must not allocate.
 func TestSockDoesNotAllocatePerAdvert(t *testing.T) {
 	s := newSegment(t)
-	wantNoAllocations(t, s.host("a", alpha).mustOpen(), s.host("b", beta).mustOpen(), alpha)
+	from := s.host("a", alpha).mustOpen()
+	to := s.host("b", beta).mustOpen()
+	wantNoAllocations(t, from, to, alpha)
 }
 
 func wantNoAllocations(t *testing.T, from, to vrrp.Port, source netip.Addr) {
@@ -450,7 +457,7 @@ func (c *tap) next(tb testing.TB, fits func([]byte) bool) []byte {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		if n >= 34 && fits(b[:n]) {
+		if n >= ipAt+ipHeaderLen && fits(b[:n]) {
 			return b[:n]
 		}
 	}
@@ -459,7 +466,7 @@ func (c *tap) next(tb testing.TB, fits func([]byte) bool) []byte {
 func BenchmarkSendBatch(b *testing.B) {
 	p := newSegment(b).host("a", alpha).mustOpen()
 	for _, size := range []int{1, 16, 255} {
-		b.Run(map[int]string{1: "1", 16: "16", 255: "255"}[size], func(b *testing.B) {
+		b.Run(strconv.Itoa(size), func(b *testing.B) {
 			var messages [][]byte
 			for i := range size {
 				messages = append(messages, message(b, alpha, uint8(i+1)))
@@ -470,19 +477,22 @@ func BenchmarkSendBatch(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*size), "ns/advert")
+			nanoseconds := float64(b.Elapsed().Nanoseconds())
+			adverts := float64(b.N * size)
+			b.ReportMetric(nanoseconds/adverts, "ns/advert")
 		})
 	}
 }
 
 func TestContract(t *testing.T) {
-	for _, family := range []struct {
+	families := []struct {
 		name                 string
 		virtual, real, real2 netip.Addr
 	}{
 		{"IPv4", vip, alpha, beta},
 		{"IPv6", local6, alpha6, beta6},
-	} {
+	}
+	for _, family := range families {
 		t.Run(family.name, func(t *testing.T) {
 			vrrptest.Contract(t, func(t *testing.T) (a, b vrrptest.Endpoint) {
 				s := newSegment(t)

@@ -13,19 +13,21 @@ import (
 // of the master.
 func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 	testenv.Suspension(t)
-	a := newSegment(t).host("a", alpha).direct(config(200, 100*time.Millisecond))
+	h := newSegment(t).host("a", alpha)
+	a := h.direct(config(200, 100*time.Millisecond))
 	a.await(vrrp.Master, vrrp.ReasonMasterDown)
 	began := time.Now()
-	for _, order := range []struct{ file, text string }{
+	orders := []struct{ file, text string }{
 		{"/sys/class/rtc/rtc0/wakealarm", "+4"},
 		{"/sys/power/state", "mem"},
-	} {
+	}
+	for _, order := range orders {
 		if err := os.WriteFile(order.file, []byte(order.text), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 	monotonic := time.Since(began)
-	wall := time.Now().Round(0).Sub(began.Round(0))
+	wall := time.Now().Round(0).Sub(began.Round(0)) // Round(0) removes the monotonic reading
 	if wall-monotonic < time.Second {
 		t.Fatalf("it slept for %v at most", wall-monotonic)
 	}

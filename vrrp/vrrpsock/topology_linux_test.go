@@ -255,6 +255,18 @@ func config(priority uint8, interval time.Duration) vrrp.RouterConfig {
 	}
 }
 
+// vridAt is the offset of the VRID in a message.
+const vridAt = 1
+
+// sendAdvert sends one advert to the multicast group.
+func sendAdvert(tb testing.TB, p vrrp.Port, source netip.Addr, vrid uint8) {
+	tb.Helper()
+	advert := message(tb, source, vrid)
+	if _, err := p.Send(source, [][]byte{advert}); err != nil {
+		tb.Fatal(err)
+	}
+}
+
 // message is an advert of a VRID from a source.
 func message(tb testing.TB, source netip.Addr, vrid uint8) []byte {
 	tb.Helper()
