@@ -55,7 +55,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	t.Run("the source is the first address that is not excluded, or one that the peers list", func(t *testing.T) {
 		a, b := hosts(t)
 		p := open(t, a)
-		if got, err := p.Source(vrrp.SourceRule{Virtual: []netip.Addr{a.Virtual}}); got != a.Real || err != nil {
+		notVirtual := vrrp.SourceRule{Virtual: []netip.Addr{a.Virtual}}
+		if got, err := p.Source(notVirtual); got != a.Real || err != nil {
 			t.Errorf("Source = %v, %v, want %v", got, err, a.Real)
 		}
 		if got, err := p.Source(vrrp.SourceRule{Before: a.Real}); got != a.Real || err != nil {
@@ -130,7 +131,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			got := len(message) == 1
 			want := interest == 0
 			if got != want {
-				t.Errorf("with interest in VRID %d a message of one octet was received: %v, want %v", interest, got, want)
+				t.Errorf("with interest in VRID %d a message of one octet was received: %v, want %v",
+					interest, got, want)
 			}
 		}
 	})

@@ -174,8 +174,11 @@ func TestTapSeesLostPackets(t *testing.T) {
 		w.lan.Tap(func(f vrrptest.Frame) { frames = append(frames, f) })
 		w.lan.SetLoss(func(_, _ string) bool { return true })
 		w.send(1)
-		oneFromA := len(frames) == 1 && frames[0].From == "a" && frames[0].Source == alpha
-		if !oneFromA || string(frames[0].Message) != "\x31\x01\x02" {
+		if len(frames) != 1 {
+			t.Fatalf("frames = %+v, want one", frames)
+		}
+		fromA := frames[0].From == "a" && frames[0].Source == alpha
+		if !fromA || string(frames[0].Message) != "\x31\x01\x02" {
 			t.Errorf("frames = %+v", frames)
 		}
 		w.wantQueued(0)
