@@ -7,6 +7,7 @@ import (
 )
 
 func TestAgentWords(t *testing.T) {
+	const decided, undecided = true, false
 	tests := []struct {
 		said    string
 		outcome Outcome
@@ -15,27 +16,27 @@ func TestAgentWords(t *testing.T) {
 		reason  Reason
 		detail  string
 	}{
-		{"up\n", Pass, Share{}, true, ReasonAnswered, "up"},
-		{"ready", Pass, Share{}, true, ReasonAnswered, "ready"},
-		{"75%\r\n", Pass, Percent(75), false, ReasonAnswered, "75%"},
-		{"0%\n", Pass, Percent(0), false, ReasonAnswered, "0%"},
-		{"UP, 30%\tmaxconn:10\n", Pass, Percent(30), true, ReasonAnswered, ""},
-		{"drain\n", Pass, Percent(0), false, ReasonAnswered, "drain"},
-		{"drain 50%\n", Pass, Percent(0), false, ReasonAnswered, ""},
-		{"maint\n", Fail, Share{}, true, ReasonAgent, "maint"},
-		{"maint 50%\n", Fail, Share{}, true, ReasonAgent, "maint 50%"},
-		{"down # disk full, 99%\n", Fail, Share{}, true, ReasonAgent, "down: disk full, 99%"},
-		{"fail#\n", Fail, Share{}, true, ReasonAgent, "fail"},
-		{"stopped\n", Fail, Share{}, true, ReasonAgent, "stopped"},
-		{"up down\n", Fail, Share{}, true, ReasonAgent, "up down"},
-		{"up\ndown\n", Pass, Share{}, true, ReasonAnswered, "up"},
-		{"100000%\n", Pass, Percent(MaxPercent), false, ReasonAnswered, ""},
-		{"\n", Fail, Share{}, false, ReasonMalformed, `""`},
-		{"# up\n", Fail, Share{}, false, ReasonMalformed, "# up"},
-		{"-5%\n", Fail, Share{}, false, ReasonMalformed, "-5%"},
-		{"9999999999999%\n", Fail, Share{}, false, ReasonMalformed, ""},
-		{"%\n", Fail, Share{}, false, ReasonMalformed, ""},
-		{"HTTP/1.1 400 Bad Request\n", Fail, Share{}, false, ReasonMalformed, "HTTP"},
+		{"up\n", Pass, Share{}, decided, ReasonAnswered, "up"},
+		{"ready", Pass, Share{}, decided, ReasonAnswered, "ready"},
+		{"75%\r\n", Pass, Percent(75), undecided, ReasonAnswered, "75%"},
+		{"0%\n", Pass, Percent(0), undecided, ReasonAnswered, "0%"},
+		{"UP, 30%\tmaxconn:10\n", Pass, Percent(30), decided, ReasonAnswered, ""},
+		{"drain\n", Pass, Percent(0), undecided, ReasonAnswered, "drain"},
+		{"drain 50%\n", Pass, Percent(0), undecided, ReasonAnswered, ""},
+		{"maint\n", Fail, Share{}, decided, ReasonAgent, "maint"},
+		{"maint 50%\n", Fail, Share{}, decided, ReasonAgent, "maint 50%"},
+		{"down # disk full, 99%\n", Fail, Share{}, decided, ReasonAgent, "down: disk full, 99%"},
+		{"fail#\n", Fail, Share{}, decided, ReasonAgent, "fail"},
+		{"stopped\n", Fail, Share{}, decided, ReasonAgent, "stopped"},
+		{"up down\n", Fail, Share{}, decided, ReasonAgent, "up down"},
+		{"up\ndown\n", Pass, Share{}, decided, ReasonAnswered, "up"},
+		{"100000%\n", Pass, Percent(MaxPercent), undecided, ReasonAnswered, ""},
+		{"\n", Fail, Share{}, undecided, ReasonMalformed, `""`},
+		{"# up\n", Fail, Share{}, undecided, ReasonMalformed, "# up"},
+		{"-5%\n", Fail, Share{}, undecided, ReasonMalformed, "-5%"},
+		{"9999999999999%\n", Fail, Share{}, undecided, ReasonMalformed, ""},
+		{"%\n", Fail, Share{}, undecided, ReasonMalformed, ""},
+		{"HTTP/1.1 400 Bad Request\n", Fail, Share{}, undecided, ReasonMalformed, "HTTP"},
 	}
 	for _, test := range tests {
 		got := judgeAgent(test.said)
@@ -45,23 +46,27 @@ func TestAgentWords(t *testing.T) {
 		}
 	}
 	got := judgeAgent("50% s:3\n")
-	if got.Outcome != Pass || !got.Warning || got.Share != Percent(50) || got.Reason != ReasonUnexpected {
-		t.Errorf("with a word that is not understood: %+v, want a pass with a warning", got)
+	want(t, got, Pass, ReasonUnexpected, "")
+	if !got.Warning || got.Share != Percent(50) {
+		t.Errorf("with a word that is not understood: %+v, want 50 percent and a warning", got)
 	}
 }
 
 func TestAgent(t *testing.T) {
-	want(t, probe(t, Agent{}, hostile(t, says("80%\n")), patient), Pass, ReasonAnswered, "80%")
+	wholeLine := hostile(t, says("80%\n"))
+	expect(t, Agent{}, wholeLine, Pass, ReasonAnswered, "80%")
 	closes := func(conn *net.TCPConn) { _, _ = conn.Write([]byte("drain")) }
-	want(t, probe(t, Agent{}, hostile(t, closes), patient), Pass, ReasonAnswered, "drain")
+	expect(t, Agent{}, hostile(t, closes), Pass, ReasonAnswered, "drain")
 	asked := func(conn *net.TCPConn) {
 		heard := make([]byte, 5)
 		if n, _ := conn.Read(heard); string(heard[:n]) == "name\n" {
-			says("maint\n")(conn)
+			reply := says("maint\n")
+			reply(conn)
 		}
 	}
-	want(t, probe(t, Agent{Send: Hex("name\n")}, hostile(t, asked), patient), Fail, ReasonAgent, "maint")
-	want(t, probe(t, Agent{}, hostile(t, says("75%")), short), Fail, ReasonTimeout, "agent's line")
+	expect(t, Agent{Send: Hex("name\n")}, hostile(t, asked), Fail, ReasonAgent, "maint")
+	unfinishedLine := hostile(t, says("75%"))
+	want(t, probe(t, Agent{}, unfinishedLine, short), Fail, ReasonTimeout, "agent's line")
 }
 
 func TestAgentSurvivesHostileServers(t *testing.T) { hostility(t, Agent{}) }
@@ -70,15 +75,17 @@ func TestADecisionCountsAtOnce(t *testing.T) {
 	b := newTable(t, 10)
 	b.assign(target("a"))
 	b.check("a", pass)
-	out := b.check("a", judgeAgent("down"))
-	if len(out) != 1 || out[0].Status != Down || out[0].Reason != ReasonAgent {
-		t.Errorf("after one down of three: %+v, want down", out)
+	got := b.checkReported("a", judgeAgent("down"))
+	if got.Status != Down || got.Reason != ReasonAgent {
+		t.Errorf("after one down of three: %+v, want down", got)
 	}
-	if out := b.check("a", judgeAgent("50%")); len(out) != 1 || out[0].Status != Down || out[0].Rising != 1 {
-		t.Errorf("after a line with only a share: %+v, want still down, after one success of two", out)
+	got = b.checkReported("a", judgeAgent("50%"))
+	if got.Status != Down || got.Rising != 1 {
+		t.Errorf("after a line with only a share: %+v, want still down, after one success of two", got)
 	}
-	if out := b.check("a", judgeAgent("up")); len(out) != 1 || out[0].Status != Up {
-		t.Errorf("after up: %+v, want up", out)
+	got = b.checkReported("a", judgeAgent("up"))
+	if got.Status != Up {
+		t.Errorf("after up: %+v, want up", got)
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // BenchmarkBoard measures the work of the scheduler for one check among 100,000 targets.
 func BenchmarkBoard(b *testing.B) {
 	now := time.Unix(1000, 0)
-	scheduler := newScheduler(now, concurrency, rand.New(rand.NewPCG(1, 1)), checkerCache{}.prepare)
+	random := rand.New(rand.NewPCG(1, 1))
+	scheduler := newScheduler(now, concurrency, random, checkerCache{}.prepare)
 	var targets []Target
 	for i := range 100_000 {
 		targets = append(targets, target(fmt.Sprintf("tcp 192.0.2.1:%d", i)))

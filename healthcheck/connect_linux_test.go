@@ -52,12 +52,13 @@ func judged(t *testing.T, targets ...Target) map[string]Verdict {
 
 func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	link, far := segment(t)
-	if err := netlink.NeighAdd(&netlink.Neigh{
+	silentNeighbour := &netlink.Neigh{
 		LinkIndex:    link.Attrs().Index,
 		State:        netlink.NUD_PERMANENT,
 		IP:           net.IPv4(198, 51, 100, 2),
 		HardwareAddr: far,
-	}); err != nil {
+	}
+	if err := netlink.NeighAdd(silentNeighbour); err != nil {
 		t.Fatal(err)
 	}
 	six, err := net.Listen("tcp6", "[::1]:0")
@@ -76,12 +77,13 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	drops := at("drops", netip.MustParseAddrPort("198.51.100.2:80"))
 	drops.Timeout = time.Second
 	answers := listen(t, discard)
+	mappedToIPv6 := netip.AddrFrom16(answers.Addr().As16())
 	before := goleak.IgnoreCurrent()
 	open := descriptors(t)
 	waiting := timeWait(t, answers, refuses)
 	got := judged(t,
 		at("answers", answers),
-		at("answers too", netip.AddrPortFrom(netip.AddrFrom16(answers.Addr().As16()), answers.Port())),
+		at("answers too", netip.AddrPortFrom(mappedToIPv6, answers.Port())),
 		at("answers by IPv6", six.Addr().(*net.TCPAddr).AddrPort()),
 		at("refuses", refuses),
 		drops,
@@ -97,7 +99,9 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	}
 	for id, want := range tests {
 		v := got[id]
-		if v.Reason != want || (v.Status == Up) != (want == ReasonConnected) {
+		isUp := v.Status == Up
+		wantUp := want == ReasonConnected
+		if v.Reason != want || isUp != wantUp {
 			t.Errorf("%s: %s for %q, want the reason %q", id, v.Status, v.Reason, want)
 		}
 	}

@@ -20,7 +20,12 @@ func TestATargetThatKeepsFallingNeedsMoreSuccesses(t *testing.T) {
 	tests := []struct {
 		after time.Duration
 		want  int
-	}{{time.Minute, 24}, {5 * time.Minute, 6}, {10 * time.Minute, 3}, {24 * time.Hour, 3}}
+	}{
+		{time.Minute, 24},
+		{5 * time.Minute, 6},
+		{10 * time.Minute, 3},
+		{24 * time.Hour, 3},
+	}
 	for _, test := range tests {
 		if got := f.Rise(now.Add(test.after), 3); got != test.want {
 			t.Errorf("%s later: %d successes, want %d", test.after, got, test.want)
@@ -32,7 +37,9 @@ func TestFlapsAreForgottenAndBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(1000, 0)
 		var f Flaps
-		for _, gap := range rapid.SliceOfN(rapid.Int64Range(0, int64(time.Hour)), 0, 50).Draw(t, "gaps") {
+		upToAnHour := rapid.Int64Range(0, int64(time.Hour))
+		gaps := rapid.SliceOfN(upToAnHour, 0, 50).Draw(t, "gaps")
+		for _, gap := range gaps {
 			now = now.Add(time.Duration(gap))
 			before := f.at(now)
 			f = f.Fell(now)

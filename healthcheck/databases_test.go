@@ -23,7 +23,8 @@ func TestRedis(t *testing.T) {
 		{"+PONG", Fail, ReasonClosed, "PING"},
 	}
 	for _, tt := range tests {
-		want(t, probe(t, Redis{}, hostile(t, saysThenCloses(tt.say)), patient), tt.outcome, tt.reason, tt.detail)
+		server := hostile(t, saysThenCloses(tt.say))
+		expect(t, Redis{}, server, tt.outcome, tt.reason, tt.detail)
 	}
 	hostility(t, Redis{})
 }
@@ -31,10 +32,12 @@ func TestRedis(t *testing.T) {
 // turn is one step of a server: the expected request, in hexadecimal, and the response.
 type turn struct{ hear, say string }
 
+// follows plays these turns, and then closes its side of the connection.
 func follows(t *testing.T, parts ...turn) manner {
 	return func(conn *net.TCPConn) {
 		for _, part := range parts {
-			want, err := hex.DecodeString(strings.Join(strings.Fields(part.hear), ""))
+			digits := strings.Join(strings.Fields(part.hear), "")
+			want, err := hex.DecodeString(digits)
 			if err != nil {
 				t.Error(err)
 			}
@@ -46,7 +49,7 @@ func follows(t *testing.T, parts ...turn) manner {
 			_, _ = io.WriteString(conn, part.say)
 		}
 		_ = conn.CloseWrite()
-		until(conn)
+		awaitClose(conn)
 	}
 }
 
@@ -58,6 +61,13 @@ const (
 		"68616c646972 00 00 6d7973716c5f6e61746976655f70617373776f7264 00"
 )
 
+// The answers to a login that make a check pass.
+const (
+	mysqlWelcome        = "\x07\x00\x00\x02\x00\x00\x00\x02\x00\x00\x00"
+	postgresAskPassword = "R\x00\x00\x00\x08\x00\x00\x00\x05"
+)
+
+// A packet begins with its length in 3 bytes, its number, and its kind, such as \xff for an error.
 func TestMySQL(t *testing.T) {
 	denied := "\x2c\x00\x00\x02\xff\x15\x04#28000Access denied for user 'haldir'@'a'"
 	tests := []struct {
@@ -70,38 +80,41 @@ func TestMySQL(t *testing.T) {
 		{
 			name: "welcome",
 			manner: follows(t,
-				turn{"", mysqlGreeting},
-				turn{mysqlResponse, "\x07\x00\x00\x02\x00\x00\x00\x02\x00\x00\x00"},
-				turn{"0100000001", ""},
+				turn{say: mysqlGreeting},
+				turn{hear: mysqlResponse, say: mysqlWelcome},
+				turn{hear: "0100000001"}, // COM_QUIT
 			),
 			outcome: Pass,
 			reason:  ReasonAnswered,
 		},
 		{
 			name:    "user refused",
-			manner:  follows(t, turn{"", mysqlGreeting}, turn{mysqlResponse, denied}),
+			manner:  follows(t, turn{say: mysqlGreeting}, turn{hear: mysqlResponse, say: denied}),
 			outcome: Pass,
 			reason:  ReasonLogin,
 			detail:  "error 1045: Access denied",
 		},
 		{
 			name: "another method",
-			manner: follows(t, turn{"", mysqlGreeting}, turn{mysqlResponse, "\x07\x00\x00\x02\xfeabc\x00de"},
-				turn{"00000003", "\x03\x00\x00\x04\xff\x15\x04"}),
+			manner: follows(t,
+				turn{say: mysqlGreeting},
+				turn{hear: mysqlResponse, say: "\x07\x00\x00\x02\xfeabc\x00de"}, // switch to the method abc
+				turn{hear: "00000003", say: "\x03\x00\x00\x04\xff\x15\x04"},     // an empty password, and error 1045
+			),
 			outcome: Pass,
 			reason:  ReasonLogin,
 			detail:  "1045",
 		},
 		{
 			name:    "too many connections",
-			manner:  follows(t, turn{"", "\x17\x00\x00\x00\xff\x10\x04Too many connections"}),
+			manner:  follows(t, turn{say: "\x17\x00\x00\x00\xff\x10\x04Too many connections"}),
 			outcome: Fail,
 			reason:  ReasonUnexpected,
 			detail:  "error 1040: Too many connections",
 		},
 		{
 			name:    "host blocked",
-			manner:  follows(t, turn{"", "\x07\x00\x00\x00\xff\x69\x04abcd"}),
+			manner:  follows(t, turn{say: "\x07\x00\x00\x00\xff\x69\x04abcd"}),
 			outcome: Pass,
 			reason:  ReasonLogin,
 			detail:  "error 1129",
@@ -161,10 +174,18 @@ func TestMySQL(t *testing.T) {
 	hostility(t, MySQL{})
 }
 
+// A message of the server begins with a letter for its kind, and its length in 4 bytes.
 func TestPostgreSQL(t *testing.T) {
 	const login = "00000015 00030000 75736572 00 68616c646972 00 00"
 	const welcome = "R\x00\x00\x00\x08\x00\x00\x00\x00"
-	fails := func(fields string) string { return "E\x00\x00\x00" + string(rune(4+len(fields))) + fields }
+	const notice = "N\x00\x00\x00\x05\x00"
+	const cancelKey = "K\x00\x00\x00\x0c12345678"
+	const ready = "Z\x00\x00\x00\x05I"
+	// The fields of an error are S for the severity, C for the code and M for the message.
+	fails := func(fields string) string {
+		length := rune(4 + len(fields))
+		return "E\x00\x00\x00" + string(length) + fields
+	}
 	tests := []struct {
 		name    string
 		manner  manner
@@ -174,7 +195,7 @@ func TestPostgreSQL(t *testing.T) {
 	}{
 		{
 			name:    "password wanted",
-			manner:  follows(t, turn{login, "R\x00\x00\x00\x08\x00\x00\x00\x05"}),
+			manner:  follows(t, turn{hear: login, say: postgresAskPassword}),
 			outcome: Pass,
 			reason:  ReasonAnswered,
 			detail:  "password",
@@ -182,15 +203,15 @@ func TestPostgreSQL(t *testing.T) {
 		{
 			name: "welcome, after a notice",
 			manner: follows(t,
-				turn{login, "N\x00\x00\x00\x05\x00" + welcome + "K\x00\x00\x00\x0c12345678Z\x00\x00\x00\x05I"},
-				turn{"5800000004", ""},
+				turn{hear: login, say: notice + welcome + cancelKey + ready},
+				turn{hear: "5800000004"}, // Terminate
 			),
 			outcome: Pass,
 			reason:  ReasonAnswered,
 		},
 		{
 			name:    "full",
-			manner:  follows(t, turn{login, welcome + fails("C53300\x00Mfull\x00\x00")}),
+			manner:  follows(t, turn{hear: login, say: welcome + fails("C53300\x00Mfull\x00\x00")}),
 			outcome: Fail,
 			reason:  ReasonUnexpected,
 			detail:  "error 53300: full",
@@ -203,27 +224,27 @@ func TestPostgreSQL(t *testing.T) {
 		},
 		{
 			name:    "user refused",
-			manner:  follows(t, turn{login, fails("SFATAL\x00C28000\x00Mno role\x00\x00")}),
+			manner:  follows(t, turn{hear: login, say: fails("SFATAL\x00C28000\x00Mno role\x00\x00")}),
 			outcome: Pass,
 			reason:  ReasonLogin,
 			detail:  "error 28000: no role",
 		},
 		{
 			name:    "no database",
-			manner:  follows(t, turn{login, fails("C3D000\x00\x00")}),
+			manner:  follows(t, turn{hear: login, say: fails("C3D000\x00\x00")}),
 			outcome: Pass,
 			reason:  ReasonLogin,
 		},
 		{
 			name:    "starting up",
-			manner:  follows(t, turn{login, fails("SFATAL\x00C57P03\x00Mstarting up\x00\x00")}),
+			manner:  follows(t, turn{hear: login, say: fails("SFATAL\x00C57P03\x00Mstarting up\x00\x00")}),
 			outcome: Fail,
 			reason:  ReasonUnexpected,
 			detail:  "error 57P03: starting up",
 		},
 		{
 			name:    "error without a code",
-			manner:  follows(t, turn{login, fails("Mno\x00\x00")}),
+			manner:  follows(t, turn{hear: login, say: fails("Mno\x00\x00")}),
 			outcome: Fail,
 			reason:  ReasonMalformed,
 			detail:  "without a code",
@@ -243,7 +264,7 @@ func TestPostgreSQL(t *testing.T) {
 		},
 		{
 			name:    "ready at once",
-			manner:  says("Z\x00\x00\x00\x05I"),
+			manner:  says(ready),
 			outcome: Fail,
 			reason:  ReasonMalformed,
 			detail:  "without a login",
@@ -256,7 +277,7 @@ func TestPostgreSQL(t *testing.T) {
 		},
 		{
 			name:    "endless notices",
-			manner:  floods("", "N\x00\x00\x00\x05\x00"),
+			manner:  floods("", notice),
 			outcome: Fail,
 			reason:  ReasonMalformed,
 			detail:  "does not end",

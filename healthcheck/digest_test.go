@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -47,9 +48,13 @@ func TestDigestContainsOnlyUnchangedVerdicts(t *testing.T) {
 	b.digest()
 	b.check("a", pass)
 	b.check("a", pass)
-	got := b.check("a", pass)
-	if d := b.digest(); len(got) != 0 || (!cmp.Equal(d.IDs, []string{"a", "b"}) && !cmp.Equal(d.IDs, []string{"b", "a"})) {
-		t.Errorf("confirmed: %d verdicts and a digest of %v, want none, and each once", len(got), d.IDs)
+	if got := b.check("a", pass); len(got) != 0 {
+		t.Errorf("an unchanged verdict is given out %d times, want never", len(got))
+	}
+	confirmed := b.digest().IDs
+	slices.Sort(confirmed)
+	if !slices.Equal(confirmed, []string{"a", "b"}) {
+		t.Errorf("the digest has %v, want each target once", confirmed)
 	}
 	if d := b.digest(); len(d.IDs) != 0 {
 		t.Errorf("the next digest has %v again", d.IDs)
@@ -57,7 +62,7 @@ func TestDigestContainsOnlyUnchangedVerdicts(t *testing.T) {
 	b.check("a", pass)
 	other := pass
 	other.Detail = "in other words"
-	if got := b.check("a", other); len(got) != 1 || got[0].Detail != other.Detail {
+	if got := b.checkReported("a", other); got.Detail != other.Detail {
 		t.Errorf("another detail: given out %+v, want it", got)
 	}
 	b.check("a", refuse)

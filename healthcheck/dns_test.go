@@ -16,8 +16,12 @@ func zone(t testing.TB, change func(*dnsmessage.Message)) func([]byte) []byte {
 	name := dnsmessage.MustNewName("A.example.")
 	return func(query []byte) []byte {
 		var m dnsmessage.Message
-		if err := m.Unpack(query); err != nil || !m.RecursionDesired || len(m.Questions) != 1 {
-			t.Errorf("the query is %+v, error %v", m, err)
+		if err := m.Unpack(query); err != nil {
+			t.Errorf("unpacking the query: %v", err)
+			return nil
+		}
+		if !m.RecursionDesired || len(m.Questions) != 1 {
+			t.Errorf("the query is %+v, want one question with recursion", m)
 			return nil
 		}
 		m.Response = true
@@ -36,9 +40,11 @@ func zone(t testing.TB, change func(*dnsmessage.Message)) func([]byte) []byte {
 				{Header: header, Body: &dnsmessage.AResource{A: [4]byte{192, 0, 2, 2}}},
 			}
 		case q.Type == dnsmessage.TypeMX:
-			m.Answers = []dnsmessage.Resource{{Header: header, Body: &dnsmessage.MXResource{Pref: 10, MX: name}}}
+			body := &dnsmessage.MXResource{Pref: 10, MX: name}
+			m.Answers = []dnsmessage.Resource{{Header: header, Body: body}}
 		case q.Type == dnsmessage.TypeTXT:
-			m.Answers = []dnsmessage.Resource{{Header: header, Body: &dnsmessage.TXTResource{TXT: []string{"v=", "1"}}}}
+			body := &dnsmessage.TXTResource{TXT: []string{"v=", "1"}}
+			m.Answers = []dnsmessage.Resource{{Header: header, Body: body}}
 		}
 		if change != nil {
 			change(&m)
@@ -63,9 +69,10 @@ func TestDNSAnswers(t *testing.T) {
 		}
 		reply := good(query[2:n])
 		// Send the length separately.
-		_, _ = conn.Write(binary.BigEndian.AppendUint16(nil, uint16(len(reply))))
+		length := binary.BigEndian.AppendUint16(nil, uint16(len(reply)))
+		_, _ = conn.Write(length)
 		_, _ = conn.Write(reply)
-		until(conn)
+		awaitClose(conn)
 	})
 	tests := []struct {
 		name    string
@@ -228,22 +235,23 @@ func TestDNSOverUDPWithHostileServers(t *testing.T) {
 			want(t, got, tt.outcome, tt.reason, tt.detail)
 		})
 	}
-	want(t, probe(t, DNS{}, closedUDP(t), patient), Fail, ReasonRefused, "")
+	expect(t, DNS{}, closedUDP(t), Fail, ReasonRefused, "")
 }
 
 func TestDNSOverTCPWithHostileServers(t *testing.T) {
 	hostility(t, DNS{TCP: true})
 	echo := hostile(t, func(conn *net.TCPConn) { _, _ = io.Copy(conn, conn) })
-	want(t, probe(t, DNS{TCP: true}, echo, patient), Fail, ReasonMalformed, "another question")
+	expect(t, DNS{TCP: true}, echo, Fail, ReasonMalformed, "another question")
 }
 
 func TestDNSRejectsInvalidNames(t *testing.T) {
-	for _, spec := range []DNS{
+	invalid := []DNS{
 		{Name: "a..b"},
 		{Name: strings.Repeat("a", 64)},
 		{Name: strings.Repeat("a.", 150)},
 		{Record: "ANY"},
-	} {
+	}
+	for _, spec := range invalid {
 		if _, err := spec.checker(); err == nil {
 			t.Errorf("%+v is accepted", spec)
 		}
@@ -263,16 +271,19 @@ func FuzzDNS(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(zone(f, nil)(query))
+	respond := zone(f, nil)
+	f.Add(respond(query))
 	f.Add(query)
 	f.Fuzz(func(t *testing.T, message []byte) {
 		code, records, err := parseDNS(message, 1, q)
-		if err != nil && (code != 0 || records != nil) {
+		hasResults := code != 0 || records != nil
+		if err != nil && hasResults {
 			t.Errorf("code %d and records %q with error %v", code, records, err)
 		}
 		if slices.Contains(records, "") {
 			t.Errorf("an empty record among %q", records)
 		}
-		DNS{Expect: []string{"10 a.example."}}.judge(message, 1, q)
+		spec := DNS{Expect: []string{"10 a.example."}}
+		spec.judge(message, 1, q) // must not panic
 	})
 }

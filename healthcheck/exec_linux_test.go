@@ -97,13 +97,14 @@ func TestExec(t *testing.T) {
 			expect(t, tt.spec, address, tt.outcome, tt.reason, tt.detail)
 		})
 	}
-	for text, share := range map[string]Share{
+	shares := map[string]Share{
 		"exit 0":   {},
 		"exit 2":   Percent(0),
 		"exit 77":  Percent(75),
 		"exit 102": Percent(100),
 		"exit 255": Percent(253),
-	} {
+	}
+	for text, share := range shares {
 		spec := sh("echo said; " + text)
 		spec.ExitWeight = true
 		got := probe(t, spec, address, patient)
@@ -114,13 +115,14 @@ func TestExec(t *testing.T) {
 	}
 	weighs := sh("exit 1")
 	weighs.ExitWeight = true
-	want(t, probe(t, weighs, address, patient), Fail, ReasonExit, "exit status 1")
-	for _, spec := range []Exec{
+	expect(t, weighs, address, Fail, ReasonExit, "exit status 1")
+	invalid := []Exec{
 		{},
 		{Command: []string{"true"}},
 		{Command: []string{"/bin/a\x00"}},
 		{Command: []string{"/a"}, User: "a:b"},
-	} {
+	}
+	for _, spec := range invalid {
 		if _, err := spec.checker(); err == nil {
 			t.Errorf("%+v is accepted", spec)
 		}

@@ -33,27 +33,40 @@ func replies(body, status string) http.HandlerFunc {
 	}
 }
 
+// serving is a frame: no compression, a length of 2, and the field status (\x08) with the value SERVING (\x01).
 const serving = "\x00\x00\x00\x00\x02\x08\x01"
 
 func TestGRPCSendsTheRequestOfTheProtocol(t *testing.T) {
+	const head = "HTTP/2.0 POST /grpc.health.v1.Health/Check application/grpc trailers "
 	var got string
 	address := health(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		got = fmt.Sprintf("%s %s %s %s %s %x",
 			r.Proto, r.Method, r.URL.Path, r.Header.Get("Content-Type"), r.Header.Get("Te"), body)
-		replies(serving, "0")(w, r)
+		replies(serving, "0").ServeHTTP(w, r)
 	})
-	want(t, probe(t, GRPC{Service: "abc"}, address, patient), Pass, ReasonAnswered, "SERVING")
-	if want := "HTTP/2.0 POST /grpc.health.v1.Health/Check application/grpc trailers 00000000050a03616263"; got != want {
+	expect(t, GRPC{Service: "abc"}, address, Pass, ReasonAnswered, "SERVING")
+	if want := head + "00000000050a03616263"; got != want {
 		t.Errorf("the server saw %s, want %s", got, want)
 	}
-	want(t, probe(t, GRPC{}, address, patient), Pass, ReasonAnswered, "SERVING")
-	if want := "HTTP/2.0 POST /grpc.health.v1.Health/Check application/grpc trailers 0000000000"; got != want {
+	expect(t, GRPC{}, address, Pass, ReasonAnswered, "SERVING")
+	if want := head + "0000000000"; got != want {
 		t.Errorf("the server saw %s, want %s", got, want)
 	}
 }
 
 func TestGRPCAnswers(t *testing.T) {
+	plainText := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "hello") }
+	errorPage := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(404) }
+	silence := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	flood := func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/grpc")
+		for r.Context().Err() == nil {
+			if _, err := io.WriteString(w, serving); err != nil {
+				return
+			}
+		}
+	}
 	tests := []struct {
 		name    string
 		handler http.HandlerFunc
@@ -70,17 +83,10 @@ func TestGRPCAnswers(t *testing.T) {
 		{"cut short", replies(serving[:6], "0"), ReasonMalformed, "cut short"},
 		{"compressed", replies("\x01\x00\x00\x00\x02\x08\x01", "0"), ReasonMalformed, "compressed"},
 		{"malformed", replies("\x00\x00\x00\x00\x02\x08\xff", "0"), ReasonMalformed, "malformed"},
-		{"not gRPC", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "hello") }, ReasonMalformed, "not gRPC"},
-		{"error page", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(404) }, ReasonStatus, "404"},
-		{"flood", func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Type", "application/grpc")
-			for r.Context().Err() == nil {
-				if _, err := io.WriteString(w, serving); err != nil {
-					return
-				}
-			}
-		}, ReasonTooLong, ""},
-		{"silence", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, ReasonTimeout, "the answer"},
+		{"not gRPC", plainText, ReasonMalformed, "not gRPC"},
+		{"error page", errorPage, ReasonStatus, "404"},
+		{"flood", flood, ReasonTooLong, ""},
+		{"silence", silence, ReasonTimeout, "the answer"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -95,9 +101,9 @@ func TestGRPCSurvivesHostileServers(t *testing.T) {
 }
 
 func TestGRPCOverTLS(t *testing.T) {
-	address, ca := secureWeb(t, true, replies(serving, "0"))
-	want(t, probe(t, GRPCS{TLS: TLS{CA: ca}}, address, patient), Pass, ReasonAnswered, "SERVING")
-	want(t, probe(t, GRPCS{}, address, patient), Fail, ReasonCertificate, "")
+	address, ca := secureWeb(t, withHTTP2, replies(serving, "0"))
+	expect(t, GRPCS{TLS: TLS{CA: ca}}, address, Pass, ReasonAnswered, "SERVING")
+	expect(t, GRPCS{}, address, Fail, ReasonCertificate, "")
 }
 
 func FuzzHealth(f *testing.F) {

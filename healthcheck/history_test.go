@@ -44,7 +44,8 @@ func TestFailuresOutliveSuccesses(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for i := range 5 {
 		h = h.add(now, Up, pass, 0)
-		h = h.add(now, Up, Result{Outcome: Fail, Reason: Reason(fmt.Sprint("failure ", i))}, 0)
+		reason := Reason(fmt.Sprint("failure ", i))
+		h = h.add(now, Up, Result{Outcome: Fail, Reason: reason}, 0)
 	}
 	for range 100_000 {
 		h = h.add(now, Up, pass, 0)
@@ -64,9 +65,14 @@ func TestHistoryIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h history
 		now := time.Unix(1000, 0)
-		for _, kind := range rapid.SliceOfN(rapid.IntRange(0, 9), 0, 200).Draw(t, "kinds") {
+		kinds := rapid.SliceOfN(rapid.IntRange(0, 9), 0, 200).Draw(t, "kinds")
+		for _, kind := range kinds {
 			now = now.Add(time.Second)
-			r := Result{Outcome: Outcome(kind % 3), Reason: Reason(fmt.Sprint(kind)), Warning: kind == 4}
+			r := Result{
+				Outcome: Outcome(kind % 3), // none, Pass or Fail
+				Reason:  Reason(fmt.Sprint(kind)),
+				Warning: kind == 4, // one of the kinds that pass
+			}
 			h = h.add(now, Up, r, 0)
 			if len(h) > historyLimit || h.passes() > passLimit {
 				t.Fatalf("%d records, %d of passes", len(h), h.passes())

@@ -31,13 +31,17 @@ func probe(t testing.TB, spec Spec, address netip.AddrPort, timeout time.Duratio
 	return result
 }
 
-// want compares the outcome, the reason and the start of the detail.
+// want compares the outcome, the reason and a part of the detail.
 func want(t *testing.T, got Result, outcome Outcome, reason Reason, detail string) {
 	t.Helper()
-	if got.Outcome != outcome || got.Reason != reason || !strings.Contains(got.Detail, detail) {
-		t.Errorf("result = %+v, want outcome %d, reason %q, detail with %q", got, outcome, reason, detail)
+	if got.Outcome != outcome || got.Reason != reason {
+		t.Errorf("result = %+v, want outcome %d, reason %q", got, outcome, reason)
 	}
-	if len(got.Detail) > 400 || strings.ContainsFunc(got.Detail, func(r rune) bool { return r < ' ' }) {
+	if !strings.Contains(got.Detail, detail) {
+		t.Errorf("result = %+v, want a detail with %q", got, detail)
+	}
+	isControl := func(r rune) bool { return r < ' ' }
+	if len(got.Detail) > 400 || strings.ContainsFunc(got.Detail, isControl) {
 		t.Errorf("detail is too long or has control characters: %q", got.Detail)
 	}
 }
@@ -48,7 +52,10 @@ func expect(t *testing.T, spec Spec, address netip.AddrPort, outcome Outcome, re
 	t.Helper()
 	timeout := within(reason)
 	got := probe(t, spec, address, timeout)
-	for reason == ReasonTimeout && !strings.Contains(got.Detail, detail) && timeout < patient/4 {
+	for reason == ReasonTimeout && timeout < patient/4 {
+		if strings.Contains(got.Detail, detail) {
+			break
+		}
 		timeout *= 2
 		got = probe(t, spec, address, timeout)
 	}
@@ -58,14 +65,14 @@ func expect(t *testing.T, spec Spec, address netip.AddrPort, outcome Outcome, re
 // A manner is the behaviour of a hostile server on a connection.
 type manner func(conn *net.TCPConn)
 
-// until keeps the connection open until the client closes it.
-func until(conn *net.TCPConn) { _, _ = io.Copy(io.Discard, conn) }
+// awaitClose keeps the connection open until the client closes it.
+func awaitClose(conn *net.TCPConn) { _, _ = io.Copy(io.Discard, conn) }
 
-func silent(conn *net.TCPConn) { until(conn) }
+func silent(conn *net.TCPConn) { awaitClose(conn) }
 
 func halfClosed(conn *net.TCPConn) {
 	_ = conn.CloseWrite()
-	until(conn)
+	awaitClose(conn)
 }
 
 func resets(conn *net.TCPConn) {
@@ -78,7 +85,7 @@ func resets(conn *net.TCPConn) {
 func says(text string) manner {
 	return func(conn *net.TCPConn) {
 		_, _ = io.WriteString(conn, text)
-		until(conn)
+		awaitClose(conn)
 	}
 }
 
@@ -88,7 +95,7 @@ func saysThenCloses(text string) manner {
 		_, _ = conn.Read(make([]byte, 4096))
 		_, _ = io.WriteString(conn, text)
 		_ = conn.CloseWrite()
-		until(conn)
+		awaitClose(conn)
 	}
 }
 
@@ -103,7 +110,7 @@ func drips(text string) manner {
 			}
 			<-ticker.C
 		}
-		until(conn)
+		awaitClose(conn)
 	}
 }
 
@@ -111,7 +118,9 @@ func drips(text string) manner {
 func floods(head, body string) manner {
 	return func(conn *net.TCPConn) {
 		_, err := io.WriteString(conn, head)
-		block := bytes.Repeat([]byte(body), 1+32<<10/len(body))
+		const minBlockSize = 32 << 10
+		copies := minBlockSize/len(body) + 1
+		block := bytes.Repeat([]byte(body), copies)
 		for err == nil {
 			_, err = conn.Write(block)
 		}
@@ -174,7 +183,8 @@ func hostility(t *testing.T, spec Spec) {
 			if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 {
 				t.Errorf("the check took %d bytes of memory", used)
 			}
-			if got.Outcome != Fail || (tt.reason != "" && got.Reason != tt.reason) || got.Reason == ReasonError {
+			wrongReason := tt.reason != "" && got.Reason != tt.reason
+			if got.Outcome != Fail || wrongReason || got.Reason == ReasonError {
 				t.Errorf("result = %+v, want a failure with reason %q", got, tt.reason)
 			}
 		})
@@ -186,7 +196,7 @@ func hostility(t *testing.T, spec Spec) {
 		}
 	})
 	t.Run("refused", func(t *testing.T) {
-		want(t, probe(t, spec, refusing(t), patient), Fail, ReasonRefused, "")
+		expect(t, spec, refusing(t), Fail, ReasonRefused, "")
 	})
 }
 

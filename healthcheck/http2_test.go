@@ -32,10 +32,10 @@ func TestAConnectionThatEndsBeforeTheRequestWasClosedByTheServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if response, err := conn.RoundTrip(request); err == nil {
+	response, err := conn.RoundTrip(request)
+	if err == nil {
 		_ = response.Body.Close()
 		t.Fatal("a response on a connection that has ended")
-	} else {
-		want(t, http2Result(t.Context(), err), Fail, ReasonClosed, "")
 	}
+	want(t, http2Result(t.Context(), err), Fail, ReasonClosed, "")
 }

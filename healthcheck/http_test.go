@@ -42,15 +42,16 @@ func TestHTTPSendsTheConfiguredRequest(t *testing.T) {
 		Body:    "question",
 	}
 	for range 2 { // a checker is used repeatedly
-		want(t, probe(t, spec, address, patient), Pass, ReasonAnswered, "status 200")
+		expect(t, spec, address, Pass, ReasonAnswered, "status 200")
 		want := request{"POST /a%2Fb?c=d HTTP/1.1", "www.example", "v", "haldir", "question"}
 		if got != want {
 			t.Errorf("the server saw %+v, want %+v", got, want)
 		}
 	}
-	want(t, probe(t, HTTP{}, address, patient), Pass, ReasonAnswered, "status 200")
-	if want := (request{"GET / HTTP/1.1", address.String(), "", "haldir", ""}); got != want {
-		t.Errorf("the server saw %+v, want %+v", got, want)
+	expect(t, HTTP{}, address, Pass, ReasonAnswered, "status 200")
+	defaults := request{line: "GET / HTTP/1.1", host: address.String(), agent: "haldir"}
+	if got != defaults {
+		t.Errorf("the server saw %+v, want %+v", got, defaults)
 	}
 }
 
@@ -97,8 +98,11 @@ func TestHTTPExpectations(t *testing.T) {
 			detail:  "status 503",
 		},
 		{
-			name:    "status wanted",
-			spec:    HTTP{Path: "/sick", Expect: HTTPExpect{Status: []StatusRange{status("200"), status("500-599")}}},
+			name: "status wanted",
+			spec: HTTP{
+				Path:   "/sick",
+				Expect: HTTPExpect{Status: []StatusRange{status("200"), status("500-599")}},
+			},
 			outcome: Pass,
 			reason:  ReasonAnswered,
 			detail:  "status 503",
@@ -288,12 +292,13 @@ func TestHTTPSurvivesHostileServers(t *testing.T) {
 
 func TestHTTPFindsTheBodyInTheFirstPartOfAnEndlessOne(t *testing.T) {
 	address := hostile(t, floods("HTTP/1.1 200 OK\r\n\r\nneedle", "hay"))
-	want(t, probe(t, HTTP{Expect: HTTPExpect{Body: "needle"}}, address, patient), Pass, ReasonAnswered, "")
+	expect(t, HTTP{Expect: HTTPExpect{Body: "needle"}}, address, Pass, ReasonAnswered, "")
 }
 
 func TestHTTPIgnoresProxiesOfTheEnvironment(t *testing.T) {
 	t.Setenv("HTTP_PROXY", "http://"+refusing(t).String())
-	want(t, probe(t, HTTP{}, web(t, func(http.ResponseWriter, *http.Request) {}), patient), Pass, ReasonAnswered, "")
+	address := web(t, func(http.ResponseWriter, *http.Request) {})
+	expect(t, HTTP{}, address, Pass, ReasonAnswered, "")
 }
 
 func TestHTTPRefusesOptionsThatCannotWork(t *testing.T) {
@@ -325,6 +330,12 @@ func TestHTTPRefusesOptionsThatCannotWork(t *testing.T) {
 	}
 }
 
+// The values for the parameter http2 of secureWeb.
+const (
+	withHTTP2    = true
+	withoutHTTP2 = false
+)
+
 // secureWeb starts an HTTPS server, and returns its address and a file with its CA certificate.
 func secureWeb(t testing.TB, http2 bool, handler http.HandlerFunc) (netip.AddrPort, string) {
 	t.Helper()
@@ -348,7 +359,7 @@ func authority(t testing.TB, certificate *x509.Certificate) string {
 
 func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 	var proto, name string
-	address, ca := secureWeb(t, true, func(w http.ResponseWriter, r *http.Request) {
+	address, ca := secureWeb(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) {
 		proto = r.Proto
 		name = r.TLS.ServerName
 		fmt.Fprint(w, "well")
@@ -357,23 +368,27 @@ func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 		spec := HTTPS{TLS: TLS{CA: ca}, HTTP2: http2}
 		spec.Host = "example.com" // it is in httptest's certificate
 		spec.Expect.Body = "well"
-		want(t, probe(t, spec, address, patient), Pass, ReasonAnswered, "status 200")
-		if want := map[bool]string{false: "HTTP/1.1", true: "HTTP/2.0"}[http2]; proto != want || name != "example.com" {
+		expect(t, spec, address, Pass, ReasonAnswered, "status 200")
+		want := "HTTP/1.1"
+		if http2 {
+			want = "HTTP/2.0"
+		}
+		if proto != want || name != "example.com" {
 			t.Errorf("the server saw %s for %q, want %s for example.com", proto, name, want)
 		}
 	}
-	plain, plainCA := secureWeb(t, false, func(http.ResponseWriter, *http.Request) {})
-	want(t, probe(t, HTTPS{TLS: TLS{CA: plainCA}, HTTP2: true}, plain, patient), Fail, ReasonTLS, "protocol")
+	plain, plainCA := secureWeb(t, withoutHTTP2, func(http.ResponseWriter, *http.Request) {})
+	expect(t, HTTPS{TLS: TLS{CA: plainCA}, HTTP2: true}, plain, Fail, ReasonTLS, "protocol")
 }
 
 func TestHTTPSMargins(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
-		address, ca := secureWeb(t, true, func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(204) })
+		address, ca := secureWeb(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(204) })
 		ever := Span(100 * 365 * 24 * time.Hour) // httptest's certificate expires in 2084
 		warns := HTTPS{TLS: TLS{CA: ca, ExpiryWarning: ever}, HTTP2: http2}
-		want(t, probe(t, warns, address, patient), Pass, ReasonExpires, "at 2084-")
+		expect(t, warns, address, Pass, ReasonExpires, "at 2084-")
 		fails := HTTPS{TLS: TLS{CA: ca, ExpiryFailure: ever}, HTTP2: http2}
-		want(t, probe(t, fails, address, patient), Fail, ReasonExpires, "at 2084-")
+		expect(t, fails, address, Fail, ReasonExpires, "at 2084-")
 	}
 }
 
@@ -393,18 +408,19 @@ func TestHTTP2SurvivesHostileServers(t *testing.T) {
 		name, head, body string
 		reason           Reason
 	}{
-		{"silence", "", "", ReasonTimeout},
-		{"only settings", settings, "", ReasonTimeout},
-		{"endless settings", settings, settings, ""},
-		{"endless pings", settings, "\x00\x00\x08\x06\x00\x00\x00\x00\x0012345678", ""},
-		{"not HTTP/2", "HTTP/1.1 200 OK\r\n\r\n", "", ""},
-		{"huge frame", "\xff\xff\xff\x00\x00\x00\x00\x00\x01", "x", ""},
-		{"endless header block", settings, "\x00\x00\x04\x09\x00\x00\x00\x00\x01abcd", ""},
+		{name: "silence", reason: ReasonTimeout},
+		{name: "only settings", head: settings, reason: ReasonTimeout},
+		{name: "endless settings", head: settings, body: settings},
+		{name: "endless pings", head: settings, body: "\x00\x00\x08\x06\x00\x00\x00\x00\x0012345678"},
+		{name: "not HTTP/2", head: "HTTP/1.1 200 OK\r\n\r\n"},
+		{name: "huge frame", head: "\xff\xff\xff\x00\x00\x00\x00\x00\x01", body: "x"},
+		{name: "endless header block", head: settings, body: "\x00\x00\x04\x09\x00\x00\x00\x00\x01abcd"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			address := hostile(t, func(conn *net.TCPConn) {
-				secure := tls.Server(conn, &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2"}})
+				config := &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2"}}
+				secure := tls.Server(conn, config)
 				go func() { _, _ = io.Copy(io.Discard, secure) }()
 				_, err := io.WriteString(secure, tt.head)
 				for err == nil && tt.body != "" {
@@ -415,7 +431,8 @@ func TestHTTP2SurvivesHostileServers(t *testing.T) {
 				}
 			})
 			got := probe(t, HTTPS{TLS: TLS{SkipVerify: true}, HTTP2: true}, address, within(tt.reason))
-			if got.Outcome != Fail || (tt.reason != "" && got.Reason != tt.reason) {
+			wrongReason := tt.reason != "" && got.Reason != tt.reason
+			if got.Outcome != Fail || wrongReason {
 				t.Errorf("result = %+v, want a failure with reason %q", got, tt.reason)
 			}
 		})

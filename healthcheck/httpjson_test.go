@@ -44,12 +44,13 @@ func TestJSONExpectations(t *testing.T) {
 			want(t, probe(t, spec, address, patient), test.outcome, test.reason, test.detail)
 		})
 	}
-	for _, bad := range []HTTP{
+	invalid := []HTTP{
 		{Expect: HTTPExpect{JSON: map[string]any{"a..b": "x"}}},
 		{Expect: HTTPExpect{JSON: map[string]any{"": "x"}}},
 		{Expect: HTTPExpect{JSON: map[string]any{"a": nil}}},
 		{Method: "HEAD", Expect: HTTPExpect{JSON: map[string]any{"a": "x"}}},
-	} {
+	}
+	for _, bad := range invalid {
 		if err := Encode(bad).Validate("http"); err == nil {
 			t.Errorf("%+v is accepted", bad)
 		}
@@ -61,10 +62,17 @@ func FuzzJSON(f *testing.F) {
 	f.Add([]byte(`[{"a":null}]`), "0.a")
 	f.Fuzz(func(t *testing.T, body []byte, path string) {
 		r, equal := judgeJSON(body, []string{path}, map[string]any{path: "x"})
-		if equal != (r == Result{}) || (!equal && r.Outcome != Fail) || len(r.Detail) > 600 {
-			t.Errorf("result = %+v (%v)", r, equal)
+		if equal && r != (Result{}) {
+			t.Errorf("result = %+v for an equal field, want none", r)
 		}
-		if equal && !slices.Contains(body, 'x') && !strings.Contains(string(body), `\u`) {
+		if !equal && r.Outcome != Fail {
+			t.Errorf("result = %+v for a different field, want a failure", r)
+		}
+		if len(r.Detail) > 600 {
+			t.Errorf("the detail is too long: %q", r.Detail)
+		}
+		mayHaveX := slices.Contains(body, 'x') || strings.Contains(string(body), `\u`)
+		if equal && !mayHaveX {
 			t.Errorf("%q has no x at %q", body, path)
 		}
 	})

@@ -1,13 +1,14 @@
 package healthcheck
 
 import (
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
 func TestHysteresisChangesAtTheThresholds(t *testing.T) {
-	// Each pair is a check that passes (p) or fails (f), and the status after it.
+	// Each pair is a check that passes (p) or fails (f), and the status after it: up (U), down (D) or unknown (?).
 	tests := []struct {
 		name       string
 		rise, fall int
@@ -27,10 +28,13 @@ func TestHysteresisChangesAtTheThresholds(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var h Hysteresis
-			for i := 0; i < len(tt.story); i += 3 {
-				h = h.Next(tt.story[i] == 'p', tt.rise, tt.fall)
-				if want := letters[tt.story[i+1]]; h.Status != want {
-					t.Fatalf("after %q: status = %s, want %s", tt.story[:i+2], h.Status, want)
+			pairs := strings.Fields(tt.story)
+			for i, pair := range pairs {
+				passed := pair[0] == 'p'
+				want := letters[pair[1]]
+				h = h.Next(passed, tt.rise, tt.fall)
+				if h.Status != want {
+					t.Fatalf("after %q: status = %s, want %s", pairs[:i+1], h.Status, want)
 				}
 			}
 		})
@@ -52,8 +56,9 @@ func TestHysteresisEqualsItsDefinition(t *testing.T) {
 			for j := i; j >= 0 && checks[j] == ok; j-- {
 				streak++
 			}
+			successSuffices := !judged || want == Up || streak >= rise
 			switch {
-			case ok && (!judged || want == Up || streak >= rise):
+			case ok && successSuffices:
 				want, judged = Up, true
 			case !ok && streak >= fall:
 				want, judged = Down, true
@@ -61,10 +66,12 @@ func TestHysteresisEqualsItsDefinition(t *testing.T) {
 			if h.Status != want {
 				t.Fatalf("after %v with rise %d, fall %d: status = %s, want %s", checks[:i+1], rise, fall, h.Status, want)
 			}
-			if h.Rising != 0 && (h.Status != Down || h.Rising >= rise) {
+			mayBeRising := h.Status == Down && h.Rising < rise
+			if h.Rising != 0 && !mayBeRising {
 				t.Fatalf("rising = %d of %d while %s", h.Rising, rise, h.Status)
 			}
-			if h.Falling != 0 && (h.Status == Down || h.Falling >= fall) {
+			mayBeFalling := h.Status != Down && h.Falling < fall
+			if h.Falling != 0 && !mayBeFalling {
 				t.Fatalf("falling = %d of %d while %s", h.Falling, fall, h.Status)
 			}
 		}
@@ -111,7 +118,8 @@ func TestHysteresisStartsFromAnyStatus(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := tt.from.Next(tt.ok, 2, 3); got != tt.want {
+			const rise, fall = 2, 3
+			if got := tt.from.Next(tt.ok, rise, fall); got != tt.want {
 				t.Errorf("Next(%v) = %+v, want %+v", tt.ok, got, tt.want)
 			}
 		})

@@ -57,6 +57,7 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 	})}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
+	const closedPort = 1
 	port := uint16(listener.Addr().(*net.TCPAddr).Port)
 	tests := []struct {
 		kind    string
@@ -65,14 +66,14 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 		leader  bool
 		want    Reason
 	}{
-		{"http", `{"path":"/yes"}`, port, true, ReasonAnswered},
-		{"http", `{"path":"/no"}`, port, true, ReasonNotLeader},
-		{"http", `{"path":"/broken"}`, port, true, ReasonStatus},
-		{"http", `{"path":"/typo"}`, port, true, ReasonStatus},
-		{"http", `{"path":"/yes"}`, port, false, ReasonRefused},
-		{"http", `{"path":"/yes"}`, 1, true, ReasonRefused},
-		{"tcp", "", port, true, ReasonConnected},
-		{"tcp", "", 1, true, ReasonNotLeader},
+		{kind: "http", options: `{"path":"/yes"}`, port: port, leader: true, want: ReasonAnswered},
+		{kind: "http", options: `{"path":"/no"}`, port: port, leader: true, want: ReasonNotLeader},
+		{kind: "http", options: `{"path":"/broken"}`, port: port, leader: true, want: ReasonStatus},
+		{kind: "http", options: `{"path":"/typo"}`, port: port, leader: true, want: ReasonStatus},
+		{kind: "http", options: `{"path":"/yes"}`, port: port, leader: false, want: ReasonRefused},
+		{kind: "http", options: `{"path":"/yes"}`, port: closedPort, leader: true, want: ReasonRefused},
+		{kind: "tcp", port: port, leader: true, want: ReasonConnected},
+		{kind: "tcp", port: closedPort, leader: true, want: ReasonNotLeader},
 	}
 	for _, test := range tests {
 		asked := target("a", func(t *Target) {
@@ -83,11 +84,13 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 			t.Address = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), test.port)
 		})
 		quiet := slog.New(slog.DiscardHandler)
-		testenv.Must(t, Once(t.Context(), []Target{asked}, quiet, func(_ Target, r Result, _ time.Duration) {
-			if r.Reason != test.want || r.Decided != (test.want == ReasonNotLeader) {
+		wantDecided := test.want == ReasonNotLeader
+		verify := func(_ Target, r Result, _ time.Duration) {
+			if r.Reason != test.want || r.Decided != wantDecided {
 				t.Errorf("%+v: %+v", test, r)
 			}
-		}))
+		}
+		testenv.Must(t, Once(t.Context(), []Target{asked}, quiet, verify))
 	}
 }
 
@@ -111,10 +114,11 @@ func TestDifferentReplyOfAReplicaIsNoTimeout(t *testing.T) {
 			t.Timeout = time.Second
 		})
 		quiet := slog.New(slog.DiscardHandler)
-		testenv.Must(t, Once(t.Context(), []Target{asked}, quiet, func(_ Target, r Result, _ time.Duration) {
+		verify := func(_ Target, r Result, _ time.Duration) {
 			if r.Reason != want {
 				t.Errorf("%q: %+v, want %s", request, r, want)
 			}
-		}))
+		}
+		testenv.Must(t, Once(t.Context(), []Target{asked}, quiet, verify))
 	}
 }

@@ -26,17 +26,18 @@ func peers(t *testing.T) []peer {
 	now := time.Now()
 	server, _ := certificate(t, now.Add(-time.Hour), now.Add(time.Hour))
 	plain := web(t, func(http.ResponseWriter, *http.Request) {})
-	secure, ca := secureWeb(t, true, func(http.ResponseWriter, *http.Request) {})
-	grpcSecure, grpcCA := secureWeb(t, true, replies(serving, "0"))
+	secure, ca := secureWeb(t, withHTTP2, func(http.ResponseWriter, *http.Request) {})
+	grpcSecure, grpcCA := secureWeb(t, withHTTP2, replies(serving, "0"))
+	onlyTLS := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})
 	return []peer{
 		{"http", HTTP{}, plain},
 		{"https", HTTPS{TLS: TLS{CA: ca}}, secure},
 		{"https by HTTP/2", HTTPS{TLS: TLS{CA: ca}, HTTP2: true}, secure},
-		{"tls", TLSHandshake{TLS: TLS{SkipVerify: true}}, serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})},
+		{"tls", TLSHandshake{TLS: TLS{SkipVerify: true}}, onlyTLS},
 		{"grpc", GRPC{}, health(t, replies(serving, "0"))},
 		{"grpcs", GRPCS{TLS: TLS{CA: grpcCA}}, grpcSecure},
-		{"mysql", MySQL{}, hostile(t, says(mysqlGreeting+"\x07\x00\x00\x02\x00\x00\x00\x02\x00\x00\x00"))},
-		{"postgresql", PostgreSQL{}, hostile(t, says("R\x00\x00\x00\x08\x00\x00\x00\x05"))},
+		{"mysql", MySQL{}, hostile(t, says(mysqlGreeting+mysqlWelcome))},
+		{"postgresql", PostgreSQL{}, hostile(t, says(postgresAskPassword))},
 		{"smtp", SMTP{}, hostile(t, says("220 mx\r\n250 mx\r\n221 bye\r\n"))},
 		{"redis", Redis{}, hostile(t, saysThenCloses("+PONG\r\n"))},
 		{"tcp", TCP{Expect: Hex("x")}, hostile(t, says("x"))},
@@ -50,7 +51,8 @@ func TestNoCheckerLeavesAnythingBehind(t *testing.T) {
 	all := peers(t)
 	for _, reset := range []bool{true, false} { // without a reset, connections remain in TIME_WAIT
 		for _, p := range all {
-			t.Run(fmt.Sprintf("%s, reset %t", p.name, reset), func(t *testing.T) { leavesNothing(t, p, mute, reset) })
+			name := fmt.Sprintf("%s, reset %t", p.name, reset)
+			t.Run(name, func(t *testing.T) { leavesNothing(t, p, mute, reset) })
 		}
 	}
 }
@@ -65,7 +67,9 @@ func leavesNothing(t *testing.T, p peer, mute netip.AddrPort, reset bool) {
 		defer cancel()
 		return check(ctx, time.Now(), Target{Address: address, Timeout: timeout, Reset: reset})
 	}
-	want(t, once(p.address, 5*time.Second), Pass, once(p.address, 5*time.Second).Reason, "")
+	first := once(p.address, 5*time.Second)
+	second := once(p.address, 5*time.Second)
+	want(t, first, Pass, second.Reason, "")
 	before := goleak.IgnoreCurrent()
 	open := descriptors(t)
 	waiting := timeWait(t, p.address, mute)
@@ -99,9 +103,10 @@ func TestDatagramChecksLeaveNothingBehind(t *testing.T) {
 	quiet := answer(t, mute)
 	before := goleak.IgnoreCurrent()
 	open := descriptors(t)
+	udp := UDP{Send: Hex("x")}
 	for range 20 {
-		want(t, probe(t, UDP{Send: Hex("x")}, echo, patient), Pass, ReasonAnswered, "")
-		want(t, probe(t, UDP{Send: Hex("x")}, quiet, 3*time.Millisecond), Fail, ReasonTimeout, "")
+		expect(t, udp, echo, Pass, ReasonAnswered, "")
+		want(t, probe(t, udp, quiet, 3*time.Millisecond), Fail, ReasonTimeout, "")
 		want(t, probe(t, DNS{}, quiet, 3*time.Millisecond), Fail, ReasonTimeout, "")
 	}
 	goleak.VerifyNone(t, before)

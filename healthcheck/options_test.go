@@ -66,10 +66,15 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 
 func TestTargetsWithEqualOptionsShareAChecker(t *testing.T) {
 	made := checkerCache{}
-	with := func(o Options) func(*Target) { return func(t *Target) { t.Type, t.Options = "http", o } }
-	a := target("a", with(`{"path":"/x"}`))
-	b := target("b", with(`{"path":"/x"}`))
-	c := target("c", with(`{"path":"/y"}`))
+	httpTarget := func(id string, o Options) Target {
+		out := target(id)
+		out.Type = "http"
+		out.Options = o
+		return out
+	}
+	a := httpTarget("a", `{"path":"/x"}`)
+	b := httpTarget("b", `{"path":"/x"}`)
+	c := httpTarget("c", `{"path":"/y"}`)
 	for _, one := range []Target{a, b, c} {
 		if _, err := made.prepare(one); err != nil {
 			t.Fatal(err)
@@ -88,12 +93,15 @@ func TestChangedOptionsKeepStatus(t *testing.T) {
 	b := newTable(t, 10)
 	b.assign(target("a"))
 	b.check("a", pass)
-	b.assign(target("a", func(t *Target) { t.Options = Encode(TCP{Expect: Hex("x")}) }))
+	changed := target("a")
+	changed.Options = Encode(TCP{Expect: Hex("x")})
+	b.assign(changed)
 	e := b.entries["a"]
 	if e.verdict.Status != Up {
 		t.Errorf("status = %s, want up", e.verdict.Status)
 	}
-	got := e.check(t.Context(), time.Now(), Target{Address: hostile(t, says("x"))})
+	server := hostile(t, says("x"))
+	got := e.check(t.Context(), time.Now(), Target{Address: server})
 	want(t, got, Pass, ReasonAnswered, "")
 }
 

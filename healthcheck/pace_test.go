@@ -42,8 +42,8 @@ func TestFirstCheckComesSoon(t *testing.T) {
 		every, bound := c.every, c.bound
 		var latest time.Duration
 		for i := range 1000 {
-			after := firstCheck(now, Target{ID: fmt.Sprint(i), Every: every}, c.count).Sub(now)
-			latest = max(latest, after)
+			first := firstCheck(now, Target{ID: fmt.Sprint(i), Every: every}, c.count)
+			latest = max(latest, first.Sub(now))
 		}
 		if latest >= bound || latest < bound*9/10 {
 			t.Errorf("every %s: the latest of 1000 first checks comes after %s, want just under %s", every, latest, bound)
@@ -54,12 +54,13 @@ func TestFirstCheckComesSoon(t *testing.T) {
 func TestNextCheckIsTheNextSlotPlusJitter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := time.Unix(1000, 0)
-		target := Target{
-			ID:    rapid.String().Draw(t, "id"),
-			Every: time.Duration(rapid.Int64Range(int64(MinEvery), int64(time.Hour)).Draw(t, "every")),
-		}
-		now := base.Add(time.Duration(rapid.Int64Range(0, int64(100*time.Hour)).Draw(t, "elapsed")))
-		random := rand.New(rand.NewPCG(1, rapid.Uint64().Draw(t, "seed")))
+		id := rapid.String().Draw(t, "id")
+		every := rapid.Int64Range(int64(MinEvery), int64(time.Hour)).Draw(t, "every")
+		elapsed := rapid.Int64Range(0, int64(100*time.Hour)).Draw(t, "elapsed")
+		seed := rapid.Uint64().Draw(t, "seed")
+		target := Target{ID: id, Every: time.Duration(every)}
+		now := base.Add(time.Duration(elapsed))
+		random := rand.New(rand.NewPCG(1, seed))
 
 		next := nextCheck(base, now, target.ID, target.Every, random)
 
@@ -67,12 +68,14 @@ func TestNextCheckIsTheNextSlotPlusJitter(t *testing.T) {
 		if wait := next.Sub(now); wait <= 0 || wait > target.Every+jitter {
 			t.Fatalf("waits %s at an interval of %s", wait, target.Every)
 		}
-		off := next.Sub(base.Add(phase(target.ID, target.Every))) % target.Every
+		firstSlot := base.Add(phase(target.ID, target.Every))
+		off := next.Sub(firstSlot) % target.Every
 		if off < 0 || off > jitter {
 			t.Fatalf("is %s off its slot, want 0..%s", off, jitter)
 		}
-		if tick := min(target.Every/40, 25*time.Millisecond); next.Sub(base)%tick != 0 {
-			t.Fatalf("is %s after a tick of %s", next.Sub(base)%tick, tick)
+		tick := min(target.Every/40, 25*time.Millisecond)
+		if sinceTick := next.Sub(base) % tick; sinceTick != 0 {
+			t.Fatalf("is %s after a tick of %s", sinceTick, tick)
 		}
 	})
 }
@@ -125,8 +128,10 @@ func TestIntervalsFollowTheStatus(t *testing.T) {
 // first failed check.
 func TestTimeToVerdictIsBounded(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		timeout := time.Duration(rapid.Int64Range(10, 1000).Draw(rt, "timeout")) * time.Millisecond
-		doubt := timeout + time.Duration(rapid.Int64Range(0, 1000).Draw(rt, "more"))*time.Millisecond
+		timeoutMillis := rapid.Int64Range(10, 1000).Draw(rt, "timeout")
+		moreMillis := rapid.Int64Range(0, 1000).Draw(rt, "more")
+		timeout := time.Duration(timeoutMillis) * time.Millisecond
+		doubt := timeout + time.Duration(moreMillis)*time.Millisecond
 		fall := rapid.IntRange(1, 6).Draw(rt, "fall")
 		b := newTable(t, 10)
 		b.assign(target("a", func(t *Target) {
@@ -150,8 +155,10 @@ func TestTimeToVerdictIsBounded(t *testing.T) {
 			}
 		}
 		bound := time.Duration(fall-1)*doubt + timeout
-		if took := b.now.Sub(begun); b.verdicts()[0].Status != Down || took > bound {
-			rt.Fatalf("%s after %s, want down within %s", b.verdicts()[0].Status, took, bound)
+		took := b.now.Sub(begun)
+		status := b.verdicts()[0].Status
+		if status != Down || took > bound {
+			rt.Fatalf("%s after %s, want down within %s", status, took, bound)
 		}
 	})
 }

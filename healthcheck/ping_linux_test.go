@@ -43,9 +43,16 @@ func TestPing(t *testing.T) {
 	want(t, once("198.51.100.9:1", short), Fail, ReasonTimeout, "no reply")
 }
 
+// The numbers of the protocols.
+const (
+	protocolICMP   = 1
+	protocolICMPv6 = 58
+)
+
 func TestEchoReplies(t *testing.T) {
 	packet := func(kind icmp.Type, data []byte) []byte {
-		b, err := (&icmp.Message{Type: kind, Body: &icmp.Echo{ID: 1, Seq: 2, Data: data}}).Marshal(nil)
+		message := icmp.Message{Type: kind, Body: &icmp.Echo{ID: 1, Seq: 2, Data: data}}
+		b, err := message.Marshal(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,8 +70,9 @@ func TestEchoReplies(t *testing.T) {
 		{"empty", nil, false},
 	}
 	for _, tt := range tests {
-		got, ok := parseEcho(1, tt.in)
-		if ok != tt.ok || (ok && string(got[:]) != string(data)) {
+		got, ok := parseEcho(protocolICMP, tt.in)
+		wrongToken := ok && string(got[:]) != string(data)
+		if ok != tt.ok || wrongToken {
 			t.Errorf("%s: %q, %v", tt.name, got, ok)
 		}
 	}
@@ -73,10 +81,12 @@ func TestEchoReplies(t *testing.T) {
 func FuzzEcho(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x00\x00\x01\x00\x020123456789abcdef"))
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		_, ok := parseEcho(1, packet)
-		if ok && (len(packet) != 24 || packet[0] != 0) {
+		const replyLength, replyType = 24, 0
+		isReply := len(packet) == replyLength && packet[0] == replyType
+		_, ok := parseEcho(protocolICMP, packet)
+		if ok && !isReply {
 			t.Errorf("%x is taken for a reply", packet)
 		}
-		parseEcho(58, packet)
+		parseEcho(protocolICMPv6, packet) // must not panic
 	})
 }

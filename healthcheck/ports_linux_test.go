@@ -32,7 +32,8 @@ func TestLackOfPortsIsInconclusive(t *testing.T) {
 		for _, network := range []string{"tcp", "udp"} {
 			for _, source := range []string{"", "127.0.0.1"} {
 				ctx, cancel := contextFor(t, time.Minute)
-				_, err := connect(ctx, network, Target{Address: netip.MustParseAddrPort("127.0.0.1:53"), Source: source}, nil)
+				to := Target{Address: netip.MustParseAddrPort("127.0.0.1:53"), Source: source}
+				_, err := connect(ctx, network, to, nil)
 				cancel()
 				r := connectResult(err)
 				if r.Outcome != Inconclusive || !strings.Contains(r.Detail, "local port") {

@@ -43,7 +43,7 @@ func TestAgentWordsAsHAProxyReadsThem(t *testing.T) {
 			server := hostile(t, silent)
 			proxy := freePort(t)
 			socket := filepath.Join(t.TempDir(), "stats")
-			serve(t, proxy, "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(`global
+			config := fmt.Sprintf(`global
   stats socket %s mode 600 level admin
 defaults
   timeout connect 1s
@@ -53,7 +53,8 @@ listen web
   mode tcp
   bind %s
   server one %s weight 100 check inter 100ms agent-check agent-addr %s agent-port %d agent-inter 50ms
-`, socket, proxy, server, agent.Addr(), agent.Port())))
+`, socket, proxy, server, agent.Addr(), agent.Port())
+			serve(t, proxy, "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
 			stats := func() map[string]string {
 				conn, err := net.Dial("unix", socket)
 				if err != nil {
@@ -67,7 +68,9 @@ listen web
 				if err != nil {
 					t.Fatal(err)
 				}
-				rows, err := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(bytes.TrimSpace(text), []byte("# ")))).ReadAll()
+				text = bytes.TrimSpace(text)
+				text = bytes.TrimPrefix(text, []byte("# ")) // the line with the names of the columns
+				rows, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -102,7 +105,8 @@ listen web
 			theirs := stats()
 			drains := strings.HasPrefix(theirs["status"], "DRAIN")
 			serves := drains || theirs["status"] == "UP"
-			if serves != (ours.Outcome == Pass) {
+			passes := ours.Outcome == Pass
+			if serves != passes {
 				t.Errorf("%q: HAProxy has the server %s, this checker %+v", line, theirs["status"], ours)
 			}
 			if !serves {

@@ -2,6 +2,7 @@ package healthcheck
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -18,7 +19,8 @@ import (
 // prepare runs a program that prepares or stops a server.
 func prepare(t *testing.T, name string, args ...string) {
 	t.Helper()
-	if out, err := exec.Command(program(t, name), args...).CombinedOutput(); err != nil {
+	cmd := exec.Command(program(t, name), args...)
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", name, err, out)
 	}
 }
@@ -37,11 +39,13 @@ func mariadb(t *testing.T) (address netip.AddrPort, said *journal, query func(st
 		t.Fatal(err)
 	}
 	// These are the steps of mariadb-install-db, which needs the client programs.
-	prepare(t, "sh", "-c", `cd /usr/share/mysql; (printf '%s;\n' "create database mysql" "use mysql" "set @auth_root_socket=NULL"
+	const install = `cd /usr/share/mysql; (printf '%s;\n' "create database mysql" "use mysql" "set @auth_root_socket=NULL"
 		cat mysql_system_tables.sql mysql_system_tables_data.sql mysql_performance_tables.sql) |
-		mariadbd --no-defaults --bootstrap --user=root --datadir="$1"`, "sh", folder)
-	said = serve(t, address, "unshare", "--mount", "--", "sh", "-c", `mount --bind "$0" /etc/hosts && exec mariadbd "$@"`,
-		file(t, "hosts", "127.0.0.1 localhost\n192.0.2.1 lvs1\n"),
+		mariadbd --no-defaults --bootstrap --user=root --datadir="$1"`
+	prepare(t, "sh", "-c", install, "sh", folder)
+	const startWithHosts = `mount --bind "$0" /etc/hosts && exec mariadbd "$@"`
+	hosts := file(t, "hosts", "127.0.0.1 localhost\n192.0.2.1 lvs1\n")
+	said = serve(t, address, "unshare", "--mount", "--", "sh", "-c", startWithHosts, hosts,
 		"--no-defaults", "--user=root", "--datadir="+folder, "--port="+portOf(address), "--socket="+folder+"/socket",
 		"--max-connect-errors=3", "--innodb-buffer-pool-size=8M", "--performance-schema")
 	query = func(text string) string {
@@ -72,14 +76,15 @@ func TestMySQLAgainstMariaDB(t *testing.T) {
 	query("create user haldir@'%' account lock")
 	check(ReasonLogin, "error 4151: Access denied, this account is locked")
 	query("alter user haldir@'%' account unlock")
-	if said := said.after(t, "user 'marker'", func() {
+	logged := said.after(t, "user 'marker'", func() {
 		check(ReasonAnswered, "")
 		for range 10 {
-			want(t, probe(t, TCP{}, address, patient), Pass, ReasonConnected, "")
+			expect(t, TCP{}, address, Pass, ReasonConnected, "")
 		}
-		want(t, probe(t, MySQL{User: "marker"}, address, patient), Pass, ReasonLogin, "error 1045")
-	}); said != "" {
-		t.Errorf("the server logs checks that pass:\n%s", said)
+		expect(t, MySQL{User: "marker"}, address, Pass, ReasonLogin, "error 1045")
+	})
+	if logged != "" {
+		t.Errorf("the server logs checks that pass:\n%s", logged)
 	}
 }
 
@@ -112,17 +117,19 @@ func TestSlowMySQLServerDoesNotBlockThisHost(t *testing.T) {
 		want(t, probe(t, MySQL{}, slow, 100*time.Millisecond), Fail, ReasonTimeout, "the greeting")
 	}
 	deadline := time.After(time.Minute)
-	for query("select count(*) from information_schema.processlist where user != 'root'") != "0" {
+	const countLogins = "select count(*) from information_schema.processlist where user != 'root'"
+	for query(countLogins) != "0" {
 		select {
 		case <-deadline:
 			t.Fatal("the logins never end")
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-	if errors := query("select sum(sum_connect_errors) from performance_schema.host_cache"); errors != "0" {
+	errors := query("select sum(sum_connect_errors) from performance_schema.host_cache")
+	if errors != "0" {
 		t.Errorf("the server counts %s logins that were broken off, want 0", errors)
 	}
-	want(t, probe(t, MySQL{}, address, patient), Pass, ReasonLogin, "error 1045")
+	expect(t, MySQL{}, address, Pass, ReasonLogin, "error 1045")
 }
 
 // With MySQL's connection control, the server refuses the first login at once, and each further one
@@ -136,9 +143,9 @@ func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 		}
 		logins <- true
 		if len(logins) > 1 {
-			until(conn)
+			awaitClose(conn)
 		}
-		_, _ = io.WriteString(conn, "\x03\x00\x00\x02\xff\x15\x04")
+		_, _ = io.WriteString(conn, "\x03\x00\x00\x02\xff\x15\x04") // error 1045
 	})
 	check, err := MySQL{}.checker()
 	if err != nil {
@@ -153,7 +160,9 @@ func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 			detail = "error 1045"
 		}
 		ctx, cancel := contextFor(t, timeout)
-		want(t, check(ctx, now.Add(time.Duration(hours)*time.Hour), Target{Address: address}), Pass, ReasonLogin, detail)
+		at := now.Add(time.Duration(hours) * time.Hour)
+		got := check(ctx, at, Target{Address: address})
+		want(t, got, Pass, ReasonLogin, detail)
 		cancel()
 	}
 	if n := len(logins); n != 3 {
@@ -172,20 +181,26 @@ func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(s
 	address = freePort(t)
 	// PostgreSQL refuses to run as root.
 	as := []string{"--reuid", "postgres", "--regid", "postgres", "--clear-groups", "--"}
-	for _, dir := range []string{filepath.Dir(filepath.Dir(folder)), filepath.Dir(folder)} {
+	parent := filepath.Dir(folder)
+	for _, dir := range []string{filepath.Dir(parent), parent} {
 		if err := os.Chmod(dir, 0o777); err != nil {
 			t.Fatal(err)
 		}
 	}
-	prepare(t, "setpriv", append(as, found[0]+"/initdb", "-D", folder,
-		"--auth=scram-sha-256", "--pwfile=/etc/hostname", "--no-sync")...)
-	access := "local all postgres trust\nhost all trusted all trust\nhost all limited 192.0.2.0/24 trust\nhost all postgres,haldir all scram-sha-256\n"
+	initdb := append(as, found[0]+"/initdb", "-D", folder,
+		"--auth=scram-sha-256", "--pwfile=/etc/hostname", "--no-sync")
+	prepare(t, "setpriv", initdb...)
+	access := "local all postgres trust\n" +
+		"host all trusted all trust\n" +
+		"host all limited 192.0.2.0/24 trust\n" +
+		"host all postgres,haldir all scram-sha-256\n"
 	if err := os.WriteFile(filepath.Join(folder, "pg_hba.conf"), []byte(access), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	said = serve(t, address, "setpriv", append(as, found[0]+"/postgres", "-D", folder,
+	server := append(as, found[0]+"/postgres", "-D", folder,
 		"-h", "127.0.0.1", "-p", portOf(address), "-k", folder,
-		"-c", "fsync=off", "-c", "max_connections=13")...)
+		"-c", "fsync=off", "-c", "max_connections=13")
+	said = serve(t, address, "setpriv", server...)
 	deadline := time.After(testenv.Patience)
 	for {
 		got := probe(t, PostgreSQL{}, address, patient)
@@ -200,7 +215,8 @@ func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(s
 		}
 	}
 	return address, said, func(text string) string {
-		out, err := exec.Command("psql", "-h", folder, "-p", portOf(address), "-U", "postgres", "-Atc", text).CombinedOutput()
+		client := exec.Command("psql", "-h", folder, "-p", portOf(address), "-U", "postgres", "-Atc", text)
+		out, err := client.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", text, err, out)
 		}
@@ -216,7 +232,7 @@ func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
 		want(t, probe(t, spec, address, patient), outcome, reason, detail)
 	}
 	const refusal = "no pg_hba.conf entry"
-	if said := said.after(t, refusal, func() {
+	logged := said.after(t, refusal, func() {
 		for range 10 {
 			check(PostgreSQL{User: "postgres"}, Pass, ReasonAnswered, "the server asks for a password")
 			check(PostgreSQL{}, Pass, ReasonAnswered, "the server asks for a password")
@@ -224,8 +240,9 @@ func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
 			check(TCP{}, Pass, ReasonConnected, "")
 		}
 		check(PostgreSQL{User: "limited"}, Pass, ReasonLogin, "error 28000: "+refusal)
-	}); strings.Contains(said, "\n") {
-		t.Errorf("the server logs checks that pass:\n%s", said)
+	})
+	if strings.Contains(logged, "\n") {
+		t.Errorf("the server logs checks that pass:\n%s", logged)
 	}
 	check(PostgreSQL{User: "trusted"}, Pass, ReasonLogin, `error 3D000: database "trusted" does not exist`)
 	// Use all connections except the three that are reserved for superusers.
@@ -239,7 +256,8 @@ func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
 		if _, err := io.WriteString(conn, startup); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readUntil(conn, contains([]byte("Z\x00\x00\x00\x05I"))); err != nil {
+		readyForQuery := []byte("Z\x00\x00\x00\x05I")
+		if _, err := readUntil(conn, contains(readyForQuery)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -252,8 +270,15 @@ func TestPostgreSQLAgainstPgBouncer(t *testing.T) {
 	address := freePort(t)
 	users := file(t, "users", `"known" ""`+"\n")
 	settings := filepath.Join(filepath.Dir(users), "pgbouncer.ini")
-	text := "[databases]\napp = host=127.0.0.1 port=1\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = " +
-		portOf(address) + "\nunix_socket_dir =\nauth_type = trust\nauth_file = " + users + "\n"
+	text := fmt.Sprintf(`[databases]
+app = host=127.0.0.1 port=1
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = %s
+unix_socket_dir =
+auth_type = trust
+auth_file = %s
+`, portOf(address), users)
 	// PgBouncer refuses to run as root.
 	writeErr := os.WriteFile(settings, []byte(text), 0o644)
 	chmodErr := os.Chmod(filepath.Dir(filepath.Dir(users)), 0o755)

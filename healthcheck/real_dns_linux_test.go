@@ -11,10 +11,10 @@ func TestDNSAgainstUnbound(t *testing.T) {
 	address := unbound(t)
 	for _, tcp := range []bool{false, true} {
 		spec := DNS{Name: "www.haldir.example", Record: "A", Expect: []string{"192.0.2.7"}, TCP: tcp}
-		want(t, probe(t, spec, address, patient), Pass, ReasonAnswered, "")
+		expect(t, spec, address, Pass, ReasonAnswered, "")
 		spec.Expect = []string{"192.0.2.8"}
-		want(t, probe(t, spec, address, patient), Fail, ReasonUnexpected, "192.0.2.7")
-		want(t, probe(t, DNS{Name: "no.haldir.example", TCP: tcp}, address, patient), Fail, ReasonUnexpected, "NXDOMAIN")
+		expect(t, spec, address, Fail, ReasonUnexpected, "192.0.2.7")
+		expect(t, DNS{Name: "no.haldir.example", TCP: tcp}, address, Fail, ReasonUnexpected, "NXDOMAIN")
 	}
 }
 
@@ -23,16 +23,16 @@ func TestDNSRepeatsTruncatedQueryOverTCP(t *testing.T) {
 	address := unbound(t)
 	last := "7" + strings.Repeat("x", 100)
 	present := DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{last}}
-	want(t, probe(t, present, address, patient), Pass, ReasonAnswered, "")
+	expect(t, present, address, Pass, ReasonAnswered, "")
 	absent := DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{"8"}}
-	want(t, probe(t, absent, address, patient), Fail, ReasonUnexpected, "8 is not among")
+	expect(t, absent, address, Fail, ReasonUnexpected, "8 is not among")
 	// If TCP is refused, the truncated answer still counts.
 	udp := answer(t, func(query []byte) [][]byte {
 		query[2] |= 0x82 // a truncated answer
 		return [][]byte{query}
 	})
 	anyText := DNS{Name: "long.haldir.example", Record: "TXT"}
-	want(t, probe(t, anyText, udp, patient), Pass, ReasonAnswered, "the query over TCP failed: connection refused")
+	expect(t, anyText, udp, Pass, ReasonAnswered, "the query over TCP failed: connection refused")
 }
 
 func unbound(t *testing.T) netip.AddrPort {

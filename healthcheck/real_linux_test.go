@@ -51,8 +51,10 @@ func (l *journal) after(t *testing.T, marker string, f func()) string {
 	f()
 	deadline := time.After(20 * time.Second)
 	for {
-		if said, _, found := strings.Cut(l.String()[before:], marker); found {
-			return said[:strings.LastIndexByte(said, '\n')+1]
+		output := l.String()[before:]
+		if said, _, found := strings.Cut(output, marker); found {
+			markerLineStart := strings.LastIndexByte(said, '\n') + 1
+			return said[:markerLineStart]
 		}
 		select {
 		case <-deadline:
@@ -149,7 +151,7 @@ http {
 }
 `, folder, plain, secure))
 	serve(t, secure, "nginx", "-e", "stderr", "-p", folder, "-c", config)
-	expect := func(proto string) HTTP {
+	healthz := func(proto string) HTTP {
 		return HTTP{
 			Host:   "www.example",
 			Path:   "/healthz",
@@ -157,11 +159,11 @@ http {
 		}
 	}
 	trust := TLS{CA: authority(t, ca), ExpiryWarning: Span(time.Hour)}
-	want(t, probe(t, expect("HTTP/1.1"), plain, patient), Pass, ReasonAnswered, "status 200")
-	want(t, probe(t, HTTPS{HTTP: expect("HTTP/1.1"), TLS: trust}, secure, patient), Pass, ReasonAnswered, "status 200")
-	overHTTP2 := HTTPS{HTTP: expect("HTTP/2.0"), TLS: trust, HTTP2: true}
-	want(t, probe(t, overHTTP2, secure, patient), Pass, ReasonAnswered, "status 200")
-	want(t, probe(t, HTTP{}, plain, patient), Fail, ReasonStatus, "status 503")
-	want(t, probe(t, HTTPS{HTTP2: true}, secure, patient), Fail, ReasonCertificate, "")
-	want(t, probe(t, HTTP{}, secure, patient), Fail, ReasonStatus, "status 400")
+	expect(t, healthz("HTTP/1.1"), plain, Pass, ReasonAnswered, "status 200")
+	expect(t, HTTPS{HTTP: healthz("HTTP/1.1"), TLS: trust}, secure, Pass, ReasonAnswered, "status 200")
+	overHTTP2 := HTTPS{HTTP: healthz("HTTP/2.0"), TLS: trust, HTTP2: true}
+	expect(t, overHTTP2, secure, Pass, ReasonAnswered, "status 200")
+	expect(t, HTTP{}, plain, Fail, ReasonStatus, "status 503")
+	expect(t, HTTPS{HTTP2: true}, secure, Fail, ReasonCertificate, "")
+	expect(t, HTTP{}, secure, Fail, ReasonStatus, "status 400")
 }

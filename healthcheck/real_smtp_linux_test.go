@@ -34,7 +34,7 @@ func postfix(t *testing.T, services, settings string) (address netip.AddrPort, c
 		}
 	}
 	prepare(t, "chown", "postfix", data)
-	for name, text := range map[string]string{
+	files := map[string]string{
 		"main.cf": fmt.Sprintf(`compatibility_level = 3.6
 queue_directory = %s
 data_directory = %s
@@ -54,7 +54,8 @@ anvil unix - - n - 1 anvil
 proxymap unix - - n - - proxymap
 postlog unix-dgram n - n - 1 postlogd
 `,
-	} {
+	}
+	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -67,17 +68,21 @@ postlog unix-dgram n - n - 1 postlogd
 
 func TestSMTPAgainstPostfix(t *testing.T) {
 	address, ca := postfix(t, "{address} inet n - n - - smtpd", "")
-	want(t, probe(t, SMTP{}, address, patient), Pass, ReasonAnswered, "")
+	expect(t, SMTP{}, address, Pass, ReasonAnswered, "")
 	trust := TLS{CA: authority(t, ca), SNI: "mail.example", ExpiryWarning: Span(time.Hour)}
-	want(t, probe(t, SMTP{StartTLS: true, TLS: trust}, address, patient), Pass, ReasonAnswered, "")
-	want(t, probe(t, SMTP{StartTLS: true}, address, patient), Fail, ReasonCertificate, "")
+	expect(t, SMTP{StartTLS: true, TLS: trust}, address, Pass, ReasonAnswered, "")
+	expect(t, SMTP{StartTLS: true}, address, Fail, ReasonCertificate, "")
 }
 
 // postscreen delays unknown clients for longer than the timeout of a check. After the first check it
 // knows this client.
 func TestAnMXBehindPostscreenPasses(t *testing.T) {
-	address, _ := postfix(t, "{address} inet n - n - 1 postscreen\nsmtpd pass - - n - - smtpd",
-		"postscreen_access_list =\npostscreen_greet_action = enforce\npostscreen_greet_wait = 8s\n")
+	const services = "{address} inet n - n - 1 postscreen\n" +
+		"smtpd pass - - n - - smtpd"
+	const settings = "postscreen_access_list =\n" +
+		"postscreen_greet_action = enforce\n" +
+		"postscreen_greet_wait = 8s\n"
+	address, _ := postfix(t, services, settings)
 	want(t, probe(t, SMTP{}, address, 5*time.Second), Pass, ReasonAnswered, "delays unknown clients")
 	deadline := time.After(time.Minute)
 	for {

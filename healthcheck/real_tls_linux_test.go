@@ -20,7 +20,7 @@ func TestTLSOfAnOldServer(t *testing.T) {
 	folder := t.TempDir()
 	prepare(t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=old", "-set_serial", "-5",
 		"-keyout", folder+"/key.pem", "-out", folder+"/cert.pem")
-	serve(t, address, "nginx", "-e", "stderr", "-p", folder, "-c", file(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; error_log stderr; pid %[1]s/pid;
+	config := fmt.Sprintf(`daemon off; master_process off; error_log stderr; pid %[1]s/pid;
 events {}
 http {
   access_log off;
@@ -30,8 +30,9 @@ http {
     ssl_protocols TLSv1.2; ssl_ciphers AES128-GCM-SHA256;
   }
 }
-`, folder, address)))
-	want(t, probe(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, address, patient), Pass, ReasonConnected, "")
+`, folder, address)
+	serve(t, address, "nginx", "-e", "stderr", "-p", folder, "-c", file(t, "nginx.conf", config))
+	expect(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, address, Pass, ReasonConnected, "")
 }
 
 // HAProxy logs each connection, and how it ended.
@@ -51,7 +52,9 @@ func TestHAProxyLogsNoErrorOfAGoodCheck(t *testing.T) {
 	}
 	secure := freePort(t)
 	plain := freePort(t)
-	said := serve(t, secure, "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(`global
+	pairFile := file(t, "pair.pem", string(both))
+	backend := hostile(t, silent)
+	config := fmt.Sprintf(`global
   log stdout format raw local0
 defaults
   log global
@@ -70,17 +73,18 @@ frontend plain
   http-request return status 200
 backend nobody
   server one %s
-`, secure, file(t, "pair.pem", string(both)), plain, hostile(t, silent))))
+`, secure, pairFile, plain, backend)
+	said := serve(t, secure, "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
 	text := said.after(t, "/marker", func() {
 		for range 10 {
 			for _, address := range []netip.AddrPort{secure, plain} {
-				want(t, probe(t, TCP{}, address, patient), Pass, ReasonConnected, "")
+				expect(t, TCP{}, address, Pass, ReasonConnected, "")
 			}
-			want(t, probe(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, secure, patient), Pass, ReasonConnected, "")
-			want(t, probe(t, HTTP{}, plain, patient), Pass, ReasonAnswered, "")
+			expect(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, secure, Pass, ReasonConnected, "")
+			expect(t, HTTP{}, plain, Pass, ReasonAnswered, "")
 		}
 		<-time.After(10 * time.Millisecond)
-		want(t, probe(t, HTTP{Path: "/marker"}, plain, patient), Pass, ReasonAnswered, "")
+		expect(t, HTTP{Path: "/marker"}, plain, Pass, ReasonAnswered, "")
 	})
 	t.Log(text)
 	if strings.Contains(text, "SSL handshake failure") || strings.Contains(text, "BADREQ") {

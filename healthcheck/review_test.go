@@ -12,7 +12,8 @@ func TestReviewedFailureChangesNoStatus(t *testing.T) {
 	verdicts := make(chan Verdict, 1)
 	r := NewRunner(func(v Verdict) { verdicts <- v }, slog.New(slog.DiscardHandler))
 	fails := func(context.Context, time.Time, Target) Result { return failure(ReasonTimeout, "") }
-	r.Extend(map[string]func(Options) (Checker, error){"fails": func(Options) (Checker, error) { return fails, nil }})
+	build := func(Options) (Checker, error) { return fails, nil }
+	r.Extend(map[string]func(Options) (Checker, error){"fails": build})
 	r.Review(func(_ time.Time, t Target, failure Result) Result {
 		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: t.ID + " " + string(failure.Reason)}
 	})

@@ -56,6 +56,11 @@ func (h *harness) verdicts() []Verdict {
 	return slices.Clone(h.given)
 }
 
+func (h *harness) lastVerdict() Verdict {
+	all := h.verdicts()
+	return all[len(all)-1]
+}
+
 func (h *harness) await(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -90,7 +95,8 @@ func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 			seconds[s/time.Second]++
 		}
 		// The first round starts at once. The second is spread over the interval.
-		if first < count || first > count+2*count/40 {
+		const earlyOfSecondRound = count / 40 // on average, because firstWithin is 1/40 of the interval
+		if first < count || first > count+2*earlyOfSecondRound {
 			t.Errorf("%d checks start within the first %s, want %d and few more", first, firstWithin, count)
 		}
 		for s := 1; s < 10; s++ {
@@ -179,7 +185,8 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 			others.Add(1)
 			return pass
 		})
-		h.Set([]Target{target("deaf", func(t *Target) { t.Fall = 1 }), target("other")}, nil)
+		deaf := target("deaf", func(t *Target) { t.Fall = 1 })
+		h.Set([]Target{deaf, target("other")}, nil)
 		h.await(firstWithin + time.Second + abandonAfter)
 		var got Verdict
 		for _, v := range h.verdicts() {
@@ -259,11 +266,15 @@ func TestPanickingCheckerDoesNotAffectOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got[0].Status != Unknown || got[0].Reason != ReasonPanic || got[0].Detail != "index out of range" {
-			t.Errorf("bad = %+v, want unknown by panic", got[0])
+		bad, good := got[0], got[1]
+		if bad.Status != Unknown || bad.Reason != ReasonPanic {
+			t.Errorf("bad = %+v, want unknown by panic", bad)
 		}
-		if got[1].Status != Up {
-			t.Errorf("good = %+v, want up", got[1])
+		if bad.Detail != "index out of range" {
+			t.Errorf("detail = %q, want the text of the panic", bad.Detail)
+		}
+		if good.Status != Up {
+			t.Errorf("good = %+v, want up", good)
 		}
 		h.stop()
 		if !strings.Contains(h.log.String(), "runner_test.go") {
@@ -321,11 +332,11 @@ func TestRunnerLogsAWarningOnce(t *testing.T) {
 		h.await(time.Minute)
 		become(Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: "no such file"})
 		become(pass)
-		if last := h.verdicts()[len(h.verdicts())-1]; last.Warning || last.Status != Up {
+		if last := h.lastVerdict(); last.Warning || last.Status != Up {
 			t.Errorf("last verdict = %+v, want up without a warning", last)
 		}
 		become(Result{Outcome: Pass, Reason: ReasonExpires, Detail: "in 8h", Warning: true})
-		last := h.verdicts()[len(h.verdicts())-1]
+		last := h.lastVerdict()
 		if !last.Warning || last.Status != Up {
 			t.Errorf("last verdict = %+v, want up with a warning", last)
 		}

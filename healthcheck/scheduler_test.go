@@ -36,7 +36,9 @@ type table struct {
 
 func newTable(t *testing.T, limit int) *table {
 	now := time.Unix(1000, 0)
-	return &table{scheduler: newScheduler(now, limit, rand.New(rand.NewPCG(1, 1)), checkerCache{}.prepare), t: t, now: now}
+	random := rand.New(rand.NewPCG(1, 1))
+	s := newScheduler(now, limit, random, checkerCache{}.prepare)
+	return &table{scheduler: s, t: t, now: now}
 }
 
 func (b *table) assign(targets ...Target) { b.out = b.set(b.now, targets, nil) }
@@ -67,6 +69,16 @@ func (b *table) check(id string, r Result) []Verdict {
 	}
 	b.t.Fatalf("%s is never checked", id)
 	return nil
+}
+
+// checkReported is like check, for a result that must be reported with exactly one verdict.
+func (b *table) checkReported(id string, r Result) Verdict {
+	b.t.Helper()
+	out := b.check(id, r)
+	if len(out) != 1 {
+		b.t.Fatalf("the result %+v gives out %+v, want one verdict", r, out)
+	}
+	return out[0]
 }
 
 var (
@@ -142,7 +154,7 @@ func TestARefreshComesAtMostOnceASecond(t *testing.T) {
 	// A change is reported without that delay.
 	b.check("a", refuse)
 	b.check("a", refuse)
-	if out := b.check("a", refuse); len(out) != 1 || out[0].Status != Down {
+	if out := b.checkReported("a", refuse); out.Status != Down {
 		t.Errorf("at the third failure %+v is given out, want one verdict, down", out)
 	}
 }
@@ -153,14 +165,15 @@ func TestInconclusiveCheckKeepsStatus(t *testing.T) {
 	b.check("a", pass)
 	b.check("a", refuse)
 	b.check("a", refuse)
-	got := b.check("a", Result{Outcome: Inconclusive, Reason: ReasonResources})
-	if len(got) != 1 || got[0].Status != Up || got[0].Falling != 2 || got[0].Reason != ReasonResources {
+	got := b.checkReported("a", Result{Outcome: Inconclusive, Reason: ReasonResources})
+	if got.Status != Up || got.Falling != 2 || got.Reason != ReasonResources {
 		t.Errorf("verdict = %+v, want up, 2 failures, reason %q", got, ReasonResources)
 	}
-	if got := b.check("a", Result{}); len(got) != 1 || got[0].Status != Up || got[0].Falling != 2 {
+	got = b.checkReported("a", Result{})
+	if got.Status != Up || got.Falling != 2 {
 		t.Errorf("after a result without an outcome: %+v, want up, 2 failures", got)
 	}
-	if got := b.check("a", refuse); len(got) != 1 || got[0].Status != Down {
+	if got := b.checkReported("a", refuse); got.Status != Down {
 		t.Errorf("after the third failure: %+v, want down", got)
 	}
 }
@@ -202,7 +215,7 @@ func TestOnlyChangedAddressResetsStatus(t *testing.T) {
 	if wait := b.timers[0].Due.Sub(b.now); wait > time.Second+time.Second/20 {
 		t.Errorf("the next check comes after %s at an interval of 1s", wait)
 	}
-	if got := b.check("a", refuse); len(got) != 1 || got[0].Status != Down {
+	if got := b.checkReported("a", refuse); got.Status != Down {
 		t.Errorf("second failure of two: %+v, want down", got)
 	}
 
@@ -234,15 +247,19 @@ func TestKnownStatusIsMarkedUntilTheFirstResult(t *testing.T) {
 		t.Errorf("verdicts before any check (-want +got):\n%s", d)
 	}
 	start := b.now
-	got := b.check("a", pass)
-	if len(got) != 1 || got[0].Known || got[0].Status != Up || !got[0].Since.Equal(earlier) || got[0].Falling != 0 {
-		t.Errorf("first result of a: %+v, want up since %s, no longer only known", got, earlier)
+	got := b.checkReported("a", pass)
+	if got.Status != Up || !got.Since.Equal(earlier) {
+		t.Errorf("first result of a: %+v, want up since %s", got, earlier)
+	}
+	if got.Known || got.Falling != 0 {
+		t.Errorf("first result of a: %+v, want it confirmed, without failures", got)
 	}
 	if b.now.Sub(start) > firstWithin {
 		t.Errorf("a was checked after %s", b.now.Sub(start))
 	}
 	// Known verdicts apply only to new targets.
-	b.set(b.now, []Target{target("a"), target("b"), target("c")}, map[string]Verdict{"a": {ID: "a", Status: Down}})
+	outdated := map[string]Verdict{"a": {ID: "a", Status: Down}}
+	b.set(b.now, []Target{target("a"), target("b"), target("c")}, outdated)
 	if got := b.verdicts()[0].Status; got != Up {
 		t.Errorf("a known status overrides a fresh one: %s", got)
 	}
@@ -252,10 +269,10 @@ func TestAKnownStatusIsConfirmedAtOnce(t *testing.T) {
 	b := newTable(t, 10)
 	quick := target("a", func(t *Target) { t.Every = 100 * time.Millisecond })
 	b.set(b.now, []Target{quick}, map[string]Verdict{"a": {Status: Up}})
-	if got := b.check("a", Result{Outcome: Inconclusive}); len(got) != 1 || !got[0].Known {
+	if got := b.checkReported("a", Result{Outcome: Inconclusive}); !got.Known {
 		t.Errorf("after an inconclusive check: %+v, want it only known", got)
 	}
-	if got := b.check("a", pass); len(got) != 1 || got[0].Known {
+	if got := b.checkReported("a", pass); got.Known {
 		t.Errorf("after a pass within the same second: %+v, want it confirmed", got)
 	}
 }
@@ -289,7 +306,9 @@ func TestAShorterIntervalCountsAtOnce(t *testing.T) {
 
 func TestTheFirstOfTwoTargetsWithOneIDCounts(t *testing.T) {
 	b := newTable(t, 10)
-	b.assign(target("a"), target("a", func(t *Target) { t.Address = netip.MustParseAddrPort("192.0.2.2:80") }))
+	second := target("a")
+	second.Address = netip.MustParseAddrPort("192.0.2.2:80")
+	b.assign(target("a"), second)
 	if start := b.step(); len(start) != 1 || start[0].target != target("a") {
 		t.Errorf("%d checks start, want one of the first target", len(start))
 	}
@@ -339,8 +358,11 @@ func TestLateLocalCheckKeepsStatus(t *testing.T) {
 	for _, detail := range []string{"the check did not return in time", "the previous check has not returned yet"} {
 		b.step()
 		got := b.verdicts()[0]
-		if got.Status != Up || got.Falling != 0 || got.Reason != ReasonCannot || got.Detail != detail {
-			t.Errorf("verdict = %+v, want up, and the detail %q", got, detail)
+		if got.Status != Up || got.Falling != 0 {
+			t.Errorf("verdict = %+v, want up, without failures", got)
+		}
+		if got.Reason != ReasonCannot || got.Detail != detail {
+			t.Errorf("verdict = %+v, want the reason %q and the detail %q", got, ReasonCannot, detail)
 		}
 	}
 }
@@ -359,7 +381,10 @@ func TestStuckCheckFailsAndIsNotRepeated(t *testing.T) {
 	if took := b.now.Sub(begun); took != time.Second+abandonAfter {
 		t.Errorf("abandoned after %s, want %s", took, time.Second+abandonAfter)
 	}
-	if len(b.out) != 1 || b.out[0].Reason != ReasonTimeout || b.out[0].Falling != 1 {
+	if len(b.out) != 1 {
+		t.Fatalf("verdicts = %+v, want one", b.out)
+	}
+	if b.out[0].Reason != ReasonTimeout || b.out[0].Falling != 1 {
 		t.Errorf("verdict = %+v, want one failure by timeout", b.out)
 	}
 	if b.heavy.running != 0 {
@@ -466,7 +491,8 @@ func TestLightChecksEndAtTheirTimeout(t *testing.T) {
 	}
 	var first *entry
 	for _, e := range start {
-		if e.light && (first == nil || e.begun.Before(first.begun)) {
+		earliest := first == nil || e.begun.Before(first.begun)
+		if e.light && earliest {
 			first = e
 		}
 	}

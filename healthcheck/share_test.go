@@ -50,7 +50,7 @@ func TestShareIsKeptOverAFailureAndGivenOutAtOnce(t *testing.T) {
 	if got := b.verdicts()[0]; got.Share != Percent(75) || got.Status != Up {
 		t.Errorf("after one failure of three: %+v, want up with 75 percent still", got)
 	}
-	if got := b.check("a", pass); len(got) != 1 || got[0].Share.Asked {
+	if got := b.checkReported("a", pass); got.Share.Asked {
 		t.Errorf("given out: %+v, want no share", got)
 	}
 }

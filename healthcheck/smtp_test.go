@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"io"
+	"maps"
 	"net"
 	"strings"
 	"testing"
@@ -23,8 +24,9 @@ func mail(t *testing.T, banner string, replies map[string]string, config *tls.Co
 			if err != nil {
 				return
 			}
-			heard = append(heard, strings.TrimRight(line, "\r\n"))
-			word, _, _ := strings.Cut(heard[len(heard)-1], " ")
+			line = strings.TrimRight(line, "\r\n")
+			heard = append(heard, line)
+			word, _, _ := strings.Cut(line, " ")
 			_, _ = io.WriteString(conn, replies[word])
 			if word == "QUIT" {
 				return
@@ -45,12 +47,8 @@ func TestSMTP(t *testing.T) {
 		"QUIT":     "221 bye\r\n",
 	}
 	with := func(word, reply string) map[string]string {
-		m := map[string]string{word: reply}
-		for k, v := range good {
-			if k != word {
-				m[k] = v
-			}
-		}
+		m := maps.Clone(good)
+		m[word] = reply
 		return m
 	}
 	now := time.Now()
@@ -191,7 +189,8 @@ func TestSMTP(t *testing.T) {
 				defer close(ended)
 				m(conn)
 			})
-			want(t, probe(t, tt.spec, address, within(tt.reason)), tt.outcome, tt.reason, tt.detail)
+			result := probe(t, tt.spec, address, within(tt.reason))
+			want(t, result, tt.outcome, tt.reason, tt.detail)
 			<-ended
 			if got := strings.Join(*heard, ","); tt.heard != "" && got != tt.heard {
 				t.Errorf("the server heard %s, want %s", got, tt.heard)
@@ -199,8 +198,13 @@ func TestSMTP(t *testing.T) {
 		})
 	}
 	hostility(t, SMTP{})
-	want(t, probe(t, SMTP{}, hostile(t, floods("", "220-a\r\n")), patient), Fail, ReasonTooLong, "longer than")
-	for _, spec := range []SMTP{{Helo: "a b"}, {TLS: TLS{SNI: "a"}}} {
+	endlessBanner := hostile(t, floods("", "220-a\r\n"))
+	expect(t, SMTP{}, endlessBanner, Fail, ReasonTooLong, "longer than")
+	invalid := []SMTP{
+		{Helo: "a b"},
+		{TLS: TLS{SNI: "a"}},
+	}
+	for _, spec := range invalid {
 		if _, err := spec.checker(); err == nil {
 			t.Errorf("%+v is accepted", spec)
 		}

@@ -14,7 +14,7 @@ func TestChecksComeFromTheirSource(t *testing.T) {
 	server := listen(t, func(conn *net.TCPConn) {
 		from <- conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr()
 		_, _ = conn.Write([]byte("+PONG\r\n"))
-		until(conn)
+		awaitClose(conn)
 		_ = conn.Close()
 	})
 	check := func(kind, source string) Result {
@@ -37,7 +37,12 @@ func TestChecksComeFromTheirSource(t *testing.T) {
 		defer cancel()
 		return check(ctx, time.Now(), target)
 	}
-	for source, want := range map[string]string{"": "127.0.0.1", "192.0.2.1": "192.0.2.1", "lo": "127.0.0.1"} {
+	seenBySource := map[string]string{
+		"":          "127.0.0.1",
+		"192.0.2.1": "192.0.2.1",
+		"lo":        "127.0.0.1",
+	}
+	for source, want := range seenBySource {
 		if r := check("redis", source); r.Outcome != Pass {
 			t.Errorf("from %q: %+v", source, r)
 		} else if got := <-from; got.String() != want {

@@ -3,7 +3,6 @@ package healthcheck
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -35,9 +34,8 @@ func segment(t *testing.T) (link netlink.Link, far net.HardwareAddr) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(testenv.SetUp("near", "198.51.100.1/24"), testenv.SetUp("far")); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, testenv.SetUp("near", "198.51.100.1/24"))
+	testenv.Must(t, testenv.SetUp("far"))
 	return pair, peer.Attrs().HardwareAddr
 }
 
@@ -112,8 +110,9 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 		_, _ = conn.Read(make([]byte, 1))
 		_ = conn.Close()
 	})
-	checkOnce(t, address, testenv.Patience)          // opens the descriptors that the runtime keeps
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // garbage collection would close leaked descriptors
+	checkOnce(t, address, testenv.Patience) // opens the descriptors that the runtime keeps
+	gcPercent := debug.SetGCPercent(-1)     // garbage collection would close leaked descriptors
+	defer debug.SetGCPercent(gcPercent)
 	open := descriptors(t)
 	waiting := timeWait(t, address)
 	for range 300 {
@@ -149,11 +148,13 @@ func timeWait(t *testing.T, servers ...netip.AddrPort) (count int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	const stateTimeWait = "06"
 	for line := range bytes.Lines(table) {
 		fields := strings.Fields(string(line))
-		_, port, _ := strings.Cut(fields[2], ":")
+		remote, state := fields[2], fields[3]
+		_, port, _ := strings.Cut(remote, ":")
 		hasPort := func(s netip.AddrPort) bool { return port == fmt.Sprintf("%04X", s.Port()) }
-		if fields[3] == "06" && slices.ContainsFunc(servers, hasPort) {
+		if state == stateTimeWait && slices.ContainsFunc(servers, hasPort) {
 			count++
 		}
 	}

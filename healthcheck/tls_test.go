@@ -53,8 +53,9 @@ func certificate(t testing.TB, from, to time.Time, names ...string) (tls.Certifi
 // serveTLS starts a server that only completes TLS handshakes.
 func serveTLS(t testing.TB, config *tls.Config) netip.AddrPort {
 	return hostile(t, func(conn *net.TCPConn) {
-		if secure := tls.Server(conn, config); secure.Handshake() == nil {
-			until(conn)
+		secure := tls.Server(conn, config)
+		if err := secure.Handshake(); err == nil {
+			awaitClose(conn)
 		}
 	})
 }
@@ -215,9 +216,11 @@ func TestTLSCertificates(t *testing.T) {
 // own address.
 func TestTLSThroughTheVirtualAddress(t *testing.T) {
 	now := time.Now()
-	for names, outcome := range map[string]Outcome{"127.0.0.1": Pass, "192.0.2.11": Pass, "192.0.2.12": Fail} {
+	tests := map[string]Outcome{"127.0.0.1": Pass, "192.0.2.11": Pass, "192.0.2.12": Fail}
+	for names, outcome := range tests {
 		server, ca := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), names)
-		check, err := TLSHandshake{TLS: TLS{CA: authority(t, ca)}}.checker()
+		trust := TLS{CA: authority(t, ca)}
+		check, err := TLSHandshake{TLS: trust}.checker()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -299,7 +302,7 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 	for range 2 { // the second attempt must fail too
 		want(t, once(), Inconclusive, ReasonCannot, "with key")
 	}
-	want(t, probe(t, TLSHandshake{TLS: TLS{CA: pair.CA}}, address, patient), Fail, ReasonTLS, "the server")
+	expect(t, TLSHandshake{TLS: TLS{CA: pair.CA}}, address, Fail, ReasonTLS, "the server")
 
 	both := filepath.Join(folder, "both.pem")
 	writePair(t, folder, own)
@@ -314,8 +317,13 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 	if err := os.WriteFile(both, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want(t, probe(t, TLSHandshake{TLS: TLS{CA: pair.CA, Certificate: both}}, address, patient), Pass, ReasonConnected, "")
-	for _, bad := range []TLS{{Key: "/k"}, {Certificate: "c"}, {Certificate: "/c", Key: "k"}} {
+	expect(t, TLSHandshake{TLS: TLS{CA: pair.CA, Certificate: both}}, address, Pass, ReasonConnected, "")
+	invalid := []TLS{
+		{Key: "/k"},
+		{Certificate: "c"},
+		{Certificate: "/c", Key: "k"},
+	}
+	for _, bad := range invalid {
 		if err := Encode(TLSHandshake{TLS: bad}).Validate("tls"); err == nil {
 			t.Errorf("%+v is accepted", bad)
 		}
@@ -326,81 +334,81 @@ func TestHTTPSReportsMissingClientCertificate(t *testing.T) {
 	now := time.Now()
 	server, _ := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), "127.0.0.1")
 	address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}, ClientAuth: tls.RequireAnyClientCert})
-	want(t, probe(t, HTTPS{TLS: TLS{SkipVerify: true}}, address, patient), Fail, ReasonTLS, "certificate required")
+	expect(t, HTTPS{TLS: TLS{SkipVerify: true}}, address, Fail, ReasonTLS, "certificate required")
 }
 
 func TestTLSVersionsAndProtocols(t *testing.T) {
 	now := time.Now()
 	server, _ := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), "127.0.0.1")
 	tests := []struct {
-		name   string
-		server *tls.Config
-		spec   TLSHandshake
-		ok     bool
-		reason Reason
-		detail string
+		name    string
+		server  *tls.Config
+		spec    TLSHandshake
+		outcome Outcome
+		reason  Reason
+		detail  string
 	}{
 		{
-			name:   "old server",
-			server: &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11},
-			spec:   TLSHandshake{},
-			ok:     false,
-			reason: ReasonTLS,
-			detail: "version",
+			name:    "old server",
+			server:  &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11},
+			spec:    TLSHandshake{},
+			outcome: Fail,
+			reason:  ReasonTLS,
+			detail:  "version",
 		},
 		{
-			name:   "old server is good enough",
-			server: &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10},
-			spec:   TLSHandshake{TLS: TLS{MinVersion: "1.0"}},
-			ok:     true,
-			reason: ReasonConnected,
+			name:    "old server is good enough",
+			server:  &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10},
+			spec:    TLSHandshake{TLS: TLS{MinVersion: "1.0"}},
+			outcome: Pass,
+			reason:  ReasonConnected,
 		},
 		{
-			name:   "1.1 wanted, 1.0 there",
-			server: &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10},
-			spec:   TLSHandshake{TLS: TLS{MinVersion: "1.1"}},
-			ok:     false,
-			reason: ReasonTLS,
-			detail: "version",
+			name:    "1.1 wanted, 1.0 there",
+			server:  &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10},
+			spec:    TLSHandshake{TLS: TLS{MinVersion: "1.1"}},
+			outcome: Fail,
+			reason:  ReasonTLS,
+			detail:  "version",
 		},
 		{
-			name:   "1.3 wanted, 1.2 there",
-			server: &tls.Config{MaxVersion: tls.VersionTLS12},
-			spec:   TLSHandshake{TLS: TLS{MinVersion: "1.3"}},
-			ok:     false,
-			reason: ReasonTLS,
-			detail: "version",
+			name:    "1.3 wanted, 1.2 there",
+			server:  &tls.Config{MaxVersion: tls.VersionTLS12},
+			spec:    TLSHandshake{TLS: TLS{MinVersion: "1.3"}},
+			outcome: Fail,
+			reason:  ReasonTLS,
+			detail:  "version",
 		},
 		{
-			name:   "protocol",
-			server: &tls.Config{NextProtos: []string{"h2"}},
-			spec:   TLSHandshake{ALPN: []string{"imap", "h2"}},
-			ok:     true,
-			reason: ReasonConnected,
+			name:    "protocol",
+			server:  &tls.Config{NextProtos: []string{"h2"}},
+			spec:    TLSHandshake{ALPN: []string{"imap", "h2"}},
+			outcome: Pass,
+			reason:  ReasonConnected,
 		},
 		{
-			name:   "no common protocol",
-			server: &tls.Config{NextProtos: []string{"h2"}},
-			spec:   TLSHandshake{ALPN: []string{"imap"}},
-			ok:     false,
-			reason: ReasonTLS,
-			detail: "no application protocol",
+			name:    "no common protocol",
+			server:  &tls.Config{NextProtos: []string{"h2"}},
+			spec:    TLSHandshake{ALPN: []string{"imap"}},
+			outcome: Fail,
+			reason:  ReasonTLS,
+			detail:  "no application protocol",
 		},
 		{
-			name:   "no protocol at all",
-			server: &tls.Config{},
-			spec:   TLSHandshake{ALPN: []string{"imap"}},
-			ok:     false,
-			reason: ReasonUnexpected,
-			detail: "no application protocol",
+			name:    "no protocol at all",
+			server:  &tls.Config{},
+			spec:    TLSHandshake{ALPN: []string{"imap"}},
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "no application protocol",
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.server.Certificates = []tls.Certificate{server}
 			tt.spec.SkipVerify = true
-			outcome := map[bool]Outcome{true: Pass, false: Fail}[tt.ok]
-			want(t, probe(t, tt.spec, serveTLS(t, tt.server), patient), outcome, tt.reason, tt.detail)
+			address := serveTLS(t, tt.server)
+			expect(t, tt.spec, address, tt.outcome, tt.reason, tt.detail)
 		})
 	}
 }
@@ -408,9 +416,9 @@ func TestTLSVersionsAndProtocols(t *testing.T) {
 func TestTLSSurvivesHostileServers(t *testing.T) {
 	hostility(t, TLSHandshake{})
 	mailServer := hostile(t, saysThenCloses("220 mail.example ESMTP\r\n"))
-	want(t, probe(t, TLSHandshake{}, mailServer, patient), Fail, ReasonMalformed, "not TLS")
+	expect(t, TLSHandshake{}, mailServer, Fail, ReasonMalformed, "not TLS")
 	endlessHello := hostile(t, floods("\x16\x03\x03\x40\x00\x02\xff\xff\xff", "x"))
-	want(t, probe(t, TLSHandshake{}, endlessHello, patient), Fail, ReasonTLS, "")
+	expect(t, TLSHandshake{}, endlessHello, Fail, ReasonTLS, "")
 }
 
 // writePair writes cert.pem and key.pem into folder.
@@ -420,10 +428,11 @@ func writePair(t *testing.T, folder string, pair tls.Certificate) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, block := range map[string]*pem.Block{
+	blocks := map[string]*pem.Block{
 		"cert.pem": {Type: "CERTIFICATE", Bytes: pair.Certificate[0]},
 		"key.pem":  {Type: "PRIVATE KEY", Bytes: key},
-	} {
+	}
+	for name, block := range blocks {
 		if err := os.WriteFile(filepath.Join(folder, name), pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}

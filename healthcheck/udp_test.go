@@ -50,7 +50,10 @@ func closedUDP(t *testing.T) netip.AddrPort {
 }
 
 func TestUDP(t *testing.T) {
-	echo := answer(t, func(b []byte) [][]byte { return [][]byte{append([]byte("re: "), b...)} })
+	echo := answer(t, func(b []byte) [][]byte {
+		reply := append([]byte("re: "), b...)
+		return [][]byte{reply}
+	})
 	quiet := answer(t, mute)
 	huge := answer(t, func([]byte) [][]byte { return [][]byte{make([]byte, 60000)} })
 	hello := UDP{Send: Hex("hello"), Expect: Hex("re: hello")}

@@ -40,7 +40,8 @@ func TestServerWithoutTheVirtualAddressIsNamed(t *testing.T) {
 	answers := listen(t, discard)
 	quiet := hostile(t, silent)
 	want(t, through(t, "tcp", answers, answers, patient), Pass, ReasonConnected, "")
-	want(t, through(t, "tcp", refusing(t), refusing(t), patient), Fail, ReasonRefused, "")
+	bothRefuse := through(t, "tcp", refusing(t), refusing(t), patient)
+	want(t, bothRefuse, Fail, ReasonRefused, "")
 	want(t, through(t, "redis", quiet, quiet, short), Fail, ReasonTimeout, "")
 	// A wrong answer proves that the server was reached.
 	loading := hostile(t, says("-LOADING\r\n"))
