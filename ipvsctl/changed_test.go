@@ -17,7 +17,7 @@ func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 		a := drawTable(t, "a").Canonical()
 		b := drawTable(t, "b").Canonical()
 		fake := load(t, a)
-		fake.Reads()
+		fake.Reads() // resets the count
 		keys := ipvsctl.Changed(a, b)
 		if !slices.IsSortedFunc(keys, ipvsctl.ServiceKey.Compare) {
 			t.Fatalf("keys %v are not sorted", keys)

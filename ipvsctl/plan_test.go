@@ -28,6 +28,8 @@ func TestPlan(t *testing.T) {
 	heavy.Weight = 5
 	a := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "rr", Dests: []ipvsctl.Dest{d1}}
 	b := ipvsctl.Service{Key: tcp("192.0.2.2:80"), Scheduler: "rr", Dests: []ipvsctl.Dest{d1}}
+	sameKeyAsA := a
+	sameKeyAsA.Scheduler = "sh"
 	change := func(s ipvsctl.Service, fn func(*ipvsctl.Service)) ipvsctl.Table {
 		fn(&s)
 		return ipvsctl.Table{s}
@@ -169,14 +171,15 @@ func TestPlan(t *testing.T) {
 			want:    nil,
 		},
 		"the first of two entries with one key counts": {
-			desired: ipvsctl.Table{a, change(a, func(s *ipvsctl.Service) { s.Scheduler = "sh" })[0]},
+			desired: ipvsctl.Table{a, sameKeyAsA},
 			actual:  liveOf(ipvsctl.Table{a}),
 			want:    nil,
 		},
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(c.want, texts(ipvsctl.Plan(c.desired, c.actual, c.owned))); diff != "" {
+			ops := ipvsctl.Plan(c.desired, c.actual, c.owned)
+			if diff := cmp.Diff(c.want, texts(ops)); diff != "" {
 				t.Errorf("unexpected plan (-want +got):\n%s", diff)
 			}
 		})
@@ -188,7 +191,8 @@ func TestPlanOverwritesWhatServiceCannotExpress(t *testing.T) {
 	live := liveOf(table)
 	live[0].Irregular = "persistence netmask 0.255.255.255"
 	want := []string{"updating service tcp 10.0.0.1:80"}
-	if diff := cmp.Diff(want, texts(ipvsctl.Plan(table, live, nil))); diff != "" {
+	ops := ipvsctl.Plan(table, live, nil)
+	if diff := cmp.Diff(want, texts(ops)); diff != "" {
 		t.Errorf("unexpected plan (-want +got):\n%s", diff)
 	}
 }
@@ -209,7 +213,9 @@ func TestPlanTakesUnsortedInputAndLeavesItAlone(t *testing.T) {
 
 func TestForeign(t *testing.T) {
 	table := ipvstest.Pools(4, 1)
-	got := ipvsctl.Foreign(table[1:2], liveOf(table), func(k ipvsctl.ServiceKey) bool { return k == table[2].Key })
+	desired := ipvsctl.Table{table[1]}
+	owned := func(k ipvsctl.ServiceKey) bool { return k == table[2].Key }
+	got := ipvsctl.Foreign(desired, liveOf(table), owned)
 	want := []ipvsctl.ServiceKey{table[0].Key, table[3].Key}
 	if diff := cmp.Diff(want, got, comparer); diff != "" {
 		t.Errorf("unexpected foreign services (-want +got):\n%s", diff)

@@ -15,15 +15,21 @@ import (
 
 // The generators draw from few keys, so that tables overlap.
 
+// drawOneOf draws one of the values.
+func drawOneOf[T any](t *rapid.T, label string, values ...T) T {
+	return rapid.SampledFrom(values).Draw(t, label)
+}
+
 func drawKey(t *rapid.T) ipvsctl.ServiceKey {
-	family := rapid.SampledFrom([]ipvsctl.Family{ipvsctl.IPv4, ipvsctl.IPv6}).Draw(t, "family")
+	family := drawOneOf(t, "family", ipvsctl.IPv4, ipvsctl.IPv6)
 	if rapid.Bool().Draw(t, "by mark") {
-		return ipvsctl.ServiceKey{FWMark: uint32(rapid.IntRange(1, 3).Draw(t, "mark")), Family: family}
+		mark := rapid.IntRange(1, 3).Draw(t, "mark")
+		return ipvsctl.ServiceKey{FWMark: uint32(mark), Family: family}
 	}
 	return ipvsctl.ServiceKey{
-		Protocol: rapid.SampledFrom([]ipvsctl.Protocol{ipvsctl.TCP, ipvsctl.UDP, ipvsctl.SCTP}).Draw(t, "protocol"),
+		Protocol: drawOneOf(t, "protocol", ipvsctl.TCP, ipvsctl.UDP, ipvsctl.SCTP),
 		Address:  drawAddress(t, family),
-		Port:     uint16(rapid.SampledFrom([]int{80, 443}).Draw(t, "port")),
+		Port:     drawOneOf[uint16](t, "port", 80, 443),
 	}
 }
 
@@ -42,8 +48,9 @@ func drawService(t *rapid.T, key ipvsctl.ServiceKey) ipvsctl.Service {
 		s.Flags = ipvsctl.SchedFlags(rapid.IntRange(0, 7).Draw(t, "flags"))
 	}
 	if rapid.Bool().Draw(t, "persistent") {
-		s.Persistence = time.Duration(rapid.IntRange(1, 300).Draw(t, "persistence")) * time.Second
-		s.PersistencePrefix = uint8(rapid.SampledFrom([]int{0, 24, 32}).Draw(t, "prefix"))
+		seconds := rapid.IntRange(1, 300).Draw(t, "persistence")
+		s.Persistence = time.Duration(seconds) * time.Second
+		s.PersistencePrefix = drawOneOf[uint8](t, "prefix", 0, 24, 32)
 		s.Engine = rapid.SampledFrom([]string{"", "sip"}).Draw(t, "engine")
 	}
 	if key.FWMark != 0 || key.Protocol == ipvsctl.UDP {
@@ -69,7 +76,7 @@ func hasDest(s ipvsctl.Service, key ipvsctl.DestKey) bool {
 
 func drawDest(t *rapid.T, service ipvsctl.ServiceKey) ipvsctl.Dest {
 	d := ipvsctl.Dest{
-		Forward: rapid.SampledFrom([]ipvsctl.Forward{ipvsctl.DR, ipvsctl.TUN, ipvsctl.NAT, ipvsctl.Local}).Draw(t, "forward"),
+		Forward: drawOneOf(t, "forward", ipvsctl.DR, ipvsctl.TUN, ipvsctl.NAT, ipvsctl.Local),
 		Weight:  uint32(rapid.IntRange(0, ipvsctl.MaxWeight).Draw(t, "weight")),
 		Upper:   uint32(rapid.IntRange(0, 3).Draw(t, "upper")),
 	}
@@ -78,20 +85,23 @@ func drawDest(t *rapid.T, service ipvsctl.ServiceKey) ipvsctl.Dest {
 	d.Key.Port = service.Port
 	switch d.Forward {
 	case ipvsctl.NAT:
-		d.Key.Port = uint16(rapid.SampledFrom([]int{80, 8080}).Draw(t, "destination port"))
+		d.Key.Port = drawOneOf[uint16](t, "destination port", 80, 8080)
 	case ipvsctl.TUN:
-		family = rapid.SampledFrom([]ipvsctl.Family{ipvsctl.IPv4, ipvsctl.IPv6}).Draw(t, "destination family")
-		d.Tunnel = rapid.SampledFrom([]ipvsctl.Tunnel{
-			{}, {Type: ipvsctl.GUE, Port: 6080}, {Type: ipvsctl.GUE, Port: 6081, Flags: ipvsctl.TunnelRemoteChecksum},
-			{Type: ipvsctl.GRE, Flags: ipvsctl.TunnelChecksum},
-		}).Draw(t, "tunnel")
+		family = drawOneOf(t, "destination family", ipvsctl.IPv4, ipvsctl.IPv6)
+		d.Tunnel = drawOneOf(t, "tunnel",
+			ipvsctl.Tunnel{},
+			ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080},
+			ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6081, Flags: ipvsctl.TunnelRemoteChecksum},
+			ipvsctl.Tunnel{Type: ipvsctl.GRE, Flags: ipvsctl.TunnelChecksum},
+		)
 	}
 	d.Key.Address = drawAddress(t, family)
 	return d
 }
 
 func drawTable(t *rapid.T, label string) ipvsctl.Table {
-	keys := rapid.SliceOfNDistinct(rapid.Custom(drawKey), 0, 6, rapid.ID[ipvsctl.ServiceKey]).Draw(t, label)
+	upToSixKeys := rapid.SliceOfNDistinct(rapid.Custom(drawKey), 0, 6, rapid.ID[ipvsctl.ServiceKey])
+	keys := upToSixKeys.Draw(t, label)
 	table := make(ipvsctl.Table, len(keys))
 	for i, key := range keys {
 		table[i] = drawService(t, key)
@@ -159,9 +169,11 @@ func TestPlanTurnsAnyTableIntoAnyOther(t *testing.T) {
 func wantOrder(t *rapid.T, ops []ipvsctl.Op) {
 	t.Helper()
 	var dests = map[ipvsctl.ServiceKey]bool{}
-	phase := 0 // 0 changes, 1 deletions of destinations, 2 deletions of services
+	// Additions and updates are phase 0.
+	phaseOf := map[ipvsctl.OpKind]int{ipvsctl.DeleteDest: 1, ipvsctl.DeleteService: 2}
+	phase := 0
 	for _, op := range ops {
-		now := map[ipvsctl.OpKind]int{ipvsctl.DeleteDest: 1, ipvsctl.DeleteService: 2}[op.Kind]
+		now := phaseOf[op.Kind]
 		if now < phase {
 			t.Fatalf("%v comes after a deletion", op)
 		}
@@ -283,7 +295,8 @@ func TestReconcileRecoversFromAnyFailures(t *testing.T) {
 				t.Fatalf("without failures: %v, %v", err, result.Err())
 			}
 			wantTable(t, desired, read(t, fake))
-			if again, err := r.Reconcile(t.Context(), desired, ownsAll); err != nil || len(again.Ops) != 0 {
+			again, err := r.Reconcile(t.Context(), desired, ownsAll)
+			if err != nil || len(again.Ops) != 0 {
 				t.Fatalf("once more: %v, %v", again.Ops, err)
 			}
 		}

@@ -41,10 +41,11 @@ func TestAFailingServiceDoesNotHinderOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	const cause = "no such scheduler or persistence engine"
 	want := []string{
-		"adding service tcp 10.0.0.2:80: no such scheduler or persistence engine",
-		"adding destination 198.51.100.1:80 to service tcp 10.0.0.2:80: its service was not added: no such scheduler or persistence engine",
-		"adding destination 198.51.100.2:80 to service tcp 10.0.0.2:80: its service was not added: no such scheduler or persistence engine",
+		"adding service tcp 10.0.0.2:80: " + cause,
+		"adding destination 198.51.100.1:80 to service tcp 10.0.0.2:80: its service was not added: " + cause,
+		"adding destination 198.51.100.2:80 to service tcp 10.0.0.2:80: its service was not added: " + cause,
 	}
 	if diff := cmp.Diff(want, failedTexts(result)); diff != "" {
 		t.Errorf("unexpected failures (-want +got):\n%s", diff)
@@ -90,8 +91,11 @@ func TestReconcileReturnsTableFromKernel(t *testing.T) {
 	table[0].Dests[0].Weight = 9
 	result := mustReconcile(t, fake, table, nil)
 	s := result.Live[0]
-	if s.Stats.Conns != 5 || s.Dests[0].ActiveConns != 5 || s.Dests[0].Weight != 9 {
-		t.Errorf("live service = %+v, want the new weight and the old counters", s)
+	if s.Stats.Conns != 5 || s.Dests[0].ActiveConns != 5 {
+		t.Errorf("live service = %+v, want the old counters", s)
+	}
+	if s.Dests[0].Weight != 9 {
+		t.Errorf("live service = %+v, want the new weight", s)
 	}
 }
 
@@ -102,7 +106,8 @@ func (liar) Apply(context.Context, []ipvsctl.Op) []error { return nil }
 
 func TestIgnoredOperationIsAFailure(t *testing.T) {
 	table := ipvstest.Pools(1, 1)
-	result, err := ipvsctl.NewReconciler(liar{ipvstest.NewFake()}).Reconcile(t.Context(), table, nil)
+	r := ipvsctl.NewReconciler(liar{ipvstest.NewFake()})
+	result, err := r.Reconcile(t.Context(), table, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,9 +125,12 @@ func TestIgnoredTunnelIsNamed(t *testing.T) {
 	r := ipvsctl.NewReconciler(onlyIPIP{ipvstest.NewFake()})
 	for range 2 { // the second time the destination exists
 		result, err := r.Reconcile(t.Context(), table, nil)
-		noTunnel := len(result.Failed) == 1 && errors.Is(result.Failed[0], ipvsctl.ErrNoTunnel)
-		if err != nil || !noTunnel || !strings.Contains(result.Failed[0].Error(), "gre") {
-			t.Errorf("Reconcile = %v, %v, want %v with the type", result.Failed, err, ipvsctl.ErrNoTunnel)
+		if err != nil || len(result.Failed) != 1 {
+			t.Fatalf("Reconcile = %v, %v, want one failure", result.Failed, err)
+		}
+		failure := result.Failed[0]
+		if !errors.Is(failure, ipvsctl.ErrNoTunnel) || !strings.Contains(failure.Error(), "gre") {
+			t.Errorf("failure = %v, want %v with the type", failure, ipvsctl.ErrNoTunnel)
 		}
 	}
 }
@@ -232,8 +240,8 @@ func TestOneChangeTouchesOneEntry(t *testing.T) {
 	fake := ipvstest.NewFake()
 	table := ipvstest.Pools(100, 4)
 	mustReconcile(t, fake, table, nil)
-	fake.Log()
-	fake.Reads()
+	fake.Log()   // empties the log
+	fake.Reads() // resets the count
 	table[50].Dests[1].Weight++
 	result := mustReconcile(t, fake, table, nil)
 	want := []string{"updating destination 198.51.100.2:80 of service tcp 10.0.0.51:80"}
@@ -252,8 +260,11 @@ func TestForeignServicesAreShownAndNotTouched(t *testing.T) {
 	fake := ipvstest.NewFake()
 	theirs := ipvstest.Pools(2, 2)
 	mustReconcile(t, fake, theirs, nil)
-	fake.Log()
-	ours := ipvsctl.Table{{Key: tcp("192.0.2.1:80"), Dests: []ipvsctl.Dest{{Key: destKey("198.51.100.1:0"), Weight: 1}}}}
+	fake.Log() // empties the log
+	ours := ipvsctl.Table{{
+		Key:   tcp("192.0.2.1:80"),
+		Dests: []ipvsctl.Dest{{Key: destKey("198.51.100.1:0"), Weight: 1}},
+	}}
 	owned := func(k ipvsctl.ServiceKey) bool { return k == ours[0].Key }
 	result := mustReconcile(t, fake, ours, owned)
 	foreign := ipvsctl.Foreign(ours, result.Live, owned)
@@ -264,7 +275,8 @@ func TestForeignServicesAreShownAndNotTouched(t *testing.T) {
 	if diff := cmp.Diff(theirs, result.Live.Table(), comparer); diff != "" {
 		t.Errorf("foreign services changed (-want +got):\n%s", diff)
 	}
-	if slices.ContainsFunc(fake.Log(), func(op ipvsctl.Op) bool { return op.Service.Key != ours[0].Key }) {
+	isForeign := func(op ipvsctl.Op) bool { return op.Service.Key != ours[0].Key }
+	if slices.ContainsFunc(fake.Log(), isForeign) {
 		t.Error("an operation touched a foreign service")
 	}
 }
@@ -316,8 +328,11 @@ func TestBusyEntryIsReportedAndRetried(t *testing.T) {
 	r := ipvsctl.NewReconciler(fake)
 	result, err := r.Reconcile(t.Context(), desired, nil)
 	want := "adding destination 198.51.100.1:80 to service tcp 10.0.0.2:80: device or resource busy"
-	if err != nil || len(result.Failed) != 1 || result.Failed[0].Error() != want || !errors.Is(result.Err(), unix.EBUSY) {
-		t.Errorf("Reconcile = %v, %v, want only %q", result.Failed, err, want)
+	if err != nil || len(result.Failed) != 1 {
+		t.Fatalf("Reconcile = %v, %v, want one failure", result.Failed, err)
+	}
+	if result.Failed[0].Error() != want || !errors.Is(result.Err(), unix.EBUSY) {
+		t.Errorf("failure = %v, want %q", result.Failed[0], want)
 	}
 	fake.Refuse(nil)
 	result, err = r.Reconcile(t.Context(), desired, nil)
@@ -337,10 +352,10 @@ func TestAForeignServiceWithOurKeyIsAdopted(t *testing.T) {
 		t.Fatal(errs)
 	}
 	fake.Traffic(theirs[0].Key, theirs[0].Dests[0].Key, 7)
-	fake.Log()
-	result, err := ipvsctl.NewReconciler(fake).Reconcile(t.Context(), desired, nil)
-	if err != nil || result.Err() != nil || len(ipvsctl.Foreign(desired, result.Live, nil)) != 0 {
-		t.Fatalf("Reconcile = %v, %v, table %v", err, result.Err(), result.Live)
+	fake.Log() // empties the log
+	result := mustReconcile(t, fake, desired, nil)
+	if foreign := ipvsctl.Foreign(desired, result.Live, nil); len(foreign) != 0 {
+		t.Fatalf("foreign services = %v, want none", foreign)
 	}
 	want := []ipvsctl.OpKind{ipvsctl.UpdateService, ipvsctl.AddDest, ipvsctl.UpdateDest}
 	var got []ipvsctl.OpKind

@@ -70,8 +70,10 @@ func TestValidate(t *testing.T) {
 		return ipvsctl.Service{Key: tcp("192.0.2.1:80"), Dests: []ipvsctl.Dest{d}}
 	}
 	const (
-		in  = "service tcp 192.0.2.1:80: "
-		inD = in + "destination 198.51.100.1:80: "
+		in        = "service tcp 192.0.2.1:80: "
+		inDest    = in + "destination 198.51.100.1:80: "
+		keepsPort = "forwarding method dr keeps the port, so the port of the destination must be 80"
+		needsTUN  = "an ipv6 destination in an ipv4 service requires forwarding method tun, not dr"
 	)
 	tests := map[string]ipvsctl.Service{
 		"service fwmark 7 family 0: a firewall mark needs the family ipv4 or ipv6": {
@@ -130,41 +132,41 @@ func TestValidate(t *testing.T) {
 		in + "one-packet scheduling works with udp and firewall marks, not with tcp": service(func(s *ipvsctl.Service) {
 			s.OnePacket = true
 		}),
-		inD + "weight 65536 is above 65535": dest(func(d *ipvsctl.Dest) {
+		inDest + "weight 65536 is above 65535": dest(func(d *ipvsctl.Dest) {
 			d.Weight = 65536
 		}),
-		inD + "lower threshold 6 is above the upper threshold 5": dest(func(d *ipvsctl.Dest) {
+		inDest + "lower threshold 6 is above the upper threshold 5": dest(func(d *ipvsctl.Dest) {
 			d.Upper = 5
 			d.Lower = 6
 		}),
-		inD + "forwarding method 9 is not one of dr, tun, nat, local": dest(func(d *ipvsctl.Dest) {
+		inDest + "forwarding method 9 is not one of dr, tun, nat, local": dest(func(d *ipvsctl.Dest) {
 			d.Forward = 9
 		}),
-		inD + "tunnel options have no effect with forwarding by dr": dest(func(d *ipvsctl.Dest) {
+		inDest + "tunnel options have no effect with forwarding by dr": dest(func(d *ipvsctl.Dest) {
 			d.Tunnel.Type = ipvsctl.GUE
 		}),
-		inD + "tunnel type gue needs a port": dest(func(d *ipvsctl.Dest) {
+		inDest + "tunnel type gue needs a port": dest(func(d *ipvsctl.Dest) {
 			d.Forward = ipvsctl.TUN
 			d.Tunnel.Type = ipvsctl.GUE
 		}),
-		inD + "tunnel type gre has no port": dest(func(d *ipvsctl.Dest) {
+		inDest + "tunnel type gre has no port": dest(func(d *ipvsctl.Dest) {
 			d.Forward = ipvsctl.TUN
 			d.Tunnel = ipvsctl.Tunnel{Type: ipvsctl.GRE, Port: 9}
 		}),
-		inD + "tunnel type 3 is not one of ipip, gue, gre": dest(func(d *ipvsctl.Dest) {
+		inDest + "tunnel type 3 is not one of ipip, gue, gre": dest(func(d *ipvsctl.Dest) {
 			d.Forward = ipvsctl.TUN
 			d.Tunnel.Type = 3
 		}),
-		inD + "tunnel type gre does not have the flags 0x2": dest(func(d *ipvsctl.Dest) {
+		inDest + "tunnel type gre does not have the flags 0x2": dest(func(d *ipvsctl.Dest) {
 			d.Forward = ipvsctl.TUN
 			d.Tunnel = ipvsctl.Tunnel{Type: ipvsctl.GRE, Flags: 2}
 		}),
-		in + "destination 198.51.100.1:8080: forwarding method dr keeps the port, so the port of the destination must be 80": dest(
-			func(d *ipvsctl.Dest) { d.Key.Port = 8080 },
-		),
-		in + "destination [2001:db8::5]:80: an ipv6 destination in an ipv4 service requires forwarding method tun, not dr": dest(
-			func(d *ipvsctl.Dest) { d.Key = destKey("[2001:db8::5]:80") },
-		),
+		in + "destination 198.51.100.1:8080: " + keepsPort: dest(func(d *ipvsctl.Dest) {
+			d.Key.Port = 8080
+		}),
+		in + "destination [2001:db8::5]:80: " + needsTUN: dest(func(d *ipvsctl.Dest) {
+			d.Key = destKey("[2001:db8::5]:80")
+		}),
 		in + "destination 0.0.0.0:80: address 0.0.0.0 is not a unicast address": dest(func(d *ipvsctl.Dest) {
 			d.Key = destKey("0.0.0.0:80")
 		}),

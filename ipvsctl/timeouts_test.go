@@ -101,7 +101,8 @@ func TestTimeoutsAreRecordedBeforeTheyAreSet(t *testing.T) {
 	if _, err := ipvsctl.KeepTimeouts(t.Context(), k, ipvsctl.HeldTimeouts{}, desired, k.keep); err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"keep tcp 1m0s", "set tcp 1m0s", "keep tcp 1m0s"}; !slices.Equal(k.calls, want) {
+	want := []string{"keep tcp 1m0s", "set tcp 1m0s", "keep tcp 1m0s"}
+	if !slices.Equal(k.calls, want) {
 		t.Errorf("setting did %q, want %q", k.calls, want)
 	}
 	k.calls = nil
@@ -109,7 +110,7 @@ func TestTimeoutsAreRecordedBeforeTheyAreSet(t *testing.T) {
 	if _, err := ipvsctl.KeepTimeouts(t.Context(), k, held, ipvsctl.Timeouts{}, k.keep); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"keep tcp 1m0s", "set tcp 15m0s", "keep "}
+	want = []string{"keep tcp 1m0s", "set tcp 15m0s", "keep "}
 	if !slices.Equal(k.calls, want) {
 		t.Errorf("giving back did %q, want %q", k.calls, want)
 	}

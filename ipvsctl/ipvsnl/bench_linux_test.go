@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -26,7 +27,8 @@ func BenchmarkKernel(b *testing.B) {
 			b.StopTimer()
 			h, _ := openKernel(b)
 			b.StartTimer()
-			if err := errors.Join(h.Apply(b.Context(), ops)...); err != nil {
+			errs := h.Apply(b.Context(), ops)
+			if err := errors.Join(errs...); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -46,7 +48,8 @@ func BenchmarkKernel(b *testing.B) {
 		for b.Loop() {
 			op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: table[500], Dest: table[500].Dests[5]}
 			op.Dest.Weight++
-			if err := errors.Join(h.Apply(b.Context(), []ipvsctl.Op{op})...); err != nil {
+			errs := h.Apply(b.Context(), []ipvsctl.Op{op})
+			if err := errors.Join(errs...); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -69,26 +72,26 @@ func BenchmarkKernel(b *testing.B) {
 func loadWithMoby(b *testing.B, h *moby.Handle, table ipvsctl.Table) {
 	b.Helper()
 	for _, s := range table {
-		m := &moby.Service{
-			AddressFamily: 2,
+		service := &moby.Service{
+			AddressFamily: syscall.AF_INET,
 			Protocol:      uint16(s.Key.Protocol),
 			Address:       net.IP(s.Key.Address.AsSlice()),
 			Port:          s.Key.Port,
 			SchedName:     s.Scheduler,
 			Netmask:       0xffffffff,
 		}
-		if err := h.NewService(m); err != nil {
+		if err := h.NewService(service); err != nil {
 			b.Fatal(err)
 		}
 		for _, d := range s.Dests {
-			m2 := &moby.Destination{
-				AddressFamily:   2,
+			dest := &moby.Destination{
+				AddressFamily:   syscall.AF_INET,
 				Address:         net.IP(d.Key.Address.AsSlice()),
 				Port:            d.Key.Port,
 				Weight:          int(d.Weight),
-				ConnectionFlags: 3,
+				ConnectionFlags: 3, // direct routing
 			}
-			if err := h.NewDestination(m, m2); err != nil {
+			if err := h.NewDestination(service, dest); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -98,7 +101,11 @@ func loadWithMoby(b *testing.B, h *moby.Handle, table ipvsctl.Table) {
 // BenchmarkLoad loads tables into new namespaces, and also replays the same messages. The
 // difference between the two is the time for reading, planning and encoding.
 func BenchmarkLoad(b *testing.B) {
-	for _, size := range []struct{ services, servers int }{{1000, 10}, {10000, 4}} {
+	sizes := []struct{ services, servers int }{
+		{1000, 10},
+		{10000, 4},
+	}
+	for _, size := range sizes {
 		b.Run(fmt.Sprintf("%dx%d", size.services, size.servers), func(b *testing.B) {
 			table := ipvstest.Pools(size.services, size.servers)
 			ops := ipvsctl.Plan(table, nil, nil)
@@ -124,7 +131,8 @@ func BenchmarkLoad(b *testing.B) {
 				began = time.Now()
 				live, err := h.Read(b.Context())
 				if err == nil {
-					err = errors.Join(h.Apply(b.Context(), ipvsctl.Plan(table, live, nil))...)
+					errs := h.Apply(b.Context(), ipvsctl.Plan(table, live, nil))
+					err = errors.Join(errs...)
 				}
 				note("load", time.Since(began))
 				if err != nil {

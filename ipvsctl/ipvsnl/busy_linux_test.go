@@ -49,14 +49,17 @@ func unchangedWhile(t *testing.T, change func(apply func(ipvsctl.OpKind, ipvsctl
 		for ctx.Err() == nil && len(errs) == 0 {
 			change(func(kind ipvsctl.OpKind, services ipvsctl.Table) {
 				for _, s := range services {
-					errs = append(errs, other.Apply(context.Background(), []ipvsctl.Op{{Kind: kind, Service: s}})...)
+					op := ipvsctl.Op{Kind: kind, Service: s}
+					failures := other.Apply(context.Background(), []ipvsctl.Op{op})
+					errs = append(errs, failures...)
 				}
 			})
 		}
-		ended <- errors.Join(append(errs, other.Close())...)
+		errs = append(errs, other.Close())
+		ended <- errors.Join(errs...)
 	}()
 	for range 10 {
-		result, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), desired, func(ipvsctl.ServiceKey) bool { return true })
+		result, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), desired, ownsAll)
 		if err != nil {
 			t.Error(err)
 		}
@@ -81,7 +84,8 @@ func many(first string, protocol ipvsctl.Protocol, n int) ipvsctl.Table {
 	address := netip.MustParseAddr(first)
 	for i := range n {
 		address = address.Next()
-		table[i] = ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: protocol, Address: address, Port: 53}, Scheduler: "rr"}
+		key := ipvsctl.ServiceKey{Protocol: protocol, Address: address, Port: 53}
+		table[i] = ipvsctl.Service{Key: key, Scheduler: "rr"}
 	}
 	return table
 }

@@ -36,56 +36,61 @@ func TestRequestsByteForByte(t *testing.T) {
 			"0600020006000000" + // protocol 6
 			"14000300c0000201000000000000000000000000" + // address
 			"0600040000500000" // port, big-endian
-		v6Key = "060001000a000000" + "0800050007000000"
+		v6Key = "060001000a000000" + // family AF_INET6
+			"0800050007000000" // mark 7
 	)
+	mark6 := ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6}
+	tunnelled := ipvsctl.Dest{
+		Key:     ipvsctl.DestKey{Address: netip.MustParseAddr("2001:db8::2"), Port: 80},
+		Forward: ipvsctl.TUN,
+		Weight:  70000,
+		Upper:   9,
+		Lower:   3,
+		Tunnel:  ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelRemoteChecksum},
+	}
+	destKey := ipvsctl.DestKey{Address: netip.MustParseAddr("198.51.100.1"), Port: 80}
 	tests := map[string]struct {
 		op   ipvsctl.Op
-		want string
+		want string // the command, the header of the service, and attributes with length, type and value
 	}{
-		"add a service": {ipvsctl.Op{Kind: ipvsctl.AddService, Service: service}, "01010000" +
-			"5c000180" + keyBytes +
-			"0700060073680000" + // scheduler "sh\0"
-			"0c000700110000003d000000" + // flags persistent and the second, mask
-			"080008002c010000" + // 300 s
-			"08000900ffffff00" + // 255.255.255.0
-			"08000b0073697000"}, // engine "sip\0"
-		"delete a firewall-mark service": {ipvsctl.Op{
-			Kind: ipvsctl.DeleteService,
-			Service: ipvsctl.Service{
-				Key: ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6}},
-		}, "03010000" + "14000180" + v6Key},
-		"update a service that is not persistent": {ipvsctl.Op{
-			Kind: ipvsctl.UpdateService,
-			Service: ipvsctl.Service{
-				Key:       ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6},
-				Scheduler: "rr",
-			},
-		}, "02010000" + "38000180" + v6Key +
-			"0700060072720000" + "0c000700000000003d000000" + "0800080000000000" + "0800090080000000"},
-		"add a destination": {ipvsctl.Op{
-			Kind:    ipvsctl.AddDest,
-			Service: service,
-			Dest: ipvsctl.Dest{
-				Key:     ipvsctl.DestKey{Address: netip.MustParseAddr("2001:db8::2"), Port: 80},
-				Forward: ipvsctl.TUN,
-				Weight:  70000,
-				Upper:   9,
-				Lower:   3,
-				Tunnel:  ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelRemoteChecksum},
-			},
-		}, "05010000" +
-			"30000180" + keyBytes +
-			"60000280" + "1400010020010db8000000000000000000000002" + "0600020000500000" + "06000b000a000000" +
-			"0800030002000000" + "0800040070110100" + "0800050009000000" + "0800060003000000" +
-			"05000d0001000000" + "06000e0017c00000" + "06000f0002000000"},
-		"delete a destination": {ipvsctl.Op{
-			Kind:    ipvsctl.DeleteDest,
-			Service: service,
-			Dest: ipvsctl.Dest{
-				Key: ipvsctl.DestKey{Address: netip.MustParseAddr("198.51.100.1"), Port: 80}},
-		}, "07010000" +
-			"30000180" + keyBytes +
-			"28000280" + "14000100c6336401000000000000000000000000" + "0600020000500000" + "06000b0002000000"},
+		"add a service": {
+			op: ipvsctl.Op{Kind: ipvsctl.AddService, Service: service},
+			want: "01010000" + "5c000180" + keyBytes +
+				"0700060073680000" + // scheduler "sh\0"
+				"0c000700110000003d000000" + // flags persistent and the second, mask
+				"080008002c010000" + // 300 s
+				"08000900ffffff00" + // 255.255.255.0
+				"08000b0073697000", // engine "sip\0"
+		},
+		"delete a firewall-mark service": {
+			op:   ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: mark6}},
+			want: "03010000" + "14000180" + v6Key,
+		},
+		"update a service that is not persistent": {
+			op: ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: ipvsctl.Service{Key: mark6, Scheduler: "rr"}},
+			want: "02010000" + "38000180" + v6Key +
+				"0700060072720000" + // scheduler "rr\0"
+				"0c000700000000003d000000" + // no flags, mask
+				"0800080000000000" + // 0 s
+				"0800090080000000", // prefix 128
+		},
+		"add a destination": {
+			op: ipvsctl.Op{Kind: ipvsctl.AddDest, Service: service, Dest: tunnelled},
+			want: "05010000" + "30000180" + keyBytes +
+				"60000280" + // the header of the destination
+				"1400010020010db8000000000000000000000002" + // address
+				"0600020000500000" + "06000b000a000000" + // port, family
+				"0800030002000000" + "0800040070110100" + // forwarding method, weight
+				"0800050009000000" + "0800060003000000" + // thresholds
+				"05000d0001000000" + "06000e0017c00000" + "06000f0002000000", // type, port and flags of the tunnel
+		},
+		"delete a destination": {
+			op: ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: service, Dest: ipvsctl.Dest{Key: destKey}},
+			want: "07010000" + "30000180" + keyBytes +
+				"28000280" + // the header of the destination
+				"14000100c6336401000000000000000000000000" + // address
+				"0600020000500000" + "06000b0002000000", // port, family
+		},
 	}
 	for name, c := range tests {
 		var b buffer
@@ -137,7 +142,7 @@ func TestUnencodableOperationsAreRejected(t *testing.T) {
 			t.Errorf("%v = %v, want %s", op, err, want)
 		}
 		if string(b) != "before" {
-			t.Errorf("%v appended %x", op, b[6:])
+			t.Errorf("%v appended %x", op, b[len("before"):])
 		}
 	}
 }
@@ -148,8 +153,8 @@ func answerOf(s ipvsctl.Service, more func(*buffer)) []byte {
 	b.header(cmdNewService)
 	start := b.open(attrService)
 	inner := buffer{}
-	inner.service(&s, true)
-	b = append(b, inner[4:]...)
+	inner.service(&s, withSettings)
+	b = append(b, inner[attrHeaderLength:]...)
 	if more != nil {
 		more(&b)
 	}
@@ -178,11 +183,13 @@ func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
 
 func TestTheKernelsOwnFlagsAreNotOurs(t *testing.T) {
 	s := ipvsctl.Service{Key: ipvstest.Pools(1, 0)[0].Key, Scheduler: "mh", Flags: ipvsctl.SchedPort}
-	live, err := decodeService(answerOf(s, func(b *buffer) {
+	const kernelFlags, schedPort = 0xffffffc2, 0x10
+	message := answerOf(s, func(b *buffer) {
 		var flags [8]byte
-		binary.NativeEndian.PutUint32(flags[:], 0xffffffc2|0x10)
+		binary.NativeEndian.PutUint32(flags[:], kernelFlags|schedPort)
 		b.attr(svcFlags, flags[:]...)
-	}))
+	})
+	live, err := decodeService(message)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,17 +213,18 @@ func TestStatsPreferTheWideCounters(t *testing.T) {
 		b.attr(statOutPackets, binary.NativeEndian.AppendUint64(nil, 9)...)
 		b.close(start)
 	}
+	both := func(b *buffer) {
+		wide(b)
+		narrow(b)
+	}
 	s := ipvstest.Pools(1, 0)[0]
 	tests := map[string]struct {
 		message []byte
 		want    ipvsctl.Stats
 	}{
 		"narrow only": {answerOf(s, narrow), ipvsctl.Stats{Conns: 5, InBytes: 6, OutBytesPerSec: 7}},
-		"both": {answerOf(s, func(b *buffer) {
-			wide(b)
-			narrow(b)
-		}), ipvsctl.Stats{Conns: 1 << 40, OutPackets: 9}},
-		"none": {answerOf(s, nil), ipvsctl.Stats{}},
+		"both":        {answerOf(s, both), ipvsctl.Stats{Conns: 1 << 40, OutPackets: 9}},
+		"none":        {answerOf(s, nil), ipvsctl.Stats{}},
 	}
 	for name, c := range tests {
 		live, err := decodeService(c.message)
@@ -227,8 +235,9 @@ func TestStatsPreferTheWideCounters(t *testing.T) {
 }
 
 func TestTruncatedAnswersAreRefused(t *testing.T) {
-	whole := answerOf(ipvstest.Everything()[6], nil)
-	dest := liveDestAnswer(ipvstest.Everything()[6].Dests[1])
+	ipv6Service := ipvstest.Everything()[6]
+	whole := answerOf(ipv6Service, nil)
+	dest := liveDestAnswer(ipv6Service.Dests[1])
 	for n := range len(whole) {
 		if s, err := decodeService(whole[:n]); err == nil {
 			t.Errorf("the first %d of %d bytes decode to %v", n, len(whole), s.Key)
@@ -247,7 +256,7 @@ func TestTruncatedAnswersAreRefused(t *testing.T) {
 func liveDestAnswer(d ipvsctl.Dest) []byte {
 	var b buffer
 	b.header(cmdNewDest)
-	b.dest(&d, true)
+	b.dest(&d, withSettings)
 	return b
 }
 
@@ -280,7 +289,9 @@ func TestMalformedAnswersNameTheAttribute(t *testing.T) {
 
 func TestUnknownAttributesAndMethodsAreKeptApart(t *testing.T) {
 	s := ipvstest.Pools(1, 0)[0]
-	live, err := decodeService(answerOf(s, func(b *buffer) { b.u32(200, 1) }))
+	const unknownAttribute = 200
+	message := answerOf(s, func(b *buffer) { b.u32(unknownAttribute, 1) })
+	live, err := decodeService(message)
 	if err != nil || live.Key != s.Key {
 		t.Errorf("a service with an attribute of a newer kernel: %v, %v", live.Key, err)
 	}
@@ -292,8 +303,11 @@ func TestUnknownAttributesAndMethodsAreKeptApart(t *testing.T) {
 	b.close(start)
 	// Kernels before 3.18 do not send a family. The destination then has the family of the service.
 	d, err := decodeDest(b, ipvsctl.IPv4)
-	if err != nil || d.Key.Address.String() != "198.51.100.1" || !strings.HasSuffix(d.Forward.String(), "method 4") {
-		t.Errorf("a destination with an unknown forwarding method: %v, %v, %v", d.Key, d.Forward, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d.Key.Address.String() != "198.51.100.1" || !strings.HasSuffix(d.Forward.String(), "method 4") {
+		t.Errorf("a destination with an unknown forwarding method: %v, %v", d.Key, d.Forward)
 	}
 }
 
@@ -357,7 +371,9 @@ func BenchmarkEncode(b *testing.B) {
 			}
 		}
 	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(ops)), "ns/request")
+	nanoseconds := float64(b.Elapsed().Nanoseconds())
+	encoded := float64(b.N * len(ops))
+	b.ReportMetric(nanoseconds/encoded, "ns/request")
 }
 
 func BenchmarkDecode(b *testing.B) {

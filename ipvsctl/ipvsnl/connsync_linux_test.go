@@ -57,7 +57,8 @@ func TestIpvsadmReadsTheDaemons(t *testing.T) {
 		t.Fatal(err)
 	}
 	listed := ipvsadm(t, ns, "", "-l", "--daemon")
-	for _, want := range []string{"master sync daemon (mcast=sync0, syncid=51", "group=239.1.2.3", "port=9000", "ttl=3"} {
+	parts := []string{"master sync daemon (mcast=sync0, syncid=51", "group=239.1.2.3", "port=9000", "ttl=3"}
+	for _, want := range parts {
 		if !strings.Contains(listed, want) {
 			t.Errorf("ipvsadm lists %q, want %q in it", listed, want)
 		}
@@ -68,7 +69,7 @@ func TestIpvsadmReadsTheDaemons(t *testing.T) {
 	if err != nil || len(live) != 1 {
 		t.Fatalf("daemons = %v, %v, want the one of ipvsadm", live, err)
 	}
-	want := (ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: ifname, ID: 3, Port: 9001})
+	want := ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: ifname, ID: 3, Port: 9001}
 	if !live[0].Same(want) {
 		t.Errorf("daemon = %+v, want %+v", live[0], want)
 	}
@@ -104,14 +105,18 @@ func TestIPVSBalancesWhileBothDaemonsRunOnTheKernel(t *testing.T) {
 		}
 		for _, a := range []string{"198.51.100.1/32", "198.51.100.2/32"} {
 			address, _ := netlink.ParseAddr(a)
-			if err := errors.Join(netlink.LinkSetUp(lo), netlink.AddrAdd(lo, address)); err != nil {
+			upErr := netlink.LinkSetUp(lo)
+			addErr := netlink.AddrAdd(lo, address)
+			if err := errors.Join(upErr, addErr); err != nil {
 				t.Error(err)
 			}
 		}
 		const vs = "/proc/sys/net/ipv4/vs/"
 		err = os.WriteFile(vs+"backup_only", []byte("1"), 0o644) // as many users of keepalived set it
-		for _, s := range ipvsctl.SyncSettings(10*time.Second, 1, 0) {
-			err = errors.Join(err, os.WriteFile(vs+s.Name, []byte(s.Value), 0o644))
+		const retries, defaultQueue = 1, 0
+		for _, s := range ipvsctl.SyncSettings(10*time.Second, retries, defaultQueue) {
+			writeErr := os.WriteFile(vs+s.Name, []byte(s.Value), 0o644)
+			err = errors.Join(err, writeErr)
 		}
 		if err != nil {
 			t.Error(err)

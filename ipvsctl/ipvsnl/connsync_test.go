@@ -29,8 +29,8 @@ func TestDaemonsByteForByte(t *testing.T) {
 			d:    master,
 			full: true,
 			want: "09010000" + "38000380" +
-				"0800010001000000" + "090002006574683100000000" + "0800030033000000" +
-				"08000500e0000051" + "0600070090220000" + "0500080001000000",
+				"0800010001000000" + "090002006574683100000000" + "0800030033000000" + // role, interface, ID
+				"08000500e0000051" + "0600070090220000" + "0500080001000000", // group, port, TTL
 		},
 		"start with everything": {
 			cmd: cmdNewDaemon,
@@ -45,8 +45,10 @@ func TestDaemonsByteForByte(t *testing.T) {
 			},
 			full: true,
 			want: "09010000" + "4c000380" +
-				"0800010002000000" + "090002006574683100000000" + "0800030002000000" + "06000400e8030000" +
-				"14000600ff020000000000000000000000000081" + "0600070028230000" + "0500080007000000",
+				"0800010002000000" + "090002006574683100000000" + "0800030002000000" + // role, interface, ID
+				"06000400e8030000" + // maximum length
+				"14000600ff020000000000000000000000000081" + // group
+				"0600070028230000" + "0500080007000000", // port, TTL
 		},
 		"stop": {
 			cmd:  cmdDelDaemon,
@@ -69,7 +71,7 @@ func TestDaemonsByteForByte(t *testing.T) {
 func TestADaemonWithoutAnInterfaceIsRefused(t *testing.T) {
 	for _, ifname := range []string{"", "sixteen-bytes-xx"} {
 		var b buffer
-		err := b.daemon(cmdNewDaemon, ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname}, true)
+		err := b.daemon(cmdNewDaemon, ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname}, withSettings)
 		if !errors.Is(err, ipvsctl.ErrInvalid) || len(b) != 0 {
 			t.Errorf("encoding a daemon on %q = %v with %d bytes, want %v and none", ifname, err, len(b), ipvsctl.ErrInvalid)
 		}
@@ -90,23 +92,27 @@ func TestDaemonsOutOfRangeAreNotTruncated(t *testing.T) {
 
 // FuzzDecodeDaemon: every input yields a daemon or an error, and an encoded daemon decodes to the same one.
 func FuzzDecodeDaemon(f *testing.F) {
-	for _, d := range []ipvsctl.SyncDaemon{
+	seeds := []ipvsctl.SyncDaemon{
 		{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 51},
 		{Role: ipvsctl.SyncBackup, Interface: "e", Group: netip.MustParseAddr("ff02::81"), Port: 1, TTL: 255, MaxLen: 65507},
-	} {
+	}
+	for _, d := range seeds {
 		var b buffer
-		if err := b.daemon(cmdNewDaemon, d, true); err != nil {
+		if err := b.daemon(cmdNewDaemon, d, withSettings); err != nil {
 			f.Fatal(err)
 		}
 		f.Add([]byte(b))
 	}
 	f.Fuzz(func(t *testing.T, message []byte) {
 		d, err := decodeDaemon(message)
-		if err != nil || (d.Group.IsValid() && d.Group.Is4In6()) || strings.ContainsRune(d.Interface, 0) {
+		if err != nil {
+			return
+		}
+		if d.Group.Is4In6() || strings.ContainsRune(d.Interface, 0) {
 			return
 		}
 		var b buffer
-		if b.daemon(cmdNewDaemon, d, true) != nil {
+		if err := b.daemon(cmdNewDaemon, d, withSettings); err != nil {
 			return
 		}
 		again, err := decodeDaemon(b)

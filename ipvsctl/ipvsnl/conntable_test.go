@@ -88,7 +88,8 @@ func TestReadingConnectionsEndsWhenAsked(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := readConnections(ctx, strings.NewReader(connText), count); !errors.Is(err, context.Canceled) {
+	err = readConnections(ctx, strings.NewReader(connText), count)
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("reading after the end = %v, want %v", err, context.Canceled)
 	}
 }
@@ -100,7 +101,8 @@ func FuzzParseConnection(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, line string) {
 		c, err := parseConnection(line)
-		if err == nil && (!c.Client.IsValid() || !c.Dest.IsValid() || c.Expires < 0) {
+		plausible := c.Client.IsValid() && c.Dest.IsValid() && c.Expires >= 0
+		if err == nil && !plausible {
 			t.Errorf("%q gives %+v", line, c)
 		}
 	})

@@ -20,8 +20,7 @@ func TestFingerprintOfTheKernelsTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		everything := func(ipvsctl.ServiceKey) bool { return true }
-		_, err := ipvsctl.NewReconciler(h).Reconcile(context.Background(), nil, everything)
+		_, err := ipvsctl.NewReconciler(h).Reconcile(context.Background(), nil, ownsAll)
 		if err := errors.Join(err, h.Close()); err != nil {
 			t.Errorf("clearing the table: %v", err)
 		}
@@ -42,7 +41,8 @@ func TestFingerprintOfTheKernelsTable(t *testing.T) {
 	}
 	op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: table[1], Dest: table[1].Dests[1]}
 	op.Dest.Weight++
-	if err := errors.Join(h.Apply(t.Context(), []ipvsctl.Op{op})...); err != nil {
+	errs := h.Apply(t.Context(), []ipvsctl.Op{op})
+	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
 	}
 	if sum() == loaded {

@@ -50,8 +50,9 @@ func TestFingerprintIgnoresTraffic(t *testing.T) {
 		if text == tableExample {
 			t.Fatalf("%s: nothing was replaced", name)
 		}
-		if (sum(text) == before) != c.same {
-			t.Errorf("%s: the same fingerprint = %v, want %v", name, !c.same, c.same)
+		same := sum(text) == before
+		if same != c.same {
+			t.Errorf("%s: the same fingerprint = %v, want %v", name, same, c.same)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestApplySendsManyOperationsAtOnce(t *testing.T) {
 
 func TestOpenNamesTheRemedyWithoutIPVS(t *testing.T) {
 	k := newSimKernel()
-	k.load(0)
+	k.unload()
 	_, err := open(k.dial, k.modprobe)
 	if !errors.Is(err, ipvsctl.ErrUnavailable) || !strings.Contains(err.Error(), "modprobe ip_vs") {
 		t.Errorf("open = %v, want %v and the remedy", err, ipvsctl.ErrUnavailable)
@@ -54,10 +54,10 @@ func TestOpenNamesTheRemedyWithoutIPVS(t *testing.T) {
 
 func TestModuleIsLoadedOnceIfTheKernelDoesNotLoadIt(t *testing.T) {
 	k := newSimKernel()
-	k.load(0)
+	k.unload()
 	k.module = 32
 	h := openSim(t, k)
-	k.load(0)
+	k.unload()
 	k.module = 0
 	for range 3 {
 		if _, err := h.Read(t.Context()); !errors.Is(err, ipvsctl.ErrUnavailable) {
@@ -72,12 +72,15 @@ func TestModuleIsLoadedOnceIfTheKernelDoesNotLoadIt(t *testing.T) {
 func TestTheHandleOutlivesTheModule(t *testing.T) {
 	k := newSimKernel()
 	h := openSim(t, k)
-	k.load(0)
+	k.unload()
 	if _, err := h.Read(t.Context()); !errors.Is(err, ipvsctl.ErrUnavailable) {
 		t.Errorf("Read without the module = %v, want %v", err, ipvsctl.ErrUnavailable)
 	}
 	errs := h.Apply(t.Context(), loadOps(1))
-	if len(errs) != 2 || !errors.Is(errs[0], ipvsctl.ErrUnavailable) || !errors.Is(errs[1], ipvsctl.ErrUnavailable) {
+	if len(errs) != 2 {
+		t.Fatalf("Apply without the module = %v, want two errors", errs)
+	}
+	if !errors.Is(errs[0], ipvsctl.ErrUnavailable) || !errors.Is(errs[1], ipvsctl.ErrUnavailable) {
 		t.Errorf("Apply without the module = %v, want %v for both", errs, ipvsctl.ErrUnavailable)
 	}
 	k.load(33)
@@ -101,7 +104,10 @@ func TestMissingFamilyHasItsOwnError(t *testing.T) {
 		return answers, nil
 	})
 	errs := h.Apply(t.Context(), loadOps(1)[:1])
-	if len(errs) != 1 || !errors.Is(errs[0], ipvsctl.ErrUnavailable) || errors.Is(errs[0], ipvsctl.ErrNoModule) {
+	if len(errs) != 1 {
+		t.Fatalf("Apply = %v, want one error", errs)
+	}
+	if !errors.Is(errs[0], ipvsctl.ErrUnavailable) || errors.Is(errs[0], ipvsctl.ErrNoModule) {
 		t.Errorf("Apply = %v, want %v", errs, ipvsctl.ErrUnavailable)
 	}
 }
@@ -118,7 +124,8 @@ func TestLostVerdictsAreUnknownAndTheRestIsNotTried(t *testing.T) {
 	}
 	for i, err := range errs {
 		unknown := errors.Is(err, ipvsctl.ErrOutcomeUnknown)
-		if unknown != (i < firstBatchSize) || !errors.Is(err, unix.ENOBUFS) {
+		inFirstBatch := i < firstBatchSize
+		if unknown != inFirstBatch || !errors.Is(err, unix.ENOBUFS) {
 			t.Fatalf("operation %d = %v, want ENOBUFS, its outcome unknown only in the first batch", i, err)
 		}
 	}

@@ -56,13 +56,14 @@ func clearTable(t testing.TB, ns *testenv.Netns) {
 		t.Errorf("opening: %v", err)
 		return
 	}
-	all := func(ipvsctl.ServiceKey) bool { return true }
-	_, err = ipvsctl.NewReconciler(h).Reconcile(context.Background(), nil, all)
+	_, err = ipvsctl.NewReconciler(h).Reconcile(context.Background(), nil, ownsAll)
 	closeErr := h.Close()
 	if err := errors.Join(err, closeErr); err != nil {
 		t.Errorf("clearing the table: %v", err)
 	}
 }
+
+func ownsAll(ipvsctl.ServiceKey) bool { return true }
 
 func reconcile(
 	t testing.TB, h *ipvsnl.Handle, desired ipvsctl.Table, owned func(ipvsctl.ServiceKey) bool,
@@ -135,13 +136,18 @@ func TestTimeouts(t *testing.T) {
 func TestAdoptedServiceKeepsItsCounters(t *testing.T) {
 	h, ns := openKernel(t)
 	key := ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("127.0.0.2"), Port: 8080}
-	here := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: addr("127.0.0.2"), Port: 8080}, Forward: ipvsctl.Local, Weight: 1}
+	here := ipvsctl.Dest{
+		Key:     ipvsctl.DestKey{Address: addr("127.0.0.2"), Port: 8080},
+		Forward: ipvsctl.Local,
+		Weight:  1,
+	}
 	standby := ipvsctl.Dest{
 		Key:     ipvsctl.DestKey{Address: addr("127.0.0.3"), Port: 8080},
 		Forward: ipvsctl.Local,
 		Weight:  0,
 	}
-	reconcile(t, h, ipvsctl.Table{{Key: key, Scheduler: "wrr", Dests: []ipvsctl.Dest{here}}}, nil)
+	service := ipvsctl.Service{Key: key, Scheduler: "wrr", Dests: []ipvsctl.Dest{here}}
+	reconcile(t, h, ipvsctl.Table{service}, nil)
 
 	connect := serve(t, ns, "127.0.0.2:8080")
 	for range 3 {
@@ -169,9 +175,13 @@ func TestAdoptedServiceKeepsItsCounters(t *testing.T) {
 
 	// A new reconciler, as after a restart, changes every setting.
 	here.Weight, here.Upper = 9, 100
-	changed := ipvsctl.Table{{Key: key, Scheduler: "mh", Persistence: time.Minute, Dests: []ipvsctl.Dest{here, standby}}}
-	all := func(ipvsctl.ServiceKey) bool { return true }
-	result := reconcile(t, h, changed, all)
+	changed := ipvsctl.Table{{
+		Key:         key,
+		Scheduler:   "mh",
+		Persistence: time.Minute,
+		Dests:       []ipvsctl.Dest{here, standby},
+	}}
+	result := reconcile(t, h, changed, ownsAll)
 	want := []ipvsctl.OpKind{ipvsctl.UpdateService, ipvsctl.AddDest, ipvsctl.UpdateDest}
 	var got []ipvsctl.OpKind
 	for _, op := range result.Ops {
@@ -247,7 +257,7 @@ func TestTheModuleIsLoadedAgain(t *testing.T) {
 	}
 	h, _ := openKernel(t)
 	reconcile(t, h, ipvstest.Pools(2, 2), nil)
-	reconcile(t, h, nil, func(ipvsctl.ServiceKey) bool { return true })
+	reconcile(t, h, nil, ownsAll)
 	testenv.Await(t, "ip_vs to be unloaded", func() bool { return unload(t) })
 	// Reading makes the kernel load the module again. The family then has a new number.
 	if live, err := h.Read(t.Context()); err != nil || len(live) != 0 {

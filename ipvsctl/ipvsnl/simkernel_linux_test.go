@@ -44,9 +44,13 @@ func (k *simKernel) dial() (wire, error) {
 	defer k.mu.Unlock()
 	k.dials++
 	s := &simSocket{kernel: k, wake: make(chan struct{}, 1)}
-	return wire{netlink.NewConn(s, 4711), s.write}, nil
+	const portID = 4711
+	return wire{conn: netlink.NewConn(s, portID), write: s.write}, nil
 }
 
+func (k *simKernel) unload() { k.load(0) }
+
+// load loads ip_vs, whose netlink family gets this number.
 func (k *simKernel) load(family uint16) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -134,7 +138,9 @@ func (s *simSocket) ReceiveIter() iter.Seq2[netlink.Message, error] {
 		for len(datagram) > 0 {
 			length := binary.NativeEndian.Uint32(datagram)
 			var m netlink.Message
-			if err := m.UnmarshalBinary(datagram[:length]); !yield(m, err) || err != nil {
+			err := m.UnmarshalBinary(datagram[:length])
+			wantsMore := yield(m, err)
+			if !wantsMore || err != nil {
 				return
 			}
 			datagram = datagram[length:]
@@ -226,7 +232,7 @@ func (k *simKernel) controller(m netlink.Message) [][]byte {
 	if k.family == 0 {
 		return [][]byte{verdictTo(m, unix.ENOENT)}
 	}
-	b := buffer{unix.CTRL_CMD_NEWFAMILY, 2, 0, 0}
+	b := buffer{unix.CTRL_CMD_NEWFAMILY, 2, 0, 0} // the command, its version, and two reserved bytes
 	b.u16(unix.CTRL_ATTR_FAMILY_ID, k.family)
 	b.text(unix.CTRL_ATTR_FAMILY_NAME, familyName)
 	return [][]byte{answerTo(m, 0, m.Header.Type, b)}
@@ -261,20 +267,21 @@ func (k *simKernel) get(m netlink.Message, cmd uint8) [][]byte {
 	for _, p := range parts {
 		datagrams = append(datagrams, answerTo(m, netlink.Multi, m.Header.Type, p))
 	}
-	return append(datagrams, answerTo(m, netlink.Multi, netlink.Done, make([]byte, 4)))
+	done := answerTo(m, netlink.Multi, netlink.Done, make([]byte, 4))
+	return append(datagrams, done)
 }
 
 func liveServiceBytes(s ipvsctl.LiveService) []byte {
 	var b buffer
 	b.header(cmdNewService)
-	b.service(&s.Service, true)
+	b.service(&s.Service, withSettings)
 	return b
 }
 
 func liveDestBytes(d ipvsctl.LiveDest) []byte {
 	var b buffer
 	b.header(cmdNewDest)
-	b.dest(&d.Dest, true)
+	b.dest(&d.Dest, withSettings)
 	return b
 }
 
@@ -304,14 +311,15 @@ func (k *simKernel) change(m netlink.Message, cmd uint8) unix.Errno {
 	if errs == nil {
 		return 0
 	}
-	for meaning, errno := range map[error]unix.Errno{
+	errnos := map[error]unix.Errno{
 		ipvsctl.ErrExist:     unix.EEXIST,
 		ipvsctl.ErrNoService: unix.ESRCH,
 		ipvsctl.ErrNoDest:    unix.ENOENT,
 		ipvsctl.ErrNoModule:  unix.ENOENT,
 		ipvsctl.ErrRange:     unix.ERANGE,
 		ipvsctl.ErrInvalid:   unix.EINVAL,
-	} {
+	}
+	for meaning, errno := range errnos {
 		if errors.Is(errs[0], meaning) {
 			return errno
 		}
@@ -330,8 +338,9 @@ func verdictTo(m netlink.Message, errno unix.Errno) []byte {
 
 // turnIntoVerdict replaces a reply by an error with the given number.
 func turnIntoVerdict(datagram []byte, errno unix.Errno) {
-	binary.NativeEndian.PutUint16(datagram[4:], uint16(netlink.Error))
-	binary.NativeEndian.PutUint16(datagram[6:], 0)
+	const typeAt, flagsAt = 4, 6 // in struct nlmsghdr
+	binary.NativeEndian.PutUint16(datagram[typeAt:], uint16(netlink.Error))
+	binary.NativeEndian.PutUint16(datagram[flagsAt:], 0)
 	binary.NativeEndian.PutUint32(datagram[syscall.NLMSG_HDRLEN:], uint32(-int32(errno)))
 }
 

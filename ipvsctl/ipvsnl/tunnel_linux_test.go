@@ -20,7 +20,9 @@ func TestTunnelsOfOlderKernels(t *testing.T) {
 		k.onlyIPIP = older
 		h := openSim(t, k)
 		for _, tunnel := range tunnels {
-			if has, err := keepsTunnel(t.Context(), h, tunnel); has == older || err != nil {
+			want := !older
+			has, err := keepsTunnel(t.Context(), h, tunnel)
+			if err != nil || has != want {
 				t.Errorf("%+v on a kernel with only IP in IP (%t): %t, %v", tunnel, older, has, err)
 			}
 		}

@@ -3,6 +3,7 @@ package ipvsnl
 import (
 	"errors"
 	"io/fs"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
+
+const notPermitted = "operation not permitted (EPERM): even reading requires CAP_NET_ADMIN " +
+	"in the initial user namespace, which root in an unprivileged container does not have"
 
 func TestKernelErrorsAreExplained(t *testing.T) {
 	service := ipvstest.Pools(1, 1)[0]
@@ -25,7 +29,7 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 		}
 		return &ipvsctl.Op{Kind: kind, Service: s, Dest: d}
 	}
-	six := func(d *ipvsctl.Dest) { d.Key.Address = ipvstest.Everything()[6].Dests[0].Key.Address }
+	toIPv6 := func(d *ipvsctl.Dest) { d.Key.Address = netip.MustParseAddr("2001:db8:1::1") }
 	tests := map[string]struct {
 		op      *ipvsctl.Op
 		errno   unix.Errno
@@ -56,7 +60,8 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 			gone:    false,
 			meaning: ipvsctl.ErrNoModule,
 		},
-		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr) or persistence engine "sip" (module ip_vs_pe_sip)`: {
+		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr) ` +
+			`or persistence engine "sip" (module ip_vs_pe_sip)`: {
 			op:      op(ipvsctl.UpdateService, sip, nil),
 			errno:   unix.ENOENT,
 			gone:    false,
@@ -80,8 +85,9 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 			gone:    false,
 			meaning: ipvsctl.ErrRange,
 		},
-		"rejected as invalid (EINVAL): an ipv6 destination in an ipv4 service requires forwarding method tun, and no running sync daemon": {
-			op:      op(ipvsctl.AddDest, service, six),
+		"rejected as invalid (EINVAL): an ipv6 destination in an ipv4 service requires forwarding method tun, " +
+			"and no running sync daemon": {
+			op:      op(ipvsctl.AddDest, service, toIPv6),
 			errno:   unix.EINVAL,
 			gone:    false,
 			meaning: ipvsctl.ErrInvalid,
@@ -110,7 +116,7 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 			gone:    false,
 			meaning: ipvsctl.ErrInvalid,
 		},
-		"operation not permitted (EPERM): even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have": {
+		notPermitted: {
 			op:      op(ipvsctl.AddService, service, nil),
 			errno:   unix.EPERM,
 			gone:    false,
@@ -125,7 +131,8 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 	}
 	for want, c := range tests {
 		err := explainOp(c.op, &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}, c.gone)
-		if err.Error() != want || !errors.Is(err, c.meaning) || !errors.Is(err, c.errno) {
+		wrapsBoth := errors.Is(err, c.meaning) && errors.Is(err, c.errno)
+		if err.Error() != want || !wrapsBoth {
 			t.Errorf("%v, %v:\n got %v\nwant %s", c.op, c.errno, err, want)
 		}
 	}
@@ -150,7 +157,7 @@ func TestReadingWithoutTheCapability(t *testing.T) {
 		}
 		return answers[:1], nil
 	})
-	want := "listing the services: operation not permitted (EPERM): even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have"
+	want := "listing the services: " + notPermitted
 	_, err := h.Read(t.Context())
 	if !errors.Is(err, fs.ErrPermission) || err.Error() != want {
 		t.Errorf("Read = %v, want %s", err, want)
@@ -169,7 +176,8 @@ func TestTruncatedDumpsChangeNothing(t *testing.T) {
 		answers[0][unix.NLMSG_HDRLEN+genlHeaderLength]++
 		return answers, nil
 	})
-	_, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), nil, func(ipvsctl.ServiceKey) bool { return true })
+	ownsAll := func(ipvsctl.ServiceKey) bool { return true }
+	_, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), nil, ownsAll)
 	if !errors.Is(err, errTruncated) {
 		t.Errorf("Reconcile = %v, want %v", err, errTruncated)
 	}
@@ -188,7 +196,8 @@ func TestAnAnswerToSomethingElseIsNotTaken(t *testing.T) {
 		}
 		return answers, nil
 	})
-	errs := h.Apply(t.Context(), ipvsctl.Plan(ipvstest.Pools(1, 0), nil, nil))
+	addOneService := ipvsctl.Plan(ipvstest.Pools(1, 0), nil, nil)
+	errs := h.Apply(t.Context(), addOneService)
 	if len(errs) != 1 || !errors.Is(errs[0], ipvsctl.ErrOutcomeUnknown) {
 		t.Errorf("Apply = %v, want %v", errs, ipvsctl.ErrOutcomeUnknown)
 	}

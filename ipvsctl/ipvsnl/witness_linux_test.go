@@ -76,8 +76,14 @@ func TestIpvsadmReadsWhatWeWrite(t *testing.T) {
 	h, ns := openKernel(t)
 	reconcile(t, h, ipvstest.Everything(), nil)
 	// ipvsadm does not save thresholds, and writes marks as signed numbers.
-	saved := strings.NewReplacer(" -x 1000 -y 800", "", " -x 10", "", "-f 4294967295", "-f -1").Replace(rules)
-	if diff := gocmp.Diff(lines(saved), lines(ipvsadm(t, ns, "", "-S", "-n"))); diff != "" {
+	asSaved := strings.NewReplacer(
+		" -x 1000 -y 800", "",
+		" -x 10", "",
+		"-f 4294967295", "-f -1",
+	)
+	wantSaved := asSaved.Replace(rules)
+	saved := ipvsadm(t, ns, "", "-S", "-n")
+	if diff := gocmp.Diff(lines(wantSaved), lines(saved)); diff != "" {
 		t.Errorf("ipvsadm saves other rules (-want +got):\n%s", diff)
 	}
 	tests := map[string][]string{
@@ -87,8 +93,10 @@ func TestIpvsadmReadsWhatWeWrite(t *testing.T) {
 	}
 	for option, want := range tests {
 		var got []string
-		for _, line := range lines(ipvsadm(t, ns, "", "-L", "-n", option)) {
-			got = append(got, strings.Join(strings.Fields(line), " "))
+		listed := ipvsadm(t, ns, "", "-L", "-n", option)
+		for _, line := range lines(listed) {
+			words := strings.Fields(line)
+			got = append(got, strings.Join(words, " "))
 		}
 		for _, line := range want {
 			if !slices.Contains(got, line) {
@@ -125,13 +133,14 @@ func TestIpvsadmsDriftIsRepairedInPlace(t *testing.T) {
 	h, ns := openKernel(t)
 	desired := ipvstest.Pools(3, 2)
 	reconcile(t, h, desired, nil)
-	for _, args := range [][]string{
+	changes := [][]string{
 		{"-e", "-t", "10.0.0.1:80", "-r", "198.51.100.1:80", "-m", "-w", "77"},
 		{"-E", "-t", "10.0.0.2:80", "-s", "sh", "-p", "5", "-M", "0.0.0.0"},
 		{"-a", "-t", "10.0.0.2:80", "-r", "198.51.100.9:80", "-g"},
 		{"-D", "-t", "10.0.0.3:80"},
 		{"-A", "-t", "203.0.113.1:80", "-s", "rr"},
-	} {
+	}
+	for _, args := range changes {
 		ipvsadm(t, ns, "", args...)
 	}
 	live, err := h.Read(t.Context())
@@ -168,7 +177,8 @@ func TestIpvsadmSeesTheSameCountersAndTimeouts(t *testing.T) {
 	h, ns := openKernel(t)
 	key := ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("127.0.0.2"), Port: 8080}
 	d := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: key.Address, Port: 8080}, Forward: ipvsctl.Local, Weight: 1}
-	reconcile(t, h, ipvsctl.Table{{Key: key, Scheduler: "wrr", Dests: []ipvsctl.Dest{d}}}, nil)
+	service := ipvsctl.Service{Key: key, Scheduler: "wrr", Dests: []ipvsctl.Dest{d}}
+	reconcile(t, h, ipvsctl.Table{service}, nil)
 	connect := serve(t, ns, "127.0.0.2:8080")
 	for range 2 {
 		connect()
@@ -187,8 +197,8 @@ func TestIpvsadmSeesTheSameCountersAndTimeouts(t *testing.T) {
 	})
 	ipvsadm(t, ns, "", "--set", "900", "120", "300")
 	timeouts, err := h.Timeouts(t.Context())
-	asSet := timeouts.TCP == 900*time.Second && timeouts.TCPFin == 120*time.Second && timeouts.UDP == 300*time.Second
-	if err != nil || !asSet {
+	asSet := ipvsctl.Timeouts{TCP: 900 * time.Second, TCPFin: 120 * time.Second, UDP: 300 * time.Second}
+	if err != nil || timeouts != asSet {
 		t.Errorf("Timeouts = %+v, %v, want 900, 120 and 300 s", timeouts, err)
 	}
 }
@@ -273,8 +283,10 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			Scheduler: "wrr",
 			Netmask:   host4,
 			Dests: []mobyDest{
-				{"198.51.100.1", 80, 1, droute, 0, 0}, {"198.51.100.2", 80, 0, tunnel, 0, 0},
-				{"198.51.100.3", 8080, 65535, masq, 1000, 800}, {"127.0.0.1", 80, 7, local, 0, 0},
+				{Address: "198.51.100.1", Port: 80, Weight: 1, Forward: droute},
+				{Address: "198.51.100.2", Port: 80, Weight: 0, Forward: tunnel},
+				{Address: "198.51.100.3", Port: 8080, Weight: 65535, Forward: masq, Upper: 1000, Lower: 800},
+				{Address: "127.0.0.1", Port: 80, Weight: 7, Forward: local},
 			},
 		},
 		{
@@ -295,7 +307,7 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			Netmask:   host4,
 			Timeout:   3600,
 			Flags:     persist,
-			Dests:     []mobyDest{{"198.51.100.1", 0, 1, droute, 0, 0}},
+			Dests:     []mobyDest{{Address: "198.51.100.1", Port: 0, Weight: 1, Forward: droute}},
 		},
 		{
 			Family:    inet,
@@ -305,7 +317,7 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			Scheduler: "rr",
 			Netmask:   host4,
 			Flags:     ops,
-			Dests:     []mobyDest{{"198.51.100.1", 53, 3, masq, 0, 0}},
+			Dests:     []mobyDest{{Address: "198.51.100.1", Port: 53, Weight: 3, Forward: masq}},
 		},
 		{
 			Family:    inet,
@@ -324,7 +336,7 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			Port:      3868,
 			Scheduler: "lc",
 			Netmask:   host4,
-			Dests:     []mobyDest{{"198.51.100.1", 3868, 1, masq, 10, 0}},
+			Dests:     []mobyDest{{Address: "198.51.100.1", Port: 3868, Weight: 1, Forward: masq, Upper: 10}},
 		},
 		{
 			Family:    inet6,
@@ -336,8 +348,10 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			Timeout:   30,
 			Flags:     persist | sched2,
 			Dests: []mobyDest{
-				{"2001:db8:1::1", 80, 1, droute, 0, 0}, {"198.51.100.4", 80, 1, tunnel, 0, 0},
-				{"2001:db8:1::2", 80, 1, tunnel, 0, 0}, {"2001:db8:1::3", 80, 1, tunnel, 0, 0},
+				{Address: "2001:db8:1::1", Port: 80, Weight: 1, Forward: droute},
+				{Address: "198.51.100.4", Port: 80, Weight: 1, Forward: tunnel},
+				{Address: "2001:db8:1::2", Port: 80, Weight: 1, Forward: tunnel},
+				{Address: "2001:db8:1::3", Port: 80, Weight: 1, Forward: tunnel},
 			},
 		},
 		{
@@ -346,7 +360,9 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			Scheduler: "wlc",
 			Netmask:   host4,
 			Dests: []mobyDest{
-				{"198.51.100.1", 0, 1, droute, 0, 0}, {"198.51.100.2", 8443, 1, masq, 0, 0}},
+				{Address: "198.51.100.1", Port: 0, Weight: 1, Forward: droute},
+				{Address: "198.51.100.2", Port: 8443, Weight: 1, Forward: masq},
+			},
 		},
 		{Family: inet6, Mark: 7, Scheduler: "sh", Netmask: host6, Timeout: 10, Flags: persist | sched1},
 		{Family: inet, Mark: 1<<32 - 1, Scheduler: "nq", Netmask: host4, Flags: ops},

@@ -268,7 +268,8 @@ func manyOperations(t *testing.T, h ipvsctl.Handle) {
 			want = append(want, ipvsctl.ErrNoDest)
 		}
 	}
-	wantErrors(t, ops, h.Apply(callContext(t), ops), want)
+	errs := h.Apply(callContext(t), ops)
+	wantErrors(t, ops, errs, want)
 	wantTable(t, h, ipvsctl.Table{s})
 }
 
@@ -360,7 +361,8 @@ func reconciles(t *testing.T, h ipvsctl.Handle) {
 	mustApply(t, h, opsToAdd(foreign)...)
 	r := ipvsctl.NewReconciler(h)
 	owned := func(k ipvsctl.ServiceKey) bool { return k != foreign.Key }
-	for _, desired := range []ipvsctl.Table{Everything(), Pools(5, 3), Pools(4, 4), Everything(), {}} {
+	steps := []ipvsctl.Table{Everything(), Pools(5, 3), Pools(4, 4), Everything(), {}}
+	for _, desired := range steps {
 		for _, second := range []bool{false, true} {
 			result, err := r.Reconcile(callContext(t), desired, owned)
 			if err != nil || result.Err() != nil {
@@ -369,7 +371,8 @@ func reconciles(t *testing.T, h ipvsctl.Handle) {
 			if second && len(result.Ops) != 0 {
 				t.Errorf("reconciling again did %v, want nothing", result.Ops)
 			}
-			wantTable(t, h, append(slices.Clone(desired), foreign))
+			withForeign := append(slices.Clone(desired), foreign)
+			wantTable(t, h, withForeign)
 			got := ipvsctl.Foreign(desired, result.Live, owned)
 			if diff := cmp.Diff([]ipvsctl.ServiceKey{foreign.Key}, got, comparer); diff != "" {
 				t.Errorf("unexpected foreign services (-want +got):\n%s", diff)

@@ -116,7 +116,8 @@ func syncRefusals(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	pair := func(id uint8) []ipvsctl.SyncDaemon {
 		return []ipvsctl.SyncDaemon{
-			{Role: ipvsctl.SyncMaster, Interface: ifname, ID: id}, {Role: ipvsctl.SyncBackup, Interface: ifname, ID: id},
+			{Role: ipvsctl.SyncMaster, Interface: ifname, ID: id},
+			{Role: ipvsctl.SyncBackup, Interface: ifname, ID: id},
 		}
 	}
 	ours := func(d ipvsctl.SyncDaemon) bool { return d.ID == 1 || d.ID == 2 }
