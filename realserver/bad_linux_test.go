@@ -53,9 +53,10 @@ func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
 	if err := os.Remove(full); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(r.Apply(t.Context(), state), r.Remove(t.Context())); err != nil {
-		t.Fatal(err)
+	if err := r.Apply(t.Context(), state); err != nil {
+		t.Error(err)
 	}
+	testenv.Must(t, r.Remove(t.Context()))
 }
 
 func TestVerifyFindsDuplicateAddress(t *testing.T) {
@@ -71,7 +72,8 @@ func TestVerifyFindsDuplicateAddress(t *testing.T) {
 		link, err := netlink.LinkByName("eth0")
 		if err == nil {
 			mac = link.Attrs().HardwareAddr.String()
-			err = netlink.AddrAdd(link, &netlink.Addr{IPNet: &net.IPNet{IP: serverAddr.AsSlice(), Mask: net.CIDRMask(24, 32)}})
+			duplicate := &net.IPNet{IP: serverAddr.AsSlice(), Mask: net.CIDRMask(24, 32)}
+			err = netlink.AddrAdd(link, &netlink.Addr{IPNet: duplicate})
 		}
 		if err != nil {
 			t.Error(err)
@@ -102,7 +104,8 @@ func TestOwnInterfaceIsNoOtherHolder(t *testing.T) {
 	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
 	testenv.Must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
-	testenv.Must(t, errors.Join(testenv.SetUp("eth0", serverAddr.String()+"/24"), testenv.SetUp("eth1")))
+	testenv.Must(t, testenv.SetUp("eth0", serverAddr.String()+"/24"))
+	testenv.Must(t, testenv.SetUp("eth1"))
 	for _, name := range []string{"all", "eth1"} {
 		testenv.Must(t, netif.WriteSysctl("net/ipv4/conf/"+name+"/arp_ignore", "0"))
 	}

@@ -21,7 +21,8 @@ func TestClampLowersSegmentSizeOfClients(t *testing.T) {
 	far := segment(t)
 	viaReal(t, far)
 	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
-	state.Clamps = []Clamp{{netif.Clamp{Address: vip, Port: 80, MSS: 1440}, []string{"web"}}}
+	clamp := netif.Clamp{Address: vip, Port: 80, MSS: 1440}
+	state.Clamps = []Clamp{{Clamp: clamp, Services: []string{"web"}}}
 	t.Cleanup(func() { _ = r.Remove(context.Background()) })
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
@@ -38,19 +39,14 @@ func TestClampLowersSegmentSizeOfClients(t *testing.T) {
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, read := range []func() (bool, error){
-		func() (bool, error) {
-			c, err := new(netif.RealServer).ReadClamps(t.Context())
-			return c.Present, err
-		},
-		func() (bool, error) {
-			s, err := new(netif.RealServer).ReadSilences(t.Context())
-			return s.Present, err
-		},
-	} {
-		if present, err := read(); present || err != nil {
-			t.Errorf("our table still exists: %v, %v", present, err)
-		}
+	kernel := new(netif.RealServer)
+	clamps, err := kernel.ReadClamps(t.Context())
+	if err != nil || clamps.Present {
+		t.Errorf("our table of clamps still exists: %v, %v", clamps.Present, err)
+	}
+	silences, err := kernel.ReadSilences(t.Context())
+	if err != nil || silences.Present {
+		t.Errorf("our table of silences still exists: %v, %v", silences.Present, err)
 	}
 }
 
@@ -70,11 +66,11 @@ func segmentSize(t *testing.T, far *testenv.Netns, at string) (size int) {
 			t.Error(err)
 			return
 		}
-		err2 := raw.Control(func(fd uintptr) {
+		controlErr := raw.Control(func(fd uintptr) {
 			size, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG)
 		})
-		if err2 != nil || err != nil {
-			t.Error(err2, err)
+		if controlErr != nil || err != nil {
+			t.Error(controlErr, err)
 		}
 	})
 	const timestamps = 12
@@ -105,8 +101,8 @@ func TestSilenceHidesVIPWithWrongSysctls(t *testing.T) {
 	}
 	silent("after apply")
 	for _, name := range []string{"all", "eth0"} {
-		for key, value := range map[string]string{"arp_ignore": "0", "arp_announce": "0"} {
-			if err := netif.WriteSysctl("net/ipv4/conf/"+name+"/"+key, value); err != nil {
+		for _, key := range []string{"arp_ignore", "arp_announce"} {
+			if err := netif.WriteSysctl("net/ipv4/conf/"+name+"/"+key, "0"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -22,7 +22,8 @@ func newBench(t *testing.T) bench {
 	f := newFake(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	f.record = filepath.Join(dir, sysctlRecord)
-	return bench{f, &Runner{StateDir: dir, Kernel: f, Log: slog.New(slog.DiscardHandler)}}
+	runner := &Runner{StateDir: dir, Kernel: f, Log: slog.New(slog.DiscardHandler)}
+	return bench{fake: f, Runner: runner}
 }
 
 // files lists the files in the StateDir.
@@ -50,25 +51,37 @@ func desired(t *testing.T, services ...Service) State {
 }
 
 func everyMode(t *testing.T) State {
-	return desired(t, append(plainModes(),
-		tunnelled("gue", "192.0.2.103:80", "gue", 6080), tunnelled("gre", "192.0.2.104:80", "gre", 0),
-		over6(tunnelled("gue6", "[2001:db8::103]:80", "gue", 6080)), over6(tunnelled("gre6", "[2001:db8::104]:80", "gre", 0)),
-		over6(tunnelled("4in6", "192.0.2.105:80", "ipip", 0)), tunnelled("6in4", "[2001:db8::105]:80", "ipip", 0))...)
+	services := append(plainModes(),
+		tunnelled("gue", "192.0.2.103:80", "gue", 6080),
+		tunnelled("gre", "192.0.2.104:80", "gre", noPort),
+		over6(tunnelled("gue6", "[2001:db8::103]:80", "gue", 6080)),
+		over6(tunnelled("gre6", "[2001:db8::104]:80", "gre", noPort)),
+		over6(tunnelled("4in6", "192.0.2.105:80", "ipip", noPort)),
+		tunnelled("6in4", "[2001:db8::105]:80", "ipip", noPort),
+	)
+	return desired(t, services...)
 }
 
 func someModes(t *testing.T) State {
-	return desired(t, append(plainModes(), over6(tunnelled("gue6", "[2001:db8::103]:80", "gue", 6080)))...)
+	gue6 := over6(tunnelled("gue6", "[2001:db8::103]:80", "gue", 6080))
+	services := append(plainModes(), gue6)
+	return desired(t, services...)
 }
 
 // plainModes returns a service of each mode, with IP in IP as the only tunnel.
 func plainModes() []Service {
 	return []Service{
 		service("dr", "dr", "192.0.2.100:80", "192.0.2.11"),
-		tunnelled("tun", "192.0.2.101:80", "ipip", 0),
+		tunnelled("tun", "192.0.2.101:80", "ipip", noPort),
 		service("nat", "nat", "192.0.2.100:81", "192.0.2.11"),
 		redirected("redirect", "192.0.2.102:80", "192.0.2.11", 8080),
 	}
 }
+
+const (
+	noPort   = 0 // for tunnelled: only GUE has a port
+	samePort = 0 // for redirected: the port of the service
+)
 
 // tunnelled returns a TUN service.
 func tunnelled(name, listen, kind string, port uint16) Service {

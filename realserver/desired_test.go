@@ -18,7 +18,8 @@ var equateNetip = cmp.Options{cmpopts.EquateComparable(netip.Addr{}, netip.AddrP
 func service(name, forward, listen string, reals ...string) Service {
 	s := Service{Name: name, Forward: forward, Listen: netip.MustParseAddrPort(listen)}
 	for _, r := range reals {
-		s.Real = append(s.Real, netip.AddrPortFrom(netip.MustParseAddr(r), 0))
+		server := netip.AddrPortFrom(netip.MustParseAddr(r), 0)
+		s.Real = append(s.Real, server)
 	}
 	return s
 }
@@ -32,10 +33,12 @@ func cluster(services ...Service) Cluster {
 	return Cluster{Services: services, VIPs: vips}
 }
 
+// host returns a Host for pairs of an interface and its address.
 func host(pairs ...string) Host {
 	var h Host
 	for i := 0; i < len(pairs); i += 2 {
-		h.Addresses = append(h.Addresses, HostAddress{Interface: pairs[i], Address: netip.MustParseAddr(pairs[i+1])})
+		ifname, address := pairs[i], pairs[i+1]
+		h.Addresses = append(h.Addresses, HostAddress{Interface: ifname, Address: netip.MustParseAddr(address)})
 	}
 	return h
 }
@@ -56,6 +59,13 @@ func TestDesired(t *testing.T) {
 	address := func(ifname, vip string, services ...string) Address {
 		return Address{netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(vip)}, services}
 	}
+	redirect := func(port, to uint16, services ...string) Redirect {
+		rule := netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: port, To: to}
+		return Redirect{Redirect: rule, Services: services}
+	}
+	tunnel := func(name string, services ...string) TunnelState {
+		return TunnelState{Name: name, Services: services}
+	}
 	tests := []struct {
 		name     string
 		services []Service
@@ -66,7 +76,10 @@ func TestDesired(t *testing.T) {
 			name:     "dr",
 			services: []Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11", "192.0.2.12")},
 			host:     host("lo", "127.0.0.1", "eth0", "192.0.2.11"),
-			want:     State{Sysctls: hidden("eth0", "web"), Addresses: []Address{address("lo", "192.0.2.100/32", "web")}},
+			want: State{
+				Sysctls:   hidden("eth0", "web"),
+				Addresses: []Address{address("lo", "192.0.2.100/32", "web")},
+			},
 		},
 		{
 			name: "two services at one address share its items",
@@ -76,7 +89,10 @@ func TestDesired(t *testing.T) {
 				service("dns", "dr", "192.0.2.101:53", "192.0.2.12"), // not of this host
 			},
 			host: host("eth0", "192.0.2.11"),
-			want: State{Sysctls: hidden("eth0", "tls", "web"), Addresses: []Address{address("lo", "192.0.2.100/32", "tls", "web")}},
+			want: State{
+				Sysctls:   hidden("eth0", "tls", "web"),
+				Addresses: []Address{address("lo", "192.0.2.100/32", "tls", "web")},
+			},
 		},
 		{
 			name:     "tun hides the address too",
@@ -84,18 +100,21 @@ func TestDesired(t *testing.T) {
 			host:     host("eth0.100", "198.51.100.11"),
 			want: State{
 				Sysctls:   append(hidden("eth0.100", "web"), sysctl("tunl0/rp_filter", "2", "", "web")),
-				Tunnels:   []TunnelState{{"tunl0", 0, []string{"web"}}},
+				Tunnels:   []TunnelState{tunnel("tunl0", "web")},
 				Addresses: []Address{address("tunl0", "192.0.2.100/32", "web")},
 			},
 		},
 		{
-			name:     "gue and gre have devices of their own",
-			services: []Service{tunnelled("web", "192.0.2.100:80", "gue", 6080), tunnelled("dns", "192.0.2.101:53", "gre", 0)},
-			host:     host("eth0", "192.0.2.11"),
+			name: "gue and gre have devices of their own",
+			services: []Service{
+				tunnelled("web", "192.0.2.100:80", "gue", 6080),
+				tunnelled("dns", "192.0.2.101:53", "gre", noPort),
+			},
+			host: host("eth0", "192.0.2.11"),
 			want: State{
 				Sysctls: append(hidden("eth0", "dns", "web"),
 					sysctl("gre0/rp_filter", "2", "", "dns"), sysctl("tunl0/rp_filter", "2", "", "web")),
-				Tunnels:   []TunnelState{{"gre0", 0, []string{"dns"}}, {"tunl0", 0, []string{"web"}}},
+				Tunnels:   []TunnelState{tunnel("gre0", "dns"), tunnel("tunl0", "web")},
 				Ports:     []Port{{netip.MustParseAddrPort("0.0.0.0:6080"), []string{"web"}}},
 				Addresses: []Address{address("gre0", "192.0.2.101/32", "dns"), address("tunl0", "192.0.2.100/32", "web")},
 			},
@@ -121,12 +140,12 @@ func TestDesired(t *testing.T) {
 			name: "redirect needs neither address nor silence",
 			services: []Service{
 				redirected("web", "192.0.2.100:80", "192.0.2.11", 8080),
-				redirected("tls", "192.0.2.100:443", "192.0.2.11", 0),
+				redirected("tls", "192.0.2.100:443", "192.0.2.11", samePort),
 			},
 			host: host("eth0", "192.0.2.11"),
 			want: State{Redirects: []Redirect{
-				{netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: 80, To: 8080}, []string{"web"}},
-				{netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: 443, To: 443}, []string{"tls"}},
+				redirect(80, 8080, "web"),
+				redirect(443, 443, "tls"),
 			}},
 		},
 		{
@@ -149,7 +168,7 @@ func TestDesired(t *testing.T) {
 					sysctl("eth1/arp_ignore", "1", "2", "tun"),
 					sysctl("tunl0/rp_filter", "2", "", "tun"),
 				},
-				Tunnels:   []TunnelState{{"tunl0", 0, []string{"tun"}}},
+				Tunnels:   []TunnelState{tunnel("tunl0", "tun")},
 				Addresses: []Address{address("lo", "192.0.2.100/32", "dr"), address("tunl0", "192.0.2.100/32", "tun")},
 				Replies: []Reply{{
 					From: netip.MustParseAddr("10.0.0.11"),
@@ -197,7 +216,8 @@ func TestDesiredHasEndpointsOfConnections(t *testing.T) {
 	second, mapped := nat, nat
 	second.Listen = netip.MustParseAddrPort("192.0.2.101:81")
 	mapped.Real = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.11:8080")}
-	got, err := Desired(cluster(dr, nat, second, udp, mapped), host("eth0", "192.0.2.11", "eth1", "10.0.0.11"))
+	server := host("eth0", "192.0.2.11", "eth1", "10.0.0.11")
+	got, err := Desired(cluster(dr, nat, second, udp, mapped), server)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,10 +228,10 @@ func TestDesiredHasEndpointsOfConnections(t *testing.T) {
 	if !slices.Equal(got.Endpoints, want) {
 		t.Errorf("Endpoints = %v, want %v", got.Endpoints, want)
 	}
-	if want := host("eth0", "192.0.2.11", "eth1", "10.0.0.11").Addresses; !slices.Equal(got.Own, want) {
-		t.Errorf("Own = %v, want %v", got.Own, want)
+	if !slices.Equal(got.Own, server.Addresses) {
+		t.Errorf("Own = %v, want %v", got.Own, server.Addresses)
 	}
-	one := netif.Connection{Local: want[3], Remote: netip.MustParseAddrPort("198.51.100.7:4000")}
+	one := netif.Connection{Local: dr.Listen, Remote: netip.MustParseAddrPort("198.51.100.7:4000")}
 	other := netif.Connection{Local: netip.MustParseAddrPort("192.0.2.11:22"), Remote: one.Remote}
 	if n := got.Connections([]netif.Connection{one, other, one}); n != 2 {
 		t.Errorf("Connections = %d, want 2", n)
@@ -251,8 +271,11 @@ func TestDesiredErrors(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := Desired(cluster(tt.service), tt.host)
-			if err == nil || err.Error() != tt.want || (tt.is != nil && !errors.Is(err, tt.is)) {
+			if err == nil || err.Error() != tt.want {
 				t.Errorf("error = %v, want %s", err, tt.want)
+			}
+			if tt.is != nil && !errors.Is(err, tt.is) {
+				t.Errorf("error = %v, want one that wraps %v", err, tt.is)
 			}
 			if d := cmp.Diff(State{}, got, equateNetip); d != "" {
 				t.Errorf("state (-want +got):\n%s", d)
@@ -266,14 +289,21 @@ func TestDROverIPv6NeedsNoSysctls(t *testing.T) {
 	s := service("web", "dr", "[2001:db8::100]:80", "2001:db8::12")
 	s.VIPs = []netip.Addr{further}
 	state, err := Desired(cluster(s), host("eth0", "2001:db8::12"))
-	if err != nil || len(state.Addresses) != 2 || state.Addresses[1].Prefix.Addr() != further || len(state.Sysctls) != 0 {
-		t.Errorf("addresses %v and sysctls %v (%v), want two addresses without sysctls", state.Addresses, state.Sysctls, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(state.Addresses) != 2 || state.Addresses[1].Prefix.Addr() != further {
+		t.Errorf("addresses %v, want two, the second being %v", state.Addresses, further)
+	}
+	if len(state.Sysctls) != 0 {
+		t.Errorf("sysctls %v, want none", state.Sysctls)
 	}
 }
 
 func TestDesiredIgnoresLoopbackServers(t *testing.T) {
 	// In a service, 127.0.0.1 means the director, not this host.
-	_, err := Desired(cluster(service("web", "dr", "192.0.2.100:80", "127.0.0.1")), host("lo", "127.0.0.1"))
+	web := service("web", "dr", "192.0.2.100:80", "127.0.0.1")
+	_, err := Desired(cluster(web), host("lo", "127.0.0.1"))
 	if !errors.Is(err, ErrNoService) {
 		t.Errorf("error = %v, want %v", err, ErrNoService)
 	}
@@ -283,8 +313,11 @@ func TestNATOverIPv6DisablesICMPRedirects(t *testing.T) {
 	c := cluster(service("web", "nat", "[2001:db8::100]:80", "2001:db8::12"))
 	c.VIPs = append(c.VIPs, netip.MustParseAddr("fe80::100"))
 	state, err := Desired(c, host("eth0", "2001:db8::12"))
-	if err != nil || len(state.Sysctls) != 1 || state.Sysctls[0].String() != "net/ipv6/conf/eth0/accept_redirects = 0" {
-		t.Errorf("sysctls %v (%v), want accept_redirects of eth0", state.Sysctls, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(state.Sysctls) != 1 || state.Sysctls[0].String() != "net/ipv6/conf/eth0/accept_redirects = 0" {
+		t.Errorf("sysctls %v, want accept_redirects of eth0", state.Sysctls)
 	}
 	oneGateway := len(state.Replies) == 1 && len(state.Replies[0].Via) == 1
 	if !oneGateway || state.Replies[0].Via[0] != netip.MustParseAddr("fe80::100") {
@@ -314,7 +347,9 @@ func TestTunnelsOfEachFamily(t *testing.T) {
 		{"gre", "full", vip4, own6, "ip6gre0", 1452, "", 1412},
 	}
 	for _, tt := range tests {
-		s := service("web", "tun", netip.AddrPortFrom(netip.MustParseAddr(tt.vip), 80).String(), tt.own)
+		vip := netip.MustParseAddr(tt.vip)
+		listen := netip.AddrPortFrom(vip, 80)
+		s := service("web", "tun", listen.String(), tt.own)
 		s.Protocol = "tcp"
 		s.Tunnel = Tunnel{Type: tt.kind, Checksum: tt.checksum}
 		if tt.port != "" {
@@ -327,13 +362,12 @@ func TestTunnelsOfEachFamily(t *testing.T) {
 			t.Fatal(err)
 		}
 		web := []string{"web"}
+		address := netif.Address{Interface: tt.device, Prefix: netip.PrefixFrom(vip, vip.BitLen())}
+		clamp := netif.Clamp{Address: vip, Port: 80, MSS: tt.mss}
 		want := State{
-			Tunnels: []TunnelState{{tt.device, tt.mtu, web}},
-			Addresses: []Address{{netif.Address{
-				Interface: tt.device,
-				Prefix:    netip.PrefixFrom(netip.MustParseAddr(tt.vip), netip.MustParseAddr(tt.vip).BitLen()),
-			}, web}},
-			Clamps: []Clamp{{netif.Clamp{Address: netip.MustParseAddr(tt.vip), Port: 80, MSS: tt.mss}, web}},
+			Tunnels:   []TunnelState{{tt.device, tt.mtu, web}},
+			Addresses: []Address{{address, web}},
+			Clamps:    []Clamp{{clamp, web}},
 		}
 		if tt.port != "" {
 			want.Ports = []Port{{netip.MustParseAddrPort(tt.port), web}}
@@ -343,20 +377,27 @@ func TestTunnelsOfEachFamily(t *testing.T) {
 			t.Errorf("%s of %s to %s (-want +got):\n%s", tt.kind, tt.vip, tt.own, d)
 		}
 		// Only IPv4 has ARP and the reverse path filter.
-		if n := map[bool]int{true: 5}[tt.vip == vip4]; len(got.Sysctls) != n {
-			t.Errorf("%s of %s to %s: sysctls %v, want %d", tt.kind, tt.vip, tt.own, got.Sysctls, n)
+		wantSysctls := 0
+		if vip.Is4() {
+			wantSysctls = 5
+		}
+		if len(got.Sysctls) != wantSysctls {
+			t.Errorf("%s of %s to %s: sysctls %v, want %d", tt.kind, tt.vip, tt.own, got.Sysctls, wantSysctls)
 		}
 	}
 }
 
 func TestTunnelMTUFitsEveryEncapsulation(t *testing.T) {
-	state := desired(t, tunnelled("a", "192.0.2.100:80", "gue", 6080), tunnelled("b", "192.0.2.101:80", "ipip", 0))
+	state := desired(t,
+		tunnelled("a", "192.0.2.100:80", "gue", 6080),
+		tunnelled("b", "192.0.2.101:80", "ipip", noPort))
 	if len(state.Tunnels) != 1 || state.Tunnels[0].MTU != 1468 {
 		t.Errorf("tunnels %+v, want tunl0 with an MTU of 1468", state.Tunnels)
 	}
 	host := host("eth0", "192.0.2.11")
 	host.MTU = map[string]int{"eth0": 1290}
-	small, err := Desired(cluster(tunnelled("a", "[2001:db8::100]:80", "ipip", 0)), host)
+	ipv6 := tunnelled("a", "[2001:db8::100]:80", "ipip", noPort)
+	small, err := Desired(cluster(ipv6), host)
 	if err != nil || small.Tunnels[0].MTU != 1280 {
 		t.Errorf("tunnels %+v (%v), want 1280, the minimum MTU of IPv6", small.Tunnels, err)
 	}
@@ -365,19 +406,28 @@ func TestTunnelMTUFitsEveryEncapsulation(t *testing.T) {
 // A director has no silences, because the master must answer ARP.
 func TestSilencesOnlyForAddedIPv4VIPs(t *testing.T) {
 	services := []Service{
-		service("dr", "dr", "192.0.2.100:80", "192.0.2.11"), service("also", "tun", "192.0.2.100:81", "192.0.2.11"),
-		service("six", "dr", "[2001:db8::100]:80", "2001:db8::11"), service("nat", "nat", "192.0.2.101:80", "192.0.2.11"),
+		service("dr", "dr", "192.0.2.100:80", "192.0.2.11"),
+		service("also", "tun", "192.0.2.100:81", "192.0.2.11"),
+		service("six", "dr", "[2001:db8::100]:80", "2001:db8::11"),
+		service("nat", "nat", "192.0.2.101:80", "192.0.2.11"),
 	}
 	c := cluster(services...)
 	host := host("eth0", "192.0.2.11", "eth0", "2001:db8::11")
 	got, err := Desired(c, host)
-	want := []Silence{{netif.Silence{Address: netip.MustParseAddr("192.0.2.100")}, []string{"also", "dr"}}}
+	want := []Silence{{
+		Silence:  netif.Silence{Address: netip.MustParseAddr("192.0.2.100")},
+		Services: []string{"also", "dr"},
+	}}
 	d := cmp.Diff(want, got.Silences, cmpopts.EquateComparable(netif.Silence{}))
 	if err != nil || d != "" {
 		t.Errorf("%v (-want +got):\n%s", err, d)
 	}
 	c.Directs = true
-	if got, err := Desired(c, host); err != nil || !got.Directs || len(got.Silences) != 0 {
-		t.Errorf("a director has silences %v (%v), want none", got.Silences, err)
+	got, err = Desired(c, host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !got.Directs || len(got.Silences) != 0 {
+		t.Errorf("Directs = %v with the silences %v, want a director without any", got.Directs, got.Silences)
 	}
 }

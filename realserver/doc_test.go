@@ -48,7 +48,8 @@ func TestDocumentedCommandsMatchDesired(t *testing.T) {
 				want = append(want, "ip link set "+tunnel.Name+" up")
 			}
 			for _, r := range state.Redirects {
-				const rule = "nft add rule inet haldir_realserver prerouting ip daddr %s %s dport %d fib daddr . iif type != local redirect to :%d"
+				const rule = "nft add rule inet haldir_realserver prerouting ip daddr %s %s dport %d " +
+					"fib daddr . iif type != local redirect to :%d"
 				want = append(want, fmt.Sprintf(rule, r.Address, r.Protocol, r.Port, r.To))
 			}
 			for _, silence := range state.Silences {
@@ -58,13 +59,15 @@ func TestDocumentedCommandsMatchDesired(t *testing.T) {
 				}
 			}
 			for _, clamp := range state.Clamps {
-				rule := fmt.Sprintf("nft add rule inet haldir_mss postrouting ip saddr %s tcp sport %d tcp flags syn / syn,rst tcp option maxseg size set %d",
-					clamp.Address, clamp.Port, clamp.MSS)
+				const format = "nft add rule inet haldir_mss postrouting ip saddr %s tcp sport %d " +
+					"tcp flags syn / syn,rst tcp option maxseg size set %d"
+				rule := fmt.Sprintf(format, clamp.Address, clamp.Port, clamp.MSS)
 				if !strings.Contains(string(page), rule) {
 					t.Errorf("the page lacks %q", rule)
 				}
 			}
-			got := regexp.MustCompile(`(?m)^(sysctl|ip address|ip link|nft add rule) .*$`).FindAllString(commands, -1)
+			commandLine := regexp.MustCompile(`(?m)^(sysctl|ip address|ip link|nft add rule) .*$`)
+			got := commandLine.FindAllString(commands, -1)
 			slices.Sort(want)
 			slices.Sort(got)
 			if d := cmp.Diff(want, got); d != "" {

@@ -35,15 +35,15 @@ type fake struct {
 	strange   int
 	clamps    []netif.Clamp
 	silences  []netif.Silence
-	noARP     bool // rules
+	noARP     bool // the kernel has no rules for ARP
 	// claimants are the MACs of other machines with an address.
 	claimants  map[netip.Addr][]string
 	claimError error
 
 	ports    []netip.AddrPort
 	noIPIP   bool
-	readOnly bool  // sysctls
-	addError error // of every address
+	readOnly bool  // sysctls cannot be written
+	addError error // the result of adding any address
 	onChange func()
 	delError error
 	record   string // the file of the sysctl record, once there is one
@@ -63,13 +63,15 @@ func (f *fake) takeTurn() {
 
 func newFake(t *testing.T) *fake {
 	f := &fake{t: t, sysctls: map[string]string{"kernel/random/boot_id": "boot-1"}}
-	for _, name := range append([]string{"all", "eth0", "eth1", "lo"}, netif.TunnelDevices()...) {
-		for key, value := range map[string]string{
-			"arp_ignore":       "0",
-			"arp_announce":     "0",
-			"rp_filter":        "1",
-			"accept_redirects": "1",
-		} {
+	defaults := map[string]string{
+		"arp_ignore":       "0",
+		"arp_announce":     "0",
+		"rp_filter":        "1",
+		"accept_redirects": "1",
+	}
+	interfaces := append([]string{"all", "eth0", "eth1", "lo"}, netif.TunnelDevices()...)
+	for _, name := range interfaces {
+		for key, value := range defaults {
 			f.sysctls["net/ipv4/conf/"+name+"/"+key] = value
 		}
 	}
@@ -79,7 +81,10 @@ func newFake(t *testing.T) *fake {
 	for _, name := range netif.TunnelDevices() {
 		f.links[name] = tunnelDown(name)
 	}
-	f.addresses = []netif.PresentAddress{present("lo", "127.0.0.1/8", 0), present("eth0", "192.0.2.11/24", 0)}
+	f.addresses = []netif.PresentAddress{
+		present("lo", "127.0.0.1/8", untagged),
+		present("eth0", "192.0.2.11/24", untagged),
+	}
 	return f
 }
 
@@ -87,10 +92,13 @@ func newFake(t *testing.T) *fake {
 func tunnelDown(name string) netif.Tunnel {
 	t := netif.Tunnel{Name: name, Exists: true, MTU: 1476}
 	if name == netif.DeviceIP6 {
-		t.Inside = 41
+		t.Inside = protocolIPv6
 	}
 	return t
 }
+
+// untagged is the proto of an address that haldir has not added.
+const untagged = 0
 
 func present(ifname, prefix string, proto uint8) netif.PresentAddress {
 	return netif.PresentAddress{
@@ -151,7 +159,8 @@ func (f *fake) change(format string, args ...any) {
 	}
 	for _, a := range f.addresses {
 		vip := a.Prefix.Addr()
-		if a.Ours && vip.Is4() && !f.noARP && !slices.Contains(f.silences, netif.Silence{Address: vip}) {
+		needsSilence := a.Ours && vip.Is4() && !f.noARP
+		if needsSilence && !slices.Contains(f.silences, netif.Silence{Address: vip}) {
 			f.t.Errorf("after %q nothing but sysctls hides %s", last, a.Address)
 		}
 	}
@@ -265,7 +274,8 @@ func (f *fake) RestoreSysctls(record string) (netif.SysctlRestore, error) {
 	f.record = record
 	var result netif.SysctlRestore
 	entries := f.load()
-	for _, path := range slices.Backward(slices.Sorted(maps.Keys(entries))) {
+	paths := slices.Sorted(maps.Keys(entries))
+	for _, path := range slices.Backward(paths) {
 		e := entries[path]
 		now := f.sysctls[path]
 		if now != e.Ours && now != e.Earlier {
@@ -298,7 +308,8 @@ func (f *fake) ReconcileAddresses(ctx context.Context, desired []netif.Address) 
 		return result, err
 	}
 	for _, want := range desired {
-		if slices.ContainsFunc(f.addresses, func(p netif.PresentAddress) bool { return p.Address == want }) {
+		exists := slices.ContainsFunc(f.addresses, func(p netif.PresentAddress) bool { return p.Address == want })
+		if exists {
 			continue
 		}
 		if f.addError != nil {

@@ -72,12 +72,14 @@ func confSysctls(t *testing.T) map[string]string {
 // addresses waits for the end of duplicate address detection and returns all addresses.
 func addresses(t *testing.T) []netif.PresentAddress {
 	t.Helper()
-	for bound := time.After(testenv.Patience); ; {
+	isTentative := func(a netif.PresentAddress) bool { return a.Tentative }
+	bound := time.After(testenv.Patience)
+	for {
 		list, err := HostKernel().ReadAddresses(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(list, func(a netif.PresentAddress) bool { return a.Tentative }) {
+		if !slices.ContainsFunc(list, isTentative) {
 			return list
 		}
 		select {
@@ -129,7 +131,8 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 		expectAllOK(t, r, state)
 
 		want := append(addressesOf(before), "192.0.2.100/32 on lo")
-		if d := cmp.Diff(want, addressesOf(addresses(t)), sorted); d != "" {
+		got := addressesOf(addresses(t))
+		if d := cmp.Diff(want, got, sorted); d != "" {
 			t.Errorf("addresses (-want +got):\n%s", d)
 		}
 		// The ARP request before the reply has the address of the real server, not the VIP.
@@ -157,7 +160,8 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 	}
 
 	// Prove that the asker would notice the VIP: add it in the wrong way.
-	if _, err := HostKernel().ReconcileAddresses(t.Context(), []netif.Address{state.Addresses[0].Address}); err != nil {
+	unhidden := []netif.Address{state.Addresses[0].Address}
+	if _, err := HostKernel().ReconcileAddresses(t.Context(), unhidden); err != nil {
 		t.Fatal(err)
 	}
 	asker.until("an answer for a VIP that is not hidden", func() bool {
@@ -209,7 +213,8 @@ func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
 		}
 		expectAllOK(t, r, state)
 		want := append(addressesOf(before), "192.0.2.100/32 on lo")
-		if d := cmp.Diff(want, addressesOf(addresses(t)), sorted); d != "" {
+		got := addressesOf(addresses(t))
+		if d := cmp.Diff(want, got, sorted); d != "" {
 			t.Errorf("addresses of a backup (-want +got):\n%s", d)
 		}
 		sendFrom(t, vip, askerAddr) // the VIP still works as a source
@@ -219,7 +224,9 @@ func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(append(addressesOf(before), "192.0.2.100/24 on eth0"), addressesOf(addresses(t)), sorted); d != "" {
+	want := append(addressesOf(before), "192.0.2.100/24 on eth0")
+	got := addressesOf(addresses(t))
+	if d := cmp.Diff(want, got, sorted); d != "" {
 		t.Errorf("addresses of the master after remove (-want +got):\n%s", d)
 	}
 	if d := cmp.Diff(sysctls, confSysctls(t)); d != "" {
@@ -278,7 +285,10 @@ func TestKernelNAT(t *testing.T) {
 	tests := []struct {
 		gateway string
 		ok      bool
-	}{{"192.0.2.1", false}, {"192.0.2.100", true}}
+	}{
+		{"192.0.2.1", false},
+		{"192.0.2.100", true},
+	}
 	for _, tt := range tests {
 		link, err := netlink.LinkByName("eth0")
 		if err != nil {
@@ -316,9 +326,8 @@ func expectPolicyRoutingCounts(t *testing.T, reply func() Finding) {
 	rule.Src = &net.IPNet{IP: serverAddr.AsSlice(), Mask: net.CIDRMask(32, 32)}
 	rule.Table = 100
 	past := &netlink.Route{LinkIndex: link.Attrs().Index, Gw: netip.MustParseAddr("192.0.2.1").AsSlice(), Table: 100}
-	if err := errors.Join(netlink.RouteAdd(past), netlink.RuleAdd(rule)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, netlink.RouteAdd(past))
+	testenv.Must(t, netlink.RuleAdd(rule))
 	if got := reply(); got.OK || got.Got != "via 192.0.2.1 on eth0" {
 		t.Errorf("with a rule that leads past the director: %+v, want it found", got)
 	}

@@ -97,7 +97,7 @@ func TestKernelDROverIPv6HidesVIPAndServes(t *testing.T) {
 // expects a reply from the VIP.
 func expectServed6(t *testing.T, far *testenv.Netns) {
 	t.Helper()
-	service, err := net.ListenUDP("udp6", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip6, 80)))
+	service, err := net.ListenUDP("udp6", udpAddr(vip6, 80))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func expectServed6(t *testing.T, far *testenv.Netns) {
 		}
 		err = netlink.NeighSet(entry)
 		if err == nil {
-			client, err = net.DialUDP("udp6", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip6, 80)))
+			client, err = net.DialUDP("udp6", nil, udpAddr(vip6, 80))
 		}
 	})
 	if err != nil {

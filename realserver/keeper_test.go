@@ -91,7 +91,9 @@ func keep(t *testing.T, prepare func(*kept), story func(*kept)) {
 func asItIs(*kept) {}
 
 func TestKeeperNeedsRunnerAndLoad(t *testing.T) {
-	for _, k := range []*Keeper{{}, {Runner: &Runner{}}} {
+	empty := &Keeper{}
+	withoutLoad := &Keeper{Runner: &Runner{}}
+	for _, k := range []*Keeper{empty, withoutLoad} {
 		err := k.Run(t.Context(), nil)
 		if err == nil || !strings.Contains(err.Error(), "without Runner or Load") {
 			t.Errorf("Run = %v, want an error about the missing field", err)
@@ -103,9 +105,10 @@ func TestKeeperRunsWithoutOptionalFields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		ctx, stop := context.WithCancel(t.Context())
+		web := service("web", "dr", "192.0.2.100:80", "192.0.2.11")
 		k := Keeper{
 			Runner: &Runner{StateDir: b.StateDir, Kernel: b.fake}, // logs to slog.Default()
-			Load:   func() (Cluster, error) { return cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.11")), nil },
+			Load:   func() (Cluster, error) { return cluster(web), nil },
 			Host:   func() (Host, error) { return host("eth0", "192.0.2.11"), nil },
 			Watch: func(ctx context.Context, _ func()) error {
 				<-ctx.Done()
@@ -118,7 +121,8 @@ func TestKeeperRunsWithoutOptionalFields(t *testing.T) {
 		if err := k.Run(ctx, nil); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(b.addresses, func(p netif.PresentAddress) bool { return p.Ours }) {
+		isOurs := func(p netif.PresentAddress) bool { return p.Ours }
+		if !slices.ContainsFunc(b.addresses, isOurs) {
 			t.Errorf("addresses %v, want 192.0.2.100 on lo", b.addresses)
 		}
 	})
@@ -139,7 +143,8 @@ func (k *kept) event() {
 }
 
 func (k *kept) holds(vip string) bool {
-	return slices.ContainsFunc(k.addresses, func(p netif.PresentAddress) bool { return p.Prefix.Addr().String() == vip })
+	isVIP := func(p netif.PresentAddress) bool { return p.Prefix.Addr().String() == vip }
+	return slices.ContainsFunc(k.addresses, isVIP)
 }
 
 func (k *kept) expect(when string, vips ...string) {
@@ -183,9 +188,14 @@ func TestKeeperRepairsWithinASecond(t *testing.T) {
 		k.expect("at the event of its loss", "192.0.2.100")
 
 		r := k.written()
-		repaired := r.Repairs == 2 && r.Repaired == "address 192.0.2.100/32 on lo was absent"
-		if !repaired || r.PID != os.Getpid() || !slices.Equal(r.Services, []string{"web"}) || r.Problem != "" {
-			t.Errorf("record %+v", r)
+		if r.Repairs != 2 || r.Repaired != "address 192.0.2.100/32 on lo was absent" {
+			t.Errorf("record %+v, want two repairs, the last one of the address", r)
+		}
+		if r.PID != os.Getpid() || !slices.Equal(r.Services, []string{"web"}) {
+			t.Errorf("record %+v, want this process and the service web", r)
+		}
+		if r.Problem != "" {
+			t.Errorf("the record has the problem %q", r.Problem)
 		}
 	})
 }
@@ -206,7 +216,8 @@ func TestKeeperLimitsRepairsAgainstAnotherProgram(t *testing.T) {
 			t.Errorf("%d attempts in ten seconds, want some each second and no storm", fights)
 		}
 		const absent = "address 192.0.2.100/32 on lo is absent instead of"
-		if r := k.written(); !strings.Contains(r.Problem, absent) || !strings.Contains(k.summary, r.Problem) {
+		r := k.written()
+		if !strings.Contains(r.Problem, absent) || !strings.Contains(k.summary, r.Problem) {
 			t.Errorf("record %+v, summary %q", r, k.summary)
 		}
 		k.onChange = nil
@@ -226,11 +237,13 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 		k.expect("after the files changed", "192.0.2.101")
 
 		k.config = Cluster{}
-		k.refusal = errors.New("haldir.toml:1:1: wrong")
+		const refusal = "haldir.toml:1:1: wrong"
+		k.refusal = errors.New(refusal)
 		k.stamp = "3"
 		k.after(2 * time.Second)
 		k.expect("after a configuration that is refused", "192.0.2.101")
-		if r := k.written(); r.Refused != "haldir.toml:1:1: wrong" || !strings.Contains(k.summary, "haldir.toml:1:1: wrong") {
+		r := k.written()
+		if r.Refused != refusal || !strings.Contains(k.summary, refusal) {
 			t.Errorf("refused: record %+v, summary %q", r, k.summary)
 		}
 
@@ -247,7 +260,7 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 		k.stamp = "4"
 		k.after(2 * time.Second)
 		k.expect("after no service names the host")
-		r := k.written()
+		r = k.written()
 		if !strings.HasPrefix(r.Idle, ErrNoService.Error()) || k.summary != r.Idle {
 			t.Errorf("idle: record %+v, summary %q", r, k.summary)
 		}
@@ -255,7 +268,8 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 }
 
 func TestKeeperFollowsAddressesOfHost(t *testing.T) {
-	keep(t, func(k *kept) { k.host = Host{} }, func(k *kept) {
+	withoutAddress := func(k *kept) { k.host = Host{} }
+	keep(t, withoutAddress, func(k *kept) {
 		if !k.ready {
 			t.Error("it is not ready on a host that no service names yet")
 		}
@@ -282,11 +296,12 @@ func TestKeeperFollowsAddressesOfHost(t *testing.T) {
 }
 
 func TestOnlyFirstFailureEndsKeeper(t *testing.T) {
-	keep(t, func(k *kept) { k.readOnly = true }, func(k *kept) {
+	readOnly := func(k *kept) { k.readOnly = true }
+	keep(t, readOnly, func(k *kept) {
 		if err := <-k.ended; !errors.Is(err, syscall.EROFS) || k.ready {
 			t.Errorf("Run = %v, ready = %v; want %v before it is ready", err, k.ready, syscall.EROFS)
 		}
-		k.ended <- errors.New("seen")
+		k.ended <- errors.New("seen") // keep also waits for the end of Run
 	})
 	keep(t, asItIs, func(k *kept) {
 		k.addError = errors.New("the disk of addresses is full")
@@ -321,7 +336,8 @@ func TestKeeperDrainsAndRemovesAtEnd(t *testing.T) {
 		})
 	})
 	t.Run("everything", func(t *testing.T) {
-		keep(t, func(k *kept) { k.keeper.Leave = true }, func(k *kept) {
+		withLeave := func(k *kept) { k.keeper.Leave = true }
+		keep(t, withLeave, func(k *kept) {
 			k.stop()
 			synctest.Wait()
 			k.expect("after the end", "192.0.2.100")
@@ -329,7 +345,8 @@ func TestKeeperDrainsAndRemovesAtEnd(t *testing.T) {
 	})
 	for _, ends := range []bool{true, false} {
 		t.Run(fmt.Sprintf("when connections end=%v", ends), func(t *testing.T) {
-			keep(t, func(k *kept) { k.keeper.Drain = time.Minute }, func(k *kept) {
+			withDrain := func(k *kept) { k.keeper.Drain = time.Minute }
+			keep(t, withDrain, func(k *kept) {
 				k.open = []netif.Connection{one}
 				k.stop()
 				k.after(50 * time.Second)

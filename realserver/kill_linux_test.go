@@ -2,7 +2,6 @@ package realserver
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -38,7 +37,8 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 	m.StateDir = filepath.Join(m.StateDir, "run")
 	text, err := json.Marshal(m.state)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(filepath.Dir(m.StateDir), actState), text, 0o600)
+		path := filepath.Join(filepath.Dir(m.StateDir), actState)
+		err = os.WriteFile(path, text, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 			m.must(story, err)
 			m.arp.expectSilence(story)
 			m.nd.expectSilence(story)
-			if at%2 == 0 {
+			if at%2 == 0 { // every other time, complete the work before it is undone
 				m.must(story, m.Apply(t.Context(), m.state))
 			}
 			m.must(story, m.Remove(t.Context()))
@@ -115,14 +115,19 @@ func (m *victim) host() hostState {
 	for _, tunnel := range m.state.Tunnels {
 		h.Tunnels = append(h.Tunnels, readTunnel(m.t, tunnel.Name))
 	}
-	var errs [5]error
+	ctx := m.t.Context()
+	var err error
 	if len(m.state.Ports) > 0 {
-		h.Ports, errs[0] = new(netif.RealServer).GUEPorts(m.t.Context())
+		h.Ports, err = new(netif.RealServer).GUEPorts(ctx)
+		m.must("reading the ports", err)
 	}
-	h.Redirects, errs[1] = new(netif.RealServer).ReadRedirects(m.t.Context())
-	h.Clamps, errs[2] = new(netif.RealServer).ReadClamps(m.t.Context())
-	h.Silences, errs[3] = new(netif.RealServer).ReadSilences(m.t.Context())
-	h.Files, errs[4] = filepath.Glob(filepath.Join(m.StateDir, "*"))
-	m.must("reading the host", errors.Join(errs[:]...))
+	h.Redirects, err = new(netif.RealServer).ReadRedirects(ctx)
+	m.must("reading the redirects", err)
+	h.Clamps, err = new(netif.RealServer).ReadClamps(ctx)
+	m.must("reading the clamps", err)
+	h.Silences, err = new(netif.RealServer).ReadSilences(ctx)
+	m.must("reading the silences", err)
+	h.Files, err = filepath.Glob(filepath.Join(m.StateDir, "*"))
+	m.must("listing the files", err)
 	return h
 }

@@ -26,7 +26,8 @@ func mortal() error {
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: number, SkipFalse: 1},
 			bpf.RetConstant{Val: unix.SECCOMP_RET_TRACE})
 	}
-	raw, err := bpf.Assemble(append(program, bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW}))
+	program = append(program, bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW})
+	raw, err := bpf.Assemble(program)
 	if err != nil {
 		return err
 	}
@@ -55,7 +56,8 @@ func killAt(cmd *exec.Cmd, nth int) (killed bool, err error) {
 	pid := cmd.Process.Pid
 	defer func() { _ = cmd.Process.Release() }()
 	seen := 0
-	for begun := false; ; {
+	begun := false
+	for {
 		var status unix.WaitStatus
 		tid, err := unix.Wait4(-1, &status, unix.WALL|unix.WNOTHREAD, nil)
 		if err == unix.EINTR {
@@ -125,15 +127,21 @@ func changes(tid int) (bool, error) {
 	}
 	switch info.nr {
 	case unix.SYS_OPENAT:
-		return info.args[2]&(unix.O_CREAT|unix.O_TRUNC) != 0, nil
+		flags := info.args[2]
+		return flags&(unix.O_CREAT|unix.O_TRUNC) != 0, nil
 	case unix.SYS_WRITE:
-		return info.args[0] > 2, nil // output changes nothing
+		const stderr = 2
+		fd := info.args[0]
+		return fd > stderr, nil // output changes nothing
 	case unix.SYS_SENDTO:
-		return !dumps(tid, uintptr(info.args[1])), nil
+		message := uintptr(info.args[1])
+		return !dumps(tid, message), nil
 	case unix.SYS_SENDMSG:
 		// The first struct iovec begins with the address of the message.
-		vector := follow(tid, uintptr(info.args[1])+unsafe.Offsetof(unix.Msghdr{}.Iov))
-		return !dumps(tid, follow(tid, vector)), nil
+		header := uintptr(info.args[1])
+		vector := follow(tid, header+unsafe.Offsetof(unix.Msghdr{}.Iov))
+		message := follow(tid, vector)
+		return !dumps(tid, message), nil
 	}
 	return true, nil
 }

@@ -39,7 +39,8 @@ func act(what, dir string) error {
 	if what == "remove" {
 		return r.Remove(context.Background())
 	}
-	text, err := os.ReadFile(filepath.Join(filepath.Dir(dir), actState))
+	path := filepath.Join(filepath.Dir(dir), actState)
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 	far := segment(t)
 	r, state := onHost(t,
 		redirected("web", "192.0.2.100:80", "192.0.2.11", 8080),
-		redirected("tls", "192.0.2.100:443", "192.0.2.11", 0))
+		redirected("tls", "192.0.2.100:443", "192.0.2.11", samePort))
 	sysctls := confSysctls(t)
 	before := addresses(t)
 	viaReal(t, far)
@@ -81,7 +81,8 @@ func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectAllOK(t, r, state)
-	for at, want := range map[string]string{"192.0.2.100:80": "mapped", "192.0.2.100:443": "same port"} {
+	replies := map[string]string{"192.0.2.100:80": "mapped", "192.0.2.100:443": "same port"}
+	for at, want := range replies {
 		if got, err := ask(t, far, at); got != want || err != nil {
 			t.Errorf("%s answers %q, %v; want %q", at, got, err, want)
 		}
@@ -112,7 +113,7 @@ func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 
 func TestKernelSwitchesBetweenRedirectAndVIP(t *testing.T) {
 	far := segment(t)
-	r, by := onHost(t, redirected("web", "192.0.2.100:80", "192.0.2.11", 0))
+	r, redirect := onHost(t, redirected("web", "192.0.2.100:80", "192.0.2.11", samePort))
 	_, held := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	sysctls := confSysctls(t)
 	before := addresses(t)
@@ -121,9 +122,9 @@ func TestKernelSwitchesBetweenRedirectAndVIP(t *testing.T) {
 	asker := hammer(t, far, vip, serverAddr)
 	// Another service may need the same VIP on this host.
 	_, both := onHost(t,
-		redirected("web", "192.0.2.100:80", "192.0.2.11", 0),
+		redirected("web", "192.0.2.100:80", "192.0.2.11", samePort),
 		service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
-	for _, state := range []State{by, held, by, both, held} {
+	for _, state := range []State{redirect, held, redirect, both, held} {
 		if err := r.Apply(t.Context(), state); err != nil {
 			t.Fatal(err)
 		}

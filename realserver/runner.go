@@ -172,7 +172,8 @@ func (r *Runner) Applied(ctx context.Context) (bool, error) {
 }
 
 func (r *Runner) applied(ctx context.Context, present []netif.PresentAddress) (bool, error) {
-	if slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Ours }) {
+	isOurs := func(p netif.PresentAddress) bool { return p.Ours }
+	if slices.ContainsFunc(present, isOurs) {
 		return true, nil
 	}
 	hasRules, err := r.anyRules(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestApplyAndRemoveInOrder(t *testing.T) {
@@ -139,7 +140,7 @@ func TestApplyWorksWithoutARPRules(t *testing.T) {
 		OK:       true,
 		Services: []string{"web"},
 	}
-	if err != nil || !slices.ContainsFunc(findings, func(f Finding) bool { return cmp.Equal(f, want) }) {
+	if err != nil || !hasFinding(findings, want) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
 	}
 	b.expectUndone(before)
@@ -167,19 +168,19 @@ func TestForeignAddressStopsApplyBeforeAnyChange(t *testing.T) {
 	}{
 		{
 			name: "by hand on lo",
-			has:  present("lo", "192.0.2.100/32", 0),
+			has:  present("lo", "192.0.2.100/32", untagged),
 			want: "setting up the real server: another program has already added 192.0.2.100 to lo, as 192.0.2.100/32; " +
 				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/32 dev lo)",
 		},
 		{
 			name: "with the network's mask on lo",
-			has:  present("lo", "192.0.2.100/24", 0),
+			has:  present("lo", "192.0.2.100/24", untagged),
 			want: "setting up the real server: another program has already added 192.0.2.100 to lo, as 192.0.2.100/24; " +
 				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev lo)",
 		},
 		{
 			name: "on the interface",
-			has:  present("eth0", "192.0.2.100/24", 0),
+			has:  present("eth0", "192.0.2.100/24", untagged),
 			want: "setting up the real server: another program has already added 192.0.2.100 to eth0, as 192.0.2.100/24; " +
 				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev eth0)",
 		},
@@ -190,7 +191,10 @@ func TestForeignAddressStopsApplyBeforeAnyChange(t *testing.T) {
 			b.addresses = append(b.addresses, tt.has)
 			err := b.Apply(t.Context(), everyMode(t))
 			var foreign *ForeignAddressError
-			if !errors.As(err, &foreign) || foreign.Has != tt.has || err.Error() != tt.want {
+			if !errors.As(err, &foreign) {
+				t.Fatalf("error = %v, want a ForeignAddressError", err)
+			}
+			if foreign.Has != tt.has || err.Error() != tt.want {
 				t.Errorf("error = %v\nwant    %s", err, tt.want)
 			}
 			if len(b.changes) != 0 || b.files() != nil {
@@ -350,7 +354,7 @@ func TestRemoveKeepsChangesOfOtherPrograms(t *testing.T) {
 	b.Log = slog.New(slog.NewTextHandler(&log, nil))
 	others := []netif.PresentAddress{
 		present("eth0", "192.0.2.200/24", netif.Protocol), // of a director
-		present("lo", "192.0.2.201/32", 0),                // of another program
+		present("lo", "192.0.2.201/32", untagged),         // of another program
 	}
 	b.setForeign("net/ipv4/conf/all/arp_ignore", "1") // set by that program for its VIP
 	b.setForeign("net/ipv4/conf/all/arp_announce", "2")
@@ -363,7 +367,8 @@ func TestRemoveKeepsChangesOfOtherPrograms(t *testing.T) {
 	if err := b.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	const want = `msg="sysctl not restored: another program changed it" sysctl=net/ipv4/conf/eth0/arp_announce value=0 earlier=1`
+	const want = `msg="sysctl not restored: another program changed it" ` +
+		`sysctl=net/ipv4/conf/eth0/arp_announce value=0 earlier=1`
 	if !strings.Contains(log.String(), want) {
 		t.Errorf("log = %s\nwant %s in it", log.String(), want)
 	}
@@ -379,7 +384,7 @@ func TestRemoveKeepsTunnelUsedByAnotherProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := slices.Clone(b.addresses)
-	theirs := present("tunl0", "10.9.0.1/24", 0)
+	theirs := present("tunl0", "10.9.0.1/24", untagged)
 	b.addresses = append(b.addresses, theirs)
 	err := b.Remove(t.Context())
 	want := "undoing the real server: setting tunl0 down: another program added 10.9.0.1/24 to it " +
@@ -398,7 +403,7 @@ func TestRemoveKeepsTunnelUsedByAnotherProgram(t *testing.T) {
 func TestRemoveKeepsTunnelThatWasUpBefore(t *testing.T) {
 	b := newBench(t)
 	b.links["tunl0"] = netif.Tunnel{Name: "tunl0", Exists: true, Up: true}
-	b.addresses = append(b.addresses, present("tunl0", "10.9.0.1/24", 0))
+	b.addresses = append(b.addresses, present("tunl0", "10.9.0.1/24", untagged))
 	before := b.String()
 	if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
@@ -449,9 +454,9 @@ func TestDamagedRecordIsSetAside(t *testing.T) {
 			spoil := func() {
 				t.Helper()
 				path := b.file(tunnelRecord)
-				if err := errors.Join(os.MkdirAll(b.StateDir, 0o700), os.RemoveAll(path), damage(path)); err != nil {
-					t.Fatal(err)
-				}
+				testenv.Must(t, os.MkdirAll(b.StateDir, 0o700))
+				testenv.Must(t, os.RemoveAll(path))
+				testenv.Must(t, damage(path))
 			}
 			kept := b.file(tunnelRecord) + ".damaged"
 			spoil()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 var (
@@ -76,7 +77,7 @@ type asker struct {
 // hammer sends requests for the VIP and the real server's own address in turn until the test ends.
 func hammer(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
 	t.Helper()
-	return begin(t, far, 0x0806, &asker{vip: vip, own: own, frame: arpRequest, parse: parseARP})
+	return begin(t, far, rawip.EtherARP, &asker{vip: vip, own: own, frame: arpRequest, parse: parseARP})
 }
 
 func begin(t *testing.T, far *testenv.Netns, protocol int, a *asker) *asker {
@@ -123,7 +124,8 @@ func (a *asker) ask(ctx context.Context) {
 				return
 			}
 			// The interface, or its peer, may be down.
-			if err != nil && !errors.Is(err, syscall.ENETDOWN) && !errors.Is(err, syscall.ENOBUFS) {
+			down := errors.Is(err, syscall.ENETDOWN) || errors.Is(err, syscall.ENOBUFS)
+			if err != nil && !down {
 				a.t.Errorf("asking for %s: %v", addr, err)
 				return
 			}
@@ -135,18 +137,31 @@ func (a *asker) ask(ctx context.Context) {
 
 func arpRequest(from net.HardwareAddr, about netip.Addr) (net.HardwareAddr, []byte) {
 	broadcast := net.HardwareAddr{255, 255, 255, 255, 255, 255}
-	return broadcast, slices.Concat(broadcast, from, []byte{0x08, 0x06, 0, 1, 8, 0, 6, 4, 0, 1},
-		from, askerAddr.AsSlice(), make([]byte, 6), about.AsSlice())
+	fixed := []byte{
+		0x08, 0x06, // the type of the frame: ARP
+		0, 1, 8, 0, // for Ethernet and IPv4
+		6, 4, // the lengths of their addresses
+		0, 1, // a request
+	}
+	unknownMAC := make([]byte, 6)
+	return broadcast, slices.Concat(broadcast, from, fixed, from, askerAddr.AsSlice(), unknownMAC, about.AsSlice())
 }
 
 func parseARP(frame []byte) (arpFrame, bool) {
-	if len(frame) < 42 {
+	const (
+		operationAt    = 20
+		senderAt       = 28
+		targetAt       = 38
+		frameLength    = 42
+		operationReply = 2
+	)
+	if len(frame) < frameLength {
 		return arpFrame{}, false
 	}
 	return arpFrame{
-		reply:  binary.BigEndian.Uint16(frame[20:]) == 2,
-		sender: netip.AddrFrom4([4]byte(frame[28:32])),
-		target: netip.AddrFrom4([4]byte(frame[38:42])),
+		reply:  binary.BigEndian.Uint16(frame[operationAt:]) == operationReply,
+		sender: netip.AddrFrom4([4]byte(frame[senderAt:])),
+		target: netip.AddrFrom4([4]byte(frame[targetAt:])),
 	}, true
 }
 
@@ -230,11 +245,15 @@ func (a *asker) expectSilence(when string) {
 	}
 }
 
+func udpAddr(address netip.Addr, port uint16) *net.UDPAddr {
+	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(address, port))
+}
+
 // sendFrom sends a datagram from the address src to dst.
 func sendFrom(t *testing.T, src, dst netip.Addr) {
 	t.Helper()
-	local := net.UDPAddrFromAddrPort(netip.AddrPortFrom(src, 0))
-	remote := net.UDPAddrFromAddrPort(netip.AddrPortFrom(dst, 9))
+	local := udpAddr(src, 0)
+	remote := udpAddr(dst, 9)
 	conn, err := net.DialUDP("udp", local, remote)
 	if err != nil {
 		t.Fatal(err)

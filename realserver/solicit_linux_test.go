@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // The types of neighbour discovery (RFC 4861, section 4).
@@ -16,31 +17,46 @@ const icmpSolicitation, icmpAdvertisement = 135, 136
 // solicit is like hammer, with neighbour discovery.
 func solicit(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
 	t.Helper()
-	return begin(t, far, 0x86dd, &asker{vip: vip, own: own, frame: solicitation, parse: parseDiscovery})
+	return begin(t, far, rawip.EtherIPv6, &asker{vip: vip, own: own, frame: solicitation, parse: parseDiscovery})
 }
 
 func solicitation(from net.HardwareAddr, about netip.Addr) (net.HardwareAddr, []byte) {
-	last := about.As16()
+	// The group ends with the last three bytes of the target, and its MAC address with the last four of the group.
+	target := about.As16()
 	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
-	copy(group[13:], last[13:])
-	to := net.HardwareAddr(slices.Concat([]byte{0x33, 0x33}, group[12:]))
-	message := slices.Concat([]byte{icmpSolicitation, 0, 0, 0, 0, 0, 0, 0}, about.AsSlice(), []byte{1, 1}, from)
-	addresses := slices.Concat(asker6.AsSlice(), group[:])
-	sum := checksum(slices.Concat(addresses, []byte{0, 0, 0, byte(len(message)), 0, 0, 0, 58}, message))
-	binary.BigEndian.PutUint16(message[2:], sum)
-	ip := slices.Concat([]byte{0x60, 0, 0, 0, 0, byte(len(message)), 58, 255}, addresses)
-	return to, slices.Concat(to, from, []byte{0x86, 0xdd}, ip, message)
+	copy(group[13:], target[13:])
+	to := append(net.HardwareAddr{0x33, 0x33}, group[12:]...)
+
+	const checksumAt = 2
+	header := [8]byte{icmpSolicitation}
+	sourceMACOption := []byte{1, 1} // its type, and its length in units of 8 bytes
+	ip := rawip.Packet{
+		Source:      asker6,
+		Destination: netip.AddrFrom16(group),
+		Protocol:    rawip.ICMPv6,
+		TTL:         255,
+		Payload:     slices.Concat(header[:], target[:], sourceMACOption, from),
+	}
+	binary.BigEndian.PutUint16(ip.Payload[checksumAt:], ip.Checksum())
+	etherType := binary.BigEndian.AppendUint16(nil, rawip.EtherIPv6)
+	return to, slices.Concat(to, from, etherType, ip.Encode())
 }
 
 // parseDiscovery returns the target of an advertisement, or the source of a solicitation.
 func parseDiscovery(frame []byte) (arpFrame, bool) {
-	const ip, icmp = 14, 54
-	if len(frame) < icmp+24 || frame[ip+6] != 58 {
+	const (
+		ipAt       = 14
+		protocolAt = ipAt + 6
+		sourceAt   = ipAt + 8
+		icmpAt     = ipAt + rawip.Header6
+		targetAt   = icmpAt + 8
+	)
+	if len(frame) < targetAt+net.IPv6len || frame[protocolAt] != rawip.ICMPv6 {
 		return arpFrame{}, false
 	}
-	about := netip.AddrFrom16([16]byte(frame[icmp+8 : icmp+24]))
-	source := netip.AddrFrom16([16]byte(frame[ip+8 : ip+24]))
-	switch frame[icmp] {
+	about := netip.AddrFrom16([16]byte(frame[targetAt:]))
+	source := netip.AddrFrom16([16]byte(frame[sourceAt:]))
+	switch frame[icmpAt] {
 	case icmpAdvertisement:
 		return arpFrame{reply: true, sender: about}, true
 	case icmpSolicitation:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // hasIPIP reports whether this kernel has the tunnel, and fails the test if it is required.
@@ -47,7 +48,13 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 		t.Skip("needs ipip: this kernel does not have it")
 	}
 	// GUE is in UDP without a checksum. GUE and GRE have the protocol of the inner packet.
-	gue := func(inside byte) []byte { return []byte{0x30, 0x39, 0x17, 0xc0, 0, 0, 0, 0, 0, inside, 0, 0} }
+	gue := func(inside byte) []byte {
+		return []byte{
+			0x30, 0x39, 0x17, 0xc0, // UDP from port 12345 to 6080
+			0, 0, 0, 0, // the length, which expectTunnelled sets, and the checksum
+			0, inside, 0, 0, // the header of GUE
+		}
+	}
 	gre4 := []byte{0, 0, 0x08, 0}
 	gre6 := []byte{0, 0, 0x86, 0xdd}
 	tests := []struct {
@@ -58,13 +65,13 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 		header       []byte
 	}{
 		{"ipip", "192.0.2.100:80", false, "tunl0", "ip4:4", nil},
-		{"gue", "192.0.2.100:80", false, "tunl0", "ip4:17", gue(4)},
+		{"gue", "192.0.2.100:80", false, "tunl0", "ip4:17", gue(protocolIPv4)},
 		{"gre", "192.0.2.100:80", false, "gre0", "ip4:47", gre4},
 		{"ipip", "[2001:db8::100]:80", false, "sit0", "ip4:41", nil},
-		{"gue", "[2001:db8::100]:80", false, "sit0", "ip4:17", gue(41)},
+		{"gue", "[2001:db8::100]:80", false, "sit0", "ip4:17", gue(protocolIPv6)},
 		{"gre", "[2001:db8::100]:80", false, "gre0", "ip4:47", gre6},
 		{"ipip", "[2001:db8::100]:80", true, "ip6tnl0", "ip6:41", nil},
-		{"gue", "[2001:db8::100]:80", true, "ip6tnl0", "ip6:17", gue(41)},
+		{"gue", "[2001:db8::100]:80", true, "ip6tnl0", "ip6:17", gue(protocolIPv6)},
 		{"gre", "[2001:db8::100]:80", true, "ip6gre0", "ip6:47", gre6},
 		{"ipip", "192.0.2.100:80", true, "ip6tnl0", "ip6:4", nil},
 		{"gre", "192.0.2.100:80", true, "ip6gre0", "ip6:47", gre4},
@@ -75,7 +82,10 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 				testenv.Long(t)
 			}
 			far := segment6(t)
-			wanted := tunnelled("web", tt.listen, tt.kind, map[string]uint16{"gue": 6080}[tt.kind])
+			wanted := tunnelled("web", tt.listen, tt.kind, noPort)
+			if tt.kind == "gue" {
+				wanted.Tunnel.Port = 6080
+			}
 			if tt.over6 {
 				wanted = over6(wanted)
 			}
@@ -159,7 +169,7 @@ func readTunnel(t *testing.T, name string) netif.Tunnel {
 // uses eth0, not the tunnel, so a strict rp_filter would drop the datagram.
 func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol string, header []byte) {
 	t.Helper()
-	service, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, 80)))
+	service, err := net.ListenUDP("udp", udpAddr(vip, 80))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,28 +211,27 @@ func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol 
 	}
 }
 
-// datagram returns an IP packet with a UDP datagram. The text must have an even length.
+// datagram returns an IP packet with a UDP datagram.
 func datagram(from, to netip.Addr, port byte, text string) []byte {
-	length := byte(8 + len(text))
-	udp := slices.Concat([]byte{0x30, 0x39, 0, port, 0, length, 0, 0}, []byte(text))
+	const udpHeaderLength, udpChecksumAt, ipChecksumAt = 8, 6, 10
+	const ttl = 64
+	length := byte(udpHeaderLength + len(text))
+	udp := []byte{
+		0x30, 0x39, 0, port, // from port 12345
+		0, length, 0, 0, // the length and the checksum
+	}
+	udp = append(udp, text...)
 	if to.Is4() {
-		head := slices.Concat([]byte{0x45, 0, 0, 20 + length, 0, 0, 0, 0, 64, 17, 0, 0}, from.AsSlice(), to.AsSlice())
-		binary.BigEndian.PutUint16(head[10:], checksum(head))
+		head := []byte{
+			0x45, 0, 0, rawip.Header4 + length, // version 4 with a header of five words, and the length
+			0, 0, 0, 0, // no fragment
+			ttl, rawip.UDP, 0, 0, // ends with the checksum
+		}
+		head = slices.Concat(head, from.AsSlice(), to.AsSlice())
+		binary.BigEndian.PutUint16(head[ipChecksumAt:], rawip.Checksum(head))
 		return append(head, udp...) // without a checksum of UDP
 	}
-	addresses := slices.Concat(from.AsSlice(), to.AsSlice())
-	binary.BigEndian.PutUint16(udp[6:], checksum(slices.Concat(addresses, []byte{0, 0, 0, length, 0, 0, 0, 17}, udp)))
-	return slices.Concat([]byte{0x60, 0, 0, 0, 0, length, 17, 64}, addresses, udp)
-}
-
-// checksum is the internet checksum of data with an even length.
-func checksum(data []byte) uint16 {
-	var sum uint32
-	for i := 0; i < len(data); i += 2 {
-		sum += uint32(data[i])<<8 | uint32(data[i+1])
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
+	ip := rawip.Packet{Source: from, Destination: to, Protocol: rawip.UDP, TTL: ttl, Payload: udp}
+	binary.BigEndian.PutUint16(ip.Payload[udpChecksumAt:], ip.Checksum())
+	return ip.Encode()
 }

@@ -27,6 +27,10 @@ func applied(t *testing.T) (bench, State) {
 	return b, state
 }
 
+func hasFinding(all []Finding, want Finding) bool {
+	return slices.ContainsFunc(all, func(f Finding) bool { return cmp.Equal(f, want) })
+}
+
 func TestVerifyReadsEveryItem(t *testing.T) {
 	b, state := applied(t)
 	got, err := b.Verify(t.Context(), state)
@@ -89,7 +93,8 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 	}
 	const replies = "way of replies from 192.0.2.11 to clients"
 	const via = "via 10.0.0.1 or 192.0.2.100 or 192.0.2.101"
-	const redirect = "replies must leave through the director: in the network configuration of the system, set the default route to the " +
+	const redirect = "replies must leave through the director: " +
+		"in the network configuration of the system, set the default route to the " +
 		"address of the director in the network of this host; or use forward = \"snat\""
 	tests := []struct {
 		name  string
@@ -131,7 +136,13 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		{
 			name:  "an address that is gone",
 			spoil: func(b bench) { b.addresses = b.addresses[:2] },
-			want:  Finding{Item: "address 192.0.2.100/32 on lo", Want: byUs, Got: "absent", Remedy: repair, Services: []string{"dr"}},
+			want: Finding{
+				Item:     "address 192.0.2.100/32 on lo",
+				Want:     byUs,
+				Got:      "absent",
+				Remedy:   repair,
+				Services: []string{"dr"},
+			},
 		},
 		{
 			name:  "an address of another program",
@@ -153,12 +164,13 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		},
 		{
 			name:  "a VIP on the interface",
-			spoil: func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", 0)) },
+			spoil: func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", untagged)) },
 			want: Finding{
-				Item:   "address 192.0.2.100/24 on eth0",
-				Want:   "absent",
-				Got:    byOthers,
-				Remedy: "this host answers ARP for the VIP instead of the director; stop the program that added it, then: ip address del 192.0.2.100/24 dev eth0",
+				Item: "address 192.0.2.100/24 on eth0",
+				Want: "absent",
+				Got:  byOthers,
+				Remedy: "this host answers ARP for the VIP instead of the director; " +
+					"stop the program that added it, then: ip address del 192.0.2.100/24 dev eth0",
 			},
 		},
 		{
@@ -294,14 +306,15 @@ func TestVerifyAcceptsInterfaceWithoutARP(t *testing.T) {
 	b.claimError = errors.New("no ARP here")
 	findings, err := b.Verify(t.Context(), state)
 	want := Finding{Item: "holders of 192.0.2.11 on eth0", Want: "this host alone", Got: "unknown: no ARP here", OK: true}
-	if err != nil || !slices.ContainsFunc(findings, func(f Finding) bool { return cmp.Equal(f, want) }) {
+	if err != nil || !hasFinding(findings, want) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
 	}
 }
 
 func TestVerifyIgnoresRoutesOfOtherFamily(t *testing.T) {
 	b, state := applied(t)
-	b.routes = append([]netif.Route{{Gateway: netip.MustParseAddr("2001:db8::1"), Interface: "eth0"}}, b.routes...)
+	ipv6Route := netif.Route{Gateway: netip.MustParseAddr("2001:db8::1"), Interface: "eth0"}
+	b.routes = slices.Insert(b.routes, 0, ipv6Route)
 	findings, err := b.Verify(t.Context(), state)
 	if err != nil {
 		t.Fatal(err)
@@ -344,14 +357,16 @@ func TestVerifyAcceptsVIPOfLocalDirector(t *testing.T) {
 		Got:  "present, held by the director of this host",
 		OK:   true,
 	}
-	if !slices.ContainsFunc(findings, func(f Finding) bool { return cmp.Equal(f, want) }) {
+	if !hasFinding(findings, want) {
 		t.Errorf("findings %+v, want among them %+v", findings, want)
 	}
 }
 
 func TestVerifyReadsTunnels(t *testing.T) {
 	b := newBench(t)
-	state := desired(t, tunnelled("web", "192.0.2.100:80", "gue", 6080), tunnelled("dns", "192.0.2.101:53", "gre", 0),
+	state := desired(t,
+		tunnelled("web", "192.0.2.100:80", "gue", 6080),
+		tunnelled("dns", "192.0.2.101:53", "gre", noPort),
 		over6(tunnelled("six", "[2001:db8::100]:80", "gue", 6080)))
 	if err := b.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
@@ -361,7 +376,7 @@ func TestVerifyReadsTunnels(t *testing.T) {
 	six := b.links["ip6tnl0"]
 	gre.Up = false
 	six.MTU = 1280
-	six.Inside = 4
+	six.Inside = protocolIPv4
 	b.links["gre0"] = gre
 	b.links["ip6tnl0"] = six
 	got, err := b.Verify(t.Context(), state)
