@@ -9,8 +9,10 @@ import (
 )
 
 func TestTimerFiresAtTheLastTimeSet(t *testing.T) {
-	for name, timer := range map[string]Timer{"kernel": Kernel(), "runtime": Runtime()} {
-		for _, wait := range []time.Duration{1500 * time.Microsecond, 0, -time.Second, time.Millisecond} {
+	timers := map[string]Timer{"kernel": Kernel(), "runtime": Runtime()}
+	waits := []time.Duration{1500 * time.Microsecond, 0, -time.Second, time.Millisecond}
+	for name, timer := range timers {
+		for _, wait := range waits {
 			timer.Set(time.Now().Add(time.Hour))
 			at := time.Now().Add(wait)
 			timer.Set(at)

@@ -29,10 +29,14 @@ func TestEachErrorIsLoggedOnceAndListedWhileItStands(t *testing.T) {
 	}
 	for _, step := range steps {
 		s.Set(step.kind, step.err)
-		got := strings.Count(log.String(), "\n")
-		if got != step.logged || !slices.Equal(s.List(), step.listed) || !errors.Is(s.Err(step.kind), step.err) {
-			t.Fatalf("after %v the list is %q, want %q, and the log has %d lines, want %d:\n%s",
-				step.err, s.List(), step.listed, got, step.logged, &log)
+		if got := strings.Count(log.String(), "\n"); got != step.logged {
+			t.Fatalf("after %v the log has %d lines, want %d:\n%s", step.err, got, step.logged, &log)
+		}
+		if got := s.List(); !slices.Equal(got, step.listed) {
+			t.Fatalf("after %v the list is %q, want %q", step.err, got, step.listed)
+		}
+		if got := s.Err(step.kind); !errors.Is(got, step.err) {
+			t.Fatalf("after %v the standing error is %v", step.err, got)
 		}
 	}
 	want := `level=WARN msg="cannot save" error="disk full"`

@@ -56,13 +56,18 @@ func TestPacket(t *testing.T) {
 		if got := hex.EncodeToString(b); got != tt.want+"010203" {
 			t.Errorf("%s: encoded as %s, want %s010203", name, got, tt.want)
 		}
-		if got, ok := Parse(append(b, 0, 0)); !ok || !reflect.DeepEqual(got, tt.packet) {
+		padded := append(b, 0, 0)
+		got, ok := Parse(padded)
+		if !ok || !reflect.DeepEqual(got, tt.packet) {
 			t.Errorf("%s: read as %+v, %v", name, got, ok)
 		}
-		if got, ok := Parse(b[:len(b)-1]); !ok || len(got.Payload) != 2 || got.Length != len(b) {
+		cut := b[:len(b)-1]
+		got, ok = Parse(cut)
+		if !ok || len(got.Payload) != 2 || got.Length != len(b) {
 			t.Errorf("%s: cut, it is read as %+v, %v, want a payload of 2 octets", name, got, ok)
 		}
-		for n := range len(b) - 3 {
+		headerLength := len(b) - len(tt.packet.Payload)
+		for n := range headerLength {
 			if _, ok := Parse(b[:n]); ok {
 				t.Errorf("%s: %d octets are taken for a packet", name, n)
 			}
@@ -72,7 +77,7 @@ func TestPacket(t *testing.T) {
 
 func TestALaterFragmentHasNoPayload(t *testing.T) {
 	b := Packet{Source: netip.IPv4Unspecified(), Destination: netip.IPv4Unspecified(), Payload: []byte{1, 2}}.Encode()
-	b[7] = 1
+	b[7] = 1 // the lower octet of the fragment's offset
 	if p, ok := Parse(b); !ok || p.Payload != nil {
 		t.Errorf("read as %+v, %v", p, ok)
 	}
@@ -80,7 +85,8 @@ func TestALaterFragmentHasNoPayload(t *testing.T) {
 
 // The example of RFC 1071, section 3, and an odd last octet.
 func TestChecksum(t *testing.T) {
-	if got := Checksum([]byte{0x00, 0x01, 0xf2, 0x03}, []byte{0xf4, 0xf5, 0xf6, 0xf7}); got != ^uint16(0xddf2) {
+	got := Checksum([]byte{0x00, 0x01, 0xf2, 0x03}, []byte{0xf4, 0xf5, 0xf6, 0xf7})
+	if got != ^uint16(0xddf2) {
 		t.Errorf("checksum %#x", got)
 	}
 	if got := Checksum([]byte{0x12}); got != ^uint16(0x1200) {

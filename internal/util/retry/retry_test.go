@@ -16,7 +16,8 @@ func TestForeverLogsAnErrorOnce(t *testing.T) {
 		var log strings.Builder
 		began := time.Now()
 		calls := 0
-		Forever(ctx, slog.New(slog.NewTextHandler(&log, nil)), "listening", func(context.Context) error {
+		logger := slog.New(slog.NewTextHandler(&log, nil))
+		Forever(ctx, logger, "listening", func(context.Context) error {
 			calls++
 			switch calls {
 			case 1, 2:
@@ -43,10 +44,17 @@ func TestLastErrorReportsEachErrorOnce(t *testing.T) {
 	var last LastError
 	full := errors.New("disk full")
 	gone := errors.New("no such disk")
-	for i, attempt := range []struct {
+	attempts := []struct {
 		err   error
 		isNew bool
-	}{{full, true}, {full, false}, {gone, true}, {nil, false}, {gone, true}} {
+	}{
+		{full, true},
+		{full, false},
+		{gone, true},
+		{nil, false},
+		{gone, true},
+	}
+	for i, attempt := range attempts {
 		if isNew := last.Record(attempt.err); isNew != attempt.isNew {
 			t.Errorf("attempt %d, %v: Record = %v", i, attempt.err, isNew)
 		}

@@ -38,6 +38,8 @@ func shell(t *testing.T, timeout time.Duration, text string, args ...string) (Re
 
 func TestResults(t *testing.T) {
 	t.Setenv("SECRET", "of the parent")
+	const printEnvironment = "/usr/bin/env | /usr/bin/sort | /bin/grep -v -e ^PWD -e ^_ -e ^OLDPWD -e ^SHLVL"
+	const environment = "A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + pathVariable + "\nSHELL=/bin/sh\nUSER=nobody\n"
 	tests := []struct {
 		name, text string
 		want       Result
@@ -46,9 +48,7 @@ func TestResults(t *testing.T) {
 		{"status", "exit 7", Result{Exit: 7}},
 		{"signal", "kill -SEGV $$", Result{Exit: -1, Signal: "segmentation fault"}},
 		{"both outputs", "echo a; echo b >&2", Result{Output: []byte("a\nb\n")}},
-		{"environment", "/usr/bin/env | /usr/bin/sort | /bin/grep -v -e ^PWD -e ^_ -e ^OLDPWD -e ^SHLVL",
-			Result{Output: []byte("A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + pathVariable +
-				"\nSHELL=/bin/sh\nUSER=nobody\n")}},
+		{"environment", printEnvironment, Result{Output: []byte(environment)}},
 		{"user and groups", "/usr/bin/id -un; /usr/bin/id -Gn", Result{Output: []byte("nobody\nnogroup\n")}},
 		{"folder and input", "pwd; /bin/cat", Result{Output: []byte("/\n")}},
 	}
@@ -148,7 +148,9 @@ func alive(t *testing.T, file string) bool {
 	}
 	// A zombie is dead, even if its new parent has not reaped it yet.
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	return err == nil && unix.Kill(pid, 0) == nil && !bytes.Contains(stat, []byte(") Z "))
+	exists := err == nil && unix.Kill(pid, 0) == nil
+	zombie := bytes.Contains(stat, []byte(") Z "))
+	return exists && !zombie
 }
 
 func gone(t *testing.T, file string) {
@@ -212,7 +214,8 @@ func TestLeftoverProcessesAreKilled(t *testing.T) {
 func TestKeptBackgroundProcessGoesOn(t *testing.T) {
 	testenv.Root(t)
 	folder := t.TempDir()
-	const text = `cd "$0"; (until [ -e returned ]; do sleep 0.05; done; head -c 300000 /dev/zero && touch done) & echo started`
+	const text = `cd "$0"; (until [ -e returned ]; do sleep 0.05; done; ` +
+		`head -c 300000 /dev/zero && touch done) & echo started`
 	command := Command{Args: []string{"/bin/sh", "-c", text, folder}, User: "root", KeepBackground: true}
 	got, err := Run(t.Context(), command)
 	if err != nil || string(got.Output) != "started\n" {

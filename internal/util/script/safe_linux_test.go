@@ -38,7 +38,7 @@ func TestSafe(t *testing.T) {
 	}
 	must(os.Mkdir(at("open"), 0o755))
 	must(os.Mkdir(at("strange"), 0o755))
-	for name, mode := range map[string]os.FileMode{
+	modes := map[string]os.FileMode{
 		"good":         0o755,
 		"plain":        0o644,
 		"everybody":    0o757,
@@ -47,18 +47,20 @@ func TestSafe(t *testing.T) {
 		"owned":        0o755,
 		"open/good":    0o755,
 		"strange/good": 0o755,
-	} {
+	}
+	for name, mode := range modes {
 		file(name, mode)
 	}
-	must(os.Chown(at("group"), 0, 1))
-	must(os.Chown(at("owned"), 1, 0))
+	const root, other = 0, 1 // as a user or as a group
+	must(os.Chown(at("group"), root, other))
+	must(os.Chown(at("owned"), other, root))
 	must(os.Chmod(at("open"), 0o1777))
-	must(os.Chown(at("strange"), 1, 0))
+	must(os.Chown(at("strange"), other, root))
 	must(os.Symlink(at("good"), at("link")))
 	must(os.Symlink("open/good", at("link-open")))
 	must(os.Symlink("loop", at("loop")))
 	must(os.Symlink(at("good"), at("link-owned")))
-	must(os.Lchown(at("link-owned"), 1, 0))
+	must(os.Lchown(at("link-owned"), other, root))
 	tests := []struct {
 		path   string
 		want   string // in the error, or empty if the command is safe
@@ -88,7 +90,9 @@ func TestSafe(t *testing.T) {
 	for _, test := range tests {
 		err := Safe(test.path)
 		wrongText := err != nil && !strings.HasPrefix(err.Error(), test.want)
-		if (err == nil) != (test.want == "") || wrongText {
+		accepted := err == nil
+		wantAccepted := test.want == ""
+		if accepted != wantAccepted || wrongText {
 			t.Errorf("Safe(%s) = %v, want %q", test.path, err, test.want)
 		}
 		if errors.Is(err, ErrUnsafe) != test.unsafe {
@@ -103,9 +107,8 @@ func TestSafeCommand(t *testing.T) {
 	script := filepath.Join(folder, "script")
 	data := filepath.Join(folder, "data")
 	for path, owner := range map[string]int{script: 1, data: 0} {
-		if err := errors.Join(os.WriteFile(path, nil, 0o644), os.Chown(path, owner, 0)); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, os.WriteFile(path, nil, 0o644))
+		testenv.Must(t, os.Chown(path, owner, 0))
 	}
 	tests := []struct {
 		user   string
@@ -124,8 +127,11 @@ func TestSafeCommand(t *testing.T) {
 	}
 	for _, test := range tests {
 		err := SafeCommand(test.args, test.user)
-		if errors.Is(err, ErrUnsafe) != test.unsafe || (err != nil && !strings.HasPrefix(err.Error(), script+": ")) {
+		if errors.Is(err, ErrUnsafe) != test.unsafe {
 			t.Errorf("SafeCommand(%q, %s) = %v, want unsafe %v", test.args, test.user, err, test.unsafe)
+		}
+		if err != nil && !strings.HasPrefix(err.Error(), script+": ") {
+			t.Errorf("SafeCommand(%q, %s) = %v, want an error about the script", test.args, test.user, err)
 		}
 	}
 }

@@ -27,15 +27,17 @@ func TestKeysOfAFile(t *testing.T) {
 		t.Errorf("without a file: %v, %v", keys, err)
 	}
 	made := NewKey()
+	upperCaseKey := strings.ToUpper("ab" + hexKey[2:])
 	tests := map[string]struct {
 		text, want string
 		ids        []uint8
 	}{
 		"two keys": {
-			"# old and new\r\n7 " + hexKey + "\r\n\r\n255  " + strings.Repeat(hexKey, 2) + "\n", "", []uint8{7, 255},
+			text: "# old and new\r\n7 " + hexKey + "\r\n\r\n255  " + strings.Repeat(hexKey, 2) + "\n",
+			ids:  []uint8{7, 255},
 		},
-		"from Windows":      {"\xff\xfe" + utf16("7 "+strings.ToUpper("ab"+hexKey[2:])+"\r\n"), "", []uint8{7}},
-		"a byte-order mark": {"\ufeff7 " + hexKey, "", []uint8{7}},
+		"from Windows":      {text: "\xff\xfe" + utf16("7 "+upperCaseKey+"\r\n"), ids: []uint8{7}},
+		"a byte-order mark": {text: "\ufeff7 " + hexKey, ids: []uint8{7}},
 		"empty":             {"", "the file has no key", nil},
 		"cut":               {"7 " + hexKey[:62], "line 1: the key is not 32 to 64 octets", nil},
 		"65 digits":         {"7 " + hexKey + "5", "line 1: the key is not 32 to 64 octets", nil},
@@ -70,13 +72,19 @@ func TestKeysOfAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	keys, err := ReadKeys(dir)
-	if err != nil || len(keys) != 1 || made == NewKey() {
+	if err != nil || len(keys) != 1 {
 		t.Fatalf("a new key: %v, %v", keys, err)
+	}
+	if second := NewKey(); second == made {
+		t.Fatal("two new keys are equal")
 	}
 	a := keys[0].Derive("a")
 	b := keys[0].Derive("b")
-	if len(a) != 32 || bytes.Equal(a, b) || !bytes.Equal(a, keys[0].Derive("a")) {
+	if len(a) != 32 || bytes.Equal(a, b) {
 		t.Errorf("derived for two purposes: %x, %x", a, b)
+	}
+	if again := keys[0].Derive("a"); !bytes.Equal(a, again) {
+		t.Errorf("derived twice for one purpose: %x, %x", a, again)
 	}
 }
 
@@ -101,8 +109,9 @@ func TestKeysThatOthersCanRead(t *testing.T) {
 func TestKeysForAdverts(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(credentialsVariable, "")
-	read := func(text string) (pair, adverts []Key) {
+	read := func(text string) (pairKey, advertKey Key) {
 		t.Helper()
+		var pair, adverts []Key
 		err := os.WriteFile(filepath.Join(dir, PairKey), []byte(text), 0o600)
 		if err == nil {
 			pair, err = ReadKeys(dir)
@@ -113,15 +122,20 @@ func TestKeysForAdverts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return pair, adverts
+		if len(pair) != 1 || len(adverts) != 1 {
+			t.Fatalf("%d keys of the pair, %d for adverts; want one of each", len(pair), len(adverts))
+		}
+		return pair[0], adverts[0]
 	}
-	pair, adverts := read("7 " + hexKey + "\n")
-	oneOfEach := len(pair) == 1 && len(adverts) == 1
-	if !oneOfEach || adverts[0].ID != 7 || len(adverts[0].Secret) != 32 || adverts[0].Secret == pair[0].Secret {
-		t.Errorf("%d keys of the pair, %d for adverts; want one of each, which differ", len(pair), len(adverts))
+	pair, advert := read("7 " + hexKey + "\n")
+	if advert.ID != 7 || len(advert.Secret) != 32 {
+		t.Errorf("the derived key for adverts has the ID %d and %d octets, want 7 and 32", advert.ID, len(advert.Secret))
 	}
-	pair, adverts = read("7 " + hexKey + "\nvrrp 7 " + hexKey + "\n")
-	if len(pair) != 1 || len(adverts) != 1 || adverts[0].Secret != pair[0].Secret {
-		t.Errorf("%d keys of the pair, %d for adverts; want the one in the file for adverts", len(pair), len(adverts))
+	if advert.Secret == pair.Secret {
+		t.Error("the derived key for adverts is the key of the pair")
+	}
+	pair, advert = read("7 " + hexKey + "\nvrrp 7 " + hexKey + "\n")
+	if advert.Secret != pair.Secret {
+		t.Error("the key for adverts is not the one in the file")
 	}
 }

@@ -19,7 +19,12 @@ func TestNothingPrintsASecret(t *testing.T) {
 		Map     map[string]Text
 	}
 	text := Text(hidden)
-	h := holder{text, Command{"/usr/bin/page", hidden}, &text, map[string]Text{"Authorization": text}}
+	h := holder{
+		Text:    text,
+		Command: Command{"/usr/bin/page", hidden},
+		Pointer: &text,
+		Map:     map[string]Text{"Authorization": text},
+	}
 	var written []string
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d"} {
 		written = append(written,
@@ -34,10 +39,15 @@ func TestNothingPrintsASecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	slog.New(slog.NewTextHandler(&log, nil)).Info("text", "text", text, "command", h.Command, "all", h)
-	slog.New(slog.NewJSONHandler(&log, nil)).Info("json", "text", text, "command", h.Command, "all", h)
-	for _, w := range append(written, string(data), log.String()) {
-		if strings.Contains(w, hidden) || strings.Contains(w, fmt.Sprintf("%x", hidden)) || !strings.Contains(w, Mask) {
+	textLogger := slog.New(slog.NewTextHandler(&log, nil))
+	textLogger.Info("text", "text", text, "command", h.Command, "all", h)
+	jsonLogger := slog.New(slog.NewJSONHandler(&log, nil))
+	jsonLogger.Info("json", "text", text, "command", h.Command, "all", h)
+	written = append(written, string(data), log.String())
+	hiddenInHex := fmt.Sprintf("%x", hidden)
+	for _, w := range written {
+		revealed := strings.Contains(w, hidden) || strings.Contains(w, hiddenInHex)
+		if revealed || !strings.Contains(w, Mask) {
 			t.Errorf("printed: %s", w)
 		}
 	}

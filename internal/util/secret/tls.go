@@ -22,7 +22,8 @@ func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 	private := func(k Key) ed25519.PrivateKey { return ed25519.NewKeyFromSeed(k.Derive(purpose)) }
 	var accepted []ed25519.PublicKey
 	for _, k := range keys {
-		accepted = append(accepted, private(k).Public().(ed25519.PublicKey))
+		public := private(k).Public().(ed25519.PublicKey)
+		accepted = append(accepted, public)
 	}
 	own := private(keys[0])
 	farFuture := time.Unix(1<<33, 0)
@@ -42,7 +43,8 @@ func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 				return ErrOtherKey
 			}
 			presented := c.PeerCertificates[0].PublicKey
-			if slices.ContainsFunc(accepted, func(k ed25519.PublicKey) bool { return k.Equal(presented) }) {
+			isPresented := func(k ed25519.PublicKey) bool { return k.Equal(presented) }
+			if slices.ContainsFunc(accepted, isPresented) {
 				return nil
 			}
 			return ErrOtherKey

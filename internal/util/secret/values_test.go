@@ -26,7 +26,8 @@ func TestResolveSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 		text, err := Resolve(Placeholder("file " + path))
-		if text != want && (err == nil || !strings.HasSuffix(err.Error(), want)) {
+		isWantedError := err != nil && strings.HasSuffix(err.Error(), want)
+		if text != want && !isWantedError {
 			t.Errorf("%.20q: %q, %v; want %q", content, text, err, want)
 		}
 	}
@@ -39,7 +40,8 @@ func TestRevealSecrets(t *testing.T) {
 	here := Placeholder("file /a")
 	lost := Placeholder("file /b")
 	v := Values{here: `say "hi"`}
-	for text, want := range map[string]string{here: `say "hi"`, lost: "", "plain": "plain"} {
+	tests := map[string]string{here: `say "hi"`, lost: "", "plain": "plain"}
+	for text, want := range tests {
 		if got := v.Reveal(text); got != want {
 			t.Errorf("Reveal(%q) = %q, want %q", text, got, want)
 		}
@@ -53,7 +55,8 @@ func TestRevealSecrets(t *testing.T) {
 	if err := os.WriteFile(path, []byte("s3cret"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	saved := Values{Placeholder("file " + path): "s3cret"}.Hide("s3cret")
+	known := Values{Placeholder("file " + path): "s3cret"}
+	saved := known.Hide("s3cret")
 	if got, err := Resolve(saved); got != "s3cret" || Where(saved) != "file "+path {
 		t.Errorf("saved as %q: %q, %v", saved, got, err)
 	}
@@ -76,13 +79,18 @@ func TestSaveSecrets(t *testing.T) {
 		t.Errorf("before the first: %d and %d secrets, %v", len(running), len(previous), err)
 	}
 	before := Values{Placeholder("file /a"): `say "hi"`, Placeholder("file /b"): "s3cret"}
-	for _, want := range []Values{before, {Placeholder("file /a"): "é"}, nil} {
+	shorter := Values{Placeholder("file /a"): "é"}
+	for _, want := range []Values{before, shorter, nil} {
 		if err := Save(memory, want, before); err != nil {
 			t.Fatal(err)
 		}
-		if running, previous, err := Load(memory); err != nil || !maps.Equal(running, want) || !maps.Equal(previous, before) {
-			t.Errorf("%d and %d secrets, %v, want the %d and %d that were saved",
-				len(running), len(previous), err, len(want), len(before))
+		running, previous, err := Load(memory)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !maps.Equal(running, want) || !maps.Equal(previous, before) {
+			t.Errorf("%d and %d secrets, want the %d and %d that were saved",
+				len(running), len(previous), len(want), len(before))
 		}
 		before = want
 	}

@@ -30,7 +30,12 @@ func TestDistance(t *testing.T) {
 		a, b string
 		want int
 	}{
-		{"", "", 0}, {"", "ab", 2}, {"ab", "AB", 0}, {"ab", "ba", 1}, {"kitten", "sitting", 3}, {"name", "nmae", 1},
+		{"", "", 0},
+		{"", "ab", 2},
+		{"ab", "AB", 0},
+		{"ab", "ba", 1},
+		{"kitten", "sitting", 3},
+		{"name", "nmae", 1},
 	}
 	for _, test := range tests {
 		if got := distance(test.a, test.b); got != test.want {

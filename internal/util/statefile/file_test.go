@@ -19,14 +19,16 @@ import (
 
 var unsaved = problems.Kind{Before: "not saved: "}
 
-// watched returns a folder whose writes are listed, and wait for the function before.
+// watched returns a folder and the list of its writes. Each write first calls before, and fails if that does.
 func watched(
 	t *testing.T, open func(string, *problems.Set) *Folder, before func() error,
 ) (f *Folder, writes *[]string) {
-	f = open(t.TempDir(), problems.NewSet(slog.New(slog.DiscardHandler)))
+	quiet := slog.New(slog.DiscardHandler)
+	f = open(t.TempDir(), problems.NewSet(quiet))
 	writes = new([]string)
 	f.Write = func(path string, value any) error {
-		*writes = append(*writes, fmt.Sprint(filepath.Base(path), " ", value))
+		write := fmt.Sprint(filepath.Base(path), " ", value)
+		*writes = append(*writes, write)
 		if err := before(); err != nil {
 			return err
 		}
@@ -69,9 +71,12 @@ func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 		time.Sleep(time.Second)
 		failure = nil
 		f.Set(1)
-		if err := f.Wait(t.Context()); err != nil || len(*writes) != 2 || folder.problems.List() != nil {
-			t.Errorf("Wait = %v after %q, and the problems are %q; want a second write that ends the problem",
-				err, *writes, folder.problems.List())
+		if err := f.Wait(t.Context()); err != nil {
+			t.Errorf("Wait = %v", err)
+		}
+		if len(*writes) != 2 || folder.problems.List() != nil {
+			t.Errorf("after %q the problems are %q; want a second write that ends the problem",
+				*writes, folder.problems.List())
 		}
 	})
 }
@@ -121,12 +126,23 @@ func TestStagedFileTakesEffectOnlyAtItsCommit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new folder", "a")
 	got := 0
 	first, err := Stage(path, 1)
-	if err := errors.Join(err, Load(path, &got)); err != nil || got != 0 {
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Load(path, &got); err != nil || got != 0 {
 		t.Fatalf("before the commit the file has %d, %v", got, err)
 	}
-	committed := first.Commit()
+	if err := first.Commit(); err != nil {
+		t.Fatal(err)
+	}
 	second, err := Stage(path, 2)
-	err = errors.Join(committed, err, second.Discard(), Load(path, &got))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := second.Discard(); err != nil {
+		t.Fatal(err)
+	}
+	err = Load(path, &got)
 	left, _ := os.ReadDir(filepath.Dir(path))
 	if err != nil || got != 1 || len(left) != 1 {
 		t.Errorf("the file has %d, %v, and its folder %v; want only the committed value", got, err, left)

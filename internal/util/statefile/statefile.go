@@ -96,7 +96,9 @@ func Install(path string, data []byte) error {
 			return nil
 		}
 		user, group := fileowner.Of(info)
-		return errors.Join(f.Chown(int(user), int(group)), f.Chmod(info.Mode().Perm()))
+		chownErr := f.Chown(int(user), int(group))
+		chmodErr := f.Chmod(info.Mode().Perm())
+		return errors.Join(chownErr, chmodErr)
 	})
 	if err != nil {
 		return err
@@ -161,7 +163,8 @@ func Overwrite(path string, data []byte) error {
 		_, err = f.WriteAt(data, 0)
 	}
 	if err == nil {
-		err = errors.Join(f.Truncate(int64(len(data))), f.Sync())
+		truncateErr := f.Truncate(int64(len(data)))
+		err = errors.Join(truncateErr, f.Sync())
 	}
 	return errors.Join(err, f.Close())
 }

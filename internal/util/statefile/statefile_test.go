@@ -51,7 +51,8 @@ func TestInvalidJSONIsDamaged(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := Load(path, &note{})
-	if err == nil || !strings.Contains(err.Error(), path) || !errors.As(err, new(*Damaged)) {
+	_, damaged := errors.AsType[*Damaged](err)
+	if !damaged || !strings.Contains(err.Error(), path) {
 		t.Errorf("Load = %v", err)
 	}
 }
@@ -63,7 +64,8 @@ func TestSaveLeavesTheOldFileIfItCannotWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A folder in the place of the temporary file.
-	if err := os.MkdirAll(filepath.Join(tempPath(path), "with something"), 0o700); err != nil {
+	inside := filepath.Join(tempPath(path), "with something")
+	if err := os.MkdirAll(inside, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	err := Save(path, note{"new"})
@@ -98,11 +100,17 @@ func TestObstaclesAreSetAside(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "note.json")
 	for _, kept := range []string{path + ".damaged", path + ".damaged.2"} {
 		inside := filepath.Join(path, "with something")
-		if err := errors.Join(os.MkdirAll(inside, 0o700), syscall.Mkfifo(tempPath(path), 0o600)); err != nil {
+		if err := os.MkdirAll(inside, 0o700); err != nil {
 			t.Fatal(err)
 		}
+		if err := syscall.Mkfifo(tempPath(path), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := Save(path, note{"new"}); err != nil {
+			t.Error(err)
+		}
 		var got note
-		err := errors.Join(Save(path, note{"new"}), Load(path, &got))
+		err := Load(path, &got)
 		if err != nil || got.Text != "new" {
 			t.Errorf("got %q, %v, want the saved text", got.Text, err)
 		}
@@ -127,9 +135,9 @@ func TestUnreadableFilesAreSetAside(t *testing.T) {
 			return errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, maxSize+1))
 		},
 	}
-	for name, make := range tests {
+	for name, create := range tests {
 		path := filepath.Join(t.TempDir(), "note.json")
-		if err := make(path); err != nil {
+		if err := create(path); err != nil {
 			t.Fatal(err)
 		}
 		got := note{"as it was"}
@@ -143,7 +151,10 @@ func TestUnreadableFilesAreSetAside(t *testing.T) {
 		if !strings.Contains(said, "kept as "+path+".damaged") {
 			t.Errorf("%s: got %q", name, said)
 		}
-		if err := Save(path, note{"new"}); err != nil || Load(path, &got) != nil || got.Text != "new" {
+		if err := Save(path, note{"new"}); err != nil {
+			t.Errorf("%s: saving afterwards: %v", name, err)
+		}
+		if err := Load(path, &got); err != nil || got.Text != "new" {
 			t.Errorf("%s: afterwards there is %q, %v", name, got.Text, err)
 		}
 	}

@@ -16,12 +16,14 @@ func TestTheFirstItemIsTheNextOneDue(t *testing.T) {
 	begin := time.Unix(1, 0)
 	random := rand.New(rand.NewPCG(1, 1))
 	someTime := func() time.Time {
-		return begin.Add(time.Duration(random.IntN(count/2)) * time.Second) // some are the same
+		seconds := random.IntN(count / 2) // some are the same
+		return begin.Add(time.Duration(seconds) * time.Second)
 	}
 	var queue timeheap.Queue[*item]
 	var want []*item
 	for i := range count {
-		want = append(want, &item{timeheap.Slot{Rank: uint64(count - i)}})
+		slot := timeheap.Slot{Rank: uint64(count - i)}
+		want = append(want, &item{slot})
 		queue.Set(want[i], someTime())
 	}
 	for _, e := range want[:count/2] {
@@ -39,9 +41,16 @@ func TestTheFirstItemIsTheNextOneDue(t *testing.T) {
 		return int(a.Rank) - int(b.Rank)
 	})
 	for i, e := range want {
-		if len(queue) != len(want)-i || queue[0].Item != e || !queue[0].Due.Equal(e.Due) || !e.Queued() {
-			t.Fatalf("item %d: %d items, the first is due at %v with rank %d, want %v with rank %d",
-				i, len(queue), queue[0].Due, queue[0].Item.Rank, e.Due, e.Rank)
+		if left := len(want) - i; len(queue) != left {
+			t.Fatalf("item %d: the queue has %d items, want %d", i, len(queue), left)
+		}
+		first := queue[0]
+		if first.Item != e || !first.Due.Equal(e.Due) {
+			t.Fatalf("item %d: the first is due at %v with rank %d, want %v with rank %d",
+				i, first.Due, first.Item.Rank, e.Due, e.Rank)
+		}
+		if !e.Queued() {
+			t.Fatalf("item %d does not count as queued", i)
 		}
 		queue.Remove(e)
 		if e.Queued() {
