@@ -19,7 +19,12 @@ func offerer(t *testing.T, ifname string) *ward {
 // proxyOfferer returns a node with a routing daemon, and a tracked server that listens at an address.
 func proxyOfferer(t *testing.T, at string) *ward {
 	w := offerer(t, "eth0")
-	w.cfg = load(t, "d1", "[[anycast]]\nname = 'edge'\naddresses = ['203.0.113.10', '2001:db8:a::10']\ninterface = 'eth0'\ntrack = [{ check = { port = 80 } }]\n")
+	w.cfg = load(t, "d1", `[[anycast]]
+name = 'edge'
+addresses = ['203.0.113.10', '2001:db8:a::10']
+interface = 'eth0'
+track = [{ check = { port = 80 } }]
+`)
 	w.listen(":179")
 	w.listen(at)
 	return w

@@ -13,9 +13,10 @@ import (
 // arpKinds concern how this host answers and sends ARP requests.
 var arpKinds = []Kind{
 	{
-		ID:          "arp-ignore",
-		Severity:    Fault,
-		Consequence: "this host answers ARP for the virtual address on its loopback or tunnel, so some clients bypass the director",
+		ID:       "arp-ignore",
+		Severity: Fault,
+		Consequence: "this host answers ARP for the virtual address on its loopback or tunnel, " +
+			"so some clients bypass the director",
 	},
 	{
 		ID:          "arp-ignore-deaf",
@@ -168,7 +169,8 @@ func (p arpRules) answersOwnOnly(name string) bool {
 func (p arpRules) directorARP() {
 	for _, v := range p.routers {
 		for _, vip := range v.Addresses {
-			if name := v.InterfaceOf(vip.Addr()); p.firstTime("ARP of "+v.Name, name) {
+			name := v.InterfaceOf(vip.Addr())
+			if p.firstTime("ARP of "+v.Name, name) {
 				p.answersFor(vip, name)
 			}
 		}

@@ -14,7 +14,11 @@ import (
 
 // installed returns a function that loads the whole rules of a firewall, with the port of the service opened.
 func installed(f firewalls.Firewall) func(*ward) {
-	return func(w *ward) { w.load(strings.ReplaceAll(f.Rules, "8101", "80"), f.Loader[0], f.Loader[1:]...) }
+	return func(w *ward) {
+		rules := strings.ReplaceAll(f.Rules, "8101", "80")
+		program, args := f.Loader[0], f.Loader[1:]
+		w.load(rules, program, args...)
+	}
 }
 
 // tracking is a director whose IPVS leaves its connections to connection tracking.
@@ -64,35 +68,113 @@ const (
 )
 
 var connectionFaults = []fault{
-	{"DR behind firewalld", hiding, "dr", installed(firewalls.Firewalld), nil, "", ""},
-	{"tracked DR behind firewalld", tracking, "dr", installed(firewalls.Firewalld), nil, "", ""},
-	{"tracked TUN behind ufw", tracking, "tun", installed(firewalls.UFW), nil, "", ""},
-	{"source NAT behind firewalld", tracking, "snat", installed(firewalls.Firewalld), nil, "", ""},
-	{"tracked NAT behind a strict firewall", tracking, "nat", installed(firewalls.Strict), nil, "", ""},
-	dropped("NAT behind firewalld", hiding, "nat", installed(firewalls.Firewalld),
-		"ipvs-conntrack", natReplies, "of table inet firewalld"),
-	dropped("source NAT beside Docker", tracking, "snat", installed(firewalls.Docker),
-		"firewall-service", natReplies, "policy of chain FORWARD"),
-	dropped("ends", hiding, "dr", rules(closed(letDirectors+letNewWeb)), "firewall-close", ends, "policy"),
-	dropped("later packets that are new", hiding, "dr",
-		rules(chain("input", "accept", "ct state new tcp flags != syn drop")),
-		"firewall-service", later, "rule"),
-	dropped("established packets", tracking, "nat", rules(closed(letDirectors+"ct state new accept")),
-		"firewall-service", later, "policy").and("firewall-close"),
-	dropped("later packets that are invalid", tracking, "dr", rules(closed(letDirectors+letNewWeb)),
-		"firewall-service", later, "policy").and("firewall-close"),
-	dropped("forwarded invalid packets", tracking, "dr", rules(chain("output", "accept", dropInvalid)),
-		"firewall-service", forwarded, "rule"),
 	{
-		"replies before the first start", unstarted, "nat", installed(firewalls.Firewalld),
-		[]string{"firewall-untested"}, "the firewall may drop " + natReplies, "until haldir runs",
+		name: "DR behind firewalld",
+		host: hiding,
+		mode: "dr",
+		make: installed(firewalls.Firewalld),
+		want: nil,
 	},
-}
-
-// and adds a further finding to a fault.
-func (f fault) and(id string) fault {
-	f.want = append(f.want, id)
-	return f
+	{
+		name: "tracked DR behind firewalld",
+		host: tracking,
+		mode: "dr",
+		make: installed(firewalls.Firewalld),
+		want: nil,
+	},
+	{
+		name: "tracked TUN behind ufw",
+		host: tracking,
+		mode: "tun",
+		make: installed(firewalls.UFW),
+		want: nil,
+	},
+	{
+		name: "source NAT behind firewalld",
+		host: tracking,
+		mode: "snat",
+		make: installed(firewalls.Firewalld),
+		want: nil,
+	},
+	{
+		name: "tracked NAT behind a strict firewall",
+		host: tracking,
+		mode: "nat",
+		make: installed(firewalls.Strict),
+		want: nil,
+	},
+	{
+		name:     "NAT behind firewalld",
+		host:     hiding,
+		mode:     "nat",
+		make:     installed(firewalls.Firewalld),
+		want:     []string{"ipvs-conntrack"},
+		title:    "the firewall drops " + natReplies,
+		evidence: "of table inet firewalld",
+	},
+	{
+		name:     "source NAT beside Docker",
+		host:     tracking,
+		mode:     "snat",
+		make:     installed(firewalls.Docker),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + natReplies,
+		evidence: "policy of chain FORWARD",
+	},
+	{
+		name:     "ends",
+		host:     hiding,
+		mode:     "dr",
+		make:     rules(closed(letDirectors + letNewWeb)),
+		want:     []string{"firewall-close"},
+		title:    "the firewall drops " + ends,
+		evidence: "policy",
+	},
+	{
+		name:     "later packets that are new",
+		host:     hiding,
+		mode:     "dr",
+		make:     rules(chain("input", "accept", "ct state new tcp flags != syn drop")),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + later,
+		evidence: "rule",
+	},
+	{
+		name:     "established packets",
+		host:     tracking,
+		mode:     "nat",
+		make:     rules(closed(letDirectors + "ct state new accept")),
+		want:     []string{"firewall-service", "firewall-close"},
+		title:    "the firewall drops " + later,
+		evidence: "policy",
+	},
+	{
+		name:     "later packets that are invalid",
+		host:     tracking,
+		mode:     "dr",
+		make:     rules(closed(letDirectors + letNewWeb)),
+		want:     []string{"firewall-service", "firewall-close"},
+		title:    "the firewall drops " + later,
+		evidence: "policy",
+	},
+	{
+		name:     "forwarded invalid packets",
+		host:     tracking,
+		mode:     "dr",
+		make:     rules(chain("output", "accept", dropInvalid)),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + forwarded,
+		evidence: "rule",
+	},
+	{
+		name:     "replies before the first start",
+		host:     unstarted,
+		mode:     "nat",
+		make:     installed(firewalls.Firewalld),
+		want:     []string{"firewall-untested"},
+		title:    "the firewall may drop " + natReplies,
+		evidence: "until haldir runs",
+	},
 }
 
 func TestWholeConnectionsAreFollowed(t *testing.T) {
@@ -107,31 +189,64 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 	tests := map[string]struct {
 		host     func(*testing.T, string) *ward
 		firewall func(*ward)
-		want     any
+		want     any // whether the packets are exempt: true, false or undecided
 	}{
-		"firewalld":             {master, installed(firewalls.Firewalld), true},
-		"ufw on a backup":       {director, installed(firewalls.UFW), true},
-		"Docker":                {master, installed(firewalls.Docker), undecided},
-		"strict":                {master, installed(firewalls.Strict), undecided},
-		"untracked are dropped": {master, rules(closed("ct state { new, established, invalid } accept")), false},
+		"firewalld": {
+			host:     master,
+			firewall: installed(firewalls.Firewalld),
+			want:     true,
+		},
+		"ufw on a backup": {
+			host:     director,
+			firewall: installed(firewalls.UFW),
+			want:     true,
+		},
+		"Docker": {
+			host:     master,
+			firewall: installed(firewalls.Docker),
+			want:     undecided,
+		},
+		"strict": {
+			host:     master,
+			firewall: installed(firewalls.Strict),
+			want:     undecided,
+		},
+		"untracked are dropped": {
+			host:     master,
+			firewall: rules(closed("ct state { new, established, invalid } accept")),
+			want:     false,
+		},
 		"invalid packets of some clients pass": {
-			master, rules(closed("ip saddr 198.51.100.0/24 ct state { new, invalid } accept\n" + dropInvalid)), false,
+			host:     master,
+			firewall: rules(closed("ip saddr 198.51.100.0/24 ct state { new, invalid } accept\n" + dropInvalid)),
+			want:     false,
 		},
 		"invalid packets to the address of a master may pass": {
-			director, rules(closed("ip daddr 192.0.2.100 ct state invalid accept\n" + dropInvalid + letWeb)), undecided,
+			host:     director,
+			firewall: rules(closed("ip daddr 192.0.2.100 ct state invalid accept\n" + dropInvalid + letWeb)),
+			want:     undecided,
 		},
-		"ufw for some clients": {master, func(w *ward) {
-			installed(firewalls.UFW)(w)
-			w.load("*filter\n-F ufw-user-input\n-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT\nCOMMIT\n",
-				"iptables-nft-restore", "-n")
-		}, true},
-		"our rules do not hide the need for them": {master, func(w *ward) {
-			w.nft(closed(dropInvalid + letWeb))
-			w.do(func() error {
-				_, err := notrack.Set(w.t.Context(), []notrack.Rule{{From: web.Addr(), To: web.Addr(), FromPort: 80, ToPort: 80}})
-				return err
-			})
-		}, true},
+		"ufw for some clients": {
+			host: master,
+			firewall: func(w *ward) {
+				installed(firewalls.UFW)(w)
+				w.load("*filter\n-F ufw-user-input\n-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT\nCOMMIT\n",
+					"iptables-nft-restore", "-n")
+			},
+			want: true,
+		},
+		"our rules do not hide the need for them": {
+			host: master,
+			firewall: func(w *ward) {
+				w.nft(closed(dropInvalid + letWeb))
+				w.do(func() error {
+					rule := notrack.Rule{From: web.Addr(), To: web.Addr(), FromPort: 80, ToPort: 80}
+					_, err := notrack.Set(w.t.Context(), []notrack.Rule{rule})
+					return err
+				})
+			},
+			want: true,
+		},
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -187,12 +302,20 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 			w := master(t, c.mode)
 			installed(c.firewall)(w)
 			got := w.inspect()
-			e := append(got.Entrances, Entrance{})[0]
+			var e Entrance
+			if len(got.Entrances) > 0 {
+				e = got.Entrances[0]
+			}
+			isClosed := e.State == Closed
+			wantClosed := c.what != ""
 			explained := strings.HasSuffix(e.What, c.what) && strings.HasPrefix(e.Remedy, c.remedy)
-			if !explained || (e.State == Closed) != (c.what != "") {
+			if !explained || isClosed != wantClosed {
 				t.Errorf("got %+v, want %q and %q", e, c.what, c.remedy)
 			}
-			if !strings.Contains(fmt.Sprint(got.Unclosed), c.unclosed) || (got.Unclosed == nil) != (c.unclosed == "") {
+			if c.unclosed == "" && got.Unclosed != nil {
+				t.Errorf("unclosed: %v, want none", got.Unclosed)
+			}
+			if !strings.Contains(fmt.Sprint(got.Unclosed), c.unclosed) {
 				t.Errorf("unclosed: %v, want %q", got.Unclosed, c.unclosed)
 			}
 		})

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
 
-// told returns a balancer whose kernel sends its connections with this sync ID. The configured one is 51.
-func told(id uint8) func(*testing.T, string) *ward {
+// withSyncID returns a balancer whose kernel sends its connections with this sync ID. The configured one is 51.
+func withSyncID(id uint8) func(*testing.T, string) *ward {
 	return func(t *testing.T, mode string) *ward {
 		w := balancer(t, mode)
 		w.cfg = syncingConfig(t, mode)
@@ -20,7 +20,8 @@ func told(id uint8) func(*testing.T, string) *ward {
 			for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
 				d := ipvsctl.SyncDaemon{Role: role, Interface: "eth0", ID: id}
 				errs = append(errs, handle.StartSync(t.Context(), d))
-				t.Cleanup(func() { w.kernelDo(func(h *ipvsnl.Handle) error { return h.StopSync(context.Background(), d) }) })
+				stop := func(h *ipvsnl.Handle) error { return h.StopSync(context.Background(), d) }
+				t.Cleanup(func() { w.kernelDo(stop) })
 			}
 			return errors.Join(errs...)
 		})
@@ -34,7 +35,8 @@ func told(id uint8) func(*testing.T, string) *ward {
 // stateless returns a balancer with a stateless service.
 func stateless(t *testing.T, mode string) *ward {
 	w := balancer(t, mode)
-	w.cfg = load(t, "d1", strings.Replace(text(mode), "forward =", "scheduler = \"mh\"\nstateless = true\nforward =", 1))
+	statelessText := strings.Replace(text(mode), "forward =", "scheduler = \"mh\"\nstateless = true\nforward =", 1)
+	w.cfg = load(t, "d1", statelessText)
 	w.sysctl("net/ipv4/vs/sloppy_tcp", "1")
 	w.sysctl("net/ipv4/vs/schedule_icmp", "1")
 	return w

@@ -101,7 +101,11 @@ func entranceExamination(in Input) *examination {
 
 // EntrancePackets returns the test packets whose passages Inspect needs.
 func EntrancePackets(in Input) []nftrace.Packet {
-	if in.Host == nil || len(in.Host.Firewall.NFT) == 0 || len(in.Host.Firewall.Legacy) > 0 {
+	if in.Host == nil {
+		return nil
+	}
+	traceable := len(in.Host.Firewall.NFT) > 0 && len(in.Host.Firewall.Legacy) == 0
+	if !traceable {
 		return nil
 	}
 	return packets(entranceExamination(in).tests())

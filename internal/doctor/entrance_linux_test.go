@@ -135,7 +135,13 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 			w := master(t, "dr")
 			c.make(w)
 			got := w.inspect().Entrances
-			if len(got) != 1 || got[0].State != c.want || !strings.HasPrefix(got[0].What, c.what) || got[0].Router != "edge" {
+			if len(got) != 1 {
+				t.Fatalf("got %+v, want one entrance", got)
+			}
+			if got[0].Router != "edge" {
+				t.Errorf("router = %q, want edge", got[0].Router)
+			}
+			if got[0].State != c.want || !strings.HasPrefix(got[0].What, c.what) {
 				t.Errorf("got %+v, want state %d and %q", got, c.want, c.what)
 			}
 		})
@@ -148,12 +154,14 @@ func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
 
 	w := master(t, "dr")
 	proxy("", vip.String())(w)
-	if got := w.inspect().Entrances; len(got) != 1 || got[0].State != Open || got[0].Missed != vip {
+	got := w.inspect().Entrances
+	if len(got) != 1 || got[0].State != Open || got[0].Missed != vip {
 		t.Errorf("a server on only the virtual address: %+v", got)
 	}
 
 	w = master(t, "dr")
-	w.cfg = load(t, "d1", strings.Replace(trackerText, "port = 80", `type = "dns", port = 80, name = "example.org"`, 1))
+	dnsText := strings.Replace(trackerText, "port = 80", `type = "dns", port = 80, name = "example.org"`, 1)
+	w.cfg = load(t, "d1", dnsText)
 	w.do(func() error {
 		conn, err := net.ListenPacket("udp4", ":80")
 		if err == nil {
@@ -161,7 +169,7 @@ func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
 		}
 		return err
 	})
-	got := w.inspect().Entrances
+	got = w.inspect().Entrances
 	if len(got) != 1 || got[0].State != Doubtful || got[0].Untested != vip {
 		t.Fatalf("a UDP socket on all addresses: %+v", got)
 	}

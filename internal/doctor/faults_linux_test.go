@@ -67,7 +67,7 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.without("lo", "192.0.2.100/32")
+			w.removeAddress("lo", "192.0.2.100/32")
 			w.address("lo", "192.0.2.100/24")
 		},
 		want:  []string{"vip-mask"},
@@ -78,7 +78,7 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.without("lo", "192.0.2.100/32")
+			w.removeAddress("lo", "192.0.2.100/32")
 			w.address("eth0", "192.0.2.100/32")
 		},
 		want:  []string{"vip-on-segment"},
@@ -88,7 +88,7 @@ var hostFaults = []fault{
 		name:  "no VIP on a real server",
 		host:  realServer,
 		mode:  "dr",
-		make:  func(w *ward) { w.without("lo", "192.0.2.100/32") },
+		make:  func(w *ward) { w.removeAddress("lo", "192.0.2.100/32") },
 		want:  []string{"vip-missing"},
 		title: "192.0.2.100 is not on this host",
 	},
@@ -351,7 +351,7 @@ var hostFaults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			w.without("eth0", "192.0.2.2/24")
+			w.removeAddress("eth0", "192.0.2.2/24")
 			w.address("eth0", "198.51.100.2/24")
 			w.route("198.51.100.1", "eth0")
 		},
@@ -362,7 +362,7 @@ var hostFaults = []fault{
 		name:  "no route to a real server",
 		host:  director,
 		mode:  "dr",
-		make:  func(w *ward) { w.without("eth0", "192.0.2.2/24") },
+		make:  func(w *ward) { w.removeAddress("eth0", "192.0.2.2/24") },
 		want:  []string{"real-unreachable"},
 		title: "there is no route to real server 192.0.2.11 of web",
 	},
@@ -431,7 +431,7 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.deaf()
+			w.closeListeners()
 			w.listen("192.0.2.11:80")
 			w.listen("[2001:db8::100]:80")
 		},
@@ -444,7 +444,7 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.deaf()
+			w.closeListeners()
 			w.listen("0.0.0.0:80")
 		},
 		want:     []string{"no-listener"},

@@ -43,6 +43,7 @@ func tables(program, rule string) func(*ward) {
 // closed returns a firewall that drops all incoming packets except those that the rules accept.
 func closed(rules string) string { return chain("input", "drop", rules) }
 
+// chain returns a firewall with one chain. Its policy applies to the packets that no rule decides about.
 func chain(hook, policy, rules string) string {
 	return "table inet f {\nchain c {\ntype filter hook " + hook + " priority 0; policy " + policy + ";\n" +
 		rules + "\n}\n}\n"
@@ -73,10 +74,12 @@ func saved(name string) func(*ward) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		w.nft(regexp.MustCompile(`.*"eth0".*(vrrp|9513).*\n`).ReplaceAllString(string(text), ""))
+		betweenDirectors := regexp.MustCompile(`.*"eth0".*(vrrp|9513).*\n`)
+		w.nft(betweenDirectors.ReplaceAllString(string(text), ""))
 	}
 }
 
+// rules returns a function that loads a firewall with nft.
 func rules(text string) func(*ward) { return func(w *ward) { w.nft(text) } }
 
 // blind makes the doctor observe nothing.
@@ -91,19 +94,6 @@ func blind(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
 func TestFirewallsThatDropAreFound(t *testing.T) {
 	native(t)
 	playAll(t, firewallFaults)
-}
-
-// dropped returns a fault with one finding: the firewall drops packets. what describes the packets, and by is the rule
-// or policy that drops them.
-func dropped(
-	name string, host func(*testing.T, string) *ward, mode string, make func(*ward),
-	id, what, by string,
-) fault {
-	verb := "drops"
-	if id == "firewall-unclear" {
-		verb = "may drop"
-	}
-	return fault{name, host, mode, make, []string{id}, "the firewall " + verb + " " + what, by}
 }
 
 const (
@@ -135,54 +125,193 @@ var firewallFaults = []fault{
 		make: rules(chain("output", "drop", "ct state new,related,established,untracked accept")),
 		want: nil,
 	},
-	dropped("adverts", director, "dr", rules(closed(letND+letPeers+letWeb)),
-		"firewall-vrrp", adverts, "policy of chain c of table inet f"),
-	dropped("adverts over IPv6", director, "dr", rules(chain("input", "accept", "ip6 nexthdr 112 drop")),
-		"firewall-vrrp", adverts, "rule with handle"),
-	dropped("own adverts", director, "dr", rules(chain("output", "accept", "meta l4proto 112 drop")),
-		"firewall-vrrp", "VRRP adverts sent on eth0", "rule with handle"),
-	dropped("own adverts to a peer", peered, "dr",
-		rules(chain("output", "accept", "ip saddr 198.51.100.2 ip protocol 112 drop")),
-		"firewall-vrrp", "VRRP adverts to 198.51.100.1", "rule"),
-	dropped("adverts of unknown directors", director, "dr",
-		rules(closed("ip saddr 192.0.2.3 ip protocol 112 accept\nmeta nfproto ipv6 accept\n"+letPeers+letWeb)),
-		"firewall-unclear", adverts, "policy"),
-	dropped("messages of directors", director, "dr", rules(chain("output", "accept", "udp dport 9513 drop")),
-		"firewall-peers", "messages between nodes sent on eth0", "rule"),
-	dropped("synchronised connections", syncing, "dr", rules(chain("input", "accept", "udp dport 8848 drop")),
-		"firewall-sync", "connection synchronisation from the other node", "rule"),
-	dropped("neighbour discovery", director, "dr", rules(closed(letVRRP+letPeers+letWeb)),
-		"firewall-arp", "neighbour solicitations for 2001:db8::2", "policy"),
-	dropped("ARP for the VIP", director, "dr", rules(arpHead+"arp daddr ip 192.0.2.100 drop\n}\n}\n"),
-		"firewall-arp", "ARP requests for 192.0.2.100", "of table arp f"),
-	dropped("requests", director, "dr", rules(closed(letVRRP+letND+letPeers)), "firewall-service", requests, "policy"),
-	dropped("requests for two services", func(t *testing.T, mode string) *ward {
-		w := director(t, mode)
-		second := w.cfg.Services[0]
-		second.Listen = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443")}
-		w.cfg.Services = append(w.cfg.Services, second)
-		return w
-	}, "dr", rules(closed(letVRRP+letND+letPeers)), "firewall-service", requests+" and others", "policy"),
-	dropped("requests to a real server", realServer, "dr", rules(closed("ip daddr 192.0.2.11 accept\n"+letND)),
-		"firewall-service", requests, "policy"),
-	dropped("checks", checks(director), "dr", rules(chain("output", "accept", "ip daddr 192.0.2.11 tcp dport 80 drop")),
-		"firewall-checks", "checks of 192.0.2.11 (service web)", "rule"),
-	dropped("forwarded packets", director, "dr", rules(chain("output", "accept", "ip daddr 192.0.2.100 drop")),
-		"firewall-service", forwarded, "rule"),
-	dropped("IP in IP", director, "tun", rules(chain("output", "accept", "ip protocol 4 drop")),
-		"firewall-service", forwarded, "rule"),
-	dropped("GUE", director, "gue", rules(chain("output", "accept", "udp dport 6080 drop")),
-		"firewall-service", forwarded, "rule"),
-	dropped("untracked packets", hiding, "dr", rules(chain("output", "drop", "ct state new,related,established accept")),
-		"ipvs-conntrack", forwarded, "policy of chain c of table inet f drops packets of connections"),
-	dropped("invalid packets", hiding, "nat", rules(chain("forward", "accept", "ct state invalid drop")),
-		"ipvs-conntrack", natReplies, "net.ipv4.vs.conntrack = 0, and rule"),
-	dropped("what Docker does not forward", director, "nat",
-		tables("iptables-nft-restore",
+	{
+		name:     "adverts",
+		host:     director,
+		mode:     "dr",
+		make:     rules(closed(letND + letPeers + letWeb)),
+		want:     []string{"firewall-vrrp"},
+		title:    "the firewall drops " + adverts,
+		evidence: "policy of chain c of table inet f",
+	},
+	{
+		name:     "adverts over IPv6",
+		host:     director,
+		mode:     "dr",
+		make:     rules(chain("input", "accept", "ip6 nexthdr 112 drop")),
+		want:     []string{"firewall-vrrp"},
+		title:    "the firewall drops " + adverts,
+		evidence: "rule with handle",
+	},
+	{
+		name:     "own adverts",
+		host:     director,
+		mode:     "dr",
+		make:     rules(chain("output", "accept", "meta l4proto 112 drop")),
+		want:     []string{"firewall-vrrp"},
+		title:    "the firewall drops VRRP adverts sent on eth0",
+		evidence: "rule with handle",
+	},
+	{
+		name:     "own adverts to a peer",
+		host:     peered,
+		mode:     "dr",
+		make:     rules(chain("output", "accept", "ip saddr 198.51.100.2 ip protocol 112 drop")),
+		want:     []string{"firewall-vrrp"},
+		title:    "the firewall drops VRRP adverts to 198.51.100.1",
+		evidence: "rule",
+	},
+	{
+		name:     "adverts of unknown directors",
+		host:     director,
+		mode:     "dr",
+		make:     rules(closed("ip saddr 192.0.2.3 ip protocol 112 accept\nmeta nfproto ipv6 accept\n" + letPeers + letWeb)),
+		want:     []string{"firewall-unclear"},
+		title:    "the firewall may drop " + adverts,
+		evidence: "policy",
+	},
+	{
+		name:     "messages of directors",
+		host:     director,
+		mode:     "dr",
+		make:     rules(chain("output", "accept", "udp dport 9513 drop")),
+		want:     []string{"firewall-peers"},
+		title:    "the firewall drops messages between nodes sent on eth0",
+		evidence: "rule",
+	},
+	{
+		name:     "synchronised connections",
+		host:     syncing,
+		mode:     "dr",
+		make:     rules(chain("input", "accept", "udp dport 8848 drop")),
+		want:     []string{"firewall-sync"},
+		title:    "the firewall drops connection synchronisation from the other node",
+		evidence: "rule",
+	},
+	{
+		name:     "neighbour discovery",
+		host:     director,
+		mode:     "dr",
+		make:     rules(closed(letVRRP + letPeers + letWeb)),
+		want:     []string{"firewall-arp"},
+		title:    "the firewall drops neighbour solicitations for 2001:db8::2",
+		evidence: "policy",
+	},
+	{
+		name:     "ARP for the VIP",
+		host:     director,
+		mode:     "dr",
+		make:     rules(arpHead + "arp daddr ip 192.0.2.100 drop\n}\n}\n"),
+		want:     []string{"firewall-arp"},
+		title:    "the firewall drops ARP requests for 192.0.2.100",
+		evidence: "of table arp f",
+	},
+	{
+		name:     "requests",
+		host:     director,
+		mode:     "dr",
+		make:     rules(closed(letVRRP + letND + letPeers)),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + requests,
+		evidence: "policy",
+	},
+	{
+		name: "requests for two services",
+		host: func(t *testing.T, mode string) *ward {
+			w := director(t, mode)
+			second := w.cfg.Services[0]
+			second.Listen = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443")}
+			w.cfg.Services = append(w.cfg.Services, second)
+			return w
+		},
+		mode:     "dr",
+		make:     rules(closed(letVRRP + letND + letPeers)),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + requests + " and others",
+		evidence: "policy",
+	},
+	{
+		name:     "requests to a real server",
+		host:     realServer,
+		mode:     "dr",
+		make:     rules(closed("ip daddr 192.0.2.11 accept\n" + letND)),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + requests,
+		evidence: "policy",
+	},
+	{
+		name:     "checks",
+		host:     checks(director),
+		mode:     "dr",
+		make:     rules(chain("output", "accept", "ip daddr 192.0.2.11 tcp dport 80 drop")),
+		want:     []string{"firewall-checks"},
+		title:    "the firewall drops checks of 192.0.2.11 (service web)",
+		evidence: "rule",
+	},
+	{
+		name:     "forwarded packets",
+		host:     director,
+		mode:     "dr",
+		make:     rules(chain("output", "accept", "ip daddr 192.0.2.100 drop")),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + forwarded,
+		evidence: "rule",
+	},
+	{
+		name:     "IP in IP",
+		host:     director,
+		mode:     "tun",
+		make:     rules(chain("output", "accept", "ip protocol 4 drop")),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + forwarded,
+		evidence: "rule",
+	},
+	{
+		name:     "GUE",
+		host:     director,
+		mode:     "gue",
+		make:     rules(chain("output", "accept", "udp dport 6080 drop")),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + forwarded,
+		evidence: "rule",
+	},
+	{
+		name:     "untracked packets",
+		host:     hiding,
+		mode:     "dr",
+		make:     rules(chain("output", "drop", "ct state new,related,established accept")),
+		want:     []string{"ipvs-conntrack"},
+		title:    "the firewall drops " + forwarded,
+		evidence: "policy of chain c of table inet f drops packets of connections",
+	},
+	{
+		name:     "invalid packets",
+		host:     hiding,
+		mode:     "nat",
+		make:     rules(chain("forward", "accept", "ct state invalid drop")),
+		want:     []string{"ipvs-conntrack"},
+		title:    "the firewall drops " + natReplies,
+		evidence: "net.ipv4.vs.conntrack = 0, and rule",
+	},
+	{
+		name: "what Docker does not forward",
+		host: director,
+		mode: "nat",
+		make: tables("iptables-nft-restore",
 			"-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n-P FORWARD DROP"),
-		"firewall-service", natReplies, "policy of chain FORWARD"),
-	dropped("adverts, by iptables", director, "dr", tables("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"),
-		"firewall-vrrp", adverts, "of chain INPUT of table ip filter"),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops " + natReplies,
+		evidence: "policy of chain FORWARD",
+	},
+	{
+		name:     "adverts, by iptables",
+		host:     director,
+		mode:     "dr",
+		make:     tables("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"),
+		want:     []string{"firewall-vrrp"},
+		title:    "the firewall drops " + adverts,
+		evidence: "of chain INPUT of table ip filter",
+	},
 	{
 		name:     "the old iptables",
 		host:     blind(director),
@@ -192,17 +321,26 @@ var firewallFaults = []fault{
 		title:    "the firewall may drop packets of the directors and of services",
 		evidence: "has tables: ip filter",
 	},
-	dropped("real adverts", outlook(director), "dr", func(w *ward) {
-		otherMaster(w)
-		w.nft(chain("input", "accept", "ip saddr 192.0.2.3 ip protocol 112 drop"))
-	}, "firewall-vrrp", adverts, "rule with handle"),
 	{
-		name: "real adverts, and no others, are let in",
-		host: outlook(director),
+		name: "real adverts",
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
-			const letOther = "ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\nip6 saddr fe80::3 meta l4proto 112 accept\n"
+			w.nft(chain("input", "accept", "ip saddr 192.0.2.3 ip protocol 112 drop"))
+		},
+		want:     []string{"firewall-vrrp"},
+		title:    "the firewall drops " + adverts,
+		evidence: "rule with handle",
+	},
+	{
+		name: "real adverts, and no others, are let in",
+		host: observing(director),
+		mode: "dr",
+		make: func(w *ward) {
+			otherMaster(w)
+			const letOther = "ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\n" +
+				"ip6 saddr fe80::3 meta l4proto 112 accept\n"
 			w.nft(closed(letOther + letND + letPeers + letWeb))
 		},
 		want: nil,

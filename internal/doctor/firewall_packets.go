@@ -304,7 +304,8 @@ func (f *tester) addMarked(s config.Service) {
 		last := netip.AddrPortFrom(r.To, r.ToPort)
 		for _, at := range []netip.AddrPort{first, last} {
 			router, _ := f.directs(at.Addr())
-			if protocol, tested := protocolNumbers[s.Protocol]; loaded && tested {
+			protocol, tested := protocolNumbers[s.Protocol]
+			if loaded && tested {
 				marked := test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: receivedOn(router.Interface)}
 				f.add(marked, protocol, f.unusedAddress(router.Interface, at.Addr()), at)
 			}

@@ -78,7 +78,7 @@ var ipv6Faults = []fault{
 		name:     "no VIP of IPv6 on a real server",
 		host:     realServer,
 		mode:     "dr",
-		make:     func(w *ward) { w.without("lo", "2001:db8::100/128") },
+		make:     func(w *ward) { w.removeAddress("lo", "2001:db8::100/128") },
 		want:     []string{"vip-missing"},
 		title:    "2001:db8::100 is not on this host",
 		evidence: "no interface has 2001:db8::100",
@@ -88,8 +88,8 @@ var ipv6Faults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.without("lo", "2001:db8::100/128")
-			w.without("eth0", "2001:db8::11/64")
+			w.removeAddress("lo", "2001:db8::100/128")
+			w.removeAddress("eth0", "2001:db8::11/64")
 			w.noRoute6()
 		},
 		want: nil,
@@ -107,7 +107,7 @@ var ipv6Faults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.without("lo", "2001:db8::100/128")
+			w.removeAddress("lo", "2001:db8::100/128")
 			w.address("lo", "2001:db8::100/64")
 		},
 		want:  []string{"vip-mask"},
@@ -118,7 +118,7 @@ var ipv6Faults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			w.without("eth0", "2001:db8::2/64")
+			w.removeAddress("eth0", "2001:db8::2/64")
 			w.address("eth0", "2001:db8:1::2/64")
 			w.route("2001:db8:1::1", "eth0")
 		},

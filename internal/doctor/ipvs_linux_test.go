@@ -58,18 +58,16 @@ func (w *ward) balance(forward ipvsctl.Forward, at, to netip.AddrPort) {
 			Scheduler:   ipvsctl.DefaultScheduler,
 			Persistence: time.Minute,
 		}
-		return errors.Join(handle.Apply(w.t.Context(), []ipvsctl.Op{
+		dest := ipvsctl.Dest{
+			Key:     ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()},
+			Forward: forward,
+			Weight:  1,
+		}
+		errs := handle.Apply(w.t.Context(), []ipvsctl.Op{
 			{Kind: ipvsctl.AddService, Service: service},
-			{
-				Kind:    ipvsctl.AddDest,
-				Service: service,
-				Dest: ipvsctl.Dest{
-					Key:     ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()},
-					Forward: forward,
-					Weight:  1,
-				},
-			},
-		})...)
+			{Kind: ipvsctl.AddDest, Service: service, Dest: dest},
+		})
+		return errors.Join(errs...)
 	})
 }
 
@@ -81,7 +79,7 @@ func wrapped(t *testing.T, mode string) *ward {
 	if mode == "gre" {
 		device = netif.DeviceGRE
 	}
-	w.without("lo", "192.0.2.100/32")
+	w.removeAddress("lo", "192.0.2.100/32")
 	w.do(func() error { return new(netif.RealServer).EnsureTunnel(w.t.Context(), device, 0) })
 	w.sysctl("net/ipv4/conf/"+device+"/rp_filter", "2")
 	w.address(device, "192.0.2.100/32")
@@ -111,8 +109,8 @@ func clock(status int32) func(*ward) {
 	}
 }
 
-// first runs fn in the initial network namespace, which has some global limits.
-func (w *ward) first(fn func() error) {
+// inInitialNamespace runs fn in the initial network namespace, which has some global limits.
+func (w *ward) inInitialNamespace(fn func() error) {
 	w.t.Helper()
 	w.do(func() error { // on a temporary thread
 		ns, err := netns.GetFromPid(1)
@@ -131,12 +129,13 @@ func (w *ward) first(fn func() error) {
 func tracked(connections int) func(*ward) {
 	return func(w *ward) {
 		const limit = "net/netfilter/nf_conntrack_max"
-		w.first(func() error {
+		w.inInitialNamespace(func() error {
 			before, err := netif.ReadSysctl(limit)
 			if err != nil {
 				return err
 			}
-			w.t.Cleanup(func() { w.first(func() error { return netif.WriteSysctl(limit, before) }) })
+			restore := func() error { return netif.WriteSysctl(limit, before) }
+			w.t.Cleanup(func() { w.inInitialNamespace(restore) })
 			return netif.WriteSysctl(limit, "10")
 		})
 		w.do(func() error {
@@ -286,23 +285,24 @@ var ipvsFaults = []fault{
 	},
 	{
 		name: "connections told as configured",
-		host: told(51),
+		host: withSyncID(51),
 		mode: "dr",
 		make: func(*ward) {},
 		want: nil,
 	},
 	{
-		name:     "connections told to another pair",
-		host:     told(52),
-		mode:     "dr",
-		make:     func(*ward) {},
-		want:     []string{"sync-daemon", "sync-daemon"},
-		title:    "the kernel does not synchronise connections as configured",
-		evidence: "the master daemon has interface eth0, id 52, group 224.0.0.81, port 8848; the configuration has interface eth0, id 51,",
+		name:  "connections told to another pair",
+		host:  withSyncID(52),
+		mode:  "dr",
+		make:  func(*ward) {},
+		want:  []string{"sync-daemon", "sync-daemon"},
+		title: "the kernel does not synchronise connections as configured",
+		evidence: "the master daemon has interface eth0, id 52, group 224.0.0.81, port 8848; " +
+			"the configuration has interface eth0, id 51,",
 	},
 	{
 		name:     "connections told seldom",
-		host:     told(51),
+		host:     withSyncID(51),
 		mode:     "dr",
 		make:     set("net/ipv4/vs/sync_refresh_period", "777"),
 		want:     []string{"sync-settings"},
@@ -311,7 +311,7 @@ var ipvsFaults = []fault{
 	},
 	{
 		name:     "a master that may not balance while it listens",
-		host:     told(51),
+		host:     withSyncID(51),
 		mode:     "dr",
 		make:     set("net/ipv4/vs/backup_only", "1"),
 		want:     []string{"backup-only"},
@@ -350,11 +350,24 @@ var ipvsFaults = []fault{
 		make: func(*ward) {},
 		want: nil,
 	},
-	dropped("tunnelled packets", wrapped, "tun", rules(closed(letND)),
-		"firewall-service", "tunnelled packets of service web and others", "policy"),
-	dropped("untracked packets of IPVS", balancer, "dr",
-		rules(chain("output", "drop", "ct state new,related,established accept")),
-		"ipvs-conntrack", forwarded, "policy"),
+	{
+		name:     "tunnelled packets",
+		host:     wrapped,
+		mode:     "tun",
+		make:     rules(closed(letND)),
+		want:     []string{"firewall-service"},
+		title:    "the firewall drops tunnelled packets of service web and others",
+		evidence: "policy",
+	},
+	{
+		name:     "untracked packets of IPVS",
+		host:     balancer,
+		mode:     "dr",
+		make:     rules(chain("output", "drop", "ct state new,related,established accept")),
+		want:     []string{"ipvs-conntrack"},
+		title:    "the firewall drops " + forwarded,
+		evidence: "policy",
+	},
 	{
 		name: "a healthy tunnel by GRE",
 		host: wrapped,

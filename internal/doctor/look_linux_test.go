@@ -17,7 +17,7 @@ import (
 // a process whose threads are all in the other namespace.
 const lookVariable = "HALDIR_TEST_LOOK"
 
-// lookForParent observes the segment. It writes a line when it starts, and then the result.
+// lookForParent observes the segment. It writes the byte begun when it starts, and then the result.
 func lookForParent(encoded string) int {
 	var want facts.Look
 	text := base64.NewDecoder(base64.StdEncoding, strings.NewReader(encoded))
@@ -28,7 +28,8 @@ func lookForParent(encoded string) int {
 	if _, err := os.Stdout.Write([]byte{begun}); err != nil {
 		return 1
 	}
-	if err := gob.NewEncoder(os.Stdout).Encode(facts.LookAround(context.Background(), want)); err != nil {
+	seen := facts.LookAround(context.Background(), want)
+	if err := gob.NewEncoder(os.Stdout).Encode(seen); err != nil {
 		println("telling what was seen:", err.Error())
 		return 1
 	}

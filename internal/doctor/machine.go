@@ -84,7 +84,8 @@ func (p machineRules) managers() {
 		hasIPv6 := slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
 			return v.Six() && slices.Contains(v.Interfaces(), name)
 		})
-		keepsAddresses := slices.Contains(systemdTrue, setting) || (setting == "static" && !hasIPv6)
+		keepsAsStatic := setting == "static" && !hasIPv6
+		keepsAddresses := slices.Contains(systemdTrue, setting) || keepsAsStatic
 		if managed && !keepsAddresses {
 			evidence := fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting)
 			remedy := fmt.Sprintf("find the .network file with `networkctl status %s`, "+

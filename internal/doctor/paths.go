@@ -20,9 +20,10 @@ var pathKinds = []Kind{
 		Consequence: "the kernel drops packets from the tunnel, because replies to the client leave by another interface",
 	},
 	{
-		ID:          "rp-filter-path",
-		Severity:    Fault,
-		Consequence: "the kernel drops packets of clients outside the segment, because replies to them leave by another interface",
+		ID:       "rp-filter-path",
+		Severity: Fault,
+		Consequence: "the kernel drops packets of clients outside the segment, " +
+			"because replies to them leave by another interface",
 	},
 	{
 		ID:          "rp-filter-address",

@@ -23,8 +23,8 @@ import (
 type fault struct {
 	name string
 	host func(*testing.T, string) *ward
-	mode string
-	make func(*ward)
+	mode string      // the argument of host; usually a mode of the function text
+	make func(*ward) // causes the fault
 	// want has the IDs of the expected findings in order. It is empty if the host is healthy.
 	want []string
 	// title is the title of the first finding, evidence a part of its evidence.
@@ -67,8 +67,14 @@ func (f fault) play(t *testing.T) {
 	w.heal(found)
 }
 
-// paste matches a command in a remedy.
-var paste = regexp.MustCompile(`(?:^|, or |pass: )((?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh)) [^;]*?)(?:$|;|, | #| &&)`)
+// commandInRemedy matches a command that an operator can paste. Its only group is the command.
+var commandInRemedy = regexp.MustCompile(beforeCommand + `(` + commandName + ` [^;]*?)` + afterCommand)
+
+const (
+	beforeCommand = `(?:^|, or |pass: )`
+	commandName   = `(?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
+	afterCommand  = `(?:$|;|, | #| &&)`
+)
 
 // heal runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks that
 // these findings are gone.
@@ -77,9 +83,16 @@ func (w *ward) heal(found []Finding) {
 	for range 12 {
 		done := map[string]string{}
 		for _, f := range found {
-			m := paste.FindStringSubmatch(f.Remedy)
-			if m != nil && done[f.ID] == "" && !strings.Contains(m[1], "ROUTER") && w.run(m[1]) {
-				done[f.ID] = m[1]
+			match := commandInRemedy.FindStringSubmatch(f.Remedy)
+			if match == nil || done[f.ID] != "" {
+				continue
+			}
+			command := match[1]
+			if strings.Contains(command, "ROUTER") { // a placeholder
+				continue
+			}
+			if ran := w.run(command); ran {
+				done[f.ID] = command
 			}
 		}
 		if len(done) == 0 {
@@ -104,13 +117,14 @@ func (w *ward) run(command string) bool {
 	if words[0] == "sysctl" {
 		for _, setting := range words[2:] {
 			key, value, _ := strings.Cut(setting, "=")
-			set := func() error { return netif.WriteSysctl(strings.NewReplacer(".", "/", "/", ".").Replace(key), value) }
+			path := strings.NewReplacer(".", "/", "/", ".").Replace(key) // sysctl(8) swaps dots and slashes
+			set := func() error { return netif.WriteSysctl(path, value) }
 			name, ofIPVS := strings.CutPrefix(key, "net.ipv4.vs.")
 			switch {
 			case ofIPVS && w.ipvs != nil:
 				w.ipvs[name] = value
 			case strings.HasPrefix(key, "net.netfilter."):
-				w.first(set) // a global parameter
+				w.inInitialNamespace(set) // a global parameter
 			default:
 				w.do(set)
 			}

@@ -46,15 +46,19 @@ func cluster(mode string) *config.Config {
 
 // table returns an IPVS table that has "web" with one real server.
 func table(mode ipvsctl.Forward, port uint16) ipvsctl.LiveTable {
+	dest := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: port}, Forward: mode}
 	return ipvsctl.LiveTable{{
 		Service: ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: vip, Port: 80}},
-		Dests:   []ipvsctl.LiveDest{{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: port}, Forward: mode}}},
+		Dests:   []ipvsctl.LiveDest{{Dest: dest}},
 	}}
 }
 
 // directorFacts returns a director of which only the interface is known, after change.
 func directorFacts(change func(*facts.Host)) *facts.Host {
-	h := &facts.Host{Links: []netif.Link{{Name: "eth0", Index: 2, Up: true, Carrier: true}}, Sysctls: map[string]string{}}
+	h := &facts.Host{
+		Links:   []netif.Link{{Name: "eth0", Index: 2, Up: true, Carrier: true}},
+		Sysctls: map[string]string{},
+	}
 	change(h)
 	return h
 }
@@ -66,6 +70,9 @@ func ids(found []Finding) []string {
 	}
 	return list
 }
+
+// foundIDs examines a host, and returns the IDs of the findings.
+func foundIDs(in Input) []string { return ids(Examine(in)) }
 
 func TestRulesOfDirectors(t *testing.T) {
 	tests := []struct {
@@ -178,7 +185,7 @@ func TestRulesOfDirectors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := ids(Examine(Input{Host: tt.host, Config: cluster(tt.mode), Status: &api.Status{}}))
+			got := foundIDs(Input{Host: tt.host, Config: cluster(tt.mode), Status: &api.Status{}})
 			if d := cmp.Diff(tt.want, got); d != "" {
 				t.Errorf("kinds of findings (-want +got):\n%s", d)
 			}
@@ -213,8 +220,8 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 		{"1", "2", nil},
 	}
 	for _, tt := range tests {
-		d := cmp.Diff(tt.want, ids(Examine(Input{Host: host(tt.all, tt.own), Config: cfg})))
-		if d != "" {
+		got := foundIDs(Input{Host: host(tt.all, tt.own), Config: cfg})
+		if d := cmp.Diff(tt.want, got); d != "" {
 			t.Errorf("all = %s, tunl0 = %s (-want +got):\n%s", tt.all, tt.own, d)
 		}
 	}
@@ -228,11 +235,11 @@ func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 		routes        []config.Route
 		want          []string
 	}{
-		{"static", "", netip.PrefixFrom(vip, 24), nil, nil},
-		{"static", "", six, nil, []string{"networkd-drops"}},
-		{"yes", "", six, nil, nil},
-		{"yes", "", six, make([]config.Route, 1), []string{"networkd-drops"}},
-		{"yes", "no", six, make([]config.Route, 1), nil},
+		{keep: "static", address: netip.PrefixFrom(vip, 24)},
+		{keep: "static", address: six, want: []string{"networkd-drops"}},
+		{keep: "yes", address: six},
+		{keep: "yes", address: six, routes: make([]config.Route, 1), want: []string{"networkd-drops"}},
+		{keep: "yes", foreign: "no", address: six, routes: make([]config.Route, 1)},
 	}
 	for _, tt := range tests {
 		cfg := cluster("dr")
@@ -242,8 +249,8 @@ func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 		host := directorFacts(func(h *facts.Host) {
 			h.Managers = facts.Managers{Networkd: map[string]string{"eth0": tt.keep}, ForeignRoutes: tt.foreign}
 		})
-		d := cmp.Diff(tt.want, ids(Examine(Input{Host: host, Config: cfg})))
-		if d != "" {
+		got := foundIDs(Input{Host: host, Config: cfg})
+		if d := cmp.Diff(tt.want, got); d != "" {
 			t.Errorf("%+v (-want +got):\n%s", tt, d)
 		}
 	}
@@ -255,7 +262,7 @@ func TestTheWorstComesFirst(t *testing.T) {
 		h.Sysctls["net/ipv4/ip_forward"] = "1"            // a note
 		h.Sysctls["net/ipv4/vs/expire_nodest_conn"] = "0" // a warning
 	})
-	got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: &api.Status{}}))
+	got := foundIDs(Input{Host: host, Config: cluster("dr"), Status: &api.Status{}})
 	d := cmp.Diff([]string{"port-mismatch", "expire-nodest", "forwarding-needless"}, got)
 	if d != "" {
 		t.Errorf("order (-want +got):\n%s", d)

@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"testing"
 	"time"
 
@@ -19,8 +18,8 @@ import (
 // interval is the advert interval in the tests of the segment.
 const interval = 100 * time.Millisecond
 
-// outlook makes the doctor observe the segment for a second.
-func outlook(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
+// observing makes the doctor observe the segment for a second.
+func observing(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
 	return func(t *testing.T, mode string) *ward {
 		w := host(t, mode)
 		w.cfg.VRRP[0].Interval = interval
@@ -124,13 +123,13 @@ func (w *ward) speak(source string, change func(*vrrp.Packet)) {
 	})
 }
 
-func asWeDo(*vrrp.Packet) {}
+func asConfigured(*vrrp.Packet) {}
 
 // otherMaster makes the station a healthy master.
 func otherMaster(w *ward) {
 	w.station(otherDirector+"/24", otherDirector6+"/64", "192.0.2.100/24", "2001:db8::100/64")
-	w.speak(otherDirector, asWeDo)
-	w.speak(otherDirector6, asWeDo)
+	w.speak(otherDirector, asConfigured)
+	w.speak(otherDirector6, asConfigured)
 }
 
 func TestFaultsOfTheSegmentAreFound(t *testing.T) {
@@ -141,35 +140,35 @@ func TestFaultsOfTheSegmentAreFound(t *testing.T) {
 var segmentFaults = []fault{
 	{
 		name: "a healthy segment, seen by its backup",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: otherMaster,
 		want: nil,
 	},
 	{
 		name: "a healthy segment, seen by its master",
-		host: outlook(master),
+		host: observing(master),
 		mode: "dr",
 		make: func(*ward) {},
 		want: nil,
 	},
 	{
 		name: "a healthy segment, seen by a real server",
-		host: outlook(realServer),
+		host: observing(realServer),
 		mode: "dr",
 		make: otherMaster,
 		want: nil,
 	},
 	{
 		name: "a healthy segment, seen by the backup of two boxes",
-		host: outlook(twoBox),
+		host: observing(twoBox),
 		mode: "dr",
 		make: otherMaster,
 		want: nil,
 	},
 	{
 		name:     "a virtual address here and elsewhere",
-		host:     outlook(master),
+		host:     observing(master),
 		mode:     "dr",
 		make:     func(w *ward) { w.station(otherDirector+"/24", "192.0.2.100/24") },
 		want:     []string{"duplicate-vip"},
@@ -178,7 +177,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name:     "a virtual address of IPv6 here and elsewhere",
-		host:     outlook(master),
+		host:     observing(master),
 		mode:     "dr",
 		make:     func(w *ward) { w.station(otherDirector+"/24", "2001:db8::100/64") },
 		want:     []string{"duplicate-vip"},
@@ -187,7 +186,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "a real server that answers for the virtual address",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			w.station("192.0.2.11/24", "192.0.2.100/32", "2001:db8::100/64")
@@ -199,7 +198,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name:     "no host has the addresses",
-		host:     outlook(director),
+		host:     observing(director),
 		mode:     "dr",
 		make:     func(*ward) {},
 		want:     []string{"vip-unanswered", "vip-unanswered"},
@@ -208,7 +207,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "an entry of the neighbour table that is wrong",
-		host: outlook(bystander),
+		host: observing(bystander),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
@@ -220,7 +219,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "an entry of the neighbour table of IPv6 that is wrong",
-		host: outlook(bystander),
+		host: observing(bystander),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
@@ -232,7 +231,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "another cluster with our number",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
@@ -245,7 +244,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "another cluster with our number over IPv6",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
@@ -258,11 +257,11 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "a second master",
-		host: outlook(master),
+		host: observing(master),
 		mode: "dr",
 		make: func(w *ward) {
 			w.station(otherDirector + "/24")
-			w.speak(otherDirector, asWeDo)
+			w.speak(otherDirector, asConfigured)
 		},
 		want:     []string{"two-masters"},
 		title:    "edge has 2 masters",
@@ -270,11 +269,11 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "a second master over IPv6",
-		host: outlook(master),
+		host: observing(master),
 		mode: "dr",
 		make: func(w *ward) {
 			w.station(otherDirector6 + "/64")
-			w.speak(otherDirector6, asWeDo)
+			w.speak(otherDirector6, asConfigured)
 		},
 		want:     []string{"two-masters"},
 		title:    "edge/ipv6 has 2 masters",
@@ -282,7 +281,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "a master with another interval",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			w.station(otherDirector+"/24", "192.0.2.100/24", "2001:db8::100/64")
@@ -294,7 +293,7 @@ var segmentFaults = []fault{
 	},
 	{
 		name: "other virtual routers",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
@@ -314,7 +313,7 @@ func TestFaultsOfTheMachineAreFound(t *testing.T) {
 var machineFaults = []fault{
 	{
 		name: "a machine that stops and goes on",
-		host: outlook(director),
+		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
@@ -331,7 +330,7 @@ var machineFaults = []fault{
 					}
 				})
 				seen.Clock = nil
-				seen.Adverts = slices.DeleteFunc(seen.Adverts, func(facts.Advert) bool { return true })
+				seen.Adverts = nil // their interval now differs from the configured one
 				return seen
 			}
 		},

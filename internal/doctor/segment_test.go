@@ -55,8 +55,9 @@ func answered(macs ...net.HardwareAddr) *facts.Segment {
 }
 
 func answeredBy(answers ...arp.Answer) *facts.Segment {
+	question := facts.Question{Interface: "eth0", Address: vip}
 	return &facts.Segment{
-		Owners:   map[facts.Question][]arp.Answer{{Interface: "eth0", Address: vip}: answers},
+		Owners:   map[facts.Question][]arp.Answer{question: answers},
 		Listened: time.Second,
 	}
 }
@@ -81,6 +82,13 @@ func advert(change func(*facts.Advert)) facts.Advert {
 	if change != nil {
 		change(&a)
 	}
+	return a
+}
+
+// advertFor returns an advert of the peer with a different virtual address.
+func advertFor(address string) facts.Advert {
+	a := advert(nil)
+	a.Addresses = []netip.Addr{netip.MustParseAddr(address)}
 	return a
 }
 
@@ -193,7 +201,7 @@ func TestFindingsOnTheSegment(t *testing.T) {
 			name:    "other addresses",
 			host:    onSegment(nothing),
 			status:  status("backup"),
-			segment: heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })),
+			segment: heard(advertFor("192.0.2.200")),
 			want:    []string{"vrid-duplicate"},
 			with:    "addresses 192.0.2.200; the configuration has 192.0.2.100",
 		},
@@ -250,7 +258,8 @@ func TestFindingsOnTheSegment(t *testing.T) {
 			cfg := cluster("dr")
 			cfg.VRRP[0].Version = 3
 			found := Examine(Input{Host: tt.host, Config: cfg, Status: tt.status, Segment: tt.segment})
-			if d := cmp.Diff(tt.want, without(ids(found), "clock-unsynchronised")); d != "" {
+			got := without(ids(found), "clock-unsynchronised")
+			if d := cmp.Diff(tt.want, got); d != "" {
 				t.Errorf("kinds of findings (-want +got):\n%s", d)
 			}
 			if len(found) > 0 && !strings.Contains(found[0].Evidence, tt.with) {
@@ -265,10 +274,12 @@ func TestAdvertsOfRouterWithoutAddressesAreExamined(t *testing.T) {
 	cfg.VRRP[0].Version = 3
 	cfg.VRRP[0].Addresses = nil
 	cfg.Services = nil
-	segment := heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.0.8")} }))
-	for state, want := range map[string][]string{"backup": nil, "master": {"two-masters"}} {
-		found := Examine(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg, Status: status(state), Segment: segment})
-		if d := cmp.Diff(want, without(ids(found), "clock-unsynchronised")); d != "" {
+	segment := heard(advertFor("192.0.0.8"))
+	wantByState := map[string][]string{"backup": nil, "master": {"two-masters"}}
+	for state, want := range wantByState {
+		host := onSegment(func(*facts.Host) {})
+		found := foundIDs(Input{Host: host, Config: cfg, Status: status(state), Segment: segment})
+		if d := cmp.Diff(want, without(found, "clock-unsynchronised")); d != "" {
 			t.Errorf("kinds of findings on a %s (-want +got):\n%s", state, d)
 		}
 	}
@@ -285,7 +296,7 @@ func TestARealServerThatIsADirectorMayAnswer(t *testing.T) {
 	segment := answered(realMAC)
 	segment.Adverts = []facts.Advert{advert(func(a *facts.Advert) { a.Source = real })}
 	in := Input{Host: onSegment(func(*facts.Host) {}), Config: cfg, Status: status("backup"), Segment: segment}
-	if got := ids(Examine(in)); len(got) > 0 {
+	if got := foundIDs(in); len(got) > 0 {
 		t.Errorf("findings = %v, want none", got)
 	}
 }
@@ -294,11 +305,12 @@ func TestARealServerThatIsADirectorMayAnswer(t *testing.T) {
 func TestStationThatAnswersForThisHostIsNoDuplicate(t *testing.T) {
 	cloud := net.HardwareAddr{0x12, 0x34, 0x56, 0x78, 0x9a, 0xbc}
 	in := Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: status("master"), Segment: answered(cloud)}
-	if got := ids(Examine(in)); len(got) != 1 || got[0] != "duplicate-vip" {
+	if got := foundIDs(in); len(got) != 1 || got[0] != "duplicate-vip" {
 		t.Errorf("findings with a second host = %v", got)
 	}
-	in.Segment.Owners[Look(in).Own[0]] = []arp.Answer{{MAC: cloud}}
-	if got := ids(Examine(in)); len(got) > 0 {
+	ownQuestion := Look(in).Own[0]
+	in.Segment.Owners[ownQuestion] = []arp.Answer{{MAC: cloud}}
+	if got := foundIDs(in); len(got) > 0 {
 		t.Errorf("findings in a cloud = %v, want none", got)
 	}
 }
@@ -310,7 +322,7 @@ func TestInterfaceWithoutARPByNatureIsNotSilent(t *testing.T) {
 			h.Links[0].NoARP = true
 			h.Links[0].Type = kind
 		})
-		got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup")}))
+		got := foundIDs(Input{Host: host, Config: cluster("dr"), Status: status("backup")})
 		if len(got) != want {
 			t.Errorf("findings for a %s = %v, want %d", kind, got, want)
 		}
@@ -342,8 +354,8 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 		Own: []facts.Question{{Interface: "lan", Address: own}},
 		For: time.Second,
 	}
-	d := cmp.Diff(want, Look(Input{Host: other, Config: cfg}), cmpopts.EquateComparable(netip.Addr{}))
-	if d != "" {
+	got = Look(Input{Host: other, Config: cfg})
+	if d := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("look of another host (-want +got):\n%s", d)
 	}
 	if got := Look(Input{}); len(got.Ask)+len(got.Listen) > 0 {
@@ -408,7 +420,7 @@ func TestAMachineThatIsLateOrHasTheWrongTime(t *testing.T) {
 		segment.Late = late
 		segment.Clock = &facts.Clock{Synchronised: synchronised}
 		host := onSegment(func(*facts.Host) {})
-		return ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup"), Segment: segment}))
+		return foundIDs(Input{Host: host, Config: cluster("dr"), Status: status("backup"), Segment: segment})
 	}
 	tests := []struct {
 		late         time.Duration
@@ -511,7 +523,7 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 			}
 			tt.change(&d)
 			s.Directors = []api.DirectorStatus{d}
-			got := ids(Examine(Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: s}))
+			got := foundIDs(Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: s})
 			if d := cmp.Diff(tt.want, got); d != "" {
 				t.Errorf("kinds of findings (-want +got):\n%s", d)
 			}

@@ -134,7 +134,7 @@ func (w *ward) hold(vips ...netip.Prefix) {
 	})
 }
 
-func (w *ward) without(name, prefix string) {
+func (w *ward) removeAddress(name, prefix string) {
 	w.t.Helper()
 	w.link(name, func(l netlink.Link) error { return netlink.AddrDel(l, parse(w.t, prefix)) })
 }
@@ -143,7 +143,7 @@ func (w *ward) without(name, prefix string) {
 func (w *ward) collide() {
 	w.t.Helper()
 	const address = "2001:db8::11/64"
-	w.without("eth0", address)
+	w.removeAddress("eth0", address)
 	w.station(address)
 	w.sysctl("net/ipv6/conf/eth0/router_solicitation_delay", "0")
 	a := parse(w.t, address)
@@ -153,8 +153,10 @@ func (w *ward) collide() {
 		refused := false
 		w.link("eth0", func(l netlink.Link) error {
 			listIPv6 := func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_V6) }
-			for _, is := range testenv.List(w.t, listIPv6) {
-				refused = refused || (is.Equal(*a) && is.Flags&unix.IFA_F_DADFAILED != 0)
+			for _, present := range testenv.List(w.t, listIPv6) {
+				if present.Equal(*a) && present.Flags&unix.IFA_F_DADFAILED != 0 {
+					refused = true
+				}
 			}
 			return nil
 		})
@@ -173,14 +175,16 @@ func (w *ward) route(gateway, name string) {
 func (w *ward) noRoute() {
 	w.t.Helper()
 	w.do(func() error {
-		return netlink.RouteDel(&netlink.Route{Dst: &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}})
+		everywhere := &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}
+		return netlink.RouteDel(&netlink.Route{Dst: everywhere})
 	})
 }
 
 func (w *ward) noRoute6() {
 	w.t.Helper()
 	w.do(func() error {
-		return netlink.RouteDel(&netlink.Route{Dst: &net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}})
+		everywhere := &net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}
+		return netlink.RouteDel(&netlink.Route{Dst: everywhere})
 	})
 }
 
@@ -204,7 +208,7 @@ func (w *ward) runAs(name string) {
 	})
 }
 
-// listen waits for connections until the test ends, or until deaf.
+// listen waits for connections until the test ends, or until closeListeners.
 func (w *ward) listen(at string) {
 	w.t.Helper()
 	network := "tcp"
@@ -220,8 +224,8 @@ func (w *ward) listen(at string) {
 	w.t.Cleanup(func() { _ = l.Close() })
 }
 
-// deaf closes all listeners.
-func (w *ward) deaf() {
+// closeListeners closes all listeners.
+func (w *ward) closeListeners() {
 	for _, l := range w.listeners {
 		_ = l.Close()
 	}
@@ -291,7 +295,9 @@ func (w *ward) awaitRoutes(want facts.Look) {
 	w.t.Helper()
 	for _, p := range want.Packets {
 		to := p.Destination.Addr()
-		if p.In != "" && p.Out == "" && to.Is6() && !to.IsMulticast() {
+		forThisHost := p.In != "" && p.Out == ""
+		unicastIPv6 := to.Is6() && !to.IsMulticast()
+		if forThisHost && unicastIPv6 {
 			testenv.Await(w.t, "a local route for "+to.String(), func() (ready bool) {
 				w.ns.Do(w.t, func() {
 					routes, err := netlink.RouteGet(to.AsSlice())

@@ -148,7 +148,8 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 			continue // not every test has two packets
 		}
 		leave := func() {}
-		if ifi, err := net.InterfaceByName(p.In); err == nil && p.Destination.Addr().IsMulticast() {
+		ifi, err := net.InterfaceByName(p.In)
+		if err == nil && p.Destination.Addr().IsMulticast() {
 			leave = joinGroup(ifi, p.Destination.Addr())
 		}
 		sendErr := session.Send(i, p)

@@ -108,15 +108,19 @@ func TestManagers(t *testing.T) {
 	}
 	text := func(s string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(s)} }
 	files := fstest.MapFS{
-		"run/systemd/netif/links/1":                     text("# This is private data.\nADMIN_STATE=unmanaged\n"),
-		"run/systemd/netif/links/2":                     text("ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/10-lan.network\n"),
-		"run/systemd/netif/links/3":                     text("ADMIN_STATE=configured\nNETWORK_FILE=/run/systemd/network/20.network\n"),
-		"etc/systemd/network/10-lan.network":            text("[Match]\nName=eth0\n\n[Network]\n; KeepConfiguration=yes\nDHCP=no\n"),
-		"run/systemd/network/20.network":                text("[Network]\nKeepConfiguration = no\n"),
-		"run/systemd/network/20.network.d/b.conf":       text("[Network]\nKeepConfiguration=yes\n"),
-		"etc/systemd/network/20.network.d/b.conf":       text("[Network]\nDHCP=no\n"),
-		"etc/systemd/networkd.conf":                     text("[Network]\nManageForeignRoutes=no\n"),
-		"etc/systemd/network/20.network.d/a.conf":       text("[Network]\nKeepConfiguration=static\n"),
+		"run/systemd/netif/links/1": text("# This is private data.\nADMIN_STATE=unmanaged\n"),
+		"run/systemd/netif/links/2": text("ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/10-lan.network\n"),
+		"run/systemd/netif/links/3": text("ADMIN_STATE=configured\nNETWORK_FILE=/run/systemd/network/20.network\n"),
+
+		"etc/systemd/networkd.conf":          text("[Network]\nManageForeignRoutes=no\n"),
+		"etc/systemd/network/10-lan.network": text("[Match]\nName=eth0\n\n[Network]\n; KeepConfiguration=yes\nDHCP=no\n"),
+
+		// The b.conf in etc hides the one in run, so a.conf decides.
+		"run/systemd/network/20.network":          text("[Network]\nKeepConfiguration = no\n"),
+		"etc/systemd/network/20.network.d/a.conf": text("[Network]\nKeepConfiguration=static\n"),
+		"run/systemd/network/20.network.d/b.conf": text("[Network]\nKeepConfiguration=yes\n"),
+		"etc/systemd/network/20.network.d/b.conf": text("[Network]\nDHCP=no\n"),
+
 		"run/NetworkManager/devices/4":                  text("[device]\nmanaged=true\n"),
 		"run/NetworkManager/devices/1":                  text("[device]\nmanaged=false\n"),
 		"run/NetworkManager/devices/unrelated/whatever": text(""),

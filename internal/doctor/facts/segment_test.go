@@ -91,7 +91,11 @@ func FuzzParseAdvert(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		a, ok := parseAdvert(packet)
-		if ok && (!a.Source.IsValid() || (a.Version != 2 && a.Version != 3)) {
+		if !ok {
+			return
+		}
+		knownVersion := a.Version == 2 || a.Version == 3
+		if !a.Source.IsValid() || !knownVersion {
 			t.Errorf("advert %+v", a)
 		}
 	})

@@ -21,8 +21,9 @@ type Server struct {
 // Accepts reports whether a connection to an address of this host reaches the server.
 func (s Server) Accepts(a netip.Addr) bool {
 	at := s.At.Addr()
-	wildcard := at == netip.IPv6Unspecified() || (at == netip.IPv4Unspecified() && a.Is4())
-	return at == a || wildcard
+	anyAddress := at == netip.IPv6Unspecified() // :: also accepts IPv4
+	anyIPv4 := at == netip.IPv4Unspecified() && a.Is4()
+	return at == a || anyAddress || anyIPv4
 }
 
 // Servers returns the servers in the caller's network namespace, sorted by port.

@@ -23,7 +23,10 @@ func TestServersHaveNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Server{strings.TrimSpace(string(comm)), netip.MustParseAddrPort(listener.Addr().String())}
+	want := Server{
+		Program: strings.TrimSpace(string(comm)),
+		At:      netip.MustParseAddrPort(listener.Addr().String()),
+	}
 	if !slices.Contains(servers, want) {
 		t.Errorf("servers %v, want %v", servers, want)
 	}

@@ -71,9 +71,12 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 			continue
 		}
 		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Key.Address == c.Dest.Addr() })
+		if i < 0 {
+			continue
+		}
 		quiescent, ok := in.Host.Number("net/ipv4/vs/expire_quiescent_template")
 		expiresQuiescent := ok && quiescent != 0
-		if i < 0 || (expiresQuiescent && s.Dests[i].Weight == 0) {
+		if expiresQuiescent && s.Dests[i].Weight == 0 {
 			continue
 		}
 		port := cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port)

@@ -29,6 +29,7 @@ func TestChoice(t *testing.T) {
 		d.InactiveConns = inactive
 		return d
 	}
+	// one and two return the real servers with the weights 1 and 2, with so many active and inactive connections.
 	one := func(active, inactive uint32) ipvsctl.LiveDest {
 		return load(dest("192.0.2.11", 80, ipvsctl.DR, 1), active, inactive)
 	}
@@ -212,8 +213,11 @@ func TestChoice(t *testing.T) {
 			if tt.real != "" {
 				want = at(tt.real)
 			}
-			if got.Real != want || got.By != tt.by || !strings.HasPrefix(got.Why, tt.why) {
-				t.Errorf("choice = %s by %s: %s; want %s by %s: %s", got.Real, got.By, got.Why, want, tt.by, tt.why)
+			if got.Real != want || got.By != tt.by {
+				t.Errorf("choice = %s by %s, want %s by %s", got.Real, got.By, want, tt.by)
+			}
+			if !strings.HasPrefix(got.Why, tt.why) {
+				t.Errorf("reason = %q, want %q at its start", got.Why, tt.why)
 			}
 		})
 	}
@@ -225,15 +229,22 @@ func TestCandidatesThatAreOut(t *testing.T) {
 	full.ActiveConns = 10
 	dests := []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}
 	got := candidatesOf(ipvsctl.LiveService{Dests: dests}, false)
-	if got[0].Out != "weight 0" || got[1].Out != "it has reached its limit of 10 connections" || got[2].Out != "" {
-		t.Errorf("candidates = %+v", got)
+	wantReasons := []string{"weight 0", "it has reached its limit of 10 connections", ""}
+	for i, want := range wantReasons {
+		if got[i].Out != want {
+			t.Errorf("candidate %d is out because of %q, want %q", i, got[i].Out, want)
+		}
 	}
 }
 
 // With expire_quiescent_template, the kernel ignores a template whose server has weight 0.
 func TestATemplateOfAQuiescentServer(t *testing.T) {
-	s := ipvsctl.LiveService{Service: ipvsctl.Service{Scheduler: "wlc", Persistence: time.Minute},
-		Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 1), dest("192.0.2.12", 80, ipvsctl.DR, 0)}}
+	serving := dest("192.0.2.11", 80, ipvsctl.DR, 1)
+	quiescent := dest("192.0.2.12", 80, ipvsctl.DR, 0)
+	s := ipvsctl.LiveService{
+		Service: ipvsctl.Service{Scheduler: "wlc", Persistence: time.Minute},
+		Dests:   []ipvsctl.LiveDest{serving, quiescent},
+	}
 	for value, want := range map[string]string{"0": "192.0.2.12:80", "1": "192.0.2.11:80"} {
 		host := &facts.Host{Sysctls: map[string]string{"net/ipv4/vs/expire_quiescent_template": value}}
 		in := Input{

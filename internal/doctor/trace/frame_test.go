@@ -22,8 +22,13 @@ func unhex(t testing.TB, parts ...string) []byte {
 	return all
 }
 
+// The headers from which the tests assemble frames, with two hexadecimal digits for each byte.
 const (
-	macs  = "020000000002" + "020000000001"
+	macs      = "020000000002" + "020000000001"
+	etherIPv4 = macs + "0800"
+	etherIPv6 = macs + "86dd"
+	etherARP  = macs + "0806"
+
 	ip4   = "4500002800004000400600" + "00c6336407c0000264" // 198.51.100.7 to 192.0.2.100, TCP, 40 bytes
 	syn   = "9c400050" + "0000000000000000" + "5002" + "000000000000"
 	outer = "4500003c00004000400400" + "00c0000202c000020b" // 192.0.2.2 to 192.0.2.11, IP in IP, 60 bytes
@@ -48,7 +53,7 @@ func TestParseFrame(t *testing.T) {
 		Flags:          "SYN",
 		Length:         40,
 	}
-	in := func(f Frame, by, from, to string, length int) Frame {
+	inTunnel := func(f Frame, by, from, to string, length int) Frame {
 		f.Outer = &Outer{by, addr(from), addr(to)}
 		f.Length = length
 		return f
@@ -62,14 +67,46 @@ func TestParseFrame(t *testing.T) {
 		frame []byte
 		want  Frame
 	}{
-		{"IPv4", unhex(t, macs, "0800", ip4, syn), plain},
-		{"padded", unhex(t, macs, "0800", ip4, syn, "000000000000"), plain},
-		{"IPv6", unhex(t, macs, "86dd", ip6, syn), six},
-		{"IP in IP", unhex(t, macs, "0800", outer, ip4, syn), in(plain, "ipip", "192.0.2.2", "192.0.2.11", 60)},
-		{"GRE", unhex(t, macs, "0800", outerGRE, ip4, syn), in(plain, "gre", "192.0.2.2", "192.0.2.11", 68)},
-		{"GUE", unhex(t, macs, "0800", outerGUE, ip4, syn), in(plain, "gue", "192.0.2.2", "192.0.2.11", 80)},
-		{"GRE over IPv6", unhex(t, macs, "86dd", outerGRE6, ip6, syn), in(six, "gre", "2001:db8::2", "2001:db8::11", 104)},
-		{"GUE over IPv6", unhex(t, macs, "86dd", outerGUE6, ip6, syn), in(six, "gue", "2001:db8::2", "2001:db8::11", 112)},
+		{
+			name:  "IPv4",
+			frame: unhex(t, etherIPv4, ip4, syn),
+			want:  plain,
+		},
+		{
+			name:  "padded",
+			frame: unhex(t, etherIPv4, ip4, syn, "000000000000"),
+			want:  plain,
+		},
+		{
+			name:  "IPv6",
+			frame: unhex(t, etherIPv6, ip6, syn),
+			want:  six,
+		},
+		{
+			name:  "IP in IP",
+			frame: unhex(t, etherIPv4, outer, ip4, syn),
+			want:  inTunnel(plain, "ipip", "192.0.2.2", "192.0.2.11", 60),
+		},
+		{
+			name:  "GRE",
+			frame: unhex(t, etherIPv4, outerGRE, ip4, syn),
+			want:  inTunnel(plain, "gre", "192.0.2.2", "192.0.2.11", 68),
+		},
+		{
+			name:  "GUE",
+			frame: unhex(t, etherIPv4, outerGUE, ip4, syn),
+			want:  inTunnel(plain, "gue", "192.0.2.2", "192.0.2.11", 80),
+		},
+		{
+			name:  "GRE over IPv6",
+			frame: unhex(t, etherIPv6, outerGRE6, ip6, syn),
+			want:  inTunnel(six, "gre", "2001:db8::2", "2001:db8::11", 104),
+		},
+		{
+			name:  "GUE over IPv6",
+			frame: unhex(t, etherIPv6, outerGUE6, ip6, syn),
+			want:  inTunnel(six, "gue", "2001:db8::2", "2001:db8::11", 112),
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -79,7 +116,13 @@ func TestParseFrame(t *testing.T) {
 			}
 		})
 	}
-	for _, b := range [][]byte{nil, unhex(t, macs), unhex(t, macs, "0806", ip4, syn), unhex(t, macs, "0800", ip4[:20])} {
+	withoutIPPacket := [][]byte{
+		nil,
+		unhex(t, macs),
+		unhex(t, etherARP, ip4, syn),
+		unhex(t, etherIPv4, ip4[:20]), // half of the IP header
+	}
+	for _, b := range withoutIPPacket {
 		if f, ok := parseFrame(b); ok {
 			t.Errorf("% x is taken for %+v", b, f)
 		}
@@ -88,8 +131,10 @@ func TestParseFrame(t *testing.T) {
 
 // A frame that begins like a tunnel packet but contains no packet is an ordinary frame.
 func TestParseFrameWithoutAPacketInIt(t *testing.T) {
-	for _, wrapped := range []string{outer, outerGRE, outerGRE[:42], outerGUE, outerGUE[:60]} {
-		f, ok := parseFrame(unhex(t, macs, "0800", wrapped, ip4[:20]))
+	truncatedGRE := outerGRE[:42] // one byte of GRE
+	truncatedGUE := outerGUE[:60] // two bytes of GUE
+	for _, wrapped := range []string{outer, outerGRE, truncatedGRE, outerGUE, truncatedGUE} {
+		f, ok := parseFrame(unhex(t, etherIPv4, wrapped, ip4[:20]))
 		if !ok || f.Outer != nil || f.Source.Addr() != addr("192.0.2.2") {
 			t.Errorf("frame %+v, %v, want one of the tunnel's ends", f, ok)
 		}
@@ -98,8 +143,9 @@ func TestParseFrameWithoutAPacketInIt(t *testing.T) {
 
 // A fragment that is not the first has no ports, whatever its bytes say.
 func TestALaterFragmentHasNoPorts(t *testing.T) {
-	frame := unhex(t, macs, "0800", ip4, syn)
-	frame[14+7] = 1 // the offset
+	frame := unhex(t, etherIPv4, ip4, syn)
+	const fragmentOffsetAt = etherLen + 7 // its low byte
+	frame[fragmentOffsetAt] = 1
 	f, ok := parseFrame(frame)
 	if !ok || f.Source.Port() != 0 || f.Flags != "" {
 		t.Errorf("frame %+v, %v, want no ports", f, ok)
@@ -107,14 +153,15 @@ func TestALaterFragmentHasNoPorts(t *testing.T) {
 }
 
 func FuzzParseFrame(f *testing.F) {
-	f.Add(unhex(f, macs, "0800", ip4, syn))
-	f.Add(unhex(f, macs, "0800", outer, ip4, syn))
-	f.Add(unhex(f, macs, "86dd", ip6, syn))
-	f.Add(unhex(f, macs, "0800", outerGRE, ip4, syn))
-	f.Add(unhex(f, macs, "86dd", outerGUE6, ip6, syn))
+	f.Add(unhex(f, etherIPv4, ip4, syn))
+	f.Add(unhex(f, etherIPv4, outer, ip4, syn))
+	f.Add(unhex(f, etherIPv6, ip6, syn))
+	f.Add(unhex(f, etherIPv4, outerGRE, ip4, syn))
+	f.Add(unhex(f, etherIPv6, outerGUE6, ip6, syn))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		frame, ok := parseFrame(b)
-		if ok && (!frame.Source.IsValid() || !frame.Destination.IsValid()) {
+		hasAddresses := frame.Source.IsValid() && frame.Destination.IsValid()
+		if ok && !hasAddresses {
 			t.Errorf("frame %+v", frame)
 		}
 	})
@@ -151,14 +198,17 @@ func TestWatchBelongs(t *testing.T) {
 
 func TestAddressFilter(t *testing.T) {
 	to := func(frame []byte, client string) []byte { // the same frame, to the client
+		const sourceAt = etherLen + 12
+		const destinationAt = etherLen + 16
 		b := bytes.Clone(frame)
-		copy(b[14+16:], addr(client).AsSlice())
-		copy(b[14+12:], []byte{10, 0, 0, 1})
+		copy(b[destinationAt:], addr(client).AsSlice())
+		copy(b[sourceAt:], []byte{10, 0, 0, 1})
 		return b
 	}
-	four := unhex(t, macs, "0800", ip4, syn)
-	six := unhex(t, macs, "86dd", ip6, syn)
-	tunnel := unhex(t, macs, "0800", outer, ip4, syn)
+	four := unhex(t, etherIPv4, ip4, syn)
+	six := unhex(t, etherIPv6, ip6, syn)
+	tunnel := unhex(t, etherIPv4, outer, ip4, syn)
+	notGUE := outerGUE[:56] + "4204" + outerGUE[60:] // the UDP payload begins with a different version
 	tests := []struct {
 		name, client string
 		frame        []byte
@@ -170,18 +220,18 @@ func TestAddressFilter(t *testing.T) {
 		{"neither", "198.51.100.8", four, false},
 		{"tunnel", "198.51.100.9", tunnel, true},
 		{"tunnel of the other family", "2001:db8::7", tunnel, true},
-		{"GRE", "198.51.100.9", unhex(t, macs, "0800", outerGRE, ip4, syn), true},
-		{"GRE over IPv6", "198.51.100.9", unhex(t, macs, "86dd", outerGRE6, ip6, syn), true},
-		{"GUE", "198.51.100.9", unhex(t, macs, "0800", outerGUE, ip4, syn), true},
-		{"GUE over IPv6", "198.51.100.9", unhex(t, macs, "86dd", outerGUE6, ip6, syn), true},
-		{"another datagram", "198.51.100.9", unhex(t, macs, "0800", outerGUE[:56], "4204", outerGUE[60:], ip4, syn), false},
+		{"GRE", "198.51.100.9", unhex(t, etherIPv4, outerGRE, ip4, syn), true},
+		{"GRE over IPv6", "198.51.100.9", unhex(t, etherIPv6, outerGRE6, ip6, syn), true},
+		{"GUE", "198.51.100.9", unhex(t, etherIPv4, outerGUE, ip4, syn), true},
+		{"GUE over IPv6", "198.51.100.9", unhex(t, etherIPv6, outerGUE6, ip6, syn), true},
+		{"another datagram", "198.51.100.9", unhex(t, etherIPv4, notGUE, ip4, syn), false},
 		{"IPv6 source", "2001:db8::7", six, true},
 		{"IPv6 destination", "2001:db8::100", six, true},
 		{"IPv6 that differs in the last word", "2001:db8::8", six, false},
 		{"IPv6 that differs in the first word", "2001:db9::7", six, false},
 		{"IPv4 where IPv6 is wanted", "2001:db8::7", four, false},
 		{"IPv6 where IPv4 is wanted", "198.51.100.7", six, false},
-		{"ARP", "198.51.100.7", unhex(t, macs, "0806", ip4, syn), false},
+		{"ARP", "198.51.100.7", unhex(t, etherARP, ip4, syn), false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -189,7 +239,9 @@ func TestAddressFilter(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if n, err := vm.Run(tt.frame); err != nil || (n > 0) != tt.want {
+			n, err := vm.Run(tt.frame)
+			passes := n > 0
+			if err != nil || passes != tt.want {
 				t.Errorf("filter takes %d bytes, %v, want it to pass: %v", n, err, tt.want)
 			}
 		})

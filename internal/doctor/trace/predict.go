@@ -208,7 +208,8 @@ func (r *predictor) addForwarding(d ipvsctl.Dest) {
 	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
 	server := "real server " + real.Addr().String()
 	route, ok := r.Host.Ways[d.Key.Address]
-	if d.Forward == ipvsctl.Local || (ok && route.Local) {
+	onThisHost := ok && route.Local
+	if d.Forward == ipvsctl.Local || onThisHost {
 		r.journey.Reply = "this host answers itself"
 		r.journey.Needs = []string{"a server that listens on " + r.Target.String()}
 		return

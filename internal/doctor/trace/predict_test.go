@@ -202,10 +202,16 @@ func TestHops(t *testing.T) {
 			if d := cmp.Diff(tt.want, j.Hops, equate); d != "" {
 				t.Errorf("hops (-want +got):\n%s", d)
 			}
-			if j.Reply != tt.reply || j.Ends != "" || !strings.Contains(strings.Join(j.Needs, "\n"), tt.need) {
-				t.Errorf("reply %q, ends %q, needs %q", j.Reply, j.Ends, j.Needs)
+			if j.Ends != "" {
+				t.Errorf("the journey ends: %s", j.Ends)
 			}
-			want := &Service{"web", "tcp 192.0.2.100:80", "wlc", "the kernel"}
+			if j.Reply != tt.reply {
+				t.Errorf("reply %q, want %q", j.Reply, tt.reply)
+			}
+			if needs := strings.Join(j.Needs, "\n"); !strings.Contains(needs, tt.need) {
+				t.Errorf("needs %q, want %q among them", j.Needs, tt.need)
+			}
+			want := &Service{Name: "web", Match: "tcp 192.0.2.100:80", Scheduler: "wlc", From: "the kernel"}
 			if d := cmp.Diff(want, j.Service); d != "" {
 				t.Errorf("service (-want +got):\n%s", d)
 			}
@@ -274,7 +280,8 @@ func TestRealServerSettingsOfEachFamily(t *testing.T) {
 		vip := at(tt.target).Addr()
 		got := directRoutingNeeds(vip)
 		if tt.real != "" {
-			got = tunnelNeeds(ipvsctl.Dest{Key: ipvsctl.DestKey{Address: addr(tt.real)}, Tunnel: tt.tunnel}, vip)
+			key := ipvsctl.DestKey{Address: addr(tt.real)}
+			got = tunnelNeeds(ipvsctl.Dest{Key: key, Tunnel: tt.tunnel}, vip)
 		}
 		if d := cmp.Diff(tt.want, got); d != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.name, d)
@@ -389,9 +396,9 @@ func TestOtherHostCannotKnowRealServer(t *testing.T) {
 	in.Host.Addresses = in.Host.Addresses[:1]
 	in.Host.Table = nil
 	in.Directory.Learn(mac(t, "02:00:00:00:00:03"), "director 192.0.2.3")
-	in.Segment = &facts.Segment{Owners: map[facts.Question][]arp.Answer{
-		{Interface: "eth0", Address: addr("192.0.2.100")}: {{MAC: mac(t, "02:00:00:00:00:03")}, {MAC: mac(t, realMAC)}},
-	}}
+	question := facts.Question{Interface: "eth0", Address: addr("192.0.2.100")}
+	answers := []arp.Answer{{MAC: mac(t, "02:00:00:00:00:03")}, {MAC: mac(t, realMAC)}}
+	in.Segment = &facts.Segment{Owners: map[facts.Question][]arp.Answer{question: answers}}
 	j := Predict(in)
 	elsewhere := !j.Here && j.Director == "director 192.0.2.3"
 	fromConfig := j.Service != nil && j.Service.From == "the configuration"
