@@ -7,20 +7,22 @@ import (
 
 func TestTableIsFullInItsLastPercent(t *testing.T) {
 	tests := map[Table]bool{
-		{}:          false,
-		{Count: 5}:  false,
-		{989, 1000}: false,
-		{990, 1000}: true,
-		{59, 60}:    false,
-		{60, 60}:    true,
-		{70, 60}:    true,
+		{}:                        false,
+		{Count: 5}:                false,
+		{Count: 989, Limit: 1000}: false,
+		{Count: 990, Limit: 1000}: true,
+		{Count: 59, Limit: 60}:    false,
+		{Count: 60, Limit: 60}:    true,
+		{Count: 70, Limit: 60}:    true,
 	}
-	for table, full := range tests {
-		if err := table.Full(); (err != nil) != full {
-			t.Errorf("%+v: got %v, want full: %v", table, err, full)
+	for table, wantFull := range tests {
+		err := table.Full()
+		full := err != nil
+		if full != wantFull {
+			t.Errorf("%+v: got %v, want full: %v", table, err, wantFull)
 		}
 	}
-	err := (Table{60, 60}).Full()
+	err := (Table{Count: 60, Limit: 60}).Full()
 	if !strings.Contains(err.Error(), "nf_conntrack_max=240") {
 		t.Errorf("the remedy does not raise the limit: %v", err)
 	}

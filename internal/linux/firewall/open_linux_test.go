@@ -19,6 +19,7 @@ func load(t *testing.T, nft, rules string) {
 	}
 }
 
+// hook returns a firewall with two chains at a hook: "early" drops invalid packets, "mine" has the policy and rules.
 func hook(name, policy, rules string) string {
 	return "table inet filter {\nchain early { type filter hook " + name + " priority -10; ct state invalid drop\n}\n" +
 		"chain mine { type filter hook " + name + " priority 0; policy " + policy + ";\n" + rules + "\n}\n}\n"
@@ -109,7 +110,9 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 			name:  "iptables",
 			rules: "table ip filter { chain INPUT { type filter hook input priority 0; policy drop;\n}\n}\n",
 			path:  eth0,
-			want:  "iptables -I INPUT -p 112 -j ACCEPT && iptables -I INPUT -p udp --dport 9513 -j ACCEPT && iptables -I INPUT -p tcp --dport 9513 -j ACCEPT" + lasting,
+			want: "iptables -I INPUT -p 112 -j ACCEPT && " +
+				"iptables -I INPUT -p udp --dport 9513 -j ACCEPT && " +
+				"iptables -I INPUT -p tcp --dport 9513 -j ACCEPT" + lasting,
 		},
 		{
 			name:  "ufw",
@@ -174,10 +177,15 @@ func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 		blocker Blocker
 		want    string
 	}{
-		{Blocker{Program: "firewalld", Zone: " --zone=public"},
-			"firewall-cmd --permanent --zone=public --add-port=80/tcp && firewall-cmd --permanent --zone=public --add-port=53/udp && firewall-cmd --reload"},
-		{Blocker{Program: "ufw"},
-			"ufw allow in on eth0 to any port 80 proto tcp && ufw allow in on eth0 to any port 53 proto udp"},
+		{
+			blocker: Blocker{Program: "firewalld", Zone: " --zone=public"},
+			want: "firewall-cmd --permanent --zone=public --add-port=80/tcp && " +
+				"firewall-cmd --permanent --zone=public --add-port=53/udp && firewall-cmd --reload",
+		},
+		{
+			blocker: Blocker{Program: "ufw"},
+			want:    "ufw allow in on eth0 to any port 80 proto tcp && ufw allow in on eth0 to any port 53 proto udp",
+		},
 	}
 	for _, tt := range tests {
 		if got := tt.blocker.Command(path, ports...); got != tt.want {

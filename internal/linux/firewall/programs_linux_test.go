@@ -18,7 +18,11 @@ type site struct {
 }
 
 func newSite(t *testing.T, folders ...string) site {
-	s := site{t, testenv.NewMachine(t, testenv.NewNetns(t), folders...), testenv.NewNetns(t)}
+	s := site{
+		T:         t,
+		Machine:   testenv.NewMachine(t, testenv.NewNetns(t), folders...),
+		neighbour: testenv.NewNetns(t),
+	}
 	s.Connect(t, "eth0", s.neighbour)
 	s.Do(t, func() { testenv.Must(t, testenv.SetUp("eth0", "192.0.2.2/24")) })
 	s.neighbour.Do(t, func() { testenv.Must(t, testenv.SetUp("eth0", "192.0.2.50/24")) })
@@ -123,7 +127,8 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "firewall", "firewalld")
 	s := newSite(t, "/etc/firewalld")
-	s.run("mkdir /run/dbus; dbus-daemon --system --fork; firewall-offline-cmd --zone=work --add-interface=eth0; firewall-offline-cmd --set-default-zone=work")
+	s.run("mkdir /run/dbus; dbus-daemon --system --fork; " +
+		"firewall-offline-cmd --zone=work --add-interface=eth0; firewall-offline-cmd --set-default-zone=work")
 	s.Start(t, "firewalld", "firewalld --nofork --nopid --log-target console")
 	testenv.Await(t, "firewalld", func() bool {
 		_, err := s.Try("firewall-cmd --state")
@@ -150,7 +155,8 @@ func TestCommandsOpenUFW(t *testing.T) {
 
 func TestRemedyOpensOwnRules(t *testing.T) {
 	tests := map[string]string{
-		"nft":      "nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }'",
+		"nft": "nft 'add table inet filter; " +
+			"add chain inet filter input { type filter hook input priority 0; policy drop; }'",
 		"iptables": "iptables -P INPUT DROP",
 	}
 	for program, rules := range tests {

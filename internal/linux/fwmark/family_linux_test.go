@@ -41,8 +41,8 @@ func TestPacketsOfIPv6AreMarked(t *testing.T) {
 		}
 		both := four
 		both.Addresses = append([]Span{span("fd00::10", "fd00::19")}, four.Addresses...)
-		set(t, true, both)
-		set(t, false, both)
+		set(t, wantChange, both)
+		set(t, wantNoChange, both)
 		marked := foreignOf(t, conn, nftables.TableFamilyIPv6, 7)
 		send := func(host, port string) uint64 {
 			before := marked()
@@ -71,12 +71,12 @@ func TestPacketsOfIPv6AreMarked(t *testing.T) {
 				t.Errorf("%d packets to %s port %s were marked, want %d", got, c.host, c.port, c.want)
 			}
 		}
-		set(t, true, four)
-		set(t, false, four)
+		set(t, wantChange, four)
+		set(t, wantNoChange, four)
 		if got := send("fd00::10", "5000"); got != 0 {
 			t.Error("packets of IPv6 are marked by a rule of IPv4")
 		}
-		set(t, true)
+		set(t, wantChange)
 	})
 }
 

@@ -18,6 +18,13 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 var must = testenv.Must
 
+// The values for the parameter wantChanged of set.
+const (
+	wantChange   = true
+	wantNoChange = false
+)
+
+// set replaces the rules, and checks whether that changes the kernel.
 func set(t *testing.T, wantChanged bool, rules ...Rule) {
 	t.Helper()
 	changed, err := Set(t.Context(), rules)
@@ -72,7 +79,7 @@ func TestPacketsAreMarked(t *testing.T) {
 		conn, err := nftables.New()
 		must(t, err)
 		marked := foreign(t, conn, 7)
-		set(t, false)
+		set(t, wantNoChange)
 		rules := []Rule{{
 			Mark:      7,
 			Protocol:  unix.IPPROTO_UDP,
@@ -80,7 +87,7 @@ func TestPacketsAreMarked(t *testing.T) {
 			ToPort:    5009,
 			Addresses: []Span{span("127.0.0.10", "127.0.0.19")},
 		}}
-		set(t, true, rules...)
+		set(t, wantChange, rules...)
 		send := func(to string) uint64 {
 			before := marked()
 			// A received datagram has passed every rule.
@@ -111,9 +118,9 @@ func TestPacketsAreMarked(t *testing.T) {
 				t.Errorf("%d packets to %s were marked, want %d", got, to, want)
 			}
 		}
-		set(t, false, rules...)
+		set(t, wantNoChange, rules...)
 		rules[0].Addresses = append(rules[0].Addresses, span("127.0.0.40", "127.0.0.40"))
-		set(t, true, rules...)
+		set(t, wantChange, rules...)
 		if got := send("127.0.0.40:5000"); got != 1 {
 			t.Errorf("an address that was added is not marked")
 		}
@@ -127,11 +134,11 @@ func TestPacketsAreMarked(t *testing.T) {
 		interval := []nftables.SetElement{{Key: a.AsSlice()}, {Key: b.AsSlice(), IntervalEnd: true}}
 		must(t, conn.SetDeleteElements(addresses, interval))
 		must(t, conn.Flush())
-		set(t, true, rules...)
-		set(t, false, rules...)
+		set(t, wantChange, rules...)
+		set(t, wantNoChange, rules...)
 
-		set(t, true)
-		set(t, false)
+		set(t, wantChange)
+		set(t, wantNoChange)
 		if got := send("127.0.0.10:5000"); got != 0 {
 			t.Error("packets are marked without rules")
 		}
@@ -147,11 +154,12 @@ func TestManyAddresses(t *testing.T) {
 	testenv.Root(t)
 	testenv.NewNetns(t).Do(t, func() {
 		r := Rule{Mark: 7, Protocol: unix.IPPROTO_TCP, FromPort: 80, ToPort: 80}
-		for i := range 1000 {
-			a := netip.AddrFrom4([4]byte{10, 1, byte(i >> 7), byte(i<<1) | 1})
-			r.Addresses = append(r.Addresses, Span{a, a})
+		a := netip.MustParseAddr("10.1.0.1")
+		for range 1000 {
+			r.Addresses = append(r.Addresses, Span{From: a, To: a})
+			a = a.Next().Next() // leave a gap, because adjacent addresses would be merged
 		}
-		set(t, true, r)
-		set(t, false, r)
+		set(t, wantChange, r)
+		set(t, wantNoChange, r)
 	})
 }

@@ -30,13 +30,20 @@ func apply(t *testing.T, desired ...Address) AddressResult {
 	return result
 }
 
+// kernelPrefixes returns the sorted keys of kernelAddresses, such as "192.0.2.1/24".
+func kernelPrefixes(t *testing.T, link netlink.Link) []string {
+	t.Helper()
+	byPrefix := kernelAddresses(t, link)
+	return slices.Sorted(maps.Keys(byPrefix))
+}
+
 func TestKernelAddressesHaveTag(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	addForeign(t, link, "192.0.2.1/24")
 	addForeign(t, link, "192.0.2.7/24")
 	vip := address("eth0", "192.0.2.9/24")
 	adopted := address("eth0", "192.0.2.7/24")
-	before := kernelAddresses(t, link)
+	before := kernelPrefixes(t, link)
 
 	result := apply(t, vip, adopted)
 	must(t, result.Err())
@@ -46,16 +53,21 @@ func TestKernelAddressesHaveTag(t *testing.T) {
 	}
 	added := kernelAddresses(t, link)["192.0.2.9/24"]
 	broadcast := net.IPv4(192, 0, 2, 255)
-	if added.Protocol != Protocol || added.Scope != unix.RT_SCOPE_UNIVERSE || !added.Broadcast.Equal(broadcast) {
-		t.Errorf("protocol %#x, scope %d, broadcast %v, want %#x, %d, 192.0.2.255",
-			added.Protocol, added.Scope, added.Broadcast, Protocol, unix.RT_SCOPE_UNIVERSE)
+	if added.Protocol != Protocol {
+		t.Errorf("protocol %#x, want %#x", added.Protocol, Protocol)
+	}
+	if added.Scope != unix.RT_SCOPE_UNIVERSE {
+		t.Errorf("scope %d, want %d", added.Scope, unix.RT_SCOPE_UNIVERSE)
+	}
+	if !added.Broadcast.Equal(broadcast) {
+		t.Errorf("broadcast %v, want %v", added.Broadcast, broadcast)
 	}
 	result = apply(t)
 	must(t, result.Err())
 	if !slices.Equal(result.Removed, []Address{vip}) {
 		t.Errorf("removed %v, want %v", result.Removed, vip)
 	}
-	if diff := cmp.Diff(slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(kernelAddresses(t, link)))); diff != "" {
+	if diff := cmp.Diff(before, kernelPrefixes(t, link)); diff != "" {
 		t.Errorf("addresses (-before +after):\n%s", diff)
 	}
 }
@@ -65,7 +77,7 @@ func TestKernelAddressesOfCrashAreRemoved(t *testing.T) {
 	must(t, apply(t, address("eth0", "192.0.2.8/32")).Err())
 	result := apply(t, address("eth0", "192.0.2.9/32"))
 	must(t, result.Err())
-	got := slices.Collect(maps.Keys(kernelAddresses(t, link)))
+	got := kernelPrefixes(t, link)
 	if !slices.Equal(got, []string{"192.0.2.9/32"}) {
 		t.Errorf("addresses %v, want only 192.0.2.9/32", got)
 	}
@@ -75,15 +87,17 @@ func TestKernelAddressesOfCrashAreRemoved(t *testing.T) {
 func TestKernelAddressWithOurMetricIsOurs(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	h := hostKernel().(host)
-	prefix := netip.MustParsePrefix("192.0.2.9/24")
-	for _, metric := range [][]byte{ourMetric, binary.NativeEndian.AppendUint32(nil, 100)} {
-		m := append(addressBody(link.Attrs().Index, prefix), nl.NewRtAttr(unix.IFA_RT_PRIORITY, metric).Serialize()...)
-		_, err := h.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_ACK, 0, m)
+	addWithMetric := func(prefix string, metric []byte) {
+		body := addressBody(link.Attrs().Index, netip.MustParsePrefix(prefix))
+		body = appendAttribute(body, unix.IFA_RT_PRIORITY, metric)
+		_, err := h.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_ACK, 0, body)
 		must(t, err)
-		prefix = netip.MustParsePrefix("198.51.100.9/24")
 	}
+	otherMetric := binary.NativeEndian.AppendUint32(nil, 100)
+	addWithMetric("192.0.2.9/24", ourMetric)
+	addWithMetric("198.51.100.9/24", otherMetric)
 	must(t, apply(t).Err())
-	got := slices.Collect(maps.Keys(kernelAddresses(t, link)))
+	got := kernelPrefixes(t, link)
 	if !slices.Equal(got, []string{"198.51.100.9/24"}) {
 		t.Errorf("addresses %v, want only that with the other metric", got)
 	}
@@ -119,11 +133,12 @@ func TestKernelKeepsForeignSecondaryAddress(t *testing.T) {
 	sysctl := "net/ipv4/conf/eth0/promote_secondaries"
 	must(t, WriteSysctl(sysctl, "0"))
 	must(t, WriteSysctl("net/ipv4/conf/all/promote_secondaries", "0"))
-	if kernelAddresses(t, link)["192.0.2.1/24"].Flags&unix.IFA_F_SECONDARY == 0 {
+	foreign := kernelAddresses(t, link)["192.0.2.1/24"]
+	if foreign.Flags&unix.IFA_F_SECONDARY == 0 {
 		t.Fatal("the foreign address is not secondary, so the test shows nothing")
 	}
 	must(t, apply(t).Err())
-	got := slices.Collect(maps.Keys(kernelAddresses(t, link)))
+	got := kernelPrefixes(t, link)
 	if !slices.Equal(got, []string{"192.0.2.1/24"}) {
 		t.Errorf("addresses %v, want only 192.0.2.1/24", got)
 	}
@@ -139,9 +154,14 @@ func TestKernelAddressOnLoopbackIsHostScoped(t *testing.T) {
 	lo, err := netlink.LinkByName("lo")
 	must(t, err)
 	got := kernelAddresses(t, lo)["192.0.2.9/32"]
-	if got.Scope != unix.RT_SCOPE_HOST || got.Broadcast != nil || got.Protocol != Protocol {
-		t.Errorf("scope %d, broadcast %v, protocol %#x, want %d, none, %#x",
-			got.Scope, got.Broadcast, got.Protocol, unix.RT_SCOPE_HOST, Protocol)
+	if got.Scope != unix.RT_SCOPE_HOST {
+		t.Errorf("scope %d, want %d", got.Scope, unix.RT_SCOPE_HOST)
+	}
+	if got.Broadcast != nil {
+		t.Errorf("broadcast %v, want none", got.Broadcast)
+	}
+	if got.Protocol != Protocol {
+		t.Errorf("protocol %#x, want %#x", got.Protocol, Protocol)
 	}
 }
 
@@ -151,7 +171,9 @@ func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
 	vip := address("eth0", "2001:db8::9/64")
 	must(t, apply(t, vip).Err())
 	got := kernelAddresses(t, link)["2001:db8::9/64"]
-	if got.Flags&unix.IFA_F_TENTATIVE != 0 || got.Flags&unix.IFA_F_NODAD == 0 || got.Protocol != Protocol {
+	tentative := got.Flags&unix.IFA_F_TENTATIVE != 0
+	skipsDAD := got.Flags&unix.IFA_F_NODAD != 0
+	if tentative || !skipsDAD || got.Protocol != Protocol {
 		t.Errorf("flags %#x, protocol %#x, want nodad, not tentative, %#x", got.Flags, got.Protocol, Protocol)
 	}
 	// The kernel lists an address before it accepts packets for it. On a very busy machine, add
@@ -200,7 +222,8 @@ func TestKernelDoesNotUseIPv6VIPAsSource(t *testing.T) {
 	if source := sourceFor(t, "2001:db8::77"); source != "2001:db8::9" {
 		t.Errorf("source %s, want the only address that there is", source)
 	}
-	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: unix.IFA_F_NODAD}))
+	own := &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: unix.IFA_F_NODAD}
+	must(t, netlink.AddrAdd(link, own))
 	if source := sourceFor(t, "2001:db8::77"); source != "2001:db8::1" {
 		t.Errorf("source %s, want the host's own 2001:db8::1", source)
 	}

@@ -26,7 +26,8 @@ func crowdedHost(b *testing.B) *testenv.Netns {
 		fmt.Fprintf(&batch, "rule add fwmark %d lookup 100 priority %d\n", i+1, i+1)
 	}
 	for i := range 200_000 {
-		fmt.Fprintf(&batch, "route add %d.%d.%d.0/24 via 192.0.2.9 proto bird\n", 11+i>>16, i>>8&255, i&255)
+		network := netip.AddrFrom4([4]byte{11 + byte(i>>16), byte(i >> 8), byte(i), 0}) // counts up from 11.0.0.0
+		fmt.Fprintf(&batch, "route add %s/24 via 192.0.2.9 proto bird\n", network)
 	}
 	host := testenv.NewNetns(b)
 	host.Do(b, func() {

@@ -32,7 +32,8 @@ func (e *ChangeError) Unwrap() error { return e.Err }
 
 // joinFailures returns failures as one error, nil if there are none.
 func joinFailures(list []*ChangeError) error {
-	return errors.Join(slicesx.Map(list, func(e *ChangeError) error { return e })...)
+	errs := slicesx.Map(list, func(e *ChangeError) error { return e })
+	return errors.Join(errs...)
 }
 
 // UnsupportedError means that the kernel lacks a feature. It matches

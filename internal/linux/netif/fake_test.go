@@ -11,6 +11,15 @@ import (
 	"testing"
 )
 
+// noTag is the protocol of an address that another program added.
+const noTag = 0
+
+// The values for a parameter named ipv6, which selects an IP family.
+const (
+	forIPv4 = false
+	forIPv6 = true
+)
+
 // fakeKernel simulates the addresses of Linux.
 type fakeKernel struct {
 	links map[string]Link
@@ -49,12 +58,13 @@ func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag ad
 	}
 	proto := uint8(Protocol)
 	byMetric := slices.Contains(k.ignores, tagByProtocol)
-	if byMetric && (tag != tagByMetric || slices.Contains(k.ignores, tagByMetric)) {
-		proto = 0
+	storesMetric := tag == tagByMetric && !slices.Contains(k.ignores, tagByMetric)
+	if byMetric && !storesMetric {
+		proto = noTag
 	}
 	err := k.put(addr, proto)
 	if err == nil {
-		i := slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr })
+		i := k.find(addr)
 		with.Label = cmp.Or(with.Label, link.Name)
 		k.held[i].attributes = with
 		k.held[i].byMetric = byMetric
@@ -65,7 +75,7 @@ func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag ad
 // put adds an address with any tag.
 func (k *fakeKernel) put(addr Address, proto uint8) error {
 	index := k.links[addr.Interface].Index
-	if slices.ContainsFunc(k.held, func(h heldAddress) bool { return h.Address == addr }) {
+	if k.find(addr) >= 0 {
 		return fs.ErrExist
 	}
 	k.held = append(k.held, heldAddress{
@@ -76,6 +86,12 @@ func (k *fakeKernel) put(addr Address, proto uint8) error {
 	return nil
 }
 
+// find returns the position of an address in k.held, or -1.
+func (k *fakeKernel) find(addr Address) int {
+	return slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr })
+}
+
+// primary returns the position in k.held of the primary address of a network on an interface, or -1.
 func (k *fakeKernel) primary(index int, prefix netip.Prefix) int {
 	return slices.IndexFunc(k.held, func(h heldAddress) bool {
 		return h.index == index && !h.secondary && h.Prefix.Masked() == prefix.Masked()
@@ -91,7 +107,7 @@ func (k *fakeKernel) remove(held heldAddress) error {
 	if err := k.refuse[held.Address]; err != nil {
 		return err
 	}
-	i := slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == held.Address })
+	i := k.find(held.Address)
 	if i < 0 {
 		return syscall.EADDRNOTAVAIL
 	}

@@ -12,7 +12,7 @@ import (
 var errCrash = errors.New("the process is dead")
 
 // fakeSystem has sysctls and a disk in memory. After a number of steps it simulates a crash: calls have
-// no effect until revive.
+// no effect until the test sets the field steps again.
 type fakeSystem struct {
 	sysctls map[string]string
 	files   map[string]string

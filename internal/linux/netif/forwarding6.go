@@ -49,7 +49,8 @@ func (u undo) forcedForwarding() ([]Sysctl, error) {
 	var on []Sysctl
 	for _, name := range names {
 		s := ForwardIPv6(name)
-		if current, err := u.sys.readSysctl(s.Path); err == nil && strings.TrimSpace(current) != "0" {
+		current, err := u.sys.readSysctl(s.Path)
+		if err == nil && strings.TrimSpace(current) != "0" {
 			on = append(on, Sysctl{s.Path, current})
 		}
 	}

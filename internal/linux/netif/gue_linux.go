@@ -82,9 +82,10 @@ func addGUEPort(port netip.AddrPort) error {
 	f := fouOf(port)
 	request := nl.NewNetlinkRequest(family, unix.NLM_F_ACK)
 	request.AddData(&nl.Genlmsg{Command: netlink.FOU_CMD_ADD, Version: 1})
-	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_PORT, be16(port.Port())))
-	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_TYPE, []byte{byte(f.EncapType)}))
-	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_AF, []byte{byte(f.Family)}))
+	add := func(kind int, value []byte) { request.AddData(nl.NewRtAttr(kind, value)) }
+	add(netlink.FOU_ATTR_PORT, be16(port.Port()))
+	add(netlink.FOU_ATTR_TYPE, []byte{byte(f.EncapType)})
+	add(netlink.FOU_ATTR_AF, []byte{byte(f.Family)})
 	_, err = request.Execute(unix.NETLINK_GENERIC, 0)
 	return err
 }

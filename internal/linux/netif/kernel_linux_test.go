@@ -72,7 +72,8 @@ func kernelAddresses(t *testing.T, link netlink.Link) map[string]kernelAddress {
 		must(t, err)
 		header := nl.DeserializeIfAddrmsg(m)
 		ip := net.IP(attrs[unix.IFA_ADDRESS].Value)
-		key := (&net.IPNet{IP: ip, Mask: net.CIDRMask(int(header.Prefixlen), 8*len(ip))}).String()
+		prefix := net.IPNet{IP: ip, Mask: net.CIDRMask(int(header.Prefixlen), 8*len(ip))}
+		key := prefix.String()
 		a, ok := addrs[key]
 		if !ok || int(header.Index) != link.Attrs().Index {
 			continue

@@ -8,11 +8,12 @@ import (
 
 func TestFindModule(t *testing.T) {
 	file := func(s string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(s)} }
+	const dependencies = "kernel/net/ipv4/ipip.ko.xz: kernel/net/ipv4/tunnel4.ko.xz\nkernel/x/a-b.ko:\n"
 	host := fstest.MapFS{
 		"proc/modules":                      file("ip_vs_rr 16384 0 - Live 0x0\nip_vs 200704 2 ip_vs_rr, Live 0x0\n"),
 		"proc/sys/kernel/osrelease":         file("6.1.0\n"),
 		"sys/module/bridge/parameters/x":    file("0"),
-		"lib/modules/6.1.0/modules.dep":     file("kernel/net/ipv4/ipip.ko.xz: kernel/net/ipv4/tunnel4.ko.xz\nkernel/x/a-b.ko:\n"),
+		"lib/modules/6.1.0/modules.dep":     file(dependencies),
 		"lib/modules/6.1.0/modules.builtin": file("kernel/net/ipv4/gre.ko\n"),
 	}
 	container := fstest.MapFS{"proc/modules": file("ip_vs 1 0 - Live 0x0\n"), "proc/sys/kernel/osrelease": file("6.1.0\n")}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -17,9 +18,9 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	index := link.Attrs().Index
 	addForeign(t, link, "192.0.2.1/24")
-	six := &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: 2} // without a search for duplicates
+	six := &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: unix.IFA_F_NODAD} // without a search for duplicates
 	must(t, netlink.AddrAdd(link, six))
-	for _, r := range []netlink.Route{
+	routes := []netlink.Route{
 		// The second needs the first.
 		{LinkIndex: index, Dst: ipNet("198.51.100.0/24"), Gw: net.ParseIP("192.0.2.254")},
 		{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 254), Priority: 100, Src: net.IPv4(192, 0, 2, 1), MTU: 1400},
@@ -32,18 +33,20 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 				{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 252)},
 			},
 		},
-	} {
+	}
+	for _, r := range routes {
 		must(t, netlink.RouteAdd(&r))
 	}
 	// Ignore routes that the kernel adds, because their time and order vary.
 	state := func() string {
 		t.Helper()
 		var all []string
-		for _, args := range []string{
+		queries := []string{
 			"-4 -o route show table all",
 			"-6 route show table all",
 			"-6 -o address show scope global",
-		} {
+		}
+		for _, args := range queries {
 			out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput()
 			if err != nil {
 				t.Fatalf("ip %s: %v: %s", args, err, out)

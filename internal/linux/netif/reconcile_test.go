@@ -20,7 +20,7 @@ func TestReconcileAddsAndRemovesOnlyOurs(t *testing.T) {
 	base := address("eth0", "192.0.2.1/24")
 	stale := address("eth0", "192.0.2.8/24")
 	vip := address("eth0", "192.0.2.9/24")
-	_ = k.put(base, 0)
+	_ = k.put(base, noTag)
 	_ = k.put(stale, Protocol)
 	got := reconcile(t, k, vip)
 	want := AddressResult{
@@ -41,7 +41,8 @@ var cmpAddresses = cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })
 // inSteps removes before it adds, and reports each step.
 func inSteps(ctx context.Context, a *Addresses, desired []Address, say func(string)) (AddressResult, error) {
 	c, err := a.Begin(ctx, desired)
-	if err = errors.Join(err, c.Remove(ctx)); err != nil {
+	removeErr := c.Remove(ctx)
+	if err = errors.Join(err, removeErr); err != nil {
 		return AddressResult{}, err
 	}
 	say("adding")
@@ -128,11 +129,14 @@ func TestAddressWithDifferentAttributesIsReplaced(t *testing.T) {
 func TestForeignAddressIsUsedAndKept(t *testing.T) {
 	k := newFakeKernel("eth0")
 	vip := address("eth0", "192.0.2.9/24")
-	_ = k.put(vip, 0)
+	_ = k.put(vip, noTag)
 	got := reconcile(t, k, vip)
 	isForeignVIP := func(p PresentAddress) bool { return p.Address == vip && !p.Ours }
-	if len(k.ops) > 0 || !slices.ContainsFunc(got.Present, isForeignVIP) || len(got.Added) > 0 {
-		t.Errorf("operations %v, present %v, added %v; want none, the foreign address, none", k.ops, got.Present, got.Added)
+	if len(k.ops) > 0 || len(got.Added) > 0 {
+		t.Errorf("operations %v, added %v, want none", k.ops, got.Added)
+	}
+	if !slices.ContainsFunc(got.Present, isForeignVIP) {
+		t.Errorf("present %v, want the foreign address", got.Present)
 	}
 	got = reconcile(t, k)
 	if len(k.ops) > 0 || len(got.Present) != 1 {
@@ -262,7 +266,7 @@ func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 			k.noPromote = test.noPromote
 			_ = k.put(primary, Protocol)
 			if test.foreign {
-				_ = k.put(foreign, 0)
+				_ = k.put(foreign, noTag)
 			}
 			_ = k.put(ours, Protocol)
 			result := reconcile(t, k, ours)
@@ -273,10 +277,11 @@ func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 			if !slices.Equal(got, test.want) {
 				t.Errorf("present %v, want %v", got, test.want)
 			}
-			failure := fmt.Sprint(result.Err())
-			wrongOutcome := (result.Err() == nil) != (test.failure == "")
-			wrongFailure := test.failure != "" && !strings.HasPrefix(failure, test.failure)
-			if wrongOutcome || wrongFailure {
+			err := result.Err()
+			if test.failure == "" && err != nil {
+				t.Errorf("failure %q, want none", err)
+			}
+			if failure := fmt.Sprint(err); !strings.HasPrefix(failure, test.failure) {
 				t.Errorf("failure %q, want %q", failure, test.failure)
 			}
 			if k.promoted {
@@ -290,7 +295,8 @@ func TestAddressRemovedByAnotherProgramIsReported(t *testing.T) {
 	k := newFakeKernel("eth0")
 	k.intrude = func(k *fakeKernel) { k.held = nil }
 	got := reconcile(t, k, address("eth0", "192.0.2.9/24"))
-	want := "adding address 192.0.2.9/24 on eth0: added 3 times, but another program removes it (remedy: stop that program)"
+	want := "adding address 192.0.2.9/24 on eth0: " +
+		"added 3 times, but another program removes it (remedy: stop that program)"
 	err := got.Err()
 	if err == nil || err.Error() != want || len(got.Added) > 0 {
 		t.Errorf("Err() = %v, added %v, want %q, none", err, got.Added, want)
@@ -303,17 +309,17 @@ func TestReconcileEndsAtTheDesiredState(t *testing.T) {
 		subnet := byte(rapid.IntRange(0, 1).Draw(t, "net"))
 		host := byte(rapid.IntRange(1, 6).Draw(t, "host"))
 		addr := netip.AddrFrom4([4]byte{10, 0, subnet, host})
-		return Address{
-			rapid.SampledFrom(names).Draw(t, "interface"),
-			netip.PrefixFrom(addr, rapid.SampledFrom([]int{24, 32}).Draw(t, "bits")),
-		}
+		ifname := rapid.SampledFrom(names).Draw(t, "interface")
+		bits := rapid.SampledFrom([]int{24, 32}).Draw(t, "bits")
+		return Address{Interface: ifname, Prefix: netip.PrefixFrom(addr, bits)}
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		k := newFakeKernel(names...)
 		foreign := map[Address]bool{}
 		for _, addr := range rapid.SliceOfN(drawAddress, 0, 10).Draw(t, "actual") {
 			tag := rapid.SampledFrom([]uint8{0, 2, Protocol}).Draw(t, "tag")
-			if k.put(addr, tag) == nil && tag != Protocol {
+			err := k.put(addr, tag)
+			if err == nil && tag != Protocol {
 				foreign[addr] = true
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -79,9 +80,10 @@ func TestRedirectsWithoutNATInFamilyInet(t *testing.T) {
 func TestManyRedirectsAreOneTransaction(t *testing.T) {
 	testenv.Root(t)
 	t.Cleanup(func() { _ = new(RealServer).SetRedirects(context.Background(), nil) })
+	vip := netip.MustParseAddr("192.0.2.100")
 	var many []Redirect
 	for port := uint16(1); port <= 500; port++ {
-		many = append(many, Redirect{"tcp", netip.MustParseAddr("192.0.2.100"), port, port + 10000})
+		many = append(many, Redirect{Protocol: "tcp", Address: vip, Port: port, To: port + 10000})
 	}
 	if err := new(RealServer).SetRedirects(t.Context(), many); err != nil {
 		t.Fatal(err)
@@ -91,7 +93,8 @@ func TestManyRedirectsAreOneTransaction(t *testing.T) {
 			len(got.Rules), got.Strange, len(many))
 	}
 	// An invalid redirect prevents all changes.
-	err := new(RealServer).SetRedirects(t.Context(), append(many[:1:1], Redirect{Protocol: "icmp"}))
+	invalid := Redirect{Protocol: "icmp"}
+	err := new(RealServer).SetRedirects(t.Context(), []Redirect{many[0], invalid})
 	if err == nil {
 		t.Error("an impossible redirect is accepted")
 	}
@@ -117,8 +120,8 @@ func TestUnknownRulesAreCountedAndOtherTablesKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := len(exprs) - 1
-	dropping := append(exprs[:last:last], &expr.Verdict{Kind: expr.VerdictDrop})
+	dropping := slices.Clone(exprs)
+	dropping[len(dropping)-1] = &expr.Verdict{Kind: expr.VerdictDrop} // in place of the redirect
 	conn.AddRule(&nftables.Rule{Table: ours, Chain: chain, Exprs: dropping})
 	conn.AddChain(&nftables.Chain{Name: "idle", Table: ours})
 	if err := conn.Flush(); err != nil {
@@ -126,7 +129,9 @@ func TestUnknownRulesAreCountedAndOtherTablesKept(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		conn.DelTable(theirs)
-		if err := errors.Join(conn.Flush(), new(RealServer).SetRedirects(context.Background(), nil)); err != nil {
+		errTheirs := conn.Flush()
+		errOurs := new(RealServer).SetRedirects(context.Background(), nil)
+		if err := errors.Join(errTheirs, errOurs); err != nil {
 			t.Error(err)
 		}
 	})

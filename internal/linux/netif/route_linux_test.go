@@ -13,11 +13,12 @@ func TestKernelRoutes(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	addForeign(t, link, "192.0.2.1/24")
 	index := link.Attrs().Index
-	for _, route := range []netlink.Route{
+	routes := []netlink.Route{
 		{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 254), Priority: 200},
 		{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 253), Priority: 100, Src: net.IPv4(192, 0, 2, 1)},
 		{LinkIndex: index, Dst: ipNet("203.0.113.0/24"), Gw: net.IPv4(192, 0, 2, 252)},
-	} {
+	}
+	for _, route := range routes {
 		must(t, netlink.RouteAdd(&route))
 	}
 	addr := netip.MustParseAddr
@@ -51,7 +52,8 @@ func TestKernelRoutes(t *testing.T) {
 	must(t, apply(t, address("lo", "198.51.100.9/32")).Err())
 	t.Cleanup(func() { apply(t) })
 	reply, err := RouteTo(t.Context(), addr("203.0.113.5"), addr("198.51.100.9"))
-	if err != nil || reply.Interface != "eth0" || reply.Gateway != addr("192.0.2.252") {
-		t.Errorf("route from the virtual address: %+v, %v, want by 192.0.2.252 on eth0", reply, err)
+	must(t, err)
+	if reply.Interface != "eth0" || reply.Gateway != addr("192.0.2.252") {
+		t.Errorf("route from the virtual address: %+v, want by 192.0.2.252 on eth0", reply)
 	}
 }

@@ -44,9 +44,14 @@ func TestKernelClamps(t *testing.T) {
 	testenv.Root(t)
 	four := netip.MustParseAddr("192.0.2.100")
 	six := netip.MustParseAddr("2001:db8::100")
-	eachIsReadBack(t, new(RealServer).ReadClamps, new(RealServer).SetClamps,
-		[]Clamp{{four, 80, 1440}, {six, 80, 1400}, {four, 0, 1436}}, []Clamp{{four, 80, 1400}})
-	err := new(RealServer).SetClamps(t.Context(), []Clamp{{four, 80, 0}})
+	first := []Clamp{
+		{Address: four, Port: 80, MSS: 1440},
+		{Address: six, Port: 80, MSS: 1400},
+		{Address: four, Port: 0, MSS: 1436},
+	}
+	second := []Clamp{{Address: four, Port: 80, MSS: 1400}}
+	eachIsReadBack(t, new(RealServer).ReadClamps, new(RealServer).SetClamps, first, second)
+	err := new(RealServer).SetClamps(t.Context(), []Clamp{{Address: four, Port: 80, MSS: 0}})
 	if err == nil {
 		t.Error("a segment size of 0 is accepted")
 	}
@@ -62,7 +67,8 @@ func TestKernelSilences(t *testing.T) {
 	}
 	if !can {
 		var unsupported *UnsupportedError
-		if err := new(RealServer).SetSilences(t.Context(), []Silence{one}); !errors.As(err, &unsupported) {
+		err := new(RealServer).SetSilences(t.Context(), []Silence{one})
+		if !errors.As(err, &unsupported) {
 			t.Errorf("error %v, want an UnsupportedError", err)
 		}
 		if testenv.Required("firewall") {
@@ -75,10 +81,12 @@ func TestKernelSilences(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if tables, err := conn.ListTablesOfFamily(nftables.TableFamilyARP); err != nil || len(tables) != 0 {
+	tables, err := conn.ListTablesOfFamily(nftables.TableFamilyARP)
+	if err != nil || len(tables) != 0 {
 		t.Errorf("%d tables are left (%v)", len(tables), err)
 	}
-	if err := new(RealServer).SetSilences(t.Context(), []Silence{{netip.MustParseAddr("2001:db8::1")}}); err == nil {
+	six := Silence{netip.MustParseAddr("2001:db8::1")}
+	if err := new(RealServer).SetSilences(t.Context(), []Silence{six}); err == nil {
 		t.Error("a silence about an IPv6 address is accepted")
 	}
 }

@@ -21,7 +21,7 @@ func sysctlTree(t *testing.T) map[string]string {
 	t.Helper()
 	tree := map[string]string{}
 	for _, root := range []string{"net/ipv4/conf", "net/ipv6/conf"} {
-		must(t, filepath.WalkDir(filepath.Join(sysctlRoot, root), func(path string, d fs.DirEntry, err error) error {
+		err := filepath.WalkDir(filepath.Join(sysctlRoot, root), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
 				return err
 			}
@@ -33,7 +33,8 @@ func sysctlTree(t *testing.T) map[string]string {
 				tree[name] = value
 			}
 			return nil
-		}))
+		})
+		must(t, err)
 	}
 	return tree
 }
@@ -116,8 +117,9 @@ func TestKernelSysctlOfMissingInterfaceIsIgnored(t *testing.T) {
 	must(t, err)
 	deleteLink(t, link)
 	result, err := RestoreSysctls(record)
-	if want := (SysctlRestore{}); err != nil || cmp.Diff(want, result) != "" {
-		t.Errorf("restore %+v, %v, want %+v", result, err, want)
+	must(t, err)
+	if diff := cmp.Diff(SysctlRestore{}, result); diff != "" {
+		t.Errorf("restore (-want +got):\n%s", diff)
 	}
 }
 
@@ -158,8 +160,11 @@ func TestSysctlErrors(t *testing.T) {
 	}
 	for _, test := range tests {
 		err := WriteSysctl(test.path, test.value)
-		if err == nil || !strings.Contains(err.Error(), test.message) || (test.is != nil && !errors.Is(err, test.is)) {
+		if err == nil || !strings.Contains(err.Error(), test.message) {
 			t.Errorf("writing %q to %q: %v, want %q", test.value, test.path, err, test.message)
+		}
+		if test.is != nil && !errors.Is(err, test.is) {
+			t.Errorf("writing %q to %q: %v, want it to wrap %v", test.value, test.path, err, test.is)
 		}
 	}
 }
@@ -170,14 +175,15 @@ func TestReadOnlyProcSysIsReported(t *testing.T) {
 	var err error
 	osthread.Do(func() {
 		err = unix.Unshare(unix.CLONE_NEWNS)
-		for _, mount := range []struct {
+		mounts := []struct {
 			source, target string
 			flags          uintptr
 		}{
 			{"", "/", unix.MS_REC | unix.MS_PRIVATE},
 			{sysctlRoot, sysctlRoot, unix.MS_BIND},
 			{"", sysctlRoot, unix.MS_BIND | unix.MS_REMOUNT | unix.MS_RDONLY},
-		} {
+		}
+		for _, mount := range mounts {
 			if err == nil {
 				err = unix.Mount(mount.source, mount.target, "", mount.flags, "")
 			}

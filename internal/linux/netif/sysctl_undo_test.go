@@ -94,9 +94,9 @@ func TestRecordIsSavedBeforeFirstChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	save := []string{"replace " + record}
-	want := slices.Concat(save,
-		[]string{all + "arp_ignore = 1", eth0 + "arp_ignore = 1", all + "arp_announce = 2"}, save,
-		[]string{all + "arp_announce = 0", eth0 + "arp_ignore = 8", all + "arp_ignore = 0"})
+	applying := []string{all + "arp_ignore = 1", eth0 + "arp_ignore = 1", all + "arp_announce = 2"}
+	restoring := []string{all + "arp_announce = 0", eth0 + "arp_ignore = 8", all + "arp_ignore = 0"}
+	want := slices.Concat(save, applying, save, restoring)
 	if diff := cmp.Diff(want, s.log); diff != "" {
 		t.Errorf("steps (-want +got):\n%s", diff)
 	}
@@ -111,7 +111,8 @@ func TestSecondApplyKeepsRecordedValue(t *testing.T) {
 		}
 	}
 	got, err := u.restore()
-	want := SysctlRestore{Restored: []SysctlChange{{eth0 + "arp_ignore", "2", "8"}}}
+	change := SysctlChange{Path: eth0 + "arp_ignore", From: "2", Value: "8"}
+	want := SysctlRestore{Restored: []SysctlChange{change}}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("restore: %v (-want +got):\n%s", err, diff)
 	}
@@ -120,7 +121,8 @@ func TestSecondApplyKeepsRecordedValue(t *testing.T) {
 func TestApplyRestoresUnwantedSysctls(t *testing.T) {
 	s := newFakeSystem(found())
 	u := undo{s, record}
-	for _, want := range [][]Sysctl{append(router(), realServer()[1:]...), realServer()} {
+	both := append(router(), realServer()[1:]...) // the router has its own value for the first sysctl
+	for _, want := range [][]Sysctl{both, realServer()} {
 		if _, err := u.apply(want); err != nil {
 			t.Fatal(err)
 		}
@@ -147,8 +149,8 @@ func TestRestoreKeepsValueOfAnotherProgram(t *testing.T) {
 	delete(s.sysctls, eth0+"arp_announce")
 	got, err := u.restore()
 	want := SysctlRestore{
-		Restored: []SysctlChange{{all + "arp_announce", "2", "0"}},
-		Left:     []SysctlLeft{{all + "arp_ignore", "0", "1", "3"}},
+		Restored: []SysctlChange{{Path: all + "arp_announce", From: "2", Value: "0"}},
+		Left:     []SysctlLeft{{Path: all + "arp_ignore", Earlier: "0", Ours: "1", Now: "3"}},
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("restore: %v (-want +got):\n%s", err, diff)
@@ -290,7 +292,8 @@ func TestMissingInterfaceAffectsOnlyItsSysctls(t *testing.T) {
 	if _, err := u.restore(); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(with(found(), []Sysctl{{late, "2"}}), s.sysctls); diff != "" {
+	restored := with(found(), []Sysctl{{late, "2"}})
+	if diff := cmp.Diff(restored, s.sysctls); diff != "" {
 		t.Errorf("sysctls after the restore (-found +now):\n%s", diff)
 	}
 }
@@ -351,44 +354,52 @@ func TestCrashAtEveryStep(t *testing.T) {
 		for firstName, first := range runs {
 			for secondName, second := range runs {
 				t.Run(fmt.Sprintf("%s/%s, then %s", startName, firstName, secondName), func(t *testing.T) {
-					begin := func() (*fakeSystem, undo) {
-						s := newFakeSystem(found())
-						u := undo{s, record}
-						if start != nil {
-							if _, err := u.apply(start); err != nil {
-								t.Fatal(err)
-							}
-						}
-						s.used = 0
-						return s, u
-					}
-					crashes := 0
-					for i := 0; ; i++ {
-						crashed := false
-						for j := i % 7; ; j += 7 { // every seventh pair, so that all steps get their turn
-							s, u := begin()
-							s.steps = i
-							crashed = errors.Is(first(u), errCrash)
-							s.steps = j
-							again := errors.Is(second(u), errCrash)
-							s.steps = -1
-							at := fmt.Sprintf("dead at step %d, then at %d", i, j)
-							checkConverges(t, at, s, u)
-							if !again {
-								break
-							}
-							crashes++
-						}
-						if !crashed {
-							break
-						}
-					}
-					if crashes < 2 {
-						t.Errorf("only %d crashes were tried", crashes)
-					}
+					crashTwice(t, start, first, second)
 				})
 			}
 		}
+	}
+}
+
+// crashTwice lets two calls crash at later and later steps, until they run to their end. Each attempt begins on a new
+// host, to which the sysctls in start are applied.
+func crashTwice(t *testing.T, start []Sysctl, first, second func(undo) error) {
+	begin := func() (*fakeSystem, undo) {
+		s := newFakeSystem(found())
+		u := undo{s, record}
+		if start != nil {
+			if _, err := u.apply(start); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.used = 0
+		return s, u
+	}
+	// Only every seventh pair of steps is tried. The beginning shifts, so that all steps get their turn.
+	const stride = 7
+	crashes := 0
+	for firstStep := 0; ; firstStep++ {
+		var firstErr error
+		for secondStep := firstStep % stride; ; secondStep += stride {
+			s, u := begin()
+			s.steps = firstStep
+			firstErr = first(u)
+			s.steps = secondStep
+			secondErr := second(u)
+			s.steps = -1 // no further crash
+			at := fmt.Sprintf("dead at step %d, then at %d", firstStep, secondStep)
+			checkConverges(t, at, s, u)
+			if !errors.Is(secondErr, errCrash) {
+				break
+			}
+			crashes++
+		}
+		if !errors.Is(firstErr, errCrash) {
+			break
+		}
+	}
+	if crashes < 2 {
+		t.Errorf("only %d crashes were tried", crashes)
 	}
 }
 
@@ -420,10 +431,10 @@ func checkConverges(t *testing.T, at string, s *fakeSystem, u undo) {
 func TestLargerValueOfAdministratorIsKept(t *testing.T) {
 	const reuse = "net/ipv4/vs/conn_reuse_mode"
 	tests := []struct{ theirs, wanted, want string }{
-		{"3", "1", "3"},
-		{"1", "3", "3"},
-		{"0", "1", "1"},
-		{"2", "1", "2"},
+		{theirs: "3", wanted: "1", want: "3"},
+		{theirs: "1", wanted: "3", want: "3"},
+		{theirs: "0", wanted: "1", want: "1"},
+		{theirs: "2", wanted: "1", want: "2"},
 	}
 	for _, c := range tests {
 		s := newFakeSystem(map[string]string{reuse: c.theirs})
@@ -436,7 +447,8 @@ func TestLargerValueOfAdministratorIsKept(t *testing.T) {
 		if got := s.sysctls[reuse]; got != c.want {
 			t.Errorf("found %s, wanted %s: it is %s, want %s", c.theirs, c.wanted, got, c.want)
 		}
-		if _, err := u.restore(); err != nil || s.sysctls[reuse] != c.theirs {
+		_, err := u.restore()
+		if err != nil || s.sysctls[reuse] != c.theirs {
 			t.Errorf("restored to %s, %v, want %s", s.sysctls[reuse], err, c.theirs)
 		}
 	}
@@ -447,7 +459,9 @@ func TestReuseModeFollowsConntrack(t *testing.T) {
 	u := undo{s, record}
 	expect := func(when, want string, more ...Sysctl) {
 		t.Helper()
-		if _, err := u.apply(append(more, Sysctl{IPVSReuseMode, "3"})); err != nil || s.sysctls[IPVSReuseMode] != want {
+		sysctls := append(more, Sysctl{IPVSReuseMode, "3"})
+		_, err := u.apply(sysctls)
+		if err != nil || s.sysctls[IPVSReuseMode] != want {
 			t.Errorf("%s: the mode is %s (%v), want %s", when, s.sysctls[IPVSReuseMode], err, want)
 		}
 	}
@@ -456,9 +470,11 @@ func TestReuseModeFollowsConntrack(t *testing.T) {
 	expect("after our own tracking", "3")
 	s.sysctls[IPVSConntrack] = "1"
 	expect("with the administrator's tracking", "1")
-	_, err := u.restore()
-	if err != nil || s.sysctls[IPVSReuseMode] != "2" || s.sysctls[IPVSConntrack] != "1" {
-		t.Errorf("restored to %v, %v, want the administrator's values", s.sysctls, err)
+	if _, err := u.restore(); err != nil {
+		t.Fatal(err)
+	}
+	if s.sysctls[IPVSReuseMode] != "2" || s.sysctls[IPVSConntrack] != "1" {
+		t.Errorf("restored to %v, want the administrator's values", s.sysctls)
 	}
 }
 

@@ -15,7 +15,8 @@ func TestWatchSysctlReportsWrites(t *testing.T) {
 	defer cancel()
 	var reported atomic.Bool
 	ended := make(chan error)
-	go func() { ended <- WatchSysctl(ctx, path, func() { reported.Store(true) }) }()
+	report := func() { reported.Store(true) }
+	go func() { ended <- WatchSysctl(ctx, path, report) }()
 	testenv.Await(t, "a write to be reported", func() bool {
 		testenv.Must(t, WriteSysctl(path, "0"))
 		return reported.Load()

@@ -2,7 +2,6 @@ package netif
 
 import (
 	"errors"
-	"maps"
 	"net/netip"
 	"os/exec"
 	"slices"
@@ -40,18 +39,27 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 	kinds := map[string]string{"tunl0": "ipip", "sit0": "sit", "ip6tnl0": "ip6tnl", "gre0": "gre", "ip6gre0": "ip6gre"}
 	for device, kind := range kinds {
 		t.Run(device, func(t *testing.T) {
+			read := func() Tunnel {
+				t.Helper()
+				tunnel, err := new(RealServer).ReadTunnel(t.Context(), device)
+				must(t, err)
+				return tunnel
+			}
 			// The first call adds the device if necessary.
-			before, err := new(RealServer).ReadTunnel(t.Context(), device)
-			must(t, err)
+			before := read()
 			if before.Up {
 				t.Fatal("it is up in a new namespace")
 			}
 			must(t, new(RealServer).EnsureTunnel(t.Context(), device, 0))
 			must(t, new(RealServer).RestoreTunnel(t.Context(), before))
-			before, err = new(RealServer).ReadTunnel(t.Context(), device)
-			must(t, err)
-			if before.Up || !before.Exists || before.MTU < 1280 || (before.Inside != 0) != (device == "ip6tnl0") {
+			before = read()
+			if before.Up || !before.Exists || before.MTU < 1280 {
 				t.Fatalf("%+v, want a device that is down", before)
+			}
+			hasInnerProtocol := before.Inside != 0
+			wantInnerProtocol := device == "ip6tnl0"
+			if hasInnerProtocol != wantInnerProtocol {
+				t.Fatalf("%+v, want an inner protocol: %v", before, wantInnerProtocol)
 			}
 			for _, mtu := range []int{1400, 1400, 0} {
 				must(t, new(RealServer).EnsureTunnel(t.Context(), device, mtu))
@@ -59,25 +67,27 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 				must(t, err)
 				const want = unix.IFF_UP | unix.IFF_NOARP
 				flags := link.Attrs().RawFlags
-				if flags&want != want || link.Type() != kind || link.Attrs().MTU != 1400 {
+				upWithoutARP := flags&want == want
+				if !upWithoutARP || link.Type() != kind || link.Attrs().MTU != 1400 {
 					t.Errorf("type %s, flags %#x, MTU %d, want %s, up, noarp, 1400", link.Type(), flags, link.Attrs().MTU, kind)
 				}
-				if now, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || now.Inside != 0 {
-					t.Errorf("%+v (%v), want a tunnel for both IPv4 and IPv6", now, err)
+				if now := read(); now.Inside != 0 {
+					t.Errorf("%+v, want a tunnel for both IPv4 and IPv6", now)
 				}
 			}
-			vips := map[string]Address{"192.0.2.9/32": {device, netip.MustParsePrefix("192.0.2.9/32")}}
+			vips := []Address{address(device, "192.0.2.9/32")}
 			if device != "tunl0" {
-				vips["2001:db8::9/128"] = Address{device, netip.MustParsePrefix("2001:db8::9/128")}
+				vips = append(vips, address(device, "2001:db8::9/128"))
 			}
 			must(t, WriteSysctl("net/ipv6/conf/"+device+"/disable_ipv6", "0"))
-			must(t, apply(t, slices.Collect(maps.Values(vips))...).Err())
+			must(t, apply(t, vips...).Err())
 			link, err := netlink.LinkByName(device)
 			must(t, err)
 			held := kernelAddresses(t, link)
-			for vip := range vips {
-				got, there := held[vip]
-				if !there || (got.Scope != unix.RT_SCOPE_HOST && strings.HasPrefix(vip, "192")) {
+			for _, vip := range vips {
+				got, there := held[vip.Prefix.String()]
+				wrongScope := vip.Prefix.Addr().Is4() && got.Scope != unix.RT_SCOPE_HOST
+				if !there || wrongScope {
 					t.Errorf("%s: there %v, scope %d on a tunnel, want %d", vip, there, got.Scope, unix.RT_SCOPE_HOST)
 				}
 			}
@@ -90,14 +100,14 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 			}
 			must(t, apply(t).Err())
 			must(t, new(RealServer).RestoreTunnel(t.Context(), before, 1400))
-			if after, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || after != before {
-				t.Errorf("tunnel %+v, %v, want %+v", after, err, before)
+			if after := read(); after != before {
+				t.Errorf("tunnel %+v, want %+v", after, before)
 			}
 			// Keep an MTU of another program.
 			must(t, new(RealServer).EnsureTunnel(t.Context(), device, 1300))
 			must(t, new(RealServer).RestoreTunnel(t.Context(), before, 1400))
-			if after, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || after.MTU != 1300 {
-				t.Errorf("tunnel %+v, %v, want the MTU that another program set", after, err)
+			if after := read(); after.MTU != 1300 {
+				t.Errorf("tunnel %+v, want the MTU that another program set", after)
 			}
 		})
 	}
@@ -108,9 +118,10 @@ func TestKernelReceivesGUE(t *testing.T) {
 	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
 		t.Fatalf("loading fou: %v: %s", err, out)
 	}
-	for _, port := range []netip.AddrPort{GUEPort(6080, false), GUEPort(6080, true)} {
+	for _, port := range []netip.AddrPort{GUEPort(6080, forIPv4), GUEPort(6080, forIPv6)} {
 		must(t, new(RealServer).AddGUEPort(t.Context(), port))
-		if got, err := new(RealServer).GUEPorts(t.Context()); err != nil || !slices.Equal(got, []netip.AddrPort{port}) {
+		got, err := new(RealServer).GUEPorts(t.Context())
+		if err != nil || !slices.Equal(got, []netip.AddrPort{port}) {
 			t.Errorf("GUE is received at %v, %v, want %s", got, err, port)
 		}
 		must(t, new(RealServer).RemoveGUEPort(t.Context(), port))

@@ -1,7 +1,6 @@
 package netif
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -18,48 +17,55 @@ import (
 func TestVirtualLinksOnTheKernel(t *testing.T) {
 	testenv.Root(t)
 	newVeth(t, "va", "vb")
-	four := NewVirtualLink("va", 51, false)
-	six := NewVirtualLink("va", 51, true)
+	four := NewVirtualLink("va", 51, forIPv4)
+	six := NewVirtualLink("va", 51, forIPv6)
 	held := Address{six.Name, netip.MustParsePrefix("2001:db8::100/64")}
-	bring := func(up, muted bool) {
+	type state struct{ up, muted bool }
+	bring := func(to state) {
 		t.Helper()
 		begun := time.Now()
-		four.Up, six.Up = up, up
-		four.Muted, six.Muted = muted, muted
+		four.Up, six.Up = to.up, to.up
+		four.Muted, six.Muted = to.muted, to.muted
 		desired := []VirtualLink{four, six}
-		steps := []func() (VirtualLinkResult, error){
-			func() (VirtualLinkResult, error) { return NewDirector().PrepareLinks(t.Context(), desired) },
-			func() (VirtualLinkResult, error) { return NewDirector().RaiseLinks(t.Context(), desired) },
-		}
-		for _, step := range steps {
-			result, err := step()
-			must(t, err)
-			must(t, result.Err())
-		}
-		if up && !muted && !isLocal(held.Prefix.Addr()) && time.Since(begun) < usableTimeout {
+		prepared, err := NewDirector().PrepareLinks(t.Context(), desired)
+		must(t, err)
+		must(t, prepared.Err())
+		raised, err := NewDirector().RaiseLinks(t.Context(), desired)
+		must(t, err)
+		must(t, raised.Err())
+
+		shouldAccept := to.up && !to.muted
+		unusable := shouldAccept && !isLocal(held.Prefix.Addr())
+		if unusable && time.Since(begun) < usableTimeout {
 			t.Errorf("%s is up, and packets to %s are not for this host yet", six.Name, held.Prefix.Addr())
 		}
 		for _, want := range desired {
 			links, err := Links(t.Context())
 			must(t, err)
 			l, _ := find(links, want.Name)
-			if !l.Virtual || l.Up != up || !slices.Equal(l.MAC, want.MAC[:]) {
-				t.Errorf("%s is %+v, want it up: %v", want, l, up)
+			if !l.Virtual || l.Up != to.up || !slices.Equal(l.MAC, want.MAC[:]) {
+				t.Errorf("%s is %+v, want it up: %v", want, l, to.up)
 			}
-			if got, err := (kernelLinks{}).muted(l.Index); err != nil || got != (up && muted) {
-				t.Errorf("%s is muted: %v, %v; want %v", want.Name, got, err, up && muted)
+			wantMuted := to.up && to.muted
+			muted, err := kernelLinks{}.muted(l.Index)
+			if err != nil || muted != wantMuted {
+				t.Errorf("%s is muted: %v, %v; want %v", want.Name, muted, err, wantMuted)
 			}
 		}
 	}
-	bring(false, false)
+	bring(state{up: false})
 	addresses := NewAddresses()
 	addresses.Attributes = map[Address]Attributes{held: {NoRoute: true}}
 	result, err := addresses.Reconcile(t.Context(), []Address{held})
 	must(t, err)
 	must(t, result.Err())
-	bring(true, false)
+	bring(state{up: true})
+	unexpected := func(a PresentAddress) bool {
+		onVirtualLink := a.Interface == four.Name || a.Interface == six.Name
+		return onVirtualLink && a.Address != held
+	}
 	for _, a := range result.Present {
-		if a.Interface == four.Name || (a.Interface == six.Name && a.Address != held) {
+		if unexpected(a) {
 			t.Errorf("address %s, want only %s", a.Address, held)
 		}
 	}
@@ -67,11 +73,12 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	list, err := addresses.Read(t.Context())
 	must(t, err)
 	for _, a := range list {
-		if a.Interface == four.Name || (a.Interface == six.Name && a.Address != held) {
+		if unexpected(a) {
 			t.Errorf("up: address %s, want only %s", a.Address, held)
 		}
 	}
-	if !slices.ContainsFunc(list, func(p PresentAddress) bool { return p.Address == held }) {
+	isHeld := func(p PresentAddress) bool { return p.Address == held }
+	if !slices.ContainsFunc(list, isHeld) {
 		t.Errorf("%s is gone: %v", held, list)
 	}
 	routes := testenv.List(t, func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_V6) })
@@ -91,9 +98,9 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 			t.Errorf("%s = %q, %v; want %q", path, got, err, want)
 		}
 	}
-	bring(true, true)
-	bring(true, false)
-	bring(false, false)
+	bring(state{up: true, muted: true})
+	bring(state{up: true})
+	bring(state{up: false})
 	foreign := &netlink.Macvlan{
 		LinkAttrs: netlink.LinkAttrs{Name: "other", ParentIndex: mustLink(t, "va").Attrs().Index},
 		Mode:      netlink.MACVLAN_MODE_BRIDGE,
@@ -114,14 +121,20 @@ func TestVirtualLinkReportsARPFilter(t *testing.T) {
 	newVeth(t, "va", "vb")
 	const all = "net/ipv4/conf/all/arp_filter"
 	t.Cleanup(func() { must(t, WriteSysctl(all, "0")) })
-	for _, test := range []struct{ value, want string }{{"1", "arp_filter prevents ARP replies"}, {"0", ""}} {
-		must(t, WriteSysctl(all, test.value))
-		result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{NewVirtualLink("va", 51, false)})
+	prepareWith := func(arpFilter string) error {
+		must(t, WriteSysctl(all, arpFilter))
+		link := NewVirtualLink("va", 51, forIPv4)
+		result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{link})
 		must(t, err)
-		got := fmt.Sprint(result.Err())
-		if !strings.Contains(got, test.want) || (test.want == "") != (result.Err() == nil) {
-			t.Errorf("%s = %s: %s, want %q", all, test.value, got, test.want)
-		}
+		return result.Err()
+	}
+	const want = "arp_filter prevents ARP replies"
+	err := prepareWith("1")
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%s = 1: %v, want %q", all, err, want)
+	}
+	if err := prepareWith("0"); err != nil {
+		t.Errorf("%s = 0: %v, want no error", all, err)
 	}
 }
 
@@ -134,7 +147,7 @@ func TestVirtualLinkIsInTheVRFOfItsParent(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { _ = netlink.LinkDel(vrf) })
 	must(t, netlink.LinkSetMaster(mustLink(t, "va"), vrf))
-	link := NewVirtualLink("va", 51, false)
+	link := NewVirtualLink("va", 51, forIPv4)
 	result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{link})
 	must(t, err)
 	must(t, result.Err())

@@ -17,9 +17,9 @@ func TestVirtualLinkIsNamedAndAddressedByRFC9568(t *testing.T) {
 		six    bool
 		want   string
 	}{
-		{"eth0", 51, false, "vr4.51.eth0 (00:00:5e:00:01:33 on eth0)"},
-		{"eth0", 255, true, "vr6.255.eth0 (00:00:5e:00:02:ff on eth0)"},
-		{"bond0.1", 255, false, "vr4.255.bond0.1 (00:00:5e:00:01:ff on bond0.1)"},
+		{"eth0", 51, forIPv4, "vr4.51.eth0 (00:00:5e:00:01:33 on eth0)"},
+		{"eth0", 255, forIPv6, "vr6.255.eth0 (00:00:5e:00:02:ff on eth0)"},
+		{"bond0.1", 255, forIPv4, "vr4.255.bond0.1 (00:00:5e:00:01:ff on bond0.1)"},
 	}
 	for _, test := range tests {
 		got := NewVirtualLink(test.parent, test.vrid, test.six).String()
@@ -27,20 +27,23 @@ func TestVirtualLinkIsNamedAndAddressedByRFC9568(t *testing.T) {
 			t.Errorf("%s, %d: %s, want %s", test.parent, test.vrid, got, test.want)
 		}
 	}
-	long := NewVirtualLink("enp129s0f0np0", 255, false)
-	other := NewVirtualLink("enp129s0f1np1", 255, false)
-	if len(long.Name) != maxLinkName || long.Name == other.Name || !strings.HasPrefix(long.Name, "vr4.255.") {
-		t.Errorf("links of long names: %q and %q, want two of %d octets", long.Name, other.Name, maxLinkName)
+	long := NewVirtualLink("enp129s0f0np0", 255, forIPv4)
+	other := NewVirtualLink("enp129s0f1np1", 255, forIPv4)
+	if len(long.Name) != maxLinkName || !strings.HasPrefix(long.Name, "vr4.255.") {
+		t.Errorf("the link of a long name is %q, want %d octets that begin with vr4.255.", long.Name, maxLinkName)
+	}
+	if long.Name == other.Name {
+		t.Errorf("the links of two long names are both %q", long.Name)
 	}
 }
 
 // fakeLinks is a kernel in memory.
 type fakeLinks struct {
-	list     []Link
-	quiet    map[int]bool
-	sysctls  map[string]string
-	did      []string
-	noSilent error
+	list    []Link
+	quiet   map[int]bool
+	sysctls map[string]string
+	did     []string
+	muteErr error
 }
 
 func newFakeLinks() *fakeLinks {
@@ -58,7 +61,8 @@ func (f *fakeLinks) say(format string, args ...any) {
 	f.did = append(f.did, fmt.Sprintf(format, args...))
 }
 func (f *fakeLinks) at(index int) *Link {
-	return &f.list[slices.IndexFunc(f.list, func(l Link) bool { return l.Index == index })]
+	i := slices.IndexFunc(f.list, func(l Link) bool { return l.Index == index })
+	return &f.list[i]
 }
 func (f *fakeLinks) links(context.Context) ([]Link, error) { return slices.Clone(f.list), nil }
 func (f *fakeLinks) addDummy(name string) error {
@@ -76,9 +80,8 @@ func (f *fakeLinks) add(parent Link, l VirtualLink) error {
 		Type:    "macvlan",
 		Virtual: true,
 	})
-	for _, path := range []string{"net/ipv4/conf/" + l.Name + "/forwarding", "net/ipv6/conf/" + l.Name + "/disable_ipv6"} {
-		f.sysctls[path] = "0"
-	}
+	f.sysctls["net/ipv4/conf/"+l.Name+"/forwarding"] = "0"
+	f.sysctls["net/ipv6/conf/"+l.Name+"/disable_ipv6"] = "0"
 	return nil
 }
 func (f *fakeLinks) remove(index int) error {
@@ -98,8 +101,8 @@ func (f *fakeLinks) await(_ context.Context, raised []int) {
 }
 func (f *fakeLinks) muted(index int) (bool, error) { return f.quiet[index], nil }
 func (f *fakeLinks) mute(index int, mute bool) error {
-	if f.noSilent != nil {
-		return f.noSilent
+	if f.muteErr != nil {
+		return f.muteErr
 	}
 	f.say("%s muted: %v", f.at(index).Name, mute)
 	f.quiet[index] = mute
@@ -136,7 +139,8 @@ func (f *fakeLinks) bring(t *testing.T, desired ...VirtualLink) []string {
 
 func TestVirtualLinksFollowTheRole(t *testing.T) {
 	f := newFakeLinks()
-	link := NewVirtualLink("eth0", 51, false)
+	link := NewVirtualLink("eth0", 51, forIPv4)
+	otherVRID := NewVirtualLink("eth0", 52, forIPv4)
 	up, muted := link, link
 	up.Up = true
 	muted.Up, muted.Muted = true, true
@@ -154,7 +158,7 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 		{"master again, with a voice", []VirtualLink{up}, []string{"vr4.51.eth0 muted: false", "vr4.51.eth0 up: true"}},
 		{"muted again", []VirtualLink{muted}, []string{"vr4.51.eth0 muted: true"}},
 		{"nobody took over", []VirtualLink{up}, []string{"vr4.51.eth0 muted: false"}},
-		{"another VRID", []VirtualLink{NewVirtualLink("eth0", 52, false)}, []string{"remove vr4.51.eth0", "add vr4.52.eth0"}},
+		{"another VRID", []VirtualLink{otherVRID}, []string{"remove vr4.51.eth0", "add vr4.52.eth0"}},
 		{"none", nil, []string{"remove vr4.52.eth0"}},
 	}
 	for _, step := range steps {
@@ -163,7 +167,7 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 		}
 	}
 	f.bring(t, up)
-	f.noSilent = errors.New("no traffic control")
+	f.muteErr = errors.New("no traffic control")
 	want := []string{"vr4.51.eth0 up: false"}
 	if got := f.bring(t, muted); !slices.Equal(got, want) {
 		t.Errorf("if the kernel cannot mute a link: did %q, want %q", got, want)
@@ -175,9 +179,9 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 	f := newFakeLinks()
 	f.at(2).Carrier = true
-	one := NewVirtualLink("eth0", 51, true)
-	two := NewVirtualLink("eth0", 52, true)
-	four := NewVirtualLink("eth0", 51, false)
+	one := NewVirtualLink("eth0", 51, forIPv6)
+	two := NewVirtualLink("eth0", 52, forIPv6)
+	four := NewVirtualLink("eth0", 51, forIPv4)
 	f.bring(t, one, two, four)
 	one.Up = true
 	two.Up = true
@@ -198,15 +202,15 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 	f := newFakeLinks()
 	foreign := Link{Name: "vr4.51.eth0", Index: 9, Parent: 2, Type: "macvlan", MAC: []byte{0, 0, 0x5e, 0, 1, 51}}
 	f.list = append(f.list, foreign)
-	orphan := NewVirtualLink("eth9", 52, false)
+	orphan := NewVirtualLink("eth9", 52, forIPv4)
 	orphan.Up = true
 	tests := []struct {
 		want   VirtualLink
 		reason error
 	}{
-		{NewVirtualLink("eth0", 51, false), errNameTaken},
+		{NewVirtualLink("eth0", 51, forIPv4), errNameTaken},
 		{orphan, ErrNoInterface},
-		{NewVirtualLink("mv0", 53, false), errOnMacvlan},
+		{NewVirtualLink("mv0", 53, forIPv4), errOnMacvlan},
 	}
 	for _, test := range tests {
 		result, err := Director{virtualKernel: f}.PrepareLinks(t.Context(), []VirtualLink{test.want})
@@ -225,7 +229,7 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 
 func TestVirtualLinkParameters(t *testing.T) {
 	f := newFakeLinks()
-	f.bring(t, NewVirtualLink("eth0", 51, false))
+	f.bring(t, NewVirtualLink("eth0", 51, forIPv4))
 	tests := map[string]string{
 		"net/ipv4/conf/vr4.51.eth0/forwarding":   "1",
 		"net/ipv6/conf/vr4.51.eth0/disable_ipv6": "1",
@@ -240,7 +244,8 @@ func TestVirtualLinkParameters(t *testing.T) {
 func TestDummyIsAddedAndRemovedUnlessItIsForeign(t *testing.T) {
 	f := newFakeLinks()
 	dummy := VirtualLink{Name: "haldir0", Up: true}
-	if did := f.bring(t, dummy); !slices.Equal(did, []string{"add haldir0", "haldir0 up: true"}) {
+	wantAtStart := []string{"add haldir0", "haldir0 up: true"}
+	if did := f.bring(t, dummy); !slices.Equal(did, wantAtStart) {
 		t.Errorf("the start did %q", did)
 	}
 	if did := f.bring(t, dummy); len(did) > 0 {
@@ -250,7 +255,10 @@ func TestDummyIsAddedAndRemovedUnlessItIsForeign(t *testing.T) {
 		t.Errorf("the stop did %q", did)
 	}
 	f.list = append(f.list, Link{Name: "haldir0", Index: 20, Type: "dummy"})
-	if did := append(f.bring(t, dummy), f.bring(t)...); len(did) > 0 {
-		t.Errorf("the dummy of another program was changed: %q", did)
+	if did := f.bring(t, dummy); len(did) > 0 {
+		t.Errorf("the start changed the dummy of another program: %q", did)
+	}
+	if did := f.bring(t); len(did) > 0 {
+		t.Errorf("the stop changed the dummy of another program: %q", did)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,9 +22,11 @@ func ip(t *testing.T, args ...string) string {
 	if err != nil {
 		t.Fatalf("ip %s: %v: %s", strings.Join(args, " "), err, out)
 	}
-	return strings.Join(strings.Fields(string(out)), " ")
+	words := strings.Fields(string(out))
+	return strings.Join(words, " ")
 }
 
+// route parses a route in the syntax of the ip command.
 func route(s string) VirtualRoute {
 	r := VirtualRoute{Table: MainTable}
 	words := strings.Fields(s)
@@ -31,21 +34,30 @@ func route(s string) VirtualRoute {
 		r.Kind, words = Blackhole, words[1:]
 	}
 	r.Destination = netip.MustParsePrefix(words[0])
-	for i := 1; i < len(words); i += 2 {
-		switch words[i] {
+	for option := range slices.Chunk(words[1:], 2) {
+		name, value := option[0], option[1]
+		switch name {
 		case "via":
-			r.Gateway = netip.MustParseAddr(words[i+1])
+			r.Gateway = netip.MustParseAddr(value)
 		case "dev":
-			r.Interface = words[i+1]
+			r.Interface = value
 		case "src":
-			r.Source = netip.MustParseAddr(words[i+1])
+			r.Source = netip.MustParseAddr(value)
 		case "table":
-			r.Table = map[string]int{"100": 100}[words[i+1]]
+			r.Table = mustAtoi(value)
 		case "metric":
-			r.Metric = len(words[i+1]) // as many as there are letters
+			r.Metric = mustAtoi(value)
 		}
 	}
 	return r
+}
+
+func mustAtoi(text string) int {
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		panic(err)
+	}
+	return n
 }
 
 func routing(t *testing.T, desired Routing) RoutingResult {
@@ -66,14 +78,17 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 	}))
 	// Ignore link-local addresses that the kernel adds.
 	everything := func() string {
-		return ip(t, "route") + ip(t, "-6", "route", "show", "2001:db8::/16") + ip(t, "-6", "route", "show", "proto", "72") +
-			ip(t, "rule") + ip(t, "-6", "rule")
+		return ip(t, "route") +
+			ip(t, "-6", "route", "show", "2001:db8::/16") +
+			ip(t, "-6", "route", "show", "proto", "72") + // RouteProtocol
+			ip(t, "rule") +
+			ip(t, "-6", "rule")
 	}
 	before := everything()
 	desired := Routing{
 		Routes: []VirtualRoute{
 			route("0.0.0.0/0 via 192.0.2.254 dev vr0 src 192.0.2.1 table 100"),
-			route("203.0.113.0/24 dev vr0 metric xx"),
+			route("203.0.113.0/24 dev vr0 metric 2"),
 			route("blackhole 203.0.113.128/25"),
 			route("2001:db8:1::/48 via 2001:db8::fe"),
 			route("198.51.100.0/24 via 192.0.2.9"), // exists already, and belongs to another program
@@ -171,9 +186,13 @@ func TestUnusualRoutesOfOtherProgramsAreNotReplaced(t *testing.T) {
 	before := ip(t, "route")
 	desired := []VirtualRoute{route("203.0.113.0/24 via 192.0.2.254"), route("203.0.114.0/24 via 192.0.2.254")}
 	result := routing(t, Routing{Routes: desired})
-	if len(result.Failed) != 2 || !errors.Is(result.Failed[0], errRouteConflict) ||
-		!errors.Is(result.Failed[1], errRouteConflict) {
-		t.Errorf("failed %v, want two routes that are in the way", result.Failed)
+	if len(result.Failed) != 2 {
+		t.Errorf("failed %v, want two routes", result.Failed)
+	}
+	for _, failure := range result.Failed {
+		if !errors.Is(failure, errRouteConflict) {
+			t.Errorf("failure %v, want that a route is in the way", failure)
+		}
 	}
 	if after := ip(t, "route"); after != before {
 		t.Errorf("the routes are %s, want %s", after, before)

@@ -35,11 +35,11 @@ func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
 		return k.refuse[r.String()]
 	case k.lose:
 	case i >= 0 && replace:
-		k.routes[i] = heldRoute{r, true}
+		k.routes[i] = heldRoute{VirtualRoute: r, ours: true}
 	case i >= 0:
 		return fs.ErrExist
 	default:
-		k.routes = append(k.routes, heldRoute{r, true})
+		k.routes = append(k.routes, heldRoute{VirtualRoute: r, ours: true})
 	}
 	return nil
 }
@@ -50,7 +50,7 @@ func (k *fakeRouting) removeRoute(r VirtualRoute) error {
 }
 
 func (k *fakeRouting) addRule(r VirtualRule) error {
-	k.rules = append(k.rules, heldRule{r, true})
+	k.rules = append(k.rules, heldRule{VirtualRule: r, ours: true})
 	return nil
 }
 
@@ -61,10 +61,12 @@ func (k *fakeRouting) removeRule(r VirtualRule) error {
 
 var drawRoute = rapid.Custom(func(t *rapid.T) VirtualRoute {
 	destinations := []string{"0.0.0.0/0", "203.0.113.0/24", "198.51.100.0/24"}
+	destination := rapid.SampledFrom(destinations).Draw(t, "to")
+	gateway := rapid.SampledFrom([]string{"192.0.2.1", "192.0.2.2"}).Draw(t, "via")
 	return VirtualRoute{
 		Kind:        Unicast,
-		Destination: netip.MustParsePrefix(rapid.SampledFrom(destinations).Draw(t, "to")),
-		Gateway:     netip.MustParseAddr(rapid.SampledFrom([]string{"192.0.2.1", "192.0.2.2"}).Draw(t, "via")),
+		Destination: netip.MustParsePrefix(destination),
+		Gateway:     netip.MustParseAddr(gateway),
 		Interface:   rapid.SampledFrom([]string{"", "eth0"}).Draw(t, "dev"),
 		Table:       rapid.SampledFrom([]int{MainTable, 100}).Draw(t, "table"),
 		Metric:      rapid.IntRange(0, 1).Draw(t, "metric"),
@@ -89,12 +91,12 @@ func TestRoutingMatchesDesired(t *testing.T) {
 			r.Interface = "eth0"
 			if !taken[r.key()] {
 				taken[r.key()] = true
-				kernel.routes = append(kernel.routes, heldRoute{r, rapid.Bool().Draw(t, "ours")})
+				kernel.routes = append(kernel.routes, heldRoute{VirtualRoute: r, ours: rapid.Bool().Draw(t, "ours")})
 			}
 		}
 		for i, r := range rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules present") {
-			r.Priority += 10 * i
-			kernel.rules = append(kernel.rules, heldRule{r, rapid.Bool().Draw(t, "our rule")})
+			r.Priority += 10 * i // so that no two rules are the same
+			kernel.rules = append(kernel.rules, heldRule{VirtualRule: r, ours: rapid.Bool().Draw(t, "our rule")})
 		}
 		foreign := func() string {
 			text := ""
@@ -148,9 +150,13 @@ func TestRoutingMatchesDesired(t *testing.T) {
 func TestLostRoutingChangeIsReported(t *testing.T) {
 	kernel := &fakeRouting{lose: true}
 	d := VirtualRoute{Destination: netip.MustParsePrefix("203.0.113.0/24"), Interface: "eth0"}
-	result, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), Routing{Routes: []VirtualRoute{d}})
-	if err != nil || len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), "did not keep") {
-		t.Errorf("result %+v, %v, want the error that the route did not stay", result, err)
+	director := Director{routingKernel: kernel}
+	result, err := director.SetRouting(t.Context(), Routing{Routes: []VirtualRoute{d}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), "did not keep") {
+		t.Errorf("result %+v, want the error that the route did not stay", result)
 	}
 }
 
@@ -158,8 +164,8 @@ func TestAddRoutingOnlyAdds(t *testing.T) {
 	to := func(prefix string) VirtualRoute {
 		return VirtualRoute{Destination: netip.MustParsePrefix(prefix), Interface: "eth0"}.withDefaults()
 	}
-	old := heldRule{VirtualRule{Table: 1, Priority: 1}, true}
-	foreign := heldRule{VirtualRule{Table: 2, Priority: 2}, false}
+	old := heldRule{VirtualRule: VirtualRule{Table: 1, Priority: 1}, ours: true}
+	foreign := heldRule{VirtualRule: VirtualRule{Table: 2, Priority: 2}, ours: false}
 	kernel := &fakeRouting{rules: []heldRule{old, foreign}}
 	director := Director{routingKernel: kernel}
 	fresh := Routing{

@@ -110,7 +110,7 @@ func TestWatchReportsEndOfTentativeAddress(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	events := startWatch(t)
 	wait(t, events, "the first reading", of(Synced, ""))
-	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("2001:db8::7/64")}))
+	addForeign(t, link, "2001:db8::7/64")
 	for _, tentative := range []bool{true, false} {
 		wait(t, events, fmt.Sprintf("tentative: %v", tentative), func(e Event) bool {
 			added := e.Kind == AddressNew && e.Address.Prefix.Addr() == netip.MustParseAddr("2001:db8::7")
@@ -144,7 +144,8 @@ func TestWatchReportsAddresses(t *testing.T) {
 	if added.Address != want {
 		t.Errorf("new address %+v, want %+v", added.Address, want)
 	}
-	must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: ipNet("192.0.2.9/24")}))
+	vipAddr := &netlink.Addr{IPNet: ipNet("192.0.2.9/24")}
+	must(t, netlink.AddrDel(link, vipAddr))
 	gone := wait(t, events, "the address gone", of(AddressGone, "eth0"))
 	if gone.Address.Address != vip || !gone.Address.Ours {
 		t.Errorf("gone %+v, want %v, ours", gone.Address, vip)
@@ -194,7 +195,7 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 		must(t, netlink.AddrDel(link, flood))
 	}
 	must(t, netlink.AddrDel(link, stale))
-	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("192.0.2.3/32")}))
+	addForeign(t, link, "192.0.2.3/32")
 	close(standstill)
 	testenv.Await(t, "the state after the flood", func() bool {
 		mu.Lock()
@@ -231,9 +232,9 @@ func FuzzDecodeAddress(f *testing.F) {
 	f.Add(addressMessage(32, map[uint16][]byte{
 		unix.IFA_LOCAL:   {192, 0, 2, 1},
 		unix.IFA_ADDRESS: {192, 0, 2, 2},
-		unix.IFA_FLAGS:   {0x80, 0, 0, 0},
+		unix.IFA_FLAGS:   {unix.IFA_F_PERMANENT, 0, 0, 0},
 	}))
-	f.Add([]byte{2, 24, 0, 0, 1, 0, 0, 0, 5, 0, 11, 0, 72})
+	f.Add([]byte{2, 24, 0, 0, 1, 0, 0, 0, 5, 0, 11, 0, 72}) // only our tag, without padding
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h, ok := decodeAddress(data)
 		if !ok {
@@ -247,6 +248,7 @@ func FuzzDecodeAddress(f *testing.F) {
 }
 
 func TestDecodeAddress(t *testing.T) {
+	onlyLocal := addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}})
 	tests := []struct {
 		name string
 		data []byte
@@ -295,7 +297,7 @@ func TestDecodeAddress(t *testing.T) {
 			data: addressMessage(24, map[uint16][]byte{
 				unix.IFA_LOCAL:   {192, 0, 2, 1},
 				unix.IFA_ADDRESS: {192, 0, 2, 1},
-				unix.IFA_FLAGS:   {1, 0, 0, 0},
+				unix.IFA_FLAGS:   {unix.IFA_F_SECONDARY, 0, 0, 0},
 			}),
 			want: heldAddress{
 				PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")},
@@ -334,7 +336,7 @@ func TestDecodeAddress(t *testing.T) {
 		},
 		{
 			name: "cut",
-			data: addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}})[:14],
+			data: onlyLocal[:len(onlyLocal)-2],
 			want: heldAddress{},
 			ok:   false,
 		},

@@ -91,7 +91,8 @@ func TestWatchRoutingReportsDeletions(t *testing.T) {
 			}
 		})
 	}()
-	for limit := time.Now().Add(testenv.Patience); len(deleted) == 0 && time.Now().Before(limit); {
+	deadline := time.Now().Add(testenv.Patience)
+	for len(deleted) == 0 && time.Now().Before(deadline) {
 		setRouting(t, virtualRouting)
 		setRouting(t, Routing{})
 	}

@@ -24,8 +24,8 @@ func held(index int, prefix string, proto uint8) heldAddress {
 	}
 }
 
-// told formats events as lines.
-func told(events []Event) []string {
+// eventLines formats events as lines.
+func eventLines(events []Event) []string {
 	var lines []string
 	for _, e := range events {
 		line := string(e.Kind) + " " + e.Link.Name
@@ -103,22 +103,22 @@ func TestTrackerReportsChanges(t *testing.T) {
 		},
 		{
 			name: "address removed",
-			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/24", 0).key()) },
+			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/24", noTag).key()) },
 			want: []string{"address gone eth0 192.0.2.1/24 0x48"},
 		},
 		{
 			name: "another address removed",
-			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/32", 0).key()) },
+			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/32", noTag).key()) },
 			want: nil,
 		},
 		{
 			name: "address replaced by another program's",
-			news: func(t *tracker) []Event { return t.address(held(2, "192.0.2.1/24", 0)) },
+			news: func(t *tracker) []Event { return t.address(held(2, "192.0.2.1/24", noTag)) },
 			want: []string{"address new eth0 192.0.2.1/24 0x0"},
 		},
 		{
 			name: "address of an unknown link",
-			news: func(t *tracker) []Event { return t.address(held(9, "192.0.2.1/24", 0)) },
+			news: func(t *tracker) []Event { return t.address(held(9, "192.0.2.1/24", noTag)) },
 			want: nil,
 		},
 		{
@@ -139,7 +139,8 @@ func TestTrackerReportsChanges(t *testing.T) {
 			tr := newTracker()
 			tr.link(running("eth0", 2))
 			tr.address(held(2, "192.0.2.1/24", Protocol))
-			if diff := cmp.Diff(test.want, told(test.news(tr))); diff != "" {
+			events := test.news(tr)
+			if diff := cmp.Diff(test.want, eventLines(events)); diff != "" {
 				t.Errorf("events (-want +got):\n%s", diff)
 			}
 		})
@@ -168,7 +169,8 @@ func TestEventsMatchState(t *testing.T) {
 		addresses := map[string]uint8{}
 		follow := func(events []Event) {
 			for _, e := range events {
-				switch key := e.Link.Name + " " + e.Address.Prefix.String(); e.Kind {
+				key := e.Link.Name + " " + e.Address.Prefix.String()
+				switch e.Kind {
 				case LinkNew:
 					up[e.Link.Name] = false
 				case LinkGone:
@@ -187,20 +189,24 @@ func TestEventsMatchState(t *testing.T) {
 			case 0:
 				l := drawLink.Draw(t, "link")
 				taken := func(other Link) bool { return other.Name == l.Name && other.Index != l.Index }
-				if !slices.ContainsFunc(slices.Collect(maps.Values(tr.links)), taken) {
+				known := slices.Collect(maps.Values(tr.links))
+				if !slices.ContainsFunc(known, taken) {
 					follow(tr.link(l))
 				}
 			case 1:
-				follow(tr.linkGone(rapid.IntRange(1, 4).Draw(t, "gone")))
+				index := rapid.IntRange(1, 4).Draw(t, "gone")
+				follow(tr.linkGone(index))
 			case 2:
-				follow(tr.address(drawHeld.Draw(t, "address")))
+				added := drawHeld.Draw(t, "address")
+				follow(tr.address(added))
 			case 3:
-				follow(tr.addressGone(drawHeld.Draw(t, "address").key()))
+				removed := drawHeld.Draw(t, "address")
+				follow(tr.addressGone(removed.key()))
 			}
 		}
 		links := rapid.SliceOfNDistinct(drawLink, 0, 3, func(l Link) string { return l.Name }).Draw(t, "links")
-		links = slices.CompactFunc(slices.SortedFunc(slices.Values(links), func(a, b Link) int { return a.Index - b.Index }),
-			func(a, b Link) bool { return a.Index == b.Index })
+		slices.SortFunc(links, func(a, b Link) int { return a.Index - b.Index })
+		links = slices.CompactFunc(links, func(a, b Link) bool { return a.Index == b.Index })
 		names := map[int]string{}
 		wantUp := map[string]bool{}
 		for _, l := range links {

@@ -85,7 +85,8 @@ func TestWatchReportsEachTransaction(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	told := make(chan struct{}, 16)
 	ended := make(chan error, 1)
-	go ns.Do(t, func() { ended <- Watch(ctx, func() { told <- struct{}{} }) })
+	report := func() { told <- struct{}{} }
+	go ns.Do(t, func() { ended <- Watch(ctx, report) })
 	wait := func(what string) {
 		t.Helper()
 		select {

@@ -23,7 +23,8 @@ func TestDropRefusalsMakesClientsWait(t *testing.T) {
 		dial := func(address string, wait time.Duration, want error) {
 			t.Helper()
 			conn, err := net.DialTimeout("tcp", address, wait)
-			if !errors.Is(err, want) && !(want == os.ErrDeadlineExceeded && os.IsTimeout(err)) {
+			timedOutAsWanted := want == os.ErrDeadlineExceeded && os.IsTimeout(err)
+			if !errors.Is(err, want) && !timedOutAsWanted {
 				t.Errorf("connecting to %s: %v, want %v", address, err, want)
 			}
 			if err == nil {

@@ -80,81 +80,129 @@ table inet filter {
 // The kernel reports which rule decides on each test packet, and neither these nor replies leave the host.
 func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 	ns := host(t)
+	const passes = ""
 	tests := []struct {
 		packet Packet
-		want   string // what dropped it; empty if it passed
+		want   string // what drops it, or passes
 	}{
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP},
-			"policy of chain input"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP}, ""},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP},
-			"of chain input"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:53"), Protocol: rawip.UDP},
-			"of chain input"},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40000"),
-			Destination: at("192.0.2.2:22"),
-			Protocol:    rawip.TCP,
-			Part:        Answer,
-		}, "rule with handle"},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40000"),
-			Destination: at("192.0.2.2:22"),
-			Protocol:    rawip.TCP,
-			Part:        End,
-		}, "rule with handle"},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40000"),
-			Destination: at("192.0.2.2:22"),
-			Protocol:    rawip.TCP,
-			Part:        End,
-			Tracking:    Untracked,
-		}, ""},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40000"),
-			Destination: at("192.0.2.2:22"),
-			Protocol:    rawip.TCP,
-			Part:        Later,
-		}, ""},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40001"),
-			Destination: at("192.0.2.2:22"),
-			Protocol:    rawip.TCP,
-			Part:        Later,
-			Tracking:    HalfOpen,
-		}, "rule with handle"},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40002"),
-			Destination: at("192.0.2.2:22"),
-			Protocol:    rawip.TCP,
-			Part:        End,
-			Tracking:    Established,
-		}, ""},
-		{Packet{
-			In:          "eth0",
-			Source:      at("192.0.2.1:40002"),
-			Destination: at("192.0.2.2:23"),
-			Protocol:    rawip.TCP,
-			Part:        End,
-			Tracking:    Established,
-		}, "of chain input"},
-		{Packet{In: "eth0", Source: at("[2001:db8::1]:40000"), Destination: at("[2001:db8::2]:22"), Protocol: rawip.TCP}, ""},
-		{Packet{In: "eth0", Destination: at("192.0.2.2:0")}, ""},
-		{Packet{Out: "eth0", Source: at("192.0.2.2:40000"), Destination: at("192.0.2.1:80"), Protocol: rawip.TCP}, ""},
-		{Packet{
-			Out:         "eth0",
-			Next:        at("192.0.2.1:0").Addr(),
-			Source:      at("192.0.2.9:40000"),
-			Destination: at("192.0.2.2:80"),
-			Protocol:    rawip.TCP,
-			Tracking:    Untracked,
-		}, "of chain output"},
+		{
+			packet: Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP},
+			want:   "policy of chain input",
+		},
+		{
+			packet: Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP},
+			want:   passes,
+		},
+		{
+			packet: Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP},
+			want:   "of chain input",
+		},
+		{
+			packet: Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:53"), Protocol: rawip.UDP},
+			want:   "of chain input",
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40000"),
+				Destination: at("192.0.2.2:22"),
+				Protocol:    rawip.TCP,
+				Part:        Answer,
+			},
+			want: "rule with handle",
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40000"),
+				Destination: at("192.0.2.2:22"),
+				Protocol:    rawip.TCP,
+				Part:        End,
+			},
+			want: "rule with handle",
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40000"),
+				Destination: at("192.0.2.2:22"),
+				Protocol:    rawip.TCP,
+				Part:        End,
+				Tracking:    Untracked,
+			},
+			want: passes,
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40000"),
+				Destination: at("192.0.2.2:22"),
+				Protocol:    rawip.TCP,
+				Part:        Later,
+			},
+			want: passes,
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40001"),
+				Destination: at("192.0.2.2:22"),
+				Protocol:    rawip.TCP,
+				Part:        Later,
+				Tracking:    HalfOpen,
+			},
+			want: "rule with handle",
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40002"),
+				Destination: at("192.0.2.2:22"),
+				Protocol:    rawip.TCP,
+				Part:        End,
+				Tracking:    Established,
+			},
+			want: passes,
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("192.0.2.1:40002"),
+				Destination: at("192.0.2.2:23"),
+				Protocol:    rawip.TCP,
+				Part:        End,
+				Tracking:    Established,
+			},
+			want: "of chain input",
+		},
+		{
+			packet: Packet{
+				In:          "eth0",
+				Source:      at("[2001:db8::1]:40000"),
+				Destination: at("[2001:db8::2]:22"),
+				Protocol:    rawip.TCP,
+			},
+			want: passes,
+		},
+		{
+			packet: Packet{In: "eth0", Destination: at("192.0.2.2:0")},
+			want:   passes,
+		},
+		{
+			packet: Packet{Out: "eth0", Source: at("192.0.2.2:40000"), Destination: at("192.0.2.1:80"), Protocol: rawip.TCP},
+			want:   passes,
+		},
+		{
+			packet: Packet{
+				Out:         "eth0",
+				Next:        at("192.0.2.1:0").Addr(),
+				Source:      at("192.0.2.9:40000"),
+				Destination: at("192.0.2.2:80"),
+				Protocol:    rawip.TCP,
+				Tracking:    Untracked,
+			},
+			want: "of chain output",
+		},
 	}
 	ns.Do(t, func() {
 		nft := testenv.Program(t, "firewall", "nft")
@@ -179,7 +227,9 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		for i, trace := range traces {
 			want := tests[i].want
 			by, dropped := trace.Dropped()
-			wrongFate := dropped != (want != "") || trace.Arrived() == dropped
+			wantDropped := want != passes
+			wantArrived := !wantDropped
+			wrongFate := dropped != wantDropped || trace.Arrived() != wantArrived
 			wrongRule := dropped && !strings.Contains(by.String(), want)
 			if trace.Test != i || wrongFate || wrongRule {
 				t.Errorf("packet %d: dropped %v, arrived %v, %s; want %q", i, dropped, trace.Arrived(), by, want)
@@ -192,7 +242,8 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 			t.Errorf("mark %d by %s, want 7 by chain ssh", mark, by)
 		}
 		list := exec.Command(nft, "list", "chain", "inet", "filter", "leave")
-		if out, err := list.CombinedOutput(); err != nil || !strings.Contains(string(out), "packets 0 ") {
+		out, err = list.CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "packets 0 ") {
 			t.Errorf("%v, packets left the host: %s", err, out)
 		}
 	})
@@ -231,7 +282,8 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 		if n := leftovers(t); n != 3 {
 			t.Errorf("%d tables and interfaces during the session, want two tables and an interface", n)
 		}
-		if _, err := Start(); err == nil || !strings.Contains(err.Error(), "another haldir doctor") {
+		_, err := Start()
+		if err == nil || !strings.Contains(err.Error(), "another haldir doctor") {
 			t.Errorf("a second session: %v", err)
 		}
 		if n := leftovers(t); n != 3 {
@@ -251,8 +303,11 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 			t.Errorf("%v: %s, %v", err, out, startErr)
 			return
 		}
-		if _, err := session.Stop(); err != nil || leftovers(t) > 0 {
-			t.Errorf("%v; %d tables and interfaces are left", err, leftovers(t))
+		if _, err := session.Stop(); err != nil {
+			t.Error(err)
+		}
+		if n := leftovers(t); n > 0 {
+			t.Errorf("%d tables and interfaces are left", n)
 		}
 	})
 }

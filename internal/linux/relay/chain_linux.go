@@ -149,7 +149,8 @@ func (c relayChain) record(conn *nftables.Conn) error {
 		slices.Concat(c.isFamily(), otherAddress, accept))
 	for _, r := range c.Services {
 		if r.Protocol == tcp {
-			addRules(conn, c.chain, slices.Concat(c.isProtocol(tcp), toPorts(r), accept))
+			rule := slices.Concat(c.isProtocol(tcp), toPorts(r), accept)
+			addRules(conn, c.chain, rule)
 		}
 	}
 

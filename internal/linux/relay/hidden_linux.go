@@ -95,7 +95,8 @@ func portsToDrop(h Hidden) (Ports, error) {
 		if !a.IP.Equal(h.Address.AsSlice()) {
 			continue
 		}
-		if link, err := netlink.LinkByIndex(a.LinkIndex); err == nil && link.Attrs().Name != h.Interface {
+		link, err := netlink.LinkByIndex(a.LinkIndex)
+		if err == nil && link.Attrs().Name != h.Interface {
 			return nil, nil
 		}
 	}
@@ -114,6 +115,7 @@ func addDrops(conn *nftables.Conn, table *nftables.Table, h Hidden, ports Ports)
 	})
 	for _, r := range ports {
 		toAddress := nft.MatchIP(h.Address, ipv4.destinationAt, ipv6.destinationAt, r.Protocol)
-		addRules(conn, chain, slices.Concat(toAddress, toPorts(r), verdict(expr.VerdictDrop)))
+		rule := slices.Concat(toAddress, toPorts(r), verdict(expr.VerdictDrop))
+		addRules(conn, chain, rule)
 	}
 }

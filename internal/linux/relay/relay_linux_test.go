@@ -53,7 +53,11 @@ func newSegment(t *testing.T) *segment {
 }
 
 func echo(listener net.Listener) {
-	for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
 		go func() {
 			defer conn.Close()
 			_, _ = io.Copy(conn, conn) // the client notices an error
@@ -71,8 +75,9 @@ func (s *segment) in(n *testenv.Netns, do func() error) {
 // run passes a script to the program ip or nft, and returns its output.
 func (s *segment) run(n *testenv.Netns, program, script string) (out string) {
 	s.Helper()
-	flag := map[string]string{"ip": "-batch", "nft": "-f"}[program]
-	cmd := exec.Command(testenv.Program(s.T, "root", program), flag, "/dev/stdin")
+	scriptFlags := map[string]string{"ip": "-batch", "nft": "-f"}
+	path := testenv.Program(s.T, "root", program)
+	cmd := exec.Command(path, scriptFlags[program], "/dev/stdin")
 	cmd.Stdin = strings.NewReader(script + "\n")
 	s.in(n, func() error {
 		text, err := cmd.CombinedOutput()
@@ -93,7 +98,9 @@ func (s *segment) sendTo(server byte) {
 func (s *segment) relay(from, to byte) (changed bool) {
 	s.Helper()
 	s.in(s.servers[from], func() (err error) {
-		changed, err = Set(s.Context(), []Relay{{Address: vip, In: "eth0", Out: "eth0", To: [6]byte{2, 0, 0, 0, 0, to}}})
+		mac := [6]byte{2, 0, 0, 0, 0, to}
+		relay := Relay{Address: vip, In: "eth0", Out: "eth0", To: mac}
+		changed, err = Set(s.Context(), []Relay{relay})
 		return err
 	})
 	return changed
@@ -123,11 +130,16 @@ func TestEachServerKeepsItsOwnConnections(t *testing.T) {
 	ofOne := s.connect()
 	s.sendTo(2)
 	before := s.connect()
-	if !s.relay(2, 1) || s.relay(2, 1) {
-		t.Error("only the first call must change the rules")
+	if changed := s.relay(2, 1); !changed {
+		t.Error("the first call does not change the rules")
+	}
+	if changed := s.relay(2, 1); changed {
+		t.Error("the second call changes the rules")
 	}
 	after := s.connect()
-	testenv.Must(t, errors.Join(use(ofOne), use(before), use(after)))
+	testenv.Must(t, use(ofOne))
+	testenv.Must(t, use(before))
+	testenv.Must(t, use(after))
 	s.in(s.servers[2], func() error {
 		open, err := tcpconn.List([]netip.Addr{vip})
 		if len(open) != 2 {
@@ -167,8 +179,12 @@ func TestNewConnectionsWorkWhenTheRecordIsFull(t *testing.T) {
 	s.relay(2, 1)
 	rules := s.run(s.servers[2], "nft", "list ruleset")
 	// A size of one stands in for a million connections.
-	s.run(s.servers[2], "nft", "flush ruleset\n"+strings.ReplaceAll(rules, fmt.Sprint("size ", maxRecorded), "size 1"))
-	testenv.Must(t, errors.Join(use(s.connect()), use(s.connect()), use(s.connect())))
+	rules = strings.ReplaceAll(rules, fmt.Sprint("size ", maxRecorded), "size 1")
+	s.run(s.servers[2], "nft", "flush ruleset\n"+rules)
+	for range 3 {
+		conn := s.connect()
+		testenv.Must(t, use(conn))
+	}
 	full := s.run(s.servers[2], "nft", "list set netdev "+RelayTable+" full")
 	if !strings.Contains(full, "elements") {
 		t.Errorf("the record is not full:\n%s", full)

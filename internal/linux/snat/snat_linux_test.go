@@ -51,7 +51,9 @@ func TestOnlyTCPHasRulesAgainstStrays(t *testing.T) {
 	for protocol, want := range map[uint8]int{unix.IPPROTO_TCP: 1, unix.IPPROTO_UDP: 0} {
 		rule := both[0]
 		rule.Protocol = protocol
-		strays := families[0].chains([]Rule{rule})[1]
+		ipv4 := families[0]
+		chains := ipv4.chains([]Rule{rule})
+		strays := chains[1]
 		if len(strays.rules) != want {
 			t.Errorf("protocol %d: chain %s has %d rules, want %d", protocol, strays.Name, len(strays.rules), want)
 		}
@@ -70,6 +72,7 @@ func TestRulesAreKeptAndRemoved(t *testing.T) {
 		}
 		return string(out)
 	}
+	const wantChange, wantNoChange = true, false
 	set := func(when string, want bool, rules ...Rule) {
 		t.Helper()
 		if changed, err := Set(t.Context(), rules); changed != want || err != nil {
@@ -84,12 +87,13 @@ func TestRulesAreKeptAndRemoved(t *testing.T) {
 	if strings.Contains(before, "haldir") {
 		t.Errorf("Try has left rules:\n%s", before)
 	}
-	set("without rules", false)
-	set("at first", true, both...)
+	set("without rules", wantNoChange)
+	set("at first", wantChange, both...)
 	listed := nft("list ruleset")
 	wanted := []string{
 		"192.0.2.100 ct original proto-dst 80 ip daddr != 192.0.2.100 counter snat to 10.1.0.1",
-		"2001:db8::100-2001:db8::10f ct original proto-dst 53-59 ip6 daddr != 2001:db8::100-2001:db8::10f counter snat to 2001:db8::100",
+		"2001:db8::100-2001:db8::10f ct original proto-dst 53-59 " +
+			"ip6 daddr != 2001:db8::100-2001:db8::10f counter snat to 2001:db8::100",
 		"ip daddr 10.1.0.1 tcp sport 8080 tcp flags ack ct state invalid,new counter drop",
 	}
 	for _, want := range wanted {
@@ -97,17 +101,18 @@ func TestRulesAreKeptAndRemoved(t *testing.T) {
 			t.Errorf("no rule has %q:\n%s", want, listed)
 		}
 	}
-	set("again", false, both...)
-	for _, damage := range []string{
+	set("again", wantNoChange, both...)
+	damages := []string{
 		"delete table ip6 haldir-snat",
 		"flush chain ip haldir-snat strays",
 		"insert rule ip haldir-snat sources limit rate 1/second accept",
-	} {
-		nft(damage)
-		set("after "+damage, true, both...)
-		set("after the repair", false, both...)
 	}
-	set("at the end", true)
+	for _, damage := range damages {
+		nft(damage)
+		set("after "+damage, wantChange, both...)
+		set("after the repair", wantNoChange, both...)
+	}
+	set("at the end", wantChange)
 	if after := nft("list ruleset"); after != before {
 		t.Errorf("the rules at the end:\n%s", after)
 	}

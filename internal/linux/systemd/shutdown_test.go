@@ -14,12 +14,12 @@ func TestOrderShutdownChangesOnlyWhatDiffers(t *testing.T) {
 		units   []string
 		changed bool
 	}{
-		{nil, false},
-		{[]string{"wg-quick@wg0.service", "dhcpd.service"}, true},
-		{[]string{"wg-quick@wg0.service", "dhcpd.service"}, false},
-		{[]string{"dhcpd.service"}, true},
-		{nil, true},
-		{nil, false},
+		{units: nil, changed: false},
+		{units: []string{"wg-quick@wg0.service", "dhcpd.service"}, changed: true},
+		{units: []string{"wg-quick@wg0.service", "dhcpd.service"}, changed: false},
+		{units: []string{"dhcpd.service"}, changed: true},
+		{units: nil, changed: true},
+		{units: nil, changed: false},
 	}
 	for i, step := range steps {
 		changed, err := OrderShutdown(dir, step.units)

@@ -56,7 +56,8 @@ func TestSystemd(t *testing.T) {
 		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
 			"bash", "-c", manager, os.Args[0], "^TestSystemd$")
 		cmd.Env = append(os.Environ(), inside+"=1")
-		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: TestSystemd") {
+		out, err := cmd.CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "--- PASS: TestSystemd") {
 			t.Errorf("%v\n%s", err, out)
 		}
 		return
@@ -67,7 +68,7 @@ func TestSystemd(t *testing.T) {
 		env:     []string{"XDG_RUNTIME_DIR=" + os.Getenv("XDG_RUNTIME_DIR")},
 	}
 	ctx := t.Context()
-	is := func(unit, want string) {
+	expectState := func(unit, want string) {
 		t.Helper()
 		got, err := s.States(ctx, []string{"boot.service", unit})
 		if err != nil || !slices.Equal(got, []string{"inactive", want}) {
@@ -78,26 +79,26 @@ func TestSystemd(t *testing.T) {
 		if err := s.Start(ctx, []string{"good.service"}); err != nil {
 			t.Error(err)
 		}
-		is("good.service", "active")
+		expectState("good.service", "active")
 	}
 	for range 2 {
 		if err := s.Stop(ctx, []string{"good.service"}); err != nil {
 			t.Error(err)
 		}
-		is("good.service", "inactive")
+		expectState("good.service", "inactive")
 	}
 	if err := s.Stop(ctx, []string{"none.service"}); err != nil {
 		t.Errorf("stopping a unit that does not exist: %v", err)
 	}
-	is("bad.service", "inactive")
+	expectState("bad.service", "inactive")
 	const badJob = "bad.service did not start: Job for bad.service failed"
 	withBad := []string{"bad.service", "good.service"}
 	err := s.Start(ctx, withBad)
 	if err == nil || !strings.HasPrefix(err.Error(), badJob) {
 		t.Errorf("starting a unit that fails: %v", err)
 	}
-	is("bad.service", "failed")
-	is("good.service", "inactive")
+	expectState("bad.service", "failed")
+	expectState("good.service", "inactive")
 	tests := map[string]string{
 		"good.service": "",
 		"none.service": "does not have this unit",
@@ -105,15 +106,18 @@ func TestSystemd(t *testing.T) {
 	}
 	for unit, want := range tests {
 		got := s.Problem(ctx, unit)
-		if !strings.Contains(got, want) || (want == "" && got != "") {
+		unexpected := want == "" && got != ""
+		if unexpected || !strings.Contains(got, want) {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
 		}
 	}
-	for unit, want := range map[string]string{"all.target": "good.service, part.service", "good.timer": "good.service"} {
-		if got := s.Survivors(ctx, unit, nil); !strings.Contains(got, "the end of "+want+", which") {
+	survivors := map[string]string{"all.target": "good.service, part.service", "good.timer": "good.service"}
+	for unit, want := range survivors {
+		got := s.Survivors(ctx, unit, nil)
+		if !strings.Contains(got, "the end of "+want+", which") {
 			t.Errorf("survivors of %s: %q", unit, got)
 		}
-		got := s.Survivors(ctx, unit, []string{"good.service", "part.service"})
+		got = s.Survivors(ctx, unit, []string{"good.service", "part.service"})
 		if got != "" {
 			t.Errorf("survivors of %s with its service: %q", unit, got)
 		}
@@ -125,6 +129,12 @@ func TestSystemd(t *testing.T) {
 		t.Errorf("without a service manager: %q, want an error", states)
 	}
 }
+
+// The values for the last parameter of Watch.Check.
+const (
+	justStarted    = true
+	startedEarlier = false
+)
 
 // watchUnits starts units whose start succeeds, although most of them do not keep running.
 func watchUnits(t *testing.T, w *Watch) {
@@ -140,19 +150,20 @@ func watchUnits(t *testing.T, w *Watch) {
 		testenv.Must(t, w.Start(ctx, units))
 		var err error
 		for err == nil { // the outer test limits the time
-			err = w.Check(ctx, units, true)
+			err = w.Check(ctx, units, justStarted)
 		}
-		if failure, _ := errors.AsType[UnitError](err); failure.Stopped || !strings.HasPrefix(failure.Error(), want) {
+		failure, _ := errors.AsType[UnitError](err)
+		if failure.Stopped || !strings.HasPrefix(failure.Error(), want) {
 			t.Errorf("%s: %v, want the failure %q", unit, err, want)
 		}
 		testenv.Must(t, w.Stop(ctx, units))
 	}
 	well := []string{"good.service", "once.service", "remains.service", "good.timer", "all.target"}
-	if err := errors.Join(w.Start(ctx, well), w.Check(ctx, well, true), w.Check(ctx, well, false)); err != nil {
-		t.Errorf("units that are well: %v", err)
-	}
+	testenv.Must(t, w.Start(ctx, well))
+	testenv.Must(t, w.Check(ctx, well, justStarted))
+	testenv.Must(t, w.Check(ctx, well, startedEarlier))
 	testenv.Must(t, w.Stop(ctx, well))
-	err := w.Check(ctx, well, false)
+	err := w.Check(ctx, well, startedEarlier)
 	if err != (UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}) {
 		t.Errorf("a unit that an operator has stopped: %v, want an error that is no failure", err)
 	}
@@ -162,19 +173,21 @@ func watchUnits(t *testing.T, w *Watch) {
 func watchInitScript(t *testing.T, w *Watch) {
 	ctx := t.Context()
 	units := []string{"init.service"}
-	testenv.Must(t, errors.Join(w.Start(ctx, units), w.Check(ctx, units, true)))
+	testenv.Must(t, w.Start(ctx, units))
+	testenv.Must(t, w.Check(ctx, units, justStarted))
 	testenv.Must(t, exec.Command("sh", "-c", "kill $(cat /run/init.pid)").Run())
 	var err error
 	for err == nil { // the outer test limits the time
-		err = w.Check(ctx, units, false)
+		err = w.Check(ctx, units, startedEarlier)
 	}
 	failure, _ := errors.AsType[UnitError](err)
 	if failure.Stopped || !strings.HasPrefix(failure.What, "ended, although") {
 		t.Errorf("a unit without a process: %v", err)
 	}
-	if err := errors.Join(w.Start(ctx, units), w.Check(ctx, units, true), w.Stop(ctx, units)); err != nil {
-		t.Errorf("after the next start: %v", err)
-	}
+	// The next start brings the daemon back.
+	testenv.Must(t, w.Start(ctx, units))
+	testenv.Must(t, w.Check(ctx, units, justStarted))
+	testenv.Must(t, w.Stop(ctx, units))
 }
 
 func TestComplaintIsTheFirstErrorOfTheLastLines(t *testing.T) {
@@ -208,7 +221,9 @@ func TestStopDuringAShutdownWaitsForNoOtherUnit(t *testing.T) {
 	if err := s.Stop(t.Context(), []string{"a.service", "b.service"}); err != nil {
 		t.Error(err)
 	}
-	want := "is-system-running; stop --job-mode=ignore-dependencies b.service; stop --job-mode=ignore-dependencies a.service"
+	want := "is-system-running; " +
+		"stop --job-mode=ignore-dependencies b.service; " +
+		"stop --job-mode=ignore-dependencies a.service"
 	if got := strings.Join(ran, "; "); got != want {
 		t.Errorf("ran %q, want %q", got, want)
 	}

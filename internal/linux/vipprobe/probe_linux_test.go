@@ -41,13 +41,13 @@ func server(t testing.TB) *testenv.Netns {
 	return ns
 }
 
-func give(t testing.TB, link, text string) {
+func addAddress(t testing.TB, link, text string) {
 	t.Helper()
 	to, err := netlink.LinkByName(link)
 	must(t, err)
 	address, err := netlink.ParseAddr(text)
 	must(t, err)
-	address.Flags = 2 // IFA_F_NODAD
+	address.Flags = unix.IFA_F_NODAD
 	address.ValidLft = math.MaxInt32
 	address.PreferedLft = 0 // deprecated, so this host does not use it as a source
 	must(t, netlink.AddrAdd(to, address))
@@ -66,12 +66,13 @@ func checkBy(t *testing.T, way Way, virtual, real string, want healthcheck.Outco
 		Real:    netip.MustParseAddrPort(real),
 		Timeout: 5 * time.Second,
 	}
-	made, err := checker(way.Options())
+	runCheck, err := checker(way.Options())
 	must(t, err)
 	var got healthcheck.Result
-	for until := time.Now().Add(testenv.Patience); time.Now().Before(until); {
+	deadline := time.Now().Add(testenv.Patience)
+	for time.Now().Before(deadline) {
 		ctx, cancel := context.WithTimeout(t.Context(), target.Timeout)
-		got = made(ctx, time.Now(), target)
+		got = runCheck(ctx, time.Now(), target)
 		cancel()
 		if got.Outcome == want {
 			return got
@@ -92,10 +93,10 @@ func TestServerWithoutVirtualAddressFails(t *testing.T) {
 		if got.Reason != healthcheck.ReasonVIP {
 			t.Errorf("%s: %+v", c.virtual, got)
 		}
-		ns.Do(t, func() { give(t, "lo", c.address) })
+		ns.Do(t, func() { addAddress(t, "lo", c.address) })
 		check(t, c.virtual, c.real, healthcheck.Pass)
 		// The master has the address itself.
-		give(t, "eth0", c.address)
+		addAddress(t, "eth0", c.address)
 		check(t, c.virtual, c.real, healthcheck.Pass)
 	}
 	// A server that is down is no evidence of a missing address.
@@ -104,7 +105,7 @@ func TestServerWithoutVirtualAddressFails(t *testing.T) {
 
 func TestCheckWithoutRawSocketsIsInconclusive(t *testing.T) {
 	server(t)
-	made, err := checker(Way{}.Options())
+	runCheck, err := checker(Way{}.Options())
 	must(t, err)
 	target := healthcheck.Target{
 		Address: netip.MustParseAddrPort("192.0.2.100:80"),
@@ -114,7 +115,7 @@ func TestCheckWithoutRawSocketsIsInconclusive(t *testing.T) {
 	osthread.Do(func() {
 		var none [2]unix.CapUserData
 		err = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
-		got = made(t.Context(), time.Now(), target)
+		got = runCheck(t.Context(), time.Now(), target)
 	})
 	must(t, err)
 	if got.Outcome != healthcheck.Inconclusive || !strings.Contains(got.Detail, "listening on eth0") {
@@ -127,10 +128,11 @@ var must = testenv.Must
 func TestCheckUsesTunnelOfServer(t *testing.T) {
 	testenv.IPVS(t) // whose kernel has tunnels
 	ns := server(t)
-	for kind, c := range map[string]struct{ device, virtual, real, address string }{
+	tunnels := map[string]struct{ device, virtual, real, address string }{
 		"ipip": {netif.DeviceIPIP, "192.0.2.101:80", "192.0.2.11:80", "192.0.2.101/32"},
 		"gre":  {netif.DeviceGRE, "192.0.2.102:80", "192.0.2.11:80", "192.0.2.102/32"},
-	} {
+	}
+	for kind, c := range tunnels {
 		ask := func(want healthcheck.Outcome) {
 			t.Helper()
 			checkBy(t, Way{Tunnel: kind}, c.virtual, c.real, want)
@@ -142,14 +144,14 @@ func TestCheckUsesTunnelOfServer(t *testing.T) {
 			must(t, netif.WriteSysctl("net/ipv4/conf/"+c.device+"/rp_filter", "0"))
 		})
 		ask(healthcheck.Fail)
-		ns.Do(t, func() { give(t, c.device, c.address) })
+		ns.Do(t, func() { addAddress(t, c.device, c.address) })
 		ask(healthcheck.Pass)
 	}
 }
 
 // BenchmarkProbe measures one check of a real server.
 func BenchmarkProbe(b *testing.B) {
-	server(b).Do(b, func() { give(b, "lo", "192.0.2.100/32") })
+	server(b).Do(b, func() { addAddress(b, "lo", "192.0.2.100/32") })
 	virtual := netip.MustParseAddrPort("192.0.2.100:80")
 	real := netip.MustParseAddrPort("192.0.2.11:80")
 	var before, after unix.Rusage

@@ -39,19 +39,19 @@ func TestOnlyMissingVirtualAddressFails(t *testing.T) {
 }
 
 func TestSegmentRoundTrip(t *testing.T) {
-	for _, at := range []string{"192.0.2.1:61000 192.0.2.100:80", "[2001:db8::1]:61000 [2001:db8::100]:80"} {
-		var from, to string
-		if _, err := fmt.Sscan(at, &from, &to); err != nil {
-			t.Fatal(err)
-		}
-		sent := segment{from: netip.MustParseAddrPort(from), to: netip.MustParseAddrPort(to), seq: 7, ack: 8, flags: flagSYN}
+	at := netip.MustParseAddrPort
+	segments := []segment{
+		{from: at("192.0.2.1:61000"), to: at("192.0.2.100:80"), seq: 7, ack: 8, flags: flagSYN},
+		{from: at("[2001:db8::1]:61000"), to: at("[2001:db8::100]:80"), seq: 7, ack: 8, flags: flagSYN},
+	}
+	for _, sent := range segments {
 		b := sent.packet().Encode()
 		if got, ok := parse(b); !ok || got != sent {
-			t.Errorf("%s: read %+v, %v", at, got, ok)
+			t.Errorf("%s: read %+v, %v", sent.to, got, ok)
 		}
 		for n := range b {
 			if _, ok := parse(b[:n]); ok {
-				t.Errorf("%s: %d octets of %d are taken for a segment", at, n, len(b))
+				t.Errorf("%s: %d octets of %d are taken for a segment", sent.to, n, len(b))
 			}
 		}
 	}
