@@ -162,8 +162,10 @@ func (a *Applier) recordSyncs(daemons []ipvsctl.SyncDaemon) error {
 	if slices.Equal(daemons, a.syncs) {
 		return nil
 	}
-	err := statefile.Remove(syncsPath(a.runDir))
-	if len(daemons) > 0 {
+	var err error
+	if len(daemons) == 0 {
+		err = statefile.Remove(syncsPath(a.runDir))
+	} else {
 		err = statefile.Save(syncsPath(a.runDir), daemons)
 	}
 	if err == nil {

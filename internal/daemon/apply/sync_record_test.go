@@ -1,0 +1,28 @@
+package apply
+
+import (
+	"os"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// After a crash without the record, the next director would take our daemons for those of another program.
+func TestRecordOfSyncDaemonsExistsWhileItIsReplaced(t *testing.T) {
+	a := &Applier{runDir: t.TempDir()}
+	record := func(id uint8) error {
+		daemon := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth0", ID: id}
+		return a.recordSyncs([]ipvsctl.SyncDaemon{daemon})
+	}
+	testenv.Must(t, record(1))
+
+	replaced := make(chan error, 1)
+	go func() { replaced <- record(2) }()
+	var missing error
+	for len(replaced) == 0 && missing == nil {
+		_, missing = os.Stat(syncsPath(a.runDir))
+	}
+	testenv.Must(t, <-replaced)
+	testenv.Must(t, missing)
+}
