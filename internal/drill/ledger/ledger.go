@@ -69,7 +69,8 @@ func (l *Ledger) Sent(at, late time.Duration, skipped uint64) uint64 {
 	defer l.mu.Unlock()
 	seq := l.next()
 	l.open = append(l.open, record{sent: at, late: late})
-	l.current().Skipped += skipped
+	newest := l.phases[len(l.phases)-1]
+	newest.Skipped += skipped
 	t := l.tick(at)
 	t.Sent++
 	t.Late = max(t.Late, late)

@@ -130,6 +130,20 @@ func TestAnEpisodeLastsUntilCalm(t *testing.T) {
 	}
 }
 
+func TestSkippedRequestsCountInThePhaseOfTheNextRequest(t *testing.T) {
+	l := New("udp", begin, time.Second)
+	l.Sent(0, onTime, noneSkipped)
+	l.Mark("fault")
+	const skipped = 2000
+	l.Sent(2*time.Second, 2*time.Second, skipped)
+
+	reports := l.Reports()
+	if reports[0].Skipped != 0 || reports[1].Skipped != skipped {
+		t.Errorf("%d skipped before the fault and %d during it, want 0 and %d",
+			reports[0].Skipped, reports[1].Skipped, skipped)
+	}
+}
+
 func TestPhasesDivideTheRequests(t *testing.T) {
 	l := New("udp", begin, time.Second)
 	for i := range 30 {
