@@ -71,7 +71,8 @@ func completeArgument(cmd *cobra.Command, args []string, typed string) ([]string
 	return completions(cmd, list, args, typed)
 }
 
-// completions returns the names that begin with what was typed. There are none if the daemon does not answer.
+// completions returns the names that begin with what was typed, and are not yet among the arguments. There are none if
+// the daemon does not answer.
 func completions(cmd *cobra.Command, list lister, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	daemon := daemonFlags{
 		runDir: cmd.Flag("run-dir").Value.String(),
@@ -84,7 +85,9 @@ func completions(cmd *cobra.Command, list lister, args []string, typed string) (
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	names := list(status, args)
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, typed) })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, typed) || slices.Contains(args, name)
+	})
 	slices.Sort(names)
 	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
 }

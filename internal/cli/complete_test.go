@@ -48,6 +48,7 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 		"status DIR web e":             "edge",
 		"status DIR --real ":           "192.0.2.11 192.0.2.12 192.0.2.53",
 		"failover DIR ":                "edge inner",
+		"failover DIR edge ":           "inner",
 		"maintenance on DIR ":          "lvs1 lvs2",
 		"maintenance on DIR lvs1 ":     "",
 		"drain DIR ":                   "dns web",
