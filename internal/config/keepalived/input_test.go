@@ -449,8 +449,7 @@ virtual_server_group G {
 	f.Fuzz(func(t *testing.T, text string) {
 		files := fstest.MapFS{"a": {Data: []byte(text)}}
 		result, err := Import(files, []Source{{Path: "/a", Name: "a"}})
-		failed := err != nil && !errors.Is(err, ErrNothing)
-		if failed && strings.Contains(err.Error(), "not legal") {
+		if errors.Is(err, errBug) {
 			t.Errorf("%v\n%s", err, result.Text)
 		}
 		_, _ = ImportIPVS("a", strings.NewReader(text))

@@ -47,11 +47,14 @@ func renderValid(head string, blocks []*block, ns *notes) (string, error) {
 			}
 		}
 		if !changed {
-			return "", fmt.Errorf("the result is invalid, which is a bug in haldir: %w", err)
+			return "", fmt.Errorf("the result is invalid, which is %w: %w", errBug, err)
 		}
 	}
-	return "", errors.New("the result is still invalid after 20 corrections, which is a bug in haldir")
+	return "", fmt.Errorf("the result is still invalid after 20 corrections, which is %w", errBug)
 }
+
+// errBug marks the errors that no input should cause.
+var errBug = errors.New("a bug in haldir")
 
 // resultLine matches a line number of the result, which the user cannot see yet.
 var resultLine = lazyregexp.New(`\bline [0-9]+\b`)

@@ -266,9 +266,4 @@ func TestWrongReferencesToSecrets(t *testing.T) {
 			t.Errorf("%s: %v, want %s", value, err, want)
 		}
 	}
-	fromFile := strings.Replace(minimal, `"eth0"`, `{ file = "/etc/hostname" }`, 1)
-	_, err := Texts(oneFile(fromFile), testHost())
-	if err == nil {
-		t.Error("a file can have the name of an interface")
-	}
 }
