@@ -383,7 +383,6 @@ func TestRemoveKeepsTunnelUsedByAnotherProgram(t *testing.T) {
 	if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
 	}
-	before := slices.Clone(b.addresses)
 	theirs := present("tunl0", "10.9.0.1/24", untagged)
 	b.addresses = append(b.addresses, theirs)
 	err := b.Remove(t.Context())
@@ -395,8 +394,10 @@ func TestRemoveKeepsTunnelUsedByAnotherProgram(t *testing.T) {
 	if !b.links["tunl0"].Up {
 		t.Error("tunl0 is down")
 	}
-	if len(before) == len(b.addresses) {
-		t.Error("the VIPs are still there")
+	for _, a := range b.addresses {
+		if a.Ours {
+			t.Errorf("the VIP %s is still there", a.Prefix)
+		}
 	}
 }
 

@@ -181,6 +181,7 @@ func TestMasterStaysAgainstLesserMasterItDidNotDisplace(t *testing.T) {
 		cfg  RouterConfig
 		from netip.Addr
 	}{
+		"the owner":       {owner, alpha},
 		"another one":     {keep, gamma},
 		"with preemption": {config(100), alpha},
 	}

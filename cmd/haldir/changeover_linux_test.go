@@ -440,8 +440,8 @@ func changeOver(t *testing.T, what string, do func(), to map[*network]string) {
 func (s *network) settled(node, other string) {
 	s.Helper()
 	for begun := time.Now(); time.Since(begun) < 4*time.Second; {
-		s.await(node, other)
 		if !s.holds(node) || s.holds(other) {
+			s.await(node, other)
 			begun = time.Now()
 		}
 		<-time.After(20 * time.Millisecond)

@@ -36,6 +36,15 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 	}
 }
 
+func TestCheckDirectorWarnsOfAMissingKey(t *testing.T) {
+	path := write(t, router+"hmac = \"enforce\"\n")
+	status, out, errs := haldir("check", "-c", path, "--node", "lvs1", "--director")
+	const want = "hmac needs the key of the pair"
+	if status != exitDone || !strings.Contains(out+errs, want) {
+		t.Errorf("exit status %d, %q, %q; want %d and %q", status, out, errs, exitDone, want)
+	}
+}
+
 // The kernel decides on test packets as on those of the other director.
 func TestCheckNamesTheClosedFirewall(t *testing.T) {
 	testenv.Root(t)

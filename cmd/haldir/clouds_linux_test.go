@@ -27,7 +27,6 @@ import (
 
 // cloud imitates the API of a cloud, as its reference describes it. The address 192.0.2.100 belongs to a server.
 type cloud struct {
-	sync.Mutex
 	mu     sync.Mutex // held during each request
 	owner  string
 	next   string // the owner after a running reassignment
@@ -66,8 +65,8 @@ const (
 
 // aws answers like the EC2 API (docs.aws.amazon.com/AWSEC2/latest/APIReference).
 func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
-	c.Lock()
-	defer c.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if path, found := strings.CutPrefix(r.URL.Path, "/latest/"); found {
 		c.metadata(w, r, path)
 		return
@@ -184,8 +183,8 @@ func checkAWSSignature(r *http.Request, body []byte) error {
 
 // hetzner answers like the Hetzner Cloud API (docs.hetzner.cloud). The floating IP has the ID 4711.
 func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
-	c.Lock()
-	defer c.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.calls = append(c.calls, r.Method+" "+r.URL.String())
 	w.Header().Set("Content-Type", "application/json")
 	refuse := func(status int, code, message string) {
@@ -308,8 +307,6 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			t.Parallel()
 			c := &cloud{owner: test.first}
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				c.mu.Lock()
-				defer c.mu.Unlock()
 				test.answer(c, w, r)
 			}))
 			defer server.Close()

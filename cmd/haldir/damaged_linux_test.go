@@ -162,7 +162,7 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 	tests := []struct {
 		name          string
 		before, after func(t *testing.T, run string)
-		problem       string
+		problem       string // empty if the node only has to keep serving
 	}{
 		{
 			name: "full at the start",

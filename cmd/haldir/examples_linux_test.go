@@ -216,8 +216,8 @@ func TestExampleOfACloud(t *testing.T) {
 	belongs := func(server string) {
 		t.Helper()
 		testenv.Await(t, "the floating IP to belong to "+server, func() bool {
-			c.Lock()
-			defer c.Unlock()
+			c.mu.Lock()
+			defer c.mu.Unlock()
 			return c.owner == server
 		})
 	}

@@ -167,7 +167,7 @@ func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 		"director after a reload": func(h *host) {
 			h.write("haldir.toml", otherBlock)
 			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 10s more")
-			h.crash(supervisor.Director)
+			h.kill(supervisor.Director)
 		},
 	}
 	for name, crash := range tests {
@@ -183,22 +183,11 @@ func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 	}
 }
 
-// crash kills a process, and waits for its replacement.
-func (h *host) crash(role supervisor.Role) {
-	h.Helper()
-	pid := h.status().Process(role).PID
-	testenv.Must(h.T, syscall.Kill(pid, syscall.SIGKILL))
-	h.await("a new "+string(role), func() (string, bool) {
-		now := h.status().Process(role)
-		return fmt.Sprint(now), now.PID != 0 && now.PID != pid
-	})
-}
-
 func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 	h := loneNode(t, "1m", "")
 	changes := h.watchAddresses()
 	for _, role := range []supervisor.Role{supervisor.Director, supervisor.Speaker, supervisor.Checker} {
-		h.crash(role)
+		h.kill(role)
 		h.awaitVerdict("OK: lvs1 offers")
 	}
 	original := fmt.Sprintf(loneConfig, "1m", h.dir)

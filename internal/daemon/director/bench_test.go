@@ -113,7 +113,7 @@ func BenchmarkReload(b *testing.B) {
 				ops := n.host.FakeTable.Log()
 				reads := n.host.FakeTable.Reads()
 				if len(ops) != 1 {
-					b.Fatalf("%d operations, want 1, the first %v", len(ops), ops[0])
+					b.Fatalf("%d operations, want 1", len(ops))
 				}
 				b.ReportMetric(float64(reads), "services-read")
 				took = append(took, touched.Sub(began))

@@ -389,9 +389,11 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 			if took := time.Since(begun); took != want {
 				t.Errorf("with a program of %v Close took %v, want %v", takes, took, want)
 			}
+			synctest.Wait()
+			before := len(r.did)
 			r.tell("edge", Master)
 			synctest.Wait()
-			if len(r.did) > 2 { // "/stop", and perhaps "killed"
+			if len(r.did) > before {
 				t.Errorf("after Close: %q", r.did)
 			}
 		}

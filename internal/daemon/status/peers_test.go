@@ -67,6 +67,18 @@ func TestAPeerThatAgreesIsShownAndNoProblem(t *testing.T) {
 	}
 }
 
+// Such a router counts its time from the year 1.
+func TestRouterOfAPeerThatNeverStartedHasNoAge(t *testing.T) {
+	v := healthy()
+	p := theBackup(v)
+	p.Routers[0].For = noon.Sub(time.Time{}).Milliseconds()
+	v.Peers = []peer.Peer{p}
+
+	if age := v.Status().Directors[0].Routers[0].For; age != 0 {
+		t.Errorf("the router has had its state for %v ms, want no age", age)
+	}
+}
+
 // A director that has just started cannot answer for a moment.
 func TestNewDirectorMayShareOrdersLater(t *testing.T) {
 	for age, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {

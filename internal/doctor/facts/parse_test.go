@@ -74,12 +74,12 @@ func TestParseSockets(t *testing.T) {
 }
 
 func TestParseSocketsRefusesWhatIsNoAddress(t *testing.T) {
-	malformed := []string{"", "0050", "00000000", "0000:0050", "0000000g:0050", "00000000:10000", "000000000000:0050"}
+	malformed := []string{"0050", "00000000", "0000:0050", "0000000g:0050", "00000000:10000", "000000000000:0050"}
 	for _, at := range malformed {
 		table := "headings\n 0: " + at + " 00000000:0000 0A\n"
 		got, err := parseSockets("tcp", table)
 		refused := err != nil && strings.Contains(err.Error(), "is not a socket address")
-		if at != "" && !refused {
+		if !refused {
 			t.Errorf("%q: %v, %v, want an error about the address", at, got, err)
 		}
 	}

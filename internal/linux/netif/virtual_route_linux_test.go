@@ -109,7 +109,6 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 		"-6 route show proto 72":    "2001:db8:1::/48 via 2001:db8::fe dev vr0 metric 1024 pref medium",
 		"rule show pref 1000":       "1000: from 192.0.2.100 lookup 100 proto 72",
 		"-6 rule show pref 1001":    "1001: from all to 2001:db8:2::/48 fwmark 0x7 lookup 100 proto 72",
-		"route show 198.51.100.0":   "",
 	}
 	for args, want := range tests {
 		if got := ip(t, strings.Fields(args)...); !strings.Contains(got, want) {

@@ -54,7 +54,7 @@ func TestSafe(t *testing.T) {
 	const root, other = 0, 1 // as a user or as a group
 	must(os.Chown(at("group"), root, other))
 	must(os.Chown(at("owned"), other, root))
-	must(os.Chmod(at("open"), 0o1777))
+	must(os.Chmod(at("open"), os.ModeSticky|0o777))
 	must(os.Chown(at("strange"), other, root))
 	must(os.Symlink(at("good"), at("link")))
 	must(os.Symlink("open/good", at("link-open")))

@@ -1,5 +1,4 @@
-// Package story has a test that fails the first time, one that always does, and one that
-// ends the process.
+// Package story has a test that fails the first time, one that always does, and one that passes.
 package story
 
 import (
