@@ -362,6 +362,8 @@ func (a *Announcer) report() []TargetStatus {
 		}
 		list = append(list, s)
 	}
-	slices.SortFunc(list, func(x, y TargetStatus) int { return compareTargets(x.Target, y.Target) })
+	slices.SortFunc(list, func(x, y TargetStatus) int {
+		return compareTargets(x.Target, y.Target)
+	})
 	return list
 }

@@ -150,7 +150,9 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 			return len(all) > 0 && bytes.Equal(all[0], want)
 		})
 		must(t, netlink.LinkDel(pair))
-		testenv.Await(t, "the problem of a vanished interface", func() bool { return state()[lost].Problem != "" })
+		testenv.Await(t, "the problem of a vanished interface", func() bool {
+			return state()[lost].Problem != ""
+		})
 	}
 	before := state()[other]
 	testenv.Await(t, "announcements on the other interface", func() bool {

@@ -31,7 +31,11 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 				eth0, err := netlink.LinkByName("eth0")
 				must(t, err)
 				must(t, os.WriteFile("/proc/sys/net/ipv4/conf/eth0/arp_ignore", []byte("1"), 0))
-				attributes := netlink.LinkAttrs{Name: "virtual", ParentIndex: eth0.Attrs().Index, HardwareAddr: virtual}
+				attributes := netlink.LinkAttrs{
+					Name:         "virtual",
+					ParentIndex:  eth0.Attrs().Index,
+					HardwareAddr: virtual,
+				}
 				must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attributes, Mode: netlink.MACVLAN_MODE_PRIVATE}))
 				must(t, testenv.SetUp("virtual", test.vip))
 			}

@@ -105,7 +105,11 @@ func parsePacket(data []byte) (Claim, bool) {
 	}
 
 	gratuitous := p.TargetIP == p.SenderIP
-	claim := Claim{Address: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr), Announced: gratuitous}
+	claim := Claim{
+		Address:   p.SenderIP,
+		MAC:       slices.Clone(p.SenderHardwareAddr),
+		Announced: gratuitous,
+	}
 	if p.Operation == arp.OperationRequest && !claim.Announced {
 		claim.Asked = p.TargetIP
 	}

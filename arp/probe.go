@@ -42,7 +42,9 @@ const (
 
 // collect appends a station unless it is among the answers already.
 func collect(answers []Answer, mac net.HardwareAddr, after time.Duration) []Answer {
-	known := slices.ContainsFunc(answers, func(a Answer) bool { return bytes.Equal(a.MAC, mac) })
+	known := slices.ContainsFunc(answers, func(a Answer) bool {
+		return bytes.Equal(a.MAC, mac)
+	})
 	if known || len(answers) == maxAnswers {
 		return answers
 	}

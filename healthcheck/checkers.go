@@ -41,7 +41,9 @@ func SourcedTypes() []string { return append(MarkedTypes(), "agent", "ping") }
 
 // ResettingTypes returns the types for which Target.Reset has an effect.
 func ResettingTypes() []string {
-	return slices.DeleteFunc(SourcedTypes(), func(kind string) bool { return kind == "ping" || kind == "udp" })
+	return slices.DeleteFunc(SourcedTypes(), func(kind string) bool {
+		return kind == "ping" || kind == "udp"
+	})
 }
 
 // checkerFor makes a checker from the options of a type whose Spec is S.

@@ -59,7 +59,9 @@ func (s DNS) checker() (Checker, error) {
 		if s.TCP {
 			return s.queryTCP(ctx, t, id, question, packed)
 		}
-		receive := func(conn net.Conn) Result { return s.receiveUDP(ctx, conn, t, id, question, packed) }
+		receive := func(conn net.Conn) Result {
+			return s.receiveUDP(ctx, conn, t, id, question, packed)
+		}
 		return overUDP(ctx, t, packed, receive)
 	}, nil
 }

@@ -126,7 +126,9 @@ func (e HTTPExpect) needsBody() bool { return e.Body != "" || e.BodyRegexp != ""
 // judge compares the response with the conditions. It reads the body only if there are conditions for it.
 func (m *httpMatcher) judge(response *http.Response) Result {
 	status := "status " + strconv.Itoa(response.StatusCode)
-	accepts := func(r StatusRange) bool { return r.Low <= response.StatusCode && response.StatusCode <= r.High }
+	accepts := func(r StatusRange) bool {
+		return r.Low <= response.StatusCode && response.StatusCode <= r.High
+	}
 	if !slices.ContainsFunc(m.Status, accepts) {
 		detail := status
 		if location := response.Header.Get("Location"); location != "" {

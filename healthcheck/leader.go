@@ -19,7 +19,9 @@ func (t Target) deniesLeadership(r Result) bool {
 		// A status 4xx means that the server has not understood the request. The other three mean that the server has
 		// failed, or that a proxy has not reached it.
 		unclear := []string{"status 4", "status 500", "status 502", "status 504"}
-		return !slices.ContainsFunc(unclear, func(s string) bool { return strings.HasPrefix(r.Detail, s) })
+		return !slices.ContainsFunc(unclear, func(s string) bool {
+			return strings.HasPrefix(r.Detail, s)
+		})
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
 		return false

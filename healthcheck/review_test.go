@@ -15,7 +15,11 @@ func TestReviewedFailureChangesNoStatus(t *testing.T) {
 	build := func(Options) (Checker, error) { return fails, nil }
 	r.Extend(map[string]func(Options) (Checker, error){"fails": build})
 	r.Review(func(_ time.Time, t Target, failure Result) Result {
-		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: t.ID + " " + string(failure.Reason)}
+		return Result{
+			Outcome: Inconclusive,
+			Reason:  ReasonResources,
+			Detail:  t.ID + " " + string(failure.Reason),
+		}
 	})
 	target := Target{
 		ID:      "a",

@@ -256,7 +256,9 @@ func (r *Runner) applySet(sched *scheduler) {
 
 	verdicts := sched.set(time.Now(), next.targets, next.known)
 	r.checkers.removeUnused(next.targets)
-	maps.DeleteFunc(r.warned, func(id string, _ Reason) bool { return sched.entries[id] == nil })
+	maps.DeleteFunc(r.warned, func(id string, _ Reason) bool {
+		return sched.entries[id] == nil
+	})
 	r.publish(verdicts)
 }
 

@@ -100,7 +100,9 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 
 	if s.Certificate != "" {
 		own := ownCertificate(s.Certificate, cmp.Or(s.Key, s.Certificate))
-		c.config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own.get() }
+		c.config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return own.get()
+		}
 	}
 	return c, nil
 }
@@ -119,7 +121,9 @@ func (c *tlsClient) handshake(ctx context.Context, conn *session, t Target) erro
 	}
 	config.ServerName = names[0]
 	if !c.SkipVerify {
-		config.VerifyConnection = func(state tls.ConnectionState) error { return c.verify(state, names) }
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			return c.verify(state, names)
+		}
 	}
 	secure := tls.Client(conn, config)
 	if err := secure.HandshakeContext(ctx); err != nil {

@@ -73,7 +73,9 @@ func TestPacketsOfACheckThroughAPathAreMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	mark := 0
-	readMark := func(s uintptr) { mark, err = unix.GetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_MARK) }
+	readMark := func(s uintptr) {
+		mark, err = unix.GetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_MARK)
+	}
 	if err := raw.Control(readMark); err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,9 @@ func (t Table) Of(keys []ServiceKey) Table {
 
 // search returns the index of the first service with a key, or where to insert it.
 func (t Table) search(key ServiceKey) int {
-	i, _ := slices.BinarySearchFunc(t, key, func(s Service, key ServiceKey) int { return s.Key.Compare(key) })
+	i, _ := slices.BinarySearchFunc(t, key, func(s Service, key ServiceKey) int {
+		return s.Key.Compare(key)
+	})
 	return i
 }
 

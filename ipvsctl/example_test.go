@@ -12,7 +12,11 @@ import (
 // Reconcile brings the IPVS table to its desired state. This example uses a table in memory. Replace
 // ipvstest.NewFake by ipvsnl.Open to change the one of the kernel.
 func ExampleReconciler_Reconcile() {
-	web := ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.100"), Port: 80}
+	web := ipvsctl.ServiceKey{
+		Protocol: ipvsctl.TCP,
+		Address:  netip.MustParseAddr("192.0.2.100"),
+		Port:     80,
+	}
 	server := func(address string, weight uint32) ipvsctl.Dest {
 		key := ipvsctl.DestKey{Address: netip.MustParseAddr(address), Port: 80}
 		return ipvsctl.Dest{Key: key, Forward: ipvsctl.DR, Weight: weight}

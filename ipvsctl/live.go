@@ -91,7 +91,9 @@ func (t LiveTable) Sort() {
 
 // sorted returns t if it is sorted, else a sorted copy.
 func sorted(t LiveTable) LiveTable {
-	hasUnsortedDests := func(s LiveService) bool { return !slices.IsSortedFunc(s.Dests, compareLiveDests) }
+	hasUnsortedDests := func(s LiveService) bool {
+		return !slices.IsSortedFunc(s.Dests, compareLiveDests)
+	}
 	if slices.IsSortedFunc(t, compareLiveServices) && !slices.ContainsFunc(t, hasUnsortedDests) {
 		return t
 	}

@@ -210,7 +210,9 @@ func failures(ops []Op, errs []error, remaining []Op, live LiveTable) []OpError 
 // notTakenError returns the error of an operation that the kernel has not executed, although it reported success.
 func notTakenError(op Op, live LiveTable) error {
 	service, _ := live.Find(op.Service.Key)
-	otherTunnel := func(d LiveDest) bool { return d.Key == op.Dest.Key && d.Tunnel != op.Dest.Tunnel }
+	otherTunnel := func(d LiveDest) bool {
+		return d.Key == op.Dest.Key && d.Tunnel != op.Dest.Tunnel
+	}
 	if slices.ContainsFunc(service.Dests, otherTunnel) {
 		return fmt.Errorf("%w: %v (remedy: ipip without a checksum, or Linux 5.3 or newer)", ErrNoTunnel, op.Dest.Tunnel.Type)
 	}

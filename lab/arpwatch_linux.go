@@ -158,7 +158,9 @@ func (w *ARPWatch) collect(address netip.Addr, deadline time.Time) ([]net.Hardwa
 // recordClaim counts an answer or an announcement of a station.
 func (w *ARPWatch) recordClaim(mac net.HardwareAddr, isAnswer bool) {
 	now := time.Now()
-	i := slices.IndexFunc(w.report.Owners, func(o ARPOwner) bool { return bytes.Equal(o.MAC, mac) })
+	i := slices.IndexFunc(w.report.Owners, func(o ARPOwner) bool {
+		return bytes.Equal(o.MAC, mac)
+	})
 	if i < 0 {
 		i = len(w.report.Owners)
 		w.report.Owners = append(w.report.Owners, ARPOwner{MAC: slices.Clone(mac), First: now})

@@ -23,5 +23,7 @@ func (c *Cluster) StartClient(_ context.Context, watch func(traffic.Tick)) (*Cli
 
 // Find returns the report of a stream and phase.
 func Find(reports []traffic.Report, stream, phase string) (traffic.Report, bool) {
-	return slicesx.Find(reports, func(r traffic.Report) bool { return r.Stream == stream && r.Phase == phase })
+	return slicesx.Find(reports, func(r traffic.Report) bool {
+		return r.Stream == stream && r.Phase == phase
+	})
 }

@@ -62,7 +62,12 @@ func New(spec Spec, options Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{Spec: spec, options: options, lease: lease, ConfigPath: filepath.Join(lease.dir, "haldir.toml")}
+	c := &Cluster{
+		Spec:       spec,
+		options:    options,
+		lease:      lease,
+		ConfigPath: filepath.Join(lease.dir, "haldir.toml"),
+	}
 	if err := c.build(); err != nil {
 		return nil, errors.Join(fmt.Errorf("building the lab: %w", err), c.Close())
 	}

@@ -23,7 +23,13 @@ func continuous(forward, service, top string) Spec {
 	spec.Lab.Extra = top
 	spec.Client.UDP = 30
 	spec.Client.TCP = 1
-	stream := Service{Name: "download", Protocol: "tcp", Port: servicePort + 1, Stream: true, Extra: service}
+	stream := Service{
+		Name:     "download",
+		Protocol: "tcp",
+		Port:     servicePort + 1,
+		Stream:   true,
+		Extra:    service,
+	}
 	if forward == ForwardNAT {
 		stream.RealPort = mappedPort + 1
 	}

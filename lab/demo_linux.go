@@ -432,7 +432,9 @@ func (p *calmPeriod) add(t traffic.Tick) bool {
 		p.missing = slices.Clone(p.servers)
 	}
 	p.ticks++
-	p.missing = slices.DeleteFunc(p.missing, func(name string) bool { return t.Answered[name] > 0 })
+	p.missing = slices.DeleteFunc(p.missing, func(name string) bool {
+		return t.Answered[name] > 0
+	})
 	const enoughTicks = 20 // two seconds
 	return p.ticks >= enoughTicks && len(p.missing) == 0
 }

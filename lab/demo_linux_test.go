@@ -122,7 +122,12 @@ func TestADemonstrationNeedsAPairAndRealServers(t *testing.T) {
 
 func TestDemoReportsUnexpectedLosses(t *testing.T) {
 	good := traffic.Report{Stream: "udp", Sent: 100, Answered: 100}
-	lossy := traffic.Report{Stream: "udp", Sent: 100, Answered: 90, Failures: ledger.Failures{Lost: 10}}
+	lossy := traffic.Report{
+		Stream:   "udp",
+		Sent:     100,
+		Answered: 90,
+		Failures: ledger.Failures{Lost: 10},
+	}
 	long := lossy
 	long.Gap.Duration = 5 * time.Second
 	busy := lossy

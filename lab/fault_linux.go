@@ -166,7 +166,9 @@ func (c *Cluster) Heal() error { return c.isolateDirectors(false) }
 
 func (c *Cluster) isolateDirectors(on bool) error {
 	// The switch does not forward between isolated ports.
-	change := func(links *netlink.Handle, link netlink.Link) error { return setIsolated(links, link, on) }
+	change := func(links *netlink.Handle, link netlink.Link) error {
+		return setIsolated(links, link, on)
+	}
 	var errs []error
 	for _, n := range c.Nodes(KindDirector) {
 		errs = append(errs, n.changeSwitchPort(change))

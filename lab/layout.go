@@ -115,7 +115,9 @@ func (s Spec) VIP() netip.Addr { return host(ipv4.segment, hostVIP) }
 
 // VIPs returns the virtual addresses of all families, IPv4 first.
 func (s Spec) VIPs() []netip.Addr {
-	return slicesx.Map(s.families(), func(f networks) netip.Addr { return host(f.segment, hostVIP) })
+	return slicesx.Map(s.families(), func(f networks) netip.Addr {
+		return host(f.segment, hostVIP)
+	})
 }
 
 // place is the position of a node in the networks.

@@ -25,7 +25,12 @@ type namespace struct {
 
 // newNamespace creates a named namespace with lo up.
 func newNamespace(name string) (*namespace, error) {
-	n := &namespace{name: name, fd: netns.None(), calls: make(chan func()), ended: make(chan struct{})}
+	n := &namespace{
+		name:  name,
+		fd:    netns.None(),
+		calls: make(chan func()),
+		ended: make(chan struct{}),
+	}
 	go osthread.Do(func() {
 		defer close(n.ended)
 		for call := range n.calls {
@@ -45,7 +50,9 @@ func mountNetnsRoot() error {
 	if err := os.MkdirAll(netnsRoot, 0o755); err != nil {
 		return err
 	}
-	share := func() error { return unix.Mount("", netnsRoot, "none", unix.MS_SHARED|unix.MS_REC, "") }
+	share := func() error {
+		return unix.Mount("", netnsRoot, "none", unix.MS_SHARED|unix.MS_REC, "")
+	}
 	if err := share(); !errors.Is(err, unix.EINVAL) {
 		return err
 	}

@@ -141,7 +141,9 @@ func (p *pair) awaitSteady() {
 
 // udpStreams returns the UDP streams of the client, one for each IP family.
 func (p *pair) udpStreams() []string {
-	return slicesx.Filter(p.Spec.streams(), func(name string) bool { return strings.HasPrefix(name, "udp") })
+	return slicesx.Filter(p.Spec.streams(), func(name string) bool {
+		return strings.HasPrefix(name, "udp")
+	})
 }
 
 // served waits until all requests of a tick are answered, by exactly these nodes.

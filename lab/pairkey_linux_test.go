@@ -69,7 +69,9 @@ func TestOneKeyForThePair(t *testing.T) {
 	newPriority := fmt.Sprint("d2 = ", priority(1)-1)
 	first := strings.Replace(k.read(d1), oldPriority, newPriority, 1)
 	k.write(d1, first)
-	k.undisturbed(func() { k.haldir(d1, "unless you run haldir confirm", "reload", "--pair", "--confirm", "1h") })
+	k.undisturbed(func() {
+		k.haldir(d1, "unless you run haldir confirm", "reload", "--pair", "--confirm", "1h")
+	})
 	killed := len(k.phases)
 	k.phase("the master is killed before the change is confirmed")
 	k.must(d2.Crash())

@@ -79,7 +79,13 @@ func (s *stranger) record() {
 // send sends a packet to the directors that seems to come from another address.
 func (s *stranger) send(from netip.Addr, protocol uint8, payload []byte) {
 	s.t.Helper()
-	p := rawip.Packet{Source: from, Destination: vrrp.Group, Protocol: protocol, TTL: 255, Payload: payload}
+	p := rawip.Packet{
+		Source:      from,
+		Destination: vrrp.Group,
+		Protocol:    protocol,
+		TTL:         255,
+		Payload:     payload,
+	}
 	groupMAC := net.HardwareAddr{1, 0, 0x5e, 0, 0, 0x12}
 	_, err := s.conn.WriteTo(p.Encode(), &packet.Addr{HardwareAddr: groupMAC})
 	s.must(err)
@@ -114,7 +120,12 @@ func (s *stranger) disturb() {
 		}
 		for _, from := range senders {
 			for _, priority := range []uint8{0, 254} {
-				advert := vrrp.Packet{VRID: routerID, Priority: priority, Interval: s.Spec.Lab.Interval, Addresses: s.Spec.VIPs()}
+				advert := vrrp.Packet{
+					VRID:      routerID,
+					Priority:  priority,
+					Interval:  s.Spec.Lab.Interval,
+					Addresses: s.Spec.VIPs(),
+				}
 				payload, err := advert.Append(nil, from, vrrp.Group)
 				s.must(err)
 				s.send(from, vrrp.Protocol, payload)

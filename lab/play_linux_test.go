@@ -35,7 +35,12 @@ for = "3s"
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	options := PlayOptions{Options: Options{Haldir: haldirBinary(t)}, Spec: spec, Out: &out, JSON: true}
+	options := PlayOptions{
+		Options: Options{Haldir: haldirBinary(t)},
+		Spec:    spec,
+		Out:     &out,
+		JSON:    true,
+	}
 	if err := Play(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +80,12 @@ node = "d1"
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	options := PlayOptions{Options: Options{Haldir: haldirBinary(t)}, Spec: spec, Out: &out, HTML: true}
+	options := PlayOptions{
+		Options: Options{Haldir: haldirBinary(t)},
+		Spec:    spec,
+		Out:     &out,
+		HTML:    true,
+	}
 	if err := Play(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}

@@ -78,7 +78,11 @@ func (c *Cluster) WatchReplies(source netip.Addr) (*ReplyWatch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("assembling a filter: %w", err)
 	}
-	w := &ReplyWatch{stop: make(chan struct{}), ended: make(chan struct{}), counts: make(map[Origin]int)}
+	w := &ReplyWatch{
+		stop:   make(chan struct{}),
+		ended:  make(chan struct{}),
+		counts: make(map[Origin]int),
+	}
 	err = c.Node(Router).Do(func() error {
 		ifi, err := net.InterfaceByName(Interface)
 		if err != nil {

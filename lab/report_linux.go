@@ -174,7 +174,9 @@ func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report
 	}
 
 	r.report.Timeline = slices.Concat(r.report.Timeline, r.directorEvents(ctx), captured, r.report.Clients.Moments())
-	slices.SortStableFunc(r.report.Timeline, func(a, b report.Moment) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(r.report.Timeline, func(a, b report.Moment) int {
+		return a.At.Compare(b.At)
+	})
 
 	r.report.Result, r.report.Reason = r.report.Judge()
 	if r.report.Result == report.Failed && busy != "" {

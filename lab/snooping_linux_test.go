@@ -114,7 +114,11 @@ func (p *pair) forget() {
 	link, err := links.LinkByName(Interface)
 	p.must(err)
 	for _, vip := range p.Spec.VIPs() {
-		unresolved := &netlink.Neigh{LinkIndex: link.Attrs().Index, IP: vip.AsSlice(), State: netlink.NUD_NONE}
+		unresolved := &netlink.Neigh{
+			LinkIndex: link.Attrs().Index,
+			IP:        vip.AsSlice(),
+			State:     netlink.NUD_NONE,
+		}
 		p.must(links.NeighSet(unresolved))
 	}
 }

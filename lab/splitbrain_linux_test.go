@@ -66,7 +66,9 @@ func deafDrill(t *testing.T, spec Spec) {
 	p.must(p.Deafen())
 	both := p.state(p.d2, "master").Since
 	for _, n := range []*Node{p.d1, p.d2} {
-		r := p.router(n, "to notice a second master", func(r api.RouterStatus) bool { return r.SplitBrain != nil })
+		r := p.router(n, "to notice a second master", func(r api.RouterStatus) bool {
+			return r.SplitBrain != nil
+		})
 		other := p.d1
 		if n == p.d1 {
 			other = p.d2
@@ -119,7 +121,9 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 		_, err := p.d1.Resume(role)
 		p.must(err)
 	}
-	r := p.router(p.d1, "to be backup", func(r api.RouterStatus) bool { return r.State == "backup" })
+	r := p.router(p.d1, "to be backup", func(r api.RouterStatus) bool {
+		return r.State == "backup"
+	})
 	late := r.MaxLate.Duration()
 	if least := p.Spec.Lab.Interval; late < least {
 		t.Errorf("its reported maximum delay is %v, want %v at least", late, least)
@@ -141,7 +145,9 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 	if l := status.Lateness; l == nil || l.Count == 0 {
 		t.Errorf("lateness %+v, want a histogram", l)
 	}
-	speaker := slices.IndexFunc(status.Processes, func(s api.ProcessStatus) bool { return s.Role == "speaker" })
+	speaker := slices.IndexFunc(status.Processes, func(s api.ProcessStatus) bool {
+		return s.Role == "speaker"
+	})
 	if speaker < 0 || status.Processes[speaker].Scheduling == "" {
 		t.Error("the status lacks the scheduling of the speaker")
 	}

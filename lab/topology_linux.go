@@ -43,7 +43,14 @@ func (c *Cluster) build() error {
 		if err != nil {
 			return err
 		}
-		node := &Node{Name: p.name, Kind: p.kind, Address: p.address(ipv4).Addr(), MAC: p.mac, cluster: c, ns: ns}
+		node := &Node{
+			Name:    p.name,
+			Kind:    p.kind,
+			Address: p.address(ipv4).Addr(),
+			MAC:     p.mac,
+			cluster: c,
+			ns:      ns,
+		}
 		c.order = append(c.order, node)
 		renameErr := node.Rename(p.name)
 		dirErr := os.MkdirAll(node.RunDir(), 0o755)

@@ -247,7 +247,9 @@ func (y *yard) watch(d time.Duration) {
 	}
 	y.expect("the traffic of all clients", func(status api.Status) error {
 		for _, s := range status.Services {
-			i := slices.IndexFunc(habits, func(h habit) bool { return strings.HasSuffix(s.Name, "-"+h.name) })
+			i := slices.IndexFunc(habits, func(h habit) bool {
+				return strings.HasSuffix(s.Name, "-"+h.name)
+			})
 			if i < 0 {
 				continue
 			}
@@ -382,7 +384,12 @@ func (y *yard) scan(ctx context.Context, to netip.AddrPort) error {
 		binary.BigEndian.PutUint16(segment, uint16(20000+sent)) // source port
 		binary.BigEndian.PutUint16(segment[2:], to.Port())      // destination port
 		binary.BigEndian.PutUint16(segment[12:], words<<12|syn) // header length and flags
-		packet := rawip.Packet{Source: from, Destination: to.Addr(), Protocol: rawip.TCP, Payload: segment}
+		packet := rawip.Packet{
+			Source:      from,
+			Destination: to.Addr(),
+			Protocol:    rawip.TCP,
+			Payload:     segment,
+		}
 		binary.BigEndian.PutUint16(segment[16:], packet.Checksum())
 		return y.Node(Client).Do(func() error {
 			source := &net.IPAddr{IP: from.AsSlice()}

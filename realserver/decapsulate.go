@@ -58,7 +58,11 @@ func (n needs) limitSize(service Service, device string, mtu int) {
 	}
 	mss := min(mtu-header-tcpHeader, math.MaxUint16)
 	if service.Protocol == "tcp" && mss >= minMSS {
-		clamp := netif.Clamp{Address: service.Listen.Addr(), Port: service.Listen.Port(), MSS: uint16(mss)}
+		clamp := netif.Clamp{
+			Address: service.Listen.Addr(),
+			Port:    service.Listen.Port(),
+			MSS:     uint16(mss),
+		}
 		addNeed(n.clamps, clamp, service.Name)
 	}
 }

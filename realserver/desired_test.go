@@ -60,7 +60,12 @@ func TestDesired(t *testing.T) {
 		return Address{netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(vip)}, services}
 	}
 	redirect := func(port, to uint16, services ...string) Redirect {
-		rule := netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: port, To: to}
+		rule := netif.Redirect{
+			Protocol: "tcp",
+			Address:  netip.MustParseAddr("192.0.2.100"),
+			Port:     port,
+			To:       to,
+		}
 		return Redirect{Redirect: rule, Services: services}
 	}
 	tunnel := func(name string, services ...string) TunnelState {

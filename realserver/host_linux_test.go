@@ -325,7 +325,11 @@ func expectPolicyRoutingCounts(t *testing.T, reply func() Finding) {
 	rule := netlink.NewRule()
 	rule.Src = &net.IPNet{IP: serverAddr.AsSlice(), Mask: net.CIDRMask(32, 32)}
 	rule.Table = 100
-	past := &netlink.Route{LinkIndex: link.Attrs().Index, Gw: netip.MustParseAddr("192.0.2.1").AsSlice(), Table: 100}
+	past := &netlink.Route{
+		LinkIndex: link.Attrs().Index,
+		Gw:        netip.MustParseAddr("192.0.2.1").AsSlice(),
+		Table:     100,
+	}
 	testenv.Must(t, netlink.RouteAdd(past))
 	testenv.Must(t, netlink.RuleAdd(rule))
 	if got := reply(); got.OK || got.Got != "via 192.0.2.1 on eth0" {

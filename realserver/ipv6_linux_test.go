@@ -76,7 +76,9 @@ func TestKernelDROverIPv6HidesVIPAndServes(t *testing.T) {
 			t.Fatal(err)
 		}
 		expectAllOK(t, r, state)
-		testenv.Await(t, "an answer for the host's own address", func() bool { return answers(t, far, server6) == 1 })
+		testenv.Await(t, "an answer for the host's own address", func() bool {
+			return answers(t, far, server6) == 1
+		})
 		if n := answers(t, far, vip6); n != 0 {
 			t.Errorf("%d answers for the VIP, want none", n)
 		}

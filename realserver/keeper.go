@@ -127,7 +127,9 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	onChange := func() { syncx.Wake(changed) }
 	watch := func(ctx context.Context) error { return run.Watch(ctx, onChange) }
 	var watcher sync.WaitGroup
-	watcher.Go(func() { retry.Forever(watching, run.log, "watching links and addresses", watch) })
+	watcher.Go(func() {
+		retry.Forever(watching, run.log, "watching links and addresses", watch)
+	})
 	defer watcher.Wait()
 	defer stopWatching()
 

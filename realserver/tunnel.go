@@ -114,7 +114,9 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 
 	kept := tunnelUndo{Version: undo.Version, Boot: undo.Boot}
 	for _, before := range slices.Backward(undo.Before) {
-		needed := slices.ContainsFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == before.Name })
+		needed := slices.ContainsFunc(state.Tunnels, func(t TunnelState) bool {
+			return t.Name == before.Name
+		})
 		if needed {
 			kept.Before = append(kept.Before, before)
 		} else if err := r.restoreTunnel(ctx, before, present); err != nil {

@@ -120,7 +120,9 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 			Remedy:   reapply,
 			Services: want.Services,
 		}
-		i := slices.IndexFunc(present, func(p netif.PresentAddress) bool { return p.Address == want.Address })
+		i := slices.IndexFunc(present, func(p netif.PresentAddress) bool {
+			return p.Address == want.Address
+		})
 		switch {
 		case i >= 0 && present[i].Ours:
 			f.Got = byUs
@@ -134,7 +136,9 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 	}
 
 	for _, p := range present {
-		isWanted := slices.ContainsFunc(state.Addresses, func(a Address) bool { return a.Address == p.Address })
+		isWanted := slices.ContainsFunc(state.Addresses, func(a Address) bool {
+			return a.Address == p.Address
+		})
 		unrelated := !p.Ours && !vips[p.Prefix.Addr()]
 		if isWanted || unrelated {
 			continue

@@ -197,7 +197,12 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		{
 			name: "a redirect that is not wanted",
 			spoil: func(b bench) {
-				unwanted := netif.Redirect{Protocol: "udp", Address: netip.MustParseAddr("192.0.2.102"), Port: 1, To: 2}
+				unwanted := netif.Redirect{
+					Protocol: "udp",
+					Address:  netip.MustParseAddr("192.0.2.102"),
+					Port:     1,
+					To:       2,
+				}
 				b.redirects = append(b.redirects, unwanted)
 			},
 			want: Finding{Item: "redirect udp 192.0.2.102:1 to port 2", Want: "absent", Got: "in force", Remedy: repair},
@@ -305,7 +310,12 @@ func TestVerifyAcceptsInterfaceWithoutARP(t *testing.T) {
 	b, state := applied(t)
 	b.claimError = errors.New("no ARP here")
 	findings, err := b.Verify(t.Context(), state)
-	want := Finding{Item: "holders of 192.0.2.11 on eth0", Want: "this host alone", Got: "unknown: no ARP here", OK: true}
+	want := Finding{
+		Item: "holders of 192.0.2.11 on eth0",
+		Want: "this host alone",
+		Got:  "unknown: no ARP here",
+		OK:   true,
+	}
 	if err != nil || !hasFinding(findings, want) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
 	}

@@ -15,7 +15,9 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 	if l.stopping {
 		return
 	}
-	slices.SortStableFunc(routers, func(a, b RouterConfig) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(routers, func(a, b RouterConfig) int {
+		return cmp.Compare(a.Name, b.Name)
+	})
 	l.desired = routers
 	l.resume = resume
 	if !l.configured {
@@ -335,7 +337,12 @@ func (l *loop) updateWanted() {
 	owned := l.ownedAddresses()
 	lists := l.peerLists()
 	for key, lnk := range l.links {
-		want := &wanted{virtual: virtual, owned: owned, peers: lists[key], interval: lnk.shortestInterval()}
+		want := &wanted{
+			virtual:  virtual,
+			owned:    owned,
+			peers:    lists[key],
+			interval: lnk.shortestInterval(),
+		}
 		old := lnk.keeper.wanted.Swap(want)
 		sameLocal := slices.Equal(old.virtual, want.virtual) && slices.Equal(old.owned, want.owned)
 		samePeers := slices.EqualFunc(old.peers, want.peers, slices.Equal[[]netip.Addr])

@@ -105,7 +105,12 @@ func TestProblemsAreCleared(t *testing.T) {
 	}
 
 	r.sendProblem = "operation not permitted"
-	problems := map[State]string{Master: r.sendProblem, Leaving: r.sendProblem, Backup: "", Init: ""}
+	problems := map[State]string{
+		Master:  r.sendProblem,
+		Leaving: r.sendProblem,
+		Backup:  "",
+		Init:    "",
+	}
 	for state, want := range problems {
 		r.machine.state = state
 		if got := r.problem(time.Time{}); got != want {

@@ -30,7 +30,9 @@ func (w *world) groupNode(name string, addresses ...netip.Addr) *node {
 
 // transitions returns the transitions since the last call, without the adverts.
 func (w *world) transitions() []string {
-	return slices.DeleteFunc(w.took(), func(line string) bool { return !strings.Contains(line, ": ") })
+	return slices.DeleteFunc(w.took(), func(line string) bool {
+		return !strings.Contains(line, ": ")
+	})
 }
 
 func (w *world) wantTransitions(want ...string) {
@@ -105,7 +107,9 @@ func TestGroupFollowsTheMasterThatAnyMemberHears(t *testing.T) {
 		t.Run(family.String(), func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				a, b := w.twins(dual(200, 200), dual(100, 100))
-				w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool { return to == "b" && f == family })
+				w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool {
+					return to == "b" && f == family
+				})
 				time.Sleep(20 * time.Second)
 				w.wantTransitions()
 				w.wantRoles(vrrp.Master, a)
@@ -312,7 +316,9 @@ func TestMembershipChangeKeepsRole(t *testing.T) {
 func TestLeavingMemberReleasesTheGroup(t *testing.T) {
 	inBubble(t, func(w *world) {
 		_, b := w.twins(dual(200, 200), dual(100, 100))
-		w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool { return to == "b" && f == vrrp.IPv6 })
+		w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool {
+			return to == "b" && f == vrrp.IPv6
+		})
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
 		onlyIPv6 := dual(100, 100)[1:]

@@ -176,7 +176,12 @@ func TestDamagedCopyDoesNotReplaceAnAdvert(t *testing.T) {
 			const checksumLowOctet = 7
 			damaged[checksumLowOctet]++
 			for _, message := range [][]byte{damaged, last.Message} {
-				d := vrrp.Datagram{Source: last.Source, Destination: last.Destination, TTL: 255, Payload: message}
+				d := vrrp.Datagram{
+					Source:      last.Source,
+					Destination: last.Destination,
+					TTL:         255,
+					Payload:     message,
+				}
 				w.lan.Inject(d)
 			}
 			time.Sleep(time.Second)

@@ -137,12 +137,22 @@ func TestDroppedPacketsAreCountedAndHaveNoEffect(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		w.want("0s a: init to backup: start")
 		stranger := netip.MustParseAddr("198.51.100.9")
-		ours := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		ours := vrrp.Packet{
+			VRID:      51,
+			Priority:  250,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{vip},
+		}
 		good, err := ours.Append(nil, stranger, vrrp.Group)
 		if err != nil {
 			w.Fatal(err)
 		}
-		foreign := vrrp.Packet{VRID: 52, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		foreign := vrrp.Packet{
+			VRID:      52,
+			Priority:  250,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{vip},
+		}
 		otherVRID, _ := foreign.Append(nil, stranger, vrrp.Group)
 		v2 := append([]byte{0x21}, good[1:]...)
 		inject := func(source netip.Addr, ttl uint8, payload []byte) {
@@ -183,7 +193,12 @@ func TestGarbageHasNoEffect(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		w.took()
 		stranger := netip.MustParseAddr("198.51.100.9")
-		advert := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		advert := vrrp.Packet{
+			VRID:      51,
+			Priority:  250,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{vip},
+		}
 		good, err := advert.Append(nil, stranger, vrrp.Group)
 		if err != nil {
 			w.Fatal(err)
@@ -241,7 +256,9 @@ func TestDifferentConfigurationIsShownAndFollowed(t *testing.T) {
 	inBubble(t, func(w *world) {
 		_, b := w.pair()
 		stranger := netip.MustParseAddr("198.51.100.9")
-		say := func(interval time.Duration, addresses ...netip.Addr) { w.advert(stranger, 255, interval, addresses...) }
+		say := func(interval time.Duration, addresses ...netip.Addr) {
+			w.advert(stranger, 255, interval, addresses...)
+		}
 		say(time.Second, vip, beta)
 		b.wantProblem("198.51.100.9 advertises different addresses")
 		say(2*time.Second, vip)

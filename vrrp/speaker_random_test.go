@@ -26,7 +26,9 @@ func TestGroupRecoversFromEventsDuringAHandover(t *testing.T) {
 		{after: 5 * time.Second, node: a, event: "reload"},
 	}
 	handover := groupStep{node: a, event: "handover"}
-	soon := func(event string) groupStep { return groupStep{after: 100 * time.Millisecond, node: a, event: event} }
+	soon := func(event string) groupStep {
+		return groupStep{after: 100 * time.Millisecond, node: a, event: event}
+	}
 	tests := map[string][]groupStep{
 		"short link failure":   {handover, soon("eth0 down"), soon("eth0 up")},
 		"link failure":         {handover, soon("eth0 down")},

@@ -14,7 +14,12 @@ func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 		"timer": func(*node) { time.Sleep(time.Second) },
 		"order": func(a *node) { a.Handover([]string{"edge"}) },
 		"packet of a lesser master": func(a *node) {
-			advert := vrrp.Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: config(100).Addresses}
+			advert := vrrp.Packet{
+				VRID:      51,
+				Priority:  100,
+				Interval:  time.Second,
+				Addresses: config(100).Addresses,
+			}
 			m, err := advert.Append(nil, beta, vrrp.Group)
 			if err != nil {
 				t.Fatal(err)

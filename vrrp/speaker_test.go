@@ -67,7 +67,9 @@ type world struct {
 // inBubble runs a test with fake time. It panics after a minute of real time.
 func inBubble(t *testing.T, fn func(w *world)) {
 	t.Helper()
-	timer := time.AfterFunc(time.Minute, func() { panic("a test in a bubble hangs: " + t.Name()) })
+	timer := time.AfterFunc(time.Minute, func() {
+		panic("a test in a bubble hangs: " + t.Name())
+	})
 	defer timer.Stop()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, lan: vrrptest.NewLAN(), start: time.Now()}
@@ -145,7 +147,9 @@ func (w *world) node(name string, addresses ...netip.Addr) *node {
 }
 
 func (w *world) on(name string, host *vrrptest.Host) *node {
-	return w.with(host, func(t vrrp.Transition) { w.note("%s: %s to %s: %s", name, t.From, t.To, t.Reason) })
+	return w.with(host, func(t vrrp.Transition) {
+		w.note("%s: %s to %s: %s", name, t.From, t.To, t.Reason)
+	})
 }
 
 // with starts a Speaker with the given sink.

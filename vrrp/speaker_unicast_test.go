@@ -60,7 +60,12 @@ func TestUnicastStrangersAreDropped(t *testing.T) {
 		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)
 		w.took()
 		stranger := netip.MustParseAddr("198.51.100.9")
-		advert := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		advert := vrrp.Packet{
+			VRID:      51,
+			Priority:  250,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{vip},
+		}
 		m, err := advert.Append(nil, stranger, beta)
 		if err != nil {
 			w.Fatal(err)
@@ -134,7 +139,12 @@ func TestReceiveChecksChangeAtRunTime(t *testing.T) {
 		cfg := unicast(100)
 		b.Set([]vrrp.RouterConfig{cfg}, nil)
 		w.took()
-		advert := vrrp.Packet{VRID: 51, Priority: 50, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		advert := vrrp.Packet{
+			VRID:      51,
+			Priority:  50,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{vip},
+		}
 		m, err := advert.Append(nil, alpha, beta)
 		if err != nil {
 			w.Fatal(err)

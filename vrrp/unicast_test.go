@@ -78,7 +78,12 @@ func TestUnicastReceiveChecks(t *testing.T) {
 	}
 	for _, test := range tests {
 		var p Packet
-		d := &Datagram{Source: test.source, Destination: test.destination, TTL: test.ttl, Payload: to(test.destination)}
+		d := &Datagram{
+			Source:      test.source,
+			Destination: test.destination,
+			TTL:         test.ttl,
+			Payload:     to(test.destination),
+		}
 		if got := p.ParseFor(&test.cfg, d); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}

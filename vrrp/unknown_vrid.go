@@ -21,7 +21,9 @@ type stranger struct {
 // acceptUnknown accepts all unknown VRIDs again, and forgets those that were not received lately.
 func (lnk *link) acceptUnknown(now time.Time) {
 	lnk.filterOpenedAt = now
-	maps.DeleteFunc(lnk.strangers, func(_ uint8, s stranger) bool { return now.Sub(s.at) > 2*strangersEvery })
+	maps.DeleteFunc(lnk.strangers, func(_ uint8, s stranger) bool {
+		return now.Sub(s.at) > 2*strangersEvery
+	})
 	lnk.updateFilter()
 }
 

@@ -252,9 +252,19 @@ func TestPasswordCausesWarning(t *testing.T) {
 // RFC 9568, 5.2.8: "For the IPv4 address family, the checksum calculation only includes the
 // VRRP message". This form is sent if it is configured; Parse accepts and reports both.
 func TestChecksumForms(t *testing.T) {
-	forms := map[Checksum][]byte{"": literal, ChecksumRFC5798: literal, ChecksumRFC9568: literal9568}
+	forms := map[Checksum][]byte{
+		"":              literal,
+		ChecksumRFC5798: literal,
+		ChecksumRFC9568: literal9568,
+	}
 	for form, octets := range forms {
-		p := Packet{VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip}, Checksum: form}
+		p := Packet{
+			VRID:      51,
+			Priority:  150,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{vip},
+			Checksum:  form,
+		}
 		got, err := p.Append(nil, alpha, Group)
 		if err != nil || !bytes.Equal(got, octets) {
 			t.Errorf("Append with checksum %q = %x, %v, want %x", form, got, err, octets)

@@ -118,7 +118,9 @@ func TestARPNamesEveryOwner(t *testing.T) {
 	// Probes must have no sender address, so that no station learns this host.
 	neighbours := func() (list []netlink.Neigh) {
 		one.Do(t, func() {
-			list = testenv.List(t, func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_V4) })
+			list = testenv.List(t, func() ([]netlink.Neigh, error) {
+				return netlink.NeighList(0, netlink.FAMILY_V4)
+			})
 		})
 		return list
 	}

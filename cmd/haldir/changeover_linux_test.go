@@ -94,8 +94,12 @@ func (s *network) holds(node string) (held bool) {
 			s.Error(err)
 			return
 		}
-		list := testenv.List(s, func() ([]netlink.Addr, error) { return netlink.AddrList(link, netlink.FAMILY_ALL) })
-		held = slices.ContainsFunc(list, func(a netlink.Addr) bool { return a.IP.Equal(s.vip.AsSlice()) })
+		list := testenv.List(s, func() ([]netlink.Addr, error) {
+			return netlink.AddrList(link, netlink.FAMILY_ALL)
+		})
+		held = slices.ContainsFunc(list, func(a netlink.Addr) bool {
+			return a.IP.Equal(s.vip.AsSlice())
+		})
 	})
 	return held
 }

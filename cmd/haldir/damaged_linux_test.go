@@ -195,7 +195,9 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 				c.after(t, m.runDir)
 			}
 			m.killEach(func() {})
-			m.master(func(s api.Status) bool { return strings.Contains(strings.Join(s.Problems, "\n"), c.problem) })
+			m.master(func(s api.Status) bool {
+				return strings.Contains(strings.Join(s.Problems, "\n"), c.problem)
+			})
 		})
 	}
 }

@@ -187,7 +187,9 @@ func (m *mixedPair) awaitElection(maySplit bool) (split bool) {
 }
 
 func droppedAny(status api.Status) bool {
-	return slices.ContainsFunc(status.Routers, func(r api.RouterStatus) bool { return len(r.Dropped) > 0 })
+	return slices.ContainsFunc(status.Routers, func(r api.RouterStatus) bool {
+		return len(r.Dropped) > 0
+	})
 }
 
 // entering matches a change of state in the log of keepalived.

@@ -216,7 +216,9 @@ func (p *pair) state() (s state) {
 						r.Dst, r.Gw, names[r.LinkIndex], r.Src, r.Table, r.Priority, r.Type))
 				}
 			}
-			rules := testenv.List(p.T, func() ([]netlink.Rule, error) { return netlink.RuleList(netlink.FAMILY_V4) })
+			rules := testenv.List(p.T, func() ([]netlink.Rule, error) {
+				return netlink.RuleList(netlink.FAMILY_V4)
+			})
 			for _, r := range rules {
 				if r.Table < unix.RT_TABLE_DEFAULT {
 					lines = append(lines, fmt.Sprintf("rule from %v to %v lookup %d", r.Src, r.Dst, r.Table))

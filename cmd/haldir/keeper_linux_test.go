@@ -130,7 +130,9 @@ func (s *server) vips() []string {
 			s.t.Error(err)
 			return
 		}
-		list := testenv.List(s.t, func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_V4) })
+		list := testenv.List(s.t, func() ([]netlink.Addr, error) {
+			return netlink.AddrList(lo, netlink.FAMILY_V4)
+		})
 		for _, a := range list {
 			if text := a.IPNet.String(); text != "127.0.0.1/8" {
 				all = append(all, text)
@@ -156,7 +158,9 @@ func (s *server) await(what string, ok func() bool) {
 
 func (s *server) awaitVIPs(want ...string) {
 	s.t.Helper()
-	s.await("VIPs "+strings.Join(want, ", "), func() bool { return slices.Equal(s.vips(), want) })
+	s.await("VIPs "+strings.Join(want, ", "), func() bool {
+		return slices.Equal(s.vips(), want)
+	})
 }
 
 func (s *server) end() {
@@ -214,7 +218,9 @@ func TestKeeperFromStartToStop(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	s.await("arp_ignore to be back", func() bool { return strings.Contains(s.sysctls(), "conf/lan/arp_ignore=1\n") })
+	s.await("arp_ignore to be back", func() bool {
+		return strings.Contains(s.sysctls(), "conf/lan/arp_ignore=1\n")
+	})
 	s.await("two repairs in the status", func() bool {
 		status := s.status()
 		if status.Keeper == nil || status.Running == nil || status.Connections == nil {

@@ -31,8 +31,18 @@ func startLoggingPair(t *testing.T) *loggingPair {
 	p := &loggingPair{signals: filepath.Join(t.TempDir(), "status")}
 	text := strings.Replace(router, `"lo"`, `"lan"`, 1) + "interval = \"100ms\"\n"
 	hook := fmt.Sprintf("[vrrp.notify]\nuser = \"root\"\nmaster = [\"/bin/cp\", \"/proc/self/status\", %q]\n", p.signals)
-	p.preferred = &machine{t: t, ns: testenv.NewNetns(t), config: write(t, text), runDir: t.TempDir()}
-	p.backup = &machine{t: t, ns: testenv.NewNetns(t), config: write(t, text+hook), runDir: t.TempDir()}
+	p.preferred = &machine{
+		t:      t,
+		ns:     testenv.NewNetns(t),
+		config: write(t, text),
+		runDir: t.TempDir(),
+	}
+	p.backup = &machine{
+		t:      t,
+		ns:     testenv.NewNetns(t),
+		config: write(t, text+hook),
+		runDir: t.TempDir(),
+	}
 	p.preferred.ns.Connect(t, "lan", p.backup.ns)
 	p.preferred.ns.Do(t, func() { testenv.Must(t, testenv.SetUp("lan", "192.0.2.1/24")) })
 	p.backup.ns.Do(t, func() { testenv.Must(t, testenv.SetUp("lan", "192.0.2.2/24")) })

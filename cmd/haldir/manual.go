@@ -43,7 +43,9 @@ func writeManual(folder, reference, readme string) error {
 		return err
 	}
 
-	writePage := func(name string, page []byte) error { return os.WriteFile(filepath.Join(folder, name), page, 0o644) }
+	writePage := func(name string, page []byte) error {
+		return os.WriteFile(filepath.Join(folder, name), page, 0o644)
+	}
 	const withDescriptions = true
 	return errors.Join(
 		doc.GenManTree(root, header, folder),

@@ -52,7 +52,9 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	m.master(whatever)
-	testenv.Await(m.t, "the routes", func() bool { return strings.Contains(m.ip("rule"), "1000:") })
+	testenv.Await(m.t, "the routes", func() bool {
+		return strings.Contains(m.ip("rule"), "1000:")
+	})
 	tests := map[string]string{
 		"-4 address show dev lan": "inet 198.51.100.7/32 scope global lan:also",
 		"route show table 100":    "default via 192.0.2.254 dev lan proto 72 scope global src 192.0.2.100",
@@ -161,7 +163,9 @@ func TestCleanupLeavesNoAddressOrRoute(t *testing.T) {
 	six := func() string { return m.ip("-6", "address", "show", "to", "2001:db8::100") }
 	cmd, _ := m.start(nil, m.runArgs(m.config)...)
 	processes := pids(m.master(whatever))
-	testenv.Await(m.t, "the routes and the address of IPv6", func() bool { return m.ip("rule") != rules && six() != "" })
+	testenv.Await(m.t, "the routes and the address of IPv6", func() bool {
+		return m.ip("rule") != rules && six() != ""
+	})
 	m.killAll(processes)
 	_ = cmd.Wait()
 	if six() == "" {

@@ -66,7 +66,9 @@ func TestRebootLosesNoRequest(t *testing.T) {
 		t.Error("lvs2 does not have the address after the shutdown of lvs1")
 	}
 	second := s.boot("lvs1", units)
-	s.serveUntil("the return of the address", func() bool { return s.holds("lvs1") && !s.holds("lvs2") })
+	s.serveUntil("the return of the address", func() bool {
+		return s.holds("lvs1") && !s.holds("lvs2")
+	})
 	holds(second)
 
 	// Without another node, the shutdown does not wait until systemd gives up.
@@ -104,7 +106,9 @@ func TestRebootWaitsForAnOpenConnection(t *testing.T) {
 
 	var conn net.Conn
 	var err error
-	s.hosts["client"].Do(t, func() { conn, err = net.DialTimeout("tcp", "192.0.2.100:80", patience) })
+	s.hosts["client"].Do(t, func() {
+		conn, err = net.DialTimeout("tcp", "192.0.2.100:80", patience)
+	})
 	testenv.Must(t, err)
 	defer conn.Close()
 	askOver(t, conn)
@@ -176,7 +180,9 @@ units = ["haproxy.service"]
 		t.Error("lvs2 does not run the proxy after the shutdown of lvs1")
 	}
 	s.boot("lvs1", homes["lvs1"])
-	s.serveUntil("the return of the address", func() bool { return s.holds("lvs1") && !s.holds("lvs2") })
+	s.serveUntil("the return of the address", func() bool {
+		return s.holds("lvs1") && !s.holds("lvs2")
+	})
 	s.serveUntil("one more request", func() bool { return true })
 }
 

@@ -41,8 +41,12 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	if err := syscall.Kill(director, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Await(m.t, "the previous addresses", func() bool { return slices.Equal(m.addresses(), before) })
-	m.master(func(s api.Status) bool { return s.Config.Until == nil && s.Config.RolledBack != nil })
+	testenv.Await(m.t, "the previous addresses", func() bool {
+		return slices.Equal(m.addresses(), before)
+	})
+	m.master(func(s api.Status) bool {
+		return s.Config.Until == nil && s.Config.RolledBack != nil
+	})
 	expect(change, "reload", "--confirm", "1h")
 	m.master(func(s api.Status) bool { return s.Config.Until != nil })
 	expect("stays", "confirm")

@@ -72,7 +72,9 @@ func (m *machine) addresses() []string {
 			m.t.Error(err)
 			return
 		}
-		list := testenv.List(m.t, func() ([]netlink.Addr, error) { return netlink.AddrList(link, netlink.FAMILY_V4) })
+		list := testenv.List(m.t, func() ([]netlink.Addr, error) {
+			return netlink.AddrList(link, netlink.FAMILY_V4)
+		})
 		for _, a := range list {
 			all = append(all, a.IPNet.String())
 		}
@@ -358,7 +360,9 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 	}
 	m.serves()
 	complains := func(s api.Status) bool {
-		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "conf.d: ignored") })
+		return slices.ContainsFunc(s.Problems, func(p string) bool {
+			return strings.Contains(p, "conf.d: ignored")
+		})
 	}
 	m.master(complains)
 	status, said = m.run(nil, "reload", "--run-dir", m.runDir)
@@ -492,7 +496,9 @@ func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 	m := newMachine(t)
 	m.serves()
 	before := pids(m.master(whatever))
-	testenv.Await(t, "the removal of the run directory", func() bool { return os.RemoveAll(m.runDir) == nil })
+	testenv.Await(t, "the removal of the run directory", func() bool {
+		return os.RemoveAll(m.runDir) == nil
+	})
 	testenv.Await(t, "a new lock", func() bool {
 		running, _ := supervisor.Running(m.runDir)
 		return running

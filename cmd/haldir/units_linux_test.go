@@ -72,7 +72,9 @@ units = ["held.service"]
 	well := func() {
 		t.Helper()
 		for _, n := range nodes {
-			testenv.Await(t, "a healthy pair", func() bool { return strings.HasPrefix(n.haldir("status"), "OK: ") })
+			testenv.Await(t, "a healthy pair", func() bool {
+				return strings.HasPrefix(n.haldir("status"), "OK: ")
+			})
 		}
 	}
 	first := nodes["lvs1"]

@@ -59,7 +59,9 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 		}
 	})
 	first := m.routers(map[string]string{"edge": "master", "inside": "init"})
-	aboutInside := func(p string) bool { return strings.Contains(p, `"inside"`) && strings.Contains(p, "late") }
+	aboutInside := func(p string) bool {
+		return strings.Contains(p, `"inside"`) && strings.Contains(p, "late")
+	}
 	if !slices.ContainsFunc(first.Problems, aboutInside) {
 		t.Errorf("problems %q, want that of the router without an interface", first.Problems)
 	}

@@ -82,7 +82,9 @@ func NewSoleClient(path string) *Client {
 }
 
 func newClient(path string, waits bool, runs func() (bool, error)) *Client {
-	dial := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", path) }
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", path)
+	}
 	return &Client{path: path, waits: waits, runs: runs, limit: maxResponse, dial: dial}
 }
 

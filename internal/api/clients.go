@@ -105,7 +105,9 @@ func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *clients) isUrgent(path string) bool {
-	return slices.ContainsFunc(c.urgent, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+	return slices.ContainsFunc(c.urgent, func(prefix string) bool {
+		return strings.HasPrefix(path, prefix)
+	})
 }
 
 // timedResponse is a response that the client must read within readTimeout.

@@ -137,7 +137,9 @@ func TestClientReturnsTheErrorOfTheDirector(t *testing.T) {
 // ask makes a plain HTTP request.
 func ask(t *testing.T, path, method, url, body string) (status int, kind, answer string) {
 	t.Helper()
-	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", path) }
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("unix", path)
+	}
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 	request, err := http.NewRequestWithContext(t.Context(), method, "http://haldir"+url, strings.NewReader(body))
 	if err != nil {

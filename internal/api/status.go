@@ -150,7 +150,9 @@ type ProcessStatus struct {
 
 // Process returns the process of a role, or the zero value.
 func (s Status) Process(role supervisor.Role) ProcessStatus {
-	p, _ := slicesx.Find(s.Processes, func(p ProcessStatus) bool { return p.Role == string(role) })
+	p, _ := slicesx.Find(s.Processes, func(p ProcessStatus) bool {
+		return p.Role == string(role)
+	})
 	return p
 }
 

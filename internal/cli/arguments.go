@@ -21,7 +21,9 @@ func enforceUsage(cmd *cobra.Command) {
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	}
 	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return withExitStatus(run(cmd, args)) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return withExitStatus(run(cmd, args))
+	}
 
 	required := len(words)
 	isOptional := func(word string) bool { return strings.HasPrefix(word, "[") }

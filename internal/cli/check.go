@@ -203,7 +203,9 @@ func (c *checkCommand) probePools(ctx context.Context, cfg *config.Config) ([]de
 	defer showProgress(c.stderr, "")
 	onlyErrors := &slog.HandlerOptions{Level: slog.LevelError}
 	log := slog.New(slog.NewTextHandler(c.stderr, onlyErrors))
-	return preflight.Pools(ctx, cfg, log, func(p preflight.Progress) { progress.show(p, time.Now()) })
+	return preflight.Pools(ctx, cfg, log, func(p preflight.Progress) {
+		progress.show(p, time.Now())
+	})
 }
 
 // progressInterval is the time between two progress lines if the output is not a terminal.

@@ -127,7 +127,9 @@ func statusNames(status api.Status, _ []string) []string {
 
 // realNames returns the addresses of the real servers of the service that the first argument names.
 func realNames(status api.Status, earlier []string) []string {
-	status.Services = slices.DeleteFunc(status.Services, func(s api.ServiceStatus) bool { return s.Name != earlier[0] })
+	status.Services = slices.DeleteFunc(status.Services, func(s api.ServiceStatus) bool {
+		return s.Name != earlier[0]
+	})
 	return allRealNames(status, nil)
 }
 

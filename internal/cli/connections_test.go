@@ -117,7 +117,9 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 	if !strings.HasPrefix(out.String(), first+"\n") {
 		t.Errorf("as JSON:\n%swant this first:\n%s", out.String(), first)
 	}
-	unreadable := func(context.Context, func(ipvsctl.Connection) bool) error { return ipvsctl.ErrUnavailable }
+	unreadable := func(context.Context, func(ipvsctl.Connection) bool) error {
+		return ipvsctl.ErrUnavailable
+	}
 	err = printConnections(t.Context(), &out, unreadable, connectionFilter{}, asText)
 	if !errors.Is(err, ipvsctl.ErrUnavailable) {
 		t.Errorf("without ipvs: %v", err)

@@ -123,7 +123,9 @@ handed over.`,
 			if err := privilege.Check(); err != nil {
 				return usage(err)
 			}
-			return c.withLog("cleanup", func() error { return c.daemon().Cleanup(cmd.Context(), c.socketPath()) })
+			return c.withLog("cleanup", func() error {
+				return c.daemon().Cleanup(cmd.Context(), c.socketPath())
+			})
 		},
 	}, c.addSocket)
 }

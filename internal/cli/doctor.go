@@ -85,7 +85,9 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	if in.Config != nil {
 		e.Node = in.Config.Node
 	}
-	faulty := slices.ContainsFunc(e.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault })
+	faulty := slices.ContainsFunc(e.Findings, func(f doctor.Finding) bool {
+		return f.Severity == doctor.Fault
+	})
 	outage := e.Daemon != nil && e.Daemon.Outage
 	success := !faulty && !outage
 	return c.print(e, render.Doctor(e, c.paint()), success)

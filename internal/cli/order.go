@@ -122,7 +122,9 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 // reachedRunningNodes reports whether a command has reached every other node that runs. A node that is off applies the
 // command when it returns, but one that runs acts without the command in the meantime.
 func reachedRunningNodes(others []api.Partnership) bool {
-	runsUnreached := func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }
+	runsUnreached := func(o api.Partnership) bool {
+		return o.Problem != "" && o.Problem != api.PartnerSilent
+	}
 	return !slices.ContainsFunc(others, runsUnreached)
 }
 

@@ -64,7 +64,9 @@ func (d *digest) compute(known []serviceSum) {
 	for i := range c.Services {
 		d.services[i].Service = &c.Services[i]
 	}
-	slices.SortFunc(d.services, func(a, b serviceSum) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(d.services, func(a, b serviceSum) int {
+		return strings.Compare(a.Name, b.Name)
+	})
 
 	all := sha256.New()
 	head := c.Digester.Head(c)

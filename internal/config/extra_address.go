@@ -27,7 +27,9 @@ func (v *VRRP) Advertised(prefix netip.Prefix) ExtraAddress {
 
 // InterfaceOf returns the interface that gets the given entry of v.Addresses.
 func (v *VRRP) InterfaceOf(address netip.Addr) string {
-	e, _ := slicesx.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr() == address })
+	e, _ := slicesx.Find(v.Attributes, func(e ExtraAddress) bool {
+		return e.Prefix.Addr() == address
+	})
 	return cmp.Or(e.Interface, v.Interface)
 }
 

@@ -73,18 +73,28 @@ func (v VRRP) Routers() []VRRP {
 
 // HasBothFamilies reports whether the adverts of the block have addresses of IPv4 and of IPv6.
 func (v VRRP) HasBothFamilies() bool {
-	return slices.ContainsFunc(v.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() != v.Six() })
+	return slices.ContainsFunc(v.Addresses, func(p netip.Prefix) bool {
+		return p.Addr().Is6() != v.Six()
+	})
 }
 
 // ofFamily returns the part of a block for one family.
 func (v VRRP) ofFamily(six bool) VRRP {
 	out := v
 	out.Name = RouterName(v.Name, six)
-	out.Addresses = slicesx.Filter(v.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() == six })
+	out.Addresses = slicesx.Filter(v.Addresses, func(p netip.Prefix) bool {
+		return p.Addr().Is6() == six
+	})
 	out.Peers = slicesx.Filter(v.Peers, func(a netip.Addr) bool { return a.Is6() == six })
-	out.Attributes = slicesx.Filter(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr().Is6() == six })
-	out.Also = slicesx.Filter(v.Also, func(e ExtraAddress) bool { return e.Prefix.Addr().Is6() == six })
-	out.Routes = slicesx.Filter(v.Routes, func(r Route) bool { return r.Destination.Addr().Is6() == six })
+	out.Attributes = slicesx.Filter(v.Attributes, func(e ExtraAddress) bool {
+		return e.Prefix.Addr().Is6() == six
+	})
+	out.Also = slicesx.Filter(v.Also, func(e ExtraAddress) bool {
+		return e.Prefix.Addr().Is6() == six
+	})
+	out.Routes = slicesx.Filter(v.Routes, func(r Route) bool {
+		return r.Destination.Addr().Is6() == six
+	})
 	out.Rules = slicesx.Filter(v.Rules, func(r Rule) bool { return r.IPv6 == six })
 	if len(out.Peers) == 0 {
 		out.MinTTL = 0

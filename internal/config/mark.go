@@ -44,7 +44,9 @@ func (s Service) Addresses() []netip.Addr {
 // MarkedAt returns the ranges of s that belong to a listener, which are those of the listener's
 // family. Packets to them get the mark of s.
 func (s Service) MarkedAt(listen netip.AddrPort) []Range {
-	return slicesx.Filter(s.Marked, func(r Range) bool { return r.From.Is4() == listen.Addr().Is4() })
+	return slicesx.Filter(s.Marked, func(r Range) bool {
+		return r.From.Is4() == listen.Addr().Is4()
+	})
 }
 
 // Endpoints returns the addresses and ports that s listens on. For a firewall-mark service, it returns the first
@@ -53,7 +55,9 @@ func (s Service) Endpoints() []netip.AddrPort {
 	if s.FWMark == 0 {
 		return s.Listen
 	}
-	return slicesx.Map(s.Marked, func(r Range) netip.AddrPort { return netip.AddrPortFrom(r.From, r.FromPort) })
+	return slicesx.Map(s.Marked, func(r Range) netip.AddrPort {
+		return netip.AddrPortFrom(r.From, r.FromPort)
+	})
 }
 
 // Addresses yields all addresses of the range in order.

@@ -100,7 +100,12 @@ func TrackerOf(target string) string {
 
 // Factor returns the effect of the tracker on a priority, without its state.
 func (t Tracker) Factor() track.Factor {
-	return track.Factor{Name: t.Name(), Weight: t.Weight, Reads: t.Kind == TrackNumber, Server: t.OfServer()}
+	return track.Factor{
+		Name:   t.Name(),
+		Weight: t.Weight,
+		Reads:  t.Kind == TrackNumber,
+		Server: t.OfServer(),
+	}
 }
 
 // OfServer reports whether the tracker watches a server on this host. While such a tracker is down, clients are not

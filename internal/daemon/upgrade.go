@@ -35,7 +35,9 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		if was.State == "unknown" { // the speaker had just started
 			continue
 		}
-		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool { return v.Name == was.Name })
+		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool {
+			return v.Name == was.Name
+		})
 		// A backup whose tracker was already down, such as the replica of a database, has lost nothing.
 		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool {
 			return t.State == "down" && t.Weight == 0

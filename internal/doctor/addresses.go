@@ -70,7 +70,9 @@ func (p *examination) ports() {
 		if link.Master == 0 {
 			continue
 		}
-		master, exists := slicesx.Find(p.Host.Links, func(l netif.Link) bool { return l.Index == link.Master })
+		master, exists := slicesx.Find(p.Host.Links, func(l netif.Link) bool {
+			return l.Index == link.Master
+		})
 		if exists && master.Type != "vrf" {
 			evidence := fmt.Sprintf("ip link shows %s with master %s", name, master.Name)
 			remedy := fmt.Sprintf("write %s instead of %s in the configuration", master.Name, name)
@@ -84,7 +86,9 @@ func (p *examination) duplicates() {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
 		_, virtual := p.directs(addr)
-		real := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool { return d.real.Address == addr })
+		real := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool {
+			return d.real.Address == addr
+		})
 		configured := virtual || p.hides(addr) || real
 		if a.Refused && configured {
 			evidence := fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address)

@@ -174,7 +174,9 @@ func (all *outcomes) remedy(o outcome) string {
 	if !o.nat || !o.needsTracking() {
 		return o.accept()
 	}
-	endangered := slicesx.Filter(all.hypotheticals, func(o outcome) bool { return !o.nat && o.dropped() })
+	endangered := slicesx.Filter(all.hypotheticals, func(o outcome) bool {
+		return !o.nat && o.dropped()
+	})
 	commands := slicesx.Map(endangered, outcome.accept)
 	commands = append(commands, trackIPVS)
 	return firewall.Join(commands...)

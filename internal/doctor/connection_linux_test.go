@@ -43,7 +43,9 @@ func (w *ward) inspect() (found Inspection) {
 	in := Input{Config: w.cfg}
 	w.do(func() error {
 		protocols, _ := EntranceProtocols(w.cfg)
-		in.Host = facts.ReadEntrances(w.t.Context(), protocols, func() []netip.Addr { return EntranceServers(w.cfg) })
+		in.Host = facts.ReadEntrances(w.t.Context(), protocols, func() []netip.Addr {
+			return EntranceServers(w.cfg)
+		})
 		return nil
 	})
 	if value, set := w.ipvs["conntrack"]; set {

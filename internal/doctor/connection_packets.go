@@ -101,7 +101,14 @@ func (l listener) request() request { return request{l.service.Protocol, l.at} }
 
 // test returns a test for one stage of the listener's connections.
 func (l listener) test(at stage, what string, packet nftrace.Packet) test {
-	return test{id: "firewall-service", what: what, request: l.request(), stage: at, nat: l.service.NAT(), packet: packet}
+	return test{
+		id:      "firewall-service",
+		what:    what,
+		request: l.request(),
+		stage:   at,
+		nat:     l.service.NAT(),
+		packet:  packet,
+	}
 }
 
 // addBalanced adds tests that follow a connection to each service through its director. The first packets come first,

@@ -135,7 +135,9 @@ func (p continuityRules) sloppy() {
 			stateless.Name)
 	}
 	for _, protocol := range []string{"tcp", "sctp"} {
-		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
+		i := slices.IndexFunc(p.served, func(s config.Service) bool {
+			return s.Stateless && s.Protocol == protocol
+		})
 		path := "net.ipv4.vs.sloppy_" + protocol
 		if i >= 0 && p.ipvsSettingOff("sloppy_"+protocol) {
 			evidence := path + " = 0"

@@ -33,7 +33,11 @@ func DaemonOf(s *api.Status) *Daemon {
 			}
 		}
 	}
-	d := &Daemon{Problems: slices.Clone(s.Problems), Outage: s.Pair.State == "not served", Next: s.Pair.Remedy}
+	d := &Daemon{
+		Problems: slices.Clone(s.Problems),
+		Outage:   s.Pair.State == "not served",
+		Next:     s.Pair.Remedy,
+	}
 	if len(suspects) > 0 {
 		d.Next = "run haldir doctor on real server " + safetext.List(suspects)
 	}

@@ -308,10 +308,17 @@ func (f *tester) addTrackedServers(v config.VRRP) {
 		tracked, others := f.listenedRequests(v, s)
 		for _, r := range slices.Concat(tracked, others) {
 			vip := r.to.Addr()
-			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool { return slices.Contains(v.VIPs(), vip) })
+			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool {
+				return slices.Contains(v.VIPs(), vip)
+			})
 			ifname := holder.InterfaceOf(vip)
 			to := r.to
-			t := test{what: "requests for " + r.to.String(), packet: receivedOn(ifname), anySource: true, request: r}
+			t := test{
+				what:      "requests for " + r.to.String(),
+				packet:    receivedOn(ifname),
+				anySource: true,
+				request:   r,
+			}
 			if !f.hasAddress(vip) {
 				t.toOwnAddress = true
 				own := f.ownPrefix(ifname, vip).Addr()

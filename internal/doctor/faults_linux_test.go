@@ -506,6 +506,8 @@ var hostFaults = []fault{
 
 // connect only makes the connections that the doctor wants.
 func (w *ward) connect(want facts.Look) (seen *facts.Segment) {
-	w.ns.Do(w.t, func() { seen = facts.LookAround(w.t.Context(), facts.Look{Connect: want.Connect}) })
+	w.ns.Do(w.t, func() {
+		seen = facts.LookAround(w.t.Context(), facts.Look{Connect: want.Connect})
+	})
 	return &facts.Segment{Answers: seen.Answers}
 }

@@ -233,7 +233,11 @@ func (f *tester) addConnectionSync() {
 
 // addResolution adds a test with an ARP request or a neighbour solicitation for an address.
 func (f *tester) addResolution(ifname string, addr netip.Addr) {
-	t := test{id: "firewall-arp", what: "ARP requests for " + addr.String(), packet: receivedOn(ifname)}
+	t := test{
+		id:     "firewall-arp",
+		what:   "ARP requests for " + addr.String(),
+		packet: receivedOn(ifname),
+	}
 	if addr.Is4() {
 		f.add(t, protocolARP, f.unusedAddress(ifname, addr), netip.AddrPortFrom(addr, 0))
 		return
@@ -306,7 +310,12 @@ func (f *tester) addMarked(s config.Service) {
 			router, _ := f.directs(at.Addr())
 			protocol, tested := protocolNumbers[s.Protocol]
 			if loaded && tested {
-				marked := test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: receivedOn(router.Interface)}
+				marked := test{
+					id:     "mark-missing",
+					what:   s.Name,
+					mark:   s.FWMark,
+					packet: receivedOn(router.Interface),
+				}
 				f.add(marked, protocol, f.unusedAddress(router.Interface, at.Addr()), at)
 			}
 		}

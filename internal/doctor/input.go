@@ -146,12 +146,16 @@ const (
 
 // balances reports whether this director has an IPv4 service if ipv4 is set, or an IPv6 service otherwise.
 func (p *examination) balances(ipv4 bool) bool {
-	return slices.ContainsFunc(p.served, func(s config.Service) bool { return hasFamily(s, ipv4) })
+	return slices.ContainsFunc(p.served, func(s config.Service) bool {
+		return hasFamily(s, ipv4)
+	})
 }
 
 // hasFamily reports whether a service has a listener in the given IP family.
 func hasFamily(s config.Service, ipv4 bool) bool {
-	return slices.ContainsFunc(s.Endpoints(), func(at netip.AddrPort) bool { return at.Addr().Is4() == ipv4 })
+	return slices.ContainsFunc(s.Endpoints(), func(at netip.AddrPort) bool {
+		return at.Addr().Is4() == ipv4
+	})
 }
 
 // forwards reports whether this director has a service with this mode and family, in the
@@ -172,12 +176,16 @@ func (p *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
 // serves reports whether the real server can receive packets for a virtual address.
 func (d serverRole) serves(vip netip.Addr) bool {
 	s := d.service.At(netip.AddrPortFrom(vip, 0))
-	return slices.ContainsFunc(s.RemoteServers(), func(r config.Real) bool { return r.Address == d.real.Address })
+	return slices.ContainsFunc(s.RemoteServers(), func(r config.Real) bool {
+		return r.Address == d.real.Address
+	})
 }
 
 // endpoints returns the listeners of the service whose packets the real server can receive.
 func (d serverRole) endpoints() []netip.AddrPort {
-	return slicesx.Filter(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
+	return slicesx.Filter(d.service.Endpoints(), func(at netip.AddrPort) bool {
+		return d.serves(at.Addr())
+	})
 }
 
 // answersARP reports whether the kernel answers ARP on an interface for its addresses.

@@ -23,7 +23,12 @@ import (
 func balancer(t *testing.T, mode string) *ward {
 	w := director(t, mode)
 	w.status = nil
-	byMode := map[string]ipvsctl.Forward{"dr": ipvsctl.DR, "nat": ipvsctl.NAT, "snat": ipvsctl.NAT, "tun": ipvsctl.TUN}
+	byMode := map[string]ipvsctl.Forward{
+		"dr":   ipvsctl.DR,
+		"nat":  ipvsctl.NAT,
+		"snat": ipvsctl.NAT,
+		"tun":  ipvsctl.TUN,
+	}
 	forward := byMode[mode]
 	for _, listen := range w.cfg.Services[0].Listen {
 		for _, real := range w.cfg.Services[0].At(listen).Real {

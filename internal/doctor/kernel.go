@@ -53,7 +53,9 @@ type kernelRules struct{ *examination }
 func (p kernelRules) requiredModules() []requiredModule {
 	var needs []requiredModule
 	add := func(module, id, feature string) {
-		listed := slices.ContainsFunc(needs, func(n requiredModule) bool { return n.module == module })
+		listed := slices.ContainsFunc(needs, func(n requiredModule) bool {
+			return n.module == module
+		})
 		if !listed {
 			needs = append(needs, requiredModule{module: module, id: id, feature: feature})
 		}

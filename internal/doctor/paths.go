@@ -89,7 +89,9 @@ func (p *examination) reversePath() {
 	}
 
 	// If the default route leaves by an interface with virtual addresses, the other ones lead to inner networks.
-	byVIPInterface := func(r netif.Route) bool { return slices.Contains(p.interfaces(), r.Interface) }
+	byVIPInterface := func(r netif.Route) bool {
+		return slices.Contains(p.interfaces(), r.Interface)
+	}
 	if slices.ContainsFunc(routes, byVIPInterface) {
 		return
 	}
@@ -209,7 +211,9 @@ func (p *examination) sourceReplaced(d serverRole) bool {
 func (p *examination) ownVIPs() {
 	for _, vip := range p.sortedHidden() {
 		other, exists := slicesx.Find(p.Config.Services, func(s config.Service) bool {
-			serves := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool { return d.service.Name == s.Name })
+			serves := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool {
+				return d.service.Name == s.Name
+			})
 			return !serves && slices.Contains(s.Addresses(), vip)
 		})
 		if exists {
@@ -243,13 +247,17 @@ func familyFlag(ipv4 bool) string {
 func (p *examination) natRemedy(d serverRole, vips []netip.Addr) string {
 	own := p.Host.Has(d.real.Address)
 	near := slicesx.Filter(vips, func(vip netip.Addr) bool {
-		return slices.ContainsFunc(own, func(a facts.Address) bool { return a.Prefix.Contains(vip) })
+		return slices.ContainsFunc(own, func(a facts.Address) bool {
+			return a.Prefix.Contains(vip)
+		})
 	})
 	if len(near) == 0 {
 		return "give the directors a virtual address in the network of " + d.real.Address.String() +
 			", and make it the default gateway of this host, or use forward = \"snat\""
 	}
-	notOfService := func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) }
+	notOfService := func(vip netip.Addr) bool {
+		return !slices.Contains(d.service.Addresses(), vip)
+	}
 	gateway, _ := slicesx.Find(near, notOfService)
 	if !gateway.IsValid() {
 		gateway = near[0]

@@ -33,7 +33,11 @@ var segmentKinds = []Kind{
 // each router, within limits.
 func Look(in Input) facts.Look {
 	p := newExamination(in)
-	look := facts.Look{For: shortestLook, Packets: packets(p.tests()), Connect: p.bypassingServices()}
+	look := facts.Look{
+		For:     shortestLook,
+		Packets: packets(p.tests()),
+		Connect: p.bypassingServices(),
+	}
 	if len(p.Host.Firewall.Legacy) > 0 { // legacy iptables would log every traced packet at each rule
 		look.Packets = nil
 	}
@@ -261,7 +265,9 @@ func (p *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
 func (p *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range p.Segment.Adverts {
-		hasRouter := func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }
+		hasRouter := func(v config.VRRP) bool {
+			return v.RouterID == a.VRID && v.Interface == a.Interface
+		}
 		if !slices.ContainsFunc(p.Config.VRRP, hasRouter) {
 			router := fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface)
 			foreign = slicesx.Include(foreign, router)

@@ -236,7 +236,9 @@ var segmentFaults = []fault{
 		make: func(w *ward) {
 			otherMaster(w)
 			w.station("192.0.2.4/24")
-			w.speak("192.0.2.4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })
+			w.speak("192.0.2.4", func(p *vrrp.Packet) {
+				p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")}
+			})
 		},
 		want:     []string{"vrid-duplicate"},
 		title:    "192.0.2.4 sends adverts of virtual router 51 whose addresses differ from those of edge",
@@ -249,7 +251,9 @@ var segmentFaults = []fault{
 		make: func(w *ward) {
 			otherMaster(w)
 			w.station("fe80::4/64")
-			w.speak("fe80::4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::200")} })
+			w.speak("fe80::4", func(p *vrrp.Packet) {
+				p.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::200")}
+			})
 		},
 		want:     []string{"vrid-duplicate"},
 		title:    "fe80::4 sends adverts of virtual router 51 whose addresses differ from those of edge/ipv6",

@@ -295,7 +295,12 @@ func TestARealServerThatIsADirectorMayAnswer(t *testing.T) {
 	cfg.VRRP[0].Version = 3
 	segment := answered(realMAC)
 	segment.Adverts = []facts.Advert{advert(func(a *facts.Advert) { a.Source = real })}
-	in := Input{Host: onSegment(func(*facts.Host) {}), Config: cfg, Status: status("backup"), Segment: segment}
+	in := Input{
+		Host:    onSegment(func(*facts.Host) {}),
+		Config:  cfg,
+		Status:  status("backup"),
+		Segment: segment,
+	}
 	if got := foundIDs(in); len(got) > 0 {
 		t.Errorf("findings = %v, want none", got)
 	}
@@ -304,7 +309,12 @@ func TestARealServerThatIsADirectorMayAnswer(t *testing.T) {
 // The network of some clouds answers every ARP request itself.
 func TestStationThatAnswersForThisHostIsNoDuplicate(t *testing.T) {
 	cloud := net.HardwareAddr{0x12, 0x34, 0x56, 0x78, 0x9a, 0xbc}
-	in := Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: status("master"), Segment: answered(cloud)}
+	in := Input{
+		Host:    onSegment(holdsVIP),
+		Config:  cluster("dr"),
+		Status:  status("master"),
+		Segment: answered(cloud),
+	}
 	if got := foundIDs(in); len(got) != 1 || got[0] != "duplicate-vip" {
 		t.Errorf("findings with a second host = %v", got)
 	}
@@ -366,7 +376,12 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 // The kernel does not report the decisions of the old iptables, and would log every rule that a traced packet passes.
 func TestNoTestPacketsWithTheOldIptables(t *testing.T) {
 	host := onSegment(func(h *facts.Host) { h.Firewall.NFT = []string{"filter"} })
-	in := Input{Host: host, Config: cluster("dr"), Status: status("backup"), Segment: answered(peerMAC)}
+	in := Input{
+		Host:    host,
+		Config:  cluster("dr"),
+		Status:  status("backup"),
+		Segment: answered(peerMAC),
+	}
 	if len(Look(in).Packets) == 0 {
 		t.Error("no test packets with tables of nftables")
 	}

@@ -65,7 +65,9 @@ func (p tunnelRules) tunnels() {
 }
 
 func (p tunnelRules) hasLinkUp(kind string) bool {
-	return slices.ContainsFunc(p.Host.Links, func(l netif.Link) bool { return l.Up && l.Type == kind })
+	return slices.ContainsFunc(p.Host.Links, func(l netif.Link) bool {
+		return l.Up && l.Type == kind
+	})
 }
 
 // portOfGUE checks that the kernel has a socket that receives GUE.

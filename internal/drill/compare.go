@@ -48,12 +48,16 @@ func Disturbance(before, now api.Status) string {
 		}
 	}
 	for _, was := range before.Routers {
-		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool { return r.Name == was.Name })
+		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool {
+			return r.Name == was.Name
+		})
 		if i < 0 {
 			return "the configuration was changed"
 		}
 		for _, t := range now.Routers[i].Trackers {
-			wasNotDown := func(old api.TrackerStatus) bool { return old.Name == t.Name && old.State != "down" }
+			wasNotDown := func(old api.TrackerStatus) bool {
+				return old.Name == t.Name && old.State != "down"
+			}
 			if t.State == "down" && slices.ContainsFunc(was.Trackers, wasNotDown) {
 				return fmt.Sprintf("the tracker %s of %s went down", t.Name, was.Name)
 			}
@@ -99,7 +103,9 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 // director's link goes down together with this node's link.
 func (run *runState) nearStep(at time.Time) bool {
 	const about = 2 * time.Second
-	return slices.ContainsFunc(run.moments, func(m Moment) bool { return at.Sub(m.At).Abs() < about })
+	return slices.ContainsFunc(run.moments, func(m Moment) bool {
+		return at.Sub(m.At).Abs() < about
+	})
 }
 
 // Left describes what differs from the state before the drill. It returns an empty string if nothing does.
@@ -119,7 +125,9 @@ func Left(p Plan, before, now api.Status) string {
 // rolesNotRestored lists the virtual routers whose role on this node differs from the one before the drill.
 func rolesNotRestored(p Plan, before, now api.Status) (unrestored []string) {
 	for _, was := range before.Routers {
-		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool { return r.Name == was.Name })
+		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool {
+			return r.Name == was.Name
+		})
 		want := was.State
 		if slices.Contains(p.Stays, was.Name) {
 			want = vrrp.Backup.String()

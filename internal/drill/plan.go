@@ -44,7 +44,13 @@ const LongestFault = 10 * time.Minute
 // NewPlan describes what a fault would do to the node with this status. It returns an error if no drill may start now.
 // The parameter target holds the operator's arguments. If the parameter lasts is 0, the duration depends on the timers.
 func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Status) (Plan, error) {
-	p := Plan{Fault: f.Name, Restores: f.undo != nil, Node: s.Node, What: f.What, Master: len(masterOf(s)) > 0}
+	p := Plan{
+		Fault:    f.Name,
+		Restores: f.undo != nil,
+		Node:     s.Node,
+		What:     f.What,
+		Master:   len(masterOf(s)) > 0,
+	}
 	for _, d := range s.Directors {
 		if !d.Silent && !slices.Contains(p.Peers, d.Node) {
 			p.Peers = append(p.Peers, d.Node)

@@ -137,5 +137,9 @@ func (p Plan) Announced() report.Announced {
 	if len(parts) > 0 {
 		text = strings.Join(parts, "; ")
 	}
-	return report.Announced{Outage: p.Notice, Breaks: p.Breaks != "", Text: report.Capital(text) + "."}
+	return report.Announced{
+		Outage: p.Notice,
+		Breaks: p.Breaks != "",
+		Text:   report.Capital(text) + ".",
+	}
 }

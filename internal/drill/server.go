@@ -66,7 +66,9 @@ func canSpare(s api.ServiceStatus, real api.RealStatus) bool {
 		healthy := r.Health == "up" || r.Health == "unchecked"
 		return !healthy || r.Configured == 0
 	})
-	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool { return r.Address == real.Address })
+	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool {
+		return r.Address == real.Address
+	})
 	remaining := s.Pool.Up - float64(real.Configured)
 	keepsQuorum := s.Pool.State == "ok" && remaining >= float64(s.Pool.Quorum)
 	inService := isUp && len(real.Overrides) == 0

@@ -169,7 +169,14 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	} else {
 		e.onLink = now
 	}
-	e.peer = Peer{Message: joinPages(e.pages), From: d.From, Interface: d.Interface, At: now, Since: e.since, Last: now}
+	e.peer = Peer{
+		Message:   joinPages(e.pages),
+		From:      d.From,
+		Interface: d.Interface,
+		At:        now,
+		Since:     e.since,
+		Last:      now,
+	}
 	e.pages = nil
 	return true
 }

@@ -18,7 +18,11 @@ func says(t *testing.T, node, run string, seq uint64) Datagram {
 	if err != nil || len(datagrams) != 1 {
 		t.Fatalf("encoding: %d datagrams, %v", len(datagrams), err)
 	}
-	return Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: datagrams[0]}
+	return Datagram{
+		From:      netip.MustParseAddr("192.0.2.2"),
+		Interface: "eth0",
+		Payload:   datagrams[0],
+	}
 }
 
 // names returns "node/run#seq " for each peer.

@@ -18,7 +18,12 @@ import (
 const hostExamined = true
 
 func sample(notUp int) Message {
-	edge := Router{Name: "edge", State: "backup", Priority: 100, Without: netip.MustParseAddr("192.0.2.100")}
+	edge := Router{
+		Name:     "edge",
+		State:    "backup",
+		Priority: 100,
+		Without:  netip.MustParseAddr("192.0.2.100"),
+	}
 	lack := hindrance.Of(hindrance.Host, "eth1").Described("eth1 does not exist")
 	edge = edge.Hindered(hindrance.Hindrance{}, lack, hostExamined)
 	m := Message{

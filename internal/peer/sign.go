@@ -117,7 +117,9 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 		return unsigned, Replayed, false
 	}
 
-	heardUs := slices.ContainsFunc(tags[1:], func(t []byte) bool { return bytes.Equal(t, s.self[:]) })
+	heardUs := slices.ContainsFunc(tags[1:], func(t []byte) bool {
+		return bytes.Equal(t, s.self[:])
+	})
 	if !heardUs {
 		newBatch := number > last.number
 		return unsigned, Unproven, newBatch

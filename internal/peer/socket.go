@@ -193,7 +193,9 @@ func (r *sockets) of(ctx context.Context, p Path) (*socket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sending to other nodes on %s: %w", p.Interface, err)
 	}
-	i := slices.IndexFunc(interfaces, func(ifi net.Interface) bool { return ifi.Name == p.Interface })
+	i := slices.IndexFunc(interfaces, func(ifi net.Interface) bool {
+		return ifi.Name == p.Interface
+	})
 	if i < 0 {
 		return nil, fmt.Errorf("sending to other nodes on %s: there is no such interface", p.Interface)
 	}

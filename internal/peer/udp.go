@@ -96,7 +96,9 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 		paths := u.last.Load().paths
 		whole := err == nil && n < len(buffer)
 		if whole && accepts(paths, d, ttl) {
-			d.Watched = slices.ContainsFunc(paths, func(p Path) bool { return p.Watched && p.Interface == d.Interface })
+			d.Watched = slices.ContainsFunc(paths, func(p Path) bool {
+				return p.Watched && p.Interface == d.Interface
+			})
 			d.Payload = slices.Clone(d.Payload)
 			sink(d)
 		}

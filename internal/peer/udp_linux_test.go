@@ -27,8 +27,12 @@ func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 			a := testenv.NewNetns(t)
 			b := testenv.NewNetns(t)
 			a.Connect(t, "eth0", b)
-			a.Do(t, func() { addresses(t, to, "192.0.2.1/24", "2001:db8::1/64", "fe80::1/64", single(from)) })
-			b.Do(t, func() { addresses(t, from, "192.0.2.2/24", "2001:db8::2/64", "fe80::2/64", single(to)) })
+			a.Do(t, func() {
+				addresses(t, to, "192.0.2.1/24", "2001:db8::1/64", "fe80::1/64", single(from))
+			})
+			b.Do(t, func() {
+				addresses(t, from, "192.0.2.2/24", "2001:db8::2/64", "fe80::2/64", single(to))
+			})
 
 			ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 			defer cancel()

@@ -32,9 +32,15 @@ func InvocationOf(pid int) (Invocation, error) {
 		return Invocation{}, fmt.Errorf("reading how process %d was started: %w", pid, err)
 	}
 	// The name has this suffix if an update has replaced the file.
-	i := Invocation{Program: strings.TrimSuffix(program, " (deleted)"), Args: splitAtNUL(args), Dir: dir}
+	i := Invocation{
+		Program: strings.TrimSuffix(program, " (deleted)"),
+		Args:    splitAtNUL(args),
+		Dir:     dir,
+	}
 	// The state that an upgraded supervisor inherited is of no use to a new one.
-	isExecState := func(variable string) bool { return strings.HasPrefix(variable, execStateVariable+"=") }
+	isExecState := func(variable string) bool {
+		return strings.HasPrefix(variable, execStateVariable+"=")
+	}
 	i.Env = slices.DeleteFunc(splitAtNUL(env), isExecState)
 	// A pipe or a socket cannot be opened again.
 	output, err := os.Stat(folder + "/fd/2")

@@ -52,7 +52,9 @@ func TestDeathOfTheSupervisorIsSeenByAll(t *testing.T) {
 	}
 	kill(t, cmd.Process.Pid)
 	for role, pid := range pids {
-		a.wait("the "+string(role)+" to see it", func(e event) bool { return e.PID == pid && e.What == "orphaned" })
+		a.wait("the "+string(role)+" to see it", func(e event) bool {
+			return e.PID == pid && e.What == "orphaned"
+		})
 	}
 }
 
@@ -157,7 +159,9 @@ func TestInheritNamesTheMissingLink(t *testing.T) {
 	if !errors.As(err, &exit) || exit.ExitCode() != 3 {
 		t.Errorf("a speaker without a link ended with %v, want exit status 3", err)
 	}
-	a.wait("the error", func(e event) bool { return strings.Contains(e.What, "inheriting the link to the director") })
+	a.wait("the error", func(e event) bool {
+		return strings.Contains(e.What, "inheriting the link to the director")
+	})
 }
 
 func TestLockIsForOneNode(t *testing.T) {

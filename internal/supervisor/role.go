@@ -67,7 +67,11 @@ func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 		return nil, fmt.Errorf("inheriting the links of the %s process: %w", role, ErrNotInherited)
 	}
 	orphaned := make(chan struct{})
-	in := &Inherited{Orphaned: orphaned, Links: make(map[Role]*Conn), deposit: inheritedFile(depositVariable)}
+	in := &Inherited{
+		Orphaned: orphaned,
+		Links:    make(map[Role]*Conn),
+		deposit:  inheritedFile(depositVariable),
+	}
 	for i, peer := range peers[role] {
 		fd := uintptr(firstDescriptor + 1 + i)
 		name := fmt.Sprintf("%d (%s)", fd, peer)

@@ -29,7 +29,11 @@ func socketPair() (a, b descriptor, err error) {
 func startSpeaker(cmd *exec.Cmd) (realtimeErr, err error) {
 	osthread.Do(func() {
 		const thisThread = 0
-		realtime := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: realtimePriority}
+		realtime := unix.SchedAttr{
+			Size:     unix.SizeofSchedAttr,
+			Policy:   unix.SCHED_RR,
+			Priority: realtimePriority,
+		}
 		realtimeErr = unix.SchedSetAttr(thisThread, &realtime, 0)
 		confine()
 		err = cmd.Start()

@@ -64,7 +64,9 @@ func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
 			s.play()
 			s.ask()
 			if test.killed != "" {
-				s.wait("the director to be asked", func(e event) bool { return e.Role == Director && e.What == "term" })
+				s.wait("the director to be asked", func(e event) bool {
+					return e.Role == Director && e.What == "term"
+				})
 				kill(t, s.started(test.killed)[0])
 			}
 			if err := s.ended(); !errors.Is(err, test.refuse) {

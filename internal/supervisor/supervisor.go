@@ -204,7 +204,12 @@ func (s *supervisor) childStates() []Child {
 
 // sendChildren sends the state of all children to the director.
 func (s *supervisor) sendChildren() {
-	state := Children{Supervisor: os.Getpid(), Since: s.began, Problem: s.problem, Children: s.childStates()}
+	state := Children{
+		Supervisor: os.Getpid(),
+		Since:      s.began,
+		Problem:    s.problem,
+		Children:   s.childStates(),
+	}
 	if err := s.director.Send(KindChildren, "", state); err != nil {
 		s.Log.Warn("sending the state of the processes to the director process failed", "error", err)
 	}

@@ -219,8 +219,12 @@ func TestCrashLoopOfCheckerKeepsNodeRunning(t *testing.T) {
 	s.begin()
 	s.successor(Speaker)
 	s.successor(Director)
-	s.told("more deaths than make a crash loop", Checker, func(c Child) bool { return c.Restarts > crashLoop })
-	s.told("a checker that waits", Checker, func(c Child) bool { return c.PID == 0 && c.LastExit == "exit status 1" })
+	s.told("more deaths than make a crash loop", Checker, func(c Child) bool {
+		return c.Restarts > crashLoop
+	})
+	s.told("a checker that waits", Checker, func(c Child) bool {
+		return c.PID == 0 && c.LastExit == "exit status 1"
+	})
 	s.ask()
 	if err := s.ended(); err != nil {
 		t.Errorf("the supervisor ended with %v, want a planned stop", err)
@@ -246,7 +250,9 @@ func TestStartThatFailsOnceIsMadeAgain(t *testing.T) {
 			before := s.started(victim)
 			kill(t, before[0])
 			next := s.successor(victim, before...)
-			s.told("the successor", victim, func(c Child) bool { return c.PID == next && c.Restarts == 1 })
+			s.told("the successor", victim, func(c Child) bool {
+				return c.PID == next && c.Restarts == 1
+			})
 			s.told("why there was none", victim, func(c Child) bool {
 				notStarted := strings.Contains(c.LastExit, "starting the "+string(victim))
 				return c.PID == 0 && notStarted && strings.Contains(c.LastExit, "no such file")
@@ -301,7 +307,9 @@ func TestSupervisorCallsAlive(t *testing.T) {
 	s.play()
 	<-alive
 	s.ask()
-	s.wait("the director to be asked to end", func(e event) bool { return e.Role == Director && e.What == "term" })
+	s.wait("the director to be asked to end", func(e event) bool {
+		return e.Role == Director && e.What == "term"
+	})
 	<-alive // this one may have been sent before SIGTERM
 	<-alive // so this one was sent while the supervisor stops
 	_ = s.ended()

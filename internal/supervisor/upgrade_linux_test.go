@@ -112,7 +112,9 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 		t.Run(string(test.victim)+", "+test.want, func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
-			s.next[test.victim] = func() (*exec.Cmd, bool) { return exec.Command("sleep", "infinity"), true }
+			s.next[test.victim] = func() (*exec.Cmd, bool) {
+				return exec.Command("sleep", "infinity"), true
+			}
 			s.supervisor.upgradeTimeout = test.upgrade
 			s.supervisor.speakerTimeout = test.speaker
 			_, director, _ := s.play()
@@ -311,7 +313,9 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 			return c.PID == next && c.Restarts == 1
 		})
 		files := descriptors(t, next)
-		shared := slices.ContainsFunc(files, func(f string) bool { return strings.Contains(f, "haldir-director") })
+		shared := slices.ContainsFunc(files, func(f string) bool {
+			return strings.Contains(f, "haldir-director")
+		})
 		isDirector := c.Role == Director
 		if slices.Contains(files, filepath.Join(runDir, lockName)) {
 			t.Errorf("the %s holds the lock of its supervisor: %v", c.Role, files)

@@ -46,5 +46,9 @@ func build[S spec](o healthcheck.Options) (healthcheck.Checker, error) {
 
 // inconclusive is the result of a check that could not run.
 func inconclusive(err error) healthcheck.Result {
-	return healthcheck.Result{Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot, Detail: err.Error()}
+	return healthcheck.Result{
+		Outcome: healthcheck.Inconclusive,
+		Reason:  healthcheck.ReasonCannot,
+		Detail:  err.Error(),
+	}
 }

@@ -22,10 +22,19 @@ func TestJudge(t *testing.T) {
 	}
 	required := func(s Status) Factor { return Factor{Name: "interface eth1", Status: s} }
 	weighted := func(w int, s Status) Factor { return Factor{Name: "script", Weight: w, Status: s} }
-	file := func(n int, s Status) Factor { return Factor{Name: "file", Reads: true, Number: n, Status: s} }
-	last := func(s Status) Factor { return Factor{Name: "interface eth1", Status: s, LastResort: true} }
+	file := func(n int, s Status) Factor {
+		return Factor{Name: "file", Reads: true, Number: n, Status: s}
+	}
+	last := func(s Status) Factor {
+		return Factor{Name: "interface eth1", Status: s, LastResort: true}
+	}
 	running := EffectivePriority{Priority: 77, Eligible: true}
-	lasting := EffectivePriority{Priority: 1, Eligible: true, LastResort: true, Why: "interface eth1 down"}
+	lasting := EffectivePriority{
+		Priority:   1,
+		Eligible:   true,
+		LastResort: true,
+		Why:        "interface eth1 down",
+	}
 	tests := []struct {
 		name    string
 		base    uint8

@@ -41,7 +41,11 @@ func (s Number) checker() (healthcheck.Checker, error) {
 		if err != nil {
 			return inconclusive(fmt.Errorf("%s: %w", s.Path, err))
 		}
-		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: ReasonNumber, Detail: strconv.Itoa(n)}
+		return healthcheck.Result{
+			Outcome: healthcheck.Pass,
+			Reason:  ReasonNumber,
+			Detail:  strconv.Itoa(n),
+		}
 	}, nil
 }
 

@@ -71,7 +71,11 @@ func (s *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Tar
 
 // running returns the result of a check that has found these processes.
 func running(pids []string) healthcheck.Result {
-	return healthcheck.Result{Outcome: healthcheck.Pass, Reason: ReasonRunning, Detail: "pid " + pids[len(pids)-1]}
+	return healthcheck.Result{
+		Outcome: healthcheck.Pass,
+		Reason:  ReasonRunning,
+		Detail:  "pid " + pids[len(pids)-1],
+	}
 }
 
 // search looks through all processes until it has found enough that match.

@@ -163,7 +163,11 @@ func answerOf(s ipvsctl.Service, more func(*buffer)) []byte {
 }
 
 func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
-	v4 := ipvsctl.Service{Key: ipvstest.Pools(1, 0)[0].Key, Scheduler: "rr", Persistence: time.Minute}
+	v4 := ipvsctl.Service{
+		Key:         ipvstest.Pools(1, 0)[0].Key,
+		Scheduler:   "rr",
+		Persistence: time.Minute,
+	}
 	mark6 := ipvsctl.ServiceKey{FWMark: 1, Family: ipvsctl.IPv6}
 	v6 := ipvsctl.Service{Key: mark6, Scheduler: "rr", Persistence: time.Minute}
 	tests := map[string][]byte{
@@ -182,7 +186,11 @@ func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
 }
 
 func TestTheKernelsOwnFlagsAreNotOurs(t *testing.T) {
-	s := ipvsctl.Service{Key: ipvstest.Pools(1, 0)[0].Key, Scheduler: "mh", Flags: ipvsctl.SchedPort}
+	s := ipvsctl.Service{
+		Key:       ipvstest.Pools(1, 0)[0].Key,
+		Scheduler: "mh",
+		Flags:     ipvsctl.SchedPort,
+	}
 	const kernelFlags, schedPort = 0xffffffc2, 0x10
 	message := answerOf(s, func(b *buffer) {
 		var flags [8]byte

@@ -22,7 +22,9 @@ func (h *Handle) SyncDaemons(ctx context.Context) (daemons []ipvsctl.SyncDaemon,
 		daemons, err = list(ctx, l, newRequest(cmdGetDaemon), decodeDaemon, role)
 		return explain("listing the sync daemons", err)
 	})
-	slices.SortFunc(daemons, func(a, b ipvsctl.SyncDaemon) int { return cmp.Compare(a.Role, b.Role) })
+	slices.SortFunc(daemons, func(a, b ipvsctl.SyncDaemon) int {
+		return cmp.Compare(a.Role, b.Role)
+	})
 	return daemons, err
 }
 

@@ -205,7 +205,9 @@ func (l *link) addDests(ctx context.Context, table ipvsctl.LiveTable) error {
 		b = b[:0]
 		b.header(cmdGetDest)
 		b.service(&live.Service, keyOnly)
-		decode := func(data []byte) (ipvsctl.LiveDest, error) { return decodeDest(data, live.Key.AddressFamily()) }
+		decode := func(data []byte) (ipvsctl.LiveDest, error) {
+			return decodeDest(data, live.Key.AddressFamily())
+		}
 		key := func(d ipvsctl.LiveDest) ipvsctl.DestKey { return d.Key }
 		dests, err := list(ctx, l, b, decode, key)
 		if err != nil {

@@ -24,7 +24,9 @@ func openSim(t *testing.T, k *simKernel) *Handle {
 }
 
 func TestHandleKeepsTheContractOnASimulatedKernel(t *testing.T) {
-	ipvstest.Contract(t, func(t *testing.T) ipvsctl.Handle { return openSim(t, newSimKernel()) })
+	ipvstest.Contract(t, func(t *testing.T) ipvsctl.Handle {
+		return openSim(t, newSimKernel())
+	})
 }
 
 // loadOps returns the operations that add n services with one destination each.

@@ -55,7 +55,11 @@ func (h *Handle) Timeouts(ctx context.Context) (ipvsctl.Timeouts, error) {
 
 // timeoutFields returns the fields of t by attribute.
 func timeoutFields(t *ipvsctl.Timeouts) map[uint16]*time.Duration {
-	return map[uint16]*time.Duration{attrTimeoutTCP: &t.TCP, attrTimeoutTCPFin: &t.TCPFin, attrTimeoutUDP: &t.UDP}
+	return map[uint16]*time.Duration{
+		attrTimeoutTCP:    &t.TCP,
+		attrTimeoutTCPFin: &t.TCPFin,
+		attrTimeoutUDP:    &t.UDP,
+	}
 }
 
 // SetTimeouts implements ipvsctl.TimeoutHandle. The timeouts must be whole seconds from 1 s to 31 days. An open

@@ -140,7 +140,12 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 
 func TestTheKernelsOwnTextIsKept(t *testing.T) {
 	op := ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvstest.Pools(1, 0)[0]}
-	refusal := &netlink.OpError{Op: "receive", Err: unix.EINVAL, Sequence: 1, Message: "unknown attribute"}
+	refusal := &netlink.OpError{
+		Op:       "receive",
+		Err:      unix.EINVAL,
+		Sequence: 1,
+		Message:  "unknown attribute",
+	}
 	err := explainOp(&op, refusal, false)
 	want := "rejected as invalid (EINVAL): kernel message: unknown attribute"
 	if err.Error() != want {

@@ -176,7 +176,11 @@ func TestIpvsadmsDriftIsRepairedInPlace(t *testing.T) {
 func TestIpvsadmSeesTheSameCountersAndTimeouts(t *testing.T) {
 	h, ns := openKernel(t)
 	key := ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("127.0.0.2"), Port: 8080}
-	d := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: key.Address, Port: 8080}, Forward: ipvsctl.Local, Weight: 1}
+	d := ipvsctl.Dest{
+		Key:     ipvsctl.DestKey{Address: key.Address, Port: 8080},
+		Forward: ipvsctl.Local,
+		Weight:  1,
+	}
 	service := ipvsctl.Service{Key: key, Scheduler: "wrr", Dests: []ipvsctl.Dest{d}}
 	reconcile(t, h, ipvsctl.Table{service}, nil)
 	connect := serve(t, ns, "127.0.0.2:8080")
@@ -197,7 +201,11 @@ func TestIpvsadmSeesTheSameCountersAndTimeouts(t *testing.T) {
 	})
 	ipvsadm(t, ns, "", "--set", "900", "120", "300")
 	timeouts, err := h.Timeouts(t.Context())
-	asSet := ipvsctl.Timeouts{TCP: 900 * time.Second, TCPFin: 120 * time.Second, UDP: 300 * time.Second}
+	asSet := ipvsctl.Timeouts{
+		TCP:    900 * time.Second,
+		TCPFin: 120 * time.Second,
+		UDP:    300 * time.Second,
+	}
 	if err != nil || timeouts != asSet {
 		t.Errorf("Timeouts = %+v, %v, want 900, 120 and 300 s", timeouts, err)
 	}
@@ -368,7 +376,9 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 		{Family: inet, Mark: 1<<32 - 1, Scheduler: "nq", Netmask: host4, Flags: ops},
 	}
 	for _, list := range [][]mobyService{want, got} {
-		slices.SortFunc(list, func(a, b mobyService) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+		slices.SortFunc(list, func(a, b mobyService) int {
+			return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
+		})
 		for _, s := range list {
 			slices.SortFunc(s.Dests, func(a, b mobyDest) int {
 				return cmp.Or(strings.Compare(a.Address, b.Address), cmp.Compare(a.Port, b.Port))

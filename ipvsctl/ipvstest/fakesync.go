@@ -55,7 +55,9 @@ func (f *FakeSync) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	const ethernetPayload = 1472 // an MTU of 1500 without the headers of IPv4 and UDP
 	d.MaxLen = cmp.Or(d.MaxLen, ethernetPayload)
 	f.daemons = append(f.daemons, d)
-	slices.SortFunc(f.daemons, func(a, b ipvsctl.SyncDaemon) int { return int(a.Role) - int(b.Role) })
+	slices.SortFunc(f.daemons, func(a, b ipvsctl.SyncDaemon) int {
+		return int(a.Role) - int(b.Role)
+	})
 	return nil
 }
 

@@ -85,7 +85,9 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	server.Do(t, func() { listener, err = net.Listen("tcp", ":7000") })
 	testenv.Must(t, err)
 	defer listener.Close()
-	client.Do(t, func() { near, err = net.DialTimeout("tcp", "192.0.2.9:7000", testenv.Patience) })
+	client.Do(t, func() {
+		near, err = net.DialTimeout("tcp", "192.0.2.9:7000", testenv.Patience)
+	})
 	testenv.Must(t, err)
 	defer near.Close()
 	far, err := listener.Accept()

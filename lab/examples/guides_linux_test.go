@@ -77,7 +77,9 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		testenv.InSentence(t, "docs/reference/realserver.md", "arping"): "reply from 192.0.2.100",
 	}
 	for command, want := range outputs {
-		lvs2.until("timeout 2 "+command, want, func(out string, _ error) bool { return strings.Contains(out, want) })
+		lvs2.until("timeout 2 "+command, want, func(out string, _ error) bool {
+			return strings.Contains(out, want)
+		})
 	}
 
 	// The pair is healthy only if both nodes have loaded the edited file.

@@ -44,7 +44,11 @@ func program(t *testing.T, name string, change func(*guest.Step)) guest.Step {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := guest.Step{Name: name, Args: []string{guest.Self(executable)}, Env: []string{programVariable + "=" + name}}
+	s := guest.Step{
+		Name: name,
+		Args: []string{guest.Self(executable)},
+		Env:  []string{programVariable + "=" + name},
+	}
 	if change != nil {
 		change(&s)
 	}

@@ -19,7 +19,9 @@ func (f Files) addLibraries(path string) error {
 	if object.Machine != elf.EM_X86_64 {
 		return fmt.Errorf("%s is for %v, but the guest is x86-64", path, object.Machine)
 	}
-	hasLoader := slices.ContainsFunc(object.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
+	hasLoader := slices.ContainsFunc(object.Progs, func(p *elf.Prog) bool {
+		return p.Type == elf.PT_INTERP
+	})
 	if !hasLoader {
 		return nil // a static program
 	}

@@ -94,7 +94,9 @@ func lock(ctx context.Context, progress Progress) (unlock func()) {
 	if err != nil {
 		return func() {}
 	}
-	announce := sync.OnceFunc(func() { progress.begin("waiting for another process that prepares a guest") })
+	announce := sync.OnceFunc(func() {
+		progress.begin("waiting for another process that prepares a guest")
+	})
 	for {
 		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if !errors.Is(err, syscall.EWOULDBLOCK) {

@@ -94,7 +94,9 @@ func wanted(name string) bool {
 	if strings.HasPrefix(name, "modules.") { // for depmod
 		return true
 	}
-	return slices.ContainsFunc(moduleFiles[:], func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return slices.ContainsFunc(moduleFiles[:], func(prefix string) bool {
+		return strings.HasPrefix(name, prefix)
+	})
 }
 
 // stripModule decompresses a module, and removes its signature. Decompressing and verifying modules would be slow on

@@ -14,7 +14,11 @@ type bulk struct{ services, servers int }
 const bulkVIP = "192.0.2.100"
 
 func (s bulk) key(i int) ipvsctl.ServiceKey {
-	return ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr(bulkVIP), Port: uint16(10000 + i)}
+	return ipvsctl.ServiceKey{
+		Protocol: ipvsctl.TCP,
+		Address:  netip.MustParseAddr(bulkVIP),
+		Port:     uint16(10000 + i),
+	}
 }
 
 // complete reports whether a service in the kernel has all its real servers.

@@ -117,7 +117,9 @@ func newWay(b *testing.B, replaceSource bool) *way {
 		}
 		return err
 	})
-	b.Cleanup(func() { _ = errors.Join(w.listener.Close(), w.echo.Close(), w.flow.Close(), w.ipvs.Close()) })
+	b.Cleanup(func() {
+		_ = errors.Join(w.listener.Close(), w.echo.Close(), w.flow.Close(), w.ipvs.Close())
+	})
 	w.in(w.client, w.connect) // waits for ARP
 	return w
 }
@@ -291,7 +293,9 @@ func (w *way) fill(count uint32) {
 		_, err := conn.Write(message)
 		testenv.Must(w, err)
 		if n%burst == 0 { // more would overflow the daemon's socket
-			await(w.B, w.ipvs, webKey, func(s ipvsctl.LiveService) bool { return s.Dests[0].ActiveConns >= n })
+			await(w.B, w.ipvs, webKey, func(s ipvsctl.LiveService) bool {
+				return s.Dests[0].ActiveConns >= n
+			})
 		}
 	}
 }

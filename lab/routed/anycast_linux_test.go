@@ -137,12 +137,16 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 		},
 		"maintenance": func(h *host) {
 			var done sync.WaitGroup
-			done.Go(func() { _, _ = h.api().Maintenance(h.Context(), api.MaintenanceRequest{On: true}) })
+			done.Go(func() {
+				_, _ = h.api().Maintenance(h.Context(), api.MaintenanceRequest{On: true})
+			})
 			h.Cleanup(done.Wait)
 		},
 		"reboot": func(h *host) {
 			var done sync.WaitGroup
-			done.Go(func() { _, _ = h.api().Failover(h.Context(), api.FailoverRequest{Shutdown: true}) })
+			done.Go(func() {
+				_, _ = h.api().Failover(h.Context(), api.FailoverRequest{Shutdown: true})
+			})
 			h.Cleanup(done.Wait)
 			h.awaitWithdrawnBecause("the host is shutting down")
 		},

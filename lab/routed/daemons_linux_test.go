@@ -250,7 +250,9 @@ func (h *host) watchAddresses() (changes func() []string) {
 func (h *host) traces() []string {
 	lines := strings.Split(h.ip("address show", "route show table all"), "\n")
 	return slicesx.Filter(lines, func(line string) bool {
-		return slices.ContainsFunc(vips, func(vip netip.Addr) bool { return strings.Contains(line, vip.String()) })
+		return slices.ContainsFunc(vips, func(vip netip.Addr) bool {
+			return strings.Contains(line, vip.String())
+		})
 	})
 }
 

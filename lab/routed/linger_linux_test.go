@@ -124,7 +124,9 @@ func (p *lingerPair) publishesPort() {
 // stopsBehindFirewall has servers that bind the virtual addresses, and a firewall that accepts no segment of a
 // connection whose beginning it has not seen.
 func (p *lingerPair) stopsBehindFirewall() {
-	bound := slicesx.Map(vips, func(a netip.Addr) string { return netip.AddrPortFrom(a, talkPort).String() })
+	bound := slicesx.Map(vips, func(a netip.Addr) string {
+		return netip.AddrPortFrom(a, talkPort).String()
+	})
 	for _, h := range []*host{p.one, p.two} {
 		h.talk(bound...)
 		h.nft(`table inet strict {
@@ -205,7 +207,9 @@ func (p *lingerPair) entersMaintenance() {
 		defer close(returned)
 		p.one.command("maintenance on", 0, "waiting for ", " left", "in maintenance")
 	}()
-	p.one.awaitStatus("the maintenance", func(s api.Status) bool { return s.Maintenance != nil })
+	p.one.awaitStatus("the maintenance", func(s api.Status) bool {
+		return s.Maintenance != nil
+	})
 	p.one.awaitLingering(lingering)
 	p.one.command("status", 1, "edge: 4 connections may finish on this node")
 	select {
@@ -248,7 +252,9 @@ func (p *lingerPair) hasNoLinger() {
 	p.two.command("failback", 0)
 	p.wantReset(kept[1:]) // all but the connection to the address on lo
 	p.two.awaitNoTraces()
-	testenv.Await(p.T, "the server to see a socket close", func() bool { return server.aborted.Load() > 0 })
+	testenv.Await(p.T, "the server to see a socket close", func() bool {
+		return server.aborted.Load() > 0
+	})
 	if server.open.Load() == 0 {
 		p.Error("the connection to the address on lo was closed")
 	}

@@ -341,7 +341,9 @@ func (h *host) serve() (stop func()) {
 
 // dial connects the client to an address.
 func (s *site) dial(protocol string, to netip.AddrPort) (conn net.Conn, err error) {
-	s.client.Do(s.T, func() { conn, err = net.DialTimeout(protocol, to.String(), testenv.Patience/2) })
+	s.client.Do(s.T, func() {
+		conn, err = net.DialTimeout(protocol, to.String(), testenv.Patience/2)
+	})
 	return conn, err
 }
 

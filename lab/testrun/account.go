@@ -99,7 +99,9 @@ func endedEarly(p *testjson.Package) bool {
 		return false
 	}
 	ranToEnd := slices.Contains(log, "FAIL\n")
-	crashed := slices.ContainsFunc(log, func(line string) bool { return strings.HasPrefix(line, crashMark) })
+	crashed := slices.ContainsFunc(log, func(line string) bool {
+		return strings.HasPrefix(line, crashMark)
+	})
 	return !ranToEnd || crashed
 }
 

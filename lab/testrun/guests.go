@@ -19,7 +19,9 @@ func (r *runner) guests(ctx context.Context, kernels []string, lacking, done []n
 	for _, t := range done {
 		r.found.merge(outcomes{t: passed})
 	}
-	long := slices.DeleteFunc(slices.Clone(lacking), func(t name) bool { return slices.Contains(done, t) })
+	long := slices.DeleteFunc(slices.Clone(lacking), func(t name) bool {
+		return slices.Contains(done, t)
+	})
 	var jobs []guestJob
 	for i, share := range deal(long, longGuests) {
 		jobs = append(jobs, guestJob{
@@ -74,7 +76,9 @@ func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 	for i, job := range jobs {
 		result := &results[i]
 		buffered := &runner{out: &result.output}
-		running.Go(func() { result.execution, result.err = job.guest.run(ctx, buffered, job.tests) })
+		running.Go(func() {
+			result.execution, result.err = job.guest.run(ctx, buffered, job.tests)
+		})
 	}
 	running.Wait()
 

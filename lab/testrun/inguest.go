@@ -129,7 +129,9 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		OnStart:      c.begin,
 		OnResult:     c.end,
 	}
-	runGuest := func(steps []guest.Step) ([]guest.Result, error) { return guest.RunAll(ctx, options, steps) }
+	runGuest := func(steps []guest.Step) ([]guest.Result, error) {
+		return guest.RunAll(ctx, options, steps)
+	}
 
 	ended := make(chan error, 1)
 	go func() {

@@ -18,7 +18,11 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	var events, printed bytes.Buffer
-	c := &converter{ctx: t.Context(), program: strings.TrimSpace(string(test2json)), events: &events}
+	c := &converter{
+		ctx:     t.Context(),
+		program: strings.TrimSpace(string(test2json)),
+		events:  &events,
+	}
 	var guests [][]string
 	runGuest := func(steps []guest.Step) ([]guest.Result, error) {
 		var names []string

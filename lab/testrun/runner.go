@@ -54,7 +54,9 @@ func (r *runner) prepare(ctx context.Context) error {
 	var installErr, buildErr error
 	var both sync.WaitGroup
 	both.Go(func() { installErr = r.tool(ctx, "make", tools) })
-	both.Go(func() { buildErr = r.tool(ctx, "go", "build", "-p="+parallelism, "-o", binary, "./cmd/haldir") })
+	both.Go(func() {
+		buildErr = r.tool(ctx, "go", "build", "-p="+parallelism, "-o", binary, "./cmd/haldir")
+	})
 	both.Wait()
 	return errors.Join(installErr, buildErr)
 }

@@ -35,7 +35,11 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 	if len(streams) == 0 {
 		return nil, errors.New("the client has no requests to send")
 	}
-	c := &Client{ended: make(chan struct{}), latest: make(map[string]Tick), ticked: make(chan struct{})}
+	c := &Client{
+		ended:  make(chan struct{}),
+		latest: make(map[string]Tick),
+		ticked: make(chan struct{}),
+	}
 	c.sending, c.end = context.WithCancelCause(context.Background())
 
 	begin := time.Now()
@@ -44,11 +48,18 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 		// The probe applies the timeout. The ledger allows more time, because a delayed probe reads answers late.
 		outcomes := ledger.New(stream.Name(), begin, 2*cfg.Timeout)
 		c.streams = append(c.streams, outcomes)
-		target := probe.Target{Address: stream.Target, Protocol: stream.Protocol, Rate: stream.Rate, Who: "line"}
+		target := probe.Target{
+			Address:  stream.Target,
+			Protocol: stream.Protocol,
+			Rate:     stream.Rate,
+			Who:      "line",
+		}
 		if stream.Protocol == "udp" {
 			target.Send = []byte(request)
 		}
-		send := func() error { return probe.Record(c.sending, target, stream.Sources, cfg.Timeout, begin, outcomes) }
+		send := func() error {
+			return probe.Record(c.sending, target, stream.Sources, cfg.Timeout, begin, outcomes)
+		}
 		running.Go(func() {
 			if err := inNamespace(namespace, send); err != nil {
 				c.end(fmt.Errorf("sending requests to %s: %w", stream.Target, err))

@@ -30,7 +30,9 @@ func TestMarkWaitsForPendingRequests(t *testing.T) {
 				const at, late, skipped = 0, 0, 0
 				seq := s.Sent(at, late, skipped)
 				if test.answered != 0 {
-					time.AfterFunc(test.answered, func() { s.Done(seq, time.Since(now), ledger.Answered, "a", 0) })
+					time.AfterFunc(test.answered, func() {
+						s.Done(seq, time.Since(now), ledger.Answered, "a", 0)
+					})
 				}
 				client := &Client{streams: []*ledger.Ledger{s}}
 				if err := client.Mark(t.Context(), "next"); err != nil {

@@ -51,6 +51,8 @@ func meter(nodes [2]*program) func(name string) {
 			return 100 * used.Seconds() / seconds
 		})
 		row("memory (PSS)", "MB", "%.1f", func(i int) float64 { return nodes[i].pss() })
-		row("of that, not backed by files", "MB", "%.1f", func(i int) float64 { return nodes[i].memory("Pss_Anon") })
+		row("of that, not backed by files", "MB", "%.1f", func(i int) float64 {
+			return nodes[i].memory("Pss_Anon")
+		})
 	}
 }

@@ -74,7 +74,9 @@ func watchPauses(b *testing.B) *pauses {
 func (p *pauses) within(from, to time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.found, func(q pause) bool { return q.from.Before(to) && q.to.After(from) })
+	return slices.ContainsFunc(p.found, func(q pause) bool {
+		return q.from.Before(to) && q.to.After(from)
+	})
 }
 
 // stop ends the recording and lists the long pauses.

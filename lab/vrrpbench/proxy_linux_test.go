@@ -146,7 +146,9 @@ func (p *pair) lingers(i int) bool {
 // rest waits until no connection lingers, and the backup can take over.
 func (p *pair) rest() {
 	p.Helper()
-	testenv.Await(p.B, "the end of the linger", func() bool { return !p.lingers(0) && !p.lingers(1) })
+	testenv.Await(p.B, "the end of the linger", func() bool {
+		return !p.lingers(0) && !p.lingers(1)
+	})
 	p.ready()
 }
 

@@ -53,9 +53,13 @@ func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
 		b.firewall("input", "drop")
 		master, backup := elect(a, b, of(200), of(100))
 		for range 2 {
-			testenv.Await(t, "the report of the firewall", func() bool { return backup.status().Blocked.In })
+			testenv.Await(t, "the report of the firewall", func() bool {
+				return backup.status().Blocked.In
+			})
 			b.firewall("input", "accept")
-			testenv.Await(t, "the end of that report", func() bool { return !backup.status().Blocked.In })
+			testenv.Await(t, "the end of that report", func() bool {
+				return !backup.status().Blocked.In
+			})
 			b.firewall("input", "drop")
 		}
 		now := backup.status()
@@ -106,5 +110,7 @@ func TestFirewallThatDropsSentAdvertsIsReported(t *testing.T) {
 		t.Errorf("the problem is %q", problem)
 	}
 	a.firewall("output", "accept")
-	testenv.Await(t, "the end of the report", func() bool { return !master.status().Blocked.Out })
+	testenv.Await(t, "the end of the report", func() bool {
+		return !master.status().Blocked.Out
+	})
 }

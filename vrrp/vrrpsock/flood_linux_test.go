@@ -34,7 +34,9 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 		}
 		return all[0]
 	}
-	testenv.Await(t, "the owner to be master", func() bool { return status().State == vrrp.Master })
+	testenv.Await(t, "the owner to be master", func() bool {
+		return status().State == vrrp.Master
+	})
 
 	const versionAndTypeAt, checksumAt = 0, 6
 	good := message(t, beta, 51)

@@ -104,7 +104,12 @@ func linkGroup(family vrrp.Family, index int) *unix.SockaddrLinklayer {
 	if family == vrrp.IPv6 {
 		group = [8]byte{0x33, 0x33, 0x00, 0x00, 0x00, 0x12}
 	}
-	return &unix.SockaddrLinklayer{Protocol: networkOrder(etherType(family)), Ifindex: index, Halen: 6, Addr: group}
+	return &unix.SockaddrLinklayer{
+		Protocol: networkOrder(etherType(family)),
+		Ifindex:  index,
+		Halen:    6,
+		Addr:     group,
+	}
 }
 
 func etherType(family vrrp.Family) uint16 {

@@ -230,7 +230,9 @@ func TestInteroperabilityFRRAsBackup(t *testing.T) {
 			silent := func() {
 				t.Helper()
 				first := d.status().Sent
-				testenv.Await(t, "an advert that ends what there was", func() bool { return d.status().Sent > first })
+				testenv.Await(t, "an advert that ends what there was", func() bool {
+					return d.status().Sent > first
+				})
 				before := d.status()
 				testenv.Await(t, "six adverts", func() bool { return d.status().Sent > before.Sent+5 })
 				got := d.status()

@@ -105,7 +105,9 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (s *rawSocket, err erro
 // watch makes Wait return for packets of another socket too.
 func (s *rawSocket) watch(other syscall.RawConn) error {
 	return control(s.poll, func(epoll int) error {
-		return control(other, func(fd int) error { return watchOnce(epoll, unix.EPOLL_CTL_ADD, fd) })
+		return control(other, func(fd int) error {
+			return watchOnce(epoll, unix.EPOLL_CTL_ADD, fd)
+		})
 	})
 }
 

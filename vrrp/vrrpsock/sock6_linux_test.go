@@ -295,7 +295,9 @@ func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 	expect()
 	// The kernel counts the age of an address in hundredths of a second.
 	begin := time.Now()
-	testenv.Await(t, "some time to pass", func() bool { return time.Since(begin) > 50*time.Millisecond })
+	testenv.Await(t, "some time to pass", func() bool {
+		return time.Since(begin) > 50*time.Millisecond
+	})
 	b.do(func(eth0 netlink.Link) {
 		s.must(netlink.LinkSetMTU(eth0, 1000))
 		s.must(netlink.LinkSetMTU(eth0, 1500))

@@ -133,7 +133,11 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = "b"
 		attrs.MasterIndex = bridge.Attrs().Index
-		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: "eth1", PeerNamespace: netlink.NsFd(b.ns.Fd())}
+		veth := &netlink.Veth{
+			LinkAttrs:     attrs,
+			PeerName:      "eth1",
+			PeerNamespace: netlink.NsFd(b.ns.Fd()),
+		}
 		s2.must(netlink.LinkAdd(veth))
 		s2.must(netlink.LinkSetUp(veth))
 	})
@@ -498,8 +502,18 @@ func TestContract(t *testing.T) {
 				s := newSegment(t)
 				hostA := s.host("a", family.virtual, family.real)
 				hostB := s.host("b", family.virtual, family.real2)
-				a = vrrptest.Endpoint{Network: hostA, Interface: "eth0", Virtual: family.virtual, Real: family.real}
-				b = vrrptest.Endpoint{Network: hostB, Interface: "eth0", Virtual: family.virtual, Real: family.real2}
+				a = vrrptest.Endpoint{
+					Network:   hostA,
+					Interface: "eth0",
+					Virtual:   family.virtual,
+					Real:      family.real,
+				}
+				b = vrrptest.Endpoint{
+					Network:   hostB,
+					Interface: "eth0",
+					Virtual:   family.virtual,
+					Real:      family.real2,
+				}
 				return a, b
 			})
 		})

@@ -62,7 +62,11 @@ func (s *segment) host(port string, addresses ...netip.Addr) *host {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = port
 		attrs.MasterIndex = bridge.Attrs().Index
-		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(h.ns.Fd())}
+		veth := &netlink.Veth{
+			LinkAttrs:     attrs,
+			PeerName:      "eth0",
+			PeerNamespace: netlink.NsFd(h.ns.Fd()),
+		}
 		s.must(netlink.LinkAdd(veth))
 		s.must(netlink.LinkSetUp(veth))
 	})
@@ -125,7 +129,9 @@ func (h *host) remove(a netip.Addr) {
 
 func (h *host) has(a netip.Addr) (found bool) {
 	h.do(func(eth0 netlink.Link) {
-		all := testenv.List(h, func() ([]netlink.Addr, error) { return netlink.AddrList(eth0, netlink.FAMILY_ALL) })
+		all := testenv.List(h, func() ([]netlink.Addr, error) {
+			return netlink.AddrList(eth0, netlink.FAMILY_ALL)
+		})
 		for _, one := range all {
 			found = found || one.IP.Equal(a.AsSlice())
 		}
@@ -155,7 +161,9 @@ func (h *host) waitRunning() {
 	h.Helper()
 	testenv.Await(h.TB, "the link to run", func() bool {
 		running := true
-		look := func(link netlink.Link) { running = running && link.Attrs().OperState == netlink.OperUp }
+		look := func(link netlink.Link) {
+			running = running && link.Attrs().OperState == netlink.OperUp
+		}
 		h.do(look)
 		h.segment.ns.Do(h.TB, func() {
 			for _, name := range []string{h.port, "br0"} {
@@ -275,7 +283,12 @@ func message(tb testing.TB, source netip.Addr, vrid uint8) []byte {
 	if family == vrrp.IPv6 {
 		virtual = local6
 	}
-	p := vrrp.Packet{VRID: vrid, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{virtual}}
+	p := vrrp.Packet{
+		VRID:      vrid,
+		Priority:  100,
+		Interval:  time.Second,
+		Addresses: []netip.Addr{virtual},
+	}
 	m, err := p.Append(nil, source, family.Group())
 	if err != nil {
 		tb.Fatal(err)

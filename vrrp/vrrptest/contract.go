@@ -32,7 +32,12 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	}
 	advert := func(t *testing.T, e Endpoint, vrid uint8) []byte {
 		t.Helper()
-		p := vrrp.Packet{VRID: vrid, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{e.Virtual}}
+		p := vrrp.Packet{
+			VRID:      vrid,
+			Priority:  100,
+			Interval:  time.Second,
+			Addresses: []netip.Addr{e.Virtual},
+		}
 		m, err := p.Append(nil, e.Real, vrrp.FamilyOf(e.Real).Group())
 		must(t, err)
 		return m

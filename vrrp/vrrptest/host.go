@@ -203,7 +203,9 @@ func (p *port) own(addresses []netip.Addr) (own []netip.Prefix) {
 }
 
 func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
-	return p.send(source, len(messages), func(i int) vrrp.Outgoing { return vrrp.Outgoing{Message: messages[i]} })
+	return p.send(source, len(messages), func(i int) vrrp.Outgoing {
+		return vrrp.Outgoing{Message: messages[i]}
+	})
 }
 
 func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {

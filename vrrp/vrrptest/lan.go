@@ -42,7 +42,14 @@ func NewLAN() *LAN { return &LAN{copies: 1} }
 
 // Host adds a host with one interface, which is up and has the given addresses.
 func (l *LAN) Host(name, ifname string, addresses ...netip.Addr) *Host {
-	h := &Host{lan: l, name: name, ifname: ifname, up: true, addresses: addresses, failTo: map[netip.Addr]error{}}
+	h := &Host{
+		lan:       l,
+		name:      name,
+		ifname:    ifname,
+		up:        true,
+		addresses: addresses,
+		failTo:    map[netip.Addr]error{},
+	}
 	l.locked(func() { l.hosts = append(l.hosts, h) })
 	return h
 }

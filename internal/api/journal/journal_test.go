@@ -23,7 +23,11 @@ const patience = 20 * time.Second
 var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 func event(i int) Event {
-	return Event{At: noon.Add(time.Duration(i) * time.Second), Kind: KindTransition, Subject: fmt.Sprint(i)}
+	return Event{
+		At:      noon.Add(time.Duration(i) * time.Second),
+		Kind:    KindTransition,
+		Subject: fmt.Sprint(i),
+	}
 }
 
 // opened returns a journal that has read its earlier events.

@@ -115,7 +115,9 @@ func sendMetrics(w http.ResponseWriter, _ *http.Request, s api.Status) {
 }
 
 func sendJSON[T any](w http.ResponseWriter, _ *http.Request, result T) {
-	send(w, "application/json", func(b *bytes.Buffer) error { return json.NewEncoder(b).Encode(result) })
+	send(w, "application/json", func(b *bytes.Buffer) error {
+		return json.NewEncoder(b).Encode(result)
+	})
 }
 
 // send encodes a body before it sends the status 200, because encoding may fail.

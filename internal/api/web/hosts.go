@@ -15,7 +15,9 @@ func OnlyFor(names func() []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		target := url.URL{Host: r.Host}
 		host := strings.TrimSuffix(target.Hostname(), ".")
-		isHost := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
+		isHost := func(name string) bool {
+			return strings.EqualFold(strings.TrimSuffix(name, "."), host)
+		}
 		_, err := netip.ParseAddr(host)
 		isAddress := err == nil
 		alwaysAllowed := isAddress || host == "" || isHost("localhost")

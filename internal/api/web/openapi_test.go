@@ -129,7 +129,9 @@ func (d describer) operation(verb, name string) object {
 		return object{}
 	}
 	about := d.comments["api.Backend."+name]
-	content := func(schema object) object { return object{"application/json": object{"schema": schema}} }
+	content := func(schema object) object {
+		return object{"application/json": object{"schema": schema}}
+	}
 	failure := object{"type": "object", "properties": object{"error": object{"type": "string"}}}
 	result := d.schema(method.Type.Out(0))
 	operation := object{
@@ -145,7 +147,12 @@ func (d describer) operation(verb, name string) object {
 	}
 	var parameters []object
 	query := func(name, about string, t reflect.Type) {
-		parameter := object{"name": strings.ToLower(name), "in": "query", "description": about, "schema": d.schema(t)}
+		parameter := object{
+			"name":        strings.ToLower(name),
+			"in":          "query",
+			"description": about,
+			"schema":      d.schema(t),
+		}
 		parameters = append(parameters, parameter)
 	}
 	parameterNames := strings.Fields(d.comments["parameters of "+name])
@@ -185,7 +192,11 @@ func (d describer) schema(t reflect.Type) object {
 		if _, known := d.schemas[t.Name()]; !known {
 			properties := object{}
 			required := []string{}
-			schema := object{"type": "object", "description": d.comments[t.String()], "properties": properties}
+			schema := object{
+				"type":        "object",
+				"description": d.comments[t.String()],
+				"properties":  properties,
+			}
 			d.schemas[t.Name()] = schema // before the fields, which may refer to this type
 			for _, f := range reflect.VisibleFields(t) {
 				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")

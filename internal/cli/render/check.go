@@ -63,7 +63,9 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 
 	texts := []string{head}
 	for _, o := range elections {
-		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool { return v.Name == config.Block(o.VRRP) })
+		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool {
+			return v.Name == config.Block(o.VRRP)
+		})
 		texts = append(texts, describeElection(o, cfg.Trackers(block)))
 	}
 	for _, a := range cfg.Anycast {
@@ -83,7 +85,9 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 
 // describeRealServer describes the services of a real server, and the next step there.
 func describeRealServer(serves []config.Service) string {
-	names := slicesx.Map(serves, func(s config.Service) string { return s.Name + " (" + s.Forward + ")" })
+	names := slicesx.Map(serves, func(s config.Service) string {
+		return s.Name + " (" + s.Forward + ")"
+	})
 	next := "haldir realserver apply sets it up; haldir realserver status shows its state."
 	needsSetup := slices.ContainsFunc(serves, func(s config.Service) bool { return !s.SNAT() })
 	if !needsSetup {
@@ -133,7 +137,9 @@ func normalMaster(o simulate.Outcome) string {
 // shows them for the lowest priority.
 func trackerEffects(o simulate.Outcome, leader string) string {
 	t := newTable("  ", "tracker", "effect on its node")
-	lowest := slices.MinFunc(o.Nodes, func(a, b simulate.Node) int { return cmp.Compare(a.Priority, b.Priority) })
+	lowest := slices.MinFunc(o.Nodes, func(a, b simulate.Node) int {
+		return cmp.Compare(a.Priority, b.Priority)
+	})
 	for _, e := range lowest.PriorityRange.Worst { // reword each effect of the simulation for the table
 		effect := "priority " + e.Effect
 		switch {

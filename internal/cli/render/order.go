@@ -62,7 +62,9 @@ func OnlyHere(s api.Status, intended bool) string {
 // Missed lists the other directors that a command has not reached, with the reasons. It is empty if there are none.
 func Missed(all []api.Partnership) string {
 	missed := slicesx.Filter(all, func(o api.Partnership) bool { return o.Problem != "" })
-	reasons := slicesx.Map(missed, func(o api.Partnership) string { return o.Node + ": " + o.Problem })
+	reasons := slicesx.Map(missed, func(o api.Partnership) string {
+		return o.Node + ": " + o.Problem
+	})
 	return strings.Join(reasons, "; ")
 }
 

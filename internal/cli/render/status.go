@@ -221,7 +221,9 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	health := p.health(r.Health, fmt.Sprintf("%-9s", r.Health))
 	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, health, weight, r.Active)
 
-	notes := slicesx.Map(r.Overrides, func(o api.Override) string { return renderOverride(o, now) })
+	notes := slicesx.Map(r.Overrides, func(o api.Override) string {
+		return renderOverride(o, now)
+	})
 	notes = append(notes,
 		phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked), describeTraffic(r.Traffic))
 	if r.Health == "down" {

@@ -121,7 +121,9 @@ func addressesOf(r api.RouterStatus) []string {
 		return address
 	})
 	if r.Moved != nil {
-		unmoved := slicesx.Filter(all, func(a string) bool { return !slices.Contains(r.Moved.Addresses, a) })
+		unmoved := slicesx.Filter(all, func(a string) bool {
+			return !slices.Contains(r.Moved.Addresses, a)
+		})
 		all = slices.Concat(r.Moved.Addresses, unmoved)
 	}
 	return all

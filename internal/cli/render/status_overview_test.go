@@ -125,7 +125,12 @@ func TestOverviewLayouts(t *testing.T) {
 				r.Trackers = []api.TrackerStatus{{Name: "interface eth1", State: "up"}}
 				s.Routers = append(s.Routers, r)
 			}
-			s.Routers[7].Nodes[1] = api.NodeRole{Node: "lvs2", State: "init", Priority: 100, Hindrance: "link down"}
+			s.Routers[7].Nodes[1] = api.NodeRole{
+				Node:      "lvs2",
+				State:     "init",
+				Priority:  100,
+				Hindrance: "link down",
+			}
 		},
 		"database": func(s *api.Status) {
 			s.Services = nil

@@ -35,7 +35,9 @@ func serviceTables(s api.Status, p Paint) string {
 // isMaster reports whether this node is the master for the address of a service, or has it as an anycast address.
 func isMaster(s api.Status, service api.ServiceStatus) bool {
 	offers := func(a api.AnycastStatus) bool { return a.Name == service.Router }
-	isMasterRouter := func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" }
+	isMasterRouter := func(r api.RouterStatus) bool {
+		return r.Name == service.Router && r.State == "master"
+	}
 	return slices.ContainsFunc(s.Anycast, offers) || slices.ContainsFunc(s.Routers, isMasterRouter)
 }
 
@@ -76,7 +78,13 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 
 // rowOf returns the row of the real server r in the service s.
 func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) serverRow {
-	row := serverRow{name: r.Address.String(), state: r.Health, paint: p.good, weight: r.Weight, active: r.Active}
+	row := serverRow{
+		name:   r.Address.String(),
+		state:  r.Health,
+		paint:  p.good,
+		weight: r.Weight,
+		active: r.Active,
+	}
 	var notes []string
 	for _, o := range r.Overrides {
 		note := fmt.Sprintf("%s, %s ago%s", o.By, briefAge(o.At, now), phrase.IfSet(": %s", o.Reason))

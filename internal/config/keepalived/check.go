@@ -86,14 +86,21 @@ func splitByHost(c *statement) []*statement {
 		return []*statement{c}
 	}
 	return slicesx.Map(c.all("host"), func(h *statement) *statement {
-		return &statement{Place: h.Place, name: c.name, args: c.args, block: slices.Concat(c.block, h.block)}
+		return &statement{
+			Place: h.Place,
+			name:  c.name,
+			args:  c.args,
+			block: slices.Concat(c.block, h.block),
+		}
 	})
 }
 
 // check translates one checker. Its settings can come from the checker c, the real server rs or the virtual server vs.
 // Each url block becomes a separate check. The parameter port is the port of the real server, or "".
 func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*block {
-	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
+	lookup := func(name string) *statement {
+		return cmp.Or(c.get(name), rs.get(name), vs.get(name))
+	}
 	b := newBlock(c.Place, "[service.check]")
 	retries := 1 // the default values of keepalived
 	retryDelay := time.Second

@@ -105,7 +105,13 @@ func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
 // node names after @. It returns them even with the error for an undefined variable, because a line for one of these
 // nodes might define the variable.
 func parseSource(files fs.FS, s Source, node string, ns *notes) (*translator, []string, error) {
-	r := &reader{files: files, node: node, notes: ns, variables: map[string]string{}, conditions: map[string]bool{}}
+	r := &reader{
+		files:      files,
+		node:       node,
+		notes:      ns,
+		variables:  map[string]string{},
+		conditions: map[string]bool{},
+	}
 	if err := r.read(s.Path, s.Name); err != nil {
 		return nil, nil, err
 	}
@@ -179,6 +185,8 @@ func isSample(root *statement) bool {
 	}
 
 	known := []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}
-	otherServer := func(s *statement) bool { return !slices.Contains(known, strings.Join(s.args, " ")) }
+	otherServer := func(s *statement) bool {
+		return !slices.Contains(known, strings.Join(s.args, " "))
+	}
 	return !slices.ContainsFunc(servers, otherServer)
 }

@@ -363,8 +363,12 @@ func TestManyServers(t *testing.T) {
 func TestNothingIsDroppedInSilence(t *testing.T) {
 	instanceAt := strings.Index(tracked, "vrrp_instance")
 	tracking := tracked[instanceAt:]
-	inService := func(lines string) string { return instance + directService("192.0.2.1 80", lines) }
-	inRealServer := func(lines string) string { return inService(realServer("192.0.2.11 80", lines)) }
+	inService := func(lines string) string {
+		return instance + directService("192.0.2.1 80", lines)
+	}
+	inRealServer := func(lines string) string {
+		return inService(realServer("192.0.2.11 80", lines))
+	}
 	// around has a file for each kind of block. KEY marks the place of a keyword in that block.
 	around := map[string]string{
 		"":                "KEY\n" + instance,

@@ -112,7 +112,9 @@ func (r *router) nodes() []string {
 
 // priorities writes the priority of each node.
 func (t *translator) priorities(r *router, others []Source) {
-	list := slicesx.Map(r.perNode, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
+	list := slicesx.Map(r.perNode, func(r *router) string {
+		return fmt.Sprintf("%s = %d", r.node, r.priority)
+	})
 	for _, o := range others {
 		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
 		if len(t.routers) > 1 {
@@ -146,7 +148,9 @@ func (t *translator) reportSplitPair(r *router) bool {
 		}
 		what := "addresses for " + a.instance
 		if a.instance != b.instance {
-			i := slices.IndexFunc(a.addresses, func(p netip.Prefix) bool { return slices.Contains(b.addresses, p) })
+			i := slices.IndexFunc(a.addresses, func(p netip.Prefix) bool {
+				return slices.Contains(b.addresses, p)
+			})
 			if i < 0 {
 				continue
 			}
@@ -179,7 +183,9 @@ func (r *router) isSame(other *router) bool {
 // preemption sets preempt and preempt_delay, which in haldir apply to all nodes. keepalived sets them for each node.
 // Without weights, these settings matter only on the node with the highest priority, because only that node preempts.
 func (t *translator) preemption(r *router) {
-	top := slices.MaxFunc(r.perNode, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
+	top := slices.MaxFunc(r.perNode, func(a, b *router) int {
+		return cmp.Compare(a.priority, b.priority)
+	})
 	topPreempts := top.item("preempt") == nil // the key is only ever set to false
 	var noPreempt []string
 	for _, own := range r.perNode {
@@ -214,7 +220,9 @@ func (t *translator) preemption(r *router) {
 
 // weighted reports whether a tracker can change the priority of a router.
 func (t *translator) weighted(r *router) bool {
-	changes := func(k *tracker) bool { return k.weight != 0 || slices.Contains(k.options, "number = true") }
+	changes := func(k *tracker) bool {
+		return k.weight != 0 || slices.Contains(k.options, "number = true")
+	}
 	return slices.ContainsFunc(t.trackersOf(r), changes)
 }
 
@@ -396,7 +404,9 @@ func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 
 // sortPeers sorts the peers by address, so that the order of the files does not matter.
 func (r *router) sortPeers() {
-	slices.SortFunc(r.list("peers"), func(a, b string) int { return peerAddress(a).Compare(peerAddress(b)) })
+	slices.SortFunc(r.list("peers"), func(a, b string) int {
+		return peerAddress(a).Compare(peerAddress(b))
+	})
 }
 
 // peerAddress reads a value of the key peers.

@@ -112,7 +112,9 @@ func (s *statement) named(names ...string) []*statement {
 	if s == nil {
 		return nil
 	}
-	return slicesx.Filter(s.block, func(c *statement) bool { return slices.Contains(names, c.name) })
+	return slicesx.Filter(s.block, func(c *statement) bool {
+		return slices.Contains(names, c.name)
+	})
 }
 
 // get returns the last statement with one of these names, or nil. In keepalived the last one counts. It marks all

@@ -172,7 +172,12 @@ func TestRefusedScripts(t *testing.T) {
 	refused := func(command []string, user string) error {
 		return errors.New(strings.Join(command, " ") + " as " + user)
 	}
-	source := Source{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf", Refused: refused}
+	source := Source{
+		Node:    "lvs1",
+		Path:    "/etc/keepalived/keepalived.conf",
+		Name:    "keepalived.conf",
+		Refused: refused,
+	}
 	result, err := Import(files, []Source{source})
 	if err != nil {
 		t.Fatal(err)

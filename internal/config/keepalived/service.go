@@ -352,7 +352,9 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 		}
 	}
 
-	inhibited := slicesx.Map(reals, func(r *statement) bool { return r.get("inhibit_on_failure").isOn() })
+	inhibited := slicesx.Map(reals, func(r *statement) bool {
+		return r.get("inhibit_on_failure").isOn()
+	})
 	allInhibited := s.get("inhibit_on_failure").isOn()
 	if allInhibited || slices.Contains(inhibited, true) {
 		svc.text(s.Place, "on_failure", "quiesce")

@@ -57,7 +57,12 @@ func (t *translator) router(s, iface *statement, id int) *router {
 		t.notes.differs(s.Place, s.arg(0),
 			"became %s, because a name can contain only ASCII letters, digits, '.', '_' and '-'", name)
 	}
-	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: iface.arg(0), id: id}
+	r := &router{
+		block:    newBlock(s.Place, "[[vrrp]]"),
+		instance: s.arg(0),
+		ifname:   iface.arg(0),
+		id:       id,
+	}
 	r.text(s.Place, "name", name)
 	r.copy("interface", iface)
 	r.number(s.get("virtual_router_id").Place, "router_id", id)
@@ -426,7 +431,9 @@ func (t *translator) group(s *statement) {
 	}
 
 	// haldir has no groups with one member.
-	r := firstOf(t.routers, func(r *router) bool { return r.value("name") == members.values[0] })
+	r := firstOf(t.routers, func(r *router) bool {
+		return r.value("name") == members.values[0]
+	})
 	tracked := func(k *tracker) bool { return findTracker(r.track, k.id) != nil }
 	trackers = slices.DeleteFunc(trackers, tracked)
 	r.track = append(r.track, trackers...)
@@ -494,7 +501,9 @@ func (t *translator) addServiceTrackers() {
 		if svc.stopHook == nil || svc.leftOut != "" {
 			continue
 		}
-		isServiceAddress := func(p netip.Prefix) bool { return slices.Contains(svc.addresses, p.Addr()) }
+		isServiceAddress := func(p netip.Prefix) bool {
+			return slices.Contains(svc.addresses, p.Addr())
+		}
 		r := t.routerWith(isServiceAddress)
 		name := svc.value("name")
 		r.track = append(r.track, &tracker{
@@ -508,6 +517,8 @@ func (t *translator) addServiceTrackers() {
 
 // routerWith returns the first router that has a matching address, or else the first router.
 func (t *translator) routerWith(matches func(netip.Prefix) bool) *router {
-	found := firstOf(t.routers, func(r *router) bool { return slices.ContainsFunc(r.addresses, matches) })
+	found := firstOf(t.routers, func(r *router) bool {
+		return slices.ContainsFunc(r.addresses, matches)
+	})
 	return cmp.Or(found, t.routers[0])
 }

@@ -82,7 +82,9 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 		interfaceOf[a.Prefix.Addr()] = a.Interface.Name
 	}
 	for _, six := range []bool{false, true} {
-		peers := slicesx.Filter(b.peers, func(p listed[netip.Addr]) bool { return p.parsed.Is6() == six })
+		peers := slicesx.Filter(b.peers, func(p listed[netip.Addr]) bool {
+			return p.parsed.Is6() == six
+		})
 		if len(peers) == 0 {
 			continue
 		}

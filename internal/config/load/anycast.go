@@ -88,7 +88,9 @@ func parseAnycastInterface(name string) (string, problem) {
 
 // anycastOf returns the [[anycast]] block that has an address, or nil.
 func (doc *document) anycastOf(a netip.Addr) *anycastBlock {
-	b, _ := slicesx.Find(doc.anycast, func(b *anycastBlock) bool { return slices.Contains(b.Addresses, a) })
+	b, _ := slicesx.Find(doc.anycast, func(b *anycastBlock) bool {
+		return slices.Contains(b.Addresses, a)
+	})
 	return b
 }
 

@@ -12,8 +12,12 @@ const (
 )
 
 func TestAnycastMistakeGivesOneMessage(t *testing.T) {
-	addresses := func(list string) string { return strings.Replace(anycastEdge, "'203.0.113.10'", list, 1) }
-	listen := func(more string) string { return strings.Replace(anycastService, ":80'", ":80', "+more, 1) }
+	addresses := func(list string) string {
+		return strings.Replace(anycastEdge, "'203.0.113.10'", list, 1)
+	}
+	listen := func(more string) string {
+		return strings.Replace(anycastService, ":80'", ":80', "+more, 1)
+	}
 	tests := []struct{ text, want string }{
 		{addresses("'203.0.113.10/24'"), "the routers would send the whole network"},
 		{addresses("'fe80::1'"), "link-local"},

@@ -269,6 +269,8 @@ func TestNoDifferenceIsLeftOut(t *testing.T) {
 		}
 	}
 	for _, part := range []string{"Node", "VRRP", "SyncGroups", "Services", "Sync", "Timeouts", "API", "MarkBase"} {
-		vary(part, func(c *config.Config) reflect.Value { return reflect.ValueOf(c).Elem().FieldByName(part) })
+		vary(part, func(c *config.Config) reflect.Value {
+			return reflect.ValueOf(c).Elem().FieldByName(part)
+		})
 	}
 }

@@ -94,7 +94,9 @@ func checkHeaderOf(key string) string {
 	if slices.Contains(sharedCheckKeys(), key) {
 		return "[service.check]"
 	}
-	kinds := slicesx.Filter(checkKinds(), func(k checkKind) bool { return slices.Contains(k.keys, key) })
+	kinds := slicesx.Filter(checkKinds(), func(k checkKind) bool {
+		return slices.Contains(k.keys, key)
+	})
 	if len(kinds) == 0 {
 		return ""
 	}

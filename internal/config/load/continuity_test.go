@@ -45,7 +45,11 @@ refresh = "10m"
 retries = 0
 queue = 2147483647
 `
-	realServer := Options{Node: "rs1", Hostname: testHost().Hostname, Addresses: testHost().Addresses}
+	realServer := Options{
+		Node:      "rs1",
+		Hostname:  testHost().Hostname,
+		Addresses: testHost().Addresses,
+	}
 	c = loadText(t, continuityDoc+allKeys, realServer)
 	want = config.ConnectionSync{
 		Interface:         c.Sync.Interface,

@@ -129,7 +129,9 @@ func canonicalHead(c *config.Config) canonicalConfig {
 
 // canonicalBlocks returns the canonical form of blocks, in the order of their names.
 func canonicalBlocks[T any](s *section, blocks []T, name func(T) string) []canonicalBlock {
-	return slicesx.Map(sortedPointers(blocks, name), func(block *T) canonicalBlock { return s.canonical(block) })
+	return slicesx.Map(sortedPointers(blocks, name), func(block *T) canonicalBlock {
+		return s.canonical(block)
+	})
 }
 
 // sortedPointers returns pointers to the values, sorted by their names. It computes each name once, and moves no

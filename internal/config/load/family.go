@@ -30,7 +30,9 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 				family(r.Address), family(r.Address)),
 			legal: fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),
 		}
-		served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return len(s.At(at).Real) > 0 })
+		served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool {
+			return len(s.At(at).Real) > 0
+		})
 		if s.Forward != "tun" && !served {
 			prob.message += fmt.Sprintf(", and %s cannot carry %s over %s",
 				s.Forward, family(s.Listen[0].Addr()), family(r.Address))

@@ -237,7 +237,9 @@ func (t *table) strings(key, legal string) (fields []field[string], good bool) {
 		t.found.add(v.place, problem{message: "an empty list", legal: "at least one of: " + legal})
 		return nil, false
 	}
-	fields = slicesx.Map(v.elements(), func(element value) field[string] { return element.text(legal) })
+	fields = slicesx.Map(v.elements(), func(element value) field[string] {
+		return element.text(legal)
+	})
 	isBad := func(f field[string]) bool { return !f.good }
 	return fields, !slices.ContainsFunc(fields, isBad)
 }

@@ -199,7 +199,11 @@ func canonicalCheck(c config.Check) map[string]any {
 	keys["timeout"] = phrase.Duration(c.Timeout, phrase.Exact)
 	keys["rise"] = c.Rise
 	keys["fall"] = c.Fall
-	optional := map[string]any{"port": int(c.Port), "source": c.Source, "reset_connections": c.Reset}
+	optional := map[string]any{
+		"port":              int(c.Port),
+		"source":            c.Source,
+		"reset_connections": c.Reset,
+	}
 	maps.Copy(keys, withoutEmpty(optional))
 	if c.ThroughVIP {
 		keys["via"] = "vip"

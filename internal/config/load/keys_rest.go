@@ -107,7 +107,9 @@ var checkKeys = newSection("[service.check]",
 	namedKeys(slices.Concat(commonCheckKeys(), sharedCheckKeys(), tcpKeys()))...)
 
 func namedKeys(names []string) []key {
-	return slicesx.Map(names, func(name string) key { return key{name: name, kind: custom("")} })
+	return slicesx.Map(names, func(name string) key {
+		return key{name: name, kind: custom("")}
+	})
 }
 
 var connectionSyncKeys = newSection("[connection_sync]",

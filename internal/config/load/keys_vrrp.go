@@ -448,7 +448,11 @@ func intervalSpan(version uint8) span {
 	case 2:
 		return span{low: time.Second, high: 255 * time.Second, step: time.Second, with: "version = 2"}
 	case 3: // an advert has 12 bits for the interval, in centiseconds
-		return span{low: 10 * time.Millisecond, high: 40950 * time.Millisecond, step: 10 * time.Millisecond}
+		return span{
+			low:  10 * time.Millisecond,
+			high: 40950 * time.Millisecond,
+			step: 10 * time.Millisecond,
+		}
 	}
 	return span{low: 10 * time.Millisecond, high: 255 * time.Second, step: 10 * time.Millisecond}
 }

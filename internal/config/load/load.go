@@ -245,7 +245,9 @@ func (l *loader) complete(sources []*source) {
 }
 
 func textsIn(sources []*source) []config.Text {
-	return slicesx.Map(sources, func(s *source) config.Text { return config.Text{Name: s.name, Text: s.Text} })
+	return slicesx.Map(sources, func(s *source) config.Text {
+		return config.Text{Name: s.name, Text: s.Text}
+	})
 }
 
 // readBlocks reads all files, except for the services, which need the virtual addresses.

@@ -178,7 +178,9 @@ func (doc *document) checkMark(b *serviceBlock) {
 // checksThroughVIP reports whether any real server has a check with via = "vip".
 func (b *serviceBlock) checksThroughVIP() bool {
 	through := func(c config.Check) bool { return c.ThroughVIP }
-	checkedThrough := func(r config.Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }
+	checkedThrough := func(r config.Real) bool {
+		return slices.ContainsFunc(b.Service.ChecksOf(r), through)
+	}
 	return slices.ContainsFunc(b.Service.Real, checkedThrough)
 }
 

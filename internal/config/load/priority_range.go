@@ -12,7 +12,9 @@ import (
 
 // ineffectiveWeights returns warnings about the tracker weights of v that can never have an effect.
 func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
-	changesPriority := func(t config.Tracker) bool { return t.Weight != 0 || t.Kind == config.TrackNumber }
+	changesPriority := func(t config.Tracker) bool {
+		return t.Weight != 0 || t.Kind == config.TrackNumber
+	}
 	if !slices.ContainsFunc(c.Trackers(v), changesPriority) {
 		return nil
 	}
@@ -20,7 +22,9 @@ func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
 		out = append(out, "with preempt = false the weights of trackers have no effect: "+
 			"a master stays master at any priority")
 	}
-	nodes := slicesx.Filter(c.Nodes(), func(name string) bool { return v.Priorities.For(name) != 0 })
+	nodes := slicesx.Filter(c.Nodes(), func(name string) bool {
+		return v.Priorities.For(name) != 0
+	})
 	for _, name := range nodes {
 		if v.Priorities.For(name) == track.Owner {
 			out = append(out, "weights have no effect on the priority 255 of "+name)
@@ -31,8 +35,12 @@ func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
 	}
 
 	// A backup of equal priority does not preempt (RFC 9568, section 6.4.2).
-	rangeOf := func(node string) config.PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
-	highestFirst := func(a, b string) int { return cmp.Compare(rangeOf(b).Healthy, rangeOf(a).Healthy) }
+	rangeOf := func(node string) config.PriorityRange {
+		return c.PriorityRange(v, v.Priorities.For(node))
+	}
+	highestFirst := func(a, b string) int {
+		return cmp.Compare(rangeOf(b).Healthy, rangeOf(a).Healthy)
+	}
 	slices.SortStableFunc(nodes, highestFirst)
 	first := rangeOf(nodes[0])
 	second := rangeOf(nodes[1])

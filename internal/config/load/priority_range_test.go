@@ -213,7 +213,12 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 		},
 	}
 	for _, test := range tests {
-		edge := config.VRRP{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}
+		edge := config.VRRP{
+			Name:       "edge",
+			Priorities: test.priorities,
+			Preempt:    test.preempt,
+			Track:      test.trackers,
+		}
 		c := &config.Config{VRRP: []config.VRRP{edge}}
 		got := ineffectiveWeights(c, c.VRRP[0])
 		wantCount := 1
@@ -256,7 +261,9 @@ func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
 		floor      = "weights lower the other node only to 2"
 		lastResort = "1 marks a last resort"
 	)
-	weight := func(n int) string { return fmt.Sprintf("track = [{ process = \"named\", weight = %d }]\n", n) }
+	weight := func(n int) string {
+		return fmt.Sprintf("track = [{ process = \"named\", weight = %d }]\n", n)
+	}
 	tests := []struct{ name, priority, more, want string }{
 		{"weights end at the priority of the backup", "{ lvs1 = 150, lvs2 = 2 }", weight(-200), floor},
 		{"they would just pass it", "{ lvs1 = 150, lvs2 = 2 }", weight(-149), floor},

@@ -82,7 +82,9 @@ func (e entry) heading() string {
 }
 
 func (e entry) typeInWords() string {
-	words := func(all []string) string { return "one of " + commaList(slicesx.Map(all, strconv.Quote)) }
+	words := func(all []string) string {
+		return "one of " + commaList(slicesx.Map(all, strconv.Quote))
+	}
 	text := e.kind.legal()
 	switch k := e.kind.(type) {
 	case boolean:

@@ -103,7 +103,9 @@ func TestDecoderKnowsTheKeysOfTheSchema(t *testing.T) {
 
 func TestReferenceHasTheKeysOfEachCheck(t *testing.T) {
 	for _, kind := range checkTypes() {
-		entries := slicesx.Filter(allEntries(), func(e entry) bool { return slices.Contains(e.checkTypes(), kind) })
+		entries := slicesx.Filter(allEntries(), func(e entry) bool {
+			return slices.Contains(e.checkTypes(), kind)
+		})
 		described := slicesx.Map(entries, func(e entry) string { return e.name })
 		decoded := legalKeys(t, withCheck(kind, unknownKey))
 		sameKeys(t, kind, described, decoded)

@@ -130,7 +130,9 @@ func completeRoute(r *config.Route, destination string) problem {
 		}
 	}
 
-	otherFamily := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
+	otherFamily := func(a netip.Addr) bool {
+		return a.IsValid() && a.Is4() != r.Destination.Addr().Is4()
+	}
 	hasVia := r.Gateway.IsValid()
 	hasDev := r.Interface != ""
 	hasBoth := hasVia && hasDev

@@ -134,7 +134,9 @@ func TestSecretsFromFiles(t *testing.T) {
 	for name, value := range secrets {
 		put(name, value)
 	}
-	file := func(name string) string { return fmt.Sprintf("{ file = %q }", filepath.Join(folder, name)) }
+	file := func(name string) string {
+		return fmt.Sprintf("{ file = %q }", filepath.Join(folder, name))
+	}
 	text := `[[vrrp]]
 name = "edge"
 interface = "eth0"
@@ -193,7 +195,11 @@ real = [{ address = "192.0.2.11" }]
 	}
 
 	// Wrong content is reported like a wrong value, without the value.
-	wrongSecrets := map[string]string{"password": "S3CR3T789", "url": "S3CR3T", "token": "a\nS3CR3T"}
+	wrongSecrets := map[string]string{
+		"password": "S3CR3T789",
+		"url":      "S3CR3T",
+		"token":    "a\nS3CR3T",
+	}
 	for name, wrong := range wrongSecrets {
 		put(name, wrong)
 		_, err := Texts(oneFile(text), testHost())

@@ -34,7 +34,9 @@ func parseSNATSource(text string) (netip.Addr, problem) {
 // decodeSNAT reads the key snat_source, and checks that the other keys of the service allow source NAT.
 func (b *serviceBlock) decodeSNAT() {
 	refuseSameFamily := func(f listed[netip.Addr], before []listed[netip.Addr]) (prob problem) {
-		sameFamily := func(other listed[netip.Addr]) bool { return other.parsed.Is4() == f.parsed.Is4() }
+		sameFamily := func(other listed[netip.Addr]) bool {
+			return other.parsed.Is4() == f.parsed.Is4()
+		}
 		if slices.ContainsFunc(before, sameFamily) {
 			prob = problem{message: "a second source for " + family(f.parsed), legal: snatSourceLegal}
 		}

@@ -36,7 +36,12 @@ var errNoAddresses = errors.New("templates cannot be evaluated here")
 
 // newHost reads the addresses of this host.
 func newHost(opt Options) *host {
-	h := &host{opt: opt, vips: map[netip.Addr]bool{}, results: map[string]string{}, listErr: errNoAddresses}
+	h := &host{
+		opt:     opt,
+		vips:    map[netip.Addr]bool{},
+		results: map[string]string{},
+		listErr: errNoAddresses,
+	}
 	if opt.Addresses != nil {
 		h.addresses, h.listErr = opt.Addresses()
 	}
@@ -70,9 +75,13 @@ func (h *host) evaluateAll(text string) (result string, prob problem, causedByHo
 // preferIPv4 evaluates a template in a field that takes an address. It prefers IPv4 to IPv6, and ignores link-local
 // addresses.
 func (h *host) preferIPv4(text string) (result string, prob problem, causedByHost bool) {
-	result, prob, causedByHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
+	result, prob, causedByHost = h.evaluate(text, func(a HostAddress) bool {
+		return a.Prefix.Addr().Is4()
+	})
 	if prob.message == yieldsNothing {
-		global := func(a HostAddress) bool { return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast() }
+		global := func(a HostAddress) bool {
+			return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast()
+		}
 		if overIPv6, wrong, _ := h.evaluate(text, global); wrong.message == "" {
 			return overIPv6, problem{}, false
 		}
@@ -122,7 +131,9 @@ func (h *host) evaluate(text string, use func(HostAddress) bool) (result string,
 
 // ownAddresses lists the addresses of this host without the virtual ones.
 func (h *host) ownAddresses() []HostAddress {
-	return slicesx.Filter(h.addresses, func(a HostAddress) bool { return !h.vips[a.Prefix.Addr()] })
+	return slicesx.Filter(h.addresses, func(a HostAddress) bool {
+		return !h.vips[a.Prefix.Addr()]
+	})
 }
 
 // describe lists addresses for a message.
@@ -131,7 +142,9 @@ func describe(addresses []HostAddress) string {
 		return "no addresses"
 	}
 	const maxShown = 8
-	words := slicesx.Map(addresses, func(a HostAddress) string { return a.Prefix.String() + " on " + a.Interface.Name })
+	words := slicesx.Map(addresses, func(a HostAddress) string {
+		return a.Prefix.String() + " on " + a.Interface.Name
+	})
 	return commaList(phrase.Abridge(words, maxShown))
 }
 

@@ -74,7 +74,9 @@ func (l *loader) decodeTrack(t *table) []trackBlock {
 
 func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	b := trackBlock{head: t.as(theBlock)}
-	given := slicesx.Filter(trackSubjects(), func(key string) bool { return t.child(key) != nil })
+	given := slicesx.Filter(trackSubjects(), func(key string) bool {
+		return t.child(key) != nil
+	})
 	// A gateway may have an interface too.
 	if slices.Contains(given, "gateway") {
 		given = slices.DeleteFunc(given, func(key string) bool { return key == "interface" })
@@ -176,7 +178,9 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 }
 
 func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
-	isPath := func(path string) bool { return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}") }
+	isPath := func(path string) bool {
+		return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}")
+	}
 	path := read[string](t, "file", matching("an absolute path", "not an absolute path", isPath))
 	when := t.choice("up_when", healthcheck.FileStates())
 	number := t.boolean("number")
@@ -379,7 +383,9 @@ func (doc *document) checkLeaders() {
 		}
 	}
 	for _, g := range doc.groups {
-		keeper, _ := slicesx.Find(g.Members, func(member string) bool { return keepers[member] != "" })
+		keeper, _ := slicesx.Find(g.Members, func(member string) bool {
+			return keepers[member] != ""
+		})
 		for _, member := range g.Members {
 			keepers[member] = keeper
 		}

@@ -119,7 +119,11 @@ func TestTrackValues(t *testing.T) {
 
 // Trackers share a check only if all its settings are equal.
 func TestTrackersShareOnlyEqualChecks(t *testing.T) {
-	a := config.Tracker{Kind: "ping", Subject: "192.0.2.254", Check: &config.Check{Type: "ping", Every: time.Second}}
+	a := config.Tracker{
+		Kind:    "ping",
+		Subject: "192.0.2.254",
+		Check:   &config.Check{Type: "ping", Every: time.Second},
+	}
 	b, c := a, a
 	b.Weight = -5
 	c.Check = &config.Check{Type: "ping", Every: 2 * time.Second}
@@ -184,7 +188,9 @@ func withTracker(tracker string) string { return strings.Replace(tracked, "TRACK
 
 // If a tracker cannot work on this host, a director reports a fault and any other host a warning.
 func TestTrackedThingsOfThisHost(t *testing.T) {
-	unsafe := func(command []string, _ string) error { return errors.New(command[0] + ": others can change it") }
+	unsafe := func(command []string, _ string) error {
+		return errors.New(command[0] + ": others can change it")
+	}
 	tests := []struct {
 		tracker         string
 		director, other string // the expected messages; empty for none
@@ -245,7 +251,9 @@ func TestTrackedThingsOfThisHost(t *testing.T) {
 func TestTrackerThatOthersCanReplace(t *testing.T) {
 	opt := testHost()
 	opt.RequireDirector = true
-	opt.Program = func(command []string, _ string) error { return fmt.Errorf("%s: %w", command[0], script.ErrUnsafe) }
+	opt.Program = func(command []string, _ string) error {
+		return fmt.Errorf("%s: %w", command[0], script.ErrUnsafe)
+	}
 	file := write(t, "a.toml", withTracker(`{ script = ["/tmp/x"] }`))
 	_, err := Files(file, opt)
 	if err == nil || !strings.Contains(err.Error(), "/tmp/x") {

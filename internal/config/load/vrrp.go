@@ -202,7 +202,9 @@ func (b *vrrpBlock) checkGARP() {
 		return
 	}
 	length := time.Duration(g.Burst-1) * g.Spacing
-	tooEarly := func(key string, delay time.Duration) bool { return t.valid(key) && delay != 0 && delay <= length }
+	tooEarly := func(key string, delay time.Duration) bool {
+		return t.valid(key) && delay != 0 && delay <= length
+	}
 	var key string // of the announcement that comes too early
 	var delay time.Duration
 	switch {
@@ -257,7 +259,9 @@ func (l *loader) resolveVIPs() {
 		b.addresses = good
 		b.allVIPs = slices.Concat(good, b.extra)
 		addresses := parsedValues(good)
-		hasOptions := func(e config.ExtraAddress) bool { return e != config.ExtraAddress{Prefix: e.Prefix} }
+		hasOptions := func(e config.ExtraAddress) bool {
+			return e != config.ExtraAddress{Prefix: e.Prefix}
+		}
 		b.VRRP.Addresses = slicesx.Map(addresses, func(e config.ExtraAddress) netip.Prefix { return e.Prefix })
 		b.VRRP.Attributes = slicesx.Filter(addresses, hasOptions)
 	}

@@ -223,7 +223,9 @@ func (doc *document) warnReals(b *serviceBlock) {
 			continue
 		}
 		host, port, ok := portWithoutBrackets(r.value)
-		listens := slices.ContainsFunc(b.listen, func(f listenField) bool { return f.at.Port() == port })
+		listens := slices.ContainsFunc(b.listen, func(f listenField) bool {
+			return f.at.Port() == port
+		})
 		isWebPort := slices.Contains([]uint16{80, 443, 8080, 8443}, port)
 		likelyPort := listens || isWebPort
 		if ok && likelyPort {

@@ -74,7 +74,9 @@ func Elections(
 		for _, v := range p.blocks {
 			o := Outcome{VRRP: v.Name, Interval: v.Interval, Preempt: v.Preempt, Nodes: nodes[v.Name]}
 			o.Winner, o.FirstStays = p.winner(v)
-			slices.SortStableFunc(o.Nodes, func(a, b Node) int { return cmp.Compare(b.Priority, a.Priority) })
+			slices.SortStableFunc(o.Nodes, func(a, b Node) int {
+				return cmp.Compare(b.Priority, a.Priority)
+			})
 			outcomes = append(outcomes, o)
 		}
 	}
@@ -83,7 +85,9 @@ func Elections(
 	for i, v := range cfg.VRRP {
 		order[v.Name] = i
 	}
-	slices.SortStableFunc(outcomes, func(a, b Outcome) int { return cmp.Compare(order[a.VRRP], order[b.VRRP]) })
+	slices.SortStableFunc(outcomes, func(a, b Outcome) int {
+		return cmp.Compare(order[a.VRRP], order[b.VRRP])
+	})
 	return outcomes, problems
 }
 
@@ -138,7 +142,9 @@ func (p *plan) findProblems() []Problem {
 			if slices.ContainsFunc(found, certain) {
 				continue
 			}
-			anyRunning := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.running && n.has(v.Name) })
+			anyRunning := slices.ContainsFunc(s.nodes, func(n *node) bool {
+				return n.running && n.has(v.Name)
+			})
 			masters := s.masters(v.Name)
 			switch {
 			case len(masters) > 1:
@@ -178,14 +184,18 @@ func (p *plan) memberProblems(own []netip.Addr, known []Problem) []Problem {
 		found = append(found, member.findProblems()...)
 	}
 	isKnown := func(f Problem) bool {
-		return slices.ContainsFunc(known, func(k Problem) bool { return k.VRRP == f.VRRP && k.Unsure == f.Unsure })
+		return slices.ContainsFunc(known, func(k Problem) bool {
+			return k.VRRP == f.VRRP && k.Unsure == f.Unsure
+		})
 	}
 	return slices.DeleteFunc(found, isKnown)
 }
 
 // has reports whether the node runs a virtual router of a block.
 func (n *node) has(block string) bool {
-	return slices.ContainsFunc(n.routers, func(r *router) bool { return config.Block(r.cfg.Name) == block })
+	return slices.ContainsFunc(n.routers, func(r *router) bool {
+		return config.Block(r.cfg.Name) == block
+	})
 }
 
 // masterOf returns the first router of a block that is master, or nil.

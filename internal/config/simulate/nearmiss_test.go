@@ -175,7 +175,9 @@ interface = "eth0"
 router_id = %d
 addresses = ["192.0.2.10%d/24"]
 `
-	pick := func(label string, choices ...string) string { return rapid.SampledFrom(choices).Draw(t, label) }
+	pick := func(label string, choices ...string) string {
+		return rapid.SampledFrom(choices).Draw(t, label)
+	}
 	maybe := func(label, line string) string { return pick(label, "", line) }
 
 	var text strings.Builder

@@ -58,7 +58,9 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 // same priority, findNodes assumes two unnamed nodes.
 func (p *plan) findNodes(own []netip.Addr) {
 	lacksPriority := func(name string) bool {
-		return !slices.ContainsFunc(p.blocks, func(v config.VRRP) bool { return v.Priorities.For(name) != 0 })
+		return !slices.ContainsFunc(p.blocks, func(v config.VRRP) bool {
+			return v.Priorities.For(name) != 0
+		})
 	}
 	p.names = slices.DeleteFunc(p.cfg.Nodes(), lacksPriority)
 	if len(p.names) == 0 {
@@ -71,7 +73,9 @@ func (p *plan) findNodes(own []netip.Addr) {
 		sources := make([]netip.Addr, len(p.names))
 		unassigned := slices.Clone(r.Peers)
 		p.sources[r.Name] = sources
-		ownPeer := slices.IndexFunc(unassigned, func(a netip.Addr) bool { return slices.Contains(own, a) })
+		ownPeer := slices.IndexFunc(unassigned, func(a netip.Addr) bool {
+			return slices.Contains(own, a)
+		})
 		listed := ownPeer >= 0
 		if !listed && len(unassigned) >= len(p.names) {
 			own = nil // this host is not the node that it is configured to be

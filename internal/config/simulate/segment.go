@@ -158,7 +158,9 @@ func (s *segment) drive(n *node, r *router, call func() []vrrp.Action) {
 	s.perform(n, r, call())
 	if group := n.groups[r.cfg.Group]; group != nil {
 		for _, move := range group.Moves(r.machine, from) {
-			i := slices.IndexFunc(n.routers, func(other *router) bool { return other.machine == move.Member })
+			i := slices.IndexFunc(n.routers, func(other *router) bool {
+				return other.machine == move.Member
+			})
 			s.step(n, n.routers[i], move.Event)
 		}
 	}

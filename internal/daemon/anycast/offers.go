@@ -39,7 +39,9 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 	}
 
 	// Offer the addresses of the blocks that can serve.
-	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition { return in.judge(v, block) })
+	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition {
+		return in.judge(v, block)
+	})
 	for i, block := range v.Config.Anycast {
 		for _, a := range desired.Offer(v.Config, block) {
 			before, known := o.find(a.Address)
@@ -117,7 +119,12 @@ func (s *Step) record(block config.Anycast, before node.Offer, c condition, now 
 
 // report adds an event about the state of a block.
 func (s *Step) report(name string, before, next node.Offer) {
-	e := journal.Event{Kind: journal.KindAnycast, Subject: name, To: string(next.State), Reason: next.Why}
+	e := journal.Event{
+		Kind:    journal.KindAnycast,
+		Subject: name,
+		To:      string(next.State),
+		Reason:  next.Why,
+	}
 	if before.State != next.State {
 		e.From = string(before.State)
 	}
@@ -125,7 +132,9 @@ func (s *Step) report(name string, before, next node.Offer) {
 }
 
 func (o Offers) find(address netip.Addr) (desired.AnycastAddress, bool) {
-	return slicesx.Find(o.Addresses, func(a desired.AnycastAddress) bool { return a.Address == address })
+	return slicesx.Find(o.Addresses, func(a desired.AnycastAddress) bool {
+		return a.Address == address
+	})
 }
 
 // LingerEnd returns when the last withdrawn address stops lingering, also if its block is gone. It is zero if none

@@ -57,7 +57,9 @@ func Cleanup(
 		return fmt.Errorf("reading the addresses of the host: %w", err)
 	}
 	isLeftover := func(a netip.Addr) bool {
-		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Ours && p.Prefix.Addr() == a })
+		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool {
+			return p.Ours && p.Prefix.Addr() == a
+		})
 	}
 	var plan CleanupPlan
 	loadErr := statefile.Load(planPath(runDir), &plan)

@@ -41,7 +41,9 @@ func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T 
 		}
 	}
 	f.held = held
-	maps.DeleteFunc(f.removed, func(a T, _ []time.Time) bool { return len(f.recent(now, a)) == 0 })
+	maps.DeleteFunc(f.removed, func(a T, _ []time.Time) bool {
+		return len(f.recent(now, a)) == 0
+	})
 	return restored
 }
 

@@ -32,7 +32,9 @@ type lingerState struct {
 // a takeover after a failure does not wait for it.
 func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	isNew := func(r relay.Relay) bool {
-		return !slices.ContainsFunc(a.linger.relays, func(old relay.Relay) bool { return old.Address == r.Address })
+		return !slices.ContainsFunc(a.linger.relays, func(old relay.Relay) bool {
+			return old.Address == r.Address
+		})
 	}
 	if slices.ContainsFunc(w.Lingering.Relays, isNew) {
 		out.LingerErr = a.setRelays(ctx, w.Lingering.Relays)
@@ -91,7 +93,9 @@ func (a *Applier) setHidden(ctx context.Context, hidden []relay.Hidden) error {
 
 // hides reports whether the kernel already has the rules that hide this address.
 func (l *lingerState) hides(h relay.Hidden) bool {
-	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool { return other.Address == h.Address })
+	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool {
+		return other.Address == h.Address
+	})
 }
 
 // withLocalRoutes extends routing by a local route for each of the addresses that is hidden. Without its rules, the
@@ -107,7 +111,9 @@ func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.H
 // acceptHidden hides further addresses, and then adds local routes, so that the host accepts packets for them although
 // no interface has them.
 func (a *Applier) acceptHidden(ctx context.Context, routing netif.Routing, addresses []relay.Hidden) error {
-	further := slicesx.Filter(addresses, func(h relay.Hidden) bool { return !a.linger.hides(h) })
+	further := slicesx.Filter(addresses, func(h relay.Hidden) bool {
+		return !a.linger.hides(h)
+	})
 	if err := a.setHidden(ctx, slices.Concat(a.linger.hidden, further)); err != nil {
 		return err
 	}
@@ -148,7 +154,9 @@ func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) e
 	for _, s := range sockets {
 		addresses = slicesx.Include(addresses, s.Local.Addr())
 	}
-	hidden := slicesx.Map(addresses, func(address netip.Addr) relay.Hidden { return relay.Hidden{Address: address} })
+	hidden := slicesx.Map(addresses, func(address netip.Addr) relay.Hidden {
+		return relay.Hidden{Address: address}
+	})
 	if err := a.acceptHidden(ctx, w.State.Routing, hidden); err != nil {
 		a.log.Warn("clients learn of closed connections only when they send next", "error", err)
 	}

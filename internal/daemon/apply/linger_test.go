@@ -30,7 +30,9 @@ func wantChanges(
 	}
 	a.Set(w)
 	a.applyLatest(t.Context())
-	got := slices.DeleteFunc(host.Did(), func(change string) bool { return change == "read back" })
+	got := slices.DeleteFunc(host.Did(), func(change string) bool {
+		return change == "read back"
+	})
 	if !slices.EqualFunc(got, want, strings.HasPrefix) {
 		t.Errorf("changes %q, want %q", got, want)
 	}

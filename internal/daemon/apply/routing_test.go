@@ -66,7 +66,11 @@ func (h *slowRouting) SetRouting(context.Context, netif.Routing) (netif.RoutingR
 func TestSweepsReadALargeRoutingTableLessOften(t *testing.T) {
 	w := Work{Generation: 1}
 	w.State.Routing.Routes = []netif.VirtualRoute{{Destination: netip.MustParsePrefix("203.0.113.0/24")}}
-	readingsByDuration := map[time.Duration]int32{time.Millisecond: 7, 25 * time.Millisecond: 3, time.Second: 2}
+	readingsByDuration := map[time.Duration]int32{
+		time.Millisecond:      7,
+		25 * time.Millisecond: 3,
+		time.Second:           2,
+	}
 	for takes, want := range readingsByDuration {
 		synctest.Test(t, func(t *testing.T) {
 			host := &slowRouting{Host: applytest.NewHost(), takes: takes}

@@ -99,7 +99,9 @@ func managesSameServices(a, b Work) bool {
 // reconcileTable compares either the whole table or only the changed services with the kernel, and fixes what differs.
 func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsctl.Result, error) {
 	kernel := ipvsctl.NewReconciler(a.host.IPVS())
-	deletable := func(key ipvsctl.ServiceKey) bool { return a.owned(key) && !w.State.Untouched[key] }
+	deletable := func(key ipvsctl.ServiceKey) bool {
+		return a.owned(key) && !w.State.Untouched[key]
+	}
 	if whole {
 		began := time.Now()
 		defer func() { a.table.readTook = time.Since(began) }()

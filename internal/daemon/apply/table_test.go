@@ -130,7 +130,11 @@ func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 		a.Set(w)
 		settle(2 * SweepEvery)
 		for _, s := range w.State.Table {
-			op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: ipvsctl.Service{Key: s.Key}, Dest: s.Dests[0]}
+			op := ipvsctl.Op{
+				Kind:    ipvsctl.UpdateDest,
+				Service: ipvsctl.Service{Key: s.Key},
+				Dest:    s.Dests[0],
+			}
 			op.Dest.Upper = 5
 			applytest.Meddle(t, host, op)
 		}

@@ -53,7 +53,9 @@ type Outcome struct {
 // failedFor reports whether setting up an address, or its link, has failed.
 func (o *Outcome) failedFor(t arp.Target) bool {
 	onLink := func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface }
-	ofAddress := func(f *netif.ChangeError) bool { return onLink(f) && f.Address.Prefix.Addr() == t.Address }
+	ofAddress := func(f *netif.ChangeError) bool {
+		return onLink(f) && f.Address.Prefix.Addr() == t.Address
+	}
 	return slices.ContainsFunc(o.Addresses.Failed, ofAddress) || slices.ContainsFunc(o.Links.Failed, onLink)
 }
 

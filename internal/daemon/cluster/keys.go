@@ -131,7 +131,9 @@ func (k *advertKeys) compare(nodes []string, peers []peer.Peer) (lacking []strin
 // adverts are the only sign that it has the key.
 func (k *advertKeys) heardNew() bool {
 	first := k.file[0]
-	conflicts := func(u vrrp.HMACKey) bool { return u.ID == first.ID && !reflect.DeepEqual(u, first) }
+	conflicts := func(u vrrp.HMACKey) bool {
+		return u.ID == first.ID && !reflect.DeepEqual(u, first)
+	}
 	return k.heard == first.ID && !slices.ContainsFunc(k.used, conflicts)
 }
 

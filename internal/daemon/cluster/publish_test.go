@@ -123,7 +123,11 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 }
 
 func TestCountOfConnectionsHasItsAge(t *testing.T) {
-	sentByAge := map[time.Duration]bool{time.Second: true, countExpiry: true, countExpiry + time.Second: false}
+	sentByAge := map[time.Duration]bool{
+		time.Second:               true,
+		countExpiry:               true,
+		countExpiry + time.Second: false,
+	}
 	for age, wantSent := range sentByAge {
 		t.Run(age.String(), func(t *testing.T) {
 			p := newPublisher()

@@ -69,7 +69,9 @@ func (d *State) addAnycast(in *Inputs) {
 			}
 			d.Marks = append(d.Marks, slicesx.Filter(a.Marks, ofService)...)
 			// Do not drain the servers of this service, because weight 0 would refuse clients.
-			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool { return p.Service.Key != key })
+			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool {
+				return p.Service.Key != key
+			})
 		}
 	}
 }
@@ -80,7 +82,9 @@ var nonlocalBind = netif.Sysctl{Path: "net/ipv6/ip_nonlocal_bind", Value: "1"}
 
 // anycastSysctls returns the kernel parameters for the configured anycast addresses.
 func anycastSysctls(c *config.Config) []netif.Sysctl {
-	hasIPv6 := func(a config.Anycast) bool { return slices.ContainsFunc(a.Addresses, netip.Addr.Is6) }
+	hasIPv6 := func(a config.Anycast) bool {
+		return slices.ContainsFunc(a.Addresses, netip.Addr.Is6)
+	}
 	if slices.ContainsFunc(c.Anycast, hasIPv6) {
 		return []netif.Sysctl{nonlocalBind}
 	}

@@ -29,7 +29,11 @@ func TestAddressThatBecomesAnycastIsNotLost(t *testing.T) {
 func TestAnycastBlockHasNoLastResortForAMissingServer(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Anycast = []config.Anycast{{Name: "routed"}}
-	server := config.Tracker{Kind: config.TrackCheck, Subject: "server", Check: &config.Check{Type: "tcp"}}
+	server := config.Tracker{
+		Kind:    config.TrackCheck,
+		Subject: "server",
+		Check:   &config.Check{Type: "tcp"},
+	}
 	var neverUp TrackerStates
 	if f := neverUp.Factor(c, c.VRRP[0], server); !f.LastResort {
 		t.Errorf("for a virtual router: %+v, want a last resort", f)
@@ -42,7 +46,11 @@ func TestAnycastBlockHasNoLastResortForAMissingServer(t *testing.T) {
 func TestRemovedServiceStaysWhileItsAddressLingers(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	key := configtest.WebKey
-	lingering := AnycastAddress{Address: key.Address, Until: now.Add(time.Second), Services: []ipvsctl.ServiceKey{key}}
+	lingering := AnycastAddress{
+		Address:  key.Address,
+		Until:    now.Add(time.Second),
+		Services: []ipvsctl.ServiceKey{key},
+	}
 	state := Compute(Inputs{Config: &config.Config{}, Anycast: []AnycastAddress{lingering}, Now: now})
 	if !state.Untouched[key] {
 		t.Errorf("the untouched services are %v, want %v", state.Untouched, key)

@@ -28,7 +28,11 @@ func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
 		return ipvsctl.Tunnel{}
 	}
 	t := s.Attributes.Tunnel
-	return ipvsctl.Tunnel{Type: tunnelTypes[t.Type], Port: t.Port, Flags: tunnelChecksums[t.Checksum]}
+	return ipvsctl.Tunnel{
+		Type:  tunnelTypes[t.Type],
+		Port:  t.Port,
+		Flags: tunnelChecksums[t.Checksum],
+	}
 }
 
 // skipDrained lets the clients of a server with weight 0 use other servers. Otherwise the schedulers that hash the

@@ -59,7 +59,11 @@ func TestAttributesReachTheTable(t *testing.T) {
 }
 
 func TestTunnelsAndFlagsAsTheKernelHasThem(t *testing.T) {
-	types := map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE}
+	types := map[string]ipvsctl.TunnelType{
+		"ipip": ipvsctl.IPIP,
+		"gue":  ipvsctl.GUE,
+		"gre":  ipvsctl.GRE,
+	}
 	checksums := map[string]ipvsctl.TunnelFlags{
 		"none":   0,
 		"full":   ipvsctl.TunnelChecksum,

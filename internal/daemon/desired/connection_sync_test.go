@@ -20,7 +20,9 @@ func TestOnlyDirectorsRunSyncDaemons(t *testing.T) {
 }
 
 func TestConnectionSysctls(t *testing.T) {
-	vs := func(name, value string) netif.Sysctl { return netif.Sysctl{Path: "net/ipv4/vs/" + name, Value: value} }
+	vs := func(name, value string) netif.Sysctl {
+		return netif.Sysctl{Path: "net/ipv4/vs/" + name, Value: value}
+	}
 	c := configtest.ConnectionSync("lvs1")
 	want := []netif.Sysctl{
 		vs("sync_version", "1"), vs("sync_threshold", "0 0"), vs("sync_refresh_period", "10"), vs("sync_retries", "1"),

@@ -349,5 +349,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 
 // ServiceKeys returns the keys of a service at all of its listeners.
 func ServiceKeys(s config.Service) []ipvsctl.ServiceKey {
-	return slicesx.Map(s.Listen, func(listen netip.AddrPort) ipvsctl.ServiceKey { return ServiceKey(s, listen) })
+	return slicesx.Map(s.Listen, func(listen netip.AddrPort) ipvsctl.ServiceKey {
+		return ServiceKey(s, listen)
+	})
 }

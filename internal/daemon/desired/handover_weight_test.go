@@ -39,7 +39,9 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		c.Services[0].LoadAlways = true
 		return c
 	}
-	since := func(d time.Duration) Role { return Role{State: vrrp.Master, Since: now.Add(-d), Decided: true} }
+	since := func(d time.Duration) Role {
+		return Role{State: vrrp.Master, Since: now.Add(-d), Decided: true}
+	}
 	tests := []struct {
 		name   string
 		config *config.Config

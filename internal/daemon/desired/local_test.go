@@ -21,7 +21,11 @@ func TestTheDirectorIsItsOwnRealServer(t *testing.T) {
 		s.Attributes.Tunnel = config.Tunnel{Type: "gue", Port: 6080}
 		s.Real = []config.Real{here}
 		got := Compute(Inputs{Config: cfg, Roles: master()})
-		want := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: here.Address, Port: 80}, Forward: ipvsctl.Local, Weight: 3}
+		want := ipvsctl.Dest{
+			Key:     ipvsctl.DestKey{Address: here.Address, Port: 80},
+			Forward: ipvsctl.Local,
+			Weight:  3,
+		}
 		if onlyDest(t, got.Table) != want {
 			t.Errorf("forward %s: %+v, want only %+v", forward, got.Table, want)
 		}

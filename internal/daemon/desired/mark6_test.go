@@ -33,7 +33,9 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 		Dests []netip.Addr
 		Marks []fwmark.Rule
 	}
-	key := func(f ipvsctl.Family) ipvsctl.ServiceKey { return ipvsctl.ServiceKey{FWMark: 7, Family: f} }
+	key := func(f ipvsctl.Family) ipvsctl.ServiceKey {
+		return ipvsctl.ServiceKey{FWMark: 7, Family: f}
+	}
 	rule := func(i int) fwmark.Rule {
 		r := s.Marked[i]
 		spans := []fwmark.Span{{From: r.From, To: r.To}}

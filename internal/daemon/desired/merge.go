@@ -73,7 +73,9 @@ func (all Overrides) Split() (active, records Overrides) {
 		}
 	}
 	if excess := len(records) - maxRecords; excess > 0 { // drop the oldest
-		slices.SortFunc(records, func(a, b Override) int { return cmp.Compare(stampOf(a), stampOf(b)) })
+		slices.SortFunc(records, func(a, b Override) int {
+			return cmp.Compare(stampOf(a), stampOf(b))
+		})
 		records = records[excess:]
 	}
 	return active, records

@@ -106,7 +106,13 @@ func TestOrdersOfOneNodeStayThere(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	const forOneNode, forThePair = true, false
 	give := func(all Overrides, action string, here bool) Overrides {
-		order := api.Order{Service: "web", Real: "192.0.2.11", Action: action, Here: here, Stamp: all.NextStamp(noon)}
+		order := api.Order{
+			Service: "web",
+			Real:    "192.0.2.11",
+			Action:  action,
+			Here:    here,
+			Stamp:   all.NextStamp(noon),
+		}
 		next, _, err := all.Obey(c, order, "alice", noon)
 		if err != nil {
 			t.Fatal(err)
@@ -131,7 +137,11 @@ func TestOrdersOfOneNodeStayThere(t *testing.T) {
 // The sender may have a different configuration or version.
 func TestOrdersThatDoNotApplyAreIgnored(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	valid := Override{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "disable", Reason: "a\x1b"}}
+	valid := Override{
+		Service:  "web",
+		Real:     "192.0.2.11",
+		Override: api.Override{What: "disable", Reason: "a\x1b"},
+	}
 	all := Overrides{valid, valid, valid, valid}
 	all[1].Real = "192.0.2.13"
 	all[2].What = "destroy"

@@ -72,7 +72,9 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 	if i := slices.Index(names, name); i >= 0 {
 		return s, s.Real[i], nil
 	}
-	matches := func(r config.Real) bool { return r.Address.String() == name || withListenersPort(s, r, name) }
+	matches := func(r config.Real) bool {
+		return r.Address.String() == name || withListenersPort(s, r, name)
+	}
 	found := slicesx.Filter(s.Real, matches)
 	switch len(found) {
 	case 1:
@@ -103,7 +105,9 @@ func withListenersPort(s config.Service, r config.Real, name string) bool {
 	if err != nil || r.Port != 0 || at.Addr() != r.Address {
 		return false
 	}
-	return slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return l.Port() == at.Port() })
+	return slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool {
+		return l.Port() == at.Port()
+	})
 }
 
 // Obey applies an operator's order to a copy of the overrides, and reports whether the copy differs. An override that
@@ -120,7 +124,9 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		Stamp:    order.Stamp,
 		Here:     order.Here,
 	}
-	same := func(e Override) bool { return e.Service == o.Service && e.Real == o.Real && e.What == o.What }
+	same := func(e Override) bool {
+		return e.Service == o.Service && e.Real == o.Real && e.What == o.What
+	}
 	switch order.Action {
 	case "drain":
 		o.What = api.OverrideDrain
@@ -260,7 +266,9 @@ func CountReal(s config.Service, real config.Real, live ipvsctl.LiveTable) RealC
 // families, it returns only those in the real server's family.
 func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
 	isReal := func(r config.Real) bool { return r.String() == real.String() }
-	lacksReal := func(listen netip.AddrPort) bool { return !slices.ContainsFunc(s.At(listen).Real, isReal) }
+	lacksReal := func(listen netip.AddrPort) bool {
+		return !slices.ContainsFunc(s.At(listen).Real, isReal)
+	}
 	return slices.DeleteFunc(slices.Clone(s.Listen), lacksReal)
 }
 

@@ -85,7 +85,13 @@ func TestOrders(t *testing.T) {
 			t.Errorf("the other server has %+v", other)
 		}
 	}
-	drain := api.Override{What: "drain", By: "alice", At: noon, Reason: "disk", Until: noon.Add(time.Minute)}
+	drain := api.Override{
+		What:   "drain",
+		By:     "alice",
+		At:     noon,
+		Reason: "disk",
+		Until:  noon.Add(time.Minute),
+	}
 	weight := api.Override{What: "weight", Weight: 7, By: "alice", At: noon}
 
 	give(changesNothing, api.Order{Action: "undrain"})

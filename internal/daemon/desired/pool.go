@@ -100,7 +100,12 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	for _, m := range members {
 		sum.add(m)
 	}
-	p := Pool{Up: sum.up, All: sum.all, Quorum: sum.quorum(policy, before), Entries: make([]Entry, len(members))}
+	p := Pool{
+		Up:      sum.up,
+		All:     sum.all,
+		Quorum:  sum.quorum(policy, before),
+		Entries: make([]Entry, len(members)),
+	}
 	p.Sorry = p.Below() && policy.Sorry != nil
 	panics := !p.Sorry && sum.belowPanic(policy)
 	switch {

@@ -17,7 +17,11 @@ import (
 
 // servers returns members with a weight of 1 each, by their health: u is up, d is down, ? has no verdict.
 func servers(health string) []member {
-	statuses := map[rune]healthcheck.Status{'u': healthcheck.Up, 'd': healthcheck.Down, '?': healthcheck.Unknown}
+	statuses := map[rune]healthcheck.Status{
+		'u': healthcheck.Up,
+		'd': healthcheck.Down,
+		'?': healthcheck.Unknown,
+	}
 	var out []member
 	for _, h := range health {
 		out = append(out, member{weight: 1, health: statuses[h]})

@@ -53,7 +53,9 @@ func (p *Probes) Removed(
 	withSorry := func(ipvsctl.ServiceKey) bool { return true }
 	stays := entriesOf(after, withSorry)
 	for listen, s := range config.Listeners(before) {
-		hasLeft := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool { return !stays[tableEntry{key, dest}] }
+		hasLeft := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
+			return !stays[tableEntry{key, dest}]
+		}
 		for _, r := range removedAt(was, s.At(listen), listen, roles, now, hasLeft) {
 			r.Checks = p.checksOfRemoved(s.At(listen), listen, r.Dest.Key, old, next)
 			gone = append(gone, r)

@@ -30,7 +30,9 @@ type RemovedChecks struct {
 func (p *Probes) checksOfRemoved(
 	s config.Service, listen netip.AddrPort, key ipvsctl.DestKey, old, next *config.Config,
 ) RemovedChecks {
-	real, found := slicesx.Find(s.Real, func(r config.Real) bool { return DestKey(r, listen) == key })
+	real, found := slicesx.Find(s.Real, func(r config.Real) bool {
+		return DestKey(r, listen) == key
+	})
 	if !found || s.Pool.OnFailure != "remove" {
 		return RemovedChecks{}
 	}

@@ -250,7 +250,12 @@ func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 		time.Second:          ReleaseTimeout,
 	}
 	for before, want := range tests {
-		lost := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: now}
+		lost := &vrrp.Transition{
+			From:   vrrp.Master,
+			To:     vrrp.Backup,
+			Reason: vrrp.ReasonHigherPriority,
+			At:     now,
+		}
 		event := RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}
 		role := Role{State: vrrp.Master, Decided: true}.Next(v, event, now)
 		if got := role.Due().Sub(now); got != want {

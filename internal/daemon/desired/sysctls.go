@@ -32,7 +32,9 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	slices.Sort(interfaces)
 	interfaces = slices.Compact(interfaces)
 
-	set := func(path, value string) { out = append(out, netif.Sysctl{Path: "net/ipv4/" + path, Value: value}) }
+	set := func(path, value string) {
+		out = append(out, netif.Sysctl{Path: "net/ipv4/" + path, Value: value})
+	}
 	// An ICMP redirect would make real servers and clients bypass the director. The kernel sends
 	// redirects if either "all" or the interface allows them.
 	set("conf/all/send_redirects", "0")
@@ -115,7 +117,14 @@ func SyncDaemons(cfg *config.Config) []ipvsctl.SyncDaemon {
 	}
 	var out []ipvsctl.SyncDaemon
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
-		d := ipvsctl.SyncDaemon{Role: role, Interface: s.Interface, ID: s.ID, Group: s.Group, Port: s.Port, TTL: s.TTL}
+		d := ipvsctl.SyncDaemon{
+			Role:      role,
+			Interface: s.Interface,
+			ID:        s.ID,
+			Group:     s.Group,
+			Port:      s.Port,
+			TTL:       s.TTL,
+		}
 		out = append(out, d.Canonical())
 	}
 	return out

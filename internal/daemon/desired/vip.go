@@ -87,7 +87,9 @@ func (d *State) addLink(v config.VRRP, role Role) {
 	}
 	link.Up = role.Holds()
 	link.Muted = !role.Release.Announced.IsZero()
-	i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool { return l.Name == link.Name })
+	i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool {
+		return l.Name == link.Name
+	})
 	if i < 0 {
 		d.Links = append(d.Links, link)
 	} else if link.Up {

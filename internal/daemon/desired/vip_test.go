@@ -67,7 +67,11 @@ func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
 
 func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
 	placed := netif.Address{Interface: "eth1", Prefix: netip.MustParsePrefix("198.51.100.8/24")}
-	with := netif.Attributes{Label: "eth1:0", Scope: "link", Broadcast: netip.MustParseAddr("198.51.100.127")}
+	with := netif.Attributes{
+		Label:     "eth1:0",
+		Scope:     "link",
+		Broadcast: netip.MustParseAddr("198.51.100.127"),
+	}
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Addresses = append(c.VRRP[0].Addresses, placed.Prefix)
 	c.VRRP[0].Attributes = []config.ExtraAddress{

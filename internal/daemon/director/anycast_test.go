@@ -17,7 +17,9 @@ func TestLingerOfAnAnycastAddressEndsOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := stopped(t, configtest.Pair("lvs1"), Options{})
 		address := netip.MustParseAddr("203.0.113.10")
-		accepts := func() bool { return slices.Contains(d.host.desired.Routing.Routes, netif.LocalRoute(address)) }
+		accepts := func() bool {
+			return slices.Contains(d.host.desired.Routing.Routes, netif.LocalRoute(address))
+		}
 		now := time.Now()
 		end := now.Add(10 * time.Millisecond)
 		d.offers.Addresses = []desired.AnycastAddress{{Address: address, Until: end}}

@@ -41,7 +41,11 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		said := peer.Message{Node: "lvs2", Run: "x", Routers: []peer.Router{{Name: "edge", State: "backup"}}}
+		said := peer.Message{
+			Node:    "lvs2",
+			Run:     "x",
+			Routers: []peer.Router{{Name: "edge", State: "backup"}},
+		}
 		quiet := func(when string) {
 			t.Helper()
 			for range 5 {

@@ -30,7 +30,9 @@ func (d *Director) countConnections(ctx context.Context) {
 		if len(desired.SyncDaemons(running)) > 0 {
 			counted, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
 		}
-		_ = d.do(ctx, func() { d.cluster.count = cluster.Count{At: time.Now(), SyncConnections: counted} })
+		_ = d.do(ctx, func() {
+			d.cluster.count = cluster.Count{At: time.Now(), SyncConnections: counted}
+		})
 	}
 }
 

@@ -463,7 +463,11 @@ func TestRemovedServiceGoesAfterACrashToo(t *testing.T) {
 }
 
 func TestForeignServiceIsLeftAlone(t *testing.T) {
-	foreign := ipvsctl.ServiceKey{Protocol: ipvsctl.UDP, Address: netip.MustParseAddr("192.0.2.200"), Port: 53}
+	foreign := ipvsctl.ServiceKey{
+		Protocol: ipvsctl.UDP,
+		Address:  netip.MustParseAddr("192.0.2.200"),
+		Port:     53,
+	}
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			table := ipvsctl.Table{{Key: foreign, Scheduler: "rr"}}

@@ -79,7 +79,9 @@ func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
 // dropDrained forgets the removed servers that have drained. It reports whether the desired state changes.
 func (s *drains) dropDrained(r desired.KernelReading, now time.Time) bool {
 	before := len(s.removed)
-	mayHaveConnections := func(dest desired.RemovedDest) bool { return !r.OK || !dest.Drained(r.Live) }
+	mayHaveConnections := func(dest desired.RemovedDest) bool {
+		return !r.OK || !dest.Drained(r.Live)
+	}
 	s.removed = slicesx.Filter(s.removed, mayHaveConnections)
 	expired := func(dest desired.RemovedDest) bool { return !now.Before(dest.Until) }
 	return len(s.removed) < before || slices.ContainsFunc(s.removed, expired)

@@ -21,7 +21,12 @@ func TestStatusHasDrills(t *testing.T) {
 	if s := say(); s.Drill != nil || len(s.Problems)+len(s.Unknown) > 0 {
 		t.Errorf("the status of a node without drills is %+v", s)
 	}
-	failed := report.Report{ID: "1", From: time.Now(), Fault: report.Fault{Name: "interface"}, Result: report.Failed}
+	failed := report.Report{
+		ID:     "1",
+		From:   time.Now(),
+		Fault:  report.Fault{Name: "interface"},
+		Result: report.Failed,
+	}
 	if err := history.Keep(d.StateDir, failed); err != nil {
 		t.Fatal(err)
 	}

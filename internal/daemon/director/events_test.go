@@ -132,7 +132,9 @@ func TestPoolFailureAndRecoveryAreRecorded(t *testing.T) {
 		n.judge(configtest.Web2, healthcheck.Up)
 		settle(time.Second)
 		lines, _ := n.events(last)
-		lines = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "pool") })
+		lines = slices.DeleteFunc(lines, func(l string) bool {
+			return !strings.HasPrefix(l, "pool")
+		})
 		want := []string{
 			"pool web: ok to below quorum (192.0.2.100:80, weight 0 of 3 is up)",
 			"pool web: below quorum to ok (192.0.2.100:80, weight 2 of 3 is up)",
@@ -154,7 +156,9 @@ func TestEventsRequestWaits(t *testing.T) {
 		if err != nil || len(result.Events) != 0 || took != 5*time.Second {
 			t.Errorf("%v, %v after %v, want nothing after 5s", result, err, took)
 		}
-		time.AfterFunc(time.Second, func() { n.director.record(journal.Event{Kind: journal.KindAddress, Subject: "x"}) })
+		time.AfterFunc(time.Second, func() {
+			n.director.record(journal.Event{Kind: journal.KindAddress, Subject: "x"})
+		})
 		began = time.Now()
 		result, err = n.director.backend.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
 		took = time.Since(began)

@@ -39,7 +39,9 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 		report(vrrp.Blocked{})
 		p.want("the firewall is open", map[string]string{"lvs1": "OK", "lvs2": "OK"})
 		events, _ := p.nodes["lvs2"].events(0)
-		events = slices.DeleteFunc(events, func(e string) bool { return !strings.HasPrefix(e, "firewall") })
+		events = slices.DeleteFunc(events, func(e string) bool {
+			return !strings.HasPrefix(e, "firewall")
+		})
 		want := []string{
 			"firewall lvs2: drops VRRP adverts (IP protocol 112, remedy: " + remedy + ")",
 			"firewall lvs2: accepts adverts",

@@ -77,7 +77,13 @@ func (h *health) configure(
 func (h *health) adopt(c *config.Config, live ipvsctl.LiveTable, overrides desired.Overrides, now time.Time) {
 	probes := desired.NewProbes(c)
 	probes.AdoptPool(c.Services, live, h.verdicts, now)
-	in := desired.Inputs{Config: c, Health: h.verdicts, Overrides: overrides, Probes: probes, Now: now}
+	in := desired.Inputs{
+		Config:    c,
+		Health:    h.verdicts,
+		Overrides: overrides,
+		Probes:    probes,
+		Now:       now,
+	}
 	h.risen = in.ResumeSlowStarts(live)
 }
 
@@ -187,7 +193,9 @@ func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 			}
 		})
 	case checker.KindDigest:
-		return supervisor.Handle(m, func(digest healthcheck.Digest) { digest.Confirm(d.health.verdicts) })
+		return supervisor.Handle(m, func(digest healthcheck.Digest) {
+			digest.Confirm(d.health.verdicts)
+		})
 	case checker.KindHistory:
 		return supervisor.Handle(m, func(h checker.History) { d.checker.requests.answer(h.ID, h) })
 	}

@@ -105,10 +105,18 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 func (h *hostFacts) findAddressLack(v *config.VRRP) track.Lack {
 	for _, a := range h.Elsewhere[v.Name] {
 		if h.links.synced && !h.links.exist[a.Interface] {
-			return track.Lack{What: a.Interface + " does not exist", Subject: a.Interface, Address: a.Prefix.Addr()}
+			return track.Lack{
+				What:    a.Interface + " does not exist",
+				Subject: a.Interface,
+				Address: a.Prefix.Addr(),
+			}
 		}
 		if up, known := h.links.up[a.Interface]; known && !up {
-			return track.Lack{What: a.Interface + " has no carrier", Subject: a.Interface, Address: a.Prefix.Addr()}
+			return track.Lack{
+				What:    a.Interface + " has no carrier",
+				Subject: a.Interface,
+				Address: a.Prefix.Addr(),
+			}
 		}
 	}
 	for _, f := range h.outcome.Addresses.Failed {
@@ -134,7 +142,11 @@ func (h *hostFacts) findRoutingLack(v *config.VRRP) track.Lack {
 	}
 	for _, f := range h.outcome.Routing.Failed {
 		if f.Op == "adding" && routing.Has(f.What) {
-			return track.Lack{What: fmt.Sprintf("cannot add %s: %v", f.What, f.Err), Tried: true, Minor: true}
+			return track.Lack{
+				What:  fmt.Sprintf("cannot add %s: %v", f.What, f.Err),
+				Tried: true,
+				Minor: true,
+			}
 		}
 	}
 	if isLasting(h.outcome.RoutingErr) {

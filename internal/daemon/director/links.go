@@ -244,7 +244,9 @@ func hasRoute(c *config.Config, name string) bool {
 
 // isTracked reports whether a router's priority or an [[anycast]] block depends on an interface.
 func isTracked(c *config.Config, name string) bool {
-	tracksIt := func(t config.Tracker) bool { return t.Kind == config.TrackInterface && t.Subject == name }
+	tracksIt := func(t config.Tracker) bool {
+		return t.Kind == config.TrackInterface && t.Subject == name
+	}
 	for _, v := range c.Blocks() {
 		if v.Interface == name && c.IsAnycast(v.Name) {
 			return true

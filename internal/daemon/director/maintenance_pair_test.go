@@ -29,7 +29,12 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		forAnHour := api.MaintenanceRequest{On: true, Node: "lvs1", Reason: "disk", For: api.Of(time.Hour)}
+		forAnHour := api.MaintenanceRequest{
+			On:     true,
+			Node:   "lvs1",
+			Reason: "disk",
+			For:    api.Of(time.Hour),
+		}
 		r := two.maintain(forAnHour)
 		if !r.Done || one.holds() || !two.holds() {
 			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holds(), two.holds())

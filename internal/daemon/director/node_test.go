@@ -480,7 +480,9 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // mentions reports whether one of the lines contains a text.
 func mentions(lines []string, text string) bool {
-	return slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, text) })
+	return slices.ContainsFunc(lines, func(line string) bool {
+		return strings.Contains(line, text)
+	})
 }
 
 // only returns the element of a list that must have exactly one. Otherwise it ends the test.

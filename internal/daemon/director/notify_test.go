@@ -24,7 +24,11 @@ import (
 )
 
 func hooked() *config.Notify {
-	n := &config.Notify{On: map[string]config.NotifyHook{}, User: "nobody", Timeout: 10 * time.Second}
+	n := &config.Notify{
+		On:      map[string]config.NotifyHook{},
+		User:    "nobody",
+		Timeout: 10 * time.Second,
+	}
 	for _, state := range config.NotifyStates() {
 		n.On[state] = config.NotifyHook{Command: []string{"/" + state}}
 	}

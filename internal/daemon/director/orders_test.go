@@ -353,7 +353,9 @@ func TestSorryServerDrainsWhenTheQuorumIsBack(t *testing.T) {
 		n.judge(configtest.Web1, healthcheck.Down)
 		n.judge(configtest.Web2, healthcheck.Down)
 		settle(time.Second)
-		sorry := func(what string) string { return strings.NewReplacer("192.0.2.12", "192.0.2.13").Replace(what) }
+		sorry := func(what string) string {
+			return strings.NewReplacer("192.0.2.12", "192.0.2.13").Replace(what)
+		}
 		delete1 := strings.Replace(delete2, "12:80", "11:80", 1)
 		calls := n.host.Did()
 		added := slices.Index(calls, sorry(add2))
@@ -409,7 +411,9 @@ func TestRemovedServerIsCutOff(t *testing.T) {
 				settle(time.Second)
 				wantCalls(t, n.host, name, delete2)
 				checked := true
-				err = n.director.do(t.Context(), func() { checked = n.director.health.probes.Has(configtest.Web2) })
+				err = n.director.do(t.Context(), func() {
+					checked = n.director.health.probes.Has(configtest.Web2)
+				})
 				if err != nil || checked {
 					t.Errorf("the server is still checked (%v)", err)
 				}

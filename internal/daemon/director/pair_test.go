@@ -113,7 +113,13 @@ func startPairWith(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 
 // bootPair is startPairWith, but does not wait for the election.
 func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
-	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), lines: newLines(), nodes: map[string]*testNode{}}
+	p := &pairOfNodes{
+		T:     t,
+		lan:   vrrptest.NewLAN(),
+		wire:  newWire(),
+		lines: newLines(),
+		nodes: map[string]*testNode{},
+	}
 	for _, name := range []string{"lvs1", "lvs2"} {
 		own := netip.MustParseAddr(addressOf[name])
 		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
@@ -282,7 +288,9 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 // Right after the end of a node, the other one reports what it knows: an orderly stop, or only the silence.
 func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPairWith(t, func(n *testNode) { n.config.VRRP[0].Interval = 100 * time.Millisecond })
+		p := startPairWith(t, func(n *testNode) {
+			n.config.VRRP[0].Interval = 100 * time.Millisecond
+		})
 		defer p.end()
 		wants := func(name, text, remedy string) {
 			t.Helper()

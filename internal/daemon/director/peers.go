@@ -135,6 +135,8 @@ func readAdvertKeys(c *config.Config, read func() ([]secret.Key, error)) ([]vrrp
 		return nil, nil
 	}
 	keys, err := read()
-	toHMAC := func(k secret.Key) vrrp.HMACKey { return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)} }
+	toHMAC := func(k secret.Key) vrrp.HMACKey {
+		return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)}
+	}
 	return slicesx.Map(keys, toHMAC), err
 }

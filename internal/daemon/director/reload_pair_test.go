@@ -97,7 +97,9 @@ func (p *pairOfNodes) wantWeights(when, one, two string) {
 func (p *pairOfNodes) confirm(name string) {
 	p.Helper()
 	result, err := p.nodes[name].director.backend.Confirm(as(p.Context(), "alice"))
-	failed := func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }
+	failed := func(o api.Partnership) bool {
+		return o.Problem != "" && o.Problem != api.PartnerSilent
+	}
 	if err != nil || slices.ContainsFunc(result.Others, failed) {
 		p.Errorf("confirm: %+v, %v", result, err)
 	}

@@ -43,7 +43,9 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 // servicesOf returns the services at the addresses of a virtual router.
 func servicesOf(c *config.Config, router string) (services []config.Service) {
 	for _, s := range c.Services {
-		s.Listen = slicesx.Filter(s.Listen, func(a netip.AddrPort) bool { return s.Router(a) == router })
+		s.Listen = slicesx.Filter(s.Listen, func(a netip.AddrPort) bool {
+			return s.Router(a) == router
+		})
 		if len(s.Listen) > 0 {
 			services = append(services, s)
 		}
@@ -52,12 +54,16 @@ func servicesOf(c *config.Config, router string) (services []config.Service) {
 }
 
 func (r *roles) isRemoved(router string) bool {
-	return slices.ContainsFunc(r.removed, func(l node.RemovedRouter) bool { return l.Router.Name == router })
+	return slices.ContainsFunc(r.removed, func(l node.RemovedRouter) bool {
+		return l.Router.Name == router
+	})
 }
 
 // dropRemoved forgets a removed router.
 func (r *roles) dropRemoved(router string) {
-	r.removed = slices.DeleteFunc(r.removed, func(l node.RemovedRouter) bool { return l.Router.Name == router })
+	r.removed = slices.DeleteFunc(r.removed, func(l node.RemovedRouter) bool {
+		return l.Router.Name == router
+	})
 }
 
 // dropAllRemoved ends all removed routers. Only the speaker that has died knew them.
@@ -72,14 +78,18 @@ func (r *roles) dropAllRemoved(now time.Time) {
 // forgets the removed routers that have handed over.
 func (r *roles) effective() *config.Config {
 	running := r.index.Config
-	handedOver := func(removed node.RemovedRouter) bool { return !r.byName[removed.Router.Name].Holds() }
+	handedOver := func(removed node.RemovedRouter) bool {
+		return !r.byName[removed.Router.Name].Holds()
+	}
 	r.removed = slices.DeleteFunc(r.removed, handedOver)
 	if len(r.removed) == 0 {
 		return running
 	}
 
 	c := *running
-	c.VRRP = slices.DeleteFunc(c.Routers(), func(v config.VRRP) bool { return r.isRemoved(v.Name) })
+	c.VRRP = slices.DeleteFunc(c.Routers(), func(v config.VRRP) bool {
+		return r.isRemoved(v.Name)
+	})
 	c.Services = slices.Clone(c.Services)
 	served := make(map[ipvsctl.ServiceKey]bool) // true if the running configuration serves it on this node
 	for listen, s := range config.Listeners(running.Services) {

@@ -97,7 +97,9 @@ func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
 		settle(2 * election)
 		n.reload(moved())
 		there := netif.Address{Interface: "eth1", Prefix: configtest.VIP.Prefix}
-		leaving := func() bool { return n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup }
+		leaving := func() bool {
+			return n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup
+		}
 		began := time.Now()
 		for leaving() {
 			if got := n.addresses(); !slices.Equal(got, []netif.Address{configtest.VIP}) {
@@ -196,7 +198,11 @@ func TestReloadWithoutIPv6MovesOnlyIPv6(t *testing.T) {
 	if len(got.Addresses) != 3 || len(got.Table) != 2 {
 		t.Errorf("addresses %v, table %v, want all as before", got.Addresses, got.Table)
 	}
-	d.roles.byName[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor, Decided: true}
+	d.roles.byName[configtest.DualName] = desired.Role{
+		State:   vrrp.Init,
+		Reason:  vrrp.ReasonSuccessor,
+		Decided: true,
+	}
 	got = desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.byName})
 	if len(got.Addresses) != 1 || len(got.Table) != 1 {
 		t.Errorf("addresses %v, table %v, want only IPv4", got.Addresses, got.Table)

@@ -78,7 +78,9 @@ func changesHost(v *config.VRRP, before, after desired.Role) bool {
 // hears a master after its start, no transition reports that. The director must still learn of that master, to pass it
 // on to the next speaker.
 func (r *roles) masterUnknown() bool {
-	withoutMaster := func(role desired.Role) bool { return role.State == vrrp.Backup && !role.Master.IsValid() }
+	withoutMaster := func(role desired.Role) bool {
+		return role.State == vrrp.Backup && !role.Master.IsValid()
+	}
 	return anyRole(r.byName, withoutMaster)
 }
 

@@ -219,7 +219,13 @@ func TestOrdersHoldForThePair(t *testing.T) {
 			t.Errorf("after its return %q, want the order revoked on both", got)
 		}
 		ctx := as(t.Context(), "bob")
-		onlyHere := api.Order{Action: "weight", Weight: 3, Service: "web", Real: "192.0.2.12", Here: true}
+		onlyHere := api.Order{
+			Action:  "weight",
+			Weight:  3,
+			Service: "web",
+			Real:    "192.0.2.12",
+			Here:    true,
+		}
 		if _, err := one.director.backend.Order(ctx, onlyHere); err != nil {
 			t.Fatal(err)
 		}
@@ -435,7 +441,9 @@ func TestOnlyALastingLackOfAnswersIsAProblem(t *testing.T) {
 		defer p.end()
 		settle(4 * partner.ExchangeInterval)
 		one := p.nodes["lvs1"]
-		complains := func() bool { return strings.Contains(one.problems(), "does not answer on TCP port 9513") }
+		complains := func() bool {
+			return strings.Contains(one.problems(), "does not answer on TCP port 9513")
+		}
 		p.lines.setCut(true)
 		one.director.pair.Wake()
 		settle(partner.ExchangeInterval)

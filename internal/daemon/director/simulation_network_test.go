@@ -123,7 +123,9 @@ func (c simulatedClient) Apply(ctx context.Context, r api.ReconfigureRequest) (a
 
 func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	const noRequest = 0
-	keep := func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) { return p.Keep(ctx) }
+	keep := func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) {
+		return p.Keep(ctx)
+	}
 	return call(ctx, c, "keep", noRequest, keep)
 }
 

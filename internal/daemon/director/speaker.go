@@ -175,7 +175,11 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 		if r.HMAC != nil {
 			routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
 		}
-		s.standings[r.Name] = speaker.Standing{Router: r.Name, Priority: r.Priority, Ineligible: r.Ineligible}
+		s.standings[r.Name] = speaker.Standing{
+			Router:     r.Name,
+			Priority:   r.Priority,
+			Ineligible: r.Ineligible,
+		}
 	}
 	numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
 	message := speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}

@@ -28,7 +28,9 @@ func (n *testNode) splitBrain() (*api.SplitBrain, []string) {
 
 func (n *testNode) splitBrainEvents() []string {
 	lines, _ := n.events(0)
-	return slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "split-brain") })
+	return slices.DeleteFunc(lines, func(l string) bool {
+		return !strings.HasPrefix(l, "split-brain")
+	})
 }
 
 // onOneWire returns lvs1 as master and lvs2 as backup. A test can block their adverts without blocking other packets.

@@ -19,7 +19,12 @@ func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns
 		n.start()
 		settle(time.Minute)
 		n.host.Did()
-		said := peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}}
+		said := peer.Message{
+			Node:    "lvs2",
+			Run:     "x",
+			Seq:     1,
+			Routers: []peer.Router{{Name: "edge", State: "backup"}},
+		}
 		wantAnnouncement := func(when string, wait time.Duration, want bool) {
 			t.Helper()
 			settle(wait)

@@ -126,7 +126,9 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 	}
 	third := netip.MustParseAddrPort(taken.Addr().String())
 	serve(third)
-	await("the problem to be known", func() bool { return strings.Contains(problem(), "address already in use") })
+	await("the problem to be known", func() bool {
+		return strings.Contains(problem(), "address already in use")
+	})
 	_ = taken.Close()
 	await("the third address", func() bool { return answers(third) && problem() == "" })
 	serve(netip.AddrPort{})

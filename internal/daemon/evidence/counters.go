@@ -89,7 +89,9 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 		r.counters = countersOf(d)
 		r.reading = s.readings
 	}
-	maps.DeleteFunc(s.servers, func(_ ipvsctl.DestKey, r *server) bool { return r.reading != s.readings })
+	maps.DeleteFunc(s.servers, func(_ ipvsctl.DestKey, r *server) bool {
+		return r.reading != s.readings
+	})
 }
 
 // countAll adds up all servers, because those that get no new connections may still have clients.

@@ -160,7 +160,9 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 		return f.Add(Finding{Doubt: "whether clients of " + name() + " get answers: some do not"})
 	}
 
-	recent := func(at time.Time) bool { return at.After(traffic.Questioned) && in.Now.Sub(at) <= Lifetime }
+	recent := func(at time.Time) bool {
+		return at.After(traffic.Questioned) && in.Now.Sub(at) <= Lifetime
+	}
 	if recent(traffic.Completed) { // clients prove more than a test
 		if f.isOldestEvidence(traffic.Completed) {
 			f.Proof = "a client of " + name() + " got an answer"
@@ -241,7 +243,11 @@ func (in Inputs) Listeners() (all []Listener) {
 			continue
 		}
 		protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
-		l := Listener{Key: desired.ServiceKey(*s, listen), Protocol: protocol, Marked: s.MarkedAt(listen)}
+		l := Listener{
+			Key:      desired.ServiceKey(*s, listen),
+			Protocol: protocol,
+			Marked:   s.MarkedAt(listen),
+		}
 		switch protocol {
 		case ipvsctl.UDP:
 			l.Replies = in.replies(s.At(listen), listen)

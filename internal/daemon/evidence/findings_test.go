@@ -19,7 +19,11 @@ func TestServesNeedsEvidence(t *testing.T) {
 	const test = "dr 192.0.2.100:80 to 192.0.2.11:80"
 	tested := func(reason healthcheck.Reason, ago time.Duration) func(*Inputs) {
 		return func(in *Inputs) {
-			in.Health[test] = healthcheck.Verdict{Status: healthcheck.Up, Reason: reason, Checked: epoch.Add(-ago)}
+			in.Health[test] = healthcheck.Verdict{
+				Status:  healthcheck.Up,
+				Reason:  reason,
+				Checked: epoch.Add(-ago),
+			}
 		}
 	}
 	seen := func(s Service) func(*Inputs) {
@@ -31,7 +35,9 @@ func TestServesNeedsEvidence(t *testing.T) {
 	}
 	traffic := func(o Outcome) func(*Inputs) { return seen(Service{Outcome: o}) }
 	certain := func(o Outcome) func(*Inputs) { return seen(Service{Outcome: o, Outage: true}) }
-	questioned := func(ago time.Duration) func(*Inputs) { return seen(Service{Questioned: epoch.Add(-ago)}) }
+	questioned := func(ago time.Duration) func(*Inputs) {
+		return seen(Service{Questioned: epoch.Add(-ago)})
+	}
 	dropped := func(in *Inputs) {
 		closed := doctor.Entrance{
 			Router:  "edge",

@@ -172,7 +172,9 @@ func (k *kernel) estimate() {
 
 // watch reads the kernel as a Watcher does.
 func (k *kernel) watch() {
-	maps.DeleteFunc(k.entries, func(_ netip.AddrPort, e *entry) bool { return !k.now.Before(e.until) })
+	maps.DeleteFunc(k.entries, func(_ netip.AddrPort, e *entry) bool {
+		return !k.now.Before(e.until)
+	})
 	sample := &Sample{Began: k.now, Whole: !k.large, Own: []netip.Addr{self}}
 	for i := range k.dests {
 		k.dests[i].ActiveConns = 0

@@ -148,7 +148,12 @@ func (p *Procedures) reclaim(
 
 	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
 		if at, ok := taken[v.Name]; ok {
-			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began)), Problem: s.missingResource(v)}
+			return api.Handover{
+				Router:  v.Name,
+				Taken:   true,
+				Took:    api.Of(at.Sub(began)),
+				Problem: s.missingResource(v),
+			}
 		}
 		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)
 		return api.Handover{Router: v.Name, Problem: cmp.Or(s.whyNotMaster(v), late)}

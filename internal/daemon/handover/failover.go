@@ -17,7 +17,11 @@ import (
 // addresses stay here in the meantime, and a router without a successor remains master. There is no
 // attempt if all other nodes report that they cannot take over, or that they would serve clients worse.
 func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
-	success := journal.Event{Subject: "failover", To: "handed over", Detail: strings.Join(request.Routers, ", ")}
+	success := journal.Event{
+		Subject: "failover",
+		To:      "handed over",
+		Detail:  strings.Join(request.Routers, ", "),
+	}
 	if request.Shutdown {
 		success.By = byShutdown
 	}
@@ -131,8 +135,12 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
 	}
 	named := func(v config.VRRP) bool { return len(names) == 0 || wanted[config.Block(v.Name)] }
-	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool { return s.IsMaster(v) && named(v) })
-	onOneNode := func(v config.VRRP) bool { return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 }
+	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool {
+		return s.IsMaster(v) && named(v)
+	})
+	onOneNode := func(v config.VRRP) bool {
+		return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2
+	}
 	single := namesOf(slicesx.Filter(masters, onOneNode))
 	switch {
 	case len(masters) == 0 && len(names) > 0:

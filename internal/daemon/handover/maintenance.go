@@ -297,7 +297,9 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 // joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a
 // snapshot. That is so just after a tracker has come up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
-	aboutToJoin := func(router string) bool { return s.Roles[router].State == vrrp.Init && s.Barred(router) == "" }
+	aboutToJoin := func(router string) bool {
+		return s.Roles[router].State == vrrp.Init && s.Barred(router) == ""
+	}
 	mayJoin := func(r vrrp.RouterConfig) bool { return aboutToJoin(r.Name) }
 	if !slices.ContainsFunc(s.Own, mayJoin) {
 		return false, nil
@@ -306,7 +308,9 @@ func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error)
 	if err != nil {
 		return false, fmt.Errorf("nothing was changed: %w", err)
 	}
-	takesPart := func(r vrrp.RouterStatus) bool { return r.State != vrrp.Init && aboutToJoin(r.Name) }
+	takesPart := func(r vrrp.RouterStatus) bool {
+		return r.State != vrrp.Init && aboutToJoin(r.Name)
+	}
 	return slices.ContainsFunc(state.Routers, takesPart), nil
 }
 

@@ -22,11 +22,15 @@ func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 		return p.Node
 	}
 	// The adverts of IPv6 have a different source than the messages.
-	others := slicesx.Filter(v.Priorities.Nodes(), func(name string) bool { return name != s.Config.Node })
+	others := slicesx.Filter(v.Priorities.Nodes(), func(name string) bool {
+		return name != s.Config.Node
+	})
 	if len(others) == 1 {
 		return others[0]
 	}
-	isMaster := func(r peer.Router) bool { return r.Name == v.Name && r.State == vrrp.Master.String() }
+	isMaster := func(r peer.Router) bool {
+		return r.Name == v.Name && r.State == vrrp.Master.String()
+	}
 	reportsMaster := func(p peer.Peer) bool { return slices.ContainsFunc(p.Routers, isMaster) }
 	p, _ := slicesx.Find(alive, reportsMaster)
 	return p.Node

@@ -97,7 +97,9 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 	}
 
 	for i, back := range taken {
-		at := slices.IndexFunc(results, func(h api.Handover) bool { return h.Router == back.Router })
+		at := slices.IndexFunc(results, func(h api.Handover) bool {
+			return h.Router == back.Router
+		})
 		if at < 0 {
 			continue
 		}

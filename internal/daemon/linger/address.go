@@ -89,7 +89,11 @@ func (a Address) advance(s situation) (Address, ending) {
 		next.Linger = linger
 		return next, ended
 	case released && s.handedOver():
-		next.Linger = Linger{Since: s.Now, Until: s.Now.Add(s.router.Linger), Expires: s.Now.Add(confirmTimeout)}
+		next.Linger = Linger{
+			Since:   s.Now,
+			Until:   s.Now.Add(s.router.Linger),
+			Expires: s.Now.Add(confirmTimeout),
+		}
 	}
 	return next, ""
 }
@@ -146,7 +150,9 @@ func (a Address) nextRelay(s situation) Relay {
 // advance returns the relay, and whether it continues. After a failback it continues until this node has removed the
 // address, because segments arrive here until the clients have followed.
 func (r Relay) advance(s situation) (next Relay, continues bool) {
-	old, heard := slicesx.Find(s.others, func(other report) bool { return other.node == r.Node })
+	old, heard := slicesx.Find(s.others, func(other report) bool {
+		return other.node == r.Node
+	})
 	switch {
 	case heard && old.State == peer.LingerReady:
 		return Relay{}, false

@@ -93,7 +93,11 @@ func (m *machine) count(connections int) {
 func (m *machine) want(when string, want ...string) {
 	m.Helper()
 	var got []string
-	counts := map[string]int{"relay": len(m.Host.Relays), "hide": len(m.Host.Hidden), "reset": len(m.Host.Gone)}
+	counts := map[string]int{
+		"relay": len(m.Host.Relays),
+		"hide":  len(m.Host.Hidden),
+		"reset": len(m.Host.Gone),
+	}
 	for what, n := range counts {
 		if n > 0 {
 			got = append(got, what)

@@ -57,7 +57,11 @@ type Book struct {
 
 // New returns an empty book.
 func New(log *slog.Logger) *Book {
-	return &Book{log: log, leaving: make(map[string]vrrp.Reason), offers: make(map[string]loggedOffer)}
+	return &Book{
+		log:     log,
+		leaving: make(map[string]vrrp.Reason),
+		offers:  make(map[string]loggedOffer),
+	}
 }
 
 // Next returns when Advance has to be called even if nothing changes. Zero means never.

@@ -51,7 +51,12 @@ func newBook(t *testing.T) *book {
 // hear replaces the last message of lvs1.
 func (b *book) hear(r peer.Router, maintenance bool) {
 	r.Name = "edge"
-	m := peer.Message{Node: "lvs1", Config: b.v.Config.Digest(), Routers: []peer.Router{r}, Maintenance: maintenance}
+	m := peer.Message{
+		Node:        "lvs1",
+		Config:      b.v.Config.Digest(),
+		Routers:     []peer.Router{r},
+		Maintenance: maintenance,
+	}
 	b.v.Peers = []peer.Peer{{Message: m, From: lvs1, At: b.v.Now, Last: b.v.Now}}
 }
 
@@ -122,7 +127,13 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBook(t)
 			b.hear(peer.Router{State: "master", Priority: 150}, false /* maintenance */)
-			won := vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: test.reason, At: start}
+			won := vrrp.Transition{
+				Router: "edge",
+				From:   vrrp.Backup,
+				To:     vrrp.Master,
+				Reason: test.reason,
+				At:     start,
+			}
 			b.Transition(won, desired.Role{}, start)
 			b.want()
 			b.v.Now = b.Next()

@@ -170,7 +170,9 @@ func (o *peerView) router(p *peer.Peer, name string) peer.Router {
 // find returns the newest message of the node that is or was master of a router, or nil. The source address of its
 // adverts may be unknown, or differ from that of its messages.
 func (o *peerView) find(router string, source netip.Addr) *peer.Peer {
-	hasSource := func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") }
+	hasSource := func(p *peer.Peer) bool {
+		return p.From.Unmap().WithZone("") == source.WithZone("")
+	}
 	if p := o.newest(hasSource); p != nil {
 		return p
 	}
@@ -181,7 +183,9 @@ func (o *peerView) find(router string, source netip.Addr) *peer.Peer {
 	if p := o.newest(wasMaster); p != nil {
 		return p
 	}
-	isOnlyPeer := func(p *peer.Peer) bool { return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node) }
+	isOnlyPeer := func(p *peer.Peer) bool {
+		return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node)
+	}
 	return o.newest(isOnlyPeer)
 }
 

@@ -84,7 +84,9 @@ func levelOf(s verdict.State) slog.Level {
 // excused reports whether a verdict of the given age is what a planned step leads to.
 func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 	starting := func(r pair.Router) bool {
-		return slices.ContainsFunc(r.On, func(on pair.On) bool { return on.Bar.Is(hindrance.Starting) })
+		return slices.ContainsFunc(r.On, func(on pair.On) bool {
+			return on.Bar.Is(hindrance.Starting)
+		})
 	}
 	young := age < gracePeriod
 	switch present.State {
@@ -93,7 +95,9 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 	case verdict.NotServed:
 		return young && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
 	case verdict.NotRedundant:
-		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return !slices.Contains(present.By, n.Name) })
+		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool {
+			return !slices.Contains(present.By, n.Name)
+		})
 		unexplained := func(n pair.Node) bool {
 			rebooting := n.Stopped && f.Now.Sub(n.Heard) < gracePeriod
 			return !rebooting && !n.Maintenance

@@ -139,7 +139,9 @@ func (v View) Alive() []peer.Peer {
 
 // HeardIn reports whether the list contains the same director process as p, in an entry that is not silent.
 func HeardIn(list []peer.Peer, p peer.Peer, now time.Time) bool {
-	return slices.ContainsFunc(list, func(q peer.Peer) bool { return q.Run == p.Run && !q.Silent(now) })
+	return slices.ContainsFunc(list, func(q peer.Peer) bool {
+		return q.Run == p.Run && !q.Silent(now)
+	})
 }
 
 // Reached reports whether a deadline has come. A zero deadline never comes.

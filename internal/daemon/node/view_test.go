@@ -83,7 +83,11 @@ func TestCloneOutlivesChangesOfTheLoop(t *testing.T) {
 func TestHeardIn(t *testing.T) {
 	now := time.Unix(1000, 0)
 	heard := func(run string, ago time.Duration) peer.Peer {
-		return peer.Peer{Message: peer.Message{Node: "lvs2", Run: run}, At: now.Add(-ago), Last: now.Add(-ago)}
+		return peer.Peer{
+			Message: peer.Message{Node: "lvs2", Run: run},
+			At:      now.Add(-ago),
+			Last:    now.Add(-ago),
+		}
 	}
 	tests := []struct {
 		name   string

@@ -100,7 +100,13 @@ func TestMattermostGetsTheText(t *testing.T) {
 	defer server.Close()
 	r := newRig(t, filepath.Join(t.TempDir(), "state.json"))
 	r.Post = Post
-	e := Event{Subject: Subject{Name: "edge"}, Node: "lvs1", State: Master, Priority: 150, Reason: "master silent"}
+	e := Event{
+		Subject:  Subject{Name: "edge"},
+		Node:     "lvs1",
+		State:    Master,
+		Priority: 150,
+		Reason:   "master silent",
+	}
 	if err := r.Notifier.post(e, Hook{URL: server.URL + "/hooks/x"}); err != nil {
 		t.Error(err)
 	}

@@ -56,7 +56,11 @@ func groupState(members []desired.Role) State {
 // poolEvent reports whether a service has its quorum at every listener. The state is empty while
 // real servers without a verdict could change the result.
 func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Event {
-	e := Event{Subject: Subject{Service: true, Name: s.Name}, State: QuorumRegained, Reason: "the quorum is met"}
+	e := Event{
+		Subject: Subject{Service: true, Name: s.Name},
+		State:   QuorumRegained,
+		Reason:  "the quorum is met",
+	}
 	for _, listen := range s.Listen {
 		pool := pools[desired.ServiceKey(*s, listen)]
 		switch pool.State {

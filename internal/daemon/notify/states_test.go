@@ -51,7 +51,12 @@ func TestHooksFollowConfiguration(t *testing.T) {
 			"stop":   {Command: []string{"/stop", "now"}},
 		},
 	}
-	one := Hook{Command: []string{"/page"}, URL: "https://one.example.org/x", User: "ops", Timeout: time.Minute}
+	one := Hook{
+		Command: []string{"/page"},
+		URL:     "https://one.example.org/x",
+		User:    "ops",
+		Timeout: time.Minute,
+	}
 	two := Hook{URL: "https://two.example.org/y", Words: true, User: "ops", Timeout: time.Minute}
 	stop := Hook{Command: []string{"/stop", "now"}, User: "ops", Timeout: time.Minute}
 	want := map[Subject]Hooks{

@@ -228,7 +228,12 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 	block := config.Block(router)
 	role.Reason = reason // the role may have changed since
 	role = v.forHooks(router, role)
-	e := Event{Subject: Subject{Name: block}, Reason: string(role.Reason), Detail: effective.Why, At: role.Since}
+	e := Event{
+		Subject: Subject{Name: block},
+		Reason:  string(role.Reason),
+		Detail:  effective.Why,
+		At:      role.Since,
+	}
 	if state := groupState(v.rolesOf(block)); state != "" {
 		e.State = state
 		e.Priority = effective.Priority

@@ -26,7 +26,12 @@ func (b *Book) MaintenanceOf(name string) desired.Override {
 // get it. It returns the stamp of the record.
 func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
-	record := desired.Override{Real: name, Override: o, Stamp: b.all().NextStamp(o.At), Revoked: !on}
+	record := desired.Override{
+		Real:     name,
+		Override: o,
+		Stamp:    b.all().NextStamp(o.At),
+		Revoked:  !on,
+	}
 	order := b.MaintenanceOf(name)
 	isResult := order.Waits() && !record.Waits() && order.By == o.By
 	if isResult {

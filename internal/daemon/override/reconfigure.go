@@ -73,9 +73,13 @@ func (b *Book) resolveRetired(v node.View, back bool) {
 
 // heldElsewhere reports whether a running node has an override.
 func heldElsewhere(v node.View, o peer.Order) bool {
-	return slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool { return slices.Contains(p.Orders, o) })
+	return slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool {
+		return slices.Contains(p.Orders, o)
+	})
 }
 
 func without(all, some desired.Overrides) desired.Overrides {
-	return slicesx.Filter(all, func(o desired.Override) bool { return !slices.Contains(some, o) })
+	return slicesx.Filter(all, func(o desired.Override) bool {
+		return !slices.Contains(some, o)
+	})
 }

@@ -97,7 +97,9 @@ func firstMissing(wanted, known []netip.Addr) netip.Addr {
 	if len(known) == 0 {
 		return netip.Addr{}
 	}
-	missing, _ := slicesx.Find(wanted, func(a netip.Addr) bool { return !slices.Contains(known, a) })
+	missing, _ := slicesx.Find(wanted, func(a netip.Addr) bool {
+		return !slices.Contains(known, a)
+	})
 	return missing
 }
 

@@ -153,5 +153,7 @@ func (r Router) Master() (On, bool) { return slicesx.Find(r.On, func(on On) bool
 
 // Stopped reports whether a director has announced its stop.
 func Stopped(p peer.Peer) bool {
-	return slices.ContainsFunc(p.Routers, func(r peer.Router) bool { return r.Bar.Is(hindrance.Stopped) })
+	return slices.ContainsFunc(p.Routers, func(r peer.Router) bool {
+		return r.Bar.Is(hindrance.Stopped)
+	})
 }

@@ -171,7 +171,12 @@ func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
 
 // routerFacts returns the state of a block's virtual router on each node.
 func (v *Pair) routerFacts(block config.VRRP) Router {
-	out := Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed, On: make([]On, 0, len(v.nodes))}
+	out := Router{
+		Name:    block.Name,
+		Address: block.Name,
+		Unnamed: v.unnamed,
+		On:      make([]On, 0, len(v.nodes)),
+	}
 	if moved := block.Moved(); len(moved) > 0 {
 		out.Address = moved[0].String()
 	} else if len(block.Addresses) > 0 {
@@ -250,7 +255,9 @@ func (v *Pair) addSecondMaster(r *Router, block config.VRRP, name string, role d
 
 // others returns the other nodes that take part in the election of a block.
 func (v *Pair) others(block config.VRRP) []string {
-	return slicesx.Filter(v.nodes, func(n string) bool { return n != v.Config.Node && block.Priorities.For(n) != 0 })
+	return slicesx.Filter(v.nodes, func(n string) bool {
+		return n != v.Config.Node && block.Priorities.For(n) != 0
+	})
 }
 
 // masterHeard returns the name of the master that this backup hears, and an empty string if there is none. The argument

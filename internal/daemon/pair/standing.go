@@ -38,7 +38,9 @@ func (s Standing) Beyond(other Standing) Standing {
 	var more Standing
 	for _, h := range s.Harms() {
 		subjects := h.Subjects.All()
-		differing := slicesx.Filter(subjects, func(name string) bool { return !other.concerns(name) })
+		differing := slicesx.Filter(subjects, func(name string) bool {
+			return !other.concerns(name)
+		})
 		h.Subjects = hindrance.NamesOf(differing...)
 		countsWithoutSubjects := len(subjects) == 0 && otherHasOnlyPools
 		if len(differing) > 0 || countsWithoutSubjects {
@@ -50,7 +52,9 @@ func (s Standing) Beyond(other Standing) Standing {
 
 // concerns reports whether a hindrance has the given subject.
 func (s Standing) concerns(subject string) bool {
-	return slices.ContainsFunc(s, func(h hindrance.Hindrance) bool { return h.Subjects.Has(subject) })
+	return slices.ContainsFunc(s, func(h hindrance.Hindrance) bool {
+		return h.Subjects.Has(subject)
+	})
 }
 
 // Standing returns what hinders one node of a router. Every decision about a successor begins here.

@@ -35,7 +35,9 @@ func whyNotFollowed(running, next *config.Config, theirs string, replaced []stri
 
 // channels returns the settings with which a director reaches the others, as sorted texts that can be compared.
 func channels(c *config.Config) []string {
-	all := slicesx.Map(c.VRRP, func(v config.VRRP) string { return fmt.Sprintln(v.Interface, v.HMAC, v.Peers) })
+	all := slicesx.Map(c.VRRP, func(v config.VRRP) string {
+		return fmt.Sprintln(v.Interface, v.HMAC, v.Peers)
+	})
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -63,7 +63,11 @@ func (p *Pair) endWaits(
 		if !mayWait {
 			continue
 		}
-		other := peer.Peer{Message: peer.Message{Node: name}, Interface: last.Interface, From: last.Address}
+		other := peer.Peer{
+			Message:   peer.Message{Node: name},
+			Interface: last.Interface,
+			From:      last.Address,
+		}
 		client := p.link.Client(other, p.operatorName(ctx))
 		err := end(client)
 		switch {

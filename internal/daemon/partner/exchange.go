@@ -97,7 +97,9 @@ func (o *outcome) setShown(before *outcome) {
 		}
 		since := cmp.Or(before.unreached[r.Node], began)
 		o.unreached[r.Node] = since
-		previous, known := slicesx.Find(before.shown, func(old api.Partnership) bool { return old.Node == r.Node })
+		previous, known := slicesx.Find(before.shown, func(old api.Partnership) bool {
+			return old.Node == r.Node
+		})
 		if known && began.Sub(since) < ExchangeInterval {
 			o.shown[i] = previous
 		}
@@ -144,7 +146,9 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 	exchanges.Wait()
 
 	for i, other := range others {
-		alreadyReached := slices.ContainsFunc(o.reached, func(r peer.Peer) bool { return r.Node == other.Node })
+		alreadyReached := slices.ContainsFunc(o.reached, func(r peer.Peer) bool {
+			return r.Node == other.Node
+		})
 		switch {
 		case alreadyReached: // other senders may have used the same name, such as a previous process
 		case errs[i] != nil && pair.Stopped(other): // it counts as silent

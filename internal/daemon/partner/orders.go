@@ -30,7 +30,9 @@ func (o orders) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) er
 // Merge implements Shared.
 func (o orders) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
 	return o.pair.node.Visit(ctx, func(v node.View, b *override.Book) error {
-		drains := slicesx.Filter(theirs.Orders, func(o desired.Override) bool { return o.What == api.OverrideDrain })
+		drains := slicesx.Filter(theirs.Orders, func(o desired.Override) bool {
+			return o.What == api.OverrideDrain
+		})
 		clockOffset := theirs.At.Sub(v.Now)
 		received := desired.Overrides(drains).Received(v.Config, clockOffset)
 		o.pair.drains.Store(theirs.Node, received)
@@ -103,7 +105,9 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	}
 
 	partners := p.ExchangeAll(ctx)
-	there, asked := slicesx.Find(partners, func(r api.Partnership) bool { return r.Node == request.Node })
+	there, asked := slicesx.Find(partners, func(r api.Partnership) bool {
+		return r.Node == request.Node
+	})
 	if !asked {
 		there.Problem = notAsked
 	}

@@ -117,7 +117,11 @@ type Report struct {
 
 // Report returns the present state.
 func (p *Pair) Report() Report {
-	r := Report{Partners: p.last.Load().shown, KeyProblem: p.whyNoKey(""), Different: make(map[string][]string)}
+	r := Report{
+		Partners:   p.last.Load().shown,
+		KeyProblem: p.whyNoKey(""),
+		Different:  make(map[string][]string),
+	}
 	for name, other := range p.configs.others() {
 		r.Different[name] = other.differences
 		if !r.OtherWaits {

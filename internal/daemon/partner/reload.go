@@ -84,7 +84,9 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 		remote := steps[1:]
 		steps = append(remote, local)
 	}
-	slices.SortStableFunc(steps, func(a, b pairStep) int { return cmp.Compare(a.rank(), b.rank()) })
+	slices.SortStableFunc(steps, func(a, b pairStep) int {
+		return cmp.Compare(a.rank(), b.rank())
+	})
 	if len(result.Errors) == 0 && !request.DryRun {
 		request.Pair = false
 		request.Confirm = cmp.Or(request.Confirm, api.Of(DefaultConfirm))

@@ -207,7 +207,11 @@ func (s *configSync) offer(now time.Time, change installed) []action {
 			before = append(before, other.Digest)
 		}
 	}
-	intention := api.Confirmed{Stamp: s.nextStamp(now), Digest: change.digest, Replaced: s.replacing(before...)}
+	intention := api.Confirmed{
+		Stamp:    s.nextStamp(now),
+		Digest:   change.digest,
+		Replaced: s.replacing(before...),
+	}
 	return s.announce(intention)
 }
 

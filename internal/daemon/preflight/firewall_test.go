@@ -36,8 +36,17 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 			if !slices.Contains(c.blocked, s.Forward) {
 				return nil, known
 			}
-			obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it", NeedsTracking: s.Forward == "nat"}
-			b := doctor.Blocked{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}
+			obstacle := doctor.Obstacle{
+				What:          "it drops",
+				Remedy:        "open it",
+				NeedsTracking: s.Forward == "nat",
+			}
+			b := doctor.Blocked{
+				Service:  s.Name,
+				Protocol: s.Protocol,
+				Listen:   s.Listen[0],
+				Obstacle: obstacle,
+			}
 			return []doctor.Blocked{b}, known
 		})
 		if !matches(errs, c.want) {

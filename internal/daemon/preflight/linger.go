@@ -13,7 +13,9 @@ import (
 // LacksLinger returns an error if a virtual router of this node has a linger, and the function try shows that the
 // kernel does not support that. Without the privilege to try, it returns a warning instead.
 func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Diagnostics) {
-	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Linger > 0 && v.Priority != 0 })
+	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool {
+		return v.Linger > 0 && v.Priority != 0
+	})
 	if i < 0 {
 		return nil, nil
 	}

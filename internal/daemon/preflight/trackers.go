@@ -164,7 +164,12 @@ func findServer(t config.Tracker, servers []facts.Server) (clue, remedy string) 
 
 // listenEverywhere returns the setting that makes a server listen on all addresses.
 func listenEverywhere(program string, port uint16) string {
-	settings := map[string]string{"haproxy": "bind *:", "nginx": "listen ", "apache2": "Listen ", "httpd": "Listen "}
+	settings := map[string]string{
+		"haproxy": "bind *:",
+		"nginx":   "listen ",
+		"apache2": "Listen ",
+		"httpd":   "Listen ",
+	}
 	if setting, known := settings[program]; known {
 		return fmt.Sprintf("use %s%d", setting, port)
 	}

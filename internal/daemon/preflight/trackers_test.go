@@ -106,7 +106,11 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 }
 
 func TestTrackersAreProposedForUsualServers(t *testing.T) {
-	v := config.VRRP{Name: "edge", Priority: 100, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.100/24")}}
+	v := config.VRRP{
+		Name:      "edge",
+		Priority:  100,
+		Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.100/24")},
+	}
 	process := func(name string) func(*config.Config) {
 		return func(c *config.Config) {
 			c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackProcess, Subject: name}}

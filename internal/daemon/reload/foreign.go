@@ -69,7 +69,11 @@ func (r *Reloader) Install(installed func(Installed)) {
 // installFiles replaces the files of this node. Only the holder of the turn calls it.
 func (r *Reloader) installFiles(files []config.Text) error {
 	if r.backupsFile == nil {
-		unsaved := problems.Kind{Log: "cannot save the list of backups", Level: slog.LevelWarn, Quiet: true}
+		unsaved := problems.Kind{
+			Log:   "cannot save the list of backups",
+			Level: slog.LevelWarn,
+			Quiet: true,
+		}
 		r.backupsFile = statefile.NewFile[load.Backups](r.StateFolder, "backups.json", unsaved)
 		r.backups = r.backupsFile.Load("the next confirmed change keeps the backups of the files under other names")
 	}

@@ -140,7 +140,11 @@ func (l lastConfig) save(path string) error {
 
 	saved, readErr := readLastConfig(path)
 	if readErr == nil && saved.running != nil {
-		marked := lastConfig{running: saved.running, host: saved.host, Rollback: Rollback{RolledBack: time.Now()}}
+		marked := lastConfig{
+			running:  saved.running,
+			host:     saved.host,
+			Rollback: Rollback{RolledBack: time.Now()},
+		}
 		data, encodeErr := marked.encode()
 		overwriteErr := statefile.Overwrite(path, data)
 		err = errors.Join(err, encodeErr, overwriteErr)

@@ -235,7 +235,13 @@ func ErrorLines(err error) []string {
 }
 
 func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string) journal.Event {
-	e := journal.Event{At: result.At, Kind: journal.KindReload, To: "applied", By: by, Detail: summary(result.Changes)}
+	e := journal.Event{
+		At:     result.At,
+		Kind:   journal.KindReload,
+		To:     "applied",
+		By:     by,
+		Detail: summary(result.Changes),
+	}
 	if request.Previous {
 		e.To = "rolled back"
 	}

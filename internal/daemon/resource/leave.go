@@ -80,7 +80,9 @@ func (s *Set) updateLeaves(v node.View, b *block) {
 	firstRouter := v.ByBlock[b.config.Name][0]
 	together := v.MovingWith(*v.Router(firstRouter))
 	barred := func(name string) bool {
-		return slices.ContainsFunc(v.ByBlock[name], func(router string) bool { return v.Barred(router) != "" })
+		return slices.ContainsFunc(v.ByBlock[name], func(router string) bool {
+			return v.Barred(router) != ""
+		})
 	}
 	if role.State != vrrp.Master || !slices.ContainsFunc(together, barred) {
 		delete(b.leaves, Ineligible)

@@ -42,7 +42,12 @@ func (s *Set) Report(name string) Report {
 		return Report{}
 	}
 	running := b.running()
-	report := Report{Others: b.others, Exclusive: b.has(Exclusive), Running: running != nil, Arriving: !b.arrived()}
+	report := Report{
+		Others:    b.others,
+		Exclusive: b.has(Exclusive),
+		Running:   running != nil,
+		Arriving:  !b.arrived(),
+	}
 	unsettled := func(r *resource) bool { return !r.Settled() }
 	report.Settled = !slices.ContainsFunc(b.resources, unsettled)
 	if r, found := slicesx.Find(b.resources, (*resource).Failing); found {

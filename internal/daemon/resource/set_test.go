@@ -80,7 +80,13 @@ func lvs2Reports(router peer.Router, at time.Time) []peer.Peer {
 
 // hear makes the backup report where the pulled resource is.
 func (r *rig) hear(move string) {
-	edge := peer.Router{Name: "edge", State: "backup", Priority: 100, Units: peer.Away, Move: peer.Move{State: move}}
+	edge := peer.Router{
+		Name:     "edge",
+		State:    "backup",
+		Priority: 100,
+		Units:    peer.Away,
+		Move:     peer.Move{State: move},
+	}
 	r.view.Peers = lvs2Reports(edge, r.view.Now)
 	r.Hear(r.view)
 }

@@ -180,7 +180,9 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 	case KindReclaim:
 		return supervisor.Handle(m, func(h Handover) { s.speaker.Reclaim(h.Routers) })
 	case KindStanding:
-		return supervisor.Handle(m, func(st Standing) { s.speaker.Standing(st.Router, st.Priority, st.Ineligible) })
+		return supervisor.Handle(m, func(st Standing) {
+			s.speaker.Standing(st.Router, st.Priority, st.Ineligible)
+		})
 	case KindStatusRequest:
 		var r StatusRequest
 		if err := m.Decode(&r); err != nil {

@@ -65,7 +65,12 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		before.first = v.Now
 		d.beacons.due = v.Now
 	}
-	d.beacons.from[b.Node] = beaconSender{Location: from, routers: b.Routers, first: before.first, last: v.Now}
+	d.beacons.from[b.Node] = beaconSender{
+		Location: from,
+		routers:  b.Routers,
+		first:    before.first,
+		last:     v.Now,
+	}
 	if b.Routers < before.routers {
 		d.winClientsBack(v)
 	}

@@ -33,7 +33,11 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 			virtual:   v.Holders,
 			routers:   []string{"edge"},
 		}
-		a := Answer{Query: q, Claimants: map[netip.Addr]string{vip: mac}, Known: map[netip.Addr]string{}}
+		a := Answer{
+			Query:     q,
+			Claimants: map[netip.Addr]string{vip: mac},
+			Known:     map[netip.Addr]string{},
+		}
 		for _, address := range q.Known(present) {
 			if cloud || address == server {
 				a.Known[address] = mac

@@ -38,7 +38,12 @@ func newRig(c *config.Config) *rig {
 		},
 	}
 	for _, router := range r.v.Routers {
-		r.v.Roles[router.Name] = desired.Role{State: vrrp.Master, Since: since, MasterSince: since, Epoch: since}
+		r.v.Roles[router.Name] = desired.Role{
+			State:       vrrp.Master,
+			Since:       since,
+			MasterSince: since,
+			Epoch:       since,
+		}
 		r.Adopt(router.Name, r.v.Roles[router.Name], router.Interval)
 	}
 	return r
@@ -141,7 +146,12 @@ func TestEndOfASplitBrain(t *testing.T) {
 			}
 			if !won {
 				r.v.Roles["edge"] = c.role
-				left := vrrp.Transition{Router: "edge", From: vrrp.Master, To: c.role.State, Reason: c.role.Reason}
+				left := vrrp.Transition{
+					Router: "edge",
+					From:   vrrp.Master,
+					To:     c.role.State,
+					Reason: c.role.Reason,
+				}
 				r.Transition(left, c.role, time.Second, r.v.Now)
 			}
 			work = r.after(t, time.Second)
@@ -159,7 +169,9 @@ func TestEndOfASplitBrain(t *testing.T) {
 }
 
 func announces(w Work) bool {
-	return slices.ContainsFunc(w.Roles, func(e RoleEvent) bool { return e.Router == "edge" && e.Reannounce })
+	return slices.ContainsFunc(w.Roles, func(e RoleEvent) bool {
+		return e.Router == "edge" && e.Reannounce
+	})
 }
 
 func TestSilenceOfAnotherDirector(t *testing.T) {

@@ -17,7 +17,12 @@ func TestOtherMaster(t *testing.T) {
 	)
 	fresh := func() *otherMaster {
 		r := &otherMaster{}
-		master := desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown}
+		master := desired.Role{
+			State:       vrrp.Master,
+			Since:       now,
+			MasterSince: now,
+			Reason:      vrrp.ReasonMasterDown,
+		}
 		r.setRole(master, interval)
 		return r
 	}
@@ -91,7 +96,12 @@ func TestOtherMaster(t *testing.T) {
 		t.Error("a backup has something to ask")
 	}
 	resigned := &otherMaster{}
-	successor := desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}
+	successor := desired.Role{
+		State:       vrrp.Master,
+		Since:       now,
+		MasterSince: now,
+		Reason:      vrrp.ReasonMasterResigned,
+	}
 	resigned.setRole(successor, interval)
 	if at := resigned.next(); at.Sub(now) <= desired.ReleaseTimeout {
 		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))

@@ -54,7 +54,9 @@ func (d *Detector) announceAfterSilence(v node.View) {
 // announceAfterReturn announces the addresses of this master again after a message from another director. It does so
 // if that director was silent until now, or if its configuration has just gained our addresses.
 func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
-	justReturned := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
+	justReturned := func(p peer.Peer) bool {
+		return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now)
+	}
 	// A director that has just got an address did not listen for its announcement.
 	gainedAddresses := func(p peer.Peer) bool {
 		if !p.At.Equal(v.Now) || p.Config != v.Config.Digest() {

@@ -46,7 +46,9 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 		return p.Interface == q.Interface && !isVirtual && a.Is4() == q.is4()
 	})
 	isOwn := func(a netip.Addr) bool {
-		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == a })
+		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool {
+			return p.Prefix.Addr() == a
+		})
 	}
 	all = slices.DeleteFunc(all, isOwn)
 	if found {

@@ -33,7 +33,11 @@ func (v *View) syncStatus() *api.SyncStatus {
 		out.Listens = runs(listener)
 	}
 	if b := v.SyncBacklog; b.Err == nil && b.Value.Sockets > 0 {
-		out.Backlog = &api.SyncBacklog{Unsent: b.Value.Unsent, Unread: b.Value.Unread, Lost: b.Value.Lost}
+		out.Backlog = &api.SyncBacklog{
+			Unsent: b.Value.Unsent,
+			Unread: b.Value.Unread,
+			Lost:   b.Value.Lost,
+		}
 	}
 	failures := append(slices.Clone(v.Applied.Sync.Failed), v.Applied.SyncErr)
 	if err := errors.Join(failures...); err != nil {

@@ -18,7 +18,9 @@ func (v *View) moved(r config.VRRP) *api.MovedStatus {
 	if m.Here {
 		out.Since = m.Since
 	}
-	block, _ := slicesx.Find(v.Config.VRRP, func(b config.VRRP) bool { return b.Name == config.Block(r.Name) })
+	block, _ := slicesx.Find(v.Config.VRRP, func(b config.VRRP) bool {
+		return b.Name == config.Block(r.Name)
+	})
 	out.Addresses = slicesx.Map(block.Moved(), netip.Addr.String)
 	return out
 }

@@ -300,7 +300,12 @@ func TestForgedMessageDoesNotHideSecondMaster(t *testing.T) {
 
 func TestTwoOtherDirectorsWithOneNameAreAProblem(t *testing.T) {
 	director := func(address string, known time.Duration) api.DirectorStatus {
-		return api.DirectorStatus{Node: "lvs2", Address: address, Known: api.Of(known), SameConfig: true}
+		return api.DirectorStatus{
+			Node:       "lvs2",
+			Address:    address,
+			Known:      api.Of(known),
+			SameConfig: true,
+		}
 	}
 	first := director("192.0.2.2", time.Minute)
 	tests := map[string]struct {

@@ -157,7 +157,9 @@ func (v *View) hostProblems(addf func(string, ...any)) {
 // unchanged, or if the change does not matter.
 func (v *View) renamed() string {
 	takesPart := func(node string) bool {
-		return slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.Priorities.For(node) != 0 })
+		return slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool {
+			return r.Priorities.For(node) != 0
+		})
 	}
 	effect := "the next start of haldir will be refused, because no priority names " + v.HostName
 	changed := v.HostName != "" && v.HostName != v.Config.Node

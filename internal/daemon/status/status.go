@@ -91,7 +91,9 @@ type View struct {
 
 // Status builds the report.
 func (v *View) Status() api.Status {
-	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool { return pair.Concerns(v.Config, v.Masters, p) })
+	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool {
+		return pair.Concerns(v.Config, v.Masters, p)
+	})
 	s := api.Status{
 		API:     api.Version,
 		Node:    v.Config.Node,
@@ -262,7 +264,9 @@ func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 	address := netif.Address{Interface: ifname, Prefix: prefix}
 	out := api.AddressStatus{Address: prefix.String(), Interface: ifname}
 	if v.Addresses.Err == nil {
-		p, present := slicesx.Find(v.Addresses.Value, func(p netif.PresentAddress) bool { return p.Address == address })
+		p, present := slicesx.Find(v.Addresses.Value, func(p netif.PresentAddress) bool {
+			return p.Address == address
+		})
 		out.Present = &present
 		out.Ours = p.Ours
 	}
@@ -446,7 +450,12 @@ func driftStatus(d apply.Drift, now time.Time) *api.DriftStatus {
 	if d.Times == 0 {
 		return nil
 	}
-	return &api.DriftStatus{Age: api.Since(d.At, now), Times: d.Times, Repairs: d.Repairs, Operations: d.Operations}
+	return &api.DriftStatus{
+		Age:        api.Since(d.At, now),
+		Times:      d.Times,
+		Repairs:    d.Repairs,
+		Operations: d.Operations,
+	}
 }
 
 // OptionalTime returns nil for the zero time.
@@ -465,7 +474,11 @@ type Claim struct {
 
 // link returns the packets that VRRP has dropped on an interface.
 func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
-	out := api.InterfaceStatus{Interface: l.Interface, Family: l.Family.String(), Dropped: l.Dropped}
+	out := api.InterfaceStatus{
+		Interface: l.Interface,
+		Family:    l.Family.String(),
+		Dropped:   l.Dropped,
+	}
 	for _, s := range l.Strangers {
 		out.Strangers = append(out.Strangers, api.StrangerStatus{
 			VRID:    s.VRID,
@@ -478,7 +491,12 @@ func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
 
 // lateness converts the speaker's histogram.
 func lateness(l vrrp.Lateness) *api.LatenessStatus {
-	out := &api.LatenessStatus{Count: l.Count(), Sum: api.Of(l.Sum), Max: api.Of(l.Max), Last: api.Of(l.Last)}
+	out := &api.LatenessStatus{
+		Count: l.Count(),
+		Sum:   api.Of(l.Sum),
+		Max:   api.Of(l.Max),
+		Last:  api.Of(l.Last),
+	}
 	count := uint64(0)
 	for i, bound := range vrrp.LatenessBounds() {
 		count += l.Buckets[i]

@@ -101,5 +101,10 @@ func splitBrain(r pair.OtherMaster, now time.Time) *api.SplitBrain {
 	if r.Since.IsZero() {
 		return nil
 	}
-	return &api.SplitBrain{Since: r.Since, With: r.With, Evidence: r.Evidence, Seen: api.Since(r.Seen, now)}
+	return &api.SplitBrain{
+		Since:    r.Since,
+		With:     r.With,
+		Evidence: r.Evidence,
+		Seen:     api.Since(r.Seen, now),
+	}
 }

@@ -26,7 +26,9 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 	if v.Links.Err != nil {
 		return out
 	}
-	l, _ := slicesx.Find(v.Links.Value, func(l netif.Link) bool { return l.Name == link.Name && l.Virtual })
+	l, _ := slicesx.Find(v.Links.Value, func(l netif.Link) bool {
+		return l.Name == link.Name && l.Virtual
+	})
 	out.Up = new(l.Up)
 	out.MAC = l.MAC.String()
 	want := net.HardwareAddr(link.MAC[:]).String()

@@ -13,7 +13,12 @@ func TestWorstOfferIsTheVerdict(t *testing.T) {
 		Why:       "it is in maintenance",
 		Lingers:   3 * time.Second,
 	}
-	failed := Offer{Node: "lvs1", Addresses: []string{"203.0.113.12"}, Why: "process bird is down", Failed: true}
+	failed := Offer{
+		Node:      "lvs1",
+		Addresses: []string{"203.0.113.12"},
+		Why:       "process bird is down",
+		Failed:    true,
+	}
 	kept := failed
 	kept.Offered = true
 	tests := []struct {

@@ -213,7 +213,13 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 		for _, d := range datagrams {
 			book.Hear(now, peer.Datagram{Payload: d})
 		}
-		known := pair.Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Roles: roles, Peers: book.Peers(now)}
+		known := pair.Pair{
+			Now:    now,
+			Since:  now.Add(-time.Hour),
+			Config: c,
+			Roles:  roles,
+			Peers:  book.Peers(now),
+		}
 		if got := Judge(known.Facts()); got.State != want {
 			t.Errorf("%s: %s, want %s", got.State, got.Text, want)
 		}
@@ -288,7 +294,12 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 			there := 1 - here // the other node
 			c := configtest.Pair(nodes[here])
 			theirs := test.lacks[there]
-			report := peer.Router{Name: "edge", State: states[there].String(), Lack: theirs.Hindrance, Without: theirs.Address}
+			report := peer.Router{
+				Name:    "edge",
+				State:   states[there].String(),
+				Lack:    theirs.Hindrance,
+				Without: theirs.Address,
+			}
 			message := peer.Message{Node: nodes[there], Config: c.Digest(), Routers: []peer.Router{report}}
 			known := pair.Pair{
 				Now:     now,

@@ -17,7 +17,9 @@ func (f facts) remedy(state State, r pair.Router) string {
 	if state == TwoMasters && slices.ContainsFunc(f.Nodes, differs) {
 		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
-	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool { return on.Deaf && len(on.Interfaces) > 0 })
+	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool {
+		return on.Deaf && len(on.Interfaces) > 0
+	})
 	firewallMatters := state == TwoMasters || state == Differs
 	switch {
 	case state == CutOff && misnamed >= 0:

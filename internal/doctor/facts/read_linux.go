@@ -128,7 +128,9 @@ func (h *Host) readReplies(ctx context.Context) error {
 }
 
 func (h *Host) readNeighbours(ctx context.Context) error {
-	list, err := nldump.Whole(ctx, func() ([]netlink.Neigh, error) { return netlink.NeighList(0, unix.AF_UNSPEC) })
+	list, err := nldump.Whole(ctx, func() ([]netlink.Neigh, error) {
+		return netlink.NeighList(0, unix.AF_UNSPEC)
+	})
 	h.Neighbours = make(map[netip.Addr]net.HardwareAddr, len(list))
 	for _, n := range list {
 		const useless = netlink.NUD_FAILED | netlink.NUD_INCOMPLETE | netlink.NUD_NOARP

@@ -93,7 +93,12 @@ func parseAdvert(packet []byte) (Advert, bool) {
 		return Advert{}, false
 	}
 
-	a := Advert{Source: p.Source, Version: payload[0] >> 4, VRID: payload[vridAt], Priority: payload[priorityAt]}
+	a := Advert{
+		Source:   p.Source,
+		Version:  payload[0] >> 4,
+		VRID:     payload[vridAt],
+		Priority: payload[priorityAt],
+	}
 	switch a.Version {
 	case 2:
 		a.Interval = time.Duration(payload[secondsAt]) * time.Second

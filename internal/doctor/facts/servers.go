@@ -33,7 +33,9 @@ func Servers() ([]Server, error) {
 		return nil, err
 	}
 	owners := socketOwners("/proc")
-	servers := slicesx.Map(sockets, func(s socket) Server { return Server{Program: owners[s.inode], At: s.at} })
+	servers := slicesx.Map(sockets, func(s socket) Server {
+		return Server{Program: owners[s.inode], At: s.at}
+	})
 	slices.SortFunc(servers, func(a, b Server) int {
 		return cmp.Or(
 			cmp.Compare(a.At.Port(), b.At.Port()),

@@ -70,7 +70,9 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 		if !c.Template() || !sameService || !sameClient {
 			continue
 		}
-		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Key.Address == c.Dest.Addr() })
+		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool {
+			return d.Key.Address == c.Dest.Addr()
+		})
 		if i < 0 {
 			continue
 		}

@@ -173,7 +173,9 @@ func TestWatchBelongs(t *testing.T) {
 		Ends:     []netip.AddrPort{at("192.0.2.100:80"), at("192.0.2.11:8080")},
 		Protocol: 6,
 	}
-	frame := func(from, to string) Frame { return Frame{Protocol: 6, Source: at(from), Destination: at(to)} }
+	frame := func(from, to string) Frame {
+		return Frame{Protocol: 6, Source: at(from), Destination: at(to)}
+	}
 	tests := []struct {
 		frame Frame
 		want  bool

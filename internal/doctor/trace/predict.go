@@ -19,7 +19,12 @@ import (
 // but the master, it takes the service from the configuration, and the real server is
 // unknown.
 func Predict(in Input) Journey {
-	j := Journey{Client: in.Client, Target: in.Target, Protocol: in.Protocol.String(), Hops: []Hop{}}
+	j := Journey{
+		Client:   in.Client,
+		Target:   in.Target,
+		Protocol: in.Protocol.String(),
+		Hops:     []Hop{},
+	}
 	r := predictor{Input: in, journey: &j}
 	if !r.findDirector() {
 		return j
@@ -31,7 +36,9 @@ func Predict(in Input) Journey {
 	}
 	choice := choose(in, live)
 	j.Choice = &choice
-	i := slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Real == choice.Real })
+	i := slices.IndexFunc(choice.Candidates, func(c Candidate) bool {
+		return c.Real == choice.Real
+	})
 	if !choice.Real.IsValid() {
 		// Any candidate can serve as an example.
 		i = slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Out == "" })

@@ -167,7 +167,9 @@ func (h History) Status(runDir string) (*api.DrillStatus, error) {
 	if failed := h.Failed(); failed != nil {
 		s.Failed = new(outcomeOf(*failed))
 	}
-	lastPassed, _ := slicesx.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
+	lastPassed, _ := slicesx.Find(h.Drills, func(f report.Figures) bool {
+		return f.Result == report.Passed
+	})
 	s.Passed = lastPassed.At
 	if h.Drills[0].Unfinished {
 		running, err := supervisor.Locked(runDir, LockName)

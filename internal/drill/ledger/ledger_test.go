@@ -54,7 +54,12 @@ func TestEveryRequestIsAccountedFor(t *testing.T) {
 	l := New("udp", begin, time.Second)
 	story(l, "aabb.rxu")
 	r := only(t, l)
-	want := Report{Sent: 8, Answered: 4, Failures: Failures{Lost: 1, Refused: 1, Reset: 1}, Unsent: 1}
+	want := Report{
+		Sent:     8,
+		Answered: 4,
+		Failures: Failures{Lost: 1, Refused: 1, Reset: 1},
+		Unsent:   1,
+	}
 	got := Report{Sent: r.Sent, Answered: r.Answered, Failures: r.Failures, Unsent: r.Unsent}
 	sameCounts := got.Sent == want.Sent && got.Answered == want.Answered && got.Unsent == want.Unsent
 	if !sameCounts || got.Failures != want.Failures {

@@ -162,7 +162,9 @@ func isolated(logs []*requestLog, exchanges []span) []blindPeriod {
 	lastGood := time.Duration(0) // when the last successful request was sent
 	failed := false              // whether a request has failed since then
 	end := func(at time.Duration) {
-		drillAnswered := slices.ContainsFunc(exchanges, func(s span) bool { return s.from >= lastGood && s.to <= at })
+		drillAnswered := slices.ContainsFunc(exchanges, func(s span) bool {
+			return s.from >= lastGood && s.to <= at
+		})
 		if failed && !drillAnswered && at-lastGood > isolationTimeout {
 			times = append(times, blindPeriod{
 				from: lastGood,
@@ -195,7 +197,12 @@ func (b *requestLog) picture(begin time.Time, times []blindPeriod) report.Pictur
 		step *= 2
 	}
 	n := int((last-first)/step) + 1
-	p := report.Picture{From: begin.Add(first), Step: api.Of(step), Good: make([]int, n), Bad: make([]int, n)}
+	p := report.Picture{
+		From: begin.Add(first),
+		Step: api.Of(step),
+		Good: make([]int, n),
+		Bad:  make([]int, n),
+	}
 	for _, r := range b.records {
 		i := int((r.sent - first) / step)
 		switch {
@@ -211,7 +218,9 @@ func (b *requestLog) picture(begin time.Time, times []blindPeriod) report.Pictur
 // mergeBlindPeriods sorts blind times, and joins overlapping ones with the same reason.
 func mergeBlindPeriods(times []blindPeriod, begin time.Time) []report.Blind {
 	times = slices.Clone(times)
-	slices.SortStableFunc(times, func(a, b blindPeriod) int { return cmp.Compare(a.from, b.from) })
+	slices.SortStableFunc(times, func(a, b blindPeriod) int {
+		return cmp.Compare(a.from, b.from)
+	})
 	var all []report.Blind
 	for len(times) > 0 {
 		t := times[0]

@@ -72,7 +72,12 @@ func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 	defer server.Close()
 	door, visit := opened(t)
 	done := run(t.Context(), visit)
-	target := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10, Lasting: 2}
+	target := Target{
+		Address:  addressOf(server.Listener.Addr()),
+		Protocol: "http",
+		Rate:     10,
+		Lasting:  2,
+	}
 	testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{target}, Timeout: 10 * time.Second}))
 	door.BeforeReturn()
 	got, _, err := door.Stop(t.Context())

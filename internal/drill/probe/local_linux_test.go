@@ -89,7 +89,12 @@ func TestLocalMeasuresHTTP(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	target := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Who: "X-Served-By", Lasting: 3}
+	target := Target{
+		Address:  addressOf(server.Listener.Addr()),
+		Protocol: "http",
+		Who:      "X-Served-By",
+		Lasting:  3,
+	}
 	s := measured(t, target, testenv.Patience, func(p Prober) {
 		testenv.Await(t, "answers", func() bool { return p.Progress().Answered >= 20 })
 		broken.Store(true)
@@ -156,7 +161,12 @@ func TestLocalMeasuresUDP(t *testing.T) {
 			}
 		}
 	}()
-	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Send: []byte("who?"), Who: "line"}
+	target := Target{
+		Address:  addressOf(server.LocalAddr()),
+		Protocol: "udp",
+		Send:     []byte("who?"),
+		Who:      "line",
+	}
 	s := measured(t, target, DefaultTimeout, func(p Prober) {
 		silent.Store(true)
 		testenv.Await(t, "a trouble", func() bool { return p.Progress().Calm == 0 })
@@ -201,7 +211,9 @@ func TestLocalMeasuresTCP(t *testing.T) {
 	target := Target{Address: address, Protocol: "tcp", Expect: []byte("220 ")}
 	s := measured(t, target, testenv.Patience, func(p Prober) {
 		mute.Store(true)
-		testenv.Await(t, "connections that end without an answer", func() bool { return p.Progress().Failed >= 5 })
+		testenv.Await(t, "connections that end without an answer", func() bool {
+			return p.Progress().Failed >= 5
+		})
 		_ = listener.Close()
 		sent := p.Progress().Sent // some of them may still wait to be accepted
 		testenv.Await(t, "connections that are refused", func() bool {

@@ -43,7 +43,13 @@ func TestRecordUsesAllSources(t *testing.T) {
 	}()
 	l := ledger.New("udp", time.Now(), time.Minute)
 	sources := []netip.Addr{netip.MustParseAddr("127.0.0.2"), netip.MustParseAddr("127.0.0.3")}
-	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 200, Send: []byte("?"), Who: "line"}
+	target := Target{
+		Address:  addressOf(server.LocalAddr()),
+		Protocol: "udp",
+		Rate:     200,
+		Send:     []byte("?"),
+		Who:      "line",
+	}
 	if err := Record(ctx, target, sources, time.Minute, time.Now(), l); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +92,13 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 		}
 	}()
 	l := ledger.New("udp", time.Now(), time.Minute)
-	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 100, Send: []byte("?"), Who: "line"}
+	target := Target{
+		Address:  addressOf(server.LocalAddr()),
+		Protocol: "udp",
+		Rate:     100,
+		Send:     []byte("?"),
+		Who:      "line",
+	}
 	sources := []netip.Addr{target.Address.Addr()}
 	if err := Record(ctx, target, sources, timeout, time.Now(), l); err != nil {
 		t.Fatal(err)
@@ -107,7 +119,13 @@ func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
 	server, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	testenv.Must(t, err)
 	defer func() { _ = server.Close() }()
-	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 1, Send: []byte("?"), Who: "line"}
+	target := Target{
+		Address:  addressOf(server.LocalAddr()),
+		Protocol: "udp",
+		Rate:     1,
+		Send:     []byte("?"),
+		Who:      "line",
+	}
 	s, err := newStream(target, time.Minute, time.Now())
 	testenv.Must(t, err)
 	defer s.close()

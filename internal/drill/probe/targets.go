@@ -49,8 +49,12 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 // firstOfEachFamily returns the first address and port of each family.
 func firstOfEachFamily(s config.Service) []netip.AddrPort {
 	all := slices.Clone(s.Endpoints())
-	slices.SortStableFunc(all, func(a, b netip.AddrPort) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
-	return slices.CompactFunc(all, func(a, b netip.AddrPort) bool { return a.Addr().Is4() == b.Addr().Is4() })
+	slices.SortStableFunc(all, func(a, b netip.AddrPort) int {
+		return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen())
+	})
+	return slices.CompactFunc(all, func(a, b netip.AddrPort) bool {
+		return a.Addr().Is4() == b.Addr().Is4()
+	})
 }
 
 // targetOf returns the requests for a service, or the reason why it cannot be probed.

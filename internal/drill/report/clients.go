@@ -124,7 +124,9 @@ func (s *Stream) Add(r ledger.Report) {
 		})
 	}
 	for _, server := range r.Servers {
-		i := slices.IndexFunc(s.Servers, func(known Server) bool { return known.Name == server.Name })
+		i := slices.IndexFunc(s.Servers, func(known Server) bool {
+			return known.Name == server.Name
+		})
 		if i >= 0 {
 			s.Servers[i].Answered += server.Answered
 		} else if server.Name != "" {

@@ -86,7 +86,14 @@ func (w *window) text(class string, x, y float64, text string) {
 // draw fills d with the time between from and to. The drawing has one lane for the requests and one for each director.
 // The parameter requests is the height of the request lane.
 func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
-	w := &window{from: from, to: to, origin: r.origin(), width: float64(d.Width), out: &d, y: lineHeight + 4}
+	w := &window{
+		from:   from,
+		to:     to,
+		origin: r.origin(),
+		width:  float64(d.Width),
+		out:    &d,
+		y:      lineHeight + 4,
+	}
 	top := w.y
 	r.drawMoments(w)
 	if r.Clients != nil {

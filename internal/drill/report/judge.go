@@ -44,7 +44,9 @@ func (r Report) Judge() (Result, string) {
 // failureReasons returns the reasons why the pair failed.
 func (r Report) failureReasons() []string {
 	var reasons []string
-	add := func(format string, args ...any) { reasons = append(reasons, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) {
+		reasons = append(reasons, fmt.Sprintf(format, args...))
+	}
 	c := r.Clients
 	if outage := c.Outage(); outage > r.Budget.MaxOutage {
 		add("clients got no answer for %s, but the budget is %s", Duration(outage), Duration(r.Budget.MaxOutage))
@@ -66,7 +68,9 @@ func (r Report) failureReasons() []string {
 // doubts returns the reasons why it is unknown whether the pair passed.
 func (r Report) doubts() []string {
 	var doubts []string
-	add := func(format string, args ...any) { doubts = append(doubts, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) {
+		doubts = append(doubts, fmt.Sprintf(format, args...))
+	}
 	for _, b := range Blindness(r.relevantBlindTimes()) {
 		add("the probe could not measure %s: %s. Repeat the drill; %s", b.Text(), b.Why, b.remedy())
 	}

@@ -144,7 +144,13 @@ type Figures struct {
 
 // Figures returns the summary of this drill.
 func (r Report) Figures() Figures {
-	f := Figures{ID: r.ID, At: r.From, Fault: r.Fault.Name, Result: r.Result, Unfinished: r.To.IsZero()}
+	f := Figures{
+		ID:         r.ID,
+		At:         r.From,
+		Fault:      r.Fault.Name,
+		Result:     r.Result,
+		Unfinished: r.To.IsZero(),
+	}
 	if r.Clients != nil {
 		f.Outage = r.Clients.Outage()
 		f.Lost = r.Clients.Lost()

@@ -282,7 +282,9 @@ func answeredBy(servers []Server) string {
 	if len(servers) == 0 {
 		return ""
 	}
-	shares := slicesx.Map(servers, func(s Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) })
+	shares := slicesx.Map(servers, func(s Server) string {
+		return fmt.Sprintf("%s %d", s.Name, s.Answered)
+	})
 	return "by " + strings.Join(shares, ", ")
 }
 

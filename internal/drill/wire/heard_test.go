@@ -42,7 +42,12 @@ func segment(name string) Segment {
 func advert(t *testing.T, source netip.Addr, priority uint8) []byte {
 	t.Helper()
 	group := netip.MustParseAddr("224.0.0.18")
-	packet := &vrrp.Packet{VRID: 51, Priority: priority, Interval: 100 * time.Millisecond, Addresses: []netip.Addr{vip}}
+	packet := &vrrp.Packet{
+		VRID:      51,
+		Priority:  priority,
+		Interval:  100 * time.Millisecond,
+		Addresses: []netip.Addr{vip},
+	}
 	body, err := packet.Append(nil, source, group)
 	if err != nil {
 		t.Fatal(err)

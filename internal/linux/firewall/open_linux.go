@@ -134,7 +134,12 @@ func (r Rules) blockers(p Path) []Blocker {
 		if !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
 			continue
 		}
-		b := Blocker{Program: r.manager(c), Family: families[c.Table.Family], Table: c.Table.Name, Name: c.Name}
+		b := Blocker{
+			Program: r.manager(c),
+			Family:  families[c.Table.Family],
+			Table:   c.Table.Name,
+			Name:    c.Name,
+		}
 		b.drops = r.drops(keyOf(c.Table, c.Name), nil)
 		if c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
 			b.drops = dropsAll

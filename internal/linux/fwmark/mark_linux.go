@@ -84,7 +84,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 // set adds the changes for one family to the transaction of conn, and reports whether there are
 // any.
 func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (changed bool, err error) {
-	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return f.has(conn, rules) })
+	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) {
+		return f.has(conn, rules)
+	})
 	switch {
 	case same && err == nil:
 		return false, nil
@@ -129,7 +131,13 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 	})
 	for i, r := range rules {
 		// Without an ID, the library takes one from a counter that all connections share, which is a data race.
-		set := &nftables.Set{ID: uint32(i + 1), Table: table, Name: r.setName(), KeyType: f.key, Interval: true}
+		set := &nftables.Set{
+			ID:       uint32(i + 1),
+			Table:    table,
+			Name:     r.setName(),
+			KeyType:  f.key,
+			Interval: true,
+		}
 		last := r.Addresses[len(r.Addresses)-1].To
 		if !last.Next().IsValid() {
 			return fmt.Errorf("nftables does not support a set with the last address, %s", last)
@@ -190,7 +198,9 @@ func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		slices.SortFunc(elements, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
+		slices.SortFunc(elements, func(a, b nftables.SetElement) int {
+			return bytes.Compare(a.Key, b.Key)
+		})
 		same := func(a, b nftables.SetElement) bool {
 			return bytes.Equal(a.Key, b.Key) && a.IntervalEnd == b.IntervalEnd
 		}

@@ -166,7 +166,9 @@ func (t addressTable) present() []PresentAddress {
 	for _, h := range t.held {
 		list = append(list, h.PresentAddress)
 	}
-	slices.SortStableFunc(list, func(a, b PresentAddress) int { return a.Address.Compare(b.Address) })
+	slices.SortStableFunc(list, func(a, b PresentAddress) int {
+		return a.Address.Compare(b.Address)
+	})
 	return list
 }
 

@@ -78,7 +78,9 @@ func (h host) request(kind, flags, answerKind int, message []byte) ([][]byte, er
 func (h host) list(ctx context.Context, kind, answerKind int, family uint8, headerSize int) ([][]byte, error) {
 	header := make([]byte, headerSize)
 	header[0] = family
-	return listWhole(ctx, func() ([][]byte, error) { return h.request(kind, unix.NLM_F_DUMP, answerKind, header) })
+	return listWhole(ctx, func() ([][]byte, error) {
+		return h.request(kind, unix.NLM_F_DUMP, answerKind, header)
+	})
 }
 
 // create adds an address or a route that does not exist yet.

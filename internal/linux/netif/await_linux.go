@@ -28,7 +28,9 @@ func (host) await(ctx context.Context, link Link, address netip.Addr) {
 
 // await waits for the local routes of all IPv6 addresses on links that came up.
 func (kernelLinks) await(ctx context.Context, raised []int) {
-	list, _ := listWhole(ctx, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V6) })
+	list, _ := listWhole(ctx, func() ([]netlink.Addr, error) {
+		return netlink.AddrList(nil, netlink.FAMILY_V6)
+	})
 	var addresses []netip.Addr
 	for _, a := range list {
 		address, ok := netip.AddrFromSlice(a.IP)

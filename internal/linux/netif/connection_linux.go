@@ -21,7 +21,9 @@ const (
 func (RealServer) Connections(ctx context.Context) ([]Connection, error) {
 	var all []Connection
 	for _, family := range []uint8{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		sockets, err := listWhole(ctx, func() ([]*netlink.Socket, error) { return netlink.SocketDiagTCP(family) })
+		sockets, err := listWhole(ctx, func() ([]*netlink.Socket, error) {
+			return netlink.SocketDiagTCP(family)
+		})
 		if err != nil {
 			return nil, fmt.Errorf("listing TCP connections: %w", err)
 		}

@@ -22,7 +22,12 @@ type ChangeError struct {
 
 // NewAddressError returns the ChangeError of an address.
 func NewAddressError(address Address, op string, err error) *ChangeError {
-	return &ChangeError{Op: op, What: "address " + address.String(), Address: address, Err: explain(err)}
+	return &ChangeError{
+		Op:      op,
+		What:    "address " + address.String(),
+		Address: address,
+		Err:     explain(err),
+	}
 }
 
 func (e *ChangeError) Error() string { return fmt.Sprintf("%s %s: %v", e.Op, e.What, e.Err) }

@@ -17,7 +17,9 @@ import (
 // none.
 func (RealServer) GUEPorts(ctx context.Context) ([]netip.AddrPort, error) {
 	// The kernel ignores the family and lists both.
-	list, err := listWhole(ctx, func() ([]netlink.Fou, error) { return netlink.FouList(unix.AF_INET) })
+	list, err := listWhole(ctx, func() ([]netlink.Fou, error) {
+		return netlink.FouList(unix.AF_INET)
+	})
 	if noFOU(err) {
 		return nil, nil
 	}

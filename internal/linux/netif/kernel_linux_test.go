@@ -56,7 +56,9 @@ type kernelAddress struct {
 // kernelAddresses lists the addresses of an interface.
 func kernelAddresses(t *testing.T, link netlink.Link) map[string]kernelAddress {
 	t.Helper()
-	list := testenv.List(t, func() ([]netlink.Addr, error) { return netlink.AddrList(link, netlink.FAMILY_ALL) })
+	list := testenv.List(t, func() ([]netlink.Addr, error) {
+		return netlink.AddrList(link, netlink.FAMILY_ALL)
+	})
 	addrs := map[string]kernelAddress{}
 	for _, a := range list {
 		if !a.IP.IsLinkLocalUnicast() {

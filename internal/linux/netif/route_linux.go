@@ -41,7 +41,9 @@ func DefaultRoutes(ctx context.Context) ([]Route, error) {
 			})
 		}
 	}
-	slices.SortStableFunc(routes, func(a, b Route) int { return cmp.Compare(a.Metric, b.Metric) })
+	slices.SortStableFunc(routes, func(a, b Route) int {
+		return cmp.Compare(a.Metric, b.Metric)
+	})
 	return routes, nil
 }
 

@@ -66,7 +66,9 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 	if err != nil {
 		return Rules[T]{}, err
 	}
-	i := slices.IndexFunc(tables, func(other *nftables.Table) bool { return other.Name == t.name })
+	i := slices.IndexFunc(tables, func(other *nftables.Table) bool {
+		return other.Name == t.name
+	})
 	if i < 0 {
 		return Rules[T]{}, nil
 	}

@@ -248,7 +248,9 @@ func (u undo) restoreEntries(entries []undoEntry) (SysctlRestore, error) {
 	if indexOf(target, Forwarding6) >= 0 {
 		forced, err := u.forcedForwarding()
 		errs = append(errs, err)
-		missing := slicesx.Filter(forced, func(s Sysctl) bool { return indexOf(target, s.Path) < 0 })
+		missing := slicesx.Filter(forced, func(s Sysctl) bool {
+			return indexOf(target, s.Path) < 0
+		})
 		target = append(target, missing...)
 	}
 

@@ -36,7 +36,9 @@ type undoEntry struct {
 // expects reports whether a value is the sysctl's original value, or the result of one of our changes.
 func (e undoEntry) expects(value string) bool {
 	expected := slices.Concat([]string{e.Earlier}, e.Ours, e.Along)
-	return slices.ContainsFunc(expected, func(known string) bool { return sameValue(known, value) })
+	return slices.ContainsFunc(expected, func(known string) bool {
+		return sameValue(known, value)
+	})
 }
 
 // find returns the index of the entry of a sysctl, or -1.

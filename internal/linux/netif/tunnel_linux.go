@@ -165,7 +165,9 @@ func findLink(ctx context.Context, name string) (netlink.Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}
-	link, found := slicesx.Find(list, func(l netlink.Link) bool { return l.Attrs().Name == name })
+	link, found := slicesx.Find(list, func(l netlink.Link) bool {
+		return l.Attrs().Name == name
+	})
 	if !found {
 		return nil, ErrNoInterface
 	}

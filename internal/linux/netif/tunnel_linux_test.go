@@ -36,7 +36,13 @@ func TestKernelWithoutTunnelsIsReported(t *testing.T) {
 
 func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 	needIPIP(t)
-	kinds := map[string]string{"tunl0": "ipip", "sit0": "sit", "ip6tnl0": "ip6tnl", "gre0": "gre", "ip6gre0": "ip6gre"}
+	kinds := map[string]string{
+		"tunl0":   "ipip",
+		"sit0":    "sit",
+		"ip6tnl0": "ip6tnl",
+		"gre0":    "gre",
+		"ip6gre0": "ip6gre",
+	}
 	for device, kind := range kinds {
 		t.Run(device, func(t *testing.T) {
 			read := func() Tunnel {

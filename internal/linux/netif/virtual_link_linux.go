@@ -105,7 +105,9 @@ func (kernelLinks) muted(index int) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("reading its queueing disciplines: %w", err)
 	}
-	drops := func(q netlink.Qdisc) bool { return q.Type() == dropAll && q.Attrs().Parent == netlink.HANDLE_ROOT }
+	drops := func(q netlink.Qdisc) bool {
+		return q.Type() == dropAll && q.Attrs().Parent == netlink.HANDLE_ROOT
+	}
 	return slices.ContainsFunc(list, drops), nil
 }
 

@@ -81,7 +81,9 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	if !slices.ContainsFunc(list, isHeld) {
 		t.Errorf("%s is gone: %v", held, list)
 	}
-	routes := testenv.List(t, func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_V6) })
+	routes := testenv.List(t, func() ([]netlink.Route, error) {
+		return netlink.RouteList(nil, netlink.FAMILY_V6)
+	})
 	for _, r := range routes {
 		if r.Dst != nil && r.Dst.String() == "2001:db8::/64" {
 			t.Errorf("route %s, want none to the address's network", r)

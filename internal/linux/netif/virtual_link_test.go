@@ -200,7 +200,13 @@ func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 
 func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 	f := newFakeLinks()
-	foreign := Link{Name: "vr4.51.eth0", Index: 9, Parent: 2, Type: "macvlan", MAC: []byte{0, 0, 0x5e, 0, 1, 51}}
+	foreign := Link{
+		Name:   "vr4.51.eth0",
+		Index:  9,
+		Parent: 2,
+		Type:   "macvlan",
+		MAC:    []byte{0, 0, 0x5e, 0, 1, 51},
+	}
 	f.list = append(f.list, foreign)
 	orphan := NewVirtualLink("eth9", 52, forIPv4)
 	orphan.Up = true

@@ -50,7 +50,9 @@ func (hostRouting) readRoutes(ctx context.Context, contested map[routeKey]bool) 
 func (hostRouting) readRules(ctx context.Context) ([]heldRule, error) {
 	var rules []heldRule
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		list, err := listWhole(ctx, func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
+		list, err := listWhole(ctx, func() ([]netlink.Rule, error) {
+			return netlink.RuleList(family)
+		})
 		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 			continue // this kernel lacks the family or its rules
 		}

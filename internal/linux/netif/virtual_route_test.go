@@ -45,7 +45,9 @@ func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
 }
 
 func (k *fakeRouting) removeRoute(r VirtualRoute) error {
-	k.routes = slices.DeleteFunc(k.routes, func(h heldRoute) bool { return h.VirtualRoute == r })
+	k.routes = slices.DeleteFunc(k.routes, func(h heldRoute) bool {
+		return h.VirtualRoute == r
+	})
 	return nil
 }
 
@@ -130,7 +132,9 @@ func TestRoutingMatchesDesired(t *testing.T) {
 		}
 		for _, d := range wanted {
 			there := slices.ContainsFunc(kernel.routes, func(h heldRoute) bool { return h.satisfies(d) })
-			named := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == "route "+d.String() })
+			named := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool {
+				return e.What == "route "+d.String()
+			})
 			if there == named {
 				t.Errorf("%s: there %v, named as failed %v", d, there, named)
 			}

@@ -51,7 +51,9 @@ func host(t *testing.T) *testenv.Netns {
 		})
 	})
 	far.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0")) })
-	ns.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0", "192.0.2.2/24", "2001:db8::2/64")) })
+	ns.Do(t, func() {
+		err = errors.Join(err, testenv.SetUp("eth0", "192.0.2.2/24", "2001:db8::2/64"))
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

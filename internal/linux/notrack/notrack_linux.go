@@ -45,7 +45,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 func has(conn *nftables.Conn, want [][]expr.Any) (bool, error) {
 	if len(want) == 0 {
 		tables, err := conn.ListTablesOfFamily(nftables.TableFamilyINet)
-		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName })
+		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool {
+			return t.Name == TableName
+		})
 		return !exists, err
 	}
 	live, err := nft.Rules(nft.Chain{Family: nftables.TableFamilyINet, Table: TableName, Name: chainName})
@@ -97,7 +99,12 @@ func chainRules(rules []Rule) [][]expr.Any {
 // expressions returns the rule: daddr FROM-TO, tcp dport FROM-TO, counter, notrack.
 func (r Rule) expressions() []expr.Any {
 	family := nftables.TableFamilyIPv4
-	destination := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination4At, Len: 4}
+	destination := &expr.Payload{
+		DestRegister: 1,
+		Base:         expr.PayloadBaseNetworkHeader,
+		Offset:       destination4At,
+		Len:          4,
+	}
 	if r.From.Is6() {
 		family = nftables.TableFamilyIPv6
 		destination.Offset = destination6At

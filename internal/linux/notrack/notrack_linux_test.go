@@ -16,7 +16,12 @@ func TestSetChangesOnlyWhatDiffers(t *testing.T) {
 	nft := testenv.Program(t, "firewall", "nft")
 	addr := netip.MustParseAddr
 	four := Rule{From: addr("192.0.2.100"), To: addr("192.0.2.103"), FromPort: 80, ToPort: 80}
-	six := Rule{From: addr("2001:db8::100"), To: addr("2001:db8::100"), FromPort: 8000, ToPort: 8009}
+	six := Rule{
+		From:     addr("2001:db8::100"),
+		To:       addr("2001:db8::100"),
+		FromPort: 8000,
+		ToPort:   8009,
+	}
 	testenv.NewNetns(t).Do(t, func() {
 		steps := []struct {
 			rules   []Rule

@@ -92,7 +92,13 @@ func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
 		Size:    maxRecorded,
 		KeyType: nftables.MustConcatSetType(address, port, address, port),
 	}
-	c.full = &nftables.Set{Table: table, Name: "full", Dynamic: true, Size: 1, KeyType: nftables.TypeInetProto}
+	c.full = &nftables.Set{
+		Table:   table,
+		Name:    "full",
+		Dynamic: true,
+		Size:    1,
+		KeyType: nftables.TypeInetProto,
+	}
 	return c, nil
 }
 

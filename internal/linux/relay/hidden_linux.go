@@ -23,7 +23,9 @@ func servicesTable() *nftables.Table {
 
 // Hide replaces the hidden addresses in one transaction, and reports whether that changed anything.
 func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
-	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) { return hide(ctx, conn, want) })
+	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) {
+		return hide(ctx, conn, want)
+	})
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables tables %s: %w", HiddenTable, err)
 	}

@@ -17,7 +17,9 @@ func relayTable() *nftables.Table {
 
 // Set replaces the relays, and reports whether that changed anything.
 func Set(ctx context.Context, want []Relay) (changed bool, err error) {
-	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) { return set(ctx, conn, want) })
+	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) {
+		return set(ctx, conn, want)
+	})
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables table %s: %w", RelayTable, err)
 	}

@@ -42,7 +42,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 	}
 	for _, f := range families {
 		chains := f.chains(rules)
-		same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return f.has(conn, chains) })
+		same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) {
+			return f.has(conn, chains)
+		})
 		switch {
 		case same && err == nil:
 			continue
@@ -108,7 +110,9 @@ func add(conn *nftables.Conn, table *nftables.Table, chains []chain) {
 func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
 	if len(chains) == 0 {
 		tables, err := conn.ListTablesOfFamily(f.table)
-		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName })
+		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool {
+			return t.Name == TableName
+		})
 		return !exists, err
 	}
 	for _, c := range chains {
@@ -210,7 +214,12 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: sourcePortAt, Len: 2},
 		ports.match(),
 	}
-	loadFlags := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsAt, Len: 1}
+	loadFlags := &expr.Payload{
+		DestRegister: 1,
+		Base:         expr.PayloadBaseTransportHeader,
+		Offset:       flagsAt,
+		Len:          1,
+	}
 	hasAck := append([]expr.Any{loadFlags}, anyOf([]byte{ack})...)
 	loadState := &expr.Ct{Key: expr.CtKeySTATE, Register: 1}
 	states := binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW | expr.CtStateBitINVALID)

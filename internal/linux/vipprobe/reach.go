@@ -84,7 +84,11 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 	skipped := errors.Is(err, errNotApplicable) || errors.Is(err, context.Canceled)
 	switch {
 	case err != nil && !skipped:
-		return healthcheck.Result{Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot, Detail: err.Error()}
+		return healthcheck.Result{
+			Outcome: healthcheck.Inconclusive,
+			Reason:  healthcheck.ReasonCannot,
+			Detail:  err.Error(),
+		}
 	case err != nil || got.own == noReply:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	case got.virtual == accepted:
@@ -94,11 +98,19 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 	case got.virtual == refused:
 		detail := fmt.Sprintf("%s refuses connections to %s, but accepts those to its own address "+
 			"(remedy: configure its program to listen on all addresses)", real, virtual)
-		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: detail}
+		return healthcheck.Result{
+			Outcome: healthcheck.Fail,
+			Reason:  healthcheck.ReasonVIP,
+			Detail:  detail,
+		}
 	case got.routed || got.fromOther || got.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
 	detail := fmt.Sprintf("%s does not accept packets for %s, probably because it lacks that address "+
 		"(remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)
-	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: detail}
+	return healthcheck.Result{
+		Outcome: healthcheck.Fail,
+		Reason:  healthcheck.ReasonVIP,
+		Detail:  detail,
+	}
 }

@@ -44,7 +44,13 @@ func (s segment) packet() rawip.Packet {
 	b[dataOffsetAt] = (headerTCP / 4) << 4 // in words, in the upper four bits
 	b[flagsAt] = s.flags
 	binary.BigEndian.PutUint16(b[windowAt:], 1024)
-	p := rawip.Packet{Source: s.from.Addr(), Destination: s.to.Addr(), Protocol: rawip.TCP, TTL: 64, Payload: b}
+	p := rawip.Packet{
+		Source:      s.from.Addr(),
+		Destination: s.to.Addr(),
+		Protocol:    rawip.TCP,
+		TTL:         64,
+		Payload:     b,
+	}
 	binary.BigEndian.PutUint16(b[checksumAt:], p.Checksum())
 	return p
 }

@@ -17,7 +17,9 @@ var stateMachines = []string{
 func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 	found := make(map[string]bool)
 	for _, f := range tree(t) {
-		i := slices.IndexFunc(stateMachines, func(name string) bool { return name == f.dir || name == f.name })
+		i := slices.IndexFunc(stateMachines, func(name string) bool {
+			return name == f.dir || name == f.name
+		})
 		if i < 0 || f.test {
 			continue
 		}

@@ -25,7 +25,11 @@ func Kernel() Timer {
 	if err != nil {
 		return Runtime()
 	}
-	t := &kernelTimer{fd: uintptr(fd), file: os.NewFile(uintptr(fd), "timer"), c: make(chan time.Time, 1)}
+	t := &kernelTimer{
+		fd:   uintptr(fd),
+		file: os.NewFile(uintptr(fd), "timer"),
+		c:    make(chan time.Time, 1),
+	}
 	raw, _ := t.file.SyscallConn()          // fails only for a nil file
 	go func() { _ = raw.Read(t.deliver) }() // returns after Stop
 	return t

@@ -11,7 +11,12 @@ import (
 func TestEachErrorIsLoggedOnceAndListedWhileItStands(t *testing.T) {
 	var log strings.Builder
 	s := NewSet(slog.New(slog.NewTextHandler(&log, nil)))
-	web := Kind{Log: "cannot serve", Level: slog.LevelError, Before: "no page: ", After: "; retrying"}
+	web := Kind{
+		Log:    "cannot serve",
+		Level:  slog.LevelError,
+		Before: "no page: ",
+		After:  "; retrying",
+	}
 	cache := Kind{Log: "cannot save", Level: slog.LevelWarn, Quiet: true}
 	steps := []struct {
 		kind   Kind

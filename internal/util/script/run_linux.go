@@ -28,7 +28,11 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 	isRoot := os.Geteuid() == 0
 	otherUser := int(runAs.uid) != os.Geteuid()
 	if isRoot || otherUser {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: runAs.uid, Gid: runAs.gid, Groups: runAs.groups}
+		cmd.SysProcAttr.Credential = &syscall.Credential{
+			Uid:    runAs.uid,
+			Gid:    runAs.gid,
+			Groups: runAs.groups,
+		}
 	}
 	if err := cmd.Start(); err != nil {
 		userRefused := errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil

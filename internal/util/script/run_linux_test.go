@@ -65,7 +65,11 @@ func TestResults(t *testing.T) {
 
 func TestOnlyErrorsAreKept(t *testing.T) {
 	testenv.Root(t)
-	command := Command{Args: []string{"/bin/sh", "-c", "echo out; echo wrong >&2"}, User: "nobody", OnlyErrors: true}
+	command := Command{
+		Args:       []string{"/bin/sh", "-c", "echo out; echo wrong >&2"},
+		User:       "nobody",
+		OnlyErrors: true,
+	}
 	got, err := Run(t.Context(), command)
 	if err != nil || string(got.Output) != "wrong\n" {
 		t.Errorf("output %q, %v, want only the standard error", got.Output, err)
@@ -216,7 +220,11 @@ func TestKeptBackgroundProcessGoesOn(t *testing.T) {
 	folder := t.TempDir()
 	const text = `cd "$0"; (until [ -e returned ]; do sleep 0.05; done; ` +
 		`head -c 300000 /dev/zero && touch done) & echo started`
-	command := Command{Args: []string{"/bin/sh", "-c", text, folder}, User: "root", KeepBackground: true}
+	command := Command{
+		Args:           []string{"/bin/sh", "-c", text, folder},
+		User:           "root",
+		KeepBackground: true,
+	}
 	got, err := Run(t.Context(), command)
 	if err != nil || string(got.Output) != "started\n" {
 		t.Errorf("output %q, error %v", got.Output, err)

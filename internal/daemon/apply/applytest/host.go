@@ -212,7 +212,9 @@ func (c *addressChange) Add(context.Context) ([]netif.Address, error) {
 			c.result.Added = append(c.result.Added, a)
 		}
 	}
-	slices.SortFunc(h.Present, func(a, b netif.PresentAddress) int { return a.Compare(b.Address) })
+	slices.SortFunc(h.Present, func(a, b netif.PresentAddress) int {
+		return a.Compare(b.Address)
+	})
 	return c.result.Added[before:], nil
 }
 
@@ -235,7 +237,9 @@ func (h *Host) PrepareLinks(_ context.Context, desired []netif.VirtualLink) (net
 		i := slices.IndexFunc(desired, func(d netif.VirtualLink) bool { return d.Name == l.Name })
 		if i < 0 {
 			h.recordLocked("unlink %s", l.Name)
-			h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool { return p.Interface == l.Name })
+			h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool {
+				return p.Interface == l.Name
+			})
 			continue
 		}
 		if l.Up && !desired[i].Up {

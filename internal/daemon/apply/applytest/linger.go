@@ -50,7 +50,9 @@ func (h *Host) TryLinger() error {
 func (h *Host) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
-	open := slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool { return slices.Contains(at, s.Local.Addr()) })
+	open := slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
+		return slices.Contains(at, s.Local.Addr())
+	})
 	return slicesx.Map(open, func(s tcpconn.Socket) tcpconn.Connection { return s.Connection }), nil
 }
 
@@ -59,7 +61,9 @@ func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	defer h.Mu.Unlock()
 	return slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
 		address := s.Local.Addr()
-		has := slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == address })
+		has := slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool {
+			return p.Prefix.Addr() == address
+		})
 		return slices.Contains(at, address) && !has
 	}), nil
 }

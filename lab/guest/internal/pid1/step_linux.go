@@ -19,8 +19,12 @@ func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 	cmd.Dir = step.Dir
 	cmd.Env = append(os.Environ(), step.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signalled
-	cmd.Stdout = writer(func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) })
-	cmd.Stderr = writer(func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) })
+	cmd.Stdout = writer(func(data []byte) error {
+		return host.Encode(wire.Frame{Stdout: data})
+	})
+	cmd.Stderr = writer(func(data []byte) error {
+		return host.Encode(wire.Frame{Stderr: data})
+	})
 	if step.Terminal != nil {
 		finish, err := attachTerminal(cmd, *step.Terminal)
 		if err != nil {
@@ -53,7 +57,9 @@ func (w writer) Write(data []byte) (int, error) { return len(data), w(data) }
 func wait(pid int, timeout time.Duration) (result wire.Result) {
 	if timeout > 0 {
 		quit := time.AfterFunc(timeout, func() { _ = syscall.Kill(-pid, syscall.SIGQUIT) })
-		kill := time.AfterFunc(timeout+quitGrace, func() { _ = syscall.Kill(-pid, syscall.SIGKILL) })
+		kill := time.AfterFunc(timeout+quitGrace, func() {
+			_ = syscall.Kill(-pid, syscall.SIGKILL)
+		})
 		defer func() {
 			result.TimedOut = !quit.Stop()
 			kill.Stop()
