@@ -28,6 +28,7 @@ const (
 	nextHeaderAt   = 6
 	hopLimitAt     = 7
 	messageAt      = rawip.Header6
+	icmpCodeAt     = messageAt + 1
 	optionAt       = messageAt + messageLen6
 	optionLengthAt = optionAt + 1
 )
@@ -139,7 +140,7 @@ func TestParseAdvertisement(t *testing.T) {
 		{"cut", good[:last], ""},
 		{"length beyond the end", changed(lengthLowAt, 33), ""},
 		{"ICMP Checksum is valid", changed(last, 8), ""},
-		{"ICMP Code is 0", signed(changed(messageAt+codeAt, 1)), ""},
+		{"ICMP Code is 0", signed(changed(icmpCodeAt, 1)), ""},
 		{"a solicitation", octets(t, literalSolicitation), ""},
 		{"ICMP length is 24 or more octets", shortened(23), ""},
 		{"Target Address is not a multicast address", signed(changed(messageAt+targetAt, 0xff)), ""},
