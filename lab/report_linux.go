@@ -128,8 +128,8 @@ func (r *recorder) step(s Step, timers, maxOutage time.Duration, maxLost uint64)
 		Subject: name,
 		Text:    "Step: " + name + ".",
 	})
-	r.report.Announced.Outage = max(r.report.Announced.Outage, api.Of(timers))
-	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(maxOutage))
+	r.report.Announced.Outage = max(r.report.Announced.Outage, api.MillisecondsOf(timers))
+	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.MillisecondsOf(maxOutage))
 	r.report.Budget.MaxLost += maxLost
 }
 
@@ -168,7 +168,7 @@ func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report
 		}
 		stream := r.stream(cfg, reports)
 		r.report.Clients.Streams = append(r.report.Clients.Streams, stream)
-		if stream.Late > api.Of(spec.Lab.Interval) {
+		if stream.Late > api.MillisecondsOf(spec.Lab.Interval) {
 			busy = fmt.Sprintf("This machine was too busy: the client itself was %s late.", report.Duration(stream.Late))
 		}
 	}

@@ -74,7 +74,7 @@ func serve(t *testing.T, b Backend) (path string, stop func() error) {
 func TestClientReturnsTheWholeStatus(t *testing.T) {
 	yes := true
 	weight := uint32(3)
-	checked := Of(1500 * time.Microsecond)
+	checked := MillisecondsOf(1500 * time.Microsecond)
 	want := Status{
 		API:     Version,
 		Node:    "lvs1",
@@ -88,7 +88,7 @@ func TestClientReturnsTheWholeStatus(t *testing.T) {
 			Name:      "edge",
 			State:     "master",
 			VRID:      51,
-			Interval:  Of(time.Second),
+			Interval:  MillisecondsOf(time.Second),
 			Peer:      &PeerStatus{Address: "192.0.2.2", Age: checked},
 			Addresses: []AddressStatus{{Address: "192.0.2.100/24", Present: &yes, Ours: true}},
 		}},
@@ -244,8 +244,8 @@ func TestMilliseconds(t *testing.T) {
 		{-time.Second, -1000},
 	}
 	for _, test := range tests {
-		if got := Of(test.in); got != test.want {
-			t.Errorf("Of(%v) = %v, want %v", test.in, got, test.want)
+		if got := MillisecondsOf(test.in); got != test.want {
+			t.Errorf("MillisecondsOf(%v) = %v, want %v", test.in, got, test.want)
 		}
 	}
 	now := time.Now()

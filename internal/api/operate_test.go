@@ -83,7 +83,7 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 	maintenance, err := client.Maintenance(t.Context(), MaintenanceRequest{On: true, Reason: "disk"})
 	check(maintenance, err, MaintenanceResult{Done: true, Refused: "disk"})
 
-	rollback := ReconfigureRequest{Previous: true, Confirm: Of(2 * time.Minute)}
+	rollback := ReconfigureRequest{Previous: true, Confirm: MillisecondsOf(2 * time.Minute)}
 	reloaded, err := client.Reconfigure(t.Context(), rollback)
 	check(reloaded, err, ReloadResult{Applied: true, Changes: []string{"2m0s"}})
 

@@ -16,10 +16,10 @@ const Version = "v1"
 type Milliseconds float64
 
 // Since returns the milliseconds from then to now.
-func Since(then, now time.Time) Milliseconds { return Of(now.Sub(then)) }
+func Since(then, now time.Time) Milliseconds { return MillisecondsOf(now.Sub(then)) }
 
-// Of converts a duration.
-func Of(d time.Duration) Milliseconds {
+// MillisecondsOf converts a duration.
+func MillisecondsOf(d time.Duration) Milliseconds {
 	return Milliseconds(float64(d.Round(time.Microsecond)) / float64(time.Millisecond))
 }
 

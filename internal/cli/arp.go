@@ -147,7 +147,7 @@ func (q *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 			MAC:   answer.MAC.String(),
 			Name:  q.directory.Name(answer.MAC),
 			Own:   answer.Own,
-			After: api.Of(answer.After),
+			After: api.MillisecondsOf(answer.After),
 		})
 	}
 	return found, err

@@ -20,7 +20,7 @@ func (e *expiring) Status(context.Context) (api.Status, error) {
 	if e.over.Swap(true) {
 		return api.Status{}, nil
 	}
-	linger := api.LingerStatus{Router: "web", Connections: 2, Left: api.Of(time.Second)}
+	linger := api.LingerStatus{Router: "web", Connections: 2, Left: api.MillisecondsOf(time.Second)}
 	return api.Status{Lingers: []api.LingerStatus{linger}}, nil
 }
 

@@ -48,7 +48,7 @@ reason.`,
 	var duration time.Duration
 	run := func(cmd *cobra.Command, args []string) error {
 		request.On = cmd.Name() == "on"
-		request.For = api.Of(duration)
+		request.For = api.MillisecondsOf(duration)
 		request.Node = optionalArgument(args)
 		return c.run(cmd.Context(), request)
 	}

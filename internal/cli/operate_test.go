@@ -41,8 +41,8 @@ func TestOperatorCommands(t *testing.T) {
 		AwaitsFailback: true,
 		To:             "192.0.2.2",
 		Priority:       100,
-		Age:            api.Of(42 * time.Millisecond),
-		Took:           api.Of(710 * time.Millisecond),
+		Age:            api.MillisecondsOf(42 * time.Millisecond),
+		Took:           api.MillisecondsOf(710 * time.Millisecond),
 	}
 	stays := api.Handover{Router: "edge", Problem: "no other node took over within 4s: this node stays master"}
 	worse := []api.Handover{{Router: "edge", Problem: "lvs2 cannot take it now", NeedsForce: true}}
@@ -111,7 +111,7 @@ func TestOperatorCommands(t *testing.T) {
 			args: "failback",
 			backend: operated{failover: api.FailoverResult{
 				Done:      true,
-				Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.Of(400 * time.Millisecond)}},
+				Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.MillisecondsOf(400 * time.Millisecond)}},
 			}},
 			want:   exitDone,
 			stdout: "edge: taken back in 400ms\n",

@@ -151,9 +151,9 @@ cannot be reached.`,
 		"cut the remaining connections after this time (default: the drain time of the service; negative: never)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
 	return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error {
-		order.Timeout = api.Of(timeout)
+		order.Timeout = api.MillisecondsOf(timeout)
 		if timeout == 0 && cmd.Flags().Changed("timeout") {
-			order.Timeout = api.Of(time.Microsecond) // zero would mean the drain time of the service
+			order.Timeout = api.MillisecondsOf(time.Microsecond) // zero would mean the drain time of the service
 		}
 		if noWait {
 			return c.order(ctx, order)

@@ -103,9 +103,9 @@ func TestOrderCommands(t *testing.T) {
 		"enable web 192.0.2.11":                       {Action: "enable"},
 		"weight web 192.0.2.11 65535":                 {Action: "weight", Weight: 65535},
 		"weight web 192.0.2.11 configured":            {Action: "configured"},
-		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.Of(time.Hour)},
+		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.MillisecondsOf(time.Hour)},
 		// 0 means the drain time of the service.
-		"drain web 192.0.2.11 --no-wait --timeout 0": {Action: "drain", Timeout: api.Of(time.Microsecond)},
+		"drain web 192.0.2.11 --no-wait --timeout 0": {Action: "drain", Timeout: api.MillisecondsOf(time.Microsecond)},
 	}
 	for line, want := range tests {
 		want.Service = "web"

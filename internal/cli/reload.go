@@ -65,7 +65,7 @@ process crashes. 2: refused, nothing was changed.`,
 					return err
 				}
 			}
-			request := api.ReconfigureRequest{DryRun: dryRun, Confirm: api.Of(confirm), Pair: pair}
+			request := api.ReconfigureRequest{DryRun: dryRun, Confirm: api.MillisecondsOf(confirm), Pair: pair}
 			return c.reload(cmd.Context(), request)
 		},
 	}

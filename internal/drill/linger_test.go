@@ -68,7 +68,7 @@ func TestConnectionsMustSurviveTheReturnOnlyWithLinger(t *testing.T) {
 			}
 			d, _ := rehearsal(t, &rehearsed{}, w)
 			d.Plan.Lingers = c.lingers
-			d.Plan.Lasts = api.Of(time.Hour) // the drill ends it, because the watcher reports no further answers
+			d.Plan.Lasts = api.MillisecondsOf(time.Hour) // the drill ends it, because the watcher reports no further answers
 			got, err := d.Run(t.Context())
 			testenv.Must(t, err)
 			if got.Result != c.want || !w.returns {

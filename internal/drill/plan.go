@@ -59,9 +59,9 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 	if lasts == 0 {
 		lasts = (shortestFault + 2*t.Crash).Round(time.Second)
 	}
-	p.Lasts = api.Of(lasts)
+	p.Lasts = api.MillisecondsOf(lasts)
 	if f.Silences && p.Master {
-		p.Notice = api.Of(t.Crash)
+		p.Notice = api.MillisecondsOf(t.Crash)
 	}
 	p.predictConnections(f, lasts, t)
 	for _, name := range masterOf(s) {

@@ -18,7 +18,7 @@ func well() api.Status {
 		Pair:      api.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
 		Config:    api.ConfigStatus{Digest: "1"},
 		Processes: []api.ProcessStatus{{Role: "director", PID: 7, Since: begin.Add(-time.Hour)}},
-		Directors: []api.DirectorStatus{{Node: "lvs2", Known: api.Of(time.Hour)}},
+		Directors: []api.DirectorStatus{{Node: "lvs2", Known: api.MillisecondsOf(time.Hour)}},
 		Routers: []api.RouterStatus{
 			{Name: "edge", State: "master", Trackers: []api.TrackerStatus{{Name: "uplink", State: "up"}}},
 		},

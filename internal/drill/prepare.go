@@ -82,7 +82,7 @@ func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
 	}
 	p.Budget = BudgetOf(p.Plan, p.Options)
 	if r.MaxOutage != nil {
-		p.Budget = BudgetFor(api.Of(*r.MaxOutage), p.Options)
+		p.Budget = BudgetFor(api.MillisecondsOf(*r.MaxOutage), p.Options)
 	}
 	if r.MaxLost != nil {
 		p.Budget.MaxLost = *r.MaxLost

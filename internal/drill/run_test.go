@@ -342,7 +342,7 @@ func TestDrillReportsSilentProbe(t *testing.T) {
 	r := &rehearsed{meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true }}
 	d, said := rehearsal(t, r, &watcher{})
 	d.Probe = silent{&watcher{gone: errors.New("nothing was heard")}}
-	d.Plan.Lasts = api.Of(time.Hour)
+	d.Plan.Lasts = api.MillisecondsOf(time.Hour)
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -356,7 +356,7 @@ func TestDrillReportsSilentProbe(t *testing.T) {
 // The other director becomes master but does not answer.
 func TestDrillEndsFaultIfClientsGetNoAnswer(t *testing.T) {
 	d, said := rehearsal(t, &rehearsed{}, &watcher{})
-	d.Plan.Lasts = api.Of(time.Hour)
+	d.Plan.Lasts = api.MillisecondsOf(time.Hour)
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}

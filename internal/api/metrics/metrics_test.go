@@ -37,14 +37,14 @@ func full() *api.Status {
 		},
 		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
 		Processes:       []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
-		Directors:       []api.DirectorStatus{{Node: "lvs2", Age: api.Of(1500 * time.Millisecond), SameConfig: true}},
+		Directors:       []api.DirectorStatus{{Node: "lvs2", Age: api.MillisecondsOf(1500 * time.Millisecond), SameConfig: true}},
 		Lateness: &api.LatenessStatus{
 			Count: 5,
-			Sum:   api.Of(1250 * time.Millisecond),
-			Max:   api.Of(time.Second),
+			Sum:   api.MillisecondsOf(1250 * time.Millisecond),
+			Max:   api.MillisecondsOf(time.Second),
 			Buckets: []api.LatenessBucket{
-				{Bound: api.Of(time.Millisecond), Count: 3},
-				{Bound: api.Of(time.Second), Count: 5},
+				{Bound: api.MillisecondsOf(time.Millisecond), Count: 3},
+				{Bound: api.MillisecondsOf(time.Second), Count: 5},
 			},
 		},
 		Routers: []api.RouterStatus{
@@ -53,13 +53,13 @@ func full() *api.Status {
 				State:       "master",
 				Since:       time.UnixMilli(1893456000000),
 				Priority:    150,
-				Interval:    api.Of(100 * time.Millisecond),
+				Interval:    api.MillisecondsOf(100 * time.Millisecond),
 				Ineligible:  "x",
 				Transitions: map[string]uint64{"master": 2, "backup": 1},
 				Sent:        10,
 				Received:    11,
 				Dropped:     map[string]uint64{"checksum": 4},
-				Peer:        &api.PeerStatus{Address: "192.0.2.2", Age: api.Of(30 * time.Millisecond)},
+				Peer:        &api.PeerStatus{Address: "192.0.2.2", Age: api.MillisecondsOf(30 * time.Millisecond)},
 				SplitBrain:  &api.SplitBrain{},
 				SplitBrains: 6,
 				Trackers: []api.TrackerStatus{
@@ -68,7 +68,7 @@ func full() *api.Status {
 					{Name: "new", State: "unknown"},
 					{Name: "tcp 127.0.0.1:80", State: "up"},
 				},
-				MaxLate:   api.Of(2 * time.Millisecond),
+				MaxLate:   api.MillisecondsOf(2 * time.Millisecond),
 				Addresses: []api.AddressStatus{{Address: "192.0.2.100/24", Interface: "eth0", Present: &yes, Announcements: 20}},
 			},
 			{Name: "lost", State: "unknown"},
@@ -300,8 +300,8 @@ func TestRestartedDirectorIsListedOnce(t *testing.T) {
 	var b bytes.Buffer
 	s := full()
 	s.Directors = []api.DirectorStatus{
-		{Node: "lvs2", Age: api.Of(3 * time.Second)},
-		{Node: "lvs2", Age: api.Of(time.Second), SameConfig: true},
+		{Node: "lvs2", Age: api.MillisecondsOf(3 * time.Second)},
+		{Node: "lvs2", Age: api.MillisecondsOf(time.Second), SameConfig: true},
 	}
 	if err := Write(&b, s); err != nil {
 		t.Fatal(err)

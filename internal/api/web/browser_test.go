@@ -47,7 +47,7 @@ func troubled(now time.Time) api.Status {
 			State:     "withdrawn",
 			Since:     now,
 			Reason:    "process bird is down",
-			Lingers:   api.Of(3 * time.Second),
+			Lingers:   api.MillisecondsOf(3 * time.Second),
 			Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Interface: "haldir0"}},
 		}},
 		Routers: []api.RouterStatus{{
@@ -55,7 +55,7 @@ func troubled(now time.Time) api.Status {
 			Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
 			Nodes: []api.NodeRole{
 				{Node: "lvs1", State: "master"},
-				{Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)},
+				{Node: "lvs2", State: "unknown", Silent: api.MillisecondsOf(40 * time.Second)},
 				{Node: "lvs3", State: "init", Hindrance: "not the leader", HindranceKind: "not-leader"},
 			},
 		}},

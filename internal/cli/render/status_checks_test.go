@@ -11,7 +11,7 @@ import (
 func TestRenderChecks(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	recent := api.Of(740 * time.Millisecond)
+	recent := api.MillisecondsOf(740 * time.Millisecond)
 	share := 50
 	report := api.ChecksReport{
 		At:      now,
@@ -25,7 +25,7 @@ func TestRenderChecks(t *testing.T) {
 				Checked:  &recent,
 				Reason:   "unexpected status",
 				Detail:   "status 503",
-				Duration: api.Of(1234 * time.Microsecond),
+				Duration: api.MillisecondsOf(1234 * time.Microsecond),
 				Rising:   1,
 				Falling:  2,
 				Flapping: 8,
@@ -40,7 +40,7 @@ func TestRenderChecks(t *testing.T) {
 					Outcome: "passed",
 					Health:  "up",
 					Reason:  "answered as expected",
-					Longest: api.Of(20 * time.Millisecond),
+					Longest: api.MillisecondsOf(20 * time.Millisecond),
 				},
 				{
 					First:   ago(time.Second),
@@ -51,7 +51,7 @@ func TestRenderChecks(t *testing.T) {
 					Reason:  "script failed",
 					Detail:  "exit status 3",
 					Output:  "a\nb",
-					Longest: api.Of(time.Second),
+					Longest: api.MillisecondsOf(time.Second),
 				},
 			},
 		}},

@@ -14,7 +14,7 @@ import (
 
 // wellPair returns the status of the master of a healthy pair.
 func wellPair(servers int) api.Status {
-	hours := api.Of(3 * time.Hour)
+	hours := api.MillisecondsOf(3 * time.Hour)
 	s := api.Status{
 		Node:    "lvs1",
 		Release: "1.2.3",

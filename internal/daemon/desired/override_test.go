@@ -99,7 +99,7 @@ func TestOrders(t *testing.T) {
 	want(drain)
 	give(changes, api.Order{Action: "weight", Weight: 7})
 	want(drain, weight)
-	give(changes, api.Order{Action: "drain", Timeout: api.Of(-time.Second)})
+	give(changes, api.Order{Action: "drain", Timeout: api.MillisecondsOf(-time.Second)})
 	want(weight, api.Override{What: "drain", By: "alice", At: noon})
 	give(changes, api.Order{Action: "undrain"})
 	want(weight)

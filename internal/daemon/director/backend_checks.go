@@ -87,7 +87,7 @@ func checkRecord(r healthcheck.Record) api.CheckRecord {
 		Detail:  r.Detail,
 		Output:  r.Output,
 		Warning: r.Warning,
-		Longest: api.Of(r.Longest),
+		Longest: api.MillisecondsOf(r.Longest),
 	}
 }
 

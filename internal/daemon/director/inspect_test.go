@@ -59,7 +59,7 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 				Reason:  "timeout",
 				Detail:  "a",
 				Output:  "b",
-				Longest: api.Of(time.Second),
+				Longest: api.MillisecondsOf(time.Second),
 			},
 			{First: now, Last: now, Count: 1, Outcome: "could not be made", Health: "down", Reason: "out of resources"},
 		}

@@ -33,7 +33,7 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 			On:     true,
 			Node:   "lvs1",
 			Reason: "disk",
-			For:    api.Of(time.Hour),
+			For:    api.MillisecondsOf(time.Hour),
 		}
 		r := two.maintain(forAnHour)
 		if !r.Done || one.holds() || !two.holds() {

@@ -103,7 +103,7 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		request := api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)}
+		request := api.MaintenanceRequest{On: true, Force: true, For: api.MillisecondsOf(time.Hour)}
 		result, err := n.director.backend.Maintenance(t.Context(), request)
 		testenv.Must(t, err)
 		if !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {

@@ -323,7 +323,7 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		defer p.end()
 		two := p.nodes["lvs2"]
 		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
-		request := api.ReconfigureRequest{Confirm: api.Of(partner.DefaultConfirm), Change: change}
+		request := api.ReconfigureRequest{Confirm: api.MillisecondsOf(partner.DefaultConfirm), Change: change}
 		result, err := two.director.pair.Apply(as(t.Context(), "alice on lvs1"), request)
 		if err != nil || !result.Applied {
 			t.Fatalf("the half of lvs2: %+v, %v", result, err)

@@ -93,7 +93,7 @@ func TestRollbackAfterARestart(t *testing.T) {
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
 		one.write(fileWith(51, 7))
-		one.reconfigure(api.ReconfigureRequest{Pair: true, Confirm: api.Of(time.Hour)})
+		one.reconfigure(api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(time.Hour)})
 		p.kill("lvs1")
 		one.restarted = false
 		p.start("lvs1")

@@ -99,7 +99,7 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 				n := running(t)
 				defer n.end()
 				n.file(weighing(7), nil)
-				result := n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
+				result := n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
 				if result.Until == nil || result.Until.Sub(result.At) != 2*time.Minute {
 					t.Fatalf("%+v, want it to end after 2 minutes", result)
 				}
@@ -134,7 +134,7 @@ func TestSecondRollbackRefusesUnconfirmedChange(t *testing.T) {
 		defer n.end()
 		back := api.ReconfigureRequest{Previous: true}
 		n.file(weighing(7), nil)
-		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(time.Minute)})
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)})
 		if result := n.reconfigure(back); result.RolledBack == nil {
 			t.Errorf("%+v, want that the file is not in force", result)
 		}
@@ -156,7 +156,7 @@ func TestConfirmedChangeStays(t *testing.T) {
 			t.Errorf("nothing to confirm: %v, want it refused", err)
 		}
 		n.file(weighing(7), nil)
-		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
 		if _, err := n.director.backend.Confirm(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +177,7 @@ func TestStartAppliesFiles(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		n.file(weighing(7), nil)
-		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
 		n.killDirector()
 		n.restarted = false
 		n.startDirector()

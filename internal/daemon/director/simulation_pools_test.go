@@ -173,7 +173,7 @@ func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
 
 func TestMaintenanceLastsWhileItsEndWouldHarmClients(t *testing.T) {
 	withPools(t, func(s *simulation, one, _ *simulatedNode) {
-		_, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true, For: api.Of(time.Minute)})
+		_, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true, For: api.MillisecondsOf(time.Minute)})
 		testenv.Must(s, err)
 		s.setReach(one, reachesNone)
 		result, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{})

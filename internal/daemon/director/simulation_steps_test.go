@@ -117,7 +117,7 @@ func (s *simulation) reloadHere(n *simulatedNode) {
 	request := api.ReconfigureRequest{}
 	if s.chance(30) {
 		command = "reload --confirm"
-		request.Confirm = api.Of(simulatedConfirm)
+		request.Confirm = api.MillisecondsOf(simulatedConfirm)
 	}
 	result := s.reconfigure(n, command, request)
 	s.changedHere(n, result)
@@ -135,7 +135,7 @@ func (s *simulation) reloadPair(n *simulatedNode) {
 
 // send applies the file of a node on the pair, and reports whether that was done.
 func (s *simulation) send(n *simulatedNode, confirm bool) bool {
-	result := s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.Of(simulatedConfirm)})
+	result := s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(simulatedConfirm)})
 	s.pass(time.Second, n.file)
 	if !result.Applied || !confirm {
 		return result.Applied
@@ -219,7 +219,7 @@ func (s *simulation) removeOnTrial(n *simulatedNode) {
 	trial := s.fresh(n)
 	trial.single = true
 	s.edit(n, trial)
-	s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.Of(time.Second)})
+	s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(time.Second)})
 	s.pass(time.Second/2, trial)
 	s.pass(2 * time.Second)
 	s.edit(n, file)

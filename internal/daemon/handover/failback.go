@@ -151,7 +151,7 @@ func (p *Procedures) reclaim(
 			return api.Handover{
 				Router:  v.Name,
 				Taken:   true,
-				Took:    api.Of(at.Sub(began)),
+				Took:    api.MillisecondsOf(at.Sub(began)),
 				Problem: s.missingResource(v),
 			}
 		}

@@ -87,7 +87,7 @@ func (p *Procedures) resign(
 	}
 	for i := range results {
 		end := ended[results[i].Router]
-		results[i].Took = api.Of(end.Sub(began))
+		results[i].Took = api.MillisecondsOf(end.Sub(began))
 	}
 	return append(problems, results...), lost, nil
 }
@@ -185,7 +185,7 @@ func (p *Procedures) readBack(
 				h.Node = s.nodeAt(v, role.Master)
 				h.To = status.AddressText(role.Master)
 				h.Priority = r.Heard.Priority
-				h.Age = api.Of(r.Heard.Age)
+				h.Age = api.MillisecondsOf(r.Heard.Age)
 			}
 		}
 		if h.Problem == "" && h.To == "" {

@@ -45,7 +45,7 @@ func (all Addresses) Lingers(now time.Time) (list []api.LingerStatus) {
 	blocks := all.blocks()
 	for _, name := range slices.Sorted(maps.Keys(blocks)) {
 		left := max(0, blocks[name].Until.Sub(now))
-		list = append(list, api.LingerStatus{Router: name, Connections: blocks[name].Connections, Left: api.Of(left)})
+		list = append(list, api.LingerStatus{Router: name, Connections: blocks[name].Connections, Left: api.MillisecondsOf(left)})
 	}
 	return list
 }

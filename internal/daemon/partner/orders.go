@@ -191,7 +191,7 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 	request := api.MaintenanceRequest{On: !order.Revoked, Reason: order.Reason}
 	if !order.Until.IsZero() && request.On {
 		left := max(0, order.Until.Sub(v.Now))
-		request.For = api.Of(left)
+		request.For = api.MillisecondsOf(left)
 		request.On = request.For > 0
 	}
 	p.env.Go(func() {

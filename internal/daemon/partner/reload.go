@@ -89,7 +89,7 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	})
 	if len(result.Errors) == 0 && !request.DryRun {
 		request.Pair = false
-		request.Confirm = cmp.Or(request.Confirm, api.Of(DefaultConfirm))
+		request.Confirm = cmp.Or(request.Confirm, api.MillisecondsOf(DefaultConfirm))
 		request.Change = change
 		p.applyChange(ctx, steps, request, &result)
 	}

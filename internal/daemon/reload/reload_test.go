@@ -84,7 +84,7 @@ func reconfigure(t *testing.T, r *Reloader, request api.ReconfigureRequest) api.
 // sent returns the request with which node a passes its files on.
 func sent(files []config.Text) api.ReconfigureRequest {
 	return api.ReconfigureRequest{
-		Confirm: api.Of(time.Minute),
+		Confirm: api.MillisecondsOf(time.Minute),
 		Change:  &api.Change{From: "a", Files: files, Before: fileOf(250)},
 	}
 }

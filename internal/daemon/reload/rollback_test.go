@@ -11,7 +11,7 @@ import (
 
 func TestChangeIsDueAfterItsTime(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	confirm := api.ReconfigureRequest{Confirm: api.Of(time.Minute)}
+	confirm := api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)}
 	var r Rollback
 	r.changed(now, confirm, nil)
 	if node.Reached(r.Until, now.Add(time.Hour)) {

@@ -16,7 +16,7 @@ func TestOwnVirtualMACAddressIsNoRival(t *testing.T) {
 		r := v.Status().Routers[0]
 		r.VirtualMAC = &api.VirtualMAC{MAC: own}
 		r.Addresses[0].ClaimedBy = claimant
-		r.Addresses[0].Claimed = new(api.Of(time.Millisecond))
+		r.Addresses[0].Claimed = new(api.MillisecondsOf(time.Millisecond))
 		said := ""
 		v.routerProblems(func(format string, _ ...any) { said += format }, r)
 		if strings.Contains(said, "also claims") != rival {

@@ -67,7 +67,7 @@ func (v *View) peerConnections() []api.SyncOther {
 			age := v.Now.Sub(p.At)
 			out = append(out, api.SyncOther{
 				Node:            p.Node,
-				Age:             api.Of(age + time.Duration(c.Ago)*time.Millisecond),
+				Age:             api.MillisecondsOf(age + time.Duration(c.Ago)*time.Millisecond),
 				SyncConnections: api.SyncConnections{Own: int(c.Own), Learned: int(c.Learned), More: c.More},
 			})
 		}

@@ -38,7 +38,7 @@ func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api
 		Since:    verdict.Since,
 		Reason:   string(verdict.Reason),
 		Detail:   verdict.Detail,
-		Duration: api.Of(verdict.Duration),
+		Duration: api.MillisecondsOf(verdict.Duration),
 		Warning:  verdict.Warning,
 		Rising:   verdict.Rising,
 		Falling:  verdict.Falling,

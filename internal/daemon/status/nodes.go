@@ -97,7 +97,7 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		n.HindranceKind = string(h.Kind)
 		if reported.HasAge() {
 			inState := time.Duration(reported.For) * time.Millisecond
-			n.For = api.Of(inState + v.Now.Sub(p.At))
+			n.For = api.MillisecondsOf(inState + v.Now.Sub(p.At))
 		}
 	case p == nil:
 		n.Hindrance = "no message from it"

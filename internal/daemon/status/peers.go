@@ -65,13 +65,13 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 			Hindrance: cmp.Or(r.Lack, r.Bar).String(),
 		}
 		if r.HasAge() {
-			router.For = api.Of(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
+			router.For = api.MillisecondsOf(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
 		}
 		out.Routers = append(out.Routers, router)
 	}
 	for _, h := range p.Heard {
 		ago := time.Duration(h.Ago)*time.Millisecond + v.Now.Sub(p.At)
-		out.Heard = append(out.Heard, api.AnnouncementEar{Address: h.Address.String(), MAC: h.MAC, Age: api.Of(ago)})
+		out.Heard = append(out.Heard, api.AnnouncementEar{Address: h.Address.String(), MAC: h.MAC, Age: api.MillisecondsOf(ago)})
 	}
 	if !out.Silent {
 		out.Judgements = v.otherJudgements(p)

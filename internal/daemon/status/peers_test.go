@@ -274,7 +274,7 @@ func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
 	}}
 	want := []api.SyncOther{{
 		Node:            "lvs2",
-		Age:             api.Of(3 * time.Second),
+		Age:             api.MillisecondsOf(3 * time.Second),
 		SyncConnections: api.SyncConnections{Own: 3, Learned: 40, More: true},
 	}}
 	if diff := cmp.Diff(want, v.peerConnections()); diff != "" {
@@ -303,7 +303,7 @@ func TestTwoOtherDirectorsWithOneNameAreAProblem(t *testing.T) {
 		return api.DirectorStatus{
 			Node:       "lvs2",
 			Address:    address,
-			Known:      api.Of(known),
+			Known:      api.MillisecondsOf(known),
 			SameConfig: true,
 		}
 	}

@@ -128,7 +128,7 @@ func (v *View) Status() api.Status {
 			Since:      c.Since,
 			Restarts:   c.Restarts,
 			LastExit:   c.LastExit,
-			Down:       api.Of(c.Down),
+			Down:       api.MillisecondsOf(c.Down),
 			Scheduling: c.Scheduling,
 		})
 	}
@@ -195,7 +195,7 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		Interface: r.Interface,
 		VRID:      r.RouterID,
 		Priority:  r.Priority,
-		Interval:  api.Of(r.Interval),
+		Interval:  api.MillisecondsOf(r.Interval),
 		State:     "unknown",
 	}
 	sameName := func(s vrrp.RouterStatus) bool { return s.Name == r.Name }
@@ -204,14 +204,14 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		out.Since = live.Since
 		out.Reason = string(live.Reason)
 		out.Priority = live.Priority
-		out.Interval = api.Of(live.Interval)
+		out.Interval = api.MillisecondsOf(live.Interval)
 		out.Source = AddressText(live.Source)
 		out.Master = AddressText(live.Master)
 		out.Sent = live.Sent
 		out.Received = live.Received
 		out.Dropped = live.Dropped
-		out.Lateness = api.Of(live.LatestLateness)
-		out.MaxLate = api.Of(live.MaxLateness)
+		out.Lateness = api.MillisecondsOf(live.LatestLateness)
+		out.MaxLate = api.MillisecondsOf(live.MaxLateness)
 		out.Problem = live.Problem
 		out.Transitions = live.Entered
 		second := v.OtherMasters[r.Name]
@@ -226,12 +226,12 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 			out.Peer = &api.PeerStatus{
 				Address:  AddressText(h.From),
 				Priority: h.Priority,
-				Interval: api.Of(h.Interval),
-				Age:      api.Of(v.ageNow(h.Age)),
+				Interval: api.MillisecondsOf(h.Interval),
+				Age:      api.MillisecondsOf(v.ageNow(h.Age)),
 				Checksum: string(h.Checksum),
 			}
 			if !v.runsHaldir(h.From) {
-				out.Peer.Ahead = api.Of(h.Ahead)
+				out.Peer.Ahead = api.MillisecondsOf(h.Ahead)
 			}
 		}
 	}
@@ -483,7 +483,7 @@ func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
 		out.Strangers = append(out.Strangers, api.StrangerStatus{
 			VRID:    s.VRID,
 			Address: AddressText(s.From),
-			Age:     api.Of(v.ageNow(s.Age)),
+			Age:     api.MillisecondsOf(v.ageNow(s.Age)),
 		})
 	}
 	return out
@@ -493,14 +493,14 @@ func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
 func lateness(l vrrp.Lateness) *api.LatenessStatus {
 	out := &api.LatenessStatus{
 		Count: l.Count(),
-		Sum:   api.Of(l.Sum),
-		Max:   api.Of(l.Max),
-		Last:  api.Of(l.Last),
+		Sum:   api.MillisecondsOf(l.Sum),
+		Max:   api.MillisecondsOf(l.Max),
+		Last:  api.MillisecondsOf(l.Last),
 	}
 	count := uint64(0)
 	for i, bound := range vrrp.LatenessBounds() {
 		count += l.Buckets[i]
-		out.Buckets = append(out.Buckets, api.LatenessBucket{Bound: api.Of(bound), Count: count})
+		out.Buckets = append(out.Buckets, api.LatenessBucket{Bound: api.MillisecondsOf(bound), Count: count})
 	}
 	return out
 }

@@ -236,7 +236,7 @@ func TestStatusShowsWhatVRRPDropped(t *testing.T) {
 		Interface: "eth0",
 		Family:    "IPv6",
 		Dropped:   map[string]uint64{"unknown VRID": 3},
-		Strangers: []api.StrangerStatus{{VRID: 15, Address: "fe80::2", Age: api.Of(1005 * time.Millisecond)}},
+		Strangers: []api.StrangerStatus{{VRID: 15, Address: "fe80::2", Age: api.MillisecondsOf(1005 * time.Millisecond)}},
 	}}
 	if d := cmp.Diff(want, v.Status().Interfaces); d != "" {
 		t.Errorf("interfaces (-want +got):\n%s", d)

@@ -76,7 +76,7 @@ func (v *View) notified(s notify.Subject) *api.NotifyStatus {
 	}
 	out := &api.NotifyStatus{State: string(r.State), At: r.At, Problem: r.Problem, Again: r.Again}
 	if !r.Running {
-		out.Took = new(api.Of(r.Took))
+		out.Took = new(api.MillisecondsOf(r.Took))
 	}
 	return out
 }

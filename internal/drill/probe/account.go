@@ -199,7 +199,7 @@ func (b *requestLog) picture(begin time.Time, times []blindPeriod) report.Pictur
 	n := int((last-first)/step) + 1
 	p := report.Picture{
 		From: begin.Add(first),
-		Step: api.Of(step),
+		Step: api.MillisecondsOf(step),
 		Good: make([]int, n),
 		Bad:  make([]int, n),
 	}
@@ -233,7 +233,7 @@ func mergeBlindPeriods(times []blindPeriod, begin time.Time) []report.Blind {
 			t.to = max(t.to, next.to)
 			times = times[1:]
 		}
-		all = append(all, report.Blind{From: begin.Add(t.from), For: api.Of(t.to - t.from), Why: t.why})
+		all = append(all, report.Blind{From: begin.Add(t.from), For: api.MillisecondsOf(t.to - t.from), Why: t.why})
 	}
 	return all
 }

@@ -102,7 +102,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	result := account{
 		ID:      p.message.ID,
 		Clients: clients,
-		Clock:   report.Clock{Node: p.message.Node, Ahead: api.Of(p.ahead), Error: api.Of(p.quickest / 2)},
+		Clock:   report.Clock{Node: p.message.Node, Ahead: api.MillisecondsOf(p.ahead), Error: api.MillisecondsOf(p.quickest / 2)},
 	}
 	if err != nil {
 		result.Problem = err.Error()

@@ -109,18 +109,18 @@ func (s *Stream) Add(r ledger.Report) {
 	s.Refused += r.Refused
 	s.Reset += r.Reset
 	s.Wrong += r.Wrong
-	s.Median = max(s.Median, api.Of(r.Latency.Median))
-	s.P99 = max(s.P99, api.Of(r.Latency.P99))
-	s.Max = max(s.Max, api.Of(r.Latency.Max))
-	s.Late = max(s.Late, api.Of(r.Lateness.P99))
+	s.Median = max(s.Median, api.MillisecondsOf(r.Latency.Median))
+	s.P99 = max(s.P99, api.MillisecondsOf(r.Latency.P99))
+	s.Max = max(s.Max, api.MillisecondsOf(r.Latency.Max))
+	s.Late = max(s.Late, api.MillisecondsOf(r.Lateness.P99))
 	for _, e := range r.Episodes {
 		s.Troubles = append(s.Troubles, Trouble{
 			From:    e.Start,
-			For:     api.Of(e.Duration),
+			For:     api.MillisecondsOf(e.Duration),
 			Lost:    e.Failed(),
 			Open:    e.Open,
-			Outage:  api.Of(e.Gap.Duration),
-			AtLeast: api.Of(e.Gap.AtLeast),
+			Outage:  api.MillisecondsOf(e.Gap.Duration),
+			AtLeast: api.MillisecondsOf(e.Gap.AtLeast),
 		})
 	}
 	for _, server := range r.Servers {

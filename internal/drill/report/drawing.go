@@ -253,7 +253,7 @@ func (w *window) outages(c Clients) {
 		}
 		last := &shown[len(shown)-1]
 		together := t.end().Sub(last.From)
-		last.For = max(last.For, api.Of(together))
+		last.For = max(last.For, api.MillisecondsOf(together))
 		last.Outage = max(last.Outage, t.Outage)
 	}
 

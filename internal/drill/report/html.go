@@ -135,13 +135,13 @@ func (r Report) pictures() []picture {
 			heading = Capital(f.Subject)
 		}
 		if len(faults) == 1 || trouble {
-			length := api.Of(to.Sub(from))
+			length := api.MillisecondsOf(to.Sub(from))
 			note := fmt.Sprintf("%s, in steps of %s", Duration(length), r.step())
 			add(heading, note, from, to, closeUpHeight)
 		}
 	}
 	from, to := r.span()
-	length := api.Of(to.Sub(from))
+	length := api.MillisecondsOf(to.Sub(from))
 	add("The whole drill", Duration(length), from, to, overviewHeight)
 	return all
 }

@@ -340,7 +340,7 @@ func (r Report) origin() time.Time {
 
 // offset formats an offset in milliseconds with its sign.
 func offset(d time.Duration) string {
-	m := api.Of(d)
+	m := api.MillisecondsOf(d)
 	if m > -10 && m < 10 {
 		return fmt.Sprintf("%+.1f", float64(m))
 	}

@@ -16,7 +16,7 @@ func FullStatus() api.Status {
 	no := false
 	two := uint32(2)
 	zero := uint32(0)
-	recent := api.Of(740 * time.Millisecond)
+	recent := api.MillisecondsOf(740 * time.Millisecond)
 	return api.Status{
 		API:     api.Version,
 		Node:    "lvs1",
@@ -47,7 +47,7 @@ func FullStatus() api.Status {
 				Since:      ago(90 * time.Second),
 				Restarts:   1,
 				LastExit:   "signal: killed",
-				Down:       api.Of(12 * time.Millisecond),
+				Down:       api.MillisecondsOf(12 * time.Millisecond),
 				Scheduling: "ordinary, nice 0",
 			},
 			{
@@ -104,8 +104,8 @@ func FullStatus() api.Status {
 					{Name: "lost.service"},
 				},
 				Notified: &api.NotifyStatus{State: "master", At: ago(25 * time.Hour), Took: &recent},
-				Interval: api.Of(time.Second),
-				Peer:     &api.PeerStatus{Address: "192.0.2.2", Priority: 100, Age: api.Of(25 * time.Hour)},
+				Interval: api.MillisecondsOf(time.Second),
+				Peer:     &api.PeerStatus{Address: "192.0.2.2", Priority: 100, Age: api.MillisecondsOf(25 * time.Hour)},
 				Addresses: []api.AddressStatus{
 					{Address: "192.0.2.100/24", Interface: "eth0", Present: &yes, Ours: true, Announced: ago(42 * time.Second)},
 					{Address: "192.0.2.101/24", Interface: "eth0", Present: &yes},
@@ -124,11 +124,11 @@ func FullStatus() api.Status {
 				Reason:    "successor heard",
 				Priority:  100,
 				Ceded:     true,
-				Interval:  api.Of(100 * time.Millisecond),
+				Interval:  api.MillisecondsOf(100 * time.Millisecond),
 				Peer: &api.PeerStatus{
 					Address:  "10.0.0.2",
 					Priority: 150,
-					Age:      api.Of(33 * time.Millisecond),
+					Age:      api.MillisecondsOf(33 * time.Millisecond),
 					Checksum: "rfc9568",
 				},
 				Moved: &api.MovedStatus{
@@ -137,7 +137,7 @@ func FullStatus() api.Status {
 					Again:     now.Add(4 * time.Second),
 				},
 			},
-			{Name: "lost", Interface: "eth2", VRID: 53, State: "unknown", Interval: api.Of(time.Second)},
+			{Name: "lost", Interface: "eth2", VRID: 53, State: "unknown", Interval: api.MillisecondsOf(time.Second)},
 		},
 		Interfaces: []api.InterfaceStatus{
 			{
@@ -145,7 +145,7 @@ func FullStatus() api.Status {
 				Family:    "IPv4",
 				Dropped:   map[string]uint64{"unknown VRID": 7, "checksum": 1},
 				Strangers: []api.StrangerStatus{
-					{VRID: 15, Address: "192.0.2.2", Age: api.Of(33 * time.Second)},
+					{VRID: 15, Address: "192.0.2.2", Age: api.MillisecondsOf(33 * time.Second)},
 					{VRID: 60, Address: "192.0.2.60"},
 					{VRID: 61, Address: "192.0.2.60"},
 					{VRID: 62, Address: "192.0.2.60"},
@@ -185,7 +185,7 @@ func FullStatus() api.Status {
 			{
 				Node:    "lvs3",
 				Address: "192.0.2.3",
-				Age:     api.Of(time.Minute),
+				Age:     api.MillisecondsOf(time.Minute),
 				Silent:  true,
 				Digest:  "fedcba9876543210",
 				Release: "1.2.2",
