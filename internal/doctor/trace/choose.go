@@ -30,24 +30,23 @@ func choose(in Input, s ipvsctl.LiveService) Choice {
 	snat := in.ReplacedSource().IsValid()
 	candidates := candidatesOf(s, snat)
 	// Without the client's port, this finds any connection of the client.
-	existing := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
+	existing, connected := slicesx.Find(in.Connections, func(c ipvsctl.Connection) bool {
 		samePort := in.Client.Port() == 0 || c.Client.Port() == in.Client.Port()
 		sameClient := c.Client.Addr() == in.Client.Addr() && samePort
 		sameService := c.Virtual == in.Target && c.Protocol == in.Protocol
 		return sameClient && sameService && !c.Template()
 	})
-	if existing >= 0 && in.Client.Port() != 0 {
-		c := in.Connections[existing]
-		why := fmt.Sprintf("the connection table has an entry: %s, expires in %s", c.State, c.Expires)
-		return Choice{Real: c.Dest, By: "connection", Why: why, Candidates: candidates}
+	if connected && in.Client.Port() != 0 {
+		why := fmt.Sprintf("the connection table has an entry: %s, expires in %s", existing.State, existing.Expires)
+		return Choice{Real: existing.Dest, By: "connection", Why: why, Candidates: candidates}
 	}
 	if t, ok := template(in, s); ok {
 		why := fmt.Sprintf("the client is bound to it by persistence, which expires in %s", t.Expires)
 		return Choice{Real: t.Dest, By: "template", Why: why, Candidates: candidates}
 	}
 	c := schedule(s, candidates)
-	if existing >= 0 {
-		c.Why += "; an existing connection of the client goes to " + in.Connections[existing].Dest.String()
+	if connected {
+		c.Why += "; an existing connection of the client goes to " + existing.Dest.String()
 	}
 	return c
 }
@@ -70,18 +69,18 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 		if !c.Template() || !sameService || !sameClient {
 			continue
 		}
-		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool {
+		dest, exists := slicesx.Find(s.Dests, func(d ipvsctl.LiveDest) bool {
 			return d.Key.Address == c.Dest.Addr()
 		})
-		if i < 0 {
+		if !exists {
 			continue
 		}
 		quiescent, ok := in.Host.Number("net/ipv4/vs/expire_quiescent_template")
 		expiresQuiescent := ok && quiescent != 0
-		if expiresQuiescent && s.Dests[i].Weight == 0 {
+		if expiresQuiescent && dest.Weight == 0 {
 			continue
 		}
-		port := cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port)
+		port := cmp.Or(c.Dest.Port(), dest.Key.Port)
 		c.Dest = netip.AddrPortFrom(c.Dest.Addr(), port)
 		return c, true
 	}
@@ -101,12 +100,13 @@ func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 		if snat && d.Forward == ipvsctl.NAT { // IPVS does not know that a rule replaces the source
 			c.Forward = "snat"
 		}
+		connections := d.ActiveConns + d.InactiveConns
 		switch {
 		case d.Weight == 0:
 			c.Out = "weight 0"
 		case s.Scheduler == "ovf" && int64(d.ActiveConns) > int64(d.Weight):
 			c.Out = "it has more active connections than its weight"
-		case d.Upper > 0 && d.ActiveConns+d.InactiveConns >= d.Upper:
+		case d.Upper > 0 && connections >= d.Upper:
 			c.Out = fmt.Sprintf("it has reached its limit of %d connections", d.Upper)
 		}
 		list = append(list, c)
@@ -190,7 +190,10 @@ func winners(scheduler string, eligible []Candidate) (*Candidate, int) {
 	compare := func(a, b Candidate) int {
 		loadA, weightA, _ := load(scheduler, a)
 		loadB, weightB, _ := load(scheduler, b)
-		return cmp.Compare(loadA*weightB, loadB*weightA)
+		// This compares loadA/weightA with loadB/weightB, without the rounding of a division.
+		scaledA := loadA * weightB
+		scaledB := loadB * weightA
+		return cmp.Compare(scaledA, scaledB)
 	}
 	best := slices.MinFunc(eligible, compare)
 	tied := slicesx.Filter(eligible, func(c Candidate) bool { return compare(c, best) == 0 })

@@ -29,18 +29,18 @@ func TestChoice(t *testing.T) {
 		d.InactiveConns = inactive
 		return d
 	}
-	// one and two return the real servers with the weights 1 and 2, with so many active and inactive connections.
-	one := func(active, inactive uint32) ipvsctl.LiveDest {
+	// These return the two real servers, with so many active and inactive connections.
+	weight1 := func(active, inactive uint32) ipvsctl.LiveDest {
 		return load(dest("192.0.2.11", 80, ipvsctl.DR, 1), active, inactive)
 	}
-	two := func(active, inactive uint32) ipvsctl.LiveDest {
+	weight2 := func(active, inactive uint32) ipvsctl.LiveDest {
 		return load(dest("192.0.2.12", 80, ipvsctl.DR, 2), active, inactive)
 	}
 	persistent := func(s *ipvsctl.LiveService) {
 		s.Persistence = time.Minute
 		s.PersistencePrefix = 24
 	}
-	nothing := func(*ipvsctl.LiveService) {}
+	noChange := func(*ipvsctl.LiveService) {}
 	tests := []struct {
 		name        string
 		scheduler   string
@@ -53,9 +53,9 @@ func TestChoice(t *testing.T) {
 		{
 			name:        "a connection",
 			scheduler:   "rr",
-			dests:       []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
+			dests:       []ipvsctl.LiveDest{weight1(0, 0), weight2(0, 0)},
 			connections: []ipvsctl.Connection{entry("198.51.100.7:40000", "192.0.2.12:80")},
-			change:      nothing,
+			change:      noChange,
 			real:        "192.0.2.12:80",
 			by:          "connection",
 			why:         "the connection table has an entry: ESTABLISHED, expires in 1m30s",
@@ -63,9 +63,9 @@ func TestChoice(t *testing.T) {
 		{
 			name:        "another connection of the client",
 			scheduler:   "rr",
-			dests:       []ipvsctl.LiveDest{one(0, 0)},
+			dests:       []ipvsctl.LiveDest{weight1(0, 0)},
 			connections: []ipvsctl.Connection{entry("198.51.100.7:40001", "192.0.2.12:80")},
-			change:      nothing,
+			change:      noChange,
 			real:        "192.0.2.11:80",
 			by:          "scheduler",
 			why:         "it is the only one that accepts new connections",
@@ -73,7 +73,7 @@ func TestChoice(t *testing.T) {
 		{
 			name:        "a template of the client's network",
 			scheduler:   "rr",
-			dests:       []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
+			dests:       []ipvsctl.LiveDest{weight1(0, 0), weight2(0, 0)},
 			connections: []ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")},
 			change:      persistent,
 			real:        "192.0.2.12:80",
@@ -83,7 +83,7 @@ func TestChoice(t *testing.T) {
 		{
 			name:        "a template of another network",
 			scheduler:   "wlc",
-			dests:       []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
+			dests:       []ipvsctl.LiveDest{weight1(0, 0), weight2(9, 0)},
 			connections: []ipvsctl.Connection{entry("198.51.101.0:0", "192.0.2.12:80")},
 			change:      persistent,
 			real:        "192.0.2.11:80",
@@ -93,9 +93,9 @@ func TestChoice(t *testing.T) {
 		{
 			name:        "a template without persistence",
 			scheduler:   "wlc",
-			dests:       []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
+			dests:       []ipvsctl.LiveDest{weight1(0, 0), weight2(9, 0)},
 			connections: []ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")},
-			change:      nothing,
+			change:      noChange,
 			real:        "192.0.2.11:80",
 			by:          "scheduler",
 			why:         "wlc: it has the least load",
@@ -103,8 +103,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "wlc by weight",
 			scheduler: "wlc",
-			dests:     []ipvsctl.LiveDest{one(2, 0), two(3, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(2, 0), weight2(3, 0)},
+			change:    noChange,
 			real:      "192.0.2.12:80",
 			by:        "scheduler",
 			why:       "wlc: it has the least load (3 active",
@@ -112,8 +112,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "wlc counts active ones 256 times",
 			scheduler: "wlc",
-			dests:     []ipvsctl.LiveDest{one(1, 0), two(0, 511)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(1, 0), weight2(0, 511)},
+			change:    noChange,
 			real:      "192.0.2.12:80",
 			by:        "scheduler",
 			why:       "wlc: it has the least load",
@@ -121,8 +121,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "lc without weight",
 			scheduler: "lc",
-			dests:     []ipvsctl.LiveDest{one(2, 0), two(3, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(2, 0), weight2(3, 0)},
+			change:    noChange,
 			real:      "192.0.2.11:80",
 			by:        "scheduler",
 			why:       "lc: it has the least load",
@@ -130,8 +130,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "sed",
 			scheduler: "sed",
-			dests:     []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(0, 0), weight2(0, 0)},
+			change:    noChange,
 			real:      "192.0.2.12:80",
 			by:        "scheduler",
 			why:       "sed: it has the least load",
@@ -139,8 +139,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "nq takes an idle one",
 			scheduler: "nq",
-			dests:     []ipvsctl.LiveDest{one(0, 0), two(1, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(0, 0), weight2(1, 0)},
+			change:    noChange,
 			real:      "192.0.2.11:80",
 			by:        "scheduler",
 			why:       "nq: it has the least load",
@@ -148,24 +148,24 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "equals",
 			scheduler: "wlc",
-			dests:     []ipvsctl.LiveDest{one(1, 0), two(2, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(1, 0), weight2(2, 0)},
+			change:    noChange,
 			by:        "scheduler",
 			why:       "wlc: 2 candidates have the same load",
 		},
 		{
 			name:      "rr",
 			scheduler: "rr",
-			dests:     []ipvsctl.LiveDest{one(1, 0), two(2, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(1, 0), weight2(2, 0)},
+			change:    noChange,
 			by:        "scheduler",
 			why:       "rr takes turns by weight",
 		},
 		{
 			name:      "fo",
 			scheduler: "fo",
-			dests:     []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(0, 0), weight2(9, 0)},
+			change:    noChange,
 			real:      "192.0.2.12:80",
 			by:        "scheduler",
 			why:       "fo: it has the highest weight (2)",
@@ -173,8 +173,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "ovf",
 			scheduler: "ovf",
-			dests:     []ipvsctl.LiveDest{one(0, 0), two(2, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(0, 0), weight2(2, 0)},
+			change:    noChange,
 			real:      "192.0.2.12:80",
 			by:        "scheduler",
 			why:       "ovf: it has the highest weight (2)",
@@ -182,8 +182,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "ovf with a full server",
 			scheduler: "ovf",
-			dests:     []ipvsctl.LiveDest{one(0, 0), two(3, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(0, 0), weight2(3, 0)},
+			change:    noChange,
 			real:      "192.0.2.11:80",
 			by:        "scheduler",
 			why:       "it is the only one that accepts new connections",
@@ -191,8 +191,8 @@ func TestChoice(t *testing.T) {
 		{
 			name:      "a hash",
 			scheduler: "mh",
-			dests:     []ipvsctl.LiveDest{one(1, 0), two(2, 0)},
-			change:    nothing,
+			dests:     []ipvsctl.LiveDest{weight1(1, 0), weight2(2, 0)},
+			change:    noChange,
 			by:        "scheduler",
 			why:       "mh chooses by a hash of the client's address",
 		},
@@ -227,7 +227,9 @@ func TestCandidatesThatAreOut(t *testing.T) {
 	full := dest("192.0.2.12", 80, ipvsctl.DR, 1)
 	full.Upper = 10
 	full.ActiveConns = 10
-	dests := []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}
+	quiescent := dest("192.0.2.11", 80, ipvsctl.DR, 0)
+	serving := dest("192.0.2.13", 80, ipvsctl.DR, 1)
+	dests := []ipvsctl.LiveDest{quiescent, full, serving}
 	got := candidatesOf(ipvsctl.LiveService{Dests: dests}, false)
 	wantReasons := []string{"weight 0", "it has reached its limit of 10 connections", ""}
 	for i, want := range wantReasons {
@@ -245,7 +247,8 @@ func TestATemplateOfAQuiescentServer(t *testing.T) {
 		Service: ipvsctl.Service{Scheduler: "wlc", Persistence: time.Minute},
 		Dests:   []ipvsctl.LiveDest{serving, quiescent},
 	}
-	for value, want := range map[string]string{"0": "192.0.2.12:80", "1": "192.0.2.11:80"} {
+	wantByValue := map[string]string{"0": "192.0.2.12:80", "1": "192.0.2.11:80"}
+	for value, want := range wantByValue {
 		host := &facts.Host{Sysctls: map[string]string{"net/ipv4/vs/expire_quiescent_template": value}}
 		in := Input{
 			Input:    doctor.Input{Host: host},

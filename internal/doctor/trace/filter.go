@@ -28,8 +28,12 @@ func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 		source6At      = ip + 8
 		destination6At = ip + 24
 	)
-	ip4 := ifTunnel(protocol4At, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
-	ip6 := ifTunnel(protocol6At, bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2})
+	// An IPv4 header has no fixed length. LoadMemShift reads the length, and LoadIndirect adds it to its offset.
+	loadHeaderLength := bpf.LoadMemShift{Off: ip}
+	loadUDPPayload4 := bpf.LoadIndirect{Off: ip + udpLen, Size: 2}
+	loadUDPPayload6 := bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2}
+	ip4 := ifTunnel(protocol4At, loadHeaderLength, loadUDPPayload4)
+	ip6 := ifTunnel(protocol6At, loadUDPPayload6)
 	for _, addr := range addresses {
 		bytes := addr.AsSlice()
 		if addr.Is4() {
@@ -39,10 +43,12 @@ func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 		}
 	}
 	refuse := bpf.RetConstant{Val: 0}
+	ip4 = append(ip4, refuse)
+	ip6 = append(ip6, refuse)
 	return slices.Concat(
 		[]bpf.Instruction{bpf.LoadAbsolute{Off: etherTypeAt, Size: 2}},
-		ifEqual(rawip.EtherIPv4, append(ip4, refuse)...),
-		ifEqual(rawip.EtherIPv6, append(ip6, refuse)...),
+		ifEqual(rawip.EtherIPv4, ip4...),
+		ifEqual(rawip.EtherIPv6, ip6...),
 		[]bpf.Instruction{refuse})
 }
 
@@ -73,10 +79,12 @@ func ifTunnel(protocolAt uint32, load ...bpf.Instruction) []bpf.Instruction {
 // ifBytes accepts packets that have these bytes at an offset.
 func ifBytes(at uint32, bytes []byte) []bpf.Instruction {
 	then := []bpf.Instruction{accept}
+	// The program grows from its end, because each comparison has to know how many instructions follow it.
 	for i := len(bytes) - 4; i >= 0; i -= 4 {
 		loadWord := bpf.LoadAbsolute{Off: at + uint32(i), Size: 4}
 		word := binary.BigEndian.Uint32(bytes[i:])
-		then = append([]bpf.Instruction{loadWord}, ifEqual(word, then...)...)
+		compare := ifEqual(word, then...)
+		then = append([]bpf.Instruction{loadWord}, compare...)
 	}
 	return then
 }

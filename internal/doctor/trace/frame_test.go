@@ -29,14 +29,14 @@ const (
 	etherIPv6 = macs + "86dd"
 	etherARP  = macs + "0806"
 
-	ip4   = "4500002800004000400600" + "00c6336407c0000264" // 198.51.100.7 to 192.0.2.100, TCP, 40 bytes
+	ip4   = "450000280000400040060000c6336407c0000264" // 198.51.100.7 to 192.0.2.100, TCP, 40 bytes
 	syn   = "9c400050" + "0000000000000000" + "5002" + "000000000000"
-	outer = "4500003c00004000400400" + "00c0000202c000020b" // 192.0.2.2 to 192.0.2.11, IP in IP, 60 bytes
+	outer = "4500003c0000400040040000c0000202c000020b" // 192.0.2.2 to 192.0.2.11, IP in IP, 60 bytes
 	ip6   = "60000000001406ff" + "20010db8000000000000000000000007" + "20010db8000000000000000000000100"
 
-	outerGRE = "4500004400004000402f00" + "00c0000202c000020b" +
+	outerGRE = "4500004400004000402f0000c0000202c000020b" +
 		"80000800" + "00000000" // with a checksum, 68 bytes
-	outerGUE = "4500005000004000401100" + "00c0000202c000020b" +
+	outerGUE = "450000500000400040110000c0000202c000020b" +
 		"800017c0003c0000" + "02040000" + "0000000000000000" // with options of 8 bytes, 80 bytes
 	outerGRE6 = "6000000000402fff" + "20010db8000000000000000000000002" + "20010db8000000000000000000000011" + "000086dd"
 	outerGUE6 = "60000000004811ff" + "20010db8000000000000000000000002" + "20010db8000000000000000000000011" +
@@ -134,7 +134,8 @@ func TestParseFrameWithoutAPacketInIt(t *testing.T) {
 	truncatedGRE := outerGRE[:42] // one byte of GRE
 	truncatedGUE := outerGUE[:60] // two bytes of GUE
 	for _, wrapped := range []string{outer, outerGRE, truncatedGRE, outerGUE, truncatedGUE} {
-		f, ok := parseFrame(unhex(t, etherIPv4, wrapped, ip4[:20]))
+		frame := unhex(t, etherIPv4, wrapped, ip4[:20]) // with half of the inner IP header
+		f, ok := parseFrame(frame)
 		if !ok || f.Outer != nil || f.Source.Addr() != addr("192.0.2.2") {
 			t.Errorf("frame %+v, %v, want one of the tunnel's ends", f, ok)
 		}
@@ -237,7 +238,8 @@ func TestAddressFilter(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			vm, err := bpf.NewVM(addressFilter(addr(tt.client)))
+			program := addressFilter(addr(tt.client))
+			vm, err := bpf.NewVM(program)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -37,6 +37,17 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
 	var mu sync.Mutex // serialises the calls of sink
+	deliver := func(f Frame, ifi *net.Interface) {
+		mu.Lock()
+		defer mu.Unlock()
+		if ctx.Err() != nil {
+			return
+		}
+		wantsMore := sink(annotate(f, ifi, names))
+		if !wantsMore {
+			cancel()
+		}
+	}
 	for ifi, conn := range conns {
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
 		all.Go(func() error {
@@ -50,14 +61,7 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 					return fmt.Errorf("capturing on %s: %w", ifi.Name, err)
 				}
 				if f, ok := parseFrame(buffer[:n]); ok && w.belongs(f) {
-					mu.Lock()
-					if ctx.Err() == nil {
-						wantsMore := sink(annotate(f, ifi, names))
-						if !wantsMore {
-							cancel()
-						}
-					}
-					mu.Unlock()
+					deliver(f, ifi)
 				}
 			}
 		})
@@ -70,11 +74,12 @@ func annotate(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	f.At = time.Now()
 	f.Interface = ifi.Name
 	f.Out = f.SourceMAC == ifi.HardwareAddr.String()
-	nameFields := map[string]*string{f.SourceMAC: &f.From, f.DestinationMAC: &f.To}
-	for mac, name := range nameFields {
-		if parsed, err := net.ParseMAC(mac); err == nil {
-			*name = names.Name(parsed)
-		}
+	if mac, err := net.ParseMAC(f.DestinationMAC); err == nil {
+		f.To = names.Name(mac)
+	}
+	toItself := f.SourceMAC == f.DestinationMAC
+	if mac, err := net.ParseMAC(f.SourceMAC); err == nil && !toItself {
+		f.From = names.Name(mac)
 	}
 	return f
 }

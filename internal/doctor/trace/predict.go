@@ -25,12 +25,13 @@ func Predict(in Input) Journey {
 		Protocol: in.Protocol.String(),
 		Hops:     []Hop{},
 	}
-	r := predictor{Input: in, journey: &j}
-	if !r.findDirector() {
+	p := predictor{Input: in, journey: &j}
+	found := p.findDirector()
+	if !found {
 		return j
 	}
-	r.addArrival()
-	live, ok := r.service()
+	p.addArrival()
+	live, ok := p.service()
 	if !ok {
 		return j
 	}
@@ -46,14 +47,14 @@ func Predict(in Input) Journey {
 			j.Ends = choice.Why
 			return j
 		}
-		r.example = "for example: " + choice.Candidates[i].Real.String()
+		p.example = "for example: " + choice.Candidates[i].Real.String()
 	}
 	if i < 0 {
 		j.Ends = fmt.Sprintf("%s is no longer a real server of the service: "+
 			"the kernel drops the packet, or ends the connection with expire_nodest_conn", choice.Real)
 		return j
 	}
-	r.addForwarding(live.Dests[i].Dest)
+	p.addForwarding(live.Dests[i].Dest) // the candidates have the order of Dests
 	return j
 }
 
@@ -68,119 +69,126 @@ type predictor struct {
 }
 
 // addUnknown adds an entry to the list of what this host cannot know.
-func (r *predictor) addUnknown(format string, args ...any) {
-	r.journey.Unknown = append(r.journey.Unknown, fmt.Sprintf(format, args...))
+func (p *predictor) addUnknown(format string, args ...any) {
+	p.journey.Unknown = append(p.journey.Unknown, fmt.Sprintf(format, args...))
 }
 
 // findDirector finds the machine that answers for the address. If there is none, it ends the journey and returns
 // false.
-func (r *predictor) findDirector() bool {
-	vip := r.Target.Addr()
-	for _, a := range r.Host.Has(vip) {
-		link, ok := r.Host.Link(a.Interface)
+func (p *predictor) findDirector() bool {
+	vip := p.Target.Addr()
+	for _, a := range p.Host.Has(vip) {
+		link, ok := p.Host.Link(a.Interface)
 		if ok && !link.Loopback && !link.NoARP {
-			r.journey.Director = "this host"
-			r.journey.Here = true
-			r.mac = link.MAC
-			r.ifname = a.Interface
+			p.journey.Director = "this host"
+			p.journey.Here = true
+			p.mac = link.MAC
+			p.ifname = a.Interface
 			return true
 		}
 	}
-	segment := cmp.Or(r.Segment, &facts.Segment{})
+	segment := cmp.Or(p.Segment, &facts.Segment{})
 	for q, answers := range segment.Owners {
 		if q.Address != vip || len(answers) == 0 {
 			continue
 		}
-		r.mac = answers[0].MAC
-		r.ifname = q.Interface
-		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown host")
+		p.mac = answers[0].MAC
+		p.ifname = q.Interface
+		p.journey.Director = cmp.Or(p.Directory.Name(p.mac), p.mac.String(), "an unknown host")
 		if len(answers) > 1 {
-			r.addUnknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)",
+			p.addUnknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)",
 				len(answers), vip, vip)
 		}
 		return true
 	}
 	if len(segment.Unknown) > 0 {
-		r.journey.Ends = fmt.Sprintf("this host could not find out which host has %s", vip)
+		p.journey.Ends = fmt.Sprintf("this host could not find out which host has %s", vip)
 		return false
 	}
 	protocol := "ARP"
 	if vip.Is6() {
 		protocol = "neighbour discovery"
 	}
-	r.journey.Ends = fmt.Sprintf("no host that this host can reach by %s has %s", protocol, vip)
+	p.journey.Ends = fmt.Sprintf("no host that this host can reach by %s has %s", protocol, vip)
 	return false
 }
 
+// directorLabel returns the name of the director in a hop. It always begins with "director".
+func (p *predictor) directorLabel() string {
+	name := strings.TrimPrefix(p.journey.Director, "director ")
+	return "director " + name
+}
+
 // addArrival adds the hop to the director, from the client or from its router.
-func (r *predictor) addArrival() {
+func (p *predictor) addArrival() {
 	hop := Hop{
-		From:           "client " + r.Client.Addr().String(),
-		To:             "director " + strings.TrimPrefix(r.journey.Director, "director "),
-		Source:         r.Client,
-		Destination:    r.Target,
-		DestinationMAC: r.mac.String(),
+		From:           "client " + p.Client.Addr().String(),
+		To:             p.directorLabel(),
+		Source:         p.Client,
+		Destination:    p.Target,
+		DestinationMAC: p.mac.String(),
 	}
-	route := r.Host.Ways[r.Client.Addr()]
+	route := p.Host.Ways[p.Client.Addr()]
 	switch {
-	case r.onLink(r.ifname, r.Client.Addr()):
-		hop.SourceMAC = r.Host.Neighbours[r.Client.Addr()].String()
+	case p.onLink(p.ifname, p.Client.Addr()):
+		hop.SourceMAC = p.Host.Neighbours[p.Client.Addr()].String()
 	case route.Gateway.IsValid():
 		hop.From = "router " + route.Gateway.String()
-		hop.SourceMAC = r.Host.Neighbours[route.Gateway].String()
+		hop.SourceMAC = p.Host.Neighbours[route.Gateway].String()
 	default:
 		hop.From = "the router between client and director"
 	}
-	r.journey.Hops = append(r.journey.Hops, hop)
+	p.journey.Hops = append(p.journey.Hops, hop)
 }
 
 // onLink reports whether addr is in one of the networks on this host's interface ifname.
-func (r *predictor) onLink(ifname string, addr netip.Addr) bool {
-	return slices.ContainsFunc(r.Host.Addresses, func(a facts.Address) bool {
+func (p *predictor) onLink(ifname string, addr netip.Addr) bool {
+	return slices.ContainsFunc(p.Host.Addresses, func(a facts.Address) bool {
 		return a.Interface == ifname && a.Prefix.Contains(addr)
 	})
 }
 
 // service finds the matching service. On the master it searches the kernel's table, and on other hosts the
 // configuration.
-func (r *predictor) service() (ipvsctl.LiveService, bool) {
-	named, configured := r.configured()
-	if !r.journey.Here {
+func (p *predictor) service() (ipvsctl.LiveService, bool) {
+	named, configured := p.configured()
+	if !p.journey.Here {
 		if configured {
-			r.journey.Service = &Service{
+			p.journey.Service = &Service{
 				Name:      named.Name,
-				Match:     r.Protocol.String() + " " + r.Target.String(),
+				Match:     p.Protocol.String() + " " + p.Target.String(),
 				Scheduler: named.Scheduler,
 				From:      "the configuration",
 			}
 		}
-		r.addUnknown("which real server is chosen: the kernel of %s decides; run haldir trace there", r.journey.Director)
+		p.addUnknown("which real server is chosen: the kernel of %s decides; run haldir trace there",
+			p.journey.Director)
 		return ipvsctl.LiveService{}, false
 	}
-	live, ok := service(r.Input)
+	live, ok := service(p.Input)
 	if !ok {
-		r.journey.Ends = fmt.Sprintf("IPVS has no service for %s %s, so the packet stays on this host",
-			r.Protocol, r.Target)
+		p.journey.Ends = fmt.Sprintf("IPVS has no service for %s %s, so the packet stays on this host",
+			p.Protocol, p.Target)
 		return live, false
 	}
-	r.journey.Service = &Service{
+	p.journey.Service = &Service{
 		Name:      named.Name,
 		Match:     live.Key.String(),
 		Scheduler: live.Scheduler,
 		From:      "the kernel",
 	}
-	for _, s := range r.Host.Table {
+	for _, s := range p.Host.Table {
 		if s.Key.FWMark != 0 {
-			r.addUnknown("whether netfilter marks the packet for %s, which would take precedence", s.Key)
+			p.addUnknown("whether netfilter marks the packet for %s, which would take precedence", s.Key)
 		}
 	}
 	return live, true
 }
 
 // configured returns the configured service that listens on the target.
-func (r *predictor) configured() (config.Service, bool) {
-	return slicesx.Find(r.configuredServices(), func(s config.Service) bool {
-		return s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target)
+func (p *predictor) configured() (config.Service, bool) {
+	return slicesx.Find(p.configuredServices(), func(s config.Service) bool {
+		return s.Protocol == p.Protocol.String() && slices.Contains(s.Listen, p.Target)
 	})
 }
 
@@ -199,7 +207,7 @@ func (in Input) ReplacedSource() netip.Addr {
 	port := in.Target.Port()
 	for listen, s := range config.Listeners(in.configuredServices()) {
 		for _, at := range s.RangesAt(listen) {
-			hasAddress := !to.Less(at.From) && !at.To.Less(to)
+			hasAddress := at.From.Compare(to) <= 0 && to.Compare(at.To) <= 0
 			hasPort := at.FromPort <= port && port <= at.ToPort
 			matches := s.Protocol == in.Protocol.String() && hasAddress && hasPort
 			if s.SNAT() && matches {
@@ -211,68 +219,70 @@ func (in Input) ReplacedSource() netip.Addr {
 }
 
 // addForwarding adds the hop to the real server, and the way back.
-func (r *predictor) addForwarding(d ipvsctl.Dest) {
+func (p *predictor) addForwarding(d ipvsctl.Dest) {
 	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
 	server := "real server " + real.Addr().String()
-	route, ok := r.Host.Ways[d.Key.Address]
+	route, ok := p.Host.Ways[d.Key.Address]
 	onThisHost := ok && route.Local
 	if d.Forward == ipvsctl.Local || onThisHost {
-		r.journey.Reply = "this host answers itself"
-		r.journey.Needs = []string{"a server that listens on " + r.Target.String()}
+		p.journey.Reply = "this host answers itself"
+		p.journey.Needs = []string{"a server that listens on " + p.Target.String()}
 		return
 	}
 	if !ok {
-		r.journey.Ends = "there is no route to " + server
+		p.journey.Ends = "there is no route to " + server
 		return
 	}
 
-	out, _ := r.Host.Link(route.Interface)
+	out, _ := p.Host.Link(route.Interface)
 	hop := Hop{
-		From:           "director " + strings.TrimPrefix(r.journey.Director, "director "),
+		From:           p.directorLabel(),
 		To:             server,
 		SourceMAC:      out.MAC.String(),
-		DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
-		Source:         r.Client,
-		Destination:    r.Target,
-		Note:           r.example,
+		DestinationMAC: p.Host.Neighbours[real.Addr()].String(),
+		Source:         p.Client,
+		Destination:    p.Target,
+		Note:           p.example,
 	}
 	if route.Gateway.IsValid() {
 		hop.To = fmt.Sprintf("router %s on the way to %s", route.Gateway, server)
-		hop.DestinationMAC = r.Host.Neighbours[route.Gateway].String()
+		hop.DestinationMAC = p.Host.Neighbours[route.Gateway].String()
 	}
 
 	switch d.Forward {
 	case ipvsctl.DR:
 		if route.Gateway.IsValid() {
-			r.journey.Hops = append(r.journey.Hops, hop)
-			r.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director",
-				server, route.Gateway, r.Target.Addr())
+			p.journey.Hops = append(p.journey.Hops, hop)
+			p.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director",
+				server, route.Gateway, p.Target.Addr())
 			return
 		}
-		needs := directRoutingNeeds(r.Target.Addr())
-		if named, ok := r.configured(); ok && named.Redirect {
+		needs := directRoutingNeeds(p.Target.Addr())
+		if named, ok := p.configured(); ok && named.Redirect {
 			needs = []string{
 				fmt.Sprintf("an nftables rule that redirects %s to the server's port, "+
-					"because it does not have the address", r.Target),
+					"because it does not have the address", p.Target),
 			}
 		}
-		r.addDirectReply(server, hop, needs)
+		p.addDirectReply(server, hop, needs)
 	case ipvsctl.TUN:
 		hop.Outer = &Outer{Type: d.Tunnel.Type.String(), Source: route.Source, Destination: real.Addr()}
-		r.addDirectReply(server, hop, tunnelNeeds(d, r.Target.Addr()))
+		p.addDirectReply(server, hop, tunnelNeeds(d, p.Target.Addr()))
 	case ipvsctl.NAT:
 		hop.Destination = real
-		if source := r.ReplacedSource(); source.IsValid() {
-			hop.Source = netip.AddrPortFrom(source, r.Client.Port())
-			r.addNATHops(server, real, hop)
-			r.journey.Needs = []string{"a server that listens on " + real.String(), "a route to " + source.String()}
-			r.addUnknown("the source port at the real server: " +
+		if source := p.ReplacedSource(); source.IsValid() {
+			hop.Source = netip.AddrPortFrom(source, p.Client.Port())
+			p.addNATHops(server, real, hop)
+			p.journey.Needs = []string{"a server that listens on " + real.String(), "a route to " + source.String()}
+			p.addUnknown("the source port at the real server: " +
 				"the director keeps that of the client unless another connection has it")
 			return
 		}
-		r.addNATHops(server, real, hop)
-		if !route.Gateway.IsValid() && r.onLink(route.Interface, r.Client.Addr()) {
-			r.journey.Needs = append(r.journey.Needs,
+		p.addNATHops(server, real, hop)
+		serverOnLink := !route.Gateway.IsValid()
+		clientOnSameLink := p.onLink(route.Interface, p.Client.Addr())
+		if serverOnLink && clientOnSameLink {
+			p.journey.Needs = append(p.journey.Needs,
 				"no direct route to the client, which is in the same network, or the reply bypasses the director")
 		}
 	}
@@ -301,34 +311,36 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 }
 
 // addDirectReply adds the hops for direct routing and tunnels: the real server replies directly to the client.
-func (r *predictor) addDirectReply(server string, hop Hop, needs []string) {
-	arrival := r.journey.Hops[0]
+func (p *predictor) addDirectReply(server string, hop Hop, needs []string) {
+	arrival := p.journey.Hops[0]
 	answer := Hop{
 		From:           server,
 		To:             arrival.From,
 		SourceMAC:      hop.DestinationMAC,
 		DestinationMAC: arrival.SourceMAC,
-		Source:         r.Target,
-		Destination:    r.Client,
+		Source:         p.Target,
+		Destination:    p.Client,
 		Assumed:        true,
 	}
 	if hop.Outer != nil {
 		answer.SourceMAC = ""
 		answer.DestinationMAC = ""
 		answer.To = "its own next hop to the client"
-	} else if !r.onLink(r.ifname, r.Client.Addr()) {
+	} else if !p.onLink(p.ifname, p.Client.Addr()) {
 		answer.To = "its own router"
 		answer.DestinationMAC = ""
 	}
-	r.journey.Hops = append(r.journey.Hops, hop, answer)
-	r.journey.Needs = append(needs, "a server that listens on "+r.Target.String(), "a route to "+r.Client.Addr().String())
-	r.journey.Reply = "directly from the real server to the client, with " + r.Target.String() +
+	p.journey.Hops = append(p.journey.Hops, hop, answer)
+	p.journey.Needs = append(needs,
+		"a server that listens on "+p.Target.String(),
+		"a route to "+p.Client.Addr().String())
+	p.journey.Reply = "directly from the real server to the client, with " + p.Target.String() +
 		" as its source, bypassing the director"
 }
 
 // addNATHops adds the hops for NAT: the reply returns through the director.
-func (r *predictor) addNATHops(server string, real netip.AddrPort, hop Hop) {
-	arrival := r.journey.Hops[0]
+func (p *predictor) addNATHops(server string, real netip.AddrPort, hop Hop) {
+	arrival := p.journey.Hops[0]
 	toDirector := Hop{
 		From:           server,
 		To:             hop.From,
@@ -343,15 +355,15 @@ func (r *predictor) addNATHops(server string, real netip.AddrPort, hop Hop) {
 		To:             arrival.From,
 		SourceMAC:      arrival.DestinationMAC,
 		DestinationMAC: arrival.SourceMAC,
-		Source:         r.Target,
-		Destination:    r.Client,
+		Source:         p.Target,
+		Destination:    p.Client,
 		Assumed:        true,
 	}
-	r.journey.Hops = append(r.journey.Hops, hop, toDirector, toClient)
-	r.journey.Needs = []string{
+	p.journey.Hops = append(p.journey.Hops, hop, toDirector, toClient)
+	p.journey.Needs = []string{
 		fmt.Sprintf("a server that listens on %s", real),
 		"a default route to the director's address in its network, or the reply bypasses the director",
 		"accept_redirects 0, or it may learn a route that bypasses the director",
 	}
-	r.journey.Reply = "through the director, which changes its source to " + r.Target.String()
+	p.journey.Reply = "through the director, which changes its source to " + p.Target.String()
 }

@@ -84,6 +84,9 @@ func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 	return in
 }
 
+// removeVIP removes the virtual address from a result of master.
+func removeVIP(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] }
+
 func dest(address string, port uint16, forward ipvsctl.Forward, weight uint32) ipvsctl.LiveDest {
 	key := ipvsctl.DestKey{Address: addr(address), Port: port}
 	return ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: key, Forward: forward, Weight: weight}}
@@ -292,11 +295,12 @@ func TestRealServerSettingsOfEachFamily(t *testing.T) {
 func TestAClientInTheRealServersNetworkByNAT(t *testing.T) {
 	const need = "no direct route to the client"
 	in := master(t, ipvsctl.NAT, 8080)
-	if needs := strings.Join(Predict(in).Needs, "\n"); strings.Contains(needs, need) {
+	needs := strings.Join(Predict(in).Needs, "\n")
+	if strings.Contains(needs, need) {
 		t.Errorf("a client elsewhere needs:\n%s", needs)
 	}
 	in.Client = at("192.0.2.77:40000")
-	needs := strings.Join(Predict(in).Needs, "\n")
+	needs = strings.Join(Predict(in).Needs, "\n")
 	if !strings.Contains(needs, need) {
 		t.Errorf("a client in the segment needs:\n%s", needs)
 	}
@@ -319,7 +323,7 @@ func TestJourneysThatEnd(t *testing.T) {
 	}{
 		{
 			name:   "no host has the address",
-			change: func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] },
+			change: removeVIP,
 			want:   "no host that this host can reach by ARP has 192.0.2.100",
 		},
 		{
@@ -330,7 +334,7 @@ func TestJourneysThatEnd(t *testing.T) {
 		{
 			name: "no host could be queried",
 			change: func(in *Input) {
-				in.Host.Addresses = in.Host.Addresses[:1]
+				removeVIP(in)
 				in.Segment = &facts.Segment{Unknown: []facts.Unknown{
 					{What: "who has 192.0.2.100", Reason: "operation not permitted"},
 				}}
@@ -393,7 +397,7 @@ func TestJourneysThatEnd(t *testing.T) {
 
 func TestOtherHostCannotKnowRealServer(t *testing.T) {
 	in := master(t, ipvsctl.DR, 80)
-	in.Host.Addresses = in.Host.Addresses[:1]
+	removeVIP(&in)
 	in.Host.Table = nil
 	in.Directory.Learn(mac(t, "02:00:00:00:00:03"), "director 192.0.2.3")
 	question := facts.Question{Interface: "eth0", Address: addr("192.0.2.100")}
@@ -416,7 +420,8 @@ func TestSourceNATIsCalledThat(t *testing.T) {
 	for _, forward := range []string{"nat", "snat"} {
 		in := master(t, ipvsctl.NAT, 8080)
 		in.Config.Services[0].Forward = forward
-		if got := Predict(in).Choice.Candidates[0].Forward; got != forward {
+		j := Predict(in)
+		if got := j.Choice.Candidates[0].Forward; got != forward {
 			t.Errorf("a service with %s is shown as %s", forward, got)
 		}
 	}
