@@ -11,12 +11,12 @@ import (
 // firewallLookMu makes the test of a reload wait for the regular one. It would otherwise fail on a slow host.
 var firewallLookMu sync.Mutex
 
-// LookAtFirewall only sends test packets through the firewall of this host, which they do not leave. It waits only for
-// another call.
+// LookAtFirewall sends test packets through the firewall of this host. They do not leave the host. Unlike LookAround
+// it does not listen for a while, but it waits for a concurrent call to finish.
 func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
 	firewallLookMu.Lock()
 	defer firewallLookMu.Unlock()
-	return undisturbed(func() *Segment {
+	return repeatIfDisturbed(func() *Segment {
 		s := &Segment{}
 		finish := s.observeFirewall(ctx, packets)
 		finish()
@@ -24,8 +24,8 @@ func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
 	})
 }
 
-// undisturbed repeats a disturbed test once.
-func undisturbed(test func() *Segment) (s *Segment) {
+// repeatIfDisturbed repeats a disturbed test once.
+func repeatIfDisturbed(test func() *Segment) (s *Segment) {
 	for range 2 {
 		s = test()
 		if !s.Disturbed {

@@ -14,7 +14,7 @@ func TestFirewallThatChangesDuringATestIsTestedAgain(t *testing.T) {
 	}
 	for _, c := range cases {
 		tests := 0
-		s := undisturbed(func() *Segment {
+		s := repeatIfDisturbed(func() *Segment {
 			tests++
 			return &Segment{Disturbed: tests <= c.disturbed}
 		})

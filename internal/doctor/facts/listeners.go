@@ -70,8 +70,8 @@ func socketsInProc(protocol string) ([]socket, error) {
 	return all, nil
 }
 
-// readWaiting reads a table of sockets. The kernel lists the listening TCP sockets first, so it omits the connections
-// that follow, of which a proxy may have millions.
+// readWaiting reads a table of sockets. The kernel lists the listening TCP sockets first, so readWaiting omits the
+// connections that follow, of which a proxy may have millions.
 func readWaiting(path, protocol string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -105,7 +105,8 @@ func parseSockets(protocol, table string) ([]socket, error) {
 	var found []socket
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
-		if len(fields) <= stateColumn || fields[stateColumn] != waitingState[protocol] { // the headings have no state
+		waiting := len(fields) > stateColumn && fields[stateColumn] == waitingState[protocol]
+		if !waiting { // the headings have no state
 			continue
 		}
 		at, err := parseSocketAddress(fields[addressColumn])
@@ -129,7 +130,7 @@ func parseSocketAddress(text string) (netip.AddrPort, error) {
 	if err != nil || portErr != nil || !validSize {
 		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", text)
 	}
-	for i := 0; i < len(words); i += 4 {
+	for i := 0; i < len(words); i += 4 { // from host to network byte order
 		word := binary.NativeEndian.Uint32(words[i:])
 		binary.BigEndian.PutUint32(words[i:], word)
 	}

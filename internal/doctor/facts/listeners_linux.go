@@ -35,7 +35,8 @@ func listeningTCP() ([]socket, error) {
 		request := make([]byte, diagRequestSize)
 		request[diagFamilyAt] = family
 		request[diagProtocolAt] = unix.IPPROTO_TCP
-		binary.NativeEndian.PutUint32(request[diagStatesAt:], 1<<unix.BPF_TCP_LISTEN)
+		const onlyListening = 1 << unix.BPF_TCP_LISTEN // each state has a bit
+		binary.NativeEndian.PutUint32(request[diagStatesAt:], onlyListening)
 		found, err := nldump.Sockets(context.Background(), request, decodeSocket)
 		if err != nil {
 			return nil, err
@@ -49,9 +50,10 @@ func decodeSocket(body []byte) (socket, bool) {
 	if len(body) < diagMessageSize {
 		return socket{}, false
 	}
-	address := netip.AddrFrom16([16]byte(body[diagAddressAt:])).Unmap()
+	raw := body[diagAddressAt:]
+	address := netip.AddrFrom16([16]byte(raw)).Unmap()
 	if body[diagFamilyAt] == unix.AF_INET {
-		address = netip.AddrFrom4([4]byte(body[diagAddressAt:]))
+		address = netip.AddrFrom4([4]byte(raw))
 	}
 	port := binary.BigEndian.Uint16(body[diagPortAt:])
 	inodeNumber := nldump.Uint32(body[diagInodeAt:])

@@ -31,7 +31,7 @@ import (
 func LookAround(ctx context.Context, want Look) *Segment {
 	s := &Segment{Owners: map[Question][]arp.Answer{}, Listened: want.For}
 	var mu sync.Mutex // guards s while the observations run
-	unknown := func(what string, err error) {
+	recordError := func(what string, err error) {
 		if err != nil {
 			s.Unknown = append(s.Unknown, Unknown{what, err.Error()})
 		}
@@ -47,7 +47,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 			if err == nil {
 				s.Owners[q] = answers
 			}
-			unknown("which host has "+q.Address.String(), err)
+			recordError("which host has "+q.Address.String(), err)
 		})
 	}
 	for _, name := range want.Listen {
@@ -57,7 +57,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 				mu.Lock()
 				defer mu.Unlock()
 				s.Adverts = append(s.Adverts, heard...)
-				unknown("the VRRP adverts on "+name, err)
+				recordError("the VRRP adverts on "+name, err)
 			})
 		}
 	}
@@ -74,7 +74,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	slices.SortFunc(s.Adverts, func(a, b Advert) int { return a.Source.Compare(b.Source) })
 	var err error
 	s.Clock, err = readClock()
-	unknown("the state of the clock", err)
+	recordError("the state of the clock", err)
 	return s
 }
 
@@ -98,12 +98,13 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	}
 	leave := joinGroup(ifi, family.Group())
 	defer leave()
-	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, []bpf.Instruction{
+	onlyVRRP := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipFalse: 1},
 		bpf.RetConstant{Val: maxAdvertSize},
 		bpf.RetConstant{Val: 0},
-	})
+	}
+	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, onlyVRRP)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +191,8 @@ func lateness(ctx context.Context, span time.Duration) time.Duration {
 	for time.Since(begin) < span && ctx.Err() == nil {
 		slept := time.Now()
 		time.Sleep(shortSleep)
-		largest = max(largest, time.Since(slept)-shortSleep)
+		delay := time.Since(slept) - shortSleep
+		largest = max(largest, delay)
 	}
 	return largest
 }

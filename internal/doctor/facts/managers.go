@@ -21,15 +21,14 @@ const (
 // readManagers reads which interfaces systemd-networkd and NetworkManager manage.
 func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 	m := Managers{Networkd: map[string]string{}}
-	settings := map[string]*string{
-		"ManageForeignRoutes":             &m.ForeignRoutes,
-		"ManageForeignRoutingPolicyRules": &m.ForeignRules,
+	var err error
+	m.ForeignRoutes, err = systemdSetting(files, "networkd.conf", "ManageForeignRoutes")
+	if err != nil {
+		return m, err
 	}
-	for key, value := range settings {
-		var err error
-		if *value, err = systemdSetting(files, "networkd.conf", key); err != nil {
-			return m, err
-		}
+	m.ForeignRules, err = systemdSetting(files, "networkd.conf", "ManageForeignRoutingPolicyRules")
+	if err != nil {
+		return m, err
 	}
 	for _, l := range links {
 		state, err := readSettings(files, fmt.Sprintf("%s/%d", networkdLinks, l.Index))
@@ -39,7 +38,8 @@ func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 		file := state["NETWORK_FILE"]
 		if file != "" && state["ADMIN_STATE"] != "unmanaged" {
 			_, relative, _ := strings.Cut(file, "systemd/")
-			if m.Networkd[l.Name], err = systemdSetting(files, relative, "KeepConfiguration"); err != nil {
+			m.Networkd[l.Name], err = systemdSetting(files, relative, "KeepConfiguration")
+			if err != nil {
 				return m, err
 			}
 		}
@@ -97,7 +97,9 @@ func readSettings(files fs.FS, name string) (map[string]string, error) {
 			continue
 		}
 		key, value, _ := strings.Cut(line, "=")
-		settings[section+strings.TrimSpace(key)] = strings.Trim(strings.TrimSpace(value), `"`)
+		key = strings.TrimSpace(key)
+		value = strings.TrimSpace(value)
+		settings[section+key] = strings.Trim(value, `"`)
 	}
 	return settings, nil
 }

@@ -76,7 +76,8 @@ func ReadEntrances(ctx context.Context, protocols []string, servers func() []net
 		h.Firewall, err = firewall.ReadTables()
 		return err
 	})
-	if len(protocols)+len(h.Firewall.NFT) > 0 {
+	hasFirewall := len(h.Firewall.NFT) > 0
+	if len(protocols) > 0 || hasFirewall {
 		h.try("interfaces", func() (err error) {
 			h.Links, err = netif.Links(ctx)
 			return err
@@ -87,7 +88,7 @@ func ReadEntrances(ctx context.Context, protocols []string, servers func() []net
 		})
 		h.try("listening sockets", func() error { return h.readListeners(protocols...) })
 	}
-	if len(h.Firewall.NFT) > 0 {
+	if hasFirewall {
 		h.try("kernel parameters", func() error { return h.readValues(trackingPaths) })
 		h.readRoutes(ctx, servers())
 	}
@@ -131,6 +132,10 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 	list, err := nldump.Whole(ctx, func() ([]netlink.Neigh, error) {
 		return netlink.NeighList(0, unix.AF_UNSPEC)
 	})
+	if err != nil {
+		h.Neighbours = map[netip.Addr]net.HardwareAddr{}
+		return err
+	}
 	h.Neighbours = make(map[netip.Addr]net.HardwareAddr, len(list))
 	for _, n := range list {
 		const useless = netlink.NUD_FAILED | netlink.NUD_INCOMPLETE | netlink.NUD_NOARP
@@ -139,7 +144,7 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 			h.Neighbours[addr.Unmap()] = n.HardwareAddr
 		}
 	}
-	return err
+	return nil
 }
 
 // readTable opens no handle if IPVS is not loaded, because that would load the module.

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Segment holds the observations of LookAround. LookAtFirewall sets only Passages and Untraced.
+// Segment holds the observations of LookAround. LookAtFirewall sets only Disturbed, Passages and Untraced.
 type Segment struct {
 	// Owners are the stations that answered each question.
 	Owners map[Question][]arp.Answer
@@ -111,7 +111,9 @@ func parseAdvert(packet []byte) (Advert, bool) {
 
 	addresses := payload[advertHeaderSize:]
 	size := p.Source.BitLen() / 8
-	count := min(int(payload[countAt]), len(addresses)/size)
+	claimed := int(payload[countAt])
+	present := len(addresses) / size
+	count := min(claimed, present)
 	for b := range slices.Chunk(addresses[:count*size], size) {
 		addr, _ := netip.AddrFromSlice(b)
 		a.Addresses = append(a.Addresses, addr)

@@ -45,8 +45,9 @@ func TestServerAcceptsAtItsAddresses(t *testing.T) {
 	for at, want := range tests {
 		s := Server{At: netip.MustParseAddrPort(at)}
 		for _, a := range []netip.Addr{loopback, vip, six} {
-			if s.Accepts(a) != slices.Contains(want, a) {
-				t.Errorf("%s accepts connections to %s: %v", at, a, s.Accepts(a))
+			wantAccepted := slices.Contains(want, a)
+			if got := s.Accepts(a); got != wantAccepted {
+				t.Errorf("%s accepts connections to %s: %v", at, a, got)
 			}
 		}
 	}
