@@ -39,126 +39,129 @@ var addressKinds = []Kind{
 	},
 }
 
-func (p *examination) interfacesDown() {
-	for _, v := range p.absent {
+func (e *examination) interfacesDown() {
+	for _, v := range e.absent {
+		title := fmt.Sprintf("virtual router %s is on %s, which does not exist", v.Name, v.Interface)
 		evidence := "ip link does not show " + v.Interface
 		remedy := "restore " + v.Interface + ", or set interface in the configuration to one that ip link shows"
-		p.found("interface-down", evidence, remedy,
-			"virtual router %s is on %s, which does not exist", v.Name, v.Interface)
+		e.found("interface-down", title, evidence, remedy)
 	}
-	for _, v := range p.routers {
-		link, _ := p.Host.Link(v.Interface)
+	for _, v := range e.routers {
+		link, _ := e.Host.Link(v.Interface)
 		switch {
 		case !link.Up:
+			title := fmt.Sprintf("virtual router %s is on %s, which is down", v.Name, v.Interface)
 			evidence := "ip link shows " + v.Interface + " without UP"
 			remedy := "ip link set " + v.Interface + " up"
-			p.found("interface-down", evidence, remedy,
-				"virtual router %s is on %s, which is down", v.Name, v.Interface)
+			e.found("interface-down", title, evidence, remedy)
 		case !link.Carrier:
+			title := fmt.Sprintf("virtual router %s is on %s, which has no carrier", v.Name, v.Interface)
 			evidence := "ip link shows " + v.Interface + " with NO-CARRIER"
 			remedy := "check the cable and the switch port"
-			p.found("interface-down", evidence, remedy,
-				"virtual router %s is on %s, which has no carrier", v.Name, v.Interface)
+			e.found("interface-down", title, evidence, remedy)
 		}
 	}
 }
 
 // ports reports interfaces of virtual addresses that are a port of a bridge or bond. A member of a VRF is no port.
-func (p *examination) ports() {
-	for _, name := range p.interfaces() {
-		link, _ := p.Host.Link(name)
+func (e *examination) ports() {
+	for _, name := range e.interfaces() {
+		link, _ := e.Host.Link(name)
 		if link.Master == 0 {
 			continue
 		}
-		master, exists := slicesx.Find(p.Host.Links, func(l netif.Link) bool {
+		master, exists := slicesx.Find(e.Host.Links, func(l netif.Link) bool {
 			return l.Index == link.Master
 		})
 		if exists && master.Type != "vrf" {
+			title := fmt.Sprintf("%s is a port of the %s %s", name, master.Type, master.Name)
 			evidence := fmt.Sprintf("ip link shows %s with master %s", name, master.Name)
 			remedy := fmt.Sprintf("write %s instead of %s in the configuration", master.Name, name)
-			p.found("interface-is-port", evidence, remedy, "%s is a port of the %s %s", name, master.Type, master.Name)
+			e.found("interface-is-port", title, evidence, remedy)
 		}
 	}
 }
 
 // duplicates reports addresses that failed duplicate address detection.
-func (p *examination) duplicates() {
-	for _, a := range p.Host.Addresses {
+func (e *examination) duplicates() {
+	for _, a := range e.Host.Addresses {
 		addr := a.Prefix.Addr()
-		_, virtual := p.directs(addr)
-		real := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool {
+		_, virtual := e.blockOf(addr)
+		real := slices.ContainsFunc(e.serverRoles, func(d serverRole) bool {
 			return d.real.Address == addr
 		})
-		configured := virtual || p.hides(addr) || real
+		configured := virtual || e.hides(addr) || real
 		if a.Refused && configured {
+			title := fmt.Sprintf("another host had %s when it was added to %s", addr, a.Interface)
 			evidence := fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address)
 			remedy := fmt.Sprintf("find the other host with haldir arp %s and remove the address there; "+
 				"then run ip address del %s dev %s and add it here again",
 				addr, a.Prefix, a.Interface)
-			p.found("dad-failed", evidence, remedy, "another host had %s when it was added to %s", addr, a.Interface)
+			e.found("dad-failed", title, evidence, remedy)
 		}
 	}
 }
 
 // realServerAddresses checks the virtual addresses that this host needs as a real server.
-func (p *examination) realServerAddresses() {
-	for _, vip := range p.sortedHidden() {
-		service := p.hidden[vip]
-		owned := p.Host.Has(vip)
-		_, director := p.directs(vip)
-		missing := len(owned) == 0 && p.Host.Addresses != nil
+func (e *examination) realServerAddresses() {
+	for _, vip := range e.sortedHidden() {
+		service := e.hidden[vip]
+		owned := e.Host.Has(vip)
+		_, director := e.blockOf(vip)
+		missing := len(owned) == 0 && e.Host.Addresses != nil
 		// On a running director, the VRRP role decides whether the host has the address.
-		roleDecides := director && p.Status != nil
+		roleDecides := director && e.Status != nil
 		if missing && !roleDecides {
+			title := fmt.Sprintf("%s is not on this host", vip)
 			evidence := fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
 				vip, service.Name, service.Forward)
 			remedy := "haldir realserver apply"
-			p.found("vip-missing", evidence, remedy, "%s is not on this host", vip)
+			e.found("vip-missing", title, evidence, remedy)
 		}
 		for _, a := range owned {
-			p.hiddenAddress(a)
+			e.hiddenAddress(a)
 		}
 	}
 }
 
 // hiddenAddress checks the interface and the prefix length of a virtual address on a real server.
-func (p *examination) hiddenAddress(a facts.Address) {
-	link, ok := p.Host.Link(a.Interface)
+func (e *examination) hiddenAddress(a facts.Address) {
+	link, ok := e.Host.Link(a.Interface)
 	if !ok {
 		return
 	}
 	evidence := "ip address shows " + a.Address.String()
-	router, director := p.directs(a.Prefix.Addr())
-	heldAsDirector := director && addedByHaldir(a) && p.answersOn(router.Interface, a)
+	router, director := e.blockOf(a.Prefix.Addr())
+	heldAsDirector := director && addedByHaldir(a) && e.answersOn(router.Interface, a)
 	switch {
 	case answersARP(link) && heldAsDirector:
 		// This is right for a director. directorAddresses checks the rest.
 	case answersARP(link):
+		title := fmt.Sprintf("%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
 		remedy := fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
 			"then haldir realserver apply",
 			a.Prefix, a.Interface)
-		p.found("vip-on-segment", evidence, remedy,
-			"%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
-	case a.Prefix.Bits() < a.Prefix.Addr().BitLen():
+		e.found("vip-on-segment", title, evidence, remedy)
+	case !a.Prefix.IsSingleIP():
+		title := fmt.Sprintf("%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
 		remedy := fmt.Sprintf("ip address del %s dev %s; then haldir realserver apply, which sets /%d",
 			a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
-		p.found("vip-mask", evidence, remedy,
-			"%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
+		e.found("vip-mask", title, evidence, remedy)
 	}
 }
 
-func (p *examination) sortedHidden() []netip.Addr {
-	return slices.SortedFunc(maps.Keys(p.hidden), netip.Addr.Compare)
+func (e *examination) sortedHidden() []netip.Addr {
+	return slices.SortedFunc(maps.Keys(e.hidden), netip.Addr.Compare)
 }
 
 // presentHiddenIPv4 returns the hidden IPv4 addresses that this host has on lo or a tunnel.
-func (p *examination) presentHiddenIPv4() (all []facts.Address) {
-	for _, vip := range p.sortedHidden() {
+func (e *examination) presentHiddenIPv4() (all []facts.Address) {
+	for _, vip := range e.sortedHidden() {
 		if !vip.Is4() {
 			continue
 		}
-		for _, a := range p.Host.Has(vip) {
-			if link, ok := p.Host.Link(a.Interface); ok && !answersARP(link) {
+		for _, a := range e.Host.Has(vip) {
+			if link, ok := e.Host.Link(a.Interface); ok && !answersARP(link) {
 				all = append(all, a)
 			}
 		}
@@ -166,37 +169,37 @@ func (p *examination) presentHiddenIPv4() (all []facts.Address) {
 	return all
 }
 
-func (p *examination) directorAddresses() {
-	for _, v := range p.routers {
+func (e *examination) directorAddresses() {
+	for _, v := range e.routers {
 		for _, prefix := range v.Addresses {
-			for _, a := range p.Host.Has(prefix.Addr()) {
-				p.directorAddress(a)
+			for _, a := range e.Host.Has(prefix.Addr()) {
+				e.directorAddress(a)
 			}
 		}
 	}
 }
 
 // directorAddress reports a virtual address on a director that no running haldir controls.
-func (p *examination) directorAddress(a facts.Address) {
-	link, ok := p.Host.Link(a.Interface)
+func (e *examination) directorAddress(a facts.Address) {
+	link, ok := e.Host.Link(a.Interface)
 	if !ok || !answersARP(link) {
 		return // on lo or a tunnel, where a real server has it
 	}
 	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, describeTag(a))
 	switch {
-	case !addedByHaldir(a) && p.hides(a.Prefix.Addr()):
+	case !addedByHaldir(a) && e.hides(a.Prefix.Addr()):
 		// reported as vip-on-segment
 	case !addedByHaldir(a):
+		title := fmt.Sprintf("%s is on %s, but haldir did not add it", a.Prefix.Addr(), a.Interface)
 		remedy := fmt.Sprintf("find what added it (the system's network configuration, "+
 			"keepalived, a script) and stop that; then ip address del %s dev %s",
 			a.Prefix, a.Interface)
-		p.found("vip-foreign", evidence, remedy,
-			"%s is on %s, but haldir did not add it", a.Prefix.Addr(), a.Interface)
-	case p.Status == nil:
+		e.found("vip-foreign", title, evidence, remedy)
+	case e.Status == nil:
+		title := fmt.Sprintf("%s is left on %s from a haldir that no longer runs", a.Prefix.Addr(), a.Interface)
 		evidence += "; the daemon does not answer"
 		remedy := "start haldir, or run haldir cleanup to remove the address"
-		p.found("vip-left-behind", evidence, remedy,
-			"%s is left on %s from a haldir that no longer runs", a.Prefix.Addr(), a.Interface)
+		e.found("vip-left-behind", title, evidence, remedy)
 	}
 }
 

@@ -6,20 +6,21 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // findAnycastBlocks returns the [[anycast]] blocks of this host. They name no nodes, so a real server has them only if
 // haldir runs there. The interface of each is the one on which clients probably arrive: that of the default route, if
 // it is known.
-func (p *examination) findAnycastBlocks() []config.VRRP {
-	if p.Status == nil && len(p.serverRoles) > 0 {
+func (e *examination) findAnycastBlocks() []config.VRRP {
+	if e.Status == nil && len(e.serverRoles) > 0 {
 		return nil
 	}
-	return slicesx.Map(p.Config.Anycast, func(a config.Anycast) config.VRRP {
+	return slicesx.Map(e.Config.Anycast, func(a config.Anycast) config.VRRP {
 		block := a.Block()
 		block.Interface = ""
-		if routes := preferredRoutes(p.Host.Routes, a.Addresses[0]); len(routes) > 0 {
+		if routes := preferredRoutes(e.Host.Routes, a.Addresses[0]); len(routes) > 0 {
 			block.Interface = routes[0].Interface
 		}
 		return block
@@ -27,18 +28,18 @@ func (p *examination) findAnycastBlocks() []config.VRRP {
 }
 
 // blocks returns the virtual routers and the [[anycast]] blocks that this host is a director of.
-func (p *examination) blocks() []config.VRRP { return slices.Concat(p.routers, p.anycastBlocks) }
+func (e *examination) blocks() []config.VRRP { return slices.Concat(e.routers, e.anycastBlocks) }
 
-// familyWithoutListener looks for an IP family of an [[anycast]] block in which no socket listens for clients. It
-// returns the first address of that family with the tracked port, or the zero value if there is no such family.
-func (p *examination) familyWithoutListener(v config.VRRP, s trackedServer) netip.AddrPort {
-	if !p.Config.IsAnycast(v.Name) {
+// unservedAddress returns an address of an [[anycast]] block, with the tracked port, in whose IP family no socket
+// listens for clients. It returns the zero value if every family has a socket.
+func (e *examination) unservedAddress(v config.VRRP, s trackedServer) netip.AddrPort {
+	if !e.Config.IsAnycast(v.Name) {
 		return netip.AddrPort{}
 	}
-	ports := p.clientPorts(s)
+	ports := e.clientPorts(s)
 	hasListener := func(vip netip.Addr) bool {
 		return slices.ContainsFunc(ports, func(port uint16) bool {
-			return p.listens(s.protocol, netip.AddrPortFrom(vip, port))
+			return e.listens(s.protocol, netip.AddrPortFrom(vip, port))
 		})
 	}
 	ipv4 := slicesx.Filter(v.VIPs(), netip.Addr.Is4)
@@ -52,52 +53,63 @@ func (p *examination) familyWithoutListener(v config.VRRP, s trackedServer) neti
 }
 
 // needsDummy reports whether haldir still has to create the dummy on this host.
-func (p *examination) needsDummy() bool {
-	_, exists := p.Host.Link(config.AnycastDummy)
+func (e *examination) needsDummy() bool {
+	_, exists := e.Host.Link(config.AnycastDummy)
 	onDummy := func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }
-	return len(p.anycastBlocks) > 0 && !exists && slices.ContainsFunc(p.Config.Anycast, onDummy)
+	return len(e.anycastBlocks) > 0 && !exists && slices.ContainsFunc(e.Config.Anycast, onDummy)
 }
 
 // anycast checks that haldir controls the anycast addresses of this host, and that their interface works.
-func (p *examination) anycast() {
-	if len(p.anycastBlocks) == 0 {
+func (e *examination) anycast() {
+	if len(e.anycastBlocks) == 0 {
 		return
 	}
-	for _, block := range p.Config.Anycast {
-		link, exists := p.Host.Link(block.Interface)
-		// haldir creates the dummy interface, so that one has to exist only while the daemon runs.
-		expected := p.Status != nil || block.Interface != config.AnycastDummy
-		down := p.Host.Links != nil && !link.Up
-		if expected && down {
-			evidence := "ip link shows " + block.Interface + " without UP"
-			remedy := "ip link set " + block.Interface + " up"
-			if !exists {
-				evidence = "ip link does not show " + block.Interface
-				remedy = "modprobe dummy, or set interface in the configuration to one that ip link shows"
-			}
-			p.found("anycast-interface", evidence, remedy,
-				"anycast %s is on %s, which does not work", block.Name, block.Interface)
-		}
-		for _, address := range block.Addresses {
-			for _, a := range p.Host.Has(address) {
-				evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, describeTag(a))
-				switch {
-				case !addedByHaldir(a) && !a.Prefix.IsSingleIP():
-					remedy := "give anycast " + block.Name + " an address that belongs to no host"
-					p.found("anycast-stuck", evidence, remedy,
-						"%s is this host's own address on %s", address, a.Interface)
-				case !addedByHaldir(a):
-					remedy := fmt.Sprintf("ip address del %s dev %s, "+
-						"and remove it from the system's network configuration", a.Prefix, a.Interface)
-					p.found("anycast-stuck", evidence, remedy,
-						"%s is on %s, but haldir did not add it", address, a.Interface)
-				case p.Status == nil && a.Interface == block.Interface:
-					evidence += "; the daemon does not answer"
-					remedy := "start haldir, or run haldir cleanup to remove the address"
-					p.found("anycast-stuck", evidence, remedy,
-						"%s is left on %s from a haldir that no longer runs", address, a.Interface)
-				}
+	for _, block := range e.Config.Anycast {
+		e.anycastInterface(block)
+		for _, vip := range block.Addresses {
+			for _, a := range e.Host.Has(vip) {
+				e.anycastAddress(block, a)
 			}
 		}
+	}
+}
+
+// anycastInterface reports the interface of a block if it is down or missing.
+func (e *examination) anycastInterface(block config.Anycast) {
+	link, exists := e.Host.Link(block.Interface)
+	// haldir creates the dummy interface, so that one has to exist only while the daemon runs.
+	expected := e.Status != nil || block.Interface != config.AnycastDummy
+	down := e.Host.Links != nil && !link.Up
+	if expected && down {
+		evidence := "ip link shows " + block.Interface + " without UP"
+		remedy := "ip link set " + block.Interface + " up"
+		if !exists {
+			evidence = "ip link does not show " + block.Interface
+			remedy = "modprobe dummy, or set interface in the configuration to one that ip link shows"
+		}
+		title := fmt.Sprintf("anycast %s is on %s, which does not work", block.Name, block.Interface)
+		e.found("anycast-interface", title, evidence, remedy)
+	}
+}
+
+// anycastAddress reports an address of a block that no running haldir controls.
+func (e *examination) anycastAddress(block config.Anycast, a facts.Address) {
+	address := a.Prefix.Addr()
+	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, describeTag(a))
+	switch {
+	case !addedByHaldir(a) && !a.Prefix.IsSingleIP():
+		title := fmt.Sprintf("%s is this host's own address on %s", address, a.Interface)
+		remedy := "give anycast " + block.Name + " an address that belongs to no host"
+		e.found("anycast-stuck", title, evidence, remedy)
+	case !addedByHaldir(a):
+		title := fmt.Sprintf("%s is on %s, but haldir did not add it", address, a.Interface)
+		remedy := fmt.Sprintf("ip address del %s dev %s, "+
+			"and remove it from the system's network configuration", a.Prefix, a.Interface)
+		e.found("anycast-stuck", title, evidence, remedy)
+	case e.Status == nil && a.Interface == block.Interface:
+		title := fmt.Sprintf("%s is left on %s from a haldir that no longer runs", address, a.Interface)
+		evidence += "; the daemon does not answer"
+		remedy := "start haldir, or run haldir cleanup to remove the address"
+		e.found("anycast-stuck", title, evidence, remedy)
 	}
 }

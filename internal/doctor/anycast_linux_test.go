@@ -1,25 +1,31 @@
 package doctor
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 
 	"github.com/vishvananda/netlink"
 )
 
-// offerer returns a healthy node with an [[anycast]] block on an interface, and a running daemon.
-func offerer(t *testing.T, ifname string) *ward {
+// anycastNode returns a healthy node with an [[anycast]] block on an interface, and a running daemon.
+func anycastNode(t *testing.T, ifname string) *ward {
 	w := director(t, "dr")
-	w.cable("any0")
+	w.addCable("any0")
 	w.status.Routers = nil
-	w.cfg = load(t, "d1", "[[anycast]]\nname = 'edge'\naddresses = ['203.0.113.10']\ninterface = '"+ifname+"'\n")
+	const block = `[[anycast]]
+name = 'edge'
+addresses = ['203.0.113.10']
+interface = '%s'
+`
+	w.cfg = loadConfig(t, "d1", fmt.Sprintf(block, ifname))
 	return w
 }
 
-// proxyOfferer returns a node with a routing daemon, and a tracked server that listens at an address.
-func proxyOfferer(t *testing.T, at string) *ward {
-	w := offerer(t, "eth0")
-	w.cfg = load(t, "d1", `[[anycast]]
+// anycastProxy returns a node with a routing daemon, and a tracked server that listens at an address.
+func anycastProxy(t *testing.T, at string) *ward {
+	w := anycastNode(t, "eth0")
+	w.cfg = loadConfig(t, "d1", `[[anycast]]
 name = 'edge'
 addresses = ['203.0.113.10', '2001:db8:a::10']
 interface = 'eth0'
@@ -33,23 +39,23 @@ track = [{ check = { port = 80 } }]
 var anycastFaults = []fault{
 	{
 		name: "a node that offers its address",
-		host: offerer,
+		host: anycastNode,
 		mode: "eth0",
-		make: func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) },
+		make: func(w *ward) { w.holdVIPs(netip.MustParsePrefix("203.0.113.10/32")) },
 		want: nil,
 	},
 	{
 		name:     "an interface that is down",
-		host:     offerer,
+		host:     anycastNode,
 		mode:     "any0",
-		make:     func(w *ward) { w.link("any0", netlink.LinkSetDown) },
+		make:     func(w *ward) { w.changeLink("any0", netlink.LinkSetDown) },
 		want:     []string{"anycast-interface"},
 		title:    "anycast edge is on any0, which does not work",
 		evidence: "without UP",
 	},
 	{
 		name:     "a dummy that is missing",
-		host:     offerer,
+		host:     anycastNode,
 		mode:     "haldir0",
 		make:     func(*ward) {},
 		want:     []string{"anycast-interface"},
@@ -58,30 +64,30 @@ var anycastFaults = []fault{
 	},
 	{
 		name:  "an address that another program added",
-		host:  offerer,
+		host:  anycastNode,
 		mode:  "any0",
-		make:  func(w *ward) { w.address("any0", "203.0.113.10/32") },
+		make:  func(w *ward) { w.addAddress("any0", "203.0.113.10/32") },
 		want:  []string{"anycast-stuck"},
 		title: "203.0.113.10 is on any0, but haldir did not add it",
 	},
 	{
 		name:  "the address of the host",
-		host:  offerer,
+		host:  anycastNode,
 		mode:  "any0",
-		make:  func(w *ward) { w.address("eth0", "203.0.113.10/24") },
+		make:  func(w *ward) { w.addAddress("eth0", "203.0.113.10/24") },
 		want:  []string{"anycast-stuck"},
 		title: "203.0.113.10 is this host's own address on eth0",
 	},
 	{
 		name: "a server in both families",
-		host: proxyOfferer,
+		host: anycastProxy,
 		mode: ":80",
 		make: func(*ward) {},
 		want: nil,
 	},
 	{
 		name:     "a server without IPv6",
-		host:     proxyOfferer,
+		host:     anycastProxy,
 		mode:     "0.0.0.0:80",
 		make:     func(*ward) {},
 		want:     []string{"not-listening"},
@@ -90,9 +96,9 @@ var anycastFaults = []fault{
 	},
 	{
 		name:     "a server only on loopback",
-		host:     proxyOfferer,
+		host:     anycastProxy,
 		mode:     "127.0.0.1:80",
-		make:     func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) },
+		make:     func(w *ward) { w.holdVIPs(netip.MustParsePrefix("203.0.113.10/32")) },
 		want:     []string{"not-listening"},
 		title:    "nothing listens on tcp 203.0.113.10:80, but tracker tcp 127.0.0.1:80 checks that port",
 		evidence: "127.0.0.1",
@@ -100,6 +106,6 @@ var anycastFaults = []fault{
 }
 
 func TestFaultsOfAnycastAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, anycastFaults)
 }

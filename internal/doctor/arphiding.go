@@ -63,72 +63,74 @@ func speaksARP(link netif.Link) bool { return link.Up && answersARP(link) && lin
 type arpRules struct{ *examination }
 
 // hiding checks that this host does not reveal virtual addresses on lo or a tunnel.
-func (p arpRules) hiding() {
-	hidden := p.presentHiddenIPv4()
+func (e arpRules) hiding() {
+	hidden := e.presentHiddenIPv4()
 	if len(hidden) == 0 {
 		return
 	}
-	for _, link := range p.Host.Links {
+	for _, link := range e.Host.Links {
 		if !speaksARP(link) {
 			continue
 		}
-		if ignore, ok := p.Host.Larger(link.Name, "arp_ignore"); ok {
-			p.ignore(link, ignore, hidden)
+		if ignore, ok := e.Host.Larger(link.Name, "arp_ignore"); ok {
+			e.ignore(link, ignore, hidden)
 		}
-		announce, ok := p.Host.Larger(link.Name, "arp_announce")
+		announce, ok := e.Host.Larger(link.Name, "arp_announce")
 		if ok && announce < announceOwn {
-			evidence := p.sysctlEvidence(link.Name, "arp_announce")
-			remedy := sysctlRemedy(link.Name, "arp_announce", announceOwn)
-			p.found("arp-announce", evidence, remedy,
-				"arp_announce is %d on %s, so ARP requests can have %s as sender",
+			title := fmt.Sprintf("arp_announce is %d on %s, so ARP requests can have %s as sender",
 				announce, link.Name, hidden[0].Prefix.Addr())
+			evidence := e.sysctlEvidence(link.Name, "arp_announce")
+			remedy := sysctlRemedy(link.Name, "arp_announce", announceOwn)
+			e.found("arp-announce", title, evidence, remedy)
 		}
 	}
 }
 
 // ignore checks that the value of arp_ignore on an interface hides the given addresses, and does not turn ARP off.
-func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
-	evidence := p.sysctlEvidence(link.Name, "arp_ignore")
+func (e arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
+	evidence := e.sysctlEvidence(link.Name, "arp_ignore")
 	remedy := sysctlRemedy(link.Name, "arp_ignore", answerOwn)
 	switch ignore {
 	case answerNone:
-		p.found("arp-ignore-deaf", evidence, remedy, "arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
+		title := fmt.Sprintf("arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
+		e.found("arp-ignore-deaf", title, evidence, remedy)
 	case answerOwn, answerOwnInNetwork: // both hide the addresses
 	case answerNotHostScope:
 		a, found := slicesx.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" })
 		if found {
-			evidence += fmt.Sprintf("; %s has scope %s", a.Address, a.Scope)
-			p.found("arp-ignore", evidence, remedy,
+			title := fmt.Sprintf(
 				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope",
 				link.Name, a.Prefix.Addr())
+			evidence += fmt.Sprintf("; %s has scope %s", a.Address, a.Scope)
+			e.found("arp-ignore", title, evidence, remedy)
 		}
 	default:
-		p.found("arp-ignore", evidence, remedy,
-			"arp_ignore is %d on %s, so it answers for %s on %s",
+		title := fmt.Sprintf("arp_ignore is %d on %s, so it answers for %s on %s",
 			ignore, link.Name, hidden[0].Prefix.Addr(), hidden[0].Interface)
+		e.found("arp-ignore", title, evidence, remedy)
 	}
 }
 
 // sysctlEvidence shows the values of a kernel parameter for "all" and for one interface. The kernel uses the larger
 // one.
-func (p *examination) sysctlEvidence(name, key string) string {
+func (e *examination) sysctlEvidence(name, key string) string {
 	return fmt.Sprintf("%s = %s, %s = %s; the larger applies",
-		conf("ipv4", "all", key), p.Host.Sysctls["net/ipv4/conf/all/"+key],
-		conf("ipv4", name, key), p.Host.Sysctls["net/ipv4/conf/"+name+"/"+key])
+		confName("ipv4", "all", key), e.Host.Sysctls["net/ipv4/conf/all/"+key],
+		confName("ipv4", name, key), e.Host.Sysctls["net/ipv4/conf/"+name+"/"+key])
 }
 
 // sysctlRemedy returns the remedy that sets a kernel parameter for "all" and for one interface.
 func sysctlRemedy(name, key string, value int) string {
 	return fmt.Sprintf("haldir realserver apply, or sysctl -w %s=%d %s=%d",
-		conf("ipv4", "all", key), value, conf("ipv4", name, key), value)
+		confName("ipv4", "all", key), value, confName("ipv4", name, key), value)
 }
 
 // flux looks for ARP flux: two interfaces in the same segment that answer for each other's addresses.
-func (p arpRules) flux() {
+func (e arpRules) flux() {
 	first := map[netip.Prefix]string{} // the first interface in each network
-	for _, a := range p.Host.Addresses {
+	for _, a := range e.Host.Addresses {
 		prefix := a.Prefix.Masked()
-		link, ok := p.Host.Link(a.Interface)
+		link, ok := e.Host.Link(a.Interface)
 		isSegment := prefix.Addr().Is4() && prefix.Bits() <= longestSegmentPrefix
 		if !ok || !speaksARP(link) || !isSegment {
 			continue
@@ -140,24 +142,25 @@ func (p arpRules) flux() {
 		if other == a.Interface {
 			continue
 		}
-		if p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface) {
+		if e.answersOwnOnly(other) && e.answersOwnOnly(a.Interface) {
 			continue
 		}
+		title := fmt.Sprintf("%s and %s are in the same segment, and each answers ARP for the other",
+			other, a.Interface)
 		evidence := fmt.Sprintf("both have an address in %s; %s; %s",
-			prefix, p.sysctlEvidence(other, "arp_ignore"), p.sysctlEvidence(a.Interface, "arp_filter"))
+			prefix, e.sysctlEvidence(other, "arp_ignore"), e.sysctlEvidence(a.Interface, "arp_filter"))
 		remedy := fmt.Sprintf("use a bond, or sysctl -w %s=1 %s=1 %s=2 %s=2",
-			conf("ipv4", other, "arp_ignore"), conf("ipv4", a.Interface, "arp_ignore"),
-			conf("ipv4", other, "arp_announce"), conf("ipv4", a.Interface, "arp_announce"))
-		p.found("arp-flux", evidence, remedy,
-			"%s and %s are in the same segment, and each answers ARP for the other", other, a.Interface)
+			confName("ipv4", other, "arp_ignore"), confName("ipv4", a.Interface, "arp_ignore"),
+			confName("ipv4", other, "arp_announce"), confName("ipv4", a.Interface, "arp_announce"))
+		e.found("arp-flux", title, evidence, remedy)
 		return
 	}
 }
 
 // answersOwnOnly reports whether an interface answers ARP only for its own addresses.
-func (p arpRules) answersOwnOnly(name string) bool {
-	ignore, ok := p.Host.Larger(name, "arp_ignore")
-	filter, okFilter := p.Host.Larger(name, "arp_filter")
+func (e arpRules) answersOwnOnly(name string) bool {
+	ignore, ok := e.Host.Larger(name, "arp_ignore")
+	filter, okFilter := e.Host.Larger(name, "arp_filter")
 	if !ok || !okFilter {
 		return true // unknown facts lead to no finding
 	}
@@ -166,12 +169,12 @@ func (p arpRules) answersOwnOnly(name string) bool {
 
 // directorARP checks that a master answers ARP for its addresses. It checks one address
 // on each interface.
-func (p arpRules) directorARP() {
-	for _, v := range p.routers {
+func (e arpRules) directorARP() {
+	for _, v := range e.routers {
 		for _, vip := range v.Addresses {
 			name := v.InterfaceOf(vip.Addr())
-			if p.firstTime("ARP of "+v.Name, name) {
-				p.answersFor(vip, name)
+			if e.firstTime("ARP of "+v.Name, name) {
+				e.answersFor(vip, name)
 			}
 		}
 	}
@@ -184,8 +187,8 @@ var routedTypes = []string{
 }
 
 // answersFor reports an interface that would not answer ARP for its virtual address.
-func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
-	link, ok := p.Host.Link(ifname)
+func (e arpRules) answersFor(vip netip.Prefix, ifname string) {
+	link, ok := e.Host.Link(ifname)
 	if !ok {
 		return
 	}
@@ -193,19 +196,19 @@ func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 		return
 	}
 	if link.NoARP {
+		title := fmt.Sprintf("ARP is off on %s, which has %s while this host is master", ifname, vip.Addr())
 		evidence := "ip link shows NOARP on " + ifname
 		remedy := "ip link set " + ifname + " arp on"
-		p.found("director-silent", evidence, remedy,
-			"ARP is off on %s, which has %s while this host is master", ifname, vip.Addr())
+		e.found("director-silent", title, evidence, remedy)
 		return
 	}
-	ignore, ok := p.Host.Larger(ifname, "arp_ignore")
+	ignore, ok := e.Host.Larger(ifname, "arp_ignore")
 	single := vip.Addr().Is4() && vip.Bits() == 32
 	silent := ignore == answerNone || (ignore == answerOwnInNetwork && single)
 	if ok && silent {
-		evidence := p.sysctlEvidence(ifname, "arp_ignore")
-		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", conf("ipv4", ifname, "arp_ignore"))
-		p.found("director-silent", evidence, remedy,
-			"arp_ignore is %d on %s, so it does not answer for %s", ignore, ifname, vip)
+		title := fmt.Sprintf("arp_ignore is %d on %s, so it does not answer for %s", ignore, ifname, vip)
+		evidence := e.sysctlEvidence(ifname, "arp_ignore")
+		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", confName("ipv4", ifname, "arp_ignore"))
+		e.found("director-silent", title, evidence, remedy)
 	}
 }

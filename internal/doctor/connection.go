@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 
@@ -29,48 +28,50 @@ type outcomes struct {
 }
 
 // outcomes follows the test packets. It omits a client's later packets if the first one does not arrive.
-func (p *examination) outcomes() *outcomes {
-	if p.cachedOutcomes != nil {
-		return p.cachedOutcomes
+func (e *examination) outcomes() *outcomes {
+	if e.cachedOutcomes != nil {
+		return e.cachedOutcomes
 	}
-	all := p.traced()
-	p.cachedOutcomes = &outcomes{exempt: exemptions(all)}
+	all := e.traced()
+	result := &outcomes{exempt: exemptions(all)}
 	opens := make(map[request]bool) // whether the first packet of a client arrives
 	for _, o := range all {
 		if o.stage == stageOpening {
 			opens[o.request] = o.passage.Arrived()
 		}
-		if o.trackingFlaw == foundInvalid && p.cachedOutcomes.exempt[o.request.to] {
+		untracked := o.trackingFlaw == foundInvalid && result.exempt[o.request.to]
+		if untracked {
 			o.passage = o.secondPassage
 		}
 		switch {
-		case o.continues() && !opens[o.request]: // omitted
+		case o.continues() && !opens[o.request]: // the client never sends this packet
 		case o.hypothetical:
-			p.cachedOutcomes.hypotheticals = append(p.cachedOutcomes.hypotheticals, o)
+			result.hypotheticals = append(result.hypotheticals, o)
 		default:
-			p.cachedOutcomes.real = append(p.cachedOutcomes.real, o)
+			result.real = append(result.real, o)
 		}
 	}
-	return p.cachedOutcomes
+	e.cachedOutcomes = result
+	return result
 }
 
 // traced returns the tests whose first packet the kernel has traced.
-func (p *examination) traced() (all []outcome) {
-	if p.Segment == nil {
+func (e *examination) traced() (all []outcome) {
+	if e.Segment == nil {
 		return nil
 	}
 	numbered := make(map[int]firewall.Passage)
 	var between []firewall.Passage // real packets between directors
-	for _, w := range p.Segment.Passages {
+	for _, w := range e.Segment.Passages {
 		if w.Test < 0 {
 			between = append(between, w)
 		} else {
 			numbered[w.Test] = w // in a VRF a packet is traced twice; keep the second trace
 		}
 	}
-	for number, t := range p.tests() {
+	for number, t := range e.tests() {
 		firstPacket := 2 * number // each test has two packets
-		passage, seen := p.realPassage(t, between)
+		passage, seen := e.realPassage(t, between)
 		if !seen {
 			passage, seen = numbered[firstPacket]
 		}
@@ -80,6 +81,9 @@ func (p *examination) traced() (all []outcome) {
 	}
 	return all
 }
+
+// ofClient reports whether the test stands for a packet in the connection of a client.
+func (t test) ofClient() bool { return t.request.to.IsValid() }
 
 // continues reports whether the test stands for a packet of a client after its first one.
 func (t test) continues() bool { return t.stage == stageCarrying || t.stage == stageClosing }
@@ -105,7 +109,8 @@ func exemptions(all []outcome) map[netip.AddrPort]bool {
 // exemptionMayHarm reports whether the firewall drops an untracked packet, and may accept an invalid one.
 func (o outcome) exemptionMayHarm() bool {
 	_, dropped := o.secondPassage.Dropped()
-	return dropped && (o.passage.Arrived() || o.passage.BySource)
+	invalidMayPass := o.passage.Arrived() || o.passage.BySource
+	return dropped && invalidMayPass
 }
 
 // exemptionHelps reports whether a rule drops the packet because it is invalid. The untracked packet then arrives, or
@@ -116,7 +121,8 @@ func (o outcome) exemptionHelps() bool {
 		return false
 	}
 	later, droppedLater := o.secondPassage.Dropped()
-	return o.secondPassage.Arrived() || (droppedLater && later != by)
+	reachesOtherRule := droppedLater && later != by
+	return o.secondPassage.Arrived() || reachesOtherRule
 }
 
 // dropped reports whether a rule drops the packet.
@@ -128,7 +134,8 @@ func (o outcome) dropped() bool {
 // unclear reports whether real packets might fare better than the test packet, because they have other addresses. A
 // client whose first packet arrives is a real one.
 func (o outcome) unclear() bool {
-	inventedSource := o.passage.Test >= 0 && o.anySource && !o.continues()
+	isTestPacket := o.passage.Test >= 0
+	inventedSource := isTestPacket && o.anySource && !o.continues()
 	dependsOnSource := inventedSource && o.passage.BySource
 	return dependsOnSource || o.dependsOnVIP()
 }
@@ -141,11 +148,14 @@ func (o outcome) needsTracking() bool {
 	return o.trackingFlaw == hiddenByIPVS && o.secondPassage.Arrived()
 }
 
+// natNeedsTracking reports whether the packet belongs to a service with NAT, and needs tracking.
+func (o outcome) natNeedsTracking() bool { return o.nat && o.needsTracking() }
+
 // stops reports whether the firewall is sure to drop these packets of all clients. The test packets between a director
 // and a real server stand for other clients and servers too, unless rules depend on their addresses.
 func (o outcome) stops() bool {
 	switch {
-	case !o.request.to.IsValid() || !o.dropped() || o.unclear():
+	case !o.ofClient() || !o.dropped() || o.unclear():
 		return false
 	case o.needsTracking():
 		return true
@@ -159,11 +169,16 @@ func (o outcome) stops() bool {
 
 // path returns where the packet passes the firewall.
 func (t test) path() firewall.Path {
-	return firewall.Path{Interface: cmp.Or(t.packet.In, t.packet.Out), Out: t.packet.In == ""}
+	if t.packet.In != "" {
+		return firewall.Path{Interface: t.packet.In}
+	}
+	return firewall.Path{Interface: t.packet.Out, Out: true}
 }
 
-// accept returns the command that makes the firewall accept packets like this one.
-func (o outcome) accept() string { return o.passage.Blocker.Command(o.path(), matchOf(o.packet)) }
+// acceptCommand returns the command that makes the firewall accept packets like this one.
+func (o outcome) acceptCommand() string {
+	return o.passage.Blocker.Command(o.path(), matchOf(o.packet))
+}
 
 // trackIPVS makes connection tracking know the connections of IPVS.
 const trackIPVS = "sysctl -w net.ipv4.vs.conntrack=1 # and set it in /etc/sysctl.d, with ip_vs in /etc/modules-load.d"
@@ -171,13 +186,13 @@ const trackIPVS = "sysctl -w net.ipv4.vs.conntrack=1 # and set it in /etc/sysctl
 // remedy returns the command that lets the packets of a test pass. Tracking mends NAT, but makes the later packets of
 // DR and TUN invalid, so the firewall has to accept these first.
 func (all *outcomes) remedy(o outcome) string {
-	if !o.nat || !o.needsTracking() {
-		return o.accept()
+	if !o.natNeedsTracking() {
+		return o.acceptCommand()
 	}
 	endangered := slicesx.Filter(all.hypotheticals, func(o outcome) bool {
 		return !o.nat && o.dropped()
 	})
-	commands := slicesx.Map(endangered, outcome.accept)
+	commands := slicesx.Map(endangered, outcome.acceptCommand)
 	commands = append(commands, trackIPVS)
 	return firewall.Join(commands...)
 }
@@ -206,11 +221,12 @@ func (all *outcomes) obstacles() map[request]Obstacle {
 		if first < 0 { // only the ends of connections are dropped
 			first = 0
 		}
+		remedies := slicesx.Map(list, all.remedy)
 		found[r] = Obstacle{
 			What:          "the firewall drops " + list[first].what,
-			Remedy:        firewall.Join(slicesx.Map(list, all.remedy)...),
+			Remedy:        firewall.Join(remedies...),
 			OnlyEnds:      list[first].stage == stageClosing,
-			NeedsTracking: slices.ContainsFunc(list, func(o outcome) bool { return o.nat && o.needsTracking() }),
+			NeedsTracking: slices.ContainsFunc(list, outcome.natNeedsTracking),
 		}
 	}
 	return found
@@ -226,13 +242,14 @@ type Blocked struct {
 // BlockedListeners returns the listeners whose clients the firewall stops, or will stop when this host is master. It
 // needs the passages of EntrancePackets.
 func BlockedListeners(in Input) []Blocked {
-	return slicesx.Filter(entranceExamination(in).obstructed(), func(b Blocked) bool { return !b.OnlyEnds })
+	obstructed := entranceExamination(in).obstructed()
+	return slicesx.Filter(obstructed, func(b Blocked) bool { return !b.OnlyEnds })
 }
 
 // obstructed returns the listeners that have an obstacle, in the order of the configuration.
-func (p *examination) obstructed() (all []Blocked) {
-	obstacles := p.outcomes().obstacles()
-	for _, s := range p.served {
+func (e *examination) obstructed() (all []Blocked) {
+	obstacles := e.outcomes().obstacles()
+	for _, s := range e.served {
 		for _, listen := range s.Endpoints() {
 			obstacle, found := obstacles[request{protocol: s.Protocol, to: listen}]
 			if found {

@@ -17,12 +17,12 @@ func installed(f firewalls.Firewall) func(*ward) {
 	return func(w *ward) {
 		rules := strings.ReplaceAll(f.Rules, "8101", "80")
 		program, args := f.Loader[0], f.Loader[1:]
-		w.load(rules, program, args...)
+		w.loadRules(rules, program, args...)
 	}
 }
 
-// tracking is a director whose IPVS leaves its connections to connection tracking.
-func tracking(t *testing.T, mode string) *ward {
+// trackedDirector is a director whose IPVS leaves its connections to connection tracking.
+func trackedDirector(t *testing.T, mode string) *ward {
 	w := director(t, mode)
 	w.ipvs = map[string]string{"conntrack": "1"}
 	return w
@@ -31,7 +31,7 @@ func tracking(t *testing.T, mode string) *ward {
 // unstarted is a director before the first start of haldir.
 func unstarted(t *testing.T, mode string) *ward {
 	w := director(t, "dr")
-	w.cfg = load(t, "d1", text(mode))
+	w.cfg = loadConfig(t, "d1", configText(mode))
 	w.status = nil
 	return w
 }
@@ -43,9 +43,8 @@ func (w *ward) inspect() (found Inspection) {
 	in := Input{Config: w.cfg}
 	w.do(func() error {
 		protocols, _ := EntranceProtocols(w.cfg)
-		in.Host = facts.ReadEntrances(w.t.Context(), protocols, func() []netip.Addr {
-			return EntranceServers(w.cfg)
-		})
+		servers := func() []netip.Addr { return EntranceServers(w.cfg) }
+		in.Host = facts.ReadEntrances(w.t.Context(), protocols, servers)
 		return nil
 	})
 	if value, set := w.ipvs["conntrack"]; set {
@@ -72,42 +71,42 @@ const (
 var connectionFaults = []fault{
 	{
 		name: "DR behind firewalld",
-		host: hiding,
+		host: untrackedDirector,
 		mode: "dr",
 		make: installed(firewalls.Firewalld),
 		want: nil,
 	},
 	{
 		name: "tracked DR behind firewalld",
-		host: tracking,
+		host: trackedDirector,
 		mode: "dr",
 		make: installed(firewalls.Firewalld),
 		want: nil,
 	},
 	{
 		name: "tracked TUN behind ufw",
-		host: tracking,
+		host: trackedDirector,
 		mode: "tun",
 		make: installed(firewalls.UFW),
 		want: nil,
 	},
 	{
 		name: "source NAT behind firewalld",
-		host: tracking,
+		host: trackedDirector,
 		mode: "snat",
 		make: installed(firewalls.Firewalld),
 		want: nil,
 	},
 	{
 		name: "tracked NAT behind a strict firewall",
-		host: tracking,
+		host: trackedDirector,
 		mode: "nat",
 		make: installed(firewalls.Strict),
 		want: nil,
 	},
 	{
 		name:     "NAT behind firewalld",
-		host:     hiding,
+		host:     untrackedDirector,
 		mode:     "nat",
 		make:     installed(firewalls.Firewalld),
 		want:     []string{"ipvs-conntrack"},
@@ -116,7 +115,7 @@ var connectionFaults = []fault{
 	},
 	{
 		name:     "source NAT beside Docker",
-		host:     tracking,
+		host:     trackedDirector,
 		mode:     "snat",
 		make:     installed(firewalls.Docker),
 		want:     []string{"firewall-service"},
@@ -125,16 +124,16 @@ var connectionFaults = []fault{
 	},
 	{
 		name:     "ends",
-		host:     hiding,
+		host:     untrackedDirector,
 		mode:     "dr",
-		make:     rules(closed(letDirectors + letNewWeb)),
+		make:     rules(dropInputExcept(letDirectors + letNewWeb)),
 		want:     []string{"firewall-close"},
 		title:    "the firewall drops " + ends,
 		evidence: "policy",
 	},
 	{
 		name:     "later packets that are new",
-		host:     hiding,
+		host:     untrackedDirector,
 		mode:     "dr",
 		make:     rules(chain("input", "accept", "ct state new tcp flags != syn drop")),
 		want:     []string{"firewall-service"},
@@ -143,25 +142,25 @@ var connectionFaults = []fault{
 	},
 	{
 		name:     "established packets",
-		host:     tracking,
+		host:     trackedDirector,
 		mode:     "nat",
-		make:     rules(closed(letDirectors + "ct state new accept")),
+		make:     rules(dropInputExcept(letDirectors + "ct state new accept")),
 		want:     []string{"firewall-service", "firewall-close"},
 		title:    "the firewall drops " + later,
 		evidence: "policy",
 	},
 	{
 		name:     "later packets that are invalid",
-		host:     tracking,
+		host:     trackedDirector,
 		mode:     "dr",
-		make:     rules(closed(letDirectors + letNewWeb)),
+		make:     rules(dropInputExcept(letDirectors + letNewWeb)),
 		want:     []string{"firewall-service", "firewall-close"},
 		title:    "the firewall drops " + later,
 		evidence: "policy",
 	},
 	{
 		name:     "forwarded invalid packets",
-		host:     tracking,
+		host:     trackedDirector,
 		mode:     "dr",
 		make:     rules(chain("output", "accept", dropInvalid)),
 		want:     []string{"firewall-service"},
@@ -180,16 +179,17 @@ var connectionFaults = []fault{
 }
 
 func TestWholeConnectionsAreFollowed(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, connectionFaults)
 }
 
 func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	web := netip.MustParseAddrPort("192.0.2.100:80")
+	const letSomeClients = "ip saddr 198.51.100.0/24 ct state { new, invalid } accept\n"
 	const undecided = "undecided"
 	tests := map[string]struct {
-		host     func(*testing.T, string) *ward
+		host     hostMaker
 		firewall func(*ward)
 		want     any // whether the packets are exempt: true, false or undecided
 	}{
@@ -215,32 +215,36 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 		},
 		"untracked are dropped": {
 			host:     master,
-			firewall: rules(closed("ct state { new, established, invalid } accept")),
+			firewall: rules(dropInputExcept("ct state { new, established, invalid } accept")),
 			want:     false,
 		},
 		"invalid packets of some clients pass": {
 			host:     master,
-			firewall: rules(closed("ip saddr 198.51.100.0/24 ct state { new, invalid } accept\n" + dropInvalid)),
+			firewall: rules(dropInputExcept(letSomeClients + dropInvalid)),
 			want:     false,
 		},
 		"invalid packets to the address of a master may pass": {
 			host:     director,
-			firewall: rules(closed("ip daddr 192.0.2.100 ct state invalid accept\n" + dropInvalid + letWeb)),
+			firewall: rules(dropInputExcept("ip daddr 192.0.2.100 ct state invalid accept\n" + dropInvalid + letWeb)),
 			want:     undecided,
 		},
 		"ufw for some clients": {
 			host: master,
 			firewall: func(w *ward) {
 				installed(firewalls.UFW)(w)
-				w.load("*filter\n-F ufw-user-input\n-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT\nCOMMIT\n",
-					"iptables-nft-restore", "-n")
+				const someClients = `*filter
+-F ufw-user-input
+-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT
+COMMIT
+`
+				w.loadRules(someClients, "iptables-nft-restore", "-n")
 			},
 			want: true,
 		},
 		"our rules do not hide the need for them": {
 			host: master,
 			firewall: func(w *ward) {
-				w.nft(closed(dropInvalid + letWeb))
+				w.nft(dropInputExcept(dropInvalid + letWeb))
 				w.do(func() error {
 					rule := notrack.Rule{From: web.Addr(), To: web.Addr(), FromPort: 80, ToPort: 80}
 					_, err := notrack.Set(w.t.Context(), []notrack.Rule{rule})
@@ -255,8 +259,9 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 			t.Parallel()
 			w := c.host(t, "dr")
 			c.firewall(w)
+			found := w.inspect()
 			var got any = undecided
-			if exempt, decided := w.inspect().Exempt[web]; decided {
+			if exempt, decided := found.Exempt[web]; decided {
 				got = exempt
 			}
 			if got != c.want {
@@ -267,7 +272,7 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 }
 
 func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	const inChain = "nft insert rule inet filter "
 	tests := map[string]struct {
 		mode                   string
@@ -326,10 +331,14 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 
 // Tracking would stop a DR service whose firewall accepts only new and established packets.
 func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	w := master(t, "nat")
-	w.cfg = load(t, "d1", text("nat")+
-		"[[service]]\nname = \"direct\"\nlisten = [\"192.0.2.100:81\"]\nreal = [{ address = \"192.0.2.11\" }]\n")
+	const drService = `[[service]]
+name = "direct"
+listen = ["192.0.2.100:81"]
+real = [{ address = "192.0.2.11" }]
+`
+	w.cfg = loadConfig(t, "d1", configText("nat")+drService)
 	installed(firewalls.Strict)(w)
 	remedy := w.inspect().Entrances[0].Remedy
 	opens := strings.Index(remedy, "input tcp dport 81 accept")

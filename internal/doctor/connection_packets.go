@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -62,13 +63,16 @@ func withOwnPort(p nftrace.Packet) nftrace.Packet {
 	if p.Forwarded() {
 		client = &p.Destination
 	}
-	*client = netip.AddrPortFrom(client.Addr(), clientPort+uint16(p.Tracking))
+	port := clientPort + uint16(p.Tracking) // one port for each state of tracking
+	*client = netip.AddrPortFrom(client.Addr(), port)
 	return p
 }
 
 // tracksIPVS reports whether connection tracking knows the connections of IPVS while haldir runs.
-func (p *examination) tracksIPVS() bool {
-	return p.Host.Sysctls[netif.IPVSConntrack] == "1" || slices.ContainsFunc(p.Config.Services, config.Service.SNAT)
+func (e *examination) tracksIPVS() bool {
+	enabled := e.Host.Sysctls[netif.IPVSConntrack] == "1"
+	haldirEnables := slices.ContainsFunc(e.Config.Services, config.Service.SNAT)
+	return enabled || haldirEnables
 }
 
 // listener is one address and port of a service, with the client of its test packets.
@@ -81,13 +85,13 @@ type listener struct {
 }
 
 // listeners returns the listeners of this director for which there are test packets.
-func (p *examination) listeners() (all []listener) {
-	for _, s := range p.served {
+func (e *examination) listeners() (all []listener) {
+	for _, s := range e.served {
 		for _, at := range s.Endpoints() {
 			if protocol, tested := protocolNumbers[s.Protocol]; tested {
-				router, _ := p.directs(at.Addr())
+				router, _ := e.blockOf(at.Addr())
 				front := router.Interface
-				client := p.unusedAddress(front, at.Addr())
+				client := e.unusedAddress(front, at.Addr())
 				all = append(all, listener{service: s, at: at, protocol: protocol, client: client, front: front})
 			}
 		}
@@ -113,40 +117,40 @@ func (l listener) test(at stage, what string, packet nftrace.Packet) test {
 
 // addBalanced adds tests that follow a connection to each service through its director. The first packets come first,
 // because the number of tests is limited.
-func (f *tester) addBalanced() {
-	listeners := f.listeners()
-	tracked := f.tracksIPVS()
+func (b *testBuilder) addBalanced() {
+	listeners := b.listeners()
+	tracked := b.tracksIPVS()
 	for _, l := range listeners {
 		requests := l.test(stageOpening, "requests for "+l.String(), receivedOn(l.front))
-		f.addArriving(l, requests)
+		b.addArriving(l, requests)
 	}
 	for _, l := range listeners {
 		if l.protocol == rawip.TCP {
-			f.addLaterPackets(l, tracked)
+			b.addLaterPackets(l, tracked)
 		}
 		servers := l.service.At(l.at).RemoteServers()
-		if f.onlyEntrances && len(servers) > 1 {
+		if b.onlyEntrances && len(servers) > 1 {
 			servers = servers[:1]
 		}
 		for _, real := range servers {
-			if route, ok := f.Host.Ways[real.Address]; ok && !route.Local {
-				f.addForwarded(l, real, route.Interface, tracked)
-				f.addHealthChecks(l, real, route.Interface)
+			if route, ok := b.Host.Ways[real.Address]; ok && !route.Local {
+				b.addForwarded(l, real, route.Interface, tracked)
+				b.addHealthChecks(l, real, route.Interface)
 			}
 		}
 	}
 }
 
 // addArriving adds a test with a packet of the client.
-func (f *tester) addArriving(l listener, t test) {
+func (b *testBuilder) addArriving(l listener, t test) {
 	to := l.at
-	if !f.hasAddress(to.Addr()) {
+	if !b.hasAddress(to.Addr()) {
 		t.toOwnAddress = true
-		own := f.ownPrefix(l.front, to.Addr()).Addr()
+		own := b.ownAddress(l.front, to.Addr())
 		to = netip.AddrPortFrom(own, to.Port())
 	}
 	t.anySource = true
-	f.add(t, l.protocol, l.client, to)
+	b.add(t, l.protocol, l.client, to)
 }
 
 // addLaterPackets adds tests with the packets of a TCP client after its first one. Connection tracking sees them
@@ -158,10 +162,10 @@ func (f *tester) addArriving(l listener, t test) {
 //	tracked, NAT                 established     established
 //
 // Invalid packets are always tested, so that their exemption is ready before a reload needs it.
-func (f *tester) addLaterPackets(l listener, tracked bool) {
+func (b *testBuilder) addLaterPackets(l listener, tracked bool) {
 	add := func(t test, tracking nftrace.Tracking) {
 		t.packet.Tracking = tracking
-		f.addArriving(l, t)
+		b.addArriving(l, t)
 	}
 	// occurs is whether connection tracking finds such packets invalid with the present settings.
 	invalid := func(t test, occurs bool) test {
@@ -171,11 +175,12 @@ func (f *tester) addLaterPackets(l listener, tracked bool) {
 	}
 	laterPacket := nftrace.Packet{In: l.front, Part: nftrace.Later}
 	later := l.test(stageCarrying, "later packets of connections to "+l.String(), laterPacket)
-	end := l.test(stageClosing, "the ends of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.End})
+	endPacket := nftrace.Packet{In: l.front, Part: nftrace.End}
+	end := l.test(stageClosing, "the ends of connections to "+l.String(), endPacket)
 	end.id = "firewall-close"
 
 	bothWays := tracked && l.service.NAT()
-	picksUp := !tracked && f.Host.Sysctls[conntrackPicksUp] != "0"
+	picksUp := !tracked && b.Host.Sysctls[conntrackPicksUp] != "0"
 	switch {
 	case bothWays:
 		add(later, nftrace.Established)
@@ -194,12 +199,14 @@ const conntrackPicksUp = "net/netfilter/nf_conntrack_tcp_loose"
 
 // addForwarded adds tests with the packets between the director and a real server. The parameter back names the
 // interface towards that server. IPVS sends requests like packets of this host.
-func (f *tester) addForwarded(l listener, real config.Real, back string, tracked bool) {
+func (b *testBuilder) addForwarded(l listener, real config.Real, back string, tracked bool) {
 	s := l.service
-	t := l.test(stageForwarding, "packets that service "+s.Name+" forwards to "+real.Address.String(), sentOn(back))
+	what := fmt.Sprintf("packets that service %s forwards to %s", s.Name, real.Address)
+	t := l.test(stageForwarding, what, sentOn(back))
 	if s.Forward == "tun" {
 		protocol, to := tunnel(s, real, l.at.Addr())
-		f.add(t, protocol, f.ownPrefix(back, real.Address).Addr(), to)
+		from := b.ownAddress(back, real.Address)
+		b.add(t, protocol, from, to)
 		return
 	}
 	to := l.at
@@ -207,36 +214,38 @@ func (f *tester) addForwarded(l listener, real config.Real, back string, tracked
 		to = realPort(real, l.at)
 	}
 	if s.NAT() {
-		f.addReply(l, to, back, tracked)
+		b.addReply(l, to, back, tracked)
 	}
 	t.packet.Next = real.Address
 	if !tracked {
 		t.trackingFlaw = hiddenByIPVS
 		t.packet.Tracking = nftrace.Untracked
 	}
-	f.add(t, l.protocol, l.client, to)
-	if tracked && !s.NAT() && l.protocol == rawip.TCP {
+	b.add(t, l.protocol, l.client, to)
+	trackedOneWay := tracked && !s.NAT()
+	if trackedOneWay && l.protocol == rawip.TCP {
 		t.trackingFlaw = foundInvalid
 		t.packet.Part = nftrace.End
-		f.add(t, l.protocol, l.client, to)
+		b.add(t, l.protocol, l.client, to)
 	}
 }
 
 // addReply adds a test with a reply of a real server. The filter sees it after source NAT was undone, and before IPVS
 // rewrites it.
-func (f *tester) addReply(l listener, server netip.AddrPort, back string, tracked bool) {
+func (b *testBuilder) addReply(l listener, server netip.AddrPort, back string, tracked bool) {
 	packet := nftrace.Packet{In: back, Out: l.front, Source: server, Part: nftrace.Answer}
-	t := l.test(stageReplying, "replies of "+server.String()+" (service "+l.service.Name+")", packet)
+	what := fmt.Sprintf("replies of %s (service %s)", server, l.service.Name)
+	t := l.test(stageReplying, what, packet)
 	t.trackingFlaw = hiddenByIPVS
 	if tracked {
 		t.packet = t.second()
 		t.trackingFlaw = noFlaw
 	}
-	f.add(t, l.protocol, l.client, netip.AddrPortFrom(l.client, clientPort))
+	b.add(t, l.protocol, l.client, netip.AddrPortFrom(l.client, clientPort))
 }
 
 // addHealthChecks adds tests with the health checks of a real server.
-func (f *tester) addHealthChecks(l listener, real config.Real, back string) {
+func (b *testBuilder) addHealthChecks(l listener, real config.Real, back string) {
 	for _, c := range l.service.ChecksOf(real) {
 		protocol := uint8(rawip.TCP)
 		switch c.Type {
@@ -247,8 +256,8 @@ func (f *tester) addHealthChecks(l listener, real config.Real, back string) {
 		}
 		what := "checks of " + real.Address.String() + " (service " + l.service.Name + ")"
 		t := test{id: "firewall-checks", what: what, packet: sentOn(back)}
-		from := f.ownPrefix(back, real.Address).Addr()
+		from := b.ownAddress(back, real.Address)
 		port := cmp.Or(c.Port, real.Port, l.at.Port())
-		f.add(t, protocol, from, netip.AddrPortFrom(real.Address, port))
+		b.add(t, protocol, from, netip.AddrPortFrom(real.Address, port))
 	}
 }

@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -48,22 +47,22 @@ var continuityKinds = []Kind{
 // continuityRules find what would break connections at a takeover.
 type continuityRules struct{ *examination }
 
-func (p continuityRules) continuity() {
-	if !p.active() {
+func (e continuityRules) continuity() {
+	if !e.active() {
 		return
 	}
-	if p.Config.Sync != nil {
-		p.syncDaemons()
-		p.syncSettings()
+	if e.Config.Sync != nil {
+		e.syncDaemons()
+		e.syncSettings()
 	}
-	p.sloppy()
+	e.sloppy()
 }
 
 // syncDaemons compares the kernel's sync daemons with the configuration.
-func (p continuityRules) syncDaemons() {
-	want := p.Config.Sync
-	unknown := p.Host.SyncDaemons == nil
-	notStarted := p.Status == nil && len(p.Host.SyncDaemons) == 0
+func (e continuityRules) syncDaemons() {
+	want := e.Config.Sync
+	unknown := e.Host.SyncDaemons == nil
+	notStarted := e.Status == nil && len(e.Host.SyncDaemons) == 0
 	if unknown || notStarted {
 		return
 	}
@@ -73,7 +72,7 @@ func (p continuityRules) syncDaemons() {
 	configured := describe(want.Interface, want.ID, want.Group, want.Port)
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
 		state := "does not run"
-		d, runs := slicesx.Find(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role })
+		d, runs := slicesx.Find(e.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role })
 		if runs {
 			d = d.Canonical()
 			actual := describe(d.Interface, d.ID, d.Group, d.Port)
@@ -82,22 +81,23 @@ func (p continuityRules) syncDaemons() {
 			}
 			state = "has " + actual
 		}
+		title := "the kernel does not synchronise connections as configured"
 		evidence := fmt.Sprintf("the %s daemon %s; the configuration has %s", role, state, configured)
 		remedy := fmt.Sprintf("ipvsadm --stop-daemon %s, then systemctl reload haldir, which starts it as configured",
 			role)
-		p.found("sync-daemon", evidence, remedy, "the kernel does not synchronise connections as configured")
+		e.found("sync-daemon", title, evidence, remedy)
 	}
 }
 
 // syncSettings compares the kernel parameters with the configuration.
-func (p continuityRules) syncSettings() {
-	want := p.Config.Sync
+func (e continuityRules) syncSettings() {
+	want := e.Config.Sync
 	for _, s := range ipvsctl.SyncSettings(want.Refresh, want.Retries, want.Queue) {
 		if s.Name == "backup_only" {
-			p.backupOnly()
+			e.backupOnly()
 			continue
 		}
-		raw, known := p.Host.Sysctls["net/ipv4/vs/"+s.Name]
+		raw, known := e.Host.Sysctls["net/ipv4/vs/"+s.Name]
 		actual := strings.Join(strings.Fields(raw), " ")
 		if !known || actual == s.Value {
 			continue
@@ -107,44 +107,48 @@ func (p continuityRules) syncSettings() {
 		if strings.Contains(value, " ") {
 			value = strconv.Quote(value)
 		}
+		title := fmt.Sprintf("connection synchronisation differs from the configuration: %s is %s, not %s",
+			s.Name, actual, s.Value)
 		evidence := path + " = " + actual
 		remedy := "sysctl -w " + path + "=" + value
-		p.found("sync-settings", evidence, remedy,
-			"connection synchronisation differs from the configuration: %s is %s, not %s", s.Name, actual, s.Value)
+		e.found("sync-settings", title, evidence, remedy)
 	}
 }
 
 // backupOnly looks for the setting that stops balancing while the backup sync daemon runs.
-func (p continuityRules) backupOnly() {
-	if v, ok := p.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
+func (e continuityRules) backupOnly() {
+	if v, ok := e.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
+		title := "this director balances nothing while its backup sync daemon runs"
 		evidence := fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v)
 		remedy := "sysctl -w net.ipv4.vs.backup_only=0"
-		p.found("backup-only", evidence, remedy, "this director balances nothing while its backup sync daemon runs")
+		e.found("backup-only", title, evidence, remedy)
 	}
 }
 
 // sloppy checks that the kernel schedules packets of connections that it does not know,
 // which stateless services need.
-func (p continuityRules) sloppy() {
-	stateless, exists := slicesx.Find(p.served, func(s config.Service) bool { return s.Stateless })
-	if exists && p.ipvsSettingOff("schedule_icmp") {
-		evidence := "net.ipv4.vs.schedule_icmp = 0"
-		remedy := "sysctl -w net.ipv4.vs.schedule_icmp=1"
-		p.found("icmp-unscheduled", evidence, remedy,
+func (e continuityRules) sloppy() {
+	stateless, exists := slicesx.Find(e.served, func(s config.Service) bool { return s.Stateless })
+	if exists && e.ipvsSettingOff("schedule_icmp") {
+		title := fmt.Sprintf(
 			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows",
 			stateless.Name)
+		evidence := "net.ipv4.vs.schedule_icmp = 0"
+		remedy := "sysctl -w net.ipv4.vs.schedule_icmp=1"
+		e.found("icmp-unscheduled", title, evidence, remedy)
 	}
 	for _, protocol := range []string{"tcp", "sctp"} {
-		i := slices.IndexFunc(p.served, func(s config.Service) bool {
+		service, exists := slicesx.Find(e.served, func(s config.Service) bool {
 			return s.Stateless && s.Protocol == protocol
 		})
 		path := "net.ipv4.vs.sloppy_" + protocol
-		if i >= 0 && p.ipvsSettingOff("sloppy_"+protocol) {
+		if exists && e.ipvsSettingOff("sloppy_"+protocol) {
+			title := fmt.Sprintf(
+				"service %s is stateless, but the kernel schedules only the first packet of a connection",
+				service.Name)
 			evidence := path + " = 0"
 			remedy := "sysctl -w " + path + "=1"
-			p.found("sloppy-off", evidence, remedy,
-				"service %s is stateless, but the kernel schedules only the first packet of a connection",
-				p.served[i].Name)
+			e.found("sloppy-off", title, evidence, remedy)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // withSyncID returns a balancer whose kernel sends its connections with this sync ID. The configured one is 51.
-func withSyncID(id uint8) func(*testing.T, string) *ward {
+func withSyncID(id uint8) hostMaker {
 	return func(t *testing.T, mode string) *ward {
 		w := balancer(t, mode)
 		w.cfg = syncingConfig(t, mode)
@@ -35,8 +35,9 @@ func withSyncID(id uint8) func(*testing.T, string) *ward {
 // stateless returns a balancer with a stateless service.
 func stateless(t *testing.T, mode string) *ward {
 	w := balancer(t, mode)
-	statelessText := strings.Replace(text(mode), "forward =", "scheduler = \"mh\"\nstateless = true\nforward =", 1)
-	w.cfg = load(t, "d1", statelessText)
+	const keys = "scheduler = \"mh\"\nstateless = true\n"
+	statelessText := strings.Replace(configText(mode), "forward =", keys+"forward =", 1)
+	w.cfg = loadConfig(t, "d1", statelessText)
 	w.sysctl("net/ipv4/vs/sloppy_tcp", "1")
 	w.sysctl("net/ipv4/vs/schedule_icmp", "1")
 	return w

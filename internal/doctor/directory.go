@@ -21,30 +21,30 @@ type Directory struct {
 // NewDirectory takes the addresses of the machines from the configuration and the
 // status, and their MACs from the neighbour table.
 func NewDirectory(in Input) *Directory {
-	p := newExamination(in)
+	e := newExamination(in)
 	d := &Directory{names: map[string][]string{}, ask: map[netip.Addr]string{}}
-	for _, l := range p.Host.Links {
+	for _, l := range e.Host.Links {
 		if len(l.MAC) > 0 && !l.Loopback && l.Master == 0 {
 			d.Learn(l.MAC, "this host, "+l.Name)
 		}
 	}
-	for _, s := range p.Config.Services {
+	for _, s := range e.Config.Services {
 		for _, real := range s.RemoteServers() {
-			d.add(p, real.Address, "real server "+real.Address.String())
+			d.add(e, real.Address, "real server "+real.Address.String())
 		}
 	}
-	for _, v := range p.Config.VRRP {
+	for _, v := range e.Config.VRRP {
 		for _, peer := range v.Peers {
-			d.add(p, peer, "director "+peer.String())
+			d.add(e, peer, "director "+peer.String())
 		}
 	}
-	if p.Status != nil {
-		for _, r := range p.Status.Routers {
+	if e.Status != nil {
+		for _, r := range e.Status.Routers {
 			if r.Peer == nil {
 				continue
 			}
 			if addr, err := netip.ParseAddr(r.Peer.Address); err == nil {
-				d.add(p, addr, "director "+addr.String())
+				d.add(e, addr, "director "+addr.String())
 			}
 		}
 	}
@@ -52,10 +52,10 @@ func NewDirectory(in Input) *Directory {
 }
 
 // add names the machine with this address. If its MAC is unknown, the address is left for Ask.
-func (d *Directory) add(p *examination, addr netip.Addr, name string) {
-	mac := p.Host.Neighbours[addr]
+func (d *Directory) add(e *examination, addr netip.Addr, name string) {
+	mac := e.Host.Neighbours[addr]
 	switch {
-	case p.hasAddress(addr): // this host
+	case e.hasAddress(addr): // this host
 	case mac != nil:
 		d.Learn(mac, name)
 	default:

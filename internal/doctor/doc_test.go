@@ -26,7 +26,8 @@ func TestEveryKindIsDocumented(t *testing.T) {
 	}
 	row := regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| (fault|warning|note) \\| .+ \\|$")
 	for _, m := range row.FindAllStringSubmatch(string(page), -1) {
-		got = append(got, m[1]+" ("+m[2]+")")
+		id, severity := m[1], m[2]
+		got = append(got, id+" ("+severity+")")
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("kinds (-code +docs/reference/findings.md):\n%s", d)

@@ -72,7 +72,8 @@ func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
 			protocols = slicesx.Include(protocols, s.protocol)
 		}
 	}
-	return protocols, len(protocols)+len(c.Services) > 0
+	needed = len(protocols) > 0 || len(c.Services) > 0
+	return protocols, needed
 }
 
 // maxRoutes limits the routes that the daemon looks up at each inspection.
@@ -94,9 +95,9 @@ func EntranceServers(c *config.Config) (all []netip.Addr) {
 // entranceExamination returns an examination for the daemon, which tests only the packets of clients.
 func entranceExamination(in Input) *examination {
 	in.Status = &api.Status{} // the daemon runs
-	p := newExamination(in)
-	p.onlyEntrances = true
-	return p
+	e := newExamination(in)
+	e.onlyEntrances = true
+	return e
 }
 
 // EntrancePackets returns the test packets whose passages Inspect needs.
@@ -108,7 +109,8 @@ func EntrancePackets(in Input) []nftrace.Packet {
 	if !traceable {
 		return nil
 	}
-	return packets(entranceExamination(in).tests())
+	e := entranceExamination(in)
+	return packets(e.tests())
 }
 
 // Inspection is what the daemon learns from the sockets and the firewall of its host.
@@ -126,13 +128,13 @@ type Inspection struct {
 
 // Inspect examines the entrances of this host.
 func Inspect(in Input) Inspection {
-	p := entranceExamination(in)
-	found := Inspection{Exempt: p.outcomes().exempt, TracksIPVS: p.tracksIPVS()}
+	e := entranceExamination(in)
+	found := Inspection{Exempt: e.outcomes().exempt, TracksIPVS: e.tracksIPVS()}
 	var unclosed []Blocked
-	for _, b := range p.obstructed() {
-		router, _ := p.directs(b.Listen.Addr())
+	for _, b := range e.obstructed() {
+		router, _ := e.blockOf(b.Listen.Addr())
 		switch {
-		case !p.hasAddress(b.Listen.Addr()): // no clients arrive here
+		case !e.hasAddress(b.Listen.Addr()): // no clients arrive here
 		case b.OnlyEnds:
 			unclosed = append(unclosed, b)
 		default:
@@ -146,7 +148,7 @@ func Inspect(in Input) Inspection {
 			})
 		}
 	}
-	found.Entrances = append(found.Entrances, p.serverEntrances()...)
+	found.Entrances = append(found.Entrances, e.serverEntrances()...)
 	found.Unclosed = describeUnclosed(unclosed)
 	return found
 }
@@ -165,15 +167,15 @@ func describeUnclosed(all []Blocked) error {
 }
 
 // serverEntrances returns an entry for each tracked server.
-func (p *examination) serverEntrances() (all []Entrance) {
-	refusals := p.refusals()
-	for _, v := range p.blocks() {
-		for _, s := range trackedServers(p.Config, v) {
-			e := p.entrance(v, s, refusals).Entrance
-			if e.State == Doubtful {
-				e.What = "whether clients reach " + s.name + ": " + e.What
+func (e *examination) serverEntrances() (all []Entrance) {
+	refusals := e.refusals()
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			result := e.entrance(v, s, refusals).Entrance
+			if result.State == Doubtful {
+				result.What = "whether clients reach " + s.name + ": " + result.What
 			}
-			all = append(all, e)
+			all = append(all, result)
 		}
 	}
 	return all
@@ -186,18 +188,18 @@ type trackedServer struct {
 }
 
 // trackedServers returns the tracked servers of a block. A block with services has none, because its clients are
-// meant to reach the real servers. A tracker with leader = true counts only if it is the only one, because it usually
-// asks the manager of a cluster, which clients do not use.
+// meant to reach the real servers. Trackers with leader = true count only if no other tracker checks a server, because
+// they usually ask the manager of a cluster, which clients do not use.
 func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
-	if v.Priority == 0 {
+	if v.Priority == 0 { // this host is no director of the block
 		return nil
 	}
 	trackers := slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {
 		return t.Kind == config.TrackCheck && c.DecidesService(v, t) && t.Check.Port != 0
 	})
-	others := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader })
-	if len(others) > 0 {
-		trackers = others
+	withoutLeader := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader })
+	if len(withoutLeader) > 0 {
+		trackers = withoutLeader
 	}
 	for _, t := range trackers {
 		at := netip.AddrPortFrom(t.Address, t.Check.Port)
@@ -207,19 +209,20 @@ func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
 		}
 		all = append(all, s)
 	}
-	if len(all) == 0 {
-		return nil
-	}
-
-	together := []string{v.Name}
-	if group := c.GroupOf(v.Name); group != nil {
-		together = group.Members
-	}
-	inGroup := func(s config.Service) bool { return slices.Contains(together, s.VRRP) }
-	if slices.ContainsFunc(c.Services, inGroup) {
+	if len(all) == 0 || hasServices(c, v) {
 		return nil
 	}
 	return all
+}
+
+// hasServices reports whether a block, or another member of its sync group, has a service.
+func hasServices(c *config.Config, v config.VRRP) bool {
+	members := []string{v.Name}
+	if group := c.GroupOf(v.Name); group != nil {
+		members = group.Members
+	}
+	ofMember := func(s config.Service) bool { return slices.Contains(members, s.VRRP) }
+	return slices.ContainsFunc(c.Services, ofMember)
 }
 
 // request is the protocol and the destination of a client's first packet.
@@ -232,19 +235,19 @@ type request struct {
 type refusal struct{ what, evidence, remedy string }
 
 // refusals returns the requests that the firewall drops, whoever sends them.
-func (p *examination) refusals() map[request]refusal {
+func (e *examination) refusals() map[request]refusal {
 	all := make(map[request]refusal)
-	for _, o := range p.outcomes().real {
+	for _, o := range e.outcomes().real {
 		if o.stage == stageOpening && o.stops() {
 			by, _ := o.passage.Dropped()
-			all[o.request] = refusal{what: o.what, evidence: by.String(), remedy: o.accept()}
+			all[o.request] = refusal{what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
 		}
 	}
 	return all
 }
 
-// maxPorts limits the test packets for one tracked server.
-const maxPorts = 32
+// maxRequests limits the requests that are tested for one tracked server.
+const maxRequests = 32
 
 // These ports are open on many hosts, whatever they serve.
 const (
@@ -254,9 +257,9 @@ const (
 
 // clientAddresses returns the addresses at which clients may look for the tracked servers of a block. The members of a
 // sync group share their trackers.
-func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
-	group := p.Config.GroupOf(v.Name)
-	for _, other := range p.blocks() {
+func (e *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
+	group := e.Config.GroupOf(v.Name)
+	for _, other := range e.blocks() {
 		inGroup := group != nil && slices.Contains(group.Members, other.Name)
 		if other.Name == v.Name || inGroup {
 			all = append(all, other.VIPs()...)
@@ -267,14 +270,14 @@ func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 
 // clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for
 // monitoring, while clients use another one.
-func (p *examination) clientPorts(s trackedServer) []uint16 {
+func (e *examination) clientPorts(s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
 	if s.protocol != "tcp" {
 		return ports
 	}
-	for _, l := range p.Host.Listeners {
+	for _, l := range e.Host.Listeners {
 		port := l.At.Port()
-		administrative := port == sshPort || port == bgpPort || port == p.Config.API.Listen.Port()
+		administrative := port == sshPort || port == bgpPort || port == e.Config.API.Listen.Port()
 		if l.Protocol == "tcp" && !administrative {
 			ports = slicesx.Include(ports, port)
 		}
@@ -284,12 +287,12 @@ func (p *examination) clientPorts(s trackedServer) []uint16 {
 
 // listenedRequests returns the requests for virtual addresses that find a socket: those for the tracked port, and
 // those for other ports.
-func (p *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked, others []request) {
-	for _, port := range p.clientPorts(s) {
-		for _, vip := range p.clientAddresses(v) {
+func (e *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked, others []request) {
+	for _, port := range e.clientPorts(s) {
+		for _, vip := range e.clientAddresses(v) {
 			r := request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)}
-			full := len(tracked)+len(others) == maxPorts
-			if full || !p.listens(r.protocol, r.to) {
+			full := len(tracked)+len(others) == maxRequests
+			if full || !e.listens(r.protocol, r.to) {
 				continue
 			}
 			if port == s.at.Port() {
@@ -303,14 +306,13 @@ func (p *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked,
 }
 
 // addTrackedServers adds tests with the requests for the tracked servers of a block.
-func (f *tester) addTrackedServers(v config.VRRP) {
-	for _, s := range trackedServers(f.Config, v) {
-		tracked, others := f.listenedRequests(v, s)
+func (b *testBuilder) addTrackedServers(v config.VRRP) {
+	for _, s := range trackedServers(b.Config, v) {
+		tracked, others := b.listenedRequests(v, s)
 		for _, r := range slices.Concat(tracked, others) {
 			vip := r.to.Addr()
-			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool {
-				return slices.Contains(v.VIPs(), vip)
-			})
+			hasVIP := func(block config.VRRP) bool { return slices.Contains(block.VIPs(), vip) }
+			holder, _ := slicesx.Find(b.blocks(), hasVIP)
 			ifname := holder.InterfaceOf(vip)
 			to := r.to
 			t := test{
@@ -319,12 +321,13 @@ func (f *tester) addTrackedServers(v config.VRRP) {
 				anySource: true,
 				request:   r,
 			}
-			if !f.hasAddress(vip) {
+			if !b.hasAddress(vip) {
 				t.toOwnAddress = true
-				own := f.ownPrefix(ifname, vip).Addr()
+				own := b.ownAddress(ifname, vip)
 				to = netip.AddrPortFrom(own, to.Port())
 			}
-			f.add(t, protocolNumbers[r.protocol], f.unusedAddress(ifname, vip), to)
+			client := b.unusedAddress(ifname, vip)
+			b.add(t, protocolNumbers[r.protocol], client, to)
 		}
 	}
 }
@@ -336,83 +339,125 @@ type examined struct {
 }
 
 // entrance judges a tracked server.
-func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
-	e := examined{Entrance: Entrance{Router: v.Name, Target: s.target}}
-	vips := p.clientAddresses(v)
-	tracked, others := p.listenedRequests(v, s)
-	if len(tracked) > 0 && !p.listens(s.protocol, s.at) {
-		e.Missed = tracked[0].to
+func (e *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
+	tracked, others := e.listenedRequests(v, s)
+	passes := func(r request) bool {
+		_, refused := refusals[r]
+		return !refused
 	}
-	passes := func(r request) bool { return refusals[r] == refusal{} }
-	firstOpen := slices.IndexFunc(tracked, passes)
-	open := firstOpen >= 0
-	unserved := p.familyWithoutListener(v, s)
-	boundToUDP := func(at netip.AddrPort) bool {
-		return slices.Contains(p.Host.Listeners, facts.Listener{Protocol: "udp", At: at})
-	}
-	switch {
-	case open && unserved.IsValid():
-		e.id = "not-listening"
-		e.evidence = p.listenersAt(s.protocol, unserved.Port())
-		e.State = Closed
-		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, unserved)
-		e.Remedy = fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
-		return e
-	case open && s.protocol == "udp" && !boundToUDP(tracked[firstOpen].to):
-		e.What = "it listens on all addresses, and may answer from the wrong one"
-		if to := tracked[firstOpen].to; p.hasAddress(to.Addr()) {
-			e.Untested = to
-			e.Own = p.ownPrefix(v.InterfaceOf(to.Addr()), to.Addr()).Addr()
-		}
-		return e
-	case open:
-		e.State = Open
-		e.What = fmt.Sprintf("a server listened on %s", tracked[firstOpen].to)
-		return e
-	case len(tracked) > 0:
-		r := refusals[tracked[0]]
-		e.id = "firewall-service"
-		e.evidence = r.evidence
-		e.What = "the firewall drops " + r.what
-		e.Remedy = r.remedy
-	case len(vips) == 0 || !p.listens(s.protocol, s.at): // the tracker fails, or a rule redirects the port
-		e.What = "haldir finds no socket of it"
-		return e
-	default:
-		at := netip.AddrPortFrom(vips[0], s.at.Port())
-		e.id = "not-listening"
-		e.evidence = p.listenersAt(s.protocol, at.Port())
-		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
-		e.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
-	}
-
-	// The tracked port is closed. Clients may use another one, unless the tracked port is bound to single addresses in
-	// the network, which a port for monitoring seldom is.
-	public := func(l facts.Listener) bool {
-		single := !l.At.Addr().IsLoopback() && !l.At.Addr().IsUnspecified()
-		return l.Protocol == s.protocol && l.At.Port() == s.at.Port() && single
-	}
+	firstOpen, open := slicesx.Find(tracked, passes)
 	otherPortOpen := slices.ContainsFunc(others, passes)
-	mayBeForMonitoring := len(tracked) > 0 || !slices.ContainsFunc(p.Host.Listeners, public)
+	listensForClients := len(tracked) > 0
+
+	var result examined
 	switch {
-	case otherPortOpen && mayBeForMonitoring:
-		e.id = "tracked-port-closed"
-	case len(tracked) == 0 && !slices.ContainsFunc(vips, p.hasAddress):
-		e.id = "not-listening-yet"
+	case open:
+		result = e.judgeOpenPort(v, s, firstOpen.to)
+	case listensForClients:
+		result = judgeFirewalledPort(refusals[tracked[0]], otherPortOpen)
 	default:
-		e.State = Closed
+		result = e.judgePortWithoutSocket(v, s, otherPortOpen)
 	}
-	return e
+	result.Router = v.Name
+	result.Target = s.target
+	listensForTracker := e.listens(s.protocol, s.at)
+	if listensForClients && !listensForTracker {
+		result.Missed = tracked[0].to
+	}
+	return result
 }
 
-// trackedEntrances reports the tracked servers that clients do not reach.
-func (p *examination) trackedEntrances() {
-	refusals := sync.OnceValue(p.refusals)
-	for _, v := range p.blocks() {
-		for _, s := range trackedServers(p.Config, v) {
-			e := p.entrance(v, s, refusals())
-			if e.id != "" && p.firstTime(e.id, e.What) {
-				p.found(e.id, e.evidence, e.Remedy, "%s, but tracker %s checks that port", e.What, s.name)
+// judgeOpenPort judges a tracked server that requests reach at a virtual address.
+func (e *examination) judgeOpenPort(v config.VRRP, s trackedServer, at netip.AddrPort) (result examined) {
+	vip := at.Addr()
+	unserved := e.unservedAddress(v, s)
+	boundToVIP := slices.Contains(e.Host.Listeners, facts.Listener{Protocol: s.protocol, At: at})
+	switch {
+	case unserved.IsValid():
+		result.State = Closed
+		result.id = "not-listening"
+		result.evidence = e.listenersAt(s.protocol, unserved.Port())
+		result.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, unserved)
+		result.Remedy = fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
+	case s.protocol == "udp" && !boundToVIP:
+		result.State = Doubtful
+		result.What = "it listens on all addresses, and may answer from the wrong one"
+		if e.hasAddress(vip) {
+			result.Untested = at
+			result.Own = e.ownAddress(v.InterfaceOf(vip), vip)
+		}
+	default:
+		result.State = Open
+		result.What = fmt.Sprintf("a server listened on %s", at)
+	}
+	return result
+}
+
+// judgeFirewalledPort judges a tracked server whose port the firewall closes.
+func judgeFirewalledPort(r refusal, otherPortOpen bool) (result examined) {
+	result.evidence = r.evidence
+	result.What = "the firewall drops " + r.what
+	result.Remedy = r.remedy
+	if otherPortOpen { // clients may use that port
+		result.State = Doubtful
+		result.id = "tracked-port-closed"
+	} else {
+		result.State = Closed
+		result.id = "firewall-service"
+	}
+	return result
+}
+
+// judgePortWithoutSocket judges a tracked server whose port has no socket at any virtual address.
+func (e *examination) judgePortWithoutSocket(v config.VRRP, s trackedServer, otherPortOpen bool) (result examined) {
+	vips := e.clientAddresses(v)
+	listensForTracker := e.listens(s.protocol, s.at) // if not, the tracker fails, or a rule redirects the port
+	if len(vips) == 0 || !listensForTracker {
+		result.State = Doubtful
+		result.What = "haldir finds no socket of it"
+		return result
+	}
+
+	at := netip.AddrPortFrom(vips[0], s.at.Port())
+	result.evidence = e.listenersAt(s.protocol, at.Port())
+	result.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
+	result.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
+
+	// A port for monitoring is seldom bound to an address in the network.
+	mayBeForMonitoring := !e.boundInNetwork(s)
+	holdsVIP := slices.ContainsFunc(vips, e.hasAddress)
+	switch {
+	case otherPortOpen && mayBeForMonitoring: // clients may use the other port
+		result.State = Doubtful
+		result.id = "tracked-port-closed"
+	case !holdsVIP:
+		result.State = Doubtful
+		result.id = "not-listening-yet"
+	default:
+		result.State = Closed
+		result.id = "not-listening"
+	}
+	return result
+}
+
+// boundInNetwork reports whether a socket on the tracked port is bound to a single address other than loopback.
+func (e *examination) boundInNetwork(s trackedServer) bool {
+	return slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
+		onTrackedPort := l.Protocol == s.protocol && l.At.Port() == s.at.Port()
+		addr := l.At.Addr()
+		return onTrackedPort && !addr.IsLoopback() && !addr.IsUnspecified()
+	})
+}
+
+// reportTrackedServers adds a finding for each tracked server that clients do not reach.
+func (e *examination) reportTrackedServers() {
+	refusals := sync.OnceValue(e.refusals) // not needed without a tracked server
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			result := e.entrance(v, s, refusals())
+			if result.id != "" && e.firstTime(result.id, result.What) {
+				title := fmt.Sprintf("%s, but tracker %s checks that port", result.What, s.name)
+				e.found(result.id, title, result.evidence, result.Remedy)
 			}
 		}
 	}

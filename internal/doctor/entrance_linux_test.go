@@ -18,15 +18,19 @@ addresses = ["192.0.2.100/24", "2001:db8::100/64"]
 track     = [{ check = { port = 80 } }]
 `
 
-// proxy returns a director of trackerText, with sockets at some addresses and with a firewall, unless that is empty.
+// letNoClient is a firewall for proxy that adds no rule.
+const letNoClient = "\n"
+
+// proxy returns a function that configures a director with trackerText, and opens sockets at some addresses. Unless
+// firewall is empty, only the packets between directors and those that it accepts can enter.
 func proxy(firewall string, sockets ...string) func(*ward) {
 	return func(w *ward) {
-		w.cfg = load(w.t, "d1", trackerText)
+		w.cfg = loadConfig(w.t, "d1", trackerText)
 		for _, at := range sockets {
 			w.listen(at)
 		}
 		if firewall != "" {
-			w.nft(closed(letVRRP + letPeers + letND + firewall))
+			w.nft(dropInputExcept(letVRRP + letPeers + letND + firewall))
 		}
 	}
 }
@@ -105,13 +109,13 @@ var entranceFaults = []fault{
 }
 
 func TestTrackedServerThatClientsDoNotReach(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, entranceFaults)
 }
 
 // The daemon finds what the doctor finds, from fewer facts.
 func TestEntrancesForTheDaemon(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	tests := map[string]struct {
 		make func(*ward)
 		want EntranceState
@@ -123,9 +127,12 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 			proxy("", "127.0.0.1:80", "0.0.0.0:443"),
 			Doubtful, "whether clients reach tcp 127.0.0.1:80: nothing listens",
 		},
-		"server behind firewall": {proxy("\n", "0.0.0.0:80"), Closed, "the firewall drops requests for 192.0.2.100:80"},
+		"server behind firewall": {
+			proxy(letNoClient, "0.0.0.0:80"),
+			Closed, "the firewall drops requests for 192.0.2.100:80",
+		},
 		"service behind firewall": {
-			rules(closed("ip6 daddr 2001:db8::100 accept\n")),
+			rules(dropInputExcept("ip6 daddr 2001:db8::100 accept\n")),
 			Closed, "the firewall drops requests for 192.0.2.100:80 (service web)",
 		},
 	}
@@ -149,7 +156,7 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 }
 
 func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	vip := netip.MustParseAddrPort("192.0.2.100:80")
 
 	w := master(t, "dr")
@@ -161,7 +168,7 @@ func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
 
 	w = master(t, "dr")
 	dnsText := strings.Replace(trackerText, "port = 80", `type = "dns", port = 80, name = "example.org"`, 1)
-	w.cfg = load(t, "d1", dnsText)
+	w.cfg = loadConfig(t, "d1", dnsText)
 	w.do(func() error {
 		conn, err := net.ListenPacket("udp4", ":80")
 		if err == nil {

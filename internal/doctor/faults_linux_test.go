@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 	"strings"
@@ -16,10 +15,10 @@ import (
 )
 
 func TestHealthyHostsHaveNoFindings(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	tests := []struct {
 		name  string
-		host  func(*testing.T, string) *ward
+		host  hostMaker
 		modes []string
 	}{
 		{"real server", realServer, []string{"dr", "nat"}},
@@ -33,14 +32,15 @@ func TestHealthyHostsHaveNoFindings(t *testing.T) {
 		for _, mode := range tt.modes {
 			t.Run(tt.name+" by "+mode, func(t *testing.T) {
 				t.Parallel()
-				tt.host(t, mode).expect()
+				w := tt.host(t, mode)
+				w.expectFindings() // no IDs, so no findings
 			})
 		}
 	}
 }
 
 func TestFaultsOfHostsAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, hostFaults)
 }
 
@@ -49,7 +49,7 @@ var hostFaults = []fault{
 		name:     "a director's interface that is down",
 		host:     director,
 		mode:     "dr",
-		make:     func(w *ward) { w.link("eth0", netlink.LinkSetDown) },
+		make:     func(w *ward) { w.changeLink("eth0", netlink.LinkSetDown) },
 		want:     []string{"interface-down", "real-unreachable", "real-unreachable"},
 		title:    "virtual router edge is on eth0, which is down",
 		evidence: "without UP",
@@ -58,7 +58,7 @@ var hostFaults = []fault{
 		name:  "a director's interface that is gone",
 		host:  director,
 		mode:  "dr",
-		make:  func(w *ward) { w.link("eth0", netlink.LinkDel) },
+		make:  func(w *ward) { w.changeLink("eth0", netlink.LinkDel) },
 		want:  []string{"interface-down"},
 		title: "virtual router edge is on eth0, which does not exist",
 	},
@@ -68,7 +68,7 @@ var hostFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.removeAddress("lo", "192.0.2.100/32")
-			w.address("lo", "192.0.2.100/24")
+			w.addAddress("lo", "192.0.2.100/24")
 		},
 		want:  []string{"vip-mask"},
 		title: "192.0.2.100/24 on lo must be a /32",
@@ -79,7 +79,7 @@ var hostFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.removeAddress("lo", "192.0.2.100/32")
-			w.address("eth0", "192.0.2.100/32")
+			w.addAddress("eth0", "192.0.2.100/32")
 		},
 		want:  []string{"vip-on-segment"},
 		title: "192.0.2.100 is on eth0, which answers ARP for it",
@@ -98,7 +98,7 @@ var hostFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.status = nil
-			w.hold(netip.MustParsePrefix("192.0.2.100/24"))
+			w.holdVIPs(netip.MustParsePrefix("192.0.2.100/24"))
 		},
 		want:  []string{"vip-left-behind"},
 		title: "192.0.2.100 is left on eth0 from a haldir that no longer runs",
@@ -107,7 +107,7 @@ var hostFaults = []fault{
 		name:  "a VIP that another program added",
 		host:  director,
 		mode:  "dr",
-		make:  func(w *ward) { w.address("eth0", "192.0.2.100/24") },
+		make:  func(w *ward) { w.addAddress("eth0", "192.0.2.100/24") },
 		want:  []string{"vip-foreign"},
 		title: "192.0.2.100 is on eth0, but haldir did not add it",
 	},
@@ -115,7 +115,7 @@ var hostFaults = []fault{
 		name:     "a real server's address that another host has",
 		host:     realServer,
 		mode:     "dr",
-		make:     (*ward).collide,
+		make:     (*ward).causeDuplicate,
 		want:     []string{"dad-failed"},
 		title:    "another host had 2001:db8::11 when it was added to eth0",
 		evidence: "with the flag dadfailed",
@@ -156,7 +156,7 @@ var hostFaults = []fault{
 		name:  "two interfaces in one segment",
 		host:  director,
 		mode:  "dr",
-		make:  func(w *ward) { w.cable("eth1", "192.0.2.3/24") },
+		make:  func(w *ward) { w.addCable("eth1", "192.0.2.3/24") },
 		want:  []string{"arp-flux"},
 		title: "eth0 and eth1 are in the same segment, and each answers ARP for the other",
 	},
@@ -164,7 +164,7 @@ var hostFaults = []fault{
 		name:  "a director without ARP",
 		host:  director,
 		mode:  "dr",
-		make:  func(w *ward) { w.link("eth0", netlink.LinkSetARPOff) },
+		make:  func(w *ward) { w.changeLink("eth0", netlink.LinkSetARPOff) },
 		want:  []string{"director-silent"},
 		title: "ARP is off on eth0, which has 192.0.2.100 while this host is master",
 	},
@@ -173,8 +173,8 @@ var hostFaults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			w.cable("eth1", "198.51.100.2/24")
-			w.link("eth1", netlink.LinkSetARPOff)
+			w.addCable("eth1", "198.51.100.2/24")
+			w.changeLink("eth1", netlink.LinkSetARPOff)
 			v := &w.cfg.VRRP[0]
 			v.Attributes = []config.ExtraAddress{{Prefix: v.Addresses[0], Interface: "eth1"}}
 		},
@@ -226,8 +226,8 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.cable("eth1", "198.51.100.11/24")
-			w.route("198.51.100.1", "eth1")
+			w.addCable("eth1", "198.51.100.11/24")
+			w.setGateway("198.51.100.1", "eth1")
 			w.sysctl("net/ipv4/conf/eth0/rp_filter", "1")
 		},
 		want:  []string{"rp-filter-path"},
@@ -239,8 +239,8 @@ var hostFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.cfg.Services = nil
-			w.cable("eth1", "198.51.100.2/24")
-			w.route("198.51.100.1", "eth1")
+			w.addCable("eth1", "198.51.100.2/24")
+			w.setGateway("198.51.100.1", "eth1")
 			w.sysctl("net/ipv4/conf/eth0/rp_filter", "1")
 		},
 		want:  []string{"rp-filter-address"},
@@ -251,10 +251,10 @@ var hostFaults = []fault{
 		host: director,
 		mode: "nat",
 		make: func(w *ward) {
-			twoArmed := strings.Replace(text("nat"),
+			twoArmed := strings.Replace(configText("nat"),
 				`"2001:db8::100/64"]`, `"2001:db8::100/64", "10.1.0.1/24 dev eth1"]`, 1)
-			w.cfg = load(w.t, "d1", twoArmed)
-			w.cable("eth1", "10.1.0.2/24")
+			w.cfg = loadConfig(w.t, "d1", twoArmed)
+			w.addCable("eth1", "10.1.0.2/24")
 			w.sysctl("net/ipv4/conf/all/rp_filter", "1")
 		},
 		want: nil,
@@ -265,8 +265,11 @@ var hostFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "vmbr0"}}
-			w.link("eth0", func(l netlink.Link) error {
-				return errors.Join(netlink.LinkAdd(bridge), netlink.LinkSetMaster(l, bridge))
+			w.changeLink("eth0", func(l netlink.Link) error {
+				if err := netlink.LinkAdd(bridge); err != nil {
+					return err
+				}
+				return netlink.LinkSetMaster(l, bridge)
 			})
 		},
 		want:     []string{"interface-is-port"},
@@ -278,8 +281,12 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.cfg = load(w.t, "rs1", text("dr")+
-				"[[service]]\nname = \"db\"\nlisten = [\"192.0.2.100:5432\"]\nreal = [{ address = \"192.0.2.21\" }]\n")
+			const otherService = `[[service]]
+name = "db"
+listen = ["192.0.2.100:5432"]
+real = [{ address = "192.0.2.21" }]
+`
+			w.cfg = loadConfig(w.t, "rs1", configText("dr")+otherService)
 		},
 		want:     []string{"vip-is-local"},
 		title:    "this host cannot be a client of service db at 192.0.2.100",
@@ -289,7 +296,7 @@ var hostFaults = []fault{
 		name: "a real server of source NAT without any setup",
 		host: realServer,
 		mode: "snat",
-		make: set("net/ipv4/conf/all/accept_redirects", "1"),
+		make: setSysctl("net/ipv4/conf/all/accept_redirects", "1"),
 		want: nil,
 	},
 	{
@@ -297,9 +304,9 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "nat",
 		make: func(w *ward) {
-			w.route("192.0.2.1", "eth0")
+			w.setGateway("192.0.2.1", "eth0")
 			w.sysctl("net/ipv4/conf/all/accept_redirects", "1")
-			w.station("192.0.2.100/24")
+			w.addToStation("192.0.2.100/24")
 			w.far.Do(w.t, func() { // stands for the service, which answers this host only if the source is replaced
 				service, err := net.Listen("tcp", "192.0.2.100:80")
 				testenv.Must(w.t, err)
@@ -314,8 +321,8 @@ var hostFaults = []fault{
 		host: realServer,
 		mode: "nat",
 		make: func(w *ward) {
-			w.route("192.0.2.1", "eth0")
-			w.station("192.0.2.100/24")
+			w.setGateway("192.0.2.1", "eth0")
+			w.addToStation("192.0.2.100/24")
 			w.look = w.connect
 		},
 		want:  []string{"nat-bypass"},
@@ -325,7 +332,7 @@ var hostFaults = []fault{
 		name:  "NAT replies past the director",
 		host:  realServer,
 		mode:  "nat",
-		make:  func(w *ward) { w.route("192.0.2.1", "eth0") },
+		make:  func(w *ward) { w.setGateway("192.0.2.1", "eth0") },
 		want:  []string{"nat-bypass"},
 		title: "replies of NAT service web bypass the director",
 	},
@@ -333,7 +340,7 @@ var hostFaults = []fault{
 		name:     "DR replies to the director",
 		host:     realServer,
 		mode:     "dr",
-		make:     func(w *ward) { w.route("192.0.2.100", "eth0") },
+		make:     func(w *ward) { w.setGateway("192.0.2.100", "eth0") },
 		want:     []string{"reply-by-director"},
 		title:    "replies of service web, which forwards by dr, are sent to the director",
 		evidence: "route for replies from 192.0.2.100: via 192.0.2.100 on eth0",
@@ -342,7 +349,7 @@ var hostFaults = []fault{
 		name:  "no way back",
 		host:  realServer,
 		mode:  "dr",
-		make:  (*ward).noRoute,
+		make:  (*ward).removeGateway,
 		want:  []string{"no-way-back"},
 		title: "this real server of web has no default route for IPv4",
 	},
@@ -352,8 +359,8 @@ var hostFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.removeAddress("eth0", "192.0.2.2/24")
-			w.address("eth0", "198.51.100.2/24")
-			w.route("198.51.100.1", "eth0")
+			w.addAddress("eth0", "198.51.100.2/24")
+			w.setGateway("198.51.100.1", "eth0")
 		},
 		want:  []string{"dr-across-router"},
 		title: "real server 192.0.2.11 of web is behind a router, but the service forwards by dr",
@@ -371,9 +378,9 @@ var hostFaults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			w.file("run/systemd/netif/links/"+w.index("eth0"),
+			w.writeFile("run/systemd/netif/links/"+w.index("eth0"),
 				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
-			w.file("etc/systemd/network/lan.network", "[Network]\nDHCP=no\n")
+			w.writeFile("etc/systemd/network/lan.network", "[Network]\nDHCP=no\n")
 		},
 		want:  []string{"networkd-drops"},
 		title: "systemd-networkd manages eth0, which gets virtual addresses",
@@ -383,9 +390,9 @@ var hostFaults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			w.file("run/systemd/netif/links/"+w.index("eth0"),
+			w.writeFile("run/systemd/netif/links/"+w.index("eth0"),
 				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
-			w.file("etc/systemd/network/lan.network", "[Network]\nKeepConfiguration=yes\n")
+			w.writeFile("etc/systemd/network/lan.network", "[Network]\nKeepConfiguration=yes\n")
 		},
 		want: nil,
 	},
@@ -394,7 +401,7 @@ var hostFaults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			w.file("run/NetworkManager/devices/"+w.index("eth0"), "[device]\nmanaged=true\n")
+			w.writeFile("run/NetworkManager/devices/"+w.index("eth0"), "[device]\nmanaged=true\n")
 		},
 		want:  []string{"networkmanager-drops"},
 		title: "NetworkManager manages eth0, which gets virtual addresses",
@@ -403,7 +410,7 @@ var hostFaults = []fault{
 		name:  "TUN without a tunnel",
 		host:  realServer,
 		mode:  "tun",
-		make:  func(w *ward) { w.mss(1440) },
+		make:  func(w *ward) { w.setMSS(1440) },
 		want:  []string{"tunnel-missing"},
 		title: "this real server of TUN service web has no tunnel",
 	},
@@ -471,7 +478,7 @@ var hostFaults = []fault{
 		name:     "TUN of both families without tunnels",
 		host:     realServer,
 		mode:     "tun6",
-		make:     func(w *ward) { w.mss(1440) },
+		make:     func(w *ward) { w.setMSS(1440) },
 		want:     []string{"tunnel-missing", "tunnel-missing", "tunnel-mtu"},
 		title:    "this real server of TUN service web has no tunnel",
 		evidence: "no interface of type ipip is up",
@@ -480,7 +487,7 @@ var hostFaults = []fault{
 		name:     "no socket for GUE",
 		host:     realServer,
 		mode:     "gue",
-		make:     func(w *ward) { w.mss(1400) },
+		make:     func(w *ward) { w.setMSS(1400) },
 		want:     []string{"tunnel-missing", "tunnel-missing"},
 		title:    "this real server of TUN service web has no tunnel",
 		evidence: "no interface of type ipip is up",
@@ -489,7 +496,7 @@ var hostFaults = []fault{
 		name:     "segments too large for GRE",
 		host:     realServer,
 		mode:     "gre",
-		make:     func(w *ward) { w.mss(1437) },
+		make:     func(w *ward) { w.setMSS(1437) },
 		want:     []string{"tunnel-missing", "tunnel-mtu"},
 		title:    "this real server of TUN service web has no tunnel",
 		evidence: "no interface of type gre is up",
@@ -498,7 +505,7 @@ var hostFaults = []fault{
 		name:  "segments that fit into GRE",
 		host:  realServer,
 		mode:  "gre",
-		make:  func(w *ward) { w.mss(1436) },
+		make:  func(w *ward) { w.setMSS(1436) },
 		want:  []string{"tunnel-missing"},
 		title: "this real server of TUN service web has no tunnel",
 	},

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 )
 
@@ -49,17 +48,17 @@ func Kinds() []Kind {
 
 // Examine checks for every kind of mistake. The worst findings come first.
 func Examine(in Input) []Finding {
-	p := newExamination(in)
-	arp := arpRules{p}
-	forwarding := forwardingRules{p}
-	kernel := kernelRules{p}
-	machine := machineRules{p}
-	p.interfacesDown()
-	p.ports()
-	p.realServerAddresses()
-	p.directorAddresses()
-	p.anycast()
-	p.duplicates()
+	e := newExamination(in)
+	arp := arpRules{e}
+	forwarding := forwardingRules{e}
+	kernel := kernelRules{e}
+	machine := machineRules{e}
+	e.interfacesDown()
+	e.ports()
+	e.realServerAddresses()
+	e.directorAddresses()
+	e.anycast()
+	e.duplicates()
 	arp.hiding()
 	arp.flux()
 	arp.directorARP()
@@ -67,40 +66,40 @@ func Examine(in Input) []Finding {
 	forwarding.routing6()
 	forwarding.sendRedirects()
 	forwarding.acceptRedirects()
-	p.reversePath()
-	p.replyPath()
-	p.ownVIPs()
-	p.realServersInReach()
-	p.portsInTable()
-	p.listening()
-	p.trackedEntrances()
+	e.reversePath()
+	e.replyPath()
+	e.ownVIPs()
+	e.realServersInReach()
+	e.portsInTable()
+	e.listening()
+	e.reportTrackedServers()
 	kernel.modules()
 	kernel.ipvsSysctls()
 	kernel.conntrack()
 	kernel.buckets()
-	p.firewall()
-	p.segment()
+	e.firewall()
+	e.segment()
 	machine.time()
 	machine.managers()
 	machine.rivals()
-	tunnelRules{p}.tunnels()
-	continuityRules{p}.continuity()
-	p.peers()
-	slices.SortStableFunc(p.findings, func(a, b Finding) int {
+	tunnelRules{e}.tunnels()
+	continuityRules{e}.continuity()
+	e.peers()
+	slices.SortStableFunc(e.findings, func(a, b Finding) int {
 		return cmp.Compare(ranks[a.Severity], ranks[b.Severity])
 	})
-	return p.findings
+	return e.findings
 }
 
-// found adds a finding of the kind with this ID, which must exist. The title is a format for the args.
-func (p *examination) found(id, evidence, remedy, title string, args ...any) {
+// found adds a finding of the kind with this ID, which must exist.
+func (e *examination) found(id, title, evidence, remedy string) {
 	kinds := Kinds()
 	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })
 	k := kinds[i]
-	p.findings = append(p.findings, Finding{
+	e.findings = append(e.findings, Finding{
 		ID:          k.ID,
 		Severity:    k.Severity,
-		Title:       fmt.Sprintf(title, args...),
+		Title:       title,
 		Evidence:    evidence,
 		Consequence: k.Consequence,
 		Remedy:      remedy,
@@ -108,9 +107,9 @@ func (p *examination) found(id, evidence, remedy, title string, args ...any) {
 }
 
 // firstTime records a topic and subject, and reports whether they are new, so that a mistake is reported only once.
-func (p *examination) firstTime(topic string, subject any) bool {
+func (e *examination) firstTime(topic string, subject any) bool {
 	key := [2]any{topic, subject}
-	seen := p.seen[key]
-	p.seen[key] = true
+	seen := e.seen[key]
+	e.seen[key] = true
 	return !seen
 }

@@ -55,39 +55,43 @@ type drop struct {
 
 // firewall reports test packets, and packets between directors, that the firewall drops or does not
 // mark.
-func (p *examination) firewall() {
-	if p.Segment == nil {
+func (e *examination) firewall() {
+	if e.Segment == nil {
 		return
 	}
-	if legacy := p.Host.Firewall.Legacy; len(legacy) > 0 {
+	if legacy := e.Host.Firewall.Legacy; len(legacy) > 0 {
+		title := "the firewall may drop packets of the directors and of services"
 		evidence := "the old iptables, whose decisions the kernel does not report, has tables: " +
 			strings.Join(legacy, ", ")
 		remedy := "look at the rules: iptables-legacy-save; ip6tables-legacy-save"
-		p.found("firewall-unclear", evidence, remedy, "the firewall may drop packets of the directors and of services")
+		e.found("firewall-unclear", title, evidence, remedy)
 		return
 	}
-	if p.Segment.Untraced != "" {
-		evidence := "the doctor cannot trace all test packets: " + p.Segment.Untraced
-		p.found("firewall-unclear", evidence, traceRemedy, "the firewall may drop packets that the doctor did not test")
+	if e.Segment.Untraced != "" {
+		title := "the firewall may drop packets that the doctor did not test"
+		evidence := "the doctor cannot trace all test packets: " + e.Segment.Untraced
+		e.found("firewall-unclear", title, evidence, traceRemedy)
 	}
-	sctp := func(s config.Service) bool { return protocolNumbers[s.Protocol] == 0 }
-	if len(p.Host.Firewall.NFT) > 0 && slices.ContainsFunc(p.served, sctp) {
+	lacksTestPackets := func(s config.Service) bool { return protocolNumbers[s.Protocol] == 0 }
+	if len(e.Host.Firewall.NFT) > 0 && slices.ContainsFunc(e.served, lacksTestPackets) {
+		title := "the firewall may drop packets of SCTP services"
 		evidence := "the doctor has no test packets for SCTP"
-		p.found("firewall-unclear", evidence, traceRemedy, "the firewall may drop packets of SCTP services")
+		e.found("firewall-unclear", title, evidence, traceRemedy)
 	}
-	if tests := len(p.tests()); tests > maxTests {
+	if tests := len(e.tests()); tests > maxTests {
+		title := "the firewall may drop packets of some services"
 		evidence := fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", maxTests, tests)
-		p.found("firewall-unclear", evidence, traceRemedy, "the firewall may drop packets of some services")
+		e.found("firewall-unclear", title, evidence, traceRemedy)
 	}
-	p.drops()
+	e.drops()
 }
 
 // traceRemedy is the remedy if the doctor cannot tell what the firewall does.
 const traceRemedy = "nft monitor trace shows the rules that a packet passes"
 
 // drops adds a finding for each rule that drops packets of a kind.
-func (p *examination) drops() {
-	all := p.outcomes()
+func (e *examination) drops() {
+	all := e.outcomes()
 	drops := make(map[string]*drop)
 	var order []string // the keys of drops, in the order in which they were added
 	for _, o := range all.real {
@@ -101,12 +105,12 @@ func (p *examination) drops() {
 		}
 		switch {
 		case o.mark != 0:
-			p.unmarked(o.test, o.passage)
+			e.unmarked(o.test, o.passage)
 			continue
-		case o.id == "", o.passage.Arrived():
+		case o.ofTrackedServer(), o.passage.Arrived():
 			continue
 		case !dropped && o.stage == stageReplying:
-			p.unforwarded(o.test)
+			e.unforwarded(o.test)
 			continue
 		case !dropped:
 			d.id = "firewall-unclear"
@@ -127,7 +131,7 @@ func (p *examination) drops() {
 				d.remedy = all.remedy(o)
 			}
 		}
-		key := d.id + o.id + by.String() + d.remedy
+		key := d.id + o.id + by.String() + d.remedy // packets with the same key share one finding
 		if drops[key] == nil {
 			d.path = o.path()
 			drops[key] = &d
@@ -142,27 +146,28 @@ func (p *examination) drops() {
 		}
 		command := d.blocker.Command(d.path, d.accept...)
 		remedy := strings.Replace(d.remedy, "%s", command, 1)
-		p.found(d.id, d.evidence, remedy, "%s", d.title)
+		e.found(d.id, d.title, d.evidence, remedy)
 	}
 }
 
 // unforwarded adds a finding if a reply cannot be tested because haldir has not enabled forwarding yet. While haldir
 // runs, other findings report a host that does not forward.
-func (p *examination) unforwarded(t test) {
-	if !p.active() && p.firstTime("firewall-untested", nil) {
+func (e *examination) unforwarded(t test) {
+	if !e.active() && e.firstTime("firewall-untested", nil) {
+		title := fmt.Sprintf("the firewall may drop %s", t.what)
 		evidence := "this host does not forward packets from " + t.packet.In + " until haldir runs"
 		remedy := "start haldir, and then run haldir doctor"
-		p.found("firewall-untested", evidence, remedy, "the firewall may drop %s", t.what)
+		e.found("firewall-untested", title, evidence, remedy)
 	}
 }
 
 // realPassage returns the path of a real packet between directors that the test stands for, preferably a dropped one.
-func (p *examination) realPassage(t test, between []firewall.Passage) (passage firewall.Passage, seen bool) {
-	in, _ := p.Host.Link(t.packet.In)
-	out, _ := p.Host.Link(t.packet.Out)
+func (e *examination) realPassage(t test, between []firewall.Passage) (passage firewall.Passage, seen bool) {
+	in, _ := e.Host.Link(t.packet.In)
+	out, _ := e.Host.Link(t.packet.Out)
 	for _, w := range between {
 		sameInterfaces := w.In == in.Index && w.Out == out.Index
-		if !sameInterfaces || !p.standsFor(t, w) {
+		if !sameInterfaces || !e.standsFor(t, w) {
 			continue
 		}
 		if _, dropped := w.Dropped(); dropped {
@@ -176,23 +181,24 @@ func (p *examination) realPassage(t test, between []firewall.Passage) (passage f
 }
 
 // standsFor reports whether a test packet stands for a packet between directors.
-func (p *examination) standsFor(t test, w firewall.Passage) bool {
+func (e *examination) standsFor(t test, w firewall.Passage) bool {
 	protocol, source, destination := w.Ends()
+	betweenDirectors := t.id == "firewall-vrrp" || t.id == "firewall-peers"
+	sameFamily := source.Is4() == t.packet.Source.Addr().Is4()
+	outgoing := t.packet.In == ""
 	switch {
-	case t.id != "firewall-vrrp" && t.id != "firewall-peers":
-		return false
-	case protocol != t.packet.Protocol, source.Is4() != t.packet.Source.Addr().Is4():
+	case !betweenDirectors, !sameFamily, protocol != t.packet.Protocol:
 		return false
 	case !t.anySource && source != t.packet.Source.Addr():
 		return false
-	case t.packet.In == "" && destination != t.packet.Destination.Addr():
+	case outgoing && destination != t.packet.Destination.Addr():
 		return false
 	case protocol != vrrp.Protocol:
 		return true
 	}
 	const vridAt = 1 // the offset in an advert
 	sameVRID := len(w.Transport) > vridAt && w.Transport[vridAt] == t.router
-	return sameVRID && !p.sendsForeignAdverts(source, t.router)
+	return sameVRID && !e.sendsForeignAdverts(source, t.router)
 }
 
 // matchOf returns a match for packets like this one.
@@ -209,7 +215,10 @@ func matchOf(p nftrace.Packet) firewall.Match {
 	case p.Protocol == vrrp.Protocol:
 		return firewall.Adverts
 	case p.Protocol != rawip.TCP && p.Protocol != rawip.UDP:
-		return firewall.Match{NFT: fmt.Sprintf("meta l4proto %d", p.Protocol), IPTables: fmt.Sprintf("-p %d", p.Protocol)}
+		return firewall.Match{
+			NFT:      fmt.Sprintf("meta l4proto %d", p.Protocol),
+			IPTables: fmt.Sprintf("-p %d", p.Protocol),
+		}
 	case p.Forwarded():
 		return replyMatch(name, p)
 	}
@@ -217,9 +226,9 @@ func matchOf(p nftrace.Packet) firewall.Match {
 }
 
 // unmarked adds a finding if packets of a firewall-mark service lack the mark when they reach IPVS.
-func (p *examination) unmarked(t test, passage firewall.Passage) {
+func (e *examination) unmarked(t test, passage firewall.Passage) {
 	mark, by := passage.Mark()
-	if mark == t.mark || !p.firstTime(t.id, t.what) {
+	if mark == t.mark || !e.firstTime(t.id, t.what) {
 		return
 	}
 	evidence := "no rule at the hook prerouting marks them"
@@ -228,6 +237,6 @@ func (p *examination) unmarked(t test, passage firewall.Passage) {
 		evidence = fmt.Sprintf("%s sets mark %d", by, mark)
 		remedy = "exclude them from that rule: see nft -a list ruleset, or iptables -t mangle -L -v -n"
 	}
-	p.found(t.id, evidence, remedy,
-		"packets for %s (service %s) do not have mark %d", t.packet.Destination, t.what, t.mark)
+	title := fmt.Sprintf("packets for %s (service %s) do not have mark %d", t.packet.Destination, t.what, t.mark)
+	e.found(t.id, title, evidence, remedy)
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -14,11 +15,11 @@ import (
 )
 
 // nft loads rules into the kernel with nft.
-func (w *ward) nft(rules string) { w.load(rules, "nft", "-f", "-") }
+func (w *ward) nft(rules string) { w.loadRules(rules, "nft", "-f", "-") }
 
-// load runs a firewall program, such as nft or iptables-restore, in the namespace of the ward. The program reads the
-// rules from its standard input and loads them into the kernel.
-func (w *ward) load(rules, program string, args ...string) {
+// loadRules runs a firewall program, such as nft or iptables-restore, in the namespace of the ward. The program reads
+// the rules from its standard input and loads them into the kernel.
+func (w *ward) loadRules(rules, program string, args ...string) {
 	w.t.Helper()
 	testenv.Root(w.t)
 	path := testenv.Program(w.t, "firewall", program)
@@ -33,32 +34,41 @@ func (w *ward) load(rules, program string, args ...string) {
 	})
 }
 
-// tables loads a rule of iptables.
-func tables(program, rule string) func(*ward) {
+// iptablesRule loads a rule of iptables.
+func iptablesRule(program, rule string) func(*ward) {
 	return func(w *ward) {
-		w.load("*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n:OUTPUT ACCEPT [0:0]\n"+rule+"\nCOMMIT\n", program)
+		const head = "*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n:OUTPUT ACCEPT [0:0]\n"
+		w.loadRules(head+rule+"\nCOMMIT\n", program)
 	}
 }
 
-// closed returns a firewall that drops all incoming packets except those that the rules accept.
-func closed(rules string) string { return chain("input", "drop", rules) }
+// dropInputExcept returns a firewall that drops all incoming packets except those that the rules accept.
+func dropInputExcept(rules string) string { return chain("input", "drop", rules) }
 
 // chain returns a firewall with one chain. Its policy applies to the packets that no rule decides about.
 func chain(hook, policy, rules string) string {
-	return "table inet f {\nchain c {\ntype filter hook " + hook + " priority 0; policy " + policy + ";\n" +
-		rules + "\n}\n}\n"
+	const format = `table inet f {
+chain c {
+type filter hook %s priority 0; policy %s;
+%s
+}
+}
+`
+	return fmt.Sprintf(format, hook, policy, rules)
 }
 
 const (
-	letVRRP  = "meta l4proto 112 accept\n"
-	letWeb   = "tcp dport 80 accept\n"
-	letND    = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n"
-	letPeers = "udp dport 9513 accept\n"
-	arpHead  = "table arp f {\nchain c {\ntype filter hook input priority 0;\n"
+	letVRRP        = "meta l4proto 112 accept\n"
+	letWeb         = "tcp dport 80 accept\n"
+	letND          = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n"
+	letPeers       = "udp dport 9513 accept\n"
+	letIPv6        = "meta nfproto ipv6 accept\n"
+	letOneDirector = "ip saddr 192.0.2.3 ip protocol 112 accept\n"
+	arpHead        = "table arp f {\nchain c {\ntype filter hook input priority 0;\n"
 )
 
-// checks adds health checks to the services of a host.
-func checks(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
+// withChecks adds health checks to the services of a host.
+func withChecks(host hostMaker) hostMaker {
 	return func(t *testing.T, mode string) *ward {
 		w := host(t, mode)
 		w.cfg.Services[0].Checks = []config.Check{{Type: "http"}}
@@ -66,9 +76,9 @@ func checks(host func(*testing.T, string) *ward) func(*testing.T, string) *ward 
 	}
 }
 
-// saved returns a function that loads the default rules of a firewall program from a file in testdata. It leaves out
-// the rules that accept packets between directors.
-func saved(name string) func(*ward) {
+// savedRules returns a function that loads the default rules of a firewall program from a file in testdata. It leaves
+// out the rules that accept packets between directors.
+func savedRules(name string) func(*ward) {
 	return func(w *ward) {
 		text, err := os.ReadFile("../linux/firewall/testdata/" + name + ".nft")
 		if err != nil {
@@ -83,7 +93,7 @@ func saved(name string) func(*ward) {
 func rules(text string) func(*ward) { return func(w *ward) { w.nft(text) } }
 
 // blind makes the doctor observe nothing.
-func blind(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
+func blind(host hostMaker) hostMaker {
 	return func(t *testing.T, mode string) *ward {
 		w := host(t, mode)
 		w.look = func(facts.Look) *facts.Segment { return new(facts.Segment) }
@@ -92,7 +102,7 @@ func blind(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
 }
 
 func TestFirewallsThatDropAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, firewallFaults)
 }
 
@@ -106,9 +116,9 @@ const (
 var firewallFaults = []fault{
 	{
 		name: "all necessary packets are accepted",
-		host: checks(director),
+		host: withChecks(director),
 		mode: "dr",
-		make: rules(closed(letVRRP + letND + letPeers + letWeb)),
+		make: rules(dropInputExcept(letVRRP + letND + letPeers + letWeb)),
 		want: nil,
 	},
 	{
@@ -129,7 +139,7 @@ var firewallFaults = []fault{
 		name:     "adverts",
 		host:     director,
 		mode:     "dr",
-		make:     rules(closed(letND + letPeers + letWeb)),
+		make:     rules(dropInputExcept(letND + letPeers + letWeb)),
 		want:     []string{"firewall-vrrp"},
 		title:    "the firewall drops " + adverts,
 		evidence: "policy of chain c of table inet f",
@@ -154,7 +164,7 @@ var firewallFaults = []fault{
 	},
 	{
 		name:     "own adverts to a peer",
-		host:     peered,
+		host:     unicastDirector,
 		mode:     "dr",
 		make:     rules(chain("output", "accept", "ip saddr 198.51.100.2 ip protocol 112 drop")),
 		want:     []string{"firewall-vrrp"},
@@ -165,7 +175,7 @@ var firewallFaults = []fault{
 		name:     "adverts of unknown directors",
 		host:     director,
 		mode:     "dr",
-		make:     rules(closed("ip saddr 192.0.2.3 ip protocol 112 accept\nmeta nfproto ipv6 accept\n" + letPeers + letWeb)),
+		make:     rules(dropInputExcept(letOneDirector + letIPv6 + letPeers + letWeb)),
 		want:     []string{"firewall-unclear"},
 		title:    "the firewall may drop " + adverts,
 		evidence: "policy",
@@ -192,7 +202,7 @@ var firewallFaults = []fault{
 		name:     "neighbour discovery",
 		host:     director,
 		mode:     "dr",
-		make:     rules(closed(letVRRP + letPeers + letWeb)),
+		make:     rules(dropInputExcept(letVRRP + letPeers + letWeb)),
 		want:     []string{"firewall-arp"},
 		title:    "the firewall drops neighbour solicitations for 2001:db8::2",
 		evidence: "policy",
@@ -210,7 +220,7 @@ var firewallFaults = []fault{
 		name:     "requests",
 		host:     director,
 		mode:     "dr",
-		make:     rules(closed(letVRRP + letND + letPeers)),
+		make:     rules(dropInputExcept(letVRRP + letND + letPeers)),
 		want:     []string{"firewall-service"},
 		title:    "the firewall drops " + requests,
 		evidence: "policy",
@@ -225,7 +235,7 @@ var firewallFaults = []fault{
 			return w
 		},
 		mode:     "dr",
-		make:     rules(closed(letVRRP + letND + letPeers)),
+		make:     rules(dropInputExcept(letVRRP + letND + letPeers)),
 		want:     []string{"firewall-service"},
 		title:    "the firewall drops " + requests + " and others",
 		evidence: "policy",
@@ -234,14 +244,14 @@ var firewallFaults = []fault{
 		name:     "requests to a real server",
 		host:     realServer,
 		mode:     "dr",
-		make:     rules(closed("ip daddr 192.0.2.11 accept\n" + letND)),
+		make:     rules(dropInputExcept("ip daddr 192.0.2.11 accept\n" + letND)),
 		want:     []string{"firewall-service"},
 		title:    "the firewall drops " + requests,
 		evidence: "policy",
 	},
 	{
 		name:     "checks",
-		host:     checks(director),
+		host:     withChecks(director),
 		mode:     "dr",
 		make:     rules(chain("output", "accept", "ip daddr 192.0.2.11 tcp dport 80 drop")),
 		want:     []string{"firewall-checks"},
@@ -277,7 +287,7 @@ var firewallFaults = []fault{
 	},
 	{
 		name:     "untracked packets",
-		host:     hiding,
+		host:     untrackedDirector,
 		mode:     "dr",
 		make:     rules(chain("output", "drop", "ct state new,related,established accept")),
 		want:     []string{"ipvs-conntrack"},
@@ -286,7 +296,7 @@ var firewallFaults = []fault{
 	},
 	{
 		name:     "invalid packets",
-		host:     hiding,
+		host:     untrackedDirector,
 		mode:     "nat",
 		make:     rules(chain("forward", "accept", "ct state invalid drop")),
 		want:     []string{"ipvs-conntrack"},
@@ -297,7 +307,7 @@ var firewallFaults = []fault{
 		name: "what Docker does not forward",
 		host: director,
 		mode: "nat",
-		make: tables("iptables-nft-restore",
+		make: iptablesRule("iptables-nft-restore",
 			"-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n-P FORWARD DROP"),
 		want:     []string{"firewall-service"},
 		title:    "the firewall drops " + natReplies,
@@ -307,7 +317,7 @@ var firewallFaults = []fault{
 		name:     "adverts, by iptables",
 		host:     director,
 		mode:     "dr",
-		make:     tables("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"),
+		make:     iptablesRule("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"),
 		want:     []string{"firewall-vrrp"},
 		title:    "the firewall drops " + adverts,
 		evidence: "of chain INPUT of table ip filter",
@@ -316,7 +326,7 @@ var firewallFaults = []fault{
 		name:     "the old iptables",
 		host:     blind(director),
 		mode:     "dr",
-		make:     tables("iptables-legacy-restore", "-A INPUT -p vrrp -j DROP"),
+		make:     iptablesRule("iptables-legacy-restore", "-A INPUT -p vrrp -j DROP"),
 		want:     []string{"firewall-unclear"},
 		title:    "the firewall may drop packets of the directors and of services",
 		evidence: "has tables: ip filter",
@@ -341,7 +351,7 @@ var firewallFaults = []fault{
 			otherMaster(w)
 			const letOther = "ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\n" +
 				"ip6 saddr fe80::3 meta l4proto 112 accept\n"
-			w.nft(closed(letOther + letND + letPeers + letWeb))
+			w.nft(dropInputExcept(letOther + letND + letPeers + letWeb))
 		},
 		want: nil,
 	},
@@ -349,7 +359,7 @@ var firewallFaults = []fault{
 		name:     "firewalld as installed",
 		host:     director,
 		mode:     "dr",
-		make:     saved("firewalld"),
+		make:     savedRules("firewalld"),
 		want:     []string{"firewall-vrrp", "firewall-service", "firewall-peers"},
 		title:    "the firewall drops " + adverts,
 		evidence: "of table inet firewalld",
@@ -358,7 +368,7 @@ var firewallFaults = []fault{
 		name:     "ufw as installed",
 		host:     director,
 		mode:     "tun",
-		make:     saved("ufw"),
+		make:     savedRules("ufw"),
 		want:     []string{"firewall-vrrp", "firewall-service", "firewall-peers"},
 		title:    "the firewall drops " + adverts,
 		evidence: "policy of chain INPUT of table ip filter",
@@ -367,23 +377,23 @@ var firewallFaults = []fault{
 		name:     "Debian's example for workstations",
 		host:     master,
 		mode:     "dr",
-		make:     saved("workstation"),
+		make:     savedRules("workstation"),
 		want:     []string{"firewall-vrrp", "firewall-service", "firewall-peers"},
 		title:    "the firewall drops " + adverts,
 		evidence: "of chain input of table inet filter",
 	},
 }
 
-// peered is a director with a unicast peer, in a second network of its interface.
-func peered(t *testing.T, mode string) *ward {
+// unicastDirector is a director with a unicast peer, in a second network of its interface.
+func unicastDirector(t *testing.T, mode string) *ward {
 	w := director(t, mode)
-	w.address("eth0", "198.51.100.2/24")
+	w.addAddress("eth0", "198.51.100.2/24")
 	w.cfg.VRRP[0].Peers = []netip.Addr{netip.MustParseAddr("198.51.100.1"), netip.MustParseAddr("198.51.100.2")}
 	return w
 }
 
-// hiding is a director whose IPVS hides connections from connection tracking.
-func hiding(t *testing.T, mode string) *ward {
+// untrackedDirector is a director whose IPVS hides connections from connection tracking.
+func untrackedDirector(t *testing.T, mode string) *ward {
 	w := director(t, mode)
 	w.ipvs = map[string]string{"conntrack": "0"}
 	return w
@@ -397,5 +407,6 @@ func syncing(t *testing.T, mode string) *ward {
 }
 
 func syncingConfig(t *testing.T, mode string) *config.Config {
-	return load(t, "d1", text(mode)+"[connection_sync]\ninterface = \"eth0\"\nid = 51\n")
+	const syncBlock = "[connection_sync]\ninterface = \"eth0\"\nid = 51\n"
+	return loadConfig(t, "d1", configText(mode)+syncBlock)
 }

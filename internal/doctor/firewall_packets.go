@@ -21,7 +21,7 @@ const protocolARP = 0
 
 // test is a test packet, with the real packets that it stands for.
 type test struct {
-	// id is the kind of finding if the packet is dropped. It is empty for a tracked server, which trackedEntrances
+	// id is the kind of finding if the packet is dropped. It is empty for a tracked server, which reportTrackedServers
 	// judges.
 	id           string
 	what         string  // names the real packets in a finding
@@ -41,8 +41,11 @@ type test struct {
 	mark         uint32 // the firewall mark that the packet must have when it reaches IPVS
 }
 
-// tester collects the tests for a host.
-type tester struct {
+// ofTrackedServer reports whether the test stands for the requests for a tracked server.
+func (t test) ofTrackedServer() bool { return t.id == "" }
+
+// testBuilder collects the tests for a host.
+type testBuilder struct {
 	*examination
 	list []test
 }
@@ -51,50 +54,50 @@ type tester struct {
 const maxTests = 2000
 
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
-func (p *examination) tests() []test {
-	f := &tester{examination: p}
-	if p.onlyEntrances {
-		f.addEntrances()
-		return slices.DeleteFunc(f.list, func(t test) bool {
-			ofClient := t.request.to.IsValid()
-			trackedOnBackup := t.toOwnAddress && t.id == ""
-			return !ofClient || trackedOnBackup
+func (e *examination) tests() []test {
+	b := &testBuilder{examination: e}
+	if e.onlyEntrances {
+		b.addEntrances()
+		return slices.DeleteFunc(b.list, func(t test) bool {
+			trackedOnBackup := t.toOwnAddress && t.ofTrackedServer()
+			return !t.ofClient() || trackedOnBackup
 		})
 	}
-	for _, s := range p.served {
-		if p.active() && s.FWMark != 0 {
-			f.addMarked(s)
+	for _, s := range e.served {
+		if e.active() && s.FWMark != 0 {
+			b.addMarked(s)
 		}
 	}
-	if len(p.Host.Firewall.NFT)+len(p.Host.Firewall.Legacy) == 0 {
-		return f.list
+	hasFirewall := len(e.Host.Firewall.NFT) > 0 || len(e.Host.Firewall.Legacy) > 0
+	if !hasFirewall {
+		return b.list
 	}
-	for _, v := range p.families() {
-		f.addDirectorTraffic(v)
+	for _, v := range e.routersByFamily() {
+		b.addDirectorTraffic(v)
 		for _, prefix := range v.Addresses {
-			f.addResolution(v.InterfaceOf(prefix.Addr()), prefix.Addr())
+			b.addResolution(v.InterfaceOf(prefix.Addr()), prefix.Addr())
 		}
 	}
-	f.addConnectionSync()
-	for _, d := range p.serverRoles {
-		f.addResolution(d.ifname, d.real.Address)
-		f.addDelivered(d)
+	b.addConnectionSync()
+	for _, d := range e.serverRoles {
+		b.addResolution(d.ifname, d.real.Address)
+		b.addDelivered(d)
 	}
-	f.addEntrances()
-	return f.list
+	b.addEntrances()
+	return b.list
 }
 
 // addEntrances adds tests with the packets of services and of tracked servers on their director.
-func (f *tester) addEntrances() {
-	for _, v := range f.blocks() {
-		f.addTrackedServers(v)
+func (b *testBuilder) addEntrances() {
+	for _, v := range b.blocks() {
+		b.addTrackedServers(v)
 	}
-	f.addBalanced()
+	b.addBalanced()
 }
 
-// families returns the routers that this host is a director of, split by IP family.
-func (p *examination) families() []config.VRRP {
-	cfg := config.Config{VRRP: p.routers, SyncGroups: p.Config.SyncGroups}
+// routersByFamily returns the routers that this host is a director of, split by IP family.
+func (e *examination) routersByFamily() []config.VRRP {
+	cfg := config.Config{VRRP: e.routers, SyncGroups: e.Config.SyncGroups}
 	return cfg.Routers()
 }
 
@@ -112,7 +115,7 @@ func packets(tests []test) []nftrace.Packet {
 }
 
 // add adds a test with a packet from an address to another one, if it can be sent.
-func (f *tester) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort) {
+func (b *testBuilder) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort) {
 	t.packet.Protocol = protocol
 	t.packet.Destination = to
 	if !t.packet.Source.IsValid() {
@@ -122,12 +125,12 @@ func (f *tester) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort)
 		if name == "" {
 			return true
 		}
-		link, ok := f.Host.Link(name)
+		link, ok := b.Host.Link(name)
 		return ok && link.Up && link.Carrier
 	}
 	addressed := t.packet.Source.Addr().IsValid() && to.Addr().IsValid()
 	if addressed && usable(t.packet.In) && usable(t.packet.Out) {
-		f.list = append(f.list, t)
+		b.list = append(b.list, t)
 	}
 }
 
@@ -135,43 +138,54 @@ func receivedOn(on string) nftrace.Packet { return nftrace.Packet{In: on} }
 func sentOn(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
 
 // addDirectorTraffic adds tests with packets between the directors of a router, in both directions.
-func (f *tester) addDirectorTraffic(v config.VRRP) {
+func (b *testBuilder) addDirectorTraffic(v config.VRRP) {
+	multicast := len(v.Peers) == 0
 	add := func(suffix string, packet nftrace.Packet, from, to netip.Addr) {
-		t := test{packet: packet, anySource: len(v.Peers) == 0 && packet.In != ""}
+		incoming := packet.In != ""
+		t := test{packet: packet, anySource: multicast && incoming}
 		t.id = "firewall-peers"
 		t.what = "messages between nodes" + suffix
-		f.add(t, rawip.UDP, from, netip.AddrPortFrom(to, peer.Port))
+		b.add(t, rawip.UDP, from, netip.AddrPortFrom(to, peer.Port))
 		t.id = "firewall-vrrp"
 		t.what = "VRRP adverts" + suffix
 		t.router = v.RouterID
-		f.add(t, vrrp.Protocol, from, netip.AddrPortFrom(to, 0))
+		b.add(t, vrrp.Protocol, from, netip.AddrPortFrom(to, 0))
 	}
 	for _, other := range v.Peers {
-		own := f.ownPrefix(v.Interface, other).Addr()
-		if !f.hasAddress(other) {
+		own := b.ownAddress(v.Interface, other)
+		if !b.hasAddress(other) {
 			add(" from "+other.String(), receivedOn(v.Interface), other, own)
 			add(" to "+other.String(), sentOn(v.Interface), own, other)
 		}
 	}
-	if len(v.Peers) == 0 {
+	if multicast {
 		like := netip.IPv4Unspecified() // selects the kind of source address
 		group := vrrp.IPv4.Group()
 		if v.Six() {
 			like = netip.MustParseAddr("fe80::")
 			group = vrrp.IPv6.Group()
 		}
-		add(" received on "+v.Interface, receivedOn(v.Interface), f.unusedAddress(v.Interface, like), group)
-		add(" sent on "+v.Interface, sentOn(v.Interface), f.ownPrefix(v.Interface, like).Addr(), group)
+		other := b.unusedAddress(v.Interface, like)
+		own := b.ownAddress(v.Interface, like)
+		add(" received on "+v.Interface, receivedOn(v.Interface), other, group)
+		add(" sent on "+v.Interface, sentOn(v.Interface), own, group)
 	}
+}
+
+// ownAddress returns the result of ownPrefix without its length.
+func (e *examination) ownAddress(ifname string, like netip.Addr) netip.Addr {
+	return e.ownPrefix(ifname, like).Addr()
 }
 
 // ownPrefix returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an
 // address whose network contains that parameter.
-func (p *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefix) {
-	for _, a := range p.Host.Addresses {
+func (e *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefix) {
+	for _, a := range e.Host.Addresses {
 		addr := a.Prefix.Addr()
-		_, virtual := p.directs(addr)
-		sameKind := addr.Is4() == like.Is4() && addr.IsLinkLocalUnicast() == like.IsLinkLocalUnicast()
+		_, virtual := e.blockOf(addr)
+		sameFamily := addr.Is4() == like.Is4()
+		sameScope := addr.IsLinkLocalUnicast() == like.IsLinkLocalUnicast()
+		sameKind := sameFamily && sameScope
 		if a.Interface != ifname || virtual || !sameKind {
 			continue
 		}
@@ -185,8 +199,8 @@ func (p *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefi
 
 // unusedAddress returns an address in the interface's network that no known host uses. A firewall might block the
 // source of a dropped packet for a while, and such a block must not hit the peer, a router or a client.
-func (p *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
-	network := p.ownPrefix(ifname, like).Masked()
+func (e *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
+	network := e.ownPrefix(ifname, like).Masked()
 	host := network.Addr().AsSlice()
 	for i := range host {
 		const pattern = 0xa5 // arbitrary bits for the host part
@@ -196,7 +210,7 @@ func (p *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
 		host[i] |= pattern & hostMask
 	}
 	addr, _ := netip.AddrFromSlice(host)
-	for p.hasAddress(addr) || p.Host.Neighbours[addr] != nil {
+	for e.hasAddress(addr) || e.Host.Neighbours[addr] != nil {
 		addr = addr.Next()
 	}
 	if !network.Contains(addr) {
@@ -206,9 +220,9 @@ func (p *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
 }
 
 // addConnectionSync adds tests with packets that synchronise connections.
-func (f *tester) addConnectionSync() {
-	s := f.Config.Sync
-	if s == nil || len(f.blocks()) == 0 {
+func (b *testBuilder) addConnectionSync() {
+	s := b.Config.Sync
+	if s == nil || len(b.blocks()) == 0 {
 		return
 	}
 	like := netip.IPv4Unspecified()
@@ -221,55 +235,59 @@ func (f *tester) addConnectionSync() {
 		what:   "connection synchronisation to the other node",
 		packet: sentOn(s.Interface),
 	}
-	f.add(outgoing, rawip.UDP, f.ownPrefix(s.Interface, like).Addr(), to)
+	b.add(outgoing, rawip.UDP, b.ownAddress(s.Interface, like), to)
 	incoming := test{
 		id:        "firewall-sync",
 		what:      "connection synchronisation from the other node",
 		packet:    receivedOn(s.Interface),
 		anySource: true,
 	}
-	f.add(incoming, rawip.UDP, f.unusedAddress(s.Interface, like), to)
+	b.add(incoming, rawip.UDP, b.unusedAddress(s.Interface, like), to)
 }
 
 // addResolution adds a test with an ARP request or a neighbour solicitation for an address.
-func (f *tester) addResolution(ifname string, addr netip.Addr) {
+func (b *testBuilder) addResolution(ifname string, addr netip.Addr) {
 	t := test{
 		id:     "firewall-arp",
 		what:   "ARP requests for " + addr.String(),
 		packet: receivedOn(ifname),
 	}
 	if addr.Is4() {
-		f.add(t, protocolARP, f.unusedAddress(ifname, addr), netip.AddrPortFrom(addr, 0))
+		neighbour := b.unusedAddress(ifname, addr)
+		b.add(t, protocolARP, neighbour, netip.AddrPortFrom(addr, 0))
 		return
 	}
-	if !f.hasAddress(addr) {
-		addr = f.ownPrefix(ifname, addr).Addr()
+	if !b.hasAddress(addr) {
+		addr = b.ownAddress(ifname, addr)
 	}
 	t.what = "neighbour solicitations for " + addr.String()
-	f.add(t, rawip.ICMPv6, f.unusedAddress(ifname, addr), netip.AddrPortFrom(addr, 0))
+	neighbour := b.unusedAddress(ifname, addr)
+	b.add(t, rawip.ICMPv6, neighbour, netip.AddrPortFrom(addr, 0))
 }
 
 // addDelivered adds tests with the packets of a service on its real server.
-func (f *tester) addDelivered(d serverRole) {
+func (b *testBuilder) addDelivered(d serverRole) {
 	protocol, tested := protocolNumbers[d.service.Protocol]
 	for _, listen := range d.endpoints() {
 		at := destination(d, listen)
 		in := d.ifname
-		client := f.unusedAddress(d.ifname, at.Addr())
+		client := b.unusedAddress(d.ifname, at.Addr())
 		if d.service.Forward == ipvsctl.TUN.String() {
-			protocol, to := tunnel(d.service, d.real, listen.Addr())
+			outerProtocol, to := tunnel(d.service, d.real, listen.Addr())
 			tunnelled := test{
 				id:        "firewall-service",
 				what:      "tunnelled packets of service " + d.service.Name,
 				packet:    receivedOn(in),
 				anySource: true,
 			}
-			f.add(tunnelled, protocol, f.unusedAddress(in, d.real.Address), to)
-			for _, a := range f.Host.Has(listen.Addr()) {
+			director := b.unusedAddress(in, d.real.Address)
+			b.add(tunnelled, outerProtocol, director, to)
+			// The inner packet arrives on the interface that has the virtual address.
+			for _, a := range b.Host.Has(listen.Addr()) {
 				in = a.Interface
 			}
 		}
-		if !tested || !f.hasAddress(at.Addr()) {
+		if !tested || !b.hasAddress(at.Addr()) {
 			continue
 		}
 		requests := test{
@@ -278,7 +296,7 @@ func (f *tester) addDelivered(d serverRole) {
 			packet:    receivedOn(in),
 			anySource: true,
 		}
-		f.add(requests, protocol, client, at)
+		b.add(requests, protocol, client, at)
 	}
 }
 
@@ -299,15 +317,15 @@ func tunnel(s config.Service, real config.Real, vip netip.Addr) (uint8, netip.Ad
 
 // addMarked adds tests with packets for the first and last address of each range of a firewall-mark service, if the
 // kernel has a service for the range's IP family.
-func (f *tester) addMarked(s config.Service) {
+func (b *testBuilder) addMarked(s config.Service) {
 	for _, r := range s.Marked {
-		loaded := slices.ContainsFunc(f.Host.Table, func(l ipvsctl.LiveService) bool {
+		loaded := slices.ContainsFunc(b.Host.Table, func(l ipvsctl.LiveService) bool {
 			return l.Key.FWMark == s.FWMark && l.Key.Family == ipvsctl.FamilyOf(r.From)
 		})
 		first := netip.AddrPortFrom(r.From, r.FromPort)
 		last := netip.AddrPortFrom(r.To, r.ToPort)
 		for _, at := range []netip.AddrPort{first, last} {
-			router, _ := f.directs(at.Addr())
+			router, _ := b.blockOf(at.Addr())
 			protocol, tested := protocolNumbers[s.Protocol]
 			if loaded && tested {
 				marked := test{
@@ -316,7 +334,8 @@ func (f *tester) addMarked(s config.Service) {
 					mark:   s.FWMark,
 					packet: receivedOn(router.Interface),
 				}
-				f.add(marked, protocol, f.unusedAddress(router.Interface, at.Addr()), at)
+				client := b.unusedAddress(router.Interface, at.Addr())
+				b.add(marked, protocol, client, at)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -45,43 +44,44 @@ var forwardingKinds = []Kind{
 type forwardingRules struct{ *examination }
 
 // routing checks that IPv4 forwarding is on if NAT services need it, and off otherwise.
-func (p forwardingRules) routing() {
-	global, ok := p.Host.Number("net/ipv4/ip_forward")
-	if !ok || !p.active() {
+func (e forwardingRules) routing() {
+	global, ok := e.Host.Number("net/ipv4/ip_forward")
+	if !ok || !e.active() {
 		return
 	}
-	if !p.forwards(ipvsctl.NAT, forIPv4) {
-		if global != 0 && len(p.served) > 0 {
+	if !e.forwards(ipvsctl.NAT, forIPv4) {
+		if global != 0 && len(e.served) > 0 {
+			title := "this director routes IPv4, but no service needs that"
 			evidence := fmt.Sprintf("net.ipv4.ip_forward = %d", global)
 			remedy := "sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons"
-			p.found("forwarding-needless", evidence, remedy, "this director routes IPv4, but no service needs that")
+			e.found("forwarding-needless", title, evidence, remedy)
 		}
 		return
 	}
-	for _, name := range p.replyInterfaces(forIPv4) {
-		if own, ok := p.Host.Conf("ipv4", name, "forwarding"); ok && own == 0 {
-			path := conf("ipv4", name, "forwarding")
+	for _, name := range e.replyInterfaces(forIPv4) {
+		if own, ok := e.Host.Conf("ipv4", name, "forwarding"); ok && own == 0 {
+			path := confName("ipv4", name, "forwarding")
+			title := fmt.Sprintf("packets received on %s are not forwarded, but NAT services need that", name)
 			evidence := path + " = 0"
 			remedy := "sysctl -w " + path + "=1, or start haldir, which sets it"
-			p.found("forwarding-off", evidence, remedy,
-				"packets received on %s are not forwarded, but NAT services need that", name)
+			e.found("forwarding-off", title, evidence, remedy)
 		}
 	}
 }
 
 // routing6 checks IPv6 forwarding. There is a global setting and, since Linux 6.17, also a setting for each interface.
 // The global setting also makes the host ignore Router Advertisements.
-func (p forwardingRules) routing6() {
-	global, ok := p.Host.Conf("ipv6", "all", "forwarding")
-	if !ok || !p.active() || !p.balances(forIPv6) {
+func (e forwardingRules) routing6() {
+	global, ok := e.Host.Conf("ipv6", "all", "forwarding")
+	if !ok || !e.active() || !e.balances(forIPv6) {
 		return
 	}
-	needed := p.forwards(ipvsctl.NAT, forIPv6)
+	needed := e.forwards(ipvsctl.NAT, forIPv6)
 	unforced := func(name string) bool {
-		own, _ := p.Host.Conf("ipv6", name, "force_forwarding")
+		own, _ := e.Host.Conf("ipv6", name, "force_forwarding")
 		return own == 0
 	}
-	replyInterfaces := p.replyInterfaces(forIPv6)
+	replyInterfaces := e.replyInterfaces(forIPv6)
 	allForced := len(replyInterfaces) > 0 && !slices.ContainsFunc(replyInterfaces, unforced)
 	if global == 0 && allForced {
 		return
@@ -90,27 +90,31 @@ func (p forwardingRules) routing6() {
 	path := "net.ipv6.conf.all.forwarding"
 	switch {
 	case needed && global == 0:
+		title := "IPv6 packets are not forwarded, but NAT services need that"
 		evidence := path + " = 0"
 		remedy := "sysctl -w " + path + "=1, or start haldir, which sets it"
-		p.found("forwarding-off", evidence, remedy, "IPv6 packets are not forwarded, but NAT services need that")
+		e.found("forwarding-off", title, evidence, remedy)
 	case !needed && global != 0:
+		title := "this director routes IPv6, but no service needs that"
 		evidence := fmt.Sprintf("%s = %d", path, global)
 		remedy := "sysctl -w " + path + "=0, unless this host is a router for other reasons"
-		p.found("forwarding-needless", evidence, remedy, "this director routes IPv6, but no service needs that")
+		e.found("forwarding-needless", title, evidence, remedy)
 	}
 
-	hasDefaultRoute := slices.ContainsFunc(p.Host.Routes, func(r netif.Route) bool { return r.Gateway.Is6() })
+	hasDefaultRoute := slices.ContainsFunc(e.Host.Routes, func(r netif.Route) bool { return r.Gateway.Is6() })
 	if global == 0 || hasDefaultRoute {
 		return
 	}
-	for _, v := range p.families() {
-		accept, ok := p.Host.Conf("ipv6", v.Interface, "accept_ra")
-		if ok && accept == 1 && v.Six() {
-			path := conf("ipv6", v.Interface, "accept_ra")
+	for _, v := range e.routersByFamily() {
+		accept, ok := e.Host.Conf("ipv6", v.Interface, "accept_ra")
+		onlyWithoutForwarding := ok && accept == 1
+		if onlyWithoutForwarding && v.Six() {
+			path := confName("ipv6", v.Interface, "accept_ra")
+			title := fmt.Sprintf("%s ignores Router Advertisements", v.Interface)
 			evidence := fmt.Sprintf("%s = 1, net.ipv6.conf.all.forwarding = %d, and there is no default route for IPv6",
 				path, global)
 			remedy := "sysctl -w " + path + "=2"
-			p.found("ra-ignored", evidence, remedy, "%s ignores Router Advertisements", v.Interface)
+			e.found("ra-ignored", title, evidence, remedy)
 			return
 		}
 	}
@@ -118,11 +122,11 @@ func (p forwardingRules) routing6() {
 
 // replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if ipv4 is set,
 // otherwise for IPv6.
-func (p forwardingRules) replyInterfaces(ipv4 bool) []string {
+func (e forwardingRules) replyInterfaces(ipv4 bool) []string {
 	var names []string
-	for _, s := range p.served {
+	for _, s := range e.served {
 		for _, real := range s.RemoteServers() {
-			route, ok := p.Host.Ways[real.Address]
+			route, ok := e.Host.Ways[real.Address]
 			remote := ok && !route.Local
 			if s.NAT() && remote && real.Address.Is4() == ipv4 {
 				names = slicesx.Include(names, route.Interface)
@@ -132,48 +136,52 @@ func (p forwardingRules) replyInterfaces(ipv4 bool) []string {
 	return names
 }
 
-func (p forwardingRules) sendRedirects() {
-	if !p.active() || len(p.served) == 0 {
+func (e forwardingRules) sendRedirects() {
+	if !e.active() || len(e.served) == 0 {
 		return
 	}
-	for _, name := range p.interfaces() {
-		all, ok := p.Host.Conf("ipv4", "all", "send_redirects")
-		own, okOwn := p.Host.Conf("ipv4", name, "send_redirects")
+	for _, name := range e.interfaces() {
+		all, ok := e.Host.Conf("ipv4", "all", "send_redirects")
+		own, okOwn := e.Host.Conf("ipv4", name, "send_redirects")
 		known := ok && okOwn
 		// The kernel sends redirects if either value is set.
 		sends := all != 0 || own != 0
 		if !known || !sends {
 			continue
 		}
-		ownPath := conf("ipv4", name, "send_redirects")
+		ownPath := confName("ipv4", name, "send_redirects")
+		title := fmt.Sprintf("this director sends redirects on %s", name)
 		evidence := fmt.Sprintf("net.ipv4.conf.all.send_redirects = %d, %s = %d; either is enough", all, ownPath, own)
 		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.send_redirects=0 %s=0", ownPath)
-		p.found("send-redirects", evidence, remedy, "this director sends redirects on %s", name)
+		e.found("send-redirects", title, evidence, remedy)
 	}
 }
 
-func (p forwardingRules) acceptRedirects() {
-	for _, d := range p.serverRoles {
-		family := strings.ToLower(familyName(d.real.Address.Is4()))
-		if d.service.Forward != "nat" || p.sourceReplaced(d) {
+func (e forwardingRules) acceptRedirects() {
+	for _, d := range e.serverRoles {
+		family := "ipv6"
+		if d.real.Address.Is4() {
+			family = "ipv4"
+		}
+		if d.service.Forward != "nat" || e.sourceReplaced(d) {
 			continue
 		}
-		if !p.firstTime("redirects of "+family, d.ifname) {
+		if !e.firstTime("redirects of "+family, d.ifname) {
 			continue
 		}
-		all, ok := p.Host.Conf(family, "all", "accept_redirects")
-		own, okOwn := p.Host.Conf(family, d.ifname, "accept_redirects")
-		router, okRouter := p.Host.Conf(family, d.ifname, "forwarding")
+		all, ok := e.Host.Conf(family, "all", "accept_redirects")
+		own, okOwn := e.Host.Conf(family, d.ifname, "accept_redirects")
+		router, okRouter := e.Host.Conf(family, d.ifname, "forwarding")
 		known := ok && okOwn && okRouter
 		if !known || !accepts(family, all, own, router) {
 			continue
 		}
-		allPath := conf(family, "all", "accept_redirects")
-		ownPath := conf(family, d.ifname, "accept_redirects")
+		allPath := confName(family, "all", "accept_redirects")
+		ownPath := confName(family, d.ifname, "accept_redirects")
+		title := fmt.Sprintf("this real server of NAT service %s accepts redirects on %s", d.service.Name, d.ifname)
 		evidence := fmt.Sprintf("%s = %d, %s = %d", allPath, all, ownPath, own)
 		remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=0 %s=0", allPath, ownPath)
-		p.found("accept-redirects", evidence, remedy,
-			"this real server of NAT service %s accepts redirects on %s", d.service.Name, d.ifname)
+		e.found("accept-redirects", title, evidence, remedy)
 	}
 }
 

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -48,9 +49,9 @@ TUNNEL
 address = "192.0.2.11"
 `
 
-// text returns the configuration for a mode: "dr", "nat", "snat", "tun", "tun6" for both IP families, or a type of
-// tunnel.
-func text(mode string) string {
+// configText returns the configuration for a mode: "dr", "nat", "snat", "tun", "tun6" for both IP families, or a type
+// of tunnel.
+func configText(mode string) string {
 	switch mode {
 	case "dr", "nat", "snat":
 		return strings.Replace(clusterText, "MODE", mode, 1)
@@ -63,22 +64,27 @@ func text(mode string) string {
 	if mode == "gue" {
 		port = ", port = 6080"
 	}
-	return strings.Replace(tunnelText, "TUNNEL", `tunnel = { type = "`+mode+`"`+port+` }`, 1)
+	line := fmt.Sprintf("tunnel = { type = %q%s }", mode, port)
+	return strings.Replace(tunnelText, "TUNNEL", line, 1)
 }
 
-func load(t *testing.T, node, text string) *config.Config {
+func loadConfig(t *testing.T, node, text string) *config.Config {
 	t.Helper()
-	cfg, err := configload.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, configload.Options{Node: node})
+	files := []config.Text{{Name: "haldir.toml", Text: text}}
+	cfg, err := configload.Texts(files, configload.Options{Node: node})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return cfg
 }
 
+// hostMaker returns a host for a mode of configText.
+type hostMaker func(t *testing.T, mode string) *ward
+
 // realServer returns a healthy real server of the service "web".
 func realServer(t *testing.T, mode string) *ward {
 	w := newWard(t, "rs1", mode)
-	w.cable("eth0", "192.0.2.11/24", "2001:db8::11/64")
+	w.addCable("eth0", "192.0.2.11/24", "2001:db8::11/64")
 	routers := []string{"192.0.2.1", "2001:db8::1"}
 	if mode == "nat" {
 		routers = []string{"192.0.2.100", "2001:db8::100"}
@@ -87,13 +93,13 @@ func realServer(t *testing.T, mode string) *ward {
 		w.sysctl("net/ipv4/conf/all/arp_announce", "2")
 		silence := []netif.Silence{{Address: netip.MustParseAddr("192.0.2.100")}}
 		w.do(func() error { return new(netif.RealServer).SetSilences(t.Context(), silence) })
-		w.address("lo", "192.0.2.100/32")
+		w.addAddress("lo", "192.0.2.100/32")
 		if mode == "dr" || mode == "tun6" {
-			w.address("lo", "2001:db8::100/128")
+			w.addAddress("lo", "2001:db8::100/128")
 		}
 	}
 	for _, r := range routers {
-		w.route(r, "eth0")
+		w.setGateway(r, "eth0")
 	}
 	w.listen(":80")
 	return w
@@ -102,10 +108,10 @@ func realServer(t *testing.T, mode string) *ward {
 // director returns a healthy backup with a running daemon.
 func director(t *testing.T, mode string) *ward {
 	w := newWard(t, "d1", mode)
-	w.cable("eth0", "192.0.2.2/24", "2001:db8::2/64")
-	w.route("192.0.2.1", "eth0")
-	w.route("2001:db8::1", "eth0")
-	w.role("backup")
+	w.addCable("eth0", "192.0.2.2/24", "2001:db8::2/64")
+	w.setGateway("192.0.2.1", "eth0")
+	w.setGateway("2001:db8::1", "eth0")
+	w.setRole("backup")
 	if mode == "nat" || mode == "snat" {
 		w.sysctl("net/ipv4/conf/eth0/forwarding", "1")
 		w.sysctl("net/ipv6/conf/eth0/accept_ra", "2")
@@ -117,16 +123,16 @@ func director(t *testing.T, mode string) *ward {
 // master returns a healthy master.
 func master(t *testing.T, mode string) *ward {
 	w := director(t, mode)
-	w.role("master")
-	w.hold(w.cfg.VRRP[0].Addresses...)
+	w.setRole("master")
+	w.holdVIPs(w.cfg.VRRP[0].Addresses...)
 	return w
 }
 
 // twoBox returns a backup that is also a real server.
 func twoBox(t *testing.T, mode string) *ward {
 	w := realServer(t, mode)
-	w.cfg = load(t, "d1", text(mode))
-	w.role("backup")
+	w.cfg = loadConfig(t, "d1", configText(mode))
+	w.setRole("backup")
 	// It must answer ARP requests when it becomes master.
 	w.do(func() error { return new(netif.RealServer).SetSilences(t.Context(), nil) })
 	return w
@@ -135,20 +141,20 @@ func twoBox(t *testing.T, mode string) *ward {
 // twoBoxMaster returns a master that is also a real server. It has the addresses on its interface and on lo.
 func twoBoxMaster(t *testing.T, mode string) *ward {
 	w := twoBox(t, mode)
-	w.role("master")
-	w.hold(w.cfg.VRRP[0].Addresses...)
+	w.setRole("master")
+	w.holdVIPs(w.cfg.VRRP[0].Addresses...)
 	return w
 }
 
 // bystander returns a host that is not part of the cluster.
 func bystander(t *testing.T, mode string) *ward {
 	w := newWard(t, "desk", mode)
-	w.cable("eth0", "192.0.2.77/24", "2001:db8::77/64")
+	w.addCable("eth0", "192.0.2.77/24", "2001:db8::77/64")
 	return w
 }
 
-// role sets the state of the virtual routers in the daemon's status.
-func (w *ward) role(state string) {
+// setRole sets the state of the virtual routers in the daemon's status.
+func (w *ward) setRole(state string) {
 	w.status = &api.Status{}
 	for _, v := range w.cfg.Routers() {
 		router := api.RouterStatus{Name: v.Name, State: state, Interface: v.Interface, VRID: v.RouterID}

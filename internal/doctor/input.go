@@ -59,22 +59,22 @@ type serverRole struct {
 func newExamination(in Input) *examination {
 	in.Host = cmp.Or(in.Host, &facts.Host{})
 	in.Config = cmp.Or(in.Config, &config.Config{})
-	p := &examination{Input: in, hidden: map[netip.Addr]config.Service{}, seen: map[any]bool{}}
+	e := &examination{Input: in, hidden: map[netip.Addr]config.Service{}, seen: map[any]bool{}}
 	for _, service := range in.Config.Services {
 		for _, real := range service.RemoteServers() {
 			for _, a := range in.Host.Has(real.Address) {
-				p.serverRoles = append(p.serverRoles, serverRole{service: service, real: real, ifname: a.Interface})
+				e.serverRoles = append(e.serverRoles, serverRole{service: service, real: real, ifname: a.Interface})
 			}
 		}
 	}
 
-	for _, d := range p.serverRoles {
+	for _, d := range e.serverRoles {
 		if !d.service.ServersHaveVIP() {
 			continue
 		}
 		for _, vip := range d.service.Addresses() {
-			if !p.hides(vip) && d.serves(vip) {
-				p.hidden[vip] = d.service
+			if !e.hides(vip) && d.serves(vip) {
+				e.hidden[vip] = d.service
 			}
 		}
 	}
@@ -83,40 +83,43 @@ func newExamination(in Input) *examination {
 		// One priority for all nodes does not show which hosts are directors.
 		prioritiesByNode := len(v.Priorities.ByNode) > 0
 		surelyDirector := prioritiesByNode || in.Status != nil
-		probablyDirector := surelyDirector || len(p.serverRoles) == 0
+		probablyDirector := surelyDirector || len(e.serverRoles) == 0
 		_, linkExists := in.Host.Link(v.Interface)
 		linkMissing := !linkExists && in.Host.Links != nil
 		switch {
 		case v.Priority == 0: // this host takes no part
 		case linkExists && probablyDirector:
-			p.routers = append(p.routers, v)
+			e.routers = append(e.routers, v)
 		case linkMissing && surelyDirector:
-			p.absent = append(p.absent, v)
+			e.absent = append(e.absent, v)
 		}
 	}
 
-	p.anycastBlocks = p.findAnycastBlocks()
-	p.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
-		return slices.ContainsFunc(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
+	e.anycastBlocks = e.findAnycastBlocks()
+	e.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
+		_, director := e.blockNamed(s.VRRP)
+		return director
 	})
-	return p
+	return e
 }
 
 // hasAddress reports whether any interface of this host has the address.
-func (p *examination) hasAddress(addr netip.Addr) bool { return len(p.Host.Has(addr)) > 0 }
+func (e *examination) hasAddress(addr netip.Addr) bool { return len(e.Host.Has(addr)) > 0 }
 
 // hides reports whether this host must have a virtual address without answering ARP for it.
-func (p *examination) hides(vip netip.Addr) bool {
-	_, ok := p.hidden[vip]
+func (e *examination) hides(vip netip.Addr) bool {
+	_, ok := e.hidden[vip]
 	return ok
 }
 
 // Roles describes the roles of this host in the configuration.
 func Roles(in Input) []string {
-	p := newExamination(in)
-	role := func(v config.VRRP) string { return "director of " + v.Name }
-	roles := slicesx.Map(slices.Concat(p.blocks(), p.absent), role)
-	for _, d := range p.serverRoles {
+	e := newExamination(in)
+	var roles []string
+	for _, v := range slices.Concat(e.blocks(), e.absent) {
+		roles = append(roles, "director of "+v.Name)
+	}
+	for _, d := range e.serverRoles {
 		roles = slicesx.Include(roles, "real server of "+d.service.Name)
 	}
 	return roles
@@ -124,15 +127,15 @@ func Roles(in Input) []string {
 
 // active reports whether this host balances services. Until it does, the settings that haldir applies at startup
 // might be missing.
-func (p *examination) active() bool {
-	started := p.Status != nil || len(p.Host.Table) > 0
-	return len(p.blocks()) > 0 && started
+func (e *examination) active() bool {
+	started := e.Status != nil || len(e.Host.Table) > 0
+	return len(e.blocks()) > 0 && started
 }
 
 // interfaces returns the interfaces for virtual addresses, each once.
-func (p *examination) interfaces() []string {
+func (e *examination) interfaces() []string {
 	var names []string
-	for _, v := range p.routers {
+	for _, v := range e.routers {
 		names = slicesx.Include(names, v.Interfaces()...)
 	}
 	return names
@@ -145,8 +148,8 @@ const (
 )
 
 // balances reports whether this director has an IPv4 service if ipv4 is set, or an IPv6 service otherwise.
-func (p *examination) balances(ipv4 bool) bool {
-	return slices.ContainsFunc(p.served, func(s config.Service) bool {
+func (e *examination) balances(ipv4 bool) bool {
+	return slices.ContainsFunc(e.served, func(s config.Service) bool {
 		return hasFamily(s, ipv4)
 	})
 }
@@ -160,9 +163,10 @@ func hasFamily(s config.Service, ipv4 bool) bool {
 
 // forwards reports whether this director has a service with this mode and family, in the
 // configuration or in the kernel.
-func (p *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
+func (e *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
 	configured := func(s config.Service) bool {
-		sameMode := s.Forward == mode.String() || (s.NAT() && mode == ipvsctl.NAT)
+		bothNAT := s.NAT() && mode == ipvsctl.NAT // includes source NAT
+		sameMode := s.Forward == mode.String() || bothNAT
 		return sameMode && hasFamily(s, ipv4)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
@@ -170,7 +174,7 @@ func (p *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
 			return d.Forward == mode && d.Key.Address.Is4() == ipv4
 		})
 	}
-	return slices.ContainsFunc(p.served, configured) || slices.ContainsFunc(p.Host.Table, loaded)
+	return slices.ContainsFunc(e.served, configured) || slices.ContainsFunc(e.Host.Table, loaded)
 }
 
 // serves reports whether the real server can receive packets for a virtual address.
@@ -191,16 +195,22 @@ func (d serverRole) endpoints() []netip.AddrPort {
 // answersARP reports whether the kernel answers ARP on an interface for its addresses.
 func answersARP(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
-// directs returns the block that the address belongs to, if this host is a director of that block.
-func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
-	return slicesx.Find(p.blocks(), func(v config.VRRP) bool {
-		return slices.ContainsFunc(v.Addresses, func(a netip.Prefix) bool { return a.Addr() == vip })
+// blockOf returns the block that the address belongs to, if this host is a director of that block.
+func (e *examination) blockOf(vip netip.Addr) (config.VRRP, bool) {
+	isVIP := func(a netip.Prefix) bool { return a.Addr() == vip }
+	return slicesx.Find(e.blocks(), func(v config.VRRP) bool {
+		return slices.ContainsFunc(v.Addresses, isVIP)
 	})
 }
 
+// blockNamed returns the block with this name, if this host is a director of that block.
+func (e *examination) blockNamed(name string) (config.VRRP, bool) {
+	return slicesx.Find(e.blocks(), func(v config.VRRP) bool { return v.Name == name })
+}
+
 // isMaster reports whether the daemon is master of a router.
-func (p *examination) isMaster(router string) bool {
-	return p.Status != nil && slices.ContainsFunc(p.Status.Routers, func(r api.RouterStatus) bool {
+func (e *examination) isMaster(router string) bool {
+	return e.Status != nil && slices.ContainsFunc(e.Status.Routers, func(r api.RouterStatus) bool {
 		return r.Name == router && r.State == "master"
 	})
 }

@@ -5,7 +5,7 @@ import (
 )
 
 func TestFaultsOfIPv6AreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, ipv6Faults)
 }
 
@@ -14,7 +14,7 @@ var ipv6Faults = []fault{
 		name:     "NAT without forwarding of IPv6",
 		host:     director,
 		mode:     "nat",
-		make:     set("net/ipv6/conf/all/forwarding", "0"),
+		make:     setSysctl("net/ipv6/conf/all/forwarding", "0"),
 		want:     []string{"forwarding-off"},
 		title:    "IPv6 packets are not forwarded, but NAT services need that",
 		evidence: "net.ipv6.conf.all.forwarding = 0",
@@ -23,7 +23,7 @@ var ipv6Faults = []fault{
 		name:     "DR with forwarding of IPv6",
 		host:     director,
 		mode:     "dr",
-		make:     set("net/ipv6/conf/all/forwarding", "1"),
+		make:     setSysctl("net/ipv6/conf/all/forwarding", "1"),
 		want:     []string{"forwarding-needless"},
 		title:    "this director routes IPv6, but no service needs that",
 		evidence: "net.ipv6.conf.all.forwarding = 1",
@@ -33,7 +33,7 @@ var ipv6Faults = []fault{
 		host: director,
 		mode: "nat",
 		make: func(w *ward) {
-			w.noRoute6()
+			w.removeGateway6()
 			w.sysctl("net/ipv6/conf/eth0/accept_ra", "1")
 		},
 		want:     []string{"ra-ignored"},
@@ -51,7 +51,7 @@ var ipv6Faults = []fault{
 		name:     "a NAT real server that believes redirects of IPv6",
 		host:     realServer,
 		mode:     "nat",
-		make:     set("net/ipv6/conf/eth0/accept_redirects", "1"),
+		make:     setSysctl("net/ipv6/conf/eth0/accept_redirects", "1"),
 		want:     []string{"accept-redirects"},
 		title:    "this real server of NAT service web accepts redirects on eth0",
 		evidence: "net.ipv6.conf.eth0.accept_redirects = 1",
@@ -60,7 +60,7 @@ var ipv6Faults = []fault{
 		name:     "NAT replies over IPv6 past the director",
 		host:     realServer,
 		mode:     "nat",
-		make:     func(w *ward) { w.route("2001:db8::1", "eth0") },
+		make:     func(w *ward) { w.setGateway("2001:db8::1", "eth0") },
 		want:     []string{"nat-bypass"},
 		title:    "replies of NAT service web bypass the director",
 		evidence: "via 2001:db8::1 on eth0",
@@ -69,7 +69,7 @@ var ipv6Faults = []fault{
 		name:     "no way back over IPv6",
 		host:     realServer,
 		mode:     "dr",
-		make:     (*ward).noRoute6,
+		make:     (*ward).removeGateway6,
 		want:     []string{"no-way-back"},
 		title:    "this real server of web has no default route for IPv6",
 		evidence: "route for replies from 2001:db8::100: none",
@@ -90,7 +90,7 @@ var ipv6Faults = []fault{
 		make: func(w *ward) {
 			w.removeAddress("lo", "2001:db8::100/128")
 			w.removeAddress("eth0", "2001:db8::11/64")
-			w.noRoute6()
+			w.removeGateway6()
 		},
 		want: nil,
 	},
@@ -98,7 +98,7 @@ var ipv6Faults = []fault{
 		name:  "the VIP of IPv6 on a real server's interface",
 		host:  realServer,
 		mode:  "dr",
-		make:  func(w *ward) { w.address("eth0", "2001:db8::100/128") },
+		make:  func(w *ward) { w.addAddress("eth0", "2001:db8::100/128") },
 		want:  []string{"vip-on-segment"},
 		title: "2001:db8::100 is on eth0, which answers ARP for it",
 	},
@@ -108,7 +108,7 @@ var ipv6Faults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.removeAddress("lo", "2001:db8::100/128")
-			w.address("lo", "2001:db8::100/64")
+			w.addAddress("lo", "2001:db8::100/64")
 		},
 		want:  []string{"vip-mask"},
 		title: "2001:db8::100/64 on lo must be a /128",
@@ -119,8 +119,8 @@ var ipv6Faults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.removeAddress("eth0", "2001:db8::2/64")
-			w.address("eth0", "2001:db8:1::2/64")
-			w.route("2001:db8:1::1", "eth0")
+			w.addAddress("eth0", "2001:db8:1::2/64")
+			w.setGateway("2001:db8:1::1", "eth0")
 		},
 		want:     []string{"dr-across-router"},
 		title:    "real server 2001:db8::11 of web is behind a router, but the service forwards by dr",

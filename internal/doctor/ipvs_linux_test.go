@@ -32,7 +32,7 @@ func balancer(t *testing.T, mode string) *ward {
 	forward := byMode[mode]
 	for _, listen := range w.cfg.Services[0].Listen {
 		for _, real := range w.cfg.Services[0].At(listen).Real {
-			w.balance(forward, listen, netip.AddrPortFrom(real.Address, listen.Port()))
+			w.addService(forward, listen, netip.AddrPortFrom(real.Address, listen.Port()))
 		}
 	}
 	for _, key := range []string{"expire_nodest_conn", "expire_quiescent_template", "conn_reuse_mode", "pmtu_disc"} {
@@ -54,8 +54,8 @@ func (w *ward) kernelDo(fn func(*ipvsnl.Handle) error) {
 	})
 }
 
-// balance adds a service with one real server to the kernel.
-func (w *ward) balance(forward ipvsctl.Forward, at, to netip.AddrPort) {
+// addService adds a service with one real server to the kernel.
+func (w *ward) addService(forward ipvsctl.Forward, at, to netip.AddrPort) {
 	w.t.Helper()
 	w.kernelDo(func(handle *ipvsnl.Handle) error {
 		service := ipvsctl.Service{
@@ -76,10 +76,10 @@ func (w *ward) balance(forward ipvsctl.Forward, at, to netip.AddrPort) {
 	})
 }
 
-// wrapped returns a real server with a tunnel and a suitable MSS.
-func wrapped(t *testing.T, mode string) *ward {
+// tunnelServer returns a real server with a tunnel and a suitable MSS.
+func tunnelServer(t *testing.T, mode string) *ward {
 	w := realServer(t, mode)
-	w.mss(1436)
+	w.setMSS(1436)
 	device := netif.DeviceIPIP
 	if mode == "gre" {
 		device = netif.DeviceGRE
@@ -87,12 +87,12 @@ func wrapped(t *testing.T, mode string) *ward {
 	w.removeAddress("lo", "192.0.2.100/32")
 	w.do(func() error { return new(netif.RealServer).EnsureTunnel(w.t.Context(), device, 0) })
 	w.sysctl("net/ipv4/conf/"+device+"/rp_filter", "2")
-	w.address(device, "192.0.2.100/32")
+	w.addAddress(device, "192.0.2.100/32")
 	return w
 }
 
-// clocked limits the doctor to the clock when it observes the segment.
-func clocked(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
+// observingClock limits the doctor to the clock when it observes the segment.
+func observingClock(host hostMaker) hostMaker {
 	return func(t *testing.T, mode string) *ward {
 		w := host(t, mode)
 		w.look = func(facts.Look) *facts.Segment {
@@ -104,8 +104,8 @@ func clocked(host func(*testing.T, string) *ward) func(*testing.T, string) *ward
 	}
 }
 
-// clock sets the state of the machine's clock, which no other program changes here.
-func clock(status int32) func(*ward) {
+// setClockStatus sets the state of the machine's clock, which no other program changes here.
+func setClockStatus(status int32) func(*ward) {
 	return func(w *ward) {
 		const modes = unix.ADJ_STATUS | unix.ADJ_MAXERROR | unix.ADJ_ESTERROR
 		if _, err := unix.Adjtimex(&unix.Timex{Modes: modes, Status: status}); err != nil {
@@ -130,8 +130,8 @@ func (w *ward) inInitialNamespace(fn func() error) {
 	})
 }
 
-// tracked fills the connection tracking table, which has room for ten, with connections of the ward.
-func tracked(connections int) func(*ward) {
+// trackConnections fills the connection tracking table, which has room for ten, with connections of the ward.
+func trackConnections(connections int) func(*ward) {
 	return func(w *ward) {
 		const limit = "net/netfilter/nf_conntrack_max"
 		w.inInitialNamespace(func() error {
@@ -148,13 +148,16 @@ func tracked(connections int) func(*ward) {
 				client := net.IPv4(198, 51, 100, 1)
 				server := net.IPv4(192, 0, 2, 100)
 				port := uint16(40000 + i)
-				err := netlink.ConntrackCreate(netlink.ConntrackTable, netlink.FAMILY_V4, &netlink.ConntrackFlow{
+				const udp = unix.IPPROTO_UDP
+				query := netlink.IPTuple{SrcIP: client, DstIP: server, SrcPort: port, DstPort: 53, Protocol: udp}
+				reply := netlink.IPTuple{SrcIP: server, DstIP: client, SrcPort: 53, DstPort: port, Protocol: udp}
+				flow := &netlink.ConntrackFlow{
 					FamilyType: netlink.FAMILY_V4,
 					TimeOut:    1000,
-					Forward:    netlink.IPTuple{SrcIP: client, DstIP: server, SrcPort: port, DstPort: 53, Protocol: unix.IPPROTO_UDP},
-					Reverse:    netlink.IPTuple{SrcIP: server, DstIP: client, SrcPort: 53, DstPort: port, Protocol: unix.IPPROTO_UDP},
-				})
-				if err != nil {
+					Forward:    query,
+					Reverse:    reply,
+				}
+				if err := netlink.ConntrackCreate(netlink.ConntrackTable, netlink.FAMILY_V4, flow); err != nil {
 					return err
 				}
 			}
@@ -163,7 +166,7 @@ func tracked(connections int) func(*ward) {
 	}
 }
 
-func set(path, value string) func(*ward) { return func(w *ward) { w.sysctl(path, value) } }
+func setSysctl(path, value string) func(*ward) { return func(w *ward) { w.sysctl(path, value) } }
 
 // perBucket simulates the counters of a table with so many connections for each of the 4096 buckets of Debian's
 // kernels.
@@ -179,9 +182,9 @@ func perBucket(n uint32) func(*ward) {
 var ipvsFaults = []fault{
 	{
 		name: "a healthy balancer",
-		host: clocked(balancer),
+		host: observingClock(balancer),
 		mode: "dr",
-		make: clock(0),
+		make: setClockStatus(0),
 		want: nil,
 	},
 	{
@@ -195,7 +198,7 @@ var ipvsFaults = []fault{
 		name:     "connections to removed servers stay",
 		host:     balancer,
 		mode:     "dr",
-		make:     set("net/ipv4/vs/expire_nodest_conn", "0"),
+		make:     setSysctl("net/ipv4/vs/expire_nodest_conn", "0"),
 		want:     []string{"expire-nodest"},
 		title:    "connections to removed real servers stay open",
 		evidence: "net.ipv4.vs.expire_nodest_conn = 0",
@@ -204,7 +207,7 @@ var ipvsFaults = []fault{
 		name:     "a port that is used again stays",
 		host:     balancer,
 		mode:     "dr",
-		make:     set("net/ipv4/vs/conn_reuse_mode", "0"),
+		make:     setSysctl("net/ipv4/vs/conn_reuse_mode", "0"),
 		want:     []string{"conn-reuse"},
 		title:    "a reused client port keeps its previous real server",
 		evidence: "net.ipv4.vs.conn_reuse_mode = 0",
@@ -213,7 +216,7 @@ var ipvsFaults = []fault{
 		name:     "persistence outlasts a weight",
 		host:     balancer,
 		mode:     "dr",
-		make:     set("net/ipv4/vs/expire_quiescent_template", "0"),
+		make:     setSysctl("net/ipv4/vs/expire_quiescent_template", "0"),
 		want:     []string{"expire-quiescent"},
 		title:    "persistent clients stay with a real server of weight 0",
 		evidence: "net.ipv4.vs.expire_quiescent_template = 0",
@@ -222,7 +225,7 @@ var ipvsFaults = []fault{
 		name:     "fragments in tunnels",
 		host:     balancer,
 		mode:     "tun",
-		make:     set("net/ipv4/vs/pmtu_disc", "0"),
+		make:     setSysctl("net/ipv4/vs/pmtu_disc", "0"),
 		want:     []string{"pmtu-disc"},
 		title:    "path MTU discovery is off for tunnels",
 		evidence: "net.ipv4.vs.pmtu_disc = 0",
@@ -232,7 +235,9 @@ var ipvsFaults = []fault{
 		host: balancer,
 		mode: "dr",
 		make: func(w *ward) {
-			w.balance(ipvsctl.DR, netip.MustParseAddrPort("[2001:db8::99]:80"), netip.MustParseAddrPort("[2001:db8::11]:8080"))
+			service := netip.MustParseAddrPort("[2001:db8::99]:80")
+			server := netip.MustParseAddrPort("[2001:db8::11]:8080")
+			w.addService(ipvsctl.DR, service, server)
 		},
 		want:     []string{"port-mismatch"},
 		title:    "tcp [2001:db8::99]:80 forwards to port 8080 of 2001:db8::11, but dr does not change the port",
@@ -267,23 +272,23 @@ var ipvsFaults = []fault{
 		name: "room for more connections",
 		host: balancer,
 		mode: "nat",
-		make: tracked(7),
+		make: trackConnections(7),
 		want: nil,
 	},
 	{
 		name:     "hardly room for more connections",
 		host:     balancer,
 		mode:     "nat",
-		make:     tracked(8),
+		make:     trackConnections(8),
 		want:     []string{"conntrack-full"},
 		title:    "the kernel tracks 8 connections, 80 % of its limit",
 		evidence: "nf_conntrack_count = 8 of nf_conntrack_max = 10",
 	},
 	{
 		name:     "an unsynchronised clock",
-		host:     clocked(director),
+		host:     observingClock(director),
 		mode:     "dr",
-		make:     clock(unix.STA_UNSYNC),
+		make:     setClockStatus(unix.STA_UNSYNC),
 		want:     []string{"clock-unsynchronised"},
 		title:    "the clock is not synchronised",
 		evidence: "STA_UNSYNC",
@@ -309,7 +314,7 @@ var ipvsFaults = []fault{
 		name:     "connections told seldom",
 		host:     withSyncID(51),
 		mode:     "dr",
-		make:     set("net/ipv4/vs/sync_refresh_period", "777"),
+		make:     setSysctl("net/ipv4/vs/sync_refresh_period", "777"),
 		want:     []string{"sync-settings"},
 		title:    "connection synchronisation differs from the configuration: sync_refresh_period is 777, not 10",
 		evidence: "net.ipv4.vs.sync_refresh_period = 777",
@@ -318,7 +323,7 @@ var ipvsFaults = []fault{
 		name:     "a master that may not balance while it listens",
 		host:     withSyncID(51),
 		mode:     "dr",
-		make:     set("net/ipv4/vs/backup_only", "1"),
+		make:     setSysctl("net/ipv4/vs/backup_only", "1"),
 		want:     []string{"backup-only"},
 		title:    "this director balances nothing while its backup sync daemon runs",
 		evidence: "net.ipv4.vs.backup_only = 1",
@@ -334,7 +339,7 @@ var ipvsFaults = []fault{
 		name:     "a stateless service, and errors are not scheduled",
 		host:     stateless,
 		mode:     "dr",
-		make:     set("net/ipv4/vs/schedule_icmp", "0"),
+		make:     setSysctl("net/ipv4/vs/schedule_icmp", "0"),
 		want:     []string{"icmp-unscheduled"},
 		title:    "service web is stateless, but the kernel forwards ICMP errors only for connections that it knows",
 		evidence: "net.ipv4.vs.schedule_icmp = 0",
@@ -343,23 +348,23 @@ var ipvsFaults = []fault{
 		name:     "a stateless service, and first packets alone are scheduled",
 		host:     stateless,
 		mode:     "dr",
-		make:     set("net/ipv4/vs/sloppy_tcp", "0"),
+		make:     setSysctl("net/ipv4/vs/sloppy_tcp", "0"),
 		want:     []string{"sloppy-off"},
 		title:    "service web is stateless, but the kernel schedules only the first packet of a connection",
 		evidence: "net.ipv4.vs.sloppy_tcp = 0",
 	},
 	{
 		name: "a healthy tunnel",
-		host: wrapped,
+		host: tunnelServer,
 		mode: "tun",
 		make: func(*ward) {},
 		want: nil,
 	},
 	{
 		name:     "tunnelled packets",
-		host:     wrapped,
+		host:     tunnelServer,
 		mode:     "tun",
-		make:     rules(closed(letND)),
+		make:     rules(dropInputExcept(letND)),
 		want:     []string{"firewall-service"},
 		title:    "the firewall drops tunnelled packets of service web and others",
 		evidence: "policy",
@@ -375,25 +380,25 @@ var ipvsFaults = []fault{
 	},
 	{
 		name: "a healthy tunnel by GRE",
-		host: wrapped,
+		host: tunnelServer,
 		mode: "gre",
 		make: func(*ward) {},
 		want: nil,
 	},
 	{
 		name:     "a tunnel with a strict reverse path filter",
-		host:     wrapped,
+		host:     tunnelServer,
 		mode:     "tun",
-		make:     set("net/ipv4/conf/tunl0/rp_filter", "1"),
+		make:     setSysctl("net/ipv4/conf/tunl0/rp_filter", "1"),
 		want:     []string{"rp-filter-tunnel"},
 		title:    "rp_filter is strict on tunl0, which receives packets for 192.0.2.100",
 		evidence: "net.ipv4.conf.tunl0.rp_filter = 1",
 	},
 	{
 		name:  "a tunnel that is down",
-		host:  wrapped,
+		host:  tunnelServer,
 		mode:  "tun",
-		make:  func(w *ward) { w.link("tunl0", netlink.LinkSetDown) },
+		make:  func(w *ward) { w.changeLink("tunl0", netlink.LinkSetDown) },
 		want:  []string{"tunnel-missing"},
 		title: "this real server of TUN service web has no tunnel",
 	},

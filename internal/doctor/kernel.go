@@ -50,7 +50,7 @@ type requiredModule struct {
 // kernelRules examine the modules, parameters and tables of the kernel.
 type kernelRules struct{ *examination }
 
-func (p kernelRules) requiredModules() []requiredModule {
+func (e kernelRules) requiredModules() []requiredModule {
 	var needs []requiredModule
 	add := func(module, id, feature string) {
 		listed := slices.ContainsFunc(needs, func(n requiredModule) bool {
@@ -60,7 +60,7 @@ func (p kernelRules) requiredModules() []requiredModule {
 			needs = append(needs, requiredModule{module: module, id: id, feature: feature})
 		}
 	}
-	for _, s := range p.served {
+	for _, s := range e.served {
 		add("ip_vs", "module-missing", "a director with services")
 		add("ip_vs_"+s.Scheduler, "scheduler-missing", "scheduler "+s.Scheduler+" of service "+s.Name)
 		for _, module := range snat.Modules() {
@@ -72,10 +72,10 @@ func (p kernelRules) requiredModules() []requiredModule {
 			add("ip_vs_pe_"+engine, "module-missing", "persistence_engine "+engine+" of service "+s.Name)
 		}
 	}
-	if p.needsDummy() {
+	if e.needsDummy() {
 		add("dummy", "module-missing", "the default interface of [[anycast]]")
 	}
-	for _, d := range p.serverRoles {
+	for _, d := range e.serverRoles {
 		if d.service.Forward != "tun" {
 			continue
 		}
@@ -90,31 +90,32 @@ func (p kernelRules) requiredModules() []requiredModule {
 	return needs
 }
 
-func (p kernelRules) modules() {
-	for _, n := range p.requiredModules() {
-		worksAnyway := n.module == "ip_vs" && p.Host.HasIPVS
-		if p.Host.Modules[n.module] != netif.ModuleAbsent || worksAnyway {
+func (e kernelRules) modules() {
+	for _, n := range e.requiredModules() {
+		worksAnyway := n.module == "ip_vs" && e.Host.HasIPVS
+		if e.Host.Modules[n.module] != netif.ModuleAbsent || worksAnyway {
 			continue
 		}
+		title := fmt.Sprintf("this kernel has no module %s, which %s needs", n.module, n.feature)
 		evidence := fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load",
-			n.module, p.Host.Kernel)
+			n.module, e.Host.Kernel)
 		remedy := "install the package with this kernel's modules (linux-modules-extra on some distributions), " +
 			"or another kernel; then modprobe " + n.module
-		p.found(n.id, evidence, remedy, "this kernel has no module %s, which %s needs", n.module, n.feature)
+		e.found(n.id, title, evidence, remedy)
 	}
 }
 
-func (p kernelRules) ipvsSysctls() {
-	if !p.active() || len(p.Host.Table) == 0 {
+func (e kernelRules) ipvsSysctls() {
+	if !e.active() || len(e.Host.Table) == 0 {
 		return
 	}
-	persistent := slices.ContainsFunc(p.Host.Table, func(s ipvsctl.LiveService) bool { return s.Persistence > 0 })
-	snat := slices.ContainsFunc(p.served, config.Service.SNAT)
+	persistent := slices.ContainsFunc(e.Host.Table, func(s ipvsctl.LiveService) bool { return s.Persistence > 0 })
+	snat := slices.ContainsFunc(e.served, config.Service.SNAT)
 	require := func(name, id, title string) {
-		if p.ipvsSettingOff(name) {
+		if e.ipvsSettingOff(name) {
 			evidence := "net.ipv4.vs." + name + " = 0"
 			remedy := "sysctl -w net.ipv4.vs." + name + "=1"
-			p.found(id, evidence, remedy, "%s", title)
+			e.found(id, title, evidence, remedy)
 		}
 	}
 
@@ -124,7 +125,7 @@ func (p kernelRules) ipvsSysctls() {
 		require("expire_quiescent_template", "expire-quiescent",
 			"persistent clients stay with a real server of weight 0")
 	}
-	if p.forwards(ipvsctl.TUN, forIPv4) {
+	if e.forwards(ipvsctl.TUN, forIPv4) {
 		require("pmtu_disc", "pmtu-disc", "path MTU discovery is off for tunnels")
 	}
 	if snat {
@@ -135,24 +136,25 @@ func (p kernelRules) ipvsSysctls() {
 // The connection tracking table counts as nearly full when it has reached fullPercent of its limit.
 const fullPercent = 80
 
-func (p kernelRules) conntrack() {
-	count, ok := p.Host.Number("net/netfilter/nf_conntrack_count")
-	limit, okLimit := p.Host.Number("net/netfilter/nf_conntrack_max")
+func (e kernelRules) conntrack() {
+	count, ok := e.Host.Number("net/netfilter/nf_conntrack_count")
+	limit, okLimit := e.Host.Number("net/netfilter/nf_conntrack_max")
 	if !ok || !okLimit || limit <= 0 {
 		return
 	}
-	usesNAT := p.forwards(ipvsctl.NAT, forIPv4) || p.forwards(ipvsctl.NAT, forIPv6)
-	hasRole := len(p.serverRoles) > 0 || len(p.blocks()) > 0
+	usesNAT := e.forwards(ipvsctl.NAT, forIPv4) || e.forwards(ipvsctl.NAT, forIPv6)
+	hasRole := len(e.serverRoles) > 0 || len(e.blocks()) > 0
 	matters := usesNAT || hasRole
 	nearlyFull := count >= limit*fullPercent/100
 	if !matters || !nearlyFull {
 		return
 	}
+	percent := count * 100 / limit
+	title := fmt.Sprintf("the kernel tracks %d connections, %d %% of its limit", count, percent)
 	evidence := fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit)
 	remedy := fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, "+
 		"or exclude the services from tracking (nft notrack)", 4*limit)
-	p.found("conntrack-full", evidence, remedy,
-		"the kernel tracks %d connections, %d %% of its limit", count, count*100/limit)
+	e.found("conntrack-full", title, evidence, remedy)
 }
 
 const (
@@ -163,18 +165,19 @@ const (
 )
 
 // buckets reports a connection table with too few buckets. The kernel sets their number when it loads ip_vs.
-func (p kernelRules) buckets() {
-	entries := p.Host.Table.Entries()
-	buckets := uint64(p.Host.Buckets)
+func (e kernelRules) buckets() {
+	entries := e.Host.Table.Entries()
+	buckets := uint64(e.Host.Buckets)
 	canGrow := buckets > 0 && buckets < 1<<maxConnTabBits
-	if !canGrow || entries <= maxPerBucket*buckets {
+	crowded := entries > maxPerBucket*buckets
+	if !canGrow || !crowded {
 		return
 	}
+	title := fmt.Sprintf("the connection table of IPVS has %d connections for each bucket", entries/buckets)
 	evidence := fmt.Sprintf("the real servers in the IPVS table have %d connections, and the hash table has %d buckets",
 		entries, buckets)
 	remedy := fmt.Sprintf("echo 'options ip_vs conn_tab_bits=%d' > /etc/modprobe.d/ip_vs.conf, "+
 		"or ip_vs.conn_tab_bits=%[1]d on the kernel's command line if ip_vs is built in; "+
 		"then reboot one director after the other", maxConnTabBits)
-	p.found("conn-table-small", evidence, remedy,
-		"the connection table of IPVS has %d connections for each bucket", entries/buckets)
+	e.found("conn-table-small", title, evidence, remedy)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// modules hides all kernel modules on the disk except these, as if a package were not installed.
-func (w *ward) modules(names ...string) {
+// keepOnlyModules hides all kernel modules on the disk except these, as if a package were not installed.
+func (w *ward) keepOnlyModules(names ...string) {
 	w.kernel = func() error {
 		release, err := netif.ReadSysctl("kernel/osrelease")
 		if err != nil {
@@ -46,7 +46,8 @@ func (w *ward) modules(names ...string) {
 		for _, name := range names {
 			list += "kernel/net/" + name + ".ko:\n"
 		}
-		for name, text := range map[string]string{"modules.builtin": "", "modules.dep": list} {
+		files := map[string]string{"modules.builtin": "", "modules.dep": list}
+		for name, text := range files {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 				return err
 			}
@@ -61,14 +62,14 @@ var kernelFaults = []fault{
 		name: "all modules that are needed",
 		host: director,
 		mode: "dr",
-		make: func(w *ward) { w.modules("ip_vs", "ip_vs_wlc") },
+		make: func(w *ward) { w.keepOnlyModules("ip_vs", "ip_vs_wlc") },
 		want: nil,
 	},
 	{
 		name:     "no ip_vs",
 		host:     director,
 		mode:     "dr",
-		make:     func(w *ward) { w.modules("ip_vs_wlc") },
+		make:     func(w *ward) { w.keepOnlyModules("ip_vs_wlc") },
 		want:     []string{"module-missing"},
 		title:    "this kernel has no module ip_vs, which a director with services needs",
 		evidence: "ip_vs is neither loaded, built in nor among the modules that kernel",
@@ -77,7 +78,7 @@ var kernelFaults = []fault{
 		name:     "no scheduler",
 		host:     director,
 		mode:     "dr",
-		make:     func(w *ward) { w.modules("ip_vs", "ip_vs_rr") },
+		make:     func(w *ward) { w.keepOnlyModules("ip_vs", "ip_vs_rr") },
 		want:     []string{"scheduler-missing"},
 		title:    "this kernel has no module ip_vs_wlc, which scheduler wlc of service web needs",
 		evidence: "ip_vs_wlc is neither",
@@ -87,8 +88,8 @@ var kernelFaults = []fault{
 		host: realServer,
 		mode: "tun",
 		make: func(w *ward) {
-			w.mss(1440)
-			w.modules()
+			w.setMSS(1440)
+			w.keepOnlyModules()
 		},
 		want:     []string{"module-missing", "tunnel-missing"},
 		title:    "this kernel has no module ipip, which TUN service web needs",
@@ -99,8 +100,8 @@ var kernelFaults = []fault{
 		host: realServer,
 		mode: "gre",
 		make: func(w *ward) {
-			w.mss(1400)
-			w.modules("ipip")
+			w.setMSS(1400)
+			w.keepOnlyModules("ipip")
 		},
 		want:     []string{"module-missing", "tunnel-missing"},
 		title:    "this kernel has no module ip_gre, which TUN service web needs",
@@ -109,6 +110,6 @@ var kernelFaults = []fault{
 }
 
 func TestFaultsOfTheKernelAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, kernelFaults)
 }

@@ -17,7 +17,7 @@ import (
 // a process whose threads are all in the other namespace.
 const lookVariable = "HALDIR_TEST_LOOK"
 
-// lookForParent observes the segment. It writes the byte begun when it starts, and then the result.
+// lookForParent observes the segment. It writes startMark when it starts, and then the result.
 func lookForParent(encoded string) int {
 	var want facts.Look
 	text := base64.NewDecoder(base64.StdEncoding, strings.NewReader(encoded))
@@ -25,7 +25,7 @@ func lookForParent(encoded string) int {
 		println("reading what to look at:", err.Error())
 		return 1
 	}
-	if _, err := os.Stdout.Write([]byte{begun}); err != nil {
+	if _, err := os.Stdout.Write([]byte{startMark}); err != nil {
 		return 1
 	}
 	seen := facts.LookAround(context.Background(), want)
@@ -36,7 +36,7 @@ func lookForParent(encoded string) int {
 	return 0
 }
 
-const begun = '>'
+const startMark = '>'
 
 // lookAround observes the segment in the ward's namespace, with a process of its own. In the meantime it calls
 // meanwhile with that process, unless meanwhile is nil.
@@ -47,7 +47,8 @@ func (w *ward) lookAround(want facts.Look, meanwhile func(*os.Process)) *facts.S
 		w.t.Fatal(err)
 	}
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), lookVariable+"="+base64.StdEncoding.EncodeToString(encoded.Bytes()))
+	value := base64.StdEncoding.EncodeToString(encoded.Bytes())
+	cmd.Env = append(os.Environ(), lookVariable+"="+value)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {

@@ -42,29 +42,31 @@ var machineKinds = []Kind{
 type machineRules struct{ *examination }
 
 // time reports a machine that delays processes, and a clock that is not synchronised.
-func (p machineRules) time() {
-	if p.Segment == nil {
+func (e machineRules) time() {
+	if e.Segment == nil {
 		return
 	}
 	shortest := time.Duration(0)
-	for _, v := range p.routers {
+	for _, v := range e.routers {
 		if shortest == 0 || v.Interval < shortest {
 			shortest = v.Interval
 		}
 	}
-	if late := p.Segment.Late; shortest > 0 && late >= shortest {
+	if late := e.Segment.Late; shortest > 0 && late >= shortest {
+		title := "this machine delays processes by more than an advert interval"
 		evidence := fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
-			p.Segment.Listened, late.Round(time.Millisecond/10), shortest)
+			e.Segment.Listened, late.Round(100*time.Microsecond), shortest)
 		remedy := "find out what uses the processors (top, or the steal time in vmstat 1), " +
 			"give haldir real-time priority, or raise interval"
-		p.found("scheduler-late", evidence, remedy, "this machine delays processes by more than an advert interval")
+		e.found("scheduler-late", title, evidence, remedy)
 	}
-	unsynchronised := p.Segment.Clock != nil && !p.Segment.Clock.Synchronised
-	hasRole := len(p.routers) > 0 || len(p.serverRoles) > 0
+	unsynchronised := e.Segment.Clock != nil && !e.Segment.Clock.Synchronised
+	hasRole := len(e.routers) > 0 || len(e.serverRoles) > 0
 	if unsynchronised && hasRole {
+		title := "the clock is not synchronised"
 		evidence := "the kernel reports an unsynchronised clock (adjtimex: STA_UNSYNC)"
 		remedy := "timedatectl set-ntp true, or run chrony or another NTP client"
-		p.found("clock-unsynchronised", evidence, remedy, "the clock is not synchronised")
+		e.found("clock-unsynchronised", title, evidence, remedy)
 	}
 }
 
@@ -75,57 +77,60 @@ var (
 )
 
 // managers reports network managers that would remove haldir's addresses, routes or rules.
-func (p machineRules) managers() {
-	m := p.Host.Managers
-	for _, name := range p.interfaces() {
+func (e machineRules) managers() {
+	m := e.Host.Managers
+	keepsRoutes := slices.Contains(systemdFalse, strings.ToLower(m.ForeignRoutes))
+	keepsRules := slices.Contains(systemdFalse, strings.ToLower(m.ForeignRules))
+	for _, name := range e.interfaces() {
 		setting, managed := m.Networkd[name]
 		setting = strings.ToLower(setting)
 		// networkd does not count haldir's IPv6 addresses as static, because they are deprecated.
-		hasIPv6 := slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
+		hasIPv6 := slices.ContainsFunc(e.routersByFamily(), func(v config.VRRP) bool {
 			return v.Six() && slices.Contains(v.Interfaces(), name)
 		})
 		keepsAsStatic := setting == "static" && !hasIPv6
 		keepsAddresses := slices.Contains(systemdTrue, setting) || keepsAsStatic
 		if managed && !keepsAddresses {
+			title := fmt.Sprintf("systemd-networkd manages %s, which gets virtual addresses", name)
 			evidence := fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting)
 			remedy := fmt.Sprintf("find the .network file with `networkctl status %s`, "+
 				"set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name)
-			p.found("networkd-drops", evidence, remedy,
-				"systemd-networkd manages %s, which gets virtual addresses", name)
+			e.found("networkd-drops", title, evidence, remedy)
 		}
 
-		routed := slices.ContainsFunc(p.routers, func(v config.VRRP) bool {
-			dropsRoutes := len(v.Routes) > 0 && !slices.Contains(systemdFalse, strings.ToLower(m.ForeignRoutes))
-			dropsRules := len(v.Rules) > 0 && !slices.Contains(systemdFalse, strings.ToLower(m.ForeignRules))
+		losesRouting := slices.ContainsFunc(e.routers, func(v config.VRRP) bool {
+			dropsRoutes := len(v.Routes) > 0 && !keepsRoutes
+			dropsRules := len(v.Rules) > 0 && !keepsRules
 			return slices.Contains(v.Interfaces(), name) && (dropsRoutes || dropsRules)
 		})
-		if managed && routed {
+		if managed && losesRouting {
+			title := fmt.Sprintf("systemd-networkd removes the routes and rules of virtual addresses on %s", name)
 			evidence := fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s",
 				m.ForeignRoutes, m.ForeignRules)
 			remedy := "ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no " +
 				"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd"
-			p.found("networkd-drops", evidence, remedy,
-				"systemd-networkd removes the routes and rules of virtual addresses on %s", name)
+			e.found("networkd-drops", title, evidence, remedy)
 		}
 
 		if slices.Contains(m.NetworkManager, name) {
+			title := fmt.Sprintf("NetworkManager manages %s, which gets virtual addresses", name)
 			evidence := "NetworkManager reports that it manages " + name
 			remedy := fmt.Sprintf("nmcli device set %s managed no; to make that permanent, "+
 				"unmanaged-devices=interface-name:%s in [keyfile] of NetworkManager.conf", name, name)
-			p.found("networkmanager-drops", evidence, remedy,
-				"NetworkManager manages %s, which gets virtual addresses", name)
+			e.found("networkmanager-drops", title, evidence, remedy)
 		}
 	}
 }
 
 // rivals looks for other programs that manage virtual addresses or the IPVS table.
-func (p machineRules) rivals() {
-	if len(p.blocks()) == 0 || len(p.Host.Rivals) == 0 {
+func (e machineRules) rivals() {
+	if len(e.blocks()) == 0 || len(e.Host.Rivals) == 0 {
 		return
 	}
-	names := strings.Join(p.Host.Rivals, ", ")
+	names := strings.Join(e.Host.Rivals, ", ")
+	title := fmt.Sprintf("%s also runs on this director", names)
 	evidence := "running in this network namespace: " + names
-	remedy := "systemctl disable --now " + p.Host.Rivals[0] +
+	remedy := "systemctl disable --now " + e.Host.Rivals[0] +
 		", or remove the addresses and services that it manages from haldir's configuration"
-	p.found("other-director", evidence, remedy, "%s also runs on this director", names)
+	e.found("other-director", title, evidence, remedy)
 }

@@ -17,36 +17,36 @@ import (
 var markFaults = []fault{
 	{
 		name: "a firewall-mark service",
-		host: marked,
+		host: markingDirector,
 		mode: "dr",
 		make: func(*ward) {},
 		want: nil,
 	},
 	{
 		name:     "a firewall-mark service, and no rule",
-		host:     marked,
+		host:     markingDirector,
 		mode:     "dr",
-		make:     (*ward).noMarks,
+		make:     (*ward).removeMarks,
 		want:     []string{"mark-missing"},
 		title:    "packets for 192.0.2.100:443 (service web) do not have mark 7",
 		evidence: "no rule at the hook prerouting marks them",
 	},
 	{
 		name:     "a firewall-mark service, and a later rule",
-		host:     marked,
+		host:     markingDirector,
 		mode:     "dr",
-		make:     func(w *ward) { w.remark(8) },
+		make:     func(w *ward) { w.overwriteMark(8) },
 		want:     []string{"mark-missing"},
 		title:    "packets for 192.0.2.100:443 (service web) do not have mark 7",
 		evidence: "of table ip late sets mark 8",
 	},
 	{
 		name: "a firewall-mark service of IPv6, and no rule",
-		host: marked,
+		host: markingDirector,
 		mode: "dr",
 		make: func(w *ward) {
-			w.table = w.table[1:]
-			w.noMarks()
+			w.table = w.table[1:] // without the IPv4 service
+			w.removeMarks()
 		},
 		want:     []string{"mark-missing"},
 		title:    "packets for [2001:db8::100]:80 (service web) do not have mark 7",
@@ -54,18 +54,18 @@ var markFaults = []fault{
 	},
 	{
 		name: "a firewall-mark service that the kernel lacks",
-		host: marked,
+		host: markingDirector,
 		mode: "dr",
 		make: func(w *ward) {
 			w.table = nil
-			w.noMarks()
+			w.removeMarks()
 		},
 		want: nil,
 	},
 }
 
 func TestMarksThatAreMissingAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, markFaults)
 }
 
@@ -88,12 +88,12 @@ address = "192.0.2.11"
 address = "2001:db8::11"
 `
 
-// marked returns a director with a service that is defined by a firewall mark.
-func marked(t *testing.T, mode string) *ward {
+// markingDirector returns a director with a service that is defined by a firewall mark.
+func markingDirector(t *testing.T, mode string) *ward {
 	w := director(t, mode)
-	w.cfg = load(t, "d1", markText)
-	w.role("master")
-	w.hold(w.cfg.VRRP[0].Addresses...)
+	w.cfg = loadConfig(t, "d1", markText)
+	w.setRole("master")
+	w.holdVIPs(w.cfg.VRRP[0].Addresses...)
 	for _, v := range w.cfg.VRRP[0].Addresses {
 		key := ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.FamilyOf(v.Addr())}
 		w.table = append(w.table, ipvsctl.LiveService{Service: ipvsctl.Service{Key: key}})
@@ -120,10 +120,10 @@ func (w *ward) setMarks(rules []fwmark.Rule) {
 	})
 }
 
-func (w *ward) noMarks() { w.setMarks(nil) }
+func (w *ward) removeMarks() { w.setMarks(nil) }
 
-// remark adds a rule of another program that changes the mark of all packets.
-func (w *ward) remark(value uint32) {
+// overwriteMark adds a rule of another program that changes the mark of all packets.
+func (w *ward) overwriteMark(value uint32) {
 	w.t.Helper()
 	w.do(func() error {
 		conn, err := nftables.New()

@@ -56,47 +56,50 @@ var pathKinds = []Kind{
 const rpFilterStrict = 1
 
 // filtersStrictly reports whether rp_filter is known to be strict on an interface.
-func (p *examination) filtersStrictly(ifname string) bool {
-	filter, known := p.Host.Larger(ifname, "rp_filter")
+func (e *examination) filtersStrictly(ifname string) bool {
+	filter, known := e.Host.Larger(ifname, "rp_filter")
 	return known && filter == rpFilterStrict
 }
 
 // reversePath reports interfaces on which a strict rp_filter drops the packets of clients.
-func (p *examination) reversePath() {
-	for _, a := range p.presentHiddenIPv4() {
-		link, _ := p.Host.Link(a.Interface)
-		if !link.Loopback && p.filtersStrictly(a.Interface) {
-			evidence := p.sysctlEvidence(a.Interface, "rp_filter")
-			remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2", conf("ipv4", a.Interface, "rp_filter"))
-			p.found("rp-filter-tunnel", evidence, remedy,
-				"rp_filter is strict on %s, which receives packets for %s", a.Interface, a.Prefix.Addr())
+func (e *examination) reversePath() {
+	for _, a := range e.presentHiddenIPv4() {
+		link, _ := e.Host.Link(a.Interface)
+		if !link.Loopback && e.filtersStrictly(a.Interface) {
+			title := fmt.Sprintf("rp_filter is strict on %s, which receives packets for %s",
+				a.Interface, a.Prefix.Addr())
+			evidence := e.sysctlEvidence(a.Interface, "rp_filter")
+			remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2",
+				confName("ipv4", a.Interface, "rp_filter"))
+			e.found("rp-filter-tunnel", title, evidence, remedy)
 		}
 	}
 
-	routes := preferredRoutes(p.Host.Routes, netip.IPv4Unspecified())
+	routes := preferredRoutes(e.Host.Routes, netip.IPv4Unspecified())
 	check := func(id, name string) {
-		other := slices.IndexFunc(routes, func(r netif.Route) bool { return r.Interface != name })
-		dropsClients := other >= 0 && p.filtersStrictly(name)
-		if dropsClients && p.firstTime("rp_filter", name) {
-			exit := routes[other].Interface
-			evidence := fmt.Sprintf("%s; the default route leaves by %s", p.sysctlEvidence(name, "rp_filter"), exit)
-			remedy := fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter"))
-			p.found(id, evidence, remedy, "rp_filter is strict on %s, but the default route leaves by %s", name, exit)
+		other, asymmetric := slicesx.Find(routes, func(r netif.Route) bool { return r.Interface != name })
+		dropsClients := asymmetric && e.filtersStrictly(name)
+		if dropsClients && e.firstTime("rp_filter", name) {
+			exit := other.Interface
+			title := fmt.Sprintf("rp_filter is strict on %s, but the default route leaves by %s", name, exit)
+			evidence := fmt.Sprintf("%s; the default route leaves by %s", e.sysctlEvidence(name, "rp_filter"), exit)
+			remedy := fmt.Sprintf("sysctl -w %s=2", confName("ipv4", name, "rp_filter"))
+			e.found(id, title, evidence, remedy)
 		}
 	}
-	for _, name := range p.clientInterfaces() {
+	for _, name := range e.clientInterfaces() {
 		check("rp-filter-path", name)
 	}
 
 	// If the default route leaves by an interface with virtual addresses, the other ones lead to inner networks.
 	byVIPInterface := func(r netif.Route) bool {
-		return slices.Contains(p.interfaces(), r.Interface)
+		return slices.Contains(e.interfaces(), r.Interface)
 	}
 	if slices.ContainsFunc(routes, byVIPInterface) {
 		return
 	}
-	for _, v := range p.routers {
-		balances := slices.ContainsFunc(p.served, func(s config.Service) bool { return s.VRRP == v.Name })
+	for _, v := range e.routers {
+		balances := slices.ContainsFunc(e.served, func(s config.Service) bool { return s.VRRP == v.Name })
 		for _, vip := range v.VIPs() {
 			if vip.Is4() && !balances {
 				check("rp-filter-address", v.InterfaceOf(vip))
@@ -106,15 +109,15 @@ func (p *examination) reversePath() {
 }
 
 // clientInterfaces returns the interfaces that receive the IPv4 packets of the clients of services.
-func (p *examination) clientInterfaces() []string {
+func (e *examination) clientInterfaces() []string {
 	var names []string
-	for _, s := range p.served {
-		router, _ := slicesx.Find(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
+	for _, s := range e.served {
+		router, _ := e.blockNamed(s.VRRP)
 		for _, vip := range slicesx.Filter(s.Addresses(), netip.Addr.Is4) {
 			names = slicesx.Include(names, router.InterfaceOf(vip))
 		}
 	}
-	for _, d := range p.serverRoles {
+	for _, d := range e.serverRoles {
 		if d.service.Forward == "dr" && d.real.Address.Is4() {
 			names = slicesx.Include(names, d.ifname)
 		}
@@ -127,51 +130,53 @@ func preferredRoutes(routes []netif.Route, family netip.Addr) []netif.Route {
 	same := slicesx.Filter(routes, func(r netif.Route) bool {
 		return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4()
 	})
+	// The first route has the lowest metric.
 	return slicesx.Filter(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
 }
 
 // replyPath checks the routes of replies, once for each source address.
-func (p *examination) replyPath() {
-	vips := p.Config.VIPs()
+func (e *examination) replyPath() {
+	vips := e.Config.VIPs()
 	seen := map[netip.Addr]bool{}
-	for _, d := range p.serverRoles {
+	for _, d := range e.serverRoles {
 		for _, at := range d.endpoints() {
 			from := at.Addr()
 			ipv4 := at.Addr().Is4()
 			if !d.service.ServersHaveVIP() {
 				from = d.real.Address
 			}
-			used := p.Host.Replies[from]
+			used := e.Host.Replies[from]
 			if used == nil || seen[from] || d.service.SNAT() {
 				continue // a missing address is a separate finding
 			}
-			through := p.throughDirector(from)
+			through := e.throughDirector(from)
 			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", describeRoute))
 			nat := d.service.Forward == "nat"
 			routeMissing := slices.Contains(used, netif.Route{})
 			switch {
-			case nat && !through && !p.sourceReplaced(d):
-				if p.Segment == nil || p.Segment.Answers == nil {
+			case nat && !through && !e.sourceReplaced(d):
+				if e.Segment == nil || e.Segment.Answers == nil {
 					evidence += "; it was not tested whether a rule of the director replaces the source"
 				}
-				remedy := p.natRemedy(d, vips)
-				p.found("nat-bypass", evidence, remedy,
-					"replies of NAT service %s bypass the director", d.service.Name)
+				title := fmt.Sprintf("replies of NAT service %s bypass the director", d.service.Name)
+				remedy := e.natRemedy(d, vips)
+				e.found("nat-bypass", title, evidence, remedy)
 			case !nat && through:
 				flag := familyFlag(ipv4)
+				title := fmt.Sprintf("replies of service %s, which forwards by %s, are sent to the director",
+					d.service.Name, d.service.Forward)
 				remedy := fmt.Sprintf("ip%s route replace default via ROUTER, "+
 					"and the same in the system's network configuration; with NAT services on this host, "+
 					"only for this address: ip%s route add default via ROUTER table 100; "+
 					"ip%s rule add from %s lookup 100",
 					flag, flag, flag, from)
-				p.found("reply-by-director", evidence, remedy,
-					"replies of service %s, which forwards by %s, are sent to the director",
-					d.service.Name, d.service.Forward)
-			case !nat && routeMissing && p.firstTime("no-way-back", ipv4):
+				e.found("reply-by-director", title, evidence, remedy)
+			case !nat && routeMissing && e.firstTime("no-way-back", ipv4):
+				title := fmt.Sprintf("this real server of %s has no default route for %s",
+					d.service.Name, familyName(ipv4))
 				remedy := "ip" + familyFlag(ipv4) + " route add default via ROUTER, " +
 					"and the same in the system's network configuration"
-				p.found("no-way-back", evidence, remedy,
-					"this real server of %s has no default route for %s", d.service.Name, familyName(ipv4))
+				e.found("no-way-back", title, evidence, remedy)
 			default:
 				continue
 			}
@@ -181,9 +186,9 @@ func (p *examination) replyPath() {
 }
 
 // throughDirector reports whether all replies from an address of this host leave through a virtual address.
-func (p *examination) throughDirector(from netip.Addr) bool {
-	used := p.Host.Replies[from]
-	vips := p.Config.VIPs()
+func (e *examination) throughDirector(from netip.Addr) bool {
+	used := e.Host.Replies[from]
+	vips := e.Config.VIPs()
 	bypasses := func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) }
 	return len(used) > 0 && !slices.ContainsFunc(used, bypasses)
 }
@@ -191,10 +196,10 @@ func (p *examination) throughDirector(from netip.Addr) bool {
 // bypassingServices returns the services to connect to, because the NAT replies of this host do not leave through
 // the director. The replies still return if the director has a masquerade rule of its own, which only a connection can
 // show.
-func (p *examination) bypassingServices() (services []netip.AddrPort) {
-	for _, d := range p.serverRoles {
-		at, found := p.Config.NATListener(d.real.Address)
-		if found && !p.throughDirector(d.real.Address) {
+func (e *examination) bypassingServices() (services []netip.AddrPort) {
+	for _, d := range e.serverRoles {
+		at, found := e.Config.NATListener(d.real.Address)
+		if found && !e.throughDirector(d.real.Address) {
 			services = slicesx.Include(services, at)
 		}
 	}
@@ -202,29 +207,30 @@ func (p *examination) bypassingServices() (services []netip.AddrPort) {
 }
 
 // sourceReplaced reports whether a connection has shown that the director replaces the source for this real server.
-func (p *examination) sourceReplaced(d serverRole) bool {
-	at, _ := p.Config.NATListener(d.real.Address)
-	return p.Segment != nil && p.Segment.Answers[at]
+func (e *examination) sourceReplaced(d serverRole) bool {
+	at, _ := e.Config.NATListener(d.real.Address)
+	return e.Segment != nil && e.Segment.Answers[at]
 }
 
 // ownVIPs reports services that this real server cannot use, because it has their address for another service.
-func (p *examination) ownVIPs() {
-	for _, vip := range p.sortedHidden() {
-		other, exists := slicesx.Find(p.Config.Services, func(s config.Service) bool {
-			serves := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool {
-				return d.service.Name == s.Name
-			})
-			return !serves && slices.Contains(s.Addresses(), vip)
+func (e *examination) ownVIPs() {
+	for _, vip := range e.sortedHidden() {
+		other, exists := slicesx.Find(e.Config.Services, func(s config.Service) bool {
+			return !e.isRealServerOf(s) && slices.Contains(s.Addresses(), vip)
 		})
 		if exists {
-			evidence := fmt.Sprintf("as a server of service %s, this host has %s itself", p.hidden[vip].Name, vip)
+			title := fmt.Sprintf("this host cannot be a client of service %s at %s", other.Name, vip)
+			evidence := fmt.Sprintf("as a server of service %s, this host has %s itself", e.hidden[vip].Name, vip)
 			remedy := fmt.Sprintf(`if this host needs %s, give that service another virtual address, `+
 				`or use receive = "redirect" or forward = "snat" for %s`,
-				other.Name, p.hidden[vip].Name)
-			p.found("vip-is-local", evidence, remedy,
-				"this host cannot be a client of service %s at %s", other.Name, vip)
+				other.Name, e.hidden[vip].Name)
+			e.found("vip-is-local", title, evidence, remedy)
 		}
 	}
+}
+
+func (e *examination) isRealServerOf(s config.Service) bool {
+	return slices.ContainsFunc(e.serverRoles, func(d serverRole) bool { return d.service.Name == s.Name })
 }
 
 func familyName(ipv4 bool) string {
@@ -244,13 +250,12 @@ func familyFlag(ipv4 bool) string {
 
 // natRemedy returns the command that makes replies pass the director. Its gateway is a virtual address in a network of
 // this host, preferably one on which no service listens.
-func (p *examination) natRemedy(d serverRole, vips []netip.Addr) string {
-	own := p.Host.Has(d.real.Address)
-	near := slicesx.Filter(vips, func(vip netip.Addr) bool {
-		return slices.ContainsFunc(own, func(a facts.Address) bool {
-			return a.Prefix.Contains(vip)
-		})
-	})
+func (e *examination) natRemedy(d serverRole, vips []netip.Addr) string {
+	own := e.Host.Has(d.real.Address)
+	inOwnNetwork := func(vip netip.Addr) bool {
+		return slices.ContainsFunc(own, func(a facts.Address) bool { return a.Prefix.Contains(vip) })
+	}
+	near := slicesx.Filter(vips, inOwnNetwork)
 	if len(near) == 0 {
 		return "give the directors a virtual address in the network of " + d.real.Address.String() +
 			", and make it the default gateway of this host, or use forward = \"snat\""
@@ -258,8 +263,8 @@ func (p *examination) natRemedy(d serverRole, vips []netip.Addr) string {
 	notOfService := func(vip netip.Addr) bool {
 		return !slices.Contains(d.service.Addresses(), vip)
 	}
-	gateway, _ := slicesx.Find(near, notOfService)
-	if !gateway.IsValid() {
+	gateway, found := slicesx.Find(near, notOfService)
+	if !found {
 		gateway = near[0]
 	}
 	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; "+

@@ -22,23 +22,24 @@ var peerKinds = []Kind{
 	},
 }
 
-func (p *examination) peers() {
-	if p.Status == nil {
+func (e *examination) peers() {
+	if e.Status == nil {
 		return
 	}
-	for _, d := range p.Status.Directors {
+	for _, d := range e.Status.Directors {
 		if d.Silent {
 			continue
 		}
 		if !d.SameConfig {
 			evidence := fmt.Sprintf("the digest of %s is %.12s, and this node's is %.12s",
-				d.Node, d.Digest, p.Status.Config.Digest)
-			file := cmp.Or(p.Status.Config.Path, "file")
+				d.Node, d.Digest, e.Status.Config.Digest)
+			file := cmp.Or(e.Status.Config.Path, "file")
+			title := fmt.Sprintf("the configuration of %s differs from this node's", d.Node)
 			remedy := fmt.Sprintf("copy the right %s to the other node, then haldir reload there", file)
-			p.found("config-differs", evidence, remedy, "the configuration of %s differs from this node's", d.Node)
+			e.found("config-differs", title, evidence, remedy)
 		}
 		if !d.Partial {
-			p.unheardAnnouncements(d)
+			e.unheardAnnouncements(d)
 		}
 	}
 }
@@ -47,21 +48,21 @@ func (p *examination) peers() {
 const announcementGrace = 5 * time.Second
 
 // unheardAnnouncements looks for announcements of this node that the other director did not receive.
-func (p *examination) unheardAnnouncements(d api.DirectorStatus) {
-	for _, r := range p.Status.Routers {
+func (e *examination) unheardAnnouncements(d api.DirectorStatus) {
+	for _, r := range e.Status.Routers {
 		if r.State != "master" || r.Interface != d.Interface {
 			continue
 		}
 		for _, a := range r.Addresses {
-			link, ok := p.Host.Link(cmp.Or(a.Interface, r.Interface))
+			link, ok := e.Host.Link(cmp.Or(a.Interface, r.Interface))
 			if !ok || !answersARP(link) {
 				continue
 			}
-			age := p.Status.At.Sub(a.Announced)
+			age := e.Status.At.Sub(a.Announced)
 			vip, _, _ := strings.Cut(a.Address, "/")
-			heard := slices.ContainsFunc(d.Heard, func(e api.AnnouncementEar) bool {
-				mac, err := net.ParseMAC(e.MAC)
-				if err != nil || e.Address != vip {
+			heard := slices.ContainsFunc(d.Heard, func(ear api.AnnouncementEar) bool {
+				mac, err := net.ParseMAC(ear.MAC)
+				if err != nil || ear.Address != vip {
 					return false
 				}
 				id, virtual := arp.VirtualRouter(mac)
@@ -73,11 +74,11 @@ func (p *examination) unheardAnnouncements(d api.DirectorStatus) {
 			if !due || heard {
 				continue
 			}
+			title := fmt.Sprintf("%s does not receive this node's announcements of %s", d.Node, vip)
 			evidence := fmt.Sprintf("%s was announced with MAC address %s %s ago, but %s has not received that",
 				vip, link.MAC, age.Round(time.Second), d.Node)
 			remedy := "check the switches for dynamic ARP inspection, port security or a filter of gratuitous ARP"
-			p.found("announcements-unheard", evidence, remedy,
-				"%s does not receive this node's announcements of %s", d.Node, vip)
+			e.found("announcements-unheard", title, evidence, remedy)
 		}
 	}
 }

@@ -27,21 +27,22 @@ var reachKinds = []Kind{
 	{"real-unreachable", Fault, "the director cannot send anything to this real server"},
 }
 
-func (p *examination) realServersInReach() {
-	for _, s := range p.served {
+func (e *examination) realServersInReach() {
+	for _, s := range e.served {
 		for _, real := range s.RemoteServers() {
-			route, ok := p.Host.Ways[real.Address]
+			route, ok := e.Host.Ways[real.Address]
 			switch {
-			case !ok && p.Host.Ways != nil:
+			case !ok && e.Host.Ways != nil:
+				title := fmt.Sprintf("there is no route to real server %s of %s", real.Address, s.Name)
 				evidence := "ip route get " + real.Address.String() + " finds no route"
 				remedy := "add a route to it"
-				p.found("real-unreachable", evidence, remedy,
-					"there is no route to real server %s of %s", real.Address, s.Name)
+				e.found("real-unreachable", title, evidence, remedy)
 			case ok && s.Forward == "dr" && route.Gateway.IsValid():
+				title := fmt.Sprintf("real server %s of %s is behind a router, but the service forwards by dr",
+					real.Address, s.Name)
 				evidence := fmt.Sprintf("the route to %s is via %s on %s", real.Address, route.Gateway, route.Interface)
 				remedy := `put the real server into a segment of this director, or use forward = "tun"`
-				p.found("dr-across-router", evidence, remedy,
-					"real server %s of %s is behind a router, but the service forwards by dr", real.Address, s.Name)
+				e.found("dr-across-router", title, evidence, remedy)
 			}
 		}
 	}
@@ -49,45 +50,45 @@ func (p *examination) realServersInReach() {
 
 // portsInTable checks the kernel's table, which other programs can change too. haldir
 // rejects a configuration with such ports.
-func (p *examination) portsInTable() {
-	for _, s := range p.Host.Table {
+func (e *examination) portsInTable() {
+	for _, s := range e.Host.Table {
 		if s.Key.FWMark != 0 || s.Key.Port == 0 {
 			continue
 		}
 		for _, d := range s.Dests {
 			keepsPort := d.Forward == ipvsctl.DR || d.Forward == ipvsctl.TUN
 			if keepsPort && d.Key.Port != s.Key.Port {
+				title := fmt.Sprintf("%s forwards to port %d of %s, but %s does not change the port",
+					s.Key, d.Key.Port, d.Key.Address, d.Forward)
 				evidence := fmt.Sprintf("the IPVS table has %s with real server %s by %s", s.Key, d.Key, d.Forward)
 				remedy := fmt.Sprintf("let the real server listen on port %d, or forward by nat", s.Key.Port)
-				p.found("port-mismatch", evidence, remedy,
-					"%s forwards to port %d of %s, but %s does not change the port",
-					s.Key, d.Key.Port, d.Key.Address, d.Forward)
+				e.found("port-mismatch", title, evidence, remedy)
 			}
 		}
 	}
 }
 
 // listening checks that this real server has a socket for each of its services.
-func (p *examination) listening() {
-	if p.Host.Listeners == nil {
+func (e *examination) listening() {
+	if e.Host.Listeners == nil {
 		return
 	}
-	for _, d := range p.serverRoles {
+	for _, d := range e.serverRoles {
 		if d.service.Protocol != "tcp" && d.service.Protocol != "udp" {
 			continue
 		}
 		for _, listen := range d.endpoints() {
 			at := destination(d, listen)
-			if at.Port() == 0 || p.listens(d.service.Protocol, at) {
+			if at.Port() == 0 || e.listens(d.service.Protocol, at) {
 				continue
 			}
-			if !p.firstTime("listener for "+d.service.Protocol, at) {
+			if !e.firstTime("listener for "+d.service.Protocol, at) {
 				continue
 			}
-			evidence := p.listenersAt(d.service.Protocol, at.Port())
+			title := fmt.Sprintf("nothing listens on %s %s for service %s", d.service.Protocol, at, d.service.Name)
+			evidence := e.listenersAt(d.service.Protocol, at.Port())
 			remedy := fmt.Sprintf("start the server, and let it listen on %s or on every address", at)
-			p.found("no-listener", evidence, remedy,
-				"nothing listens on %s %s for service %s", d.service.Protocol, at, d.service.Name)
+			e.found("no-listener", title, evidence, remedy)
 		}
 	}
 }
@@ -107,8 +108,8 @@ func realPort(real config.Real, listen netip.AddrPort) netip.AddrPort {
 }
 
 // listens reports whether a socket of this host accepts packets for an address and port.
-func (p *examination) listens(protocol string, at netip.AddrPort) bool {
-	return slices.ContainsFunc(p.Host.Listeners, func(l facts.Listener) bool {
+func (e *examination) listens(protocol string, at netip.AddrPort) bool {
+	return slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
 		if l.Protocol != protocol || l.At.Port() != at.Port() {
 			return false
 		}
@@ -120,8 +121,8 @@ func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 }
 
 // listenersAt describes the sockets that listen on a port, as evidence.
-func (p *examination) listenersAt(protocol string, port uint16) string {
-	at := slicesx.Filter(p.Host.Listeners, func(l facts.Listener) bool {
+func (e *examination) listenersAt(protocol string, port uint16) string {
+	at := slicesx.Filter(e.Host.Listeners, func(l facts.Listener) bool {
 		return l.Protocol == protocol && l.At.Port() == port
 	})
 	if len(at) == 0 {

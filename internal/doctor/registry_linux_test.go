@@ -22,8 +22,8 @@ import (
 // fault is a fault on an otherwise healthy host, caused on a real kernel.
 type fault struct {
 	name string
-	host func(*testing.T, string) *ward
-	mode string      // the argument of host; usually a mode of the function text
+	host hostMaker
+	mode string      // the argument of host; usually a mode of configText
 	make func(*ward) // causes the fault
 	// want has the IDs of the expected findings in order. It is empty if the host is healthy.
 	want []string
@@ -31,8 +31,8 @@ type fault struct {
 	title, evidence string
 }
 
-// native skips a test in the guest, which is only for tests that need its kernel.
-func native(t *testing.T) {
+// skipInGuest skips a test in the guest, which is only for tests that need its kernel.
+func skipInGuest(t *testing.T) {
 	t.Helper()
 	if testenv.Required("ipvs") {
 		t.Skip("any kernel will do: tested outside of the guest")
@@ -52,7 +52,7 @@ func playAll(t *testing.T, faults []fault) {
 func (f fault) play(t *testing.T) {
 	w := f.host(t, f.mode)
 	f.make(w)
-	found := w.expect(f.want...)
+	found := w.expectFindings(f.want...)
 	if len(found) == 0 {
 		return
 	}
@@ -64,7 +64,7 @@ func (f fault) play(t *testing.T) {
 			t.Errorf("%s lacks evidence, consequence or remedy: %+v", finding.ID, finding)
 		}
 	}
-	w.heal(found)
+	w.applyRemedies(found)
 }
 
 // commandInRemedy matches a command that an operator can paste. Its only group is the command.
@@ -72,16 +72,17 @@ var commandInRemedy = regexp.MustCompile(beforeCommand + `(` + commandName + ` [
 
 const (
 	beforeCommand = `(?:^|, or |pass: )`
-	commandName   = `(?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
+	commandName   = `(?:sysctl -w|nft insert|ip6?iptablesRule(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
 	afterCommand  = `(?:$|;|, | #| &&)`
 )
 
-// heal runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks that
-// these findings are gone.
-func (w *ward) heal(found []Finding) {
+// applyRemedies runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks
+// that these findings are gone.
+func (w *ward) applyRemedies(found []Finding) {
 	w.t.Helper()
-	for range 12 {
-		done := map[string]string{}
+	const maxRounds = 12
+	for range maxRounds {
+		done := map[string]string{} // the commands that ran, by the ID of their finding
 		for _, f := range found {
 			match := commandInRemedy.FindStringSubmatch(f.Remedy)
 			if match == nil || done[f.ID] != "" {
@@ -91,7 +92,8 @@ func (w *ward) heal(found []Finding) {
 			if strings.Contains(command, "ROUTER") { // a placeholder
 				continue
 			}
-			if ran := w.run(command); ran {
+			ran := w.run(command)
+			if ran {
 				done[f.ID] = command
 			}
 		}
@@ -101,7 +103,9 @@ func (w *ward) heal(found []Finding) {
 		before := found
 		found = w.examine()
 		for _, f := range found {
-			if command := done[f.ID]; command != "" && slices.Contains(before, f) {
+			command, treated := done[f.ID]
+			unchanged := slices.Contains(before, f)
+			if treated && unchanged {
 				w.t.Errorf("after %q there is still %+v", command, f)
 				return
 			}
@@ -115,7 +119,7 @@ func (w *ward) run(command string) bool {
 	w.t.Helper()
 	words := strings.Fields(command)
 	if words[0] == "sysctl" {
-		for _, setting := range words[2:] {
+		for _, setting := range words[2:] { // after "sysctl -w"
 			key, value, _ := strings.Cut(setting, "=")
 			path := strings.NewReplacer(".", "/", "/", ".").Replace(key) // sysctl(8) swaps dots and slashes
 			set := func() error { return netif.WriteSysctl(path, value) }

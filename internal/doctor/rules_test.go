@@ -63,6 +63,8 @@ func directorFacts(change func(*facts.Host)) *facts.Host {
 	return h
 }
 
+func noChange(*facts.Host) {}
+
 func ids(found []Finding) []string {
 	var list []string
 	for _, f := range found {
@@ -84,7 +86,7 @@ func TestRulesOfDirectors(t *testing.T) {
 		{
 			name: "nothing is known",
 			mode: "dr",
-			host: directorFacts(func(*facts.Host) {}),
+			host: directorFacts(noChange),
 			want: nil,
 		},
 		{
@@ -209,7 +211,7 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 		}
 	}
 	cfg := cluster("tun")
-	cfg.VRRP[0].Priority = 0
+	cfg.VRRP[0].Priority = 0 // this host is no director
 	tests := []struct {
 		all, own string
 		want     []string
@@ -228,6 +230,7 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 }
 
 func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
+	oneRoute := make([]config.Route, 1)
 	six := netip.MustParsePrefix("2001:db8::100/64")
 	tests := []struct {
 		keep, foreign string
@@ -238,8 +241,8 @@ func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 		{keep: "static", address: netip.PrefixFrom(vip, 24)},
 		{keep: "static", address: six, want: []string{"networkd-drops"}},
 		{keep: "yes", address: six},
-		{keep: "yes", address: six, routes: make([]config.Route, 1), want: []string{"networkd-drops"}},
-		{keep: "yes", foreign: "no", address: six, routes: make([]config.Route, 1)},
+		{keep: "yes", address: six, routes: oneRoute, want: []string{"networkd-drops"}},
+		{keep: "yes", foreign: "no", address: six, routes: oneRoute},
 	}
 	for _, tt := range tests {
 		cfg := cluster("dr")
@@ -263,8 +266,8 @@ func TestTheWorstComesFirst(t *testing.T) {
 		h.Sysctls["net/ipv4/vs/expire_nodest_conn"] = "0" // a warning
 	})
 	got := foundIDs(Input{Host: host, Config: cluster("dr"), Status: &api.Status{}})
-	d := cmp.Diff([]string{"port-mismatch", "expire-nodest", "forwarding-needless"}, got)
-	if d != "" {
+	want := []string{"port-mismatch", "expire-nodest", "forwarding-needless"}
+	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("order (-want +got):\n%s", d)
 	}
 }

@@ -32,25 +32,25 @@ var segmentKinds = []Kind{
 // Look returns what to observe in the segments, and for how long: at least two intervals of
 // each router, within limits.
 func Look(in Input) facts.Look {
-	p := newExamination(in)
+	e := newExamination(in)
 	look := facts.Look{
 		For:     shortestLook,
-		Packets: packets(p.tests()),
-		Connect: p.bypassingServices(),
+		Packets: packets(e.tests()),
+		Connect: e.bypassingServices(),
 	}
-	if len(p.Host.Firewall.Legacy) > 0 { // legacy iptables would log every traced packet at each rule
+	if len(e.Host.Firewall.Legacy) > 0 { // legacy iptables would log every traced packet at each rule
 		look.Packets = nil
 	}
-	for _, v := range p.Config.VRRP {
+	for _, v := range e.Config.VRRP {
 		for _, prefix := range v.Addresses {
-			if name, ok := p.segmentOf(v, prefix.Addr()); ok {
+			if name, ok := e.segmentOf(v, prefix.Addr()); ok {
 				look.Ask = append(look.Ask, facts.Question{Interface: name, Address: prefix.Addr()})
-				if own, found := p.ownQuestion(name, prefix.Addr()); found {
+				if own, found := e.ownQuestion(name, prefix.Addr()); found {
 					look.Own = slicesx.Include(look.Own, own)
 				}
 			}
 		}
-		link, ok := p.Host.Link(v.Interface)
+		link, ok := e.Host.Link(v.Interface)
 		usable := ok && link.Up && !link.Loopback
 		if !usable || slices.Contains(look.Listen, v.Interface) {
 			continue
@@ -69,65 +69,65 @@ const (
 )
 
 // ownQuestion returns the question for an address of this host that is in the segment of a virtual address.
-func (p *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Question, found bool) {
-	own := p.ownPrefix(ifname, vip).Addr()
-	found = own.IsValid() && !slices.Contains(p.Config.VIPs(), own)
+func (e *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Question, found bool) {
+	own := e.ownAddress(ifname, vip)
+	found = own.IsValid() && !slices.Contains(e.Config.VIPs(), own)
 	return facts.Question{Interface: ifname, Address: own}, found
 }
 
 // segmentOf returns the interface of this host in the segment of an address.
-func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
-	for _, a := range p.Host.Addresses {
-		link, ok := p.Host.Link(a.Interface)
-		inNetwork := a.Prefix.Contains(addr) && a.Prefix.Bits() < a.Prefix.Addr().BitLen()
+func (e *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
+	for _, a := range e.Host.Addresses {
+		link, ok := e.Host.Link(a.Interface)
+		inNetwork := a.Prefix.Contains(addr) && !a.Prefix.IsSingleIP()
 		usable := ok && link.Up && answersARP(link)
 		if usable && !link.Virtual && inNetwork {
 			return a.Interface, true
 		}
 	}
-	_, director := p.directs(addr)
+	_, director := e.blockOf(addr)
 	name := v.InterfaceOf(addr)
-	link, ok := p.Host.Link(name)
+	link, ok := e.Host.Link(name)
 	usable := ok && link.Up && answersARP(link)
 	return name, director && usable
 }
 
 // answersOn reports whether this host answers for the given address on the interface ifname. That is the case if the
 // address is on ifname, or on a child interface of ifname with a virtual MAC address.
-func (p *examination) answersOn(ifname string, a facts.Address) bool {
+func (e *examination) answersOn(ifname string, a facts.Address) bool {
 	if a.Interface == ifname {
 		return true
 	}
-	child, childExists := p.Host.Link(a.Interface)
-	parent, parentExists := p.Host.Link(ifname)
+	child, childExists := e.Host.Link(a.Interface)
+	parent, parentExists := e.Host.Link(ifname)
 	related := childExists && parentExists && child.Parent == parent.Index
 	return related && child.Virtual && child.Up
 }
 
-func (p *examination) segment() {
-	if p.Segment == nil {
+func (e *examination) segment() {
+	if e.Segment == nil {
 		return
 	}
-	directory := NewDirectory(p.Input)
-	for _, v := range p.Config.Routers() {
+	directory := NewDirectory(e.Input)
+	for _, v := range e.Config.Routers() {
 		for _, prefix := range v.Addresses {
-			name, ok := p.segmentOf(v, prefix.Addr())
+			name, ok := e.segmentOf(v, prefix.Addr())
 			question := facts.Question{Interface: name, Address: prefix.Addr()}
-			if _, asked := p.Segment.Owners[question]; ok && asked {
-				p.owners(name, prefix.Addr(), directory)
+			if _, asked := e.Segment.Owners[question]; ok && asked {
+				e.owners(name, prefix.Addr(), directory)
 			}
 		}
-		p.adverts(v)
+		e.adverts(v)
 	}
-	p.foreignAdverts()
+	e.foreignAdverts()
 }
 
 // owners examines the stations that answered for a virtual address.
-func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
-	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
+func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
+	all := e.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
 	// Another station that answers for this host's own address is an ARP proxy.
-	own, _ := p.ownQuestion(ifname, vip)
-	for _, proxy := range p.Segment.Owners[own] {
+	own, _ := e.ownQuestion(ifname, vip)
+	for _, proxy := range e.Segment.Owners[own] {
 		fromProxy := func(a arp.Answer) bool { return slices.Equal(a.MAC, proxy.MAC) }
 		if !proxy.Own && slices.ContainsFunc(all, fromProxy) {
 			return // the answers show nothing about the hosts
@@ -135,8 +135,9 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	}
 
 	stations := slicesx.Filter(all, func(a arp.Answer) bool { return !a.Own })
-	answersHere := func(a facts.Address) bool { return p.answersOn(ifname, a) }
-	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), answersHere)
+	answersHere := func(a facts.Address) bool { return e.answersOn(ifname, a) }
+	ownAnswerSeen := len(stations) < len(all)
+	here := ownAnswerSeen || slices.ContainsFunc(e.Host.Has(vip), answersHere)
 	var holders []string
 	if here {
 		holders = append(holders, "this host")
@@ -148,83 +149,90 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 			text += " (" + name + ")"
 		}
 		holders = append(holders, text)
-		if strings.HasPrefix(name, "real server ") && !p.alsoDirector(name) {
+		if strings.HasPrefix(name, "real server ") && !e.alsoDirector(name) {
+			title := fmt.Sprintf("%s answers for %s", name, vip)
 			evidence := fmt.Sprintf("on %s, %s answers for %s", ifname, text, vip)
 			remedy := "run haldir doctor and haldir realserver apply on that real server"
-			p.found("vip-answered-by-real-server", evidence, remedy, "%s answers for %s", name, vip)
+			e.found("vip-answered-by-real-server", title, evidence, remedy)
 		}
 	}
 
 	switch {
 	case len(holders) > 1:
+		title := fmt.Sprintf("%d hosts have %s", len(holders), vip)
 		evidence := "hosts on " + ifname + ": " + strings.Join(holders, " and ")
 		remedy := "run haldir status on the nodes and haldir doctor on the other hosts; " +
 			"remove the address where it does not belong"
-		p.found("duplicate-vip", evidence, remedy, "%d hosts have %s", len(holders), vip)
+		e.found("duplicate-vip", title, evidence, remedy)
 	case len(holders) == 0:
-		evidence := fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, p.Segment.Listened)
+		title := fmt.Sprintf("no host has %s", vip)
+		evidence := fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, e.Segment.Listened)
 		remedy := "run haldir status on the nodes"
-		p.found("vip-unanswered", evidence, remedy, "no host has %s", vip)
+		e.found("vip-unanswered", title, evidence, remedy)
 	case !here:
-		mac := p.Host.Neighbours[vip]
+		mac := e.Host.Neighbours[vip]
 		if mac != nil && mac.String() != stations[0].MAC.String() {
+			title := fmt.Sprintf("this host has the wrong MAC address for %s", vip)
 			evidence := fmt.Sprintf("the neighbour table has %s, but %s answers", mac, holders[0])
 			remedy := fmt.Sprintf("ip neigh del %s dev %s; "+
 				"the usual causes are arp_announce on a real server and a lost announcement", vip, ifname)
-			p.found("neighbour-wrong", evidence, remedy, "this host has the wrong MAC address for %s", vip)
+			e.found("neighbour-wrong", title, evidence, remedy)
 		}
 	}
 }
 
 // alsoDirector reports whether a real server is also a director, as in a cluster of two machines. Such a server is
 // allowed to have virtual addresses.
-func (p *examination) alsoDirector(name string) bool {
+func (e *examination) alsoDirector(name string) bool {
 	if strings.Contains(name, "director ") {
 		return true
 	}
 	// The name is a list such as "real server 192.0.2.1, real server 192.0.2.2".
-	return slices.ContainsFunc(p.Segment.Adverts, func(a facts.Advert) bool {
-		return strings.Contains(name+",", " "+a.Source.String()+",")
+	return slices.ContainsFunc(e.Segment.Adverts, func(a facts.Advert) bool {
+		entryEnd := " " + a.Source.String() + ","
+		return strings.Contains(name+",", entryEnd)
 	})
 }
 
 // adverts examines the adverts that were received with the VRID of a router.
-func (p *examination) adverts(v config.VRRP) {
+func (e *examination) adverts(v config.VRRP) {
 	var masters []string
-	if p.isMaster(v.Name) {
+	if e.isMaster(v.Name) {
 		masters = append(masters, "this host")
 	}
 	own := addressesOf(v)
-	for _, a := range p.Segment.Adverts {
+	for _, a := range e.Segment.Adverts {
 		sameRouter := a.Interface == v.Interface && a.VRID == v.RouterID
-		if !sameRouter || a.Source.Is4() != own[0].Is4() {
+		sameFamily := a.Source.Is4() == own[0].Is4()
+		if !sameRouter || !sameFamily {
 			continue
 		}
 		evidence := fmt.Sprintf("heard on %s: %s, version %d, priority %d, every %s, addresses %s",
 			a.Interface, a.Source, a.Version, a.Priority, a.Interval, anyOf(a.Addresses))
 		switch {
 		case !sameAddresses(own, a.Addresses):
+			title := fmt.Sprintf("%s sends adverts of virtual router %d whose addresses differ from those of %s",
+				a.Source, a.VRID, v.Name)
 			evidence += "; the configuration has " + anyOf(own)
 			remedy := "use another router_id for one of the two clusters, or the same configuration on both nodes"
-			p.found("vrid-duplicate", evidence, remedy,
-				"%s sends adverts of virtual router %d whose addresses differ from those of %s",
-				a.Source, a.VRID, v.Name)
+			e.found("vrid-duplicate", title, evidence, remedy)
 			continue
 		case a.Version != v.Version || a.Interval != v.Interval:
+			title := fmt.Sprintf("the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 			evidence += fmt.Sprintf("; the configuration has version %d, every %s", v.Version, v.Interval)
 			remedy := "use the same version and interval on both nodes; " +
 				"keepalived calls them vrrp_version and advert_int"
-			p.found("vrrp-mismatch", evidence, remedy,
-				"the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
+			e.found("vrrp-mismatch", title, evidence, remedy)
 		}
 		if a.Priority != 0 { // a master that resigns sends priority 0
 			masters = slicesx.Include(masters, a.Source.String())
 		}
 	}
 	if len(masters) > 1 {
-		evidence := "within " + p.Segment.Listened.String() + " adverts came from " + strings.Join(masters, " and ")
+		title := fmt.Sprintf("%s has %d masters", v.Name, len(masters))
+		evidence := "within " + e.Segment.Listened.String() + " adverts came from " + strings.Join(masters, " and ")
 		remedy := "run haldir doctor on both: a firewall, a switch or a wrong configuration blocks their adverts"
-		p.found("two-masters", evidence, remedy, "%s has %d masters", v.Name, len(masters))
+		e.found("two-masters", title, evidence, remedy)
 	}
 }
 
@@ -232,7 +240,7 @@ func (p *examination) adverts(v config.VRRP) {
 // address (RFC 7600, section 4.8).
 func addressesOf(v config.VRRP) []netip.Addr {
 	if len(v.Addresses) == 0 {
-		return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 0, 8})}
+		return []netip.Addr{netip.MustParseAddr("192.0.0.8")}
 	}
 	return slicesx.Map(v.Addresses, netip.Prefix.Addr)
 }
@@ -246,12 +254,12 @@ func sameAddresses(a, b []netip.Addr) bool {
 }
 
 // sendsForeignAdverts reports whether a source sends adverts with the VRID of a router, but for other addresses.
-func (p *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
-	for _, v := range p.families() {
+func (e *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
+	for _, v := range e.routersByFamily() {
 		if v.RouterID != id || v.Six() != source.Is6() {
 			continue
 		}
-		for _, a := range p.Segment.Adverts {
+		for _, a := range e.Segment.Adverts {
 			fromSource := a.Source == source && a.VRID == id
 			if fromSource && !sameAddresses(addressesOf(v), a.Addresses) {
 				return true
@@ -262,20 +270,21 @@ func (p *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
 }
 
 // foreignAdverts reports the virtual routers in the segment that are not in the configuration.
-func (p *examination) foreignAdverts() {
+func (e *examination) foreignAdverts() {
 	var foreign []string
-	for _, a := range p.Segment.Adverts {
+	for _, a := range e.Segment.Adverts {
 		hasRouter := func(v config.VRRP) bool {
 			return v.RouterID == a.VRID && v.Interface == a.Interface
 		}
-		if !slices.ContainsFunc(p.Config.VRRP, hasRouter) {
+		if !slices.ContainsFunc(e.Config.VRRP, hasRouter) {
 			router := fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface)
 			foreign = slicesx.Include(foreign, router)
 		}
 	}
 	if len(foreign) > 0 {
+		title := fmt.Sprintf("other virtual routers in this segment: %d", len(foreign))
 		evidence := "heard " + strings.Join(foreign, ", ")
 		remedy := "none needed, unless one is the other node: then give both the same router_id"
-		p.found("vrrp-foreign", evidence, remedy, "other virtual routers in this segment: %d", len(foreign))
+		e.found("vrrp-foreign", title, evidence, remedy)
 	}
 }

@@ -19,7 +19,7 @@ import (
 const interval = 100 * time.Millisecond
 
 // observing makes the doctor observe the segment for a second.
-func observing(host func(*testing.T, string) *ward) func(*testing.T, string) *ward {
+func observing(host hostMaker) hostMaker {
 	return func(t *testing.T, mode string) *ward {
 		w := host(t, mode)
 		w.cfg.VRRP[0].Interval = interval
@@ -32,8 +32,8 @@ func observing(host func(*testing.T, string) *ward) func(*testing.T, string) *wa
 	}
 }
 
-// station adds addresses to the host at the other end of the cable.
-func (w *ward) station(addrs ...string) {
+// addToStation adds addresses to the host at the other end of the cable.
+func (w *ward) addToStation(addrs ...string) {
 	w.t.Helper()
 	var err error
 	w.far.Do(w.t, func() {
@@ -56,10 +56,10 @@ func (w *ward) stationMAC() net.HardwareAddr {
 	return mac
 }
 
-// neighbour adds an entry to the ward's neighbour table.
-func (w *ward) neighbour(addr string, mac net.HardwareAddr) {
+// addNeighbour adds an entry to the ward's neighbour table.
+func (w *ward) addNeighbour(addr string, mac net.HardwareAddr) {
 	w.t.Helper()
-	w.link("eth0", func(l netlink.Link) error {
+	w.changeLink("eth0", func(l netlink.Link) error {
 		return netlink.NeighSet(&netlink.Neigh{
 			LinkIndex:    l.Attrs().Index,
 			IP:           net.ParseIP(addr),
@@ -75,8 +75,8 @@ const (
 	otherDirector6 = "fe80::3"
 )
 
-// speak makes the station repeat an advert until the test ends.
-func (w *ward) speak(source string, change func(*vrrp.Packet)) {
+// sendAdverts makes the station repeat an advert until the test ends.
+func (w *ward) sendAdverts(source string, change func(*vrrp.Packet)) {
 	w.t.Helper()
 	p := vrrp.Packet{Version: 3, VRID: 51, Priority: 100, Interval: interval}
 	from := netip.MustParseAddr(source)
@@ -127,13 +127,13 @@ func asConfigured(*vrrp.Packet) {}
 
 // otherMaster makes the station a healthy master.
 func otherMaster(w *ward) {
-	w.station(otherDirector+"/24", otherDirector6+"/64", "192.0.2.100/24", "2001:db8::100/64")
-	w.speak(otherDirector, asConfigured)
-	w.speak(otherDirector6, asConfigured)
+	w.addToStation(otherDirector+"/24", otherDirector6+"/64", "192.0.2.100/24", "2001:db8::100/64")
+	w.sendAdverts(otherDirector, asConfigured)
+	w.sendAdverts(otherDirector6, asConfigured)
 }
 
 func TestFaultsOfTheSegmentAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, segmentFaults)
 }
 
@@ -170,7 +170,7 @@ var segmentFaults = []fault{
 		name:     "a virtual address here and elsewhere",
 		host:     observing(master),
 		mode:     "dr",
-		make:     func(w *ward) { w.station(otherDirector+"/24", "192.0.2.100/24") },
+		make:     func(w *ward) { w.addToStation(otherDirector+"/24", "192.0.2.100/24") },
 		want:     []string{"duplicate-vip"},
 		title:    "2 hosts have 192.0.2.100",
 		evidence: "hosts on eth0: this host and ",
@@ -179,7 +179,7 @@ var segmentFaults = []fault{
 		name:     "a virtual address of IPv6 here and elsewhere",
 		host:     observing(master),
 		mode:     "dr",
-		make:     func(w *ward) { w.station(otherDirector+"/24", "2001:db8::100/64") },
+		make:     func(w *ward) { w.addToStation(otherDirector+"/24", "2001:db8::100/64") },
 		want:     []string{"duplicate-vip"},
 		title:    "2 hosts have 2001:db8::100",
 		evidence: "hosts on eth0: this host and ",
@@ -189,8 +189,8 @@ var segmentFaults = []fault{
 		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
-			w.station("192.0.2.11/24", "192.0.2.100/32", "2001:db8::100/64")
-			w.neighbour("192.0.2.11", w.stationMAC())
+			w.addToStation("192.0.2.11/24", "192.0.2.100/32", "2001:db8::100/64")
+			w.addNeighbour("192.0.2.11", w.stationMAC())
 		},
 		want:     []string{"vip-answered-by-real-server", "vip-answered-by-real-server"},
 		title:    "real server 192.0.2.11 answers for 192.0.2.100",
@@ -211,7 +211,7 @@ var segmentFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
-			w.neighbour("192.0.2.100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
+			w.addNeighbour("192.0.2.100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
 		},
 		want:     []string{"neighbour-wrong"},
 		title:    "this host has the wrong MAC address for 192.0.2.100",
@@ -223,7 +223,7 @@ var segmentFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
-			w.neighbour("2001:db8::100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
+			w.addNeighbour("2001:db8::100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
 		},
 		want:     []string{"neighbour-wrong"},
 		title:    "this host has the wrong MAC address for 2001:db8::100",
@@ -235,8 +235,8 @@ var segmentFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
-			w.station("192.0.2.4/24")
-			w.speak("192.0.2.4", func(p *vrrp.Packet) {
+			w.addToStation("192.0.2.4/24")
+			w.sendAdverts("192.0.2.4", func(p *vrrp.Packet) {
 				p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")}
 			})
 		},
@@ -250,8 +250,8 @@ var segmentFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
-			w.station("fe80::4/64")
-			w.speak("fe80::4", func(p *vrrp.Packet) {
+			w.addToStation("fe80::4/64")
+			w.sendAdverts("fe80::4", func(p *vrrp.Packet) {
 				p.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::200")}
 			})
 		},
@@ -264,8 +264,8 @@ var segmentFaults = []fault{
 		host: observing(master),
 		mode: "dr",
 		make: func(w *ward) {
-			w.station(otherDirector + "/24")
-			w.speak(otherDirector, asConfigured)
+			w.addToStation(otherDirector + "/24")
+			w.sendAdverts(otherDirector, asConfigured)
 		},
 		want:     []string{"two-masters"},
 		title:    "edge has 2 masters",
@@ -276,8 +276,8 @@ var segmentFaults = []fault{
 		host: observing(master),
 		mode: "dr",
 		make: func(w *ward) {
-			w.station(otherDirector6 + "/64")
-			w.speak(otherDirector6, asConfigured)
+			w.addToStation(otherDirector6 + "/64")
+			w.sendAdverts(otherDirector6, asConfigured)
 		},
 		want:     []string{"two-masters"},
 		title:    "edge/ipv6 has 2 masters",
@@ -288,8 +288,8 @@ var segmentFaults = []fault{
 		host: observing(director),
 		mode: "dr",
 		make: func(w *ward) {
-			w.station(otherDirector+"/24", "192.0.2.100/24", "2001:db8::100/64")
-			w.speak(otherDirector, func(p *vrrp.Packet) { p.Interval = time.Second })
+			w.addToStation(otherDirector+"/24", "192.0.2.100/24", "2001:db8::100/64")
+			w.sendAdverts(otherDirector, func(p *vrrp.Packet) { p.Interval = time.Second })
 		},
 		want:     []string{"vrrp-mismatch"},
 		title:    "the adverts of 192.0.2.3 for edge differ from this host's configuration",
@@ -301,7 +301,7 @@ var segmentFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			otherMaster(w)
-			w.speak(otherDirector, func(p *vrrp.Packet) { p.VRID = 7 })
+			w.sendAdverts(otherDirector, func(p *vrrp.Packet) { p.VRID = 7 })
 		},
 		want:     []string{"vrrp-foreign"},
 		title:    "other virtual routers in this segment: 1",
@@ -310,8 +310,20 @@ var segmentFaults = []fault{
 }
 
 func TestFaultsOfTheMachineAreFound(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	playAll(t, machineFaults)
+}
+
+// pauseRepeatedly stops and continues a process several times.
+func (w *ward) pauseRepeatedly(p *os.Process) {
+	for range 8 {
+		for _, signal := range []os.Signal{unix.SIGSTOP, unix.SIGCONT} {
+			if err := p.Signal(signal); err != nil {
+				w.t.Error(err)
+			}
+			<-time.After(30 * time.Millisecond)
+		}
+	}
 }
 
 var machineFaults = []fault{
@@ -323,16 +335,7 @@ var machineFaults = []fault{
 			otherMaster(w)
 			w.cfg.VRRP[0].Interval = 10 * time.Millisecond
 			w.look = func(want facts.Look) *facts.Segment {
-				seen := w.lookAround(want, func(p *os.Process) {
-					for range 8 {
-						for _, signal := range []os.Signal{unix.SIGSTOP, unix.SIGCONT} {
-							if err := p.Signal(signal); err != nil {
-								w.t.Error(err)
-							}
-							<-time.After(30 * time.Millisecond)
-						}
-					}
-				})
+				seen := w.lookAround(want, w.pauseRepeatedly)
 				seen.Clock = nil
 				seen.Adverts = nil // their interval now differs from the configured one
 				return seen

@@ -68,9 +68,9 @@ func heard(adverts ...facts.Advert) *facts.Segment {
 	return s
 }
 
-// advert returns an advert of the peer.
-func advert(change func(*facts.Advert)) facts.Advert {
-	a := facts.Advert{
+// peerAdvert returns an advert of the peer.
+func peerAdvert() facts.Advert {
+	return facts.Advert{
 		Interface: "eth0",
 		Source:    peerAddr,
 		Version:   3,
@@ -79,15 +79,25 @@ func advert(change func(*facts.Advert)) facts.Advert {
 		Interval:  time.Second,
 		Addresses: []netip.Addr{vip},
 	}
-	if change != nil {
-		change(&a)
-	}
+}
+
+// changedAdvert returns an advert of the peer after a change.
+func changedAdvert(change func(*facts.Advert)) facts.Advert {
+	a := peerAdvert()
+	change(&a)
+	return a
+}
+
+// advertFrom returns an advert like that of the peer, from a different source.
+func advertFrom(source netip.Addr) facts.Advert {
+	a := peerAdvert()
+	a.Source = source
 	return a
 }
 
 // advertFor returns an advert of the peer with a different virtual address.
 func advertFor(address string) facts.Advert {
-	a := advert(nil)
+	a := peerAdvert()
 	a.Addresses = []netip.Addr{netip.MustParseAddr(address)}
 	return a
 }
@@ -97,7 +107,12 @@ func status(state string) *api.Status {
 }
 
 func TestFindingsOnTheSegment(t *testing.T) {
-	nothing := func(*facts.Host) {}
+	thirdNode := netip.MustParseAddr("192.0.2.4")
+	lowerPriority := changedAdvert(func(a *facts.Advert) { a.Priority = 90 })
+	resignation := changedAdvert(func(a *facts.Advert) { a.Priority = 0 })
+	otherInterval := changedAdvert(func(a *facts.Advert) { a.Interval = 100 * time.Millisecond })
+	otherVersion := changedAdvert(func(a *facts.Advert) { a.Version = 2 })
+	otherVRID := changedAdvert(func(a *facts.Advert) { a.VRID = 7 })
 	tests := []struct {
 		name    string
 		host    *facts.Host
@@ -108,7 +123,7 @@ func TestFindingsOnTheSegment(t *testing.T) {
 	}{
 		{
 			name:    "the peer has it",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
 			segment: answered(peerMAC),
 			want:    nil,
@@ -122,7 +137,7 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		},
 		{
 			name:    "nobody has it",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
 			segment: answered(),
 			want:    []string{"vip-unanswered"},
@@ -130,14 +145,14 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		},
 		{
 			name:    "nobody was asked",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
 			segment: &facts.Segment{},
 			want:    nil,
 		},
 		{
 			name:    "two have it",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
 			segment: answered(peerMAC, net.HardwareAddr{2, 0, 0, 0, 0, 9}),
 			want:    []string{"duplicate-vip"},
@@ -160,14 +175,14 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		},
 		{
 			name:    "this host has it on another interface",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("master"),
 			segment: answeredBy(arp.Answer{MAC: realMAC, Own: true}),
 			want:    nil,
 		},
 		{
 			name:    "a real server has it",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
 			segment: answered(realMAC),
 			want:    []string{"vip-answered-by-real-server"},
@@ -185,21 +200,21 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		},
 		{
 			name:    "the peer's adverts",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
-			segment: heard(advert(nil)),
+			segment: heard(peerAdvert()),
 			want:    nil,
 		},
 		{
 			name:    "a change of the priority is no second master",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
-			segment: heard(advert(nil), advert(func(a *facts.Advert) { a.Priority = 90 })),
+			segment: heard(peerAdvert(), lowerPriority),
 			want:    nil,
 		},
 		{
 			name:    "other addresses",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
 			segment: heard(advertFor("192.0.2.200")),
 			want:    []string{"vrid-duplicate"},
@@ -207,48 +222,48 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		},
 		{
 			name:    "another interval",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
-			segment: heard(advert(func(a *facts.Advert) { a.Interval = 100 * time.Millisecond })),
+			segment: heard(otherInterval),
 			want:    []string{"vrrp-mismatch"},
 			with:    "every 100ms",
 		},
 		{
 			name:    "another version",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
-			segment: heard(advert(func(a *facts.Advert) { a.Version = 2 })),
+			segment: heard(otherVersion),
 			want:    []string{"vrrp-mismatch"},
 			with:    "version 2",
 		},
 		{
 			name:    "two masters beside this one",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
-			segment: heard(advert(nil), advert(func(a *facts.Advert) { a.Source = netip.MustParseAddr("192.0.2.4") })),
+			segment: heard(peerAdvert(), advertFrom(thirdNode)),
 			want:    []string{"two-masters"},
 			with:    "192.0.2.3 and 192.0.2.4",
 		},
 		{
 			name:    "another master beside this one",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("master"),
-			segment: heard(advert(nil)),
+			segment: heard(peerAdvert()),
 			want:    []string{"two-masters"},
 			with:    "this host and 192.0.2.3",
 		},
 		{
 			name:    "a resigning node is not a master",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("master"),
-			segment: heard(advert(func(a *facts.Advert) { a.Priority = 0 })),
+			segment: heard(resignation),
 			want:    nil,
 		},
 		{
 			name:    "another cluster",
-			host:    onSegment(nothing),
+			host:    onSegment(noChange),
 			status:  status("backup"),
-			segment: heard(advert(func(a *facts.Advert) { a.VRID = 7 })),
+			segment: heard(otherVRID),
 			want:    []string{"vrrp-foreign"},
 			with:    "virtual router 7 of 192.0.2.3",
 		},
@@ -277,7 +292,7 @@ func TestAdvertsOfRouterWithoutAddressesAreExamined(t *testing.T) {
 	segment := heard(advertFor("192.0.0.8"))
 	wantByState := map[string][]string{"backup": nil, "master": {"two-masters"}}
 	for state, want := range wantByState {
-		host := onSegment(func(*facts.Host) {})
+		host := onSegment(noChange)
 		found := foundIDs(Input{Host: host, Config: cfg, Status: status(state), Segment: segment})
 		if d := cmp.Diff(want, without(found, "clock-unsynchronised")); d != "" {
 			t.Errorf("kinds of findings on a %s (-want +got):\n%s", state, d)
@@ -294,9 +309,9 @@ func TestARealServerThatIsADirectorMayAnswer(t *testing.T) {
 	cfg := cluster("dr")
 	cfg.VRRP[0].Version = 3
 	segment := answered(realMAC)
-	segment.Adverts = []facts.Advert{advert(func(a *facts.Advert) { a.Source = real })}
+	segment.Adverts = []facts.Advert{advertFrom(real)}
 	in := Input{
-		Host:    onSegment(func(*facts.Host) {}),
+		Host:    onSegment(noChange),
 		Config:  cfg,
 		Status:  status("backup"),
 		Segment: segment,
@@ -349,7 +364,7 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 	}
 	own := netip.MustParseAddr("192.0.2.2")
 	want.Own = []facts.Question{{Interface: "eth0", Address: own}}
-	got := Look(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg})
+	got := Look(Input{Host: onSegment(noChange), Config: cfg})
 	if d := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("look (-want +got):\n%s", d)
 	}
@@ -358,7 +373,7 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 		h.Links[0].Name = "lan"
 		h.Addresses[0].Interface = "lan"
 	})
-	cfg.VRRP[0].Priority = 0
+	cfg.VRRP[0].Priority = 0 // it is no director
 	want = facts.Look{
 		Ask: []facts.Question{{Interface: "lan", Address: vip}},
 		Own: []facts.Question{{Interface: "lan", Address: own}},
@@ -368,7 +383,7 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 	if d := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("look of another host (-want +got):\n%s", d)
 	}
-	if got := Look(Input{}); len(got.Ask)+len(got.Listen) > 0 {
+	if got := Look(Input{}); len(got.Ask) > 0 || len(got.Listen) > 0 {
 		t.Errorf("look of nothing = %+v", got)
 	}
 }
@@ -434,7 +449,7 @@ func TestAMachineThatIsLateOrHasTheWrongTime(t *testing.T) {
 		segment := answered(peerMAC)
 		segment.Late = late
 		segment.Clock = &facts.Clock{Synchronised: synchronised}
-		host := onSegment(func(*facts.Host) {})
+		host := onSegment(noChange)
 		return foundIDs(Input{Host: host, Config: cluster("dr"), Status: status("backup"), Segment: segment})
 	}
 	tests := []struct {
@@ -529,7 +544,8 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s := status("master")
 			s.At = now
-			s.Routers[0].Addresses = []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-tt.announced)}}
+			announcedAt := now.Add(-tt.announced)
+			s.Routers[0].Addresses = []api.AddressStatus{{Address: "192.0.2.100/24", Announced: announcedAt}}
 			d := api.DirectorStatus{
 				Node:       "d2",
 				Interface:  "eth0",
@@ -549,8 +565,9 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 func TestDirectoryNamesMachines(t *testing.T) {
 	cfg := cluster("dr")
 	cfg.VRRP[0].Peers = []netip.Addr{peerAddr, netip.MustParseAddr("192.0.2.2")}
-	cfg.Services[0].Real = append(cfg.Services[0].Real, config.Real{Address: netip.MustParseAddr("192.0.2.12")})
-	d := NewDirectory(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg})
+	withoutMAC := config.Real{Address: netip.MustParseAddr("192.0.2.12")}
+	cfg.Services[0].Real = append(cfg.Services[0].Real, withoutMAC)
+	d := NewDirectory(Input{Host: onSegment(noChange), Config: cfg})
 	tests := map[string]string{
 		"02:00:00:00:00:02": "this host, eth0",
 		"02:00:00:00:00:03": "director 192.0.2.3",

@@ -2,14 +2,14 @@ package doctor
 
 import "strings"
 
-// conf returns the name of an interface's kernel parameter for sysctl(8), which expects a
+// confName returns the name of an interface's kernel parameter for sysctl(8), which expects a
 // slash for each dot in the interface's name: net.ipv4.conf.eth0/100.rp_filter.
-func conf(family, ifname, key string) string {
+func confName(family, ifname, key string) string {
 	return "net." + family + ".conf." + strings.ReplaceAll(ifname, ".", "/") + "." + key
 }
 
 // ipvsSettingOff reports whether a kernel parameter in net.ipv4.vs is known to be 0.
-func (p *examination) ipvsSettingOff(name string) bool {
-	value, known := p.Host.Number("net/ipv4/vs/" + name)
+func (e *examination) ipvsSettingOff(name string) bool {
+	value, known := e.Host.Number("net/ipv4/vs/" + name)
 	return known && value == 0
 }

@@ -13,9 +13,9 @@ import (
 
 // sysctl(8) must accept the names in remedies, also those of VLAN interfaces.
 func TestConfIsAsSysctlWantsIt(t *testing.T) {
-	got := conf("ipv4", "eth0.100", "rp_filter")
+	got := confName("ipv4", "eth0.100", "rp_filter")
 	if got != "net.ipv4.conf.eth0/100.rp_filter" {
-		t.Errorf("conf = %s", got)
+		t.Errorf("confName = %s", got)
 	}
 	program, err := exec.LookPath("sysctl")
 	if errors.Is(err, exec.ErrNotFound) {
@@ -28,7 +28,7 @@ func TestConfIsAsSysctlWantsIt(t *testing.T) {
 			t.Error(err)
 			return
 		}
-		out, err := exec.Command(program, "-w", conf("ipv4", "eth0.100", "rp_filter")+"=2").CombinedOutput()
+		out, err := exec.Command(program, "-w", got+"=2").CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "= 2") {
 			t.Errorf("sysctl: %v, %s", err, out)
 		}

@@ -43,45 +43,46 @@ func (d serverRole) tunnel(vip netip.Addr) (name string, overhead int) {
 // tunnelRules find the mistakes of a real server that is reached through a tunnel.
 type tunnelRules struct{ *examination }
 
-func (p tunnelRules) tunnels() {
-	for _, d := range p.serverRoles {
-		if d.service.Forward != "tun" || p.Host.Links == nil {
+func (e tunnelRules) tunnels() {
+	for _, d := range e.serverRoles {
+		if d.service.Forward != "tun" || e.Host.Links == nil {
 			continue
 		}
 		for _, at := range d.endpoints() {
 			name, overhead := d.tunnel(at.Addr())
-			if !p.hasLinkUp(devices[name].kind) && p.firstTime("tunnel", name) {
+			if !e.hasLinkUp(devices[name].kind) && e.firstTime("tunnel", name) {
+				title := fmt.Sprintf("this real server of TUN service %s has no tunnel", d.service.Name)
 				evidence := "no interface of type " + devices[name].kind + " is up"
 				remedy := "haldir realserver apply"
-				p.found("tunnel-missing", evidence, remedy,
-					"this real server of TUN service %s has no tunnel", d.service.Name)
+				e.found("tunnel-missing", title, evidence, remedy)
 			}
-			p.portOfGUE(d)
-			if d.service.Protocol == "tcp" && p.firstTime("MTU of "+d.service.Name, at.Addr().Is4()) {
-				p.tunnelMTU(d, at, overhead)
+			e.portOfGUE(d)
+			if d.service.Protocol == "tcp" && e.firstTime("MTU of "+d.service.Name, at.Addr().Is4()) {
+				e.tunnelMTU(d, at, overhead)
 			}
 		}
 	}
 }
 
-func (p tunnelRules) hasLinkUp(kind string) bool {
-	return slices.ContainsFunc(p.Host.Links, func(l netif.Link) bool {
+func (e tunnelRules) hasLinkUp(kind string) bool {
+	return slices.ContainsFunc(e.Host.Links, func(l netif.Link) bool {
 		return l.Up && l.Type == kind
 	})
 }
 
 // portOfGUE checks that the kernel has a socket that receives GUE.
-func (p tunnelRules) portOfGUE(d serverRole) {
+func (e tunnelRules) portOfGUE(d serverRole) {
 	tunnel := d.service.Attributes.Tunnel
-	if tunnel.Type != "gue" || p.Host.Listeners == nil {
+	if tunnel.Type != "gue" || e.Host.Listeners == nil {
 		return
 	}
 	at := netip.AddrPortFrom(d.real.Address, tunnel.Port)
-	if !p.listens("udp", at) && p.firstTime("GUE", at) {
-		evidence := p.listenersAt("udp", at.Port())
+	if !e.listens("udp", at) && e.firstTime("GUE", at) {
+		title := fmt.Sprintf("this real server of TUN service %s does not receive GUE on port %d",
+			d.service.Name, at.Port())
+		evidence := e.listenersAt("udp", at.Port())
 		remedy := "haldir realserver apply"
-		p.found("tunnel-missing", evidence, remedy,
-			"this real server of TUN service %s does not receive GUE on port %d", d.service.Name, at.Port())
+		e.found("tunnel-missing", title, evidence, remedy)
 	}
 }
 
@@ -92,14 +93,14 @@ const (
 )
 
 // tunnelMTU checks that the largest packets of clients fit into the tunnel.
-func (p tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
+func (e tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 	vip := at.Addr()
-	link, ok := p.Host.Link(d.ifname)
-	used := preferredRoutes(p.Host.Routes, vip)
+	link, ok := e.Host.Link(d.ifname)
+	used := preferredRoutes(e.Host.Routes, vip)
 	if !ok || len(used) == 0 {
 		return
 	}
-	out, ok := p.Host.Link(used[0].Interface)
+	out, ok := e.Host.Link(used[0].Interface)
 	if !ok {
 		return
 	}
@@ -117,20 +118,22 @@ func (p tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 		largest = min(largest, used[0].MSS+headers)
 	}
 	// haldir realserver adds rules that lower this size.
-	for _, c := range p.Host.Clamps.Rules {
+	for _, c := range e.Host.Clamps.Rules {
 		coversPort := c.Port == at.Port() || c.Port == 0
 		if c.Address == vip && coversPort {
 			largest = min(largest, int(c.MSS)+headers)
 		}
 	}
-	if largest+overhead > link.MTU {
+	tunnelled := largest + overhead
+	if tunnelled > link.MTU {
+		fittingMSS := link.MTU - overhead - headers
+		title := fmt.Sprintf("segments of clients are too large for the tunnel of service %s", d.service.Name)
 		evidence := fmt.Sprintf("the default route allows clients to send packets of %d bytes; "+
 			"with the tunnel's %d they have %d, but the MTU of %s is %d",
-			largest, overhead, largest+overhead, d.ifname, link.MTU)
+			largest, overhead, tunnelled, d.ifname, link.MTU)
 		remedy := fmt.Sprintf("ip%s route change default %s advmss %d, or a larger MTU between director and real server",
-			familyFlag(vip.Is4()), routeArguments(used[0]), link.MTU-overhead-headers)
-		p.found("tunnel-mtu", evidence, remedy,
-			"segments of clients are too large for the tunnel of service %s", d.service.Name)
+			familyFlag(vip.Is4()), routeArguments(used[0]), fittingMSS)
+		e.found("tunnel-mtu", title, evidence, remedy)
 	}
 }
 

@@ -49,7 +49,7 @@ func newWard(t *testing.T, node, mode string) *ward {
 		t:     t,
 		ns:    testenv.NewNetns(t),
 		far:   testenv.NewNetns(t),
-		cfg:   load(t, node, text(mode)),
+		cfg:   loadConfig(t, node, configText(mode)),
 		files: fstest.MapFS{},
 	}
 	keys := []string{"arp_filter", "arp_ignore", "arp_announce", "rp_filter", "send_redirects", "accept_redirects"}
@@ -80,8 +80,8 @@ func (w *ward) sysctl(path, value string) {
 	w.do(func() error { return netif.WriteSysctl(path, value) })
 }
 
-// cable adds an interface that is up and has a carrier.
-func (w *ward) cable(name string, addrs ...string) {
+// addCable adds an interface that is up and has a carrier.
+func (w *ward) addCable(name string, addrs ...string) {
 	w.t.Helper()
 	w.ns.Connect(w.t, name, w.far)
 	w.do(func() error { return testenv.SetUp(name, addrs...) })
@@ -92,7 +92,7 @@ func (w *ward) cable(name string, addrs ...string) {
 	})
 }
 
-func (w *ward) link(name string, change func(netlink.Link) error) {
+func (w *ward) changeLink(name string, change func(netlink.Link) error) {
 	w.t.Helper()
 	w.do(func() error {
 		link, err := netlink.LinkByName(name)
@@ -103,7 +103,7 @@ func (w *ward) link(name string, change func(netlink.Link) error) {
 	})
 }
 
-func parse(t *testing.T, prefix string) *netlink.Addr {
+func parseAddr(t *testing.T, prefix string) *netlink.Addr {
 	t.Helper()
 	a, err := netlink.ParseAddr(prefix)
 	if err != nil {
@@ -113,14 +113,14 @@ func parse(t *testing.T, prefix string) *netlink.Addr {
 	return a
 }
 
-// address adds an address like another program.
-func (w *ward) address(name, prefix string) {
+// addAddress adds an address like another program.
+func (w *ward) addAddress(name, prefix string) {
 	w.t.Helper()
-	w.link(name, func(l netlink.Link) error { return netlink.AddrAdd(l, parse(w.t, prefix)) })
+	w.changeLink(name, func(l netlink.Link) error { return netlink.AddrAdd(l, parseAddr(w.t, prefix)) })
 }
 
-// hold adds virtual addresses to eth0 like a director.
-func (w *ward) hold(vips ...netip.Prefix) {
+// holdVIPs adds virtual addresses to eth0 like a director.
+func (w *ward) holdVIPs(vips ...netip.Prefix) {
 	w.t.Helper()
 	var desired []netif.Address
 	for _, v := range vips {
@@ -136,25 +136,26 @@ func (w *ward) hold(vips ...netip.Prefix) {
 
 func (w *ward) removeAddress(name, prefix string) {
 	w.t.Helper()
-	w.link(name, func(l netlink.Link) error { return netlink.AddrDel(l, parse(w.t, prefix)) })
+	w.changeLink(name, func(l netlink.Link) error { return netlink.AddrDel(l, parseAddr(w.t, prefix)) })
 }
 
-// collide adds the real server's IPv6 address again while another station has it.
-func (w *ward) collide() {
+// causeDuplicate adds the real server's IPv6 address again while another station has it.
+func (w *ward) causeDuplicate() {
 	w.t.Helper()
 	const address = "2001:db8::11/64"
 	w.removeAddress("eth0", address)
-	w.station(address)
+	w.addToStation(address)
 	w.sysctl("net/ipv6/conf/eth0/router_solicitation_delay", "0")
-	a := parse(w.t, address)
+	a := parseAddr(w.t, address)
 	a.Flags = 0 // with duplicate address detection
-	w.link("eth0", func(l netlink.Link) error { return netlink.AddrAdd(l, a) })
+	w.changeLink("eth0", func(l netlink.Link) error { return netlink.AddrAdd(l, a) })
 	testenv.Await(w.t, "the kernel found the other host", func() bool {
 		refused := false
-		w.link("eth0", func(l netlink.Link) error {
+		w.changeLink("eth0", func(l netlink.Link) error {
 			listIPv6 := func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_V6) }
 			for _, present := range testenv.List(w.t, listIPv6) {
-				if present.Equal(*a) && present.Flags&unix.IFA_F_DADFAILED != 0 {
+				duplicate := present.Flags&unix.IFA_F_DADFAILED != 0
+				if present.Equal(*a) && duplicate {
 					refused = true
 				}
 			}
@@ -164,15 +165,16 @@ func (w *ward) collide() {
 	})
 }
 
-// route sets the default gateway.
-func (w *ward) route(gateway, name string) {
+// setGateway sets the default gateway.
+func (w *ward) setGateway(gateway, name string) {
 	w.t.Helper()
-	w.link(name, func(l netlink.Link) error {
-		return netlink.RouteReplace(&netlink.Route{LinkIndex: l.Attrs().Index, Gw: netip.MustParseAddr(gateway).AsSlice()})
+	w.changeLink(name, func(l netlink.Link) error {
+		via := netip.MustParseAddr(gateway).AsSlice()
+		return netlink.RouteReplace(&netlink.Route{LinkIndex: l.Attrs().Index, Gw: via})
 	})
 }
 
-func (w *ward) noRoute() {
+func (w *ward) removeGateway() {
 	w.t.Helper()
 	w.do(func() error {
 		everywhere := &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}
@@ -180,7 +182,7 @@ func (w *ward) noRoute() {
 	})
 }
 
-func (w *ward) noRoute6() {
+func (w *ward) removeGateway6() {
 	w.t.Helper()
 	w.do(func() error {
 		everywhere := &net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}
@@ -231,20 +233,21 @@ func (w *ward) closeListeners() {
 	}
 }
 
-// mss sets the MSS of the default route.
-func (w *ward) mss(size int) {
+// setMSS sets the MSS of the default route.
+func (w *ward) setMSS(size int) {
 	w.t.Helper()
-	w.link("eth0", func(l netlink.Link) error {
-		return netlink.RouteReplace(&netlink.Route{LinkIndex: l.Attrs().Index, Gw: net.IPv4(192, 0, 2, 1), AdvMSS: size})
+	w.changeLink("eth0", func(l netlink.Link) error {
+		via := net.IPv4(192, 0, 2, 1)
+		return netlink.RouteReplace(&netlink.Route{LinkIndex: l.Attrs().Index, Gw: via, AdvMSS: size})
 	})
 }
 
-func (w *ward) file(name, text string) { w.files[name] = &fstest.MapFile{Data: []byte(text)} }
+func (w *ward) writeFile(name, text string) { w.files[name] = &fstest.MapFile{Data: []byte(text)} }
 
 // index returns the number of an interface as text.
 func (w *ward) index(name string) string {
 	index := 0
-	w.link(name, func(l netlink.Link) error {
+	w.changeLink(name, func(l netlink.Link) error {
 		index = l.Attrs().Index
 		return nil
 	})
@@ -298,15 +301,17 @@ func (w *ward) awaitRoutes(want facts.Look) {
 		forThisHost := p.In != "" && p.Out == ""
 		unicastIPv6 := to.Is6() && !to.IsMulticast()
 		if forThisHost && unicastIPv6 {
-			testenv.Await(w.t, "a local route for "+to.String(), func() (ready bool) {
-				w.ns.Do(w.t, func() {
-					routes, err := netlink.RouteGet(to.AsSlice())
-					ready = err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
-				})
-				return ready
-			})
+			testenv.Await(w.t, "a local route for "+to.String(), func() bool { return w.hasLocalRoute(to) })
 		}
 	}
+}
+
+func (w *ward) hasLocalRoute(to netip.Addr) (local bool) {
+	w.ns.Do(w.t, func() {
+		routes, err := netlink.RouteGet(to.AsSlice())
+		local = err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
+	})
+	return local
 }
 
 // lookThrough only sends the test packets through the firewall.
@@ -322,8 +327,8 @@ func (w *ward) lookThrough(want facts.Look) (seen *facts.Segment) {
 	return seen
 }
 
-// expect runs the doctor, compares the IDs of the findings in order, and returns them.
-func (w *ward) expect(ids ...string) []Finding {
+// expectFindings runs the doctor, compares the IDs of the findings in order, and returns them.
+func (w *ward) expectFindings(ids ...string) []Finding {
 	w.t.Helper()
 	found := w.examine()
 	var got []string
