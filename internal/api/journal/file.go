@@ -27,7 +27,8 @@ func Path(stateDir string) string { return filepath.Join(stateDir, "events.jsonl
 // Read returns the events on disk, oldest first. It changes nothing, so it can read the journal of another
 // process. If a file cannot be read, the events of the other one are returned with the error.
 func Read(path string) ([]Event, error) {
-	return read(path, func(err error) error { return err })
+	onlyReport := func(err error) error { return err }
+	return read(path, onlyReport)
 }
 
 // setAside renames a damaged file, unless its disk is stuck.
@@ -97,14 +98,16 @@ func store(path string, events []Event) error {
 // open opens the newest file, or starts a new one if the next write would not fit. The parameter writeSize is the size
 // of that write, in octets.
 func open(path string, writeSize int64) (*os.File, error) {
-	err := os.MkdirAll(filepath.Dir(path), 0o755)
-	info, statErr := os.Stat(path)
-	hasContent := statErr == nil && info.Size() > 0
-	if hasContent && info.Size()+writeSize > maxFile {
-		err = os.Rename(path, olderPath(path))
-	}
-	if err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
+	}
+	info, err := os.Stat(path)
+	hasContent := err == nil && info.Size() > 0
+	full := hasContent && info.Size()+writeSize > maxFile
+	if full {
+		if err := os.Rename(path, olderPath(path)); err != nil {
+			return nil, err
+		}
 	}
 	return os.OpenFile(path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o640)
 }

@@ -61,7 +61,8 @@ func (j *Journal) Add(e Event) {
 	e = e.cleaned()
 	j.mu.Lock()
 	// An ID is the time in microseconds, so that IDs increase across restarts. It is raised if necessary to be unique.
-	e.ID = max(uint64(e.At.UnixMicro()), j.last+1)
+	microseconds := uint64(e.At.UnixMicro())
+	e.ID = max(microseconds, j.last+1)
 	j.last = e.ID
 	j.events = append(j.events, e)
 	if excess := len(j.events) - maxEvents; excess > 0 {
@@ -83,7 +84,10 @@ func (j *Journal) Add(e Event) {
 func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	wanted := func(e Event) bool { return e.ID > id && !e.At.Before(since) }
+	wanted := func(e Event) bool {
+		tooOld := e.At.Before(since)
+		return e.ID > id && !tooOld
+	}
 	return slicesx.Filter(j.events, wanted), j.changed
 }
 
@@ -148,9 +152,10 @@ func (j *Journal) recall(earlier []Event, err error) {
 	if excess := len(earlier) + len(j.events) - maxEvents; excess > 0 {
 		earlier = earlier[excess:]
 	}
-	if n := len(earlier); n > 0 {
-		j.written = max(j.written, earlier[n-1].ID)
-		j.last = max(j.last, earlier[n-1].ID)
+	if len(earlier) > 0 {
+		newestOnDisk := earlier[len(earlier)-1].ID
+		j.written = max(j.written, newestOnDisk)
+		j.last = max(j.last, newestOnDisk)
 	}
 	j.events = append(slices.Clip(earlier), j.events...)
 }
@@ -184,7 +189,8 @@ func (j *Journal) run() {
 	for {
 		added := j.wake
 		var retry <-chan time.Time
-		if j.write() {
+		succeeded := j.write()
+		if succeeded {
 			pause = minRetryPause
 		} else {
 			added = nil // new events do not shorten the pause
@@ -217,7 +223,8 @@ func (j *Journal) write() bool {
 		j.problem = err.Error()
 		return false
 	}
-	j.written = max(j.written, events[len(events)-1].ID)
+	newest := events[len(events)-1]
+	j.written = max(j.written, newest.ID)
 	j.problem = ""
 	return true
 }

@@ -22,16 +22,18 @@ const patience = 20 * time.Second
 
 var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
+// event returns an event with the subject i, at i seconds after noon.
 func event(i int) Event {
+	sinceNoon := time.Duration(i) * time.Second
 	return Event{
-		At:      noon.Add(time.Duration(i) * time.Second),
+		At:      noon.Add(sinceNoon),
 		Kind:    KindTransition,
 		Subject: fmt.Sprint(i),
 	}
 }
 
-// opened returns a journal that has read its earlier events.
-func opened(t *testing.T, path string) *Journal {
+// openJournal returns a journal that has read its earlier events.
+func openJournal(t *testing.T, path string) *Journal {
 	t.Helper()
 	j := New(path)
 	j.Start()
@@ -48,8 +50,8 @@ func subjects(events []Event) string {
 	return strings.Join(all, " ")
 }
 
-// want checks the subjects of all events, separated by spaces, and returns the events.
-func want(t *testing.T, j *Journal, when, want string) []Event {
+// checkSubjects checks the subjects of all events, separated by spaces, and returns the events.
+func checkSubjects(t *testing.T, j *Journal, when, want string) []Event {
 	t.Helper()
 	all, _ := j.After(0, time.Time{})
 	if got := subjects(all); got != want {
@@ -60,7 +62,7 @@ func want(t *testing.T, j *Journal, when, want string) []Event {
 
 func TestEventsSurviveARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state", "events.jsonl")
-	j := opened(t, path)
+	j := openJournal(t, path)
 	full := Event{
 		At:      noon,
 		Kind:    KindOperator,
@@ -75,9 +77,9 @@ func TestEventsSurviveARestart(t *testing.T) {
 	j.Add(event(1))
 	j.Close(patience)
 
-	j = opened(t, path)
+	j = openJournal(t, path)
 	j.Add(event(2))
-	all := want(t, j, "after a restart", "failover 1 2")
+	all := checkSubjects(t, j, "after a restart", "failover 1 2")
 	full.ID = all[0].ID
 	if all[0] != full {
 		t.Errorf("the event came back as %+v, want %+v", all[0], full)
@@ -86,13 +88,13 @@ func TestEventsSurviveARestart(t *testing.T) {
 		t.Errorf("trouble: %q, %d lost", problem, lost)
 	}
 	j.Close(patience)
-	want(t, opened(t, path), "after another one", "failover 1 2")
+	checkSubjects(t, openJournal(t, path), "after another one", "failover 1 2")
 }
 
 // The clock of a host may be wrong until it is synchronized. Earlier events must survive that.
 func TestEventsSurviveAClockThatWentBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state", "events.jsonl")
-	j := opened(t, path)
+	j := openJournal(t, path)
 	j.Add(event(1))
 	j.Add(event(2))
 	j.Close(patience)
@@ -103,7 +105,7 @@ func TestEventsSurviveAClockThatWentBack(t *testing.T) {
 	t.Cleanup(func() { j.Close(patience) })
 	<-j.Recalled()
 	j.Add(event(-3500))
-	all := want(t, j, "with the clock an hour behind", "1 2 -3600 -3500")
+	all := checkSubjects(t, j, "with the clock an hour behind", "1 2 -3600 -3500")
 	byID := func(a, b Event) int { return cmp.Compare(a.ID, b.ID) }
 	if !slices.IsSortedFunc(all, byID) {
 		t.Errorf("the IDs do not grow: %+v", all)
@@ -164,7 +166,7 @@ func TestMemoryIsBounded(t *testing.T) {
 func TestFilesAreBounded(t *testing.T) {
 	testenv.Long(t)
 	dir := t.TempDir()
-	j := opened(t, filepath.Join(dir, "events.jsonl"))
+	j := openJournal(t, filepath.Join(dir, "events.jsonl"))
 	long := strings.Repeat("x", maxText)
 	const each, rounds = 200, 20 // twice the size of both files
 	for i := range rounds {
@@ -180,7 +182,7 @@ func TestFilesAreBounded(t *testing.T) {
 		// Events may be lost if they are added faster than they are written.
 		j.Close(0)
 		j.Close(patience)
-		j = opened(t, filepath.Join(dir, "events.jsonl"))
+		j = openJournal(t, filepath.Join(dir, "events.jsonl"))
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 2 {
@@ -197,7 +199,8 @@ func TestFilesAreBounded(t *testing.T) {
 		t.Fatalf("%d events are left, want at least %d", len(all), least)
 	}
 	last := all[len(all)-1]
-	if want := fmt.Sprint(each*rounds - 1); last.Subject != want {
+	const lastAdded = each*rounds - 1
+	if want := fmt.Sprint(lastAdded); last.Subject != want {
 		t.Errorf("the last event is %s, want %s", last.Subject, want)
 	}
 }
@@ -213,11 +216,11 @@ func TestInvalidLinesAreSkipped(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	j := opened(t, path)
-	want(t, j, "after a crash", "a  b")
+	j := openJournal(t, path)
+	checkSubjects(t, j, "after a crash", "a  b") // the second event has no subject
 	j.Add(event(9))
 	j.Close(patience)
-	want(t, opened(t, path), "what came after the line that was cut off", "a  b 9")
+	checkSubjects(t, openJournal(t, path), "what came after the line that was cut off", "a  b 9")
 }
 
 // Events stay in memory while the disk fails, and are written later.
@@ -227,7 +230,7 @@ func TestFailedWriteIsRetried(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "state"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	j := opened(t, path)
+	j := openJournal(t, path)
 	j.Add(event(1))
 	testenv.Await(t, "the trouble to be known", func() bool {
 		problem, _ := j.Trouble()
@@ -242,7 +245,7 @@ func TestFailedWriteIsRetried(t *testing.T) {
 		return problem == ""
 	})
 	j.Close(patience)
-	want(t, opened(t, path), "afterwards", "1 2")
+	checkSubjects(t, openJournal(t, path), "afterwards", "1 2")
 }
 
 // The stuck disk is a pipe without a reader.
@@ -280,8 +283,8 @@ func TestStuckDiskDoesNotBlock(t *testing.T) {
 func TestLongLineDoesNotHideOthers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	line := func(id int, detail string) string {
-		return fmt.Sprintf(`{"id":%d,"at":"2030-01-02T12:00:00Z","kind":"start","subject":"%d","detail":"%s"}`+"\n",
-			id, id, detail)
+		const format = `{"id":%d,"at":"2030-01-02T12:00:00Z","kind":"start","subject":"%d","detail":"%s"}` + "\n"
+		return fmt.Sprintf(format, id, id, detail)
 	}
 	text := line(1, "") +
 		strings.Repeat("\x00", 100_000) + "\n" +
@@ -291,8 +294,8 @@ func TestLongLineDoesNotHideOthers(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	j := opened(t, path)
-	all := want(t, j, "after a power cut", "1 2 3 4")
+	j := openJournal(t, path)
+	all := checkSubjects(t, j, "after a power cut", "1 2 3 4")
 	if len(all) != 4 {
 		t.Fatalf("%d events, want 4", len(all))
 	}
@@ -304,7 +307,7 @@ func TestLongLineDoesNotHideOthers(t *testing.T) {
 	}
 	j.Add(Event{At: noon, Kind: KindReload, Subject: "5\n6", Detail: strings.Repeat("<", 100_000)})
 	j.Close(patience)
-	want(t, opened(t, path), "what is added", "1 2 3 4 5.6")
+	checkSubjects(t, openJournal(t, path), "what is added", "1 2 3 4 5.6")
 }
 
 // The unreadable file is renamed, and the problem stays visible.
@@ -313,13 +316,13 @@ func TestUnreadableFileIsSetAside(t *testing.T) {
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	j := opened(t, path)
+	j := openJournal(t, path)
 	j.Add(event(1))
 	j.Close(patience)
 	if problem, _ := j.Trouble(); !strings.Contains(problem, path+".damaged") {
 		t.Errorf("trouble: %q, want the name under which the folder is kept", problem)
 	}
-	want(t, opened(t, path), "after it was set aside", "1")
+	checkSubjects(t, openJournal(t, path), "after it was set aside", "1")
 }
 
 func TestEventString(t *testing.T) {
