@@ -19,8 +19,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// full is a status in which every metric has a value.
-func full() *api.Status {
+// fullStatus is a status in which every metric has a value.
+func fullStatus() *api.Status {
 	yes := true
 	weight := uint32(2)
 	stats := &api.Stats{Connections: 1, InPackets: 2, OutPackets: 3, InBytes: 1 << 40, OutBytes: 5}
@@ -37,7 +37,9 @@ func full() *api.Status {
 		},
 		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
 		Processes:       []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
-		Directors:       []api.DirectorStatus{{Node: "lvs2", Age: api.MillisecondsOf(1500 * time.Millisecond), SameConfig: true}},
+		Directors: []api.DirectorStatus{
+			{Node: "lvs2", Age: api.MillisecondsOf(1500 * time.Millisecond), SameConfig: true},
+		},
 		Lateness: &api.LatenessStatus{
 			Count: 5,
 			Sum:   api.MillisecondsOf(1250 * time.Millisecond),
@@ -139,14 +141,16 @@ func values(f *dto.MetricFamily) map[string]float64 {
 }
 
 func TestServedFollowsTheVerdict(t *testing.T) {
-	s := full()
+	s := fullStatus()
 	s.Pair.State = "cut off"
 	s.Pair.Served = false
-	if got := parse(t, s)["haldir_served"]; got != nil {
+	written := parse(t, s)
+	if got := written["haldir_served"]; got != nil {
 		t.Errorf("haldir_served is %v, want none", values(got))
 	}
 	s.Pair.State = "not served"
-	got := values(parse(t, s)["haldir_served"])
+	written = parse(t, s)
+	got := values(written["haldir_served"])
 	want := map[string]float64{"": 0}
 	if !maps.Equal(got, want) {
 		t.Errorf("haldir_served is %v, want %v", got, want)
@@ -154,7 +158,7 @@ func TestServedFollowsTheVerdict(t *testing.T) {
 }
 
 func TestPrometheusReadsWhatIsWritten(t *testing.T) {
-	families := parse(t, full())
+	families := parse(t, fullStatus())
 	tests := map[string]map[string]float64{
 		"haldir_info":                            {`node=lvs1 release=1.0 "beta" \n`: 1},
 		"haldir_problems":                        {"": 2},
@@ -195,13 +199,15 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 	}
 	states := values(families["haldir_vrrp_state"])
 	edgeIsMaster := states["router=edge state=master"] == 1 && states["router=edge state=backup"] == 0
-	if !edgeIsMaster || states["router=lost state=unknown"] != 1 {
+	lostIsUnknown := states["router=lost state=unknown"] == 1
+	if !edgeIsMaster || !lostIsUnknown {
 		t.Errorf("states %v, want edge as master and lost as unknown", states)
 	}
 	if len(states) != 10 {
 		t.Errorf("states %v, want five for each of two routers", states)
 	}
-	h := families["haldir_vrrp_advert_lateness_seconds"].GetMetric()[0].GetHistogram()
+	latenessMetrics := families["haldir_vrrp_advert_lateness_seconds"].GetMetric()
+	h := latenessMetrics[0].GetHistogram()
 	if h.GetSampleCount() != 5 || h.GetSampleSum() != 1.25 {
 		t.Errorf("histogram %v, want 5 samples with a sum of 1.25", h)
 	}
@@ -214,16 +220,17 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 	}
 }
 
-// TestEveryMetricHasAValue ensures that full() covers all metrics, which the other tests rely on.
+// TestEveryMetricHasAValue ensures that fullStatus() covers all metrics, which the other tests rely on.
 func TestEveryMetricHasAValue(t *testing.T) {
-	written := parse(t, full())
+	written := parse(t, fullStatus())
 	for _, d := range families {
 		f := written[d.name]
 		if f == nil {
 			t.Errorf("%s has no value", d.name)
 			continue
 		}
-		if got := strings.ToLower(f.GetType().String()); got != string(d.kind) {
+		got := strings.ToLower(f.GetType().String())
+		if got != d.kind {
 			t.Errorf("%s is a %s, want a %s", d.name, got, d.kind)
 		}
 		delete(written, d.name)
@@ -265,7 +272,8 @@ func TestNamesFollowTheConventions(t *testing.T) {
 		}
 		seen[d.name] = true
 		isCounter := d.kind == "counter"
-		if isCounter != strings.HasSuffix(d.name, "_total") {
+		namedAsCounter := strings.HasSuffix(d.name, "_total")
+		if isCounter != namedAsCounter {
 			t.Errorf("%s is a %s", d.name, d.kind)
 		}
 	}
@@ -298,7 +306,7 @@ func TestDocumentationListsEveryMetric(t *testing.T) {
 // After a restart, the status lists a director twice until the old entry expires.
 func TestRestartedDirectorIsListedOnce(t *testing.T) {
 	var b bytes.Buffer
-	s := full()
+	s := fullStatus()
 	s.Directors = []api.DirectorStatus{
 		{Node: "lvs2", Age: api.MillisecondsOf(3 * time.Second)},
 		{Node: "lvs2", Age: api.MillisecondsOf(time.Second), SameConfig: true},
@@ -312,7 +320,8 @@ func TestRestartedDirectorIsListedOnce(t *testing.T) {
 	}
 	for _, line := range lines {
 		name, _, _ := strings.Cut(line, " ")
-		if strings.Count(b.String(), name) != 1 || !strings.Contains(b.String(), line+"\n") {
+		listedOnce := strings.Count(b.String(), name) == 1
+		if !listedOnce || !strings.Contains(b.String(), line+"\n") {
 			t.Errorf("want %s once in\n%s", line, b.String())
 		}
 	}

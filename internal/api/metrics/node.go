@@ -9,9 +9,9 @@ import (
 
 var (
 	// node has one object, the whole status. All other sets of objects derive from it.
-	node    = objects[*api.Status]{each: func(s *api.Status, visit visitor[*api.Status]) { visit(s) }}
-	release = node.labelled(func(s *api.Status) []string { return []string{s.Node, s.Release} }, "node", "release")
-	digest  = node.labelled(func(s *api.Status) []string { return []string{s.Config.Digest} }, "digest")
+	node    = objects[*api.Status]{each: visitStatus}
+	release = node.labelled(releaseLabels, "node", "release")
+	digest  = node.labelled(digestLabels, "digest")
 
 	// connected is the status if it has a verdict on the pair, and this node is not cut off.
 	connected = node.where(func(s *api.Status) bool {
@@ -30,6 +30,10 @@ var (
 	heardPeers  = peers.where(func(d *api.DirectorStatus) bool { return !d.Silent })
 )
 
+func visitStatus(s *api.Status, visit visitor[*api.Status]) { visit(s) }
+
+func releaseLabels(s *api.Status) []string        { return []string{s.Node, s.Release} }
+func digestLabels(s *api.Status) []string         { return []string{s.Config.Digest} }
 func processLabels(p *api.ProcessStatus) []string { return []string{p.Role} }
 func peerLabels(d *api.DirectorStatus) []string   { return []string{d.Node} }
 
@@ -62,9 +66,7 @@ var nodeFamilies = []family{
 	node.gauge("haldir_config_loaded_timestamp_seconds",
 		"When the running configuration was loaded.",
 		func(s *api.Status) float64 { return timestamp(s.Config.Loaded) }),
-	node.gauge("haldir_config_reload_refused", "1 if the last reload was refused.", func(s *api.Status) float64 {
-		return boolean(s.Config.LastReload != nil && !s.Config.LastReload.Applied)
-	}),
+	node.gauge("haldir_config_reload_refused", "1 if the last reload was refused.", reloadRefused),
 	connectionTable.gauge("haldir_ipvs_table_entries",
 		"Connections and persistence templates of all real servers in the kernel.",
 		func(t *api.ConnectionTableStatus) float64 { return float64(t.Entries) }),
@@ -89,6 +91,11 @@ var nodeFamilies = []family{
 }
 
 func one(*api.Status) float64 { return 1 }
+
+func reloadRefused(s *api.Status) float64 {
+	last := s.Config.LastReload
+	return boolean(last != nil && !last.Applied)
+}
 
 func redundant(s *api.Status) float64 {
 	return boolean(s.Pair.State == "ok" || s.Pair.State == "differs")

@@ -19,7 +19,10 @@ type visitor[T any] func(object T, labels ...string)
 // gauge returns a metric with one sample for each object. The function value computes that sample.
 func (o objects[T]) gauge(name, help string, value func(T) float64) family {
 	collect := func(s *api.Status, out emit) {
-		o.each(s, func(object T, labels ...string) { out("", value(object), labels...) })
+		o.each(s, func(object T, labels ...string) {
+			const noSuffix = ""
+			out(noSuffix, value(object), labels...)
+		})
 	}
 	return family{name: name, kind: "gauge", help: help, labels: o.labels, collect: collect}
 }
@@ -56,18 +59,22 @@ func listed[P, T any](parents objects[P], list func(P) []T) objects[*T] {
 
 // keyed returns the values of a map in each parent, in a stable order. The key is their label.
 func keyed[P, T any](parents objects[P], values func(P) map[string]T, label string) objects[T] {
-	return within(parents, func(parent P, visit visitor[T]) {
+	visitValues := func(parent P, visit visitor[T]) {
 		m := values(parent)
 		for _, key := range slices.Sorted(maps.Keys(m)) {
 			visit(m[key], key)
 		}
-	}, label)
+	}
+	return within(parents, visitValues, label)
 }
 
 // optional returns one part of each parent, and skips the parents in which that part is nil.
 func optional[P, T any](parents objects[P], part func(P) *T) objects[*T] {
-	all := within(parents, func(parent P, visit visitor[*T]) { visit(part(parent)) })
-	return all.where(func(object *T) bool { return object != nil })
+	return within(parents, func(parent P, visit visitor[*T]) {
+		if object := part(parent); object != nil {
+			visit(object)
+		}
+	})
 }
 
 // where returns the objects that meet a condition.
@@ -82,5 +89,8 @@ func (o objects[T]) where(condition func(T) bool) objects[T] {
 // labelled returns the objects with more labels. The parameter labels names them, and the function values returns their
 // values for an object, in the same order.
 func (o objects[T]) labelled(values func(T) []string, labels ...string) objects[T] {
-	return within(o, func(object T, visit visitor[T]) { visit(object, values(object)...) }, labels...)
+	visitWithLabels := func(object T, visit visitor[T]) {
+		visit(object, values(object)...)
+	}
+	return within(o, visitWithLabels, labels...)
 }

@@ -18,14 +18,14 @@ var (
 
 	// knownRouters are the routers whose state is known.
 	knownRouters = routers.where(func(r *api.RouterStatus) bool { return r.State != "unknown" })
-	transitions  = keyed(knownRouters, func(r *api.RouterStatus) map[string]uint64 { return r.Transitions }, "to")
-	dropped      = keyed(knownRouters, func(r *api.RouterStatus) map[string]uint64 { return r.Dropped }, "reason")
+	transitions  = keyed(knownRouters, transitionCounts, "to")
+	dropped      = keyed(knownRouters, routerDropCounts, "reason")
 	lastAdverts  = optional(knownRouters, func(r *api.RouterStatus) *api.PeerStatus { return r.Peer })
 	adverts      = lastAdverts.labelled(advertLabels, "peer")
 
 	interfaceList      = listed(node, func(s *api.Status) []api.InterfaceStatus { return s.Interfaces })
 	interfaces         = interfaceList.labelled(interfaceLabels, "interface", "family")
-	droppedOnInterface = keyed(interfaces, func(i *api.InterfaceStatus) map[string]uint64 { return i.Dropped }, "reason")
+	droppedOnInterface = keyed(interfaces, interfaceDropCounts, "reason")
 
 	lingerList = listed(node, func(s *api.Status) []api.LingerStatus { return s.Lingers })
 	lingers    = lingerList.labelled(lingerLabels, "router")
@@ -38,6 +38,10 @@ func addressLabels(a *api.AddressStatus) []string     { return []string{a.Addres
 func advertLabels(p *api.PeerStatus) []string         { return []string{p.Address} }
 func interfaceLabels(i *api.InterfaceStatus) []string { return []string{i.Interface, i.Family} }
 func lingerLabels(l *api.LingerStatus) []string       { return []string{l.Router} }
+
+func transitionCounts(r *api.RouterStatus) map[string]uint64       { return r.Transitions }
+func routerDropCounts(r *api.RouterStatus) map[string]uint64       { return r.Dropped }
+func interfaceDropCounts(i *api.InterfaceStatus) map[string]uint64 { return i.Dropped }
 
 // visitStates visits each state that a router can have.
 func visitStates(r *api.RouterStatus, visit visitor[bool]) {
