@@ -21,15 +21,16 @@ import (
 
 const hostile = "<img src=x>"
 
-// troubled returns the status of a pair that is well, with 200 real servers of which one is down and one is drained.
-func troubled(now time.Time) api.Status {
+// troubledStatus returns the status of a healthy pair, with 200 real servers of which one is down and one is drained.
+func troubledStatus(now time.Time) api.Status {
 	service := api.ServiceStatus{
 		Name:  "web",
 		Pool:  api.PoolStatus{State: "ok"},
 		Stats: &api.Stats{InPacketRate: 12000, OutPacketRate: 345, InByteRate: 2_500_000},
 	}
 	for i := range byte(200) {
-		address := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80)
+		ip := netip.AddrFrom4([4]byte{10, 0, 0, i})
+		address := netip.AddrPortFrom(ip, 80)
 		service.Real = append(service.Real, api.RealStatus{Address: address, Health: "up", Active: 2})
 	}
 	service.Real[150].Health = "down"
@@ -68,7 +69,7 @@ func TestPageInABrowser(t *testing.T) {
 	browser := testenv.Program(t, "chromium", "chromium")
 	now := time.Now()
 	tests := map[string]struct {
-		answers int64 // of the daemon until it dies
+		answers int64 // how often the daemon answers before it dies
 		want    []string
 	}{
 		"alive": {
@@ -92,35 +93,40 @@ func TestPageInABrowser(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var asked atomic.Int64
-			server := httptest.NewServer(Handler(node{
+			daemon := node{
 				status: func(context.Context) (api.Status, error) {
 					n := asked.Add(1)
 					if n > test.answers {
 						return api.Status{}, errors.New("dead")
 					}
-					return troubled(now.Add(time.Duration(n) * time.Second)), nil
+					elapsed := time.Duration(n) * time.Second
+					return troubledStatus(now.Add(elapsed)), nil
 				},
 				events: func(api.EventsRequest) api.EventsResult {
 					return api.EventsResult{Events: []journal.Event{
 						{ID: 1, At: now, Kind: journal.KindOperator, Subject: "failover", By: "alice"},
 					}}
 				},
-			}))
+			}
+			server := httptest.NewServer(Handler(daemon))
 			defer server.Close()
 			arguments := []string{
 				"--headless", "--disable-gpu", "--disable-background-networking", "--no-first-run",
 				"--user-data-dir=" + t.TempDir(), "--virtual-time-budget=6000", "--dump-dom", server.URL,
 			}
 			if os.Geteuid() == 0 {
-				arguments = append([]string{"--no-sandbox"}, arguments...) // Chromium does not start as root with it
+				// As root, Chromium starts only without its sandbox.
+				arguments = append([]string{"--no-sandbox"}, arguments...)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*testenv.Patience)
 			defer cancel()
 			dom, err := exec.CommandContext(ctx, browser, arguments...).Output()
 			testenv.Must(t, err)
-			visible := regexp.MustCompile(`(?s)<header.*</main>`).FindString(string(dom))
+			headerAndMain := regexp.MustCompile(`(?s)<header.*</main>`)
+			visible := headerAndMain.FindString(string(dom))
 			text := strings.ReplaceAll(visible, "&nbsp;", " ")
-			for _, want := range append(test.want, "&lt;img src=x&gt;") {
+			const escapedHostile = "&lt;img src=x&gt;"
+			for _, want := range append(test.want, escapedHostile) {
 				if !strings.Contains(text, want) {
 					t.Errorf("the page lacks %q", want)
 				}
@@ -129,7 +135,8 @@ func TestPageInABrowser(t *testing.T) {
 				t.Error("a name has become an element")
 			}
 			rows := strings.Count(text, `<summary class="row`)
-			if rows != 2 || strings.Contains(text, ` open=""`) {
+			unfolded := strings.Contains(text, ` open=""`)
+			if rows != 2 || unfolded {
 				t.Errorf("%d real servers have a row, want only the two that are not well, and both folded", rows)
 			}
 			if t.Failed() {

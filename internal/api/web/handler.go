@@ -93,8 +93,8 @@ func read[T any](
 				http.Error(w, "too many requests at the same time", http.StatusServiceUnavailable)
 				return
 			}
-			if slots.Acquire(r.Context(), 1) != nil {
-				return
+			if err := slots.Acquire(r.Context(), 1); err != nil {
+				return // the request was cancelled
 			}
 		}
 		result, err := get(r)
@@ -137,7 +137,8 @@ func sendMaster(w http.ResponseWriter, r *http.Request, s api.Status) {
 	name := r.PathValue("name")
 	known := false
 	for _, router := range s.Routers {
-		if router.Name != name && config.Block(router.Name) != name {
+		requested := router.Name == name || config.Block(router.Name) == name
+		if !requested {
 			continue
 		}
 		known = true
@@ -156,7 +157,8 @@ func sendMaster(w http.ResponseWriter, r *http.Request, s api.Status) {
 // serves reports whether this node is master of a virtual router and has its addresses, and if not, why.
 func serves(router api.RouterStatus) (whyNot string, ok bool) {
 	for _, a := range router.Addresses {
-		if a.Present != nil && !*a.Present {
+		missing := a.Present != nil && !*a.Present
+		if missing {
 			return router.State + ", without " + a.Address, false
 		}
 	}

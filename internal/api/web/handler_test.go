@@ -15,13 +15,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/metrics"
 )
 
-func get(h http.Handler, method, path string) *httptest.ResponseRecorder {
+func serveRequest(h http.Handler, method, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
 }
 
-// node answers with the results of its functions. Without one, it has no events and no checks.
+// node answers with the results of its functions. A test sets those that its requests need.
 type node struct {
 	status func(context.Context) (api.Status, error)
 	events func(api.EventsRequest) api.EventsResult
@@ -40,7 +40,7 @@ func TestHandler(t *testing.T) {
 	h := Handler(node{status: func(context.Context) (api.Status, error) {
 		return api.Status{Node: "lvs1", Problems: []string{"a", "b"}}, nil
 	}})
-	w := get(h, "GET", "/metrics")
+	w := serveRequest(h, "GET", "/metrics")
 	isMetrics := w.Header().Get("Content-Type") == metrics.ContentType
 	if w.Code != http.StatusOK || !isMetrics {
 		t.Errorf("/metrics: %d %v", w.Code, w.Header())
@@ -49,7 +49,7 @@ func TestHandler(t *testing.T) {
 		t.Errorf("/metrics does not count two problems:\n%s", w.Body)
 	}
 	var s api.Status
-	w = get(h, "GET", "/status")
+	w = serveRequest(h, "GET", "/status")
 	if err := json.Unmarshal(w.Body.Bytes(), &s); err != nil {
 		t.Errorf("/status: %v", err)
 	}
@@ -58,14 +58,14 @@ func TestHandler(t *testing.T) {
 	}
 	// The server accepts only reads.
 	for _, path := range []string{"/metrics", "/status", "/v1/reload", "/v1/failover"} {
-		if w := get(h, "POST", path); w.Code == http.StatusOK {
+		if w := serveRequest(h, "POST", path); w.Code == http.StatusOK {
 			t.Errorf("POST %s: %d", path, w.Code)
 		}
 	}
 	broken := Handler(node{status: func(context.Context) (api.Status, error) {
 		return api.Status{}, errors.New("no such truth")
 	}})
-	w = get(broken, "GET", "/metrics")
+	w = serveRequest(broken, "GET", "/metrics")
 	if w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "no such truth") {
 		t.Errorf("without a status: %d %s", w.Code, w.Body)
 	}
@@ -114,7 +114,7 @@ func TestMaster(t *testing.T) {
 		"":                                404,
 	}
 	for name, want := range tests {
-		if w := get(h, "GET", "/master/"+name); w.Code != want {
+		if w := serveRequest(h, "GET", "/master/"+name); w.Code != want {
 			t.Errorf("%s: %d %s, want %d", name, w.Code, w.Body, want)
 		}
 	}
@@ -130,10 +130,13 @@ func TestRequestsAtOnceAreBounded(t *testing.T) {
 	}})
 	codes := make(chan int)
 	for range maxReads {
-		go func() { codes <- get(h, "GET", "/metrics").Code }()
+		go func() {
+			w := serveRequest(h, "GET", "/metrics")
+			codes <- w.Code
+		}()
 		<-entered
 	}
-	if w := get(h, "GET", "/status"); w.Code != http.StatusServiceUnavailable {
+	if w := serveRequest(h, "GET", "/status"); w.Code != http.StatusServiceUnavailable {
 		t.Errorf("one more: %d, want %d", w.Code, http.StatusServiceUnavailable)
 	}
 	close(release)
@@ -157,7 +160,8 @@ func (w stalled) Write(b []byte) (int, error) {
 }
 
 func TestNonReadingClientsDoNotBlockOthers(t *testing.T) {
-	h := Handler(node{status: func(context.Context) (api.Status, error) { return api.Status{}, nil }})
+	emptyStatus := func(context.Context) (api.Status, error) { return api.Status{}, nil }
+	h := Handler(node{status: emptyStatus})
 	writes := make(chan struct{})
 	release := make(chan struct{})
 	var clients sync.WaitGroup
@@ -168,7 +172,7 @@ func TestNonReadingClientsDoNotBlockOthers(t *testing.T) {
 		})
 		<-writes
 	}
-	if got := get(h, "GET", "/metrics"); got.Code != http.StatusOK {
+	if got := serveRequest(h, "GET", "/metrics"); got.Code != http.StatusOK {
 		t.Errorf("a client next to stalled ones gets %d", got.Code)
 	}
 	close(release)
@@ -181,7 +185,7 @@ func TestEventsAreReadWithoutWaiting(t *testing.T) {
 		got = r
 		return api.EventsResult{Events: []journal.Event{{ID: 8, Subject: "<b>edge"}}}
 	}})
-	w := get(h, "GET", "/events?after=7&wait=20s&others=true")
+	w := serveRequest(h, "GET", "/events?after=7&wait=20s&others=true")
 	want := api.EventsRequest{After: 7}
 	if got != want {
 		t.Errorf("request %+v, want %+v", got, want)
@@ -189,7 +193,7 @@ func TestEventsAreReadWithoutWaiting(t *testing.T) {
 	if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"id":8`) {
 		t.Errorf("%d %s, want event 8", w.Code, w.Body)
 	}
-	if w := get(h, "GET", "/events?after=x"); w.Code != http.StatusBadRequest {
+	if w := serveRequest(h, "GET", "/events?after=x"); w.Code != http.StatusBadRequest {
 		t.Errorf("a wrong number: %d %s", w.Code, w.Body)
 	}
 }
@@ -202,7 +206,7 @@ func TestChecksAreShownWithoutTheOutputOfScripts(t *testing.T) {
 			{CheckStatus: api.CheckStatus{Target: real}, History: []api.CheckRecord{record}},
 		}}, nil
 	}})
-	w := get(h, "GET", "/checks?real=192.0.2.11:80")
+	w := serveRequest(h, "GET", "/checks?real=192.0.2.11:80")
 	body := w.Body.String()
 	hasRecord := strings.Contains(body, "exit status 1") && strings.Contains(body, "192.0.2.11:80")
 	if w.Code != http.StatusOK || !hasRecord {
@@ -220,7 +224,7 @@ func TestStatusHasNoTargetsOfTrackers(t *testing.T) {
 		router := api.RouterStatus{Name: "edge", Trackers: []api.TrackerStatus{tracker}}
 		return api.Status{Routers: []api.RouterStatus{router}}, nil
 	}})
-	body := get(h, "GET", "/status").Body.String()
+	body := serveRequest(h, "GET", "/status").Body.String()
 	if strings.Contains(body, "5f3a") || !strings.Contains(body, "proxy") {
 		t.Errorf("the status has the target of a tracker: %s", body)
 	}

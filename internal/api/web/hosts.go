@@ -26,7 +26,8 @@ func OnlyFor(names func() []string, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, "this page answers only to an IP address, localhost and the name of its node "+
-			"(remedy: add other names to hosts in [api])", http.StatusMisdirectedRequest)
+		const reason = "this page answers only to an IP address, localhost and the name of its node " +
+			"(remedy: add other names to hosts in [api])"
+		http.Error(w, reason, http.StatusMisdirectedRequest)
 	})
 }

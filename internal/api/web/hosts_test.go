@@ -8,7 +8,8 @@ import (
 
 func TestPageAnswersOnlyToItsOwnNames(t *testing.T) {
 	names := func() []string { return []string{"lvs1"} }
-	handler := OnlyFor(names, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	answerOK := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	handler := OnlyFor(names, answerOK)
 	tests := map[string]bool{
 		"127.0.0.1:9512/status":   true,
 		"[::1]:9512/":             true,
@@ -21,7 +22,8 @@ func TestPageAnswersOnlyToItsOwnNames(t *testing.T) {
 	}
 	for target, want := range tests {
 		answer := httptest.NewRecorder()
-		handler.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+target, nil))
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+target, nil)
+		handler.ServeHTTP(answer, request)
 		answered := answer.Code == http.StatusOK
 		if answered != want {
 			t.Errorf("%s: status %d", target, answer.Code)

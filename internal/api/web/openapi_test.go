@@ -42,7 +42,8 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 	paths := object{}
 	add := func(server, pattern string) {
 		verb, path, _ := strings.Cut(pattern, " ")
-		path = strings.NewReplacer("{$}", "", "...", "").Replace(path)
+		withoutMuxSyntax := strings.NewReplacer("{$}", "", "...", "")
+		path = withoutMuxSyntax.Replace(path)
 		name := filepath.Base(path)
 		operation := object{
 			"description": texts["/"+name],
@@ -65,7 +66,10 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 		if operation["description"] == "" {
 			t.Errorf("%s has no description", pattern)
 		}
-		paths[path] = object{strings.ToLower(verb): operation, "servers": []object{{"url": server}}}
+		paths[path] = object{
+			strings.ToLower(verb): operation,
+			"servers":             []object{{"url": server}},
+		}
 	}
 	servers := map[string]string{ // by the file that registers their requests
 		"../routes.go": "http+unix://%2Frun%2Fhaldir%2Fhaldir.sock",
@@ -105,7 +109,7 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 	} else if !bytes.Equal(want.Bytes(), api.OpenAPI) {
 		t.Error("internal/api/openapi.json is outdated: go test ./internal/api/web -run OpenAPI -update")
 	}
-	w := get(Handler(node{}), "GET", "/openapi.json")
+	w := serveRequest(Handler(node{}), "GET", "/openapi.json")
 	if w.Code != http.StatusOK || !bytes.Equal(w.Body.Bytes(), api.OpenAPI) {
 		t.Errorf("GET /openapi.json: %d %.100s", w.Code, w.Body)
 	}
@@ -123,7 +127,8 @@ func (d describer) operation(verb, name string) object {
 	if name == "Drill" {
 		name = "NoteDrill"
 	}
-	method, found := reflect.TypeFor[api.Backend]().MethodByName(name)
+	backend := reflect.TypeFor[api.Backend]()
+	method, found := backend.MethodByName(name)
 	if !found {
 		d.Errorf("api.Backend has no method %s", name)
 		return object{}
@@ -132,7 +137,10 @@ func (d describer) operation(verb, name string) object {
 	content := func(schema object) object {
 		return object{"application/json": object{"schema": schema}}
 	}
-	failure := object{"type": "object", "properties": object{"error": object{"type": "string"}}}
+	failure := object{
+		"type":       "object",
+		"properties": object{"error": object{"type": "string"}},
+	}
 	result := d.schema(method.Type.Out(0))
 	operation := object{
 		"description": about,
@@ -175,10 +183,11 @@ func (d describer) operation(verb, name string) object {
 }
 
 func (d describer) schema(t reflect.Type) object {
+	textMarshaler := reflect.TypeFor[encoding.TextMarshaler]()
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return object{"type": "string", "format": "date-time"}
-	case t == reflect.TypeFor[time.Duration](), t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+	case t == reflect.TypeFor[time.Duration](), t.Implements(textMarshaler):
 		return object{"type": "string"}
 	}
 	switch t.Kind() {
@@ -190,27 +199,7 @@ func (d describer) schema(t reflect.Type) object {
 		return object{"type": "object", "additionalProperties": d.schema(t.Elem())}
 	case reflect.Struct:
 		if _, known := d.schemas[t.Name()]; !known {
-			properties := object{}
-			required := []string{}
-			schema := object{
-				"type":        "object",
-				"description": d.comments[t.String()],
-				"properties":  properties,
-			}
-			d.schemas[t.Name()] = schema // before the fields, which may refer to this type
-			for _, f := range reflect.VisibleFields(t) {
-				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-				if f.Anonymous || name == "-" {
-					continue // VisibleFields has the fields of an embedded type too
-				}
-				property := d.schema(f.Type)
-				property["description"] = d.comment(t, f)
-				properties[name] = property
-				if !strings.HasPrefix(options, "omit") {
-					required = append(required, name)
-				}
-			}
-			schema["required"] = required
+			d.addStruct(t)
 		}
 		return object{"$ref": "#/components/schemas/" + t.Name()}
 	case reflect.Bool:
@@ -226,9 +215,35 @@ func (d describer) schema(t reflect.Type) object {
 	return object{}
 }
 
+// addStruct adds the schema of a struct type to d.schemas.
+func (d describer) addStruct(t reflect.Type) {
+	properties := object{}
+	required := []string{}
+	schema := object{
+		"type":        "object",
+		"description": d.comments[t.String()],
+		"properties":  properties,
+	}
+	d.schemas[t.Name()] = schema // before the fields, which may refer to this type
+	for _, f := range reflect.VisibleFields(t) {
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if f.Anonymous || name == "-" {
+			continue // VisibleFields has the fields of an embedded type too
+		}
+		property := d.schema(f.Type)
+		property["description"] = d.comment(t, f)
+		properties[name] = property
+		if !strings.HasPrefix(options, "omit") {
+			required = append(required, name)
+		}
+	}
+	schema["required"] = required
+}
+
 // comment returns the comment of a field, which is required.
 func (d describer) comment(t reflect.Type, f reflect.StructField) string {
-	for _, i := range f.Index[:len(f.Index)-1] {
+	embeddings := f.Index[:len(f.Index)-1]
+	for _, i := range embeddings {
 		t = t.Field(i).Type // the embedded type that has the field
 	}
 	about := d.comments[t.String()+"."+f.Name]
@@ -278,7 +293,8 @@ func addMembers(comments map[string]string, typeName string, members *ast.FieldL
 	for _, member := range members.List {
 		about := oneLine(member.Doc.Text() + member.Comment.Text())
 		for _, n := range member.Names {
-			if about == "" && slices.Contains(strings.Fields(previous), n.Name) {
+			namedByPrevious := slices.Contains(strings.Fields(previous), n.Name)
+			if about == "" && namedByPrevious {
 				about = previous
 			}
 			comments[typeName+"."+n.Name] = about

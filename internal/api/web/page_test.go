@@ -9,7 +9,7 @@ import (
 
 // The page is one file. The policy allows its own style and script, and nothing else.
 func TestPageNeedsNothingFromOutside(t *testing.T) {
-	w := get(Handler(node{}), "GET", "/")
+	w := serveRequest(Handler(node{}), "GET", "/")
 	body := w.Body.String()
 	policy := w.Header().Get("Content-Security-Policy")
 	isHTML := strings.HasPrefix(w.Header().Get("Content-Type"), "text/html")
@@ -19,7 +19,8 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 	if !strings.HasPrefix(policy, "default-src 'none'") {
 		t.Fatalf("the policy has a default source: %s", policy)
 	}
-	for _, part := range []string{"<style>" + style + "</style>", "<script>" + script + "</script>"} {
+	inlined := []string{"<style>" + style + "</style>", "<script>" + script + "</script>"}
+	for _, part := range inlined {
 		if !strings.Contains(body, part) {
 			t.Errorf("the page lacks %.30q", part)
 		}
@@ -28,7 +29,8 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 	if found := forbidden.FindString(body); found != "" {
 		t.Errorf("the page contains %q", found)
 	}
-	if strings.Contains(policy, "unsafe") || strings.Count(policy, "'sha256-") != 2 {
+	hashes := strings.Count(policy, "'sha256-")
+	if strings.Contains(policy, "unsafe") || hashes != 2 {
 		t.Errorf("policy %s", policy)
 	}
 }
