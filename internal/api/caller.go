@@ -77,5 +77,6 @@ func loginOf(pid int) (uint32, bool) {
 	text := strings.TrimSpace(string(data))
 	uid, err := strconv.ParseUint(text, 10, 32)
 	const unset = 1<<32 - 1
-	return uint32(uid), err == nil && uid != unset
+	known := err == nil && uid != unset
+	return uint32(uid), known
 }

@@ -16,7 +16,7 @@ func TestCallerOfRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got Caller
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.reload = func(ctx context.Context) (ReloadResult, error) {
 		got = CallerOf(ctx)
 		return ReloadResult{Applied: true}, nil
@@ -65,7 +65,7 @@ func TestErrorNamesUsersOfTheSocket(t *testing.T) {
 	if err != nil {
 		t.Skip("no group to test with: ", err)
 	}
-	path, _ := serve(t, node("lvs1"))
+	path, _ := serve(t, nodeBackend("lvs1"))
 	tests := map[string]string{
 		group.Gid: ", or as a member of the group nogroup",
 		"0":       "; to let others read the status, set group in [api]",

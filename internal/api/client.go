@@ -83,7 +83,8 @@ func NewSoleClient(path string) *Client {
 
 func newClient(path string, waits bool, runs func() (bool, error)) *Client {
 	dial := func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", path)
+		var dialer net.Dialer
+		return dialer.DialContext(ctx, "unix", path)
 	}
 	return &Client{path: path, waits: waits, runs: runs, limit: maxResponse, dial: dial}
 }
@@ -107,9 +108,9 @@ func (c *Client) awaitDirector(ctx context.Context) error {
 			return conn.Close()
 		}
 		running, _ := c.runs()
-		mayRestart := isStaleSocket(err) && time.Now().Before(deadline)
-		mayReturn := running || mayRestart
-		if !isNoListener(err) || !mayReturn {
+		justDied := isStaleSocket(err) && time.Now().Before(deadline)
+		directorExpected := running || justDied
+		if !isNoListener(err) || !directorExpected {
 			return err
 		}
 		if syncx.Sleep(ctx, redialEvery) != nil {
@@ -238,7 +239,8 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 	response, err := transport.RoundTrip(request)
 	var data []byte
 	if err == nil {
-		data, err = io.ReadAll(io.LimitReader(response.Body, c.limit+1))
+		body := io.LimitReader(response.Body, c.limit+1) // the extra byte reveals a response that is too long
+		data, err = io.ReadAll(body)
 		_ = response.Body.Close()
 	}
 	if err != nil && ctx.Err() == nil {
@@ -302,10 +304,12 @@ const unknownField = "json: unknown field"
 func responseError(name string, response *http.Response, body []byte) error {
 	var f failure
 	err := json.Unmarshal(body, &f)
-	switch {
-	case err != nil || f.Error == "":
+	if err != nil || f.Error == "" {
 		return fmt.Errorf("requesting %s: %s: %s", name, response.Status, excerpt(body))
-	case response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField):
+	}
+	unknownRequest := response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField)
+	switch {
+	case unknownRequest:
 		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", errTooOld, name)
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)

@@ -98,7 +98,8 @@ func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hasRoom := c.begin(conn)
 	if !hasRoom && !c.isUrgent(r.URL.Path) {
 		w.Header().Set("Connection", "close")
-		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("busy with %d other requests: try again later", MaxRequests))
+		reason := fmt.Sprintf("busy with %d other requests: try again later", MaxRequests)
+		refuse(w, http.StatusServiceUnavailable, reason)
 		return
 	}
 	c.handler.ServeHTTP(&timedResponse{ResponseWriter: w}, r)
@@ -117,24 +118,24 @@ type timedResponse struct {
 }
 
 // begin sets the write deadline before the first write.
-func (b *timedResponse) begin() {
-	if !b.begun {
-		b.begun = true
+func (r *timedResponse) begin() {
+	if !r.begun {
+		r.begun = true
 		deadline := time.Now().Add(readTimeout)
 		// This never fails on our connections.
-		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(deadline)
+		_ = http.NewResponseController(r.ResponseWriter).SetWriteDeadline(deadline)
 	}
 }
 
-func (b *timedResponse) WriteHeader(status int) {
-	b.begin()
-	b.ResponseWriter.WriteHeader(status)
+func (r *timedResponse) WriteHeader(status int) {
+	r.begin()
+	r.ResponseWriter.WriteHeader(status)
 }
 
-func (b *timedResponse) Write(data []byte) (int, error) {
-	b.begin()
-	return b.ResponseWriter.Write(data)
+func (r *timedResponse) Write(data []byte) (int, error) {
+	r.begin()
+	return r.ResponseWriter.Write(data)
 }
 
 // Unwrap supports http.ResponseController.
-func (b *timedResponse) Unwrap() http.ResponseWriter { return b.ResponseWriter }
+func (r *timedResponse) Unwrap() http.ResponseWriter { return r.ResponseWriter }

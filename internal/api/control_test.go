@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // patience bounds every wait of a test.
 const patience = 20 * time.Second
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // backend answers requests with the results of its functions.
 type backend struct {
@@ -38,7 +38,7 @@ type backend struct {
 func (b backend) Status(ctx context.Context) (Status, error)       { return b.status(ctx) }
 func (b backend) Reload(ctx context.Context) (ReloadResult, error) { return b.reload(ctx) }
 
-func node(name string) backend {
+func nodeBackend(name string) backend {
 	return backend{
 		status: func(context.Context) (Status, error) { return Status{Node: name}, nil },
 		reload: func(context.Context) (ReloadResult, error) { return ReloadResult{Applied: true}, nil },
@@ -55,12 +55,12 @@ func serve(t *testing.T, b Backend) (path string, stop func() error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- Serve(ctx, listener, b, quiet()) }()
+	go func() { ended <- Serve(ctx, listener, b, discardLogger()) }()
 	stop = func() error {
 		cancel()
 		select {
 		case err := <-ended:
-			ended <- err
+			ended <- err // for the next call of stop
 			return err
 		case <-time.After(patience):
 			t.Fatal("Serve does not return")
@@ -99,7 +99,8 @@ func TestClientReturnsTheWholeStatus(t *testing.T) {
 		}},
 		Problems: []string{"none really"},
 	}
-	path, _ := serve(t, backend{status: func(context.Context) (Status, error) { return want, nil }})
+	status := func(context.Context) (Status, error) { return want, nil }
+	path, _ := serve(t, backend{status: status})
 	got, err := NewClient(path).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +116,8 @@ func TestReloadArrivesAsItIs(t *testing.T) {
 		Errors:  []string{"a", "b"},
 		Changes: []string{"c"},
 	}
-	path, _ := serve(t, backend{reload: func(context.Context) (ReloadResult, error) { return want, nil }})
+	reload := func(context.Context) (ReloadResult, error) { return want, nil }
+	path, _ := serve(t, backend{reload: reload})
 	got, err := NewClient(path).Reload(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -127,15 +129,16 @@ func TestReloadArrivesAsItIs(t *testing.T) {
 
 func TestClientReturnsTheErrorOfTheDirector(t *testing.T) {
 	const text = `reading "the" truth: no such kernel`
-	path, _ := serve(t, backend{status: func(context.Context) (Status, error) { return Status{}, errors.New(text) }})
+	fail := func(context.Context) (Status, error) { return Status{}, errors.New(text) }
+	path, _ := serve(t, backend{status: fail})
 	_, err := NewClient(path).Status(t.Context())
 	if err == nil || err.Error() != text {
 		t.Errorf("Status = %v, want %q", err, text)
 	}
 }
 
-// ask makes a plain HTTP request.
-func ask(t *testing.T, path, method, url, body string) (status int, kind, answer string) {
+// rawRequest makes a plain HTTP request.
+func rawRequest(t *testing.T, path, method, url, body string) (status int, kind, answer string) {
 	t.Helper()
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix", path)
@@ -158,7 +161,7 @@ func ask(t *testing.T, path, method, url, body string) (status int, kind, answer
 }
 
 func TestEveryAnswerIsJSON(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	fine := b.status
 	tests := []struct {
 		name, method, url string
@@ -222,7 +225,7 @@ func TestEveryAnswerIsJSON(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			path, _ := serve(t, backend{status: test.status, reload: b.reload})
-			code, kind, answer := ask(t, path, test.method, test.url, "")
+			code, kind, answer := rawRequest(t, path, test.method, test.url, "")
 			if code != test.code || answer != test.answer {
 				t.Errorf("answer %d %q, want %d %q", code, answer, test.code, test.answer)
 			}
@@ -249,14 +252,16 @@ func TestMilliseconds(t *testing.T) {
 		}
 	}
 	now := time.Now()
-	if got := Since(now.Add(-time.Second), now); got.Duration() != time.Second {
+	secondAgo := now.Add(-time.Second)
+	if got := Since(secondAgo, now); got.Duration() != time.Second {
 		t.Errorf("Since a second ago = %v", got.Duration())
 	}
 }
 
 func TestClientReportsMissingDaemon(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "absent", SocketName)
-	for name, path := range map[string]string{"missing": missing, "abandoned": abandonedSocket(t)} {
+	sockets := map[string]string{"missing": missing, "abandoned": abandonedSocket(t)}
+	for name, path := range sockets {
 		t.Run(name, func(t *testing.T) {
 			_, err := NewClient(path).Status(t.Context())
 			want := "requesting status at " + path + ": haldir is not running here"
@@ -299,14 +304,15 @@ func TestClientKeepsOtherErrors(t *testing.T) {
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	path, _ := serve(t, node("lvs1"))
+	path, _ := serve(t, nodeBackend("lvs1"))
 	if _, err := NewClient(path).Status(gone); !errors.Is(err, context.Canceled) {
 		t.Errorf("Status with a cancelled context = %v, want %v", err, context.Canceled)
 	}
 }
 
 func TestClientBoundsWhatItReads(t *testing.T) {
-	path, _ := serve(t, node(strings.Repeat("x", 5000)))
+	longName := strings.Repeat("x", 5000)
+	path, _ := serve(t, nodeBackend(longName))
 	c := NewClient(path)
 	c.limit = 5000
 	_, err := c.Status(t.Context())
@@ -320,7 +326,7 @@ func TestClientBoundsWhatItReads(t *testing.T) {
 }
 
 func TestClientTakesAnAnswerOfSeveralMegabytes(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.status = func(context.Context) (Status, error) {
 		return Status{Foreign: make([]string, 1<<20)}, nil
 	}
@@ -335,8 +341,11 @@ func TestClientRejectsForeignResponses(t *testing.T) {
 	tests := []struct{ name, answer, want string }{
 		{"no JSON", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "decoding the response to status"},
 		{"another program", "HTTP/1.1 418 I'm a teapot\r\nContent-Length: 6\r\n\r\nshort\n", `418 I'm a teapot: "short"`},
-		{"a long page", "HTTP/1.1 500 Oh\r\nContent-Length: 900\r\n\r\n" + strings.Repeat("x", 900),
-			`500 Oh: "` + strings.Repeat("x", 200) + `"...`},
+		{
+			name:   "a long page",
+			answer: "HTTP/1.1 500 Oh\r\nContent-Length: 900\r\n\r\n" + strings.Repeat("x", 900),
+			want:   `500 Oh: "` + strings.Repeat("x", 200) + `"...`,
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -364,7 +373,7 @@ func TestClientRejectsForeignResponses(t *testing.T) {
 }
 
 func TestListenMakesItsFolderAndRestrictsTheSocket(t *testing.T) {
-	path, _ := serve(t, node("lvs1"))
+	path, _ := serve(t, nodeBackend("lvs1"))
 	info, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)
@@ -389,7 +398,7 @@ func TestListenReplacesAnAbandonedSocket(t *testing.T) {
 }
 
 func TestListenRefuses(t *testing.T) {
-	inUse, _ := serve(t, node("lvs1"))
+	inUse, _ := serve(t, nodeBackend("lvs1"))
 	dir := t.TempDir()
 	file := filepath.Join(dir, "haldir.toml")
 	if err := os.WriteFile(file, []byte("precious"), 0o600); err != nil {
@@ -447,7 +456,7 @@ func TestClientWaitsForTheNextDirector(t *testing.T) {
 	time.AfterFunc(3*redialEvery, func() {
 		listener, err := Listen(path)
 		if err == nil {
-			err = Serve(ctx, listener, node("lvs1"), quiet())
+			err = Serve(ctx, listener, nodeBackend("lvs1"), discardLogger())
 		}
 		ended <- err
 	})

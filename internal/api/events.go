@@ -56,8 +56,8 @@ func (c *Client) Events(ctx context.Context, request EventsRequest) (EventsResul
 // ParseEventsRequest parses a query.
 func ParseEventsRequest(query url.Values) (EventsRequest, error) {
 	var r EventsRequest
-	var err error
-	if s := query.Get("after"); s != "" && err == nil {
+	var err error // the first error ends the parsing
+	if s := query.Get("after"); s != "" {
 		r.After, err = strconv.ParseUint(s, 10, 64)
 	}
 	if s := query.Get("since"); s != "" && err == nil {

@@ -11,13 +11,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 )
 
-type journalOf struct {
+type journalBackend struct {
 	Backend
 	asked  *EventsRequest
 	answer EventsResult
 }
 
-func (j journalOf) Events(_ context.Context, r EventsRequest) (EventsResult, error) {
+func (j journalBackend) Events(_ context.Context, r EventsRequest) (EventsResult, error) {
 	*j.asked = r
 	return j.answer, nil
 }
@@ -25,9 +25,10 @@ func (j journalOf) Events(_ context.Context, r EventsRequest) (EventsResult, err
 func TestEventsArriveAsTheyAre(t *testing.T) {
 	at := time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC)
 	var asked EventsRequest
-	want := EventsResult{Events: []journal.Event{{ID: 5, At: at, Kind: journal.KindHealth, Subject: "web", By: "x"}}}
-	b := node("lvs1")
-	b.Backend = journalOf{asked: &asked, answer: want}
+	event := journal.Event{ID: 5, At: at, Kind: journal.KindHealth, Subject: "web", By: "x"}
+	want := EventsResult{Events: []journal.Event{event}}
+	b := nodeBackend("lvs1")
+	b.Backend = journalBackend{asked: &asked, answer: want}
 	path, _ := serve(t, b)
 	request := EventsRequest{After: 4, Since: at, Wait: 3 * time.Second}
 	got, err := NewClient(path).Events(t.Context(), request)
@@ -40,13 +41,13 @@ func TestEventsArriveAsTheyAre(t *testing.T) {
 	if diff := cmp.Diff(request, asked); diff != "" {
 		t.Errorf("request (-want +got):\n%s", diff)
 	}
-	// A client must not keep a request open after its answer.
+	// The server limits how long a request may wait.
 	_, err = NewClient(path).Events(t.Context(), EventsRequest{Wait: time.Hour})
 	if err != nil || asked.Wait != maxWait {
 		t.Errorf("a wait of an hour became %v, %v, want %v", asked.Wait, err, maxWait)
 	}
 	for _, query := range []string{"after=x", "after=-1", "since=now", "wait=1"} {
-		status, _, answer := ask(t, path, http.MethodGet, "/v1/events?"+query, "")
+		status, _, answer := rawRequest(t, path, http.MethodGet, "/v1/events?"+query, "")
 		if status != http.StatusBadRequest {
 			t.Errorf("%s: %d %s, want %d", query, status, answer, http.StatusBadRequest)
 		}

@@ -63,7 +63,7 @@ func (o operator) Server(_ context.Context, service, real string) (Server, error
 }
 
 func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
 	client := NewClient(path)
@@ -108,7 +108,7 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 }
 
 func TestRequestBodyIsOneValue(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
 	tests := map[string]int{
@@ -118,7 +118,7 @@ func TestRequestBodyIsOneValue(t *testing.T) {
 		`{"on":true} {"on":false}`: http.StatusBadRequest,
 	}
 	for body, want := range tests {
-		status, _, answer := ask(t, path, http.MethodPost, "/v1/maintenance", body)
+		status, _, answer := rawRequest(t, path, http.MethodPost, "/v1/maintenance", body)
 		if status != want {
 			t.Errorf("for %s: %d %s, want %d", body, status, answer, want)
 		}
@@ -126,7 +126,7 @@ func TestRequestBodyIsOneValue(t *testing.T) {
 }
 
 func TestInvalidRequestsAreRefused(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.Backend = operator{err: fmt.Errorf("%w: no such router", ErrInvalid)}
 	path, _ := serve(t, b)
 	_, err := NewClient(path).Failover(t.Context(), FailoverRequest{})
@@ -135,7 +135,7 @@ func TestInvalidRequestsAreRefused(t *testing.T) {
 	}
 	tooLong := `{"routers":"` + strings.Repeat("x", maxRequest) + `"}`
 	for _, body := range []string{"", "{", `{"colour":"red"}`, tooLong} {
-		status, _, answer := ask(t, path, http.MethodPost, "/v1/failover", body)
+		status, _, answer := rawRequest(t, path, http.MethodPost, "/v1/failover", body)
 		if status != http.StatusBadRequest || !strings.Contains(answer, `{"error":"invalid request: `) {
 			t.Errorf("for %.20q: %d %q, want %d and the reason", body, status, answer, http.StatusBadRequest)
 		}
@@ -144,7 +144,7 @@ func TestInvalidRequestsAreRefused(t *testing.T) {
 
 // During an upgrade the daemon may be older than the command: it then lacks a request, or a field of one.
 func TestOldDaemonIsNamed(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
 	bodies := map[string]any{

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"net"
 	"testing"
 	"time"
@@ -28,9 +27,8 @@ func TestStrangersDoNotBlockThePartner(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() {
-		ended <- ServePartner(ctx, tls.NewListener(listener, config), echo{}, slog.New(slog.DiscardHandler))
-	}()
+	tlsListener := tls.NewListener(listener, config)
+	go func() { ended <- ServePartner(ctx, tlsListener, echo{}, discardLogger()) }()
 	var strangers []net.Conn
 	for range 2 * maxClients {
 		conn, err := net.Dial("tcp", listener.Addr().String())
@@ -50,7 +48,9 @@ func TestStrangersDoNotBlockThePartner(t *testing.T) {
 	}
 	for _, conn := range strangers[:maxClients] { // the server has closed the oldest ones
 		_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if _, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
+		_, err := conn.Read(make([]byte, 1))
+		stillOpen := err == nil || isTimeout(err)
+		if stillOpen {
 			t.Fatalf("an old connection of a stranger is still open: %v", err)
 		}
 	}

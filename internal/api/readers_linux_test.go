@@ -38,8 +38,8 @@ func TestReadersCannotOrder(t *testing.T) {
 		ctx := WithCaller(t.Context(), func() Caller { return Caller{User: c.user} })
 		request = request.WithContext(ctx)
 		answer := httptest.NewRecorder()
-		b := sharedNode{node("lvs1"), c.group}
-		handler := authorize(b, routes(b, quiet()))
+		b := sharedNode{nodeBackend("lvs1"), c.group}
+		handler := authorize(b, routes(b, discardLogger()))
 		handler.ServeHTTP(answer, request)
 		if answer.Code != c.want {
 			t.Errorf("%+v: status %d, %s", c, answer.Code, answer.Body)

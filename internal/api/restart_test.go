@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
-// Without a supervisor no director replaces a dead one. A start that waited for one would leave clients without
-// service.
+// Without a supervisor no director replaces a dead one. If haldir waited for one when it starts, clients would be
+// without service.
 func TestOnlyClientWithSupervisorWaitsForNextDirector(t *testing.T) {
 	path := filepath.Join(t.TempDir(), SocketName)
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
@@ -81,9 +81,9 @@ func TestClientKnowsThatOnlyTheDirectorIsMissing(t *testing.T) {
 	}
 }
 
-// directors listens on the socket. Each element of answers is the response to one request. The socket is closed after
-// the last one.
-func directors(t *testing.T, path string, answers ...string) {
+// serveAnswers listens on the socket. Each element of answers is the response to one request. The socket is closed
+// after the last one.
+func serveAnswers(t *testing.T, path string, answers ...string) {
 	t.Helper()
 	_ = os.Remove(path)
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
@@ -101,7 +101,8 @@ func directors(t *testing.T, path string, answers ...string) {
 			if err != nil {
 				return
 			}
-			if n, _ := conn.Read(make([]byte, 4096)); n > 0 { // otherwise the client only looks whether a process listens
+			n, _ := conn.Read(make([]byte, 4096))
+			if n > 0 { // otherwise the client only looks whether a process listens
 				_, _ = io.WriteString(conn, answers[0])
 				answers = answers[1:]
 			}
@@ -117,8 +118,11 @@ func directors(t *testing.T, path string, answers ...string) {
 	})
 }
 
-// half is a response that ends in the middle of its body.
-const half = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"
+// The responses of a director that dies: none at all, or one that ends in the middle of its body.
+const (
+	noAnswer   = ""
+	halfAnswer = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"
+)
 
 // The socket of a killed process can accept connections for a moment.
 func TestClientAsksAgainWhenADirectorDiesBeforeItAnswers(t *testing.T) {
@@ -126,7 +130,7 @@ func TestClientAsksAgainWhenADirectorDiesBeforeItAnswers(t *testing.T) {
 	for name, client := range clients {
 		path := filepath.Join(t.TempDir(), SocketName) // the name of the subtest would make it too long
 		t.Run(name, func(t *testing.T) {
-			directors(t, path, "", half, "")
+			serveAnswers(t, path, noAnswer, halfAnswer, noAnswer)
 			if _, err := client(path).Status(t.Context()); !errors.Is(err, ErrNotRunning) {
 				t.Errorf("Status = %v, want %v", err, ErrNotRunning)
 			}
@@ -137,7 +141,7 @@ func TestClientAsksAgainWhenADirectorDiesBeforeItAnswers(t *testing.T) {
 // Otherwise a request that kills directors would end the supervisor too.
 func TestRequestThatKillsDirectorsIsNotRepeatedForever(t *testing.T) {
 	path := abandonedSocket(t)
-	time.AfterFunc(3*redialEvery, func() { directors(t, path, "") })
+	time.AfterFunc(3*redialEvery, func() { serveAnswers(t, path, noAnswer) })
 	const waits = true
 	runs := func() (bool, error) { return true, nil }
 	client := newClient(path, waits, runs)
@@ -148,16 +152,18 @@ func TestRequestThatKillsDirectorsIsNotRepeatedForever(t *testing.T) {
 
 // An upgrade replaces the director first.
 func TestEndOfTheDirectorMeansThatTheUpgradeHasStarted(t *testing.T) {
-	for name, answer := range map[string]string{"no answer": "", "half an answer": half} {
+	for name, answer := range map[string]string{"no answer": noAnswer, "half an answer": halfAnswer} {
 		path := filepath.Join(t.TempDir(), SocketName)
 		t.Run(name, func(t *testing.T) {
-			directors(t, path, answer)
-			if r, err := NewClient(path).Upgrade(t.Context()); err != nil || r.Refused != "" {
+			serveAnswers(t, path, answer)
+			r, err := NewClient(path).Upgrade(t.Context())
+			if err != nil || r.Refused != "" {
 				t.Errorf("Upgrade = %+v, %v, want that it has started", r, err)
 			}
 		})
 	}
-	_, err := NewSoleClient(abandonedSocket(t)).Upgrade(t.Context())
+	client := NewSoleClient(abandonedSocket(t))
+	_, err := client.Upgrade(t.Context())
 	if !errors.Is(err, ErrNotRunning) {
 		t.Errorf("Upgrade without haldir = %v, want %v", err, ErrNotRunning)
 	}

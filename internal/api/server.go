@@ -86,7 +86,8 @@ func Listen(path string) (net.Listener, error) {
 		return nil, fmt.Errorf("opening the API socket: %w", err)
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
-		return nil, errors.Join(fmt.Errorf("restricting the API socket: %w", err), listener.Close())
+		err = fmt.Errorf("restricting the API socket: %w", err)
+		return nil, errors.Join(err, listener.Close())
 	}
 	return listener, nil
 }

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// knock connects and writes text, which need not be HTTP.
-func knock(t *testing.T, path, text string) net.Conn {
+// dialAndWrite connects and writes text, which need not be HTTP.
+func dialAndWrite(t *testing.T, path, text string) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("unix", path)
 	if err != nil {
@@ -35,7 +35,7 @@ func knock(t *testing.T, path, text string) net.Conn {
 }
 
 func TestStuckClientsDoNotBlockOthers(t *testing.T) {
-	path, _ := serve(t, node("lvs1"))
+	path, _ := serve(t, nodeBackend("lvs1"))
 	tests := map[string]string{
 		"silent":           "",
 		"stops in a line":  "GET /v1/sta",
@@ -47,7 +47,7 @@ func TestStuckClientsDoNotBlockOthers(t *testing.T) {
 	}
 	for name, text := range tests {
 		for range 5 {
-			knock(t, path, text)
+			dialAndWrite(t, path, text)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		if s, err := NewClient(path).Status(ctx); err != nil || s.Node != "lvs1" {
@@ -61,7 +61,7 @@ func TestClientsAreServedAtTheSameTime(t *testing.T) {
 	const clients = 10
 	var inside sync.WaitGroup
 	inside.Add(clients)
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.status = func(context.Context) (Status, error) {
 		inside.Done()
 		inside.Wait() // until all requests have arrived
@@ -83,10 +83,10 @@ func TestClientsAreServedAtTheSameTime(t *testing.T) {
 
 // The connection that has been idle longest is closed first.
 func TestSilentClientsMakeRoom(t *testing.T) {
-	path, _ := serve(t, node("lvs1"))
-	first := knock(t, path, "GET /v1/sta")
+	path, _ := serve(t, nodeBackend("lvs1"))
+	first := dialAndWrite(t, path, "GET /v1/sta")
 	for range 2 * maxClients {
-		knock(t, path, "")
+		dialAndWrite(t, path, "")
 	}
 	s, err := NewClient(path).Status(t.Context())
 	if err != nil || s.Node != "lvs1" {
@@ -104,7 +104,7 @@ func TestTooManyRequestsAreRefusedAtOnce(t *testing.T) {
 	var inside sync.WaitGroup
 	inside.Add(MaxRequests)
 	release := make(chan struct{})
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.status = func(context.Context) (Status, error) {
 		inside.Done()
 		<-release
@@ -136,7 +136,7 @@ func TestTooManyRequestsAreRefusedAtOnce(t *testing.T) {
 func TestRequestOfAClientThatGoesAwayEnds(t *testing.T) {
 	asked := make(chan struct{})
 	over := make(chan error, 1)
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.status = func(ctx context.Context) (Status, error) {
 		close(asked)
 		<-ctx.Done()
@@ -144,7 +144,7 @@ func TestRequestOfAClientThatGoesAwayEnds(t *testing.T) {
 		return Status{}, ctx.Err()
 	}
 	path, _ := serve(t, b)
-	conn := knock(t, path, "GET /v1/status HTTP/1.1\r\nHost: haldir\r\n\r\n")
+	conn := dialAndWrite(t, path, "GET /v1/status HTTP/1.1\r\nHost: haldir\r\n\r\n")
 	<-asked
 	_ = conn.Close()
 	select {
@@ -158,7 +158,7 @@ func TestRequestOfAClientThatGoesAwayEnds(t *testing.T) {
 }
 
 func TestBackendPanicAffectsOnlyItsRequest(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.reload = func(context.Context) (ReloadResult, error) { panic("a bug") }
 	path, _ := serve(t, b)
 	if _, err := NewClient(path).Reload(t.Context()); err == nil {
@@ -173,14 +173,14 @@ func TestBackendPanicAffectsOnlyItsRequest(t *testing.T) {
 func TestServeEndsWithItsContext(t *testing.T) {
 	asked := make(chan struct{})
 	release := make(chan struct{})
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.status = func(context.Context) (Status, error) {
 		close(asked)
 		<-release
 		return Status{Node: "in time"}, nil
 	}
 	path, stop := serve(t, b)
-	knock(t, path, "GET /v1/sta") // a client that never completes its request
+	dialAndWrite(t, path, "GET /v1/sta") // a client that never completes its request
 	answer := make(chan string, 1)
 	go func() {
 		s, err := NewClient(path).Status(context.Background())
@@ -207,7 +207,7 @@ func TestServeEndsWithItsContext(t *testing.T) {
 
 func TestServeReturnsTheErrorOfItsListener(t *testing.T) {
 	broken := errors.New("broken")
-	err := Serve(t.Context(), brokenListener{broken}, node("lvs1"), quiet())
+	err := Serve(t.Context(), brokenListener{broken}, nodeBackend("lvs1"), discardLogger())
 	if !errors.Is(err, broken) {
 		t.Errorf("Serve = %v, want %v", err, broken)
 	}
@@ -246,13 +246,13 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 
-// timed serves on fake time and connects one client.
-func timed(t *testing.T, b Backend, test func(client net.Conn)) {
+// serveOnFakeTime serves on fake time and connects one client.
+func serveOnFakeTime(t *testing.T, b Backend, test func(client net.Conn)) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := newPipeListener()
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error)
-		go func() { ended <- Serve(ctx, listener, b, quiet()) }()
+		go func() { ended <- Serve(ctx, listener, b, discardLogger()) }()
 		client, server := net.Pipe()
 		listener.conns <- server
 		test(client)
@@ -265,7 +265,7 @@ func timed(t *testing.T, b Backend, test func(client net.Conn)) {
 }
 
 func TestSilentClientIsDisconnected(t *testing.T) {
-	timed(t, node("lvs1"), func(client net.Conn) {
+	serveOnFakeTime(t, nodeBackend("lvs1"), func(client net.Conn) {
 		began := time.Now()
 		if _, err := client.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("read %v, want that the server closes the connection", err)
@@ -277,24 +277,26 @@ func TestSilentClientIsDisconnected(t *testing.T) {
 }
 
 func TestNonReadingClientIsDisconnected(t *testing.T) {
-	timed(t, node(strings.Repeat("x", 1<<20)), func(client net.Conn) {
+	longName := strings.Repeat("x", 1<<20)
+	serveOnFakeTime(t, nodeBackend(longName), func(client net.Conn) {
 		if _, err := io.WriteString(client, "GET /v1/status HTTP/1.1\r\nHost: haldir\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(readTimeout + time.Second)
-		if data, err := io.ReadAll(client); err != nil || len(data) > 1<<20 {
+		data, err := io.ReadAll(client)
+		if err != nil || len(data) > len(longName) {
 			t.Errorf("after a long pause %d bytes arrived (%v), want only a part of the response", len(data), err)
 		}
 	})
 }
 
 func TestSlowBackendTimesOut(t *testing.T) {
-	b := node("lvs1")
+	b := nodeBackend("lvs1")
 	b.status = func(ctx context.Context) (Status, error) {
 		<-ctx.Done()
 		return Status{}, ctx.Err()
 	}
-	timed(t, b, func(client net.Conn) {
+	serveOnFakeTime(t, b, func(client net.Conn) {
 		began := time.Now()
 		const request = "GET /v1/status HTTP/1.1\r\nHost: haldir\r\nConnection: close\r\n\r\n"
 		if _, err := io.WriteString(client, request); err != nil {
@@ -305,7 +307,8 @@ func TestSlowBackendTimesOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		unavailable := strings.Contains(string(data), fmt.Sprint(http.StatusServiceUnavailable))
-		if !unavailable || !strings.Contains(string(data), `{"error":"the request took too long"}`) {
+		explained := strings.Contains(string(data), `{"error":"the request took too long"}`)
+		if !unavailable || !explained {
 			t.Errorf("answer %q, want %d and an error", data, http.StatusServiceUnavailable)
 		}
 		if took := time.Since(began); took != requestTimeout {

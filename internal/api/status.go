@@ -20,7 +20,8 @@ func Since(then, now time.Time) Milliseconds { return MillisecondsOf(now.Sub(the
 
 // MillisecondsOf converts a duration.
 func MillisecondsOf(d time.Duration) Milliseconds {
-	return Milliseconds(float64(d.Round(time.Microsecond)) / float64(time.Millisecond))
+	rounded := d.Round(time.Microsecond)
+	return Milliseconds(float64(rounded) / float64(time.Millisecond))
 }
 
 // Duration converts m to a time.Duration.

@@ -56,15 +56,16 @@ func (c *Client) upgradeAndWait(ctx context.Context, before Status) (Status, err
 	oldStart := before.Process(supervisor.Supervisor).Since
 	oldRestarts := before.Process(supervisor.Director).Restarts
 	for {
-		status, err := c.Status(ctx)
+		status, statusErr := c.Status(ctx)
 		switch {
-		case err != nil: // the director is being replaced
+		case statusErr != nil: // the director is being replaced
 		case status.UpgradeProblem != "":
 			return status, errors.New("haldir " + status.Release + " is still running: " + status.UpgradeProblem)
 		default:
 			start := status.Process(supervisor.Supervisor).Since
 			replaced := !start.IsZero() && !start.Equal(oldStart)
-			if replaced && !slices.ContainsFunc(status.Routers, stateUnknown) {
+			statesKnown := !slices.ContainsFunc(status.Routers, stateUnknown)
+			if replaced && statesKnown {
 				return status, nil
 			}
 			if status.Process(supervisor.Director).Restarts > oldRestarts {
@@ -73,7 +74,8 @@ func (c *Client) upgradeAndWait(ctx context.Context, before Status) (Status, err
 			}
 		}
 		if syncx.Sleep(ctx, upgradePoll) != nil {
-			return status, errors.Join(errors.New("the upgrade did not finish in time: see haldir status"), err)
+			timedOut := errors.New("the upgrade did not finish in time: see haldir status")
+			return status, errors.Join(timedOut, statusErr)
 		}
 	}
 }
