@@ -22,7 +22,9 @@ func anycastTable(s api.Status, p Paint) string {
 			addresses = phrase.Abridge(addresses, maxListed-1)
 		}
 		state := paintAnycast(a, a.State, p)
-		t.add(p.head(a.Name), addresses[0], a.Addresses[0].Interface, s.Node, state, briefAge(a.Since, s.At))
+		ifname := a.Addresses[0].Interface
+		age := briefAge(a.Since, s.At)
+		t.add(p.head(a.Name), addresses[0], ifname, s.Node, state, age)
 		for _, address := range addresses[1:] {
 			t.add("", address)
 		}
@@ -43,8 +45,9 @@ func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Pai
 	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n",
 		p.head(a.Name), state, Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
 	for _, address := range a.Addresses {
-		where := describeFact(address.Present,
-			p.good("on "+address.Interface), p.faint("not on "+address.Interface), p.warning("unknown"))
+		present := p.good("on " + address.Interface)
+		absent := p.faint("not on " + address.Interface)
+		where := describeFact(address.Present, present, absent, p.warning("unknown"))
 		fmt.Fprintf(b, "  %-22s %s\n", address.Address, where)
 	}
 	for _, t := range a.Trackers {

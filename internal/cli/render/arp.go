@@ -56,7 +56,8 @@ func (s Station) named() string { return s.MAC + phrase.InParentheses(s.Name) }
 // OwnerChange formats one line of haldir arp --watch. The parameter last is the previous result of Names.
 func OwnerChange(o Ownership, last string, p Paint) string {
 	at := o.At.Format("15:04:05.000")
-	line := fmt.Sprintf("%s  %s: %s%s", at, o.Address, o.Names(), phrase.IfSet(", previously %s", last))
+	previously := phrase.IfSet(", previously %s", last)
+	line := fmt.Sprintf("%s  %s: %s%s", at, o.Address, o.Names(), previously)
 	if o.Count() != 1 {
 		line = p.bad(line)
 	}
@@ -72,7 +73,7 @@ func Owners(o Ownership, p Paint) string {
 	for _, a := range o.Answers {
 		name := cmp.Or(a.Name, p.faint("unknown host"))
 		after := a.After.Duration().Round(10 * time.Microsecond)
-		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), name, p.faint("after "+after.String()))
+		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), name, p.faintf("after %s", after))
 	}
 	switch n := o.Count(); {
 	case n == 0:

@@ -57,7 +57,8 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		head += fmt.Sprintf("This host, %q, is not a node: priority names only %s. "+
 			"haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
-	if !cfg.Elects() && len(serves) > 0 {
+	isRealServer := len(serves) > 0
+	if isRealServer && !cfg.Elects() {
 		return sections(head, describeRealServer(serves))
 	}
 
@@ -77,8 +78,9 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		return repliesDirectly && !cfg.IsAnycast(s.VRRP)
 	}
 	if s, exists := slicesx.Find(cfg.Services, needsClient); exists {
-		texts = append(texts, fmt.Sprintf("Test service %q from a client: "+
-			"with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward))
+		hint := fmt.Sprintf("Test service %q from a client: "+
+			"with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward)
+		texts = append(texts, hint)
 	}
 	return sections(texts...)
 }
@@ -120,7 +122,8 @@ func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 		t.add(name, priority, ifFails, ifHandsOver)
 	}
 	nodes := head + t.text(noColour) + "  " + normalMaster(o) + "\n"
-	return sections(nodes, trackerEffects(o, ""))
+	const noLeader = ""
+	return sections(nodes, trackerEffects(o, noLeader))
 }
 
 // normalMaster describes which node is master while all nodes are up.
@@ -164,7 +167,8 @@ func trackerEffects(o simulate.Outcome, leader string) string {
 			ranges = append(ranges, fmt.Sprintf("%d..%d on %s", r.Low, r.High, node))
 		}
 	}
-	return t.text(noColour) + phrase.IfSet("  The priority can be %s.\n", phrase.Join(ranges...))
+	rangeNote := phrase.IfSet("  The priority can be %s.\n", phrase.Join(ranges...))
+	return t.text(noColour) + rangeNote
 }
 
 // PrintPools prints the pool of each listener as a table.
@@ -198,7 +202,8 @@ func checkResults(c desired.Candidate) string {
 	for _, check := range c.Checks {
 		text := phrase.Join(string(check.Reason), check.Detail)
 		if check.Duration > 0 {
-			text += fmt.Sprintf(" in %s", check.Duration.Round(10*time.Microsecond))
+			took := check.Duration.Round(10 * time.Microsecond)
+			text += fmt.Sprintf(" in %s", took)
 		}
 		if len(c.Checks) > 1 {
 			text = check.Target + ": " + text

@@ -22,16 +22,25 @@ router_id = 51
 priority = { lvs1 = 150, lvs2 = 100 }
 addresses = ['192.0.2.100/24']
 `
+	const (
+		threeTrackers = "track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, " +
+			"{ process = 'ntpd', weight = 5 }]"
+		weightedTracker = "track = [{ process = 'named', weight = -60 }]"
+		leaderTrackers  = "track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, " +
+			"{ check = { port = 5432 } }]"
+	)
+	const service = `[[service]]
+name = 'web'
+listen = ['192.0.2.100:80']
+forward = 'dr'
+real = [{ address = '192.0.2.11' }]`
+	ownedRouter := strings.Replace(router, "150", "255", 1)
 	tests := map[string]struct{ node, text string }{
-		"plain": {"lvs1", router},
-		"trackers": {"lvs1", router +
-			"track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, { process = 'ntpd', weight = 5 }]"},
-		"owner": {"lvs1", strings.Replace(router, "150", "255", 1) + "track = [{ process = 'named', weight = -60 }]"},
-		"leader": {"lvs1", router +
-			"track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, " +
-			"{ check = { port = 5432 } }]"},
-		"real-server": {"rs1", router +
-			"[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nforward = 'dr'\nreal = [{ address = '192.0.2.11' }]"},
+		"plain":       {"lvs1", router},
+		"trackers":    {"lvs1", router + threeTrackers},
+		"owner":       {"lvs1", ownedRouter + weightedTracker},
+		"leader":      {"lvs1", router + leaderTrackers},
+		"real-server": {"rs1", router + service},
 	}
 	for name, test := range tests {
 		file := filepath.Join(t.TempDir(), "haldir.toml")
@@ -44,7 +53,7 @@ addresses = ['192.0.2.100/24']
 		}
 		elections, _, _ := simulate.Check(cfg, desired.Routers)
 		text := Fit(Check(cfg, elections, cfg.Services), 80)
-		golden(t, "check-"+name+".txt", []byte(text))
+		checkGolden(t, "check-"+name+".txt", []byte(text))
 	}
 }
 

@@ -35,14 +35,15 @@ func ConnectionOf(c ipvsctl.Connection) Connection {
 	}
 }
 
-func (l Connection) String() string {
-	state := l.State
-	if l.Template {
+func (c Connection) String() string {
+	state := c.State
+	if c.Template {
 		state = "TEMPLATE"
 	}
-	expires := phrase.Duration(time.Duration(l.Expires)*time.Second, phrase.TwoUnits)
-	text := fmt.Sprintf("%-4s %-24s %-24s %-24s %-12s %s", l.Protocol, l.Client, l.Virtual, l.Real, state, expires)
-	if l.Learned {
+	left := time.Duration(c.Expires) * time.Second
+	expires := phrase.Duration(left, phrase.TwoUnits)
+	text := fmt.Sprintf("%-4s %-24s %-24s %-24s %-12s %s", c.Protocol, c.Client, c.Virtual, c.Real, state, expires)
+	if c.Learned {
 		text += ", learned"
 	}
 	return text

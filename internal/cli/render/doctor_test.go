@@ -81,9 +81,10 @@ address = "192.0.2.11"
 address = "2001:db8::11"
 `
 
-func sick(t *testing.T, node string, host *facts.Host) doctor.Input {
+func sickInput(t *testing.T, node string, host *facts.Host) doctor.Input {
 	t.Helper()
-	cfg, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: sickCluster}}, load.Options{Node: node})
+	files := []config.Text{{Name: "haldir.toml", Text: sickCluster}}
+	cfg, err := load.Texts(files, load.Options{Node: node})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +95,7 @@ func sick(t *testing.T, node string, host *facts.Host) doctor.Input {
 	return doctor.Input{Config: cfg, Host: host}
 }
 
-func has(ifname, prefix string) facts.Address {
+func globalAddress(ifname, prefix string) facts.Address {
 	return facts.Address{
 		Scope:   "global",
 		Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)},
@@ -105,14 +106,15 @@ func sickDirector(t *testing.T) doctor.Input {
 	vip := netip.MustParseAddr("192.0.2.100")
 	real := netip.MustParseAddr("192.0.2.11")
 	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
-	in := sick(t, "d1", &facts.Host{
+	viaGateway := netif.Route{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}
+	in := sickInput(t, "d1", &facts.Host{
 		Addresses: []facts.Address{
-			has("eth0", "192.0.2.2/24"),
-			has("eth0", "2001:db8::2/64"),
-			has("eth0", "192.0.2.100/24"),
+			globalAddress("eth0", "192.0.2.2/24"),
+			globalAddress("eth0", "2001:db8::2/64"),
+			globalAddress("eth0", "192.0.2.100/24"),
 		},
-		Routes: []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
-		Ways:   map[netip.Addr]netif.Route{real: {Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
+		Routes: []netif.Route{viaGateway},
+		Ways:   map[netip.Addr]netif.Route{real: viaGateway},
 		Sysctls: map[string]string{
 			"net/ipv4/ip_forward":               "1",
 			"net/ipv4/conf/all/send_redirects":  "1",
@@ -167,11 +169,11 @@ func sickDirector(t *testing.T) doctor.Input {
 }
 
 func sickRealServer(t *testing.T) doctor.Input {
-	return sick(t, "rs1", &facts.Host{
+	return sickInput(t, "rs1", &facts.Host{
 		Addresses: []facts.Address{
-			has("eth0", "192.0.2.11/24"),
-			has("eth0", "2001:db8::11/64"),
-			has("lo", "192.0.2.100/24"),
+			globalAddress("eth0", "192.0.2.11/24"),
+			globalAddress("eth0", "2001:db8::11/64"),
+			globalAddress("lo", "192.0.2.100/24"),
 		},
 		Routes:  []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Replies: map[netip.Addr][]netif.Route{netip.MustParseAddr("2001:db8::100"): {{}}},
@@ -200,16 +202,16 @@ func TestDoctorOutput(t *testing.T) {
 			Unknown:  append([]facts.Unknown{}, in.Host.Unknown...),
 		}
 		plain := Doctor(e, noColour)
-		golden(t, "doctor-"+name+".txt", []byte(plain))
+		checkGolden(t, "doctor-"+name+".txt", []byte(plain))
 		var text bytes.Buffer
 		if err := PrintJSON(&text, e); err != nil {
 			t.Fatal(err)
 		}
-		golden(t, "doctor-"+name+".json", text.Bytes())
+		checkGolden(t, "doctor-"+name+".json", text.Bytes())
 	}
 }
 
-func golden(t *testing.T, name string, got []byte) {
+func checkGolden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {

@@ -20,8 +20,8 @@ func DrillPlan(p drill.Plan, b report.Budget, measured bool) string {
 	addf("%s", p.What)
 	addf("What clients may notice: %s", p.Announced().Text)
 	if measured {
-		addf("It passes with an outage of at most %s and at most %s.",
-			report.Duration(b.MaxOutage), phrase.Count(int(b.MaxLost), "lost request"))
+		lost := phrase.Count(int(b.MaxLost), "lost request")
+		addf("It passes with an outage of at most %s and at most %s.", report.Duration(b.MaxOutage), lost)
 	} else {
 		addf("Without a probe it cannot pass.")
 	}

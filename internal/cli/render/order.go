@@ -112,7 +112,8 @@ func DrainProgress(server api.Server, d api.Override, peak uint32) string {
 // renderOverride returns an override with its author, age and reason.
 func renderOverride(o api.Override, now time.Time) string {
 	text := fmt.Sprintf("%s by %s %s ago", o, o.By, Age(o.At, now))
-	if o.What == api.OverrideDrain && o.Ended.IsZero() {
+	draining := o.What == api.OverrideDrain && o.Ended.IsZero()
+	if draining {
 		text += phrase.IfSet(", at most %s longer", elapsed(now, o.Until))
 	}
 	if o.Left > 0 {

@@ -37,7 +37,7 @@ func Realserver(s ServerStatus, p Paint) string {
 	}
 	fmt.Fprintf(&b, "daemon       %s\n\n", keeperLine(s, p))
 	b.WriteString(Findings(s.Findings, p))
-	if len(s.Problems)+len(s.Unknown) > 0 {
+	if len(s.Problems) > 0 || len(s.Unknown) > 0 {
 		b.WriteByte('\n')
 	}
 	PrintLines(&b, p.warning("Unknown:")+" ", s.Unknown...)

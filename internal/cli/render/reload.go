@@ -14,11 +14,12 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 	var b strings.Builder
 	for _, n := range result.Nodes { // in the order of the changes
 		result.Changes = append(result.Changes, n.Changes...)
-		if n.Later != "" && len(result.Changes) == 0 { // the nodes that are away come last
+		away := n.Later != ""
+		if away && len(result.Changes) == 0 { // the nodes that are away come last
 			fmt.Fprintf(&b, "%s was not asked: %s\n", n.Node, n.Later)
 			continue
 		}
-		if n.Later != "" {
+		if away {
 			fmt.Fprintf(&b, "%s will follow, if its version accepts the file, ", n.Node)
 			fmt.Fprintf(&b, "once the change is confirmed and it can be reached: %s\n", n.Later)
 			fmt.Fprintf(&b, "if %s returns before that, it may take over with its old configuration\n", n.Node)
@@ -31,12 +32,13 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 		b.WriteString(listChanges(result))
 	}
 
+	unchanged := len(result.Changes) == 0
 	switch {
-	case request.DryRun && len(result.Changes) == 0:
+	case request.DryRun && unchanged:
 		fmt.Fprintln(&b, "no difference from the running configuration")
 	case request.DryRun:
 		fmt.Fprintln(&b, "this would change; nothing has been changed")
-	case len(result.Changes)+len(result.Others) == 0:
+	case unchanged && len(result.Others) == 0:
 		fmt.Fprintln(&b, "applied; no difference")
 	}
 	if result.Until != nil {
@@ -72,7 +74,8 @@ func describeRollback(result api.ReloadResult) string {
 	restart := ""
 	for _, o := range result.Others {
 		missed := "was not asked"
-		if o.Problem != "" && o.Problem != api.PartnerSilent {
+		runsUnreached := o.Problem != "" && o.Problem != api.PartnerSilent
+		if runsUnreached {
 			missed = "was not reached"
 			restart += o.Node + " rolls back when its time to confirm is over, if haldir still runs there. " +
 				"A start applies its files, so check those first\n"

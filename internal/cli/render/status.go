@@ -19,8 +19,9 @@ func Status(s api.Status, p Paint) string {
 	if text := verdictText(s, p); text != "" {
 		b.WriteString(text + "\n")
 	}
-	versions := p.faintf("haldir %s, %s, configuration %.8s of %s",
-		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))
+	read := s.At.Format(time.RFC3339)
+	loaded := s.Config.Loaded.Format(time.RFC3339)
+	versions := p.faintf("haldir %s, %s, configuration %.8s of %s", s.Release, read, s.Config.Digest, loaded)
 	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), versions)
 	if m := s.Maintenance; m != nil {
 		effect := "will not become master"
@@ -136,14 +137,15 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 	}
 	if peer := r.Peer; peer != nil {
 		age := inTwoUnits(peer.Age)
-		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n",
-			peer.Address, peer.Priority, age, phrase.IfSet(", checksum %s", peer.Checksum))
+		checksum := phrase.IfSet(", checksum %s", peer.Checksum)
+		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, age, checksum)
 	} else if r.State != "master" { // a master expects no adverts, because backups send none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
 	if m := r.VirtualMAC; m != nil {
 		state := describeFact(m.Up, p.good("up"), p.faint("down, silent"), p.warning("unknown"))
-		if m.Up != nil && m.MAC == "" {
+		known := m.Up != nil
+		if known && m.MAC == "" {
 			state = p.bad("missing")
 		}
 		fmt.Fprintf(b, "  virtual MAC %s on %s %s\n", cmp.Or(m.MAC, "-"), m.Interface, state)
@@ -196,7 +198,7 @@ func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Pai
 	}
 	b.WriteByte('\n')
 	switch pool := s.Pool; pool.State {
-	case "ok", "undecided", "":
+	case "ok", "undecided", "": // there is no problem to show
 	default:
 		weights := fmt.Sprintf("weight %v of %v is up, quorum %d", pool.Up, pool.All, pool.Quorum)
 		fmt.Fprintf(b, "  %s %s\n", p.bad(pool.State), p.faint(weights))
@@ -224,8 +226,8 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	notes := slicesx.Map(r.Overrides, func(o api.Override) string {
 		return renderOverride(o, now)
 	})
-	notes = append(notes,
-		phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked), describeTraffic(r.Traffic))
+	rising := phrase.IfSet("rising to weight %d", r.Rising)
+	notes = append(notes, rising, describeChecked(r.Checked), describeTraffic(r.Traffic))
 	if r.Health == "down" {
 		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now))
 	} else if r.Warning {
@@ -271,7 +273,8 @@ func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Pai
 		b.WriteByte(')')
 	}
 	if c.PID != 0 {
-		b.WriteString(phrase.IfSet("  %s", p.faint(c.Scheduling)))
+		scheduling := p.faint(c.Scheduling)
+		b.WriteString(phrase.IfSet("  %s", scheduling))
 	}
 	b.WriteByte('\n')
 }
@@ -303,7 +306,8 @@ func Redraw(text string, lines int) string {
 	if len(all) > room {
 		shown := room - 1
 		hidden := len(all) - shown
-		all = append(all[:shown], "… "+phrase.More(hidden)+" lines")
+		note := "… " + phrase.More(hidden) + " lines"
+		all = append(all[:shown], note)
 	}
 
 	const (

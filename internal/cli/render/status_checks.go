@@ -18,8 +18,8 @@ func Checks(report api.ChecksReport, p Paint) string {
 			b.WriteByte('\n')
 		}
 		users := p.faint("used by " + strings.Join(c.Services, ", "))
-		fmt.Fprintf(&b, "%s %s for %s  %s\n",
-			p.head(c.Target), p.health(c.Health, c.Health), Age(c.Since, report.At), users)
+		health := p.health(c.Health, c.Health)
+		fmt.Fprintf(&b, "%s %s for %s  %s\n", p.head(c.Target), health, Age(c.Since, report.At), users)
 		if c.Checked != nil {
 			took := c.Duration.Duration().Round(10 * time.Microsecond)
 			fmt.Fprintf(&b, "  %s in %s: %s\n", describeChecked(c.Checked), took, phrase.Join(c.Reason, c.Detail))
@@ -34,7 +34,7 @@ func Checks(report api.ChecksReport, p Paint) string {
 		if c.Share != nil {
 			fmt.Fprintf(&b, "  requests %d%% of its weight\n", *c.Share)
 		}
-		for _, r := range slices.Backward(c.History) {
+		for _, r := range slices.Backward(c.History) { // the newest first
 			renderRecord(&b, r, report.At, p)
 		}
 	}

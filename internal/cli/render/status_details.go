@@ -42,7 +42,8 @@ func renderDrift(b *strings.Builder, d *api.DriftStatus, p Paint) {
 	fmt.Fprintf(b, "\n%s %s ago, %s since haldir started; undone by\n",
 		p.warning("another program changed the IPVS table"), inTwoUnits(d.Age), phrase.Times(d.Times))
 	PrintLines(b, "  ", d.Repairs...)
-	more := phrase.More(d.Operations - len(d.Repairs))
+	unlisted := d.Operations - len(d.Repairs)
+	more := phrase.More(unlisted)
 	PrintLines(b, "  ", p.faint(more))
 }
 
@@ -64,7 +65,8 @@ func renderInterface(b *strings.Builder, i api.InterfaceStatus, p Paint) {
 		age := inTwoUnits(s.Age)
 		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, age, p.warning("not configured here"))
 	}
-	more := phrase.More(len(i.Strangers) - shown)
+	hidden := len(i.Strangers) - shown
+	more := phrase.More(hidden)
 	PrintLines(b, "  ", p.faint(more))
 }
 
@@ -192,7 +194,7 @@ func renderMoved(b *strings.Builder, m *api.MovedStatus, now time.Time, p Paint)
 	}
 	where := p.faint("not sent here by the cloud")
 	if m.Here {
-		where = p.good("sent here by the cloud") + p.faint(", taken "+Age(m.Since, now)+" ago")
+		where = p.good("sent here by the cloud") + p.faintf(", taken %s ago", Age(m.Since, now))
 	}
 	if m.Problem != "" {
 		again := phrase.IfSet(", again in %s", elapsed(now, m.Again))

@@ -42,25 +42,27 @@ func Overview(s api.Status, p Paint) string {
 // hasSeveralBlocks reports whether there is more than one [[vrrp]] or [[anycast]] block.
 func hasSeveralBlocks(s api.Status) bool {
 	if len(s.Anycast) > 0 {
-		return len(s.Routers)+len(s.Anycast) > 1
+		return len(s.Anycast) > 1 || len(s.Routers) > 0
 	}
 	return slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool {
 		return config.Block(r.Name) != config.Block(s.Routers[0].Name)
 	})
 }
 
-// nodeTable shows each node of each virtual router. If showNames is false, the names of the routers are left out.
-func nodeTable(s api.Status, showNames bool, p Paint) string {
-	type entry struct {
-		api.RouterStatus
-		rows       [][]string
-		duplicates int // further routers that look the same
-	}
+// routerEntry is a virtual router in the table of nodes.
+type routerEntry struct {
+	api.RouterStatus
+	rows       [][]string
+	duplicates int // further routers that look the same
+}
+
+// routerEntries returns an entry for each virtual router. If there are many, those that look the same share one.
+func routerEntries(s api.Status, p Paint) []*routerEntry {
 	const ageColumn = 3 // the only column in which routers that look the same may differ
-	var entries []*entry
-	byAppearance := make(map[string]*entry)
+	var entries []*routerEntry
+	byAppearance := make(map[string]*routerEntry)
 	for _, r := range s.Routers {
-		e := &entry{RouterStatus: r}
+		e := &routerEntry{RouterStatus: r}
 		appearance := "" // all cells except for the ages
 		for _, n := range nodesOf(r, s) {
 			row := nodeRow(n, s, p)
@@ -80,9 +82,13 @@ func nodeTable(s api.Status, showNames bool, p Paint) string {
 		entries = append(entries, e)
 		byAppearance[appearance] = e
 	}
+	return entries
+}
 
+// nodeTable shows each node of each virtual router. If showNames is false, the names of the routers are left out.
+func nodeTable(s api.Status, showNames bool, p Paint) string {
 	t := newTable("", "ROUTER", "ADDRESS", "NODE", "ROLE", "PRIORITY", "FOR", "NOTE")
-	for _, e := range entries {
+	for _, e := range routerEntries(s, p) {
 		names := []string{}
 		addresses := addressesOf(e.RouterStatus)
 		if showNames {
@@ -255,14 +261,15 @@ func footer(s api.Status, p Paint) string {
 	for _, d := range s.Directors {
 		fmt.Fprintln(&b, p.faint(describeNode(d, s.Release)))
 	}
-	fmt.Fprintln(&b, p.faint(s.Node+" runs haldir "+s.Release+". Details: haldir status --all"))
+	fmt.Fprintln(&b, p.faintf("%s runs haldir %s. Details: haldir status --all", s.Node, s.Release))
 	return b.String()
 }
 
 // describeNode returns when another node was heard, and how it compares with this one.
 func describeNode(d api.DirectorStatus, release string) string {
+	age := phrase.Duration(d.Age.Duration(), phrase.OneUnit)
 	if d.Silent {
-		return fmt.Sprintf("%s was last heard %s ago.", d.Node, phrase.Duration(d.Age.Duration(), phrase.OneUnit))
+		return fmt.Sprintf("%s was last heard %s ago.", d.Node, age)
 	}
 	config := "same configuration"
 	version := ""
@@ -280,7 +287,6 @@ func describeNode(d api.DirectorStatus, release string) string {
 	default:
 		key = "pair key not in use"
 	}
-	age := phrase.Duration(d.Age.Duration(), phrase.OneUnit)
 	return fmt.Sprintf("%s was heard %s ago: %s.", d.Node, age, phrase.Join(config, version, key))
 }
 
@@ -294,7 +300,8 @@ func describeMaintenance(m api.Maintenance, now time.Time) string {
 // last passed.
 func describeDrills(d api.DrillStatus, now time.Time) string {
 	if u := d.Underway; u != nil {
-		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, phrase.Duration(u.Until.Sub(now), phrase.TwoUnits))
+		left := phrase.Duration(u.Until.Sub(now), phrase.TwoUnits)
+		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, left)
 	}
 	text := fmt.Sprintf("last drill: %s %s ago, %s", d.Last.Fault, Age(d.Last.At, now), d.Last.Result)
 	switch {

@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// wellPair returns the status of the master of a healthy pair.
-func wellPair(servers int) api.Status {
+// healthyPair returns the status of the master of a healthy pair.
+func healthyPair(servers int) api.Status {
 	hours := api.MillisecondsOf(3 * time.Hour)
 	s := api.Status{
 		Node:    "lvs1",
@@ -41,7 +41,8 @@ func wellPair(servers int) api.Status {
 		}},
 	}
 	for i := range servers {
-		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", 11+i))
+		lastOctet := 11 + i
+		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", lastOctet))
 		server := api.RealStatus{Address: address, Health: "up", Weight: new(uint32(1)), Active: 37}
 		s.Services[0].Real = append(s.Services[0].Real, server)
 	}
@@ -49,7 +50,7 @@ func wellPair(servers int) api.Status {
 }
 
 func TestOverviewLayouts(t *testing.T) {
-	down := func(s *api.Status, i int) {
+	markDown := func(s *api.Status, i int) {
 		r := &s.Services[0].Real[i]
 		r.Health = "down"
 		r.Reason = "connection refused"
@@ -69,7 +70,7 @@ func TestOverviewLayouts(t *testing.T) {
 			}
 		},
 		"down": func(s *api.Status) {
-			down(s, 1)
+			markDown(s, 1)
 			s.Problems = []string{`service "web" at 192.0.2.100:80: real server 192.0.2.12:80 is down: connection refused`}
 		},
 		"failover": func(s *api.Status) {
@@ -96,9 +97,9 @@ func TestOverviewLayouts(t *testing.T) {
 			s.Sync = &api.SyncStatus{Connections: &api.SyncConnections{Learned: 12}}
 		},
 		"no-address": func(s *api.Status) {
-			*s = wellPair(4)
+			*s = healthyPair(4)
 			for i := range 3 {
-				down(s, i)
+				markDown(s, i)
 				r := &s.Services[0].Real[i]
 				r.Reason = string(healthcheck.ReasonVIP)
 				const problem = `service "web" at 192.0.2.100:80: real server %s is down: %s: ` +
@@ -111,15 +112,15 @@ func TestOverviewLayouts(t *testing.T) {
 			s.Problems = FoldProblems(slices.Repeat([]string{"the disk is full"}, 20))
 		},
 		"large-pool": func(s *api.Status) {
-			*s = wellPair(200)
+			*s = healthyPair(200)
 			for i := range 100 {
-				down(s, 2*i)
+				markDown(s, 2*i)
 			}
 		},
 		"many-routers": func(s *api.Status) {
 			s.Services = nil
 			for i := range 20 {
-				r := wellPair(0).Routers[0]
+				r := healthyPair(0).Routers[0]
 				r.Name = fmt.Sprint("r", i)
 				r.Addresses[0].Address = fmt.Sprintf("192.0.2.%d/24", 101+i)
 				r.Trackers = []api.TrackerStatus{{Name: "interface eth1", State: "up"}}
@@ -152,10 +153,10 @@ func TestOverviewLayouts(t *testing.T) {
 		},
 	}
 	for name, change := range tests {
-		s := wellPair(2)
+		s := healthyPair(2)
 		change(&s)
 		got := Fit(Overview(s, noColour), 80)
-		golden(t, "overview-"+name+".txt", []byte(got))
+		checkGolden(t, "overview-"+name+".txt", []byte(got))
 		coloured := Fit(Overview(s, inColour), 80)
 		if stripped := uncoloured(coloured); stripped != got {
 			t.Errorf("%s: colours change the layout:\n%s", name, stripped)

@@ -21,7 +21,7 @@ func whyWarning(s api.Status) string {
 	for _, service := range s.Services {
 		for _, r := range service.Real {
 			all[r.Address] = true
-			if r.Health == "down" && r.TakenOut() == "" {
+			if isUnexpectedlyDown(r) {
 				down[r.Address] = true
 			}
 		}
@@ -37,6 +37,9 @@ func whyWarning(s api.Status) string {
 	}
 	return "there is a problem"
 }
+
+// isUnexpectedlyDown reports whether a real server is down, although no operator has drained or disabled it.
+func isUnexpectedlyDown(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }
 
 // serverDown matches the problem of a real server that is down: its service, its address with and without the port,
 // and the reason.
@@ -55,18 +58,18 @@ func FoldProblems(problems []string) []string {
 			folded = append(folded, text)
 			continue
 		}
-		server, address := m[2], m[3]
-		key := cause{service: m[1], reason: " " + m[4]}
-		// With the leading space, this also replaces an address at the start of the reason.
-		key.reason = strings.ReplaceAll(key.reason, " "+address+" ", " the server ")
+		service, server, address := m[1], m[2], m[3]
+		reason := " " + m[4] // with this space, an address at the start of the reason is replaced too
+		reason = strings.ReplaceAll(reason, " "+address+" ", " the server ")
+		key := cause{service: service, reason: reason}
 		servers[key] = append(servers[key], server)
 		if len(servers[key]) == 1 {
 			indexes[key] = len(folded)
 			folded = append(folded, text)
 			continue
 		}
-		folded[indexes[key]] = fmt.Sprintf("%s: real servers %s are down:%s",
-			key.service, safetext.List(servers[key]), key.reason)
+		list := safetext.List(servers[key])
+		folded[indexes[key]] = fmt.Sprintf("%s: real servers %s are down:%s", service, list, reason)
 	}
 	if more := len(folded) - problemsShown; more > 1 {
 		shown := slices.Clip(folded[:problemsShown])

@@ -24,8 +24,9 @@ func serviceTables(s api.Status, p Paint) string {
 		if len(s.Services) > maxListed && !needsAttention {
 			folded.WriteString(heading)
 		} else {
-			loaded := service.Loaded == nil || *service.Loaded
-			tables = append(tables, heading+serverTable(rows, loaded, p))
+			mayBeLoaded := service.Loaded == nil || *service.Loaded
+			servers := serverTable(rows, mayBeLoaded, p)
+			tables = append(tables, heading+servers)
 		}
 	}
 	tables = append(tables, folded.String(), serviceHints(s))
@@ -53,7 +54,9 @@ type serverRow struct {
 
 func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 	rows := slicesx.Map(s.Real, func(r api.RealStatus) serverRow { return rowOf(r, s, now, p) })
-	if r := s.Sorry; r != nil && r.Weight != nil {
+	sorryInUse := s.Sorry != nil && s.Sorry.Weight != nil
+	if sorryInUse {
+		r := s.Sorry
 		rows = append(rows, serverRow{
 			name:   r.Address.String(),
 			state:  "in use",
@@ -107,7 +110,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 			row.paint = p.bad
 		}
 		notes = append(notes, note)
-	case takenOut:
+	case takenOut: // the row already shows the override
 	case r.Health != "up" && r.Health != "unchecked":
 		row.paint = p.warning
 		notes = append(notes, cmp.Or(r.Reason, "not checked yet"))
@@ -138,7 +141,8 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 }
 
 func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint) string {
-	used := len(slicesx.Filter(rows, func(r serverRow) bool { return r.used }))
+	usedRows := slicesx.Filter(rows, func(r serverRow) bool { return r.used })
+	used := len(usedRows)
 	paint := p.good
 	switch {
 	case used == 0:
@@ -204,7 +208,8 @@ func fold(rows []serverRow) []serverRow {
 			sum.weight = &total
 		}
 	}
-	if len(kept) == 0 && len(sums) == 1 {
+	allInOneRow := len(kept) == 0 && len(sums) == 1
+	if allInOneRow {
 		sums[0].name = fmt.Sprint("all ", len(rows))
 	}
 	return append(kept, sums...)
@@ -216,7 +221,7 @@ func serviceHints(s api.Status) string {
 	masterHere := func(service api.ServiceStatus) bool { return isMaster(s, service) }
 	learned := s.Sync != nil && s.Sync.Connections != nil && s.Sync.Connections.Learned > 0
 	switch {
-	case len(s.Services) == 0:
+	case len(s.Services) == 0: // there are no tables to explain
 	case !slices.ContainsFunc(s.Services, masterHere):
 		b.WriteString("These are the checks of this node. The master shows the connections of clients.\n")
 	case learned:
@@ -224,9 +229,8 @@ func serviceHints(s api.Status) string {
 			phrase.Count(s.Sync.Connections.Learned, "synchronised connection"))
 	}
 
-	failing := func(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }
 	for _, service := range s.Services {
-		if r, found := slicesx.Find(service.Real, failing); found {
+		if r, found := slicesx.Find(service.Real, isUnexpectedlyDown); found {
 			if r.Reason != string(healthcheck.ReasonVIP) { // that problem has its own remedy
 				fmt.Fprintf(&b, "For the cause: haldir status --real %s, or haldir doctor on that server\n", r.Address.Addr())
 			}

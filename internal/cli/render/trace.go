@@ -51,7 +51,8 @@ func Journey(j trace.Journey, p Paint) string {
 		if hop.Assumed {
 			assumed = p.warning(" (assumed)")
 		}
-		line(fmt.Sprintf("hop %d", i+1), "%s -> %s%s", hop.From, hop.To, assumed)
+		label := fmt.Sprintf("hop %d", i+1)
+		line(label, "%s -> %s%s", hop.From, hop.To, assumed)
 		line("", "MAC %s -> %s", cmp.Or(hop.SourceMAC, "unknown"), cmp.Or(hop.DestinationMAC, "unknown"))
 		if hop.Outer != nil {
 			line("", "in %s, outer IP %s -> %s", hop.Outer.Type, hop.Outer.Source, hop.Outer.Destination)
@@ -86,7 +87,8 @@ func Frame(f trace.Frame, p Paint) string {
 	if f.Outer != nil {
 		line += fmt.Sprintf("[%s %s -> %s] ", f.Outer.Type, f.Outer.Source, f.Outer.Destination)
 	}
-	line += p.head(fmt.Sprintf("%s -> %s", f.Source, f.Destination)) + phrase.IfSet("  %s", f.Flags)
+	addresses := fmt.Sprintf("%s -> %s", f.Source, f.Destination)
+	line += p.head(addresses) + phrase.IfSet("  %s", f.Flags)
 	return line + "  " + p.faintf("%d bytes", f.Length) + "\n"
 }
 

@@ -39,8 +39,10 @@ func Fit(text string, width int) string {
 		line, remedy := cutRemedy(line)
 		lines[i] = wrap(line, width, hangingIndent(line, width))
 		if remedy != "" {
-			label := strings.Repeat(" ", indentOf(line)+2) + "Remedy: "
-			lines[i] += "\n" + wrap(label+remedy, width, len(label))
+			indent := indentOf(line) + 2
+			label := strings.Repeat(" ", indent) + "Remedy: "
+			wrapped := wrap(label+remedy, width, len(label))
+			lines[i] += "\n" + wrapped
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -79,7 +81,9 @@ func cutRemedy(line string) (rest, remedy string) {
 		case r == '(':
 			depth++
 		case r == ')' && depth == 0:
-			return before + after[i+1:], after[:i]
+			rest = before + after[i+1:]
+			remedy = after[:i]
+			return rest, remedy
 		case r == ')':
 			depth--
 		}
@@ -92,20 +96,23 @@ const narrowestColumn = 24
 
 // hangingIndent returns where the continuation of a line begins: below its last column, or a little to the right.
 func hangingIndent(line string, width int) int {
-	// Two spaces separate columns. Search from the right for a column that leaves enough room.
+	const separator = "  " // between columns
+	// Search from the right for a column that leaves enough room.
 	plain := uncoloured(line)
 	indent := indentOf(line)
 	end := len(plain)
 	for {
-		gap := strings.LastIndex(plain[:end], "  ")
+		gap := strings.LastIndex(plain[:end], separator)
 		if gap < indent {
 			return indent + 2
 		}
-		column := widthOf(plain[:gap+2])
-		if width-column >= narrowestColumn {
+		column := widthOf(plain[:gap]) + len(separator)
+		room := width - column
+		if room >= narrowestColumn {
 			return column
 		}
-		end = len(strings.TrimRight(plain[:gap], " "))
+		earlierColumns := strings.TrimRight(plain[:gap], " ")
+		end = len(earlierColumns)
 	}
 }
 
@@ -122,7 +129,8 @@ func wrap(line string, width, indent int) string {
 		canBreak := column > 0 && word != ""
 		if overflows && canBreak {
 			column = indent
-			if indent+widthOf(word) > width {
+			stillOverflows := indent+widthOf(word) > width
+			if stillOverflows {
 				column = min(indent, 2)
 			}
 			b.WriteString("\n" + strings.Repeat(" ", column))
@@ -160,7 +168,8 @@ func pieces(line string) (all []string) {
 // commandLength returns how many of the first words are a command. It ends at punctuation, a column or prose.
 func commandLength(words []string) int {
 	word := func(i int) string { return strings.TrimSpace(uncoloured(words[i])) }
-	if !programName().MatchString(word(0)) {
+	isProgram := func(i int) bool { return programName().MatchString(word(i)) }
+	if !isProgram(0) {
 		return 0
 	}
 	isUFW := word(0) == "ufw" // the rules of ufw read like prose
@@ -194,11 +203,12 @@ func commandLength(words []string) int {
 		}
 
 		last := w[len(w)-1:]
-		if !strings.ContainsAny(last, ",;.:)`") {
+		endsInPunctuation := strings.ContainsAny(last, ",;.:)`")
+		if !endsInPunctuation {
 			continue
 		}
 		hasNext := i+1 < len(words)
-		chained := last == ";" && hasNext && programName().MatchString(word(i+1))
+		chained := last == ";" && hasNext && isProgram(i+1)
 		if !chained {
 			return i + 1
 		}

@@ -17,7 +17,7 @@ Two masters: lvs1 and lvs2 are master. Remedy: nft insert rule inet filter input
 an unfinished (remedy: stays where it is
 `
 	wrapped := Fit(text, 80)
-	golden(t, "wrapped.txt", []byte(wrapped))
+	checkGolden(t, "wrapped.txt", []byte(wrapped))
 }
 
 func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
@@ -43,7 +43,8 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 				t.Fatalf("at %d columns the words differ:\n%s", width, got)
 			}
 			for part := range strings.SplitSeq(got, "\n") {
-				if len(part) > width && strings.TrimSpace(part) != command+"," {
+				onlyCommand := strings.TrimSpace(part) == command+","
+				if len(part) > width && !onlyCommand {
 					t.Fatalf("%q is wider than %d columns", part, width)
 				}
 			}
