@@ -31,15 +31,18 @@ func enforceUsage(cmd *cobra.Command) {
 		required = i
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		lastRepeats := strings.Contains(cmd.Use, "...")
 		switch {
 		case len(args) < required:
-			return fmt.Errorf("missing argument %s (usage: %s)", words[len(args)], usageOf(cmd))
-		case len(args) <= len(words) || strings.Contains(cmd.Use, "..."):
+			firstMissing := words[len(args)]
+			return fmt.Errorf("missing argument %s (usage: %s)", firstMissing, usageOf(cmd))
+		case len(args) <= len(words) || lastRepeats:
 			return nil
 		case cmd.HasAvailableSubCommands():
 			return unknownCommand(cmd, args[0])
 		}
-		return fmt.Errorf("unexpected argument %q (usage: %s)", args[len(words)], usageOf(cmd))
+		firstExtra := args[len(words)]
+		return fmt.Errorf("unexpected argument %q (usage: %s)", firstExtra, usageOf(cmd))
 	}
 
 	for _, subcommand := range cmd.Commands() {

@@ -54,12 +54,16 @@ Exit status 0: one host has the address. 1: none has it, or more than one.`,
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
 }
 
-func (c *arpCommand) run(cmd *cobra.Command, text string) error {
-	addr, err := netip.ParseAddr(text)
-	if prefix, prefixErr := netip.ParsePrefix(text); prefixErr == nil {
-		addr = prefix.Addr() // as written in the configuration
-		err = nil
+// parseAddress parses an address. It accepts a prefix length too, as written in the configuration.
+func parseAddress(text string) (netip.Addr, error) {
+	if prefix, err := netip.ParsePrefix(text); err == nil {
+		return prefix.Addr(), nil
 	}
+	return netip.ParseAddr(text)
+}
+
+func (c *arpCommand) run(cmd *cobra.Command, text string) error {
+	addr, err := parseAddress(text)
 	switch {
 	case err != nil:
 		return usagef("%q is not an IP address", text)
@@ -138,7 +142,7 @@ func (q *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 		Interface: q.question.Interface,
 		Answers:   []render.Station{},
 	}
-	answers, err := arp.Ask(ctx, q.question)
+	answers, err := arp.Ask(ctx, q.question) // an error is returned together with the answers so far
 	wait.Wait()
 	isAsked := func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address }
 	found.Here = slices.ContainsFunc(addressesOf(found.Interface), isAsked)

@@ -121,7 +121,8 @@ func (c *checkCommand) run(ctx context.Context) error {
 		if len(hostErrors) > 0 {
 			return c.invalidConfig(hostErrors)
 		}
-		cfg.Warnings = slices.Concat(cfg.Warnings, preflight.LacksKey(cfg, c.config.Folder()), warnings)
+		keyWarnings := preflight.LacksKey(cfg, c.config.Folder())
+		cfg.Warnings = slices.Concat(cfg.Warnings, keyWarnings, warnings)
 	}
 
 	var pools []desired.Candidate
@@ -144,7 +145,7 @@ func (c *checkCommand) run(ctx context.Context) error {
 		report := render.CheckReport{
 			Right:    true,
 			Errors:   config.Diagnostics{},
-			Warnings: append(config.Diagnostics{}, cfg.Warnings...),
+			Warnings: append(config.Diagnostics{}, cfg.Warnings...), // never null in JSON
 			Digest:   cfg.Digest(),
 			Timers:   elections,
 			Pools:    pools,
@@ -217,11 +218,12 @@ type checkProgress struct {
 	printed time.Time // when the last line was printed
 }
 
-func (t *checkProgress) show(p preflight.Progress, now time.Time) {
+func (c *checkProgress) show(p preflight.Progress, now time.Time) {
 	text := fmt.Sprintf("%d of %s done, %d failed", p.Done, phrase.Count(p.All, "check"), p.Failed)
-	showProgress(t.to, text)
-	if !isTerminal(t.to) && now.Sub(t.printed) >= progressInterval {
-		t.printed = now
-		fmt.Fprintln(t.to, text)
+	showProgress(c.to, text)
+	lineDue := now.Sub(c.printed) >= progressInterval
+	if !isTerminal(c.to) && lineDue {
+		c.printed = now
+		fmt.Fprintln(c.to, text)
 	}
 }

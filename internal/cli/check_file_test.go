@@ -11,7 +11,8 @@ import (
 
 // A typo in an interface name does not prevent a start, so haldir check has to find it.
 func TestCheckWarnsOfMissingInterface(t *testing.T) {
-	path := write(t, strings.Replace(router, `"lo"`, `"lp"`, 1))
+	withTypo := strings.Replace(router, `"lo"`, `"lp"`, 1)
+	path := writeConfig(t, withTypo)
 	const want = `this host has no interface "lp"`
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
 	warns := strings.HasPrefix(out, "warning: ") && strings.Contains(out, want)
@@ -33,7 +34,7 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 	if !strings.Contains(out, notANode) || !strings.Contains(out, "haldir run does not start here") {
 		t.Errorf("on a real server: %q lacks the note that this host is not a node", out)
 	}
-	path = write(t, router)
+	path = writeConfig(t, router)
 	status, out, errs = haldir("check", "-c", path, "--node", "rs1", "--director")
 	if status != exitUsage || !strings.Contains(errs, `no priority names this node, "rs1"`) {
 		t.Errorf("on a real server with --director: exit status %d, %q, %q; want an error", status, out, errs)
@@ -63,7 +64,8 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 		{"--as haldir.toml", exitUsage, "needs the file to check"},
 	}
 	for _, c := range tests {
-		args := append([]string{"check", "--node", "lvs1", "-c", main}, strings.Fields(c.args)...)
+		args := []string{"check", "--node", "lvs1", "-c", main}
+		args = append(args, strings.Fields(c.args)...)
 		status, out, errs := haldir(args...)
 		if status != c.code || !strings.Contains(out+errs, c.want) {
 			t.Errorf("%s: exit status %d, %s%s; want %q", c.args, status, out, errs, c.want)
@@ -80,7 +82,8 @@ real = [{ address = "192.0.2.11" }]
 `
 	for forward, wantNamed := range map[string]bool{"dr": true, "tun": true, "snat": false} {
 		text := router + fmt.Sprintf(web, forward)
-		status, out, errs := haldir("check", "-c", write(t, text), "--node", "lvs1")
+		path := writeConfig(t, text)
+		status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
 		named := strings.Contains(out, `Test service "web" from a client: with `+forward)
 		if status != exitDone || named != wantNamed {
 			t.Errorf("%s: exit status %d, %s%s", forward, status, out, errs)

@@ -15,10 +15,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/cli/render"
 )
 
-// probed returns the path of a configuration whose real server is a port of this host.
-func probed(t *testing.T, port int, more string) string {
+// writeProbeConfig returns the path of a configuration whose real server is a port of this host.
+func writeProbeConfig(t *testing.T, port int, more string) string {
 	t.Helper()
-	return write(t, router+fmt.Sprintf(`
+	const format = `
 [[service]]
 name = "web"
 listen = ["192.0.2.100:80"]
@@ -28,10 +28,12 @@ weight = 3
 [service.real.check]
 address = "127.0.0.1"
 port = %d
-%s`, port, more))
+%s`
+	web := fmt.Sprintf(format, port, more)
+	return writeConfig(t, router+web)
 }
 
-func listening(t *testing.T) int {
+func listeningPort(t *testing.T) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -42,13 +44,13 @@ func listening(t *testing.T) int {
 }
 
 func TestCheckProbeShowsPools(t *testing.T) {
-	port := listening(t)
-	good := probed(t, port, "")
+	port := listeningPort(t)
+	good := writeProbeConfig(t, port, "")
 	status, stdout, stderr := haldir("check", "--probe", "-c", good, "--node", "lvs1")
 	if status != exitDone || !strings.Contains(stdout, "192.0.2.11:80  in  weight 3  connected in ") {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
 	}
-	bad := probed(t, port, `
+	bad := writeProbeConfig(t, port, `
 [[service.real]]
 address = "192.0.2.12"
 [service.real.check]
@@ -86,7 +88,7 @@ func TestCheckProbeRunsChecksWithSecrets(t *testing.T) {
 	}
 	check := fmt.Sprintf("type = \"http\"\nheaders = { X-Token = { file = %q } }\n", file)
 	port := server.Listener.Addr().(*net.TCPAddr).Port
-	path := probed(t, port, check)
+	path := writeProbeConfig(t, port, check)
 	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitDone || !strings.Contains(stdout, "192.0.2.11:80  in  weight 3") {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
@@ -94,7 +96,7 @@ func TestCheckProbeRunsChecksWithSecrets(t *testing.T) {
 }
 
 func TestCheckProbeSkipsChecksThroughIPVS(t *testing.T) {
-	path := write(t, router+`
+	path := writeConfig(t, router+`
 [[service]]
 name = "web"
 listen = ["192.0.2.100:80"]

@@ -23,7 +23,7 @@ func TestCheckTriesTrackers(t *testing.T) {
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	track := fmt.Sprintf(`track = [{ check = { port = %s } }, { check = { port = %s, address = "127.0.0.2" } }]`,
 		port, port)
-	path := write(t, router+track+"\n")
+	path := writeConfig(t, router+track+"\n")
 	want := "tracker tcp 127.0.0.1:" + port + " fails here now: connection refused; "
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
 	explains := strings.Contains(out, want) && strings.Contains(out, " listens only on 127.0.0.2:"+port)
@@ -46,7 +46,8 @@ func TestCheckTriesTrackers(t *testing.T) {
 // haldir check runs the programs of the user only on request.
 func TestCheckTriesScriptsOnRequest(t *testing.T) {
 	testenv.Root(t)
-	path := write(t, router+`track = [{ script = "/bin/false" }]`+"\n")
+	const track = `track = [{ script = "/bin/false" }]`
+	path := writeConfig(t, router+track+"\n")
 	for _, probe := range []bool{false, true} {
 		status, out, errs := haldir("check", "-c", path, "--node", "lvs1", fmt.Sprintf("--probe=%v", probe))
 		tried := strings.Contains(out, "tracker script /bin/false fails here now: ")
@@ -60,7 +61,7 @@ func TestCheckTriesScriptsOnRequest(t *testing.T) {
 func TestReloadTriesNewTrackers(t *testing.T) {
 	const track = `track = [{ process = "no-such-program" }, { process = "nor-this-one" }, ` +
 		`{ process = "same" }, { process = "changed", at_least = 2 }]`
-	path := write(t, router+track+"\n")
+	path := writeConfig(t, router+track+"\n")
 	cfg, err := load.Files(path, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
@@ -124,31 +125,33 @@ func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 	for _, test := range tests {
 		running := api.Status{
 			Node:    "lvs1",
-			Config:  api.ConfigStatus{Path: write(t, router+test.keys)},
+			Config:  api.ConfigStatus{Path: writeConfig(t, router+test.keys)},
 			Routers: []api.RouterStatus{{Name: "edge", State: test.state}},
 		}
 		dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
 		_, out, _ := haldir("reload", "--run-dir", dir)
-		got := regexp.MustCompile(`this node is master.*`).FindAllString(out, -1)
+		effect := regexp.MustCompile(`this node is master.*`)
+		got := effect.FindAllString(out, -1)
 		if strings.Join(got, "\n") != test.want {
 			t.Errorf("%s: the output is %q, want %q in it", test.name, out, test.want)
 		}
 	}
 }
 
-// reconfigured also answers requests for a dry run.
-type reconfigured struct{ still }
+// dryRunBackend also answers requests for a dry run.
+type dryRunBackend struct{ fixedBackend }
 
-func (r reconfigured) Reconfigure(context.Context, api.ReconfigureRequest) (api.ReloadResult, error) {
-	return r.result, nil
+func (d dryRunBackend) Reconfigure(context.Context, api.ReconfigureRequest) (api.ReloadResult, error) {
+	return d.result, nil
 }
 
 // haldir reload and its dry run show the warnings of haldir check. Without a daemon they name that command.
 func TestReloadShowsWarnings(t *testing.T) {
-	path := write(t, strings.Replace(router, "lvs2 = 100", "lvs2 = 150", 1))
+	equalPriorities := strings.Replace(router, "lvs2 = 100", "lvs2 = 150", 1)
+	path := writeConfig(t, equalPriorities)
 	running := api.Status{Node: "lvs1", Config: api.ConfigStatus{Path: path}}
 	applied := api.ReloadResult{Applied: true, Changes: []string{"one"}}
-	dir := serveBackend(t, reconfigured{still{status: running, result: applied}})
+	dir := serveBackend(t, dryRunBackend{fixedBackend{status: running, result: applied}})
 	for _, args := range [][]string{{"reload"}, {"reload", "--dry-run"}} {
 		status, out, errs := haldir(append(args, "--run-dir", dir)...)
 		warns := strings.Contains(out, "warning: ") && strings.Contains(out, "the same priority as lvs1")

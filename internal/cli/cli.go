@@ -42,6 +42,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	// Logs, files and long lists are printed as they are. All other text fits the terminal.
 	out := output{stdout: wrapIfTerminal(stdout), stderr: wrapIfTerminal(stderr)}
 	raw := output{stdout: stdout, stderr: stderr}
+	rawStdout := output{stdout: raw.stdout, stderr: out.stderr}
 	root := &cobra.Command{
 		Use:           "haldir",
 		Short:         "Highly available load balancing with VRRP, IPVS and health checks",
@@ -59,8 +60,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	serverCommands := append(newOrders(out), newRealserver(out))
 	addGroup(root, "Real servers", serverCommands...)
 	addGroup(root, "Configuration",
-		newCheck(out), newReload(out), newConfirm(out), newRollback(out),
-		newImport(output{stdout: raw.stdout, stderr: out.stderr}), newPairing(raw))
+		newCheck(out), newReload(out), newConfirm(out), newRollback(out), newImport(rawStdout), newPairing(raw))
 	addGroup(root, "Finding faults", newDoctor(out), newTrace(out), newARP(out), newConnections(raw), newZero(out))
 	addGroup(root, "Rehearsals", newDrill(out, release), newLab(raw))
 	addGroup(root, "The daemon", newRun(raw), newUpgrade(out), newCleanup(raw), newVersion(out, release))

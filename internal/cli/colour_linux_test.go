@@ -13,13 +13,13 @@ import (
 )
 
 func TestCommandsHonourNoColor(t *testing.T) {
-	good := write(t, router+service)
+	good := writeConfig(t, router+service)
 	dir := serve(t, apitest.FullStatus(), api.ReloadResult{Applied: true})
 	commands := [][]string{
 		{"status", "--run-dir", dir},
 		{"reload", "--run-dir", dir},
 		{"check", "-c", good, "--node", "lvs1"},
-		{"check", "-c", write(t, "x = 1")},
+		{"check", "-c", writeConfig(t, "x = 1")},
 		{"version"},
 		{"--help"},
 	}

@@ -36,8 +36,8 @@ func haldir(args ...string) (status int, stdout, stderr string) {
 	return status, out.String(), errs.String()
 }
 
-// write writes text to a new file and returns its path.
-func write(t *testing.T, text string) string {
+// writeConfig writes text to a new file and returns its path.
+func writeConfig(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "haldir.toml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -72,7 +72,8 @@ func walk(cmd *cobra.Command, f func(*cobra.Command)) {
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 	seen := 0
-	walk(cli.New(release, &bytes.Buffer{}, &bytes.Buffer{}), func(cmd *cobra.Command) {
+	root := cli.New(release, &bytes.Buffer{}, &bytes.Buffer{})
+	walk(root, func(cmd *cobra.Command) {
 		if cmd.Hidden && !cmd.Runnable() {
 			return
 		}
@@ -89,7 +90,9 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 			return
 		}
 		seen++
-		if !strings.Contains(stdout, "Examples:") || !strings.Contains(cmd.Example, cmd.CommandPath()) {
+		exampleShown := strings.Contains(stdout, "Examples:")
+		exampleCallsIt := strings.Contains(cmd.Example, cmd.CommandPath())
+		if !exampleShown || !exampleCallsIt {
 			t.Errorf("%s has the example %q, want one that calls it", cmd.CommandPath(), cmd.Example)
 		}
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {

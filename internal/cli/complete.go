@@ -56,9 +56,10 @@ func completeNames(cmd *cobra.Command) {
 
 // completeArgument completes the argument that follows args.
 func completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-	words := strings.Fields(cmd.Use)[1:]
+	words := strings.Fields(cmd.Use)[1:] // the names of the arguments
 	position := len(args)
-	if strings.Contains(cmd.Use, "...") {
+	lastRepeats := strings.Contains(cmd.Use, "...")
+	if lastRepeats {
 		position = min(position, len(words)-1)
 	}
 	if position >= len(words) {
@@ -86,7 +87,8 @@ func completions(cmd *cobra.Command, list lister, args []string, typed string) (
 	}
 	names := list(status, args)
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return !strings.HasPrefix(name, typed) || slices.Contains(args, name)
+		alreadyGiven := slices.Contains(args, name)
+		return alreadyGiven || !strings.HasPrefix(name, typed)
 	})
 	slices.Sort(names)
 	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp

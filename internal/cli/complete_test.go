@@ -36,9 +36,10 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 	runDir := t.TempDir()
 	listener, err := net.Listen("unix", filepath.Join(runDir, api.SocketName))
 	testenv.Must(t, err)
-	daemon := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	sendStatus := func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(status)
-	})}
+	}
+	daemon := http.Server{Handler: http.HandlerFunc(sendStatus)}
 	go func() { _ = daemon.Serve(listener) }()
 	defer daemon.Close()
 

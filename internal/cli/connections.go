@@ -102,7 +102,10 @@ func (c *connectionsCommand) resolveService(ctx context.Context, service string,
 func listeners(status api.Status, service string) map[netip.AddrPort]bool {
 	found := make(map[netip.AddrPort]bool)
 	for _, s := range status.Services {
-		if at, err := netip.ParseAddrPort(s.Listen); err == nil && s.Name == service {
+		if s.Name != service {
+			continue
+		}
+		if at, err := netip.ParseAddrPort(s.Listen); err == nil {
 			found[at] = true
 		}
 	}
@@ -116,7 +119,8 @@ func (f connectionFilter) matches(c ipvsctl.Connection) bool {
 	if f.real.IsValid() && !f.matchesReal(c.Dest) {
 		return false
 	}
-	return !f.client.IsValid() || f.client.Contains(c.Client.Addr())
+	anyClient := !f.client.IsValid()
+	return anyClient || f.client.Contains(c.Client.Addr())
 }
 
 func (f connectionFilter) matchesReal(server netip.AddrPort) bool {

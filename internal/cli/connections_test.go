@@ -16,7 +16,7 @@ import (
 // fourConnections is the connection table of a kernel.
 func fourConnections(_ context.Context, fn func(ipvsctl.Connection) bool) error {
 	at := netip.MustParseAddrPort
-	tests := []ipvsctl.Connection{
+	table := []ipvsctl.Connection{
 		{
 			Protocol: ipvsctl.TCP,
 			State:    "ESTABLISHED",
@@ -51,7 +51,7 @@ func fourConnections(_ context.Context, fn func(ipvsctl.Connection) bool) error 
 			Dest:     at("192.0.2.11:53"),
 		},
 	}
-	for _, c := range tests {
+	for _, c := range table {
 		if !fn(c) {
 			break
 		}
@@ -60,11 +60,12 @@ func fourConnections(_ context.Context, fn func(ipvsctl.Connection) bool) error 
 }
 
 func TestPrintConnections(t *testing.T) {
-	all := strings.Split(`tcp  198.51.100.2:36156       192.0.2.100:80           192.0.2.11:8080          ESTABLISHED  14m59s
+	const listing = `tcp  198.51.100.2:36156       192.0.2.100:80           192.0.2.11:8080          ESTABLISHED  14m59s
 tcp  198.51.100.3:36156       192.0.2.100:80           192.0.2.12:8080          FIN_WAIT     1m
 tcp  198.51.100.2:0           192.0.2.100:80           192.0.2.11:8080          TEMPLATE     4m55s
 udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            UDP          4m58s, learned
-`, "\n")
+`
+	all := strings.Split(listing, "\n")
 	web := map[netip.AddrPort]bool{netip.MustParseAddrPort("192.0.2.100:80"): true}
 	tests := map[string]struct {
 		real, client string
@@ -99,14 +100,16 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 		for _, i := range test.want {
 			want += all[i] + "\n"
 		}
+		want += test.sum + "\n"
 		var out bytes.Buffer
 		err := printConnections(t.Context(), &out, fourConnections, f, asText)
-		if err != nil || out.String() != want+test.sum+"\n" {
-			t.Errorf("%s: %v\n%swant\n%s%s", name, err, out.String(), want, test.sum)
+		if err != nil || out.String() != want {
+			t.Errorf("%s: %v\n%swant\n%s", name, err, out.String(), want)
 		}
 	}
 	var out bytes.Buffer
-	const first = `{"protocol":"tcp","client":"198.51.100.2:36156","virtual":"192.0.2.100:80","real":"192.0.2.11:8080","state":"ESTABLISHED","expires_s":899}`
+	const first = `{"protocol":"tcp","client":"198.51.100.2:36156","virtual":"192.0.2.100:80",` +
+		`"real":"192.0.2.11:8080","state":"ESTABLISHED","expires_s":899}`
 	err := printConnections(t.Context(), &out, fourConnections, connectionFilter{}, asJSON)
 	if err != nil {
 		t.Errorf("as JSON: %v", err)

@@ -47,14 +47,16 @@ func (c *daemonCommand) withLog(process string, run func() error) error {
 // returns only the exit status, because printing the error would block too. If the log goes to systemd's journal, it
 // logs err with the level of an error, and also returns only the exit status.
 func flushLog(log daemon.Log, err error) error {
-	status, failed := errors.AsType[*statusError](withExitStatus(err))
+	errWithStatus := withExitStatus(err)
+	status, failed := errors.AsType[*statusError](errWithStatus)
 	hasMessage := failed && status.err != nil
 	if hasMessage && log.Journaled {
 		for line := range strings.Lines(status.err.Error()) {
 			log.Error(strings.TrimSpace(line))
 		}
 	}
-	blocked := log.Flush() != nil
+	flushErr := log.Flush()
+	blocked := flushErr != nil
 	mustNotPrint := blocked || log.Journaled
 	if failed && mustNotPrint {
 		return &statusError{code: status.code}
@@ -109,7 +111,7 @@ func (c *daemonCommand) run(ctx context.Context, uptime time.Duration) error {
 
 func newCleanup(out output) *cobra.Command {
 	c := &daemonCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "cleanup",
 		Short: "Resign and remove the addresses after a crash",
 		Long: `Clean up after all processes of this node have died. The virtual routers resign, and
@@ -127,7 +129,8 @@ handed over.`,
 				return c.daemon().Cleanup(cmd.Context(), c.socketPath())
 			})
 		},
-	}, c.addSocket)
+	}
+	return withFlags(cmd, c.addSocket)
 }
 
 // newRole returns the hidden command that runs a process of the daemon.
@@ -187,7 +190,7 @@ func newDirector(out output, release string) *cobra.Command {
 
 func newSuccessor(out output) *cobra.Command {
 	c := &daemonCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:    daemon.SuccessorCommand + " PROTOCOL",
 		Short:  "Check whether this program can take over from the running one",
 		Hidden: true,
@@ -195,5 +198,6 @@ func newSuccessor(out output) *cobra.Command {
 			err := c.daemon().CanTakeOver(cmd.Context(), args[0])
 			return usage(err)
 		},
-	}, c.addConfig, c.addRunDir)
+	}
+	return withFlags(cmd, c.addConfig, c.addRunDir)
 }

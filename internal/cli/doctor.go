@@ -66,16 +66,17 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	}
 
 	look := doctor.Look(in)
-	if !c.noProbe {
-		in.Segment = facts.LookAround(ctx, look)
-	} else {
+	if c.noProbe {
 		in.Segment = facts.LookAtFirewall(ctx, look.Packets)
+	} else {
+		in.Segment = facts.LookAround(ctx, look)
 	}
 	unknown = append(unknown, in.Segment.Unknown...)
 	if ctx.Err() != nil {
 		return &statusError{code: exitProblem}
 	}
 
+	// Appending to empty lists keeps them from being null in JSON.
 	e := render.Examination{
 		Roles:    append([]string{}, doctor.Roles(in)...),
 		Findings: append([]doctor.Finding{}, doctor.Examine(in)...),

@@ -69,7 +69,10 @@ when its time is over, even if this command dies or the terminal closes.
 Exit status 0: passed. 1: failed. 2: refused, nothing was done. 3: not measured.`
 
 func newFault(out output, release string, f drill.Fault) *cobra.Command {
-	c := &drillCommand{output: out, request: drill.Request{Fault: f, Release: release, Routers: desired.Routers}}
+	c := &drillCommand{
+		output:  out,
+		request: drill.Request{Fault: f, Release: release, Routers: desired.Routers},
+	}
 	cmd := &cobra.Command{
 		Use:     strings.TrimSpace(f.Name + " " + f.Aim),
 		Short:   f.Short,
@@ -114,10 +117,11 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 // run plans the drill, and runs it after the confirmation. The parameter hasFor is set if --for was given.
 func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 	window, err := drill.ParseWindow(c.between, c.notOn)
+	if err != nil {
+		return usage(err)
+	}
 	lastsInRange := c.request.Lasts >= time.Second && c.request.Lasts <= drill.LongestFault
 	switch {
-	case err != nil:
-		return usage(err)
 	case hasFor && !lastsInRange:
 		return usagef("--for %v: must be between 1s and %v", c.request.Lasts, drill.LongestFault)
 	case c.request.Rate < 1 || c.request.Rate > probe.MaxRate:
@@ -142,7 +146,8 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 	if c.dryRun && c.json {
 		return render.PrintJSON(c.stdout, planned.Plan)
 	}
-	fmt.Fprint(c.stderr, render.DrillPlan(planned.Plan, planned.Budget, !c.request.NoProbe))
+	measured := !c.request.NoProbe
+	fmt.Fprint(c.stderr, render.DrillPlan(planned.Plan, planned.Budget, measured))
 	if c.dryRun {
 		return nil
 	}
@@ -150,7 +155,7 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 	if !c.yes && !isTerminalFile(os.Stdin) {
 		return refusedDrill(errors.New("no terminal to ask for confirmation: use --yes, or --dry-run to see only the plan"))
 	}
-	if !c.request.NoProbe {
+	if measured {
 		door, err := c.awaitProbe(ctx, planned.Status, c.yes)
 		if err != nil {
 			return refusedDrill(err)
@@ -196,11 +201,14 @@ func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	}
 
 	text := r.Summary() + "\nFor the timeline and the measurements, run haldir drill report.\n"
-	err = c.print(r, text, r.Result != report.Failed)
-	if err == nil && r.Result != report.Passed {
+	failed := r.Result == report.Failed
+	if err := c.print(r, text, !failed); err != nil {
+		return err
+	}
+	if r.Result != report.Passed {
 		return &statusError{code: exitUnmeasured}
 	}
-	return err
+	return nil
 }
 
 // confirm asks a question on the terminal. It returns an error unless the answer is yes.

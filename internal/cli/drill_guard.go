@@ -27,7 +27,7 @@ const guardCommand = "internal-guard"
 
 func newDrillGuard(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:    guardCommand,
 		Short:  "The process that causes a fault and ends it, started by haldir drill",
 		Hidden: true,
@@ -40,14 +40,17 @@ func newDrillGuard(out output) *cobra.Command {
 				stop()
 			}()
 			const inheritedFiles = 1 // the lock that startGuard passes
-			return c.drillNode().Guard(ctx.Done(), supervisor.Attach(inheritedFiles))
+			node := c.drillNode()
+			attached := supervisor.Attach(inheritedFiles)
+			return node.Guard(ctx.Done(), attached)
 		},
-	}, c.addSocket, c.addStateDir)
+	}
+	return withFlags(cmd, c.addSocket, c.addStateDir)
 }
 
 func newDrillRestore(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   daemon.RestoreCommand,
 		Short: "End the fault of a drill whose processes were killed",
 		Long: `End the fault of a drill whose processes were all killed, and record that in its report.
@@ -69,7 +72,8 @@ Nothing happens if there is no such fault. haldir does the same whenever it star
 			}
 			return nil
 		},
-	}, c.addSocket, c.addStateDir)
+	}
+	return withFlags(cmd, c.addSocket, c.addStateDir)
 }
 
 // startGuard starts the process that causes the fault and ends it.

@@ -109,7 +109,7 @@ func (c *probeCommand) measureDrill(ctx context.Context, address string) error {
 		Key:       key,
 		Standby:   c.standby(ctx),
 		Say:       c.progressf,
-		Concluded: func(c probe.Conclusion) { conclusion = c },
+		Concluded: func(received probe.Conclusion) { conclusion = received },
 	}
 	clients, err := visit.Run(ctx)
 	if errors.Is(err, context.Canceled) {
@@ -122,7 +122,8 @@ func (c *probeCommand) measureDrill(ctx context.Context, address string) error {
 		return c.printMeasurements(clients)
 	}
 	text := fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), conclusion.Result, conclusion.Reason)
-	return c.print(clients, text, conclusion.Result == report.Passed)
+	passed := conclusion.Result == report.Passed
+	return c.print(clients, text, passed)
 }
 
 // standby returns the addresses that this machine may take over. There are none if no director runs here.
@@ -136,7 +137,8 @@ func (c *probeCommand) standby(ctx context.Context) probe.Standby {
 
 // drillAddress parses the address of the director that runs a drill, with or without a port.
 func drillAddress(text string) (netip.AddrPort, error) {
-	if a, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
+	withoutBrackets := strings.Trim(text, "[]")
+	if a, err := netip.ParseAddr(withoutBrackets); err == nil {
 		return netip.AddrPortFrom(a, probe.Port), nil
 	}
 	at, err := netip.ParseAddrPort(text)

@@ -37,7 +37,8 @@ func newDrillReport(out output) *cobra.Command {
 			if htmlFile != "" {
 				return writePage(htmlFile, r)
 			}
-			return c.print(r, r.Text(), true)
+			const success = true // even if the drill has failed
+			return c.print(r, r.Text(), success)
 		},
 	}
 	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
@@ -52,12 +53,13 @@ func writePage(path string, r report.Report) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.HTML(f), f.Close())
+	err = r.HTML(f)
+	return errors.Join(err, f.Close())
 }
 
 func newDrillAccept(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "accept",
 		Short: "Acknowledge a failed drill, so that new ones can run",
 		Long: `Acknowledge a failed drill. Until then this node refuses new drills, and haldir status
@@ -84,5 +86,6 @@ lists the failure as a problem. haldir events shows who acknowledged it.`,
 			}
 			return err
 		},
-	}, c.addSocket, c.addStateDir)
+	}
+	return withFlags(cmd, c.addSocket, c.addStateDir)
 }

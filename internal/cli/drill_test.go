@@ -16,37 +16,37 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// drilled is a master that fails the test if a drill starts.
-type drilled struct {
-	still
+// drillBackend is a master that fails the test if a drill starts.
+type drillBackend struct {
+	fixedBackend
 	t       *testing.T
 	changes []string // of a reload
 	notes   chan api.DrillNote
 }
 
-func (d drilled) NoteDrill(_ context.Context, n api.DrillNote) (api.DrillNote, error) {
+func (d drillBackend) NoteDrill(_ context.Context, n api.DrillNote) (api.DrillNote, error) {
 	d.notes <- n
 	return n, nil
 }
 
-func (d drilled) Failback(context.Context) (api.FailoverResult, error) {
+func (d drillBackend) Failback(context.Context) (api.FailoverResult, error) {
 	return api.FailoverResult{}, nil
 }
 
-func (d drilled) Reconfigure(_ context.Context, r api.ReconfigureRequest) (api.ReloadResult, error) {
+func (d drillBackend) Reconfigure(_ context.Context, r api.ReconfigureRequest) (api.ReloadResult, error) {
 	if !r.DryRun {
 		d.t.Error("the configuration was reloaded")
 	}
 	return api.ReloadResult{Changes: d.changes}, nil
 }
 
-func (d drilled) Failover(context.Context, api.FailoverRequest) (api.FailoverResult, error) {
+func (d drillBackend) Failover(context.Context, api.FailoverRequest) (api.FailoverResult, error) {
 	d.t.Error("it handed over")
 	return api.FailoverResult{}, nil
 }
 
-// fit returns the status of lvs1, the master of a healthy pair.
-func fit(config string) api.Status {
+// healthyMaster returns the status of lvs1, the master of a healthy pair.
+func healthyMaster(config string) api.Status {
 	return api.Status{
 		At:        time.Now(),
 		Node:      "lvs1",
@@ -60,7 +60,7 @@ func fit(config string) api.Status {
 
 func TestRefusedDrillHasReason(t *testing.T) {
 	testenv.Root(t)
-	config := write(t, router+service)
+	config := writeConfig(t, router+service)
 	tests := []struct {
 		name    string
 		args    string
@@ -148,12 +148,13 @@ func TestRefusedDrillHasReason(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			status := fit(config)
+			status := healthyMaster(config)
 			if test.change != nil {
 				test.change(&status)
 			}
-			dir := serveBackend(t, drilled{still: still{status: status}, t: t, changes: test.changes})
-			args := append([]string{"drill"}, strings.Fields(test.args)...)
+			master := drillBackend{fixedBackend: fixedBackend{status: status}, t: t, changes: test.changes}
+			dir := serveBackend(t, master)
+			args := strings.Fields("drill " + test.args)
 			args = append(args, "--run-dir", dir, "--state-dir", filepath.Join(dir, "state"))
 			got, _, stderr := haldir(args...)
 			if got != test.want || !strings.Contains(stderr, test.says) {
@@ -166,8 +167,10 @@ func TestRefusedDrillHasReason(t *testing.T) {
 func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	testenv.Root(t)
 	notes := make(chan api.DrillNote, 1)
-	status := fit(write(t, router+service))
-	dir := serveBackend(t, drilled{still: still{status: status}, t: t, notes: notes})
+	config := writeConfig(t, router+service)
+	status := healthyMaster(config)
+	master := drillBackend{fixedBackend: fixedBackend{status: status}, t: t, notes: notes}
+	dir := serveBackend(t, master)
 	failed := report.Report{
 		ID:     "1",
 		From:   time.Now(),
@@ -208,7 +211,11 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 // The test writes the record and the report like a drill that was killed.
 func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	testenv.Root(t)
-	dir := serveBackend(t, drilled{still: still{status: fit("")}, t: t, notes: make(chan api.DrillNote, 1)})
+	dir := serveBackend(t, drillBackend{
+		fixedBackend: fixedBackend{status: healthyMaster("")},
+		t:            t,
+		notes:        make(chan api.DrillNote, 1),
+	})
 	state := filepath.Join(dir, "state")
 	unfinished := report.Report{
 		ID:     "1",
@@ -224,7 +231,7 @@ func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	if err := statefile.Save(history.RecordPath(dir), record); err != nil {
 		t.Fatal(err)
 	}
-	says := func(command string, status int, want string) {
+	checkCommand := func(command string, status int, want string) {
 		t.Helper()
 		got, stdout, stderr := haldir("drill", command, "--run-dir", dir, "--state-dir", state)
 		if got != status || !strings.Contains(stdout+stderr, want) {
@@ -235,12 +242,12 @@ func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	says("report", exitUsage, "a drill is running")
-	says("restore", exitProblem, "another drill is running")
+	checkCommand("report", exitUsage, "a drill is running")
+	checkCommand("restore", exitProblem, "another drill is running")
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
 	}
-	says("restore", exitDone, "ended the fault of the drill failover")
-	says("report", exitDone, "The fault has ended.")
-	says("restore", exitDone, "no fault of a drill is left")
+	checkCommand("restore", exitDone, "ended the fault of the drill failover")
+	checkCommand("report", exitDone, "The fault has ended.")
+	checkCommand("restore", exitDone, "no fault of a drill is left")
 }

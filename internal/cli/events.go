@@ -87,14 +87,14 @@ func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) e
 
 // storedEvents prints the events on disk. The parameter daemonErr explains why the daemon did not answer.
 func (c *eventsCommand) storedEvents(since time.Time, daemonErr error) error {
-	events, err := journal.Read(journal.Path(c.stateDir))
+	events, readErr := journal.Read(journal.Path(c.stateDir)) // there may be events despite an error
 	if len(events) == 0 {
-		return errors.Join(daemonErr, err)
+		return errors.Join(daemonErr, readErr)
 	}
 	fmt.Fprintf(c.stderr, "%v. It has stored these events:\n", daemonErr)
 	events = slices.DeleteFunc(events, func(e journal.Event) bool { return e.At.Before(since) })
 	printErr := c.printEvents(events)
-	return cmp.Or(printErr, err)
+	return cmp.Or(printErr, readErr)
 }
 
 // follow prints events until it is interrupted. It survives restarts of the daemon, because the IDs of

@@ -17,14 +17,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// journalled returns its events, and records the request.
-type journalled struct {
-	still
+// journalBackend returns its events, and records the request.
+type journalBackend struct {
+	fixedBackend
 	events []journal.Event
 	asked  *atomic.Pointer[api.EventsRequest]
 }
 
-func (j journalled) Events(_ context.Context, r api.EventsRequest) (api.EventsResult, error) {
+func (j journalBackend) Events(_ context.Context, r api.EventsRequest) (api.EventsResult, error) {
 	j.asked.Store(&r)
 	var found []journal.Event
 	for _, e := range j.events {
@@ -38,7 +38,7 @@ func (j journalled) Events(_ context.Context, r api.EventsRequest) (api.EventsRe
 func TestEventsArePrinted(t *testing.T) {
 	at := time.Date(2030, 1, 2, 12, 0, 0, 5e6, time.Local)
 	var asked atomic.Pointer[api.EventsRequest]
-	dir := serveBackend(t, journalled{
+	dir := serveBackend(t, journalBackend{
 		asked: &asked,
 		events: []journal.Event{
 			{
@@ -135,7 +135,7 @@ func (w *twoWrites) lines() int {
 func TestFollowRequestsNewerEvents(t *testing.T) {
 	var asked atomic.Pointer[api.EventsRequest]
 	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	dir := serveBackend(t, journalled{
+	dir := serveBackend(t, journalBackend{
 		asked: &asked,
 		events: []journal.Event{
 			{ID: 7, At: at, Kind: journal.KindStart},
@@ -145,9 +145,8 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	stdout := &twoWrites{}
 	ended := make(chan int, 1)
-	go func() {
-		ended <- cli.Run(ctx, release, []string{"events", "--follow", "--run-dir", dir}, stdout, io.Discard)
-	}()
+	args := []string{"events", "--follow", "--run-dir", dir}
+	go func() { ended <- cli.Run(ctx, release, args, stdout, io.Discard) }()
 	testenv.Await(t, "a request for what follows the last event", func() bool {
 		request := asked.Load()
 		return request != nil && request.After == 8

@@ -23,7 +23,7 @@ func newFailover(out output) *cobra.Command {
 	c := &failoverCommand{output: out}
 	var request api.FailoverRequest
 	var wait bool
-	cmd := withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "failover [ROUTER...]",
 		Short: "Hand over to the other node without losing a packet",
 		Long: `Hand over all virtual routers of which this node is master, or only the named
@@ -47,8 +47,11 @@ Exit status 0: the successor is master and this node has removed the addresses.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Routers = args
 			result, err := c.client().Failover(cmd.Context(), request)
-			exitErr := c.printFailover(result, err, "--force")
-			if wait && err == nil {
+			if err != nil {
+				return requestError(err)
+			}
+			exitErr := c.printFailover(result, "--force")
+			if wait { // even if nothing was handed over
 				const thisNode = ""
 				if err := c.awaitLinger(cmd.Context(), c.client(), thisNode); err != nil {
 					return err
@@ -56,7 +59,8 @@ Exit status 0: the successor is master and this node has removed the addresses.
 			}
 			return exitErr
 		},
-	}, c.addSocket, c.addJSON)
+	}
+	withFlags(cmd, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.Flags().BoolVar(&wait, "wait", false,
 		"return only when no connection lingers on this node; a backup waits too, and ends with 1")
@@ -66,7 +70,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 
 func newFailback(out output) *cobra.Command {
 	c := &failoverCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "failback",
 		Short: "Return each virtual router to its preferred node",
 		Long: `Undo all failovers. The preferred node of a virtual router is the one with the
@@ -80,17 +84,18 @@ there was nothing to do; the message has the reason.`,
 		Example: "  haldir failback",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			result, err := c.client().Failback(cmd.Context())
-			return c.printFailover(result, err, "haldir failover --force on the master")
+			if err != nil {
+				return requestError(err)
+			}
+			return c.printFailover(result, "haldir failover --force on the master")
 		},
-	}, c.addSocket, c.addJSON)
+	}
+	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
 // printFailover prints the result of a request that moves virtual routers. The parameter force says how an operator
 // overrides a refusal.
-func (c *failoverCommand) printFailover(result api.FailoverResult, err error, force string) error {
-	if err != nil {
-		return requestError(err)
-	}
+func (c *failoverCommand) printFailover(result api.FailoverResult, force string) error {
 	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers)
 	failure := cmp.Or(result.Refused, "the handover failed")
 	if needsForce(result.Handovers) {

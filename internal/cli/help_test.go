@@ -37,7 +37,9 @@ func TestHelpFitsEightyColumns(t *testing.T) {
 		args := strings.Fields(cmd.CommandPath())[1:] // without the name of the program
 		text := help(t, args...)
 		for line := range strings.SplitSeq(text, "\n") {
-			if len([]rune(line)) > helpWidth && !strings.Contains(cmd.Example, line) {
+			width := len([]rune(line))
+			isExample := strings.Contains(cmd.Example, line)
+			if width > helpWidth && !isExample {
 				t.Errorf("%s: %q is too long", cmd.CommandPath(), line)
 			}
 		}

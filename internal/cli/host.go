@@ -29,9 +29,10 @@ func (f *hostFlags) readHost(
 	ctx context.Context, configRequired bool, routesTo ...netip.Addr,
 ) (doctor.Input, []facts.Unknown, error) {
 	cfg, err := f.config.Load()
+	withoutConfig := errors.Is(err, fs.ErrNotExist) && !configRequired
 	in := doctor.Input{Config: cfg}
 	unknown := []facts.Unknown{}
-	if errors.Is(err, fs.ErrNotExist) && !configRequired {
+	if withoutConfig {
 		in.Config = nil
 		unknown = append(unknown, facts.Unknown{What: "the cluster", Reason: f.config.Path + " does not exist"})
 	} else if err != nil {
@@ -103,19 +104,22 @@ func expectsDaemon(cfg *config.Config) bool {
 	if cfg.Elects() {
 		return true
 	}
-	return cfg.Directs() && len(servedHere(cfg)) == 0
+	if !cfg.Directs() {
+		return false
+	}
+	isRealServer := len(servedHere(cfg)) > 0
+	return !isRealServer
 }
 
 // servedHere returns the services of which this host is a real server.
 func servedHere(cfg *config.Config) []config.Service {
 	addresses, _ := load.HostAddresses() // after an error there are none, so no service matches
+	own := make(map[netip.Addr]bool)
+	for _, a := range addresses {
+		own[a.Prefix.Addr()] = true
+	}
+	isThisHost := func(r config.Real) bool { return own[r.Address] }
 	return slicesx.Filter(cfg.Services, func(s config.Service) bool {
-		for _, a := range addresses {
-			hasAddress := func(r config.Real) bool { return r.Address == a.Prefix.Addr() }
-			if slices.ContainsFunc(s.RemoteServers(), hasAddress) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(s.RemoteServers(), isThisHost)
 	})
 }

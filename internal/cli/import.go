@@ -69,14 +69,16 @@ func (c *importCommand) importIPVS(args []string) error {
 		defer file.Close()
 		name, from = args[0], file
 	}
-	return c.printImport(keepalived.ImportIPVS(name, from))
+	result, err := keepalived.ImportIPVS(name, from)
+	return c.printImport(result, err)
 }
 
 func (c *importCommand) importKeepalived(args []string) error {
 	sources := make([]keepalived.Source, len(args))
 	for i, arg := range args {
 		node, file, named := strings.Cut(arg, "=")
-		if !named || strings.Contains(node, "/") {
+		onlyPath := !named || strings.Contains(node, "/") // a path may contain "="
+		if onlyPath {
 			node, file = "", arg
 		}
 		if node == "" && len(args) > 1 {

@@ -11,7 +11,11 @@ import (
 func TestImport(t *testing.T) {
 	const cases = "../../internal/config/keepalived/testdata/cases/haproxy-killall/"
 	var out, report strings.Builder
-	args := []string{"import", "keepalived", "lb1=" + cases + "keepalived.conf", "lb2=" + cases + "keepalived.peer.conf"}
+	args := []string{
+		"import", "keepalived",
+		"lb1=" + cases + "keepalived.conf",
+		"lb2=" + cases + "keepalived.peer.conf",
+	}
 	if status := run(args, &out, &report); status != exitDone {
 		t.Fatalf("status %d: %s", status, &report)
 	}

@@ -64,7 +64,8 @@ With --forward, show only that mode.`,
 			withReport := htmlFile != ""
 			reports, demoErr := c.labDemo(cmd.Context(), specs, withReport)
 			if withReport && len(reports) > 0 {
-				if err := c.writeDemo(htmlFile, reports); err != nil && demoErr == nil {
+				err := c.writeDemo(htmlFile, reports) // a failed demonstration has reports too
+				if err != nil && demoErr == nil {
 					return fmt.Errorf("writing the report: %w", err)
 				}
 			}
@@ -127,7 +128,7 @@ func (c *labDemoCommand) labDemo(
 			options.Report = new(report.Report)
 		}
 		err := lab.Demo(ctx, options)
-		if withReport && options.Report.Result != "" {
+		if withReport && options.Report.Result != "" { // there may be a report despite an error
 			reports = append(reports, *options.Report)
 		}
 		if err != nil {

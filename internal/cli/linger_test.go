@@ -10,21 +10,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 )
 
-// expiring is a node whose linger ends after the first request for its status.
-type expiring struct {
-	operated
+// lingerBackend is a node whose linger ends after the first request for its status.
+type lingerBackend struct {
+	operatorBackend
 	over atomic.Bool
 }
 
-func (e *expiring) Status(context.Context) (api.Status, error) {
-	if e.over.Swap(true) {
+func (l *lingerBackend) Status(context.Context) (api.Status, error) {
+	wasOver := l.over.Swap(true)
+	if wasOver {
 		return api.Status{}, nil
 	}
 	linger := api.LingerStatus{Router: "web", Connections: 2, Left: api.MillisecondsOf(time.Second)}
 	return api.Status{Lingers: []api.LingerStatus{linger}}, nil
 }
 
-func (*expiring) Events(context.Context, api.EventsRequest) (api.EventsResult, error) {
+func (*lingerBackend) Events(context.Context, api.EventsRequest) (api.EventsResult, error) {
 	return api.EventsResult{Events: []journal.Event{
 		{Kind: journal.KindHealth, Subject: "192.0.2.11", To: "down", Reason: "timeout"},
 		{Kind: journal.KindLinger, Subject: "web", To: "ended", Reason: "its time is over"},
@@ -32,8 +33,10 @@ func (*expiring) Events(context.Context, api.EventsRequest) (api.EventsResult, e
 }
 
 func TestMaintenanceSaysHowTheLingerEnded(t *testing.T) {
-	node := &expiring{operated: operated{maintenance: api.MaintenanceResult{Done: true}, asked: new(string)}}
-	status, _, stderr := haldir("maintenance", "on", "--run-dir", serveBackend(t, node))
+	done := api.MaintenanceResult{Done: true}
+	node := &lingerBackend{operatorBackend: operatorBackend{maintenance: done, asked: new(string)}}
+	dir := serveBackend(t, node)
+	status, _, stderr := haldir("maintenance", "on", "--run-dir", dir)
 	const want = "waiting for 2 connections, 1s left\nlinger of web: ended (its time is over)\n"
 	if status != exitDone || stderr != want {
 		t.Errorf("exit status %d, %q; want %q", status, stderr, want)

@@ -99,10 +99,12 @@ func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result
 	anycast := render.AnycastMaintenance(result.Anycast, node, request.On)
 	switch {
 	case result.Later != "":
+		opposite := api.MaintenanceCommand(!request.On, node)
 		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request",
-			node, result.Later, api.MaintenanceCommand(!request.On, node))
+			node, result.Later, opposite)
 	case result.Refused != "" && request.Node != "":
-		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
+		reason := strings.Replace(result.Refused, "this node", "it", 1)
+		return fmt.Errorf("%s refuses: %s", node, reason)
 	case result.Refused != "" && !request.On:
 		return fmt.Errorf("still in maintenance: %s (--force ignores that)", result.Refused)
 	case result.Refused != "" && needsForce(result.Handovers):
@@ -115,7 +117,8 @@ func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result
 	case request.On:
 		until := api.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
-			until = m.Until.Local().Format("15:04 on 2 January") + ", or " + until
+			end := m.Until.Local().Format("15:04 on 2 January")
+			until = end + ", or " + until
 		}
 		effect := "will not become master"
 		if result.NoRouters {

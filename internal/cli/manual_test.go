@@ -23,7 +23,7 @@ func TestManualNamesOnlyValidCommands(t *testing.T) {
 		for _, m := range pattern.FindAllStringSubmatch(text, -1) {
 			found++
 			complete := pattern == inBlock
-			if err := accepts(m[1], complete); err != nil {
+			if err := validateLine(m[1], complete); err != nil {
 				t.Errorf("%s: haldir %s: %v", page, m[1], err)
 			}
 		}
@@ -44,19 +44,21 @@ func TestManualNamesOnlyValidCommands(t *testing.T) {
 	}
 	const complete = true
 	for _, wrong := range invalid {
-		if accepts(wrong, complete) == nil {
+		if validateLine(wrong, complete) == nil {
 			t.Errorf("haldir %s is accepted", wrong)
 		}
 	}
 }
 
-// accepts parses the arguments of haldir without running the command. An incomplete line may lack arguments and values.
-func accepts(line string, complete bool) error {
+// validateLine parses the arguments of haldir without running the command. An incomplete line may lack arguments
+// and values.
+func validateLine(line string, complete bool) error {
 	root := New("1.2.3", io.Discard, io.Discard)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	shellWord := regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
-	cmd, args, err := root.Find(shellWord.FindAllString(line, -1))
+	words := shellWord.FindAllString(line, -1)
+	cmd, args, err := root.Find(words)
 	if err != nil {
 		return err
 	}

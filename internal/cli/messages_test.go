@@ -29,11 +29,12 @@ func TestMessagesNameOnlyValidCommands(t *testing.T) {
 			words := strings.Fields(command)
 			isPreposition := words[0] == "on" || words[0] == "as"
 			recommended := leadIn != "" && !isPreposition
-			if subcommand(root, words[0]) == nil && !recommended {
+			isCommand := subcommand(root, words[0]) != nil
+			if !isCommand && !recommended {
 				continue // a sentence about haldir
 			}
 			found++
-			if err := begins(root, words); err != nil {
+			if err := validateSentence(root, words); err != nil {
 				t.Errorf("%s: haldir %s: %v", place, command, err)
 			}
 		}
@@ -42,15 +43,15 @@ func TestMessagesNameOnlyValidCommands(t *testing.T) {
 		t.Errorf("found only %d commands", found)
 	}
 	for _, wrong := range []string{"stats", "status --al there", "realserver apply --check", "drain %s --wait"} {
-		if begins(root, strings.Fields(wrong)) == nil {
+		if err := validateSentence(root, strings.Fields(wrong)); err == nil {
 			t.Errorf("haldir %s is accepted", wrong)
 		}
 	}
 }
 
-// begins checks the command at the beginning of a sentence. The command ends before a word that is neither a flag,
-// nor a subcommand, nor a placeholder.
-func begins(root *cobra.Command, words []string) error {
+// validateSentence checks the command at the beginning of a sentence. The command ends before a word that is neither
+// a flag, nor a subcommand, nor a placeholder.
+func validateSentence(root *cobra.Command, words []string) error {
 	cmd := root
 	for len(words) > 0 && subcommand(cmd, words[0]) != nil {
 		cmd = subcommand(cmd, words[0])
@@ -92,6 +93,9 @@ func stringLiterals(t *testing.T) map[token.Position]string {
 			return err
 		}
 		source, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
 		file := files.AddFile(path, files.Base(), len(source))
 		var s scanner.Scanner
 		s.Init(file, source, nil, 0) // ignore errors and skip comments
@@ -104,7 +108,7 @@ func stringLiterals(t *testing.T) map[token.Position]string {
 				literals[files.Position(at)] = text
 			}
 		}
-		return err
+		return nil
 	}
 	root := testenv.Path(t, ".")
 	testenv.Must(t, filepath.WalkDir(root, scanFile))

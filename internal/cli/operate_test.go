@@ -10,26 +10,26 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// operated answers the requests of an operator and records the last one.
-type operated struct {
-	still
+// operatorBackend answers the requests of an operator and records the last one.
+type operatorBackend struct {
+	fixedBackend
 	failover    api.FailoverResult
 	maintenance api.MaintenanceResult
 	err         error
 	asked       *string
 }
 
-func (o operated) Failover(_ context.Context, r api.FailoverRequest) (api.FailoverResult, error) {
+func (o operatorBackend) Failover(_ context.Context, r api.FailoverRequest) (api.FailoverResult, error) {
 	*o.asked = fmt.Sprintf("%+v", r)
 	return o.failover, o.err
 }
 
-func (o operated) Failback(context.Context) (api.FailoverResult, error) {
+func (o operatorBackend) Failback(context.Context) (api.FailoverResult, error) {
 	*o.asked = "failback"
 	return o.failover, o.err
 }
 
-func (o operated) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.MaintenanceResult, error) {
+func (o operatorBackend) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.MaintenanceResult, error) {
 	*o.asked = fmt.Sprintf("%+v", r)
 	return o.maintenance, o.err
 }
@@ -49,7 +49,7 @@ func TestOperatorCommands(t *testing.T) {
 	tests := []struct {
 		name           string
 		args           string
-		backend        operated
+		backend        operatorBackend
 		want           int
 		stdout, stderr string
 		asked          string
@@ -57,7 +57,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "handed over",
 			args:    "failover",
-			backend: operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}},
+			backend: operatorBackend{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}},
 			want:    exitDone,
 			stdout:  "edge: handed over to lvs2 in 710ms; it stays there until haldir failback\n",
 			asked:   "{Routers:[] Shutdown:false Force:false}",
@@ -65,7 +65,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name: "shutdown",
 			args: "failover --shutdown",
-			backend: operated{failover: api.FailoverResult{
+			backend: operatorBackend{failover: api.FailoverResult{
 				Done:      true,
 				Handovers: []api.Handover{{Router: "edge", To: "192.0.2.2"}},
 			}},
@@ -76,7 +76,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "not handed over",
 			args:    "failover edge",
-			backend: operated{failover: api.FailoverResult{Handovers: []api.Handover{stays}}},
+			backend: operatorBackend{failover: api.FailoverResult{Handovers: []api.Handover{stays}}},
 			want:    exitProblem,
 			stdout:  "edge: no other node took over within 4s: this node stays master\n",
 			stderr:  "haldir: the handover failed\n",
@@ -85,7 +85,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "refused",
 			args:    "failover",
-			backend: operated{failover: api.FailoverResult{Refused: "nothing to hand over"}},
+			backend: operatorBackend{failover: api.FailoverResult{Refused: "nothing to hand over"}},
 			want:    exitProblem,
 			stderr:  "haldir: nothing to hand over\n",
 			asked:   "{Routers:[] Shutdown:false Force:false}",
@@ -93,7 +93,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "to a worse node",
 			args:    "failover",
-			backend: operated{failover: api.FailoverResult{Handovers: worse}},
+			backend: operatorBackend{failover: api.FailoverResult{Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
 			stderr:  "haldir: refused, because clients would be worse off (--force",
@@ -102,14 +102,14 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "to a worse node by force",
 			args:    "failover --force",
-			backend: operated{failover: api.FailoverResult{Done: true}},
+			backend: operatorBackend{failover: api.FailoverResult{Done: true}},
 			want:    exitDone,
 			asked:   "{Routers:[] Shutdown:false Force:true}",
 		},
 		{
 			name: "brought back",
 			args: "failback",
-			backend: operated{failover: api.FailoverResult{
+			backend: operatorBackend{failover: api.FailoverResult{
 				Done:      true,
 				Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.MillisecondsOf(400 * time.Millisecond)}},
 			}},
@@ -120,7 +120,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "back to a worse node",
 			args:    "failback",
-			backend: operated{failover: api.FailoverResult{Handovers: worse}},
+			backend: operatorBackend{failover: api.FailoverResult{Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
 			stderr:  "haldir: refused, because clients would be worse off (haldir failover --force on",
@@ -129,23 +129,26 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "no such router",
 			args:    "failover inner",
-			backend: operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)},
+			backend: operatorBackend{err: fmt.Errorf("%w: no inner", api.ErrInvalid)},
 			want:    exitUsage,
 			stderr:  "haldir: invalid request: no inner\n",
 			asked:   "{Routers:[inner] Shutdown:false Force:false}",
 		},
 		{
-			name:    "on",
-			args:    "maintenance on --reason disk",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true, Handovers: []api.Handover{handover}}},
-			want:    exitDone,
-			stdout:  "haldir failback\nin maintenance: this node will not become master until haldir maintenance off\n",
-			asked:   "{On:true Reason:disk Force:false For:0 Node:}",
+			name: "on",
+			args: "maintenance on --reason disk",
+			backend: operatorBackend{maintenance: api.MaintenanceResult{
+				Done:      true,
+				Handovers: []api.Handover{handover},
+			}},
+			want:   exitDone,
+			stdout: "haldir failback\nin maintenance: this node will not become master until haldir maintenance off\n",
+			asked:  "{On:true Reason:disk Force:false For:0 Node:}",
 		},
 		{
 			name:    "on for a time",
 			args:    "maintenance on --for 2h",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true}},
 			want:    exitDone,
 			stdout:  "in maintenance",
 			asked:   "{On:true Reason: Force:false For:7.2e+06 Node:}",
@@ -153,7 +156,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "another node",
 			args:    "maintenance on lvs2",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true}},
 			want:    exitDone,
 			stdout:  "in maintenance: lvs2 will not",
 			asked:   "{On:true Reason: Force:false For:0 Node:lvs2}",
@@ -161,7 +164,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name: "another node for a time",
 			args: "maintenance on lvs2 --for 2h",
-			backend: operated{maintenance: api.MaintenanceResult{
+			backend: operatorBackend{maintenance: api.MaintenanceResult{
 				Done:        true,
 				Maintenance: &api.Maintenance{Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)},
 			}},
@@ -172,7 +175,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "another node that is away",
 			args:    "maintenance off lvs2",
-			backend: operated{maintenance: api.MaintenanceResult{Later: "it is silent"}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Later: "it is silent"}},
 			want:    exitProblem,
 			stderr: "haldir: lvs2 will follow when it can be reached: it is silent; " +
 				"haldir maintenance on lvs2 replaces this request\n",
@@ -181,7 +184,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "another node refuses",
 			args:    "maintenance on lvs2",
-			backend: operated{maintenance: api.MaintenanceResult{Refused: "this node is still needed"}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Refused: "this node is still needed"}},
 			want:    exitProblem,
 			stderr:  "haldir: lvs2 refuses: it is still needed\n",
 			asked:   "{On:true Reason: Force:false For:0 Node:lvs2}",
@@ -189,7 +192,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name: "still needed",
 			args: "maintenance on",
-			backend: operated{maintenance: api.MaintenanceResult{
+			backend: operatorBackend{maintenance: api.MaintenanceResult{
 				Refused:   "this node is still needed",
 				Handovers: []api.Handover{stays},
 			}},
@@ -201,7 +204,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "on, with a worse node",
 			args:    "maintenance on",
-			backend: operated{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
 			stderr:  "haldir: not in maintenance: no (--force ignores that, and clients",
@@ -210,7 +213,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "off, on a worse node",
 			args:    "maintenance off",
-			backend: operated{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
 			stderr:  "haldir: still in maintenance: no (--force ignores that)\n",
@@ -219,7 +222,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "off by force",
 			args:    "maintenance off --force",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true}},
 			want:    exitDone,
 			stdout:  "maintenance ended",
 			asked:   "{On:false Reason: Force:true For:0 Node:}",
@@ -227,7 +230,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "by force",
 			args:    "maintenance on --force",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true}},
 			want:    exitDone,
 			stdout:  "in maintenance",
 			asked:   "{On:true Reason: Force:true For:0 Node:}",
@@ -235,7 +238,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "off",
 			args:    "maintenance off",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true}},
 			want:    exitDone,
 			stdout:  "maintenance ended: this node takes part in elections again\n",
 			asked:   "{On:false Reason: Force:false For:0 Node:}",
@@ -243,7 +246,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "off, without one",
 			args:    "maintenance off",
-			backend: operated{maintenance: api.MaintenanceResult{Done: true, WasOff: true}},
+			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true, WasOff: true}},
 			want:    exitDone,
 			stdout:  "this node was not in maintenance\n",
 			asked:   "{On:false Reason: Force:false For:0 Node:}",
@@ -251,7 +254,7 @@ func TestOperatorCommands(t *testing.T) {
 		{
 			name:    "off, not followed",
 			args:    "maintenance off",
-			backend: operated{},
+			backend: operatorBackend{},
 			want:    exitProblem,
 			stderr:  "haldir: maintenance was switched, but",
 			asked:   "{On:false Reason: Force:false For:0 Node:}",

@@ -195,7 +195,8 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 			return c.print(server, render.Drained(server, *d), success)
 		}
 
-		peak = max(peak, server.Active+server.Inactive)
+		connections := server.Active + server.Inactive
+		peak = max(peak, connections)
 		if onOtherNode {
 			progress := fmt.Sprintf("draining %s %s: waiting for the connections on the other node",
 				server.Service, server.Real)

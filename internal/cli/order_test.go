@@ -11,16 +11,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// scripted returns its servers one after another: the first for an order, the next ones for queries.
-type scripted struct {
-	still
+// scriptedBackend returns its servers one after another: the first for an order, the next ones for queries.
+type scriptedBackend struct {
+	fixedBackend
 	servers []api.Server
 	orders  *[]api.Order
 	refuse  error
 	asked   *int
 }
 
-func (s scripted) Order(_ context.Context, order api.Order) (api.Server, error) {
+func (s scriptedBackend) Order(_ context.Context, order api.Order) (api.Server, error) {
 	*s.orders = append(*s.orders, order)
 	if s.refuse != nil {
 		return api.Server{}, s.refuse
@@ -28,18 +28,22 @@ func (s scripted) Order(_ context.Context, order api.Order) (api.Server, error) 
 	return s.servers[0], nil
 }
 
-func (s scripted) Server(context.Context, string, string) (api.Server, error) {
+func (s scriptedBackend) Server(context.Context, string, string) (api.Server, error) {
 	last := len(s.servers) - 1
-	*s.asked = min(*s.asked+1, last)
+	if *s.asked < last { // the last server is repeated
+		*s.asked++
+	}
 	return s.servers[*s.asked], nil
 }
 
-// ordering runs a command against a daemon that answers with the given servers.
-func ordering(
-	t *testing.T, refuse error, servers []api.Server, args ...string,
+// runOrder runs a command against a daemon that answers like the backend, and also returns the orders that it got.
+func runOrder(
+	t *testing.T, backend scriptedBackend, args ...string,
 ) (status int, stdout, stderr string, orders []api.Order) {
 	t.Helper()
-	dir := serveBackend(t, scripted{servers: servers, orders: &orders, refuse: refuse, asked: new(int)})
+	backend.orders = &orders
+	backend.asked = new(int)
+	dir := serveBackend(t, backend)
 	command, rest := args[0], args[1:]
 	args = append([]string{command, "--run-dir", dir}, rest...)
 	status, stdout, stderr = haldir(args...)
@@ -63,12 +67,13 @@ func realServer(weight, active uint32, list ...api.Override) api.Server {
 
 func TestOverrideWarnsIfItHoldsOnOneNode(t *testing.T) {
 	nodes := api.PairStatus{Nodes: []string{"lvs1", "lvs2"}}
-	pair := still{status: api.Status{Node: "lvs1", Pair: nodes}}
+	pair := fixedBackend{status: api.Status{Node: "lvs1", Pair: nodes}}
 	shared := []api.Partnership{{Node: "lvs2"}}
 	for _, others := range [][]api.Partnership{nil, shared} {
 		server := realServer(0, 0, api.Override{What: api.OverrideDrain, Ended: time.Now()})
 		server.Others = others
-		dir := serveBackend(t, scripted{still: pair, servers: []api.Server{server}, orders: new([]api.Order)})
+		backend := scriptedBackend{fixedBackend: pair, servers: []api.Server{server}, orders: new([]api.Order)}
+		dir := serveBackend(t, backend)
 		for _, command := range []string{"drain", "disable"} {
 			status, _, stderr := haldir(command, "web", "192.0.2.11", "--run-dir", dir)
 			warns := strings.Contains(stderr, "applies only to lvs1, not to lvs2")
@@ -86,7 +91,8 @@ func TestOverrideFailsIfItMissesANodeThatRuns(t *testing.T) {
 		server := realServer(0, 0, api.Override{What: api.OverrideDrain, Ended: time.Now()})
 		server.Others = []api.Partnership{{Node: "lvs2", Problem: problem}}
 		for _, command := range []string{"drain", "disable", "enable"} {
-			status, stdout, _, _ := ordering(t, nil, []api.Server{server}, command, "web", "192.0.2.11")
+			backend := scriptedBackend{servers: []api.Server{server}}
+			status, stdout, _, _ := runOrder(t, backend, command, "web", "192.0.2.11")
 			if status != want || !strings.Contains(stdout, "lvs2 will follow when it can be reached: "+problem) {
 				t.Errorf("%s, if %s: exit status %d, want %d; %q", command, problem, status, want, stdout)
 			}
@@ -95,7 +101,7 @@ func TestOverrideFailsIfItMissesANodeThatRuns(t *testing.T) {
 }
 
 func TestOrderCommands(t *testing.T) {
-	answer := realServer(1, 2)
+	backend := scriptedBackend{servers: []api.Server{realServer(1, 2)}}
 	tests := map[string]api.Order{
 		"undrain web 192.0.2.11":                      {Action: "undrain"},
 		"undrain web 192.0.2.11 --here":               {Action: "undrain", Here: true},
@@ -104,13 +110,13 @@ func TestOrderCommands(t *testing.T) {
 		"weight web 192.0.2.11 65535":                 {Action: "weight", Weight: 65535},
 		"weight web 192.0.2.11 configured":            {Action: "configured"},
 		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.MillisecondsOf(time.Hour)},
-		// 0 means the drain time of the service.
+		// In an order, 0 would mean the drain time of the service.
 		"drain web 192.0.2.11 --no-wait --timeout 0": {Action: "drain", Timeout: api.MillisecondsOf(time.Microsecond)},
 	}
 	for line, want := range tests {
 		want.Service = "web"
 		want.Real = "192.0.2.11"
-		status, stdout, stderr, orders := ordering(t, nil, []api.Server{answer}, strings.Fields(line)...)
+		status, stdout, stderr, orders := runOrder(t, backend, strings.Fields(line)...)
 		if status != exitDone || !slices.Equal(orders, []api.Order{want}) {
 			t.Errorf("%s: status %d, orders %+v, want %+v; %s", line, status, orders, want, stderr)
 		}
@@ -130,7 +136,7 @@ func TestInvalidOrderCommands(t *testing.T) {
 		"drain web":                   "missing argument REAL (usage: haldir drain SERVICE REAL)",
 	}
 	for line, want := range tests {
-		status, _, stderr, orders := ordering(t, nil, nil, strings.Fields(line)...)
+		status, _, stderr, orders := runOrder(t, scriptedBackend{}, strings.Fields(line)...)
 		if status != exitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%s: status %d, %q; want status %d and %q", line, status, stderr, exitUsage, want)
 		}
@@ -139,7 +145,7 @@ func TestInvalidOrderCommands(t *testing.T) {
 		}
 	}
 	refusal := errors.New("drain: there is no service \"web\"")
-	status, _, stderr, _ := ordering(t, refusal, nil, "drain", "web", "192.0.2.11")
+	status, _, stderr, _ := runOrder(t, scriptedBackend{refuse: refusal}, "drain", "web", "192.0.2.11")
 	if status != exitProblem || stderr != "haldir: drain: there is no service \"web\"\n" {
 		t.Errorf("refused: status %d, %q", status, stderr)
 	}
@@ -182,7 +188,7 @@ func TestDrainCommandWaits(t *testing.T) {
 		},
 	}
 	for name, test := range tests {
-		status, stdout, stderr, _ := ordering(t, nil, test.servers, "drain", "web", "192.0.2.11")
+		status, stdout, stderr, _ := runOrder(t, scriptedBackend{servers: test.servers}, "drain", "web", "192.0.2.11")
 		if status != test.status || stdout+stderr != test.says {
 			t.Errorf("%s: status %d, printed %q, want %d and %q", name, status, stdout+stderr, test.status, test.says)
 		}

@@ -46,5 +46,6 @@ func regularFile(w io.Writer) (*os.File, bool) {
 		return nil, false
 	}
 	info, err := file.Stat()
-	return file, err == nil && info.Mode().IsRegular()
+	isRegular := err == nil && info.Mode().IsRegular()
+	return file, isRegular
 }

@@ -14,7 +14,8 @@ import (
 
 // A shell creates the file with the usual mode.
 func TestNewPairKeyCanBeUsedAtOnce(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "pair.key")
+	dir := t.TempDir()
+	path := filepath.Join(dir, "pair.key")
 	file, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
@@ -28,16 +29,16 @@ func TestNewPairKeyCanBeUsedAtOnce(t *testing.T) {
 	if status != exitDone || errs.Len() > 0 {
 		t.Fatalf("status %d, %s", status, errs.String())
 	}
-	cfg := source.File{Path: filepath.Join(filepath.Dir(path), "haldir.toml")}
+	cfg := source.File{Path: filepath.Join(dir, "haldir.toml")}
 	if keys, err := secret.ReadKeys(cfg.Folder()); len(keys) != 1 || err != nil {
 		t.Errorf("the director reads %d keys, %v", len(keys), err)
 	}
 }
 
-// confirming is a daemon whose other node has a full disk.
-type confirming struct{ still }
+// confirmBackend is a daemon whose other node has a full disk.
+type confirmBackend struct{ fixedBackend }
 
-func (confirming) Confirm(context.Context) (api.ConfirmResult, error) {
+func (confirmBackend) Confirm(context.Context) (api.ConfirmResult, error) {
 	return api.ConfirmResult{
 		Others:   []api.Partnership{{Node: "lvs2"}},
 		Unstored: []api.Unstored{{Node: "lvs2", Problem: "a restart returns"}},
@@ -45,7 +46,7 @@ func (confirming) Confirm(context.Context) (api.ConfirmResult, error) {
 }
 
 func TestConfirmReportsANodeThatCannotStoreTheChange(t *testing.T) {
-	dir := serveBackend(t, confirming{})
+	dir := serveBackend(t, confirmBackend{})
 	status, out, errs := haldir("confirm", "--run-dir", dir)
 	const wantOut = "confirmed: the running configuration stays; also on lvs2\n"
 	const wantErrs = "haldir: lvs2 runs the change, but a restart returns\n"

@@ -39,31 +39,31 @@ address on it.
 For NAT, ignore ICMP redirects, and verify that replies leave through the director.`,
 	}
 	c := &realserverCommand{output: out} // only one of its commands runs
-	apply := c.newCommand("apply", "Set up this host, and verify the result",
-		`Set up this host. The previous state is saved first, so that "remove" can restore it
-exactly. If you run it again, it changes only what differs.`, c.apply, c.addConfig)
-	verify := c.newCommand("verify", "Compare this host with the configuration",
-		`Read every setting from the kernel. If one is wrong, the exit status is 1, and the line
-of the setting has the remedy.`, c.verify, c.addConfig, c.addJSON)
-	remove := c.newCommand("remove", "Undo apply",
-		`Undo the changes of "apply" in reverse order, and restore the previous values. Nothing
-else is changed.`, c.remove)
+	apply := c.newCommand("apply", "Set up this host, and verify the result", c.apply)
+	apply.Long = `Set up this host. The previous state is saved first, so that "remove" can restore it
+exactly. If you run it again, it changes only what differs.`
+	withFlags(apply, c.addConfig, c.addRunDir)
+
+	verify := c.newCommand("verify", "Compare this host with the configuration", c.verify)
+	verify.Long = `Read every setting from the kernel. If one is wrong, the exit status is 1, and the line
+of the setting has the remedy.`
+	withFlags(verify, c.addConfig, c.addJSON, c.addRunDir)
+
+	remove := c.newCommand("remove", "Undo apply", c.remove)
+	remove.Long = `Undo the changes of "apply" in reverse order, and restore the previous values. Nothing
+else is changed.`
+	withFlags(remove, c.addRunDir)
 	cmd.AddCommand(apply, verify, remove, newKeeper(out), newKeeperStatus(out))
 	return cmd
 }
 
-func (c *realserverCommand) newCommand(
-	name, short, long string, run func(context.Context) error, flags ...func(*cobra.Command),
-) *cobra.Command {
-	cmd := &cobra.Command{
+func (c *realserverCommand) newCommand(name, short string, run func(context.Context) error) *cobra.Command {
+	return &cobra.Command{
 		Use:     name,
 		Short:   short,
-		Long:    long,
 		Example: "  haldir realserver " + name,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return run(cmd.Context()) },
 	}
-	flags = append(flags, c.addRunDir)
-	return withFlags(cmd, flags...)
 }
 
 // state returns the settings that this host needs.
@@ -90,7 +90,9 @@ func (c *realserverCommand) state(ctx context.Context) (realserver.State, error)
 func realserverCluster(cfg *config.Config) realserver.Cluster {
 	// Any host may be a node of [[anycast]]. That must not keep a real server from hiding the addresses of virtual
 	// routers.
-	cluster := realserver.Cluster{VIPs: cfg.VIPs(), Directs: cfg.Elects() || len(cfg.VRRP) == 0}
+	noRouters := len(cfg.VRRP) == 0
+	directs := cfg.Elects() || noRouters
+	cluster := realserver.Cluster{VIPs: cfg.VIPs(), Directs: directs}
 	for listen, service := range config.Listeners(cfg.Services) {
 		service := service.At(listen)
 		out := realserver.Service{
@@ -192,6 +194,7 @@ func (c *realserverCommand) verifyState(ctx context.Context, state realserver.St
 	if err != nil {
 		return err
 	}
-	success := !slices.ContainsFunc(findings, func(f realserver.Finding) bool { return !f.OK })
+	isWrong := func(f realserver.Finding) bool { return !f.OK }
+	success := !slices.ContainsFunc(findings, isWrong)
 	return c.print(findings, render.Findings(findings, c.paint()), success)
 }

@@ -116,7 +116,7 @@ func (c *realserverCommand) keep(ctx context.Context, log *slog.Logger, leave bo
 
 func newKeeperStatus(out output) *cobra.Command {
 	c := &realserverCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the state of this real server",
 		Long: `Show which services this host serves, how many connections they have, what haldir
@@ -126,7 +126,8 @@ kernel.
 Exit status 0: there is no problem. 1: there is one.`,
 		Example: "  haldir realserver status\n  haldir realserver status --json",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.status(cmd.Context()) },
-	}, c.addConfig, c.addRunDir, c.addJSON)
+	}
+	return withFlags(cmd, c.addConfig, c.addRunDir, c.addJSON)
 }
 
 func (c *realserverCommand) status(ctx context.Context) error {
@@ -172,19 +173,23 @@ func addServerProblems(s *render.ServerStatus) {
 		return
 	}
 	if !*s.Running {
-		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run (pid %d) ended without undoing its changes, "+
-			"so changes by other programs are not repaired", s.Keeper.PID))
+		problem := fmt.Sprintf("haldir realserver run (pid %d) ended without undoing its changes, "+
+			"so changes by other programs are not repaired", s.Keeper.PID)
+		s.Problems = append(s.Problems, problem)
 		return
 	}
 	if s.Keeper.Problem != "" {
-		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run has had a problem for %s: %s",
-			render.Age(s.Keeper.ProblemSince, s.At), s.Keeper.Problem))
+		age := render.Age(s.Keeper.ProblemSince, s.At)
+		problem := fmt.Sprintf("haldir realserver run has had a problem for %s: %s", age, s.Keeper.Problem)
+		s.Problems = append(s.Problems, problem)
 	}
 	s.Problems = append(s.Problems, s.Keeper.Lost...)
 	if s.Keeper.Refused != "" {
-		s.Problems = append(s.Problems, fmt.Sprintf(
-			"the configuration of %s ago was refused, that of %s ago is still used: %s",
-			render.Age(s.Keeper.RefusedAt, s.At), render.Age(s.Keeper.Loaded, s.At), s.Keeper.Refused))
+		refusedAge := render.Age(s.Keeper.RefusedAt, s.At)
+		loadedAge := render.Age(s.Keeper.Loaded, s.At)
+		problem := fmt.Sprintf("the configuration of %s ago was refused, that of %s ago is still used: %s",
+			refusedAge, loadedAge, s.Keeper.Refused)
+		s.Problems = append(s.Problems, problem)
 	}
 }
 

@@ -14,9 +14,15 @@ func TestRealAndSorryServersHoldAddressesOfTheirFamily(t *testing.T) {
 		Name:     "web",
 		Protocol: "tcp",
 		Forward:  "dr",
-		Listen:   []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80"), netip.MustParseAddrPort("[2001:db8::100]:80")},
-		Real:     []config.Real{{Address: netip.MustParseAddr("192.0.2.11")}, {Address: netip.MustParseAddr("2001:db8::12")}},
-		Pool:     config.Pool{Sorry: &config.Real{Address: netip.MustParseAddr("192.0.2.9")}},
+		Listen: []netip.AddrPort{
+			netip.MustParseAddrPort("192.0.2.100:80"),
+			netip.MustParseAddrPort("[2001:db8::100]:80"),
+		},
+		Real: []config.Real{
+			{Address: netip.MustParseAddr("192.0.2.11")},
+			{Address: netip.MustParseAddr("2001:db8::12")},
+		},
+		Pool: config.Pool{Sorry: &config.Real{Address: netip.MustParseAddr("192.0.2.9")}},
 	}}}
 	tests := map[string]string{
 		"192.0.2.11":   "192.0.2.100/32",

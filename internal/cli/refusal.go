@@ -48,7 +48,8 @@ func (c *daemonCommand) forgetRefusal(ctx context.Context) {
 	age := time.Since(info.ModTime()).Abs()
 	if underSystemd && age < restartDelay {
 		reason, _ := os.ReadFile(c.refusalPath())
-		daemon.NotifySystemd(c.log.Logger, "STATUS=waiting after a failed start: "+oneLine(string(reason)))
+		state := "STATUS=waiting after a failed start: " + oneLine(string(reason))
+		daemon.NotifySystemd(c.log.Logger, state)
 		_ = syncx.Sleep(ctx, refusalPause)
 	}
 	_ = os.Remove(c.refusalPath()) // the next refusal replaces it

@@ -34,7 +34,8 @@ func TestOnlyAnAutomaticStartWaitsAfterARefusal(t *testing.T) {
 			c.log.Logger = slog.New(slog.DiscardHandler)
 			c.recordRefusal(errors.New("a typo"))
 			began := time.Now()
-			testenv.Must(t, os.Chtimes(c.refusalPath(), began, began.Add(-age)))
+			refusedAt := began.Add(-age)
+			testenv.Must(t, os.Chtimes(c.refusalPath(), began, refusedAt))
 			c.forgetRefusal(t.Context())
 			if waited := time.Since(began); waited != want {
 				t.Errorf("%v after a refusal, the start waits for %v, want %v", age, waited, want)

@@ -116,7 +116,7 @@ configuration returns if the director process crashes. 2: refused, nothing was c
 
 func newConfirm(out output) *cobra.Command {
 	c := &reloadCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "confirm",
 		Short: "Keep the change that haldir reload --confirm applied",
 		Long: `Keep the configuration that haldir reload --confirm applied.
@@ -141,7 +141,8 @@ is waiting to be confirmed.`,
 			success := len(result.Unstored) == 0 && reachedRunningNodes(result.Others)
 			return c.print(result, text+"\n", success)
 		},
-	}, c.addSocket, c.addJSON)
+	}
+	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
 // reload sends the request of a reload or a rollback, and prints the result.
@@ -192,7 +193,8 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if refused {
 		return &statusError{code: exitUsage}
 	}
-	return failUnless(result.Problem == "" && reachedRunningNodes(result.Others))
+	success := result.Problem == "" && reachedRunningNodes(result.Others)
+	return failUnless(success)
 }
 
 // tryNewTrackers tries the new and changed trackers in the daemon's configuration file before a reload. It also returns

@@ -9,20 +9,20 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// still always returns the same status and result.
-type still struct {
+// fixedBackend always returns the same status and result.
+type fixedBackend struct {
 	status api.Status
 	result api.ReloadResult
 	api.Backend
 }
 
-func (s still) Status(context.Context) (api.Status, error)       { return s.status, nil }
-func (s still) Reload(context.Context) (api.ReloadResult, error) { return s.result, nil }
+func (f fixedBackend) Status(context.Context) (api.Status, error)       { return f.status, nil }
+func (f fixedBackend) Reload(context.Context) (api.ReloadResult, error) { return f.result, nil }
 
 // serve answers requests until the test ends, and returns its run directory.
 func serve(t *testing.T, status api.Status, result api.ReloadResult) string {
 	t.Helper()
-	return serveBackend(t, still{status: status, result: result})
+	return serveBackend(t, fixedBackend{status: status, result: result})
 }
 
 func serveBackend(t *testing.T, backend api.Backend) string {
@@ -34,7 +34,8 @@ func serveBackend(t *testing.T, backend api.Backend) string {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error)
-	go func() { ended <- api.Serve(ctx, listener, backend, slog.New(slog.DiscardHandler)) }()
+	log := slog.New(slog.DiscardHandler)
+	go func() { ended <- api.Serve(ctx, listener, backend, log) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil {

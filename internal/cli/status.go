@@ -169,7 +169,7 @@ func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err e
 	defer cancel()
 	host := apply.NewKernel(c.runDir, slog.New(slog.DiscardHandler))
 	defer host.Close()
-	present, err := host.Addresses(bounded)
+	present, err := host.Addresses(bounded) // an error is returned together with any addresses that were read
 	for _, a := range present {
 		if a.Ours && a.Interface != "lo" { // lo has the addresses of a real server
 			ours = append(ours, fmt.Sprintf("%s on %s", a.Prefix, a.Interface))
@@ -189,7 +189,7 @@ func (c *statusCommand) status(ctx context.Context) error {
 		return err
 	}
 	text, err := c.format(status)
-	if err != nil && !c.json {
+	if err != nil && !c.json { // JSON has the whole status, whatever the names are
 		return err
 	}
 	text += render.Outdated(status.Release, c.release)
@@ -234,27 +234,33 @@ const (
 	pluginUnknown
 )
 
+// pluginStatus returns the exit status of a monitoring plugin for the status of a node.
+func pluginStatus(status api.Status) int {
+	state := verdict.State(status.Pair.State)
+	outage := !status.Pair.Served && state != verdict.Withdrawn
+	switch {
+	case state == verdict.CutOff:
+		return pluginUnknown
+	case outage:
+		return pluginCritical
+	case state == verdict.OK && hasNoProblems(status):
+		return pluginOK
+	}
+	return pluginWarning
+}
+
 // monitor prints the verdict and the problems to stdout, where monitoring systems read them.
 func (c *statusCommand) monitor(ctx context.Context) error {
 	status, err := c.fetchStatus(ctx)
-	var b strings.Builder
+	var text string
 	code := pluginUnknown
 	if err != nil {
-		fmt.Fprintln(&b, "Unknown:", err)
+		text = fmt.Sprintf("Unknown: %v", err)
 	} else {
-		b.WriteString(render.Verdict(status))
-		state := verdict.State(status.Pair.State)
-		switch {
-		case state == verdict.CutOff: // the code stays pluginUnknown
-		case !status.Pair.Served && state != verdict.Withdrawn:
-			code = pluginCritical
-		case state == verdict.OK && hasNoProblems(status):
-			code = pluginOK
-		default:
-			code = pluginWarning
-		}
+		text = render.Verdict(status)
+		code = pluginStatus(status)
 	}
-	text := strings.TrimRight(b.String(), "\n") + "\n"
+	text = strings.TrimRight(text, "\n") + "\n"
 	_, err = io.WriteString(c.stdout, text)
 	if err != nil || code != pluginOK {
 		return &statusError{code: code}

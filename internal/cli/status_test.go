@@ -28,7 +28,8 @@ func TestStatusExitStatus(t *testing.T) {
 			test.change(&status)
 			dir := serve(t, status, api.ReloadResult{})
 			got, stdout, stderr := haldir("status", "--run-dir", dir)
-			overview := render.Overview(status, false) + render.Outdated(status.Release, release)
+			const noColour = false
+			overview := render.Overview(status, noColour) + render.Outdated(status.Release, release)
 			if got != test.want || stdout != overview || stderr != "" {
 				t.Errorf("exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)
 			}

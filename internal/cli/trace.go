@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +73,8 @@ func (c *traceCommand) run(cmd *cobra.Command, client, target string) error {
 	defer stop()
 
 	var unknown []facts.Unknown
-	in.Input, unknown, err = c.readHost(ctx, cmd.Flags().Changed("config"), in.Client.Addr(), in.Target.Addr())
+	configRequired := cmd.Flags().Changed("config")
+	in.Input, unknown, err = c.readHost(ctx, configRequired, in.Client.Addr(), in.Target.Addr())
 	if err != nil {
 		return usage(err)
 	}
@@ -95,17 +95,22 @@ func (c *traceCommand) run(cmd *cobra.Command, client, target string) error {
 	return c.print(journey, render.Journey(journey, c.paint()), arrives)
 }
 
-func (c *traceCommand) parse(client, target string) (in trace.Input, err error) {
-	protocol, protocolErr := ipvsctl.ParseProtocol(c.protocol)
-	from, clientErr := parseEndpoint(client)
-	to, targetErr := netip.ParseAddrPort(target)
+func (c *traceCommand) parse(client, target string) (trace.Input, error) {
+	protocol, err := ipvsctl.ParseProtocol(c.protocol)
+	if err != nil {
+		return trace.Input{}, err
+	}
+	from, err := parseEndpoint(client)
+	if err != nil {
+		return trace.Input{}, err
+	}
+	to, err := netip.ParseAddrPort(target)
+	if err != nil || to.Port() == 0 {
+		return trace.Input{}, fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)
+	}
 	from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 	to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
-	err = cmp.Or(protocolErr, clientErr)
 	switch {
-	case err != nil:
-	case targetErr != nil || to.Port() == 0:
-		err = fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)
 	case from.Addr().Is4() != to.Addr().Is4():
 		err = fmt.Errorf("%s and %s must both be IPv4 or both IPv6", from.Addr(), to.Addr())
 	case c.count < 1 || c.count > 10000:
@@ -118,24 +123,25 @@ func (c *traceCommand) parse(client, target string) (in trace.Input, err error) 
 
 // lookForOwner looks for the station that has the virtual address, unless this host has the address itself.
 func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
-	for _, a := range in.Host.Has(in.Target.Addr()) {
+	vip := in.Target.Addr()
+	for _, a := range in.Host.Has(vip) {
 		link, ok := in.Host.Link(a.Interface)
 		usesARP := ok && !link.Loopback && !link.NoARP
 		if usesARP {
 			return nil
 		}
 	}
-	name, err := segmentOf(in.Host, in.Target.Addr(), "")
+	name, err := segmentOf(in.Host, vip, "")
 	if err != nil {
-		return []facts.Unknown{{What: "the host that has " + in.Target.Addr().String(), Reason: err.Error()}}
+		return []facts.Unknown{{What: "the host that has " + vip.String(), Reason: err.Error()}}
 	}
-	a := ownerQuery{
+	query := ownerQuery{
 		directory: in.Directory,
-		question:  arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait},
+		question:  arp.Question{Interface: name, Address: vip, Wait: ownerWait},
 	}
-	a.findMachines(ctx)
+	query.findMachines(ctx)
 	in.Segment = facts.LookAround(ctx, facts.Look{
-		Ask: []facts.Question{{Interface: name, Address: in.Target.Addr()}},
+		Ask: []facts.Question{{Interface: name, Address: vip}},
 		For: ownerWait,
 	})
 	return in.Segment.Unknown
@@ -199,7 +205,8 @@ func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey tr
 	err := trace.Capture(ctx, w, in.Directory, ready, func(frame trace.Frame) bool {
 		seen++
 		printErr = c.printItem(frame, render.Frame(frame, c.paint()))
-		return printErr == nil && seen < c.count
+		wantsMore := printErr == nil && seen < c.count
+		return wantsMore
 	})
 	if err == nil && seen == 0 {
 		return fmt.Errorf("no frame from %s to %s was captured", in.Client.Addr(), in.Target)

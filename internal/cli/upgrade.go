@@ -25,7 +25,7 @@ type upgradeCommand struct {
 
 func newUpgrade(out output) *cobra.Command {
 	c := &upgradeCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Switch to the newly installed program without a failover",
 		Long: `Switch the daemon to the program that is now on disk. Its processes are replaced one
@@ -40,7 +40,8 @@ Exit status:
   2  the upgrade was refused, and nothing was changed`,
 		Example: "  make install && haldir upgrade",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
-	}, c.addSocket, c.addJSON)
+	}
+	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
 func (c *upgradeCommand) run(ctx context.Context) error {

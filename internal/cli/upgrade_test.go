@@ -10,21 +10,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// dying is a daemon whose director dies at the first request for an upgrade.
-type dying struct {
+// dyingBackend is a daemon whose director dies at the first request for an upgrade.
+type dyingBackend struct {
 	api.Backend
 	mu    sync.Mutex
 	asked int
 }
 
-func (d *dying) Upgrade(context.Context) (api.UpgradeResult, error) {
+func (d *dyingBackend) Upgrade(context.Context) (api.UpgradeResult, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.asked++
 	panic(http.ErrAbortHandler)
 }
 
-func (d *dying) Status(context.Context) (api.Status, error) {
+func (d *dyingBackend) Status(context.Context) (api.Status, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	supervisor := api.ProcessStatus{Role: "supervisor", Since: time.Unix(1000, 0)}
@@ -39,8 +39,9 @@ func (d *dying) Status(context.Context) (api.Status, error) {
 }
 
 func TestUpgradeIsAskedForAgainIfTheDirectorDies(t *testing.T) {
-	daemon := &dying{}
-	status, _, stderr := haldir("upgrade", "--run-dir", serveBackend(t, daemon))
+	daemon := &dyingBackend{}
+	dir := serveBackend(t, daemon)
+	status, _, stderr := haldir("upgrade", "--run-dir", dir)
 	if status != exitDone || daemon.asked != 2 {
 		t.Errorf("asked %d times: exit status %d, %q; want a second request, which succeeds", daemon.asked, status, stderr)
 	}

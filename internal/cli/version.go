@@ -12,7 +12,7 @@ import (
 )
 
 func newVersion(out output, release string) *cobra.Command {
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "version",
 		Short:   "Print version, commit, Go version, kernel and ip_vs",
 		Example: "  haldir version --json",
@@ -27,9 +27,11 @@ func newVersion(out output, release string) *cobra.Command {
 				first, _, _ := strings.Cut(string(data), "\n")
 				v.IPVS = strings.TrimPrefix(first, "IP Virtual Server version ")
 			}
-			return out.print(v, render.Version(v), true)
+			const success = true
+			return out.print(v, render.Version(v), success)
 		},
-	}, out.addJSON)
+	}
+	return withFlags(cmd, out.addJSON)
 }
 
 func kernelRelease() string {

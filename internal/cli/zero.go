@@ -18,7 +18,7 @@ type zeroCommand struct {
 
 func newZero(out output) *cobra.Command {
 	c := &zeroCommand{output: out}
-	return withFlags(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "zero [SERVICE]",
 		Short: "Reset the IPVS counters of one service or of all",
 		Long: `Reset the kernel's counters of connections, packets and bytes on this node: those of
@@ -29,7 +29,8 @@ of open connections.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.run(cmd.Context(), api.ZeroRequest{Service: optionalArgument(args)})
 		},
-	}, c.addSocket, c.addJSON)
+	}
+	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
 func (c *zeroCommand) run(ctx context.Context, request api.ZeroRequest) error {
@@ -37,6 +38,7 @@ func (c *zeroCommand) run(ctx context.Context, request api.ZeroRequest) error {
 	if err != nil {
 		return requestError(err)
 	}
-	done := !slices.ContainsFunc(result.Services, func(z api.ZeroedService) bool { return z.Problem != "" })
+	failed := func(z api.ZeroedService) bool { return z.Problem != "" }
+	done := !slices.ContainsFunc(result.Services, failed)
 	return c.printResult(result, render.Zeroed(result), done, "not all counters were set to 0")
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// zeroing returns its request as the result.
-type zeroing struct {
-	still
+// zeroBackend returns its request as the result.
+type zeroBackend struct {
+	fixedBackend
 	problem string
 }
 
-func (z zeroing) Zero(_ context.Context, r api.ZeroRequest) (api.ZeroResult, error) {
+func (z zeroBackend) Zero(_ context.Context, r api.ZeroRequest) (api.ZeroResult, error) {
 	if r.Service == "wbe" {
 		return api.ZeroResult{}, fmt.Errorf("%w: there is no service \"wbe\"", api.ErrInvalid)
 	}
@@ -59,7 +59,7 @@ func TestZero(t *testing.T) {
 		},
 	}
 	for _, c := range tests {
-		dir := serveBackend(t, zeroing{problem: c.problem})
+		dir := serveBackend(t, zeroBackend{problem: c.problem})
 		args := append([]string{"zero", "--run-dir", dir}, c.args...)
 		status, stdout, stderr := haldir(args...)
 		if status != c.status || stdout != c.stdout || stderr != c.stderr {
