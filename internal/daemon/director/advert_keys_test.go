@@ -36,38 +36,50 @@ const hmacTrailerLength = 28
 
 var addressOf = map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"}
 
-func startSigning(t *testing.T) *signingPair { return startSigningWith(t, func(*testNode) {}) }
+func startSigning(t *testing.T) *signingPair {
+	return startSigningWith(t, func(*testNode) {})
+}
 
 // startSigningWith starts a pair after it has called prepare for each node.
 func startSigningWith(t *testing.T, prepare func(*testNode)) *signingPair {
 	segment := &applytest.Segment{}
-	p := &signingPair{pairOfNodes: startPairWith(t, func(n *testNode) {
+	nodes := startPairWith(t, func(n *testNode) {
 		n.host.Segment = segment
 		prepare(n)
-		file := n.keys
-		read := func(adverts bool) ([]secret.Key, error) {
-			keys, err := file()
-			otherKind := func(k secret.Key) bool { return k.Advert != adverts }
-			return slices.DeleteFunc(slices.Clone(keys), otherKind), err
-		}
-		n.keys = func() ([]secret.Key, error) { return read(false) }
-		n.adverts = func() ([]secret.Key, error) {
-			keys, err := read(true)
-			if len(keys) == 0 && err == nil {
-				keys, err = read(false)
-			}
-			if len(keys) == 0 && err == nil {
-				err = errors.New("there is no key")
-			}
-			return keys, err
-		}
-	})}
-	p.lan.Tap(func(f vrrptest.Frame) { p.length.Store(int64(len(f.Message))) })
+		n.separateAdvertKeys()
+	})
+	p := &signingPair{pairOfNodes: nodes}
+	p.lan.Tap(func(f vrrptest.Frame) {
+		p.length.Store(int64(len(f.Message)))
+	})
 	return p
 }
 
-// reload changes the mode on both nodes, and returns the errors.
-func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
+// separateAdvertKeys divides the node's key file into pair keys and keys for adverts. If there are no keys for adverts,
+// the pair keys sign them.
+func (n *testNode) separateAdvertKeys() {
+	readFile := n.keys
+	readKind := func(adverts bool) ([]secret.Key, error) {
+		keys, err := readFile()
+		otherKind := func(k secret.Key) bool { return k.Advert != adverts }
+		return slices.DeleteFunc(slices.Clone(keys), otherKind), err
+	}
+	readPairKeys := func() ([]secret.Key, error) { return readKind(false /* adverts */) }
+	n.keys = readPairKeys
+	n.adverts = func() ([]secret.Key, error) {
+		keys, err := readKind(true /* adverts */)
+		if len(keys) == 0 && err == nil {
+			keys, err = readPairKeys()
+		}
+		if len(keys) == 0 && err == nil {
+			err = errors.New("there is no key")
+		}
+		return keys, err
+	}
+}
+
+// reloadWithMode changes the mode on both nodes, and returns the errors.
+func (p *signingPair) reloadWithMode(mode vrrp.HMACMode) (errs string) {
 	p.Helper()
 	for name, n := range p.nodes {
 		next := configtest.Pair(name)
@@ -76,7 +88,7 @@ func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
 		if p.unnamed {
 			next.VRRP[0].Priorities = config.Priorities{}
 		}
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result, err := n.director.backend.Reload(p.Context())
 		if err != nil {
 			p.Fatal(err)
@@ -91,14 +103,14 @@ func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
 func (p *signingPair) enforce() {
 	p.Helper()
 	for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce} {
-		if errs := p.reload(mode); errs != "" {
+		if errs := p.reloadWithMode(mode); errs != "" {
 			p.Fatal(errs)
 		}
 	}
 }
 
-// check fails if a node has dropped an advert, or if lvs1 is not the only master since the start.
-func (p *signingPair) check(when string) {
+// wantUndisturbed fails if a node has dropped an advert, or if lvs1 is not the only master since the start.
+func (p *signingPair) wantUndisturbed(when string) {
 	p.Helper()
 	for name, n := range p.nodes {
 		s, err := n.director.backend.Status(p.Context())
@@ -127,7 +139,7 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startSigning(t)
 		defer p.end()
-		if errs := p.reload(vrrp.HMACReceive); !strings.Contains(errs, "there is no key") {
+		if errs := p.reloadWithMode(vrrp.HMACReceive); !strings.Contains(errs, "there is no key") {
 			t.Errorf("a reload without a key: %q", errs)
 		}
 		unsigned := p.length.Load()
@@ -135,17 +147,17 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 			p.lines.setKeys(address, oldKey)
 		}
 		for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce} {
-			if errs := p.reload(mode); errs != "" {
+			if errs := p.reloadWithMode(mode); errs != "" {
 				t.Error(errs)
 			}
-			p.check(string(mode))
+			p.wantUndisturbed(string(mode))
 		}
 		if signed := p.length.Load(); signed != unsigned+hmacTrailerLength {
 			t.Errorf("adverts have %d octets, and %d before", signed, unsigned)
 		}
 		p.lines.setKeys("192.0.2.1")
 		settle(2 * partner.ExchangeInterval)
-		p.check("without the file")
+		p.wantUndisturbed("without the file")
 		s, err := p.nodes["lvs1"].director.backend.Status(t.Context())
 		if err != nil || !mentions(s.Problems, "there is no key") {
 			t.Errorf("the problems of a node that cannot start again: %q, %v", s.Problems, err)
@@ -193,15 +205,15 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 				for _, s := range steps {
 					p.lines.setKeys(addressOf[s.node], s.keys...)
 					settle(4 * partner.ExchangeInterval)
-					p.check(fmt.Sprintf("%s, closed: %v: %s", name, closed, s.node))
+					p.wantUndisturbed(fmt.Sprintf("%s, closed: %v: %s", name, closed, s.node))
 				}
 			})
 		}
 	}
 }
 
-// signs returns the secret of the key that signs the adverts of a node.
-func (p *signingPair) signs(node string) (key secret.Text) {
+// signingSecret returns the secret of the key that signs the adverts of a node.
+func (p *signingPair) signingSecret(node string) (key secret.Text) {
 	p.Helper()
 	n := p.nodes[node]
 	n.onLoop(func() {
@@ -231,9 +243,9 @@ func TestKeyOnlyForAdvertsIsReplacedWithoutAnInterruption(t *testing.T) {
 			for _, node := range []string{"lvs1", "lvs2"} {
 				p.lines.setKeys(addressOf[node], newFile...)
 				settle(time.Minute)
-				p.check(name + ": " + node)
+				p.wantUndisturbed(name + ": " + node)
 			}
-			if p.signs("lvs1") != newKey.Secret || p.signs("lvs2") != newKey.Secret {
+			if p.signingSecret("lvs1") != newKey.Secret || p.signingSecret("lvs2") != newKey.Secret {
 				t.Errorf("%s: the previous key still signs", name)
 			}
 		})
@@ -257,7 +269,7 @@ func TestKeyIsReplacedWhileTheOtherNodeIsAway(t *testing.T) {
 		settle(time.Minute)
 		p.start("lvs2")
 		settle(time.Minute)
-		p.check("after the return")
+		p.wantUndisturbed("after the return")
 	})
 }
 
@@ -273,7 +285,7 @@ func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
 		p.kill("lvs2")
 		p.lines.setKeys("192.0.2.1", newKey)
 		settle(time.Minute)
-		if p.signs("lvs1") != oldKey.Secret {
+		if p.signingSecret("lvs1") != oldKey.Secret {
 			t.Error("lvs1 signs with a key that lvs2 lacks")
 		}
 		two := p.nodes["lvs2"]
@@ -287,7 +299,7 @@ func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
 		if entered["master"] != 0 {
 			t.Errorf("lvs2 has entered %v, want that it was never master", entered)
 		}
-		if p.signs("lvs1") != newKey.Secret {
+		if p.signingSecret("lvs1") != newKey.Secret {
 			t.Error("lvs1 does not sign with the new key")
 		}
 	})
@@ -306,7 +318,7 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 		p.kill("lvs2") // keepalived takes its place
 		p.lines.setKeys("192.0.2.1", next, oldKey)
 		settle(time.Minute)
-		if p.signs("lvs1") != oldKey.Secret {
+		if p.signingSecret("lvs1") != oldKey.Secret {
 			t.Error("lvs1 signs with a key that no other node has shown")
 		}
 		router := desired.Routers(configtest.Pair("lvs2"))[0]
@@ -316,7 +328,7 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 			router.HMAC.Keys = append(router.HMAC.Keys, vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)})
 		}
 		host := p.lan.Host("keepalived", "eth0", netip.MustParseAddr("192.0.2.3"))
-		keepalived := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, quiet())
+		keepalived := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, discardLog())
 		ctx, end := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- keepalived.Run(ctx) }()
@@ -326,7 +338,7 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 		}()
 		keepalived.Set([]vrrp.RouterConfig{router}, nil)
 		settle(election + 2*partner.ExchangeInterval)
-		if p.signs("lvs1") != next.Secret {
+		if p.signingSecret("lvs1") != next.Secret {
 			t.Error("lvs1 signs with the previous key, although keepalived uses the new one")
 		}
 	})
@@ -406,9 +418,9 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 		p.enforce()
 		next := secret.Key{ID: 2, Secret: newKey.Secret}
 		steps := []struct {
-			node  string
-			keys  []secret.Key
-			signs secret.Key
+			node   string
+			keys   []secret.Key
+			signer secret.Key
 		}{
 			{"lvs1", []secret.Key{next, oldKey}, oldKey},
 			{"lvs2", []secret.Key{next, oldKey}, next},
@@ -426,8 +438,8 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 				if len(dropped) > 0 {
 					t.Errorf("step %d: %s has dropped %v", i, name, dropped)
 				}
-				if p.signs(name) != step.signs.Secret {
-					t.Errorf("step %d: %s does not sign with key %d", i, name, step.signs.ID)
+				if p.signingSecret(name) != step.signer.Secret {
+					t.Errorf("step %d: %s does not sign with key %d", i, name, step.signer.ID)
 				}
 				text, err := os.ReadFile(filepath.Join(n.state, "advert-keys.json"))
 				if err != nil || strings.Contains(string(text), "secret") {
@@ -450,7 +462,7 @@ func TestKeyIsCopiedLate(t *testing.T) {
 		p.enforce()
 		p.lines.setKeys("192.0.2.1", newKey)
 		settle(5 * time.Minute)
-		p.check("with the key only on lvs1")
+		p.wantUndisturbed("with the key only on lvs1")
 		tests := map[string]string{
 			"lvs1": "the new one has not been shown by lvs2 (remedy: copy pair.key to lvs2)",
 			"lvs2": "lvs1 has a different pair key, " +
@@ -464,14 +476,14 @@ func TestKeyIsCopiedLate(t *testing.T) {
 		}
 		p.lines.setKeys("192.0.2.2", newKey)
 		settle(2*keepReplaced + partner.ExchangeInterval)
-		p.check("with the same key")
+		p.wantUndisturbed("with the same key")
 		for name, n := range p.nodes {
 			accepted := 0
 			n.onLoop(func() { accepted = len(n.director.cluster.Keys()) })
 			if accepted != 1 {
 				t.Errorf("%s accepts %d keys, want 1", name, accepted)
 			}
-			if p.signs(name) != newKey.Secret {
+			if p.signingSecret(name) != newKey.Secret {
 				t.Errorf("%s does not sign with the new key", name)
 			}
 			if got := n.problems(); strings.Contains(got, "pair.key") {

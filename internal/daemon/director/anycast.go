@@ -43,12 +43,13 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	v.Stopping = v.Stopping || o.ending
 	trackers, _ := d.trackerStates(now) // derivePriorities records when they change
 	facts := d.hostFacts(v)
+	findLack := func(block config.Anycast) (string, bool) { return facts.findAnycastLack(block, trackers.Late) }
 	step := before.Advance(v, anycast.Inputs{
 		Trackers:      trackers,
 		Probes:        d.health.probes,
 		Applied:       facts.outcome.Generation >= d.host.generation,
 		ShutdownUntil: o.shutdownUntil,
-		Lack:          func(block config.Anycast) (string, bool) { return facts.findAnycastLack(block, trackers.Late) },
+		Lack:          findLack,
 	})
 	for _, e := range step.Events {
 		d.record(e)
@@ -56,7 +57,8 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	o.Offers = step.Offers
 	o.due = step.Next
 	rolesChanged := d.roles.followOffers(before, o.Offers, v.Stopping)
-	return rolesChanged || !reflect.DeepEqual(before.Addresses, o.Addresses)
+	addressesChanged := !reflect.DeepEqual(before.Addresses, o.Addresses)
+	return rolesChanged || addressesChanged
 }
 
 // followOffers gives the [[anycast]] blocks their roles, and reports whether one has changed.
@@ -68,9 +70,11 @@ func (r *roles) followOffers(before, after anycast.Offers, stopping bool) (chang
 		}
 	}
 	for name := range after.Blocks {
-		// A virtual router of that name hands over first.
+		if r.isRemoved(name) {
+			continue // a removed virtual router of that name hands over first
+		}
 		role := after.Role(name, stopping)
-		if !r.isRemoved(name) && role != r.byName[name] {
+		if role != r.byName[name] {
 			r.byName[name] = role
 			changed = true
 		}

@@ -15,7 +15,7 @@ import (
 // A reload has removed the address. No event and no change of a role marks the end of its linger.
 func TestLingerOfAnAnycastAddressEndsOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := stopped(t, configtest.Pair("lvs1"), Options{})
+		d := newIdleDirector(t, configtest.Pair("lvs1"), Options{})
 		address := netip.MustParseAddr("203.0.113.10")
 		accepts := func() bool {
 			return slices.Contains(d.host.desired.Routing.Routes, netif.LocalRoute(address))
@@ -41,7 +41,7 @@ func TestLingerOfAnAnycastAddressEndsOnTime(t *testing.T) {
 // The configuration no longer has the block, so it does not show how long the stop may take.
 func TestStopAllowsForTheLingerOfARemovedAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := stopped(t, configtest.Pair("lvs1"), Options{})
+		d := newIdleDirector(t, configtest.Pair("lvs1"), Options{})
 		end := time.Now().Add(time.Minute)
 		d.offers.Addresses = []desired.AnycastAddress{{Address: netip.MustParseAddr("203.0.113.10"), Until: end}}
 		d.stop.mayResign = true

@@ -63,7 +63,8 @@ func (b backend) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 
 // Maintenance implements api.Backend.
 func (b backend) Maintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
-	if request.Node != "" && request.Node != b.d.reloader.State().Config.Node {
+	forOtherNode := request.Node != "" && request.Node != b.d.reloader.State().Config.Node
+	if forOtherNode {
 		return b.d.pair.OrderMaintenance(ctx, request)
 	}
 	return b.Procedures.Maintenance(ctx, request)

@@ -25,7 +25,7 @@ func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.Eve
 	d := b.d
 	select {
 	case <-d.journal.Recalled():
-	case <-time.After(recallTimeout):
+	case <-time.After(recallTimeout): // answer without the earlier events
 	case <-ctx.Done():
 		return api.EventsResult{}, ctx.Err()
 	}
@@ -37,7 +37,7 @@ func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.Eve
 	for {
 		events, changed := d.journal.After(request.After, request.Since)
 		if events == nil {
-			events = []journal.Event{}
+			events = []journal.Event{} // never null in JSON
 		}
 		if len(events) > 0 || request.Wait == 0 {
 			return api.EventsResult{Events: events, Others: others}, nil

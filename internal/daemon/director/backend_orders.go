@@ -43,24 +43,29 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 			return nil
 		}
 		events, err := d.orders.Apply(d.view(time.Now()), order, by)
+		if err != nil {
+			return err
+		}
+		changed = len(events) > 0
 		for _, e := range events {
-			changed = true
 			d.record(e)
 		}
-		return err
+		return nil
 	})
-	if err == nil && len(cut) > 0 {
+	if err != nil {
+		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	if len(cut) > 0 {
 		return b.awaitCut(ctx, order, by, cut)
 	}
 	var others []api.Partnership
-	if err == nil && !order.Here {
+	if !order.Here {
 		others = d.pair.ExchangeAll(ctx)
 	}
 	if changed {
-		err = b.awaitOrder(ctx)
-	}
-	if err != nil {
-		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+		if err := b.awaitOrder(ctx); err != nil {
+			return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+		}
 	}
 	server, err := b.Server(ctx, order.Service, order.Real)
 	server.Changed = changed
@@ -135,9 +140,10 @@ func (b backend) Server(ctx context.Context, serviceName, realName string) (api.
 			Master:    desired.HoldsAny(service, real, d.roles.byName),
 			Overrides: d.orders.Active().Of(service.Name, real),
 		}
-		drain, found := slicesx.Find(d.orders.Active(), func(o desired.Override) bool {
+		drainsThisServer := func(o desired.Override) bool {
 			return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
-		})
+		}
+		drain, found := slicesx.Find(d.orders.Active(), drainsThisServer)
 		if found && !out.Master {
 			progress, others := d.pair.DrainElsewhere(drain)
 			*out.Draining() = progress

@@ -42,8 +42,9 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.Partners = partners.Partners
 	v.Different = partners.Different
 	v.OtherWaits = partners.OtherWaits
-	v.KeyProblem = b.whereIsKey(cmp.Or(v.KeyProblem, partners.KeyProblem))
-	v.CopyKey = b.whereIsKey(v.CopyKey)
+	keyProblem := cmp.Or(v.KeyProblem, partners.KeyProblem)
+	v.KeyProblem = b.withCredentialNote(keyProblem)
+	v.CopyKey = b.withCredentialNote(v.CopyKey)
 	v.Standing = d.env.Problems.List()
 	if err := d.files.state.Stuck(); err != nil {
 		v.Standing = append(v.Standing, err.Error())
@@ -53,7 +54,10 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	}
 
 	var fetching sync.WaitGroup
-	fetching.Go(func() { v.Speaker = status.ResultOf(d.speakerState(ctx, speakerTimeout)) })
+	fetching.Go(func() {
+		state, err := d.speakerState(ctx, speakerTimeout)
+		v.Speaker = status.ResultOf(state, err)
+	})
 	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
 	b.viewHost(kernel, &v, paths)
@@ -104,7 +108,8 @@ func (b backend) viewHost(kernel context.Context, v *status.View, paths []peer.P
 func (b backend) viewLoop(v *status.View) []peer.Path {
 	d := b.d
 	now := time.Now()
-	v.Pair = d.pairOf(d.view(now).Clone())
+	snapshot := d.view(now).Clone()
+	v.Pair = d.pairOf(snapshot)
 	v.Loaded = d.tracking.loadedAt
 	v.Children = d.children
 	// These three are never changed, only replaced.
@@ -136,8 +141,8 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	return d.index.Paths
 }
 
-// whereIsKey adds a note to a text about pair.key if the key comes from a credential instead of that file.
-func (b backend) whereIsKey(text string) string {
+// withCredentialNote adds a note to a text about pair.key if the key comes from a credential instead of that file.
+func (b backend) withCredentialNote(text string) string {
 	if b.d.KeyIsCredential {
 		const credential = "pair.key (here a credential, which haldir reads only at a restart)"
 		return strings.Replace(text, "pair.key", credential, 1)

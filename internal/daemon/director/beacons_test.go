@@ -23,13 +23,19 @@ func (l *memoryLink) takeBeacons() (sent []string) {
 	return sent
 }
 
+// allEqual reports whether there are beacons, and each of them is the wanted one.
+func allEqual(beacons []string, want string) bool {
+	distinct := slices.Compact(slices.Clone(beacons))
+	return len(distinct) == 1 && distinct[0] == want
+}
+
 func (l *memoryLink) hearBeacon(from string, b peer.Beacon) {
 	l.sink(peer.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: b.Encode()})
 }
 
 // loneMaster returns lvs1 as master. It has not heard another director.
 func loneMaster(t *testing.T) (*testNode, *memoryLink) {
-	n := single(t)
+	n := newSingleNode(t)
 	link := &memoryLink{}
 	n.peers = link
 	n.start()
@@ -41,38 +47,38 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		said := peer.Message{
+		message := peer.Message{
 			Node:    "lvs2",
 			Run:     "x",
 			Routers: []peer.Router{{Name: "edge", State: "backup"}},
 		}
-		quiet := func(when string) {
+		wantNoBeacons := func(when string) {
 			t.Helper()
 			for range 5 {
-				said.Seq++
-				link.hear(t, said)
+				message.Seq++
+				link.hear(t, message)
 				settle(peer.Every)
 			}
 			if sent := link.takeBeacons(); len(sent) > 0 {
 				t.Errorf("%s: beacons %q, want none", when, sent)
 			}
 		}
-		quiet("while lvs2 is heard")
-		missed := func(when string) {
+		wantNoBeacons("while lvs2 is heard")
+		wantBeacons := func(when string) {
 			t.Helper()
 			settle(peer.Silence)
 			sent := link.takeBeacons()
 			want := "{lvs1 1} on eth0 to 192.0.2.2"
-			if !slices.Equal(slices.Compact(sent), []string{want}) {
+			if !allEqual(sent, want) {
 				t.Errorf("%s: beacons %q, want %q", when, sent, want)
 			}
 		}
-		missed("while lvs2 is silent")
+		wantBeacons("while lvs2 is silent")
 		n.killDirector()
 		link.takeBeacons()
 		n.startDirector()
-		missed("after a restart of this director")
-		quiet("after its return")
+		wantBeacons("after a restart of this director")
+		wantNoBeacons("after its return")
 	})
 }
 
@@ -158,7 +164,8 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{edge}})
 		settle(time.Minute)
 		for i := range 3 * maxSenders {
-			link.hearBeacon(fmt.Sprint("198.51.100.", i+1), peer.Beacon{Node: fmt.Sprint("forged", i)})
+			forger := fmt.Sprint("198.51.100.", i+1)
+			link.hearBeacon(forger, peer.Beacon{Node: fmt.Sprint("forged", i)})
 		}
 		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
 		settle(time.Millisecond)
@@ -177,7 +184,7 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 
 func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		link := &memoryLink{}
 		defer n.end()
 		n.peers = link
@@ -194,7 +201,7 @@ func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 		settle(time.Minute)
 		sent := link.takeBeacons()
 		want := "{lvs1 1} on eth0 to 192.0.2.2"
-		if !slices.Equal(slices.Compact(sent), []string{want}) {
+		if !allEqual(sent, want) {
 			t.Errorf("beacons %q, want only %q", sent, want)
 		}
 	})

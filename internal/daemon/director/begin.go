@@ -119,7 +119,8 @@ func (d *Director) begin(ctx context.Context) error {
 func (d *Director) setFirstSysctls() error {
 	sysctls := desired.WithLinger(d.index.Sysctls, d.offers.Addresses)
 	err := d.Host.SetSysctls(sysctls)
-	if d.files.run.SetAsideDamaged("the original values of kernel parameters will not be restored", err) {
+	damaged := d.files.run.SetAsideDamaged("the original values of kernel parameters will not be restored", err)
+	if damaged {
 		return d.Host.SetSysctls(sysctls)
 	}
 	return err
@@ -164,33 +165,25 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 			return replacement
 		// The loop handles closed links.
 		case m, ok := <-fromSpeaker:
-			var state speaker.State
-			var transition vrrp.Transition
-			var hello supervisor.Hello
-			switch {
-			case !ok:
+			if !ok {
 				return replacement // the supervisor is gone too, so no speaker will answer
-			case m.Kind == speaker.KindState && m.Decode(&state) == nil:
+			}
+			var state speaker.State
+			isState := m.Kind == speaker.KindState && m.Decode(&state) == nil
+			if isState {
 				speakerKnown = true
 				replacement = state.Configured
 				d.adopt(state)
-			// The state includes all earlier transitions.
-			case speakerKnown && m.Kind == speaker.KindTransition && m.Decode(&transition) == nil:
-				d.recordTransition(transition)
-			case speakerKnown && m.Kind == supervisor.KindHello && m.Decode(&hello) == nil:
-				d.speaker.resume = d.roles.resume(hello, time.Now())
+			} else if speakerKnown { // the state includes all earlier transitions
+				d.handleEarlySpeakerMessage(m)
 			}
 		case m, ok := <-fromChecker:
-			var all checker.Verdicts
-			var v healthcheck.Verdict
-			switch {
-			case !ok:
+			if !ok {
 				fromChecker = nil
-			case m.Kind == checker.KindVerdicts && m.Decode(&all) == nil:
+				continue
+			}
+			if complete := d.handleEarlyCheckerMessage(m); complete {
 				checkerKnown = true
-				maps.Copy(d.health.verdicts, all.Verdicts)
-			case m.Kind == checker.KindVerdict && m.Decode(&v) == nil:
-				d.health.verdicts[v.ID] = v
 			}
 		case m, ok := <-fromSupervisor:
 			if !ok {
@@ -201,6 +194,41 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 		}
 	}
 	return replacement
+}
+
+// handleEarlySpeakerMessage handles a message that follows the speaker's state before the loop runs.
+func (d *Director) handleEarlySpeakerMessage(m supervisor.Message) {
+	switch m.Kind {
+	case speaker.KindTransition:
+		var transition vrrp.Transition
+		if err := m.Decode(&transition); err == nil {
+			d.recordTransition(transition)
+		}
+	case supervisor.KindHello:
+		var hello supervisor.Hello
+		if err := m.Decode(&hello); err == nil {
+			d.speaker.resume = d.roles.resume(hello, time.Now())
+		}
+	}
+}
+
+// handleEarlyCheckerMessage stores the verdicts that arrive before the loop runs. It reports whether the message had
+// all verdicts of the checker.
+func (d *Director) handleEarlyCheckerMessage(m supervisor.Message) (complete bool) {
+	switch m.Kind {
+	case checker.KindVerdicts:
+		var all checker.Verdicts
+		if err := m.Decode(&all); err == nil {
+			maps.Copy(d.health.verdicts, all.Verdicts)
+			return true
+		}
+	case checker.KindVerdict:
+		var v healthcheck.Verdict
+		if err := m.Decode(&v); err == nil {
+			d.health.verdicts[v.ID] = v
+		}
+	}
+	return false
 }
 
 // speakerIsOlder reports whether the supervisor started the present speaker before this director.

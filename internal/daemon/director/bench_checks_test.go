@@ -21,13 +21,15 @@ import (
 // a fake IPVS table.
 func BenchmarkVerdict(b *testing.B) {
 	host := applytest.NewHost()
-	benchmarkVerdict(b, host, func() int { return len(host.FakeTable.Log()) })
+	operations := func() int { return len(host.FakeTable.Log()) }
+	benchmarkVerdict(b, host, operations)
 }
 
 // benchmarkVerdict runs BenchmarkVerdict. operations returns the number of operations on the table since its last call.
 func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int) {
 	const services = 2500
-	text := strings.ReplaceAll(largeText(services, 4, 10), "\nscheduler", "\ncheck = { type = \"tcp\" }\nscheduler")
+	withoutChecks := largeText(services, 4, 10)
+	text := strings.ReplaceAll(withoutChecks, "\nscheduler", "\ncheck = { type = \"tcp\" }\nscheduler")
 	path := filepath.Join(b.TempDir(), "haldir.toml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		b.Fatal(err)
@@ -36,22 +38,22 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 	if err != nil {
 		b.Fatal(err)
 	}
-	n := singleWith(b, c, host)
+	n := newSingleNodeWith(b, c, host)
 	defer n.end()
-	n.toChecker, n.atChecker = conns(b)
-	go n.check()
+	n.toChecker, n.atChecker = socketLinks(b)
+	go n.runFakeChecker()
 	n.start()
 	<-n.targets
 	targets := desired.NewProbes(c).Targets // only the real servers
-	tell := func(t healthcheck.Target, s healthcheck.Status) {
+	sendVerdict := func(t healthcheck.Target, s healthcheck.Status) {
 		at := time.Now()
 		v := healthcheck.Verdict{ID: t.ID, Status: s, Since: at, Checked: at}
 		if err := n.atChecker.Send(checker.KindVerdict, t.ID, v); err != nil {
 			b.Fatal(err)
 		}
 	}
-	// until waits for count operations on the table.
-	until := func(count int) {
+	// awaitOperations waits for count operations on the table.
+	awaitOperations := func(count int) {
 		for done := 0; done < count; {
 			done += operations()
 			if done < count {
@@ -59,25 +61,26 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 			}
 		}
 	}
-	until(services) // the node is master
+	awaitOperations(services) // the node is master
 	begun := time.Now()
 	for _, t := range targets {
-		tell(t, healthcheck.Up)
+		sendVerdict(t, healthcheck.Up)
 	}
-	until(len(targets))
+	awaitOperations(len(targets))
 	b.Logf("%d first judgements were in the table within %s", len(targets), time.Since(begun))
 
 	var took []time.Duration
 	for i := 0; b.Loop(); i++ {
 		const stride = 7919 // a prime, which spreads the changes over the targets
-		at := targets[i*stride%len(targets)]
+		index := (i * stride) % len(targets)
+		at := targets[index]
 		begun := time.Now()
-		tell(at, healthcheck.Down)
-		until(1)
+		sendVerdict(at, healthcheck.Down)
+		awaitOperations(1)
 		took = append(took, time.Since(begun))
 		b.StopTimer()
-		tell(at, healthcheck.Up)
-		until(1)
+		sendVerdict(at, healthcheck.Up)
+		awaitOperations(1)
 		b.StartTimer()
 	}
 	slices.Sort(took)
@@ -85,8 +88,8 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 	b.ReportMetric(milliseconds(percentile(took, 99)), "p99-ms")
 }
 
-// conns returns both ends of a link like that between two processes.
-func conns(b *testing.B) (director, checker supervisor.Link) {
+// socketLinks returns both ends of a link like that between two processes.
+func socketLinks(b *testing.B) (director, checker supervisor.Link) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_SEQPACKET, 0)
 	if err != nil {
 		b.Fatal(err)
@@ -94,7 +97,7 @@ func conns(b *testing.B) (director, checker supervisor.Link) {
 	var ends [2]supervisor.Link
 	for i, fd := range pair {
 		file := os.NewFile(uintptr(fd), "link")
-		ends[i], err = supervisor.NewConn(file, quiet())
+		ends[i], err = supervisor.NewConn(file, discardLog())
 		if err != nil {
 			b.Fatal(err)
 		}

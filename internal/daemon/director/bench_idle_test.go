@@ -47,7 +47,7 @@ addresses = ["10.0.%d.%d/16"]
 		if err != nil {
 			b.Fatal(err)
 		}
-		d := stopped(b, c, Options{Peers: &memoryLink{}})
+		d := newIdleDirector(b, c, Options{Peers: &memoryLink{}})
 		inForcePath := d.files.run.Path(reload.InForceFile)
 		testenv.Must(b, os.WriteFile(inForcePath, nil, 0o600)) // otherwise each tick restores it
 		for _, v := range c.VRRP {
@@ -66,17 +66,19 @@ addresses = ["10.0.%d.%d/16"]
 	now := time.Now()
 	d.cluster.since = now.Add(-time.Hour)
 	// The other director repeats its message each second.
-	second := func() {
+	passSecond := func() {
 		now = now.Add(time.Second)
-		tell(other, now)
-		for _, page := range other.Peers.(*memoryLink).sent {
-			d.handleDatagram(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}, now)
+		sendPeriodicMessage(other, now)
+		sent := other.Peers.(*memoryLink).sent
+		for _, page := range sent {
+			datagram := peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}
+			d.handleDatagram(datagram, now)
 		}
 		d.nextTick = now
 		d.reconcile(now)
 	}
 	for range 10 {
-		second()
+		passSecond()
 	}
 	events, _ := d.journal.After(0, time.Time{})
 	aboutPair := func(e journal.Event) bool { return e.Kind == journal.KindPair }
@@ -85,6 +87,6 @@ addresses = ["10.0.%d.%d/16"]
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		second()
+		passSecond()
 	}
 }

@@ -19,7 +19,8 @@ func BenchmarkStatus(b *testing.B) {
 	for _, services := range []int{100, 10000} {
 		b.Run(fmt.Sprint(services), func(b *testing.B) {
 			path := filepath.Join(b.TempDir(), "haldir.toml")
-			text := strings.ReplaceAll(largeText(services, 4, 10),
+			withoutChecks := largeText(services, 4, 10)
+			text := strings.ReplaceAll(withoutChecks,
 				"scheduler = \"wrr\"\n",
 				"scheduler = \"wrr\"\n[service.check]\ntype = \"tcp\"\n")
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -29,11 +30,12 @@ func BenchmarkStatus(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			n := singleWith(b, c, applytest.NewHost())
+			n := newSingleNodeWith(b, c, applytest.NewHost())
 			defer n.end()
 			n.start()
 			for {
-				if table, err := n.host.Table(b.Context()); err == nil && len(table) == services {
+				table, err := n.host.Table(b.Context())
+				if err == nil && len(table) == services {
 					break
 				}
 				time.Sleep(10 * time.Millisecond)
@@ -49,7 +51,8 @@ func BenchmarkStatus(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				b.ReportMetric(float64(len(answer))/1e6, "MB")
+				megabytes := float64(len(answer)) / 1e6
+				b.ReportMetric(megabytes, "MB")
 			}
 		})
 	}

@@ -64,18 +64,18 @@ func BenchmarkReload(b *testing.B) {
 		services, servers := size.services, size.servers
 		b.Run(fmt.Sprintf("%dx%d", services, servers), func(b *testing.B) {
 			path := filepath.Join(b.TempDir(), "haldir.toml")
-			write := func(weight int) {
+			writeConfig := func(weight int) {
 				text := largeText(services, servers, weight)
 				if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 					b.Fatal(err)
 				}
 			}
-			write(10)
+			writeConfig(10)
 			first, err := load.Files(path, load.Options{Node: "lvs1"})
 			if err != nil {
 				b.Fatal(err)
 			}
-			n := singleWith(b, first, applytest.NewHost())
+			n := newSingleNodeWith(b, first, applytest.NewHost())
 			defer n.end()
 			n.path = path
 			n.start()
@@ -99,7 +99,7 @@ func BenchmarkReload(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
 				weight = 30 - weight // 20 and 10 in turn
-				write(weight)
+				writeConfig(weight)
 				n.host.FakeTable.Log()
 				n.host.FakeTable.Reads()
 				runtime.GC()

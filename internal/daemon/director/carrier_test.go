@@ -12,18 +12,18 @@ func TestMasterWithoutCarrierOnOneOfItsNetworksHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := uplinkedPair(t, nil)
 		defer p.end()
-		carrier := func(name string, kind netif.EventKind) {
+		setCarrier := func(name string, kind netif.EventKind) {
 			p.nodes[name].director.watchKernel(netif.Event{Kind: kind, Link: link("eth1")})
 			settle(3*time.Second + 2*election)
 		}
-		carrier("lvs1", netif.LinkDown)
+		setCarrier("lvs1", netif.LinkDown)
 		p.wantMaster("without a carrier on lvs1", "lvs2")
 		const standby = "Not redundant: lvs2 has the address, but eth1 has no carrier on lvs1."
-		p.want("after the handover", map[string]string{"lvs1": standby, "lvs2": standby})
+		p.wantVerdicts("after the handover", map[string]string{"lvs1": standby, "lvs2": standby})
 
-		carrier("lvs2", netif.LinkDown)
+		setCarrier("lvs2", netif.LinkDown)
 		p.wantMaster("without a carrier on both", "lvs2")
-		carrier("lvs1", netif.LinkUp)
+		setCarrier("lvs1", netif.LinkUp)
 		p.wantMaster("after its return on lvs1", "lvs1")
 	})
 }

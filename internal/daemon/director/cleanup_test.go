@@ -40,8 +40,11 @@ func deadNode(t *testing.T) (*applytest.Host, string) {
 func TestCleanupResignsAndWaitsForTheSuccessor(t *testing.T) {
 	peers := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
 	tests := map[string]func(*config.VRRP){
-		"version 3":         func(*config.VRRP) {},
-		"RFC 9568 checksum": func(v *config.VRRP) { v.Version, v.Checksum = 3, "rfc9568" },
+		"version 3": func(*config.VRRP) {},
+		"RFC 9568 checksum": func(v *config.VRRP) {
+			v.Version = 3
+			v.Checksum = "rfc9568"
+		},
 		"version 2": func(v *config.VRRP) {
 			v.Version = 2
 			v.Interval = 2 * time.Second
@@ -77,7 +80,8 @@ func cleanupForSuccessor(t *testing.T, change func(*config.VRRP)) {
 	}
 	peer.start()
 	settle(time.Second)
-	advertise(t, dead, desired.Routers(ours)[0], self, other)
+	ourRouter := desired.Routers(ours)[0]
+	advertise(t, dead, ourRouter, self, other)
 	settle(time.Millisecond)
 
 	host, dir := deadNode(t)
@@ -85,7 +89,7 @@ func cleanupForSuccessor(t *testing.T, change func(*config.VRRP)) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	if err := apply.Cleanup(t.Context(), dir, host, dead, nil, quiet()); err != nil {
+	if err := apply.Cleanup(t.Context(), dir, host, dead, nil, discardLog()); err != nil {
 		t.Fatal(err)
 	}
 	// The backup takes over one skew time after the advert with priority 0.
@@ -95,7 +99,7 @@ func cleanupForSuccessor(t *testing.T, change func(*config.VRRP)) {
 		t.Errorf("cleanup took %v, want the skew time of the backup, %v", took, want)
 	}
 	synctest.Wait()
-	if !peer.holds() {
+	if !peer.holdsVIP() {
 		t.Error("the backup has not taken over")
 	}
 	wantCalls(t, host, "cleanup", "remove 192.0.2.100/24", "restore sysctls")
@@ -124,7 +128,7 @@ func TestCleanupHearsASuccessorWithTheMostAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if err := apply.Cleanup(t.Context(), dir, host, dead, nil, quiet()); err != nil {
+		if err := apply.Cleanup(t.Context(), dir, host, dead, nil, discardLog()); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took != time.Second {
@@ -203,13 +207,14 @@ func TestCleanupIsBoundedWithoutASuccessor(t *testing.T) {
 		host, dir := deadNode(t)
 		began := time.Now()
 		network := lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
-		if err := apply.Cleanup(t.Context(), dir, host, network, nil, quiet()); err != nil {
+		if err := apply.Cleanup(t.Context(), dir, host, network, nil, discardLog()); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took != vrrp.HandoverBound(time.Second) {
 			t.Errorf("cleanup took %v, want the bound of %v", took, vrrp.HandoverBound(time.Second))
 		}
-		vrid := desired.Routers(configtest.Pair("lvs1"))[0].VRID
+		routers := desired.Routers(configtest.Pair("lvs1"))
+		vrid := routers[0].VRID
 		const vridAt, priorityAt = 1, 2
 		advert := only(t, "sent adverts", sent)
 		if advert[vridAt] != vrid || advert[priorityAt] != 0 {
@@ -223,8 +228,9 @@ func TestCleanupOfACleanNodeSendsNothing(t *testing.T) {
 	lan := vrrptest.NewLAN()
 	lan.Tap(func(f vrrptest.Frame) { t.Errorf("sent %x", f.Message) })
 	host, dir := deadNode(t)
-	host.Present = host.Present[:1]
-	if err := apply.Cleanup(t.Context(), dir, host, lan.Host("lvs1", "eth0"), nil, quiet()); err != nil {
+	host.Present = host.Present[:1] // without the virtual address
+	network := lan.Host("lvs1", "eth0")
+	if err := apply.Cleanup(t.Context(), dir, host, network, nil, discardLog()); err != nil {
 		t.Fatal(err)
 	}
 	wantCalls(t, host, "cleanup", "restore sysctls")
@@ -243,7 +249,7 @@ func TestCleanupStopsUnits(t *testing.T) {
 	}
 	for range 2 {
 		network := vrrptest.NewLAN().Host("lvs1", "eth0")
-		if err := apply.Cleanup(t.Context(), dir, host, network, stop, quiet()); err != nil {
+		if err := apply.Cleanup(t.Context(), dir, host, network, stop, discardLog()); err != nil {
 			t.Fatal(err)
 		}
 		if len(stopped) != 2 {

@@ -23,8 +23,8 @@ var syncStops = []string{
 	"stopping the master sync daemon on eth1 with id 51", "stopping the backup sync daemon on eth1 with id 51",
 }
 
-func synced(t *testing.T) *testNode {
-	n := alone(t, func(n *testNode) { n.config = configtest.ConnectionSync("lvs1") })
+func startSyncingMaster(t *testing.T) *testNode {
+	n := startAlone(t, func(n *testNode) { n.config = configtest.ConnectionSync("lvs1") })
 	settle(time.Second)
 	wantCalls(t, n.host, "at the start", syncStarts...)
 	settle(2 * election)
@@ -33,7 +33,7 @@ func synced(t *testing.T) *testNode {
 
 func TestSyncRunsFromStartToStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := synced(t)
+		n := startSyncingMaster(t)
 		defer n.end()
 		status, err := n.director.backend.Status(t.Context())
 		testenv.Must(t, err)
@@ -70,7 +70,7 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 
 func TestSyncOutlivesTheDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := synced(t)
+		n := startSyncingMaster(t)
 		defer n.end()
 		n.host.Did()
 		n.killDirector()
@@ -83,7 +83,7 @@ func TestSyncOutlivesTheDirector(t *testing.T) {
 
 func TestSyncFollowsAReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := synced(t)
+		n := startSyncingMaster(t)
 		defer n.end()
 		n.host.Did()
 		next := configtest.ConnectionSync("lvs1")
@@ -107,10 +107,11 @@ func TestSyncFollowsAReload(t *testing.T) {
 // An operator may have run ipvsadm --stop-daemon.
 func TestAStoppedSyncIsStartedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := synced(t)
+		n := startSyncingMaster(t)
 		defer n.end()
 		n.host.Did()
-		if err := n.host.FakeSync.StopSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup}); err != nil {
+		backup := ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup}
+		if err := n.host.FakeSync.StopSync(t.Context(), backup); err != nil {
 			t.Fatal(err)
 		}
 		settle(2 * apply.SweepEvery)
@@ -121,7 +122,7 @@ func TestAStoppedSyncIsStartedAgain(t *testing.T) {
 // If the interface of a sync daemon disappears or changes its address, the kernel still lists the daemon as running.
 func TestSyncRestartsWithItsInterface(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := synced(t)
+		n := startSyncingMaster(t)
 		defer n.end()
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
@@ -143,7 +144,7 @@ func TestSyncRestartsWithItsInterface(t *testing.T) {
 
 func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = configtest.ConnectionSync("lvs1")
 			foreign := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 7}
 			if err := n.host.FakeSync.StartSync(t.Context(), foreign); err != nil {
@@ -157,8 +158,8 @@ func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
 		if err != nil || !mentions(status.Problems, problem) {
 			t.Errorf("problems = %q, %v, want the foreign daemon", status.Problems, err)
 		}
-		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
-			t.Errorf("state %v, address held %v, want a master all the same", state, n.holds())
+		if state, _ := n.role(); state != vrrp.Master || !n.holdsVIP() {
+			t.Errorf("state %v, address held %v, want a master all the same", state, n.holdsVIP())
 		}
 	})
 }

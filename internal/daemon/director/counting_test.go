@@ -12,7 +12,7 @@ import (
 func TestMessageHasConnectionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link := &memoryLink{}
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = configtest.ConnectionSync("lvs1")
 			n.peers = link
 		})

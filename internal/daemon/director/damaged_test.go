@@ -29,7 +29,7 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 		for damage, create := range damages {
 			t.Run(name+" "+damage, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					n := single(t)
+					n := newSingleNode(t)
 					defer n.end()
 					folder, file := filepath.Split(name)
 					folders := map[string]string{"state/": n.state, "run/": n.runDir}
@@ -56,14 +56,14 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 // The status shows that the cleanup plan is not saved, until there is room.
 func TestUnsavedCleanupPlanIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		defer n.end()
 		inTheWay := filepath.Join(n.runDir, "will.json") + ".new"
 		if err := os.MkdirAll(filepath.Join(inTheWay, "with something"), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		n.start()
-		says := func() bool {
+		reportsUnsavedPlan := func() bool {
 			settle(2 * time.Second)
 			status, err := n.director.backend.Status(t.Context())
 			if err != nil {
@@ -71,13 +71,13 @@ func TestUnsavedCleanupPlanIsAProblem(t *testing.T) {
 			}
 			return mentions(status.Problems, "cannot save the cleanup plan")
 		}
-		if !says() {
+		if !reportsUnsavedPlan() {
 			t.Error("the status does not report the missing cleanup plan")
 		}
 		if err := os.RemoveAll(inTheWay); err != nil {
 			t.Fatal(err)
 		}
-		if says() {
+		if reportsUnsavedPlan() {
 			t.Error("the status still reports the missing cleanup plan, although it can be saved again")
 		}
 		var last apply.CleanupPlan

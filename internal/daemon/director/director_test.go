@@ -27,9 +27,9 @@ const (
 	election = 4 * time.Second
 )
 
-// alone starts lvs1 without a peer. prepare can change the node before.
-func alone(t *testing.T, prepare func(*testNode)) *testNode {
-	n := single(t)
+// startAlone starts lvs1 without a peer. prepare can change the node before.
+func startAlone(t *testing.T, prepare func(*testNode)) *testNode {
+	n := newSingleNode(t)
 	if prepare != nil {
 		prepare(n)
 	}
@@ -37,6 +37,7 @@ func alone(t *testing.T, prepare func(*testNode)) *testNode {
 	return n
 }
 
+// settle lets time pass, and then waits until all goroutines are idle.
 func settle(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -52,10 +53,10 @@ var takeover = []string{
 
 func TestTakeoverOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
 		settle(time.Second)
-		n.judge(configtest.Web1, healthcheck.Up)
+		n.sendVerdict(configtest.Web1, healthcheck.Up)
 		settle(time.Second)
 		wantCalls(t, n.host, "as a backup")
 		settle(election)
@@ -75,16 +76,18 @@ func TestTakeoverOrder(t *testing.T) {
 // address.
 func TestAGatewayComesAfterTheServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}}
 			n.config.Services[0].Checks = nil
 			n.config.Services[0].Real = n.config.Services[0].Real[:1]
 		})
 		defer n.end()
 		settle(election)
-		want := append(slices.Clone(takeover[:3]), "add 10.0.0.1/24")
+		untilFirstAddress := slices.Clone(takeover[:3])
+		want := append(untilFirstAddress, "add 10.0.0.1/24")
 		got := n.host.Did()
-		if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
+		beginsAsWanted := len(got) >= len(want) && slices.Equal(got[:len(want)], want)
+		if !beginsAsWanted {
 			t.Errorf("taking over: %q, want first %q", got, want)
 		}
 	})
@@ -92,7 +95,7 @@ func TestAGatewayComesAfterTheServices(t *testing.T) {
 
 func TestColdStartTakesResidualAddressesAwayFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.host.Present = []netif.PresentAddress{
 				{Address: configtest.VIP, Ours: true},
 				{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
@@ -109,7 +112,7 @@ func TestColdStartTakesResidualAddressesAwayFirst(t *testing.T) {
 
 func TestColdStartAdoptsTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			live := ipvsctl.Table{{
 				Key:       configtest.WebKey,
 				Scheduler: "wlc",
@@ -126,7 +129,8 @@ func TestColdStartAdoptsTheTable(t *testing.T) {
 		settle(election)
 		wantCalls(t, n.host, "taking over with the table in place",
 			"add 192.0.2.100/24", "announce 192.0.2.100", "read back")
-		known := (<-n.targets).Known
+		sent := <-n.targets
+		known := sent.Known
 		if v := known[configtest.Web1]; v.Status != healthcheck.Up || !v.Known {
 			t.Errorf("the checker got the verdict %+v of the server in the pool, want up", v)
 		}
@@ -164,11 +168,11 @@ func TestBackupTakesStaleServicesOut(t *testing.T) {
 	})
 }
 
-// running returns lvs1 as master with one server in the pool.
-func running(t *testing.T) *testNode {
-	n := alone(t, nil)
+// startMaster returns lvs1 as master with one server in the pool.
+func startMaster(t *testing.T) *testNode {
+	n := startAlone(t, nil)
 	settle(time.Second)
-	n.judge(configtest.Web1, healthcheck.Up)
+	n.sendVerdict(configtest.Web1, healthcheck.Up)
 	settle(election)
 	n.host.Did()
 	return n
@@ -182,7 +186,7 @@ func (n *testNode) role() (vrrp.State, time.Time) {
 
 func TestDirectorCrashIsNoEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_, since := n.role()
 		n.killDirector()
@@ -190,22 +194,22 @@ func TestDirectorCrashIsNoEvent(t *testing.T) {
 		settle(20 * time.Second)
 		// The new director announces the address again. Nothing else may change.
 		wantCalls(t, n.host, "after the crash of the director", "announce 192.0.2.100")
-		if state, now := n.role(); state != vrrp.Master || !now.Equal(since) {
-			t.Errorf("after the crash: %v since %v, want master since %v", state, now, since)
+		if state, sinceAfter := n.role(); state != vrrp.Master || !sinceAfter.Equal(since) {
+			t.Errorf("after the crash: %v since %v, want master since %v", state, sinceAfter, since)
 		}
 	})
 }
 
 func TestRestartedDirectorKeepsRunningConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
-		n.file(nil, applytest.ErrTest) // an operator is editing the file
+		n.setFile(nil, applytest.ErrTest) // an operator is editing the file
 		n.startDirector()
 		settle(20 * time.Second)
-		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
-			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		if state, _ := n.role(); state != vrrp.Master || !n.holdsVIP() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holdsVIP())
 		}
 		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || result.Applied {
@@ -216,21 +220,21 @@ func TestRestartedDirectorKeepsRunningConfiguration(t *testing.T) {
 
 func TestDirectorThatRestartsNeedsNoSysctls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
 		n.host.Refuse = applytest.ErrTest // the interface of an address is missing
 		n.startDirector()
 		settle(20 * time.Second)
-		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
-			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		if state, _ := n.role(); state != vrrp.Master || !n.holdsVIP() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holdsVIP())
 		}
 	})
 }
 
 func TestSpeakerCrashKeepsRoleAndAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_, since := n.role()
 		n.killSpeaker()
@@ -240,8 +244,8 @@ func TestSpeakerCrashKeepsRoleAndAddress(t *testing.T) {
 		n.startSpeaker()
 		settle(20 * time.Second)
 		wantCalls(t, n.host, "after the crash of the speaker")
-		if state, now := n.role(); state != vrrp.Master || !now.Equal(since) {
-			t.Errorf("after the crash: %v since %v, want master since %v", state, now, since)
+		if state, sinceAfter := n.role(); state != vrrp.Master || !sinceAfter.Equal(since) {
+			t.Errorf("after the crash: %v since %v, want master since %v", state, sinceAfter, since)
 		}
 	})
 }
@@ -249,7 +253,7 @@ func TestSpeakerCrashKeepsRoleAndAddress(t *testing.T) {
 // No other node has the address, so this node keeps it until it is master again.
 func TestSpeakerThatWasDownTooLongListensFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killSpeaker()
 		setDied(t, time.Now())
@@ -269,7 +273,7 @@ func TestSpeakerThatWasDownTooLongListensFirst(t *testing.T) {
 
 func TestCheckerCrashKeepsTheJudgements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		for len(n.targets) > 0 {
 			<-n.targets
@@ -292,12 +296,12 @@ func TestCheckerCrashKeepsTheJudgements(t *testing.T) {
 
 func TestOnlyFailedServerLeavesPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(time.Second)
 		n.host.Did()
-		n.judge(configtest.Web1, healthcheck.Down)
+		n.sendVerdict(configtest.Web1, healthcheck.Down)
 		settle(time.Second)
 		got := n.host.Did()
 		if len(got) != 1 || !strings.HasPrefix(got[0], "ipvs deleting destination 192.0.2.11:80") {
@@ -309,19 +313,21 @@ func TestOnlyFailedServerLeavesPool(t *testing.T) {
 // At any time, at least one node must have the address.
 func TestPlannedStopIsMakeBeforeBreak(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, one, two := twins(t)
+		_, one, two := newTwoNodes(t)
 		for _, n := range []*testNode{one, two} {
 			n.start()
 			defer n.end()
 		}
 		settle(2 * election)
-		if !one.holds() || two.holds() {
-			t.Fatalf("before the stop lvs1 has the address: %v, lvs2: %v, want true, false", one.holds(), two.holds())
+		if !one.holdsVIP() || two.holdsVIP() {
+			t.Fatalf("before the stop lvs1 has the address: %v, lvs2: %v, want true, false",
+				one.holdsVIP(), two.holdsVIP())
 		}
 		stopped := make(chan error, 1)
 		go func() { stopped <- one.stopDirector() }()
-		for one.holds() || !two.holds() {
-			if !one.holds() && !two.holds() {
+		moved := func() bool { return !one.holdsVIP() && two.holdsVIP() }
+		for !moved() {
+			if !one.holdsVIP() && !two.holdsVIP() {
 				t.Fatal("no node has the address")
 			}
 			settle(time.Millisecond)
@@ -338,23 +344,23 @@ func TestPlannedStopIsMakeBeforeBreak(t *testing.T) {
 	})
 }
 
-func (n *testNode) holds() bool { return n.has(configtest.VIP.Prefix) }
+func (n *testNode) holdsVIP() bool { return n.hasAddress(configtest.VIP.Prefix) }
 
-func (n *testNode) has(vip netip.Prefix) bool {
+func (n *testNode) hasAddress(vip netip.Prefix) bool {
 	all, _ := n.host.Addresses(context.Background())
 	return slices.ContainsFunc(all, func(p netif.PresentAddress) bool { return p.Prefix == vip })
 }
 
 func TestReloadAppliesOnlyTheDifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		settle(20 * time.Second)
 		n.host.Did()
 		n.host.FakeTable.Reads()
 		next := configtest.Pair("lvs1")
 		next.Services[0].Real[0].Weight = 5
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v, want it applied", result, err)
@@ -382,23 +388,23 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 		{File: "haldir.toml", Line: 9, Column: 1, Path: "vrrp.edge", Message: "two"},
 	}
 	tests := map[string]func(*testNode){
-		"file": func(n *testNode) { n.file(nil, wrong) },
+		"file": func(n *testNode) { n.setFile(nil, wrong) },
 		"sysctl": func(n *testNode) {
 			n.host.Refuse = applytest.ErrTest
 			c := configtest.Pair("lvs1")
 			c.Services[0].Forward = "nat"
-			n.file(c, nil)
+			n.setFile(c, nil)
 		},
 		"socket": func(n *testNode) {
 			c := configtest.Pair("lvs1")
 			c.API.Socket = "/elsewhere"
-			n.file(c, nil)
+			n.setFile(c, nil)
 		},
 	}
 	for name, refuse := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := running(t)
+				n := startMaster(t)
 				defer n.end()
 				before := n.director.index.Config
 				refuse(n)
@@ -421,21 +427,21 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 
 func TestRemovedRouterHandsOverBeforeItsAddressGoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		next := configtest.Pair("lvs1")
 		next.VRRP, next.Services = nil, nil
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v, want it applied", result, err)
 		}
 		settle(500 * time.Millisecond)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the address went before a successor could be heard")
 		}
 		settle(vrrp.HandoverBound(time.Second))
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("the address is still there")
 		}
 	})
@@ -443,12 +449,12 @@ func TestRemovedRouterHandsOverBeforeItsAddressGoes(t *testing.T) {
 
 func TestRemovedServiceGoesAfterACrashToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
 		next := configtest.Pair("lvs1")
 		next.Services = nil
-		n.file(next, nil)
+		n.setFile(next, nil)
 		n.restarted = false // the whole node restarts, with a changed file
 		n.startDirector()
 		settle(time.Second)
@@ -469,7 +475,7 @@ func TestForeignServiceIsLeftAlone(t *testing.T) {
 		Port:     53,
 	}
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			table := ipvsctl.Table{{Key: foreign, Scheduler: "rr"}}
 			if _, err := setTable(n.host, table); err != nil {
 				t.Fatal(err)

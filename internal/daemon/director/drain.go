@@ -84,5 +84,6 @@ func (s *drains) dropDrained(r desired.KernelReading, now time.Time) bool {
 	}
 	s.removed = slicesx.Filter(s.removed, mayHaveConnections)
 	expired := func(dest desired.RemovedDest) bool { return !now.Before(dest.Until) }
-	return len(s.removed) < before || slices.ContainsFunc(s.removed, expired)
+	dropped := len(s.removed) < before
+	return dropped || slices.ContainsFunc(s.removed, expired)
 }

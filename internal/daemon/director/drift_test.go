@@ -20,7 +20,7 @@ var deleteWeb = ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service
 // The director notices drift within two readings of the IPVS table's fingerprint. It does not wait for
 // the next sweep.
 func TestDriftIsNoticedShownAndUndone(t *testing.T) {
-	weight := func(h *applytest.Host) ipvsctl.Op {
+	changeWeight := func(h *applytest.Host) ipvsctl.Op {
 		live, _ := h.FakeTable.Read(t.Context())
 		op := ipvsctl.Op{
 			Kind:    ipvsctl.UpdateDest,
@@ -35,7 +35,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 		want []string
 	}{
 		"another weight": {
-			op:   weight,
+			op:   changeWeight,
 			want: []string{"ipvs updating destination 192.0.2.11:80 of service tcp 192.0.2.100:80"},
 		},
 		"the service deleted": {
@@ -49,7 +49,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := running(t)
+				n := startMaster(t)
 				defer n.end()
 				settle(2 * apply.SweepEvery)
 				n.host.Did()
@@ -69,10 +69,11 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 					}
 				}
 				status, err := n.director.backend.Status(t.Context())
+				testenv.Must(t, err)
 				d := status.Drift
-				once := err == nil && d != nil && d.Times == 1
+				once := d != nil && d.Times == 1
 				if !once || !slices.Contains(d.Repairs, firstRepair) {
-					t.Errorf("the status has %+v, %v, want one drift with its repair", d, err)
+					t.Errorf("the status has %+v, want one drift with its repair", d)
 				}
 			})
 		})
@@ -82,7 +83,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 // Without services, the director does not look for drift. It must begin with the first service.
 func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
 			n.config.Services = nil
 		})
@@ -103,7 +104,7 @@ func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 
 func TestAForeignServiceIsShownAndLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		settle(2 * apply.SweepEvery)
 		n.host.Did()
@@ -124,7 +125,7 @@ func TestAForeignServiceIsShownAndLeft(t *testing.T) {
 // The service of another program appears between a repair and the next reading of the fingerprint.
 func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		settle(2 * apply.SweepEvery)
 		foreign := configtest.WebKey
@@ -132,7 +133,9 @@ func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
 		applytest.Meddle(t, n.host, deleteWeb)
 		for {
 			settle(apply.DriftEvery / 10)
-			if live, err := n.host.FakeTable.Read(t.Context()); err != nil || len(live) > 0 {
+			live, err := n.host.FakeTable.Read(t.Context())
+			repaired := len(live) > 0
+			if err != nil || repaired {
 				break
 			}
 		}
@@ -149,7 +152,7 @@ func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
 // When a kernel module is loaded again, its parameters have their defaults.
 func TestSysctlsAreKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		want := slices.Clone(n.host.Sysctls)
 		n.host.Mu.Lock()

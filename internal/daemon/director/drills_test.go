@@ -14,11 +14,12 @@ import (
 func TestStatusHasDrills(t *testing.T) {
 	d := Options{RunDir: t.TempDir(), StateDir: t.TempDir()}
 	drills := newDrills(d.StateDir, d.RunDir)
-	say := func() (s api.Status) {
+	readStatus := func() (s api.Status) {
 		drills.addTo(t.Context(), &s)
 		return s
 	}
-	if s := say(); s.Drill != nil || len(s.Problems)+len(s.Unknown) > 0 {
+	s := readStatus()
+	if s.Drill != nil || len(s.Problems) > 0 || len(s.Unknown) > 0 {
 		t.Errorf("the status of a node without drills is %+v", s)
 	}
 	failed := report.Report{
@@ -30,13 +31,15 @@ func TestStatusHasDrills(t *testing.T) {
 	if err := history.Keep(d.StateDir, failed); err != nil {
 		t.Fatal(err)
 	}
-	if s := say(); len(s.Problems) != 1 || !strings.Contains(s.Problems[0], "haldir drill accept") {
+	s = readStatus()
+	if len(s.Problems) != 1 || !strings.Contains(s.Problems[0], "haldir drill accept") {
 		t.Errorf("after a failure the problems are %q", s.Problems)
 	}
-	if err := statefile.Save(history.RecordPath(d.RunDir), api.DrillUnderway{Fault: "interface"}); err != nil {
+	underway := api.DrillUnderway{Fault: "interface"}
+	if err := statefile.Save(history.RecordPath(d.RunDir), underway); err != nil {
 		t.Fatal(err)
 	}
-	s := say()
+	s = readStatus()
 	if s.Drill.Underway == nil || !mentions(s.Problems, "haldir drill restore") {
 		t.Errorf("after the death of its processes the problems are %q", s.Problems)
 	}

@@ -59,7 +59,8 @@ func (d *Director) beginStop(reason string) {
 	d.Log.Log(d.env.Background, level, "stopping", "node", d.index.Config.Node, "cause", reason)
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
 	v := d.view(time.Now())
-	d.handover.WarnOfLosses(handover.Snapshot{View: v, Pair: d.pairOf(v).Believing()}, v.Routers)
+	snapshot := handover.Snapshot{View: v, Pair: d.pairOf(v).Believing()}
+	d.handover.WarnOfLosses(snapshot, v.Routers)
 
 	d.reloader.Stop()
 	d.cluster.FreezeKeys()
@@ -101,10 +102,12 @@ func (d *Director) finish() error {
 	}
 	outcome, err := applyAndWait()
 	for err == nil && len(d.offers.Addresses) > 0 { // the loop could not wait for the linger
-		time.Sleep(min(time.Until(d.offers.due), time.Second))
+		untilDue := time.Until(d.offers.due)
+		time.Sleep(min(untilDue, time.Second))
 		outcome, err = applyAndWait()
 	}
-	if err == nil && len(desired.SyncDaemons(d.index.Config)) > 0 {
+	syncsConnections := len(desired.SyncDaemons(d.index.Config)) > 0
+	if err == nil && syncsConnections {
 		// Connections that the kernel has not sent yet would be lost with the daemon.
 		time.Sleep(syncFlush)
 		d.stop.syncFlushed = true

@@ -20,11 +20,11 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
 		for _, n := range p.nodes {
-			n.judge(configtest.Web1, healthcheck.Up)
+			n.sendVerdict(configtest.Web1, healthcheck.Up)
 		}
 		settle(time.Second)
 		begun := time.Now()
-		alice := as(t.Context(), "alice")
+		alice := asUser(t.Context(), "alice")
 		if _, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{}); err != nil {
 			t.Fatal(err)
 		}
@@ -73,11 +73,12 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 
 func TestJournalRecordsDrills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_, last := n.events(0)
 		note := api.DrillNote{Fault: "failover", What: "began", Detail: "This node hands over."}
-		if _, err := n.director.backend.NoteDrill(as(t.Context(), "alice"), note); err != nil {
+		alice := asUser(t.Context(), "alice")
+		if _, err := n.director.backend.NoteDrill(alice, note); err != nil {
 			t.Fatal(err)
 		}
 		n.wantEvents("a drill", last, "drill failover: began (This node hands over.), by alice")

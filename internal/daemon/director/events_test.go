@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // events returns the events after an ID as text.
@@ -40,9 +41,14 @@ func (n *testNode) wantEvents(when string, after uint64, want ...string) uint64 
 	return last
 }
 
+// withPrefix returns the lines that begin with a prefix.
+func withPrefix(lines []string, prefix string) []string {
+	return slicesx.Filter(lines, func(line string) bool { return strings.HasPrefix(line, prefix) })
+}
+
 func TestEventsAreRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		last := n.wantEvents("the start", 0,
 			"start lvs1: started (haldir )",
@@ -72,8 +78,9 @@ func TestEventsAreRecorded(t *testing.T) {
 		last = n.wantEvents("a real server that fails", last,
 			"health "+configtest.Web1+": up to down (connection refused, 3 times)")
 
-		n.file(nil, errors.New("file.toml:1:1: wrong"))
-		if _, err := n.director.backend.Reload(as(t.Context(), "alice")); err != nil {
+		n.setFile(nil, errors.New("file.toml:1:1: wrong"))
+		alice := asUser(t.Context(), "alice")
+		if _, err := n.director.backend.Reload(alice); err != nil {
 			t.Fatal(err)
 		}
 		n.reload(configtest.Pair("lvs1"))
@@ -97,7 +104,8 @@ func TestEventsAreRecorded(t *testing.T) {
 		last = n.wantEvents("a process that died",
 			last, "process checker: restarted (signal: killed, it was down for 12ms)")
 
-		if _, err := n.director.backend.Failover(as(t.Context(), "bob"), api.FailoverRequest{}); err != nil {
+		bob := asUser(t.Context(), "bob")
+		if _, err := n.director.backend.Failover(bob, api.FailoverRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		n.wantEvents("a failover without a successor", last,
@@ -122,19 +130,17 @@ func TestEventsAreRecorded(t *testing.T) {
 
 func TestPoolFailureAndRecoveryAreRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
-		n.judge(configtest.Web1, healthcheck.Down)
+		n.sendVerdict(configtest.Web1, healthcheck.Down)
 		settle(time.Second)
 		_, last := n.events(0)
-		n.judge(configtest.Web2, healthcheck.Down)
+		n.sendVerdict(configtest.Web2, healthcheck.Down)
 		settle(time.Second)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(time.Second)
 		lines, _ := n.events(last)
-		lines = slices.DeleteFunc(lines, func(l string) bool {
-			return !strings.HasPrefix(l, "pool")
-		})
+		lines = withPrefix(lines, "pool")
 		want := []string{
 			"pool web: ok to below quorum (192.0.2.100:80, weight 0 of 3 is up)",
 			"pool web: below quorum to ok (192.0.2.100:80, weight 2 of 3 is up)",
@@ -147,7 +153,7 @@ func TestPoolFailureAndRecoveryAreRecorded(t *testing.T) {
 
 func TestEventsRequestWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_, last := n.events(0)
 		began := time.Now()

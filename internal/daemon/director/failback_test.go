@@ -22,7 +22,7 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				master, backup := masterAndBackup(t)
 				defer master.end()
 				defer backup.end()
-				master.judge(configtest.Web1, "up")
+				master.sendVerdict(configtest.Web1, "up")
 				result, err := master.director.backend.Failback(t.Context())
 				if err != nil || result.Refused == "" {
 					t.Errorf("with each router on its preferred node: %+v, %v", result, err)
@@ -32,14 +32,15 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 					t.Fatalf("failover: %+v, %v", result, err)
 				}
 				settle(10 * election)
-				if master.holds() {
+				if master.holdsVIP() {
 					t.Fatal("the better node took over again by itself")
 				}
 				asked := master
 				if from == "the node that has" {
 					asked = backup
 				}
-				result, err = asked.director.backend.Failback(as(t.Context(), "alice"))
+				alice := asUser(t.Context(), "alice")
+				result, err = asked.director.backend.Failback(alice)
 				testenv.Must(t, err)
 				h := only(t, "handovers", result.Handovers)
 				wantTaken := asked == master
@@ -47,8 +48,8 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 					t.Errorf("failback: %+v", result)
 				}
 				settle(election)
-				if !master.holds() || backup.holds() {
-					t.Errorf("the addresses are with lvs1: %v, lvs2: %v", master.holds(), backup.holds())
+				if !master.holdsVIP() || backup.holdsVIP() {
+					t.Errorf("the addresses are with lvs1: %v, lvs2: %v", master.holdsVIP(), backup.holdsVIP())
 				}
 			})
 		})
@@ -117,7 +118,7 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 			testenv.Must(t, err)
 			wantFailedHandover(t, result, want)
 		}
-		if !two.holds() {
+		if !two.holdsVIP() {
 			t.Error("lvs2 has given its role to a node of a lower priority")
 		}
 	})
@@ -146,9 +147,9 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 		if maintenance.Refused != handover.StillNeeded || h.Problem != want {
 			t.Errorf("maintenance: %+v; want %q", maintenance, want)
 		}
-		_, now := master.role()
-		if !now.Equal(since) || time.Since(began) > time.Second {
-			t.Errorf("it took %v, and lvs1 is master since %v, was since %v", time.Since(began), now, since)
+		_, sinceAfter := master.role()
+		if !sinceAfter.Equal(since) || time.Since(began) > time.Second {
+			t.Errorf("it took %v, and lvs1 is master since %v, was since %v", time.Since(began), sinceAfter, since)
 		}
 	})
 }

@@ -18,13 +18,14 @@ import (
 
 func TestCleanupPlanFollowsAReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].Interval = 2 * time.Second
 		n.reload(next)
 		var plan apply.CleanupPlan
-		testenv.Must(t, statefile.Load(filepath.Join(n.runDir, "will.json"), &plan))
+		path := filepath.Join(n.runDir, "will.json")
+		testenv.Must(t, statefile.Load(path, &plan))
 		if len(plan.Routers) != 1 {
 			t.Fatalf("the cleanup plan is %+v, want one router", plan)
 		}
@@ -39,7 +40,7 @@ func TestCleanupPlanFollowsAReload(t *testing.T) {
 // the loop still opens the socket again.
 func TestCleanupPlanReturnsToAnEmptiedRunDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		path := filepath.Join(n.runDir, "will.json")
 		inForcePath := filepath.Join(n.runDir, reload.InForceFile)

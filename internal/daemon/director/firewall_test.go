@@ -2,7 +2,6 @@ package director
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -14,18 +13,18 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
-		report := func(now vrrp.Blocked) {
+		reportFirewall := func(now vrrp.Blocked) {
 			blocked := speaker.Blocked{Router: "edge", Blocked: now}
 			if err := p.nodes["lvs2"].atSpeaker.Send(speaker.KindBlocked, "edge", blocked); err != nil {
 				t.Fatal(err)
 			}
 			settle(3 * election)
 		}
-		report(vrrp.Blocked{In: true})
+		reportFirewall(vrrp.Blocked{In: true})
 		const verdict = "Redundant with a difference: lvs1 has the address, lvs2 can take over, " +
 			"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."
 		const remedy = "open [{eth0 false false}]"
-		p.want("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
+		p.wantVerdicts("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
 		tests := map[string]string{
 			"lvs1": "accept VRRP in that firewall; haldir status on its node prints the command",
 			"lvs2": remedy,
@@ -36,12 +35,10 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 				t.Errorf("the remedy on %s is %q, %v, want %q", name, s.Pair.Remedy, err, want)
 			}
 		}
-		report(vrrp.Blocked{})
-		p.want("the firewall is open", map[string]string{"lvs1": "OK", "lvs2": "OK"})
+		reportFirewall(vrrp.Blocked{})
+		p.wantVerdicts("the firewall is open", map[string]string{"lvs1": "OK", "lvs2": "OK"})
 		events, _ := p.nodes["lvs2"].events(0)
-		events = slices.DeleteFunc(events, func(e string) bool {
-			return !strings.HasPrefix(e, "firewall")
-		})
+		events = withPrefix(events, "firewall")
 		want := []string{
 			"firewall lvs2: drops VRRP adverts (IP protocol 112, remedy: " + remedy + ")",
 			"firewall lvs2: accepts adverts",

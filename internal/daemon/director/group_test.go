@@ -27,7 +27,7 @@ func grouped(node string, trackers ...config.Tracker) *config.Config {
 }
 
 func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one, two *testNode) {
-	lan, one, two = twins(t)
+	lan, one, two = newTwoNodes(t)
 	for _, n := range []*testNode{one, two} {
 		n.config = grouped(n.config.Node, trackers...)
 		n.start()
@@ -35,7 +35,7 @@ func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one
 	settle(time.Second)
 	for _, n := range []*testNode{one, two} {
 		for _, tracker := range trackers {
-			n.judge(tracker.Target(), healthcheck.Up)
+			n.sendVerdict(tracker.Target(), healthcheck.Up)
 		}
 	}
 	settle(election)
@@ -46,7 +46,8 @@ func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one
 func (n *testNode) states() []vrrp.State {
 	var states []vrrp.State
 	err := n.director.do(n.t.Context(), func() {
-		states = []vrrp.State{n.director.roles.byName["edge"].State, n.director.roles.byName["inside"].State}
+		roles := n.director.roles.byName
+		states = []vrrp.State{roles["edge"].State, roles["inside"].State}
 	})
 	if err != nil {
 		n.t.Fatal(err)
@@ -68,11 +69,11 @@ func TestTrackerOfOneMemberMovesTheGroup(t *testing.T) {
 		defer one.end()
 		defer two.end()
 		one.wantStates("lvs1 at first", vrrp.Master)
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * time.Second)
 		one.wantStates("lvs1 with its tracker down", vrrp.Init)
 		two.wantStates("lvs2 then", vrrp.Master)
-		one.judge(scripted.Target(), healthcheck.Up)
+		one.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(2 * election)
 		one.wantStates("lvs1 with its tracker up", vrrp.Master)
 		two.wantStates("lvs2 then", vrrp.Backup)
@@ -84,7 +85,7 @@ func TestWeightOfOneMemberMovesTheGroup(t *testing.T) {
 		_, one, two := groupPair(t, weighted(scripted, -60))
 		defer one.end()
 		defer two.end()
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * election)
 		one.wantStates("lvs1 with its tracker down", vrrp.Backup)
 		two.wantStates("lvs2 then", vrrp.Master)

@@ -20,18 +20,18 @@ import (
 
 // masterAndBackup returns lvs1 as master and lvs2 as backup, both running.
 func masterAndBackup(t *testing.T) (master, backup *testNode) {
-	_, master, backup = twins(t)
+	_, master, backup = newTwoNodes(t)
 	master.start()
 	backup.start()
 	settle(2 * election)
-	if !master.holds() || backup.holds() {
+	if !master.holdsVIP() || backup.holdsVIP() {
 		t.Fatal("lvs1 is not the only one with the address")
 	}
 	return master, backup
 }
 
-// as returns a context for requests of this user.
-func as(ctx context.Context, user string) context.Context {
+// asUser returns a context for requests of this user.
+func asUser(ctx context.Context, user string) context.Context {
 	return api.WithCaller(ctx, func() api.Caller { return api.Caller{User: user} })
 }
 
@@ -60,19 +60,20 @@ func TestFailoverLosesNothing(t *testing.T) {
 		}
 		answered := make(chan answer, 1)
 		go func() {
-			result, err := master.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+			alice := asUser(t.Context(), "alice")
+			result, err := master.director.backend.Failover(alice, api.FailoverRequest{})
 			answered <- answer{result, err}
 		}()
 		var got answer
 		for waiting := true; waiting; {
 			settle(time.Millisecond)
-			if !master.holds() && !backup.holds() {
+			if !master.holdsVIP() && !backup.holdsVIP() {
 				t.Fatal("no node has the address")
 			}
 			select {
 			case got = <-answered:
 				waiting = false
-				if master.holds() {
+				if master.holdsVIP() {
 					t.Error("the handover is reported as done while the address is still here")
 				}
 			default:
@@ -95,7 +96,7 @@ func TestFailoverLosesNothing(t *testing.T) {
 			t.Errorf("it took %v, want the successor's skew time and the linger", took)
 		}
 		settle(time.Minute)
-		if master.holds() || !backup.holds() {
+		if master.holdsVIP() || !backup.holdsVIP() {
 			t.Error("the better node took its role back")
 		}
 
@@ -116,7 +117,7 @@ func TestFailoverLosesNothing(t *testing.T) {
 		if err != nil || !result.Done {
 			t.Errorf("handing back: %+v, %v", result, err)
 		}
-		if !master.holds() || backup.holds() {
+		if !master.holdsVIP() || backup.holdsVIP() {
 			t.Error("the role was not handed back")
 		}
 	})
@@ -125,7 +126,7 @@ func TestFailoverLosesNothing(t *testing.T) {
 // The node keeps the address all the time.
 func TestFailoverWithoutSuccessorChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 		testenv.Must(t, err)
@@ -143,15 +144,15 @@ func TestFailoverRefusals(t *testing.T) {
 		master, backup := masterAndBackup(t)
 		defer master.end()
 		defer backup.end()
-		refused := func(n *testNode, want string, routers ...string) {
+		wantRefusal := func(n *testNode, want string, routers ...string) {
 			t.Helper()
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: routers})
 			if err != nil || result.Done || !strings.Contains(result.Refused, want) {
 				t.Errorf("result %+v, %v, want it refused: %s", result, err, want)
 			}
 		}
-		refused(backup, "master of no virtual router")
-		refused(backup, "not master of edge", "edge")
+		wantRefusal(backup, "master of no virtual router")
+		wantRefusal(backup, "not master of edge", "edge")
 		_, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"inner"}})
 		const unknown = `unknown virtual router "inner" (known: edge)`
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), unknown) {
@@ -160,7 +161,7 @@ func TestFailoverRefusals(t *testing.T) {
 		single := configtest.Pair("lvs1")
 		single.VRRP[0].Priorities.ByNode = map[string]uint8{"lvs1": 150}
 		master.reload(single)
-		refused(master, "the priority of edge lists only this node")
+		wantRefusal(master, "the priority of edge lists only this node")
 		if state, _ := master.role(); state != vrrp.Master {
 			t.Errorf("lvs1 is %v, want master", state)
 		}
@@ -174,15 +175,16 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		defer master.end()
 		defer backup.end()
 		request := api.MaintenanceRequest{On: true, Reason: "new kernel"}
-		result, err := master.director.backend.Maintenance(as(t.Context(), "alice"), request)
+		alice := asUser(t.Context(), "alice")
+		result, err := master.director.backend.Maintenance(alice, request)
 		testenv.Must(t, err)
 		if !result.Done || result.Maintenance == nil || len(result.Handovers) != 1 {
 			t.Fatalf("result %+v", result)
 		}
-		if master.holds() || !backup.holds() {
+		if master.holdsVIP() || !backup.holdsVIP() {
 			t.Error("the peer has not taken over")
 		}
-		inMaintenance := func(when string) {
+		wantMaintenance := func(when string) {
 			t.Helper()
 			status, err := master.director.backend.Status(t.Context())
 			if err != nil {
@@ -200,7 +202,7 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 				t.Errorf("%s: the router is %s, ineligible %q", when, r.State, r.Ineligible)
 			}
 		}
-		inMaintenance("at once")
+		wantMaintenance("at once")
 		if err := master.stopDirector(); err != nil {
 			t.Fatal(err)
 		}
@@ -211,8 +213,8 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		backup.killDirector()
 		master.start()
 		settle(time.Minute)
-		inMaintenance("after a restart")
-		if master.holds() {
+		wantMaintenance("after a restart")
+		if master.holdsVIP() {
 			t.Error("it took over when the peer died")
 		}
 
@@ -226,7 +228,7 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 			t.Errorf("off again: %+v, %v; want that there was none", result, err)
 		}
 		settle(election)
-		if !master.holds() {
+		if !master.holdsVIP() {
 			t.Error("it does not take part again")
 		}
 		file := filepath.Join(master.director.StateDir, handover.MaintenanceFile)
@@ -238,7 +240,7 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 
 func TestMaintenanceIsRefusedWhereTheNodeIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
 		refused := err == nil && !result.Done && result.Maintenance == nil
@@ -249,12 +251,12 @@ func TestMaintenanceIsRefusedWhereTheNodeIsNeeded(t *testing.T) {
 		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file is there: %v", err)
 		}
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the address is gone")
 		}
 		result, err = n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true})
-		if err != nil || !result.Done || n.holds() {
-			t.Errorf("by force: %+v, %v, the address is here: %v", result, err, n.holds())
+		if err != nil || !result.Done || n.holdsVIP() {
+			t.Errorf("by force: %+v, %v, the address is here: %v", result, err, n.holdsVIP())
 		}
 	})
 }
@@ -285,7 +287,7 @@ func TestMaintenanceThatCannotBeSavedChangesNothing(t *testing.T) {
 
 func TestMaintenanceIsKnownBeforeTheFirstConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		file := filepath.Join(n.state, handover.MaintenanceFile)
 		if err := statefile.Save(file, api.Maintenance{Reason: "x"}); err != nil {
 			t.Fatal(err)
@@ -293,7 +295,7 @@ func TestMaintenanceIsKnownBeforeTheFirstConfiguration(t *testing.T) {
 		n.start()
 		defer n.end()
 		settle(2 * election)
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("it became master")
 		}
 	})
@@ -301,11 +303,11 @@ func TestMaintenanceIsKnownBeforeTheFirstConfiguration(t *testing.T) {
 
 func TestInterruptedFailoverIsNotReportedAsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t) // without a peer
+		n := startMaster(t) // without a peer
 		defer n.end()
 		ctx, interrupt := context.WithTimeout(t.Context(), 400*time.Millisecond)
 		defer interrupt()
-		result, err := n.director.backend.Failover(as(ctx, "alice"), api.FailoverRequest{})
+		result, err := n.director.backend.Failover(asUser(ctx, "alice"), api.FailoverRequest{})
 		if err == nil || result.Done {
 			t.Errorf("result %+v, %v, want an error", result, err)
 		}

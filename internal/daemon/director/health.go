@@ -112,7 +112,8 @@ func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) 
 	before := h.verdicts[v.ID]
 	newNumber := h.recordNumber(v)
 	h.verdicts[v.ID] = v
-	if v.Status == healthcheck.Up && before.Status != v.Status {
+	cameUp := before.Status != healthcheck.Up && v.Status == healthcheck.Up
+	if cameUp {
 		h.risen[v.ID] = v.Since
 	}
 	if before.Status == v.Status && before.Share == v.Share {
@@ -151,15 +152,17 @@ type checkerLink struct {
 
 // syncChecker sends the checker its targets with their last verdicts, unless it has them.
 func (d *Director) syncChecker() {
-	if p := d.health.probes; d.checker.sent != p {
-		d.checker.sent = p
-		targets := checker.Targets{
-			Targets:  slices.Concat(p.Targets, p.Questions),
-			Known:    d.health.verdicts,
-			Trackers: p.Tracked,
-		}
-		send(d.Checker, d.Log, checker.KindTargets, "", targets)
+	probes := d.health.probes
+	if d.checker.sent == probes {
+		return
 	}
+	d.checker.sent = probes
+	targets := checker.Targets{
+		Targets:  slices.Concat(probes.Targets, probes.Questions),
+		Known:    d.health.verdicts,
+		Trackers: probes.Tracked,
+	}
+	send(d.Checker, d.Log, checker.KindTargets, "", targets)
 }
 
 // handleCheckerMessages handles a message of the checker and those that wait behind it. There

@@ -18,10 +18,11 @@ func restoredFrom(t *testing.T, left healthCache) *Director {
 	if err := statefile.Save(filepath.Join(dir, "health.json"), left); err != nil {
 		t.Fatal(err)
 	}
-	d := New(Options{StateDir: dir, Log: quiet()})
+	d := New(Options{StateDir: dir, Log: discardLog()})
 	fromChecker := healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = fromChecker
-	d.health.restore(d.files.health.Load("the test fails"), time.Now())
+	cache := d.files.health.Load("the test fails")
+	d.health.restore(cache, time.Now())
 	return d
 }
 
@@ -66,11 +67,12 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 }
 
 func TestDamagedHealthCacheIsIgnored(t *testing.T) {
-	d := New(Options{StateDir: t.TempDir(), Log: quiet()})
+	d := New(Options{StateDir: t.TempDir(), Log: discardLog()})
 	if err := statefile.Replace(filepath.Join(d.StateDir, "health.json"), []byte("{")); err != nil {
 		t.Fatal(err)
 	}
-	d.health.restore(d.files.health.Load("the test fails"), time.Now())
+	cache := d.files.health.Load("the test fails")
+	d.health.restore(cache, time.Now())
 	if len(d.health.verdicts) != 0 {
 		t.Errorf("believed: %+v, want nothing", d.health.verdicts)
 	}
@@ -78,9 +80,9 @@ func TestDamagedHealthCacheIsIgnored(t *testing.T) {
 
 func TestVerdictsAreSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t) // with web1 up
+		n := startMaster(t) // with web1 up
 		defer n.end()
-		n.judge(configtest.Web2, healthcheck.Down)
+		n.sendVerdict(configtest.Web2, healthcheck.Down)
 		settle(2 * cacheInterval)
 		var kept healthCache
 		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil {
@@ -94,10 +96,10 @@ func TestVerdictsAreSaved(t *testing.T) {
 		if age := time.Since(kept.At); age > 2*cacheInterval {
 			t.Errorf("saved %v ago, want %v at most", age, 2*cacheInterval)
 		}
-		at := kept.At
+		refreshDue := kept.At.Add(cacheRefresh)
 		settle(2 * cacheRefresh)
 		err := statefile.Load(filepath.Join(n.state, "health.json"), &kept)
-		if err != nil || !kept.At.After(at.Add(cacheRefresh)) {
+		if err != nil || !kept.At.After(refreshDue) {
 			t.Errorf("written down at %s (%v), want again after a minute", kept.At, err)
 		}
 	})

@@ -16,7 +16,7 @@ import (
 // A digest confirms verdicts, and does not change the desired state.
 func TestDigestOnlyRenewsVerdicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		state := func() (v healthcheck.Verdict, generation uint64) {
 			read := func() {
@@ -57,7 +57,7 @@ func TestDigestOnlyRenewsVerdicts(t *testing.T) {
 // For a thousand waiting verdicts, the desired state is computed once, from the last verdict of each server.
 func TestWaitingVerdictsNeedOneUpdate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		d := n.director
 		var before uint64

@@ -55,7 +55,7 @@ func (d *Director) deriveState(now time.Time) {
 		Anycast:   d.offers.Addresses,
 		Firewall:  h.firewall,
 	}
-	if c == d.index.Config {
+	if c == d.index.Config { // no removed router extends it, so the index has all routers
 		in.Routers = d.index.Routers
 	}
 	state, draining, drainingChanged := in.ComputeNext(h.desired.Table)
@@ -91,7 +91,8 @@ func (d *Director) deriveState(now time.Time) {
 
 // syncHost passes a new desired state to the applier.
 func (d *Director) syncHost() {
-	if h := &d.host; h.work != nil {
+	h := &d.host
+	if h.work != nil {
 		h.applier.Set(*h.work)
 		h.work = nil
 	}

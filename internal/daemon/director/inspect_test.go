@@ -18,7 +18,7 @@ import (
 func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.history = map[string][]healthcheck.Record{configtest.Web1: {
 				{
 					First:   now,
@@ -36,7 +36,7 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		})
 		defer n.end()
 		settle(time.Second)
-		n.judge(configtest.Web1, healthcheck.Down)
+		n.sendVerdict(configtest.Web1, healthcheck.Down)
 		settle(time.Second)
 		report, err := n.director.backend.Checks(t.Context(), "192.0.2.11")
 		if err != nil || len(report.Checks) != 2 || report.Unknown != "" {
@@ -79,7 +79,7 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 
 func TestHistoryOfChecksIsUnknownWithoutAChecker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		report, err := n.director.backend.Checks(t.Context(), "192.0.2.11")
 		testenv.Must(t, err)

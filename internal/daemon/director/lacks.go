@@ -166,7 +166,8 @@ func (h *hostFacts) findSysctlLack(v *config.VRRP) track.Lack {
 		return track.Lack{}
 	}
 	ofRouter := func(s config.Service) bool { return s.VRRP == v.Name }
-	if v.VMAC || slices.ContainsFunc(h.Config.Services, ofRouter) {
+	needsSysctls := v.VMAC || slices.ContainsFunc(h.Config.Services, ofRouter)
+	if needsSysctls {
 		return track.Lack{What: "cannot set kernel parameters", Minor: true} // the status shows the error as a problem
 	}
 	return track.Lack{}
@@ -229,7 +230,8 @@ func (h *hostFacts) findServiceLack(block string) track.Lack {
 func (h *hostFacts) hasEnded(v *config.VRRP, l track.Lack) bool {
 	if l.Tried {
 		role := h.RoleOf(v)
-		return role.State == vrrp.Master && h.outcome.At.After(role.MasterSince)
+		triedAgain := h.outcome.At.After(role.MasterSince)
+		return role.State == vrrp.Master && triedAgain
 	}
 	return h.examined()
 }
@@ -302,8 +304,10 @@ func (d *Director) currentLacks(v node.View) map[string]pair.Lack {
 		reports := d.hooks.notifier.Reports()
 		report := reports[notify.Subject{Name: block.Name}]
 		if report.State == notify.Master && report.Problem != "" {
-			detail := safetext.Line("the notification of its master failed ("+report.Problem+")", peer.MaxReason)
-			all[block.Name] = pair.Lack{Hindrance: hindrance.Of(hindrance.Host).Described(detail)}
+			detail := "the notification of its master failed (" + report.Problem + ")"
+			detail = safetext.Line(detail, peer.MaxReason)
+			failedHook := hindrance.Of(hindrance.Host).Described(detail)
+			all[block.Name] = pair.Lack{Hindrance: failedHook}
 		}
 	}
 	return all

@@ -40,8 +40,9 @@ func uplinkedPair(t *testing.T, change func(*config.VRRP)) *pairOfNodes {
 	segment := new(applytest.Segment)
 	for _, name := range []string{"lvs1", "lvs2"} {
 		own := netip.MustParseAddr(addressOf[name])
-		n := newNode(t, uplinked(name, change), p.lan.Host(name, "eth0", own), applytest.NewHost())
-		n.peers = end{p.wire, own}
+		network := p.lan.Host(name, "eth0", own)
+		n := newNode(t, uplinked(name, change), network, applytest.NewHost())
+		n.peers = wireEnd{p.wire, own}
 		n.host.Segment = segment
 		p.nodes[name] = n
 		p.start(name)
@@ -62,8 +63,8 @@ func (n *testNode) reportLinks() {
 	n.director.watchKernel(netif.Event{Kind: netif.Synced})
 }
 
-// plug adds eth1 to a host, or removes it.
-func (n *testNode) plug(exists bool) {
+// setUplinkExists adds eth1 to a host, or removes it.
+func (n *testNode) setUplinkExists(exists bool) {
 	kind := netif.LinkGone
 	if exists {
 		kind = netif.LinkNew
@@ -71,8 +72,8 @@ func (n *testNode) plug(exists bool) {
 	n.director.watchKernel(netif.Event{Kind: kind, Link: link("eth1")})
 }
 
-// refuse makes the kernel of a host refuse the address on eth1.
-func (n *testNode) refuse(err error) {
+// refuseUplinkAddress makes the kernel of a host refuse the address on eth1.
+func (n *testNode) refuseUplinkAddress(err error) {
 	n.host.Mu.Lock()
 	defer n.host.Mu.Unlock()
 	n.host.NoAddress = func(a netif.Address) error {
@@ -95,13 +96,14 @@ func (p *pairOfNodes) wantMaster(when, want string) {
 	}
 }
 
-// stay asserts that no role changes for a long time.
-func (p *pairOfNodes) stay(when string) {
+// wantStableRoles asserts that no role changes for a long time.
+func (p *pairOfNodes) wantStableRoles(when string) {
 	p.Helper()
 	_, one := p.nodes["lvs1"].role()
 	_, two := p.nodes["lvs2"].role()
 	settle(3 * time.Minute)
-	for name, before := range map[string]time.Time{"lvs1": one, "lvs2": two} {
+	lastChanges := map[string]time.Time{"lvs1": one, "lvs2": two}
+	for name, before := range lastChanges {
 		if state, since := p.nodes[name].role(); !since.Equal(before) {
 			p.Errorf("%s: %s has become %v", when, name, state)
 		}
@@ -128,19 +130,19 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 				one := p.nodes["lvs1"]
 				two := p.nodes["lvs2"]
 				settle(time.Minute)
-				const well = "OK: lvs1 has the address"
-				p.want("at the start", map[string]string{"lvs1": well, "lvs2": well})
-				one.plug(false)
+				const healthy = "OK: lvs1 has the address"
+				p.wantVerdicts("at the start", map[string]string{"lvs1": healthy, "lvs2": healthy})
+				one.setUplinkExists(false)
 				settle(3*time.Second + election)
 				p.wantMaster("without eth1 on lvs1", "lvs2")
 				settle(3 * time.Second)
 				standby := "Not redundant: lvs2 has the address, but eth1 does not exist on lvs1."
-				p.want("without eth1 on lvs1", map[string]string{"lvs1": standby, "lvs2": standby})
+				p.wantVerdicts("without eth1 on lvs1", map[string]string{"lvs1": standby, "lvs2": standby})
 
-				two.plug(false)
-				p.stay("without eth1 on both")
+				two.setUplinkExists(false)
+				p.wantStableRoles("without eth1 on both")
 				nobody := "Nobody has 198.51.100.100: eth1 does not exist on lvs2."
-				p.want("without eth1 on both", map[string]string{"lvs1": nobody, "lvs2": nobody})
+				p.wantVerdicts("without eth1 on both", map[string]string{"lvs1": nobody, "lvs2": nobody})
 
 				// The priorities survive the processes.
 				one.killDirector()
@@ -148,10 +150,10 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 				one.startDirector()
 				settle(time.Second)
 				one.reportLinks()
-				one.plug(false)
-				p.stay("after the death of a director")
+				one.setUplinkExists(false)
+				p.wantStableRoles("after the death of a director")
 
-				one.plug(true)
+				one.setUplinkExists(true)
 				settle(time.Minute + election)
 				p.wantMaster("with eth1 on lvs1 again", "lvs1")
 			})
@@ -166,19 +168,19 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 		p := uplinkedPair(t, nil)
 		defer p.end()
 		one := p.nodes["lvs1"]
-		one.refuse(errors.New("no room"))
+		one.refuseUplinkAddress(errors.New("no room"))
 		one.host.Mu.Lock()
 		one.host.Present = one.host.Present[:1] // without the address on eth1
 		one.host.Mu.Unlock()
 		one.director.host.applier.Kick()
 		settle(3*time.Second + election)
 		p.wantMaster("after lvs1 cannot add the address", "lvs2")
-		p.stay("after lvs1 cannot add the address")
+		p.wantStableRoles("after lvs1 cannot add the address")
 		standby := "Not redundant: lvs2 has the address, but cannot add 198.51.100.100/24: no room on lvs1."
-		p.want("after that", map[string]string{"lvs1": standby, "lvs2": standby})
+		p.wantVerdicts("after that", map[string]string{"lvs1": standby, "lvs2": standby})
 
-		one.refuse(nil)
-		p.stay("while lvs1 cannot know that it could add the address")
+		one.refuseUplinkAddress(nil)
+		p.wantStableRoles("while lvs1 cannot know that it could add the address")
 		one.reload(uplinked("lvs1", nil))
 		settle(time.Minute + election)
 		p.wantMaster("after a reload", "lvs1")
@@ -294,7 +296,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				one := p.nodes["lvs1"]
 				two := p.nodes["lvs2"]
 				_, since := one.role()
-				fail := func(n *testNode, err error) {
+				setFault := func(n *testNode, err error) {
 					n.host.Mu.Lock()
 					test.fault(n.host, err)
 					n.host.Mu.Unlock()
@@ -313,34 +315,35 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 					}
 				}
 
-				fail(one, test.err)
+				setFault(one, test.err)
 				settle(1500 * time.Millisecond)
-				fail(one, nil)
+				setFault(one, nil)
 				settle(time.Minute)
-				if state, now := one.role(); state != vrrp.Master || !now.Equal(since) {
-					t.Errorf("after an error that passes, lvs1 is %v since %v, want master since %v", state, now, since)
+				if state, sinceAfter := one.role(); state != vrrp.Master || !sinceAfter.Equal(since) {
+					t.Errorf("after an error that passes, lvs1 is %v since %v, want master since %v",
+						state, sinceAfter, since)
 				}
 
-				fail(one, test.err)
+				setFault(one, test.err)
 				settle(4*time.Second + election)
 				p.wantMaster("after an error that lasts", "lvs2")
-				p.stay("after an error that lasts")
+				p.wantStableRoles("after an error that lasts")
 				standby := "Not redundant (edge): lvs2 has the address, but " + test.lacks + " on lvs1."
-				p.want("after an error that lasts", map[string]string{"lvs1": standby, "lvs2": standby})
+				p.wantVerdicts("after an error that lasts", map[string]string{"lvs1": standby, "lvs2": standby})
 				if state := one.stateOf("inner"); state != vrrp.Master {
 					t.Errorf("lvs1 is %v of the other virtual router, which lacks nothing", state)
 				}
 
-				fail(two, test.err)
+				setFault(two, test.err)
 				settle(10 * time.Second)
-				p.stay("after the same error on both")
+				p.wantStableRoles("after the same error on both")
 				p.wantMaster("after the same error on both", "lvs2")
-				fail(two, nil)
+				setFault(two, nil)
 				settle(2 * time.Minute)
 
-				fail(one, nil)
+				setFault(one, nil)
 				if test.again != nil {
-					p.stay("while lvs1 cannot know that it works again")
+					p.wantStableRoles("while lvs1 cannot know that it works again")
 					test.again(one, configured("lvs1"))
 				}
 				settle(2*time.Minute + election)
@@ -362,7 +365,7 @@ func TestLinkThatReturnsLeavesNoLack(t *testing.T) {
 		one := p.nodes["lvs1"]
 		settle(time.Minute)
 		p.wantMaster("at the start", "lvs1")
-		drop := func(err error, kind netif.EventKind) {
+		changeLink := func(err error, kind netif.EventKind) {
 			one.host.Mu.Lock()
 			one.host.NoRoutes = err
 			one.host.Mu.Unlock()
@@ -370,10 +373,10 @@ func TestLinkThatReturnsLeavesNoLack(t *testing.T) {
 			settle(200 * time.Millisecond)
 			one.director.watchKernel(netif.Event{Kind: kind, Link: link("eth0")})
 		}
-		drop(applytest.ErrTest, netif.LinkDown)
+		changeLink(applytest.ErrTest, netif.LinkDown)
 		settle(10 * time.Second)
 		p.wantMaster("without the link of lvs1", "lvs2")
-		drop(nil, netif.LinkUp)
+		changeLink(nil, netif.LinkUp)
 		settle(time.Minute + election)
 		p.wantMaster("with the link", "lvs1")
 	})
@@ -386,18 +389,18 @@ func TestOneRefusedAddressMovesNoRole(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		_, since := one.role()
-		one.refuse(errors.New("no room"))
+		one.refuseUplinkAddress(errors.New("no room"))
 		one.host.Mu.Lock()
 		one.host.Present = one.host.Present[:1] // without the address on eth1
 		one.host.Mu.Unlock()
 		one.director.host.applier.Kick()
 		settle(500 * time.Millisecond)
-		one.refuse(nil)
+		one.refuseUplinkAddress(nil)
 		settle(time.Minute)
-		state, now := one.role()
-		if state != vrrp.Master || !now.Equal(since) || len(one.addresses()) != 2 {
+		state, sinceAfter := one.role()
+		if state != vrrp.Master || !sinceAfter.Equal(since) || len(one.addresses()) != 2 {
 			t.Errorf("lvs1 is %v since %v with %v, want master since %v with both addresses",
-				state, now, one.addresses(), since)
+				state, sinceAfter, one.addresses(), since)
 		}
 	})
 }
@@ -409,10 +412,11 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		one.plug(false)
+		one.setUplinkExists(false)
 		settle(3*time.Second + election)
 		for i := range 6 {
-			one.plug(i%2 == 0)
+			exists := i%2 == 0
+			one.setUplinkExists(exists)
 			settle(2 * time.Second)
 			told := only(t, "reported routers", two.lastMessage().Routers)
 			if told.Priority != track.LastResort || told.BarText != "eth1 does not exist" {
@@ -438,15 +442,15 @@ func TestHostThatLackedSomethingReturnsAfterMaintenance(t *testing.T) {
 				settle(time.Minute)
 			}
 			if lackFirst {
-				one.plug(false)
+				one.setUplinkExists(false)
 				settle(time.Minute)
 			}
 			maintain(true)
-			one.plug(false)
+			one.setUplinkExists(false)
 			settle(time.Minute)
 			maintain(false)
 			p.wantMaster("after the maintenance, without eth1 on lvs1", "lvs2")
-			one.plug(true)
+			one.setUplinkExists(true)
 			settle(time.Minute + election)
 			p.wantMaster("with eth1 on lvs1 again", "lvs1")
 		})
@@ -455,22 +459,22 @@ func TestHostThatLackedSomethingReturnsAfterMaintenance(t *testing.T) {
 
 func TestSingleNodeServesInSpiteOfLacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = uplinked("lvs1", nil) })
+		n := startAlone(t, func(n *testNode) { n.config = uplinked("lvs1", nil) })
 		defer n.end()
 		n.reportLinks()
 		settle(election)
 		_, since := n.role()
-		n.plug(false)
+		n.setUplinkExists(false)
 		settle(time.Minute)
-		got := n.standing()
+		got := n.effectivePriority()
 		if got.Priority != track.LastResort || got.Why != "eth1 does not exist" {
 			t.Errorf("without eth1: %+v", got)
 		}
-		n.plug(true)
+		n.setUplinkExists(true)
 		settle(time.Minute)
-		state, now := n.role()
-		if state != vrrp.Master || !now.Equal(since) || n.standing().Priority != 150 {
-			t.Errorf("with eth1 again: %v since %v, %+v", state, now, n.standing())
+		state, sinceAfter := n.role()
+		if state != vrrp.Master || !sinceAfter.Equal(since) || n.effectivePriority().Priority != 150 {
+			t.Errorf("with eth1 again: %v since %v, %+v", state, sinceAfter, n.effectivePriority())
 		}
 	})
 }
@@ -489,7 +493,7 @@ func TestBackupWithoutSchedulerCannotTakeOver(t *testing.T) {
 		two.reportLinks()
 		settle(15 * time.Second)
 		want := "Not redundant: lvs1 has the address, but the kernel has no scheduler wlc for service web on lvs2."
-		p.want("without the scheduler on lvs2", map[string]string{"lvs1": want, "lvs2": want})
+		p.wantVerdicts("without the scheduler on lvs2", map[string]string{"lvs1": want, "lvs2": want})
 	})
 }
 
@@ -515,10 +519,10 @@ func TestRoleEndsWhereItWorks(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := uplinkedPair(t, func(v *config.VRRP) { v.Preempt = preempt })
 			defer p.end()
-			whole := map[string]bool{"lvs1": true, "lvs2": true}
+			lacksNothing := map[string]bool{"lvs1": true, "lvs2": true}
 			for _, s := range steps {
-				p.nodes[s.node].plug(s.exists)
-				whole[s.node] = s.exists
+				p.nodes[s.node].setUplinkExists(s.exists)
+				lacksNothing[s.node] = s.exists
 				settle(s.wait)
 			}
 			settle(2 * time.Minute)
@@ -531,11 +535,11 @@ func TestRoleEndsWhereItWorks(t *testing.T) {
 					masters = append(masters, name)
 				}
 			}
-			anyWhole := whole["lvs1"] || whole["lvs2"]
+			anyLacksNothing := lacksNothing["lvs1"] || lacksNothing["lvs2"]
 			if len(masters) != 1 {
 				problems = append(problems, fmt.Sprintf("masters %v, want one", masters))
-			} else if anyWhole && !whole[masters[0]] {
-				problems = append(problems, fmt.Sprintf("masters %v, whole %v", masters, whole))
+			} else if anyLacksNothing && !lacksNothing[masters[0]] {
+				problems = append(problems, fmt.Sprintf("masters %v, whole %v", masters, lacksNothing))
 			}
 			settle(3 * time.Minute)
 			for name, n := range p.nodes {

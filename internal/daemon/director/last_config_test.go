@@ -21,8 +21,8 @@ import (
 
 const notWritten = "an earlier configuration returns"
 
-// noRoom prevents the replacement of a file in the run directory, like a full disk, until room is called.
-func (n *testNode) noRoom(name string) (room func()) {
+// blockFile prevents the replacement of a file in the run directory, like a full disk, until makeRoom is called.
+func (n *testNode) blockFile(name string) (makeRoom func()) {
 	n.t.Helper()
 	inTheWay := filepath.Join(n.runDir, name+".new")
 	if err := os.MkdirAll(filepath.Join(inTheWay, "with something"), 0o755); err != nil {
@@ -36,10 +36,10 @@ func (n *testNode) noRoom(name string) (room func()) {
 	}
 }
 
-// crash edits the file and then replaces the director process.
-func (n *testNode) crash() {
+// editFileAndCrash edits the file and then replaces the director process.
+func (n *testNode) editFileAndCrash() {
 	n.t.Helper()
-	n.file(weighing(9), nil)
+	n.setFile(configWithWeight(9), nil)
 	n.killDirector()
 	n.startDirector()
 	settle(20 * time.Second)
@@ -47,10 +47,10 @@ func (n *testNode) crash() {
 
 func TestUnsavedReloadIsAProblemUntilSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		room := n.noRoom("in-force")
-		n.file(weighing(7), nil)
+		makeRoom := n.blockFile("in-force")
+		n.setFile(configWithWeight(7), nil)
 		result := n.reconfigure(api.ReconfigureRequest{})
 		if !result.Applied || !strings.Contains(result.Problem, notWritten) {
 			t.Errorf("%+v, want it applied, with a warning about the result of a crash", result)
@@ -59,12 +59,12 @@ func TestUnsavedReloadIsAProblemUntilSaved(t *testing.T) {
 		if got := n.problems(); !strings.Contains(got, notWritten) {
 			t.Errorf("problems %q do not say what a crash leads to", got)
 		}
-		room()
+		makeRoom()
 		settle(2 * time.Second)
 		if got := n.problems(); strings.Contains(got, notWritten) {
 			t.Errorf("problems %q, although there is room again", got)
 		}
-		n.crash()
+		n.editFileAndCrash()
 		n.wantWeight("after a crash", 7)
 	})
 }
@@ -72,12 +72,12 @@ func TestUnsavedReloadIsAProblemUntilSaved(t *testing.T) {
 // A change that cannot be saved is lost in a crash.
 func TestCrashOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		n.noRoom("in-force")
-		n.file(weighing(7), nil)
+		n.blockFile("in-force")
+		n.setFile(configWithWeight(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Hour)})
-		n.crash()
+		n.editFileAndCrash()
 		n.wantWeight("after a crash", 1)
 		got := n.problems()
 		if !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
@@ -89,13 +89,13 @@ func TestCrashOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
 // A rollback needs no room, because the previous configuration is already saved.
 func TestRollbackOnFullDiskSurvivesCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		n.file(weighing(7), nil)
+		n.setFile(configWithWeight(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)})
-		n.noRoom("in-force")
+		n.blockFile("in-force")
 		n.reconfigure(api.ReconfigureRequest{Previous: true})
-		n.crash()
+		n.editFileAndCrash()
 		n.wantWeight("after a crash", 1)
 		got := n.problems()
 		if !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
@@ -108,7 +108,7 @@ func TestRollbackOnFullDiskSurvivesCrash(t *testing.T) {
 // yield nothing for a while.
 func TestRestartedDirectorKeepsTheValuesOfTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		was := config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ x }}": "eth0"}}
 		n.director.index.Config.HostValues = was
@@ -130,12 +130,13 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		password := filepath.Join(t.TempDir(), "password")
 		authenticated := fmt.Sprintf("version = 2\nauthentication = { file = %q }\nrouter_id", password)
-		withPassword := strings.Replace(fileWith(51, 1), "router_id", authenticated, 1)
-		n := alone(t, func(n *testNode) {
+		withPassword := strings.Replace(configText(51, 1), "router_id", authenticated, 1)
+		n := startAlone(t, func(n *testNode) {
 			n.path = filepath.Join(t.TempDir(), "haldir.toml")
-			n.write(withPassword)
+			n.writeConfig(withPassword)
 			var err error
-			if n.memory, err = os.Create(filepath.Join(t.TempDir(), "memory")); err != nil {
+			n.memory, err = os.Create(filepath.Join(t.TempDir(), "memory"))
+			if err != nil {
 				t.Fatal(err)
 			}
 			if err = os.WriteFile(password, []byte("first"), 0o600); err != nil {
@@ -144,7 +145,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		})
 		defer n.memory.Close()
 		defer n.end()
-		want := func(when, text string) {
+		wantPassword := func(when, text string) {
 			t.Helper()
 			settle(20 * time.Second)
 			got := ""
@@ -160,33 +161,33 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 			_ = n.endDirector()
 			n.startDirector()
 		}
-		want("at the start", "first")
+		wantPassword("at the start", "first")
 		if err := os.WriteFile(password, []byte("2nd"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		restart()
-		want("after a crash", "first")
+		wantPassword("after a crash", "first")
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)})
-		want("after a reload", "2nd")
+		wantPassword("after a reload", "2nd")
 		restart()
-		want("after a crash, before the change is confirmed", "2nd")
+		wantPassword("after a crash, before the change is confirmed", "2nd")
 		settle(time.Minute)
-		want("after the time to confirm", "first")
+		wantPassword("after the time to confirm", "first")
 		if got := n.problems(); !strings.Contains(got, fileDiffers) {
 			t.Errorf("problems %q, want that the file differs", got)
 		}
 		n.reconfigure(api.ReconfigureRequest{})
-		want("after another reload", "2nd")
+		wantPassword("after another reload", "2nd")
 		if err := os.Remove(password); err != nil {
 			t.Fatal(err)
 		}
 		restart()
-		want("after a crash without the file", "2nd")
+		wantPassword("after a crash without the file", "2nd")
 		saved, err := os.ReadFile(n.director.files.run.Path(reload.InForceFile))
 		if err != nil || bytes.Contains(saved, []byte("2nd")) {
 			t.Errorf("%v, saved is %s, want no password", err, saved)
 		}
-		n.write(fileWith(51, 1))
+		n.writeConfig(configText(51, 1))
 		n.reconfigure(api.ReconfigureRequest{})
 		wantInMemory := func(when string, want bool) {
 			t.Helper()
@@ -200,10 +201,10 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		if err := os.WriteFile(password, []byte("2nd"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		n.write(withPassword)
+		n.writeConfig(withPassword)
 		n.reconfigure(api.ReconfigureRequest{})
 		wantInMemory("after a reload with the password", true)
-		n.write(fileWith(51, 1))
+		n.writeConfig(configText(51, 1))
 		n.director.Examine = func(context.Context) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -217,7 +218,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 // The files are those that haldir 0.2.0 leaves while a change waits to be confirmed.
 func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
 		removeErr := os.Remove(filepath.Join(n.runDir, "in-force"))
@@ -225,7 +226,7 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 		if err := errors.Join(removeErr, copyErr); err != nil {
 			t.Fatal(err)
 		}
-		n.applied = map[string]*config.Config{"weight 1": weighing(1), "weight 7": weighing(7)}
+		n.applied = map[string]*config.Config{"weight 1": configWithWeight(1), "weight 7": configWithWeight(7)}
 		for text, c := range n.applied {
 			c.Texts = []config.Text{{Name: "haldir.toml", Text: text}}
 		}
@@ -243,7 +244,8 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 		// Older versions read the beginning of in-force, and ignore the rest.
 		old, _ := os.ReadFile("testdata/earlier/unconfirmed/in-force")
 		now, err := os.ReadFile(filepath.Join(n.runDir, "in-force"))
-		if err != nil || !bytes.HasPrefix(now, old) || len(now) == len(old) {
+		extendsOld := bytes.HasPrefix(now, old) && len(now) > len(old)
+		if err != nil || !extendsOld {
 			t.Errorf("in-force is %q, %v, want it to begin with %q", now, err, old)
 		}
 		n.killDirector()
@@ -256,14 +258,14 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 // Version 0.2.0 renames in-force if it cannot save a change.
 func TestUpgradeOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
 		path := filepath.Join(n.runDir, "in-force")
 		if err := os.Rename(path, path+".earlier"); err != nil {
 			t.Fatal(err)
 		}
-		n.file(weighing(7), nil)
+		n.setFile(configWithWeight(7), nil)
 		n.startDirector()
 		settle(20 * time.Second)
 		n.wantWeight("after the upgrade", 1)

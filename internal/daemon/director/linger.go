@@ -81,7 +81,8 @@ func (d *Director) countLingering(ctx context.Context) {
 		} else {
 			began := time.Now()
 			counts, err := countAt(d.Host, hidden)
-			pause := max(lingerCountInterval, lingerCountShare*time.Since(began))
+			pause := lingerCountShare * time.Since(began)
+			pause = max(pause, lingerCountInterval)
 			again = time.After(pause)
 			d.env.Problems.Set(lingerCountFailed, err)
 			_ = d.do(ctx, func() {
@@ -113,7 +114,8 @@ func countAt(host apply.LingerHost, hidden []relay.Hidden) (map[netip.Addr]int, 
 	}
 	for _, c := range open {
 		address := c.Local.Addr()
-		if !services[address].HasTCP(c.Local.Port()) {
+		ofIPVS := services[address].HasTCP(c.Local.Port())
+		if !ofIPVS {
 			counts[address]++
 		}
 	}

@@ -100,7 +100,9 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 	changed := false
 	for name, link := range latest {
 		d.recordChange(name, link)
-		changed = changed || link.state != ""
+		if link.state != "" {
+			changed = true
+		}
 	}
 	// The kernel drops the routes of an interface that goes down.
 	hasRoutes := func(v config.VRRP) bool { return len(v.Routes) > 0 }
@@ -110,8 +112,9 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 	if synced { // all other interfaces are down or missing
 		d.links.synced = true
 		for i := range c.VRRP {
-			if _, known := d.links.up[c.VRRP[i].Interface]; !known {
-				d.recordLink(c.VRRP[i].Interface, false)
+			name := c.VRRP[i].Interface
+			if _, known := d.links.up[name]; !known {
+				d.recordLink(name, false)
 			}
 		}
 		d.markStale()
@@ -185,7 +188,8 @@ func (d *Director) recordLink(name string, up bool) {
 	d.Log.Debug("link", "interface", name, "up", up)
 	d.links.unsent[name] = true
 	for i := range d.index.Routers {
-		if v := &d.index.Routers[i]; v.Interface == name && up {
+		v := &d.index.Routers[i]
+		if v.Interface == name && up {
 			d.roles.change(v.Name, desired.RoleEvent{LinkUp: true}, time.Now())
 		}
 	}
@@ -196,7 +200,8 @@ func (d *Director) recordLink(name string, up bool) {
 func (l *links) resend(routers []vrrp.RouterConfig) (down []string) {
 	for i := range routers {
 		name := routers[i].Interface
-		if up, known := l.up[name]; up {
+		up, known := l.up[name]
+		if up {
 			l.unsent[name] = true
 		} else if known || l.synced {
 			down = slicesx.Include(down, name)

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -20,7 +21,7 @@ func link(name string) netif.Link { return netif.Link{Name: name} }
 
 func TestLinkThatIsNotReportedYetCostsNoRole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		// The watcher first reports all links as new, and then their state.
 		n.director.watchKernel(netif.Event{Kind: netif.LinkNew, Link: link("eth0")})
@@ -37,17 +38,17 @@ func TestLinkThatIsNotReportedYetCostsNoRole(t *testing.T) {
 
 func TestLinkDownEndsTheRole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(time.Second)
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("the address is still there")
 		}
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		settle(election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the address did not come back with the link")
 		}
 	})
@@ -55,17 +56,18 @@ func TestLinkDownEndsTheRole(t *testing.T) {
 
 func TestMissingInterfaceIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("ens18")})
 		n.director.watchKernel(netif.Event{Kind: netif.LinkGone, Link: link("eth0")})
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(5 * time.Second)
 		s, err := n.director.backend.Status(t.Context())
+		testenv.Must(t, err)
 		pair := s.Pair
-		missing := err == nil && strings.Contains(pair.Text, "eth0 does not exist on lvs1")
+		missing := strings.Contains(pair.Text, "eth0 does not exist on lvs1")
 		if !missing || !strings.Contains(pair.Remedy, "it has ens18") {
-			t.Errorf("%s Remedy: %s (%v)", pair.Text, pair.Remedy, err)
+			t.Errorf("%s Remedy: %s", pair.Text, pair.Remedy)
 		}
 	})
 }
@@ -73,19 +75,19 @@ func TestMissingInterfaceIsNamed(t *testing.T) {
 // A recreated interface has the kernel's defaults. That must not wait for the next sweep.
 func TestInterfaceThatIsMadeAgainGetsItsParameters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(time.Second)
-		parameters := func(next []netif.Sysctl) []netif.Sysctl {
+		swapSysctls := func(next []netif.Sysctl) []netif.Sysctl {
 			n.host.Mu.Lock()
 			defer n.host.Mu.Unlock()
 			before := n.host.Sysctls
 			n.host.Sysctls = next
 			return before
 		}
-		want := parameters(nil)
+		want := swapSysctls(nil)
 		if len(want) == 0 {
 			t.Fatal("no parameters are set: this test shows nothing")
 		}
@@ -93,7 +95,7 @@ func TestInterfaceThatIsMadeAgainGetsItsParameters(t *testing.T) {
 			n.director.watchKernel(netif.Event{Kind: kind, Link: link("eth0")})
 		}
 		settle(time.Millisecond)
-		if got := parameters(nil); !slices.Equal(got, want) {
+		if got := swapSysctls(nil); !slices.Equal(got, want) {
 			t.Errorf("parameters %v, want %v", got, want)
 		}
 	})
@@ -101,7 +103,7 @@ func TestInterfaceThatIsMadeAgainGetsItsParameters(t *testing.T) {
 
 func TestInterfaceThatIsNotThereIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(time.Second)
@@ -113,7 +115,7 @@ func TestInterfaceThatIsNotThereIsDown(t *testing.T) {
 
 func TestRemovedAddressIsPutBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.host.Mu.Lock()
 		n.host.Present = nil
@@ -123,7 +125,8 @@ func TestRemovedAddressIsPutBack(t *testing.T) {
 		synctest.Wait()
 		wantCalls(t, n.host, "after another program removed the address", "add 192.0.2.100/24", "read back")
 		const putBack = "address 192.0.2.100/24: put back (another program had removed it, from eth0, 1 within a minute)"
-		if lines, _ := n.events(0); lines[len(lines)-1] != putBack {
+		lines, _ := n.events(0)
+		if last := lines[len(lines)-1]; last != putBack {
 			t.Errorf("events %q, want one of the address at the end", lines)
 		}
 	})
@@ -131,7 +134,7 @@ func TestRemovedAddressIsPutBack(t *testing.T) {
 
 func TestRemovedRoutingIsRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config.VRRP[0].Rules = []config.Rule{
 				{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000},
 			}
@@ -151,10 +154,10 @@ func TestRemovedRoutingIsRestored(t *testing.T) {
 // A host may have hundreds of interfaces, and the loop is busy while the director starts.
 func TestFloodOfEventsLosesNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
-		n.deafChecker()
+		n.silenceChecker()
 		n.startDirector()
 		settle(time.Millisecond)
 		for i := range 1000 {
@@ -174,7 +177,7 @@ func TestFloodOfEventsLosesNone(t *testing.T) {
 
 func TestInterfacesThatComeAndGoAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		for i := range 100 {
 			name := link(fmt.Sprintf("veth%d", i))
@@ -194,8 +197,8 @@ func TestInterfacesThatComeAndGoAreForgotten(t *testing.T) {
 	})
 }
 
-// inside adds a virtual router on eth1.
-func inside(c *config.Config) *config.Config {
+// addInsideRouter adds a virtual router on eth1.
+func addInsideRouter(c *config.Config) *config.Config {
 	v := c.VRRP[0]
 	v.Name = "inside"
 	v.Interface = "eth1"
@@ -212,7 +215,7 @@ func (m manyPorts) Open(string) (vrrp.Port, error) { return m.Network.Open("eth0
 
 func (n *testNode) reload(c *config.Config) {
 	n.t.Helper()
-	n.file(c, nil)
+	n.setFile(c, nil)
 	result, err := n.director.backend.Reload(n.t.Context())
 	if err != nil || !result.Applied {
 		n.t.Fatalf("reload: %+v, %v, want it applied", result, err)
@@ -228,14 +231,14 @@ func (n *testNode) stateOf(router string) vrrp.State {
 
 func TestAddedRouterOnAnInterfaceThatWasNeverUpWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.network = manyPorts{n.network} })
+		n := startAlone(t, func(n *testNode) { n.network = manyPorts{n.network} })
 		defer n.end()
 		synctest.Wait()
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		n.director.watchKernel(netif.Event{Kind: netif.LinkNew, Link: link("eth1")})
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(election)
-		n.reload(inside(configtest.Pair("lvs1")))
+		n.reload(addInsideRouter(configtest.Pair("lvs1")))
 		settle(2 * election)
 		if got := n.stateOf("inside"); got != vrrp.Init {
 			t.Errorf("without carrier the router is %v, want init", got)
@@ -250,9 +253,9 @@ func TestAddedRouterOnAnInterfaceThatWasNeverUpWaits(t *testing.T) {
 
 func TestAddedRouterOnAnInterfaceThatIsUpAgainStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.network = manyPorts{n.network}
-			inside(n.config)
+			addInsideRouter(n.config)
 		})
 		defer n.end()
 		settle(election)
@@ -262,7 +265,7 @@ func TestAddedRouterOnAnInterfaceThatIsUpAgainStarts(t *testing.T) {
 		settle(time.Second)
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		settle(time.Second)
-		n.reload(inside(configtest.Pair("lvs1")))
+		n.reload(addInsideRouter(configtest.Pair("lvs1")))
 		settle(2 * election)
 		if got := n.stateOf("inside"); got != vrrp.Master {
 			t.Errorf("the router is %v, want master: its interface came up while nothing was configured on it", got)

@@ -91,7 +91,8 @@ func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
 	s.configured = s.pathOf(c)
 	info, err := os.Lstat(s.configured)
 	notSocket := err == nil && info.Mode().Type() != fs.ModeSocket
-	if notSocket && s.configured == s.run.Path(api.SocketName) {
+	atDefaultPath := s.configured == s.run.Path(api.SocketName)
+	if notSocket && atDefaultPath {
 		damaged := &statefile.Damaged{Path: s.configured, Err: errors.New("it is not a socket")}
 		s.run.SetAsideDamaged("the socket of the API takes its place", damaged)
 	}

@@ -96,18 +96,24 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	l := &d.eventLoop
 	// The supervisor also holds the other ends of the links, so a link closes only after the supervisor has died.
 	abandoned := func() { d.beginStop("the supervisor is gone") }
-	forward(l, ctx.Done(), nil, func() { d.beginStop(stopRequested) })
+	stopOnRequest := func() { d.beginStop(stopRequested) }
+	speakerClosed := func() {
+		d.speaker.linkErr = fmt.Errorf("receiving from the speaker: %w", supervisor.ErrClosed)
+	}
+	handleSIGHUP := func(os.Signal) { go d.backend.reloadBySignal(ctx) }
+	handleTrouble := func(struct{}) { d.tracking.stale = true }
+	handleDatagram := func(datagram peer.Datagram) { d.handleDatagram(datagram, time.Now()) }
+
+	forward(l, ctx.Done(), nil, stopOnRequest)
 	forward(l, orphaned, nil, abandoned)
 	forward(l, d.Supervisor.Receive(), d.handleSupervisorMessage, abandoned)
 	forward(l, d.Checker.Receive(), d.handleCheckerMessages, abandoned)
-	forward(l, d.Speaker.Receive(), d.handleSpeakerMessages, func() {
-		d.speaker.linkErr = fmt.Errorf("receiving from the speaker: %w", supervisor.ErrClosed)
-	})
-	forward(l, reload, func(os.Signal) { go d.backend.reloadBySignal(ctx) }, nil)
+	forward(l, d.Speaker.Receive(), d.handleSpeakerMessages, speakerClosed)
+	forward(l, reload, handleSIGHUP, nil)
 	forward(l, d.links.events, d.handleLinkEvents, nil)
-	forward(l, d.host.applier.Troubles(), func(struct{}) { d.tracking.stale = true }, nil)
+	forward(l, d.host.applier.Troubles(), handleTrouble, nil)
 	forward(l, d.listeners.claims.received, d.handleClaims, nil)
-	forward(l, d.cluster.received, func(datagram peer.Datagram) { d.handleDatagram(datagram, time.Now()) }, nil)
+	forward(l, d.cluster.received, handleDatagram, nil)
 
 	d.goroutines.Go(func() { d.countDraining(d.env.Background) })
 	d.goroutines.Go(func() { d.countLingering(d.env.Background) })

@@ -15,7 +15,8 @@ import (
 
 func (n *testNode) maintain(request api.MaintenanceRequest) api.MaintenanceResult {
 	n.t.Helper()
-	result, err := n.director.backend.Maintenance(as(n.t.Context(), "alice"), request)
+	alice := asUser(n.t.Context(), "alice")
+	result, err := n.director.backend.Maintenance(alice, request)
 	if err != nil {
 		n.t.Error(err)
 	}
@@ -36,8 +37,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 			For:    api.MillisecondsOf(time.Hour),
 		}
 		r := two.maintain(forAnHour)
-		if !r.Done || one.holds() || !two.holds() {
-			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holds(), two.holds())
+		if !r.Done || one.holdsVIP() || !two.holdsVIP() {
+			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holdsVIP(), two.holdsVIP())
 		}
 		m := one.director.maintenance
 		asOrdered := m != nil && m.By.User == "alice on lvs2" && m.Reason == "disk"
@@ -46,7 +47,7 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		}
 		r = one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"})
 		stillNeeded := strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ")
-		if r.Done || !stillNeeded || !two.holds() {
+		if r.Done || !stillNeeded || !two.holdsVIP() {
 			t.Errorf("the last node in the election: %+v, want it refused", r)
 		}
 		events, _ := one.events(0)
@@ -61,7 +62,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 
 		p.kill("lvs2")
 		settle(election)
-		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Later == "" {
+		r = one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"})
+		if r.Later == "" {
 			t.Errorf("a node that is away: %+v, want it to follow later", r)
 		}
 		one.killDirector()
@@ -70,9 +72,9 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		settle(2 * partner.ExchangeInterval)
 		p.start("lvs2")
 		settle(2 * partner.ExchangeInterval)
-		if two.director.maintenance == nil || !one.holds() {
+		if two.director.maintenance == nil || !one.holdsVIP() {
 			t.Errorf("after its return the maintenance is %+v, and lvs1 holds the address: %v",
-				two.director.maintenance, one.holds())
+				two.director.maintenance, one.holdsVIP())
 		}
 	})
 }
@@ -160,19 +162,22 @@ func TestCrossingMaintenancesLeaveOneNode(t *testing.T) {
 			var done sync.WaitGroup
 			for i, name := range []string{"lvs1", "lvs2"} {
 				done.Go(func() {
-					time.Sleep(time.Duration(i) * delay)
-					results[i] = p.nodes[name].maintain(api.MaintenanceRequest{On: true, Node: peerOf[name]})
+					if name == "lvs2" {
+						time.Sleep(delay)
+					}
+					request := api.MaintenanceRequest{On: true, Node: peerOf[name]}
+					results[i] = p.nodes[name].maintain(request)
 				})
 			}
 			done.Wait()
 			settle(2 * election)
 			one := p.nodes["lvs1"]
 			two := p.nodes["lvs2"]
-			oneHolds := one.holds() != two.holds()
+			oneHolds := one.holdsVIP() != two.holdsVIP()
 			oneIsDone := results[0].Done != results[1].Done
 			if !oneHolds || !oneIsDone {
 				t.Errorf("after %v: lvs1 holds the address: %v, lvs2: %v; results %+v",
-					delay, one.holds(), two.holds(), results)
+					delay, one.holdsVIP(), two.holdsVIP(), results)
 			}
 		})
 	}

@@ -23,7 +23,7 @@ import (
 // If the director dies before it has decided on the request, the node stays in the election, also after a restart.
 func TestMaintenanceIsSavedOnlyAfterTheHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		ctx, hangUp := context.WithCancel(t.Context())
 		answered := make(chan struct{})
@@ -43,8 +43,8 @@ func TestMaintenanceIsSavedOnlyAfterTheHandover(t *testing.T) {
 		<-answered
 		n.startDirector()
 		settle(2 * election)
-		if !n.holds() || n.director.maintenance != nil {
-			t.Errorf("the node holds its address: %v, in maintenance: %+v", n.holds(), n.director.maintenance)
+		if !n.holdsVIP() || n.director.maintenance != nil {
+			t.Errorf("the node holds its address: %v, in maintenance: %+v", n.holdsVIP(), n.director.maintenance)
 		}
 	})
 }
@@ -52,19 +52,19 @@ func TestMaintenanceIsSavedOnlyAfterTheHandover(t *testing.T) {
 // After its link was down for a moment, a node is not master, but may still be needed.
 func TestMaintenanceIsRefusedAfterALinkWasDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
 		settle(100 * time.Millisecond)
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Fatal("it is master without a link")
 		}
 		time.AfterFunc(time.Second, func() {
 			n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: netif.Link{Name: "eth0"}})
 		})
 		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		if err != nil || result.Refused != handover.StillNeeded || !n.holds() {
-			t.Errorf("result %+v, %v, want it refused by a node that has its address (%v)", result, err, n.holds())
+		if err != nil || result.Refused != handover.StillNeeded || !n.holdsVIP() {
+			t.Errorf("result %+v, %v, want it refused by a node that has its address (%v)", result, err, n.holdsVIP())
 		}
 	})
 }
@@ -72,7 +72,7 @@ func TestMaintenanceIsRefusedAfterALinkWasDown(t *testing.T) {
 // Terminals show the reasons of operators, so these must be one line without escape codes.
 func TestReasonsOfOperatorsAreCleaned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		const reason = "x\n2026-12-20 operator reload: applied\x1b[31m"
 		request := api.MaintenanceRequest{On: true, Force: true, Reason: reason}
@@ -101,7 +101,7 @@ func TestReasonsOfOperatorsAreCleaned(t *testing.T) {
 // The maintenance survives a crash of the director, and ends on time.
 func TestMaintenanceEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		request := api.MaintenanceRequest{On: true, Force: true, For: api.MillisecondsOf(time.Hour)}
 		result, err := n.director.backend.Maintenance(t.Context(), request)
@@ -114,13 +114,13 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 		_ = n.endDirector()
 		n.startDirector()
 		settle(29 * time.Minute)
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("it ended before its time")
 		}
 		settle(time.Minute + election)
 		_, err = os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
-		if !n.holds() || !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("after an hour it holds its address: %v; the file: %v", n.holds(), err)
+		if !n.holdsVIP() || !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("after an hour it holds its address: %v; the file: %v", n.holdsVIP(), err)
 		}
 	})
 }
@@ -137,7 +137,9 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 			var done sync.WaitGroup
 			for i, n := range []*testNode{one, two} {
 				done.Go(func() {
-					time.Sleep(time.Duration(i) * delay)
+					if n == two {
+						time.Sleep(delay)
+					}
 					var err error
 					results[i], err = n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
 					if err != nil {
@@ -148,7 +150,7 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 			done.Wait()
 			settle(2 * election)
 			for _, vip := range []netip.Prefix{configtest.VIP.Prefix, otherVIP} {
-				if !one.has(vip) && !two.has(vip) {
+				if !one.hasAddress(vip) && !two.hasAddress(vip) {
 					t.Errorf("second request after %v: no node has %v; results %+v", delay, vip, results)
 				}
 			}
@@ -167,18 +169,19 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 // A node can become master in the moment in which the maintenance begins.
 func TestMaintenanceOfAMasterWithoutSuccessorEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		d := n.director
-		procedures := handover.New(&lateMaster{handoverNode: handoverNode{d}}, d.Host, d.files.state, d.env)
+		late := &lateMaster{handoverNode: handoverNode{d}}
+		procedures := handover.New(late, d.Host, d.files.state, d.env)
 		result, err := procedures.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
 		testenv.Must(t, err)
 		if result.Done || result.Refused != handover.StillNeeded || len(result.Handovers) != 1 {
 			t.Errorf("result %+v, want it refused because of edge", result)
 		}
 		settle(election)
-		if !n.holds() || n.director.maintenance != nil {
-			t.Errorf("the node holds its address: %v, in maintenance: %+v", n.holds(), n.director.maintenance)
+		if !n.holdsVIP() || n.director.maintenance != nil {
+			t.Errorf("the node holds its address: %v, in maintenance: %+v", n.holdsVIP(), n.director.maintenance)
 		}
 	})
 }
@@ -187,7 +190,7 @@ var otherVIP = netip.MustParsePrefix("192.0.2.101/24")
 
 // activeActive returns lvs1 as master of "edge", and lvs2 of "back".
 func activeActive(t *testing.T) (one, two *testNode) {
-	_, one, two = twins(t)
+	_, one, two = newTwoNodes(t)
 	for _, n := range []*testNode{one, two} {
 		back := n.config.VRRP[0]
 		back.Name = "back"
@@ -199,7 +202,7 @@ func activeActive(t *testing.T) (one, two *testNode) {
 		n.start()
 	}
 	settle(2 * election)
-	if !one.has(configtest.VIP.Prefix) || !two.has(otherVIP) {
+	if !one.hasAddress(configtest.VIP.Prefix) || !two.hasAddress(otherVIP) {
 		t.Fatal("the nodes do not lead one virtual router each")
 	}
 	return one, two

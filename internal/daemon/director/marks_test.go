@@ -12,7 +12,7 @@ import (
 
 func TestMarksComeAndGoWithTheRole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			s := &n.config.Services[0]
 			from := configtest.VIP.Prefix.Addr()
 			s.Checks = nil

@@ -94,7 +94,8 @@ func (d *Director) handleSupervisorMessage(m supervisor.Message) {
 func (d *Director) recordChildren(children supervisor.Children) {
 	for _, c := range children.Children {
 		last := d.children.Of(c.Role)
-		if !last.Since.IsZero() && c.Restarts > last.Restarts {
+		seenBefore := !last.Since.IsZero()
+		if seenBefore && c.Restarts > last.Restarts {
 			d.record(journal.Event{
 				At:      c.Since,
 				Kind:    journal.KindProcess,

@@ -20,7 +20,8 @@ type mortalLink struct {
 }
 
 func mortal(link supervisor.Link, dead <-chan struct{}) *mortalLink {
-	m := &mortalLink{Link: link, in: make(chan supervisor.Message, cap(link.Receive())), dead: dead}
+	in := make(chan supervisor.Message, cap(link.Receive()))
+	m := &mortalLink{Link: link, in: in, dead: dead}
 	go func() {
 		for {
 			select {

@@ -42,7 +42,8 @@ func (c *fakeCloud) answer(command script.Command) script.Result {
 	switch {
 	case command.Args[0] == "/here":
 		c.asked++
-		if cmp.Or(c.outdated, c.owner) != node {
+		reportedOwner := cmp.Or(c.outdated, c.owner)
+		if reportedOwner != node {
 			return script.Result{Exit: 1}
 		}
 		return script.Result{}
@@ -58,8 +59,8 @@ func (c *fakeCloud) answer(command script.Command) script.Result {
 	return script.Result{}
 }
 
-// want compares the requests since the last call.
-func (c *fakeCloud) want(t *testing.T, what string, took ...string) {
+// wantRequests compares the requests since the last call.
+func (c *fakeCloud) wantRequests(t *testing.T, what string, took ...string) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,8 +70,8 @@ func (c *fakeCloud) want(t *testing.T, what string, took ...string) {
 	c.took = nil
 }
 
-// has returns the node that has the address.
-func (c *fakeCloud) has() string {
+// currentOwner returns the node that has the address.
+func (c *fakeCloud) currentOwner() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.owner
@@ -82,8 +83,8 @@ func (c *fakeCloud) set(change func(*fakeCloud)) {
 	change(c)
 }
 
-// in lets a cloud move 203.0.113.10 to the master. The router has no addresses of its own.
-func (c *fakeCloud) in(n *testNode) {
+// attach lets a cloud move 203.0.113.10 to the master. The router has no addresses of its own.
+func (c *fakeCloud) attach(n *testNode) {
 	v := &n.config.VRRP[0]
 	v.Addresses = nil
 	n.config.Services = nil
@@ -117,15 +118,15 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{refuses: 3}
 		p := startPairWith(t, func(n *testNode) {
-			c.in(n)
-			n.config.VRRP[0].Notify = hooked()
+			c.attach(n)
+			n.config.VRRP[0].Notify = allHooks()
 		})
 		defer p.end()
 		// The election takes 3.4 s, and 12 s have passed.
-		c.want(t, "at first", "lvs1 in vain", "lvs1 in vain", "lvs1 in vain", "lvs1")
-		const well = "OK: lvs1 has the address, lvs2 can take over. Served: true"
-		if got := p.verdicts(); got != well {
-			t.Errorf("verdict %q, want %q", got, well)
+		c.wantRequests(t, "at first", "lvs1 in vain", "lvs1 in vain", "lvs1 in vain", "lvs1")
+		const healthy = "OK: lvs1 has the address, lvs2 can take over. Served: true"
+		if got := p.verdicts(); got != healthy {
+			t.Errorf("verdict %q, want %q", got, healthy)
 		}
 		wantPrograms := []string{
 			"/backup", "/any INSTANCE edge BACKUP 150",
@@ -137,7 +138,10 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		}
 
 		// The cloud takes the address away, and does not give it back at first.
-		c.set(func(c *fakeCloud) { c.owner, c.refuses = "", 100 })
+		c.set(func(c *fakeCloud) {
+			c.owner = ""
+			c.refuses = 100
+		})
 		settle(time.Minute)
 		settle(8 * time.Second)
 		const nobody = "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in "
@@ -147,8 +151,8 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		}
 		c.set(func(c *fakeCloud) { c.refuses = 0 })
 		settle(time.Minute)
-		if got := p.verdicts(); got != well || c.has() != "lvs1" {
-			t.Errorf("verdict %q, address at %q", got, c.has())
+		if got := p.verdicts(); got != healthy || c.currentOwner() != "lvs1" {
+			t.Errorf("verdict %q, address at %q", got, c.currentOwner())
 		}
 
 		// The next director neither forgets the address nor takes it again.
@@ -158,18 +162,18 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		_ = n.endDirector()
 		n.startDirector()
 		settle(10 * time.Second)
-		c.want(t, "after a crash of the director")
-		if got := p.verdicts(); got != well {
+		c.wantRequests(t, "after a crash of the director")
+		if got := p.verdicts(); got != healthy {
 			t.Errorf("verdict after the crash: %q", got)
 		}
 
 		// A backup that becomes master takes the address at once, and a master that has returned takes it back.
 		p.kill("lvs1")
 		settle(election)
-		c.want(t, "after the death of the master", "lvs2")
+		c.wantRequests(t, "after the death of the master", "lvs2")
 		p.start("lvs1")
 		settle(2 * election)
-		c.want(t, "after its return", "lvs1")
+		c.wantRequests(t, "after its return", "lvs1")
 	})
 }
 
@@ -177,7 +181,7 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{bars: "lvs1"}
-		p := startPairWith(t, c.in)
+		p := startPairWith(t, c.attach)
 		defer p.end()
 		settle(time.Minute)
 		const failure = "the last attempt to take 203.0.113.10 failed (429 Too Many Requests)"
@@ -186,8 +190,9 @@ func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 			"OK: lvs2 has the address, lvs1 can take over.",
 		}
 		for _, want := range wanted {
-			if got := p.verdicts(); c.has() != "lvs2" || !strings.HasPrefix(got, want) {
-				t.Errorf("the address is at %q, verdict %q, want %q", c.has(), got, want)
+			got := p.verdicts()
+			if c.currentOwner() != "lvs2" || !strings.HasPrefix(got, want) {
+				t.Errorf("the address is at %q, verdict %q, want %q", c.currentOwner(), got, want)
 			}
 			settle(10 * time.Minute)
 		}
@@ -204,7 +209,7 @@ func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{refuses: 1}
 		p := startPairWith(t, func(n *testNode) {
-			c.in(n)
+			c.attach(n)
 			v := &n.config.VRRP[0]
 			v.Move = nil
 			v.Notify = &config.Notify{
@@ -225,23 +230,26 @@ func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 func TestOwnerTakesTheAddressAgainAfterASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{}
-		p := startPairWith(t, c.in)
+		p := startPairWith(t, c.attach)
 		defer p.end()
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 		settle(2 * election)
-		if c.has() != "lvs2" {
-			t.Fatalf("in the partition the address is at %q, want the second master", c.has())
+		if c.currentOwner() != "lvs2" {
+			t.Fatalf("in the partition the address is at %q, want the second master", c.currentOwner())
 		}
 		c.set(func(c *fakeCloud) { c.outdated = "lvs1" })
 		p.lan.Heal()
 		settle(2 * election)
-		if c.has() != "lvs1" {
-			t.Errorf("after the partition the address is at %q, want lvs1", c.has())
+		if c.currentOwner() != "lvs1" {
+			t.Errorf("after the partition the address is at %q, want lvs1", c.currentOwner())
 		}
-		c.set(func(c *fakeCloud) { c.owner, c.outdated = "lvs2", "" }) // a late request of the second master
+		c.set(func(c *fakeCloud) { // a late request of the second master
+			c.owner = "lvs2"
+			c.outdated = ""
+		})
 		settle(10 * time.Second)
-		if c.has() != "lvs1" {
-			t.Errorf("after a late request the address is at %q, want lvs1", c.has())
+		if c.currentOwner() != "lvs1" {
+			t.Errorf("after a late request the address is at %q, want lvs1", c.currentOwner())
 		}
 	})
 }
@@ -253,7 +261,7 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 		c := &fakeCloud{}
 		p := startPairWith(t, func(n *testNode) {
 			addresses := n.config.VRRP[0].Addresses
-			c.in(n)
+			c.attach(n)
 			n.config.VRRP[0].Addresses = addresses // a second private address
 			n.config.VRRP[0].Move.Addresses = nil
 			n.takes = time.Second
@@ -270,7 +278,8 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 				from: "lvs1",
 				to:   "lvs2",
 				begin: func(n *testNode) error {
-					result, err := n.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+					alice := asUser(t.Context(), "alice")
+					result, err := n.director.backend.Failover(alice, api.FailoverRequest{})
 					if err == nil && !result.Done {
 						err = fmt.Errorf("%+v", result)
 					}
@@ -301,19 +310,20 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 			done := make(chan error, 1)
 			go func() { done <- way.begin(from) }()
 			ended := false
-			for began := time.Now(); !ended || c.has() != way.to; {
+			began := time.Now()
+			for !ended || c.currentOwner() != way.to {
 				settle(10 * time.Millisecond)
-				has := c.has()
-				owner := p.nodes[has]
+				ownerName := c.currentOwner()
+				owner := p.nodes[ownerName]
 				if time.Since(began) > time.Minute {
 					t.Fatalf("%s has not ended", way.what)
 				}
-				if !owner.holds() {
+				if !owner.holdsVIP() {
 					t.Fatalf("%s: after %v the cloud sends clients to %s, which does not have the address",
-						way.what, time.Since(began), has)
+						way.what, time.Since(began), ownerName)
 				}
 				state, _ := to.role()
-				masterBeforeCloud := state == vrrp.Master && has == way.from
+				masterBeforeCloud := state == vrrp.Master && ownerName == way.from
 				if masterBeforeCloud && way.what != preemption {
 					t.Fatalf("%s: after %v %s is master without the address", way.what, time.Since(began), way.to)
 				}
@@ -327,11 +337,11 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 				}
 			}
 			settle(time.Minute)
-			c.want(t, way.what, way.to+" in vain", way.to+" in vain", way.to)
+			c.wantRequests(t, way.what, way.to+" in vain", way.to+" in vain", way.to)
 			state, _ := to.role()
-			if state != vrrp.Master || !to.holds() || from.holds() {
+			if state != vrrp.Master || !to.holdsVIP() || from.holdsVIP() {
 				t.Errorf("%s: %s is %v, holds %v, the other one holds %v",
-					way.what, way.to, state, to.holds(), from.holds())
+					way.what, way.to, state, to.holdsVIP(), from.holdsVIP())
 			}
 		}
 	})
@@ -340,11 +350,12 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{}
-		p := startPairWith(t, c.in)
+		p := startPairWith(t, c.attach)
 		defer p.end()
-		c.want(t, "at first", "lvs1")
+		c.wantRequests(t, "at first", "lvs1")
 		c.set(func(c *fakeCloud) { c.refuses = 1000 })
-		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		alice := asUser(t.Context(), "alice")
+		result, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{})
 		testenv.Must(t, err)
 		const want = "lvs2 could not take 203.0.113.10 within 30s (429 Too Many Requests): this node stays master"
 		wantFailedHandover(t, result, want)
@@ -353,13 +364,17 @@ func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 		if got := p.verdicts(); !strings.HasPrefix(got, failed) {
 			t.Errorf("verdict %q after the attempt", got)
 		}
-		c.want(t, "attempts", slices.Repeat([]string{"lvs2 in vain"}, 5)...)
+		refusals := slices.Repeat([]string{"lvs2 in vain"}, 5)
+		c.wantRequests(t, "attempts", refusals...)
 
 		// A successor that has taken the address and dies leaves it to the master.
-		c.set(func(c *fakeCloud) { c.refuses, c.owner = 0, "lvs2" })
+		c.set(func(c *fakeCloud) {
+			c.refuses = 0
+			c.owner = "lvs2"
+		})
 		settle(2 * time.Minute)
-		if c.has() != "lvs1" {
-			t.Errorf("the address is at %q, want that the master has taken it back", c.has())
+		if c.currentOwner() != "lvs1" {
+			t.Errorf("the address is at %q, want that the master has taken it back", c.currentOwner())
 		}
 	})
 }
@@ -369,7 +384,7 @@ func TestHandoverDoesNotWaitForAnEarlierVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{}
 		p := startPairWith(t, func(n *testNode) {
-			c.in(n)
+			c.attach(n)
 			n.streams = nil // they do not exchange their configurations either
 			if n.config.Node == "lvs2" {
 				n.config.VRRP[0].Move = nil
@@ -377,7 +392,8 @@ func TestHandoverDoesNotWaitForAnEarlierVersion(t *testing.T) {
 		})
 		defer p.end()
 		began := time.Now()
-		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		alice := asUser(t.Context(), "alice")
+		result, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{})
 		if err != nil || !result.Done || time.Since(began) > 2*time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(began), result, err)
 		}

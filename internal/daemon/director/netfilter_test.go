@@ -18,7 +18,7 @@ import (
 
 func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			listen := n.config.Services[0].Listen[0]
 			exempt := map[netip.AddrPort]bool{listen: true}
 			n.inspection = evidence.Inspection{
@@ -31,7 +31,8 @@ func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 		settle(election)
 		calls := n.host.Did()
 		rules := slices.Index(calls, "1 rules for invalid packets")
-		if rules < 0 || slices.Index(calls, "add 192.0.2.100/24") < rules {
+		address := slices.Index(calls, "add 192.0.2.100/24")
+		if rules < 0 || address < rules {
 			t.Errorf("a start is %q, want the rules before the takeover", calls)
 		}
 		if lines := n.director.env.Problems.List(); !slices.Equal(lines, []string{"unclosed", "full"}) {
@@ -49,7 +50,7 @@ func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 
 func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.testFirewall = func(_ context.Context, _, next *config.Config) config.Diagnostics {
 				if next.Services[0].Forward == "dr" {
 					return config.Diagnostics{{Message: "the firewall drops it"}}
@@ -62,7 +63,7 @@ func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 		next := configtest.Pair(n.config.Node)
 		next.Services[0].Forward = "tun"
 		n.reload(next)
-		n.file(configtest.Pair(n.config.Node), nil)
+		n.setFile(configtest.Pair(n.config.Node), nil)
 		result, _ := n.director.backend.Reload(t.Context())
 		if result.Applied || !mentions(result.Errors, "the firewall drops it") {
 			t.Errorf("reload: %+v, want it refused", result)

@@ -31,7 +31,7 @@ func (l *memoryLink) hearFrom(t *testing.T, from string, m peer.Message) {
 	settle(time.Millisecond)
 }
 
-func (l *memoryLink) sends() int {
+func (l *memoryLink) sendCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.times
@@ -47,24 +47,27 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		host := applytest.NewHost()
 		address := netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(six, 64)}
 		host.Present = []netif.PresentAddress{{Address: address}}
-		n := singleWith(t, c, host)
+		n := newSingleNodeWith(t, c, host)
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
 		n.start()
 		settle(time.Millisecond)
-		if got := link.sends(); got != 1 {
+		if got := link.sendCount(); got != 1 {
 			t.Fatalf("it sent its state %d times at its start, want once", got)
 		}
 		other := peer.Message{Node: "lvs2", Run: "first", Seq: 1}
 		steps := []struct {
-			what  string
-			say   func()
-			sends int // so far
+			what          string
+			changeMessage func()
+			sends         int // so far
 		}{
 			{"a newcomer", func() {}, 2},
 			{"one that is known", func() { other.Seq++ }, 2},
-			{"another run of it", func() { other.Run, other.Seq = "second", 1 }, 3},
+			{"another run of it", func() {
+				other.Run = "second"
+				other.Seq = 1
+			}, 3},
 			{"an address of its own", func() {
 				other.Seq = 2
 				other.Serves = []netip.Addr{netip.MustParseAddr("2001:db8::2")}
@@ -72,15 +75,16 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			{"the same address", func() { other.Seq++ }, 4},
 		}
 		for _, step := range steps {
-			step.say()
-			before := link.sends()
+			step.changeMessage()
+			before := link.sendCount()
 			sent := link.sent[0]
 			link.hear(t, other)
-			got := link.sends()
+			got := link.sendCount()
 			if got != step.sends {
 				t.Errorf("%s: it has sent its state %d times, want %d", step.what, got, step.sends)
 			}
-			if got > before && bytes.Equal(link.sent[0], sent) {
+			replied := got > before
+			if replied && bytes.Equal(link.sent[0], sent) {
 				t.Errorf("%s: it repeats its previous state", step.what)
 			}
 		}

@@ -27,7 +27,8 @@ func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err er
 			Announced: make(map[string]time.Time),
 		}
 		for i := range v.Routers {
-			s.Announced[v.Routers[i].Name] = d.roles.announced(&v.Routers[i], v.Now)
+			router := &v.Routers[i]
+			s.Announced[router.Name] = d.roles.announced(router, v.Now)
 		}
 	})
 	return s, err
@@ -38,16 +39,21 @@ func (n handoverNode) Leave(ctx context.Context, blocks []string, l resource.Lea
 	stay = func() {
 		d.doUnlessEnded(func() { d.resources.Stay(blocks, l.Cause, time.Now()) })
 	}
-	err = d.do(ctx, func() { d.resources.Leave(d.view(time.Now()), blocks, l) })
+	err = d.do(ctx, func() {
+		v := d.view(time.Now())
+		d.resources.Leave(v, blocks, l)
+	})
 	return stay, err
 }
 
 func (n handoverNode) Resign(ctx context.Context, routers []string) error {
-	return n.request(ctx, speaker.KindHandover, routers, func() {})
+	recordNothing := func() {}
+	return n.request(ctx, speaker.KindHandover, routers, recordNothing)
 }
 
 func (n handoverNode) Reclaim(ctx context.Context, routers []string) error {
-	return n.request(ctx, speaker.KindReclaim, routers, func() { n.d.roles.reclaim(routers) })
+	record := func() { n.d.roles.reclaim(routers) }
+	return n.request(ctx, speaker.KindReclaim, routers, record)
 }
 
 func (n handoverNode) Insist(ctx context.Context, routers []string) (relent func(), err error) {
@@ -82,14 +88,15 @@ func (n handoverNode) Exclude(ctx context.Context, m *api.Maintenance) error {
 		now := time.Now()
 		record := api.Override{By: by, At: now, Ended: now}
 		e := journal.Event{Kind: journal.KindOperator, Subject: "maintenance", To: "off", By: by}
-		if m != nil {
+		on := m != nil
+		if on {
 			record.Reason = m.Reason
 			record.Until = m.Until
 			e.To = "on"
 			e.Detail = m.Reason
 		}
 		d.maintenance = m
-		d.orders.RecordMaintenance(d.index.Config.Node, m != nil, record)
+		d.orders.RecordMaintenance(d.index.Config.Node, on, record)
 		d.pair.Wake()
 		d.record(e)
 		d.Log.Info("maintenance "+e.To, "node", d.index.Config.Node, "by", by)

@@ -27,7 +27,8 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 		return p, fmt.Errorf("api.socket cannot change while running: restart haldir to move it from %s to %s",
 			oldSocket, newSocket)
 	}
-	if p.Keys, err = readAdvertKeys(next, d.AdvertKeys); err != nil {
+	p.Keys, err = readAdvertKeys(next, d.AdvertKeys)
+	if err != nil {
 		return p, err
 	}
 	if errs, _ := preflight.LacksSNAT(next, d.Host.TrySNAT); len(errs) > 0 {
@@ -40,7 +41,8 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
 	// reload that adds the first service is refused.
 	if _, changed := config.Different(running, next); len(changed) > 0 {
-		if p.Live, err = readServices(ctx, d.Host, serviceKeys(changed)); err != nil {
+		p.Live, err = readServices(ctx, d.Host, serviceKeys(changed))
+		if err != nil {
 			return p, err
 		}
 	}
@@ -76,7 +78,8 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		}
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, index.Config)
-			desired.NewProbes(index.Config).AdoptPool(changed, next.Live, d.health.verdicts, now)
+			probes := desired.NewProbes(index.Config)
+			probes.AdoptPool(changed, next.Live, d.health.verdicts, now)
 		}
 		return nil
 	})
@@ -91,9 +94,9 @@ func changeSysctls(host apply.Host, before, next []netif.Sysctl) error {
 	if slices.Equal(before, next) {
 		return nil
 	}
-	err := host.SetSysctls(next)
-	if err != nil {
-		err = errors.Join(err, host.SetSysctls(before))
+	if err := host.SetSysctls(next); err != nil {
+		restoreErr := host.SetSysctls(before)
+		return errors.Join(err, restoreErr)
 	}
-	return err
+	return nil
 }

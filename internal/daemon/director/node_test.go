@@ -138,43 +138,44 @@ func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applyte
 	n.toSpeaker, n.atSpeaker = supervisor.Pipe()
 	n.toChecker, n.atChecker = supervisor.Pipe()
 	n.toSupervisor, n.atSupervisor = supervisor.Pipe()
-	go n.check()
+	go n.runFakeChecker()
 	return n
 }
 
-// check simulates a checker. It sends only the verdicts of the test.
-func (n *testNode) check() {
+// runFakeChecker simulates a checker. It sends only the verdicts of the test.
+func (n *testNode) runFakeChecker() {
 	for m := range n.atChecker.Receive() {
 		switch m.Kind {
 		case supervisor.KindHello:
 			_ = n.atChecker.Send(checker.KindVerdicts, "", checker.Verdicts{})
 		case checker.KindHistoryRequest:
 			var request checker.HistoryRequest
-			if m.Decode(&request) == nil && n.history != nil {
+			err := m.Decode(&request)
+			if err == nil && n.history != nil {
 				_ = n.atChecker.Send(checker.KindHistory, "", checker.History{ID: request.ID, Records: n.history})
 			}
 		case checker.KindTargets:
 			var t checker.Targets
-			if m.Decode(&t) == nil {
+			if err := m.Decode(&t); err == nil {
 				n.targets <- t
 			}
 		}
 	}
 }
 
-// single returns lvs1 without a peer. It is not started.
-func single(t testing.TB) *testNode {
-	return singleWith(t, configtest.Pair("lvs1"), applytest.NewHost())
+// newSingleNode returns lvs1 without a peer. It is not started.
+func newSingleNode(t testing.TB) *testNode {
+	return newSingleNodeWith(t, configtest.Pair("lvs1"), applytest.NewHost())
 }
 
-// singleWith is single with a different configuration and host.
-func singleWith(t testing.TB, c *config.Config, host *applytest.Host) *testNode {
+// newSingleNodeWith is newSingleNode with a different configuration and host.
+func newSingleNodeWith(t testing.TB, c *config.Config, host *applytest.Host) *testNode {
 	network := vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
 	return newNode(t, c, network, host)
 }
 
-// twins returns lvs1 and lvs2 on one LAN. They are not started.
-func twins(t testing.TB) (lan *vrrptest.LAN, one, two *testNode) {
+// newTwoNodes returns lvs1 and lvs2 on one LAN. They are not started.
+func newTwoNodes(t testing.TB) (lan *vrrptest.LAN, one, two *testNode) {
 	lan = vrrptest.NewLAN()
 	first := lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
 	one = newNode(t, configtest.Pair("lvs1"), first, applytest.NewHost())
@@ -190,7 +191,7 @@ func (n *testNode) start() {
 	n.startDirector()
 }
 
-func (n *testNode) judge(id string, status healthcheck.Status) {
+func (n *testNode) sendVerdict(id string, status healthcheck.Status) {
 	n.t.Helper()
 	v := healthcheck.Verdict{ID: id, Status: status, Since: time.Now(), Checked: time.Now()}
 	if err := n.atChecker.Send(checker.KindVerdict, id, v); err != nil {
@@ -208,7 +209,7 @@ func (n *testNode) startSpeaker() {
 		defer close(ended)
 		const booted = false
 		toDirector := mortal(n.atSpeaker, dead)
-		_ = speaker.Run(ctx, toDirector, killed, booted, nil, n.pulse, func(bool) {}, quiet())
+		_ = speaker.Run(ctx, toDirector, killed, booted, nil, n.pulse, func(bool) {}, discardLog())
 	}()
 	var once sync.Once
 	n.killSpeaker = func() {
@@ -250,17 +251,8 @@ func (n *testNode) startDirector() {
 			n.waiting.Store(len(addresses) > 0)
 			return nil
 		},
-		Post: func(context.Context, string, []byte) error { return applytest.ErrTest },
-		Inspect: func(_ context.Context, _ time.Time, c *config.Config) evidence.Inspection {
-			found := n.inspection
-			for _, v := range c.VRRP {
-				if len(c.Services) == 0 && c.KnowsServers(v) {
-					entrance := doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"}
-					found.Entrances = append(found.Entrances, entrance)
-				}
-			}
-			return found
-		},
+		Post:    func(context.Context, string, []byte) error { return applytest.ErrTest },
+		Inspect: n.inspect,
 		TestFirewall: func(ctx context.Context, running, next *config.Config) config.Diagnostics {
 			if n.testFirewall == nil {
 				return nil
@@ -272,7 +264,7 @@ func (n *testNode) startDirector() {
 		},
 		Ready:     func() {},
 		Reloading: func() {},
-		Log:       cmp.Or(n.log, quiet()),
+		Log:       cmp.Or(n.log, discardLog()),
 	})
 	if n.peers != nil {
 		n.director.Peers = mortalPeers{n.peers, dead}
@@ -292,12 +284,7 @@ func (n *testNode) startDirector() {
 			cancel()
 		})
 	}
-	var result error
-	var wait sync.Once
-	join := func() error {
-		wait.Do(func() { result = <-ended })
-		return result
-	}
+	join := sync.OnceValue(func() error { return <-ended })
 	n.stopDirector = func() error {
 		cancel()
 		return join()
@@ -306,12 +293,24 @@ func (n *testNode) startDirector() {
 	n.cleanups = append(n.cleanups, n.killDirector, func() { _ = join() })
 }
 
-// stopped returns a director that does not run. Its default host is empty.
-func stopped(t testing.TB, c *config.Config, o Options) *Director {
+// inspect returns n.inspection. On a node without services, it adds that the known servers listen.
+func (n *testNode) inspect(_ context.Context, _ time.Time, c *config.Config) evidence.Inspection {
+	found := n.inspection
+	for _, v := range c.VRRP {
+		if len(c.Services) == 0 && c.KnowsServers(v) {
+			entrance := doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"}
+			found.Entrances = append(found.Entrances, entrance)
+		}
+	}
+	return found
+}
+
+// newIdleDirector returns a director that does not run. Its default host is empty.
+func newIdleDirector(t testing.TB, c *config.Config, o Options) *Director {
 	t.Helper()
 	o.RunDir = t.TempDir()
 	o.StateDir = t.TempDir()
-	o.Log = quiet()
+	o.Log = discardLog()
 	if o.Host == nil {
 		o.Host = applytest.NewHost()
 	}
@@ -335,8 +334,8 @@ func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	return d
 }
 
-// tell makes a director that does not run send its periodic message.
-func tell(d *Director, now time.Time) {
+// sendPeriodicMessage makes a director that does not run send its periodic message.
+func sendPeriodicMessage(d *Director, now time.Time) {
 	d.cluster.Tick(now)
 	d.syncPeers(d.view(now))
 }
@@ -380,7 +379,7 @@ func (n *testNode) load(_ *config.Config, files []config.Text) (*config.Config, 
 		}
 		return load.Texts(placed, load.Options{Node: n.config.Node})
 	}
-	text := fmt.Sprintf("%p", n.config)
+	text := fmt.Sprintf("%p", n.config) // stands in for the content of the file; see loadTexts
 	n.config.Texts = []config.Text{{Name: "haldir.toml", Text: text}}
 	if n.applied == nil {
 		n.applied = make(map[string]*config.Config)
@@ -391,7 +390,8 @@ func (n *testNode) load(_ *config.Config, files []config.Text) (*config.Config, 
 	return &loaded, nil
 }
 
-func (n *testNode) file(c *config.Config, wrong error) {
+// setFile sets the configuration that the next load returns, or its error.
+func (n *testNode) setFile(c *config.Config, wrong error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.config, n.wrong = c, wrong
@@ -476,7 +476,7 @@ func (l *silentListener) Close() error {
 
 func (l *silentListener) Addr() net.Addr { return &net.UnixAddr{} }
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // mentions reports whether one of the lines contains a text.
 func mentions(lines []string, text string) bool {
@@ -504,5 +504,6 @@ func wantCalls(t *testing.T, h *applytest.Host, when string, want ...string) {
 
 // setTable changes the IPVS table of a host, like haldir.
 func setTable(h *applytest.Host, desired ipvsctl.Table) (ipvsctl.Result, error) {
-	return ipvsctl.NewReconciler(h.IPVS()).Reconcile(context.Background(), desired, nil)
+	reconciler := ipvsctl.NewReconciler(h.IPVS())
+	return reconciler.Reconcile(context.Background(), desired, nil)
 }

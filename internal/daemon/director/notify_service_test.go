@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
-// wantSome is wantPrograms for programs that run in parallel.
-func (n *testNode) wantSome(when string, want ...string) {
+// wantProgramsInAnyOrder is wantPrograms for programs that run in parallel.
+func (n *testNode) wantProgramsInAnyOrder(when string, want ...string) {
 	n.t.Helper()
 	got := n.programs()
 	slices.Sort(got)
@@ -23,15 +23,15 @@ func (n *testNode) wantSome(when string, want ...string) {
 
 func TestServicesAndRealServersAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
-		judge := func(one, two healthcheck.Status) {
-			n.judge(configtest.Web1, one)
-			n.judge(configtest.Web2, two)
+		sendVerdicts := func(one, two healthcheck.Status) {
+			n.sendVerdict(configtest.Web1, one)
+			n.sendVerdict(configtest.Web2, two)
 			settle(time.Second)
 		}
-		judge(healthcheck.Up, healthcheck.Down)
-		n.wantSome("without programs")
+		sendVerdicts(healthcheck.Up, healthcheck.Down)
+		n.wantProgramsInAnyOrder("without programs")
 		c := configtest.Pair("lvs1")
 		c.Services[0].Notify = &config.Notify{
 			On:      map[string]config.NotifyHook{},
@@ -43,17 +43,17 @@ func TestServicesAndRealServersAreReported(t *testing.T) {
 		}
 		n.reload(c)
 		settle(time.Second)
-		n.wantSome("after the reload that brings them", "/quorum_regained", "/real_down", "/real_up")
-		judge(healthcheck.Down, healthcheck.Down)
-		n.wantSome("with both down", "/quorum_lost", "/real_down")
-		judge(healthcheck.Down, healthcheck.Up)
-		n.wantSome("with the second one up", "/quorum_regained", "/real_up")
-		judge(healthcheck.Down, healthcheck.Up)
-		n.wantSome("without news")
+		n.wantProgramsInAnyOrder("after the reload that brings them", "/quorum_regained", "/real_down", "/real_up")
+		sendVerdicts(healthcheck.Down, healthcheck.Down)
+		n.wantProgramsInAnyOrder("with both down", "/quorum_lost", "/real_down")
+		sendVerdicts(healthcheck.Down, healthcheck.Up)
+		n.wantProgramsInAnyOrder("with the second one up", "/quorum_regained", "/real_up")
+		sendVerdicts(healthcheck.Down, healthcheck.Up)
+		n.wantProgramsInAnyOrder("without news")
 		n.killDirector()
 		n.startDirector()
-		judge(healthcheck.Down, healthcheck.Up)
-		n.wantSome("under a new director process")
+		sendVerdicts(healthcheck.Down, healthcheck.Up)
+		n.wantProgramsInAnyOrder("under a new director process")
 	})
 }
 
@@ -63,7 +63,7 @@ func TestMasterHooksRunAgainAfterSplitBrain(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
 		master := p.nodes["lvs1"]
-		master.reload(notifying(configtest.Pair("lvs1")))
+		master.reload(withHooks(configtest.Pair("lvs1")))
 		settle(10 * time.Second)
 		master.programs()
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})

@@ -23,7 +23,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-func hooked() *config.Notify {
+// allHooks returns hooks that run a program "/STATE" for each state.
+func allHooks() *config.Notify {
 	n := &config.Notify{
 		On:      map[string]config.NotifyHook{},
 		User:    "nobody",
@@ -35,8 +36,15 @@ func hooked() *config.Notify {
 	return n
 }
 
-func notifying(c *config.Config) *config.Config {
-	c.VRRP[0].Notify = hooked()
+// withTrackerAndHooks configures a node as lvs1 with a tracked script and all hooks.
+func withTrackerAndHooks(n *testNode) {
+	c := trackedBy("lvs1", scripted)
+	n.config = withHooks(c)
+}
+
+// withHooks adds all hooks to the first virtual router.
+func withHooks(c *config.Config) *config.Config {
+	c.VRRP[0].Notify = allHooks()
 	return c
 }
 
@@ -50,24 +58,24 @@ func (n *testNode) wantPrograms(when string, want ...string) {
 // Hooks run at the end of a takeover, when the addresses and the IPVS table are in place.
 func TestHooksRunInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
+		n := startAlone(t, withTrackerAndHooks)
 		defer n.end()
 		settle(time.Second)
 		n.wantPrograms("before the first check")
-		n.judge(scripted.Target(), healthcheck.Up)
+		n.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
 		n.wantPrograms("as a backup", "/backup", "/any INSTANCE edge BACKUP 150")
 		settle(election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Fatal("not master")
 		}
 		n.wantPrograms("as a master", "/master", "/any INSTANCE edge MASTER 150")
-		n.judge(scripted.Target(), healthcheck.Down)
+		n.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(10 * time.Millisecond)
 		n.wantPrograms("at once when the tracker fails", "/fault", "/any INSTANCE edge FAULT 150")
 		settle(2 * election)
 		n.wantPrograms("at the end of the handover")
-		n.judge(scripted.Target(), healthcheck.Up)
+		n.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(election)
 		n.wantPrograms("with the tracker up",
 			"/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
@@ -77,8 +85,8 @@ func TestHooksRunInOrder(t *testing.T) {
 // Stop hooks run while the addresses still exist, and the stop waits for them.
 func TestStopHooksRunBeforeExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
-			n.config = notifying(configtest.Pair("lvs1"))
+		n := startAlone(t, func(n *testNode) {
+			n.config = withHooks(configtest.Pair("lvs1"))
 			n.takes = 6 * time.Second
 		})
 		defer n.end()
@@ -89,7 +97,7 @@ func TestStopHooksRunBeforeExit(t *testing.T) {
 		go func() { stopped <- n.stopDirector() }()
 		settle(10 * time.Millisecond)
 		n.wantPrograms("at the beginning of the stop", "/stop")
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the address went before the program ran")
 		}
 		if err := <-stopped; err != nil {
@@ -121,7 +129,7 @@ func (n *testNode) beginFailover() {
 func TestStopIsAlwaysTheLastState(t *testing.T) {
 	tests := map[string]func(*testNode){
 		"in fault": func(n *testNode) {
-			n.judge(scripted.Target(), healthcheck.Down)
+			n.sendVerdict(scripted.Target(), healthcheck.Down)
 			settle(2 * election)
 			n.wantPrograms("with the tracker down", "/fault", "/any INSTANCE edge FAULT 150")
 		},
@@ -136,9 +144,9 @@ func TestStopIsAlwaysTheLastState(t *testing.T) {
 	for name, before := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
+				n := startAlone(t, withTrackerAndHooks)
 				defer n.end()
-				n.judge(scripted.Target(), healthcheck.Up)
+				n.sendVerdict(scripted.Target(), healthcheck.Up)
 				settle(2 * election)
 				n.programs()
 				before(n)
@@ -153,13 +161,13 @@ func TestStopIsAlwaysTheLastState(t *testing.T) {
 
 func TestFaultAtTheStartIsReported(t *testing.T) {
 	tests := map[string]func(*testNode){
-		"tracker down": func(n *testNode) { n.judge(scripted.Target(), healthcheck.Down) },
+		"tracker down": func(n *testNode) { n.sendVerdict(scripted.Target(), healthcheck.Down) },
 		"link down":    func(n *testNode) { n.network.(*vrrptest.Host).SetExists(false) },
 	}
 	for name, fail := range tests {
 		synctest.Test(t, func(t *testing.T) {
-			n := alone(t, func(n *testNode) {
-				n.config = notifying(trackedBy("lvs1", scripted))
+			n := startAlone(t, func(n *testNode) {
+				withTrackerAndHooks(n)
 				fail(n)
 			})
 			defer n.end()
@@ -176,14 +184,14 @@ func TestFaultAtTheStartIsReported(t *testing.T) {
 // If a tracker fails during a handover, the hooks report only the fault when the handover ends.
 func TestFaultDuringHandoverIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
+		n := startAlone(t, withTrackerAndHooks)
 		defer n.end()
-		n.judge(scripted.Target(), healthcheck.Up)
+		n.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(2 * election)
 		n.programs()
 		n.beginFailover()
 		settle(100 * time.Millisecond)
-		n.judge(scripted.Target(), healthcheck.Down)
+		n.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * election)
 		n.wantPrograms("with the tracker down", "/fault", "/any INSTANCE edge FAULT 150")
 	})
@@ -192,19 +200,19 @@ func TestFaultDuringHandoverIsReported(t *testing.T) {
 // A slow hook delays neither a takeover nor an advert.
 func TestSlowProgramDelaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
-			n.config = notifying(configtest.Pair("lvs1"))
+		n := startAlone(t, func(n *testNode) {
+			n.config = withHooks(configtest.Pair("lvs1"))
 			n.takes = time.Hour
 		})
 		defer n.end()
 		settle(election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("not master while a program runs")
 		}
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(time.Second)
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("the address is still there without a link")
 		}
 	})
@@ -213,7 +221,7 @@ func TestSlowProgramDelaysNothing(t *testing.T) {
 // After a crash the next director repeats no notifications, and delivers the missing ones.
 func TestNotificationsOutliveTheDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = notifying(configtest.Pair("lvs1")) })
+		n := startAlone(t, func(n *testNode) { n.config = withHooks(configtest.Pair("lvs1")) })
 		defer n.end()
 		settle(2 * election)
 		n.programs()
@@ -237,10 +245,10 @@ func TestNotificationsOutliveTheDirector(t *testing.T) {
 
 func TestReloadNotifiesNewHooksAndReportsRemovedRouters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
 		settle(election)
-		n.file(notifying(configtest.Pair("lvs1")), nil)
+		n.setFile(withHooks(configtest.Pair("lvs1")), nil)
 		if _, err := n.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -249,7 +257,7 @@ func TestReloadNotifiesNewHooksAndReportsRemovedRouters(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].Name = "renamed"
 		next.Services[0].VRRP = "renamed"
-		n.file(next, nil)
+		n.setFile(next, nil)
 		if _, err := n.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -264,17 +272,17 @@ func TestGroupIsReportedOnce(t *testing.T) {
 		defer one.end()
 		defer two.end()
 		next := grouped("lvs1", scripted)
-		next.SyncGroups[0].Notify = hooked()
-		one.file(next, nil)
+		next.SyncGroups[0].Notify = allHooks()
+		one.setFile(next, nil)
 		if _, err := one.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		settle(10 * time.Millisecond)
 		one.wantPrograms("as masters", "/master", "/any GROUP both MASTER 0")
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * time.Second)
 		one.wantPrograms("with a tracker down", "/fault", "/any GROUP both FAULT 0")
-		one.judge(scripted.Target(), healthcheck.Up)
+		one.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(2 * election)
 		one.wantPrograms("and up", "/backup", "/any GROUP both BACKUP 0", "/master", "/any GROUP both MASTER 0")
 	})
@@ -283,9 +291,10 @@ func TestGroupIsReportedOnce(t *testing.T) {
 // Hooks see the virtual routers of both address families as one.
 func TestBothFamiliesAreReportedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
-			n.config = notifying(configtest.Pair("lvs1"))
-			n.config.VRRP[0].Addresses = append(n.config.VRRP[0].Addresses, netip.MustParsePrefix("2001:db8::100/64"))
+		n := startAlone(t, func(n *testNode) {
+			n.config = withHooks(configtest.Pair("lvs1"))
+			edge := &n.config.VRRP[0]
+			edge.Addresses = append(edge.Addresses, netip.MustParsePrefix("2001:db8::100/64"))
 			lan := vrrptest.NewLAN()
 			n.network = lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("fe80::1"))
 		})
@@ -309,7 +318,8 @@ func TestTakeoverKeepsItsReason(t *testing.T) {
 			}
 			return script.Result{}, nil
 		}
-		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{Speaker: link, RunProgram: run})
+		c := withHooks(configtest.Pair("lvs1"))
+		d := newIdleDirector(t, c, Options{Speaker: link, RunProgram: run})
 		d.reconcile(time.Now())
 		link.transition(t, vrrp.Master)
 		rival := vrrp.Transition{
@@ -339,7 +349,8 @@ func TestMissingLinkAtTheStartIsReported(t *testing.T) {
 		ran = append(ran, c.Args[0])
 		return script.Result{}, nil
 	}
-	d := stopped(t, notifying(configtest.Pair("lvs1")), Options{RunProgram: run})
+	c := withHooks(configtest.Pair("lvs1"))
+	d := newIdleDirector(t, c, Options{RunProgram: run})
 	d.reconcile(time.Now())
 	d.recordLink("eth0", false)
 	d.reconcile(time.Now())

@@ -21,12 +21,12 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// drainable returns a master with two healthy servers and a drain of one minute.
-func drainable(t *testing.T) *testNode {
-	n := alone(t, func(n *testNode) { n.config = drainConfig() })
+// startDrainableMaster returns a master with two healthy servers and a drain of one minute.
+func startDrainableMaster(t *testing.T) *testNode {
+	n := startAlone(t, func(n *testNode) { n.config = drainConfig() })
 	settle(time.Second)
-	n.judge(configtest.Web1, healthcheck.Up)
-	n.judge(configtest.Web2, healthcheck.Up)
+	n.sendVerdict(configtest.Web1, healthcheck.Up)
+	n.sendVerdict(configtest.Web2, healthcheck.Up)
 	settle(election)
 	n.host.Did()
 	return n
@@ -43,8 +43,8 @@ func dest(last string) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2." + last), Port: 80}
 }
 
-// connections sets the number of connections to a server.
-func (n *testNode) connections(to ipvsctl.DestKey, active uint32) {
+// setConnections sets the number of connections to a server.
+func (n *testNode) setConnections(to ipvsctl.DestKey, active uint32) {
 	n.host.FakeTable.Replace(configtest.WebKey, func(s *ipvsctl.LiveService) {
 		for i := range s.Dests {
 			if s.Dests[i].Key == to {
@@ -56,7 +56,7 @@ func (n *testNode) connections(to ipvsctl.DestKey, active uint32) {
 
 func (n *testNode) order(action, real string) api.Server {
 	n.t.Helper()
-	ctx := api.WithCaller(n.t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
+	ctx := asUser(n.t.Context(), "alice")
 	server, err := n.director.backend.Order(ctx, api.Order{
 		Action:  action,
 		Service: "web",
@@ -78,9 +78,9 @@ const (
 
 func TestDrainWaitsForTheLastConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
-		n.connections(dest("12"), 1)
+		n.setConnections(dest("12"), 1)
 		server := n.order("drain", "192.0.2.12")
 		d := server.Draining()
 		asOrdered := d != nil && d.By == "alice" && d.Reason == "a disk"
@@ -92,7 +92,7 @@ func TestDrainWaitsForTheLastConnection(t *testing.T) {
 		}
 		settle(10 * time.Second)
 		wantCalls(t, n.host, "with a connection left", zero2)
-		n.connections(dest("12"), 0)
+		n.setConnections(dest("12"), 0)
 		settle(time.Second)
 		wantCalls(t, n.host, "without connections", delete2)
 		server, err := n.director.backend.Server(t.Context(), "web", "192.0.2.12")
@@ -112,23 +112,24 @@ func TestDrainWaitsForTheLastConnection(t *testing.T) {
 
 func TestDrainEndsAtItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
-		n.connections(dest("12"), 3)
+		n.setConnections(dest("12"), 3)
 		n.order("drain", "192.0.2.12")
 		settle(time.Minute + time.Second)
 		wantCalls(t, n.host, "after the deadline", zero2, delete2)
 		server, err := n.director.backend.Server(t.Context(), "web", "192.0.2.12")
+		testenv.Must(t, err)
 		d := server.Draining()
-		if err != nil || d == nil || d.Left != 3 {
-			t.Errorf("afterwards %+v (%v), want 3 connections cut", d, err)
+		if d == nil || d.Left != 3 {
+			t.Errorf("afterwards %+v, want 3 connections cut", d)
 		}
 	})
 }
 
 func TestOrdersSurviveCrashAndReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		n.order("disable", "192.0.2.12")
 		wantCalls(t, n.host, "disabled", delete2)
@@ -149,7 +150,7 @@ func TestOrdersSurviveCrashAndReload(t *testing.T) {
 		if mentions(status.Problems, "192.0.2.12") {
 			t.Errorf("problems %q, want none about the disabled server", status.Problems)
 		}
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(time.Second)
 		wantCalls(t, n.host, "judged while it is disabled")
 		n.order("enable", "192.0.2.12")
@@ -163,12 +164,12 @@ func TestOrdersSurviveCrashAndReload(t *testing.T) {
 
 func TestReloadDropsOverridesOfRemovedServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		n.order("disable", "192.0.2.12")
 		next := drainConfig()
 		next.Services[0].Real = next.Services[0].Real[:1]
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
 		aboutOverride := func(c string) bool {
 			return strings.HasPrefix(c, `removed the override "disabled" of real server 192.0.2.12`)
@@ -180,7 +181,7 @@ func TestReloadDropsOverridesOfRemovedServers(t *testing.T) {
 		n.host.Did()
 		n.reload(drainConfig())
 		settle(time.Second)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(time.Second)
 		wantCalls(t, n.host, "back in the configuration", add2)
 	})
@@ -188,7 +189,7 @@ func TestReloadDropsOverridesOfRemovedServers(t *testing.T) {
 
 func TestUnsavedOrderIsAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		if err := os.MkdirAll(filepath.Join(n.state, "overrides.json.new", "in the way"), 0o700); err != nil {
 			t.Fatal(err)
@@ -205,7 +206,7 @@ func TestUnsavedOrderIsAnError(t *testing.T) {
 // A disk that does not answer holds up one goroutine, however many orders follow. Then the latest state is saved.
 func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		disk := make(chan struct{})
 		writes := 0
@@ -243,9 +244,9 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 
 func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
-		n.connections(dest("12"), 1)
+		n.setConnections(dest("12"), 1)
 		next := drainConfig()
 		next.Services[0].Real = next.Services[0].Real[:1]
 		n.reload(next)
@@ -265,7 +266,7 @@ func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 		if l.Address.String() != "192.0.2.12:80" || l.Active != 1 {
 			t.Errorf("leaving: %+v, want the server with its connection", l)
 		}
-		n.connections(dest("12"), 0)
+		n.setConnections(dest("12"), 0)
 		settle(time.Second)
 		wantCalls(t, n.host, "without connections", delete2)
 	})
@@ -276,7 +277,7 @@ func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 func TestStartForgetsDrainingServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var path string
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			path = filepath.Join(n.runDir, "leaving.json")
 			if err := os.WriteFile(path, []byte("[{}]"), 0o600); err != nil {
 				t.Fatal(err)
@@ -292,9 +293,9 @@ func TestStartForgetsDrainingServers(t *testing.T) {
 
 func TestRemovedServiceDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
-		n.connections(dest("12"), 1)
+		n.setConnections(dest("12"), 1)
 		next := drainConfig()
 		next.Services = nil
 		n.reload(next)
@@ -317,9 +318,9 @@ func TestRemovedServiceDrains(t *testing.T) {
 
 func TestServerThatComesBackEndsItsDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
-		n.connections(dest("12"), 1)
+		n.setConnections(dest("12"), 1)
 		next := drainConfig()
 		next.Services[0].Real = next.Services[0].Real[:1]
 		n.reload(next)
@@ -331,9 +332,9 @@ func TestServerThatComesBackEndsItsDrain(t *testing.T) {
 
 func TestRemovalWithoutADrainIsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(time.Second)
 		n.host.Did()
 		next := configtest.Pair("lvs1")
@@ -345,44 +346,45 @@ func TestRemovalWithoutADrainIsAtOnce(t *testing.T) {
 
 func TestSorryServerDrainsWhenTheQuorumIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		c := drainConfig()
 		c.Services[0].Pool.Sorry = &config.Real{Address: netip.MustParseAddr("192.0.2.13"), Weight: 1}
 		n.reload(c)
-		n.judge(configtest.Web1, healthcheck.Down)
-		n.judge(configtest.Web2, healthcheck.Down)
+		n.sendVerdict(configtest.Web1, healthcheck.Down)
+		n.sendVerdict(configtest.Web2, healthcheck.Down)
 		settle(time.Second)
-		sorry := func(what string) string {
-			return strings.NewReplacer("192.0.2.12", "192.0.2.13").Replace(what)
+		forSorryServer := func(what string) string {
+			return strings.ReplaceAll(what, "192.0.2.12", "192.0.2.13")
 		}
 		delete1 := strings.Replace(delete2, "12:80", "11:80", 1)
 		calls := n.host.Did()
-		added := slices.Index(calls, sorry(add2))
-		addedInTime := added >= 0 && added <= slices.Index(calls, delete2)
+		added := slices.Index(calls, forSorryServer(add2))
+		lastDeleted := slices.Index(calls, delete2)
+		addedInTime := added >= 0 && added <= lastDeleted
 		if !addedInTime || !slices.Contains(calls, delete1) {
 			t.Errorf("with all down: %q, want the sorry server added before the last one goes", calls)
 		}
-		n.connections(dest("13"), 1)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.setConnections(dest("13"), 1)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(5 * time.Second)
-		wantCalls(t, n.host, "with the quorum back", add2, sorry(zero2))
-		n.connections(dest("13"), 0)
+		wantCalls(t, n.host, "with the quorum back", add2, forSorryServer(zero2))
+		n.setConnections(dest("13"), 0)
 		settle(time.Second)
-		wantCalls(t, n.host, "when the sorry server has no connections left", sorry(delete2))
+		wantCalls(t, n.host, "when the sorry server has no connections left", forSorryServer(delete2))
 	})
 }
 
 func TestRemovedServerIsCutOff(t *testing.T) {
 	tests := map[string]func(*testNode){
-		"when it dies": func(n *testNode) { n.judge(configtest.Web2, healthcheck.Down) },
+		"when it dies": func(n *testNode) { n.sendVerdict(configtest.Web2, healthcheck.Down) },
 		"when it dies after a crash of the director": func(n *testNode) {
 			n.killDirector()
 			settle(time.Second)
 			n.startDirector()
 			settle(5 * time.Second)
 			n.host.Did()
-			n.judge(configtest.Web2, healthcheck.Down)
+			n.sendVerdict(configtest.Web2, healthcheck.Down)
 		},
 		"by disable": func(n *testNode) {
 			server := n.order("disable", "192.0.2.12")
@@ -394,9 +396,9 @@ func TestRemovedServerIsCutOff(t *testing.T) {
 	for name, cut := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := drainable(t)
+				n := startDrainableMaster(t)
 				defer n.end()
-				n.connections(dest("12"), 1)
+				n.setConnections(dest("12"), 1)
 				next := drainConfig()
 				next.Services[0].Real = next.Services[0].Real[:1]
 				n.reload(next)
@@ -424,14 +426,14 @@ func TestRemovedServerIsCutOff(t *testing.T) {
 
 func TestReloadRefusesSourceNATThatTheKernelLacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		n.host.Mu.Lock()
 		n.host.NoSNAT = errors.New("no nftables")
 		n.host.Mu.Unlock()
 		next := drainConfig()
 		next.Services[0].Forward = "snat"
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
 		oneError := err == nil && !result.Applied && len(result.Errors) == 1
 		if !oneError || !strings.Contains(result.Errors[0], `forward = "snat": no nftables`) {

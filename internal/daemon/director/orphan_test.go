@@ -14,20 +14,20 @@ import (
 // When the supervisor dies, its links end. The director must still hand over.
 func TestDeathOfTheSupervisorIsAPlannedStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_ = n.atSupervisor.Close()
 		_ = n.atChecker.Close() // a checker exits at once
 		settle(time.Millisecond)
 		close(n.orphaned)
 		settle(500 * time.Millisecond)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the address went before a successor could be heard")
 		}
 		if err := n.endDirector(); err != nil {
 			t.Errorf("the director ended with %v, want an orderly end", err)
 		}
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("the address is still there")
 		}
 		live, _ := n.host.Table(t.Context())
@@ -40,14 +40,14 @@ func TestDeathOfTheSupervisorIsAPlannedStop(t *testing.T) {
 // No process can hand over any more, and none will be restarted.
 func TestDeathOfTheSupervisorAndTheSpeaker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killSpeaker()
 		_ = n.atSpeaker.Close()
 		if err := n.endDirector(); err == nil {
 			t.Error("the director ended without an error")
 		}
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("the address is still there")
 		}
 	})
@@ -73,7 +73,7 @@ func (l *failingListener) Accept() (net.Conn, error) {
 func TestBrokenPartIsACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fail := make(chan struct{})
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.listen = func(string) (net.Listener, error) {
 				return &failingListener{
 					silentListener: silentListener{closed: make(chan struct{})},
@@ -101,7 +101,7 @@ func TestBrokenPartIsACrash(t *testing.T) {
 // ends, haldir cannot start again.
 func TestDeathOfTheSupervisorAndTheSpeakerDuringAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
 		n.killSpeaker()

@@ -44,16 +44,16 @@ func (w *wire) setMute(address string) {
 	w.mute = netip.MustParseAddr(address)
 }
 
-// end is one director's end of a wire.
-type end struct {
+// wireEnd is one director's end of a wire.
+type wireEnd struct {
 	*wire
 	own netip.Addr
 }
 
 // SendBeacon does nothing, because a wire has no gateway.
-func (end) SendBeacon(peer.Beacon, string, netip.Addr) {}
+func (wireEnd) SendBeacon(peer.Beacon, string, netip.Addr) {}
 
-func (e end) Send(_ []peer.Path, datagrams [][]byte) {
+func (e wireEnd) Send(_ []peer.Path, datagrams [][]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, payload := range datagrams {
@@ -61,16 +61,20 @@ func (e end) Send(_ []peer.Path, datagrams [][]byte) {
 			*e.recorded = append(*e.recorded, peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
 		}
 	}
+	lost := e.cut || e.own == e.mute
+	if lost {
+		return
+	}
 	for to, sink := range e.sinks {
 		for _, payload := range datagrams {
-			if to != e.own && !e.cut && e.own != e.mute {
+			if to != e.own {
 				sink(peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
 			}
 		}
 	}
 }
 
-func (e end) Run(ctx context.Context, sink func(peer.Datagram)) error {
+func (e wireEnd) Run(ctx context.Context, sink func(peer.Datagram)) error {
 	e.mu.Lock()
 	e.sinks[e.own] = sink
 	e.mu.Unlock()
@@ -122,8 +126,9 @@ func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 	}
 	for _, name := range []string{"lvs1", "lvs2"} {
 		own := netip.MustParseAddr(addressOf[name])
-		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
-		n.peers = end{p.wire, own}
+		network := p.lan.Host(name, "eth0", own)
+		n := newNode(t, configtest.Pair(name), network, applytest.NewHost())
+		n.peers = wireEnd{p.wire, own}
 		n.streams = partner.OverTLS(line{p.lines, own})
 		n.keys = func() ([]secret.Key, error) { return p.lines.keysOf(own) }
 		if prepare != nil {
@@ -150,12 +155,12 @@ func (p *pairOfNodes) kill(name string) {
 	_ = n.endDirector()
 }
 
-// want waits for the longest time that a pair verdict may take, and compares the verdicts of the nodes.
-func (p *pairOfNodes) want(after string, verdicts map[string]string) {
+// wantVerdicts reports both real servers as up, and compares the beginning of each node's verdict on the pair.
+func (p *pairOfNodes) wantVerdicts(after string, verdicts map[string]string) {
 	p.Helper()
 	for name, want := range verdicts {
 		for _, id := range []string{configtest.Web1, configtest.Web2} {
-			p.nodes[name].judge(id, healthcheck.Up) // a checker repeats its verdicts
+			p.nodes[name].sendVerdict(id, healthcheck.Up) // a checker repeats its verdicts
 		}
 		synctest.Wait()
 		s, err := p.nodes[name].director.backend.Status(p.Context())
@@ -165,11 +170,11 @@ func (p *pairOfNodes) want(after string, verdicts map[string]string) {
 		if !strings.HasPrefix(s.Pair.Text, want) {
 			p.Errorf("%s, %s says %q, want %q (%s)", after, name, s.Pair.Lines, want, s.Problems)
 		}
-		well := strings.HasPrefix(want, "OK")
+		healthy := strings.HasPrefix(want, "OK")
 		unknown := strings.HasPrefix(want, "Unknown")
 		hasProblems := len(s.Problems) > 0
-		wantProblems := !well && !unknown
-		if s.Pair.Well() != well || hasProblems != wantProblems {
+		wantProblems := !healthy && !unknown
+		if s.Pair.Well() != healthy || hasProblems != wantProblems {
 			p.Errorf("%s, on %s: state %s, problems %q", after, name, s.Pair.State, s.Problems)
 		}
 	}
@@ -182,28 +187,28 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		const threeIntervals = 3*time.Second + 100*time.Millisecond
 		p := startPair(t)
 		defer p.end()
-		well := map[string]string{
+		healthy := map[string]string{
 			"lvs1": "OK: lvs1 has the address, lvs2 can take over.",
 			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
 		}
-		p.want("after the start", well)
+		p.wantVerdicts("after the start", healthy)
 
 		p.kill("lvs2")
 		settle(threeIntervals)
-		p.want("after the death of the standby", map[string]string{
+		p.wantVerdicts("after the death of the standby", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
 		})
 		p.start("lvs2")
 		settle(threeIntervals)
-		p.want("after its return", well)
+		p.wantVerdicts("after its return", healthy)
 
-		alice := as(t.Context(), "alice")
+		alice := asUser(t.Context(), "alice")
 		newKernel := api.MaintenanceRequest{On: true, Reason: "new kernel"}
 		if _, err := p.nodes["lvs2"].director.backend.Maintenance(alice, newKernel); err != nil {
 			t.Fatal(err)
 		}
 		settle(threeIntervals)
-		p.want("with the standby in maintenance", map[string]string{
+		p.wantVerdicts("with the standby in maintenance", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
 			"lvs2": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
 		})
@@ -211,25 +216,25 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 			t.Fatal(err)
 		}
 		settle(threeIntervals)
-		p.want("after the maintenance", well)
+		p.wantVerdicts("after the maintenance", healthy)
 
 		// lvs1 learns its successor at once, and becomes master again after the maintenance.
 		forced := api.MaintenanceRequest{On: true, Force: true}
 		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, forced); err != nil {
 			t.Fatal(err)
 		}
-		p.want("right after the handover", map[string]string{
+		p.wantVerdicts("right after the handover", map[string]string{
 			"lvs1": "Not redundant: lvs2 has the address, but lvs1 is in maintenance.",
 		})
 		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(election + threeIntervals)
-		p.want("after the maintenance of the better node", well)
+		p.wantVerdicts("after the maintenance of the better node", healthy)
 
 		p.wire.setCut(true)
 		settle(threeIntervals)
-		p.want("without messages", map[string]string{
+		p.wantVerdicts("without messages", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
 			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
 		})
@@ -239,49 +244,50 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 		p.wire.setCut(true)
 		settle(election + threeIntervals)
-		p.want("in a partition", map[string]string{
+		p.wantVerdicts("in a partition", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent",
 			"lvs2": "Not redundant: lvs2 has the address, but lvs1 has been silent",
 		})
 		p.lan.Heal()
 		p.wire.setCut(false)
 		settle(2 * threeIntervals)
-		p.want("after the partition", well)
+		p.wantVerdicts("after the partition", healthy)
 
 		// The process still exists, but does nothing.
 		frozen := p.nodes["lvs2"]
 		frozen.killDirector()
 		_ = frozen.endDirector()
 		settle(threeIntervals + time.Second)
-		p.want("with a frozen director", map[string]string{
+		p.wantVerdicts("with a frozen director", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
 		})
 		frozen.startDirector()
 		settle(threeIntervals)
-		p.want("after that", well)
+		p.wantVerdicts("after that", healthy)
 
-		answers := func(status healthcheck.Status) {
+		reportChecksAtVIP := func(status healthcheck.Status) {
 			for _, n := range p.nodes {
-				n.judge("dr 192.0.2.100:80 to 192.0.2.11:80", status)
-				n.judge("dr 192.0.2.100:80 to 192.0.2.12:80", status)
+				n.sendVerdict("dr 192.0.2.100:80 to 192.0.2.11:80", status)
+				n.sendVerdict("dr 192.0.2.100:80 to 192.0.2.12:80", status)
 			}
 			settle(threeIntervals)
 		}
-		answers(healthcheck.Down)
+		reportChecksAtVIP(healthcheck.Down)
 		nobodyAnswers := "Not served: too few real servers of web answer clients."
-		p.want("without the address on the real servers", map[string]string{"lvs1": nobodyAnswers, "lvs2": nobodyAnswers})
-		answers(healthcheck.Up)
-		p.want("with it", well)
+		p.wantVerdicts("without the address on the real servers",
+			map[string]string{"lvs1": nobodyAnswers, "lvs2": nobodyAnswers})
+		reportChecksAtVIP(healthcheck.Up)
+		p.wantVerdicts("with it", healthy)
 
 		for _, name := range []string{"lvs2", "lvs1"} {
 			forced := api.MaintenanceRequest{On: true, Force: true}
-			if _, err := p.nodes[name].director.backend.Maintenance(as(t.Context(), "alice"), forced); err != nil {
+			if _, err := p.nodes[name].director.backend.Maintenance(alice, forced); err != nil {
 				t.Fatal(err)
 			}
 		}
 		settle(threeIntervals)
 		nobody := "Nobody has 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
-		p.want("with both in maintenance", map[string]string{"lvs1": nobody, "lvs2": nobody})
+		p.wantVerdicts("with both in maintenance", map[string]string{"lvs1": nobody, "lvs2": nobody})
 	})
 }
 
@@ -292,7 +298,7 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 			n.config.VRRP[0].Interval = 100 * time.Millisecond
 		})
 		defer p.end()
-		wants := func(name, text, remedy string) {
+		wantVerdictAndRemedy := func(name, text, remedy string) {
 			t.Helper()
 			settle(500 * time.Millisecond)
 			s, err := p.nodes[name].director.backend.Status(t.Context())
@@ -309,9 +315,9 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- stopped.stopDirector() }()
 			verdict := "Not redundant: " + other + " has the address, but haldir was stopped on " + name + " "
-			wants(other, verdict, "start haldir on "+name)
+			wantVerdictAndRemedy(other, verdict, "start haldir on "+name)
 			settle(10 * time.Second)
-			wants(other, verdict, "start haldir on "+name)
+			wantVerdictAndRemedy(other, verdict, "start haldir on "+name)
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
@@ -322,7 +328,8 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 		dead := p.nodes["lvs1"]
 		dead.killSpeaker()
 		dead.killDirector()
-		wants("lvs2", "Not redundant: lvs2 has the address, but lvs1 has been silent for 4", "make sure that lvs1 is on")
+		wantVerdictAndRemedy("lvs2", "Not redundant: lvs2 has the address, but lvs1 has been silent for 4",
+			"make sure that lvs1 is on")
 	})
 }
 
@@ -336,19 +343,21 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		more.VRRP[0].Addresses = append(more.VRRP[0].Addresses, netip.MustParsePrefix("192.0.2.103/24"))
 		p.nodes["lvs1"].reload(more)
 		settle(4 * time.Second)
-		p.want("after a reload of only the master", map[string]string{
+		p.wantVerdicts("after a reload of only the master", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
 			"lvs2": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
 		})
-		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		alice := asUser(t.Context(), "alice")
+		result, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{})
 		testenv.Must(t, err)
 		wantFailedHandover(t, result, "lvs2 cannot take it now: 192.0.2.103 is not configured there")
 		forced := api.MaintenanceRequest{On: true, Force: true}
-		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), forced); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, forced); err != nil {
 			t.Fatal(err)
 		}
 		settle(4 * time.Second)
-		p.want("after a handover", map[string]string{"lvs1": "Nobody has 192.0.2.103: it is not configured on lvs2."})
+		p.wantVerdicts("after a handover",
+			map[string]string{"lvs1": "Nobody has 192.0.2.103: it is not configured on lvs2."})
 	})
 }
 
@@ -358,7 +367,7 @@ func TestLostPeerRunsHooks(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
 		master := p.nodes["lvs1"]
-		master.reload(notifying(configtest.Pair("lvs1")))
+		master.reload(withHooks(configtest.Pair("lvs1")))
 		settle(time.Minute)
 		master.wantPrograms("with a healthy pair", "/master", "/any INSTANCE edge MASTER 150")
 		p.kill("lvs2")
@@ -376,13 +385,13 @@ func TestBothNodesReportLengthOfSplitBrain(t *testing.T) {
 	for _, passes := range []string{"nothing", "ARP"} {
 		for _, asked := range []string{"none", "lvs1", "lvs2"} {
 			t.Run(passes+" passes, failover on "+asked, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { bothWereMaster(t, passes == "ARP", asked) })
+				synctest.Test(t, func(t *testing.T) { testLengthOfSplitBrain(t, passes == "ARP", asked) })
 			})
 		}
 	}
 }
 
-func bothWereMaster(t *testing.T, arp bool, asked string) {
+func testLengthOfSplitBrain(t *testing.T, arp bool, asked string) {
 	var segment *applytest.Segment
 	if arp {
 		segment = &applytest.Segment{}
@@ -405,20 +414,21 @@ func bothWereMaster(t *testing.T, arp bool, asked string) {
 	settle(10 * time.Second)
 	_, ended := p.nodes["lvs2"].role()
 	for name, n := range p.nodes {
-		var told []time.Duration
+		var reported []time.Duration
 		for _, line := range n.splitBrainEvents() {
 			if _, text, found := strings.Cut(line, "it lasted "); found {
-				text, _, _ = strings.Cut(strings.TrimSuffix(text, ")"), ",")
+				text = strings.TrimSuffix(text, ")")
+				text, _, _ = strings.Cut(text, ",")
 				lasted, _ := time.ParseDuration(text)
-				told = append(told, lasted)
+				reported = append(reported, lasted)
 			}
 		}
 		// The new master probes for a second one two intervals after its takeover.
 		both := ended.Sub(began)
 		shortest := both - 2100*time.Millisecond
 		longest := both + 100*time.Millisecond
-		if len(told) != 1 || told[0] < shortest || told[0] > longest {
-			t.Errorf("%s reports %v (%q), want one split brain of about %v", name, told, n.splitBrainEvents(), both)
+		if len(reported) != 1 || reported[0] < shortest || reported[0] > longest {
+			t.Errorf("%s reports %v (%q), want one split brain of about %v", name, reported, n.splitBrainEvents(), both)
 		}
 	}
 }
@@ -438,7 +448,7 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 			"lvs1": "Unknown whether another node can take over: lvs1 has the address, but lvs2 has not been heard",
 			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
 		}
-		p.want("behind a filter", unheard)
+		p.wantVerdicts("behind a filter", unheard)
 		p.wire.mu.Lock()
 		sink := p.wire.sinks[netip.MustParseAddr("192.0.2.1")]
 		p.wire.mu.Unlock()
@@ -447,6 +457,6 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 			sink(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: []byte(payload)})
 		}
 		settle(time.Second)
-		p.want("with messages that no node understands", unheard)
+		p.wantVerdicts("with messages that no node understands", unheard)
 	})
 }

@@ -55,7 +55,8 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)
 	d.lingers.notePeerMessage(now)
-	if !d.logbook.Next().IsZero() {
+	logPending := !d.logbook.Next().IsZero()
+	if logPending {
 		d.logbook.Advance(v) // the message may have the cause of a takeover
 	}
 	d.wakeWaiters() // the view has the message, even if nothing follows from it here

@@ -17,7 +17,7 @@ func startEnforcing(t *testing.T) (*signingPair, *fakeSystemd) {
 	s := newSystemd()
 	p := startSigningWith(t, func(n *testNode) {
 		n.config.VRRP[0].Units = []string{"wg.service"}
-		n.answer = s.of(n)
+		n.answer = s.answersFor(n)
 	})
 	for _, address := range addressOf {
 		p.lines.setKeys(address, oldKey)
@@ -50,7 +50,7 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, s := startEnforcing(t)
 		defer p.end()
-		pretend := func() {
+		forgeMessages := func() {
 			for i := range 20 { // more runs than a book keeps
 				datagrams, err := peer.Encode(peer.Message{
 					Node:    "lvs2",
@@ -70,8 +70,8 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 			}
 		}
 		p.nodes["lvs1"].programs()
-		pretend()
-		p.check("beside the backup")
+		forgeMessages()
+		p.wantUndisturbed("beside the backup")
 		got := p.status("lvs1")
 		aboutForgery := func(text string) bool {
 			return strings.HasPrefix(text, "messages from 192.0.2.2 in the name of lvs2 are ignored")
@@ -80,11 +80,11 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 			t.Errorf("beside the backup: %s %q", got.Pair.Text, got.Problems)
 		}
 		p.kill("lvs2")
-		pretend()
+		forgeMessages()
 		if got := p.status("lvs1").Pair.Text; !strings.Contains(got, "lvs2 has been silent") {
 			t.Errorf("after the death of the backup: %s", got)
 		}
-		s.want(t, "in the end", "wg.service", "")
+		s.wantRunning(t, "in the end", "wg.service", "")
 		for _, program := range p.nodes["lvs1"].programs() {
 			if strings.Contains(program, " stop ") {
 				t.Errorf("the master ran %q", program)
@@ -126,7 +126,8 @@ func TestRecordedMessagesDoNotReviveADeadBackup(t *testing.T) {
 		p.start("lvs2")
 		settle(100 * time.Millisecond)
 		for name := range p.nodes {
-			if others := p.status(name).Directors; len(others) != 1 || others[0].Silent {
+			others := p.status(name).Directors
+			if len(others) != 1 || others[0].Silent {
 				t.Errorf("just after the return of lvs2, %s knows %+v", name, others)
 			}
 		}

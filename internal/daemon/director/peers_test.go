@@ -58,18 +58,19 @@ func (l *memoryLink) message() peer.Message {
 	defer l.mu.Unlock()
 	book := peer.NewBook("another")
 	book.Hear(time.Now(), peer.Datagram{Payload: l.sent[0]})
-	return book.Peers(time.Now())[0].Message
+	heard := book.Peers(time.Now())
+	return heard[0].Message
 }
 
 func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	link := &memoryLink{}
-	d := stopped(t, configtest.Pair("lvs1"), Options{Release: "v1", Peers: link})
+	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{Release: "v1", Peers: link})
 	d.roles.byName["edge"] = desired.Role{State: vrrp.Master}
 	d.health.verdicts[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "timeout"}
 	vip := configtest.VIP.Prefix.Addr()
 	d.roles.claims[vip] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
-	tell(d, noon)
+	sendPeriodicMessage(d, noon)
 
 	book := peer.NewBook("another")
 	for _, datagram := range link.sent {
@@ -106,7 +107,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 // lost a page.
 func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	link := &memoryLink{}
-	d := stopped(t, configtest.Pair("lvs1"), Options{Peers: link})
+	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{Peers: link})
 	d.roles.byName["edge"] = desired.Role{State: vrrp.Master, Since: noon.Add(-time.Hour)}
 	for i := range 100 { // more than fit into one page
 		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
@@ -114,10 +115,10 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	}
 	const allPages, onePage = true, false
 	now := noon
-	told := func(all bool) {
+	wantSent := func(all bool) {
 		t.Helper()
 		before := link.sent
-		tell(d, now)
+		sendPeriodicMessage(d, now)
 		asWanted := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]) // the first page again
 		if all {
 			asWanted = len(link.sent) >= 2
@@ -129,25 +130,26 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	}
 	// The time until the next full message grows. After a change it is three seconds again.
 	for _, seconds := range []int{3, 5, 10, 20, 20, 20} {
-		told(allPages)
+		wantSent(allPages)
 		for range seconds - 1 {
-			told(onePage)
+			wantSent(onePage)
 		}
 	}
 	for range 2 {
 		d.roles.byName["edge"] = desired.Role{State: vrrp.Backup, Since: now}
-		told(allPages)
-		told(onePage)
-		told(onePage)
+		wantSent(allPages)
+		wantSent(onePage)
+		wantSent(onePage)
 	}
-	told(allPages)
+	wantSent(allPages)
 }
 
 // A flood of messages must not hold up the loop.
 func TestAFloodOfMessagesIsLostNotQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p peers
-		p.init(node.NewIndex(configtest.Pair("lvs1")), quiet())
+		index := node.NewIndex(configtest.Pair("lvs1"))
+		p.init(index, discardLog())
 		for range 10 * cap(p.received) {
 			p.enqueue(peer.Datagram{})
 		}
@@ -163,7 +165,7 @@ func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here := netip.MustParseAddr("127.0.0.1")
 		link := &memoryLink{}
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
 			n.peers = link
 			n.config.Services[0].Real[0].Address = here

@@ -29,7 +29,8 @@ var update = flag.Bool("update", false, "write testdata/protocol.txt anew")
 // During an upgrade, processes of two versions exchange messages, and the new version reads the files in the run
 // directory.
 func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
-	now := map[string]bool{fmt.Sprintf("protocol %d", supervisor.Protocol): true}
+	version := fmt.Sprintf("protocol %d", supervisor.Protocol)
+	present := map[string]bool{version: true}
 	messages := []any{
 		supervisor.Hello{}, supervisor.Children{},
 		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{},
@@ -42,12 +43,12 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	}
 	for _, message := range messages {
 		typ := reflect.TypeOf(message)
-		addFields(typ.String(), typ, now)
+		addFields(typ.String(), typ, present)
 	}
-	addNames(t, now)
+	addNames(t, present)
 	const file = "testdata/protocol.txt"
 	if *update {
-		sorted := slices.Sorted(maps.Keys(now))
+		sorted := slices.Sorted(maps.Keys(present))
 		text := strings.Join(sorted, "\n") + "\n"
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -59,20 +60,20 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	}
 	for line := range strings.Lines(string(before)) {
 		line = strings.TrimSpace(line)
-		if !now[line] {
+		if !present[line] {
 			t.Errorf("%s: is gone. If a released program has it, raise supervisor.Protocol; "+
 				"then write the file again with -update", line)
 		}
-		delete(now, line)
+		delete(present, line)
 	}
-	for line := range now {
+	for line := range present {
 		t.Errorf("%s: is new. Write the file anew with -update, so that it is missed when it goes", line)
 	}
 }
 
-// spoken matches other parts of the protocol: kinds of messages, environment variables, the order of the inherited
-// links, and flags.
-var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"` +
+// protocolName matches other parts of the protocol: kinds of messages, environment variables, the order of the
+// inherited links, and flags.
+var protocolName = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"` +
 	`|^\t(Speaker|Director|Checker):\s+\{[\w, ]+\}` +
 	`|"--[a-z-]+"`)
 
@@ -92,7 +93,7 @@ func addNames(t *testing.T, all map[string]bool) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, name := range spoken.FindAllString(string(text), -1) {
+			for _, name := range protocolName.FindAllString(string(text), -1) {
 				if !strings.HasSuffix(file, "_test.go") {
 					folder := filepath.Base(filepath.Dir(file))
 					singleSpaced := strings.Join(strings.Fields(name), " ")
@@ -105,9 +106,10 @@ func addNames(t *testing.T, all map[string]bool) {
 
 // addFields adds a line for each field in the JSON of a type.
 func addFields(path string, typ reflect.Type, all map[string]bool) {
-	texts := []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()}
+	marshalsJSON := typ.Implements(reflect.TypeFor[json.Marshaler]())
+	marshalsText := typ.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 	switch {
-	case slices.ContainsFunc(texts, typ.Implements):
+	case marshalsJSON || marshalsText:
 		all[path+" "+typ.String()] = true
 		return
 	case typ.Kind() == reflect.Pointer:
@@ -127,7 +129,7 @@ func addFields(path string, typ reflect.Type, all map[string]bool) {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		private := !field.IsExported() && !field.Anonymous
 		switch {
-		case name == "-" || private:
+		case name == "-" || private: // not in the JSON
 		case field.Anonymous && name == "":
 			addFields(path, field.Type, all)
 		case name == "":

@@ -27,15 +27,17 @@ func bubblePulse() *supervisor.Pulse {
 func TestDirectorSendsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pulse := bubblePulse()
-		n := alone(t, func(n *testNode) { n.pulse = pulse })
+		n := startAlone(t, func(n *testNode) { n.pulse = pulse })
 		defer n.end()
 		settle(election)
-		late := func() (director, applier bool) {
+		lateAfterASecond := func() (director, applier bool) {
 			settle(time.Second)
-			return pulse.Late(supervisor.Director) > 0, pulse.Late(supervisor.Applier) > 0
+			director = pulse.Late(supervisor.Director) > 0
+			applier = pulse.Late(supervisor.Applier) > 0
+			return director, applier
 		}
 		for range 100 {
-			if director, applier := late(); director || applier {
+			if director, applier := lateAfterASecond(); director || applier {
 				t.Fatalf("late: director %v, applier %v, while they work", director, applier)
 			}
 		}
@@ -44,12 +46,12 @@ func TestDirectorSendsHeartbeats(t *testing.T) {
 		n.host.Hang(release)
 		n.director.host.applier.Kick()
 		time.Sleep(desired.ReleaseTimeout)
-		if director, applier := late(); director || !applier {
+		if director, applier := lateAfterASecond(); director || !applier {
 			t.Errorf("late: director %v, applier %v, want the applier, which is at the same thing for seconds",
 				director, applier)
 		}
 		time.Sleep(stuckAfter)
-		if director, _ := late(); !director {
+		if director, _ := lateAfterASecond(); !director {
 			t.Error("a director whose applier is stuck is not replaced")
 		}
 	})
@@ -59,10 +61,10 @@ func TestDirectorSendsHeartbeats(t *testing.T) {
 func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var network *vrrptest.Host
-		n := alone(t, func(n *testNode) { network = n.network.(*vrrptest.Host) })
+		n := startAlone(t, func(n *testNode) { network = n.network.(*vrrptest.Host) })
 		defer n.end()
 		settle(2 * election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Fatal("it is not master")
 		}
 		network.Sleep(time.Minute)
@@ -87,7 +89,7 @@ func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
 	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, master, backup := twins(t)
+				_, master, backup := newTwoNodes(t)
 				for _, n := range []*testNode{master, backup} {
 					change(&n.config.VRRP[0])
 					n.start()
@@ -102,8 +104,8 @@ func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
 					t.Errorf("result %+v, want the problem %q", result, want)
 				}
 				for range 20 {
-					if state, _ := master.role(); state != vrrp.Master || !master.holds() {
-						t.Fatalf("lvs1 is %v, and has the address: %v", state, master.holds())
+					if state, _ := master.role(); state != vrrp.Master || !master.holdsVIP() {
+						t.Fatalf("lvs1 is %v, and has the address: %v", state, master.holdsVIP())
 					}
 					settle(time.Second)
 				}
@@ -115,7 +117,7 @@ func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
 // A second master has diverted clients. When it disappears, the remaining master must announce the addresses at once.
 func TestAddressesOfASecondMasterThatDisappearsAreAnnouncedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lan, master, backup := onOneWire(t, time.Second)
+		lan, master, backup := startOnOneWire(t, time.Second)
 		defer master.end()
 		defer backup.end()
 		lan.Partition([]string{"lvs1"}, []string{"lvs2"})

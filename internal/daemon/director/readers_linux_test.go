@@ -26,14 +26,14 @@ import (
 func TestGroupReadsTheStatus(t *testing.T) {
 	testenv.Root(t)
 	synctest.Test(t, func(t *testing.T) {
-		with := func(group string) *config.Config {
+		configWithGroup := func(group string) *config.Config {
 			c := configtest.Pair("lvs1")
 			c.API.Group = group
 			return c
 		}
 		bubbled := line{newLines(), netip.MustParseAddr("192.0.2.1")}
-		n := alone(t, func(n *testNode) {
-			n.config = with("nogroup")
+		n := startAlone(t, func(n *testNode) {
+			n.config = configWithGroup("nogroup")
 			n.listen = func(path string) (net.Listener, error) {
 				socket, err := api.Listen(path)
 				if err != nil {
@@ -48,7 +48,7 @@ func TestGroupReadsTheStatus(t *testing.T) {
 		reader := api.NewPartner("lvs1", "", func(ctx context.Context) (net.Conn, error) {
 			return bubbled.Dial(ctx, "", bubbled.own)
 		})
-		check := func(group, readers string) {
+		wantAccess := func(group, readers string) {
 			t.Helper()
 			want := fmt.Sprint(os.Getegid())
 			if found, err := user.LookupGroup(group); err == nil {
@@ -58,7 +58,8 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid)
+			stat := info.Sys().(*syscall.Stat_t)
+			got := fmt.Sprint(stat.Gid)
 			if got != want || info.Mode().Perm() != 0o660 {
 				t.Errorf("group %q: the socket has group %s and mode %v, want %s and 660",
 					group, got, info.Mode(), want)
@@ -67,14 +68,15 @@ func TestGroupReadsTheStatus(t *testing.T) {
 				t.Errorf("group %q: reading the status of %q: %v", group, status.Node, err)
 			}
 			_, err = reader.Failback(t.Context())
-			if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "group "+readers+" can only read") {
+			refusal := "group " + readers + " can only read"
+			if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), refusal) {
 				t.Errorf("group %q: an order: %v, want it refused", group, err)
 			}
 		}
-		check("nogroup", "nogroup")
-		n.reload(with("daemon"))
-		check("daemon", "daemon")
-		n.reload(with(""))
-		check("", "daemon") // its members may still be connected
+		wantAccess("nogroup", "nogroup")
+		n.reload(configWithGroup("daemon"))
+		wantAccess("daemon", "daemon")
+		n.reload(configWithGroup(""))
+		wantAccess("", "daemon") // its members may still be connected
 	})
 }

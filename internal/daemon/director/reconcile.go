@@ -24,7 +24,7 @@ func (d *Director) reconcile(now time.Time) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
 	due := resourcesDue || d.outputsDue(now)
-	if d.cluster.Advance(now) {
+	if changed := d.cluster.Advance(now); changed {
 		d.markStale()
 		d.pair.Wake()
 	}
@@ -33,13 +33,13 @@ func (d *Director) reconcile(now time.Time) {
 		return
 	}
 
-	if d.deriveLingers(now) {
+	if changed := d.deriveLingers(now); changed {
 		derived = true
 	}
 	if derived {
 		d.deriveState(now)
 	}
-	if d.deriveOffers(now) { // they depend on the pools, and the host depends on them
+	if changed := d.deriveOffers(now); changed { // they depend on the pools, and the host depends on them
 		d.deriveState(now)
 		derived = true
 	}

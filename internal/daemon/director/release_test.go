@@ -14,12 +14,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// twoNodes returns lvs2 as master, and lvs1 with a higher priority, which is not started yet.
-func twoNodes(t *testing.T) (better, worse *testNode) {
-	_, better, worse = twins(t)
+// startWorseNode returns lvs2 as master, and lvs1 with a higher priority, which is not started yet.
+func startWorseNode(t *testing.T) (better, worse *testNode) {
+	_, better, worse = newTwoNodes(t)
 	worse.start()
 	settle(election)
-	if !worse.holds() {
+	if !worse.holdsVIP() {
 		t.Fatal("lvs2 is not master")
 	}
 	return better, worse
@@ -28,14 +28,14 @@ func twoNodes(t *testing.T) (better, worse *testNode) {
 // A master that loses its role keeps the address until the new one has announced it.
 func TestAddressStaysUntilAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		better, worse := twoNodes(t)
+		better, worse := startWorseNode(t)
 		defer better.end()
 		defer worse.end()
 		better.start()
 		var both time.Duration
 		began := time.Now()
-		for worse.holds() {
-			if better.holds() {
+		for worse.holdsVIP() {
+			if better.holdsVIP() {
 				both += time.Millisecond
 			}
 			if time.Since(began) > 2*election {
@@ -43,7 +43,7 @@ func TestAddressStaysUntilAnnounced(t *testing.T) {
 			}
 			settle(time.Millisecond)
 		}
-		if !better.holds() {
+		if !better.holdsVIP() {
 			t.Error("lvs2 let go before lvs1 had the address")
 		}
 		if both < applytest.QuickAgain || both > applytest.QuickAgain+2*time.Millisecond {
@@ -65,7 +65,7 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
-			better, worse := twoNodes(t)
+			better, worse := startWorseNode(t)
 			defer better.end()
 			defer worse.end()
 			better.start()
@@ -73,17 +73,17 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 			better.killSpeaker()
 			setDied(t, time.Now())
 			settle(election + time.Second)
-			if !better.holds() || !worse.holds() {
-				t.Fatalf("%s: the address is held: %v, %v, want on both", name, better.holds(), worse.holds())
+			if !better.holdsVIP() || !worse.holdsVIP() {
+				t.Fatalf("%s: the address is held: %v, %v, want on both", name, better.holdsVIP(), worse.holdsVIP())
 			}
 			if test.deaf {
 				better.onLoop(func() { clear(better.director.roles.claims) })
 			}
 			better.startSpeaker()
 			settle(test.within + time.Millisecond)
-			if state, _ := better.role(); state != vrrp.Backup || better.holds() {
+			if state, _ := better.role(); state != vrrp.Backup || better.holdsVIP() {
 				t.Errorf("%s: lvs1 is %v and has the address: %v, want a backup without it",
-					name, state, better.holds())
+					name, state, better.holdsVIP())
 			}
 		})
 	}
@@ -93,23 +93,24 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 // still send to the old master.
 func TestAddressGoesWithoutAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		better, worse := twoNodes(t)
+		better, worse := startWorseNode(t)
 		better.host.Segment = &applytest.Segment{} // without other stations
 		defer better.end()
 		defer worse.end()
 		better.start()
-		var gave time.Time
-		for worse.holds() {
+		var gaveWayAt time.Time
+		for worse.holdsVIP() {
 			worse.host.Segment.Announce(better.host, arp.Claim{Address: configtest.VIP.Prefix.Addr()})
 			settle(time.Millisecond)
-			if state, since := worse.role(); state == vrrp.Backup && gave.IsZero() {
-				gave = since
+			if state, since := worse.role(); state == vrrp.Backup && gaveWayAt.IsZero() {
+				gaveWayAt = since
 			}
-			if !gave.IsZero() && time.Since(gave) > desired.ReleaseTimeout+10*time.Millisecond {
-				t.Fatalf("lvs2 gave way %v ago and still has the address", time.Since(gave))
+			const longest = desired.ReleaseTimeout + 10*time.Millisecond
+			if !gaveWayAt.IsZero() && time.Since(gaveWayAt) > longest {
+				t.Fatalf("lvs2 gave way %v ago and still has the address", time.Since(gaveWayAt))
 			}
 		}
-		if kept := time.Since(gave); kept < desired.ReleaseTimeout {
+		if kept := time.Since(gaveWayAt); kept < desired.ReleaseTimeout {
 			t.Errorf("lvs2 let go after %v without an announcement, want %v", kept, desired.ReleaseTimeout)
 		}
 	})
@@ -118,7 +119,7 @@ func TestAddressGoesWithoutAnnouncement(t *testing.T) {
 // If a backup hears the master immediately after its own takeover, the host never gets the address.
 func TestMomentaryMasterHasNoAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		better, worse := twoNodes(t)
+		better, worse := startWorseNode(t)
 		defer better.end()
 		defer worse.end()
 		better.start()
@@ -146,17 +147,19 @@ func TestMomentaryMasterHasNoAddress(t *testing.T) {
 // The interface of an address may differ from that of the adverts.
 func TestClaimsAreReceivedOnTheInterfaceOfTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config.VRRP[0].Attributes = []config.ExtraAddress{{Prefix: configtest.VIP.Prefix, Interface: "eth1"}}
 		})
 		defer n.end()
 		settle(3 * election)
 		n.host.Mu.Lock()
 		defer n.host.Mu.Unlock()
-		if want := map[string]bool{"eth0": true, "eth1": true}; !maps.Equal(n.host.HeardOn, want) {
+		want := map[string]bool{"eth0": true, "eth1": true}
+		if !maps.Equal(n.host.HeardOn, want) {
 			t.Errorf("claims are heard on %v, want %v", n.host.HeardOn, want)
 		}
-		if want := map[string]bool{"eth1": true}; !maps.Equal(n.host.AskedOn, want) {
+		want = map[string]bool{"eth1": true}
+		if !maps.Equal(n.host.AskedOn, want) {
 			t.Errorf("the address is asked for on %v, want %v", n.host.AskedOn, want)
 		}
 	})
@@ -165,7 +168,7 @@ func TestClaimsAreReceivedOnTheInterfaceOfTheAddress(t *testing.T) {
 // A director that stops waits only for the announcement of the new master.
 func TestStopEndsWithTheRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		master, backup := twoNodes(t)
+		master, backup := startWorseNode(t)
 		master.host.Segment = &applytest.Segment{} // where it receives no announcement
 		defer master.end()
 		defer backup.end()
@@ -173,7 +176,7 @@ func TestStopEndsWithTheRelease(t *testing.T) {
 		settle(2 * election)
 		ended := make(chan error, 1)
 		go func() { ended <- master.stopDirector() }()
-		for master.holds() {
+		for master.holdsVIP() {
 			settle(time.Millisecond)
 		}
 		released := time.Now()
@@ -188,7 +191,7 @@ func TestStopEndsWithTheRelease(t *testing.T) {
 
 // Other events about a router without a role, such as the end of a split brain, change nothing.
 func TestOnlyTheSpeakerCreatesRoles(t *testing.T) {
-	d := stopped(t, configtest.Pair("lvs1"), Options{})
+	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{})
 	events := []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}}
 	for _, e := range events {
 		d.roles.change("edge", e, time.Now())

@@ -69,8 +69,8 @@ import (
 // reader checks that this version loses nothing of some JSON.
 type reader func(testing.TB, []byte)
 
-// withFile runs a subtest for each recording and each of its stories that has a file.
-func withFile(t *testing.T, name string, test func(t *testing.T, folder string)) {
+// forEachRecordingWith runs a subtest for each recording and each of its stories that has a file.
+func forEachRecordingWith(t *testing.T, name string, test func(t *testing.T, folder string)) {
 	testenv.Recordings(t, func(t *testing.T, folder string) {
 		test(t, folder)
 		paths, err := filepath.Glob(filepath.Join(folder, "stories", "*", name))
@@ -119,7 +119,7 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		for event := range bytes.Lines(events) {
 			testenv.ReadsWhole[journal.Event](t, event)
 		}
-		running := inForce(t, folder)
+		running := textsInForce(t, folder)
 		saved := testenv.Recorded(t, folder, "run", "in-force")
 		_, text, _ := strings.Cut(string(saved), "\n")
 		text, _, _ = strings.Cut(text, `{"`) // package reload tests the rollback that follows
@@ -127,12 +127,12 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 			t.Errorf("the running configuration is %v, want %q", running, text)
 		}
 	}
-	withFile(t, "state", readAll)
+	forEachRecordingWith(t, "state", readAll)
 	readAll(t, "testdata/earlier")
 }
 
 func TestStatusKeepsTheFieldsOfEarlierReleases(t *testing.T) {
-	withFile(t, "status.json", func(t *testing.T, folder string) {
+	forEachRecordingWith(t, "status.json", func(t *testing.T, folder string) {
 		testenv.ReadsWhole[api.Status](t, testenv.Recorded(t, folder, "status.json"))
 	})
 }
@@ -166,7 +166,8 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 		checker.KindHistory:        testenv.ReadsWhole[checker.History],
 	}
 	testenv.Recordings(t, func(t *testing.T, folder string) {
-		for line := range bytes.Lines(testenv.Recorded(t, folder, "processes.jsonl")) {
+		recording := testenv.Recorded(t, folder, "processes.jsonl")
+		for line := range bytes.Lines(recording) {
 			var m supervisor.Message
 			testenv.Must(t, json.Unmarshal(line, &m))
 			if read, known := readers[m.Kind]; known {
@@ -182,15 +183,16 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 // In a pair of two versions, each node understands the other, and both have the same names for the same file and its
 // checks. Otherwise they would report different configurations.
 func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
-	withFile(t, "directors.jsonl", func(t *testing.T, folder string) {
-		c, err := load.Texts(inForce(t, folder), load.Options{Node: "lvs1"})
+	forEachRecordingWith(t, "directors.jsonl", func(t *testing.T, folder string) {
+		c, err := load.Texts(textsInForce(t, folder), load.Options{Node: "lvs1"})
 		testenv.Must(t, err)
 		probes := desired.NewProbes(c)
 		for _, recorded := range recordedMessages(t, folder) {
 			recorded.Alike = nil // Encode derives the groups from the routers
 			for i, r := range recorded.Routers {
-				// The texts that an earlier release needs follow from the hindrances that its own texts were read as.
-				r = r.Hindered(r.Bar, r.Lack, r.LackText != "")
+				// The decoder has turned the recorded texts into hindrances. These must yield the same texts again.
+				examined := r.LackText != ""
+				r = r.Hindered(r.Bar, r.Lack, examined)
 				r.Bar = hindrance.Hindrance{}
 				r.Lack = hindrance.Hindrance{}
 				recorded.Routers[i] = r
@@ -232,8 +234,10 @@ func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
 	from := netip.MustParseAddr("192.0.2.2")
 	book := peer.NewBook(self)
 	var pending [][]byte
-	for line := range bytes.Lines(testenv.Recorded(t, folder, "directors.jsonl")) {
-		datagram, _, _ := peer.NewSigner(self).Verify(now, nil, line) // package cluster tests the signature
+	recording := testenv.Recorded(t, folder, "directors.jsonl")
+	for line := range bytes.Lines(recording) {
+		signer := peer.NewSigner(self)
+		datagram, _, _ := signer.Verify(now, nil, line) // package cluster tests the signature
 		pending = append(pending, datagram)
 		complete := book.Hear(now, peer.Datagram{From: from, Interface: "eth0", Payload: datagram})
 		if complete {
@@ -252,7 +256,7 @@ func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
 // The node stays in maintenance, and keeps its orders and events.
 func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		defer n.end()
 		for from, to := range map[string]string{"run": n.runDir, "state": n.state} {
 			earlier := os.DirFS(filepath.Join("testdata/earlier", from))
@@ -273,7 +277,8 @@ func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 		if len(real.Overrides) != 1 || real.Overrides[0].Reason != "new disk" {
 			t.Errorf("the first real server is %+v, want it drained", real)
 		}
-		if lines, _ := n.events(0); !slices.Contains(lines, "transition edge: backup to master (master silent)") {
+		lines, _ := n.events(0)
+		if !slices.Contains(lines, "transition edge: backup to master (master silent)") {
 			t.Errorf("events %q", lines)
 		}
 		text := strings.Join(status.Problems, "\n")
@@ -287,7 +292,7 @@ func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 // orders that it could not save.
 func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		defer n.end()
 		n.state = filepath.Join(n.state, "loop")
 		if err := os.Symlink(n.state, n.state); err != nil {
@@ -300,7 +305,7 @@ func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := strings.Join(status.Problems, "\n")
-		if !strings.Contains(text, overridesOf(n)) || !strings.Contains(text, "events are kept only in memory") {
+		if !strings.Contains(text, overridesPath(n)) || !strings.Contains(text, "events are kept only in memory") {
 			t.Errorf("problems %s", text)
 		}
 		forced := api.MaintenanceRequest{On: true, Force: true}
@@ -311,18 +316,19 @@ func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
 	})
 }
 
-func overridesOf(n *testNode) string { return filepath.Join(n.state, "overrides.json") }
+func overridesPath(n *testNode) string { return filepath.Join(n.state, "overrides.json") }
 
-// inForce returns the texts of the configuration that a director finds in a recording after a crash.
-func inForce(t *testing.T, folder string) (texts []config.Text) {
+// textsInForce returns the texts of the configuration that a director finds in a recording after a crash.
+func textsInForce(t *testing.T, folder string) (texts []config.Text) {
 	t.Helper()
 	loadTexts := func(found []config.Text, _ config.HostValues) (*config.Config, error) {
 		texts = found
 		return &config.Config{}, nil
 	}
-	d := New(Options{RunDir: t.TempDir(), Log: quiet(), LoadTexts: loadTexts})
+	d := New(Options{RunDir: t.TempDir(), Log: discardLog(), LoadTexts: loadTexts})
 	saved := testenv.Recorded(t, folder, "run", "in-force")
-	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), saved, 0o600))
+	path := d.files.run.Path(reload.InForceFile)
+	testenv.Must(t, os.WriteFile(path, saved, 0o600))
 	_, err := d.reloader.First(true /* restarted */)
 	testenv.Must(t, err)
 	return texts

@@ -31,7 +31,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if dies == "before" {
 					reboot()
 				}
-				one.write(fileWith(51, 7))
+				one.writeConfig(configText(51, 7))
 				result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 				lastNode := result.Nodes[len(result.Nodes)-1]
 				followsLater := lastNode.Later != ""
@@ -42,7 +42,8 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if dies != "before" {
 					reboot()
 				}
-				kept, err := one.director.backend.Confirm(as(t.Context(), "alice"))
+				alice := asUser(t.Context(), "alice")
+				kept, err := one.director.backend.Confirm(alice)
 				if err != nil || len(kept.Others) != 1 || kept.Others[0].Problem == "" {
 					t.Errorf("confirm: %+v, %v, want it to name lvs2", kept, err)
 				}
@@ -78,10 +79,10 @@ func TestNodeThatReturnsKeepsItsOwnConfiguration(t *testing.T) {
 		p.kill("lvs2")
 		two.restarted = false
 		settle(election)
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.confirm("lvs1")
-		two.write(fileWith(51, 9))
+		two.writeConfig(configText(51, 9))
 		p.start("lvs2")
 		settle(retryFollow + 2*partner.ExchangeInterval)
 		p.wantWeights("after its return", "7 7", "9 9")
@@ -101,7 +102,7 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 		p.kill("lvs2")
 		two.restarted = false
 		settle(election)
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.start("lvs2")
 		settle(2 * partner.ExchangeInterval)
@@ -111,7 +112,8 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 				t.Errorf("%s: %+v, %v, want the remedy to confirm the change", name, status.Pair, err)
 			}
 		}
-		result, err := two.director.backend.Confirm(as(t.Context(), "alice"))
+		alice := asUser(t.Context(), "alice")
+		result, err := two.director.backend.Confirm(alice)
 		if err != nil || result.Follows != "lvs1" {
 			t.Errorf("confirm: %+v, %v, want this node to follow lvs1", result, err)
 		}
@@ -130,11 +132,11 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 		p.kill("lvs2")
 		two.restarted = false
 		settle(election)
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.start("lvs2")
 		settle(2 * partner.ExchangeInterval)
-		two.file(two.config, errors.New("the kernel does not answer"))
+		two.setFile(two.config, errors.New("the kernel does not answer"))
 		p.confirm("lvs1")
 		settle(2*retryFollow + partner.ExchangeInterval)
 		p.wantWeights("while it cannot apply the change", "7 7", "1 1")
@@ -148,7 +150,7 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 		if refused != 1 {
 			t.Errorf("%d of the events %q are refusals, want one", refused, events)
 		}
-		two.file(two.config, nil)
+		two.setFile(two.config, nil)
 		settle(retryFollow + 2*partner.ExchangeInterval)
 		p.wantWeights("later", "7 7", "7 7")
 	})

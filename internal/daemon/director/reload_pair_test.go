@@ -22,8 +22,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// fileWith returns a configuration like that of configtest.Pair.
-func fileWith(routerID, weight int) string {
+// configText returns a configuration like that of configtest.Pair.
+func configText(routerID, weight int) string {
 	return fmt.Sprintf(`
 [[vrrp]]
 name = "edge"
@@ -52,19 +52,19 @@ func startWithFiles(t *testing.T) *pairOfNodes {
 		n.host.Segment = segment
 		n.path = filepath.Join(t.TempDir(), "haldir.toml")
 		n.adverts = n.keys
-		n.write(fileWith(51, 1))
+		n.writeConfig(configText(51, 1))
 	})
 	p.lines.setKeys("192.0.2.1", pairKey)
 	p.lines.setKeys("192.0.2.2", pairKey)
 	for _, n := range p.nodes {
-		n.judge(configtest.Web1, healthcheck.Up)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web1, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 	}
 	settle(2 * partner.ExchangeInterval)
 	return p
 }
 
-func (n *testNode) write(text string) {
+func (n *testNode) writeConfig(text string) {
 	n.t.Helper()
 	if err := os.WriteFile(n.path, []byte(text), 0o600); err != nil {
 		n.t.Fatal(err)
@@ -81,8 +81,11 @@ func (n *testNode) weights() string {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return fmt.Sprint(running.Services[0].Real[0].Weight, file.Services[0].Real[0].Weight)
+	return fmt.Sprint(firstWeight(running), firstWeight(file))
 }
+
+// firstWeight returns the weight of the first real server.
+func firstWeight(c *config.Config) uint32 { return c.Services[0].Real[0].Weight }
 
 // wantWeights compares the weights of lvs1 and lvs2. "7 1" means that 7 is running, and that the file has 1.
 func (p *pairOfNodes) wantWeights(when, one, two string) {
@@ -96,7 +99,8 @@ func (p *pairOfNodes) wantWeights(when, one, two string) {
 
 func (p *pairOfNodes) confirm(name string) {
 	p.Helper()
-	result, err := p.nodes[name].director.backend.Confirm(as(p.Context(), "alice"))
+	alice := asUser(p.Context(), "alice")
+	result, err := p.nodes[name].director.backend.Confirm(alice)
 	failed := func(o api.Partnership) bool {
 		return o.Problem != "" && o.Problem != api.PartnerSilent
 	}
@@ -118,7 +122,7 @@ func TestReloadOfBothNodes(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		check := one.reconfigure(api.ReconfigureRequest{Pair: true, DryRun: true})
 		want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 7`}
 		if !slices.Equal(nodesOf(check), []string{"lvs2", "lvs1"}) {
@@ -141,7 +145,8 @@ func TestReloadOfBothNodes(t *testing.T) {
 		if got := one.problems() + two.problems(); strings.Contains(got, "different configuration") {
 			t.Errorf("problems %q right after the reload, but both run the same", got)
 		}
-		if again := two.reconfigure(api.ReconfigureRequest{Pair: true}); again.Applied {
+		again := two.reconfigure(api.ReconfigureRequest{Pair: true})
+		if again.Applied {
 			t.Errorf("a second change was applied before the first was confirmed: %+v", again)
 		}
 		p.wantWeights("after a refused change of the other node", "7 7", "7 1")
@@ -165,7 +170,7 @@ func TestReloadOfBothNodes(t *testing.T) {
 		p.wantWeights("confirmed on the other node", "7 7", "7 7")
 
 		// A change of one node stays there, and both show what is different.
-		two.write(fileWith(51, 9))
+		two.writeConfig(configText(51, 9))
 		two.reconfigure(api.ReconfigureRequest{})
 		settle(3 * partner.ExchangeInterval)
 		p.wantWeights("after a change of one node", "7 7", "9 9")
@@ -184,10 +189,11 @@ func TestReloadDuringAnExchange(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		exchange := api.Exchange{Node: "lvs1", Digest: one.director.reloader.State().Config.Digest()}
+		running := one.director.reloader.State().Config
+		exchange := api.Exchange{Node: "lvs1", Digest: running.Digest()}
 		answer, err := two.director.pair.Exchange(t.Context(), exchange)
 		testenv.Must(t, err)
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{})
 		for _, shared := range one.director.pair.Shared {
 			testenv.Must(t, shared.Merge(t.Context(), answer, true))
@@ -205,24 +211,24 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		refused := func(when, want string) {
+		wantRefusal := func(when, want string) {
 			t.Helper()
 			result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 			if result.Applied || !mentions(result.Errors, want) {
 				t.Errorf("%s: %+v, want it refused: %s", when, result, want)
 			}
 		}
-		one.write(fileWith(51, 7))
-		two.file(two.config, errors.New("eth1 does not exist"))
-		refused("a file that the other node refuses", "lvs2: eth1 does not exist")
-		two.file(two.config, nil)
+		one.writeConfig(configText(51, 7))
+		two.setFile(two.config, errors.New("eth1 does not exist"))
+		wantRefusal("a file that the other node refuses", "lvs2: eth1 does not exist")
+		two.setFile(two.config, nil)
 		p.wantWeights("after that", "1 7", "1 1")
 
-		enforcing := strings.Replace(fileWith(51, 7), "router_id", "hmac = \"enforce\"\nrouter_id", 1)
-		one.write(enforcing)
-		refused("signed adverts at once", `reload all nodes with hmac = "receive", then`)
-		one.write(fileWith(52, 7))
-		refused("another router_id", `virtual router "edge" would have two masters`)
+		enforcing := strings.Replace(configText(51, 7), "router_id", "hmac = \"enforce\"\nrouter_id", 1)
+		one.writeConfig(enforcing)
+		wantRefusal("signed adverts at once", `reload all nodes with hmac = "receive", then`)
+		one.writeConfig(configText(52, 7))
+		wantRefusal("another router_id", `virtual router "edge" would have two masters`)
 		errs := one.reconfigure(api.ReconfigureRequest{}).Errors
 		const placeAndCause = `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`
 		if len(errs) != 1 || !strings.Contains(errs[0], placeAndCause) {
@@ -237,8 +243,8 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		p.confirm("lvs1")
 		two.maintain(api.MaintenanceRequest{})
 		settle(3 * election) // lvs1 takes the address back
-		if !one.holds() || two.holds() {
-			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holds(), two.holds())
+		if !one.holdsVIP() || two.holdsVIP() {
+			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holdsVIP(), two.holdsVIP())
 		}
 	})
 }
@@ -250,8 +256,8 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		one.write(fileWith(51, 7))
-		two.write(fileWith(51, 9))
+		one.writeConfig(configText(51, 7))
+		two.writeConfig(configText(51, 9))
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		want := "lvs2: " + two.path +
 			" has changes that are not loaded, and that would be lost " +
@@ -262,16 +268,17 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 		p.wantWeights("after that", "1 7", "1 9")
 
 		two.reconfigure(api.ReconfigureRequest{})
-		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+		result = one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if !result.Applied {
 			t.Errorf("with the edit loaded: %+v", result)
 		}
-		two.write(fileWith(51, 8)) // edited before the confirmation
+		two.writeConfig(configText(51, 8)) // edited before the confirmation
 		p.confirm("lvs1")
 		p.wantWeights("after the confirmation", "7 7", "7 8")
 		if got := two.problems(); !strings.Contains(got, "has changes that are not loaded") {
 			t.Errorf("problems %q do not say why the files are not installed", got)
 		}
-		two.write(fileWith(51, 7)) // as on the other node
+		two.writeConfig(configText(51, 7)) // as on the other node
 		settle(2 * partner.ExchangeInterval)
 		if got := two.problems(); strings.Contains(got, "not loaded") {
 			t.Errorf("problems %q, but the file is that of the other node", got)
@@ -288,28 +295,31 @@ func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 			var done sync.WaitGroup
 			for i, name := range []string{"lvs1", "lvs2"} {
 				done.Go(func() {
-					time.Sleep(time.Duration(i) * delay)
+					if name == "lvs2" {
+						time.Sleep(delay)
+					}
 					n := p.nodes[name]
-					n.write(fileWith(51, 7+i))
-					_, _ = n.director.backend.Reconfigure(as(t.Context(), "alice"), api.ReconfigureRequest{Pair: true})
+					weight := 7 + i
+					n.writeConfig(configText(51, weight))
+					alice := asUser(t.Context(), "alice")
+					_, _ = n.director.backend.Reconfigure(alice, api.ReconfigureRequest{Pair: true})
 				})
 			}
 			done.Wait()
-			running := func() (all []uint32) {
+			runningWeights := func() (all []uint32) {
 				for _, name := range []string{"lvs1", "lvs2"} {
 					n := p.nodes[name]
-					read := func() { all = append(all, n.director.index.Config.Services[0].Real[0].Weight) }
-					if err := n.director.do(t.Context(), read); err != nil {
-						t.Fatal(err)
-					}
+					var weight uint32
+					n.onLoop(func() { weight = firstWeight(n.director.index.Config) })
+					all = append(all, weight)
 				}
 				return all
 			}
-			if got := running(); got[0] != got[1] {
+			if got := runningWeights(); got[0] != got[1] {
 				t.Errorf("after %v, the weights are %v, want the same on both", delay, got)
 			}
 			settle(partner.DefaultConfirm + time.Second)
-			if got := running(); !slices.Equal(got, []uint32{1, 1}) {
+			if got := runningWeights(); !slices.Equal(got, []uint32{1, 1}) {
 				t.Errorf("after %v, without a confirmation, the weights are %v, want the previous ones", delay, got)
 			}
 		})
@@ -322,20 +332,21 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		two := p.nodes["lvs2"]
-		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
+		file := config.Text{Name: "haldir.toml", Text: configText(51, 7)}
+		change := &api.Change{From: "lvs1", Files: []config.Text{file}}
 		request := api.ReconfigureRequest{Confirm: api.MillisecondsOf(partner.DefaultConfirm), Change: change}
-		result, err := two.director.pair.Apply(as(t.Context(), "alice on lvs1"), request)
+		result, err := two.director.pair.Apply(asUser(t.Context(), "alice on lvs1"), request)
 		if err != nil || !result.Applied {
 			t.Fatalf("the half of lvs2: %+v, %v", result, err)
 		}
 		p.kill("lvs1")
 		settle(election)
-		if got := two.weights(); got != "7 1" || !two.holds() {
-			t.Errorf("running and in the file is %s, and it holds the address: %v", got, two.holds())
+		if got := two.weights(); got != "7 1" || !two.holdsVIP() {
+			t.Errorf("running and in the file is %s, and it holds the address: %v", got, two.holdsVIP())
 		}
 		settle(partner.DefaultConfirm)
-		if got := two.weights(); got != "1 1" || !two.holds() {
-			t.Errorf("later, running and in the file is %s, and it holds the address: %v", got, two.holds())
+		if got := two.weights(); got != "1 1" || !two.holdsVIP() {
+			t.Errorf("later, running and in the file is %s, and it holds the address: %v", got, two.holdsVIP())
 		}
 	})
 }
@@ -348,13 +359,14 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 			defer p.end()
 			one := p.nodes["lvs1"]
 			two := p.nodes["lvs2"]
-			one.write(fileWith(51, 7))
+			one.writeConfig(configText(51, 7))
 			one.reconfigure(api.ReconfigureRequest{Pair: true})
 			obstacle := filepath.Join(two.path+".haldir-new", "in the way")
 			if err := os.MkdirAll(obstacle, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			result, err := p.nodes[on].director.backend.Confirm(as(t.Context(), "alice"))
+			alice := asUser(t.Context(), "alice")
+			result, err := p.nodes[on].director.backend.Confirm(alice)
 			testenv.Must(t, err)
 			const problem = "a restart returns to the previous configuration, because the files of lvs1 cannot be installed"
 			unstored := only(t, "nodes that cannot store the change", result.Unstored)
@@ -362,8 +374,9 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 				t.Errorf("confirmed on %s: %+v; want the problem of lvs2", on, result)
 			}
 			p.wantWeights("after the confirmation", "7 7", "7 1")
-			// At once, because the node tries again.
-			if err := os.Rename(filepath.Dir(obstacle), filepath.Join(t.TempDir(), "away")); err != nil {
+			// Remove the obstacle in one step, because the node keeps trying to install the file.
+			away := filepath.Join(t.TempDir(), "away")
+			if err := os.Rename(filepath.Dir(obstacle), away); err != nil {
 				t.Fatal(err)
 			}
 			settle(2 * partner.ExchangeInterval)
@@ -378,13 +391,14 @@ func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		one := p.nodes["lvs1"]
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.lines.mu.Lock()
 		p.lines.cut = true
 		p.lines.mu.Unlock()
 		began := time.Now()
-		result, err := one.director.backend.Confirm(as(t.Context(), "alice"))
+		alice := asUser(t.Context(), "alice")
+		result, err := one.director.backend.Confirm(alice)
 		took := time.Since(began)
 		testenv.Must(t, err)
 		if len(result.Others) != 1 || result.Others[0].Problem == "" {
@@ -404,7 +418,7 @@ func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
 		two := p.nodes["lvs2"]
 		two.maintain(api.MaintenanceRequest{On: true})
 		settle(partner.ExchangeInterval)
-		one.write(fileWith(52, 1))
+		one.writeConfig(configText(52, 1))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.confirm("lvs1")
 		two.maintain(api.MaintenanceRequest{})
@@ -424,18 +438,18 @@ func TestReloadOfBothNodesEndsASplitBrain(t *testing.T) {
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
 		two.maintain(api.MaintenanceRequest{On: true})
-		two.write(fileWith(52, 1))
+		two.writeConfig(configText(52, 1))
 		two.reconfigure(api.ReconfigureRequest{})
 		two.maintain(api.MaintenanceRequest{})
 		settle(3 * election)
-		one.write(fileWith(52, 1))
+		one.writeConfig(configText(52, 1))
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		if !result.Applied {
 			t.Errorf("reload: %+v", result)
 		}
 		settle(3 * election)
-		if !one.holds() || two.holds() {
-			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holds(), two.holds())
+		if !one.holdsVIP() || two.holdsVIP() {
+			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holdsVIP(), two.holdsVIP())
 		}
 	})
 }
@@ -447,15 +461,15 @@ func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
 		one := p.nodes["lvs1"]
 		file := filepath.Join(t.TempDir(), "weight")
 		fromFile := fmt.Sprintf("weight = { file = %q }", file)
-		text := strings.Replace(fileWith(51, 7), "weight = 7", fromFile, 1)
-		one.write(text)
-		weigh := func(weight string) {
+		text := strings.Replace(configText(51, 7), "weight = 7", fromFile, 1)
+		one.writeConfig(text)
+		writeWeight := func(weight string) {
 			if err := os.WriteFile(file, []byte(weight), 0o600); err != nil {
 				t.Error(err)
 			}
 		}
-		weigh("7")
-		p.nodes["lvs2"].director.reloader.Reloading = func() { weigh("8") } // both nodes read the same path
+		writeWeight("7")
+		p.nodes["lvs2"].director.reloader.Reloading = func() { writeWeight("8") } // both nodes read the same path
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file
 		refusal := only(t, "errors", result.Errors)
@@ -471,8 +485,8 @@ func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		for _, name := range []string{"lvs1", "lvs2"} {
-			twoAddresses := strings.Replace(fileWith(51, 1), `/24"`, `/24", "192.0.2.101/24"`, 1)
-			p.nodes[name].write(twoAddresses)
+			twoAddresses := strings.Replace(configText(51, 1), `/24"`, `/24", "192.0.2.101/24"`, 1)
+			p.nodes[name].writeConfig(twoAddresses)
 			p.nodes[name].reconfigure(api.ReconfigureRequest{})
 			settle(10 * time.Second)
 		}

@@ -36,7 +36,7 @@ func TestReloadKeepsThePool(t *testing.T) {
 	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := running(t)
+				n := startMaster(t)
 				defer n.end()
 				next := configtest.Pair("lvs1")
 				change(next)
@@ -83,7 +83,8 @@ func TestReloadDoesNotHideNewAdvertKeys(t *testing.T) {
 				interval = next.VRRP[0].Interval
 			}
 			settle(2 * interval)
-			if got := signedWith.Load(); step.mode == vrrp.HMACPermissive && got != step.id {
+			signs := step.mode == vrrp.HMACPermissive
+			if got := signedWith.Load(); signs && got != step.id {
 				t.Errorf("adverts are signed with key %d, want %d", got, step.id)
 			}
 		}
@@ -93,7 +94,7 @@ func TestReloadDoesNotHideNewAdvertKeys(t *testing.T) {
 // The event has the first changes, and the number of all others.
 func TestJournalHasChangesOfAReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].Addresses = append(next.VRRP[0].Addresses, netip.MustParsePrefix("192.0.2.101/24"))
@@ -124,12 +125,12 @@ func TestJournalHasChangesOfAReload(t *testing.T) {
 // If the kernel lacks IPVS, the reload must fail before it changes anything.
 func TestFirstServiceNeedsIPVS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config.Services = nil })
+		n := startAlone(t, func(n *testNode) { n.config.Services = nil })
 		defer n.end()
 		settle(2 * election)
 		n.host.Did()
 		n.host.FakeTable.FailReads(ipvsctl.ErrUnavailable)
-		n.file(configtest.Pair("lvs1"), nil)
+		n.setFile(configtest.Pair("lvs1"), nil)
 		result, err := n.director.backend.Reload(t.Context())
 		oneError := err == nil && !result.Applied && len(result.Errors) == 1
 		if !oneError || !strings.Contains(result.Errors[0], ipvsctl.ErrUnavailable.Error()) {
@@ -148,7 +149,7 @@ func TestFirstServiceNeedsIPVS(t *testing.T) {
 // The kernel may accept some kernel parameters before it refuses one.
 func TestRefusedSysctlRestoresTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		before := slices.Clone(n.host.Sysctls)
 		n.host.RefuseSome = func(all []netif.Sysctl) error {
@@ -159,7 +160,7 @@ func TestRefusedSysctlRestoresTheOthers(t *testing.T) {
 		}
 		next := configtest.Pair("lvs1")
 		next.Services[0].Forward = "nat"
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || result.Applied {
 			t.Errorf("reload: %+v, %v, want it refused", result, err)
@@ -173,7 +174,7 @@ func TestRefusedSysctlRestoresTheOthers(t *testing.T) {
 // Reloads whose clients have given up must not accumulate while a disk hangs.
 func TestAbandonedReloadsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		disk := make(chan struct{})
 		load := n.director.reloader.Load
@@ -214,21 +215,20 @@ func TestAbandonedReloadsEnd(t *testing.T) {
 // Only a later process needs the files. The running director must still follow the health of its servers.
 func TestFullDiskKeepsServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			if err := os.MkdirAll(filepath.Join(n.runDir, "services.json.new", "in the way"), 0o755); err != nil {
 				t.Fatal(err)
 			}
 		})
 		defer n.end()
 		settle(time.Second)
-		n.judge(configtest.Web1, "up")
+		n.sendVerdict(configtest.Web1, "up")
 		settle(election)
 		if !n.forwards() {
 			t.Error("the master does not forward")
 		}
 		status, err := n.director.backend.Status(t.Context())
-		namesFile := func(p string) bool { return strings.Contains(p, "services.json") }
-		if err != nil || !slices.ContainsFunc(status.Problems, namesFile) {
+		if err != nil || !mentions(status.Problems, "services.json") {
 			t.Errorf("problems %q, %v, want one with services.json", status.Problems, err)
 		}
 	})
@@ -237,12 +237,12 @@ func TestFullDiskKeepsServing(t *testing.T) {
 // The verdict may have been sent before the reload.
 func TestVerdictOnAServerThatIsNoLongerConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		next := configtest.Pair("lvs1")
 		next.Services[0].Real = next.Services[0].Real[:1]
 		n.reload(next)
-		n.judge(configtest.Web2, "up")
+		n.sendVerdict(configtest.Web2, "up")
 		settle(time.Second)
 		n.host.Did()
 		n.reload(configtest.Pair("lvs1"))
@@ -254,7 +254,7 @@ func TestVerdictOnAServerThatIsNoLongerConfigured(t *testing.T) {
 // If the new configuration gives this node no priority in a virtual router, only other nodes can be its master.
 func TestServicesOfForeignRouterAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config.VRRP[0].Priority = 0
 			recorded := apply.RecordedServices{Services: []ipvsctl.ServiceKey{configtest.WebKey}}
 			if err := statefile.Save(filepath.Join(n.runDir, "services.json"), recorded); err != nil {
@@ -276,7 +276,7 @@ func TestServicesOfForeignRouterAreRemoved(t *testing.T) {
 // If another program sends SIGTERM only to the director, the node must return to the election.
 func TestDirectorStoppedByAnotherProgramReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		if err := n.stopDirector(); err != nil {
 			t.Fatal(err)
@@ -292,8 +292,8 @@ func TestDirectorStoppedByAnotherProgramReturns(t *testing.T) {
 		setDied(t, time.Now())
 		n.startSpeaker()
 		settle(20 * time.Second)
-		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
-			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		if state, _ := n.role(); state != vrrp.Master || !n.holdsVIP() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holdsVIP())
 		}
 	})
 }
@@ -306,7 +306,7 @@ func TestReloadRefusesASecondMaster(t *testing.T) {
 		for name, n := range p.nodes {
 			next := configtest.Pair(name)
 			next.VRRP[0].RouterID++
-			n.file(next, nil)
+			n.setFile(next, nil)
 		}
 		wantRefusal := func(name, want string) {
 			t.Helper()
@@ -344,7 +344,7 @@ func TestReloadRefusesASecondMaster(t *testing.T) {
 		settle(election)
 		p.nodes["lvs2"].maintain(api.MaintenanceRequest{})
 		settle(3 * election)
-		if !p.nodes["lvs1"].holds() || p.nodes["lvs2"].holds() {
+		if !p.nodes["lvs1"].holdsVIP() || p.nodes["lvs2"].holdsVIP() {
 			t.Error("afterwards not only lvs1 is master")
 		}
 	})
@@ -380,7 +380,7 @@ func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 							name, one, two)
 					}
 				}
-				if !p.nodes["lvs1"].has(next) || p.nodes["lvs2"].has(next) {
+				if !p.nodes["lvs1"].hasAddress(next) || p.nodes["lvs2"].hasAddress(next) {
 					t.Error("not only lvs1 has the new address")
 				}
 			})
@@ -398,18 +398,18 @@ func TestReloadEndsASecondMaster(t *testing.T) {
 			}
 		})
 		defer p.end()
-		if !p.nodes["lvs1"].holds() || !p.nodes["lvs2"].holds() {
+		if !p.nodes["lvs1"].holdsVIP() || !p.nodes["lvs2"].holdsVIP() {
 			t.Fatal("not both nodes are master")
 		}
 		next := configtest.Pair("lvs2")
 		next.Services[0].Real[0].Weight = 7
-		p.nodes["lvs2"].file(next, nil)
+		p.nodes["lvs2"].setFile(next, nil)
 		result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{})
 		if !result.Applied {
 			t.Errorf("%+v", result)
 		}
 		settle(3 * election)
-		if !p.nodes["lvs1"].holds() || p.nodes["lvs2"].holds() {
+		if !p.nodes["lvs1"].holdsVIP() || p.nodes["lvs2"].holdsVIP() {
 			t.Error("afterwards not only lvs1 is master")
 		}
 	})
@@ -418,7 +418,7 @@ func TestReloadEndsASecondMaster(t *testing.T) {
 // Files that are not installed would be lost with the next restart.
 func TestFilesOfAClientAreOnlyForADryRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml"}}}
 		requests := []api.ReconfigureRequest{

@@ -24,7 +24,8 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 		successor, configured := wanted[v.Name]
 		sameIdentity := successor.Interface == v.Interface && successor.RouterID == v.RouterID
 		stays := configured && successor.Priority != 0 && sameIdentity
-		if stays || !r.byName[v.Name].Holds() || r.isRemoved(v.Name) {
+		holdsAddresses := r.byName[v.Name].Holds()
+		if stays || !holdsAddresses || r.isRemoved(v.Name) {
 			continue
 		}
 		removed := node.RemovedRouter{Router: v}
@@ -100,7 +101,8 @@ func (r *roles) effective() *config.Config {
 		c.VRRP = append(c.VRRP, removed.Router)
 		for _, s := range removed.Services {
 			isServed := func(a netip.AddrPort) bool { return served[desired.ServiceKey(s, a)] }
-			s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), isServed)
+			s.Listen = slices.Clone(s.Listen)
+			s.Listen = slices.DeleteFunc(s.Listen, isServed)
 			c.Services = append(c.Services, s)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-func withoutAnything() *config.Config {
+func emptyConfig() *config.Config {
 	c := configtest.Pair("lvs1")
 	c.VRRP, c.Services = nil, nil
 	return c
@@ -23,7 +23,8 @@ func withoutAnything() *config.Config {
 // forwards reports whether a node has the address and its service.
 func (n *testNode) forwards() bool {
 	live, _ := n.host.Table(n.t.Context())
-	return n.holds() && len(live) == 1 && len(live[0].Dests) == 1
+	hasService := len(live) == 1 && len(live[0].Dests) == 1
+	return n.holdsVIP() && hasService
 }
 
 func (n *testNode) addresses() []netif.Address {
@@ -35,14 +36,14 @@ func (n *testNode) addresses() []netif.Address {
 	return out
 }
 
-// pairOf returns lvs1 as master and lvs2 as backup, with one healthy server.
-func pairOf(t *testing.T) (one, two *testNode) {
-	_, one, two = twins(t)
+// startForwardingPair returns lvs1 as master and lvs2 as backup, with one healthy server.
+func startForwardingPair(t *testing.T) (one, two *testNode) {
+	_, one, two = newTwoNodes(t)
 	one.start()
 	two.start()
 	settle(time.Second)
-	one.judge(configtest.Web1, "up")
-	two.judge(configtest.Web1, "up")
+	one.sendVerdict(configtest.Web1, "up")
+	two.sendVerdict(configtest.Web1, "up")
 	settle(2 * election)
 	return one, two
 }
@@ -50,12 +51,13 @@ func pairOf(t *testing.T) (one, two *testNode) {
 // The services are removed at the end of the handover, not at the reload.
 func TestRemovedRouterForwardsUntilItsSuccessorDoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := pairOf(t)
+		one, two := startForwardingPair(t)
 		defer one.end()
 		defer two.end()
-		one.reload(withoutAnything())
+		one.reload(emptyConfig())
 		began := time.Now()
-		for one.holds() || !two.forwards() {
+		handedOver := func() bool { return !one.holdsVIP() && two.forwards() }
+		for !handedOver() {
 			if !one.forwards() && !two.forwards() {
 				t.Fatalf("%v after the reload no node forwards", time.Since(began))
 			}
@@ -70,7 +72,7 @@ func TestRemovedRouterForwardsUntilItsSuccessorDoes(t *testing.T) {
 		}
 		var told []string
 		for len(one.targets) > 0 {
-			told = nil
+			told = nil // only the last message counts
 			received := <-one.targets
 			for _, target := range received.Targets {
 				told = append(told, target.ID)
@@ -82,8 +84,8 @@ func TestRemovedRouterForwardsUntilItsSuccessorDoes(t *testing.T) {
 	})
 }
 
-// moved returns configtest.Pair with its virtual router on a different interface.
-func moved() *config.Config {
+// configOnEth1 returns configtest.Pair with its virtual router on a different interface.
+func configOnEth1() *config.Config {
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Interface = "eth1"
 	return c
@@ -92,10 +94,10 @@ func moved() *config.Config {
 // On the new interface, the node is not master yet.
 func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.network = manyPorts{n.network} })
+		n := startAlone(t, func(n *testNode) { n.network = manyPorts{n.network} })
 		defer n.end()
 		settle(2 * election)
-		n.reload(moved())
+		n.reload(configOnEth1())
 		there := netif.Address{Interface: "eth1", Prefix: configtest.VIP.Prefix}
 		leaving := func() bool {
 			return n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup
@@ -122,10 +124,10 @@ func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
 // The router is removed, and added again with a different address before its handover has ended.
 func TestRouterAddedAgainDropsItsPreviousState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		n.reload(withoutAnything())
-		next := withoutAnything()
+		n.reload(emptyConfig())
+		next := emptyConfig()
 		next.VRRP = configtest.Pair("lvs1").VRRP
 		other := netip.MustParsePrefix("192.0.2.101/24")
 		next.VRRP[0].Addresses = []netip.Prefix{other}
@@ -142,11 +144,11 @@ func TestRouterAddedAgainDropsItsPreviousState(t *testing.T) {
 func TestSpeakerThatDiesWhileARemovedRouterLeaves(t *testing.T) {
 	unlisted := configtest.Pair("lvs1")
 	unlisted.VRRP[0].Priority = 0
-	tests := map[string]*config.Config{"removed": withoutAnything(), "not of this node": unlisted}
+	tests := map[string]*config.Config{"removed": emptyConfig(), "not of this node": unlisted}
 	for name, next := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := running(t)
+				n := startMaster(t)
 				defer n.end()
 				n.reload(next)
 				settle(100 * time.Millisecond)
@@ -155,7 +157,7 @@ func TestSpeakerThatDiesWhileARemovedRouterLeaves(t *testing.T) {
 				settle(10 * time.Millisecond)
 				n.startSpeaker()
 				settle(2 * election)
-				if n.holds() {
+				if n.holdsVIP() {
 					t.Error("the address is still there")
 				}
 			})
@@ -165,10 +167,10 @@ func TestSpeakerThatDiesWhileARemovedRouterLeaves(t *testing.T) {
 
 func TestSpeakerThatDiesWhileAMovedRouterLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.network = manyPorts{n.network} })
+		n := startAlone(t, func(n *testNode) { n.network = manyPorts{n.network} })
 		defer n.end()
 		settle(2 * election)
-		n.reload(moved())
+		n.reload(configOnEth1())
 		settle(100 * time.Millisecond)
 		n.killSpeaker()
 		setDied(t, time.Now())
@@ -187,7 +189,7 @@ func TestReloadWithoutIPv6MovesOnlyIPv6(t *testing.T) {
 	old := configtest.DualStack("lvs1")
 	next := configtest.Pair("lvs1")
 	next.Services[0].Real = old.Services[0].Real[:1]
-	d := stopped(t, next, Options{})
+	d := newIdleDirector(t, next, Options{})
 	master := desired.Role{State: vrrp.Master, Decided: true}
 	d.roles.byName = map[string]desired.Role{"edge": master, configtest.DualName: master}
 	d.roles.keepRemoved(old, next)

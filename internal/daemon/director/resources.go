@@ -35,8 +35,9 @@ type resources struct {
 func (r *resources) init(o Options, env node.Env) {
 	manager := systemd.Systemd{Run: o.RunProgram}
 	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: manager}, Log: o.Log}
-	builtIn := []resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}
-	r.Set = resource.NewSet(append(builtIn, o.Drivers...)...)
+	cloudDriver := &cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}
+	drivers := append([]resource.Driver{cloudDriver, r.units}, o.Drivers...)
+	r.Set = resource.NewSet(drivers...)
 	r.running = make(map[uint64]context.CancelFunc)
 	r.refusals.drop = o.DropRefusals
 	r.refusals.problems = env.Problems
@@ -81,7 +82,8 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	err := j.Driver.Run(ctx, j)
 	d.doUnlessEnded(func() {
 		delete(r.running, j.ID)
-		if outcome, wanted := r.Done(j, err, time.Now()); wanted {
+		outcome, wanted := r.Done(j, err, time.Now())
+		if wanted {
 			for _, e := range j.Driver.Report(j, outcome) {
 				d.record(e)
 			}

@@ -74,7 +74,7 @@ func TestDriverOfAnotherKindFollowsTheRole(t *testing.T) {
 		})
 		defer p.end()
 		l.take()
-		moves := func(cause, from, to string) {
+		wantMove := func(cause, from, to string) {
 			t.Helper()
 			settle(2 * election)
 			want := []string{to + " gets the name", from + " frees the disk", to + " gets the disk"}
@@ -86,8 +86,8 @@ func TestDriverOfAnotherKindFollowsTheRole(t *testing.T) {
 		if err != nil || !result.Done {
 			t.Errorf("failover: %+v, %v", result, err)
 		}
-		moves("a failover", "lvs1", "lvs2")
+		wantMove("a failover", "lvs1", "lvs2")
 		testenv.Must(t, p.nodes["lvs2"].stopDirector())
-		moves("a stop", "lvs2", "lvs1")
+		wantMove("a stop", "lvs2", "lvs1")
 	})
 }

@@ -14,15 +14,15 @@ import (
 func TestSlowStartContinuesAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const length = 60 * time.Second
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
 			n.config.Services[0].Pool.SlowStart = length
 		})
 		defer n.end()
 		settle(election)
-		n.judge(configtest.Web1, healthcheck.Up)
+		n.sendVerdict(configtest.Web1, healthcheck.Up)
 		settle(length + time.Second)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		weight := func() uint32 {
 			t.Helper()
 			live, err := n.host.FakeTable.Read(t.Context())

@@ -65,13 +65,13 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 
 // changesHost reports whether the desired state of the host depends on the difference between two roles of a router.
 func changesHost(v *config.VRRP, before, after desired.Role) bool {
-	switch {
-	case after.Holds() != before.Holds(), after.Decided != before.Decided, after.Epoch != before.Epoch:
+	announcementChanged := after.Release.Announced != before.Release.Announced
+	if v.VMAC && announcementChanged {
 		return true
-	case v.VMAC:
-		return after.Release.Announced != before.Release.Announced
 	}
-	return false
+	return after.Holds() != before.Holds() ||
+		after.Decided != before.Decided ||
+		after.Epoch != before.Epoch
 }
 
 // masterUnknown reports whether a backup might be following a master that this director does not know. If a backup
@@ -111,8 +111,9 @@ func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
 	}
 	since := now // becomes the oldest announcement, which is zero if one is missing
 	for _, prefix := range v.Addresses {
-		if at := r.claims[prefix.Addr()].At; at.Before(since) {
-			since = at
+		claim := r.claims[prefix.Addr()]
+		if claim.At.Before(since) {
+			since = claim.At
 		}
 	}
 	return since

@@ -22,10 +22,10 @@ func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					p := startWithFiles(t)
 					defer p.end()
-					p.nodes[had].write(fileWith(51, 7))
+					p.nodes[had].writeConfig(configText(51, 7))
 					p.nodes[had].reconfigure(api.ReconfigureRequest{})
 					if had == "lvs1" {
-						p.nodes["lvs2"].write(fileWith(51, 7))
+						p.nodes["lvs2"].writeConfig(configText(51, 7))
 					}
 					result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{Pair: true})
 					if !result.Applied || result.Until == nil {
@@ -34,10 +34,10 @@ func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 					if result.Nodes[0].Until == nil || result.Nodes[1].Until != nil {
 						t.Errorf("reload: %+v, want it to wait for a confirmation on the node that changes", result)
 					}
-					if n := p.nodes[by]; n == nil {
+					if by == "the clock" {
 						settle(partner.DefaultConfirm + time.Second)
 					} else {
-						back := n.reconfigure(api.ReconfigureRequest{Previous: true})
+						back := p.nodes[by].reconfigure(api.ReconfigureRequest{Previous: true})
 						onOtherNode := len(back.Others) == 1
 						otherHasChanged := by == had
 						if !back.Applied || onOtherNode != otherHasChanged {
@@ -65,18 +65,18 @@ func TestCommentsAreCopied(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		own := fileWith(51, 7) + "# a comment of this node\n"
-		two.write(own)
+		own := configText(51, 7) + "# a comment of this node\n"
+		two.writeConfig(own)
 		two.reconfigure(api.ReconfigureRequest{})
 		for _, weight := range []int{7, 8} {
-			one.write(fileWith(51, weight))
+			one.writeConfig(configText(51, weight))
 			result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 			if !result.Applied {
 				t.Errorf("weight %d: %+v", weight, result)
 			}
 			p.confirm("lvs1")
 			text, err := os.ReadFile(two.path)
-			if err != nil || string(text) != fileWith(51, weight) {
+			if err != nil || string(text) != configText(51, weight) {
 				t.Errorf("weight %d: the file of lvs2 is %q, %v", weight, text, err)
 			}
 		}
@@ -92,14 +92,16 @@ func TestRollbackAfterARestart(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(time.Hour)})
 		p.kill("lvs1")
 		one.restarted = false
 		p.start("lvs1")
 		settle(election + 2*partner.ExchangeInterval)
 		back := one.reconfigure(api.ReconfigureRequest{Previous: true})
-		if !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) || len(back.Changes) > 0 {
+		undoneThere := slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}})
+		undoneHere := len(back.Changes) > 0
+		if !undoneThere || undoneHere {
 			t.Errorf("rollback: %+v, want it only on lvs2", back)
 		}
 		if got := two.weights(); got != "1 1" {
@@ -114,7 +116,7 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		one := p.nodes["lvs1"]
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		settle(partner.DefaultConfirm + 3*time.Second)
 		const remedy = "haldir reload --pair applies the file on both nodes"
@@ -130,7 +132,7 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one.mu.Lock()
 		one.disk = disk
 		one.mu.Unlock()
-		one.write(fileWith(51, 1) + "# corrected\n")
+		one.writeConfig(configText(51, 1) + "# corrected\n")
 		settle(time.Minute)
 		one.mu.Lock()
 		one.disk = nil
@@ -152,7 +154,7 @@ func TestRollbackReachesANodeThatIsNotHeard(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		one := p.nodes["lvs1"]
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.wire.setCut(true)
 		settle(3 * partner.ExchangeInterval)
@@ -166,11 +168,12 @@ func TestMissedConfirmationArrivesBeforeTheDeadline(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		one := p.nodes["lvs1"]
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.lines.setCut(true)
 		settle(3 * partner.ExchangeInterval)
-		result, err := one.director.backend.Confirm(as(t.Context(), "alice"))
+		alice := asUser(t.Context(), "alice")
+		result, err := one.director.backend.Confirm(alice)
 		if err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" {
 			t.Errorf("%+v, %v, want it to name lvs2", result, err)
 		}
@@ -187,7 +190,7 @@ func TestNodeThatHasJustStoppedIsAway(t *testing.T) {
 		one := p.nodes["lvs1"]
 		testenv.Must(t, p.nodes["lvs2"].stopDirector())
 		settle(time.Second / 10)
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		if !result.Applied || result.Nodes[1].Later == "" {
 			t.Errorf("%+v, want lvs2 to follow later", result)
@@ -202,9 +205,9 @@ func TestNodeThatDiesBeforeTheConfirmationFollows(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		two.write(fileWith(51, 3))
+		two.writeConfig(configText(51, 3))
 		two.reconfigure(api.ReconfigureRequest{})
-		one.write(fileWith(51, 7))
+		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.kill("lvs2")
 		two.restarted = false

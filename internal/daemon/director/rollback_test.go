@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
-// weighing returns the pair's configuration with a weight for the first real server.
-func weighing(weight uint32) *config.Config {
+// configWithWeight returns the pair's configuration with a weight for the first real server.
+func configWithWeight(weight uint32) *config.Config {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Real[0].Weight = weight
 	return c
@@ -26,7 +26,8 @@ func weighing(weight uint32) *config.Config {
 func (n *testNode) wantWeight(when string, want uint32) {
 	n.t.Helper()
 	live, _ := n.host.Table(n.t.Context())
-	if len(live) != 1 || len(live[0].Dests) == 0 || live[0].Dests[0].Weight != want {
+	hasServer := len(live) == 1 && len(live[0].Dests) > 0
+	if !hasServer || live[0].Dests[0].Weight != want {
 		n.t.Errorf("%s: table %v, want weight %d", when, live, want)
 	}
 }
@@ -53,16 +54,16 @@ const fileDiffers = "a previous configuration has been running"
 
 func TestRollbackRestoresPreviousConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		back := api.ReconfigureRequest{Previous: true}
 		_, err := n.director.backend.Reconfigure(t.Context(), back)
 		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("rollback without a reload: %v, want it refused", err)
 		}
-		n.reload(weighing(7))
-		n.reload(weighing(7)) // changes nothing, so it does not replace the previous configuration
-		n.file(nil, applytest.ErrTest)
+		n.reload(configWithWeight(7))
+		n.reload(configWithWeight(7)) // changes nothing, so it does not replace the previous configuration
+		n.setFile(nil, applytest.ErrTest)
 		n.reconfigure(api.ReconfigureRequest{}) // refused
 		result := n.reconfigure(back)
 		want := []string{`service "web": real server 192.0.2.11: weight: 7 -> 1`}
@@ -80,8 +81,9 @@ func TestRollbackRestoresPreviousConfiguration(t *testing.T) {
 		if got := n.problems(); !strings.Contains(got, fileDiffers) {
 			t.Errorf("problems after a crash %q, want that the file is not in force", got)
 		}
-		n.file(weighing(7), nil)
-		if result := n.reconfigure(back); result.RolledBack != nil {
+		n.setFile(configWithWeight(7), nil)
+		result = n.reconfigure(back)
+		if result.RolledBack != nil {
 			t.Errorf("%+v, but the file is in force again", result)
 		}
 		n.wantWeight("after a second rollback", 7)
@@ -96,9 +98,9 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 	for name, crash := range map[string]bool{"by itself": false, "over a crash": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := running(t)
+				n := startMaster(t)
 				defer n.end()
-				n.file(weighing(7), nil)
+				n.setFile(configWithWeight(7), nil)
 				result := n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
 				if result.Until == nil || result.Until.Sub(result.At) != 2*time.Minute {
 					t.Fatalf("%+v, want it to end after 2 minutes", result)
@@ -111,7 +113,8 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 					n.killDirector()
 					n.startDirector()
 				}
-				settle(time.Until(*result.Until) - time.Second)
+				timeLeft := time.Until(*result.Until)
+				settle(timeLeft - time.Second)
 				n.wantWeight("before the end", 7)
 				settle(20 * time.Second)
 				n.wantWeight("after the end", 1)
@@ -130,12 +133,13 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 // A second rollback would make the unconfirmed change permanent.
 func TestSecondRollbackRefusesUnconfirmedChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		back := api.ReconfigureRequest{Previous: true}
-		n.file(weighing(7), nil)
+		n.setFile(configWithWeight(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)})
-		if result := n.reconfigure(back); result.RolledBack == nil {
+		result := n.reconfigure(back)
+		if result.RolledBack == nil {
 			t.Errorf("%+v, want that the file is not in force", result)
 		}
 		_, err := n.director.backend.Reconfigure(t.Context(), back)
@@ -149,13 +153,13 @@ func TestSecondRollbackRefusesUnconfirmedChange(t *testing.T) {
 
 func TestConfirmedChangeStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_, err := n.director.backend.Confirm(t.Context())
 		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("nothing to confirm: %v, want it refused", err)
 		}
-		n.file(weighing(7), nil)
+		n.setFile(configWithWeight(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
 		if _, err := n.director.backend.Confirm(t.Context()); err != nil {
 			t.Fatal(err)
@@ -174,9 +178,9 @@ func TestConfirmedChangeStays(t *testing.T) {
 // A start ignores the previous configuration of a crashed node.
 func TestStartAppliesFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
-		n.file(weighing(7), nil)
+		n.setFile(configWithWeight(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
 		n.killDirector()
 		n.restarted = false
@@ -194,14 +198,14 @@ func TestStartAppliesFiles(t *testing.T) {
 // A dry run reports what clients would lose.
 func TestDryRunChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.host.Did()
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].Addresses[0] = netip.MustParsePrefix("192.0.2.101/24")
 		next.VRRP[0].Priorities.ByNode["lvs2"] = 200
 		next.Services = nil
-		n.file(next, nil)
+		n.setFile(next, nil)
 		result := n.reconfigure(api.ReconfigureRequest{DryRun: true})
 		wantChanges := []string{
 			`virtual router "edge": priority of lvs2: 100 -> 200`,
@@ -223,7 +227,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		if !slices.Equal(result.Losses, wantLosses) {
 			t.Errorf("losses %q, want %q", result.Losses, wantLosses)
 		}
-		n.file(nil, applytest.ErrTest)
+		n.setFile(nil, applytest.ErrTest)
 		result = n.reconfigure(api.ReconfigureRequest{DryRun: true})
 		if len(result.Errors) != 1 || result.Errors[0] != applytest.ErrTest.Error() {
 			t.Errorf("of a wrong file: %+v, want its error", result)
@@ -239,11 +243,11 @@ func TestDryRunChangesNothing(t *testing.T) {
 // A reload and its dry run warn alike. The other director was never heard.
 func TestReloadWarnsOfTwoMasters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].RouterID++
-		n.file(next, nil)
+		n.setFile(next, nil)
 		want := []string{`virtual router "edge": two masters until this change is applied on lvs2 as well`}
 		for _, dry := range []bool{true, false} {
 			result := n.reconfigure(api.ReconfigureRequest{DryRun: dry})

@@ -22,7 +22,7 @@ func TestCleanupPlanHasNoSecret(t *testing.T) {
 	c.Secrets = secret.Values{where: "S3CR3T"}
 	c.VRRP[0].Version = 2
 	c.VRRP[0].Authentication = config.Secret(where)
-	d := stopped(t, c, Options{})
+	d := newIdleDirector(t, c, Options{})
 	routers := routersFor(d.view(time.Now()), d.resources.Set)
 	got := routers[0].Authentication
 	if got != "S3CR3T" {
@@ -40,7 +40,7 @@ func TestCleanupPlanHasNoSecret(t *testing.T) {
 func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		placeholder := secret.Placeholder("file /etc/haldir/password")
-		with := func(node string, password secret.Text) *config.Config {
+		configWithPassword := func(node string, password secret.Text) *config.Config {
 			c := configtest.Pair(node)
 			c.VRRP[0].Version = 2
 			c.VRRP[0].Interval = time.Second
@@ -49,10 +49,10 @@ func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 			c.Secrets = secret.Values{placeholder: password}
 			return c
 		}
-		p := startPairWith(t, func(n *testNode) { *n.config = *with(n.config.Node, "old") })
+		p := startPairWith(t, func(n *testNode) { *n.config = *configWithPassword(n.config.Node, "old") })
 		defer p.end()
 		one := p.nodes["lvs1"]
-		one.file(with("lvs1", "new"), nil)
+		one.setFile(configWithPassword("lvs1", "new"), nil)
 		result := one.reconfigure(api.ReconfigureRequest{})
 		const refusal = "would both be master until both have the new authentication"
 		if result.Applied || !mentions(result.Errors, refusal) {
@@ -60,7 +60,8 @@ func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 		}
 		p.nodes["lvs2"].maintain(api.MaintenanceRequest{On: true})
 		settle(10 * time.Millisecond) // for a message
-		if result := one.reconfigure(api.ReconfigureRequest{}); !result.Applied {
+		result = one.reconfigure(api.ReconfigureRequest{})
+		if !result.Applied {
 			t.Errorf("beside a node in maintenance: %+v", result)
 		}
 	})

@@ -38,7 +38,8 @@ func TestNodeShowsNoSecret(t *testing.T) {
 			MTU:   1500,
 			Flags: net.FlagUp | net.FlagBroadcast | net.FlagMulticast,
 		}
-		return load.Texts([]config.Text{{Name: "a.toml", Text: text}}, load.Options{
+		texts := []config.Text{{Name: "a.toml", Text: text}}
+		return load.Texts(texts, load.Options{
 			Node:       "lvs1",
 			Interfaces: func() ([]string, error) { return []string{"eth0"}, nil },
 			Addresses: func() ([]load.HostAddress, error) {
@@ -68,12 +69,13 @@ func TestNodeShowsNoSecret(t *testing.T) {
 	}
 
 	synctest.Test(t, func(t *testing.T) {
-		var said bytes.Buffer
-		n := singleWith(t, first, applytest.NewHost())
-		n.log = slog.New(slog.NewJSONHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		var output bytes.Buffer
+		n := newSingleNodeWith(t, first, applytest.NewHost())
+		handler := slog.NewJSONHandler(&output, &slog.HandlerOptions{Level: slog.LevelDebug})
+		n.log = slog.New(handler)
 		n.start()
 		settle(10 * time.Second)
-		look := func() {
+		collectStatus := func() {
 			t.Helper()
 			status, err := n.director.backend.Status(t.Context())
 			if err != nil {
@@ -83,33 +85,34 @@ func TestNodeShowsNoSecret(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said.Write(data)
-			if err := metrics.Write(&said, &status); err != nil {
+			output.Write(data)
+			if err := metrics.Write(&output, &status); err != nil {
 				t.Fatal(err)
 			}
-			fmt.Fprintf(&said, "%+v", status)
+			fmt.Fprintf(&output, "%+v", status)
 		}
 		for id := range n.director.health.probes.Users {
-			n.judge(id, healthcheck.Down)
+			n.sendVerdict(id, healthcheck.Down)
 		}
 		settle(10 * time.Second)
-		look()
+		collectStatus()
 		changes := 0
 		for _, next := range []*config.Config{second, third, first} {
-			n.file(next, nil)
+			n.setFile(next, nil)
 			result, err := n.director.backend.Reload(t.Context())
 			if err != nil || !result.Applied {
 				t.Fatalf("reload: %+v, %v", result, err)
 			}
 			changes += len(result.Changes)
 			settle(10 * time.Second)
-			look()
+			collectStatus()
 		}
-		n.file(nil, wrong)
-		if result, err := n.director.backend.Reload(t.Context()); err != nil || result.Applied {
+		n.setFile(nil, wrong)
+		result, err := n.director.backend.Reload(t.Context())
+		if err != nil || result.Applied {
 			t.Fatalf("reload of an invalid configuration: %+v, %v", result, err)
 		}
-		look()
+		collectStatus()
 		lines, _ := n.events(0)
 		role := n.stateOf("edge")
 		n.end()
@@ -117,16 +120,16 @@ func TestNodeShowsNoSecret(t *testing.T) {
 			t.Errorf("the node is %v, with %d changes and %d events: too little to find a secret in",
 				role, changes, len(lines))
 		}
-		said.WriteString(strings.Join(lines, "\n"))
+		output.WriteString(strings.Join(lines, "\n"))
 		journal, err := os.ReadFile(filepath.Join(n.state, "events.jsonl"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		said.Write(journal)
-		for _, at := range secrets.FindAllIndex(said.Bytes(), 5) {
+		output.Write(journal)
+		for _, at := range secrets.FindAllIndex(output.Bytes(), 5) {
 			from := max(0, at[0]-120) // with some text around it
-			to := min(said.Len(), at[1]+40)
-			t.Errorf("a secret is shown: %s", said.Bytes()[from:to])
+			to := min(output.Len(), at[1]+40)
+			t.Errorf("a secret is shown: %s", output.Bytes()[from:to])
 		}
 	})
 }

@@ -20,7 +20,7 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
 			v.Track = []config.Tracker{server}
-			v.Notify = hooked()
+			v.Notify = allHooks()
 			n.config.Services = nil
 		})
 		defer p.end()
@@ -60,13 +60,15 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 			},
 		}
 		for i, step := range steps {
-			p.nodes["lvs2"].judge(server.Target(), step.two)
-			master.judge(server.Target(), step.one)
+			p.nodes["lvs2"].sendVerdict(server.Target(), step.two)
+			master.sendVerdict(server.Target(), step.one)
 			settle(10 * time.Second)
 			if got := p.verdicts(); got != step.verdict {
 				t.Errorf("step %d: verdict %q, want %q", i, got, step.verdict)
 			}
-			if got := master.programs(); i > 0 && !slices.Equal(got, step.programs) {
+			got := master.programs()
+			includesStart := i == 0
+			if !includesStart && !slices.Equal(got, step.programs) {
 				t.Errorf("step %d: notifications %q, want %q", i, got, step.programs)
 			}
 		}
@@ -76,13 +78,13 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 // If clients are served, failed checks of this node are not a problem of the pair.
 func TestAServiceWithClientsIsServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
 		for _, id := range []string{configtest.Web1, configtest.Web2} {
-			n.judge(id, healthcheck.Up)
+			n.sendVerdict(id, healthcheck.Up)
 		}
 		for _, id := range []string{"dr 192.0.2.100:80 to 192.0.2.11:80", "dr 192.0.2.100:80 to 192.0.2.12:80"} {
-			n.judge(id, healthcheck.Down)
+			n.sendVerdict(id, healthcheck.Down)
 		}
 		settle(2 * election)
 		state := func() string {
@@ -109,7 +111,7 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 				Dest:     netip.MustParseAddrPort("192.0.2.11:80"),
 			}}
 			n.host.Mu.Unlock()
-			n.connections(dest("11"), uint32(i+1))
+			n.setConnections(dest("11"), uint32(i+1))
 			settle(4 * time.Second)
 			if got := state(); got != step.pool {
 				t.Errorf("with a connection in %s the pool is %s", step.connection, got)

@@ -23,7 +23,8 @@ func (d *Director) recordMistakes(all []evidence.Mistake) {
 			misdirected[m.Target] = true
 		}
 		// A server that listens only at a virtual address is a problem only once its tracker is down.
-		if !m.Misdirected || d.health.verdicts[m.Target].Status == healthcheck.Down {
+		trackerDown := d.health.verdicts[m.Target].Status == healthcheck.Down
+		if !m.Misdirected || trackerDown {
 			texts = slicesx.Include(texts, m.Text)
 		}
 	}

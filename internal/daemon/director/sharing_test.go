@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -169,8 +170,8 @@ func startKeyed(t *testing.T) *pairOfNodes {
 	p.lines.setKeys("192.0.2.1", pairKey)
 	p.lines.setKeys("192.0.2.2", pairKey)
 	for _, n := range p.nodes {
-		n.judge(configtest.Web1, healthcheck.Up)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web1, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 	}
 	settle(2 * partner.ExchangeInterval)
 	return p
@@ -198,7 +199,7 @@ func TestOrdersHoldForThePair(t *testing.T) {
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
 		server := two.order("disable", "192.0.2.12")
-		if len(server.Others) != 1 || server.Others[0] != (api.Partnership{Node: "lvs1"}) {
+		if !slices.Equal(server.Others, []api.Partnership{{Node: "lvs1"}}) {
 			t.Errorf("the order was shared with %+v, want lvs1", server.Others)
 		}
 		for _, n := range p.nodes {
@@ -218,7 +219,7 @@ func TestOrdersHoldForThePair(t *testing.T) {
 		if got := one.overrides() + two.overrides(); got != "" {
 			t.Errorf("after its return %q, want the order revoked on both", got)
 		}
-		ctx := as(t.Context(), "bob")
+		ctx := asUser(t.Context(), "bob")
 		onlyHere := api.Order{
 			Action:  "weight",
 			Weight:  3,
@@ -246,8 +247,8 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		one.judge(configtest.Web1, healthcheck.Up)
-		one.judge(configtest.Web2, healthcheck.Up)
+		one.sendVerdict(configtest.Web1, healthcheck.Up)
+		one.sendVerdict(configtest.Web2, healthcheck.Up)
 		steps := []struct {
 			when string
 			keys []secret.Key // of lvs2
@@ -295,9 +296,10 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		if !strings.Contains(got, "lvs1 does not share overrides: it has no usable pair key") {
 			t.Errorf("problems of the other node: %q", got)
 		}
-		_, reload := one.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})
-		_, maintenance := one.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{Node: "lvs2", On: true})
-		for _, err := range []error{reload, maintenance} {
+		_, reloadErr := one.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})
+		ofOtherNode := api.MaintenanceRequest{Node: "lvs2", On: true}
+		_, maintenanceErr := one.director.backend.Maintenance(t.Context(), ofOtherNode)
+		for _, err := range []error{reloadErr, maintenanceErr} {
 			if err == nil || !strings.Contains(err.Error(), "other users can read it") {
 				t.Errorf("%v, want why the key is not used", err)
 			}
@@ -377,7 +379,7 @@ func TestStrangerChangesNothing(t *testing.T) {
 				return tls.Client(c, wrong)
 			},
 		}
-		messages := end{wire: p.wire, own: stranger}
+		messages := wireEnd{wire: p.wire, own: stranger}
 		connections := line{lines: p.lines, own: stranger}
 		for name, secure := range tests {
 			messages.Send(nil, forged)

@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// deafChecker starts a director whose checker does not answer. The director waits for it until helloTimeout.
-func (n *testNode) deafChecker() {
+// silenceChecker gives the next director a checker that does not answer. It waits for that until helloTimeout.
+func (n *testNode) silenceChecker() {
 	_ = n.toChecker.Close()
 	_ = n.atChecker.Close()
 	n.toChecker, n.atChecker = supervisor.Pipe()
@@ -26,7 +26,7 @@ type lateLink struct {
 
 func (l lateLink) Receive() <-chan supervisor.Message { return l.in }
 
-func late(link supervisor.Link, by time.Duration) supervisor.Link {
+func newLateLink(link supervisor.Link, by time.Duration) supervisor.Link {
 	l := lateLink{link, make(chan supervisor.Message, 64)}
 	go func() {
 		defer close(l.in)
@@ -54,10 +54,10 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := running(t)
+				n := startMaster(t)
 				defer n.end()
 				n.killDirector()
-				n.toSpeaker = late(n.toSpeaker, test.takes)
+				n.toSpeaker = newLateLink(n.toSpeaker, test.takes)
 				now := time.Now()
 				children := []supervisor.Child{
 					{Role: supervisor.Speaker, PID: 1, Since: now.Add(-test.age)},
@@ -70,12 +70,12 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 				n.startDirector()
 				settle(2 * helloTimeout)
 				olderSpeaker := test.age > 0
-				if n.holds() != olderSpeaker {
-					t.Errorf("address held %v after %v without an answer", n.holds(), 2*helloTimeout)
+				if n.holdsVIP() != olderSpeaker {
+					t.Errorf("address held %v after %v without an answer", n.holdsVIP(), 2*helloTimeout)
 				}
 				settle(test.takes - 3*helloTimeout)
-				if n.holds() != test.holds {
-					t.Errorf("address held %v just before the answer, want %v", n.holds(), test.holds)
+				if n.holdsVIP() != test.holds {
+					t.Errorf("address held %v just before the answer, want %v", n.holdsVIP(), test.holds)
 				}
 				if test.holds {
 					settle(time.Minute)
@@ -88,25 +88,25 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 
 func TestTransitionDuringTheStartIsNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
 		settle(election - time.Second) // just before the election
 		n.killDirector()
-		n.deafChecker()
+		n.silenceChecker()
 		n.startDirector()
 		settle(election)
-		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
-			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		if state, _ := n.role(); state != vrrp.Master || !n.holdsVIP() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holdsVIP())
 		}
 	})
 }
 
 func TestSpeakerThatDiesDuringTheStartResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
-		n.deafChecker()
+		n.silenceChecker()
 		n.startDirector()
 		settle(time.Second) // the speaker has answered, the checker has not
 		n.killSpeaker()
@@ -115,21 +115,21 @@ func TestSpeakerThatDiesDuringTheStartResumes(t *testing.T) {
 		settle(10 * time.Millisecond)
 		n.startSpeaker()
 		settle(helloTimeout)
-		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
-			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		if state, _ := n.role(); state != vrrp.Master || !n.holdsVIP() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holdsVIP())
 		}
 	})
 }
 
 func TestVerdictDuringTheStartIsNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.killDirector()
-		n.deafChecker()
+		n.silenceChecker()
 		n.startDirector()
 		settle(time.Second)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(helloTimeout)
 		live, _ := n.host.Table(t.Context())
 		if len(live) != 1 || len(live[0].Dests) != 2 {

@@ -39,33 +39,33 @@ type simulatedNetwork struct {
 	links   map[string]*simulatedLink // of the directors that live, by node
 }
 
-func (w *simulatedNetwork) locked(f func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (sn *simulatedNetwork) locked(f func()) {
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
 	f()
 }
 
-func (w *simulatedNetwork) state() (t trouble) {
-	w.locked(func() { t = w.trouble })
+func (sn *simulatedNetwork) state() (t trouble) {
+	sn.locked(func() { t = sn.trouble })
 	return t
 }
 
 // loses reports whether a packet is lost. That depends on the time, but not on the order of the goroutines, so a seed
 // repeats it.
-func (w *simulatedNetwork) loses(from, what string) bool {
-	if w.state() != lossy {
+func (sn *simulatedNetwork) loses(from, what string) bool {
+	if sn.state() != lossy {
 		return false
 	}
 	h := fnv.New64()
 	fmt.Fprint(h, from, what, time.Now().UnixMilli())
-	random := rand.NewPCG(w.seed, h.Sum64())
+	random := rand.NewPCG(sn.seed, h.Sum64())
 	return random.Uint64()%5 == 0 // one in five
 }
 
-func (w *simulatedNetwork) connector(name string) partner.Connector {
+func (sn *simulatedNetwork) connector(name string) partner.Connector {
 	return func(server api.Partner, env node.Env) partner.Link {
-		l := &simulatedLink{simulatedNetwork: w, name: name, server: server, env: env}
-		w.locked(func() { w.links[name] = l })
+		l := &simulatedLink{simulatedNetwork: sn, name: name, server: server, env: env}
+		sn.locked(func() { sn.links[name] = l })
 		return l
 	}
 }
@@ -118,7 +118,8 @@ func (c simulatedClient) Exchange(ctx context.Context, ours api.Exchange) (api.E
 }
 
 func (c simulatedClient) Apply(ctx context.Context, r api.ReconfigureRequest) (api.ReloadResult, error) {
-	return call(ctx, c, fmt.Sprint("apply", r.DryRun, r.Previous), r, api.Partner.Apply)
+	what := fmt.Sprint("apply", r.DryRun, r.Previous)
+	return call(ctx, c, what, r, api.Partner.Apply)
 }
 
 func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
@@ -140,16 +141,20 @@ func (c simulatedClient) dial(ctx context.Context) (to *simulatedLink, err error
 	defer l.mu.Unlock()
 	to = l.links[c.to]
 	bothLive := l.links[l.name] == l && to != nil
-	switch {
-	case !bothLive, len(to.keys) == 0, len(l.keys) == 0:
+	if !bothLive || len(to.keys) == 0 || len(l.keys) == 0 {
 		return nil, errors.New("connection refused")
-	case !slices.Contains(to.keys, l.keys[0]), !slices.Contains(l.keys, to.keys[0]):
+	}
+	theyAcceptOurs := slices.Contains(to.keys, l.keys[0])
+	weAcceptTheirs := slices.Contains(l.keys, to.keys[0])
+	if !theyAcceptOurs || !weAcceptTheirs {
 		return nil, secret.ErrOtherKey
 	}
 	return to, nil
 }
 
-func call[Request, Answer any](ctx context.Context, c simulatedClient, what string, request Request,
+// call passes a request to the method handle of the other director. The network may lose the request or the answer.
+func call[Request, Answer any](
+	ctx context.Context, c simulatedClient, what string, request Request,
 	handle func(api.Partner, context.Context, Request) (Answer, error),
 ) (none Answer, err error) {
 	to, err := c.dial(ctx)
@@ -159,7 +164,7 @@ func call[Request, Answer any](ctx context.Context, c simulatedClient, what stri
 	if c.from.loses(c.from.name, what) {
 		return none, errors.New("the request was lost")
 	}
-	ctx, cancel := context.WithCancel(as(ctx, c.by))
+	ctx, cancel := context.WithCancel(asUser(ctx, c.by))
 	defer cancel()
 	stopWatching := context.AfterFunc(to.env.Background, cancel)
 	defer stopWatching()

@@ -44,7 +44,7 @@ func (s *simulation) setReach(n *simulatedNode, next reach) {
 	if n.reach == next {
 		return
 	}
-	s.tell(n, "the checks of the real servers %s", cmp.Or(next, "succeed"))
+	s.logStep(n, "the checks of the real servers %s", cmp.Or(next, "succeed"))
 	n.reach = next
 	n.checks = slicesx.Include(n.checks, n.servers...)
 	s.pass(0)
@@ -61,12 +61,12 @@ func (s *simulation) withholdVerdicts(n *simulatedNode) {
 func (s *simulation) served() bool {
 	return slices.ContainsFunc(s.both[:], func(n *simulatedNode) bool {
 		checksPass := n.reach == reachesAll && !n.slow
-		return n.up && n.holds() && checksPass
+		return n.up && n.holdsVIP() && checksPass
 	})
 }
 
-// keepServed is called before a command, and its result afterwards. Nodes that cannot talk do not know each other's
-// pools, so the rule does not bind them.
+// keepServed checks rule 8 for a command. Call it before the command, and call check afterwards. Nodes that cannot
+// talk do not know each other's pools, so the rule does not bind them.
 func (s *simulation) keepServed() (check func()) {
 	filtered := s.both[0].reach != reachesAll || s.both[1].reach != reachesAll
 	awaitElection := func() {
@@ -92,7 +92,7 @@ func (s *simulation) failover(n *simulatedNode) {
 	checkServed := s.keepServed()
 	defer checkServed()
 	result, err := n.director.backend.Failover(s.operator(), api.FailoverRequest{})
-	s.tell(n, "failover (%+v, %v)", result, err)
+	s.logStep(n, "failover (%+v, %v)", result, err)
 	s.pass(time.Second)
 }
 
@@ -100,7 +100,7 @@ func (s *simulation) failback(n *simulatedNode) {
 	checkServed := s.keepServed()
 	defer checkServed()
 	result, err := n.director.backend.Failback(s.operator())
-	s.tell(n, "failback (%+v, %v)", result, err)
+	s.logStep(n, "failback (%+v, %v)", result, err)
 	s.pass(time.Second)
 }
 
@@ -145,7 +145,7 @@ func TestNoPlannedStepHandsOverToANodeWithoutRealServers(t *testing.T) {
 			s.wantRefusal("failback on "+n.name, one, moved.Handovers, err)
 		}
 		moved, err = two.director.backend.Failover(s.operator(), api.FailoverRequest{Force: true})
-		if err != nil || !moved.Done || !one.holds() {
+		if err != nil || !moved.Done || !one.holdsVIP() {
 			s.fail("failover --force: %+v, %v", moved, err)
 		}
 	})
@@ -163,7 +163,7 @@ func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
 		moved, err := one.director.backend.Failover(s.operator(), api.FailoverRequest{})
 		s.wantRefusal("failover", two, moved.Handovers, err)
 
-		time.AfterFunc(time.Second, func() { two.judge(two.servers[0], healthcheck.Up) })
+		time.AfterFunc(time.Second, func() { two.sendVerdict(two.servers[0], healthcheck.Up) })
 		moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{})
 		if err != nil || !moved.Done {
 			s.fail("failover just before the first result: %+v, %v", moved, err)
@@ -173,7 +173,8 @@ func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
 
 func TestMaintenanceLastsWhileItsEndWouldHarmClients(t *testing.T) {
 	withPools(t, func(s *simulation, one, _ *simulatedNode) {
-		_, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true, For: api.MillisecondsOf(time.Minute)})
+		forAMinute := api.MaintenanceRequest{On: true, For: api.MillisecondsOf(time.Minute)}
+		_, err := one.director.backend.Maintenance(s.operator(), forAMinute)
 		testenv.Must(s, err)
 		s.setReach(one, reachesNone)
 		result, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{})
@@ -187,7 +188,7 @@ func TestMaintenanceLastsWhileItsEndWouldHarmClients(t *testing.T) {
 		}
 		s.setReach(one, reachesAll)
 		s.pass(election)
-		if one.inMaintenance || !one.holds() {
+		if one.inMaintenance || !one.holdsVIP() {
 			s.fail("the maintenance has outlasted its cause")
 		}
 	})
@@ -196,7 +197,8 @@ func TestMaintenanceLastsWhileItsEndWouldHarmClients(t *testing.T) {
 func TestReloadNamesWhatClientsLoseOnThePreferredNode(t *testing.T) {
 	withPools(t, func(s *simulation, one, two *simulatedNode) {
 		s.setReach(two, reachesNone)
-		one.write(strings.Replace(one.file.text(), "lvs2 = 100", "lvs2 = 200", 1))
+		prefersTwo := strings.Replace(one.file.text(), "lvs2 = 100", "lvs2 = 200", 1)
+		one.writeConfig(prefersTwo)
 		losses := s.reconfigure(one, "reload --dry-run", api.ReconfigureRequest{DryRun: true}).Losses
 		if len(losses) != 2 {
 			s.fail("the losses are %q, want two", losses)
@@ -224,7 +226,8 @@ func TestStopWarnsIfClientsWillBeWorseOff(t *testing.T) {
 			withPools(t, func(s *simulation, one, two *simulatedNode) {
 				var log bytes.Buffer
 				s.stop(one)
-				one.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+				handler := slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})
+				one.log = slog.New(handler)
 				one.up = true
 				one.start()
 				s.pass(time.Second)
@@ -233,7 +236,8 @@ func TestStopWarnsIfClientsWillBeWorseOff(t *testing.T) {
 				test.before(s, two)
 				if reboot {
 					result, err := one.director.backend.Failover(s.operator(), api.FailoverRequest{Shutdown: true})
-					if err != nil || result.Done != two.up {
+					wantDone := two.up
+					if err != nil || result.Done != wantDone {
 						s.fail("%s: the handover at a reboot: %+v, %v", name, result, err)
 					}
 				}

@@ -3,7 +3,6 @@ package director
 import (
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"time"
@@ -14,7 +13,10 @@ import (
 )
 
 // pick draws one of the choices.
-func pick[T any](s *simulation, choices ...T) T { return choices[s.random.IntN(len(choices))] }
+func pick[T any](s *simulation, choices ...T) T {
+	i := s.random.IntN(len(choices))
+	return choices[i]
+}
 
 // step draws one command or fault.
 func (s *simulation) step() {
@@ -36,7 +38,8 @@ func (s *simulation) step() {
 	if n.backup == "" && s.chance(25) {
 		s.backUp(n)
 	}
-	if n.key.Load() != n.other.key.Load() && s.chance(30) {
+	keysDiffer := n.key.Load() != n.other.key.Load()
+	if keysDiffer && s.chance(30) {
 		s.changeKey(n)
 	}
 	step := pick(s, s.steps...)
@@ -49,7 +52,7 @@ func (s *simulation) drawSteps() []func(*simulatedNode) {
 	subjects := [][]func(*simulatedNode){
 		{s.reloadHere, s.reloadHere, s.reloadPair, s.reloadPair, s.rollBack, s.powerOff},
 		{
-			s.reloadHere, s.reloadPair, s.reloadPair, s.confirm, s.rollBack, s.editOften,
+			s.reloadHere, s.reloadPair, s.reloadPair, s.confirm, s.rollBack, s.maybeEdit,
 			s.wait, s.powerOff, s.crash, s.reinstall, s.disturb,
 		},
 		{s.reloadHere, s.reloadPair, s.order, s.order, s.maintenance, s.rest, s.reinstall, s.reinstall},
@@ -61,16 +64,17 @@ func (s *simulation) drawSteps() []func(*simulatedNode) {
 		},
 		{s.stepHMAC, s.stepHMAC, s.stepHMAC, s.changeKey, s.changeKey, s.rollBack, s.powerOff, s.reinstall, s.disturb},
 	}
-	subjects = append(subjects, slices.Concat(subjects...))
+	mixed := slices.Concat(subjects...)
+	subjects = append(subjects, mixed)
 	return pick(s, subjects...)
 }
 
 func (s *simulation) wait(n *simulatedNode) {
-	s.tell(n, "wait")
+	s.logStep(n, "wait")
 	s.pass(simulatedConfirm + time.Second)
 }
 
-func (s *simulation) operator() context.Context { return as(s.Context(), "alice") }
+func (s *simulation) operator() context.Context { return asUser(s.Context(), "alice") }
 
 // forgetPromises records that the operator can no longer expect a node to follow.
 func (s *simulation) forgetPromises() {
@@ -79,27 +83,27 @@ func (s *simulation) forgetPromises() {
 }
 
 func (s *simulation) edit(n *simulatedNode, v version) {
-	s.tell(n, "write %v", v)
+	s.logStep(n, "write %v", v)
 	n.file = v
 	s.versions[v.text()] = v
 	s.forgetPromises()
-	n.write(v.text())
+	n.writeConfig(v.text())
 }
 
-// fresh returns a version that is new, and otherwise like the file of a node.
-func (s *simulation) fresh(n *simulatedNode) version {
+// newVersion returns a version that is new, and otherwise like the file of a node.
+func (s *simulation) newVersion(n *simulatedNode) version {
 	return version{number: len(s.versions) + 1, hmac: n.file.hmac}
 }
 
-func (s *simulation) editOften(n *simulatedNode) {
+func (s *simulation) maybeEdit(n *simulatedNode) {
 	if s.chance(50) {
-		s.edit(n, s.fresh(n))
+		s.edit(n, s.newVersion(n))
 	}
 }
 
 func (s *simulation) reconfigure(n *simulatedNode, command string, request api.ReconfigureRequest) api.ReloadResult {
 	result, err := n.director.backend.Reconfigure(s.operator(), request)
-	s.tell(n, "%s (applied: %v, %v, %v, %v)", command, result.Applied, result.Errors, result.Others, err)
+	s.logStep(n, "%s (applied: %v, %v, %v, %v)", command, result.Applied, result.Errors, result.Others, err)
 	return result
 }
 
@@ -112,7 +116,7 @@ func (s *simulation) changedHere(n *simulatedNode, result api.ReloadResult) {
 }
 
 func (s *simulation) reloadHere(n *simulatedNode) {
-	s.editOften(n)
+	s.maybeEdit(n)
 	command := "reload"
 	request := api.ReconfigureRequest{}
 	if s.chance(30) {
@@ -129,21 +133,25 @@ func (s *simulation) reloadHere(n *simulatedNode) {
 }
 
 func (s *simulation) reloadPair(n *simulatedNode) {
-	s.editOften(n)
-	s.send(n, s.chance(65))
+	s.maybeEdit(n)
+	confirm := s.chance(65)
+	s.applyOnPair(n, confirm)
 }
 
-// send applies the file of a node on the pair, and reports whether that was done.
-func (s *simulation) send(n *simulatedNode, confirm bool) bool {
-	result := s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(simulatedConfirm)})
+// applyOnPair applies the file of a node on the pair, and reports whether that was done.
+func (s *simulation) applyOnPair(n *simulatedNode, confirm bool) bool {
+	request := api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(simulatedConfirm)}
+	result := s.reconfigure(n, "reload --pair", request)
 	s.pass(time.Second, n.file)
 	if !result.Applied || !confirm {
 		return result.Applied
 	}
 	s.confirm(n)
-	// Nobody can promise anything for a node whose files were changed unseen.
 	lastNode := result.Nodes[len(result.Nodes)-1]
-	if lastNode.Later != "" && n.other.file == n.other.seen && !n.other.up {
+	followsLater := lastNode.Later != "" && !n.other.up
+	// The promise does not hold for a node whose file has changed since the nodes last talked.
+	fileUnchanged := n.other.file == n.other.seen
+	if followsLater && fileUnchanged {
 		n.other.promised = n.file
 	}
 	return true
@@ -152,9 +160,10 @@ func (s *simulation) send(n *simulatedNode, confirm bool) bool {
 // stepHMAC takes the next step to or from signed adverts, once the last one is complete. The other node may be away.
 func (s *simulation) stepHMAC(n *simulatedNode) {
 	file := n.file
-	next := s.fresh(n)
-	otherHMAC := func(v version) bool { return v.hmac != file.hmac }
-	if slices.ContainsFunc([]version{n.runs, n.other.runs, n.other.file}, otherHMAC) {
+	next := s.newVersion(n)
+	bothRunIt := n.runs.hmac == file.hmac && n.other.runs.hmac == file.hmac
+	lastStepComplete := bothRunIt && n.other.file.hmac == file.hmac
+	if !lastStepComplete {
 		return
 	}
 	switch {
@@ -166,35 +175,38 @@ func (s *simulation) stepHMAC(n *simulatedNode) {
 		next.hmac++
 	}
 	s.edit(n, next)
-	if !s.send(n, s.chance(80)) {
+	confirm := s.chance(80)
+	applied := s.applyOnPair(n, confirm)
+	if !applied {
 		s.edit(n, file)
 	}
 }
 
 func (n *simulatedNode) waitsOnPair() bool { return n.up && n.director.reloader.State().WaitsOnPair() }
 
-func missed(others []api.Partnership) bool {
+func anyMissed(others []api.Partnership) bool {
 	return slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" })
 }
 
 // wantReached checks that a command for the pair has ended the wait of the other node, or has named that node.
 func (s *simulation) wantReached(n *simulatedNode, others []api.Partnership) {
-	if n.other.waitsOnPair() && !missed(others) {
+	if n.other.waitsOnPair() && !anyMissed(others) {
 		s.fail("rule 4: %s still waits, and was not named", n.other.name)
 	}
 }
 
 func (s *simulation) confirm(n *simulatedNode) {
 	shared := n.waitsOnPair()
-	there := n.other.waitsOnPair()
+	otherWaited := n.other.waitsOnPair()
 	result, err := n.director.backend.Confirm(s.operator())
-	s.tell(n, "confirm (%v, %v)", result.Others, err)
+	s.logStep(n, "confirm (%v, %v)", result.Others, err)
+	otherStoppedWaiting := otherWaited && !n.other.waitsOnPair()
 	switch {
 	case shared:
 		s.intended = n.runs
 		s.forgetPromises()
 		s.wantReached(n, result.Others)
-	case there && !n.other.waitsOnPair() && s.running(n.other) == n.other.runs:
+	case otherStoppedWaiting && s.running(n.other) == n.other.runs:
 		s.intended = n.other.runs
 		s.forgetPromises()
 	}
@@ -216,7 +228,7 @@ func (s *simulation) rollBack(n *simulatedNode) {
 // removeOnTrial removes the second server, and does not confirm that.
 func (s *simulation) removeOnTrial(n *simulatedNode) {
 	file := n.file
-	trial := s.fresh(n)
+	trial := s.newVersion(n)
 	trial.single = true
 	s.edit(n, trial)
 	s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.MillisecondsOf(time.Second)})
@@ -230,24 +242,25 @@ func (s *simulation) removeAndAdd(n *simulatedNode) {
 	if s.network.state() != sound {
 		return
 	}
-	ended := maps.Clone(s.orders)
-	known := s.standing(n)
-	for kind, text := range ended {
-		ended[kind] = ""
-		if known[kind] != text {
-			delete(ended, kind)
+	ended := make(map[string]string)
+	known := s.overridesOn(n)
+	for kind, text := range s.orders {
+		if known[kind] == text {
+			ended[kind] = ""
 		}
 	}
 	file := n.file
-	without := s.fresh(n)
+	without := s.newVersion(n)
 	without.single = true
 	s.edit(n, without)
-	if !s.send(n, true /* confirm */) {
+	removed := s.applyOnPair(n, true /* confirm */)
+	if !removed {
 		s.edit(n, file)
 		return
 	}
-	s.edit(n, s.fresh(n))
-	if s.send(n, true /* confirm */) {
+	s.edit(n, s.newVersion(n))
+	added := s.applyOnPair(n, true /* confirm */)
+	if added {
 		s.orders = ended
 	}
 }
@@ -274,15 +287,17 @@ func (s *simulation) order(n *simulatedNode) {
 		order.Action = kind.undo
 		order.Reason = ""
 	}
-	single := n.runs.single
+	hadServer := !n.runs.single
 	server, err := n.director.backend.Order(s.operator(), order)
-	s.tell(n, "%s %q (%v, %v)", order.Action, order.Reason, server.Others, err)
-	if err != nil && !single && !s.running(n).single {
-		s.fail("the order has failed")
-	}
-	if err == nil {
+	s.logStep(n, "%s %q (%v, %v)", order.Action, order.Reason, server.Others, err)
+	if err != nil {
+		hasServer := !s.running(n).single
+		if hadServer && hasServer {
+			s.fail("the order has failed")
+		}
+	} else {
 		s.orders[kind.override] = order.Reason
-		if !missed(server.Others) && s.lacksOrder(n.other, kind.override, order.Reason) {
+		if !anyMissed(server.Others) && s.lacksOrder(n.other, kind.override, order.Reason) {
 			s.fail("rule 4: %s does not have the order, and was not named", n.other.name)
 		}
 	}
@@ -297,7 +312,7 @@ func (s *simulation) lacksOrder(n *simulatedNode, override, reason string) bool 
 	if n.runs.single {
 		return false
 	}
-	standing := s.standing(n)
+	standing := s.overridesOn(n)
 	return standing[override] != reason
 }
 
@@ -310,7 +325,7 @@ func (s *simulation) maintenance(n *simulatedNode) {
 	defer cancel()
 	was := target.inMaintenance
 	result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{Node: target.name, On: on})
-	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)",
+	s.logStep(n, "maintenance of %s: %v (done: %v, %q, %q, %v)",
 		target.name, on, result.Done, result.Refused, result.Later, err)
 	target.maintained = on
 	endsLater := !on && result.Later != "" && target.reach == reachesAll
@@ -328,10 +343,10 @@ func (s *simulation) changeKey(n *simulatedNode) {
 	here := n.key.Load()
 	there := n.other.key.Load()
 	if here == there {
-		s.tell(n, "make a new key")
+		s.logStep(n, "make a new key")
 		n.key.Add(1)
 	} else {
-		s.tell(n, "give both nodes the newer key")
+		s.logStep(n, "give both nodes the newer key")
 		n.key.Store(max(here, there))
 		n.other.key.Store(max(here, there))
 	}
@@ -344,7 +359,7 @@ func (s *simulation) unplug(n *simulatedNode) {
 }
 
 func (s *simulation) powerOff(n *simulatedNode) {
-	s.tell(n, "power off")
+	s.logStep(n, "power off")
 	s.unplug(n)
 	s.kill(n.name)
 	n.up, n.restarted = false, false
@@ -352,7 +367,7 @@ func (s *simulation) powerOff(n *simulatedNode) {
 }
 
 func (s *simulation) stop(n *simulatedNode) {
-	s.tell(n, "stop")
+	s.logStep(n, "stop")
 	testenv.Must(s, n.stopDirector())
 	s.unplug(n)
 	n.killSpeaker()
@@ -368,7 +383,7 @@ func (s *simulation) rest(n *simulatedNode) {
 	for _, n := range running {
 		s.stop(n)
 	}
-	s.tell(n, "a month passes")
+	s.logStep(n, "a month passes")
 	s.pass(31 * 24 * time.Hour)
 	for _, n := range running {
 		s.boot(n)
@@ -381,7 +396,7 @@ func (s *simulation) boot(n *simulatedNode) {
 	if n.reach != reachesAll && s.chance(50) {
 		s.withholdVerdicts(n)
 	}
-	s.tell(n, "boot (slow tracker: %v)", n.slow)
+	s.logStep(n, "boot (slow tracker: %v)", n.slow)
 	if n.file != n.runs {
 		n.other.promised = version{}
 	}
@@ -399,14 +414,14 @@ func (s *simulation) boot(n *simulatedNode) {
 
 func (s *simulation) finishChecks(n *simulatedNode) {
 	if n.slow {
-		s.tell(n, "the tracker comes up")
+		s.logStep(n, "the tracker comes up")
 		n.slow = false
 		s.pass(0)
 	}
 }
 
 func (s *simulation) crash(n *simulatedNode) {
-	s.tell(n, "the director crashes")
+	s.logStep(n, "the director crashes")
 	s.unplug(n)
 	n.killDirector()
 	_ = n.endDirector()
@@ -416,7 +431,7 @@ func (s *simulation) crash(n *simulatedNode) {
 }
 
 func (s *simulation) backUp(n *simulatedNode) {
-	s.tell(n, "copy the state folder")
+	s.logStep(n, "copy the state folder")
 	n.backup = s.TempDir()
 	testenv.Must(s, os.CopyFS(n.backup, os.DirFS(n.state)))
 }
@@ -429,17 +444,20 @@ func (s *simulation) reinstall(n *simulatedNode) {
 	}
 	s.powerOff(n)
 	if n.backup != "" {
-		s.tell(n, "restore the state folder")
+		s.logStep(n, "restore the state folder")
 		n.state, n.backup = n.backup, ""
 	} else {
-		s.tell(n, "empty the state folder")
+		s.logStep(n, "empty the state folder")
 		n.state = s.TempDir()
 	}
 	n.runDir = s.TempDir()
 	// It refuses a maintenance while the other node cannot serve.
-	n.maintenanceKnown = n.maintenanceKnown && !n.other.slow && n.other.reach == reachesAll
+	otherCanServe := !n.other.slow && n.other.reach == reachesAll
+	if !otherCanServe {
+		n.maintenanceKnown = false
+	}
 	s.forgetPromises()
-	s.editOften(n)
+	s.maybeEdit(n)
 	s.boot(n)
 }
 
@@ -453,7 +471,7 @@ func (s *simulation) disturb(n *simulatedNode) {
 }
 
 func (s *simulation) setNetwork(n *simulatedNode, next trouble) {
-	s.tell(n, "the network is %s", next)
+	s.logStep(n, "the network is %s", next)
 	s.network.locked(func() { s.network.trouble = next })
 	s.wire.setCut(next == partitioned)
 	s.lan.Heal()

@@ -35,12 +35,12 @@ func TestUncheckedTrackerStillCountsAfterACrashInMaintenance(t *testing.T) {
 		s.crash(n)
 		maintain(false)
 		s.pass(2 * election)
-		if n.holds() {
+		if n.holdsVIP() {
 			t.Error("the node is master, although its tracker has had no result")
 		}
 		s.finishChecks(n)
 		s.pass(2 * election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the node is not master, although its tracker is up")
 		}
 	})
@@ -52,8 +52,9 @@ func TestRollbackNamesANodeThatWasAwayAllTheTime(t *testing.T) {
 		defer s.end()
 		n := s.both[0]
 		s.powerOff(n.other)
-		s.edit(n, s.fresh(n))
-		if !s.send(n, false /* confirm */) {
+		s.edit(n, s.newVersion(n))
+		applied := s.applyOnPair(n, false /* confirm */)
+		if !applied {
 			s.fail("the change was refused")
 		}
 		result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
@@ -88,7 +89,8 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 			snapshot, err := handoverNode{n.director}.Snapshot(t.Context())
 			testenv.Must(t, err)
 			otherCan := func(on pair.On) bool { return on.Node == n.other.name && on.Can }
-			if slices.ContainsFunc(snapshot.Pair.Facts().Routers[0].On, otherCan) {
+			edge := snapshot.Pair.Facts().Routers[0]
+			if slices.ContainsFunc(edge.On, otherCan) {
 				break
 			}
 			s.pass(time.Millisecond)
@@ -161,12 +163,13 @@ func TestLocalReloadNamesTheNodeThatNoLongerFollows(t *testing.T) {
 		defer s.end()
 		n := s.both[0]
 		s.powerOff(n.other)
-		s.edit(n, s.fresh(n))
-		if !s.send(n, true /* confirm */) {
+		s.edit(n, s.newVersion(n))
+		applied := s.applyOnPair(n, true /* confirm */)
+		if !applied {
 			s.fail("the change was refused")
 		}
 		for _, want := range []bool{true, false} { // the second reload ends no promise
-			s.edit(n, s.fresh(n))
+			s.edit(n, s.newVersion(n))
 			losses := s.reconfigure(n, "reload", api.ReconfigureRequest{}).Losses
 			warned := mentions(losses, n.other.name+" will no longer follow")
 			if warned != want {

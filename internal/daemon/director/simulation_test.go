@@ -54,7 +54,8 @@ func TestSimulatedPairs(t *testing.T) {
 	defer runtime.GOMAXPROCS(processors)
 	gcPercent := debug.SetGCPercent(400)
 	defer debug.SetGCPercent(gcPercent)
-	for seed := *firstSeed; seed < *firstSeed+*sequences; seed++ {
+	for i := range *sequences {
+		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := startSimulation(t, uint64(seed))
@@ -87,7 +88,8 @@ func (v version) text() string {
 	if v.hmac > 0 {
 		keys += fmt.Sprintf("hmac = %q\n", hmacSteps[v.hmac])
 	}
-	text := strings.Replace(fileWith(51, v.number), "router_id", keys+"router_id", 1)
+	text := configText(51, v.number)
+	text = strings.Replace(text, "router_id", keys+"router_id", 1)
 	if v.single {
 		text, _, _ = strings.Cut(text, "[[service.real]]\naddress = \"192.0.2.12\"")
 	}
@@ -171,18 +173,18 @@ func startSimulation(t *testing.T, seed uint64) *simulation {
 			return []secret.Key{{ID: 1, Secret: secret.Text(text)}}, nil
 		}
 		n.adverts = n.keys
-		n.write(first.text())
+		n.writeConfig(first.text())
 	})
 	s.both[0].other = s.both[1]
 	s.both[1].other = s.both[0]
 	s.steps = s.drawSteps()
-	s.tell(s.both[0], "both nodes start with %v", first)
+	s.logStep(s.both[0], "both nodes start with %v", first)
 	s.pass(0)
 	s.pass(election)
 	return s
 }
 
-func (s *simulation) tell(n *simulatedNode, format string, args ...any) {
+func (s *simulation) logStep(n *simulatedNode, format string, args ...any) {
 	at := time.Now().Format("04:05.0")
 	what := fmt.Sprintf(format, args...)
 	s.story = append(s.story, fmt.Sprintf("%s %s: %s", at, n.name, what))
@@ -208,8 +210,8 @@ func (s *simulation) running(n *simulatedNode) version {
 	return s.versions[c.Texts[0].Text]
 }
 
-// pass lets time pass, and checks that every change has a cause. The versions in asked may be new on the nodes that
-// run.
+// pass lets time pass, and checks that every change has a cause. The argument asked lists the versions that the
+// operator has just requested.
 func (s *simulation) pass(d time.Duration, asked ...version) {
 	settle(d)
 	for _, n := range s.both {
@@ -238,11 +240,12 @@ func (n *simulatedNode) passChecks() {
 		return
 	}
 	for _, id := range n.checks {
+		isTracker := !slices.Contains(n.servers, id)
 		switch {
-		case n.reach == reachesAll || !slices.Contains(n.servers, id):
-			n.judge(id, healthcheck.Up)
+		case n.reach == reachesAll || isTracker:
+			n.sendVerdict(id, healthcheck.Up)
 		case n.reach == reachesNone:
-			n.judge(id, healthcheck.Down)
+			n.sendVerdict(id, healthcheck.Down)
 		}
 	}
 	n.checks = nil
@@ -257,7 +260,8 @@ func (s *simulation) checkConfiguration(n *simulatedNode, asked []version) {
 	case runs == n.runs, wanted, returned:
 		n.runs = runs
 		n.ran = append(n.ran, runs)
-		n.waits = !n.director.reloader.State().Until.IsZero()
+		undoneAt := n.director.reloader.State().Until
+		n.waits = !undoneAt.IsZero()
 	case n.waits:
 		s.fail("rule 1: %s has returned to %v, which it never ran", n.name, runs)
 	default:
@@ -285,13 +289,14 @@ func (s *simulation) checkFile(n *simulatedNode) {
 func (s *simulation) checkMaintenance(n *simulatedNode) {
 	was := n.inMaintenance
 	n.onLoop(func() { n.inMaintenance = n.director.maintenance != nil })
-	if n.inMaintenance && !was && !n.other.up {
+	entered := n.inMaintenance && !was
+	if entered && !n.other.up {
 		s.fail("rule 6: %s has entered maintenance, although the other node is off", n.name)
 	}
 }
 
-// standing returns the overrides of the second server on a node, in the form of simulation.orders.
-func (s *simulation) standing(n *simulatedNode) map[string]string {
+// overridesOn returns the overrides of the second server on a node, in the form of simulation.orders.
+func (s *simulation) overridesOn(n *simulatedNode) map[string]string {
 	all := map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""}
 	n.onLoop(func() {
 		for _, o := range n.director.orders.Active() {
@@ -325,7 +330,7 @@ func (s *simulation) heal() {
 	for _, n := range s.both {
 		status, err := n.director.backend.Status(s.Context())
 		testenv.Must(s, err)
-		standing := s.standing(n)
+		standing := s.overridesOn(n)
 		maps.DeleteFunc(standing, func(kind, _ string) bool {
 			_, known := s.orders[kind]
 			return !known
@@ -338,15 +343,15 @@ func (s *simulation) heal() {
 			s.fail("rule 3: %s runs %v, but was said to follow %v", n.name, n.runs, n.promised)
 		case !maps.Equal(standing, s.orders):
 			s.fail("rule 5: the overrides on %s are %q, but the last orders were %q", n.name, standing, s.orders)
-		case bothHaveServer && !maps.Equal(s.standing(n), s.standing(n.other)):
+		case bothHaveServer && !maps.Equal(s.overridesOn(n), s.overridesOn(n.other)):
 			s.fail("rule 5: the overrides on %s are %q, but %q on the other node",
-				n.name, s.standing(n), s.standing(n.other))
+				n.name, s.overridesOn(n), s.overridesOn(n.other))
 		case n.maintenanceKnown && n.inMaintenance != n.maintained:
 			s.fail("rule 5: the maintenance of %s is %v, but the last order was on: %v",
 				n.name, status.Maintenance, n.maintained)
-		case n.inMaintenance && !n.other.holds():
+		case n.inMaintenance && !n.other.holdsVIP():
 			s.fail("rule 6: %s is in maintenance, but the other node does not serve", n.name)
-		case n.holds() == n.other.holds():
+		case n.holdsVIP() == n.other.holdsVIP():
 			s.fail("both nodes or none have the address")
 		case status.Pair.Well() != wantWell:
 			s.fail("%s runs %v, the other node %v, and it reports %q", n.name, n.runs, n.other.runs, status.Pair.Text)

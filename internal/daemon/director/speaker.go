@@ -64,7 +64,8 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 	}
 	if !d.resources.Empty() {
 		for i := range v.Own {
-			if name := v.Own[i].Name; awaitsHandover(d.resources.Set, name) {
+			name := v.Own[i].Name
+			if awaitsHandover(d.resources.Set, name) {
 				next.nonPreempting = append(next.nonPreempting, name)
 			}
 		}
@@ -87,12 +88,14 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 	if sent.maintenance != next.maintenance || !samePreemption {
 		return next, true
 	}
-	return next, !reflect.DeepEqual(sent.keys, next.keys)
+	keysChanged := !reflect.DeepEqual(sent.keys, next.keys)
+	return next, keysChanged
 }
 
 // awaitsHandover reports whether a router waits for a handover instead of preempting.
 func awaitsHandover(resources *resource.Set, router string) bool {
-	return resources.Report(config.Block(router)).Others.Awaited
+	report := resources.Report(config.Block(router))
+	return report.Others.Awaited
 }
 
 // standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
@@ -168,7 +171,8 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 	s.standings = make(map[string]speaker.Standing, len(routers))
 	for i, r := range routers {
 		insists := slices.Contains(settings.insisting, r.Name)
-		if insists && !slices.Contains(settings.nonPreempting, r.Name) {
+		mayPreempt := !slices.Contains(settings.nonPreempting, r.Name)
+		if insists && mayPreempt {
 			routers[i].Preempt = true
 			routers[i].PreemptDelay = 0
 		}
@@ -191,7 +195,8 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 // requestState requests the state of the speaker. It returns the ID of the request, which the answer repeats.
 func (s *speakerLink) requestState(link supervisor.Link, log *slog.Logger) uint64 {
 	id := s.requests.newID()
-	send(link, log, speaker.KindStatusRequest, strconv.FormatUint(id, 10), speaker.StatusRequest{ID: id})
+	key := strconv.FormatUint(id, 10)
+	send(link, log, speaker.KindStatusRequest, key, speaker.StatusRequest{ID: id})
 	return id
 }
 

@@ -35,7 +35,10 @@ func (d *Director) watchSplitBrain(now time.Time) {
 	for _, q := range work.Queries {
 		d.goroutines.Go(func() {
 			answer := findClaimants(d.env.Background, d.Host, q)
-			d.doUnlessEnded(func() { d.splitBrain.Answer(d.view(time.Now()), answer) })
+			d.doUnlessEnded(func() {
+				v := d.view(time.Now())
+				d.splitBrain.Answer(v, answer)
+			})
 		})
 	}
 }

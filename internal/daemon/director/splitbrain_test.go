@@ -28,14 +28,13 @@ func (n *testNode) splitBrain() (*api.SplitBrain, []string) {
 
 func (n *testNode) splitBrainEvents() []string {
 	lines, _ := n.events(0)
-	return slices.DeleteFunc(lines, func(l string) bool {
-		return !strings.HasPrefix(l, "split-brain")
-	})
+	return withPrefix(lines, "split-brain")
 }
 
-// onOneWire returns lvs1 as master and lvs2 as backup. A test can block their adverts without blocking other packets.
-func onOneWire(t *testing.T, interval time.Duration) (lan *vrrptest.LAN, master, backup *testNode) {
-	lan, master, backup = twins(t)
+// startOnOneWire returns lvs1 as master and lvs2 as backup. A test can block their adverts without blocking other
+// packets.
+func startOnOneWire(t *testing.T, interval time.Duration) (lan *vrrptest.LAN, master, backup *testNode) {
+	lan, master, backup = newTwoNodes(t)
 	for _, n := range []*testNode{master, backup} {
 		n.config.VRRP[0].Interval = interval
 		n.start()
@@ -47,7 +46,7 @@ func onOneWire(t *testing.T, interval time.Duration) (lan *vrrptest.LAN, master,
 // Only the adverts are blocked, so both nodes are master, and VRRP itself cannot detect it.
 func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lan, master, backup := onOneWire(t, time.Second)
+		lan, master, backup := startOnOneWire(t, time.Second)
 		defer master.end()
 		defer backup.end()
 		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
@@ -56,21 +55,19 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 		}
 		_, began := backup.role()
 		for _, n := range []*testNode{master, backup} {
-			for {
-				second, problems := n.splitBrain()
-				if second != nil {
-					if second.Evidence != "arp" || second.With != "02:00:00:00:00:99" {
-						t.Errorf("split brain %+v, want it by arp", second)
-					}
-					if !mentions(problems, "split brain: 02:00:00:00:00:99 is also master") {
-						t.Errorf("problems %q", problems)
-					}
-					break
-				}
+			second, problems := n.splitBrain()
+			for second == nil {
 				if time.Since(began) > 3*time.Second {
 					t.Fatal("not noticed within three intervals")
 				}
 				settle(10 * time.Millisecond)
+				second, problems = n.splitBrain()
+			}
+			if second.Evidence != "arp" || second.With != "02:00:00:00:00:99" {
+				t.Errorf("split brain %+v, want it by arp", second)
+			}
+			if !mentions(problems, "split brain: 02:00:00:00:00:99 is also master") {
+				t.Errorf("problems %q", problems)
 			}
 		}
 		settle(30 * time.Second)
@@ -107,7 +104,7 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 
 func TestSplitBrainEndsWithALostCable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lan, master, backup := onOneWire(t, time.Second)
+		lan, master, backup := startOnOneWire(t, time.Second)
 		defer master.end()
 		defer backup.end()
 		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
@@ -133,7 +130,7 @@ func TestHandOversAreNoSplitBrain(t *testing.T) {
 
 // handOvers hands the role over on request, back again, and to a preferred node that returns.
 func handOvers(t *testing.T, interval time.Duration) {
-	_, master, backup := onOneWire(t, interval)
+	_, master, backup := startOnOneWire(t, interval)
 	defer master.end()
 	defer backup.end()
 	result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
@@ -207,15 +204,15 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 				if len(events) == 0 || events[0] != "split-brain edge: began (adverts, with 192.0.2.2)" {
 					t.Errorf("events %q of the one that stays, want that it heard the other", events)
 				}
-				said := peer.Message{
+				message := peer.Message{
 					Node:    c.node,
 					Run:     "x",
 					Seq:     1,
 					Routers: []peer.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}},
 				}
-				link.hear(t, said)
-				said.Seq++
-				link.hear(t, said) // the report is repeated each second
+				link.hear(t, message)
+				message.Seq++
+				link.hear(t, message) // the report is repeated each second
 				events = lesser.splitBrainEvents()
 				if len(events) != c.want {
 					t.Fatalf("events %q, want %d", events, c.want)
@@ -232,7 +229,7 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 // Without an address to probe, the loop must not retry all the time.
 func TestMasterWithoutAddressesIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
 			n.config.VRRP[0].Addresses = nil
 			n.config.Services = nil

@@ -47,7 +47,7 @@ func TestStatusWaitsOnlyOnceForAStuckDisk(t *testing.T) {
 
 func TestStuckWriteRefusesAnUpgradeAndShowsInTheStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		synctest.Wait()
 		disk := make(chan struct{})

@@ -20,35 +20,35 @@ import (
 func TestTimeoutsAreKeptAndRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := ipvsctl.Timeouts{TCP: 15 * time.Minute, TCPFin: 2 * time.Minute, UDP: 5 * time.Minute}
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config.Timeouts = config.Timeouts{TCP: time.Hour}
 			n.host.ConnTimeouts = before
 		})
 		settle(election)
 		want := before
 		want.TCP = time.Hour
-		check := func(when string) {
+		wantTimeouts := func(when string) {
 			t.Helper()
 			if got, _ := n.host.Timeouts(t.Context()); got != want {
 				t.Errorf("%s the timeouts are %v, want %v", when, got, want)
 			}
 		}
-		check("as master")
+		wantTimeouts("as master")
 		_ = n.host.SetTimeouts(t.Context(), ipvsctl.Timeouts{TCP: time.Second})
 		settle(2 * apply.SweepEvery)
-		check("after another program changed them")
+		wantTimeouts("after another program changed them")
 		next := *n.config
 		next.Timeouts.TCP = 2 * time.Hour
 		want.TCP = 2 * time.Hour
 		n.reload(&next)
-		check("after a reload that changes only them")
+		wantTimeouts("after a reload that changes only them")
 		path := filepath.Join(n.director.RunDir, "timeouts.json")
 		defer n.end()
 		if err := n.stopDirector(); err != nil {
 			t.Fatal(err)
 		}
 		want = before
-		check("after the end")
+		wantTimeouts("after the end")
 		if _, err := os.Stat(path); !os.IsNotExist(err) {
 			t.Errorf("the file with the original values still exists: %v", err)
 		}
@@ -57,7 +57,7 @@ func TestTimeoutsAreKeptAndRestored(t *testing.T) {
 
 func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := drainable(t)
+		n := startDrainableMaster(t)
 		defer n.end()
 		foreign := configtest.WebKey
 		foreign.Port = 8443
@@ -66,7 +66,7 @@ func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 		n.host.FakeTable.Replace(foreign, func(s *ipvsctl.LiveService) { s.Stats.Conns = 5 })
 		n.host.FakeTable.Traffic(configtest.WebKey, dest("12"), 7)
 		_, last := n.events(0)
-		ctx := api.WithCaller(t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
+		ctx := asUser(t.Context(), "alice")
 		result, err := n.director.backend.Zero(ctx, api.ZeroRequest{Service: "web"})
 		testenv.Must(t, err)
 		zeroed := only(t, "zeroed services", result.Services)

@@ -39,7 +39,8 @@ func (d *Director) derivePriorities(now time.Time) {
 	index := d.index
 	states, next := d.trackerStates(now)
 	proven, added := states.Prove(index.Config, index.Routers)
-	if added || len(proven) != len(states.Proven) {
+	provenChanged := added || len(proven) != len(states.Proven)
+	if provenChanged {
 		t.proven = proven
 		states.Proven = proven
 		t.provenChanges++
@@ -56,7 +57,8 @@ func (d *Director) derivePriorities(now time.Time) {
 		name := index.Own[i].Name
 		p := t.priorities[name]
 		if p.Waiting && !states.Late {
-			next = desired.Earlier(next, t.loadedAt.Add(firstCheckTimeout))
+			waitEnds := t.loadedAt.Add(firstCheckTimeout)
+			next = desired.Earlier(next, waitEnds)
 		}
 		last, known := before[name]
 		worthLogging := known || p.Why != ""
@@ -80,7 +82,8 @@ func (t *tracking) applyLacks(index *node.Index) map[string]string {
 		if v.Priority == 0 {
 			continue
 		}
-		if what := t.lacks.firstReason(index.MovingWith(v)); what != "" {
+		blocks := index.MovingWith(v)
+		if what := t.lacks.firstReason(blocks); what != "" {
 			t.priorities[v.Name] = t.priorities[v.Name].WithLack(what)
 			lacking[v.Name] = what
 		}

@@ -14,32 +14,33 @@ import (
 
 func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := trackingPair(t, uplink, weighted(scripted, -20))
+		lowering := weighted(scripted, -20)
+		one, two := trackingPair(t, uplink, lowering)
 		defer one.end()
 		defer two.end()
-		next := notifying(trackedBy("lvs1", uplink, weighted(scripted, -20)))
-		one.file(next, nil)
+		next := withHooks(trackedBy("lvs1", uplink, lowering))
+		one.setFile(next, nil)
 		if _, err := one.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(500 * time.Millisecond)
-		look := func() (api.Status, api.RouterStatus) {
+		readStatus := func() (api.Status, api.RouterStatus) {
 			s, err := one.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
 			return s, s.Routers[0]
 		}
-		wantProblem := func(problem string, there bool) {
+		wantProblem := func(problem string, want bool) {
 			t.Helper()
-			s, _ := look()
-			if slices.Contains(s.Problems, problem) != there {
-				t.Errorf("problems %q: has %q: %v, want %v", s.Problems, problem, !there, there)
+			s, _ := readStatus()
+			if got := slices.Contains(s.Problems, problem); got != want {
+				t.Errorf("problems %q: has %q: %v, want %v", s.Problems, problem, got, want)
 			}
 		}
-		_, r := look()
+		_, r := readStatus()
 		if r.Priority != 130 || r.BasePriority != 150 || r.PriorityReason != "script /uplink down: -20" {
 			t.Errorf("priority %d of %d because of %q", r.Priority, r.BasePriority, r.PriorityReason)
 		}
@@ -68,13 +69,13 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(10 * time.Millisecond)
-		_, r = look()
+		_, r = readStatus()
 		if r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
 			t.Errorf("ineligible %q, tracker %+v", r.Ineligible, r.Trackers[0])
 		}
 		wantProblem(`virtual router "edge": interface eth1 is down: not eligible`, true)
 		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
-		one.judge(scripted.Target(), healthcheck.Up)
+		one.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
 		wantProblem(`virtual router "edge": interface eth1 is down: not eligible`, false)
 		wantProblem(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, false)
@@ -83,7 +84,7 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 
 func TestStatusShowsUnknownTrackers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = trackedBy("lvs1", scripted)
 			n.config.SyncGroups = []config.SyncGroup{
 				{Name: "both", Members: []string{"edge", "inside"}, Track: []config.Tracker{uplink}},

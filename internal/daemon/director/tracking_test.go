@@ -64,15 +64,15 @@ func trackedBy(node string, trackers ...config.Tracker) *config.Config {
 	return c
 }
 
-// why returns the state of the router and the reason of its last transition.
-func (n *testNode) why() (vrrp.State, vrrp.Reason) {
+// stateAndReason returns the state of the router and the reason of its last transition.
+func (n *testNode) stateAndReason() (vrrp.State, vrrp.Reason) {
 	var role desired.Role
 	n.onLoop(func() { role = n.director.roles.byName["edge"] })
 	return role.State, role.Reason
 }
 
-// standing returns the effective priority of the router.
-func (n *testNode) standing() (s track.EffectivePriority) {
+// effectivePriority returns the effective priority of the router.
+func (n *testNode) effectivePriority() (s track.EffectivePriority) {
 	n.onLoop(func() { s = n.director.tracking.priorities["edge"] })
 	return s
 }
@@ -84,18 +84,19 @@ func weighted(t config.Tracker, weight int) config.Tracker {
 
 // trackingPair starts lvs1 and lvs2 with the same trackers, all up, and waits until lvs1 is master.
 func trackingPair(t *testing.T, trackers ...config.Tracker) (one, two *testNode) {
-	_, one, two = twins(t)
+	_, one, two = newTwoNodes(t)
 	messages := newWire()
 	for _, n := range []*testNode{one, two} {
 		n.config.VRRP[0].Track = trackers
-		n.peers = end{messages, netip.MustParseAddr(addressOf[n.config.Node])}
+		own := netip.MustParseAddr(addressOf[n.config.Node])
+		n.peers = wireEnd{messages, own}
 		n.start()
 	}
 	settle(time.Second)
 	for _, n := range []*testNode{one, two} {
 		for _, tracker := range trackers {
 			if id := tracker.Target(); id != "" {
-				n.judge(id, healthcheck.Up)
+				n.sendVerdict(id, healthcheck.Up)
 			}
 		}
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
@@ -120,23 +121,23 @@ func testHandsOverAndTakesBack(t *testing.T, tracker config.Tracker) {
 		one, two := trackingPair(t, tracker)
 		defer one.end()
 		defer two.end()
-		one.judge(tracker.Target(), healthcheck.Down)
+		one.sendVerdict(tracker.Target(), healthcheck.Down)
 		settle(10 * time.Millisecond)
-		state, reason := one.why()
+		state, reason := one.stateAndReason()
 		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("lvs1 is %v (%s), want leaving because of the tracker", state, reason)
 		}
-		if !one.holds() {
+		if !one.holdsVIP() {
 			t.Error("lvs1 removed the address before another node took over")
 		}
 		settle(2 * time.Second)
-		if one.holds() || !two.holds() {
-			t.Errorf("the address is on lvs1: %v, on lvs2: %v, want it on lvs2", one.holds(), two.holds())
+		if one.holdsVIP() || !two.holdsVIP() {
+			t.Errorf("the address is on lvs1: %v, on lvs2: %v, want it on lvs2", one.holdsVIP(), two.holdsVIP())
 		}
-		one.judge(tracker.Target(), healthcheck.Up)
+		one.sendVerdict(tracker.Target(), healthcheck.Up)
 		settle(2 * election)
-		if !one.holds() || two.holds() {
-			t.Errorf("the address is on lvs1: %v, on lvs2: %v, want it back on lvs1", one.holds(), two.holds())
+		if !one.holdsVIP() || two.holdsVIP() {
+			t.Errorf("the address is on lvs1: %v, on lvs2: %v, want it back on lvs1", one.holdsVIP(), two.holdsVIP())
 		}
 	})
 }
@@ -146,10 +147,10 @@ func TestWeightMovesTheAddressByTheElection(t *testing.T) {
 		one, two := trackingPair(t, weighted(scripted, -60))
 		defer one.end()
 		defer two.end()
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * election)
-		if state, _ := one.role(); state != vrrp.Backup || !two.holds() {
-			t.Errorf("lvs1 is %v, lvs2 holds the address: %v, want backup and true", state, two.holds())
+		if state, _ := one.role(); state != vrrp.Backup || !two.holdsVIP() {
+			t.Errorf("lvs1 is %v, lvs2 holds the address: %v, want backup and true", state, two.holdsVIP())
 		}
 	})
 }
@@ -170,7 +171,7 @@ func TestUplinkDownHandsOverAfterItsDelay(t *testing.T) {
 		}
 		one.director.watchKernel(netif.Event{Kind: netif.LinkGone, Link: link("eth1")})
 		settle(1100 * time.Millisecond)
-		state, reason := one.why()
+		state, reason := one.stateAndReason()
 		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("lvs1 is %v (%s), want leaving because of the tracker", state, reason)
 		}
@@ -179,15 +180,15 @@ func TestUplinkDownHandsOverAfterItsDelay(t *testing.T) {
 
 func TestNodeDoesNotTakePartBeforeItsTrackersWereChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", scripted) })
+		n := startAlone(t, func(n *testNode) { n.config = trackedBy("lvs1", scripted) })
 		defer n.end()
 		settle(time.Minute)
-		if state, reason := n.why(); state != vrrp.Init || reason != vrrp.ReasonWaiting {
+		if state, reason := n.stateAndReason(); state != vrrp.Init || reason != vrrp.ReasonWaiting {
 			t.Errorf("state %v (%s), want init, not checked", state, reason)
 		}
-		n.judge(scripted.Target(), healthcheck.Up)
+		n.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("the address is not there")
 		}
 	})
@@ -196,15 +197,16 @@ func TestNodeDoesNotTakePartBeforeItsTrackersWereChecked(t *testing.T) {
 // A tracker with a weight that stays unknown must not keep a node out of the election forever.
 func TestUnknownWeightFinallyCountsAsWorst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", weighted(scripted, -60)) })
+		tracker := weighted(scripted, -60)
+		n := startAlone(t, func(n *testNode) { n.config = trackedBy("lvs1", tracker) })
 		defer n.end()
 		settle(firstCheckTimeout - time.Second)
 		if state, _ := n.role(); state != vrrp.Init {
 			t.Errorf("state %v within the bound, want init", state)
 		}
 		settle(time.Second + election)
-		if got := n.standing(); !n.holds() || got.Priority != 90 {
-			t.Errorf("holds the address: %v, standing %+v, want true and priority 90", n.holds(), got)
+		if got := n.effectivePriority(); !n.holdsVIP() || got.Priority != 90 {
+			t.Errorf("holds the address: %v, standing %+v, want true and priority 90", n.holdsVIP(), got)
 		}
 	})
 }
@@ -212,14 +214,11 @@ func TestUnknownWeightFinallyCountsAsWorst(t *testing.T) {
 // A new director or a new tracker must not cause a handover before its first check.
 func TestUnknownTrackerCostsNoRole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
 		settle(election)
-		n.file(trackedBy("lvs1", scripted, weighted(uplink, -60)), nil)
-		result, err := n.director.backend.Reload(t.Context())
-		if err != nil || !result.Applied {
-			t.Fatalf("reload: %+v, %v", result, err)
-		}
+		next := trackedBy("lvs1", scripted, weighted(uplink, -60))
+		n.reload(next)
 		settle(time.Minute)
 		if state, _ := n.role(); state != vrrp.Master {
 			t.Errorf("%v after the reload, want master", state)
@@ -227,7 +226,7 @@ func TestUnknownTrackerCostsNoRole(t *testing.T) {
 		n.killDirector()
 		n.startDirector()
 		settle(time.Minute)
-		if got := n.standing(); got.Priority != 150 || !got.Eligible {
+		if got := n.effectivePriority(); got.Priority != 150 || !got.Eligible {
 			t.Errorf("standing %+v after the director's death, want the previous one", got)
 		}
 		if state, _ := n.role(); state != vrrp.Master {
@@ -241,22 +240,19 @@ func TestUnknownTrackerCostsNoRole(t *testing.T) {
 // node.
 func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, nil)
+		n := startAlone(t, nil)
 		defer n.end()
 		settle(election)
-		n.file(trackedBy("lvs1", listening), nil)
-		if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
-			t.Fatalf("reload: %+v, %v", result, err)
-		}
-		want := func(when string, state vrrp.State, priority uint8) {
+		n.reload(trackedBy("lvs1", listening))
+		wantRole := func(when string, state vrrp.State, priority uint8) {
 			t.Helper()
 			settle(10 * time.Millisecond)
-			if got, _ := n.role(); got != state || n.standing().Priority != priority {
-				t.Errorf("%v with %+v %s, want %v with priority %d", got, n.standing(), when, state, priority)
+			if got, _ := n.role(); got != state || n.effectivePriority().Priority != priority {
+				t.Errorf("%v with %+v %s, want %v with priority %d", got, n.effectivePriority(), when, state, priority)
 			}
 		}
-		n.judge(listening.Target(), healthcheck.Down)
-		want("after the first judgement", vrrp.Master, track.LastResort)
+		n.sendVerdict(listening.Target(), healthcheck.Down)
+		wantRole("after the first judgement", vrrp.Master, track.LastResort)
 		status, err := n.director.backend.Status(t.Context())
 		problems := strings.Join(status.Problems, "\n")
 		if err != nil || !strings.Contains(problems, "tcp 127.0.0.1:80 was never up here") {
@@ -265,15 +261,15 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 		n.killDirector()
 		n.startDirector()
 		settle(time.Minute)
-		want("after the director's death", vrrp.Master, track.LastResort)
-		n.judge(listening.Target(), healthcheck.Up)
-		want("while it is up", vrrp.Master, 150)
+		wantRole("after the director's death", vrrp.Master, track.LastResort)
+		n.sendVerdict(listening.Target(), healthcheck.Up)
+		wantRole("while it is up", vrrp.Master, 150)
 		settle(2 * cacheInterval) // until it is saved
 		n.killDirector()
 		n.startDirector()
 		settle(time.Second)
-		n.judge(listening.Target(), healthcheck.Down)
-		want("once it was up", vrrp.Leaving, 150)
+		n.sendVerdict(listening.Target(), healthcheck.Down)
+		wantRole("once it was up", vrrp.Leaving, 150)
 	})
 }
 
@@ -288,23 +284,23 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 				for _, n := range []*testNode{one, two} {
 					c := trackedBy(n.config.Node, listening)
 					c.VRRP[0].Preempt = preempt
-					n.file(c, nil)
+					n.setFile(c, nil)
 					result, err := n.director.backend.Reload(t.Context())
 					if err != nil || !result.Applied {
 						t.Fatalf("reload: %+v, %v", result, err)
 					}
 				}
-				one.judge(listening.Target(), healthcheck.Down)
-				two.judge(listening.Target(), healthcheck.Down)
+				one.sendVerdict(listening.Target(), healthcheck.Down)
+				two.sendVerdict(listening.Target(), healthcheck.Down)
 				settle(10 * election)
-				if one.holds() == two.holds() {
-					t.Errorf("with the tracker down on both nodes the address is on both: %v", one.holds())
+				if one.holdsVIP() == two.holdsVIP() {
+					t.Errorf("with the tracker down on both nodes the address is on both: %v", one.holdsVIP())
 				}
-				two.judge(listening.Target(), healthcheck.Up)
+				two.sendVerdict(listening.Target(), healthcheck.Up)
 				settle(election)
-				if one.holds() || !two.holds() {
+				if one.holdsVIP() || !two.holdsVIP() {
 					t.Errorf("with the tracker up on lvs2, the address is on lvs1: %v, on lvs2: %v",
-						one.holds(), two.holds())
+						one.holdsVIP(), two.holdsVIP())
 				}
 			})
 		})
@@ -315,14 +311,14 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
 	for _, tracker := range []config.Tracker{scripted, checked} {
 		synctest.Test(t, func(t *testing.T) {
-			n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", tracker) })
+			n := startAlone(t, func(n *testNode) { n.config = trackedBy("lvs1", tracker) })
 			defer n.end()
-			n.judge(tracker.Target(), healthcheck.Down)
+			n.sendVerdict(tracker.Target(), healthcheck.Down)
 			settle(time.Minute)
-			state, reason := n.why()
-			if n.holds() || state != vrrp.Init || reason != vrrp.ReasonTracker {
+			state, reason := n.stateAndReason()
+			if n.holdsVIP() || state != vrrp.Init || reason != vrrp.ReasonTracker {
 				t.Errorf("%s: %v (%s), holds the address: %v, want init because of the tracker",
-					tracker.Name(), state, reason, n.holds())
+					tracker.Name(), state, reason, n.holdsVIP())
 			}
 		})
 	}
@@ -331,23 +327,23 @@ func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
 // The node stops before the first regular save.
 func TestStopSavesThatTrackerWasUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", listening) })
+		first := startAlone(t, func(n *testNode) { n.config = trackedBy("lvs1", listening) })
 		defer first.end()
 		began := time.Now()
-		first.judge(listening.Target(), healthcheck.Up)
+		first.sendVerdict(listening.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
 		err := first.stopDirector()
 		if err != nil || time.Since(began) >= cacheInterval {
 			t.Fatalf("the stop took %v: %v", time.Since(began), err)
 		}
-		second := alone(t, func(n *testNode) {
+		second := startAlone(t, func(n *testNode) {
 			n.config = trackedBy("lvs1", listening)
 			n.state = first.state
 		})
 		defer second.end()
-		second.judge(listening.Target(), healthcheck.Down)
+		second.sendVerdict(listening.Target(), healthcheck.Down)
 		settle(time.Minute)
-		state, reason := second.why()
+		state, reason := second.stateAndReason()
 		if state != vrrp.Init || reason != vrrp.ReasonTracker {
 			t.Errorf("%v (%s) after the start, want init because of the tracker", state, reason)
 		}
@@ -360,34 +356,34 @@ func TestStandingOutlivesProcesses(t *testing.T) {
 		one, two := trackingPair(t, weighted(scripted, -40))
 		defer one.end()
 		defer two.end()
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(time.Second)
-		want := func(when string) {
+		wantPriority := func(when string) {
 			t.Helper()
 			status, err := one.director.backend.Status(t.Context())
 			if err != nil || status.Routers[0].Priority != 110 {
 				t.Errorf("priority %d %s (%v), want 110", status.Routers[0].Priority, when, err)
 			}
 		}
-		want("at first")
+		wantPriority("at first")
 		one.killSpeaker()
 		setDied(t, time.Now())
 		settle(10 * time.Millisecond)
 		one.startSpeaker()
 		settle(time.Second)
-		want("after the speaker's death")
+		wantPriority("after the speaker's death")
 		one.killDirector()
 		one.startDirector()
 		settle(time.Second)
-		want("after the director's death")
+		wantPriority("after the director's death")
 	})
 }
 
 func TestNumberInAFileIsAddedToThePriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", shift) })
+		n := startAlone(t, func(n *testNode) { n.config = trackedBy("lvs1", shift) })
 		defer n.end()
-		say := func(v healthcheck.Verdict) {
+		sendVerdict := func(v healthcheck.Verdict) {
 			v.ID = shift.Target()
 			v.Status = healthcheck.Up
 			v.Checked = time.Now()
@@ -396,21 +392,21 @@ func TestNumberInAFileIsAddedToThePriority(t *testing.T) {
 			}
 			settle(10 * time.Millisecond)
 		}
-		want := func(priority uint8) {
+		wantPriority := func(priority uint8) {
 			t.Helper()
-			if got := n.standing(); got.Priority != priority {
+			if got := n.effectivePriority(); got.Priority != priority {
 				t.Errorf("standing %+v, want priority %d", got, priority)
 			}
 		}
 		settle(time.Second)
-		say(healthcheck.Verdict{Reason: track.ReasonNumber, Detail: "0"})
-		want(150)
-		say(healthcheck.Verdict{Reason: track.ReasonNumber, Detail: "-20"})
-		want(130)
-		say(healthcheck.Verdict{Reason: healthcheck.ReasonCannot, Detail: "not a number", Warning: true})
-		want(130) // keeps the last priority
-		say(healthcheck.Verdict{Reason: track.ReasonNumber, Detail: "-254"})
-		if got := n.standing(); got.Eligible {
+		sendVerdict(healthcheck.Verdict{Reason: track.ReasonNumber, Detail: "0"})
+		wantPriority(150)
+		sendVerdict(healthcheck.Verdict{Reason: track.ReasonNumber, Detail: "-20"})
+		wantPriority(130)
+		sendVerdict(healthcheck.Verdict{Reason: healthcheck.ReasonCannot, Detail: "not a number", Warning: true})
+		wantPriority(130) // keeps the last priority
+		sendVerdict(healthcheck.Verdict{Reason: track.ReasonNumber, Detail: "-254"})
+		if got := n.effectivePriority(); got.Eligible {
 			t.Errorf("standing %+v, want not eligible", got)
 		}
 	})
@@ -418,22 +414,22 @@ func TestNumberInAFileIsAddedToThePriority(t *testing.T) {
 
 func TestPoolsHealthMovesTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", pool) })
+		n := startAlone(t, func(n *testNode) { n.config = trackedBy("lvs1", pool) })
 		defer n.end()
 		settle(time.Second)
-		n.judge(configtest.Web1, healthcheck.Down)
+		n.sendVerdict(configtest.Web1, healthcheck.Down)
 		settle(2 * election)
 		if state, _ := n.role(); state != vrrp.Init {
 			t.Errorf("%v with an undecided pool, want init", state)
 		}
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(election)
-		if !n.holds() {
+		if !n.holdsVIP() {
 			t.Error("no address although the pool has its quorum")
 		}
-		n.judge(configtest.Web2, healthcheck.Down)
+		n.sendVerdict(configtest.Web2, healthcheck.Down)
 		settle(10 * time.Millisecond)
-		state, reason := n.why()
+		state, reason := n.stateAndReason()
 		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("%v (%s) without the quorum, want leaving because of the tracker", state, reason)
 		}

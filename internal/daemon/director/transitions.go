@@ -79,7 +79,8 @@ func (d *Director) adopt(s speaker.State) {
 		now := time.Now()
 		r.Since = monotonic(r.Since, now)
 		d.roles.adopt(r, now)
-		d.splitBrain.Adopt(r.Name, d.roles.byName[r.Name], d.roles.router(r.Name).Interval)
+		interval := d.roles.router(r.Name).Interval
+		d.splitBrain.Adopt(r.Name, d.roles.byName[r.Name], interval)
 		d.speaker.blocked[r.Name] = r.Blocked
 		if r.Ineligible == vrrp.ReasonMaintenance {
 			continue // this reason hides any other, so the router waits for its trackers as after a start
@@ -132,7 +133,9 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 			d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
 		}
 	}
-	d.splitBrain.Transition(t, d.roles.byName[t.Router], d.roles.router(t.Router).Interval, now)
+	after := d.roles.byName[t.Router]
+	interval := d.roles.router(t.Router).Interval
+	d.splitBrain.Transition(t, after, interval, now)
 }
 
 // monotonic returns a past time of another process with a reading of this process's monotonic clock. Its age then stays
@@ -159,7 +162,8 @@ func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event
 		e.Detail = "master " + t.Master.String()
 	}
 	if t.Reason == vrrp.ReasonHigherPriority || t.Reason == vrrp.ReasonTracker {
-		e.Detail = phrase.Join(e.Detail, phrase.IfSet("on this node %s", p.Why))
+		cause := phrase.IfSet("on this node %s", p.Why)
+		e.Detail = phrase.Join(e.Detail, cause)
 	}
 	return e
 }
@@ -177,7 +181,7 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 	at := time.Now()
 	d.goroutines.Go(func() {
 		e := journal.Event{At: at, Kind: journal.KindFirewall, Subject: name, To: "accepts adverts"}
-		if after != (vrrp.Blocked{}) {
+		if after.In || after.Out {
 			e.To = "drops VRRP adverts"
 			e.Reason = "IP protocol 112"
 			remedy, err := d.howToOpen(d.env.Background, paths, after.Out)

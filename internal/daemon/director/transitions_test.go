@@ -39,7 +39,7 @@ func TestWaitingTransitionsNeedOneUpdate(t *testing.T) {
 		link.transition(t, vrrp.Backup)
 		link.transition(t, vrrp.Master)
 	}
-	d := stopped(t, configtest.Pair("lvs1"), Options{Speaker: link})
+	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{Speaker: link})
 
 	d.handleSpeakerMessages(<-link)
 	d.reconcile(time.Now())
@@ -79,10 +79,10 @@ func TestHandleBatchLosesNothing(t *testing.T) {
 // takeover.
 func TestReplacedTransitionIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		_, last := n.events(0)
-		heard := func(from, to vrrp.State, reason vrrp.Reason) {
+		recordTransition := func(from, to vrrp.State, reason vrrp.Reason) {
 			v := vrrp.Transition{
 				Router: "edge",
 				From:   from,
@@ -98,8 +98,8 @@ func TestReplacedTransitionIsReported(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		heard(vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority)
-		heard(vrrp.Master, vrrp.Master, vrrp.ReasonRival)
+		recordTransition(vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority)
+		recordTransition(vrrp.Master, vrrp.Master, vrrp.ReasonRival)
 		settle(time.Second)
 		lines, _ := n.events(last)
 		want := "transition edge: backup to master (took over from a lower priority)"
@@ -112,7 +112,7 @@ func TestReplacedTransitionIsReported(t *testing.T) {
 // A later message about the same role must not replace the reason of its change.
 func TestTransitionKeepsItsReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		var moved []vrrp.Reason
 		err := n.director.do(t.Context(), func() {

@@ -23,13 +23,13 @@ func TestForgedMessageExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := configtest.Pair("lvs1")
 		c.Services[0].LoadAlways = true
-		n := singleWith(t, c, applytest.NewHost())
+		n := newSingleNodeWith(t, c, applytest.NewHost())
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
 		n.start()
-		n.judge(configtest.Web1, healthcheck.Up)
-		n.judge(configtest.Web2, healthcheck.Up)
+		n.sendVerdict(configtest.Web1, healthcheck.Up)
+		n.sendVerdict(configtest.Web2, healthcheck.Up)
 		settle(10 * time.Second)
 		weight := func() int {
 			table, err := n.host.Table(t.Context())
@@ -57,19 +57,24 @@ func TestForgedMessageExpires(t *testing.T) {
 // Forged messages with the name of the other director must not prevent a handover.
 func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
 		n.start()
 		settle(election)
-		says := func(from, run string, seq uint64, state, why string) []api.Handover {
+		hear := func(from, run string, seq uint64, edge peer.Router) {
 			link.hearFrom(t, from, peer.Message{
 				Node:    "lvs2",
 				Run:     run,
 				Seq:     seq,
-				Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, BarText: why}},
+				Routers: []peer.Router{edge},
 			})
+		}
+		barred := func(why string) peer.Router {
+			return peer.Router{Name: "edge", State: "init", Priority: 100, BarText: why}
+		}
+		tryFailover := func() (refused []api.Handover) {
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 			testenv.Must(t, err)
 			// If nothing speaks against an attempt, it fails, because there is no second speaker.
@@ -77,16 +82,13 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 				return !strings.HasPrefix(h.Problem, "no other node took over")
 			})
 		}
-		link.hearFrom(t, "192.0.2.2", peer.Message{
-			Node:    "lvs2",
-			Run:     "a",
-			Seq:     1,
-			Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}},
-		})
-		if got := says("192.0.2.66", "b", 1, "init", "made up"); len(got) > 0 {
+		hear("192.0.2.2", "a", 1, peer.Router{Name: "edge", State: "backup", Priority: 100})
+		hear("192.0.2.66", "b", 1, barred("made up"))
+		if got := tryFailover(); len(got) > 0 {
 			t.Errorf("a forged message from another address counts: %+v", got)
 		}
-		got := says("192.0.2.2", "a", 2, "init", "link down")
+		hear("192.0.2.2", "a", 2, barred("link down"))
+		got := tryFailover()
 		if len(got) != 1 || got[0].Problem != "lvs2 cannot take it now: link down" {
 			t.Errorf("after a message of the node itself: %+v, want the problem that its link is down", got)
 		}
@@ -96,14 +98,14 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 // Forged changes make this director answer only a few times a second.
 func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
 		n.start()
 		settle(time.Millisecond)
 		const seconds = 3
-		before := link.sends()
+		before := link.sendCount()
 		var latest netip.Addr
 		for i := range 100 * seconds {
 			latest = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
@@ -111,7 +113,8 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 			settle(10 * time.Millisecond)
 		}
 		most := (seconds + 1) * (maxReplies + 1) // the replies and the periodic message of each second that has begun
-		if got := link.sends() - before; got > most || got < seconds {
+		got := link.sendCount() - before
+		if got > most || got < seconds {
 			t.Errorf("it answered %d times in %d s, want %d at most", got, seconds, most)
 		}
 		settle(2 * peer.Every)

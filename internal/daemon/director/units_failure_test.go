@@ -19,7 +19,7 @@ func pairWithUnits(t *testing.T, s *fakeSystemd, units ...string) *pairOfNodes {
 	return startPairWith(t, func(n *testNode) {
 		n.config.VRRP[0].Units = units
 		n.config.Services = nil
-		n.answer = s.of(n)
+		n.answer = s.answersFor(n)
 	})
 }
 
@@ -31,14 +31,15 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		const failure = "app.service has failed: cannot open /etc/dhcpd.conf"
+		const notServed = "Not served: lvs1 has 192.0.2.100, but " + failure + " there. Served: false"
 		for range 40 { // also just after a start
-			if got := p.verdicts(); got != "Not served: lvs1 has 192.0.2.100, but "+failure+" there. Served: false" {
+			if got := p.verdicts(); got != notServed {
 				t.Fatalf("verdict %q", got)
 			}
 			settle(time.Second / 2)
 		}
 		settle(10 * time.Second)
-		s.want(t, "after half a minute", "", "app.service")
+		s.wantRunning(t, "after half a minute", "", "app.service")
 		want := "Not redundant: lvs2 has the address, but the last start failed (" + failure + ") on lvs1."
 		if got := p.verdicts(); !strings.HasPrefix(got, want) {
 			t.Errorf("verdict %q, want %q", got, want)
@@ -77,7 +78,7 @@ func TestUnitThatAnOperatorStopsStaysStoppedAndIsNotServed(t *testing.T) {
 		s.runs["lvs1"]["app.service"] = false
 		s.mu.Unlock()
 		settle(2 * desired.MoveTimeout)
-		s.want(t, "a minute later", "", "")
+		s.wantRunning(t, "a minute later", "", "")
 		got := p.verdicts()
 		if got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there. Served: false" {
 			t.Errorf("verdict %q", got)
@@ -94,7 +95,7 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].Units = []string{"a.service", "c.service"}
 		next.Services = nil
-		one.file(next, nil)
+		one.setFile(next, nil)
 		want := []string{"b.service is stopped, because no virtual router of this node has it any more"}
 		got := one.reconfigure(api.ReconfigureRequest{DryRun: true})
 		if !slices.Equal(got.Losses, want) {
@@ -103,7 +104,7 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		one.programs()
 		one.reload(next)
 		settle(time.Second)
-		s.want(t, "after a change of the list", "a.service c.service", "")
+		s.wantRunning(t, "after a change of the list", "a.service c.service", "")
 		if ran := one.programs(); slices.Contains(ran, "/bin/systemctl stop a.service") {
 			t.Errorf("a unit that stays was stopped: %q", ran)
 		}
@@ -113,7 +114,7 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		empty.Services = nil
 		one.reload(empty)
 		settle(2 * election)
-		s.want(t, "after the removal of the router", "", "a.service b.service")
+		s.wantRunning(t, "after the removal of the router", "", "a.service b.service")
 	})
 }
 
@@ -123,7 +124,7 @@ func TestNodeWithoutTheUnitGivesTheRoleBack(t *testing.T) {
 		s.lacks = "lvs2"
 		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{"wg.service"}
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		p.kill("lvs1")
@@ -146,7 +147,7 @@ func TestFailedUnitIsReported(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{"dhcpd.service"}
 			n.config.Services = nil
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		const want = "Not served: lvs1 has 192.0.2.100, " +
@@ -173,7 +174,7 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{"wg.service"}
 			n.config.Services = nil
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
@@ -193,7 +194,7 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 			t.Errorf("verdict %q", got)
 		}
 		settle(desired.MoveTimeout + 2*election)
-		s.want(t, "after the failure on lvs1", "", "wg.service")
+		s.wantRunning(t, "after the failure on lvs1", "", "wg.service")
 
 		breakOn("lvs2")
 		settle(10 * desired.MoveTimeout)

@@ -19,16 +19,16 @@ func TestDemotedLeaderReleasesTheAddressBeforeItsUnitsStop(t *testing.T) {
 		s.stuck = unit
 		leader := checked
 		leader.Leader = true
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.config = trackedBy("lvs1", leader)
 			n.config.VRRP[0].Units = []string{unit}
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer n.end()
-		n.judge(leader.Target(), healthcheck.Up)
+		n.sendVerdict(leader.Target(), healthcheck.Up)
 		settle(3 * election)
-		s.want(t, "as the leader", unit, "")
-		if !n.holds() {
+		s.wantRunning(t, "as the leader", unit, "")
+		if !n.holdsVIP() {
 			t.Fatal("the leader does not have the address")
 		}
 
@@ -39,11 +39,11 @@ func TestDemotedLeaderReleasesTheAddressBeforeItsUnitsStop(t *testing.T) {
 		}
 		testenv.Must(t, n.atChecker.Send(checker.KindVerdict, demoted.ID, demoted))
 		settle(100 * time.Millisecond)
-		s.want(t, "while the unit does not stop", unit, "")
-		if n.holds() {
+		s.wantRunning(t, "while the unit does not stop", unit, "")
+		if n.holdsVIP() {
 			t.Error("the replica still has the address")
 		}
-		if state, reason := n.why(); reason != vrrp.ReasonNotLeader {
+		if state, reason := n.stateAndReason(); reason != vrrp.ReasonNotLeader {
 			t.Errorf("the replica is %v because of %q, want %q", state, reason, vrrp.ReasonNotLeader)
 		}
 	})

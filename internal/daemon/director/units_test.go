@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -45,8 +46,8 @@ func newSystemd() *fakeSystemd {
 	}
 }
 
-// of returns the answers of the service manager of one node.
-func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
+// answersFor returns the answers of the service manager of one node.
+func (s *fakeSystemd) answersFor(n *testNode) func(script.Command) script.Result {
 	host := n.config.Node
 	return func(c script.Command) script.Result {
 		s.mu.Lock()
@@ -56,6 +57,7 @@ func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
 		startsOrStops := verb == "start" || verb == "stop"
 		hasFailed := s.broken[host] || host == s.dies
 		cannotStart := unit == s.fails || s.broken[host]
+		jobFails := (verb == "start" && cannotStart) || (verb == "stop" && unit == s.stuck)
 		switch {
 		case s.gone:
 			return script.Result{Exit: 1, Output: []byte("Failed to connect to bus\n")}
@@ -63,50 +65,66 @@ func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
 			return script.Result{Output: []byte("exiting\ncannot open /etc/dhcpd.conf\nversion 4.4\n")}
 		case host == s.lacks && startsOrStops:
 			return script.Result{Exit: 5, Output: []byte("Unit " + unit + " not loaded.\n")}
-		case verb == "show" && c.Args[3] != "--value":
+		case verb == "show" && c.Args[3] != "--value": // asks for properties, not for states
 			return script.Result{Output: []byte("Type=simple\nNRestarts=0\n")}
 		case verb == "start" && host == s.dies:
 			return script.Result{}
 		case verb == "show" && hasFailed:
 			return script.Result{Output: []byte("failed\n")}
-		case verb == "start" && cannotStart, verb == "stop" && unit == s.stuck:
+		case jobFails:
 			return script.Result{Exit: 1, Output: []byte("Job for " + unit + " failed.\n")}
 		case startsOrStops:
-			start := verb == "start"
-			if start != s.runs[host][unit] {
-				s.runs[host][unit] = start
-				if !n.holds() {
-					s.bare = append(s.bare, host+" "+verb+" "+unit)
-				} else if !n.waiting.Load() {
-					s.refused = append(s.refused, host+" "+verb+" "+unit)
-				}
-			}
+			s.startOrStop(n, host, verb, unit)
+			s.most = max(s.most, s.hostsRunning(unit))
+			return script.Result{}
 		case verb == "show":
-			var states []byte
-			for _, unit := range c.Args[4:] {
-				state := "inactive"
-				if s.runs[host][unit] {
-					state = "active"
-				}
-				states = fmt.Appendln(states, state)
-			}
-			return script.Result{Output: states}
+			units := c.Args[4:]
+			return script.Result{Output: s.showStates(host, units)}
 		default:
 			return script.Result{Exit: 1} // the system is not stopping
 		}
-		hosts := 0
-		for _, units := range s.runs {
-			if units[unit] {
-				hosts++
-			}
-		}
-		s.most = max(s.most, hosts)
-		return script.Result{}
 	}
 }
 
-// orderly fails the test if a unit ran without the address, or on both nodes.
-func (s *fakeSystemd) orderly(t *testing.T) {
+// startOrStop changes the state of a unit, and records the change if the node was not ready. The caller holds mu.
+func (s *fakeSystemd) startOrStop(n *testNode, host, verb, unit string) {
+	start := verb == "start"
+	if s.runs[host][unit] == start {
+		return
+	}
+	s.runs[host][unit] = start
+	change := host + " " + verb + " " + unit
+	if !n.holdsVIP() {
+		s.bare = append(s.bare, change)
+	} else if !n.waiting.Load() {
+		s.refused = append(s.refused, change)
+	}
+}
+
+// hostsRunning counts the hosts on which a unit runs. The caller holds mu.
+func (s *fakeSystemd) hostsRunning(unit string) (hosts int) {
+	for _, units := range s.runs {
+		if units[unit] {
+			hosts++
+		}
+	}
+	return hosts
+}
+
+// showStates returns a line with the state of each unit. The caller holds mu.
+func (s *fakeSystemd) showStates(host string, units []string) (output []byte) {
+	for _, unit := range units {
+		state := "inactive"
+		if s.runs[host][unit] {
+			state = "active"
+		}
+		output = fmt.Appendln(output, state)
+	}
+	return output
+}
+
+// wantOrderly fails the test if a unit ran without the address, or on both nodes.
+func (s *fakeSystemd) wantOrderly(t *testing.T) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,8 +139,8 @@ func (s *fakeSystemd) orderly(t *testing.T) {
 	}
 }
 
-// want compares the units that run, in the order of the hosts.
-func (s *fakeSystemd) want(t *testing.T, what, first, second string) {
+// wantRunning compares the units that run, in the order of the hosts.
+func (s *fakeSystemd) wantRunning(t *testing.T, what, first, second string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,18 +168,19 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 			n.config.VRRP[0].Units = []string{"wg.service", "dhcpd.service"}
 			n.host.Segment = segment
 			n.takes = time.Second
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
-		s.want(t, "at first", both, "")
+		s.wantRunning(t, "at first", both, "")
 		s.bare = nil
 
-		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		alice := asUser(t.Context(), "alice")
+		result, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{})
 		if err != nil || !result.Done {
 			t.Errorf("failover: %+v, %v", result, err)
 		}
 		settle(5 * time.Second)
-		s.want(t, "after a failover", "", both)
+		s.wantRunning(t, "after a failover", "", both)
 		onBackup := p.nodes["lvs1"].waiting.Load()
 		onMaster := p.nodes["lvs2"].waiting.Load()
 		if !onBackup || onMaster {
@@ -171,7 +190,7 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 			t.Error(err)
 		}
 		settle(10 * time.Second)
-		s.want(t, "after a failback", both, "")
+		s.wantRunning(t, "after a failback", both, "")
 
 		// The next director leaves the units alone.
 		n := p.nodes["lvs1"]
@@ -185,32 +204,32 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		n.programs()
 		n.startDirector()
 		settle(5 * time.Second)
-		unstopped := func(what string) {
+		wantNoStop := func(what string) {
 			t.Helper()
-			s.want(t, what, both, "")
+			s.wantRunning(t, what, both, "")
 			for _, program := range n.programs() {
 				if strings.Contains(program, " stop ") {
 					t.Errorf("%s: ran %q", what, program)
 				}
 			}
 		}
-		unstopped("after a crash of the director")
+		wantNoStop("after a crash of the director")
 		n.killSpeaker()
 		setDied(t, time.Now())
 		settle(time.Second)
 		n.startSpeaker()
 		settle(election)
-		unstopped("after a crash of the speaker")
+		wantNoStop("after a crash of the speaker")
 
 		if err := n.stopDirector(); err != nil {
 			t.Error(err)
 		}
 		settle(10 * time.Second)
-		s.want(t, "after a stop", "", both)
+		s.wantRunning(t, "after a stop", "", both)
 		if n.waiting.Load() {
 			t.Error("refusals are still dropped after a stop")
 		}
-		s.orderly(t)
+		s.wantOrderly(t)
 
 		// Without another node, this node becomes master again after a long silence.
 		n = p.nodes["lvs2"]
@@ -223,7 +242,7 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		if state, _ := n.role(); state != vrrp.Master {
 			t.Errorf("lvs2 is %v after a long silence", state)
 		}
-		s.want(t, "after a long silence", "", both)
+		s.wantRunning(t, "after a long silence", "", both)
 		for _, program := range n.programs() {
 			if strings.Contains(program, " stop ") || strings.Contains(program, " start ") {
 				t.Errorf("after a long silence: ran %q", program)
@@ -245,52 +264,52 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 			v.Track = []config.Tracker{scripted, shifted}
 			n.host.Segment = segment
 			n.takes = time.Second
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		judge := func(n *testNode, tracker config.Tracker, status healthcheck.Status) {
-			n.judge(tracker.Target(), status)
+		setTracker := func(n *testNode, tracker config.Tracker, status healthcheck.Status) {
+			n.sendVerdict(tracker.Target(), status)
 		}
 		for _, n := range p.nodes {
-			judge(n, scripted, healthcheck.Up)
-			judge(n, shifted, healthcheck.Up)
+			setTracker(n, scripted, healthcheck.Up)
+			setTracker(n, shifted, healthcheck.Up)
 		}
 		settle(2 * election)
-		s.want(t, "at first", unit, "")
-		back := func(what string) {
+		s.wantRunning(t, "at first", unit, "")
+		wantBack := func(what string) {
 			t.Helper()
 			settle(3 * election)
-			s.want(t, "on the preferred node again after "+what, unit, "")
+			s.wantRunning(t, "on the preferred node again after "+what, unit, "")
 		}
 
-		judge(one, scripted, healthcheck.Down)
+		setTracker(one, scripted, healthcheck.Down)
 		settle(900 * time.Millisecond)
-		if state, _ := one.role(); state != vrrp.Master || two.holds() {
-			t.Errorf("while the unit stops, lvs1 is %v, and lvs2 has the address: %v", state, two.holds())
+		if state, _ := one.role(); state != vrrp.Master || two.holdsVIP() {
+			t.Errorf("while the unit stops, lvs1 is %v, and lvs2 has the address: %v", state, two.holdsVIP())
 		}
 		settle(election)
-		s.want(t, "after the failure of a tracker", "", unit)
-		judge(one, scripted, healthcheck.Up)
-		back("the failure of a tracker")
+		s.wantRunning(t, "after the failure of a tracker", "", unit)
+		setTracker(one, scripted, healthcheck.Up)
+		wantBack("the failure of a tracker")
 
-		judge(one, shifted, healthcheck.Down)
+		setTracker(one, shifted, healthcheck.Down)
 		settle(3 * election)
-		s.want(t, "with a lower priority", "", unit)
-		judge(one, shifted, healthcheck.Up)
-		back("a lower priority")
+		s.wantRunning(t, "with a lower priority", "", unit)
+		setTracker(one, shifted, healthcheck.Up)
+		wantBack("a lower priority")
 
 		// The tracker recovers while the unit stops.
-		judge(one, scripted, healthcheck.Down)
+		setTracker(one, scripted, healthcheck.Down)
 		settle(time.Second / 2)
-		judge(one, scripted, healthcheck.Up)
+		setTracker(one, scripted, healthcheck.Up)
 		settle(election)
-		s.want(t, "after a short failure", unit, "")
+		s.wantRunning(t, "after a short failure", unit, "")
 		if state, _ := one.role(); state != vrrp.Master {
 			t.Errorf("after a short failure lvs1 is %v", state)
 		}
-		s.orderly(t)
+		s.wantOrderly(t)
 
 		// A dead node stops nothing, until it returns.
 		p.kill("lvs1")
@@ -299,28 +318,28 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		s.bare = nil // the director of this test runs programs until its end
 		s.mu.Unlock()
 		settle(2 * election)
-		s.want(t, "after a crash", unit, unit)
+		s.wantRunning(t, "after a crash", unit, unit)
 		s.most = 0
 		p.start("lvs1")
-		judge(one, scripted, healthcheck.Up)
-		judge(one, shifted, healthcheck.Up)
-		back("a crash")
-		s.orderly(t)
+		setTracker(one, scripted, healthcheck.Up)
+		setTracker(one, shifted, healthcheck.Up)
+		wantBack("a crash")
+		s.wantOrderly(t)
 
 		// A unit that does not stop delays a resignation, but does not prevent it.
 		s.mu.Lock()
 		s.stuck = unit
 		s.mu.Unlock()
-		judge(one, scripted, healthcheck.Down)
+		setTracker(one, scripted, healthcheck.Down)
 		settle(desired.MoveTimeout - time.Second)
 		if state, _ := one.role(); state != vrrp.Master {
 			t.Errorf("lvs1 is %v before the time is over", state)
 		}
 		settle(3 * time.Second)
-		if !two.holds() || one.holds() {
+		if !two.holdsVIP() || one.holdsVIP() {
 			t.Error("the address did not move")
 		}
-		s.want(t, "while a unit does not stop", unit, "")
+		s.wantRunning(t, "while a unit does not stop", unit, "")
 		want := "but wg.service, which has not stopped on lvs1, cannot start there."
 		if got := p.verdicts(); !strings.Contains(got, want) {
 			t.Errorf("verdict %q, want %q in it", got, want)
@@ -335,7 +354,7 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		s.stuck = ""
 		s.mu.Unlock()
 		settle(time.Minute)
-		s.want(t, "after it has stopped", "", unit)
+		s.wantRunning(t, "after it has stopped", "", unit)
 		if s.most > 1 {
 			t.Error("the unit ran on both nodes")
 		}
@@ -356,34 +375,35 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 			v.PreemptDelay = time.Minute
 			n.host.Segment = segment
 			n.takes = time.Second
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		one.judge(scripted.Target(), healthcheck.Up)
+		one.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(2 * time.Minute)
-		two.judge(scripted.Target(), healthcheck.Up)
+		two.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(2 * election)
-		s.want(t, "at first", unit, "")
+		s.wantRunning(t, "at first", unit, "")
 
-		one.judge(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * election)
-		s.want(t, "on the node whose tracker is up", "", unit)
-		one.judge(scripted.Target(), healthcheck.Up)
+		s.wantRunning(t, "on the node whose tracker is up", "", unit)
+		one.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(30 * time.Second)
-		s.want(t, "before the end of the delay", "", unit)
+		s.wantRunning(t, "before the end of the delay", "", unit)
 		settle(time.Minute)
-		s.want(t, "after the delay", unit, "")
+		s.wantRunning(t, "after the delay", unit, "")
 
 		forced := api.MaintenanceRequest{On: true, Force: true}
-		result, err := one.director.backend.Maintenance(as(t.Context(), "alice"), forced)
+		alice := asUser(t.Context(), "alice")
+		result, err := one.director.backend.Maintenance(alice, forced)
 		if err != nil || !result.Done {
 			t.Errorf("forced maintenance: %+v, %v", result, err)
 		}
 		settle(election)
-		s.want(t, "in a forced maintenance", "", unit)
-		s.orderly(t)
+		s.wantRunning(t, "in a forced maintenance", "", unit)
+		s.wantOrderly(t)
 
 		s.mu.Lock()
 		s.gone = true
@@ -409,71 +429,72 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 			v.KeepIfAllDown = true
 			n.host.Segment = segment
 			n.takes = time.Second
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		judge := func(n *testNode, status healthcheck.Status) {
-			n.judge(scripted.Target(), status)
+		setTracker := func(n *testNode, status healthcheck.Status) {
+			n.sendVerdict(scripted.Target(), status)
 			settle(3 * election)
 		}
-		master := func(what string, want *testNode) {
+		wantOnlyMaster := func(what string, want *testNode) {
 			t.Helper()
 			for _, n := range p.nodes {
 				state, _ := n.role()
 				isMaster := state == vrrp.Master
 				wantMaster := n == want
-				if isMaster != wantMaster || n.holds() != wantMaster {
-					t.Errorf("%s: %s is %v, and has the address: %v", what, n.config.Node, state, n.holds())
+				if isMaster != wantMaster || n.holdsVIP() != wantMaster {
+					t.Errorf("%s: %s is %v, and has the address: %v", what, n.config.Node, state, n.holdsVIP())
 				}
 			}
 		}
-		// lastResort makes lvs2 a master of last resort, while lvs1 is no better.
-		lastResort := func() {
+		// makeLastResort makes lvs2 a master of last resort, while lvs1 is no better.
+		makeLastResort := func() {
 			t.Helper()
-			judge(two, healthcheck.Up)
-			judge(one, healthcheck.Down)
-			judge(two, healthcheck.Down)
-			master("with both trackers down", two)
-			s.want(t, "with both trackers down", "", unit)
+			setTracker(two, healthcheck.Up)
+			setTracker(one, healthcheck.Down)
+			setTracker(two, healthcheck.Down)
+			wantOnlyMaster("with both trackers down", two)
+			s.wantRunning(t, "with both trackers down", "", unit)
 		}
-		judge(one, healthcheck.Up)
-		judge(two, healthcheck.Up)
+		setTracker(one, healthcheck.Up)
+		setTracker(two, healthcheck.Up)
 
-		result, err := one.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		alice := asUser(t.Context(), "alice")
+		result, err := one.director.backend.Failover(alice, api.FailoverRequest{})
 		if err != nil || !result.Done {
 			t.Errorf("failover: %+v, %v", result, err)
 		}
 		settle(3 * election)
-		master("after a failover", two)
-		judge(two, healthcheck.Down)
-		master("after a failover to a node whose tracker fails", one)
-		s.want(t, "after a failover to a node whose tracker fails", unit, "")
-		s.orderly(t)
+		wantOnlyMaster("after a failover", two)
+		setTracker(two, healthcheck.Down)
+		wantOnlyMaster("after a failover to a node whose tracker fails", one)
+		s.wantRunning(t, "after a failover to a node whose tracker fails", unit, "")
+		s.wantOrderly(t)
 
-		lastResort()
+		makeLastResort()
 		s.mu.Lock()
 		s.stuck = unit
 		s.mu.Unlock()
-		judge(one, healthcheck.Up)
-		master("while the unit stops", two)
+		setTracker(one, healthcheck.Up)
+		wantOnlyMaster("while the unit stops", two)
 		settle(desired.MoveTimeout - 2*election)
-		master("with a unit that does not stop", one)
+		wantOnlyMaster("with a unit that does not stop", one)
 		s.mu.Lock()
 		s.stuck = ""
 		s.mu.Unlock()
 		settle(time.Minute)
-		s.want(t, "after it has stopped", unit, "")
+		s.wantRunning(t, "after it has stopped", unit, "")
 
-		lastResort()
+		makeLastResort()
 		p.wire.setMute("192.0.2.1")
-		judge(one, healthcheck.Up)
+		setTracker(one, healthcheck.Up)
 		settle(2*desired.MoveTimeout - 4*election)
-		master("before the end of the wait", two)
+		wantOnlyMaster("before the end of the wait", two)
 		settle(3 * election)
-		master("with a master that does not receive messages", one)
-		s.want(t, "with a master that does not receive messages", unit, "")
+		wantOnlyMaster("with a master that does not receive messages", one)
+		s.wantRunning(t, "with a master that does not receive messages", unit, "")
 		if s.most > 1 {
 			t.Error("the unit ran on both nodes")
 		}
@@ -491,32 +512,32 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 			n.config.VRRP[0].Units = []string{unit}
 			n.host.Segment = segment
 			n.takes = time.Second
-			n.answer = s.of(n)
+			n.answer = s.answersFor(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		s.want(t, "at first", unit, "")
+		s.wantRunning(t, "at first", unit, "")
 
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(1900 * time.Millisecond) // two programs run, for a second each
-		if state, _ := one.role(); state != vrrp.Init || !one.holds() {
-			t.Errorf("while the unit stops, lvs1 is %v and has the address: %v", state, one.holds())
+		if state, _ := one.role(); state != vrrp.Init || !one.holdsVIP() {
+			t.Errorf("while the unit stops, lvs1 is %v and has the address: %v", state, one.holdsVIP())
 		}
 		settle(200 * time.Millisecond)
-		if one.holds() {
+		if one.holdsVIP() {
 			t.Error("lvs1 has the address after the unit has stopped")
 		}
 		settle(election)
-		s.want(t, "without a link", "", unit)
+		s.wantRunning(t, "without a link", "", unit)
 		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		settle(3 * election)
-		s.want(t, "after the return of the link", unit, "")
-		s.orderly(t)
+		s.wantRunning(t, "after the return of the link", unit, "")
+		s.wantOrderly(t)
 
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 		settle(2 * election)
-		s.want(t, "in a partition", unit, unit)
+		s.wantRunning(t, "in a partition", unit, unit)
 		p.lan.Heal()
 		for {
 			settle(time.Millisecond)
@@ -525,47 +546,47 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 			}
 		}
 		settle(100 * time.Millisecond)
-		if !one.holds() || two.holds() {
+		if !one.holdsVIP() || two.holdsVIP() {
 			t.Errorf("after the partition the address is held: %v, %v, want it on the first node",
-				one.holds(), two.holds())
+				one.holdsVIP(), two.holdsVIP())
 		}
-		s.want(t, "while it stops", unit, unit)
+		s.wantRunning(t, "while it stops", unit, unit)
 		settle(election)
-		s.want(t, "after the partition", unit, "")
+		s.wantRunning(t, "after the partition", unit, "")
 	})
 }
 
 // systemd reads the units of this node again only if they have changed.
 func TestShutdownIsOrderedAfterTheConfiguredUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) {
+		n := startAlone(t, func(n *testNode) {
 			n.unitDir = t.TempDir()
 			n.config.VRRP[0].Units = []string{"wg.service"}
 		})
 		defer n.end()
 		settle(3 * election)
-		want := func(when, setting string, reloads int) {
+		wantSetting := func(when, setting string, reloads int) {
 			t.Helper()
 			text, _ := os.ReadFile(filepath.Join(n.unitDir, "haldir-handover.service.d/units.conf"))
 			if _, got, _ := strings.Cut(string(text), "[Unit]\n"); got != setting {
 				t.Errorf("%s: the setting is %q, want %q", when, got, setting)
 			}
-			all := slices.DeleteFunc(n.programs(), func(program string) bool {
-				return program != "/bin/systemctl daemon-reload"
+			all := slicesx.Filter(n.programs(), func(program string) bool {
+				return program == "/bin/systemctl daemon-reload"
 			})
 			if len(all) != reloads {
 				t.Errorf("%s: systemd has read it %d times, want %d", when, len(all), reloads)
 			}
 		}
-		want("after the start", "After=wg.service\n", 1)
+		wantSetting("after the start", "After=wg.service\n", 1)
 		same := configtest.Pair("lvs1")
 		same.VRRP[0].Units = []string{"wg.service"}
 		same.VRRP[0].PreemptDelay = time.Minute
 		n.reload(same)
 		settle(time.Second)
-		want("after another change", "After=wg.service\n", 0)
+		wantSetting("after another change", "After=wg.service\n", 0)
 		n.reload(configtest.Pair("lvs1"))
 		settle(time.Second)
-		want("without units", "", 1)
+		wantSetting("without units", "", 1)
 	})
 }

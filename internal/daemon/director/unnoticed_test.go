@@ -12,14 +12,14 @@ import (
 // Another director may have become master behind a partition, and clients may still use it.
 func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := single(t)
+		n := newSingleNode(t)
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
 		n.start()
 		settle(time.Minute)
 		n.host.Did()
-		said := peer.Message{
+		message := peer.Message{
 			Node:    "lvs2",
 			Run:     "x",
 			Seq:     1,
@@ -34,19 +34,19 @@ func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns
 				t.Errorf("%s: %q, want another announcement: %v", when, did, want)
 			}
 		}
-		link.hear(t, said)
+		link.hear(t, message)
 		wantAnnouncement("when it is heard first", 0, true)
 		for range 20 {
-			said.Seq++
-			link.hear(t, said)
+			message.Seq++
+			link.hear(t, message)
 			settle(time.Second)
 		}
 		wantAnnouncement("while it is heard", 0, false)
 		wantAnnouncement("before it may have announced the addresses twice", unnoticedAfter-2*time.Second, false)
 		wantAnnouncement("after that", 3*time.Second, true)
 		wantAnnouncement("later", time.Hour, false)
-		said.Seq++
-		link.hear(t, said)
+		message.Seq++
+		link.hear(t, message)
 		wantAnnouncement("after its return", 0, true)
 	})
 }

@@ -27,7 +27,7 @@ func (n *testNode) supervisorMessages() []string {
 
 func TestDirectorIsReadyOnceSpeakerIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		got := n.supervisorMessages()
 		if !slices.Equal(got, []string{supervisor.KindHello, supervisor.KindReady}) {
@@ -57,7 +57,7 @@ func TestDirectorIsReadyOnceSpeakerIsConfigured(t *testing.T) {
 
 func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := running(t)
+		n := startMaster(t)
 		defer n.end()
 		n.supervisorMessages()
 		n.director.Examine = func(context.Context) error { return errors.New("colour is unknown") }

@@ -17,7 +17,8 @@ func BenchmarkVerdictOnTheKernel(b *testing.B) {
 	table := newCountedTable(b)
 	host := applytest.NewHost()
 	host.Kernel = table
-	benchmarkVerdict(b, host, func() int { return int(table.applied.Swap(0)) })
+	operations := func() int { return int(table.applied.Swap(0)) }
+	benchmarkVerdict(b, host, operations)
 }
 
 // countedTable is the IPVS table of a new namespace, and counts the operations.

@@ -56,7 +56,7 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 					t.Fatalf("during a %s, %q answer as master", move.what, got)
 				}
 			}
-			if !<-ended {
+			if done := <-ended; !done {
 				t.Fatalf("no %s", move.what)
 			}
 			settle(election)
@@ -70,7 +70,7 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 // TestMetricsAreServedWhereTheConfigurationSays changes the address of the metrics, also to one in use, and then
 // turns the metrics off.
 func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
-	free := func() netip.AddrPort {
+	freeAddress := func() netip.AddrPort {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 		defer func() { _ = l.Close() }()
 		return netip.MustParseAddrPort(l.Addr().String())
 	}
-	d := stopped(t, configtest.Pair("lvs1"), Options{})
+	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{})
 	serve := d.listeners.web.serve
 	problem := func() string { return strings.Join(d.env.Problems.List(), "\n") }
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
@@ -103,8 +103,8 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 			<-ticker.C
 		}
 	}
-	first := free()
-	second := free()
+	first := freeAddress()
+	second := freeAddress()
 	serve(first)
 	await("the first address", func() bool { return answers(first) })
 	for range 100 { // clients that send nothing
@@ -140,16 +140,19 @@ func TestPageAnswersToConfiguredHosts(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		n := p.nodes["lvs1"]
-		page := web.OnlyFor(n.director.listeners.web.names, web.Handler(n.director.backend))
+		handler := web.Handler(n.director.backend)
+		page := web.OnlyFor(n.director.listeners.web.names, handler)
 		for _, hosts := range []string{`"status.example.org"`, `"other.example.org"`} {
-			n.write(fileWith(51, 1) + "[api]\nhosts = [" + hosts + "]\n")
+			apiSection := "[api]\nhosts = [" + hosts + "]\n"
+			n.writeConfig(configText(51, 1) + apiSection)
 			result, err := n.director.backend.Reload(t.Context())
 			if err != nil || len(result.Changes) == 0 {
 				t.Fatalf("%+v, %v, want a change", result, err)
 			}
 			w := httptest.NewRecorder()
 			const url = "http://status.example.org:9512/status"
-			page.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
+			request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+			page.ServeHTTP(w, request)
 			answered := w.Code == http.StatusOK
 			configured := strings.Contains(hosts, "status")
 			if answered != configured {
