@@ -48,7 +48,8 @@ func (d Daemon) Cleanup(ctx context.Context, socket string) error {
 	case errors.Is(err, supervisor.ErrLocked):
 		log.Info("haldir is running; nothing to clean up")
 		return nil
-	case !errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist): // without a run directory, there is no lock to take
+	default:
 		return err
 	}
 	if directorRuns(ctx, socket) {

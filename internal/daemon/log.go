@@ -27,14 +27,15 @@ const flushTimeout = 3 * time.Second
 // Log is the log of a process that must continue even if its log blocks or has no reader.
 type Log struct {
 	*slog.Logger
-	// Journaled is true if the log is systemd's journal, where other lines than those of the logger have no priority.
+	// Journaled is true if the log is systemd's journal. Lines that bypass the logger have no priority there.
 	Journaled bool
 	queue     *logqueue.Queue
 }
 
 // OpenLog returns a log that never waits for w. Call Flush before the process ends.
 func OpenLog(w io.Writer, process string) Log {
-	// By default, a write to a standard error without a reader ends the process. Hooks would inherit signal.Ignore.
+	// By default, SIGPIPE ends the process if its standard error has no reader. The signal is caught and not ignored,
+	// because hooks would inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	direct := NewLogger(w, process)
 	queue := logqueue.New(w, func(dropped int) {
@@ -86,8 +87,9 @@ type prioritised struct{ io.Writer }
 func (p prioritised) Write(line []byte) (int, error) {
 	level, _, _ := bytes.Cut(line, []byte(" "))
 	prefix := priorities[string(level)]
-	n, err := p.Writer.Write(append([]byte(prefix), line...))
-	return max(0, n-len(prefix)), err
+	prefixed := append([]byte(prefix), line...)
+	n, err := p.Writer.Write(prefixed)
+	return max(0, n-len(prefix)), err // the caller counts only the bytes of its line
 }
 
 // NotifySystemd reports the state of this service. It does nothing if systemd did not start the service.

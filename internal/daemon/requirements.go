@@ -28,14 +28,14 @@ func (d Daemon) checkStart(ctx context.Context, cfg *config.Config) error {
 		return err
 	}
 	socket := cmp.Or(cfg.API.Socket, d.defaultSocket())
-	return notRunning(ctx, socket)
+	return checkNotRunning(ctx, socket)
 }
 
 // defaultSocket returns the path of the API socket if the configuration names none.
 func (d Daemon) defaultSocket() string { return filepath.Join(d.RunDir, api.SocketName) }
 
-// notRunning returns an error if a running haldir answers at the API socket.
-func notRunning(ctx context.Context, socket string) error {
+// checkNotRunning returns an error if a running haldir answers at the API socket.
+func checkNotRunning(ctx context.Context, socket string) error {
 	if info, err := os.Lstat(socket); err == nil && info.Mode().Type() != fs.ModeSocket {
 		return nil // another file is there, so no haldir listens
 	}

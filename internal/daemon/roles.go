@@ -85,10 +85,10 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		if !nodeStarts {
 			return c, err
 		}
-		if err == nil {
-			err = d.checkStart(ctx, c)
-		}
 		if err != nil {
+			return nil, RefusedError{err}
+		}
+		if err := d.checkStart(ctx, c); err != nil {
 			return nil, RefusedError{err}
 		}
 		return c, nil

@@ -32,7 +32,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	runtime.GOMAXPROCS(1) // the supervisor computes nothing, and a second thread would wake up for each of its checks
 	booted := uptime < justBooted && !supervisor.Upgraded()
 	log := d.Log.Logger
-	next := installed()
+	next := installedPath()
 	undo, err := d.makeRunDir()
 	if err != nil {
 		return RefusedError{err}
@@ -80,7 +80,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 		undo()
 	case errors.Is(err, supervisor.ErrLocked):
 		// If the other haldir answers, that makes a clearer message than the lock.
-		if runningErr := notRunning(ctx, d.defaultSocket()); runningErr != nil {
+		if runningErr := checkNotRunning(ctx, d.defaultSocket()); runningErr != nil {
 			return RefusedError{runningErr}
 		}
 		return RefusedError{err}
@@ -103,7 +103,7 @@ func (d Daemon) childCommands(next string, booted bool) func(role supervisor.Rol
 		}
 		path := next
 		if !upgraded {
-			path = program(next)
+			path = ownProgramPath(next)
 		}
 		cmd := exec.Command(path, args...)
 		cmd.Args[0] = os.Args[0]
@@ -123,7 +123,7 @@ func (d Daemon) makeRunDir() (undo func(), err error) {
 	}
 	err = os.MkdirAll(d.RunDir, 0o755)
 	if errors.Is(err, fs.ErrPermission) {
-		err = cmp.Or(privilege.Check(), err)
+		err = cmp.Or(privilege.Check(), err) // a missing privilege is the clearer message
 	}
 	if err != nil {
 		return nil, fmt.Errorf("creating the run directory: %w", err)
@@ -161,9 +161,9 @@ func (d Daemon) recoverDrill() error {
 // RunningProgram is a path to the program of this process. It works even if its file was moved or replaced.
 const RunningProgram = "/proc/self/exe"
 
-// program returns a path to the program that this process runs, even if a different version was installed in its
+// ownProgramPath returns a path to the program that this process runs, even if a different version was installed in its
 // place. So a process that is restarted after a crash has the same version as the others.
-func program(installed string) string {
+func ownProgramPath(installed string) string {
 	onDisk, _ := os.Stat(installed)
 	running, _ := os.Stat(RunningProgram)
 	if os.SameFile(onDisk, running) { // false if one is missing
@@ -172,15 +172,16 @@ func program(installed string) string {
 	return RunningProgram
 }
 
-// installed returns the path by which this program was started. The next version will be installed there. Call
-// installed at the start, before the file can be moved or replaced. The path in /proc/self/exe is not suitable, because
+// installedPath returns the path by which this program was started. The next version will be installed there. Call
+// it at the start, before the file can be moved or replaced. The path in /proc/self/exe is not suitable, because
 // it changes when the file is moved. It also has its symbolic links resolved, and an upgrade might change such a link.
-func installed() string {
+func installedPath() string {
 	path, err := exec.LookPath(os.Args[0])
 	if err == nil {
 		path, err = filepath.Abs(path)
 	}
-	if err == nil && program(path) == path {
+	isThisProgram := err == nil && ownProgramPath(path) == path
+	if isThisProgram {
 		return path
 	}
 	path, _ = os.Executable()

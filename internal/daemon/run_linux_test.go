@@ -10,11 +10,12 @@ func TestProgramIsTheOneThatRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found, err := os.Stat(program(installed()))
+	path := ownProgramPath(installedPath())
+	found, err := os.Stat(path)
 	if err != nil || !os.SameFile(here, found) {
-		t.Errorf("program = %s, which is not what runs (%v)", program(installed()), err)
+		t.Errorf("ownProgramPath = %s, which is not what runs (%v)", path, err)
 	}
-	if path := program(os.DevNull); path != RunningProgram {
-		t.Errorf("with another file in its place, program = %s, want %s", path, RunningProgram)
+	if path := ownProgramPath(os.DevNull); path != RunningProgram {
+		t.Errorf("with another file in its place, ownProgramPath = %s, want %s", path, RunningProgram)
 	}
 }

@@ -27,7 +27,8 @@ func (d Daemon) examineNext(ctx context.Context, path string) error {
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.WaitDelay = outputWait
 	output, err := cmd.CombinedOutput()
-	if _, exited := errors.AsType[*exec.ExitError](err); exited && len(output) > 0 {
+	_, exited := errors.AsType[*exec.ExitError](err)
+	if exited && len(output) > 0 {
 		return fmt.Errorf("%s refused:\n%s", path, strings.TrimSpace(string(output)))
 	}
 	if err != nil {

@@ -58,7 +58,9 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 	countsAfter := counters(after)
 	for _, entry := range slices.Sorted(maps.Keys(countsBefore)) {
 		// The counters of an entry that was deleted and added again would start at zero.
-		if n, exists := countsAfter[entry]; !exists || n < countsBefore[entry] {
+		count, exists := countsAfter[entry]
+		reset := count < countsBefore[entry]
+		if !exists || reset {
 			r.Changed = append(r.Changed, entry+" is gone, or was deleted and added again")
 			continue
 		}

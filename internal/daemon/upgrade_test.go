@@ -47,7 +47,8 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	if len(r.Changed) > 0 {
 		t.Errorf("in maintenance, changed: %q", r.Changed)
 	}
-	for tracker, changes := range map[string]int{"down": 0, "up": 1} {
+	changesByTrackerState := map[string]int{"down": 0, "up": 1}
+	for tracker, changes := range changesByTrackerState {
 		backup := status("1", since)
 		backup.Routers[0].State = "backup"
 		backup.Routers[0].Trackers = []api.TrackerStatus{{State: tracker}}
