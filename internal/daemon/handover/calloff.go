@@ -25,27 +25,27 @@ type pendingRequests struct {
 }
 
 // enter returns a context for the wait, which callOff ends with the cause ErrCalledOff.
-func (w *pendingRequests) enter(ctx context.Context) (wait context.Context, leave func()) {
+func (p *pendingRequests) enter(ctx context.Context) (wait context.Context, leave func()) {
 	wait, cancel := context.WithCancelCause(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.waiting == nil {
-		w.waiting = make(map[context.Context]context.CancelCauseFunc)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.waiting == nil {
+		p.waiting = make(map[context.Context]context.CancelCauseFunc)
 	}
-	w.waiting[wait] = cancel
+	p.waiting[wait] = cancel
 	return wait, func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.waiting, wait)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.waiting, wait)
 		cancel(nil)
 	}
 }
 
 // callOff ends all waits.
-func (w *pendingRequests) callOff() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, cancel := range w.waiting {
+func (p *pendingRequests) callOff() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, cancel := range p.waiting {
 		cancel(ErrCalledOff)
 	}
 }

@@ -44,16 +44,17 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 	for _, v := range s.Routers {
 		role := s.Roles[v.Name]
 		preferred := s.preferredNode(v)
+		belongsHere := preferred == s.Config.Node
 		h := api.Handover{Router: v.Name}
 		switch {
 		case preferred == "": // the router is right on any node
-		case role.State == vrrp.Master && preferred != s.Config.Node:
+		case role.State == vrrp.Master && !belongsHere:
 			h = j.checkGiving(v, preferred)
 			h.Problem = cmp.Or(h.Problem, s.whyOutranked(v, preferred))
 			if h.Problem == "" {
 				p.give = append(p.give, v)
 			}
-		case preferred != s.Config.Node || role.State.Holds(): // this node has nothing to move
+		case !belongsHere || role.State.Holds(): // this node has nothing to move
 		case s.resourceFailure(v) != "":
 			h.Problem = "this node cannot take it now: " + s.resourceFailure(v) +
 				" (remedy: mend the cause, then run haldir reload)"
@@ -69,9 +70,10 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 			p.problems = append(p.problems, h)
 		}
 	}
+	nothingToMove := len(p.give) == 0 && len(p.take) == 0
 	if len(s.Routers) == 0 {
 		p.refused = onlyAnycast
-	} else if len(p.give)+len(p.take)+len(p.problems) == 0 {
+	} else if nothingToMove && len(p.problems) == 0 {
 		p.refused = "nothing to do: as far as this node can tell, each virtual router is on its preferred node"
 	}
 	return p
@@ -123,7 +125,8 @@ func (p *Procedures) reclaim(
 	began := time.Now()
 	timeout := time.Duration(0)
 	for _, v := range routers {
-		timeout = max(timeout, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
+		timeToPreempt := vrrp.HandoverBound(v.Interval) + v.PreemptDelay
+		timeout = max(timeout, timeToPreempt)
 	}
 	for _, r := range resources {
 		if r.Exclusive {

@@ -28,11 +28,14 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 	force := request.Force || request.Shutdown
 	return p.carryOut(ctx, success, force, func(s *Snapshot) (plan, error) {
 		masters, refused, err := s.mastersToHandOver(request.Routers)
+		if err != nil {
+			return plan{}, err
+		}
 		ready, problems := s.judgeWith(force).withSuccessor(masters)
 		if force {
 			p.WarnOfLosses(*s, ready)
 		}
-		return plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown}, err
+		return plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown}, nil
 	})
 }
 
@@ -58,7 +61,7 @@ func (p *Procedures) carryOut(
 		return result, err
 	}
 	defer release()
-	s, err := p.running(ctx)
+	s, err := p.runningSnapshot(ctx)
 	if err == nil && !force {
 		s, err = p.awaitChecks(ctx, s)
 	}
@@ -67,11 +70,11 @@ func (p *Procedures) carryOut(
 	}
 
 	plan, err := choose(&s)
-	result.Refused = plan.refused
 	if err != nil {
 		return result, err
 	}
 	if plan.refused != "" {
+		result.Refused = plan.refused
 		return result, nil
 	}
 	var given, taken []api.Handover
@@ -128,13 +131,17 @@ const onlyAnycast = "this node has only anycast addresses, which have no master 
 func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
 	wanted := make(map[string]bool)
 	for _, name := range names {
-		if s.Router(name) == nil && s.ByBlock[name] == nil {
+		known := s.Router(name) != nil || s.ByBlock[name] != nil
+		if !known {
 			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)",
 				api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
 		}
 		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
 	}
-	named := func(v config.VRRP) bool { return len(names) == 0 || wanted[config.Block(v.Name)] }
+	allWanted := len(names) == 0
+	named := func(v config.VRRP) bool {
+		return allWanted || wanted[config.Block(v.Name)]
+	}
 	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool {
 		return s.IsMaster(v) && named(v)
 	})

@@ -235,7 +235,8 @@ func TestDecisionsOfAFailover(t *testing.T) {
 }
 
 func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
-	for shutdown, by := range map[bool]string{false: "alice", true: byShutdown} {
+	callerByShutdown := map[bool]string{false: "alice", true: byShutdown}
+	for shutdown, by := range callerByShutdown {
 		f := newFakeMaster()
 		var recorded journal.Event
 		env := node.Env{
@@ -261,10 +262,12 @@ func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
 
 func TestHandoverHasNotEndedWhileTheSameMastershipLasts(t *testing.T) {
 	began := time.Now()
-	if hasEnded(desired.Role{State: vrrp.Master, Since: began}, began) {
+	same := desired.Role{State: vrrp.Master, Since: began}
+	if hasEnded(same, began) {
 		t.Error("a mastership that began with the handover counts as its end")
 	}
-	if !hasEnded(desired.Role{State: vrrp.Master, Since: began.Add(time.Second)}, began) {
+	later := desired.Role{State: vrrp.Master, Since: began.Add(time.Second)}
+	if !hasEnded(later, began) {
 		t.Error("a later mastership does not count as the end of the handover")
 	}
 }

@@ -162,18 +162,19 @@ func hasEnded(r desired.Role, began time.Time) bool {
 	}
 	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
 	underway := r.State == vrrp.Leaving || releasing
-	return !r.Since.Before(began) && !underway
+	roleChanged := !r.Since.Before(began)
+	return roleChanged && !underway
 }
 
-// readBack reads the result of a handover from the speaker, the host and the network. The result lost is that of
-// resign.
+// readBack reads the result of a handover from the speaker, the host and the network. The result lost lists the
+// routers that this node should take back.
 func (p *Procedures) readBack(
 	ctx context.Context, routers []config.VRRP, roles map[string]desired.Role, began time.Time,
 ) (results []api.Handover, lost []config.VRRP, err error) {
 	state, stateErr := p.node.SpeakerState(ctx)
 	addresses, addressErr := p.host.Addresses(ctx)
-	s, err := p.node.Snapshot(ctx)
-	if err := errors.Join(stateErr, addressErr, err); err != nil {
+	s, snapshotErr := p.node.Snapshot(ctx)
+	if err := errors.Join(stateErr, addressErr, snapshotErr); err != nil {
 		return nil, nil, err
 	}
 	for _, v := range routers {

@@ -78,7 +78,7 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 
 // whyNotRejoin returns the virtual routers whose clients would be worse off after the end of the maintenance.
 func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
-	s, err := p.running(ctx)
+	s, err := p.runningSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -167,8 +167,9 @@ func (p *Procedures) maintenanceOn(
 	if request.Force {
 		p.WarnOfLosses(s, s.Routers)
 	}
-	if problems := s.unservedRouters(); needsSuccessor && len(problems) > 0 {
-		return refuse(result, problems), nil
+	unserved := s.unservedRouters()
+	if needsSuccessor && len(unserved) > 0 {
+		return refuse(result, unserved), nil
 	}
 
 	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)
@@ -225,12 +226,15 @@ func refuse(r api.MaintenanceResult, because []api.Handover) api.MaintenanceResu
 // masterAgain returns the virtual routers of which this node is master now, according to the speaker.
 func (p *Procedures) masterAgain(ctx context.Context) (master []api.Handover, err error) {
 	state, err := p.node.SpeakerState(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, r := range state.Routers {
 		if r.State == vrrp.Master {
 			master = append(master, api.Handover{Router: r.Name, Problem: "this node became master in the meantime"})
 		}
 	}
-	return master, err
+	return master, nil
 }
 
 const (
@@ -247,7 +251,7 @@ const (
 // start or a short link failure, this node may not be master yet, although no other node can be.
 func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, error) {
 	for {
-		s, err := p.running(ctx)
+		s, err := p.runningSnapshot(ctx)
 		if err != nil {
 			return s, err
 		}
@@ -287,15 +291,19 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 	}
 	s.Masters = nil
 	for _, r := range state.Routers {
-		if r.Heard != nil && r.Heard.Age <= silentIntervals*r.Heard.Interval {
+		if r.Heard == nil {
+			continue
+		}
+		silentAfter := silentIntervals * r.Heard.Interval
+		if r.Heard.Age <= silentAfter {
 			s.Masters = append(s.Masters, r.Heard.From)
 		}
 	}
 	return nil
 }
 
-// joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a
-// snapshot. That is so just after a tracker has come up.
+// joinedSince reports whether a virtual router has joined the election since a snapshot, according to the speaker.
+// That happens just after a tracker has come up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
 	aboutToJoin := func(router string) bool {
 		return s.Roles[router].State == vrrp.Init && s.Barred(router) == ""
@@ -326,9 +334,11 @@ func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 		return !s.servedElsewhere(r.Name)
 	}
 	if role.State == vrrp.Init {
-		return s.Barred(r.Name) == "" && s.Now.Sub(role.Since) < shortFailure
+		justFailed := s.Now.Sub(role.Since) < shortFailure
+		return s.Barred(r.Name) == "" && justFailed
 	}
-	if role.State != vrrp.Backup || role.Master.IsValid() {
+	awaitsMaster := role.State == vrrp.Backup && !role.Master.IsValid()
+	if !awaitsMaster {
 		return false
 	}
 	end := role.ElectionEnd(s.InForce(r.Name))
@@ -376,13 +386,16 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 func (s *Snapshot) elsewhere(router string, holds func(pair.On, pair.Standing) bool) bool {
 	facts := s.Pair.Facts()
 	r := facts.Router(router)
-	return slices.ContainsFunc(r.On, func(on pair.On) bool {
+	for _, on := range r.On {
 		alive := slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node })
 		if !alive || on.Node == s.Config.Node || on.Leaving {
-			return false
+			continue
 		}
-		return holds(on, facts.Standing(r, on))
-	})
+		if holds(on, facts.Standing(r, on)) {
+			return true
+		}
+	}
+	return false
 }
 
 // exclude starts a maintenance, or ends it if m is nil.
@@ -438,13 +451,19 @@ func (p *Procedures) awaitMaintenance(
 	if err != nil {
 		return nil, fmt.Errorf("reading back the maintenance: %w", err)
 	}
-	isAnycast := func(a netif.PresentAddress) bool {
-		return slices.ContainsFunc(s.Config.Anycast, func(b config.Anycast) bool {
-			return b.Interface == a.Interface && slices.Contains(b.Addresses, a.Prefix.Addr())
-		})
-	}
-	result.Done = result.Done && !slices.ContainsFunc(present, isAnycast)
+	lingering := slices.ContainsFunc(present, s.isAnycast)
+	result.Done = result.Done && !lingering
 	return orphaned, nil
+}
+
+// isAnycast reports whether an address of the host is a configured anycast address.
+func (s *Snapshot) isAnycast(a netif.PresentAddress) bool {
+	for _, block := range s.Config.Anycast {
+		if block.Interface == a.Interface && slices.Contains(block.Addresses, a.Prefix.Addr()) {
+			return true
+		}
+	}
+	return false
 }
 
 // anycastAddresses returns the value of api.MaintenanceResult.Anycast.
@@ -457,12 +476,13 @@ func anycastAddresses(c *config.Config) (all []netip.Addr) {
 
 // maintenanceOff removes the maintenance file, returns this node to the election, and reads the result back.
 func (p *Procedures) maintenanceOff(ctx context.Context) (result api.MaintenanceResult, err error) {
-	s, err := p.running(ctx)
+	s, err := p.runningSnapshot(ctx)
 	if err != nil {
 		return result, err
 	}
 	// A file that could not be read might exist, so maintenance might be on.
-	result.WasOff = s.Maintenance == nil && p.env.Problems.Err(maintenanceUnknown) == nil
+	known := p.env.Problems.Err(maintenanceUnknown) == nil
+	result.WasOff = known && s.Maintenance == nil
 	if err := statefile.Remove(p.state.Path(MaintenanceFile)); err != nil {
 		return result, fmt.Errorf("nothing was changed: %w", err)
 	}

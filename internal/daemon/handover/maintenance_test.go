@@ -38,8 +38,9 @@ func (n laggingNode) SpeakerState(context.Context) (speaker.State, error) {
 func TestMaintenanceWaitsForARouterWhoseTrackerHasJustComeUp(t *testing.T) {
 	for _, state := range []vrrp.State{vrrp.Master, vrrp.Init} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &Procedures{node: laggingNode{state: state, known: time.Now().Add(time.Second)}}
-			s, err := p.awaitElection(t.Context(), false)
+			lagging := laggingNode{state: state, known: time.Now().Add(time.Second)}
+			p := &Procedures{node: lagging}
+			s, err := p.awaitElection(t.Context(), false /* force */)
 			if err != nil || s.Roles["edge"].State != state {
 				t.Errorf("it decides with the state %v (%v), want %v", s.Roles["edge"].State, err, state)
 			}
@@ -68,10 +69,11 @@ func (n keepalivedsNeighbour) SpeakerState(context.Context) (speaker.State, erro
 }
 
 func TestMasterWithoutMessagesServesOnlyWhileItAdvertises(t *testing.T) {
-	for age, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
+	servedByAge := map[time.Duration]bool{time.Second: true, time.Minute: false}
+	for age, want := range servedByAge {
 		advert := vrrp.Heard{From: netip.MustParseAddr("192.0.2.3"), Interval: time.Second, Age: age}
 		p := &Procedures{node: keepalivedsNeighbour{heard: advert}}
-		s, err := p.awaitElection(t.Context(), false)
+		s, err := p.awaitElection(t.Context(), false /* force */)
 		if err != nil {
 			t.Fatal(err)
 		}

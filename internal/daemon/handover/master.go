@@ -31,9 +31,12 @@ func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 	isMaster := func(r peer.Router) bool {
 		return r.Name == v.Name && r.State == vrrp.Master.String()
 	}
-	reportsMaster := func(p peer.Peer) bool { return slices.ContainsFunc(p.Routers, isMaster) }
-	p, _ := slicesx.Find(alive, reportsMaster)
-	return p.Node
+	for _, p := range alive {
+		if slices.ContainsFunc(p.Routers, isMaster) {
+			return p.Node
+		}
+	}
+	return ""
 }
 
 // whereToHandOver returns the end of a refusal on a backup. It names the masters of the routers, if they are known.

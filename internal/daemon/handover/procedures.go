@@ -96,8 +96,8 @@ func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 // Busy reports whether a procedure runs.
 func (p *Procedures) Busy() bool { return p.turn.Taken() }
 
-// running returns the state of the node. It fails with node.ErrStopping if the node is stopping.
-func (p *Procedures) running(ctx context.Context) (Snapshot, error) {
+// runningSnapshot returns the state of the node. It fails with node.ErrStopping if the node is stopping.
+func (p *Procedures) runningSnapshot(ctx context.Context) (Snapshot, error) {
 	s, err := p.node.Snapshot(ctx)
 	if err == nil && s.Stopping {
 		err = node.ErrStopping
@@ -140,7 +140,8 @@ func (p *Procedures) awaitMoves(
 	times = make(map[string]time.Time)
 	last, err = p.awaitRoles(ctx, func(s Snapshot) bool {
 		for _, name := range namesOf(routers) {
-			if _, done := times[name]; !done && moved(s.Roles[name]) {
+			_, recorded := times[name]
+			if !recorded && moved(s.Roles[name]) {
 				times[name] = s.Now
 			}
 		}
@@ -158,7 +159,8 @@ func namesOf(routers []config.VRRP) []string {
 
 // allDone reports whether all handovers have succeeded.
 func allDone(all []api.Handover) bool {
-	return !slices.ContainsFunc(all, func(h api.Handover) bool { return h.Problem != "" })
+	failed := func(h api.Handover) bool { return h.Problem != "" }
+	return !slices.ContainsFunc(all, failed)
 }
 
 // Timeout returns how long the speaker may take to hand some routers over.

@@ -17,7 +17,7 @@ const shutdownTimeout = 5 * time.Minute
 // returns when the routers have had their time to follow the withdrawal.
 func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
 	result := api.FailoverResult{Done: true, By: api.CallerOf(ctx), Handovers: []api.Handover{}}
-	s, err := p.running(ctx)
+	s, err := p.runningSnapshot(ctx)
 	if err != nil {
 		return api.FailoverResult{}, err
 	}
@@ -41,7 +41,8 @@ func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) 
 // withdrawn reports whether no anycast address is offered or lingers.
 func withdrawn(s Snapshot) bool {
 	for _, offer := range s.Offers {
-		if offer.State == node.Offered || !offer.Until.IsZero() {
+		lingers := !offer.Until.IsZero()
+		if offer.State == node.Offered || lingers {
 			return false
 		}
 	}

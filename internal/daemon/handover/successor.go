@@ -82,7 +82,8 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 		}
 		onlyHarms := len(objections.Harms()) == len(objections)
 		refusal.NeedsForce = refusal.NeedsForce || onlyHarms
-		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, verdict.Objection(objections[0])))
+		why := verdict.Objection(objections[0])
+		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, why))
 	}
 	refusal.Problem = strings.Join(all, "; ") + remedy
 	return refusal
@@ -110,7 +111,8 @@ func (j judge) ofGroup(v config.VRRP, find func(pair.Router) pair.Standing) pair
 	all := find(j.facts.Router(v.Name))
 	for _, block := range j.MovingWith(v) {
 		if block != config.Block(v.Name) {
-			all = append(all, find(j.facts.Router(block))...)
+			member := j.facts.Router(block)
+			all = append(all, find(member)...)
 		}
 	}
 	return all
@@ -127,7 +129,8 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 		if !outranks || !preempts {
 			continue
 		}
-		if refusal := j.checkTaking(*j.Router(own.Name)); refusal.Problem != "" {
+		router := j.Router(own.Name)
+		if refusal := j.checkTaking(*router); refusal.Problem != "" {
 			problems = append(problems, refusal)
 		}
 	}
@@ -164,7 +167,7 @@ func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, err
 	_, _ = p.await(limited, func(s Snapshot) bool {
 		return s.Stopping || !s.judge().checksPending()
 	})
-	return p.running(ctx)
+	return p.runningSnapshot(ctx)
 }
 
 // WarnOfLosses logs a warning for each router of this master that no other node can take over without loss. It is for a
@@ -172,7 +175,8 @@ func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, err
 func (p *Procedures) WarnOfLosses(s Snapshot, routers []config.VRRP) {
 	j := s.judge()
 	j.rejectSilent = true
-	_, problems := j.withSuccessor(slicesx.Filter(routers, s.IsMaster))
+	masters := slicesx.Filter(routers, s.IsMaster)
+	_, problems := j.withSuccessor(masters)
 	var causes []string
 	names := make(map[string][]string) // by cause
 	for _, h := range problems {

@@ -23,21 +23,27 @@ const yieldIntervals = 5
 // ARP, such as a dummy, because clients reach those addresses by routes.
 func (p *Procedures) unanswered(ctx context.Context, v config.VRRP) (address netip.Prefix, found bool) {
 	links, _ := p.host.Links(ctx) // without them, it asks on all interfaces
-	return slicesx.Find(v.Addresses, func(prefix netip.Prefix) bool {
-		ifname := v.InterfaceOf(prefix.Addr())
+	for _, prefix := range v.Addresses {
+		vip := prefix.Addr()
+		ifname := v.InterfaceOf(vip)
 		lacksARP := func(l netif.Link) bool { return l.Name == ifname && l.NoARP }
 		if slices.ContainsFunc(links, lacksARP) {
-			return false
+			continue
 		}
-		claimants, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
-		return err == nil && claimants[prefix.Addr()] == ""
-	})
+		claimants, err := p.host.Claimants(ctx, ifname, []netip.Addr{vip}, splitbrain.MaxQueryTimeout)
+		if err == nil && claimants[vip] == "" {
+			return prefix, true
+		}
+	}
+	return netip.Prefix{}, false
 }
 
 // silenceIsOutage reports whether clients cannot reach an address for which no host answers. That is certain only if
 // the address and the successor are on one segment. Elsewhere a cloud or a router may deliver packets without asking.
 func silenceIsOutage(v config.VRRP, address netip.Prefix, successor netip.Addr) bool {
-	if v.Move != nil || v.InterfaceOf(address.Addr()) != v.Interface {
+	movedByCloud := v.Move != nil
+	onOtherInterface := v.InterfaceOf(address.Addr()) != v.Interface
+	if movedByCloud || onOtherInterface {
 		return false
 	}
 	multicast := len(v.Peers) == 0
@@ -82,7 +88,8 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 	for i := range routers {
 		routers[i].PreemptDelay = 0
 		if !routers[i].Preempt {
-			untilYielded = max(untilYielded, yieldIntervals*routers[i].Interval)
+			yieldsAfter := yieldIntervals * routers[i].Interval
+			untilYielded = max(untilYielded, yieldsAfter)
 		}
 	}
 
