@@ -36,7 +36,7 @@ func (b *Book) anycastTrackerLines(
 			key := factorKey{block.Name, t.ID()}
 			b.factors[key] = factor{status: f.Status}
 			switch {
-			case f.Status == before[key].status, f.Status == track.Unknown:
+			case f.Status == before[key].status, f.Status == track.Unknown: // nothing new to log
 			case f.Status == track.Down:
 				about := trackerAttrs{tracker: f.Name, cause: downCause(t, states)}
 				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", about))
@@ -62,7 +62,8 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 			level = slog.LevelWarn
 		}
 		withdrawnOnPurpose := now.State == node.Withdrawn && !now.Failed
-		failureIsNews := now.Failed != last.Failed && !withdrawnOnPurpose
+		failureChanged := now.Failed != last.Failed
+		failureIsNews := failureChanged && !withdrawnOnPurpose
 		unchanged := now.State == last.State && !failureIsNews
 		switch {
 		case now.State == node.Starting, unchanged:

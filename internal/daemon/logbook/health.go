@@ -55,7 +55,8 @@ func (b *Book) checkLines(v node.View) []line {
 	}
 	listens := make(map[string][]netip.AddrPort, len(v.Config.Services))
 	for i := range v.Config.Services {
-		listens[v.Config.Services[i].Name] = v.Config.Services[i].Listen
+		service := &v.Config.Services[i]
+		listens[service.Name] = service.Listen
 	}
 	for i := range lines {
 		for _, service := range lines[i].services {
@@ -129,7 +130,7 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 	b.failures = make(map[string]string)
 	for i := range v.Routers {
 		router := &v.Routers[i]
-		if router.Priority == 0 {
+		if router.Priority == 0 { // this node takes no part in the router
 			continue
 		}
 		report := func(level slog.Level, message string, about trackerAttrs) {
@@ -151,7 +152,7 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			}
 			b.factors[key] = now
 			switch {
-			case now == last, f.Status == track.Unknown:
+			case now == last, f.Status == track.Unknown: // nothing new to log
 			case f.Follows:
 				report(slog.LevelInfo, "this node is not the leader", trackerAttrs{tracker: f.Name})
 			case f.Status == track.Down:

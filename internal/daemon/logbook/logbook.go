@@ -104,10 +104,11 @@ type line struct {
 
 // about returns a sentence as a line about a virtual router.
 func (s sentence) about(v node.View, router string) line {
+	vips := v.InForce(router).VIPs()
 	return line{
 		sentence:  s,
 		routers:   []string{router},
-		addresses: slicesx.Map(v.InForce(router).VIPs(), netip.Addr.String),
+		addresses: slicesx.Map(vips, netip.Addr.String),
 	}
 }
 
@@ -119,7 +120,7 @@ func (b *Book) write(v node.View, lines []line) {
 		i, known := places[l.sentence]
 		if !known {
 			i = len(joined)
-			places[l.sentence] = len(joined)
+			places[l.sentence] = i
 			joined = append(joined, line{sentence: l.sentence})
 		}
 		j := &joined[i]

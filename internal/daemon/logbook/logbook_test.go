@@ -60,8 +60,14 @@ func (b *book) hear(r peer.Router, maintenance bool) {
 	b.v.Peers = []peer.Peer{{Message: m, From: lvs1, At: b.v.Now, Last: b.v.Now}}
 }
 
-// want fails unless exactly one new line has all parts. Without parts, there must be no new line.
-func (b *book) want(parts ...string) {
+// wantNoLine fails if the log has a new line.
+func (b *book) wantNoLine() {
+	b.t.Helper()
+	b.wantLine()
+}
+
+// wantLine fails unless exactly one new line has all parts. Without parts, there must be no new line.
+func (b *book) wantLine(parts ...string) {
 	b.t.Helper()
 	b.Advance(b.v)
 	text := b.text.String()
@@ -135,13 +141,14 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 				At:     start,
 			}
 			b.Transition(won, desired.Role{}, start)
-			b.want()
+			b.wantNoLine()
 			b.v.Now = b.Next()
 			if test.report.State != "" {
 				b.v.Now = start.Add(time.Millisecond)
 				b.hear(test.report, test.maintenance)
 			}
-			b.want(append(test.want, "address=192.0.2.100", "node=lvs2", "from=lvs1")...)
+			parts := append(test.want, "address=192.0.2.100", "node=lvs2", "from=lvs1")
+			b.wantLine(parts...)
 			if !b.Next().IsZero() {
 				t.Error("the book still wants to be woken")
 			}
@@ -160,12 +167,12 @@ func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 		Master: lvs1,
 	}
 	b.Transition(yield, desired.Role{}, start)
-	b.want("INFO", "handed over", "to=lvs1")
+	b.wantLine("INFO", "handed over", "to=lvs1")
 	b.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
-	b.want("WARN", "cannot serve", "eth1 has no carrier")
+	b.wantLine("WARN", "cannot serve", "eth1 has no carrier")
 	b.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
 	b.Transition(yield, desired.Role{}, start)
-	b.want("WARN", "gave up", `to=lvs1 cause="eth1 has no carrier"`)
+	b.wantLine("WARN", "gave up", `to=lvs1 cause="eth1 has no carrier"`)
 }
 
 func TestFailedRealServerIsAWarning(t *testing.T) {
@@ -174,11 +181,11 @@ func TestFailedRealServerIsAWarning(t *testing.T) {
 	service := &b.v.Config.Services[0]
 	id := probes.Targets[0].ID
 	b.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down, Reason: healthcheck.ReasonTimeout})
-	b.want("WARN", "address=192.0.2.100:80 service=web node=lvs2", id, "cause=timeout")
+	b.wantLine("WARN", "address=192.0.2.100:80 service=web node=lvs2", id, "cause=timeout")
 	b.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Up})
-	b.want("INFO", id)
+	b.wantLine("INFO", id)
 	b.Pool(service, service.Listen[0], desired.Pool{State: desired.PoolBelow, All: 200})
-	b.want("WARN", "address=192.0.2.100:80", "weight 0 of 2 is up")
+	b.wantLine("WARN", "address=192.0.2.100:80", "weight 0 of 2 is up")
 }
 
 func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
@@ -202,26 +209,26 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	failed := pair.On{Bar: hindrance.Of(hindrance.Tracker).Described("process haproxy down")}
 
 	judge(0, newVerdict, pair.Node{OtherConfig: true}, able)
-	b.want("INFO", "state=differs")
+	b.wantLine("INFO", "state=differs")
 	judge(gracePeriod-time.Second, sameVerdict, pair.Node{OtherConfig: true}, able)
-	b.want()
+	b.wantNoLine()
 	judge(settleTime, sameVerdict, pair.Node{OtherConfig: true}, able)
-	b.want("WARN", "address=192.0.2.100", "state=differs")
+	b.wantLine("WARN", "address=192.0.2.100", "state=differs")
 	judge(time.Hour, sameVerdict, pair.Node{OtherConfig: true}, able)
-	b.want()
+	b.wantNoLine()
 
 	judge(0, newVerdict, pair.Node{Maintenance: true}, failed)
-	b.want("INFO", "maintenance")
+	b.wantLine("INFO", "maintenance")
 	judge(time.Hour, sameVerdict, pair.Node{Maintenance: true}, failed)
 	judge(time.Second, sameVerdict, pair.Node{}, failed)
-	b.want()
+	b.wantNoLine()
 	judge(settleTime, sameVerdict, pair.Node{}, failed)
-	b.want("WARN", "process haproxy down on lvs1")
+	b.wantLine("WARN", "process haproxy down on lvs1")
 
 	judge(0, newVerdict, pair.Node{}, pair.On{Master: true})
-	b.want("ERROR", "two masters")
+	b.wantLine("ERROR", "two masters")
 	judge(0, newVerdict, pair.Node{}, failed)
-	b.want("INFO", "not redundant")
+	b.wantLine("INFO", "not redundant")
 }
 
 func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
@@ -241,14 +248,14 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 			b.Verdict(b.v, f, verdict.Judge(f), isNew)
 		}
 		judge(0)
-		b.want("INFO", "not redundant")
+		b.wantLine("INFO", "not redundant")
 		judge(gracePeriod - time.Second)
-		b.want()
+		b.wantNoLine()
 		judge(gracePeriod + settleTime)
 		if maintenance {
-			b.want()
+			b.wantNoLine()
 		} else {
-			b.want("WARN", "haldir was stopped on lvs1 5 min ago")
+			b.wantLine("WARN", "haldir was stopped on lvs1 5 min ago")
 		}
 	}
 }
@@ -280,10 +287,10 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 	}
 	for _, step := range steps {
 		b.v.Offers = map[string]node.Offer{"routed": step.Offer}
-		b.want(step.want...)
+		b.wantLine(step.want...)
 	}
 	b.v.Index = node.NewIndex(configtest.Pair("lvs2"))
 	b.v.Offers = nil
-	b.want("INFO", "withdrew", "203.0.113.10", "removed from the configuration")
-	b.want()
+	b.wantLine("INFO", "withdrew", "203.0.113.10", "removed from the configuration")
+	b.wantNoLine()
 }

@@ -38,7 +38,7 @@ func (b *Book) Transition(t vrrp.Transition, before desired.Role, now time.Time)
 // transitionLines explains the recorded transitions, and keeps those whose cause is not known yet.
 func (b *Book) transitionLines(v node.View) (lines []line) {
 	all := b.transitions
-	o := peerView{View: v}
+	pv := peerView{View: v}
 	b.transitions = nil
 	b.due = time.Time{}
 	for _, t := range all {
@@ -50,14 +50,14 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 		case t.Reason.Resumes():
 			s = newSentence(slog.LevelInfo, "continuing as "+t.To.String(), attr{"cause", string(t.Reason)})
 		case t.From.Holds():
-			s = b.explainResignation(&o, t)
+			s = b.explainResignation(&pv, t)
 			delete(b.leaving, t.Router)
 		case t.To != vrrp.Master:
 			s = b.explainStandby(v, t)
 		default:
 			deadline := t.seen.Add(causeTimeout)
 			known := false
-			s, known = o.explainTakeover(t)
+			s, known = pv.explainTakeover(t)
 			stillMaster := !v.Stopping && v.Roles[t.Router].State == vrrp.Master
 			mayWait := stillMaster && v.Now.Before(deadline)
 			if !known && mayWait {
@@ -84,13 +84,13 @@ func (b *Book) explainStandby(v node.View, t transition) sentence {
 }
 
 // explainResignation explains the end of a mastership, or of a handover.
-func (b *Book) explainResignation(o *peerView, t transition) sentence {
+func (b *Book) explainResignation(pv *peerView, t transition) sentence {
 	reason := t.Reason
 	if t.From == vrrp.Leaving {
 		reason = cmp.Or(b.leaving[t.Router], reason) // a previous director process may have seen the beginning
 	}
-	cause, failed := b.ownCause(o.View, t.Router, reason)
-	successor := attr{"to", o.name(t.Router, t.Master)}
+	cause, failed := b.ownCause(pv.View, t.Router, reason)
+	successor := attr{"to", pv.nodeName(t.Router, t.Master)}
 	switch {
 	case t.To == vrrp.Master && t.Reason == vrrp.ReasonHandoverTimeout:
 		return newSentence(slog.LevelWarn, "handover failed; staying master", attr{"cause", "no other node took over"})
@@ -124,7 +124,10 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 		bar := desired.Bar(v.Config, router, v.Roles, priority)
 		return cmp.Or(failure, bar.String(), string(reason)), true
 	case vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress:
-		return cmp.Or(failure, phrase.Join(string(reason), priority.Why)), failure != ""
+		if failure != "" {
+			return failure, true
+		}
+		return phrase.Join(string(reason), priority.Why), false
 	case vrrp.ReasonHandover: // a master with units or with addresses of a cloud hands over instead of being preempted
 		return phrase.Join(string(reason), failure), failure != ""
 	case vrrp.ReasonShutdown:
@@ -138,7 +141,9 @@ func initiatorOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.R
 	group := v.InForce(router).Group
 	for _, name := range v.ByGroup[group] {
 		role := v.Roles[name]
-		if role.State == v.Roles[router].State && role.Reason != reason {
+		sameState := role.State == v.Roles[router].State
+		hasOwnReason := role.Reason != reason
+		if sameState && hasOwnReason {
 			return name, role.Reason
 		}
 	}
@@ -153,46 +158,46 @@ type peerView struct {
 }
 
 // router returns what another node reports about a router. It is zero if the message does not have that router.
-func (o *peerView) router(p *peer.Peer, name string) peer.Router {
-	if o.routers[p.Run] == nil {
+func (pv *peerView) router(p *peer.Peer, name string) peer.Router {
+	if pv.routers[p.Run] == nil {
 		var names []string
-		if p.Config == o.Config.Digest() {
-			names = slicesx.Map(o.Routers, func(r config.VRRP) string { return r.Name })
+		if p.Config == pv.Config.Digest() {
+			names = slicesx.Map(pv.Routers, func(r config.VRRP) string { return r.Name })
 		}
-		if o.routers == nil {
-			o.routers = make(map[string]map[string]peer.Router)
+		if pv.routers == nil {
+			pv.routers = make(map[string]map[string]peer.Router)
 		}
-		o.routers[p.Run] = p.States(names)
+		pv.routers[p.Run] = p.States(names)
 	}
-	return o.routers[p.Run][name]
+	return pv.routers[p.Run][name]
 }
 
-// find returns the newest message of the node that is or was master of a router, or nil. The source address of its
-// adverts may be unknown, or differ from that of its messages.
-func (o *peerView) find(router string, source netip.Addr) *peer.Peer {
+// findMaster returns the newest message of the node that is or was master of a router, or nil. The source address of
+// its adverts may be unknown, or differ from that of its messages.
+func (pv *peerView) findMaster(router string, source netip.Addr) *peer.Peer {
 	hasSource := func(p *peer.Peer) bool {
 		return p.From.Unmap().WithZone("") == source.WithZone("")
 	}
-	if p := o.newest(hasSource); p != nil {
+	if p := pv.newest(hasSource); p != nil {
 		return p
 	}
 	wasMaster := func(p *peer.Peer) bool {
-		r := o.router(p, router)
+		r := pv.router(p, router)
 		return holds(r) || r.Led > 0
 	}
-	if p := o.newest(wasMaster); p != nil {
+	if p := pv.newest(wasMaster); p != nil {
 		return p
 	}
 	isOnlyPeer := func(p *peer.Peer) bool {
-		return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node)
+		return len(pv.Nodes) == 2 && slices.Contains(pv.Nodes, p.Node)
 	}
-	return o.newest(isOnlyPeer)
+	return pv.newest(isOnlyPeer)
 }
 
 // newest returns the newest message that matches, or nil.
-func (o *peerView) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
-	for i := range o.Peers {
-		p := &o.Peers[i]
+func (pv *peerView) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
+	for i := range pv.Peers {
+		p := &pv.Peers[i]
 		if !matches(p) {
 			continue
 		}
@@ -203,12 +208,12 @@ func (o *peerView) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
 	return found
 }
 
-// name returns the name of the node that sends adverts from an address. It is the address if the node is unknown.
-func (o *peerView) name(router string, source netip.Addr) string {
+// nodeName returns the name of the node that sends adverts from an address. It is the address if that is unknown.
+func (pv *peerView) nodeName(router string, source netip.Addr) string {
 	if !source.IsValid() {
 		return ""
 	}
-	if p := o.find(router, source); p != nil {
+	if p := pv.findMaster(router, source); p != nil {
 		return p.Node
 	}
 	return source.String()
@@ -221,45 +226,46 @@ func holds(r peer.Router) bool {
 
 // explainTakeover explains why a backup became master. The result known is false if a message of the previous master
 // may still tell more.
-func (o *peerView) explainTakeover(t transition) (s sentence, known bool) {
+func (pv *peerView) explainTakeover(t transition) (s sentence, known bool) {
 	router := t.Router
 	reason := t.Reason
 	source := t.Displaced
 	if reason == vrrp.ReasonGroupMaster {
-		router, reason = initiatorOf(o.View, router, reason)
-		source = o.Roles[router].Displaced
+		router, reason = initiatorOf(pv.View, router, reason)
+		source = pv.Roles[router].Displaced
 	}
 	if reason == vrrp.ReasonMasterDown && !source.IsValid() {
 		return newSentence(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
 	}
 
 	source = cmp.Or(source, t.before.Master)
-	from := o.name(router, source)
+	from := pv.nodeName(router, source)
 	cause := string(reason)
 	failed := false
 	known = true
-	p := o.find(router, source)
+	p := pv.findMaster(router, source)
 	switch {
 	case reason == vrrp.ReasonMasterDown:
-		own := vrrp.RouterConfig{Version: o.InForce(router).Version, Priority: o.Priorities[router].Priority}
-		silence := own.MasterDownInterval(cmp.Or(t.before.Interval, t.MasterInterval))
+		own := vrrp.RouterConfig{Version: pv.InForce(router).Version, Priority: pv.Priorities[router].Priority}
+		advertInterval := cmp.Or(t.before.Interval, t.MasterInterval)
+		silence := own.MasterDownInterval(advertInterval)
 		cause = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond))
 		failed = true
 	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted: // the reason is the whole cause
 	case p == nil: // just after a start, the previous master may still be unknown
 		known = false
 	case p.Silent(t.seen): // its last message is too old to explain the transition
-	case holds(o.router(p, router)) && p.Silent(o.Now): // as after a crash, when haldir cleanup resigns
+	case holds(pv.router(p, router)) && p.Silent(pv.Now): // as after a crash, when haldir cleanup resigns
 		from = p.Node
 		cause = p.Node + " stopped sending adverts and messages without a planned stop"
 		failed = true
 	default:
-		r := o.router(p, router)
+		r := pv.router(p, router)
 		from = p.Node
 		// A former leader waits for no successor.
 		final := p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader)
 		known = !holds(r) && final
-		cause, failed = o.reportedCause(p, router, reason)
+		cause, failed = pv.reportedCause(p, router, reason)
 	}
 	if failed {
 		return newSentence(slog.LevelWarn, "took over", attr{"from", from}, attr{"cause", cause}), known
@@ -268,11 +274,11 @@ func (o *peerView) explainTakeover(t transition) (s sentence, known bool) {
 }
 
 // reportedCause returns why another node is no longer master according to its message, and whether that is a failure.
-func (o *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
-	r := o.router(p, router)
-	block := o.InForce(router)
+func (pv *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
+	r := pv.router(p, router)
+	block := pv.InForce(router)
 	var down []string
-	for _, t := range o.Config.Trackers(*block) {
+	for _, t := range pv.Config.Trackers(*block) {
 		isDown := func(n peer.NotUp) bool {
 			return n.ID == peer.Printable(t.Target()) && n.Status == string(healthcheck.Down)
 		}
@@ -281,10 +287,11 @@ func (o *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason
 		}
 	}
 	trackers := phrase.Join(down...)
-	lower := r.Priority <= o.Priorities[router].Priority
+	lower := r.Priority <= pv.Priorities[router].Priority
 	configured := block.Priorities.For(p.Node)
 	lostByTrackers := lower && trackers != ""
 	reduced := lower && r.Priority < configured
+	unreported := r.Name == ""
 	switch {
 	case p.Maintenance:
 		return p.Node + " is in maintenance" + phrase.InParentheses(p.Reason), false
@@ -292,11 +299,11 @@ func (o *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason
 		return "haldir was stopped on " + p.Node, false
 	case r.Bar.Is(hindrance.NotLeader):
 		return p.Node + " is not the leader", false
-	case r.Bar.Is(hindrance.Removed) || r.Name == "":
+	case r.Bar.Is(hindrance.Removed) || unreported:
 		return p.Node + " has a different configuration", false
 	case r.Bar.Exists() || lostByTrackers:
 		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Bar.String())), true
-	case reduced && p.Config == o.Config.Digest():
+	case reduced && p.Config == pv.Config.Digest():
 		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
 	case reason == vrrp.ReasonPreempted:
 		return p.Node + " has a lower priority", false

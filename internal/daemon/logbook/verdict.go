@@ -36,6 +36,7 @@ type loggedVerdict struct {
 // Then it is logged again if it outlasts the excuse.
 func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasting bool) {
 	last := &b.verdict
+	owesWarning := last.warningDeferred && present.State == last.state
 	level := slog.LevelInfo
 	switch {
 	case lasting:
@@ -43,13 +44,13 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 		isNews := last.state == "" || present.State.Worse(last.state) || last.warningDeferred
 		alarming := present.State != verdict.OK && isNews
 		*last = loggedVerdict{state: present.State, since: v.Now}
-		if excused(f, present, 0) {
+		if excused(f, present, 0 /* age */) {
 			last.warningDeferred = true
 			last.lastExcused = v.Now
 		} else if alarming || outage(present.State) {
 			level = levelOf(present.State)
 		}
-	case present.State != last.state || !last.warningDeferred:
+	case !owesWarning:
 		return
 	case excused(f, present, v.Now.Sub(last.since)):
 		last.lastExcused = v.Now
@@ -83,17 +84,13 @@ func levelOf(s verdict.State) slog.Level {
 
 // excused reports whether a verdict of the given age is what a planned step leads to.
 func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
-	starting := func(r pair.Router) bool {
-		return slices.ContainsFunc(r.On, func(on pair.On) bool {
-			return on.Bar.Is(hindrance.Starting)
-		})
-	}
 	young := age < gracePeriod
 	switch present.State {
 	case verdict.Differs, verdict.Unknown:
 		return young
 	case verdict.NotServed:
-		return young && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
+		noMaster := len(present.By) == 0
+		return young && noMaster && anyNodeStarts(f)
 	case verdict.NotRedundant:
 		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool {
 			return !slices.Contains(present.By, n.Name)
@@ -103,7 +100,19 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 			return !rebooting && !n.Maintenance
 		}
 		planned := len(standby) > 0 && !slices.ContainsFunc(standby, unexplained)
-		return planned || (young && slices.ContainsFunc(f.Routers, starting))
+		return planned || (young && anyNodeStarts(f))
+	}
+	return false
+}
+
+// anyNodeStarts reports whether a node stays out of an election because it is still starting.
+func anyNodeStarts(f pair.Facts) bool {
+	for _, r := range f.Routers {
+		for _, on := range r.On {
+			if on.Bar.Is(hindrance.Starting) {
+				return true
+			}
+		}
 	}
 	return false
 }
@@ -116,7 +125,8 @@ func concerned(v node.View, f pair.Facts, state verdict.State) []pair.Router {
 	alone.Nodes = slices.Clone(f.Nodes)
 	for i, n := range f.Nodes {
 		for j := range v.Config.Services {
-			if s := &v.Config.Services[j]; slices.Contains(n.Unserved, s.Name) {
+			s := &v.Config.Services[j]
+			if slices.Contains(n.Unserved, s.Name) {
 				unserved[s.VRRP] = true
 			}
 		}
