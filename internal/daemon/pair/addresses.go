@@ -13,7 +13,7 @@ import (
 
 // compareAddresses compares the nodes' addresses for a block. If a node's configuration lacks an address that another
 // node has configured, compareAddresses records that address for the node that lacks it.
-func (v *Pair) compareAddresses(block config.VRRP, nodes []On) {
+func (p *Pair) compareAddresses(block config.VRRP, nodes []On) {
 	for i := range nodes {
 		on := &nodes[i]
 		masterLacks := on.Master && on.Lack.Exists()
@@ -22,21 +22,25 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []On) {
 		if explained || !takesPart {
 			continue
 		}
-		missing := firstMissing(block.VIPs(), v.configured(on.Node))
-		if on.Node == v.Config.Node && !on.Master { // a backup here must have the addresses of the master
+		missing := firstMissing(block.VIPs(), p.configured(on.Node))
+		if on.Node == p.Config.Node && !on.Master { // a backup here must have the addresses of the master
 			for _, other := range nodes {
 				if !other.Master {
 					continue
 				}
 				missing = netip.Addr{}
-				if theirs := v.configuredIn(block, other.Node); len(theirs) > 0 { // rare, and VIPs reads all blocks
-					missing = firstMissing(theirs, v.Config.VIPs())
+				theirs := p.configuredIn(block, other.Node)
+				if len(theirs) > 0 { // this usually saves the call of VIPs, which reads all blocks
+					missing = firstMissing(theirs, p.Config.VIPs())
 				}
 			}
 		}
 		if missing.IsValid() {
 			on.Gap = gap(missing, "is not configured")
-		} else if moved := v.movedAway(block, on.Node); on.Master && moved.IsValid() {
+			continue
+		}
+		moved := p.movedAway(block, on.Node)
+		if on.Master && moved.IsValid() {
 			on.Gap = gap(moved, fmt.Sprintf("is not in virtual router %q", block.Name))
 		}
 	}
@@ -45,23 +49,24 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []On) {
 // movedAway returns one of a block's addresses that the block's master does not advertise for any router. That happens
 // while an address moves between routers with different masters. The result is the zero address if there is no such
 // address, if that is uncertain, or if this node is the master.
-func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
-	p := v.alive(master)
-	if p == nil || p.Partial {
+func (p *Pair) movedAway(block config.VRRP, master string) netip.Addr {
+	sender := p.alive(master)
+	if sender == nil || sender.Partial {
 		return netip.Addr{}
 	}
 	for _, a := range block.VIPs() {
-		listed := v.Advertised[config.RouterName(block.Name, a.Is6())]
+		router := config.RouterName(block.Name, a.Is6())
+		listed := p.Advertised[router]
 		if len(listed) == 0 || slices.Contains(listed, a) {
 			continue
 		}
 		elsewhere := false
-		for name, r := range v.RoutersOf(p) {
+		for name, r := range p.RoutersOf(sender) {
 			if r.State != vrrp.Master.String() {
 				continue
 			}
-			heard := v.Heard[name].IsValid()
-			if !heard || slices.Contains(v.Advertised[name], a) {
+			heard := p.Heard[name].IsValid()
+			if !heard || slices.Contains(p.Advertised[name], a) {
 				elsewhere = true
 				break
 			}
@@ -74,19 +79,20 @@ func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
 }
 
 // configuredIn returns the addresses that a node has configured in the networks of a block.
-func (v *Pair) configuredIn(block config.VRRP, node string) []netip.Addr {
-	return slicesx.Filter(v.configured(node), func(a netip.Addr) bool {
-		return slices.ContainsFunc(block.Addresses, func(p netip.Prefix) bool { return p.Contains(a) })
-	})
+func (p *Pair) configuredIn(block config.VRRP, node string) []netip.Addr {
+	inBlockNetwork := func(a netip.Addr) bool {
+		return slices.ContainsFunc(block.Addresses, func(network netip.Prefix) bool { return network.Contains(a) })
+	}
+	return slicesx.Filter(p.configured(node), inBlockNetwork)
 }
 
 // configured returns the virtual addresses in the configuration of another node, if that configuration differs from
 // this node's. It returns none if the configuration is the same, or unknown.
-func (v *Pair) configured(node string) []netip.Addr {
-	p := v.alive(node)
-	known := p != nil && !p.Partial
-	if known && p.Config != v.Config.Digest() {
-		return p.Addresses
+func (p *Pair) configured(node string) []netip.Addr {
+	sender := p.alive(node)
+	known := sender != nil && !sender.Partial
+	if known && sender.Config != p.Config.Digest() {
+		return sender.Addresses
 	}
 	return nil
 }
@@ -104,8 +110,9 @@ func firstMissing(wanted, known []netip.Addr) netip.Addr {
 }
 
 // Omits reports whether the configuration of another node is known to lack a virtual address.
-func (v *Pair) Omits(node string, address netip.Addr) bool {
-	return firstMissing([]netip.Addr{address}, v.configured(node)).IsValid()
+func (p *Pair) Omits(node string, address netip.Addr) bool {
+	missing := firstMissing([]netip.Addr{address}, p.configured(node))
+	return missing.IsValid()
 }
 
 // gap returns the value of On.Gap. The predicate completes a sentence that begins with the address, as in "is missing".

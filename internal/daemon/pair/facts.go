@@ -127,7 +127,10 @@ func (f Facts) Node(name string) (n Node, known bool) {
 }
 
 // Silent reports whether another node sends no messages.
-func (f Facts) Silent(n Node) bool { return !n.Here && f.Now.Sub(n.Heard) > f.Silence }
+func (f Facts) Silent(n Node) bool {
+	unheardFor := f.Now.Sub(n.Heard)
+	return !n.Here && unheardFor > f.Silence
+}
 
 // Router returns the facts of a virtual router, or of its block. They are zero if it is not configured.
 func (f Facts) Router(name string) Router {
@@ -149,7 +152,9 @@ func (r Router) indexOf(node string) int {
 }
 
 // Master returns the state of the router on its master, if it has one.
-func (r Router) Master() (On, bool) { return slicesx.Find(r.On, func(on On) bool { return on.Master }) }
+func (r Router) Master() (On, bool) {
+	return slicesx.Find(r.On, func(on On) bool { return on.Master })
+}
 
 // Stopped reports whether a director has announced its stop.
 func Stopped(p peer.Peer) bool {

@@ -37,7 +37,8 @@ func (m Moved) Message(now time.Time) peer.Move {
 // sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
 // report.
 func untaken(m peer.Move, ago time.Duration) string {
-	again := time.Duration(m.Again)*time.Millisecond - ago
+	reportedDelay := time.Duration(m.Again) * time.Millisecond
+	again := reportedDelay - ago
 	switch {
 	case m.State != peer.Away:
 		return ""

@@ -43,32 +43,35 @@ const (
 // unreportedMaster returns the name or address of a second master that sends no messages to this director.
 // Its adverts or beacons are proof enough: messages from other senders cannot refute them. A station that answers
 // ARP requests for the addresses of this master counts too, because it draws clients away.
-func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Role) string {
-	r := v.OtherMasters[name]
+func (p *Pair) unreportedMaster(block config.VRRP, name string, role desired.Role) string {
+	r := p.OtherMasters[name]
 	if role.State != vrrp.Master || r.Since.IsZero() {
 		return ""
 	}
 	if r.Evidence == ByARP {
 		if r.Director.IsValid() {
-			return v.directorAt(block, r.Director.String())
+			return p.directorAt(block, r.Director.String())
 		}
 		if r.Server.IsValid() {
 			return "real server " + r.Server.String()
 		}
 		return "the host " + r.With
 	}
-	sendsMessages := func(p peer.Peer) bool { return p.From.String() == r.With && !p.Silent(v.Now) }
-	if slices.ContainsFunc(v.Peers, sendsMessages) {
+	sendsMessages := func(sender peer.Peer) bool {
+		isSecondMaster := sender.From.String() == r.With
+		return isSecondMaster && !sender.Silent(p.Now)
+	}
+	if slices.ContainsFunc(p.Peers, sendsMessages) {
 		return ""
 	}
-	return v.directorAt(block, r.With)
+	return p.directorAt(block, r.With)
 }
 
 // IsForeign reports whether a second master is a device other than a director, such as a printer with the same address.
 // That is certain only if all other directors report their roles.
-func (v *Pair) IsForeign(second OtherMaster) bool {
+func (p *Pair) IsForeign(second OtherMaster) bool {
 	onlyByARP := second.Evidence == ByARP && !second.Director.IsValid()
-	lasts := !second.Since.IsZero() && v.Now.Sub(second.Since) > reportDelay
+	lasts := !second.Since.IsZero() && p.Now.Sub(second.Since) > reportDelay
 	if !onlyByARP || !lasts {
 		return false
 	}
@@ -76,22 +79,27 @@ func (v *Pair) IsForeign(second OtherMaster) bool {
 	if _, director := arp.VirtualRouter(mac); director {
 		return false
 	}
-	named := v.Config.Nodes()
+	named := p.Config.Nodes()
 	if len(named) == 0 {
-		return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return !p.Silent(v.Now) })
+		return slices.ContainsFunc(p.Peers, func(sender peer.Peer) bool { return !sender.Silent(p.Now) })
 	}
-	isSilent := func(name string) bool { return name != v.Config.Node && v.alive(name) == nil }
-	return !slices.ContainsFunc(named, isSilent)
+	for _, name := range named {
+		if name != p.Config.Node && p.alive(name) == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // directorAt returns the name of the director with an address, or the address if the name is unknown. If a router has
 // only one other node, and that node has sent no message, the address is assumed to belong to that node.
-func (v *Pair) directorAt(block config.VRRP, address string) string {
-	hasAddress := func(p peer.Peer) bool { return p.From.String() == address }
-	if p, found := slicesx.Find(v.Peers, hasAddress); found {
-		return p.Node
+func (p *Pair) directorAt(block config.VRRP, address string) string {
+	hasAddress := func(sender peer.Peer) bool { return sender.From.String() == address }
+	if sender, found := slicesx.Find(p.Peers, hasAddress); found {
+		return sender.Node
 	}
-	if others := v.others(block); len(others) == 1 && v.Latest(others[0]) == nil {
+	others := p.others(block)
+	if len(others) == 1 && p.Latest(others[0]) == nil {
 		return others[0]
 	}
 	return address

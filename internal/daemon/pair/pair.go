@@ -82,49 +82,49 @@ type Lack struct {
 }
 
 // Believing returns a copy of the pair that has only the messages of Trusted directors.
-func (v Pair) Believing() Pair {
-	v.Peers = Trusted(v.Config, v.Masters, v.Peers)
-	return v
+func (p Pair) Believing() Pair {
+	p.Peers = Trusted(p.Config, p.Masters, p.Peers)
+	return p
 }
 
 // Facts combines the state of this node with the reports of the other nodes.
-func (v *Pair) Facts() Facts {
-	trusted := v.Believing()
-	v = &trusted // work on a copy, so that the Pair of the caller stays unchanged
-	v.nodes = v.Config.Nodes()
-	if len(v.nodes) == 0 {
-		v.nodes = []string{v.Config.Node}
-		v.unnamed = true
-		for _, p := range v.Peers {
-			v.nodes = append(v.nodes, p.Node)
+func (p *Pair) Facts() Facts {
+	trusted := p.Believing()
+	p = &trusted // work on a copy, so that the Pair of the caller stays unchanged
+	p.nodes = p.Config.Nodes()
+	if len(p.nodes) == 0 {
+		p.nodes = []string{p.Config.Node}
+		p.unnamed = true
+		for _, sender := range p.Peers {
+			p.nodes = append(p.nodes, sender.Node)
 		}
-		slices.Sort(v.nodes)
-		v.nodes = slices.Compact(v.nodes)
+		slices.Sort(p.nodes)
+		p.nodes = slices.Compact(p.nodes)
 	}
 
-	f := Facts{Now: v.Now, Since: v.Since, Silence: peer.Silence}
-	unserved := desired.Unserved(v.Config, v.Pools, v.Roles)
-	for _, name := range v.nodes {
-		n := Node{Name: name, Here: name == v.Config.Node}
+	f := Facts{Now: p.Now, Since: p.Since, Silence: peer.Silence}
+	unserved := desired.Unserved(p.Config, p.Pools, p.Roles)
+	for _, name := range p.nodes {
+		n := Node{Name: name, Here: name == p.Config.Node}
 		if n.Here {
 			n.Unserved = unserved
-			n.DropsReceived = v.Firewall.In
-			n.DropsSent = v.Firewall.Out
-			n.Unchecked = desired.Unchecked(v.Config, v.Pools)
-			if m := v.Maintenance; m != nil {
+			n.DropsReceived = p.Firewall.In
+			n.DropsSent = p.Firewall.Out
+			n.Unchecked = desired.Unchecked(p.Config, p.Pools)
+			if m := p.Maintenance; m != nil {
 				n.Maintenance = true
 				n.Reason = m.Reason
 			}
-		} else if p := v.Latest(name); p != nil {
-			n.Heard = p.Last
-			n.OtherConfig = p.Config != v.Config.Digest()
-			n.Unserved = p.Unserved
-			n.Unchecked = p.Unchecked
-			n.Maintenance = p.Maintenance
-			n.Reason = p.Reason
-			n.DropsReceived = p.DropsReceived
-			n.DropsSent = p.DropsSent
-			for _, r := range v.RoutersOf(p) {
+		} else if sender := p.Latest(name); sender != nil {
+			n.Heard = sender.Last
+			n.OtherConfig = sender.Config != p.Config.Digest()
+			n.Unserved = sender.Unserved
+			n.Unchecked = sender.Unchecked
+			n.Maintenance = sender.Maintenance
+			n.Reason = sender.Reason
+			n.DropsReceived = sender.DropsReceived
+			n.DropsSent = sender.DropsSent
+			for _, r := range p.RoutersOf(sender) {
 				n.Stopped = n.Stopped || r.Bar.Is(hindrance.Stopped)
 			}
 		}
@@ -132,12 +132,12 @@ func (v *Pair) Facts() Facts {
 	}
 
 	services := make(map[string][]string) // by block
-	for i := range v.Config.Services {
-		s := &v.Config.Services[i]
+	for i := range p.Config.Services {
+		s := &p.Config.Services[i]
 		services[s.VRRP] = append(services[s.VRRP], s.Name)
 	}
-	for _, block := range v.Config.VRRP {
-		r := v.routerFacts(block)
+	for _, block := range p.Config.VRRP {
+		r := p.routerFacts(block)
 		r.Services = services[block.Name]
 		f.Routers = append(f.Routers, r)
 	}
@@ -145,37 +145,39 @@ func (v *Pair) Facts() Facts {
 }
 
 // alive returns the newest message of a node, or nil if the node is silent.
-func (v *Pair) alive(name string) *peer.Peer {
-	return v.newest(func(p *peer.Peer) bool { return p.Node == name && !p.Silent(v.Now) })
+func (p *Pair) alive(name string) *peer.Peer {
+	return p.newest(func(sender *peer.Peer) bool {
+		return sender.Node == name && !sender.Silent(p.Now)
+	})
 }
 
 // Latest returns the newest message of a node, or nil.
-func (v *Pair) Latest(name string) *peer.Peer {
-	return v.newest(func(p *peer.Peer) bool { return p.Node == name })
+func (p *Pair) Latest(name string) *peer.Peer {
+	return p.newest(func(sender *peer.Peer) bool { return sender.Node == name })
 }
 
 // newest returns the newest message that matches, or nil.
-func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
+func (p *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
 	var newest *peer.Peer
-	for i := range v.Peers {
-		p := &v.Peers[i]
-		if !matches(p) {
+	for i := range p.Peers {
+		sender := &p.Peers[i]
+		if !matches(sender) {
 			continue
 		}
-		if newest == nil || p.Last.After(newest.Last) {
-			newest = p
+		if newest == nil || sender.Last.After(newest.Last) {
+			newest = sender
 		}
 	}
 	return newest
 }
 
 // routerFacts returns the state of a block's virtual router on each node.
-func (v *Pair) routerFacts(block config.VRRP) Router {
+func (p *Pair) routerFacts(block config.VRRP) Router {
 	out := Router{
 		Name:    block.Name,
 		Address: block.Name,
-		Unnamed: v.unnamed,
-		On:      make([]On, 0, len(v.nodes)),
+		Unnamed: p.unnamed,
+		On:      make([]On, 0, len(p.nodes)),
 	}
 	if moved := block.Moved(); len(moved) > 0 {
 		out.Address = moved[0].String()
@@ -184,18 +186,18 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 	}
 	name := config.RouterName(block.Name, block.Six())
 	ipv6Name := config.RouterName(block.Name, true)
-	out.Incompatible = cmp.Or(v.Incompatible[name], v.Incompatible[ipv6Name])
+	out.Incompatible = cmp.Or(p.Incompatible[name], p.Incompatible[ipv6Name])
 
-	role := v.Roles[name]
-	master := v.masterHeard(block, role, v.Heard[name])
+	role := p.Roles[name]
+	master := p.masterHeard(block, role, p.Heard[name])
 	remoteMaster := false
-	for _, node := range v.nodes {
+	for _, node := range p.nodes {
 		switch {
 		case block.Priorities.For(node) == 0: // not in this election
-		case node == v.Config.Node:
-			out.On = append(out.On, v.localState(block, name, role))
+		case node == p.Config.Node:
+			out.On = append(out.On, p.localState(block, name, role))
 		default:
-			on := v.remoteState(node, name, role, master)
+			on := p.remoteState(node, name, role, master)
 			out.On = append(out.On, on)
 			remoteMaster = remoteMaster || on.Master
 		}
@@ -204,21 +206,22 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 	handingOver := role.Holds() && role.State != vrrp.Master
 	if handingOver && remoteMaster {
 		for i := range out.On {
-			if out.On[i].Node == v.Config.Node {
+			if out.On[i].Node == p.Config.Node {
 				out.On[i].Master = false
 			}
 		}
 	}
 	if !remoteMaster {
-		v.addSecondMaster(&out, block, name, role)
+		p.addSecondMaster(&out, block, name, role)
 	}
-	if master != "" && out.indexOf(master) < 0 {
+	masterUnlisted := master != "" && out.indexOf(master) < 0
+	if masterUnlisted {
 		out.On = append(out.On, On{Node: master, Master: true}) // not a configured director
 	}
 
-	v.compareAddresses(block, out.On)
-	v.addClients(&out, block)
-	out.Trackers = v.Config.Trackers(block)
+	p.compareAddresses(block, out.On)
+	p.addClients(&out, block)
+	out.Trackers = p.Config.Trackers(block)
 	leader := slices.ContainsFunc(out.Trackers, func(t config.Tracker) bool { return t.Leader })
 	for i := range out.On {
 		out.On[i].Leader = leader
@@ -227,9 +230,9 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 }
 
 // addSecondMaster adds a second master that no director reports, or a foreign device with a virtual address.
-func (v *Pair) addSecondMaster(r *Router, block config.VRRP, name string, role desired.Role) {
-	second := v.OtherMasters[name]
-	if role.State == vrrp.Master && v.IsForeign(second) {
+func (p *Pair) addSecondMaster(r *Router, block config.VRRP, name string, role desired.Role) {
+	second := p.OtherMasters[name]
+	if role.State == vrrp.Master && p.IsForeign(second) {
 		r.Station = second.With
 		if second.Server.IsValid() {
 			r.Server = second.Server.String()
@@ -240,7 +243,7 @@ func (v *Pair) addSecondMaster(r *Router, block config.VRRP, name string, role d
 		return
 	}
 
-	node := v.unreportedMaster(block, name, role)
+	node := p.unreportedMaster(block, name, role)
 	if node == "" || len(r.On) == 0 {
 		return
 	}
@@ -254,40 +257,41 @@ func (v *Pair) addSecondMaster(r *Router, block config.VRRP, name string, role d
 }
 
 // others returns the other nodes that take part in the election of a block.
-func (v *Pair) others(block config.VRRP) []string {
-	return slicesx.Filter(v.nodes, func(n string) bool {
-		return n != v.Config.Node && block.Priorities.For(n) != 0
+func (p *Pair) others(block config.VRRP) []string {
+	return slicesx.Filter(p.nodes, func(n string) bool {
+		return n != p.Config.Node && block.Priorities.For(n) != 0
 	})
 }
 
 // masterHeard returns the name of the master that this backup hears, and an empty string if there is none. The argument
 // "from" is the sender of recent adverts, if any. If a backup has waited longer than its timer allows and has not taken
 // over, it must be hearing a master, even if the speaker has not reported which one.
-func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) string {
+func (p *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) string {
 	if from.IsValid() && !role.Holds() {
 		// A router that is not eligible hears the master, too.
 		role.State = vrrp.Backup
 		role.Master = from
 	}
 	steady := SteadyIntervals * max(block.Interval, role.Interval)
-	electing := !role.Master.IsValid() && v.Now.Sub(role.Since) < steady
+	electing := !role.Master.IsValid() && p.Now.Sub(role.Since) < steady
 	if role.State != vrrp.Backup || electing {
 		return ""
 	}
 	if role.Master.IsValid() {
-		fromMaster := func(p *peer.Peer) bool {
-			return p.Node != v.Config.Node && p.From.Unmap().WithZone("") == role.Master.WithZone("")
+		fromMaster := func(sender *peer.Peer) bool {
+			source := sender.From.Unmap().WithZone("")
+			return sender.Node != p.Config.Node && source == role.Master.WithZone("")
 		}
-		if p := v.newest(fromMaster); p != nil {
-			return p.Node // perhaps a node that only other configurations name
+		if sender := p.newest(fromMaster); sender != nil {
+			return sender.Node // perhaps a node that only other configurations name
 		}
 	}
-	others := v.others(block)
+	others := p.others(block)
 	if len(others) == 1 {
 		return others[0]
 	}
 	for _, name := range others {
-		if p := v.Latest(name); p != nil && v.reportsMaster(p, block.Name) {
+		if sender := p.Latest(name); sender != nil && p.reportsMaster(sender, block.Name) {
 			return name
 		}
 	}
@@ -298,8 +302,8 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 }
 
 // reportsMaster reports whether another director claims to be master of a block's router.
-func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
-	routers := v.RoutersOf(p)
+func (p *Pair) reportsMaster(sender *peer.Peer, block string) bool {
+	routers := p.RoutersOf(sender)
 	master := vrrp.Master.String()
 	ipv4 := routers[config.RouterName(block, false)]
 	ipv6 := routers[config.RouterName(block, true)]
@@ -307,12 +311,12 @@ func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
 }
 
 // localState returns the state of a router on this node.
-func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On {
-	priority := v.Priorities[name]
+func (p *Pair) localState(block config.VRRP, name string, role desired.Role) On {
+	priority := p.Priorities[name]
 	preparing := role.Arriving || role.AwaitsUnits()
-	bar := desired.Bar(v.Config, name, v.Roles, priority)
+	bar := desired.Bar(p.Config, name, p.Roles, priority)
 	on := On{
-		Node:     v.Config.Node,
+		Node:     p.Config.Node,
 		Master:   role.Holds() && !preparing,
 		Can:      role.State == vrrp.Backup,
 		Bar:      orStarting(bar, role.State.String()),
@@ -320,40 +324,41 @@ func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On 
 		Servers:  priority.Servers,
 		Deaf:     role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
-	lacksInterface := len(v.Interfaces) > 0 && !slices.Contains(v.Interfaces, block.Interface)
+	lacksInterface := len(p.Interfaces) > 0 && !slices.Contains(p.Interfaces, block.Interface)
 	if on.Deaf && lacksInterface {
-		on.Bar = hindrance.Of(hindrance.Absent, block.Interface).Described(block.Interface + " does not exist")
-		on.Interfaces = v.Interfaces
+		absent := hindrance.Of(hindrance.Absent, block.Interface)
+		on.Bar = absent.Described(block.Interface + " does not exist")
+		on.Interfaces = p.Interfaces
 	}
-	if lack := v.Lacking[block.Name]; lack.Exists() {
+	if lack := p.Lacking[block.Name]; lack.Exists() {
 		on.Lack = lack.Hindrance
 		on.Without = lack.Address
 		return on
 	}
-	if on.Master && v.Lacks != nil {
-		if address := v.Lacks(block); address.IsValid() {
+	if on.Master && p.Lacks != nil {
+		if address := p.Lacks(block); address.IsValid() {
 			on.Gap = gap(address, "is missing")
 			return on
 		}
 	}
 	on.Lack = priority.Servers
-	if move, ok := v.Moves[block.Name]; ok {
-		on.Untaken = untaken(move.Message(v.Now), 0)
+	if move, ok := p.Moves[block.Name]; ok {
+		on.Untaken = untaken(move.Message(p.Now), 0 /* ago */)
 	}
 	return on
 }
 
 // remoteState returns the state of a router on another node, from its messages and its adverts. The argument role is
 // that of this node, and master is the result of masterHeard.
-func (v *Pair) remoteState(node, name string, role desired.Role, master string) On {
+func (p *Pair) remoteState(node, name string, role desired.Role, master string) On {
 	on := On{Node: node, Master: node == master}
-	p := v.alive(node)
-	if p == nil {
+	sender := p.alive(node)
+	if sender == nil {
 		return on
 	}
-	r, known := v.RoutersOf(p)[name]
+	r, known := p.RoutersOf(sender)[name]
 	if !known {
-		on.Untold = p.Partial
+		on.Untold = sender.Partial
 		return on
 	}
 	on.Can = r.State == vrrp.Backup.String()
@@ -361,20 +366,23 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 	on.Priority = r.Priority
 	on.Lack = r.Lack
 	on.Without = r.Without
-	on.Untaken = untaken(r.Move, v.Now.Sub(p.At))
+	on.Untaken = untaken(r.Move, p.Now.Sub(sender.At))
 	on.Leaving = r.State == vrrp.Leaving.String()
+	claimsRole := r.State == vrrp.Master.String() || on.Leaving
 	switch {
-	case r.State != vrrp.Master.String() && r.State != vrrp.Leaving.String():
+	case !claimsRole:
 		return on
 	case role.State == vrrp.Master:
 		// The peer may have sent this before it heard our adverts. Require separate evidence of a second master.
-		second := v.OtherMasters[name]
-		on.Master = !second.Since.IsZero() && p.Last.Sub(role.Since) > reportDelay
-	default:
-		on.Master = on.Master || master == ""
+		second := p.OtherMasters[name]
+		splitBrain := !second.Since.IsZero()
+		sentAfterTakeover := sender.Last.Sub(role.Since) > reportDelay
+		on.Master = splitBrain && sentAfterTakeover
+	case master == "": // no advert contradicts the claim
+		on.Master = true
 	}
 	if !on.Master {
-		on.Silent = v.silentSince(p, role)
+		on.Silent = p.silentSince(sender, role)
 		on.Bar = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + r.State)
 	}
 	return on
@@ -382,33 +390,35 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 
 // silentSince returns the time at which a node fell silent. It is for a node whose last message claims the master role,
 // although another node is master now. The time is zero if the silent node might still report its new state.
-func (v *Pair) silentSince(p *peer.Peer, role desired.Role) time.Time {
-	since := p.Last
+func (p *Pair) silentSince(sender *peer.Peer, role desired.Role) time.Time {
+	since := sender.Last
 	tookOver := role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown
-	if tookOver && !since.After(role.MasterSince) {
-		lastAdvert := role.MasterSince.Add(-masterDownIntervals * role.Interval) // at the latest
+	heardAfterwards := since.After(role.MasterSince)
+	if tookOver && !heardAfterwards {
+		waited := masterDownIntervals * role.Interval
+		lastAdvert := role.MasterSince.Add(-waited) // at the latest
 		return desired.Later(since, lastAdvert)
 	}
-	if v.Now.Sub(since) <= reportDelay {
+	if p.Now.Sub(since) <= reportDelay {
 		return time.Time{}
 	}
 	return since
 }
 
 // RoutersOf returns the routers that another director reports, by name.
-func (v *Pair) RoutersOf(p *peer.Peer) map[string]peer.Router {
-	if all, cached := v.reported[p.Node]; cached {
+func (p *Pair) RoutersOf(sender *peer.Peer) map[string]peer.Router {
+	if all, cached := p.reported[sender.Node]; cached {
 		return all
 	}
-	if v.reported == nil {
-		v.reported = make(map[string]map[string]peer.Router)
+	if p.reported == nil {
+		p.reported = make(map[string]map[string]peer.Router)
 	}
 	var names []string
-	if p.Config == v.Config.Digest() {
-		names = v.Config.RouterNames()
+	if sender.Config == p.Config.Digest() {
+		names = p.Config.RouterNames()
 	}
-	v.reported[p.Node] = p.States(names)
-	return v.reported[p.Node]
+	p.reported[sender.Node] = sender.States(names)
+	return p.reported[sender.Node]
 }
 
 // orStarting returns the value of On.Bar. A router that is outside the election for no reason has just been created.

@@ -34,7 +34,8 @@ func (s Standing) Harms() Standing { return slicesx.Filter(s, hindrance.Hindranc
 // without subjects cannot be compared, and counts only if the other node has no harm apart from its pools.
 func (s Standing) Beyond(other Standing) Standing {
 	other = other.Harms()
-	otherHasOnlyPools := len(other.Tolerating(hindrance.Pools, hindrance.Unchecked)) == 0
+	apartFromPools := other.Tolerating(hindrance.Pools, hindrance.Unchecked)
+	otherHasOnlyPools := len(apartFromPools) == 0
 	var more Standing
 	for _, h := range s.Harms() {
 		subjects := h.Subjects.All()
@@ -103,7 +104,9 @@ func (f Facts) Standing(r Router, on On) Standing {
 func Reported(r peer.Router) Standing {
 	reported := []hindrance.Hindrance{r.Lack, r.Bar}
 	s := Standing(slicesx.Filter(reported, hindrance.Hindrance.Exists))
-	if r.State != vrrp.Backup.String() && !r.Bar.Bars() {
+	isBackup := r.State == vrrp.Backup.String()
+	absenceExplained := r.Bar.Bars()
+	if !isBackup && !absenceExplained {
 		s = append(s, hindrance.Of(hindrance.Absent))
 	}
 	return s

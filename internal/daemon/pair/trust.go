@@ -30,10 +30,11 @@ func related(c *config.Config, p peer.Peer) bool {
 	if named := c.Nodes(); len(named) > 0 {
 		return p.Node == c.Node || slices.Contains(named, p.Node)
 	}
+	sentAllAddresses := len(p.Addresses) > 0 && !p.Partial
 	switch {
 	case p.Config == c.Digest(), vrrp.HaveCommon(c.VIPs(), p.Addresses):
 		return true
-	case len(p.Addresses) > 0 && !p.Partial:
+	case sentAllAddresses:
 		return false
 	}
 	ours := c.RouterNames()
@@ -51,7 +52,7 @@ func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Pee
 	holders := map[string]netip.Addr{c.Node: {}}
 	nameOf := func(p peer.Peer) string {
 		if len(named) == 0 {
-			return ""
+			return "" // all senders compete for one name
 		}
 		return p.Node
 	}

@@ -14,14 +14,14 @@ import (
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 func TestTrusted(t *testing.T) {
-	said := func(node, from string, age time.Duration) peer.Peer {
+	sender := func(node, from string, age time.Duration) peer.Peer {
 		m := peer.Message{Node: node, Run: node + from, Routers: []peer.Router{{Name: "edge"}}}
 		return peer.Peer{Message: m, From: netip.MustParseAddr(from), Since: noon.Add(-age)}
 	}
-	second := said("lvs2", "192.0.2.2", time.Minute)
-	forged := said("lvs2", "192.0.2.66", time.Hour)
-	invented := said("lvs9", "192.0.2.99", 2*time.Hour)
-	unrelated := said("web1", "192.0.2.7", 2*time.Hour)
+	second := sender("lvs2", "192.0.2.2", time.Minute)
+	forged := sender("lvs2", "192.0.2.66", time.Hour)
+	invented := sender("lvs9", "192.0.2.99", 2*time.Hour)
+	unrelated := sender("web1", "192.0.2.7", 2*time.Hour)
 	unrelated.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")}
 	named := configtest.Pair("lvs1")
 	unnamed := configtest.Pair("lvs1")
@@ -64,13 +64,13 @@ func TestTrusted(t *testing.T) {
 		{
 			name:   "no other node with the name of this one",
 			config: named,
-			heard:  []peer.Peer{said("lvs1", "192.0.2.66", time.Hour), second},
+			heard:  []peer.Peer{sender("lvs1", "192.0.2.66", time.Hour), second},
 			want:   []peer.Peer{second},
 		},
 		{
 			name:   "one where there are no names",
 			config: unnamed,
-			heard:  []peer.Peer{second, said("lvs3", "192.0.2.3", time.Second)},
+			heard:  []peer.Peer{second, sender("lvs3", "192.0.2.3", time.Second)},
 			want:   []peer.Peer{second},
 		},
 		{
@@ -134,8 +134,9 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 			t.Errorf("%+v: it concerns this one: %v", test, got)
 		}
 		trusted := Trusted(c, nil, []peer.Peer{p})
-		if got := len(trusted) == 1; got != test.want {
-			t.Errorf("%+v: it is trusted: %v", test, got)
+		isTrusted := len(trusted) == 1
+		if isTrusted != test.want {
+			t.Errorf("%+v: it is trusted: %v", test, isTrusted)
 		}
 	}
 }
