@@ -23,13 +23,14 @@ type Firewall struct {
 // configuration. It returns none if test packets do not show that.
 func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) config.Diagnostics {
 	tracking, _ := f.OriginalSysctl(netif.IPVSConntrack) // the default is 0
-	test := func(c *config.Config) ([]doctor.Blocked, bool) { return blocked(ctx, c, tracking) }
-	return stopped(running, next, test)
+	test := func(c *config.Config) ([]doctor.Blocked, bool) { return blockedListeners(ctx, c, tracking) }
+	return stoppedListeners(running, next, test)
 }
 
-// blocked sends the test packets of a configuration, and returns the listeners that the firewall blocks. The argument
-// tracking is the value of net.ipv4.vs.conntrack to assume. The result known is false if some packets were not traced.
-func blocked(ctx context.Context, c *config.Config, tracking int) (all []doctor.Blocked, known bool) {
+// blockedListeners sends the test packets of a configuration, and returns the listeners that the firewall blocks. The
+// argument tracking is the value of net.ipv4.vs.conntrack to assume. The result known is false if some packets were not
+// traced.
+func blockedListeners(ctx context.Context, c *config.Config, tracking int) (all []doctor.Blocked, known bool) {
 	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
 	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, nil, servers)}
 	if in.Host.Sysctls == nil {
@@ -37,7 +38,8 @@ func blocked(ctx context.Context, c *config.Config, tracking int) (all []doctor.
 	}
 	in.Host.Sysctls[netif.IPVSConntrack] = strconv.Itoa(tracking)
 	in.Segment = facts.LookAtFirewall(ctx, doctor.EntrancePackets(in))
-	return doctor.BlockedListeners(in), in.Segment.Untraced == ""
+	known = in.Segment.Untraced == ""
+	return doctor.BlockedListeners(in), known
 }
 
 // keepTracking is the remedy if haldir would restore net.ipv4.vs.conntrack = 0, which it does at each stop too.
@@ -49,8 +51,9 @@ type listener struct {
 	at       netip.AddrPort
 }
 
-// stopped does the work of Firewall.Stopped. It calls test only if a forwarding mode or the use of source NAT changes.
-func stopped(
+// stoppedListeners does the work of Firewall.Stopped. It calls test only if a forwarding mode or the use of source NAT
+// changes.
+func stoppedListeners(
 	running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool),
 ) (errs config.Diagnostics) {
 	before := modes(running)
@@ -78,7 +81,8 @@ func stopped(
 		delete(before, listener{b.Protocol, b.Listen})
 	}
 	for _, b := range blockedNext {
-		if _, works := before[listener{b.Protocol, b.Listen}]; !works {
+		l := listener{b.Protocol, b.Listen}
+		if _, works := before[l]; !works {
 			continue
 		}
 		if b.NeedsTracking && hasSNAT(running) {

@@ -30,7 +30,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		running.Services[0].Forward = c.from
 		next.Services[0].Forward = c.to
 		next.Files = []string{"haldir.toml"}
-		errs := stopped(running, next, func(tested *config.Config) ([]doctor.Blocked, bool) {
+		errs := stoppedListeners(running, next, func(tested *config.Config) ([]doctor.Blocked, bool) {
 			s := tested.Services[0]
 			known := !c.untraced
 			if !slices.Contains(c.blocked, s.Forward) {

@@ -78,8 +78,9 @@ func checkIPVS(
 			return false, errors.New("ip_vs is not loaded (remedy: modprobe ip_vs)")
 		}
 	}
-	errs, warnings = checkTunnels(cfg, supports)
-	return append(checkSchedulers(cfg, module), errs...), warnings
+	tunnelErrs, warnings := checkTunnels(cfg, supports)
+	schedulerErrs := checkSchedulers(cfg, module)
+	return append(schedulerErrs, tunnelErrs...), warnings
 }
 
 // checkSchedulers returns an error for each service whose scheduler this kernel does not have.
@@ -130,7 +131,8 @@ func checkUnits(cfg *config.Config, problem func(unit string, listed []string) s
 	for _, v := range cfg.VRRP {
 		for i, unit := range v.Units {
 			message := problem(unit, v.Units)
-			if v.Priority != 0 && message != "" {
+			runsHere := v.Priority != 0
+			if runsHere && message != "" {
 				found = append(found, config.Diagnostic{
 					File:    cfg.Files[0],
 					Path:    fmt.Sprintf("vrrp %q units[%d]", v.Name, i),
@@ -160,7 +162,8 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, wants)}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
 	for _, v := range cfg.VRRP {
-		if v.Priority != 0 && !slices.Contains(look.Listen, v.Interface) {
+		runsHere := v.Priority != 0
+		if runsHere && !slices.Contains(look.Listen, v.Interface) {
 			look.Listen = append(look.Listen, v.Interface)
 		}
 	}
@@ -190,7 +193,8 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		rival, used := slicesx.Find(heard, func(a facts.Advert) bool { return isRival(v, a) })
-		if v.Priority == 0 || !used {
+		runsHere := v.Priority != 0
+		if !runsHere || !used {
 			continue
 		}
 		found = append(found, config.Diagnostic{
@@ -213,7 +217,9 @@ func isRival(v config.VRRP, a facts.Advert) bool {
 	vips := v.VIPs()
 	sameFamily := func(vip netip.Addr) bool { return vip.Is4() == a.Source.Is4() }
 	isOwn := func(address netip.Addr) bool { return slices.Contains(vips, address) }
-	return slices.ContainsFunc(vips, sameFamily) && !slices.ContainsFunc(a.Addresses, isOwn)
+	sharesFamily := slices.ContainsFunc(vips, sameFamily)
+	sharesAddress := slices.ContainsFunc(a.Addresses, isOwn)
+	return sharesFamily && !sharesAddress
 }
 
 // freeRouterID returns a router_id that neither the configuration nor the network uses. It prefers the last byte of the

@@ -26,7 +26,8 @@ func TestCheckNamesUnfitUnits(t *testing.T) {
 		return unit
 	}
 	found := checkUnits(cfg, problem)
-	if len(found) != 1 || found[0].Error() != `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service` {
+	const want = `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service`
+	if len(found) != 1 || found[0].Error() != want {
 		t.Errorf("found %v, want only boot.service of the router that this node runs", found)
 	}
 }
@@ -42,7 +43,8 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 			Addresses: []netip.Addr{netip.MustParseAddr(address)},
 		}
 	}
-	const said = `haldir.toml: vrrp "edge" router_id = 51: 192.0.2.7 uses the same number for other addresses (did you mean router_id = `
+	const warningStart = `haldir.toml: vrrp "edge" router_id = 51: ` +
+		`192.0.2.7 uses the same number for other addresses (did you mean router_id = `
 	partner := advert(51, "192.0.2.100")
 	stranger := advert(51, "192.0.2.200")
 	tests := map[string]struct {
@@ -51,9 +53,9 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 	}{
 		"the other node":            {[]facts.Advert{partner}, ""},
 		"a different number":        {[]facts.Advert{advert(52, "192.0.2.200")}, ""},
-		"a stranger":                {[]facts.Advert{stranger}, said + "100?)"},
-		"strangers with both":       {[]facts.Advert{stranger, advert(100, "192.0.2.201")}, said + "101?)"},
-		"a stranger, and the other": {[]facts.Advert{partner, stranger}, said + "100?)"},
+		"a stranger":                {[]facts.Advert{stranger}, warningStart + "100?)"},
+		"strangers with both":       {[]facts.Advert{stranger, advert(100, "192.0.2.201")}, warningStart + "101?)"},
+		"a stranger, and the other": {[]facts.Advert{partner, stranger}, warningStart + "100?)"},
 	}
 	for name, test := range tests {
 		got := ""

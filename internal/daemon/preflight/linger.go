@@ -14,7 +14,8 @@ import (
 // kernel does not support that. Without the privilege to try, it returns a warning instead.
 func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Diagnostics) {
 	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool {
-		return v.Linger > 0 && v.Priority != 0
+		runsHere := v.Priority != 0
+		return runsHere && v.Linger > 0
 	})
 	if i < 0 {
 		return nil, nil

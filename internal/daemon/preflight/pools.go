@@ -27,7 +27,7 @@ func Pools(
 			Reason:  healthcheck.ReasonCannot,
 			Detail:  "this check needs the IPVS of a running director: see haldir status there",
 		}
-		health[t.ID] = desired.FirstVerdict(t, skipped, 0)
+		health[t.ID] = desired.FirstVerdict(t, skipped, 0 /* took */)
 	}
 	progress := Progress{All: len(here)}
 	err := healthcheck.Once(ctx, here, log, func(t healthcheck.Target, r healthcheck.Result, took time.Duration) {

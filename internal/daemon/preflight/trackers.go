@@ -74,7 +74,8 @@ func tryTrackers(
 			return
 		}
 		u := uses[t.ID]
-		effect := desired.TrackerStates{}.Factor(cfg, u.router, u.Tracker)
+		var neverUp desired.TrackerStates
+		effect := neverUp.Factor(cfg, u.router, u.Tracker)
 		effect.Status = track.Down
 		effect.Follows = r.Reason == healthcheck.ReasonNotLeader
 		failed = append(failed, failedTracker{
@@ -92,7 +93,8 @@ func tryTrackers(
 
 // Misdirected returns the line about a tracker whose server listens only at a different address.
 func Misdirected(t config.Tracker, server facts.Server) string {
-	return describeFailure(t, healthcheck.Result{Reason: healthcheck.ReasonRefused}, []facts.Server{server})
+	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused}
+	return describeFailure(t, refused, []facts.Server{server})
 }
 
 // describeFailure returns a line about a tracker that failed.
@@ -159,7 +161,9 @@ func findServer(t config.Tracker, servers []facts.Server) (clue, remedy string) 
 		elsewhere = elsewhere[:maxExamples]
 	}
 	examples := phrase.Join(elsewhere...)
-	return fmt.Sprintf("; nothing listens on port %d%s", port, phrase.IfSet(", but %s", examples)), ""
+	clue = fmt.Sprintf("; nothing listens on port %d", port)
+	clue += phrase.IfSet(", but %s", examples)
+	return clue, ""
 }
 
 // listenEverywhere returns the setting that makes a server listen on all addresses.
@@ -188,50 +192,71 @@ var usualServers = map[string]bool{
 // nor a service. Without a check, the addresses stay on a node whose server does not answer.
 func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.Diagnostics) {
 	for _, v := range cfg.Blocks() {
-		if v.Priority == 0 || cfg.KnowsServers(v) {
+		runsHere := v.Priority != 0
+		if !runsHere || cfg.KnowsServers(v) {
 			continue
 		}
-		tracked := func(s facts.Server) bool {
-			return slices.ContainsFunc(cfg.Trackers(v), func(t config.Tracker) bool {
-				program, _, _ := strings.Cut(t.Subject, " ")
-				return t.Kind == config.TrackProcess && program == s.Program
-			})
-		}
-		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
-		isUsualServer := func(s facts.Server) bool { return usualServers[s.Program] && serves(s) }
-		s, runs := slicesx.Find(servers, isUsualServer)
-		if !runs { // a tracked program that clients do not reach
-			s, runs = slicesx.Find(servers, func(s facts.Server) bool {
-				meantForClients := !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort
-				return tracked(s) && meantForClients
-			})
-		}
-
-		if !runs && cfg.IsAnycast(v.Name) {
-			text := `neither a service nor a tracker tells haldir whether this node serves: ` +
-				`add a tracker of its server, such as { check = { port = 80 }, every = "300ms" }`
+		if text := proposeTracker(cfg, v, servers); text != "" {
 			found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 		}
-		if !runs {
-			continue
-		}
-
-		text := fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: ",
-			s.Program, s.At.Port())
-		if !s.Accepts(loopback) {
-			if serves(s) && tracked(s) { // with net.ipv4.ip_nonlocal_bind, only its process can be tracked
-				continue
-			}
-			text = fmt.Sprintf("%s listens only on %s", s.Program, s.At)
-			if serves(s) {
-				text += ", so it cannot start on a node without that address"
-			}
-			text += ": " + listenEverywhere(s.Program, s.At.Port()) + ", and "
-		}
-		text += fmt.Sprintf(`add track = [{ check = { port = %d }, every = "300ms" }]`, s.At.Port())
-		found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 	}
 	return found
+}
+
+// proposeTracker returns the advice for one block. It is empty if there is none.
+func proposeTracker(cfg *config.Config, v config.VRRP, servers []facts.Server) string {
+	s, found := serverOfBlock(cfg, v, servers)
+	if !found && cfg.IsAnycast(v.Name) {
+		return `neither a service nor a tracker tells haldir whether this node serves: ` +
+			`add a tracker of its server, such as { check = { port = 80 }, every = "300ms" }`
+	}
+	if !found {
+		return ""
+	}
+
+	port := s.At.Port()
+	addTracker := fmt.Sprintf(`add track = [{ check = { port = %d }, every = "300ms" }]`, port)
+	if s.Accepts(loopback) {
+		return fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: %s",
+			s.Program, port, addTracker)
+	}
+
+	problem := fmt.Sprintf("%s listens only on %s", s.Program, s.At)
+	if acceptsVIP(s, v) {
+		if tracksProcess(cfg, v, s.Program) {
+			return "" // with net.ipv4.ip_nonlocal_bind, only its process can be tracked
+		}
+		problem += ", so it cannot start on a node without that address"
+	}
+	return fmt.Sprintf("%s: %s, and %s", problem, listenEverywhere(s.Program, port), addTracker)
+}
+
+// serverOfBlock returns the server on this host that is probably meant for the clients of a block.
+func serverOfBlock(cfg *config.Config, v config.VRRP, servers []facts.Server) (server facts.Server, found bool) {
+	for _, s := range servers {
+		if usualServers[s.Program] && acceptsVIP(s, v) {
+			return s, true
+		}
+	}
+	// Otherwise take a tracked program, even if clients do not reach it.
+	for _, s := range servers {
+		meantForClients := !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort
+		if meantForClients && tracksProcess(cfg, v, s.Program) {
+			return s, true
+		}
+	}
+	return facts.Server{}, false
+}
+
+// acceptsVIP reports whether a server accepts connections to a virtual address of a block.
+func acceptsVIP(s facts.Server, v config.VRRP) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
+
+// tracksProcess reports whether a block has a process tracker for a program.
+func tracksProcess(cfg *config.Config, v config.VRRP, program string) bool {
+	return slices.ContainsFunc(cfg.Trackers(v), func(t config.Tracker) bool {
+		tracked, _, _ := strings.Cut(t.Subject, " ")
+		return t.Kind == config.TrackProcess && tracked == program
+	})
 }
 
 // bgpPort is where a routing daemon listens, which serves no clients.
@@ -246,14 +271,17 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		_, err := net.InterfaceByName(v.Interface)
 		return v.Priority != 0 && err == nil
 	}
-	if !slices.ContainsFunc(cfg.VRRP, runsHere) && len(cfg.Anycast) == 0 {
+	isDirector := slices.ContainsFunc(cfg.VRRP, runsHere) || len(cfg.Anycast) > 0
+	if !isDirector {
 		return nil, nil
 	}
 	servers, err := facts.Servers()
 	if err != nil {
 		err = fmt.Errorf("listing the servers of this host: %w", err)
 	}
-	wanted := func(t config.Tracker) bool { return withPrograms || t.Check.Type != "exec" }
+	wanted := func(t config.Tracker) bool {
+		return withPrograms || t.Check.Type != "exec"
+	}
 	for _, f := range tryTrackers(ctx, cfg, wanted, servers) {
 		if !f.effect.Follows {
 			warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
@@ -273,7 +301,8 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 			master[block] = true
 		}
 		for _, t := range r.Trackers {
-			known[cmp.Or(t.Target, t.Name)] = true // older daemons report only the name
+			id := cmp.Or(t.Target, t.Name) // older daemons report only the name
+			known[id] = true
 		}
 	}
 	for _, a := range status.Anycast {
@@ -285,7 +314,9 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 	servers, _ := facts.Servers() // only for better advice
 	var lines []string
 	moves := make(map[string]string) // by block
-	isNew := func(t config.Tracker) bool { return !known[t.Target()] && !known[t.Name()] }
+	isNew := func(t config.Tracker) bool {
+		return !known[t.Target()] && !known[t.Name()]
+	}
 	for _, f := range tryTrackers(ctx, cfg, isNew, servers) {
 		if f.effect.Follows && !master[f.router] {
 			continue

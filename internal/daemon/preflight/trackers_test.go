@@ -11,7 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
-func servers(all ...string) (out []facts.Server) {
+// parseServers parses texts such as "nginx 0.0.0.0:80".
+func parseServers(all ...string) (out []facts.Server) {
 	for _, s := range all {
 		program, at, _ := strings.Cut(s, " ")
 		out = append(out, facts.Server{Program: program, At: netip.MustParseAddrPort(at)})
@@ -33,7 +34,7 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 	status := func(text string) healthcheck.Result {
 		return healthcheck.Result{Reason: healthcheck.ReasonStatus, Detail: text}
 	}
-	host := servers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22")
+	host := parseServers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22")
 	tests := []struct {
 		name    string
 		tracker config.Tracker
@@ -124,17 +125,17 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 	}{
 		{
 			name:    "on all addresses",
-			servers: servers("sshd 0.0.0.0:22", "nginx 0.0.0.0:80"),
+			servers: parseServers("sshd 0.0.0.0:22", "nginx 0.0.0.0:80"),
 			want:    `nginx listens on port 80 here, but nothing tells haldir whether it answers: add track = [{ check = { port = 80 }, every = "300ms" }]`,
 		},
 		{
 			name:    "on the virtual address",
-			servers: servers("haproxy 192.0.2.100:80"),
+			servers: parseServers("haproxy 192.0.2.100:80"),
 			want:    `haproxy listens only on 192.0.2.100:80, so it cannot start on a node without that address: use bind *:80, and add track = [{ check = { port = 80 }`,
 		},
 		{
 			name:    "elsewhere",
-			servers: servers("haproxy 127.0.0.1:80", "sshd 0.0.0.0:22"),
+			servers: parseServers("haproxy 127.0.0.1:80", "sshd 0.0.0.0:22"),
 			want:    "",
 		},
 		{
@@ -142,25 +143,25 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			change: func(c *config.Config) {
 				c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Subject: "tcp", Address: loopback}}
 			},
-			servers: servers("nginx 0.0.0.0:80"),
+			servers: parseServers("nginx 0.0.0.0:80"),
 			want:    "",
 		},
 		{
 			name:    "only its process",
 			change:  process("nginx"),
-			servers: servers("nginx 0.0.0.0:80"),
+			servers: parseServers("nginx 0.0.0.0:80"),
 			want:    "nothing tells haldir whether it answers: add track",
 		},
 		{
 			name:    "a process on its own address",
 			change:  process("haproxy"),
-			servers: servers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
+			servers: parseServers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
 			want:    "haproxy listens only on 192.0.2.1:80: use bind *:80, and add track = [{ check = { port = 80 }",
 		},
 		{
 			name:    "a process on the virtual address",
 			change:  process("haproxy"),
-			servers: servers("haproxy 192.0.2.100:80"),
+			servers: parseServers("haproxy 192.0.2.100:80"),
 			want:    "",
 		},
 		{
@@ -168,7 +169,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			change: func(c *config.Config) {
 				c.Services = []config.Service{{Name: "web", VRRP: "edge"}}
 			},
-			servers: servers("nginx 0.0.0.0:80"),
+			servers: parseServers("nginx 0.0.0.0:80"),
 			want:    "",
 		},
 	}
