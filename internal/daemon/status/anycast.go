@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// addAnycast adds the [[anycast]] blocks to a status that has the verdict on the pair. Without virtual routers their
-// verdict replaces it. Otherwise the pair keeps its state, and a block that is not well is a problem.
+// addAnycast adds the [[anycast]] blocks to a status that already has the verdict on the pair. If there are no virtual
+// routers, the verdict on the blocks replaces that on the pair. A block that is not well is a problem.
 func (v *View) addAnycast(s *api.Status) {
 	if len(v.Config.Anycast) == 0 {
 		return
@@ -32,7 +32,7 @@ func (v *View) addAnycast(s *api.Status) {
 			Remedy:   judged.Remedy,
 			Evidence: v.evidence(judged, pair.Facts{}),
 			Served:   judged.Served,
-			By:       append([]string{}, judged.By...),
+			By:       append([]string{}, judged.By...), // never null in JSON
 			Nodes:    []string{s.Node},
 		}
 	}
@@ -104,8 +104,7 @@ func (v *View) offer(a api.AnycastStatus) verdict.Offer {
 		o.Remedy = clients.Remedy
 		o.Failed = true
 	case v.Maintenance != nil:
-		const on = false
-		o.Remedy = api.MaintenanceCommand(on, "")
+		o.Remedy = api.MaintenanceCommand(false /* on */, "")
 	}
 	return o
 }

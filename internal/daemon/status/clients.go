@@ -53,7 +53,8 @@ func (v *View) traffic(s config.Service, o evidence.Outcome, servers ...netip.Ad
 	}
 	out := &api.TrafficStatus{Failed: o.Failed, Full: o.Full}
 	if !o.Completed.IsZero() {
-		out.Completed = new(api.Since(o.Completed, v.Now))
+		age := api.Since(o.Completed, v.Now)
+		out.Completed = &age
 	}
 	if o.Failed > 0 {
 		out.Remedy = evidence.Remedy(s, o, servers...)
@@ -66,11 +67,11 @@ func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus
 	if s.Traffic != nil && s.Traffic.Full {
 		addf("%s: all real servers have reached their upper limit (remedy: %s)", what, evidence.FullRemedy)
 	}
-	servers := s.Real
-	failure := "connections of clients did not complete"
+	servers := slices.Clone(s.Real)
 	if s.Sorry != nil {
-		servers = append(slices.Clip(servers), *s.Sorry)
+		servers = append(servers, *s.Sorry)
 	}
+	failure := "connections of clients did not complete"
 	if s.Protocol == "udp" {
 		failure = "datagrams of clients got no answer"
 	}

@@ -3,7 +3,6 @@ package status
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -23,33 +22,43 @@ func (v *View) syncStatus() *api.SyncStatus {
 		Others:      v.peerConnections(),
 	}
 	if v.SyncDaemons.Err == nil {
-		runs := func(want ipvsctl.SyncDaemon) *bool {
-			isWanted := func(d ipvsctl.SyncDaemon) bool { return d.Same(want) }
-			return new(slices.ContainsFunc(v.SyncDaemons.Value, isWanted))
-		}
 		sender := daemons[0]
 		listener := daemons[1]
-		out.Sends = runs(sender)
-		out.Listens = runs(listener)
+		sends := v.syncDaemonRuns(sender)
+		listens := v.syncDaemonRuns(listener)
+		out.Sends = &sends
+		out.Listens = &listens
 	}
-	if b := v.SyncBacklog; b.Err == nil && b.Value.Sockets > 0 {
+	backlog := v.SyncBacklog.Value
+	if v.SyncBacklog.Err == nil && backlog.Sockets > 0 {
 		out.Backlog = &api.SyncBacklog{
-			Unsent: b.Value.Unsent,
-			Unread: b.Value.Unread,
-			Lost:   b.Value.Lost,
+			Unsent: backlog.Unsent,
+			Unread: backlog.Unread,
+			Lost:   backlog.Lost,
 		}
 	}
-	failures := append(slices.Clone(v.Applied.Sync.Failed), v.Applied.SyncErr)
+	failures := slices.Clone(v.Applied.Sync.Failed)
+	failures = append(failures, v.Applied.SyncErr)
 	if err := errors.Join(failures...); err != nil {
 		out.Error = err.Error()
 	}
 	return out
 }
 
+// syncDaemonRuns reports whether the kernel runs a sync daemon with the wanted settings.
+func (v *View) syncDaemonRuns(want ipvsctl.SyncDaemon) bool {
+	for _, running := range v.SyncDaemons.Value {
+		if running.Same(want) {
+			return true
+		}
+	}
+	return false
+}
+
 // syncProblems adds the problems of the connection sync.
 func syncProblems(addf func(string, ...any), s *api.SyncStatus) {
 	switch {
-	case s == nil:
+	case s == nil: // not configured
 	case s.Error != "":
 		addf("connection sync: %s", s.Error)
 	case s.Sends != nil && !*s.Sends:
@@ -63,14 +72,15 @@ func syncProblems(addf func(string, ...any), s *api.SyncStatus) {
 func (v *View) peerConnections() []api.SyncOther {
 	var out []api.SyncOther
 	for _, p := range v.Peers {
-		if c := p.Connections; c != nil && !p.Silent(v.Now) {
-			age := v.Now.Sub(p.At)
-			out = append(out, api.SyncOther{
-				Node:            p.Node,
-				Age:             api.MillisecondsOf(age + time.Duration(c.Ago)*time.Millisecond),
-				SyncConnections: api.SyncConnections{Own: int(c.Own), Learned: int(c.Learned), More: c.More},
-			})
+		c := p.Connections
+		if c == nil || p.Silent(v.Now) {
+			continue
 		}
+		out = append(out, api.SyncOther{
+			Node:            p.Node,
+			Age:             presentAge(c.Ago, p.At, v.Now),
+			SyncConnections: api.SyncConnections{Own: int(c.Own), Learned: int(c.Learned), More: c.More},
+		})
 	}
 	return out
 }

@@ -44,15 +44,19 @@ func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api
 		Falling:  verdict.Falling,
 	}
 	if !verdict.Checked.IsZero() {
-		out.Checked = new(api.Since(verdict.Checked, now))
+		age := api.Since(verdict.Checked, now)
+		out.Checked = &age
 	}
-	if rise := verdict.Flaps.Rise(now, t.Rise); t.Damping && rise > t.Rise {
-		out.Flapping = rise
+	dampedRise := verdict.Flaps.Rise(now, t.Rise)
+	if t.Damping && dampedRise > t.Rise {
+		out.Flapping = dampedRise
 	}
 	if verdict.Share.Asked {
 		out.Share = &verdict.Share.Percent
 	}
-	outdated := verdict.Known || verdict.Checked.IsZero() || now.Sub(verdict.Checked) > staleAfter(t)
+	predatesRestart := verdict.Known
+	overdue := now.Sub(verdict.Checked) > staleAfter(t)
+	outdated := predatesRestart || verdict.Checked.IsZero() || overdue
 	out.Stale = verdict.Status != "" && outdated
 	return out
 }

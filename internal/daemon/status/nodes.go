@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
@@ -53,7 +52,8 @@ func masterOrLeaving(state string) bool {
 func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	priority := v.Priorities[r.Name]
 	bar := desired.Bar(v.Config, r.Name, v.Roles, priority)
-	h := cmp.Or(v.Lacking[config.Block(r.Name)].Hindrance, priority.Servers, bar)
+	lack := v.Lacking[config.Block(r.Name)]
+	h := cmp.Or(lack.Hindrance, priority.Servers, bar)
 	n := api.NodeRole{
 		State:          r.State,
 		Priority:       r.Priority,
@@ -96,8 +96,7 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		n.Hindrance = h.String()
 		n.HindranceKind = string(h.Kind)
 		if reported.HasAge() {
-			inState := time.Duration(reported.For) * time.Millisecond
-			n.For = api.MillisecondsOf(inState + v.Now.Sub(p.At))
+			n.For = presentAge(reported.For, p.At, v.Now)
 		}
 	case p == nil:
 		n.Hindrance = "no message from it"

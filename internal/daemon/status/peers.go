@@ -65,19 +65,29 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 			Hindrance: cmp.Or(r.Lack, r.Bar).String(),
 		}
 		if r.HasAge() {
-			router.For = api.MillisecondsOf(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
+			router.For = presentAge(r.For, p.At, p.Last) // as of its last message
 		}
 		out.Routers = append(out.Routers, router)
 	}
 	for _, h := range p.Heard {
-		ago := time.Duration(h.Ago)*time.Millisecond + v.Now.Sub(p.At)
-		out.Heard = append(out.Heard, api.AnnouncementEar{Address: h.Address.String(), MAC: h.MAC, Age: api.MillisecondsOf(ago)})
+		out.Heard = append(out.Heard, api.AnnouncementEar{
+			Address: h.Address.String(),
+			MAC:     h.MAC,
+			Age:     presentAge(h.Ago, p.At, v.Now),
+		})
 	}
 	if !out.Silent {
 		out.Judgements = v.otherJudgements(p)
 		out.Orders = v.otherOrders(p)
 	}
 	return out
+}
+
+// presentAge adds the time since the arrival of a message to an age in that message.
+func presentAge(reportedMillis int64, arrived, now time.Time) api.Milliseconds {
+	reported := time.Duration(reportedMillis) * time.Millisecond
+	sinceArrival := now.Sub(arrived)
+	return api.MillisecondsOf(reported + sinceArrival)
 }
 
 // runsHaldir reports whether adverts from an address are those of a director. If a director sends its messages over
@@ -105,9 +115,11 @@ func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
 		other, listed := theirs[id]
 		downThere := listed && other.Status == string(healthcheck.Down)
 		upThere := !listed && listIsComplete
+		justChanged := v.Now.Sub(ours.Since) < convergeTime
 		switch {
 		case v.Probes.Tracked[id], v.Probes.Reached[id]: // these depend on the node that checks
-		case ours.Known || v.Now.Sub(ours.Since) < convergeTime:
+		case ours.Known: // this node has not checked it since a restart
+		case justChanged: // the other node may still follow
 		case ours.Status == healthcheck.Up && downThere:
 			out = append(out, api.OtherJudgement{
 				Target: id,
@@ -161,9 +173,10 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			continue
 		}
 
+		earlier := directors[:i]
 		if d.Node == v.Config.Node {
 			addf("another node at %s is also called %s: node names must be unique", d.Address, d.Node)
-		} else if other := namesake(directors[:i], d); other != "" {
+		} else if other := namesake(earlier, d); other != "" {
 			addf("the nodes at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
 		}
 		holders := slicesx.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
@@ -220,7 +233,8 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 		other = "this node"
 	}
 	action, weight, _ := strings.Cut(o.What, " ")
-	command := strings.TrimSpace(fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight))
+	command := fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight)
+	command = strings.TrimSpace(command) // most actions have no weight
 	remedy := fmt.Sprintf("run %s on %s too, or undo it; "+
 		"with a key from haldir pair key, one command applies to both nodes",
 		command, other)
@@ -244,8 +258,9 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 			what = "end its maintenance"
 		}
 		ago := v.Now.Sub(o.At).Round(time.Second)
+		oppositeCommand := api.MaintenanceCommand(o.Revoked, o.Real)
 		addf("%s will %s as soon as it can be reached: %s requested that %s ago (%s replaces that)",
-			o.Real, what, o.By, ago, api.MaintenanceCommand(o.Revoked, o.Real))
+			o.Real, what, o.By, ago, oppositeCommand)
 	}
 }
 
@@ -287,9 +302,10 @@ func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 			if announced.IsZero() || tooRecent || announced.Before(firstMessage) {
 				continue
 			}
+			earliest := announced.Add(-reportTime)
 			heard := slices.ContainsFunc(d.Heard, func(h api.AnnouncementEar) bool {
 				heardAt := v.Now.Add(-h.Age.Duration())
-				return h.Address == prefix.Addr().String() && heardAt.After(announced.Add(-reportTime))
+				return h.Address == prefix.Addr().String() && heardAt.After(earliest)
 			})
 			if !heard {
 				out = append(out, prefix.Addr())

@@ -17,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
-// theBackup is the other director, which agrees with all that healthy has.
+// theBackup returns the other director. It agrees with the result of healthyView.
 func theBackup(v *View) peer.Peer {
 	return peer.Peer{
 		Message: peer.Message{
@@ -43,7 +43,7 @@ func announcedAgo(v *View, ago time.Duration) {
 }
 
 func TestAPeerThatAgreesIsShownAndNoProblem(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	announcedAgo(v, 11*time.Second)
 	v.Peers = []peer.Peer{theBackup(v)}
 	s := v.Status()
@@ -69,20 +69,22 @@ func TestAPeerThatAgreesIsShownAndNoProblem(t *testing.T) {
 
 // Such a router counts its time from the year 1.
 func TestRouterOfAPeerThatNeverStartedHasNoAge(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	p := theBackup(v)
 	p.Routers[0].For = noon.Sub(time.Time{}).Milliseconds()
 	v.Peers = []peer.Peer{p}
 
-	if age := v.Status().Directors[0].Routers[0].For; age != 0 {
+	director := v.Status().Directors[0]
+	if age := director.Routers[0].For; age != 0 {
 		t.Errorf("the router has had its state for %v ms, want no age", age)
 	}
 }
 
 // A director that has just started cannot answer for a moment.
 func TestNewDirectorMayShareOrdersLater(t *testing.T) {
-	for age, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
-		v := healthy()
+	problemByAge := map[time.Duration]bool{time.Second: false, time.Minute: true}
+	for age, want := range problemByAge {
+		v := healthyView()
 		v.Peers[0].Since = noon.Add(-age)
 		v.Partners = []api.Partnership{{Node: v.Peers[0].Node, Problem: "it does not accept connections"}}
 		got := v.Status().Problems
@@ -219,7 +221,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		},
 	}
 	for name, c := range tests {
-		v := healthy()
+		v := healthyView()
 		announcedAgo(v, 11*time.Second)
 		p := theBackup(v)
 		c.spoil(v, &p)
@@ -239,7 +241,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 
 // Another machine uses the name of a director, and claims a different configuration.
 func TestImpostorIsShownButIgnored(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	announcedAgo(v, 11*time.Second)
 	backup := theBackup(v)
 	backup.Since = noon.Add(-time.Hour)
@@ -259,17 +261,17 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 }
 
 func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
-	told := peer.Message{Node: "lvs2", Connections: &peer.Connections{Own: 3, Learned: 40, More: true, Ago: 2000}}
-	silent, mute := told, told
+	withCounts := peer.Message{Node: "lvs2", Connections: &peer.Connections{Own: 3, Learned: 40, More: true, Ago: 2000}}
+	silent, withoutCounts := withCounts, withCounts
 	silent.Node = "lvs3"
-	mute.Node = "lvs4"
-	mute.Connections = nil
+	withoutCounts.Node = "lvs4"
+	withoutCounts.Connections = nil
 	v := View{Pair: pair.Pair{
 		Now: noon,
 		Peers: []peer.Peer{
-			{Message: told, At: noon.Add(-time.Second), Last: noon},
+			{Message: withCounts, At: noon.Add(-time.Second), Last: noon},
 			{Message: silent, At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)},
-			{Message: mute, At: noon, Last: noon},
+			{Message: withoutCounts, At: noon, Last: noon},
 		},
 	}}
 	want := []api.SyncOther{{
@@ -284,7 +286,7 @@ func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
 
 // A message that calls the other node a backup does not outweigh the adverts of a second master.
 func TestForgedMessageDoesNotHideSecondMaster(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	announcedAgo(v, 11*time.Second)
 	forged := theBackup(v)
 	forged.From = netip.MustParseAddr("192.0.2.66")

@@ -35,24 +35,24 @@ func (v *View) problems(s *api.Status) []string {
 		}
 	}
 
-	addIf := func(format string, texts ...string) {
+	addNonEmpty := func(format string, texts ...string) {
 		for _, text := range texts {
 			if text != "" {
 				addf(format, text)
 			}
 		}
 	}
-	addIf("%s; this node does not take over from a running master "+
+	addNonEmpty("%s; this node does not take over from a running master "+
 		"until haldir reload accepts all files", v.Config.LeftOut)
 	for _, fault := range v.Config.Faults {
 		addf("the configuration has an error: %v", fault)
 	}
-	addIf("%s", v.renamed())
-	addIf("the last upgrade was undone: %s", s.UpgradeProblem)
-	addIf("events are kept only in memory: %s", v.JournalProblem)
-	addIf("%s", v.KeyProblem)
-	addIf("%s", v.Ignored...)
-	addIf("%s", v.Standing...)
+	addNonEmpty("%s", v.hostNameProblem())
+	addNonEmpty("the last upgrade was undone: %s", s.UpgradeProblem)
+	addNonEmpty("events are kept only in memory: %s", v.JournalProblem)
+	addNonEmpty("%s", v.KeyProblem)
+	addNonEmpty("%s", v.Ignored...)
+	addNonEmpty("%s", v.Standing...)
 
 	for _, r := range s.Routers {
 		v.routerProblems(addf, r)
@@ -153,9 +153,9 @@ func (v *View) hostProblems(addf func(string, ...any)) {
 	}
 }
 
-// renamed describes how a change of the host name will affect the next start. It returns an empty string if the name is
+// hostNameProblem describes how a change of the host name will affect the next start. It is empty if the name is
 // unchanged, or if the change does not matter.
-func (v *View) renamed() string {
+func (v *View) hostNameProblem() string {
 	takesPart := func(node string) bool {
 		return slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool {
 			return r.Priorities.For(node) != 0
@@ -196,7 +196,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	if r.Problem != "" {
 		addf("virtual router %q: %s", r.Name, r.Problem)
 	}
-	if p := r.Peer; p != nil && p.Age < silentIntervals*p.Interval {
+	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
 		window := vrrp.ClockWindow(r.Interval.Duration())
 		if ahead.Abs() > window/2 {
@@ -210,20 +210,22 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		firstAddress := cmp.Or(m.Addresses...)
 		addf("virtual router %q: unknown whether the cloud still sends %s here: %s", r.Name, firstAddress, m.Problem)
 	}
-	if what := virtualMACProblem(r, v.Roles[r.Name].Release.Pending); what != "" {
+	releasing := v.Roles[r.Name].Release.Pending
+	if what := virtualMACProblem(r, releasing); what != "" {
 		addf("virtual router %q: %s", r.Name, what)
 	}
 	if second := r.SplitBrain; second != nil {
-		format := "split brain: %s is also master"
-		if v.IsForeign(v.OtherMasters[r.Name]) {
-			format = "the host %s has the virtual address too"
-		}
+		other := v.OtherMasters[r.Name]
 		who := second.With
-		if server := v.OtherMasters[r.Name].Server; server.IsValid() {
-			who += " (real server " + server.String() + ")"
+		if other.Server.IsValid() {
+			who += " (real server " + other.Server.String() + ")"
 		}
-		addf("virtual router %q: "+format+", according to %s (since %s)",
-			r.Name, who, second.Evidence, second.Since.Format(time.DateTime))
+		what := fmt.Sprintf("split brain: %s is also master", who)
+		if v.IsForeign(other) {
+			what = fmt.Sprintf("the host %s has the virtual address too", who)
+		}
+		addf("virtual router %q: %s, according to %s (since %s)",
+			r.Name, what, second.Evidence, second.Since.Format(time.DateTime))
 	}
 
 	holds := masterOrLeaving(r.State)
@@ -236,19 +238,22 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	v.conflictProblems(addf, r)
 }
 
+// heardLately reports whether the sender of an advert does not count as silent yet.
+func heardLately(p *api.PeerStatus) bool { return p.Age < silentIntervals*p.Interval }
+
 // addressProblems adds the addresses of a router that are missing on this host, or should not be on it.
 func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
 	holds := masterOrLeaving(r.State)
 	role := v.Roles[r.Name]
-	moving := role.Release.Pending || role.Arriving // then a backup has the addresses on purpose
+	moving := role.Release.Pending || role.Arriving
 	for _, a := range r.Addresses {
 		switch {
 		case a.Error != "":
 			addf("virtual router %q: %s", r.Name, a.Error)
-		case a.Present == nil:
+		case a.Present == nil: // the addresses could not be read
 		case holds && !*a.Present:
 			addf("virtual router %q is %s, but %s is not on %s", r.Name, r.State, a.Address, a.Interface)
-		case !holds && *a.Present && moving:
+		case !holds && *a.Present && moving: // a backup has the address on purpose
 		case !holds && *a.Present && r.State != "unknown":
 			remedy := ""
 			if !a.Ours {
@@ -292,8 +297,9 @@ func (v *View) conflictProblems(addf func(string, ...any), r api.RouterStatus) {
 	if !soleMaster || p == nil {
 		return
 	}
-	advertises := p.Priority > 0 && p.Age < silentIntervals*p.Interval
-	electionOver := v.Now.Sub(r.Since) > silentIntervals*p.Interval.Duration()
+	advertises := p.Priority > 0 && heardLately(p)
+	electionTime := silentIntervals * p.Interval.Duration()
+	electionOver := v.Now.Sub(r.Since) > electionTime
 	if advertises && electionOver {
 		addf("virtual router %q: %s is also master (last advert %.0f ms ago)", r.Name, p.Address, float64(p.Age))
 	}

@@ -52,7 +52,9 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 			reach2:          {Status: c.reach2},
 		}
 		got := desired.Compute(desired.Inputs{Config: cfg, Roles: roles, Health: health})
-		pool := got.Pools[desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])]
+		web := cfg.Services[0]
+		key := desired.ServiceKey(web, web.Listen[0])
+		pool := got.Pools[key]
 		in := len(got.Table[0].Dests)
 		if in != c.in || pool.State != c.state {
 			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, in, pool.State, c.in, c.state)
@@ -62,7 +64,7 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 			Health: health,
 			Probes: desired.NewProbes(cfg),
 		}
-		service := v.service(cfg.Services[0], cfg.Services[0].Listen[0])
+		service := v.service(web, web.Listen[0])
 		r := service.Real[0]
 		if r.Health != c.first.health || r.Warning != c.first.warning {
 			t.Errorf("%s: the status is %s, warning %v, want %+v", name, r.Health, r.Warning, c.first)
@@ -82,7 +84,8 @@ func TestOnlyMasterReportsUnreachedPool(t *testing.T) {
 	cfg := configtest.Pair("lvs1")
 	key := desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])
 	pools := map[ipvsctl.ServiceKey]desired.Pool{key: {State: desired.PoolUnreached}}
-	for state, want := range map[vrrp.State]int{vrrp.Master: 1, vrrp.Backup: 0} {
+	unservedByState := map[vrrp.State]int{vrrp.Master: 1, vrrp.Backup: 0}
+	for state, want := range unservedByState {
 		got := desired.Unserved(cfg, pools, map[string]desired.Role{"edge": {State: state}})
 		if len(got) != want {
 			t.Errorf("%s: unserved %q, want %d", state, got, want)

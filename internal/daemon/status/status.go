@@ -135,7 +135,8 @@ func (v *View) Status() api.Status {
 
 	s.Routers = slicesx.Map(v.Config.Routers(), v.router)
 	for listen, service := range config.Listeners(v.Config.Services) {
-		s.Services = append(s.Services, v.service(service.At(listen), listen))
+		listener := v.service(service.At(listen), listen)
+		s.Services = append(s.Services, listener)
 	}
 	s.Interfaces = slicesx.Map(v.Speaker.Value.Links, v.link)
 	s.Groups = slicesx.Map(v.Config.SyncGroups, v.group)
@@ -276,13 +277,15 @@ func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 		}
 	}
 	out.PutBack = v.Applied.PutBack[address]
-	announced := v.Announced.Value[arp.Target{Interface: ifname, Address: prefix.Addr()}]
+	target := arp.Target{Interface: ifname, Address: prefix.Addr()}
+	announced := v.Announced.Value[target]
 	out.Announced = announced.Last
 	out.Announcements = announced.Frames
 	out.Error = cmp.Or(out.Error, announced.Problem)
 	if c, ok := v.Claims[prefix.Addr()]; ok {
 		out.ClaimedBy = c.MAC
-		out.Claimed = new(api.Since(c.At, v.Now))
+		age := api.Since(c.At, v.Now)
+		out.Claimed = &age
 	}
 	return out
 }
@@ -326,12 +329,15 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	}
 
 	for i, real := range s.Real {
-		r := v.real(s, real, v.Probes.TargetsAt(&s, i, listen), listen, live)
+		targets := v.Probes.TargetsAt(&s, i, listen)
+		r := v.real(s, real, targets, listen, live)
 		if i < len(pool.Entries) {
 			r.Rising = pool.Entries[i].Full
-			// Skip this if clients get answers and only this node does not.
-			if !pool.Unreached || pool.State == desired.PoolUnreached {
-				v.addReach(&r, v.Probes.ReachOf(&s, i, listen), pool.Entries[i].Blamed)
+			// Clients may get answers although the checks of this node get none.
+			onlyChecksFail := pool.Unreached && pool.State != desired.PoolUnreached
+			if !onlyChecksFail {
+				reachID := v.Probes.ReachOf(&s, i, listen)
+				v.addReach(&r, reachID, pool.Entries[i].Blamed)
 			}
 		}
 		r.Overrides = v.Overrides.Of(s.Name, real)
@@ -339,7 +345,8 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 		out.Real = append(out.Real, r)
 	}
 	if sorry := s.Pool.Sorry; sorry != nil {
-		out.Sorry = new(v.real(s, *sorry, nil, listen, live))
+		server := v.real(s, *sorry, nil /* targets */, listen, live)
+		out.Sorry = &server
 	}
 	out.Leaving = v.leavingServers(key)
 	out.Notified = v.notified(notify.Subject{Service: true, Name: s.Name})
@@ -408,7 +415,8 @@ func (v *View) real(
 		out.Inactive = dest.InactiveConns
 		out.Stats = StatsOf(dest.Stats)
 		if dest.Weight > 0 {
-			out.Traffic = v.traffic(s, v.Traffic[live.Key].Servers[key], key.Address)
+			outcome := v.Traffic[live.Key].Servers[key]
+			out.Traffic = v.traffic(s, outcome, key.Address)
 		}
 	}
 	for _, f := range v.Applied.Table.Failed {

@@ -28,7 +28,7 @@ import (
 
 // A node with only a part of its configuration reports that, and does not preempt.
 func TestPartialConfigurationIsAProblem(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	v.Config.VRRP[0].Priority = vrrp.OwnerPriority
 	v.Config.VRRP[0].Preempt = true
 	whole := desired.Routers(v.Config)[0]
@@ -38,13 +38,13 @@ func TestPartialConfigurationIsAProblem(t *testing.T) {
 		t.Errorf("the router with all files: %+v, with a part of them: %+v", whole, part)
 	}
 	namesLeftOut := func(p string) bool { return strings.HasPrefix(p, v.Config.LeftOut) }
-	if said := v.Status().Problems; !slices.ContainsFunc(said, namesLeftOut) {
-		t.Errorf("problems %q", said)
+	if problems := v.Status().Problems; !slices.ContainsFunc(problems, namesLeftOut) {
+		t.Errorf("problems %q", problems)
 	}
 }
 
 func TestFaultOfTheConfigurationIsAProblem(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	v.Config.Faults = config.Diagnostics{
 		{File: "haldir.toml", Line: 8, Column: 9, Message: "no director has an address on lo"},
 	}
@@ -71,22 +71,22 @@ func TestDifferentHostNameIsAProblem(t *testing.T) {
 		"with equal priorites": {host: "db7", all: 100},
 	}
 	for name, test := range tests {
-		v := healthy()
+		v := healthyView()
 		v.HostName = test.host
 		if test.all != 0 {
 			v.Config.VRRP[0].Priorities = config.Priorities{All: test.all}
 		}
-		said := strings.Join(v.Status().Problems, "\n")
-		blamesName := strings.Contains(said, "this host is called")
+		problems := strings.Join(v.Status().Problems, "\n")
+		blamesName := strings.Contains(problems, "this host is called")
 		wantProblem := test.want != ""
-		if blamesName != wantProblem || !strings.Contains(said, test.want) {
-			t.Errorf("%s: problems %q, want %q", name, said, test.want)
+		if blamesName != wantProblem || !strings.Contains(problems, test.want) {
+			t.Errorf("%s: problems %q, want %q", name, problems, test.want)
 		}
 	}
 }
 
-// healthy is the view of a healthy master.
-func healthy() *View {
+// healthyView returns the view of a healthy master.
+func healthyView() *View {
 	ago := func(d time.Duration) time.Time { return noon.Add(-d) }
 	verdict := func(id string) healthcheck.Verdict {
 		return healthcheck.Verdict{
@@ -128,35 +128,35 @@ func healthy() *View {
 				{Role: supervisor.Checker, PID: 10},
 			},
 		},
-		Speaker: ResultOf(speaker.State{
-			At:         ago(5 * time.Millisecond),
-			Configured: true,
-			Routers: []vrrp.RouterStatus{{
-				RouterConfig: desired.Routers(configtest.Pair("lvs1"))[0],
-				State:        vrrp.Master,
-				Since:        ago(time.Hour),
-				Heard: &vrrp.Heard{
-					From:     netip.MustParseAddr("192.0.2.2"),
-					Priority: 100,
-					Interval: time.Second,
-					Age:      time.Hour,
-					Checksum: vrrp.ChecksumRFC9568,
-				},
-			}},
-		}, nil),
-		Addresses: ResultOf([]netif.PresentAddress{{Address: configtest.VIP, Ours: true}}, nil),
-		Table: ResultOf(ipvsctl.LiveTable{{
-			Service: ipvsctl.Service{Key: configtest.WebKey, Scheduler: "wlc"},
-			Stats:   ipvsctl.Stats{Conns: 42},
-			Dests:   []ipvsctl.LiveDest{dest("192.0.2.11", 1, 3), dest("192.0.2.12", 2, 4)},
-		}}, nil),
 	}
+	v.Speaker.Value = speaker.State{
+		At:         ago(5 * time.Millisecond),
+		Configured: true,
+		Routers: []vrrp.RouterStatus{{
+			RouterConfig: desired.Routers(configtest.Pair("lvs1"))[0],
+			State:        vrrp.Master,
+			Since:        ago(time.Hour),
+			Heard: &vrrp.Heard{
+				From:     netip.MustParseAddr("192.0.2.2"),
+				Priority: 100,
+				Interval: time.Second,
+				Age:      time.Hour,
+				Checksum: vrrp.ChecksumRFC9568,
+			},
+		}},
+	}
+	v.Addresses.Value = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
+	v.Table.Value = ipvsctl.LiveTable{{
+		Service: ipvsctl.Service{Key: configtest.WebKey, Scheduler: "wlc"},
+		Stats:   ipvsctl.Stats{Conns: 42},
+		Dests:   []ipvsctl.LiveDest{dest("192.0.2.11", 1, 3), dest("192.0.2.12", 2, 4)},
+	}}
 	v.Peers = []peer.Peer{theBackup(v)}
 	return v
 }
 
 func TestHealthyStatusHasNoProblems(t *testing.T) {
-	s := healthy().Status()
+	s := healthyView().Status()
 	if len(s.Problems) != 0 || len(s.Unknown) != 0 {
 		t.Errorf("problems %q, unknown %q, want none", s.Problems, s.Unknown)
 	}
@@ -175,17 +175,19 @@ func TestHealthyStatusHasNoProblems(t *testing.T) {
 		t.Errorf("real server %+v, want it checked 1000 ms ago, and fresh", real)
 	}
 	// The age of the peer's advert includes the time since the speaker was asked.
-	if peer := s.Routers[0].Peer; peer.Age.Duration() != time.Hour+5*time.Millisecond {
-		t.Errorf("age of the peer's advert %v, want 1h0m0.005s", peer.Age.Duration())
+	const wantAge = time.Hour + 5*time.Millisecond
+	advert := s.Routers[0].Peer
+	if got := advert.Age.Duration(); got != wantAge {
+		t.Errorf("age of the peer's advert %v, want %v", got, wantAge)
 	}
-	if peer := s.Routers[0].Peer; peer.Checksum != "rfc9568" {
-		t.Errorf("the peer's checksum is %q, want rfc9568", peer.Checksum)
+	if advert.Checksum != "rfc9568" {
+		t.Errorf("the peer's checksum is %q, want rfc9568", advert.Checksum)
 	}
 }
 
 // A peer that runs keepalived, or whose messages are filtered, may be perfectly healthy.
 func TestUnknownPeerIsNoProblem(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	v.Peers = nil
 	s := v.Status()
 	if s.Pair.State != string(verdict.Unknown) || len(s.Problems) != 0 {
@@ -207,7 +209,7 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 		{ahead: 3 * time.Second, director: true},
 	}
 	for _, test := range tests {
-		v := healthy()
+		v := healthyView()
 		heard := v.Speaker.Value.Routers[0].Heard
 		heard.Age = 0
 		heard.Ahead = test.ahead
@@ -225,7 +227,7 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 }
 
 func TestStatusShowsWhatVRRPDropped(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	v.Speaker.Value.Links = []vrrp.LinkStatus{{
 		Interface: "eth0",
 		Family:    vrrp.IPv6,
@@ -354,7 +356,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		},
 	}
 	for name, c := range tests {
-		v := healthy()
+		v := healthyView()
 		c.spoil(v)
 		got := v.Status().Problems
 		isWanted := func(p string) bool { return strings.Contains(p, c.want) }
@@ -365,7 +367,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 }
 
 func TestClaimFromBeforeTheTakeoverIsNoProblem(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	v.Speaker.Value.Routers[0].Since = noon.Add(-2 * time.Second)
 	v.Claims = map[netip.Addr]Claim{
 		configtest.VIP.Prefix.Addr(): {MAC: "02:00:00:00:00:09", At: noon.Add(-1500 * time.Millisecond)},
@@ -381,7 +383,7 @@ func TestClaimFromBeforeTheTakeoverIsNoProblem(t *testing.T) {
 }
 
 func TestUnreadableValuesAreUnknown(t *testing.T) {
-	v := healthy()
+	v := healthyView()
 	v.Addresses.Value = nil
 	v.Addresses.Err = applytest.ErrTest
 	v.Table.Value = nil

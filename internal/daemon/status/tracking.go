@@ -58,7 +58,8 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 		return out
 	}
 	target := healthcheck.Target{Every: t.Check.Every, Timeout: t.Check.Timeout}
-	check := Check(target, v.Tracking.Readings.Health[t.Target()], v.Now)
+	health := v.Tracking.Readings.Health[t.Target()]
+	check := Check(target, health, v.Now)
 	out.Since = check.Since
 	out.Reason = check.Reason
 	out.Detail = check.Detail
@@ -96,7 +97,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 		for _, t := range r.Trackers {
 			what := fmt.Sprintf("virtual router %q: %s", r.Name, t.Name)
 			switch {
-			case t.Follows && !t.Stale:
+			case t.Follows && !t.Stale: // it is normal not to be the leader
 			case t.Effect == effectOut && !t.Follows:
 				addf("%s is %s: not eligible", what, trackerState(t))
 			case t.Effect == effectLast && t.NeverUp:

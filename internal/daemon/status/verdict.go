@@ -41,16 +41,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		for _, p := range v.Addresses.Value {
 			present[p.Address] = true
 		}
-		v.Lacks = func(block config.VRRP) netip.Addr {
-			for _, r := range block.Routers() {
-				for _, held := range desired.HeldAddresses(r) {
-					if !present[held] {
-						return held.Prefix.Addr()
-					}
-				}
-			}
-			return netip.Addr{}
-		}
+		v.Lacks = func(block config.VRRP) netip.Addr { return missingAddress(block, present) }
 	}
 
 	facts := v.Facts()
@@ -66,17 +57,32 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		Remedy:   cmp.Or(v.openFirewall(judged.State), judged.Remedy),
 		Evidence: v.evidence(judged, facts),
 		Served:   judged.Served,
-		By:       append([]string{}, judged.By...),
+		By:       append([]string{}, judged.By...), // never null in JSON
 		Nodes:    slicesx.Map(facts.Nodes, func(n pair.Node) string { return n.Name }),
 	}
+}
+
+// missingAddress returns the first address of a block that is not present, or the zero address.
+func missingAddress(block config.VRRP, present map[netif.Address]bool) netip.Addr {
+	for _, r := range block.Routers() {
+		for _, held := range desired.HeldAddresses(r) {
+			if !present[held] {
+				return held.Prefix.Addr()
+			}
+		}
+	}
+	return netip.Addr{}
 }
 
 // FirewallMatters reports whether the status should explain how to open the firewall of this node. That is the case if
 // the firewall drops adverts. It is also the case if a director has not been heard, because the firewall might drop its
 // messages.
 func (v *View) FirewallMatters() bool {
-	unheard := func(name string) bool { return name != v.Config.Node && v.Latest(name) == nil }
-	return v.Firewall != (vrrp.Blocked{}) || slices.ContainsFunc(v.Config.Nodes(), unheard)
+	dropsAdverts := v.Firewall != (vrrp.Blocked{})
+	unheard := func(name string) bool {
+		return name != v.Config.Node && v.Latest(name) == nil
+	}
+	return dropsAdverts || slices.ContainsFunc(v.Config.Nodes(), unheard)
 }
 
 // openFirewall returns how to open the firewall of this node, if that might improve the verdict.
