@@ -31,8 +31,9 @@ type Offer struct {
 func JudgeOffers(offers []Offer) Verdict {
 	order := []State{NotServed, Withdrawn, OK}
 	rank := func(o Offer) int { return slices.Index(order, o.state()) }
-	byState := func(a, b Offer) int { return cmp.Compare(rank(a), rank(b)) }
-	offers = slices.SortedStableFunc(slices.Values(offers), byState)
+	worstFirst := func(a, b Offer) int { return cmp.Compare(rank(a), rank(b)) }
+	offers = slices.Clone(offers)
+	slices.SortStableFunc(offers, worstFirst)
 	v := Verdict{
 		State:  offers[0].state(),
 		Text:   offers[0].Line(),

@@ -9,9 +9,10 @@ import (
 // firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
 func (f facts) withFirewalls(r pair.Router, state State, text string) (State, string) {
 	drops := f.droppingFirewalls()
+	hasBackup := len(r.On) > 1
 	switch {
-	case drops == "":
-	case state == OK && len(r.On) > 1:
+	case drops == "": // nothing to add
+	case state == OK && hasBackup:
 		return Differs, text + ", but " + drops
 	case state == Differs, state == TwoMasters:
 		return state, text + ", and " + drops
@@ -23,7 +24,9 @@ func (f facts) withFirewalls(r pair.Router, state State, text string) (State, st
 func (f facts) droppingFirewalls() string {
 	var all []string
 	add := func(what string, drops func(pair.Node) bool) {
-		nodes := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return drops(n) && !f.Silent(n) })
+		nodes := slicesx.Filter(f.Nodes, func(n pair.Node) bool {
+			return drops(n) && !f.Silent(n)
+		})
 		if len(nodes) == 1 {
 			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {

@@ -11,14 +11,15 @@ import (
 
 const takesNoPart = "does not take part in the election"
 
-// standby reports whether a node could take over, and if not, why. It tolerates the pools of the services in the list
-// unserved, because the master does not serve them either, and the moment until the first checks of real servers.
+// standby reports whether a node could take over, and if not, why. It ignores the services in the list unserved,
+// because the master does not serve them either. It also ignores real servers that still await their first check.
 func (f facts) standby(r pair.Router, on pair.On, unserved []string) (State, string) {
 	master := pair.Standing{hindrance.Of(hindrance.Pools, unserved...)}
 	standing := f.Standing(r, on).Tolerating(hindrance.Unchecked)
 	for _, h := range standing {
 		if h.Is(hindrance.Pools) {
-			more := pair.Standing{h}.Beyond(master)
+			backup := pair.Standing{h}
+			more := backup.Beyond(master)
 			if len(more) == 0 {
 				continue
 			}
@@ -106,7 +107,7 @@ func inMaintenance(n pair.Node) string {
 // predicateOf describes a hindrance in words that follow the name of its node. It is empty if phraseOf reads better.
 func predicateOf(h hindrance.Hindrance) string {
 	switch {
-	case h == hindrance.Of(hindrance.Absent):
+	case h == hindrance.Of(hindrance.Absent): // without subjects or a detail
 		return takesNoPart
 	case h.Is(hindrance.Starting) && h.Subjects.First() == "":
 		return "is still starting"

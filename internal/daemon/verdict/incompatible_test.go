@@ -9,7 +9,7 @@ import (
 )
 
 func TestDroppedAdvertsAreNamedInsteadOfAPort(t *testing.T) {
-	f := healthy()
+	f := healthyFacts()
 	f.Routers = f.Routers[:1]
 	f.Routers[0].Incompatible = &vrrp.Incompatible{
 		From:   netip.MustParseAddr("192.0.2.2"),

@@ -203,7 +203,8 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 		roles[block.Name] = desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
 		m.Routers = append(m.Routers, peer.Router{Name: block.Name, State: vrrp.Backup.String(), Priority: 100})
 	}
-	for digest, want := range map[string]State{c.Digest(): OK, "another": Unknown} {
+	stateByDigest := map[string]State{c.Digest(): OK, "another": Unknown}
+	for digest, want := range stateByDigest {
 		m.Config = digest
 		datagrams, err := peer.Encode(m)
 		if err != nil {
@@ -238,8 +239,8 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	back.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.110/24"), moved}
 	c.VRRP = append(c.VRRP, back)
 	from := netip.MustParseAddr("192.0.2.2")
-	known := func(routers ...peer.Router) *pair.Pair {
-		return &pair.Pair{
+	judgeWithReport := func(routers ...peer.Router) Verdict {
+		known := pair.Pair{
 			Now:    now,
 			Since:  now.Add(-time.Hour),
 			Config: c,
@@ -260,16 +261,17 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 			Heard:      map[string]netip.Addr{"back": from},
 			Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
 		}
+		return Judge(known.Facts())
 	}
 	edge := peer.Router{Name: "edge", State: "backup"}
 	master := peer.Router{Name: "back", State: "master"}
 	const want = `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`
-	if got := Judge(known(edge, master).Facts()).Text; got != want {
+	if got := judgeWithReport(edge, master).Text; got != want {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.
 	third := peer.Router{Name: "third", State: "master"}
-	got := Judge(known(edge, master, third).Facts())
+	got := judgeWithReport(edge, master, third)
 	if got.State == NotServed {
 		t.Errorf("verdict %q, although another virtual router may have the address", got.Text)
 	}
@@ -277,7 +279,7 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 
 // Both nodes report the same verdict if a host lacks something.
 func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
-	lack := pair.Lack{Hindrance: host("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
+	lack := pair.Lack{Hindrance: hostFault("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
 	nodes := []string{"lvs1", "lvs2"}
 	states := []vrrp.State{vrrp.Master, vrrp.Backup}
 	tests := []struct {

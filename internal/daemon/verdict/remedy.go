@@ -13,7 +13,7 @@ import (
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
 func (f facts) remedy(state State, r pair.Router) string {
 	compareFirst := "" // a step that precedes some remedies
-	differs := func(n pair.Node) bool { return n.OtherConfig && f.Now.Sub(n.Heard) <= f.Silence }
+	differs := func(n pair.Node) bool { return n.OtherConfig && f.heardLately(n) }
 	if state == TwoMasters && slices.ContainsFunc(f.Nodes, differs) {
 		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
@@ -70,6 +70,7 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
 	var startServer, endMaintenance, startNode, repair, findLeader []string
+	listenedLongEnough := f.Now.Sub(f.Since) > f.Silence
 	for _, on := range r.On {
 		intact := lacksNothing(on)
 		follows := on.Bar.Is(hindrance.NotLeader)
@@ -79,18 +80,21 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 		aboutToTakeOver := able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)
 		wouldNotServe := state == NotServed && follows // a replica cannot end an outage
 		n, known := f.Node(on.Node)
+		everHeard := !n.Heard.IsZero()
+		vanishedAsMaster := !on.Silent.IsZero()
 		switch {
 		case !known: // nothing to advise
 		case on.Master && intact: // it serves already
 		case n.Stopped && !n.Maintenance:
 			startNode = append(startNode, "start haldir on "+n.Name)
-		case f.Silent(n) && n.Heard.IsZero() && r.Incompatible != nil:
-			startNode = append(startNode, cmp.Or(r.Incompatible.Remedy, "the same settings on all nodes"))
-		case f.Silent(n), !on.Silent.IsZero():
+		case f.Silent(n) && !everHeard && r.Incompatible != nil:
+			step := cmp.Or(r.Incompatible.Remedy, "the same settings on all nodes")
+			startNode = append(startNode, step)
+		case f.Silent(n), vanishedAsMaster:
 			if n.Maintenance {
 				startNode = append(startNode, fmt.Sprintf("when the work is done, "+
 					"start haldir on %s and run haldir maintenance off there", n.Name))
-			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
+			} else if everHeard || listenedLongEnough {
 				startNode = append(startNode, fmt.Sprintf("make sure that %s is on, connected and runs haldir; "+
 					"if it is, run haldir check --director on both nodes to test their firewalls",
 					n.Name))
@@ -116,7 +120,7 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 			case on.Master && server:
 				startServer = append(startServer, step)
 			case on.Master:
-				repair = slices.Insert(repair, 0, step)
+				repair = slices.Insert(repair, 0, step) // the master comes first
 			default:
 				repair = append(repair, step)
 			}
@@ -143,7 +147,8 @@ func outageOf(r pair.Router) pair.On {
 func (f facts) readyBackup(r pair.Router) string {
 	on, _ := slicesx.Find(r.On, func(on pair.On) bool {
 		state, _ := f.standby(r, on, nil)
-		return !on.Master && !state.Worse(Differs)
+		canTakeOver := !state.Worse(Differs)
+		return !on.Master && canTakeOver
 	})
 	return on.Node
 }
@@ -159,7 +164,8 @@ func (f facts) poolRemedy() string {
 		master, found := slicesx.Find(r.On, func(on pair.On) bool {
 			return on.Master && f.Standing(r, on).Has(hindrance.Pools)
 		})
-		if ready := f.readyBackup(r); found && ready != "" {
+		ready := f.readyBackup(r)
+		if found && ready != "" {
 			return fmt.Sprintf("%s reaches them: run haldir failover on %s", ready, master.Node)
 		}
 	}

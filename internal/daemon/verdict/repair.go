@@ -19,7 +19,8 @@ func repairOf(r pair.Router, on pair.On, here bool) (step string, server bool) {
 	if here {
 		details = ""
 	}
-	if len(on.Interfaces) > 0 {
+	lacksInterface := len(on.Interfaces) > 0
+	if lacksInterface {
 		const advice = "if the name is wrong, correct interface in the configuration of %s (it has %s) " +
 			"and run haldir reload there; otherwise set up %s"
 		return fmt.Sprintf(advice, on.Node, list(on.Interfaces), on.Bar.Subjects.First()), false
@@ -50,7 +51,8 @@ func trackerOf(r pair.Router, name string) config.Tracker {
 
 // drained reports whether a node is kept out by a tracker of the kind that operators use for that purpose.
 func drained(r pair.Router, on pair.On) bool {
-	kind := trackerOf(r, on.Bar.Subjects.First()).Kind
+	name := on.Bar.Subjects.First()
+	kind := trackerOf(r, name).Kind
 	return kind == config.TrackFile || kind == config.TrackNumber || kind == config.TrackScript
 }
 
@@ -76,7 +78,8 @@ func startServers(r pair.Router, on pair.On) string {
 		if t.Check == nil || t.Check.Type != "tcp" {
 			verb = "start or repair " // the server might be running, but give wrong answers
 		}
-		replica = replica || slices.Contains(leaderPaths, path.Base(t.Subject))
+		checksLeadership := slices.Contains(leaderPaths, path.Base(t.Subject))
+		replica = replica || checksLeadership
 	}
 	step := verb + join(servers) + " on " + on.Node
 	switch {

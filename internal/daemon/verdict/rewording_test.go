@@ -12,7 +12,9 @@ import (
 // decisions returns all that programs conclude from the facts: the verdict, and what speaks against a handover.
 func decisions(f pair.Facts) string {
 	r := f.Routers[0]
-	objections := slicesx.Map(f.Objections(r, r.On[0], r.On[1]), func(h hindrance.Hindrance) string {
+	master, backup := r.On[0], r.On[1]
+	standing := f.Objections(r, master, backup)
+	objections := slicesx.Map(standing, func(h hindrance.Hindrance) string {
 		return fmt.Sprint(h.Kind, h.Subjects.All())
 	})
 	v := Judge(f)
@@ -29,10 +31,12 @@ func TestRewordingChangesNoDecision(t *testing.T) {
 	for _, kind := range kinds { // the words of another kind are the most misleading ones
 		wordings = append(wordings, hindrance.Of(kind, "process haproxy").String())
 	}
+	const master, backup = 0, 1 // indexes in Router.On
+	nodeSets := [][]int{{master}, {backup}, {master, backup}}
 	for _, kind := range kinds {
-		for _, hindered := range [][]int{{0}, {1}, {0, 1}} {
+		for _, hindered := range nodeSets {
 			decide := func(words ...string) string {
-				f := healthy()
+				f := healthyFacts()
 				for _, i := range hindered {
 					h := hindrance.Of(kind, "process haproxy").Described(words[i])
 					on := &f.Routers[0].On[i]

@@ -118,7 +118,8 @@ func Judge(known pair.Facts) Verdict {
 		first := fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))
 		v.Lines = append([]string{first}, v.Lines...)
 	}
-	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
+	clientsMayFail := v.State.Worse(NotRedundant)
+	if f.Unconfirmed && clientsMayFail {
 		remedy := "if the unconfirmed change is the cause, run haldir rollback"
 		if v.Remedy != "" {
 			remedy += "; otherwise " + v.Remedy
@@ -177,7 +178,8 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 	if oneMaster && masters[0].Outage != "" && state != NotServed {
 		return finding{state: NotServed, text: masters[0].Outage, holder: masters[0].Node}
 	}
-	if r.Lost != "" && !state.Worse(Differs) {
+	redundant := !state.Worse(Differs)
+	if r.Lost != "" && redundant {
 		state = NotRedundant
 		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
 			masters[0].Node, r.Apart, r.Lost)
@@ -233,7 +235,7 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 		}
 		unserved := f.unserved([]string{master.Node})
 		state, reason := f.standby(r, on, unserved)
-		if state.rank() < best.rank() {
+		if best.Worse(state) {
 			best = state
 			bestBackup = on.Node
 		}
@@ -265,12 +267,15 @@ func (f facts) deaf(r pair.Router) (here pair.On, deaf bool) {
 		if on.Deaf {
 			here = on
 			deaf = true
-		} else if known && f.Now.Sub(n.Heard) <= f.Silence {
+		} else if known && f.heardLately(n) {
 			return pair.On{}, false
 		}
 	}
 	return here, deaf
 }
+
+// heardLately reports whether a recent message from a node has arrived.
+func (f facts) heardLately(n pair.Node) bool { return f.Now.Sub(n.Heard) <= f.Silence }
 
 // linePrefixes maps a state to the first words of its line in the verdict.
 var linePrefixes = map[State]string{
@@ -284,18 +289,18 @@ var linePrefixes = map[State]string{
 
 // sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes
 // the routers' names.
-func (g finding) sentence(names, addresses string, named bool) string {
+func (f finding) sentence(names, addresses string, named bool) string {
 	switch {
-	case g.state == TwoMasters && g.holder != "":
-		return fmt.Sprintf("Another host has %s: %s.", addresses, g.text)
-	case g.state == NotServed && g.holder != "":
-		return fmt.Sprintf("Not served: %s has %s, but %s there.", g.holder, addresses, g.text)
-	case g.state == NotServed:
-		return fmt.Sprintf("Nobody has %s: %s.", addresses, g.text)
+	case f.state == TwoMasters && f.holder != "":
+		return fmt.Sprintf("Another host has %s: %s.", addresses, f.text)
+	case f.state == NotServed && f.holder != "":
+		return fmt.Sprintf("Not served: %s has %s, but %s there.", f.holder, addresses, f.text)
+	case f.state == NotServed:
+		return fmt.Sprintf("Nobody has %s: %s.", addresses, f.text)
 	case named:
-		return fmt.Sprintf("%s (%s): %s.", linePrefixes[g.state], names, g.text)
+		return fmt.Sprintf("%s (%s): %s.", linePrefixes[f.state], names, f.text)
 	}
-	return fmt.Sprintf("%s: %s.", linePrefixes[g.state], g.text)
+	return fmt.Sprintf("%s: %s.", linePrefixes[f.state], f.text)
 }
 
 // maxListed is how many names a sentence lists.
@@ -314,5 +319,6 @@ func join(all []string) string {
 	if len(all) < 2 {
 		return strings.Join(all, "")
 	}
-	return strings.Join(all[:len(all)-1], ", ") + " and " + all[len(all)-1]
+	last := len(all) - 1
+	return strings.Join(all[:last], ", ") + " and " + all[last]
 }

@@ -21,16 +21,20 @@ var trackers = []config.Tracker{
 	{Kind: config.TrackCheck, Subject: "http 127.0.0.1:8008/primary", Check: &config.Check{Type: "http", Port: 8008}},
 }
 
-func barred(detail string) hindrance.Hindrance {
+func trackerBar(detail string) hindrance.Hindrance {
 	return hindrance.Of(hindrance.Tracker).Described(detail)
 }
-func host(detail string) hindrance.Hindrance { return hindrance.Of(hindrance.Host).Described(detail) }
-func down(servers ...string) hindrance.Hindrance {
+
+func hostFault(detail string) hindrance.Hindrance {
+	return hindrance.Of(hindrance.Host).Described(detail)
+}
+
+func serversDown(servers ...string) hindrance.Hindrance {
 	return hindrance.Of(hindrance.ServerDown, servers...)
 }
 
-// healthy has the facts on lvs1, the master of a healthy pair.
-func healthy() pair.Facts {
+// healthyFacts returns the facts on lvs1, the master of a healthy pair.
+func healthyFacts() pair.Facts {
 	return pair.Facts{
 		Now:     now,
 		Since:   now.Add(-time.Hour),
@@ -171,7 +175,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "the master cannot have an address",
 			change: func(f *pair.Facts) {
-				f.Routers[1].On[0].Lack = host("eth1 does not exist")
+				f.Routers[1].On[0].Lack = hostFault("eth1 does not exist")
 				f.Routers[1].On[0].Without = netip.MustParseAddr("192.0.2.103")
 			},
 			state: NotServed,
@@ -180,7 +184,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "the master cannot load a service",
 			change: func(f *pair.Facts) {
-				f.Routers[1].On[0].Lack = host("ip_vs_mh is missing")
+				f.Routers[1].On[0].Lack = hostFault("ip_vs_mh is missing")
 			},
 			state: NotServed,
 			lines: []string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."},
@@ -188,7 +192,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "the standby could not have an address",
 			change: func(f *pair.Facts) {
-				f.Routers[1].On[1].Lack = host("eth1 does not exist")
+				f.Routers[1].On[1].Lack = hostFault("eth1 does not exist")
 				f.Routers[1].On[1].Without = netip.MustParseAddr("192.0.2.103")
 			},
 			state: NotRedundant,
@@ -201,7 +205,7 @@ func TestVerdict(t *testing.T) {
 			name: "the server of the master is down",
 			change: func(f *pair.Facts) {
 				for i := range f.Routers {
-					f.Routers[i].On[0].Lack = down("process haproxy")
+					f.Routers[i].On[0].Lack = serversDown("process haproxy")
 				}
 			},
 			state: NotServed,
@@ -210,7 +214,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "the server of the standby is down",
 			change: func(f *pair.Facts) {
-				f.Routers[1].On[1].Lack = down("process haproxy")
+				f.Routers[1].On[1].Lack = serversDown("process haproxy")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -254,7 +258,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "one router cannot move",
 			change: func(f *pair.Facts) {
-				f.Routers[1].On[1].Bar = barred("tracker uplink is down")
+				f.Routers[1].On[1].Bar = trackerBar("tracker uplink is down")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -339,7 +343,7 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[0].Maintenance = true
 				for i := range f.Routers {
 					f.Routers[i].On[0].Master = false
-					f.Routers[i].On[1].Bar = barred("tracker uplink is down")
+					f.Routers[i].On[1].Bar = trackerBar("tracker uplink is down")
 				}
 			},
 			state: NotServed,
@@ -350,7 +354,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *pair.Facts) {
 				f.Nodes[1].Heard = now.Add(-time.Minute)
 				for i := range f.Routers {
-					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
+					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: trackerBar("link down"), Deaf: true}
 				}
 			},
 			state: CutOff,
@@ -360,8 +364,8 @@ func TestVerdict(t *testing.T) {
 			name: "this node hears over another link that no node serves",
 			change: func(f *pair.Facts) {
 				for i := range f.Routers {
-					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
-					f.Routers[i].On[1].Bar = barred("tracker uplink is down")
+					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: trackerBar("link down"), Deaf: true}
+					f.Routers[i].On[1].Bar = trackerBar("tracker uplink is down")
 				}
 			},
 			state: NotServed,
@@ -433,7 +437,7 @@ func TestVerdict(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			f := healthy()
+			f := healthyFacts()
 			test.change(&f)
 			v := Judge(f)
 			if v.State != test.state {
@@ -454,7 +458,7 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestManyRoutersAreOneLine(t *testing.T) {
-	f := healthy()
+	f := healthyFacts()
 	for range 60 {
 		f.Routers = append(f.Routers, f.Routers[0])
 	}
