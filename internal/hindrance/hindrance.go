@@ -100,15 +100,15 @@ func (h Hindrance) String() string {
 		}
 		return strings.Join(names, " not checked yet, ") + " not checked yet"
 	case ServerDown:
-		return agree(names, "is down", "are down")
+		return withPredicate(names, "is down", "are down")
 	case ServerNeverUp:
-		return agree(names, "was never up", "were never up")
+		return withPredicate(names, "was never up", "were never up")
 	}
 	return cmp.Or(h.Detail, string(h.Kind))
 }
 
-// agree returns the names, followed by the singular or plural predicate that fits them.
-func agree(names []string, singular, plural string) string {
+// withPredicate returns the names, followed by the singular or plural predicate that fits them.
+func withPredicate(names []string, singular, plural string) string {
 	if len(names) == 1 {
 		return names[0] + " " + singular
 	}

@@ -43,7 +43,10 @@ func (n Names) First() string {
 }
 
 // Has reports whether the list contains a name.
-func (n Names) Has(name string) bool { return slices.Contains(n.All(), safetext.Fit(name, maxName)) }
+func (n Names) Has(name string) bool {
+	asStored := safetext.Fit(name, maxName)
+	return slices.Contains(n.All(), asStored)
+}
 
 // Within returns as many of the first names as fit into a number of bytes, but at least one.
 func (n Names) Within(bytes int) Names {

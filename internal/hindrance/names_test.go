@@ -32,8 +32,9 @@ func TestWithinKeepsWholeNames(t *testing.T) {
 		8:  NamesOf("one", "two"),
 		99: NamesOf("one", "two", "three"),
 	}
+	all := NamesOf("one", "two", "three")
 	for bytes, want := range tests {
-		if got := NamesOf("one", "two", "three").Within(bytes); got != want {
+		if got := all.Within(bytes); got != want {
 			t.Errorf("within %d bytes: %q, want %q", bytes, got.All(), want.All())
 		}
 	}
