@@ -69,31 +69,42 @@ func groupAlike(routers []Router) []Alike {
 	slices.SortFunc(sorted, func(a, b *Router) int { return cmp.Compare(a.Name, b.Name) })
 	var all []Alike
 	for i, r := range sorted {
+		group := alikeOf(*r)
 		// Alike contains a slice and cannot be compared, so compare members without a name.
-		state := alikeOf(*r).router("")
-		at := slices.IndexFunc(all, func(a Alike) bool { return a.router("") == state })
+		nameless := group.router("")
+		at := slices.IndexFunc(all, func(a Alike) bool { return a.router("") == nameless })
 		if at < 0 {
+			group.Of = newBitmap(len(sorted))
 			at = len(all)
-			all = append(all, alikeOf(*r))
-			all[at].Of = newBitmap(len(sorted))
+			all = append(all, group)
 		}
 		setBit(all[at].Of, i)
 	}
 	// Small groups would need more room than their Routers.
 	minMembers := len(sorted) / 16
 	return slices.DeleteFunc(all, func(a Alike) bool {
-		members := 0
-		for _, b := range a.Of {
-			members += bits.OnesCount8(b)
-		}
-		return members < minMembers
+		return countBits(a.Of) < minMembers
 	})
 }
 
 // newBitmap returns a bitmap with room for n bits.
-func newBitmap(n int) []byte { return make([]byte, (n+7)/8) }
+func newBitmap(n int) []byte {
+	octets := (n + 7) / 8 // rounded up
+	return make([]byte, octets)
+}
 
-func setBit(bitmap []byte, i int) { bitmap[i/8] |= 1 << (i % 8) }
+func setBit(bitmap []byte, i int) {
+	mask := byte(1) << (i % 8)
+	bitmap[i/8] |= mask
+}
+
+// countBits returns how many bits are set.
+func countBits(bitmap []byte) (count int) {
+	for _, b := range bitmap {
+		count += bits.OnesCount8(b)
+	}
+	return count
+}
 
 // hasBit reports whether a bit is set. Bits beyond the end of the bitmap are not.
 func hasBit(bitmap []byte, i int) bool {

@@ -16,9 +16,9 @@ import (
 
 // send sends a beacon through the default gateway of its interface. It does nothing if there is no gateway, or if the
 // gateway is cut off.
-func (d pendingBeacon) send() error {
+func (b pendingBeacon) send() error {
 	farAway := net.IPv4(1, 0, 0, 0) // only to look up the route
-	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: d.ifname})
+	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: b.ifname})
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (d pendingBeacon) send() error {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := unix.BindToDevice(fd, d.ifname); err != nil {
+	if err := unix.BindToDevice(fd, b.ifname); err != nil {
 		return err
 	}
 
@@ -43,7 +43,7 @@ func (d pendingBeacon) send() error {
 		udpHeaderSize = 8
 		noChecksum    = 0
 	)
-	payload := d.Encode()
+	payload := b.Encode()
 	length := uint16(udpHeaderSize + len(payload))
 	header := []uint16{Port, Port, length, noChecksum} // begins with the source and destination ports
 	udp, _ := binary.Append(nil, binary.BigEndian, header)
@@ -51,12 +51,13 @@ func (d pendingBeacon) send() error {
 	// destination is.
 	packet := rawip.Packet{
 		Source:      netip.IPv4Unspecified(),
-		Destination: d.to,
+		Destination: b.to,
 		Protocol:    rawip.UDP,
 		TTL:         beaconTTL + 1,
 		Payload:     append(udp, payload...),
 	}
-	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(gateway)})
+	nextHop := &unix.SockaddrInet4{Addr: [4]byte(gateway)}
+	return unix.Sendto(fd, packet.Encode(), 0, nextHop)
 }
 
 // The offsets of fields in struct ndmsg, in rtnetlink(7).
@@ -80,9 +81,10 @@ func gatewayUnreachable(r netlink.Route) bool {
 	index := nl.Uint32Attr(uint32(r.LinkIndex))
 	onlyThisLink := nl.NewRtAttr(unix.NDA_IFINDEX, index)
 	request = append(request, onlyThisLink.Serialize()...)
-	failed, _ := nldump.List(context.Background(), unix.RTM_GETNEIGH, request, func(body []byte) (struct{}, bool) {
-		return struct{}{}, failedGateway(body, r)
-	})
+	keepFailed := func(body []byte) (struct{}, bool) {
+		return struct{}{}, failedGateway(body, r) // only the number of entries matters
+	}
+	failed, _ := nldump.List(context.Background(), unix.RTM_GETNEIGH, request, keepFailed)
 	return len(failed) > 0 // if in doubt, send
 }
 

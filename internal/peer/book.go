@@ -144,20 +144,22 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	// ignored.
 	known := !e.peer.At.IsZero() && !e.peer.Silent(now)
 	notNewer := known && p.Seq <= e.peer.Seq
-	if notNewer || p.Seq < e.seq {
+	assemblingNewer := e.seq > p.Seq
+	if notNewer || assemblingNewer {
 		return false // late, or a copy
 	}
-	if p.Seq != e.seq || len(e.pages) != p.Pages {
+	sameMessage := p.Seq == e.seq && p.Pages == len(e.pages)
+	if !sameMessage {
 		e.seq = p.Seq
 		e.pages = make([]*Message, p.Pages)
 		e.began = now
 	}
 	if e.pages[p.Page] != nil {
-		return false
+		return false // a copy
 	}
 	e.pages[p.Page] = new(p.Message)
 	if slices.Contains(e.pages, nil) {
-		return false
+		return false // pages are still missing
 	}
 
 	previousLinkWorks := now.Sub(e.onLink) <= Silence
@@ -270,7 +272,9 @@ func (b *Book) forget(now time.Time) {
 	}
 	for run, e := range b.peers {
 		silentFor := now.Sub(e.heard)
-		useless := e.peer.At.IsZero() || e.peer.At.Before(newest[e.peer.Node])
+		neverComplete := e.peer.At.IsZero()
+		superseded := e.peer.At.Before(newest[e.peer.Node])
+		useless := neverComplete || superseded
 		expected := b.Expects != nil && b.Expects(e.node, e.peer.From)
 		longGone := silentFor > forgetAfter && !expected
 		abandoned := useless && silentFor > Silence

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// says returns a message that fits into one datagram.
-func says(t *testing.T, node, run string, seq uint64) Datagram {
+// messageFrom returns a message that fits into one datagram.
+func messageFrom(t *testing.T, node, run string, seq uint64) Datagram {
 	t.Helper()
 	datagrams, err := Encode(Message{Node: node, Run: run, Seq: seq})
 	if err != nil || len(datagrams) != 1 {
@@ -25,8 +25,8 @@ func says(t *testing.T, node, run string, seq uint64) Datagram {
 	}
 }
 
-// names returns "node/run#seq " for each peer.
-func names(peers []Peer) string {
+// summarize returns "node/run#seq " for each peer.
+func summarize(peers []Peer) string {
 	text := ""
 	for _, p := range peers {
 		text += fmt.Sprintf("%s/%s#%d ", p.Node, p.Run, p.Seq)
@@ -36,16 +36,16 @@ func names(peers []Peer) string {
 
 func TestOwnMessagesAreNoPeer(t *testing.T) {
 	b := NewBook("a")
-	b.Hear(epoch, says(t, "lvs1", "a", 1))
-	if got := names(b.Peers(epoch)); got != "" {
+	b.Hear(epoch, messageFrom(t, "lvs1", "a", 1))
+	if got := summarize(b.Peers(epoch)); got != "" {
 		t.Errorf("peers = %q, want none", got)
 	}
 }
 
 func TestAnotherMachineOfTheSameNameIsAPeer(t *testing.T) {
 	b := NewBook("a")
-	b.Hear(epoch, says(t, "lvs1", "b", 1))
-	got := names(b.Peers(epoch))
+	b.Hear(epoch, messageFrom(t, "lvs1", "b", 1))
+	got := summarize(b.Peers(epoch))
 	if want := "lvs1/b#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
@@ -55,11 +55,13 @@ func TestLateMessagesAndCopiesChangeNothing(t *testing.T) {
 	b := NewBook("a")
 	for _, seq := range []uint64{5, 4, 5} {
 		at := epoch.Add(time.Duration(seq))
-		b.Hear(at, says(t, "lvs2", "b", seq))
+		b.Hear(at, messageFrom(t, "lvs2", "b", seq))
 	}
 	peers := b.Peers(epoch)
 	const want = "lvs2/b#5 "
-	if got := names(peers); got != want || !peers[0].At.Equal(epoch.Add(5)) {
+	firstArrival := epoch.Add(5 * time.Nanosecond)
+	got := summarize(peers)
+	if got != want || !peers[0].At.Equal(firstArrival) {
 		t.Errorf("peers = %q at %v, want %q", got, peers[0].At, want)
 	}
 }
@@ -68,7 +70,7 @@ func TestLateMessagesAndCopiesChangeNothing(t *testing.T) {
 func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 	b := NewBook("a")
 	other := func(seq uint64) Datagram {
-		d := says(t, "lvs2", "b", seq)
+		d := messageFrom(t, "lvs2", "b", seq)
 		d.From = netip.MustParseAddr("198.51.100.2")
 		d.Interface = "eth1"
 		return d
@@ -78,7 +80,7 @@ func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 		Datagram
 		want string
 	}{
-		{0, says(t, "lvs2", "b", 1), "192.0.2.2"},
+		{0, messageFrom(t, "lvs2", "b", 1), "192.0.2.2"},
 		{time.Second, other(2), "192.0.2.2"},
 		{Silence, other(3), "192.0.2.2"},
 		{Silence + time.Second, other(4), "198.51.100.2"},
@@ -94,7 +96,7 @@ func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 
 func TestBookHasOnlyCompleteMessages(t *testing.T) {
 	b := NewBook("a")
-	first, err := Encode(sample(100))
+	first, err := Encode(sampleMessage(100))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,32 +104,35 @@ func TestBookHasOnlyCompleteMessages(t *testing.T) {
 		b.Hear(epoch, Datagram{Payload: d})
 		b.Hear(epoch, Datagram{Payload: d})
 	}
-	if got := names(b.Peers(epoch)); got != "" {
+	if got := summarize(b.Peers(epoch)); got != "" {
 		t.Errorf("peers without the first page = %q, want none", got)
 	}
-	if !b.Hear(epoch, Datagram{Payload: first[0]}) {
+	complete := b.Hear(epoch, Datagram{Payload: first[0]})
+	if !complete {
 		t.Error("not complete with all pages")
 	}
 }
 
 func TestASilentPeerIsKeptForAnHour(t *testing.T) {
 	b := NewBook("a")
-	b.Hear(epoch, says(t, "lvs2", "b", 1))
-	got := names(b.Peers(epoch.Add(59 * time.Minute)))
+	b.Hear(epoch, messageFrom(t, "lvs2", "b", 1))
+	justBefore := epoch.Add(59 * time.Minute)
+	got := summarize(b.Peers(justBefore))
 	if want := "lvs2/b#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
-	if got := names(b.Peers(epoch.Add(61 * time.Minute))); got != "" {
+	justAfter := epoch.Add(61 * time.Minute)
+	if got := summarize(b.Peers(justAfter)); got != "" {
 		t.Errorf("peers = %q, want none", got)
 	}
 }
 
 func TestARestartedPeerReplacesItsFormerSelf(t *testing.T) {
 	b := NewBook("a")
-	b.Hear(epoch, says(t, "lvs2", "b", 100))
-	b.Hear(epoch.Add(time.Second), says(t, "lvs2", "c", 1))
+	b.Hear(epoch, messageFrom(t, "lvs2", "b", 100))
+	b.Hear(epoch.Add(time.Second), messageFrom(t, "lvs2", "c", 1))
 	later := epoch.Add(time.Second + Silence)
-	got := names(b.Peers(later))
+	got := summarize(b.Peers(later))
 	if want := "lvs2/c#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
@@ -136,19 +141,19 @@ func TestARestartedPeerReplacesItsFormerSelf(t *testing.T) {
 // Of two machines with the same name, one was cut off for a moment. It repeats what it sent before.
 func TestForgottenDirectorIsHeardAgain(t *testing.T) {
 	b := NewBook("a")
-	first := says(t, "lvs2", "b", 1)
-	second := says(t, "lvs2", "c", 1)
+	first := messageFrom(t, "lvs2", "b", 1)
+	second := messageFrom(t, "lvs2", "c", 1)
 	b.Hear(epoch, first)
 	for after := time.Second; after <= 2*Silence; after += time.Second {
 		b.Hear(epoch.Add(after), second)
 	}
 	now := epoch.Add(2 * Silence)
-	got := names(b.Peers(now))
+	got := summarize(b.Peers(now))
 	if want := "lvs2/c#1 "; got != want {
 		t.Fatalf("peers = %q, want %q", got, want)
 	}
 	b.Hear(now, first)
-	got = names(b.Peers(now))
+	got = summarize(b.Peers(now))
 	if want := "lvs2/b#1 lvs2/c#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
@@ -158,8 +163,9 @@ func TestStrangersCannotFillTheBook(t *testing.T) {
 	b := NewBook("a")
 	refused := 0
 	for i := range 10 * maxPeers {
-		stranger := says(t, fmt.Sprint("n", i), fmt.Sprint("r", i), 1)
-		if accepted := b.Hear(epoch, stranger); !accepted {
+		stranger := messageFrom(t, fmt.Sprint("n", i), fmt.Sprint("r", i), 1)
+		accepted := b.Hear(epoch, stranger)
+		if !accepted {
 			refused++
 		}
 	}
@@ -177,29 +183,29 @@ func TestInventedNamesMakeRoomForDirectors(t *testing.T) {
 		for i := range 10 * maxPeers {
 			node := strings.ReplaceAll(pattern, "#", fmt.Sprint(i))
 			run := fmt.Sprint("r", i, at.Unix())
-			b.Hear(at, says(t, node, run, 1))
+			b.Hear(at, messageFrom(t, node, run, 1))
 		}
 	}
 	has := func(at time.Time, run string) bool {
 		return slices.ContainsFunc(b.Peers(at), func(p Peer) bool { return p.Run == run })
 	}
 	flood(epoch, "n#")
-	b.Hear(epoch, says(t, "lvs2", "real", 1))
+	b.Hear(epoch, messageFrom(t, "lvs2", "real", 1))
 	flood(epoch, "m#")
 	if !has(epoch, "real") {
 		t.Error("a director that is awaited has no room")
 	}
 	later := epoch.Add(Silence + time.Second)
-	b.Hear(later, says(t, "lvs3", "another", 1))
+	b.Hear(later, messageFrom(t, "lvs3", "another", 1))
 	if !has(later, "another") {
 		t.Error("names that are silent keep a director out")
 	}
 	// Forged messages with the name of a director can displace it, but only until its next datagram, which may be
 	// a repetition.
 	flood(later, "lvs2")
-	b.Hear(later, says(t, "lvs2", "real", 1))
+	b.Hear(later, messageFrom(t, "lvs2", "real", 1))
 	if !has(later, "real") || !has(later, "another") {
-		t.Errorf("others of the same name keep a director out: %s", names(b.Peers(later)))
+		t.Errorf("others of the same name keep a director out: %s", summarize(b.Peers(later)))
 	}
 }
 
@@ -234,8 +240,10 @@ func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
 func TestBeaconCountsOnlyAfterOneRouter(t *testing.T) {
 	payload := Beacon{Node: "lvs2"}.Encode()
 	beacon := Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: payload}
-	for ttl, want := range map[int]bool{255: false, 254: true, 253: false} {
-		if got := accepts([]Path{{Interface: "eth0"}}, beacon, ttl); got != want {
+	multicast := []Path{{Interface: "eth0"}}
+	acceptedByTTL := map[int]bool{255: false, 254: true, 253: false}
+	for ttl, want := range acceptedByTTL {
+		if got := accepts(multicast, beacon, ttl); got != want {
 			t.Errorf("TTL %d: accepted = %v, want %v", ttl, got, want)
 		}
 	}
@@ -244,13 +252,14 @@ func TestBeaconCountsOnlyAfterOneRouter(t *testing.T) {
 // A director without changes repeats one page. That confirms its whole last message.
 func TestRepeatedPageConfirmsWholeMessage(t *testing.T) {
 	b := NewBook("a")
-	again := says(t, "lvs2", "b", 1)
+	again := messageFrom(t, "lvs2", "b", 1)
 	b.Hear(epoch, again)
 	later := epoch.Add(2 * Silence)
 	if p := b.Peers(later)[0]; !p.Silent(later) {
 		t.Errorf("%+v is not silent after %v", p, 2*Silence)
 	}
-	if b.Hear(later, again) {
+	complete := b.Hear(later, again)
+	if complete {
 		t.Error("a copy counts as a message")
 	}
 	p := b.Peers(later)[0]
@@ -263,16 +272,16 @@ func TestRepeatedPageConfirmsWholeMessage(t *testing.T) {
 func TestAnInventedNumberDoesNotSilenceADirector(t *testing.T) {
 	b := NewBook("a")
 	at := epoch
-	real := says(t, "lvs2", "b", 12)
+	real := messageFrom(t, "lvs2", "b", 12)
 	b.Hear(at, real)
-	b.Hear(at, says(t, "lvs2", "b", math.MaxUint64))
+	b.Hear(at, messageFrom(t, "lvs2", "b", math.MaxUint64))
 	for range 4 {
 		at = at.Add(time.Second)
 		b.Hear(at, real)
 	}
 	peers := b.Peers(at)
 	const want = "lvs2/b#12 "
-	if got := names(peers); got != want || peers[0].Silent(at) {
+	if got := summarize(peers); got != want || peers[0].Silent(at) {
 		t.Errorf("peers = %q, heard at %v, want %q and heard at %v", got, peers[0].Last, want, at)
 	}
 }
@@ -280,7 +289,7 @@ func TestAnInventedNumberDoesNotSilenceADirector(t *testing.T) {
 // An incomplete newer message does not confirm the last complete one.
 func TestAnIncompleteMessageIsNoSignThatTheLastOneHolds(t *testing.T) {
 	b := NewBook("a")
-	b.Hear(epoch, says(t, "lvs2", "b", 1))
+	b.Hear(epoch, messageFrom(t, "lvs2", "b", 1))
 	news := Message{Node: "lvs2", Run: "b", Seq: 2}
 	for i := range 2000 {
 		news.NotUp = append(news.NotUp, NotUp{ID: fmt.Sprintf("tcp 192.0.2.1:%d", i)})
@@ -302,7 +311,8 @@ func TestMessagesDifferByEachField(t *testing.T) {
 	var empty Message
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[Message]()) {
 		var m Message
-		v := reflect.ValueOf(&m).Elem().FieldByIndex(field.Index)
+		message := reflect.ValueOf(&m).Elem()
+		v := message.FieldByIndex(field.Index)
 		switch v.Kind() {
 		case reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
@@ -333,9 +343,10 @@ func TestMessagesDifferByEachField(t *testing.T) {
 func TestOnlyExpectedNodesAreRemembered(t *testing.T) {
 	b := NewBook("a")
 	b.Expects = func(node string, _ netip.Addr) bool { return node == "lvs2" }
-	b.Hear(epoch, says(t, "lvs2", "b", 1))
-	b.Hear(epoch, says(t, "stranger", "c", 1))
-	got := names(b.Peers(epoch.Add(24 * time.Hour)))
+	b.Hear(epoch, messageFrom(t, "lvs2", "b", 1))
+	b.Hear(epoch, messageFrom(t, "stranger", "c", 1))
+	nextDay := epoch.Add(24 * time.Hour)
+	got := summarize(b.Peers(nextDay))
 	if want := "lvs2/b#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
@@ -348,7 +359,7 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		for range seconds {
 			now = now.Add(time.Second)
 			for _, name := range links {
-				d := says(t, "lvs2", "b", 1)
+				d := messageFrom(t, "lvs2", "b", 1)
 				d.Interface = name
 				d.Watched = name != "eth0"
 				b.Hear(now, d)
@@ -373,7 +384,8 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		{seconds: 2, links: []string{"eth0"}},
 	}
 	for i, step := range steps {
-		if got := hear(step.seconds, step.links...); !slices.Equal(got, step.lost) {
+		got := hear(step.seconds, step.links...)
+		if !slices.Equal(got, step.lost) {
 			t.Errorf("step %d: lost %v, want %v", i, got, step.lost)
 		}
 	}

@@ -59,7 +59,8 @@ func Encode(m Message) ([][]byte, error) {
 	p.head.Events = nil
 	p.head.Addresses = nil
 	p.head.Lingers = nil
-	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
+	emptyPage := page{Version: Version, Message: p.head}
+	p.room = pageSize - slack - size(emptyPage)
 
 	p.begin()
 	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
@@ -106,8 +107,8 @@ func (p *packer) begin() {
 	p.left = p.room
 }
 
-// marshal is json.Marshal, but does not write six octets for each of <, > and &: a reason with many would leave no
-// room for the routers.
+// marshal is like json.Marshal, but does not escape <, > and &. Each escape takes six octets, so a reason with many of
+// these characters would leave no room for the routers.
 func marshal(v any) ([]byte, error) {
 	var data bytes.Buffer
 	encoder := json.NewEncoder(&data)

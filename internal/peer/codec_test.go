@@ -17,7 +17,7 @@ import (
 // hostExamined is the last argument of Router.Hindered.
 const hostExamined = true
 
-func sample(notUp int) Message {
+func sampleMessage(notUp int) Message {
 	edge := Router{
 		Name:     "edge",
 		State:    "backup",
@@ -48,8 +48,8 @@ var sameAddress = cmpopts.EquateComparable(netip.Addr{})
 
 func TestMessagesAreReadAsTheyWereWritten(t *testing.T) {
 	for _, entries := range []int{0, 1, 20, 150} {
-		want := sample(entries)
-		datagrams, err := Encode(sample(entries))
+		want := sampleMessage(entries)
+		datagrams, err := Encode(sampleMessage(entries))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func TestMessagesAreReadAsTheyWereWritten(t *testing.T) {
 }
 
 func TestEntriesThatDoNotFitMakeAPartialMessage(t *testing.T) {
-	datagrams, err := Encode(sample(5000))
+	datagrams, err := Encode(sampleMessage(5000))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,28 +105,31 @@ func TestEntriesThatDoNotFitMakeAPartialMessage(t *testing.T) {
 }
 
 func TestDecodeRefusesInvalidMessages(t *testing.T) {
-	datagrams, err := Encode(sample(1))
+	datagrams, err := Encode(sampleMessage(1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	good := string(datagrams[0])
+	replaced := func(valid, invalid string) string { return strings.Replace(good, valid, invalid, 1) }
 	tests := map[string]struct{ text, reason string }{
 		"empty":        {"", "unexpected end"},
 		"no message":   {"hello", "invalid character"},
-		"version":      {strings.Replace(good, `"v":1`, `"v":2`, 1), "version 2, want 1"},
-		"page":         {strings.Replace(good, `"page":0`, `"page":1`, 1), "page 1 of 1"},
-		"negative":     {strings.Replace(good, `"page":0`, `"page":-1`, 1), "page -1 of 1"},
-		"many pages":   {strings.Replace(good, `"pages":1`, `"pages":1000000`, 1), "page 0 of 1000000"},
-		"nobody":       {strings.Replace(good, `"node":"lvs2"`, `"node":""`, 1), "sender is missing"},
-		"address":      {strings.Replace(good, "192.0.2.100", "no address", 1), "no address"},
-		"another type": {strings.Replace(good, `"seq":7`, `"seq":"7"`, 1), "seq"},
+		"version":      {replaced(`"v":1`, `"v":2`), "version 2, want 1"},
+		"page":         {replaced(`"page":0`, `"page":1`), "page 1 of 1"},
+		"negative":     {replaced(`"page":0`, `"page":-1`), "page -1 of 1"},
+		"many pages":   {replaced(`"pages":1`, `"pages":1000000`), "page 0 of 1000000"},
+		"nobody":       {replaced(`"node":"lvs2"`, `"node":""`), "sender is missing"},
+		"address":      {replaced("192.0.2.100", "no address"), "no address"},
+		"another type": {replaced(`"seq":7`, `"seq":"7"`), "seq"},
 	}
 	for name, test := range tests {
 		_, err := decode([]byte(test.text))
 		if err == nil || !strings.Contains(err.Error(), test.reason) {
 			t.Errorf("%s: %v, want it refused for %q", name, err, test.reason)
 		}
-		if NewBook("self").Hear(epoch, Datagram{Payload: []byte(test.text)}) {
+		book := NewBook("self")
+		complete := book.Hear(epoch, Datagram{Payload: []byte(test.text)})
+		if complete {
 			t.Errorf("%s: it counts as a message", name)
 		}
 	}
@@ -134,7 +137,7 @@ func TestDecodeRefusesInvalidMessages(t *testing.T) {
 
 func FuzzHear(f *testing.F) {
 	for _, entries := range []int{0, 1, 100} {
-		datagrams, err := Encode(sample(entries))
+		datagrams, err := Encode(sampleMessage(entries))
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -164,7 +167,7 @@ var epoch = time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 // A message combines routers with the same state into groups, without their names. A receiver with the same
 // configuration knows the names, so it gets the state of all routers. Any other receiver gets only some.
 func TestManyRoutersAreSentInGroups(t *testing.T) {
-	m := sample(0)
+	m := sampleMessage(0)
 	m.Routers = nil
 	var names []string
 	for i := range 1000 {
@@ -185,7 +188,7 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 	for _, d := range datagrams {
 		book.Hear(epoch, Datagram{Payload: d})
 	}
-	heard := &book.Peers(epoch)[0].Message
+	heard := book.Peers(epoch)[0]
 	received := heard.States(names)
 	for _, r := range m.Routers {
 		if received[r.Name] != r {
@@ -193,7 +196,8 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 		}
 	}
 	some := heard.States(nil)
-	if len(some) < 100 || len(some) == len(names) || !heard.Partial {
+	manyButNotAll := len(some) >= 100 && len(some) != len(names)
+	if !manyButNotAll || !heard.Partial {
 		t.Errorf("without the names, %d routers were received, partial = %v; want 100 or more, but not all, and true",
 			len(some), heard.Partial)
 	}
@@ -225,7 +229,7 @@ func TestRoutersThatAllDifferLeaveRoom(t *testing.T) {
 
 func TestLongestReasonLeavesRoomForTheRouters(t *testing.T) {
 	for _, character := range []string{"<", "&", `"`} {
-		m := sample(0)
+		m := sampleMessage(0)
 		m.Reason = strings.Repeat(character, MaxReason)
 		datagrams, err := Encode(m)
 		if err != nil {

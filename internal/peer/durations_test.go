@@ -25,7 +25,7 @@ func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
 		}
 		got := p.Routers[0]
 		if got.For != want || got.Move.Again != want || p.Heard[0].Ago != want {
-			t.Errorf("%d ms became %+v and %+v, want %v", sent, got, p.Heard[0], time.Duration(want)*time.Millisecond)
+			t.Errorf("%d ms became %+v and %+v, want %d ms", sent, got, p.Heard[0], want)
 		}
 		ageKnown := sent >= 0
 		hasLed := got.Led != 0

@@ -91,11 +91,13 @@ func oldText(h hindrance.Hindrance) string {
 // fillHindrances returns a received router with its hindrances. If their kinds are missing, or are those of a later
 // release, it derives them from the texts. No other code reads these texts.
 func fillHindrances(r Router) Router {
-	if !r.Bar.Bars() && !r.Bar.Is(hindrance.LastResort) {
-		r.Bar = oldBar(r.BarText, r.State)
+	knownBar := r.Bar.Bars() || r.Bar.Is(hindrance.LastResort)
+	if !knownBar {
+		r.Bar = parseOldBar(r.BarText, r.State)
 	}
-	if !r.Lack.Harms() {
-		r.Lack = oldLack(r.LackText)
+	knownLack := r.Lack.Harms()
+	if !knownLack {
+		r.Lack = parseOldLack(r.LackText)
 	}
 	r.Bar.Detail = r.BarText
 	if r.Lack.Exists() {
@@ -104,8 +106,8 @@ func fillHindrances(r Router) Router {
 	return r
 }
 
-// oldBar reads the reason why a router in the given state cannot become master.
-func oldBar(text, state string) hindrance.Hindrance {
+// parseOldBar reads the reason why a router in the given state cannot become master.
+func parseOldBar(text, state string) hindrance.Hindrance {
 	if text == "" {
 		return hindrance.Hindrance{}
 	}
@@ -117,7 +119,8 @@ func oldBar(text, state string) hindrance.Hindrance {
 	if text == oldWaiting {
 		return hindrance.Of(hindrance.Starting)
 	}
-	if names, all := cutAll(strings.Split(text, ", "), oldUnchecked); all {
+	clauses := strings.Split(text, ", ")
+	if names, all := cutAll(clauses, oldUnchecked); all {
 		return hindrance.Of(hindrance.Starting, names...)
 	}
 	tracker := firstGroup(oldTracker().FindStringSubmatch(text))
@@ -130,8 +133,8 @@ func oldBar(text, state string) hindrance.Hindrance {
 	return hindrance.Of(hindrance.Tracker, tracker)
 }
 
-// oldLack reads what a host lacks.
-func oldLack(text string) hindrance.Hindrance {
+// parseOldLack reads what a host lacks.
+func parseOldLack(text string) hindrance.Hindrance {
 	if text == "" || text == oldNothing {
 		return hindrance.Hindrance{}
 	}

@@ -30,8 +30,10 @@ func makePrintable(v reflect.Value) {
 	case reflect.String:
 		v.SetString(Printable(v.String()))
 	case reflect.Struct:
-		if address, is := v.Addr().Interface().(*netip.Addr); is {
-			*address = address.WithZone(Printable(address.Zone()))
+		pointer := v.Addr().Interface()
+		if address, ok := pointer.(*netip.Addr); ok {
+			zone := Printable(address.Zone())
+			*address = address.WithZone(zone)
 			return
 		}
 		for i := range v.NumField() {

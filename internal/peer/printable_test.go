@@ -23,6 +23,7 @@ func hostile(text string) Message {
 	}
 }
 
+// hostileTexts maps texts to the form in which they arrive.
 var hostileTexts = map[string]string{
 	"a\u00a0b":               "a.b",
 	"\x1b[2J":                ".[2J",
@@ -36,8 +37,9 @@ func TestNoTextHidesItsSender(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		wanted := hostile(want)
 		got, err := decode(datagram)
-		if wanted := hostile(want); err != nil || !got.Equal(&wanted) {
+		if err != nil || !got.Equal(&wanted) {
 			t.Errorf("%q was read as %+v, error %v", text, got, err)
 		}
 	}

@@ -69,7 +69,7 @@ type batch struct {
 // NewSigner returns the signer of the director with this run.
 func NewSigner(run string) *Signer {
 	sum := sha256.Sum256([]byte(run))
-	return &Signer{self: tag(sum[:]), heard: make(map[tag]batch)}
+	return &Signer{self: tag(sum[:tagSize]), heard: make(map[tag]batch)}
 }
 
 // Sign returns signed copies of datagrams that are sent together.
@@ -100,14 +100,19 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 	}
 	sum := signature[:macSize]
 	head := signature[macSize:]
-	signedWith := func(key []byte) bool { return hmac.Equal(sum, mac(key, head, unsigned)) }
+	signedWith := func(key []byte) bool {
+		want := mac(key, head, unsigned)
+		return hmac.Equal(sum, want)
+	}
 	if !slices.ContainsFunc(keys, signedWith) {
 		return unsigned, Unproven, false
 	}
 
 	number := binary.BigEndian.Uint64(head)
-	tags := slices.Collect(slices.Chunk(head[numberSize:], tagSize))
+	tagOctets := head[numberSize:]
+	tags := slices.Collect(slices.Chunk(tagOctets, tagSize))
 	run := tag(tags[0])
+	heardBySender := tags[1:]
 	last := s.heard[run]
 	if run == s.self {
 		return unsigned, Replayed, false
@@ -117,7 +122,7 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 		return unsigned, Replayed, false
 	}
 
-	heardUs := slices.ContainsFunc(tags[1:], func(t []byte) bool {
+	heardUs := slices.ContainsFunc(heardBySender, func(t []byte) bool {
 		return bytes.Equal(t, s.self[:])
 	})
 	if !heardUs {
@@ -132,7 +137,9 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 // together share one number, even across links, so a number stays valid for a moment.
 func (s *Signer) record(now time.Time, run tag, number uint64) bool {
 	if last := s.heard[run]; number <= last.number {
-		return number == last.number && now.Sub(last.at) < Every
+		sameBatch := number == last.number
+		recent := now.Sub(last.at) < Every
+		return sameBatch && recent
 	}
 	s.heard[run] = batch{number: number, at: now}
 	s.number = max(s.number, number)
@@ -141,7 +148,8 @@ func (s *Signer) record(now time.Time, run tag, number uint64) bool {
 		runs := slices.Collect(maps.Keys(s.heard))
 		lowest := slices.MinFunc(runs, byNumber)
 		delete(s.heard, lowest)
-		return lowest != run
+		remembered := lowest != run
+		return remembered
 	}
 	return true
 }

@@ -25,20 +25,31 @@ func signWith(s *Signer, now time.Time, key []byte) []byte {
 	return signed[0]
 }
 
-func verify(t *testing.T, what string, s *Signer, now time.Time, signed []byte, want Proof, wantAnswer bool) {
+// verification is what Signer.Verify has found.
+type verification struct {
+	proof  Proof
+	answer bool
+}
+
+func verify(receiver *Signer, now time.Time, signed []byte) verification {
+	keys := [][]byte{[]byte("another key"), pairKey}
+	_, proof, answer := receiver.Verify(now, keys, signed)
+	return verification{proof: proof, answer: answer}
+}
+
+func (v verification) expect(t *testing.T, what string, want Proof, wantAnswer bool) {
 	t.Helper()
-	_, proof, answer := s.Verify(now, [][]byte{[]byte("another key"), pairKey}, signed)
-	if proof != want || answer != wantAnswer {
-		t.Errorf("%s: proof %d and answer %v, want %d and %v", what, proof, answer, want, wantAnswer)
+	if v.proof != want || v.answer != wantAnswer {
+		t.Errorf("%s: proof %d and answer %v, want %d and %v", what, v.proof, v.answer, want, wantAnswer)
 	}
 }
 
 // meet makes two directors hear each other.
 func meet(t *testing.T, a, b *Signer, now time.Time) {
 	t.Helper()
-	verify(t, "the first datagram", b, now, sign(a, now), Unproven, needsAnswer)
-	verify(t, "the answer", a, now, sign(b, now), Live, needsAnswer)
-	verify(t, "the answer to that", b, now, sign(a, now), Live, noAnswer)
+	verify(b, now, sign(a, now)).expect(t, "the first datagram", Unproven, needsAnswer)
+	verify(a, now, sign(b, now)).expect(t, "the answer", Live, needsAnswer)
+	verify(b, now, sign(a, now)).expect(t, "the answer to that", Live, noAnswer)
 }
 
 func TestRecordedDatagramsProveNothing(t *testing.T) {
@@ -48,17 +59,17 @@ func TestRecordedDatagramsProveNothing(t *testing.T) {
 	meet(t, a, b, now)
 	first := sign(b, now)
 	second := sign(b, now)
-	verify(t, "a new datagram", a, now, second, Live, noAnswer)
-	verify(t, "its copy on another link", a, now, second, Live, noAnswer)
-	verify(t, "an older one", a, now, first, Replayed, noAnswer)
-	verify(t, "the director's own", a, now, sign(a, now), Replayed, noAnswer)
+	verify(a, now, second).expect(t, "a new datagram", Live, noAnswer)
+	verify(a, now, second).expect(t, "its copy on another link", Live, noAnswer)
+	verify(a, now, first).expect(t, "an older one", Replayed, noAnswer)
+	verify(a, now, sign(a, now)).expect(t, "the director's own", Replayed, noAnswer)
 	now = now.Add(Every)
-	verify(t, "a late copy", a, now, second, Replayed, noAnswer)
+	verify(a, now, second).expect(t, "a late copy", Replayed, noAnswer)
 
 	restarted := NewSigner("a again")
-	verify(t, "a recording from before the start", restarted, now, second, Unproven, needsAnswer)
-	verify(t, "the answer to it", b, now, sign(restarted, now), Live, needsAnswer)
-	verify(t, "a live datagram after the start", restarted, now, sign(b, now), Live, noAnswer)
+	verify(restarted, now, second).expect(t, "a recording from before the start", Unproven, needsAnswer)
+	verify(b, now, sign(restarted, now)).expect(t, "the answer to it", Live, needsAnswer)
+	verify(restarted, now, sign(b, now)).expect(t, "a live datagram after the start", Live, noAnswer)
 }
 
 func TestDirectorsMeetAgainAfterAPartition(t *testing.T) {
@@ -79,16 +90,18 @@ func TestRecordedRunsDoNotDisplaceALiveOne(t *testing.T) {
 		b = NewSigner(fmt.Sprint("b", i))
 		meet(t, a, b, now)
 		recorded = append(recorded, sign(b, now))
-		verify(t, "a live run", a, now, recorded[i], Live, noAnswer)
+		verify(a, now, recorded[i]).expect(t, "a live run", Live, noAnswer)
 	}
-	if n := len(sign(a, now)) - len(datagram); n > maxSignature {
-		t.Errorf("a signature adds %d bytes, want %d at most", n, maxSignature)
+	signed := sign(a, now)
+	added := len(signed) - len(datagram)
+	if added > maxSignature {
+		t.Errorf("a signature adds %d bytes, want %d at most", added, maxSignature)
 	}
 	now = now.Add(Every)
 	for _, d := range recorded {
-		verify(t, "a recording", a, now, d, Replayed, noAnswer)
+		verify(a, now, d).expect(t, "a recording", Replayed, noAnswer)
 	}
-	verify(t, "the live run", a, now, sign(b, now), Live, noAnswer)
+	verify(a, now, sign(b, now)).expect(t, "the live run", Live, noAnswer)
 }
 
 func TestChangedDatagramsProveNothing(t *testing.T) {
@@ -96,17 +109,18 @@ func TestChangedDatagramsProveNothing(t *testing.T) {
 	a := NewSigner("a")
 	b := NewSigner("b")
 	meet(t, a, b, now)
-	verify(t, "no signature", a, now, datagram, Unproven, noAnswer)
+	verify(a, now, datagram).expect(t, "no signature", Unproven, noAnswer)
 	forged := signWith(b, now, []byte("guessed"))
-	verify(t, "a different key", a, now, forged, Unproven, noAnswer)
+	verify(a, now, forged).expect(t, "a different key", Unproven, noAnswer)
 	signed := sign(b, now)
-	padding := bytes.IndexByte(signed, '=') - 1 // the last digit before it has unused bits
+	padding := bytes.IndexByte(signed, '=')
+	lastDigit := padding - 1 // it has unused bits, so a change may have no effect
 	for i := range signed {
-		verify(t, fmt.Sprint("cut at ", i), a, now, signed[:i], Unproven, noAnswer)
-		if i != padding {
+		verify(a, now, signed[:i]).expect(t, fmt.Sprint("cut at ", i), Unproven, noAnswer)
+		if i != lastDigit {
 			changed := bytes.Clone(signed)
 			changed[i] ^= 2
-			verify(t, fmt.Sprint("changed at ", i), a, now, changed, Unproven, noAnswer)
+			verify(a, now, changed).expect(t, fmt.Sprint("changed at ", i), Unproven, noAnswer)
 		}
 	}
 	unsigned, proof, _ := a.Verify(now, [][]byte{pairKey}, signed)

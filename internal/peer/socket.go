@@ -40,7 +40,8 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 	if isIPv6 {
 		network = "udp6"
 	}
-	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error { return bindTo(c, ifi.Name) }}
+	bindToInterface := func(_, _ string, c syscall.RawConn) error { return bindTo(c, ifi.Name) }
+	config := net.ListenConfig{Control: bindToInterface}
 	conn, err := config.ListenPacket(ctx, network, ":"+strconv.Itoa(Port))
 	if err != nil {
 		return nil, fmt.Errorf("opening the socket for messages between nodes on %s: %w", ifi.Name, err)
@@ -94,10 +95,11 @@ func (s *socket) sendWatched(p Path, datagrams [][]byte) error {
 	if p.IPv6 {
 		group = netip.IPv6LinkLocalAllNodes() // no speaker joins the group of VRRP on this interface
 	}
-	all, err := nldump.Addresses(s.ifi.Index)
+	all, err := nldump.Addresses(s.ifi.Index) // an error matters only if no source is found
 	for _, a := range all {
 		source := a.Prefix.Addr()
-		if source.Is6() == p.IPv6 && !slices.Contains(p.Virtual, source) {
+		sameFamily := source.Is6() == p.IPv6
+		if sameFamily && !slices.Contains(p.Virtual, source) {
 			return s.writeAll(datagrams, source, s.ifi.Index, group)
 		}
 	}
@@ -107,7 +109,7 @@ func (s *socket) sendWatched(p Path, datagrams [][]byte) error {
 // sendToPeers sends datagrams to every peer except this host. The source is this host's own address in p.Peers.
 func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
 	own, err := ownAddressIn(&s.ifi, p.Peers)
-	errs := []error{err}
+	errs := []error{err} // after an error, the kernel chooses the source
 	for _, peer := range p.Peers {
 		if peer == own {
 			continue
@@ -116,7 +118,8 @@ func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
 		if peer.IsLinkLocalUnicast() {
 			index = s.ifi.Index
 		}
-		errs = append(errs, s.writeAll(datagrams, own, index, peer))
+		err := s.writeAll(datagrams, own, index, peer)
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
@@ -185,8 +188,8 @@ type sockets struct {
 }
 
 // of returns the socket of a path, and opens it if necessary.
-func (r *sockets) of(ctx context.Context, p Path) (*socket, error) {
-	if s := r.open[p.link()]; s != nil {
+func (socks *sockets) of(ctx context.Context, p Path) (*socket, error) {
+	if s := socks.open[p.link()]; s != nil {
 		return s, nil
 	}
 	interfaces, err := net.Interfaces()
@@ -203,18 +206,18 @@ func (r *sockets) of(ctx context.Context, p Path) (*socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.open[p.link()] = s
-	r.receivers.Go(func() { r.receive(s) })
+	socks.open[p.link()] = s
+	socks.receivers.Go(func() { socks.receive(s) })
 	return s, nil
 }
 
 // closeStale closes the sockets that no path uses, and those whose interface was replaced.
-func (r *sockets) closeStale(paths []Path) {
-	for l, s := range r.open {
+func (socks *sockets) closeStale(paths []Path) {
+	for l, s := range socks.open {
 		used := slices.ContainsFunc(paths, func(p Path) bool { return p.link() == l })
 		if !used || !s.interfaceUnchanged() {
 			_ = s.conn.Close()
-			delete(r.open, l)
+			delete(socks.open, l)
 		}
 	}
 }

@@ -35,8 +35,8 @@ func connect(t *testing.T, a, b *testenv.Netns, name string, network int) {
 	}
 }
 
-// talk sends messages from a node on these paths until the test ends, and returns the datagrams that it receives.
-func talk(t *testing.T, ns *testenv.Netns, paths []Path) <-chan Datagram {
+// startNode sends messages from a node on these paths until the test ends, and returns the datagrams that it receives.
+func startNode(t *testing.T, ns *testenv.Netns, paths []Path) <-chan Datagram {
 	ctx, cancel := context.WithCancel(t.Context())
 	heard := make(chan Datagram)
 	ended := make(chan struct{}, 2)
@@ -89,15 +89,15 @@ func awaitFrom(t *testing.T, heard <-chan Datagram, paths []Path) {
 // The kernel lets one socket join 20 groups (igmp_max_memberships).
 func TestMessagesPassOnManyInterfaces(t *testing.T) {
 	a, b, paths := twoNodes(t, 23)
-	heard := talk(t, a, paths)
-	talk(t, b, paths)
+	heard := startNode(t, a, paths)
+	startNode(t, b, paths)
 	awaitFrom(t, heard, paths)
 }
 
 func TestMessagesPassOnAnInterfaceThatIsMadeAgain(t *testing.T) {
 	a, b, paths := twoNodes(t, 1)
-	heard := talk(t, a, paths)
-	talk(t, b, paths)
+	heard := startNode(t, a, paths)
+	startNode(t, b, paths)
 	awaitFrom(t, heard, paths)
 	for range 2 {
 		a.Do(t, func() {
@@ -131,7 +131,7 @@ func TestMessagesOverIPv6UseMembershipOfTheSpeaker(t *testing.T) {
 			must(t, ipv6.NewPacketConn(speaker).JoinGroup(ifi, group))
 		})
 	}
-	heard := talk(t, a, paths)
-	talk(t, b, paths)
+	heard := startNode(t, a, paths)
+	startNode(t, b, paths)
 	awaitFrom(t, heard, paths)
 }

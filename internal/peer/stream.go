@@ -25,8 +25,10 @@ func (TCP) Listen() (net.Listener, error) { return net.Listen("tcp", ":"+strconv
 
 // Dial implements Streams.
 func (TCP) Dial(ctx context.Context, ifname string, to netip.Addr) (net.Conn, error) {
-	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error { return bindTo(c, ifname) }}
-	return dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(to, Port).String())
+	bindToInterface := func(_, _ string, c syscall.RawConn) error { return bindTo(c, ifname) }
+	dialer := net.Dialer{Control: bindToInterface}
+	address := netip.AddrPortFrom(to, Port)
+	return dialer.DialContext(ctx, "tcp", address.String())
 }
 
 // AlertNoKey is the TLS alert (internal_error) of a director that answers, but has no key. crypto/tls sends it if

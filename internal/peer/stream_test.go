@@ -53,10 +53,11 @@ func TestBothSidesProveTheKey(t *testing.T) {
 				text, _ := io.ReadAll(conn)
 				read <- string(text)
 			}()
+			wantDelivery := c.want == ""
 			conn, err := tls.Dial("tcp", listener.Addr().String(), client)
 			if err == nil {
 				defer conn.Close()
-				if c.want == "" { // unread data would make the server reset the connection
+				if wantDelivery { // unread data would make the server reset the connection
 					_, err = io.WriteString(conn, "hello")
 				}
 			}
@@ -69,10 +70,10 @@ func TestBothSidesProveTheKey(t *testing.T) {
 			text := <-read
 			delivered := err == nil && text == "hello"
 			refused := err != nil && strings.Contains(err.Error(), c.want) && text == ""
-			if c.want == "" && !delivered {
+			if wantDelivery && !delivered {
 				t.Errorf("the client gets %v, and the server %q, want the text delivered", err, text)
 			}
-			if c.want != "" && !refused {
+			if !wantDelivery && !refused {
 				t.Errorf("the client gets %v, and the server %q, want %q", err, text, c.want)
 			}
 		})

@@ -46,9 +46,12 @@ func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
 
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
 func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
-	r := sockets{open: map[link]*socket{}, receive: func(s *socket) { u.receive(s, sink) }}
-	defer r.receivers.Wait()
-	defer r.closeStale(nil) // closes all sockets
+	socks := sockets{
+		open:    map[link]*socket{},
+		receive: func(s *socket) { u.receive(s, sink) },
+	}
+	defer socks.receivers.Wait()
+	defer socks.closeStale(nil) // closes all sockets
 	var lastErr retry.LastError
 	var out *outgoing
 	for {
@@ -66,10 +69,10 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 		if out == previous { // nothing new to send
 			continue
 		}
-		r.closeStale(out.paths)
+		socks.closeStale(out.paths)
 		var errs []error
 		for _, p := range out.paths {
-			s, err := r.of(ctx, p)
+			s, err := socks.of(ctx, p)
 			if err == nil {
 				err = s.send(p, out.datagrams)
 			}
@@ -78,7 +81,8 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 			}
 		}
 		err := errors.Join(errs...)
-		if isNew := lastErr.Record(err); isNew {
+		isNew := lastErr.Record(err)
+		if isNew {
 			u.log.Warn("sending to the other nodes failed; retrying", "error", err)
 		}
 	}
@@ -92,10 +96,13 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
+		tooLong := n >= len(buffer)
+		if err != nil || tooLong {
+			continue
+		}
 		d := Datagram{From: from, Interface: s.ifi.Name, Payload: buffer[:n]}
 		paths := u.last.Load().paths
-		whole := err == nil && n < len(buffer)
-		if whole && accepts(paths, d, ttl) {
+		if accepts(paths, d, ttl) {
 			d.Watched = slices.ContainsFunc(paths, func(p Path) bool {
 				return p.Watched && p.Interface == d.Interface
 			})

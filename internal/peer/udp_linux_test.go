@@ -28,10 +28,10 @@ func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 			b := testenv.NewNetns(t)
 			a.Connect(t, "eth0", b)
 			a.Do(t, func() {
-				addresses(t, to, "192.0.2.1/24", "2001:db8::1/64", "fe80::1/64", single(from))
+				setUpEth0(t, to, "192.0.2.1/24", "2001:db8::1/64", "fe80::1/64", hostPrefix(from))
 			})
 			b.Do(t, func() {
-				addresses(t, from, "192.0.2.2/24", "2001:db8::2/64", "fe80::2/64", single(to))
+				setUpEth0(t, from, "192.0.2.2/24", "2001:db8::2/64", "fe80::2/64", hostPrefix(to))
 			})
 
 			ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
@@ -75,18 +75,24 @@ func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 	}
 }
 
-// single returns the prefix of a single address.
-func single(a netip.Addr) string { return netip.PrefixFrom(a, a.BitLen()).String() }
+// hostPrefix returns the prefix of a single address.
+func hostPrefix(a netip.Addr) string { return netip.PrefixFrom(a, a.BitLen()).String() }
 
-// addresses adds addresses to eth0, and a route to the other node.
-func addresses(t *testing.T, other netip.Addr, prefixes ...string) {
+// setUpEth0 adds addresses to eth0, and a route to the other node.
+func setUpEth0(t *testing.T, other netip.Addr, prefixes ...string) {
 	must(t, testenv.SetUp("eth0", prefixes...))
 	eth0, err := netlink.LinkByName("eth0")
 	must(t, err)
-	way := &net.IPNet{IP: other.AsSlice(), Mask: net.CIDRMask(other.BitLen(), other.BitLen())}
-	must(t, netlink.RouteReplace(&netlink.Route{LinkIndex: eth0.Attrs().Index, Dst: way, Scope: netlink.SCOPE_LINK}))
+	hostMask := net.CIDRMask(other.BitLen(), other.BitLen())
+	route := &netlink.Route{
+		LinkIndex: eth0.Attrs().Index,
+		Dst:       &net.IPNet{IP: other.AsSlice(), Mask: hostMask},
+		Scope:     netlink.SCOPE_LINK,
+	}
+	must(t, netlink.RouteReplace(route))
 }
 
+// must reports an error without ending the test, so any goroutine may call it.
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
