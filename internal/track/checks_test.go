@@ -2,6 +2,7 @@ package track
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 )
 
-// run makes one check of a type.
-func run(t *testing.T, kind string, o healthcheck.Options) healthcheck.Result {
+// runCheck makes one check of a type.
+func runCheck(t *testing.T, kind string, o healthcheck.Options) healthcheck.Result {
 	t.Helper()
 	newChecker := Types()[kind]
 	check, err := newChecker(o)
@@ -23,7 +24,7 @@ func run(t *testing.T, kind string, o healthcheck.Options) healthcheck.Result {
 	return check(t.Context(), time.Now(), healthcheck.Target{Timeout: time.Second})
 }
 
-func write(t *testing.T, path, text string) string {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
@@ -31,7 +32,6 @@ func write(t *testing.T, path, text string) string {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return path
 }
 
 func TestNumber(t *testing.T) {
@@ -50,8 +50,9 @@ func TestNumber(t *testing.T) {
 		{strings.Repeat(" ", 100), healthcheck.Inconclusive, "too long for a number"},
 	}
 	for i, test := range tests {
-		path := write(t, filepath.Join(folder, strconv.Itoa(i)), test.text)
-		got := run(t, TypeNumber, Encode(Number{Path: path}))
+		path := filepath.Join(folder, strconv.Itoa(i))
+		writeFile(t, path, test.text)
+		got := runCheck(t, TypeNumber, Encode(Number{Path: path}))
 		if got.Outcome != test.outcome || !strings.Contains(got.Detail, test.detail) {
 			t.Errorf("%q: %+v, want %v with %q", test.text, got, test.outcome, test.detail)
 		}
@@ -62,11 +63,11 @@ func TestNumber(t *testing.T) {
 		}
 	}
 	missing := Number{Path: filepath.Join(folder, "none")}
-	got := run(t, TypeNumber, Encode(missing))
+	got := runCheck(t, TypeNumber, Encode(missing))
 	if got.Outcome != healthcheck.Pass || got.Detail != "0" {
 		t.Errorf("no file: %+v, want 0", got)
 	}
-	got = run(t, TypeNumber, Encode(Number{Path: folder}))
+	got = runCheck(t, TypeNumber, Encode(Number{Path: folder}))
 	if got.Outcome != healthcheck.Inconclusive {
 		t.Errorf("a folder: %+v, want inconclusive", got)
 	}
@@ -94,9 +95,11 @@ func FuzzParseNumber(f *testing.F) {
 func TestProcess(t *testing.T) {
 	root := t.TempDir()
 	process := func(pid, comm, line, state string) {
-		write(t, filepath.Join(root, pid, "comm"), comm+"\n")
-		write(t, filepath.Join(root, pid, "cmdline"), strings.ReplaceAll(line, " ", "\x00")+"\x00")
-		write(t, filepath.Join(root, pid, "stat"), pid+" ("+comm+") "+state+" 1 2 3")
+		cmdline := strings.ReplaceAll(line, " ", "\x00") + "\x00"
+		stat := fmt.Sprintf("%s (%s) %s 1 2 3", pid, comm, state)
+		writeFile(t, filepath.Join(root, pid, "comm"), comm+"\n")
+		writeFile(t, filepath.Join(root, pid, "cmdline"), cmdline)
+		writeFile(t, filepath.Join(root, pid, "stat"), stat)
 	}
 	process("1", "systemd", "/sbin/init", "S")
 	process("20", "named", "/usr/sbin/named -f -u bind", "S")
@@ -106,8 +109,8 @@ func TestProcess(t *testing.T) {
 	process("40", "prometheus-node", "/usr/bin/prometheus-node-exporter", "S")
 	process("50", "uplink.py", "/usr/bin/python3 /usr/lib/uplink.py", "S")
 	process("60", "nginx", "nginx: master", "S")
-	write(t, filepath.Join(root, "70", "comm"), "gone\n") // the process ends while it is examined
-	write(t, filepath.Join(root, "self", "comm"), "self\n")
+	writeFile(t, filepath.Join(root, "70", "comm"), "gone\n") // the process ends while it is examined
+	writeFile(t, filepath.Join(root, "self", "comm"), "self\n")
 	tests := []struct {
 		spec   Process
 		passes bool
@@ -130,7 +133,7 @@ func TestProcess(t *testing.T) {
 	}
 	for _, test := range tests {
 		test.spec.Root = root
-		got := run(t, TypeProcess, Encode(test.spec))
+		got := runCheck(t, TypeProcess, Encode(test.spec))
 		want := healthcheck.Fail
 		if test.passes {
 			want = healthcheck.Pass
@@ -140,12 +143,12 @@ func TestProcess(t *testing.T) {
 		}
 	}
 	withoutProc := Process{Name: "x", Root: filepath.Join(root, "none")}
-	got := run(t, TypeProcess, Encode(withoutProc))
+	got := runCheck(t, TypeProcess, Encode(withoutProc))
 	if got.Outcome != healthcheck.Inconclusive {
 		t.Errorf("without /proc: %+v, want inconclusive", got)
 	}
-	write(t, filepath.Join(root, "1", "comm"), "haldir\n") // in a container
-	got = run(t, TypeProcess, Encode(Process{Name: "haproxy", Root: root}))
+	writeFile(t, filepath.Join(root, "1", "comm"), "haldir\n") // in a container
+	got = runCheck(t, TypeProcess, Encode(Process{Name: "haproxy", Root: root}))
 	if got.Outcome != healthcheck.Fail || got.Detail != "0 of 1; "+OnlyContainer {
 		t.Errorf("in a container: %+v, want the reason", got)
 	}

@@ -28,7 +28,9 @@ func (d *Debounce) See(now time.Time, up bool) {
 
 // Advance applies a change of the status that is due by the given time.
 func (d *Debounce) Advance(now time.Time) {
-	if due, pending := d.Deadline(); pending && !now.Before(due) {
+	due, pending := d.Deadline()
+	reached := !now.Before(due)
+	if pending && reached {
 		d.status = d.seen
 		d.since = due
 	}

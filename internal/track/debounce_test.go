@@ -18,33 +18,34 @@ func TestDebounce(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	d := Debounce{UpDelay: 2 * time.Second, DownDelay: time.Second}
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
-	want := func(when int, status Status, deadline int) {
+	advanceAndExpect := func(when int, status Status, deadline int) {
 		t.Helper()
 		d.Advance(at(when))
 		due, waits := d.Deadline()
 		if d.Status() != status {
 			t.Errorf("after %d ms: %v, want %v", when, d.Status(), status)
 		}
-		if wantsDeadline := deadline != noDeadline; waits != wantsDeadline {
+		wantsDeadline := deadline != noDeadline
+		if waits != wantsDeadline {
 			t.Errorf("after %d ms: has a deadline: %v, want %v", when, waits, wantsDeadline)
 		}
 		if waits && !due.Equal(at(deadline)) {
 			t.Errorf("after %d ms: deadline %v, want %d ms", when, due.Sub(begin), deadline)
 		}
 	}
-	want(0, Unknown, noDeadline)
+	advanceAndExpect(0, Unknown, noDeadline)
 	d.See(at(0), linkUp)
-	want(0, Up, noDeadline) // the first state takes effect at once
+	advanceAndExpect(0, Up, noDeadline) // the first state takes effect at once
 	d.See(at(100), linkDown)
-	want(1099, Up, 1100)
+	advanceAndExpect(1099, Up, 1100)
 	d.See(at(1099), linkUp)
-	want(1099, Up, noDeadline) // it came up again before the delay
+	advanceAndExpect(1099, Up, noDeadline) // it came up again before the delay
 	d.See(at(2000), linkDown)
 	d.See(at(2500), linkDown) // the same state again
-	want(3000, Down, noDeadline)
+	advanceAndExpect(3000, Down, noDeadline)
 	d.See(at(4000), linkUp)
-	want(5999, Down, 6000)
-	want(6000, Up, noDeadline)
+	advanceAndExpect(5999, Down, 6000)
+	advanceAndExpect(6000, Up, noDeadline)
 }
 
 func TestFirstLinkDownIsDelayedToo(t *testing.T) {

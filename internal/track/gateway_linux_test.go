@@ -45,7 +45,7 @@ func newGateway(t *testing.T) gateway {
 	return g
 }
 
-func parse(t *testing.T, text string) *netlink.Addr {
+func parseAddress(t *testing.T, text string) *netlink.Addr {
 	t.Helper()
 	a, err := netlink.ParseAddr(text)
 	must(t, err)
@@ -60,7 +60,7 @@ func (g gateway) changeAddresses(change func(netlink.Link, *netlink.Addr) error)
 		link, err := netlink.LinkByName("uplinkp")
 		must(g.t, err)
 		for _, text := range []string{"192.0.2.254/24", "2001:db8::254/64"} {
-			address := parse(g.t, text)
+			address := parseAddress(g.t, text)
 			must(g.t, change(link, address))
 		}
 	})
@@ -73,7 +73,8 @@ func TestAMissingInterfaceIsTheReasonOfALateCheck(t *testing.T) {
 	late, cancel := context.WithDeadline(t.Context(), time.Now())
 	defer cancel()
 	target := healthcheck.Target{Address: netip.MustParseAddrPort("192.0.2.254:1")}
-	got := check(late, time.Now().Add(-time.Second), target)
+	began := time.Now().Add(-time.Second)
+	got := check(late, began, target)
 	if got.Reason != healthcheck.ReasonUnreachable {
 		t.Errorf("%s, %q, want %s", got.Reason, got.Detail, healthcheck.ReasonUnreachable)
 	}
@@ -102,7 +103,8 @@ func TestGatewayIsFollowed(t *testing.T) {
 		target("no interface", TypeNeighbour, "192.0.2.254", Encode(Neighbour{Interface: "none"})),
 	}
 	verdicts := make(chan healthcheck.Verdict, 1000)
-	runner := healthcheck.NewRunner(func(v healthcheck.Verdict) { verdicts <- v }, slog.New(slog.DiscardHandler))
+	collect := func(v healthcheck.Verdict) { verdicts <- v }
+	runner := healthcheck.NewRunner(collect, slog.New(slog.DiscardHandler))
 	runner.Extend(Types())
 	runner.Set(targets, nil)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -119,24 +121,23 @@ func TestGatewayIsFollowed(t *testing.T) {
 		reason healthcheck.Reason
 	}
 	last := make(map[string]healthcheck.Verdict)
+	reached := func(states map[string]state) bool {
+		for id, want := range states {
+			rightReason := want.reason == "" || last[id].Reason == want.reason
+			if last[id].Status != want.status || !rightReason {
+				return false
+			}
+		}
+		return true
+	}
 	await := func(when string, want map[string]state) {
 		t.Helper()
-		bound := time.After(testenv.Patience)
-		for {
-			met := true
-			for id, want := range want {
-				rightReason := want.reason == "" || last[id].Reason == want.reason
-				if last[id].Status != want.status || !rightReason {
-					met = false
-				}
-			}
-			if met {
-				return
-			}
+		timeout := time.After(testenv.Patience)
+		for !reached(want) {
 			select {
 			case v := <-verdicts:
 				last[v.ID] = v
-			case <-bound:
+			case <-timeout:
 				t.Fatalf("%s: %+v, want %v", when, last, want)
 			}
 		}
@@ -151,7 +152,8 @@ func TestGatewayIsFollowed(t *testing.T) {
 	g.ns.Do(t, func() {
 		link, err := netlink.LinkByName("uplinkp")
 		must(t, err)
-		if mac := link.Attrs().HardwareAddr.String(); last["arp"].Detail != mac {
+		mac := link.Attrs().HardwareAddr.String()
+		if last["arp"].Detail != mac {
 			t.Errorf("by ARP: an answer of %s, want %s", last["arp"].Detail, mac)
 		}
 	})

@@ -25,11 +25,11 @@ func TestJudge(t *testing.T) {
 	file := func(n int, s Status) Factor {
 		return Factor{Name: "file", Reads: true, Number: n, Status: s}
 	}
-	last := func(s Status) Factor {
+	lastResort := func(s Status) Factor {
 		return Factor{Name: "interface eth1", Status: s, LastResort: true}
 	}
 	running := EffectivePriority{Priority: 77, Eligible: true}
-	lasting := EffectivePriority{
+	asLastResort := EffectivePriority{
 		Priority:   1,
 		Eligible:   true,
 		LastResort: true,
@@ -77,7 +77,7 @@ func TestJudge(t *testing.T) {
 		{
 			name:    "last resort",
 			base:    100,
-			factors: []Factor{last(Down), weighted(60, Up)},
+			factors: []Factor{lastResort(Down), weighted(60, Up)},
 			before:  running,
 			late:    false,
 			want: EffectivePriority{
@@ -90,23 +90,23 @@ func TestJudge(t *testing.T) {
 		{
 			name:    "last resort up",
 			base:    100,
-			factors: []Factor{last(Up)},
-			before:  lasting,
+			factors: []Factor{lastResort(Up)},
+			before:  asLastResort,
 			late:    false,
 			want:    eligible(100, ""),
 		},
 		{
 			name:    "last resort on the owner",
 			base:    255,
-			factors: []Factor{last(Down)},
+			factors: []Factor{lastResort(Down)},
 			before:  running,
 			late:    false,
-			want:    lasting,
+			want:    asLastResort,
 		},
 		{
 			name:    "last resort and required down",
 			base:    100,
-			factors: []Factor{last(Down), required(Down)},
+			factors: []Factor{lastResort(Down), required(Down)},
 			before:  running,
 			late:    false,
 			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down, interface eth1 down"},
@@ -115,15 +115,15 @@ func TestJudge(t *testing.T) {
 			name:    "last resort until checked",
 			base:    100,
 			factors: []Factor{required(Unknown)},
-			before:  lasting,
+			before:  asLastResort,
 			late:    false,
 			want:    EffectivePriority{Priority: 1, Eligible: true, LastResort: true},
 		},
 		{
 			name:    "last resort ends, weighted unknown",
 			base:    100,
-			factors: []Factor{last(Up), weighted(-60, Unknown)},
-			before:  lasting,
+			factors: []Factor{lastResort(Up), weighted(-60, Unknown)},
+			before:  asLastResort,
 			late:    false,
 			want:    eligible(100, ""),
 		},
@@ -282,7 +282,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func factors(t *rapid.T) []Factor {
+func drawFactors(t *rapid.T) []Factor {
 	factor := rapid.Custom(func(t *rapid.T) Factor {
 		return Factor{
 			Name:   fmt.Sprintf("f%d", rapid.IntRange(0, 99).Draw(t, "name")),
@@ -307,7 +307,9 @@ func TestPriorityStaysInRange(t *testing.T) {
 			Priority: rapid.Uint8().Draw(t, "before"),
 			Eligible: rapid.Bool().Draw(t, "eligible"),
 		}
-		got := Judge(base, factors(t), before, rapid.Bool().Draw(t, "late"))
+		all := drawFactors(t)
+		late := rapid.Bool().Draw(t, "late")
+		got := Judge(base, all, before, late)
 		if before.Eligible && before.Priority == 0 {
 			return // no router has priority 0
 		}
@@ -323,7 +325,7 @@ func TestPriorityStaysInRange(t *testing.T) {
 func TestAFailureNeverHelps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.Uint8Range(1, 255).Draw(t, "base")
-		all := factors(t)
+		all := drawFactors(t)
 		for i := range all {
 			all[i].Status = Up
 			all[i].Reads = false
@@ -346,7 +348,7 @@ func TestAFailureNeverHelps(t *testing.T) {
 func TestOrderDecidesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.Uint8Range(1, 255).Draw(t, "base")
-		all := factors(t)
+		all := drawFactors(t)
 		a := Judge(base, all, EffectivePriority{}, waitIsOver)
 		slices.Reverse(all)
 		b := Judge(base, all, EffectivePriority{}, waitIsOver)
@@ -359,7 +361,7 @@ func TestOrderDecidesNothing(t *testing.T) {
 // Worst and Best bound every change.
 func TestChangesStayWithinTheirBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		for _, f := range factors(t) {
+		for _, f := range drawFactors(t) {
 			if c := f.Change(); c < f.Worst() || c > f.Best() {
 				t.Fatalf("%+v changes the priority by %d, outside of %d..%d", f, c, f.Worst(), f.Best())
 			}

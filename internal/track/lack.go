@@ -95,21 +95,21 @@ func (r *LackRecord) Why() string {
 func (r *LackRecord) Deadline() (time.Time, bool) { return r.debounce.Deadline() }
 
 // WithLack returns the priority of a router whose host lacks something.
-func (s EffectivePriority) WithLack(what string) EffectivePriority {
-	if s.Eligible {
-		s.Priority = LastResort
-		s.LastResort = true
+func (p EffectivePriority) WithLack(what string) EffectivePriority {
+	if p.Eligible {
+		p.Priority = LastResort
+		p.LastResort = true
 	}
-	if s.Why != "" {
-		what = s.Why + ", " + what
+	if p.Why != "" {
+		what = p.Why + ", " + what
 	}
-	s.Why = what
+	p.Why = what
 	switch {
-	case s.Eligible:
-		s.Bar.Kind = hindrance.LastResort
-	case !s.Bar.Is(hindrance.Tracker): // the node is no healthy replica, and its start will not make it ready
-		s.Bar = hindrance.Of(hindrance.Absent)
+	case p.Eligible:
+		p.Bar.Kind = hindrance.LastResort
+	case !p.Bar.Is(hindrance.Tracker): // NotLeader or Starting would suggest that the node is healthy
+		p.Bar = hindrance.Of(hindrance.Absent)
 	}
-	s.Bar.Detail = what
-	return s
+	p.Bar.Detail = what
+	return p
 }

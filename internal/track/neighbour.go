@@ -19,17 +19,18 @@ type Neighbour struct {
 	Interface string `json:"interface"`
 }
 
-func (s Neighbour) checker() (healthcheck.Checker, error) {
-	if s.Interface == "" {
+func (n Neighbour) checker() (healthcheck.Checker, error) {
+	if n.Interface == "" {
 		return nil, errors.New("interface: is missing")
 	}
 	return func(ctx context.Context, now time.Time, t healthcheck.Target) healthcheck.Result {
 		wait := t.Timeout
 		if until, ok := ctx.Deadline(); ok {
 			// Leave some time to report the result before the deadline.
-			wait = until.Sub(now) * 9 / 10
+			remaining := until.Sub(now)
+			wait = remaining * 9 / 10
 		}
-		answer, found, err := arp.Reach(ctx, s.Interface, t.Address.Addr(), wait)
+		answer, found, err := arp.Reach(ctx, n.Interface, t.Address.Addr(), wait)
 		switch {
 		case found:
 			return healthcheck.Result{
@@ -50,7 +51,7 @@ func (s Neighbour) checker() (healthcheck.Checker, error) {
 		return healthcheck.Result{
 			Outcome: healthcheck.Fail,
 			Reason:  ReasonSilent,
-			Detail:  fmt.Sprintf("of %s on %s", t.Address.Addr(), s.Interface),
+			Detail:  fmt.Sprintf("of %s on %s", t.Address.Addr(), n.Interface),
 		}
 	}, nil
 }

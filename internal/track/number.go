@@ -28,23 +28,23 @@ type Number struct {
 // numberLimit is the maximum size of the file.
 const numberLimit = 64
 
-func (s Number) checker() (healthcheck.Checker, error) {
-	if !filepath.IsAbs(s.Path) || strings.ContainsRune(s.Path, 0) {
-		return nil, fmt.Errorf("path %q: not an absolute path", s.Path)
+func (n Number) checker() (healthcheck.Checker, error) {
+	if !filepath.IsAbs(n.Path) || strings.ContainsRune(n.Path, 0) {
+		return nil, fmt.Errorf("path %q: not an absolute path", n.Path)
 	}
 	return func(context.Context, time.Time, healthcheck.Target) healthcheck.Result {
-		text, err := readSmall(s.Path, numberLimit)
+		text, err := readSmall(n.Path, numberLimit)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return inconclusive(err)
 		}
-		n, err := ParseNumber(text)
+		value, err := ParseNumber(text)
 		if err != nil {
-			return inconclusive(fmt.Errorf("%s: %w", s.Path, err))
+			return inconclusive(fmt.Errorf("%s: %w", n.Path, err))
 		}
 		return healthcheck.Result{
 			Outcome: healthcheck.Pass,
 			Reason:  ReasonNumber,
-			Detail:  strconv.Itoa(n),
+			Detail:  strconv.Itoa(value),
 		}
 	}, nil
 }
@@ -55,11 +55,11 @@ func ParseNumber(text string) (int, error) {
 	if text == "" {
 		return 0, nil
 	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < -MaxWeight || n > MaxWeight {
+	value, err := strconv.Atoi(text)
+	if err != nil || value < -MaxWeight || value > MaxWeight {
 		return 0, fmt.Errorf("%.20q is not a number from %d to %d", text, -MaxWeight, MaxWeight)
 	}
-	return n, nil
+	return value, nil
 }
 
 // readSmall reads a regular file of at most limit bytes. Other files, such as pipes, could
@@ -77,7 +77,7 @@ func readSmall(path string, limit int64) (string, error) {
 		return "", err
 	}
 	defer func() { _ = f.Close() }()
-	text, err := io.ReadAll(io.LimitReader(f, limit+1))
+	text, err := io.ReadAll(io.LimitReader(f, limit+1)) // the extra byte reveals a file that is too long
 	if err != nil {
 		return string(text), err
 	}

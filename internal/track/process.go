@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -44,13 +43,13 @@ type Process struct {
 // commLimit is the length to which the kernel cuts a name.
 const commLimit = 15
 
-func (s Process) checker() (healthcheck.Checker, error) {
-	if s.Name == "" || strings.ContainsAny(s.Name, "/\x00") {
-		return nil, fmt.Errorf("process %q: not the name of a program", s.Name)
+func (p Process) checker() (healthcheck.Checker, error) {
+	if p.Name == "" || strings.ContainsAny(p.Name, "/\x00") {
+		return nil, fmt.Errorf("process %q: not the name of a program", p.Name)
 	}
-	s.Root = cmp.Or(s.Root, "/proc")
-	s.AtLeast = max(s.AtLeast, 1)
-	c := &processCheck{Process: s}
+	p.Root = cmp.Or(p.Root, "/proc")
+	p.AtLeast = max(p.AtLeast, 1)
+	c := &processCheck{Process: p}
 	return c.check, nil
 }
 
@@ -60,13 +59,22 @@ type processCheck struct {
 	found atomic.Pointer[[]string] // the IDs of AtLeast processes; nil before the first pass
 }
 
-func (s *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
-	differs := func(pid string) bool { return !s.matches(filepath.Join(s.Root, pid)) }
-	found := s.found.Load()
-	if found != nil && !slices.ContainsFunc(*found, differs) {
+func (p *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
+	found := p.found.Load()
+	if found != nil && p.allMatch(*found) {
 		return running(*found)
 	}
-	return s.search(ctx)
+	return p.search(ctx)
+}
+
+// allMatch reports whether all these processes match and are alive.
+func (p Process) allMatch(pids []string) bool {
+	for _, pid := range pids {
+		if !p.matches(filepath.Join(p.Root, pid)) {
+			return false
+		}
+	}
+	return true
 }
 
 // running returns the result of a check that has found these processes.
@@ -79,8 +87,8 @@ func running(pids []string) healthcheck.Result {
 }
 
 // search looks through all processes until it has found enough that match.
-func (s *processCheck) search(ctx context.Context) healthcheck.Result {
-	folder, err := os.Open(s.Root)
+func (p *processCheck) search(ctx context.Context) healthcheck.Result {
+	folder, err := os.Open(p.Root)
 	if err != nil {
 		return inconclusive(err)
 	}
@@ -98,16 +106,16 @@ func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 		if ctx.Err() != nil {
 			return inconclusive(errors.New("the list of processes could not be read in time"))
 		}
-		if s.matches(filepath.Join(s.Root, name)) {
+		if p.matches(filepath.Join(p.Root, name)) {
 			found = append(found, name)
 		}
-		if len(found) == s.AtLeast {
-			s.found.Store(&found)
+		if len(found) == p.AtLeast {
+			p.found.Store(&found)
 			return running(found)
 		}
 	}
-	detail := fmt.Sprintf("%d of %d", len(found), s.AtLeast)
-	initName, _ := os.ReadFile(filepath.Join(s.Root, "1", "comm"))
+	detail := fmt.Sprintf("%d of %d", len(found), p.AtLeast)
+	initName, _ := os.ReadFile(filepath.Join(p.Root, "1", "comm"))
 	if string(initName) == "haldir\n" {
 		detail += "; " + OnlyContainer
 	}
@@ -115,7 +123,7 @@ func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 }
 
 // matches reports whether the process in this directory of /proc matches and is alive.
-func (s Process) matches(folder string) bool {
+func (p Process) matches(folder string) bool {
 	comm, commErr := readProc(filepath.Join(folder, "comm"))
 	line, lineErr := readProc(filepath.Join(folder, "cmdline"))
 	if commErr != nil || lineErr != nil {
@@ -124,29 +132,30 @@ func (s Process) matches(folder string) bool {
 	commandLine := strings.TrimRight(string(line), "\x00")
 	words := strings.Split(commandLine, "\x00")
 	kernelName := string(bytes.TrimRight(comm, "\n"))
-	return s.nameMatches(kernelName, words) && s.argumentsMatch(words[1:]) && alive(folder)
+	return p.nameMatches(kernelName, words) && p.argumentsMatch(words[1:]) && alive(folder)
 }
 
 // nameMatches reports whether a process with this name in the kernel and this command line runs the program.
-func (s Process) nameMatches(kernelName string, words []string) bool {
-	if filepath.Base(words[0]) == s.Name {
+func (p Process) nameMatches(kernelName string, words []string) bool {
+	if filepath.Base(words[0]) == p.Name {
 		return true
 	}
-	if len(s.Name) <= commLimit {
-		return kernelName == s.Name
+	if len(p.Name) <= commLimit {
+		return kernelName == p.Name
 	}
 	// The command line of a script begins with its interpreter.
-	isScript := len(words) > 1 && filepath.Base(words[1]) == s.Name
-	return isScript && kernelName == s.Name[:commLimit]
+	isScript := len(words) > 1 && filepath.Base(words[1]) == p.Name
+	return isScript && kernelName == p.Name[:commLimit]
 }
 
 // argumentsMatch reports whether the arguments of a process contain the wanted words in a row.
-func (s Process) argumentsMatch(arguments []string) bool {
-	if s.Arguments == "" {
+func (p Process) argumentsMatch(arguments []string) bool {
+	if p.Arguments == "" {
 		return true
 	}
+	// With the surrounding spaces, only whole words match.
 	all := " " + strings.Join(arguments, " ") + " "
-	return strings.Contains(all, " "+s.Arguments+" ")
+	return strings.Contains(all, " "+p.Arguments+" ")
 }
 
 // alive reports whether the process in this directory of /proc is no zombie, and has not just ended.
@@ -165,7 +174,8 @@ func alive(folder string) bool {
 		zombie = 'Z'
 		dead   = 'X'
 	)
-	return rest[0] != zombie && rest[0] != dead
+	state := rest[0]
+	return state != zombie && state != dead
 }
 
 // readProc reads a file of /proc with three system calls. os.ReadFile needs ten.

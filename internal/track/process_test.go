@@ -31,21 +31,21 @@ func TestProcessIsSearchedOnlyAfterAChange(t *testing.T) {
 	root := t.TempDir()
 	check, err := Process{Name: "haproxy", Root: root}.checker()
 	testenv.Must(t, err)
-	want := func(ctx context.Context, detail string) {
+	expectDetail := func(ctx context.Context, detail string) {
 		t.Helper()
 		if got := check(ctx, time.Time{}, healthcheck.Target{}); got.Detail != detail {
 			t.Errorf("result %+v, want the detail %q", got, detail)
 		}
 	}
 	fakeProcess(t, root, 20, "haproxy")
-	want(t.Context(), "pid 20")
+	expectDetail(t.Context(), "pid 20")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	want(ended, "pid 20")           // a search would run out of time
+	expectDetail(ended, "pid 20")   // a search would run out of time
 	fakeProcess(t, root, 20, "cat") // the ID is used again
-	want(t.Context(), "0 of 1")
+	expectDetail(t.Context(), "0 of 1")
 	fakeProcess(t, root, 30, "haproxy")
-	want(t.Context(), "pid 30")
+	expectDetail(t.Context(), "pid 30")
 }
 
 // BenchmarkProcess checks a process that runs, and one that does not, among many others.

@@ -139,13 +139,13 @@ type EffectivePriority struct {
 }
 
 // Ineligible returns why the router must not be master, or "" if it may.
-func (s EffectivePriority) Ineligible() vrrp.Reason {
+func (p EffectivePriority) Ineligible() vrrp.Reason {
 	switch {
-	case s.Eligible:
+	case p.Eligible:
 		return ""
-	case s.Follows:
+	case p.Follows:
 		return vrrp.ReasonNotLeader
-	case s.Waiting:
+	case p.Waiting:
 		return vrrp.ReasonWaiting
 	}
 	return vrrp.ReasonTracker
@@ -159,7 +159,7 @@ func (s EffectivePriority) Ineligible() vrrp.Reason {
 // tracker. Once the argument late is true, the router waits only for required trackers: an unknown tracker with a
 // weight then counts at its worst.
 func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) EffectivePriority {
-	s := EffectivePriority{Eligible: true}
+	p := EffectivePriority{Eligible: true}
 	sum := int(base)
 	priorityUnknown := false // a tracker that affects the priority is not checked yet
 	var why []string
@@ -167,12 +167,12 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 		known := f.Status != Unknown
 		switch {
 		case f.Follows:
-			s.Follows = true
+			p.Follows = true
 		case f.Fails():
-			s.Eligible = false
+			p.Eligible = false
 			why = append(why, f.Name+" "+f.state())
 		case f.Lasts():
-			s.LastResort = true
+			p.LastResort = true
 			why = append(why, f.Name+" "+f.state())
 		case known:
 			change := f.Change()
@@ -184,48 +184,50 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 			}
 		case f.required() || !late: // the tracker is unknown, and still worth waiting for
 			if !before.Eligible {
-				s.Eligible = false
-				s.Waiting = true
+				p.Eligible = false
+				p.Waiting = true
 				why = append(why, f.Name+" not checked yet")
 			}
 			if !f.required() {
 				priorityUnknown = true
 			} else if before.LastResort {
-				s.LastResort = true
+				p.LastResort = true
 			}
-		case !f.Reads: // an unknown number changes nothing
+		case f.Reads: // an unknown number changes nothing
+		default:
 			sum += f.Worst()
 			why = append(why, fmt.Sprintf("%s not checked in time: %+d", f.Name, f.Worst()))
 		}
 	}
 
-	if s.Follows && s.Eligible {
-		s.Eligible = false
-		why = []string{hindrance.Of(hindrance.NotLeader).String()}
+	if p.Follows && p.Eligible {
+		p.Eligible = false
+		notLeader := hindrance.Of(hindrance.NotLeader)
+		why = []string{notLeader.String()}
 	}
-	s.LastResort = s.LastResort && s.Eligible
+	p.LastResort = p.LastResort && p.Eligible
 
 	hadOrdinaryPriority := before.Eligible && !before.LastResort && before.Priority != Owner
 	switch {
-	case s.LastResort: // even for the address owner, because its peers could not take over from priority 255
-		s.Priority = LastResort
+	case p.LastResort: // even for the address owner, because its peers could not take over from priority 255
+		p.Priority = LastResort
 	case base == Owner:
-		s.Priority = Owner
+		p.Priority = Owner
 	case priorityUnknown && hadOrdinaryPriority:
-		s.Priority = before.Priority
+		p.Priority = before.Priority
 	default:
-		s.Priority = Clamp(base, sum)
+		p.Priority = Clamp(base, sum)
 	}
 
-	s.Waiting = s.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
-	s.Why = strings.Join(why, ", ")
-	s.Bar = s.bar(factors, late)
-	s.Servers = serversDown(factors)
-	return s
+	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
+	p.Why = strings.Join(why, ", ")
+	p.Bar = p.bar(factors, late)
+	p.Servers = serversDown(factors)
+	return p
 }
 
 // bar returns the value of the field Bar.
-func (s EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance {
+func (p EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance {
 	failing := func(f Factor) bool { return f.Fails() && !f.Follows }
 	awaited := func(f Factor) bool {
 		worthWaiting := f.required() || !late
@@ -233,20 +235,25 @@ func (s EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance 
 	}
 	switch {
 	case slices.ContainsFunc(factors, failing):
-		return hindrance.Of(hindrance.Tracker, namesOf(factors, failing)...).Described(s.Why)
-	case s.Waiting:
+		trackers := namesOf(factors, failing)
+		return hindrance.Of(hindrance.Tracker, trackers...).Described(p.Why)
+	case p.Waiting:
 		return hindrance.Of(hindrance.Starting, namesOf(factors, awaited)...)
-	case s.Follows:
+	case p.Follows:
 		return hindrance.Of(hindrance.NotLeader)
-	case s.LastResort && s.Why != "":
-		return hindrance.Of(hindrance.LastResort, namesOf(factors, Factor.Lasts)...).Described(s.Why)
+	case p.LastResort && p.Why != "":
+		trackers := namesOf(factors, Factor.Lasts)
+		return hindrance.Of(hindrance.LastResort, trackers...).Described(p.Why)
 	}
 	return hindrance.Hindrance{}
 }
 
 // serversDown returns the value of EffectivePriority.Servers.
 func serversDown(factors []Factor) hindrance.Hindrance {
-	down := func(f Factor) bool { return f.Server && f.Status == Down && !f.Follows }
+	down := func(f Factor) bool {
+		faulty := f.Status == Down && !f.Follows
+		return f.Server && faulty
+	}
 	wasUp := func(f Factor) bool { return down(f) && !f.NeverUp }
 	names := namesOf(factors, down)
 	switch {
