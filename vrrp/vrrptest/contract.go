@@ -20,12 +20,16 @@ type Endpoint struct {
 	Real      netip.Addr
 }
 
+// group returns the multicast group of the endpoint's family.
+func (e Endpoint) group() netip.Addr { return vrrp.FamilyOf(e.Real).Group() }
+
 // Contract tests an implementation of vrrp.Network and vrrp.Port with two hosts on one segment.
 // Both the LAN of this package and the sockets of package vrrpsock must pass it.
 func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	open := func(t *testing.T, e Endpoint) vrrp.Port {
 		t.Helper()
-		p, err := vrrp.Open(e, &vrrp.RouterConfig{Interface: e.Interface, Addresses: []netip.Addr{e.Virtual}})
+		cfg := &vrrp.RouterConfig{Interface: e.Interface, Addresses: []netip.Addr{e.Virtual}}
+		p, err := vrrp.Open(e, cfg)
 		must(t, err)
 		t.Cleanup(func() { _ = p.Close() })
 		return p
@@ -38,7 +42,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			Interval:  time.Second,
 			Addresses: []netip.Addr{e.Virtual},
 		}
-		m, err := p.Append(nil, e.Real, vrrp.FamilyOf(e.Real).Group())
+		m, err := p.Append(nil, e.Real, e.group())
 		must(t, err)
 		return m
 	}
@@ -51,7 +55,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 
 	t.Run("an interface that does not exist is not opened", func(t *testing.T) {
 		a, _ := hosts(t)
-		for _, open := range []func(string) (vrrp.Port, error){a.Open, a.Open6} {
+		openers := []func(string) (vrrp.Port, error){a.Open, a.Open6}
+		for _, open := range openers {
 			if p, err := open("none0"); err == nil || p != nil {
 				t.Errorf("Open = %v, %v, want nil and an error", p, err)
 			}
@@ -64,7 +69,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		if got, err := p.Source(notVirtual); got != a.Real || err != nil {
 			t.Errorf("Source = %v, %v, want %v", got, err, a.Real)
 		}
-		if got, err := p.Source(vrrp.SourceRule{Before: a.Real}); got != a.Real || err != nil {
+		usedBefore := vrrp.SourceRule{Before: a.Real}
+		if got, err := p.Source(usedBefore); got != a.Real || err != nil {
 			t.Errorf("Source afterwards = %v, %v, want the same one", got, err)
 		}
 		listed := vrrp.SourceRule{Peers: []netip.Addr{b.Real, a.Real}, Before: a.Virtual}
@@ -83,7 +89,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		want := [][]byte{advert(t, a, 1), advert(t, a, 2), advert(t, a, 255)}
 		send(t, from, a, want...)
 		for i, d := range collect(t, to, len(want)) {
-			addressed := d.Source == a.Real && d.Destination == vrrp.FamilyOf(a.Real).Group()
+			addressed := d.Source == a.Real && d.Destination == a.group()
 			intact := d.TTL == 255 && bytes.Equal(d.Payload, want[i])
 			if !addressed || !intact {
 				t.Errorf("datagram %d = %+v, want %x from %v", i, d, want[i], a.Real)
@@ -98,7 +104,10 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		a, b := hosts(t)
 		from := open(t, a)
 		to := open(t, b)
-		want := []vrrp.Outgoing{{To: b.Real, Message: advert(t, a, 1)}, {To: b.Real, Message: advert(t, a, 2)}}
+		want := []vrrp.Outgoing{
+			{To: b.Real, Message: advert(t, a, 1)},
+			{To: b.Real, Message: advert(t, a, 2)},
+		}
 		if n, err := from.SendTo(a.Real, want); n != 2 || err != nil {
 			t.Fatalf("SendTo = %d, %v", n, err)
 		}
@@ -117,7 +126,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		var vrids vrrp.VRIDs
 		vrids.Add(7)
 		must(t, to.Listen(vrids))
-		send(t, from, a, advert(t, a, 6), advert(t, a, 7), advert(t, a, 8))
+		adverts := [][]byte{advert(t, a, 6), advert(t, a, 7), advert(t, a, 8)}
+		send(t, from, a, adverts...)
 		message := collectOne(t, to).Payload
 		if got := message[vridStart]; got != 7 {
 			t.Errorf("received VRID %d, want 7", got)
@@ -131,13 +141,14 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		for _, interest := range []uint8{7, 0} {
 			vrids.Add(interest)
 			must(t, to.Listen(vrids))
-			send(t, from, a, []byte{0x31}, advert(t, a, 7))
+			tooShort := []byte{0x31}
+			send(t, from, a, tooShort, advert(t, a, 7))
 			message := collectOne(t, to).Payload
-			got := len(message) == 1
-			want := interest == 0
-			if got != want {
+			gotShort := len(message) == len(tooShort)
+			wantShort := interest == 0
+			if gotShort != wantShort {
 				t.Errorf("with interest in VRID %d a message of one octet was received: %v, want %v",
-					interest, got, want)
+					interest, gotShort, wantShort)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package vrrptest
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -43,7 +44,9 @@ func (h *Host) SetAddresses(addresses ...netip.Addr) {
 
 // SetPending replaces the addresses that the interface cannot send from yet, see
 // vrrp.ErrSourcePending.
-func (h *Host) SetPending(addresses ...netip.Addr) { h.lan.locked(func() { h.pending = addresses }) }
+func (h *Host) SetPending(addresses ...netip.Addr) {
+	h.lan.locked(func() { h.pending = addresses })
+}
 
 // SetExists removes the interface or creates it again. As on Linux, ports that were open stay
 // unusable.
@@ -61,10 +64,14 @@ func (h *Host) SetExists(exists bool) {
 
 // SetCable connects or disconnects the cable. Without it, nothing is sent or received, and no
 // call fails.
-func (h *Host) SetCable(in bool) { h.lan.locked(func() { h.up = in }) }
+func (h *Host) SetCable(in bool) {
+	h.lan.locked(func() { h.up = in })
+}
 
 // FailSends makes every Send fail with err, until it is called with nil.
-func (h *Host) FailSends(err error) { h.lan.locked(func() { h.sendError = err }) }
+func (h *Host) FailSends(err error) {
+	h.lan.locked(func() { h.sendError = err })
+}
 
 // FailSendsTo makes every message to one destination fail with err, until it is called with nil.
 func (h *Host) FailSendsTo(destination netip.Addr, err error) {
@@ -72,10 +79,14 @@ func (h *Host) FailSendsTo(destination netip.Addr, err error) {
 }
 
 // FailReceives makes Wait return and every Receive fail with err, until it is called with nil.
-func (h *Host) FailReceives(err error) { h.changeWait(func() { h.recvError = err }) }
+func (h *Host) FailReceives(err error) {
+	h.changeWait(func() { h.recvError = err })
+}
 
 // Starve keeps Wait from returning, as if the waiting goroutine got no CPU time.
-func (h *Host) Starve(on bool) { h.changeWait(func() { h.starved = on }) }
+func (h *Host) Starve(on bool) {
+	h.changeWait(func() { h.starved = on })
+}
 
 // changeWait calls change while holding the lock, and then wakes all calls of Wait.
 func (h *Host) changeWait(change func()) {
@@ -123,7 +134,9 @@ func (t timer) Slept() time.Duration {
 
 // Sleep makes the host's timer report a suspension of length d that has just ended. No time
 // passes.
-func (h *Host) Sleep(d time.Duration) { h.lan.locked(func() { h.slept += d }) }
+func (h *Host) Sleep(d time.Duration) {
+	h.lan.locked(func() { h.slept += d })
+}
 
 func (h *Host) open(ifname string, family vrrp.Family) (vrrp.Port, error) {
 	h.lan.mu.Lock()
@@ -139,7 +152,7 @@ func (h *Host) open(ifname string, family vrrp.Family) (vrrp.Port, error) {
 		slots:  make([]vrrp.Datagram, queueLen),
 	}
 	for i := range p.vrids {
-		p.vrids[i] = ^uint32(0) // all VRIDs
+		p.vrids[i] = math.MaxUint32 // all VRIDs
 	}
 	h.ports = append(h.ports, p)
 	return p, nil
@@ -181,9 +194,10 @@ func (p *port) Source(rule vrrp.SourceRule) (netip.Addr, error) {
 	if p.stale {
 		return netip.Addr{}, fmt.Errorf("interface %s is gone", p.host.ifname)
 	}
-	source, err := rule.Choose(p.own(p.host.addresses))
+	usable := p.prefixes(p.host.addresses)
+	source, err := rule.Choose(usable)
 	if err != nil {
-		pending := p.own(p.host.pending)
+		pending := p.prefixes(p.host.pending)
 		if _, pendingErr := rule.Choose(pending); pendingErr == nil {
 			err = vrrp.ErrSourcePending
 		}
@@ -192,8 +206,8 @@ func (p *port) Source(rule vrrp.SourceRule) (netip.Addr, error) {
 	return source, nil
 }
 
-// own returns the addresses of the port's family.
-func (p *port) own(addresses []netip.Addr) (own []netip.Prefix) {
+// prefixes returns the addresses of the port's family, as prefixes of full length.
+func (p *port) prefixes(addresses []netip.Addr) (own []netip.Prefix) {
 	for _, a := range addresses {
 		if vrrp.FamilyOf(a) == p.family {
 			own = append(own, netip.PrefixFrom(a, a.BitLen()))
@@ -282,7 +296,8 @@ func (p *port) enqueue(d *vrrp.Datagram) {
 	if len(d.Payload) > vridStart {
 		vrid = d.Payload[vridStart]
 	}
-	if p.used == len(p.slots) || !p.vrids.Has(vrid) {
+	full := p.used == len(p.slots)
+	if full || !p.vrids.Has(vrid) {
 		return
 	}
 	next := (p.first + p.used) % len(p.slots)

@@ -62,11 +62,15 @@ func (l *LAN) locked(change func()) {
 }
 
 // SetDelay delays all later datagrams.
-func (l *LAN) SetDelay(d time.Duration) { l.locked(func() { l.delay = d }) }
+func (l *LAN) SetDelay(d time.Duration) {
+	l.locked(func() { l.delay = d })
+}
 
 // SetLoss drops later datagrams for which the function lose returns true. The function is called for each datagram
 // and receiver. If it is nil, no datagrams are dropped.
-func (l *LAN) SetLoss(lose func(from, to string) bool) { l.locked(func() { l.lose = lose }) }
+func (l *LAN) SetLoss(lose func(from, to string) bool) {
+	l.locked(func() { l.lose = lose })
+}
 
 // SetFamilyLoss is like SetLoss, with the family as an argument. Both loss functions can be set at the same time.
 func (l *LAN) SetFamilyLoss(lose func(from, to string, family vrrp.Family) bool) {
@@ -74,20 +78,28 @@ func (l *LAN) SetFamilyLoss(lose func(from, to string, family vrrp.Family) bool)
 }
 
 // SetCopies delivers each later datagram n times.
-func (l *LAN) SetCopies(n int) { l.locked(func() { l.copies = n }) }
+func (l *LAN) SetCopies(n int) {
+	l.locked(func() { l.copies = n })
+}
 
 // SetLoopback makes hosts receive their own datagrams.
-func (l *LAN) SetLoopback(on bool) { l.locked(func() { l.loopback = on }) }
+func (l *LAN) SetLoopback(on bool) {
+	l.locked(func() { l.loopback = on })
+}
 
 // Partition splits the segment into groups of hosts. A host without a group reaches no other.
-func (l *LAN) Partition(groups ...[]string) { l.locked(func() { l.partition = groups }) }
+func (l *LAN) Partition(groups ...[]string) {
+	l.locked(func() { l.partition = groups })
+}
 
 // Heal ends a partition.
 func (l *LAN) Heal() { l.Partition() }
 
 // Tap calls fn for every datagram sent, even if it is not delivered. fn must not call methods of
 // the LAN or its hosts.
-func (l *LAN) Tap(fn func(Frame)) { l.locked(func() { l.tap = fn }) }
+func (l *LAN) Tap(fn func(Frame)) {
+	l.locked(func() { l.tap = fn })
+}
 
 // Inject delivers a datagram with any content to all hosts at once.
 func (l *LAN) Inject(d vrrp.Datagram) {
@@ -118,7 +130,7 @@ func (l *LAN) send(from *Host, source netip.Addr, o vrrp.Outgoing) {
 			continue
 		}
 		addressed := destination.IsMulticast() || slices.Contains(to.addresses, destination)
-		if !addressed || !l.together(from.name, to.name) {
+		if !addressed || !l.connected(from.name, to.name) {
 			continue
 		}
 		if l.lose != nil && l.lose(from.name, to.name) {
@@ -148,8 +160,8 @@ func (l *LAN) transmit(to *Host, d vrrp.Datagram) {
 	})
 }
 
-// together reports whether no partition separates the two hosts.
-func (l *LAN) together(a, b string) bool {
+// connected reports whether no partition separates the two hosts.
+func (l *LAN) connected(a, b string) bool {
 	if len(l.partition) == 0 || a == b {
 		return true
 	}

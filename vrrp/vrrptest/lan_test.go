@@ -14,6 +14,10 @@ var (
 	vip   = netip.MustParseAddr("192.0.2.100")
 	alpha = netip.MustParseAddr("198.51.100.1")
 	beta  = netip.MustParseAddr("198.51.100.2")
+
+	vip6   = netip.MustParseAddr("fe80::100")
+	alpha6 = netip.MustParseAddr("fe80::1")
+	beta6  = netip.MustParseAddr("fe80::2")
 )
 
 func TestContract(t *testing.T) {
@@ -28,7 +32,7 @@ func TestContract(t *testing.T) {
 		})
 	}
 	contract(vip, alpha, beta)
-	contract(netip.MustParseAddr("fe80::100"), netip.MustParseAddr("fe80::1"), netip.MustParseAddr("fe80::2"))
+	contract(vip6, alpha6, beta6)
 }
 
 // wire is a LAN with a sender, a, and a receiver, b, inside a bubble.
