@@ -13,33 +13,38 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// controlOf returns a control message in the kernel's format.
-func controlOf(level, kind int, data []byte) []byte {
+// controlMessage returns a control message in the kernel's format.
+func controlMessage(level, kind int, data []byte) []byte {
 	b := make([]byte, unix.CmsgSpace(len(data)))
 	header := (*unix.Cmsghdr)(unsafe.Pointer(&b[0]))
 	header.SetLen(unix.CmsgLen(len(data)))
 	header.Level = int32(level)
 	header.Type = int32(kind)
-	copy(b[unix.CmsgLen(0):], data)
+	headerLen := unix.CmsgLen(0)
+	copy(b[headerLen:], data)
 	return b
 }
 
 func TestParseControl(t *testing.T) {
 	hopLimit := binary.NativeEndian.AppendUint32(nil, 255)
-	limit := controlOf(unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT, hopLimit)
+	limit := controlMessage(unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT, hopLimit)
 	destinationAndIndex := append(vrrp.Group6.AsSlice(), 0, 0, 0, 0)
-	info := controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, destinationAndIndex)
-	other := controlOf(unix.SOL_SOCKET, unix.SO_TIMESTAMP, make([]byte, 16))
+	info := controlMessage(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, destinationAndIndex)
+	other := controlMessage(unix.SOL_SOCKET, unix.SO_TIMESTAMP, make([]byte, 16))
 	var d vrrp.Datagram
-	for _, good := range [][]byte{slices.Concat(limit, info), slices.Concat(info, other, limit)} {
+	complete := [][]byte{
+		slices.Concat(limit, info),
+		slices.Concat(info, other, limit),
+	}
+	for _, good := range complete {
 		d = vrrp.Datagram{}
 		ok := parseControl(good, &d)
 		if !ok || d.TTL != 255 || d.Destination != vrrp.Group6 {
 			t.Errorf("parseControl(%x) = %+v", good, d)
 		}
 	}
-	shortInfo := controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 12))
-	otherLevel := controlOf(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, hopLimit)
+	shortInfo := controlMessage(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 12))
+	otherLevel := controlMessage(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, hopLimit)
 	tests := map[string][]byte{
 		"nothing":                   nil,
 		"no hop limit":              info,
@@ -61,7 +66,8 @@ func TestParseControl(t *testing.T) {
 
 func TestParseAddressReply(t *testing.T) {
 	reply := func(kind netlink.HeaderType, flags byte, index uint32) []netlink.Message {
-		data := binary.NativeEndian.AppendUint32([]byte{unix.AF_INET6, 128, flags, 0}, index)
+		data := []byte{unix.AF_INET6, 128, flags, 0} // family, prefix length, flags and scope
+		data = binary.NativeEndian.AppendUint32(data, index)
 		return []netlink.Message{{Header: netlink.Header{Type: kind}, Data: data}}
 	}
 	const (

@@ -24,7 +24,8 @@ type earlySocket struct {
 // ListenEarly implements vrrp.EarlyPort.
 func (p *port) ListenEarly(vrids vrrp.VRIDs) error {
 	early := p.early.Load()
-	if early == nil && vrids == (vrrp.VRIDs{}) {
+	wantsNothing := vrids == vrrp.VRIDs{}
+	if early == nil && wantsNothing {
 		return nil
 	}
 	program := earlyFilter(vrids, p.family, p.index)
@@ -53,17 +54,20 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 	s := &earlySocket{file: file, receiver: receiver{early: true}}
 	s.receiver.init(family)
 
-	s.raw, err = s.file.SyscallConn()
-	if err == nil {
-		err = setFilter(s.raw, program)
-	}
-	if err == nil {
-		buffersErr := setBuffers(fd)
-		bindErr := bind(fd, etherType(family), index)
-		err = errors.Join(buffersErr, bindErr)
-	}
-	if err != nil {
+	fail := func(err error) (*earlySocket, error) {
 		return nil, errors.Join(err, s.file.Close())
+	}
+	s.raw, err = s.file.SyscallConn()
+	if err != nil {
+		return fail(err)
+	}
+	if err := setFilter(s.raw, program); err != nil {
+		return fail(err)
+	}
+	buffersErr := setBuffers(fd)
+	bindErr := bind(fd, etherType(family), index)
+	if err := errors.Join(buffersErr, bindErr); err != nil {
+		return fail(err)
 	}
 	return s, nil
 }
@@ -71,7 +75,9 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 // close closes the socket. If another process holds a duplicate, the kernel would keep passing packets to the socket.
 // So close first binds the socket to a protocol that no interface receives.
 func (s *earlySocket) close() {
-	_ = s.raw.Control(func(fd uintptr) { _ = bind(int(fd), unix.ETH_P_LOOPBACK, 0) })
+	_ = s.raw.Control(func(fd uintptr) {
+		_ = bind(int(fd), unix.ETH_P_LOOPBACK, 0)
+	})
 	_ = s.file.Close()
 }
 

@@ -25,19 +25,20 @@ type director struct {
 
 	mu          sync.Mutex
 	transitions []vrrp.Transition
-	awaited     int // how many of them
+	awaited     int // how many transitions await has consumed
 }
 
-func (h *host) direct(cfg vrrp.RouterConfig) *director {
+func (h *host) startDirector(cfg vrrp.RouterConfig) *director {
 	h.Helper()
 	d := &director{host: h}
 	holds := make(chan bool, 100)
-	d.Speaker = vrrp.NewSpeaker(h, func(t vrrp.Transition) {
+	record := func(t vrrp.Transition) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.transitions = append(d.transitions, t)
 		holds <- t.To.Holds()
-	}, slog.New(slog.DiscardHandler))
+	}
+	d.Speaker = vrrp.NewSpeaker(h, record, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -48,7 +49,7 @@ func (h *host) direct(cfg vrrp.RouterConfig) *director {
 	})
 	running.Go(func() {
 		for hold := range holds {
-			h.do(func(eth0 netlink.Link) {
+			h.withEth0(func(eth0 netlink.Link) {
 				// Ignore errors of adding an address twice, or of deleting a missing one.
 				for _, a := range cfg.Addresses {
 					if hold {
@@ -90,20 +91,22 @@ func (d *director) status() vrrp.RouterStatus {
 // await waits for the next transition with one of these reasons, and returns it.
 func (d *director) await(to vrrp.State, reasons ...vrrp.Reason) vrrp.Transition {
 	d.Helper()
-	var found vrrp.Transition
-	testenv.Await(d.TB, fmt.Sprintf("%v: %q", to, reasons), func() bool {
+	matches := func(t vrrp.Transition) bool {
+		return t.To == to && slices.Contains(reasons, t.Reason)
+	}
+	what := fmt.Sprintf("%v: %q", to, reasons)
+	testenv.Await(d.TB, what, func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		for i, t := range d.transitions[d.awaited:] {
-			if t.To == to && slices.Contains(reasons, t.Reason) {
-				found = t
-				d.awaited += i + 1
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(d.transitions[d.awaited:], matches)
 	})
-	return found
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	unseen := d.transitions[d.awaited:]
+	i := slices.IndexFunc(unseen, matches)
+	d.awaited += i + 1
+	return unseen[i]
 }
 
 func (d *director) shutdown() {
@@ -117,21 +120,21 @@ func (d *director) shutdown() {
 
 const fast = 100 * time.Millisecond
 
-// yields are the possible reasons when a master gives way to a higher priority. A delayed master
+// yieldReasons are the possible reasons when a master gives way to a higher priority. A delayed master
 // gives way before it hears the other one.
-var yields = []vrrp.Reason{vrrp.ReasonHigherPriority, vrrp.ReasonStalled}
+var yieldReasons = []vrrp.Reason{vrrp.ReasonHigherPriority, vrrp.ReasonStalled}
 
-// preempts are the possible reasons when a router with the higher priority becomes master. A delayed
+// preemptReasons are the possible reasons when a router with the higher priority becomes master. A delayed
 // router may miss the adverts of the master.
-var preempts = []vrrp.Reason{vrrp.ReasonPreempted, vrrp.ReasonMasterDown}
+var preemptReasons = []vrrp.Reason{vrrp.ReasonPreempted, vrrp.ReasonMasterDown}
 
 // elect makes a the master before b starts, because on a busy machine either could win. It
 // returns when b listens to a.
 func elect(a, b *host, first, second vrrp.RouterConfig) (master, backup *director) {
 	a.Helper()
-	master = a.direct(first)
+	master = a.startDirector(first)
 	master.await(vrrp.Master, vrrp.ReasonMasterDown)
-	backup = b.direct(second)
+	backup = b.startDirector(second)
 	testenv.Await(b.TB, "the backup to hear the master", func() bool {
 		got := backup.status()
 		return got.State == vrrp.Backup && got.Received > 5
@@ -149,7 +152,9 @@ func wantNoTrouble(t *testing.T, got vrrp.RouterStatus) {
 
 func TestElectionOnRealSockets(t *testing.T) {
 	s := newSegment(t)
-	a, b := elect(s.host("a", alpha), s.host("b", beta), config(200, fast), config(100, fast))
+	hostA := s.addHost("a", alpha)
+	hostB := s.addHost("b", beta)
+	a, b := elect(hostA, hostB, config(200, fast), config(100, fast))
 	got := b.status()
 	followsA := got.State == vrrp.Backup && got.Master == alpha
 	if !followsA || got.Heard.Priority != 200 {
@@ -164,9 +169,9 @@ func TestElectionOnRealSockets(t *testing.T) {
 	a.stop()
 
 	// a comes back and preempts.
-	a = a.host.direct(config(200, fast))
-	a.await(vrrp.Master, preempts...)
-	b.await(vrrp.Backup, yields...)
+	a = a.host.startDirector(config(200, fast))
+	a.await(vrrp.Master, preemptReasons...)
+	b.await(vrrp.Backup, yieldReasons...)
 
 	// a crashes; b waits for 3 intervals and its skew.
 	testenv.Await(t, "b to hear a", func() bool {
@@ -206,8 +211,8 @@ func TestUnicastElectionBetweenListedAddresses(t *testing.T) {
 			first.Peers = []netip.Addr{listedA, listedB}
 			second.Peers = first.Peers
 			s := newSegment(t)
-			hostA := s.host("a", netip.MustParseAddr(test.otherA), listedA)
-			hostB := s.host("b", netip.MustParseAddr(test.otherB), listedB)
+			hostA := s.addHost("a", netip.MustParseAddr(test.otherA), listedA)
+			hostB := s.addHost("b", netip.MustParseAddr(test.otherB), listedB)
 			a, b := elect(hostA, hostB, first, second)
 			got := b.status()
 			followsA := got.State == vrrp.Backup && got.Master == listedA
@@ -223,16 +228,18 @@ func TestUnicastElectionBetweenListedAddresses(t *testing.T) {
 
 func TestCableOnRealSockets(t *testing.T) {
 	s := newSegment(t)
-	a, b := elect(s.host("a", alpha), s.host("b", beta), config(200, fast), config(100, fast))
-	a.cable(false)
+	hostA := s.addHost("a", alpha)
+	hostB := s.addHost("b", beta)
+	a, b := elect(hostA, hostB, config(200, fast), config(100, fast))
+	a.setCable(false)
 	b.await(vrrp.Master, vrrp.ReasonMasterDown)
 	a.await(vrrp.Init, vrrp.ReasonLinkDown)
 	if got := a.status().Problem; got == "" {
 		t.Error("no problem is shown for an interface without carrier")
 	}
-	a.cable(true)
+	a.setCable(true)
 	a.await(vrrp.Backup, vrrp.ReasonLinkUp)
 	// On a busy machine the bridge's port may open only after a has waited long enough.
-	a.await(vrrp.Master, preempts...)
-	b.await(vrrp.Backup, yields...)
+	a.await(vrrp.Master, preemptReasons...)
+	b.await(vrrp.Backup, yieldReasons...)
 }

@@ -9,15 +9,16 @@ import (
 // A process with a packet socket ends only when the kernel has closed the socket. That
 // takes a grace period of RCU, which is longer than the shortest interval.
 func TestNoPacketSocketDelaysTheEndOfTheProcess(t *testing.T) {
-	h := newSegment(t).host("a", alpha, alpha6)
+	h := newSegment(t).addHost("a", alpha, alpha6)
 	h.mustOpen()
 	h.mustOpen6()
 	h.ns.Do(t, func() {
 		text, err := os.ReadFile("/proc/thread-self/net/packet")
 		h.must(err)
 		const headingLines = 1
-		if n := bytes.Count(text, []byte("\n")) - headingLines; n != 0 {
-			t.Errorf("%d packet sockets, want none", n)
+		sockets := bytes.Count(text, []byte("\n")) - headingLines
+		if sockets != 0 {
+			t.Errorf("%d packet sockets, want none", sockets)
 		}
 	})
 }

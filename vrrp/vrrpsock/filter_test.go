@@ -29,25 +29,25 @@ func TestFilterAcceptsItsVRIDsAndNoOther(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			accepts := func(packet []byte) bool {
+				keptOctets, err := vm.Run(packet)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return keptOctets > 0
+			}
 			packet := slices.Clone(test.packet)
 			for v := range 256 {
 				packet[test.vrid] = byte(v)
-				n, err := vm.Run(packet)
-				if err != nil {
-					t.Fatal(err)
-				}
 				want := slices.Contains(set, uint8(v))
-				if got := n > 0; got != want {
+				if got := accepts(packet); got != want {
 					t.Errorf("%v filter of %v accepts VRID %d: %v, want %v", test.family, set, v, got, want)
 				}
 			}
-			for _, short := range [][]byte{packet[:test.vrid], packet[:test.vrid-1]} {
-				n, err := vm.Run(short)
-				if err != nil {
-					t.Fatal(err)
-				}
+			withoutVRID := [][]byte{packet[:test.vrid], packet[:test.vrid-1]}
+			for _, short := range withoutVRID {
 				want := slices.Contains(set, 0)
-				if got := n > 0; got != want {
+				if got := accepts(short); got != want {
 					t.Errorf("%v filter of %v accepts %d octets without VRID: %v, want %v",
 						test.family, set, len(short), got, want)
 				}

@@ -1,6 +1,7 @@
 package vrrpsock_test
 
 import (
+	"fmt"
 	"net/netip"
 	"os/exec"
 	"strings"
@@ -10,22 +11,32 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// firewall replaces the rules of a host by a chain at a hook with a policy.
-func (h *host) firewall(hook, policy string) {
+// rulesetFormat takes the hook and the policy of its only chain. Neighbour discovery always passes.
+const rulesetFormat = `flush ruleset
+table inet filter { chain c { type filter hook %s priority 0; policy %s;
+icmpv6 type 133-137 accept
+}
+}
+`
+
+// setFirewall replaces all rules of a host by one chain, which has the given hook and policy.
+func (h *host) setFirewall(hook, policy string) {
 	h.Helper()
 	nft := testenv.Program(h.TB, "firewall", "nft")
 	h.ns.Do(h.TB, func() {
 		cmd := exec.Command(nft, "-f", "-")
-		cmd.Stdin = strings.NewReader("flush ruleset\ntable inet filter { chain c { type filter hook " + hook +
-			" priority 0; policy " + policy + ";\nicmpv6 type 133-137 accept\n}\n}\n")
+		cmd.Stdin = strings.NewReader(fmt.Sprintf(rulesetFormat, hook, policy))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			h.Errorf("nft: %v: %s", err, out)
 		}
 	})
 }
 
-// waysOfAdverts are configurations for all ways in which adverts arrive.
-func waysOfAdverts(t *testing.T, run func(t *testing.T, of func(priority uint8) vrrp.RouterConfig)) {
+// configFunc returns the configuration of a router with this priority.
+type configFunc func(priority uint8) vrrp.RouterConfig
+
+// forEachTransport runs a parallel subtest for each way in which adverts can arrive.
+func forEachTransport(t *testing.T, run func(*testing.T, configFunc)) {
 	tests := map[string]func(*vrrp.RouterConfig){
 		"IPv4":    func(*vrrp.RouterConfig) {},
 		"IPv6":    func(c *vrrp.RouterConfig) { c.Addresses = []netip.Addr{local6, vip6} },
@@ -46,21 +57,21 @@ func waysOfAdverts(t *testing.T, run func(t *testing.T, of func(priority uint8) 
 // A backup receives adverts that its firewall drops, and reports the firewall until it is opened. The
 // firewall may come and go.
 func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
-	waysOfAdverts(t, func(t *testing.T, of func(uint8) vrrp.RouterConfig) {
+	forEachTransport(t, func(t *testing.T, configFor configFunc) {
 		s := newSegment(t)
-		a := s.host("a", alpha, alpha6)
-		b := s.host("b", beta, beta6)
-		b.firewall("input", "drop")
-		master, backup := elect(a, b, of(200), of(100))
+		a := s.addHost("a", alpha, alpha6)
+		b := s.addHost("b", beta, beta6)
+		b.setFirewall("input", "drop")
+		master, backup := elect(a, b, configFor(200), configFor(100))
 		for range 2 {
 			testenv.Await(t, "the report of the firewall", func() bool {
 				return backup.status().Blocked.In
 			})
-			b.firewall("input", "accept")
+			b.setFirewall("input", "accept")
 			testenv.Await(t, "the end of that report", func() bool {
 				return !backup.status().Blocked.In
 			})
-			b.firewall("input", "drop")
+			b.setFirewall("input", "drop")
 		}
 		now := backup.status()
 		if now.State != vrrp.Backup || now.Entered["master"] > 0 {
@@ -72,44 +83,45 @@ func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
 }
 
 func TestMasterYieldsToAdvertsThatItsFirewallDrops(t *testing.T) {
-	waysOfAdverts(t, func(t *testing.T, of func(uint8) vrrp.RouterConfig) {
+	forEachTransport(t, func(t *testing.T, configFor configFunc) {
 		s := newSegment(t)
-		a := s.host("a", alpha, alpha6)
-		b := s.host("b", beta, beta6)
-		a.firewall("input", "drop")
-		master := a.direct(of(100))
+		a := s.addHost("a", alpha, alpha6)
+		b := s.addHost("b", beta, beta6)
+		a.setFirewall("input", "drop")
+		master := a.startDirector(configFor(100))
 		master.await(vrrp.Master, vrrp.ReasonMasterDown)
-		better := b.direct(of(200))
-		better.await(vrrp.Master, preempts...)
-		master.await(vrrp.Backup, yields...)
+		better := b.startDirector(configFor(200))
+		better.await(vrrp.Master, preemptReasons...)
+		master.await(vrrp.Backup, yieldReasons...)
 	})
 }
 
 func TestObeyFirewallIgnoresDroppedAdverts(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
-	b.firewall("input", "drop")
-	a.direct(config(200, fast)).await(vrrp.Master, vrrp.ReasonMasterDown)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
+	b.setFirewall("input", "drop")
+	first := a.startDirector(config(200, fast))
+	first.await(vrrp.Master, vrrp.ReasonMasterDown)
 	cfg := config(100, fast)
 	cfg.ObeyFirewall = true
-	second := b.direct(cfg)
+	second := b.startDirector(cfg)
 	second.await(vrrp.Master, vrrp.ReasonMasterDown)
 	cfg.ObeyFirewall = false
 	second.Set([]vrrp.RouterConfig{cfg}, nil)
-	second.await(vrrp.Backup, yields...)
+	second.await(vrrp.Backup, yieldReasons...)
 }
 
 func TestFirewallThatDropsSentAdvertsIsReported(t *testing.T) {
-	a := newSegment(t).host("a", alpha)
-	a.firewall("output", "drop")
-	master := a.direct(config(200, fast))
+	a := newSegment(t).addHost("a", alpha)
+	a.setFirewall("output", "drop")
+	master := a.startDirector(config(200, fast))
 	testenv.Await(t, "the report", func() bool { return master.status().Blocked.Out })
 	problem := master.status().Problem
 	if !strings.Contains(problem, vrrp.ErrFirewall.Error()) {
 		t.Errorf("the problem is %q", problem)
 	}
-	a.firewall("output", "accept")
+	a.setFirewall("output", "accept")
 	testenv.Await(t, "the end of the report", func() bool {
 		return !master.status().Blocked.Out
 	})

@@ -16,17 +16,21 @@ import (
 // by its reason, and logged once for each kind. The master stays master and keeps
 // advertising. The process receives only one packet a minute for an unknown VRID.
 func TestFloodIsCountedAndChangesNothing(t *testing.T) {
-	const rounds, together = 40, 25 // of each kind; the socket's buffer has room for one round
+	const (
+		rounds   = 40
+		perRound = 25 // packets of each kind; the socket's buffer has room for one round
+	)
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	stranger := s.host("b", beta).mustOpen()
-	log := &lines{}
+	a := s.addHost("a", alpha)
+	stranger := s.addHost("b", beta).mustOpen()
+	log := &strings.Builder{} // read it only after Run has returned
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	speaker := vrrp.NewSpeaker(a, func(vrrp.Transition) {}, logger)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- speaker.Run(ctx) }()
-	speaker.Set([]vrrp.RouterConfig{config(255, 20*time.Millisecond)}, nil)
+	owner := config(255, 20*time.Millisecond)
+	speaker.Set([]vrrp.RouterConfig{owner}, nil)
 	status := func() vrrp.RouterStatus {
 		all, err := speaker.Status(t.Context())
 		if err != nil || len(all) != 1 {
@@ -38,7 +42,10 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 		return status().State == vrrp.Master
 	})
 
-	const versionAndTypeAt, checksumAt = 0, 6
+	const (
+		versionAndTypeAt = 0
+		checksumAt       = 6
+	)
 	good := message(t, beta, 51)
 	changed := func(offset int, value byte) []byte {
 		b := bytes.Clone(good)
@@ -54,7 +61,7 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	before := status()
 	for round := range rounds {
 		var batch [][]byte
-		for range together {
+		for range perRound {
 			batch = append(batch, message(t, beta, 52))
 			for _, b := range kinds {
 				batch = append(batch, b)
@@ -67,7 +74,7 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 			}
 			batch = batch[n:]
 		}
-		want := uint64((round + 1) * together)
+		want := uint64((round + 1) * perRound)
 		testenv.Await(t, "every packet to be counted", func() bool {
 			now := status()
 			for reason := range kinds {
@@ -106,7 +113,7 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	}
 	testenv.Await(t, "the other VRID to be kept out", func() bool {
 		before, _ := speaker.Links(t.Context())
-		for range together {
+		for range perRound {
 			sendAdvert(t, stranger, beta, 52)
 		}
 		after, _ := speaker.Links(t.Context())
@@ -116,11 +123,10 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
-	if got := strings.Count(log.String(), "packet dropped"); got != len(kinds)+1 {
+	logged := strings.Count(log.String(), "packet dropped")
+	if logged != len(kinds)+1 {
+		packets := rounds * perRound * len(kinds)
 		t.Errorf("%d lines of log for %d packets, want one for each of %d kinds, and for the other VRID",
-			got, rounds*together*len(kinds), len(kinds))
+			logged, packets, len(kinds))
 	}
 }
-
-// lines must be read after the last write.
-type lines struct{ strings.Builder }

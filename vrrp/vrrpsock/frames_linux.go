@@ -94,7 +94,8 @@ func (f *frames) sendOne(source netip.Addr, m vrrp.Outgoing) error {
 		Class:       tos,
 		Payload:     m.Message,
 	}
-	return unix.Sendto(f.fd, p.Encode(), unix.MSG_DONTWAIT, linkGroup(f.family, index))
+	to := linkGroup(f.family, index)
+	return unix.Sendto(f.fd, p.Encode(), unix.MSG_DONTWAIT, to)
 }
 
 // linkGroup returns the Ethernet address of the family's multicast group (RFC 1112, section 6.4,

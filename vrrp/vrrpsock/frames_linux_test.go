@@ -41,7 +41,12 @@ const (
 func frame(tb testing.TB, vrid uint8, change func(ip []byte)) []byte {
 	tb.Helper()
 	m := message(tb, alpha, vrid)
-	ip := []byte{0x45, 0xc0, 0, byte(20 + len(m)), 0, 0, 0, 0, 255, vrrp.Protocol, 0, 0}
+	totalLength := byte(ipHeaderLen + len(m))
+	ip := []byte{
+		0x45, 0xc0, 0, totalLength, // version and header length, TOS, total length
+		0, 0, 0, 0, // identification, fragment
+		255, vrrp.Protocol, 0, 0, // TTL, protocol, checksum
+	}
 	ip = slices.Concat(ip, alpha.AsSlice(), vrrp.Group.AsSlice(), m)
 	if change != nil {
 		change(ip)
@@ -70,7 +75,8 @@ func (h *host) inject(b []byte) {
 		conn, err := packet.Listen(eth0, packet.Raw, unix.ETH_P_IP, nil)
 		h.must(err)
 		if err == nil {
-			_, err = conn.WriteTo(b, &packet.Addr{HardwareAddr: b[:6]})
+			destinationMAC := b[:6]
+			_, err = conn.WriteTo(b, &packet.Addr{HardwareAddr: destinationMAC})
 			h.must(err)
 			conn.Close()
 		}
@@ -81,10 +87,12 @@ func (h *host) inject(b []byte) {
 // another group, packets of other protocols, and those with an invalid IPv4 header.
 func TestForeignPacketsAreFilteredOut(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	to := b.mustOpen()
-	b.do(func(eth0 netlink.Link) { s.must(netlink.SetPromiscOn(eth0)) })
+	b.withEth0(func(eth0 netlink.Link) {
+		s.must(netlink.SetPromiscOn(eth0))
+	})
 	toOtherHost := frame(t, 6, nil)
 	copy(toOtherHost, []byte{2, 0, 0, 0, 0, 0x77})
 	vlanTag := []byte{0x81, 0, 0, 9}
@@ -98,9 +106,13 @@ func TestForeignPacketsAreFilteredOut(t *testing.T) {
 			binary.BigEndian.PutUint16(ip[ipIDAt:], 9)
 			binary.BigEndian.PutUint16(ip[ipFragmentAt:], 1)
 		}),
-		"UDP":                frame(t, 3, func(ip []byte) { ip[ipProtocolAt] = unix.IPPROTO_UDP }),
-		"another group":      frame(t, 4, func(ip []byte) { copy(ip[ipDestinationAt:], []byte{224, 0, 0, 5}) }),
-		"IPv4 length":        frame(t, 5, func(ip []byte) { binary.BigEndian.PutUint16(ip[ipLengthAt:], 200) }),
+		"UDP": frame(t, 3, func(ip []byte) { ip[ipProtocolAt] = unix.IPPROTO_UDP }),
+		"another group": frame(t, 4, func(ip []byte) {
+			copy(ip[ipDestinationAt:], []byte{224, 0, 0, 5})
+		}),
+		"IPv4 length": frame(t, 5, func(ip []byte) {
+			binary.BigEndian.PutUint16(ip[ipLengthAt:], 200)
+		}),
 		"another host's MAC": toOtherHost,
 		"a VLAN":             tagged,
 		"header checksum":    wrongSum,
@@ -110,7 +122,8 @@ func TestForeignPacketsAreFilteredOut(t *testing.T) {
 		a.inject(f)
 	}
 	a.inject(frame(t, 99, nil))
-	if got := receive(t, to); len(got) != 1 || got[0].Payload[vridAt] != 99 {
+	got := receive(t, to)
+	if len(got) != 1 || got[0].Payload[vridAt] != 99 {
 		for _, d := range got {
 			t.Errorf("received VRID %d", d.Payload[vridAt])
 		}
@@ -121,8 +134,8 @@ func TestForeignPacketsAreFilteredOut(t *testing.T) {
 // and identification. IP options are skipped, and padding is removed.
 func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	to := b.mustOpen()
 	odd := frame(t, 51, func(ip []byte) {
 		ip[ipTOSAt] = 0
@@ -135,9 +148,10 @@ func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 	ip[ipVersionAt] = 0x46 // a header of 6 words
 	binary.BigEndian.PutUint16(ip[ipLengthAt:], uint16(len(ip)))
 	setHeaderChecksum(ip)
+	padding := make([]byte, 30)
 	tests := map[string][]byte{
 		"odd header": odd,
-		"padding":    append(frame(t, 51, nil), make([]byte, 30)...),
+		"padding":    append(frame(t, 51, nil), padding...),
 		"options":    withOptions,
 	}
 	for name, f := range tests {
@@ -155,7 +169,7 @@ func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 // that listen to IGMP and MLD pass adverts on. RFC 9568, 7.2: "Send the VRRP packet to the
 // VRRP IPvX multicast group".
 func TestGroupsAreJoined(t *testing.T) {
-	h := newSegment(t).host("a", alpha, alpha6)
+	h := newSegment(t).addHost("a", alpha, alpha6)
 	joined := func() (four, six bool) {
 		h.ns.Do(t, func() {
 			text, err := os.ReadFile("/proc/thread-self/net/igmp")

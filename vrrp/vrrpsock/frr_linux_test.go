@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -49,11 +50,11 @@ func (f *frr) Write(b []byte) (int, error) {
 	return f.log.Write(b)
 }
 
-// frr starts the daemons as the peer of a router with the configuration cfg.
-func (h *host) frr(cfg vrrp.RouterConfig, priority uint8) *frr {
+// startFRR starts the daemons as the peer of a router with the configuration cfg.
+func (h *host) startFRR(cfg vrrp.RouterConfig, priority uint8) *frr {
 	h.Helper()
 	f := &frr{host: h, dir: frrDir(h.TB)}
-	f.macvlan(cfg)
+	f.addMacvlan(cfg)
 	f.start("zebra", "")
 	testenv.Await(h.TB, "zebra", func() bool {
 		_, err := os.Stat(filepath.Join(f.dir, "zserv"))
@@ -68,7 +69,8 @@ func (h *host) frr(cfg vrrp.RouterConfig, priority uint8) *frr {
 	}
 	text := "interface eth0\n"
 	line := func(format string, args ...any) {
-		text += fmt.Sprintf(" vrrp %d ", cfg.VRID) + fmt.Sprintf(format, args...) + "\n"
+		setting := fmt.Sprintf(format, args...)
+		text += fmt.Sprintf(" vrrp %d %s\n", cfg.VRID, setting)
 	}
 	line("version %d", version)
 	line("priority %d", priority)
@@ -78,7 +80,7 @@ func (h *host) frr(cfg vrrp.RouterConfig, priority uint8) *frr {
 	}
 	f.start("vrrpd", text)
 	h.Cleanup(func() {
-		for i := len(f.daemons) - 1; i >= 0; i-- {
+		for i := range slices.Backward(f.daemons) { // vrrpd ends first, because it depends on zebra
 			f.signal(i, syscall.SIGKILL)
 		}
 		if h.Failed() {
@@ -112,15 +114,15 @@ func frrDir(tb testing.TB) string {
 	return dir
 }
 
-// macvlan makes the interface that vrrpd looks for by its MAC address, which is
-// the virtual router's, and its addresses.
-func (f *frr) macvlan(cfg vrrp.RouterConfig) {
+// addMacvlan adds an interface with the MAC address and the IP addresses of the virtual router.
+// vrrpd finds it by that MAC address.
+func (f *frr) addMacvlan(cfg vrrp.RouterConfig) {
 	f.Helper()
 	family := byte(1)
 	if cfg.Family() == vrrp.IPv6 {
 		family = 2
 	}
-	f.do(func(eth0 netlink.Link) {
+	f.withEth0(func(eth0 netlink.Link) {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = "vrrp"
 		attrs.ParentIndex = eth0.Attrs().Index
@@ -141,9 +143,14 @@ func (f *frr) start(name, conf string) {
 	if err := os.WriteFile(path, []byte(conf), 0o644); err != nil {
 		f.Fatal(err)
 	}
-	cmd := exec.Command(filepath.Join(frrPath, name), "-f", path, "-P", "0",
-		"-i", filepath.Join(f.dir, name+".pid"), "-z", filepath.Join(f.dir, "zserv"),
-		"--vty_socket", f.dir, "--log", "stdout")
+	cmd := exec.Command(filepath.Join(frrPath, name),
+		"-f", path,
+		"-P", "0",
+		"-i", filepath.Join(f.dir, name+".pid"),
+		"-z", filepath.Join(f.dir, "zserv"),
+		"--vty_socket", f.dir,
+		"--log", "stdout",
+	)
 	cmd.Stdout, cmd.Stderr = f, f
 	var err error
 	f.ns.Do(f.TB, func() { err = cmd.Start() })
@@ -170,17 +177,20 @@ func (f *frr) signal(i int, signal syscall.Signal) {
 }
 
 // kill ends vrrpd without a last advert.
-func (f *frr) kill() { f.signal(len(f.daemons)-1, syscall.SIGKILL) }
+func (f *frr) kill() {
+	vrrpd := len(f.daemons) - 1
+	f.signal(vrrpd, syscall.SIGKILL)
+}
 
 func frrModes() []mode {
-	second := config(0, time.Second)
-	second.Version = 2
+	version2 := config(0, time.Second)
+	version2.Version = 2
 	six := config(0, interopInterval)
 	six.Addresses = []netip.Addr{local6, vip6}
 	return []mode{
 		{"version 3 over IPv4", alpha, beta, config(0, interopInterval)},
 		{"version 3 over IPv6", alpha6, beta6, six},
-		{"version 2", alpha, beta, second},
+		{"version 2", alpha, beta, version2},
 	}
 }
 
@@ -192,10 +202,10 @@ func TestInteroperabilityFRRAsMaster(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a := s.host("a", m.alpha)
-			b := s.host("b", m.beta)
-			f := a.frr(m.cfg, 200)
-			d := b.direct(m.of(100))
+			a := s.addHost("a", m.alpha)
+			b := s.addHost("b", m.beta)
+			f := a.startFRR(m.cfg, 200)
+			d := b.startDirector(m.withPriority(100))
 			testenv.Await(t, "FRR to be master", func() bool {
 				got := d.status()
 				heardLately := got.Heard != nil && got.Heard.Age < 2*m.cfg.Interval
@@ -222,15 +232,15 @@ func TestInteroperabilityFRRAsBackup(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a := s.host("a", m.alpha)
-			b := s.host("b", m.beta)
-			d := a.direct(m.of(200))
+			a := s.addHost("a", m.alpha)
+			b := s.addHost("b", m.beta)
+			d := a.startDirector(m.withPriority(200))
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
-			b.frr(m.cfg, 100)
-			silent := func() {
+			b.startFRR(m.cfg, 100)
+			wantSilentBackup := func() {
 				t.Helper()
 				first := d.status().Sent
-				testenv.Await(t, "an advert that ends what there was", func() bool {
+				testenv.Await(t, "the next advert", func() bool {
 					return d.status().Sent > first
 				})
 				before := d.status()
@@ -241,15 +251,15 @@ func TestInteroperabilityFRRAsBackup(t *testing.T) {
 					t.Errorf("status = %+v, want a master that heard nothing of a backup", got)
 				}
 			}
-			silent()
+			wantSilentBackup()
 			d.shutdown()
 			d.await(vrrp.Init, vrrp.ReasonSuccessor)
 			d.stop()
 
-			d = a.direct(m.of(200))
+			d = a.startDirector(m.withPriority(200))
 			d.await(vrrp.Backup, vrrp.ReasonStart)
-			d.await(vrrp.Master, preempts...)
-			silent()
+			d.await(vrrp.Master, preemptReasons...)
+			wantSilentBackup()
 		})
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
 )
 
-// hear opens a socket to pass to another process.
-func (h *host) hear() (socket *os.File) {
+// listen opens a socket to pass to another process.
+func (h *host) listen() (socket *os.File) {
 	h.Helper()
-	h.do(func(netlink.Link) {
+	h.withEth0(func(netlink.Link) {
 		var err error
 		socket, err = vrrpsock.Listen("eth0")
 		h.must(err)
@@ -25,20 +25,20 @@ func (h *host) hear() (socket *os.File) {
 	return socket
 }
 
-// take makes a port from that socket.
-func (h *host) take(socket *os.File) (ifname string, p vrrp.Port, err error) {
-	h.do(func(netlink.Link) { ifname, p, err = vrrpsock.FilePort(socket) })
+// filePort makes a port from that socket.
+func (h *host) filePort(socket *os.File) (ifname string, p vrrp.Port, err error) {
+	h.withEth0(func(netlink.Link) { ifname, p, err = vrrpsock.FilePort(socket) })
 	return ifname, p, err
 }
 
 func TestFilePortReceivesEarlierPackets(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	from := a.mustOpen()
-	socket := b.hear()
+	socket := b.listen()
 	sendAdvert(t, from, alpha, 51)
-	ifname, to, err := b.take(socket)
+	ifname, to, err := b.filePort(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,9 +57,11 @@ func TestFilePortReceivesEarlierPackets(t *testing.T) {
 }
 
 func TestFilePortNeedsTheInterface(t *testing.T) {
-	h := newSegment(t).host("a", alpha)
-	socket := h.hear()
-	h.do(func(eth0 netlink.Link) { h.must(netlink.LinkDel(eth0)) })
+	h := newSegment(t).addHost("a", alpha)
+	socket := h.listen()
+	h.withEth0(func(eth0 netlink.Link) {
+		h.must(netlink.LinkDel(eth0))
+	})
 	h.ns.Do(t, func() {
 		_, p, err := vrrpsock.FilePort(socket)
 		if err == nil || !strings.Contains(err.Error(), "finding its interface") {

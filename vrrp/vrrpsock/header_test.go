@@ -33,7 +33,8 @@ func TestParseHeader(t *testing.T) {
 		t.Fatal("a good packet is refused")
 	}
 	rightAddresses := d.Source == netip.MustParseAddr("198.51.100.1") && d.Destination == vrrp.Group
-	if d.TTL != 254 || !rightAddresses || !bytes.Equal(d.Payload, []byte{0x31, 51}) {
+	rightPayload := bytes.Equal(d.Payload, []byte{0x31, 51})
+	if d.TTL != 254 || !rightAddresses || !rightPayload {
 		t.Errorf("parseHeader = %+v", d)
 	}
 	setOctet := func(i int, v byte) func([]byte) []byte {
@@ -63,7 +64,8 @@ func TestParseHeaderWithoutPayload(t *testing.T) {
 	b := slices.Clone(withOption)
 	b[totalLengthLowAt] = 24
 	var d vrrp.Datagram
-	if !parseHeader(b, &d) || len(d.Payload) != 0 {
+	ok := parseHeader(b, &d)
+	if !ok || len(d.Payload) != 0 {
 		t.Errorf("payload = %x, want an accepted packet with none", d.Payload)
 	}
 }

@@ -28,11 +28,11 @@ func modes() []mode {
 	unicast6.Peers = []netip.Addr{alpha6, beta6}
 	routed := six
 	routed.Peers = []netip.Addr{global6, other6}
-	second := config(0, time.Second)
-	second.Version = 2
-	apart := second
-	apart.Peers = unicast.Peers
-	secret := second
+	version2 := config(0, time.Second)
+	version2.Version = 2
+	unicast2 := version2
+	unicast2.Peers = unicast.Peers
+	secret := version2
 	secret.Authentication = "secret"
 	return []mode{
 		{"version 3 over IPv4", alpha, beta, config(0, interopInterval)},
@@ -40,14 +40,14 @@ func modes() []mode {
 		{"version 3 by unicast", alpha, beta, unicast},
 		{"version 3 over IPv6 by unicast", alpha6, beta6, unicast6},
 		{"version 3 over IPv6 by unicast between global addresses", global6, other6, routed},
-		{"version 2 by unicast", alpha, beta, apart},
-		{"version 2", alpha, beta, second},
+		{"version 2 by unicast", alpha, beta, unicast2},
+		{"version 2", alpha, beta, version2},
 		{"version 2 with a password", alpha, beta, secret},
 	}
 }
 
-// of returns the configuration with a priority.
-func (m mode) of(priority uint8) vrrp.RouterConfig {
+// withPriority returns the configuration with a priority.
+func (m mode) withPriority(priority uint8) vrrp.RouterConfig {
 	m.cfg.Priority = priority
 	return m.cfg
 }
@@ -78,11 +78,11 @@ func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a := s.host("a", m.alpha)
-			b := s.host("b", m.beta)
-			k := a.keepalived(m.cfg, 200)
+			a := s.addHost("a", m.alpha)
+			b := s.addHost("b", m.beta)
+			k := a.startKeepalived(m.cfg, 200)
 			k.awaitRole(vrrp.Master)
-			d := b.direct(m.of(100))
+			d := b.startDirector(m.withPriority(100))
 			d.await(vrrp.Backup, vrrp.ReasonStart)
 			testenv.Await(t, "adverts of keepalived", func() bool { return d.status().Received > 4 })
 			got := d.status()
@@ -99,8 +99,8 @@ func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 				a.remove(address) // which a killed keepalived leaves behind
 			}
 
-			k = a.keepalived(m.cfg, 200)
-			d.await(vrrp.Backup, yields...)
+			k = a.startKeepalived(m.cfg, 200)
+			d.await(vrrp.Backup, yieldReasons...)
 			k.awaitRole(vrrp.Master)
 
 			k.terminate()
@@ -117,13 +117,13 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a := s.host("a", m.alpha)
-			b := s.host("b", m.beta)
-			d := a.direct(m.of(200))
+			a := s.addHost("a", m.alpha)
+			b := s.addHost("b", m.beta)
+			d := a.startDirector(m.withPriority(200))
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
-			k := b.keepalived(m.cfg, 100)
+			k := b.startKeepalived(m.cfg, 100)
 			testenv.Await(t, "keepalived to be a backup", func() bool {
-				return strings.Contains(k.text(), "Entering BACKUP STATE")
+				return strings.Contains(k.logText(), "Entering BACKUP STATE")
 			})
 			sent := d.status().Sent
 			testenv.Await(t, "five adverts", func() bool { return d.status().Sent > sent+5 })
@@ -134,14 +134,14 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 			k.awaitRole(vrrp.Master)
 			d.stop()
 
-			d = a.direct(m.of(200))
+			d = a.startDirector(m.withPriority(200))
 			d.await(vrrp.Backup, vrrp.ReasonStart)
-			d.await(vrrp.Master, preempts...)
+			d.await(vrrp.Master, preemptReasons...)
 			k.awaitRole(vrrp.Backup)
 
 			d.stop() // without a last advert
 			k.awaitRole(vrrp.Master)
-			text := k.text()
+			text := k.logText()
 			for _, complaint := range []string{"Invalid", "bad ", "checksum"} {
 				if strings.Contains(text, complaint) {
 					t.Errorf("keepalived complains with %q:\n%s", complaint, text)
@@ -156,15 +156,16 @@ func TestInteroperabilityRefusesAnotherPassword(t *testing.T) {
 	needKeepalived(t)
 	t.Parallel()
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	cfg := config(0, time.Second)
 	cfg.Version = 2
 	cfg.Authentication = "secret"
-	a.keepalived(cfg, 200).awaitRole(vrrp.Master)
+	k := a.startKeepalived(cfg, 200)
+	k.awaitRole(vrrp.Master)
 	cfg.Authentication = "Secret"
 	cfg.Priority = 100
-	d := b.direct(cfg)
+	d := b.startDirector(cfg)
 	d.await(vrrp.Master, vrrp.ReasonMasterDown)
 	if got := d.status(); got.Received != 0 || got.Dropped["authentication"] < 3 {
 		t.Errorf("received %d, dropped %v; want three for their authentication", got.Received, got.Dropped)
@@ -186,12 +187,12 @@ func TestInteroperabilityOfEqualPriorities(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSegment(t)
-			a := s.host("a", test.haldir)
-			b := s.host("b", test.keepalived)
+			a := s.addHost("a", test.haldir)
+			b := s.addHost("b", test.keepalived)
 			s.partition(true, a, b)
 			cfg := config(100, interopInterval)
-			d := a.direct(cfg)
-			k := b.keepalived(cfg, 100)
+			d := a.startDirector(cfg)
+			k := b.startKeepalived(cfg, 100)
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
 			k.awaitRole(vrrp.Master)
 			s.partition(false, a, b)

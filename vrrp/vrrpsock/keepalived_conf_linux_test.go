@@ -14,7 +14,11 @@ func keepalivedConf(cfg vrrp.RouterConfig, priority uint8, has func(netip.Addr) 
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	block := func(name string, lines ...string) {
-		line("\t%s {\n\t\t%s\n\t}", name, strings.Join(lines, "\n\t\t"))
+		line("\t%s {", name)
+		for _, text := range lines {
+			line("\t\t%s", text)
+		}
+		line("\t}")
 	}
 	version := cfg.Version
 	if version == 0 {

@@ -41,23 +41,29 @@ func (k *keepalived) Write(b []byte) (int, error) {
 	return k.log.Write(b)
 }
 
-func (k *keepalived) text() string {
+func (k *keepalived) logText() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.log.String()
 }
 
-// keepalived starts the daemon as the peer of a router with the configuration cfg, but with
+// startKeepalived starts the daemon as the peer of a router with the configuration cfg, but with
 // another priority.
-func (h *host) keepalived(cfg vrrp.RouterConfig, priority uint8) *keepalived {
+func (h *host) startKeepalived(cfg vrrp.RouterConfig, priority uint8) *keepalived {
 	h.Helper()
 	k := &keepalived{host: h, cfg: cfg, dir: h.TempDir(), done: make(chan struct{})}
 	conf := filepath.Join(k.dir, "keepalived.conf")
-	if err := os.WriteFile(conf, keepalivedConf(cfg, priority, h.has), 0o644); err != nil {
+	text := keepalivedConf(cfg, priority, h.has)
+	if err := os.WriteFile(conf, text, 0o644); err != nil {
 		h.Fatal(err)
 	}
-	k.cmd = exec.Command(needKeepalived(h.TB), "-n", "-l", "-P", "-D", "-f", conf,
-		"-p", filepath.Join(k.dir, "pid"), "-r", filepath.Join(k.dir, "vrrp.pid"))
+	program := needKeepalived(h.TB)
+	k.cmd = exec.Command(program,
+		"-n", "-l", "-P", "-D", // in the foreground, log to the console, only VRRP, log details
+		"-f", conf,
+		"-p", filepath.Join(k.dir, "pid"),
+		"-r", filepath.Join(k.dir, "vrrp.pid"),
+	)
 	k.cmd.Stdout, k.cmd.Stderr = k, k
 	var err error
 	h.ns.Do(h.TB, func() { err = k.cmd.Start() })
@@ -71,7 +77,7 @@ func (h *host) keepalived(cfg vrrp.RouterConfig, priority uint8) *keepalived {
 	h.Cleanup(func() {
 		k.terminate()
 		if h.Failed() {
-			h.Logf("keepalived's log:\n%s", k.text())
+			h.Logf("keepalived's log:\n%s", k.logText())
 		}
 	})
 	return k
@@ -81,7 +87,7 @@ func (h *host) keepalived(cfg vrrp.RouterConfig, priority uint8) *keepalived {
 func (k *keepalived) terminate() {
 	k.Helper()
 	_ = k.cmd.Process.Signal(syscall.SIGTERM) // it may have ended
-	k.ended()
+	k.awaitExit()
 }
 
 // kill ends it without a last advert. It stops the parent first, which would otherwise
@@ -99,10 +105,10 @@ func (k *keepalived) kill() {
 	k.must(k.cmd.Process.Signal(syscall.SIGSTOP))
 	k.must(syscall.Kill(child, syscall.SIGKILL))
 	k.must(k.cmd.Process.Kill())
-	k.ended()
+	k.awaitExit()
 }
 
-func (k *keepalived) ended() {
+func (k *keepalived) awaitExit() {
 	k.Helper()
 	select {
 	case <-k.done:
@@ -114,7 +120,9 @@ func (k *keepalived) ended() {
 // awaitRole waits until keepalived holds the virtual address, or does not.
 func (k *keepalived) awaitRole(role vrrp.State) {
 	k.Helper()
-	testenv.Await(k.TB, fmt.Sprintf("keepalived to be %v", role), func() bool {
-		return k.has(k.cfg.Addresses[0]) == role.Holds()
+	what := fmt.Sprintf("keepalived to be %v", role)
+	testenv.Await(k.TB, what, func() bool {
+		holdsAddress := k.has(k.cfg.Addresses[0])
+		return holdsAddress == role.Holds()
 	})
 }

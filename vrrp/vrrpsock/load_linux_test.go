@@ -24,7 +24,7 @@ func BenchmarkManyRouters(b *testing.B) {
 			var speakers []*vrrp.Speaker
 			for i := range nodes {
 				address := netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)})
-				h := s.host(fmt.Sprint("h", i), address)
+				h := s.addHost(fmt.Sprint("h", i), address)
 				sp := vrrp.NewSpeaker(h, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
 				speakers = append(speakers, sp)
 				ctx, cancel := context.WithCancel(context.Background())
@@ -36,17 +36,18 @@ func BenchmarkManyRouters(b *testing.B) {
 						b.Error(err)
 					}
 				})
+				priority := uint8(200 - i) // the first node is master
 				var set []vrrp.RouterConfig
 				for vrid := 1; vrid <= 255; vrid++ {
-					cfg := config(uint8(200-i), 100*time.Millisecond)
+					cfg := config(priority, 100*time.Millisecond)
 					cfg.Name = fmt.Sprint("r", vrid)
 					cfg.VRID = uint8(vrid)
 					set = append(set, cfg)
 				}
 				sp.Set(set, nil)
 			}
-			testenv.Await(b, "255 masters", func() bool { return sent(b, speakers[0]) > 255 })
-			before := sent(b, speakers[0])
+			testenv.Await(b, "255 masters", func() bool { return countSent(b, speakers[0]) > 255 })
+			before := countSent(b, speakers[0])
 			start := time.Now()
 			cpu := cpuTime(b)
 			for b.Loop() {
@@ -54,14 +55,15 @@ func BenchmarkManyRouters(b *testing.B) {
 			}
 			elapsed := time.Since(start).Seconds()
 			busy := cpuTime(b) - cpu
-			adverts := sent(b, speakers[0]) - before
-			b.ReportMetric(100*busy.Seconds()/elapsed, "cpu-%")
+			adverts := countSent(b, speakers[0]) - before
+			cpuPercent := 100 * busy.Seconds() / elapsed
+			b.ReportMetric(cpuPercent, "cpu-%")
 			b.ReportMetric(float64(adverts)/elapsed, "adverts/s")
 		})
 	}
 }
 
-func sent(b *testing.B, s *vrrp.Speaker) (n uint64) {
+func countSent(b *testing.B, s *vrrp.Speaker) (n uint64) {
 	b.Helper()
 	all, err := s.Status(context.Background())
 	if err != nil {

@@ -12,7 +12,9 @@ import (
 )
 
 // groupAddr returns the multicast group of a family in the form of package net.
-func groupAddr(family vrrp.Family) *net.IPAddr { return &net.IPAddr{IP: family.Group().AsSlice()} }
+func groupAddr(family vrrp.Family) *net.IPAddr {
+	return &net.IPAddr{IP: family.Group().AsSlice()}
+}
 
 func options4(conn *net.IPConn, ifi *net.Interface) []option {
 	c := ipv4.NewPacketConn(conn)
@@ -35,7 +37,9 @@ func options4(conn *net.IPConn, ifi *net.Interface) []option {
 func options6(conn *net.IPConn, ifi *net.Interface) []option {
 	c := ipv6.NewPacketConn(conn)
 	return []option{
-		{"joining " + vrrp.Group6.String(), func() error { return c.JoinGroup(ifi, groupAddr(vrrp.IPv6)) }},
+		{"joining " + vrrp.Group6.String(), func() error {
+			return c.JoinGroup(ifi, groupAddr(vrrp.IPv6))
+		}},
 		{"setting the multicast interface", func() error { return c.SetMulticastInterface(ifi) }},
 		{"setting the hop limit", func() error { return c.SetMulticastHopLimit(ttl) }},
 		{"setting the hop limit of unicast", func() error { return c.SetHopLimit(ttl) }},

@@ -36,7 +36,7 @@ type rawSocket struct {
 
 // Wait implements vrrp.Port.
 func (p *port) Wait() error {
-	if p.socket.poll.Read(p.socket.isReadable) != nil {
+	if err := p.socket.poll.Read(p.socket.isReadable); err != nil {
 		return fmt.Errorf("receiving on %s: %w", p.ifname, net.ErrClosed)
 	}
 	return nil
@@ -55,24 +55,25 @@ func (s *rawSocket) readable(epoll uintptr) bool {
 	if errno == 0 {
 		s.reported = int(n)
 	}
-	return n != 0
+	return n != 0 // after an error, n is -1
 }
 
 // watchOnce makes an epoll instance report the next time that a socket is readable.
 func watchOnce(epoll, operation, fd int) error {
 	event := &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: int32(fd)}
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, operation, fd, event))
+	err := unix.EpollCtl(epoll, operation, fd, event)
+	return os.NewSyscallError("epoll_ctl", err)
 }
 
 // newRawSocket takes over the socket of conn by duplicating its descriptor, and closes conn.
-func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (s *rawSocket, err error) {
+func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (*rawSocket, error) {
 	fd := -1
-	duplicate := func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }
-	if controlErr := raw.Control(duplicate); controlErr != nil {
-		return nil, controlErr
-	}
+	err := control(raw, func(original int) (err error) {
+		fd, err = unix.FcntlInt(uintptr(original), unix.F_DUPFD_CLOEXEC, 0)
+		return os.NewSyscallError("fcntl", err)
+	})
 	if err != nil {
-		return nil, os.NewSyscallError("fcntl", err)
+		return nil, err
 	}
 	closeErr := conn.Close()
 	blockErr := unix.SetNonblock(fd, false)
@@ -82,7 +83,7 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (s *rawSocket, err erro
 
 	// The runtime does not poll a blocking descriptor. Calls on it still never block, because
 	// all of them use MSG_DONTWAIT.
-	s = &rawSocket{file: os.NewFile(uintptr(fd), "VRRP socket")}
+	s := &rawSocket{file: os.NewFile(uintptr(fd), "VRRP socket")}
 	s.isReadable = s.readable
 
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
@@ -91,11 +92,11 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (s *rawSocket, err erro
 	}
 	watchErr := watchOnce(epoll, unix.EPOLL_CTL_ADD, fd)
 	nonblockErr := unix.SetNonblock(epoll, true)
-	err = errors.Join(watchErr, nonblockErr)
-	s.ready = os.NewFile(uintptr(epoll), "VRRP socket's events")
-	if err == nil {
-		s.poll, err = s.ready.SyscallConn()
+	s.ready = os.NewFile(uintptr(epoll), "VRRP socket's events") // even after an error, so that s.close closes it
+	if err := errors.Join(watchErr, nonblockErr); err != nil {
+		return nil, errors.Join(err, s.close())
 	}
+	s.poll, err = s.ready.SyscallConn()
 	if err != nil {
 		return nil, errors.Join(err, s.close())
 	}

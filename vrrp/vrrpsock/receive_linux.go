@@ -64,11 +64,11 @@ func (p *port) Receive(into []vrrp.Datagram) (int, error) {
 func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, error) {
 	for {
 		r.attach(into)
-		if socket.Control(r.recvFunc) != nil {
+		if err := socket.Control(r.recvFunc); err != nil {
 			return 0, net.ErrClosed
 		}
 		switch r.errno {
-		case 0, unix.EINTR:
+		case 0, unix.EINTR: // after EINTR, r.n is 0 and the loop tries again
 		case unix.EAGAIN:
 			return 0, nil
 		default:
@@ -92,7 +92,8 @@ func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, e
 // parse fills the datagram of message i, and returns false if that is not a VRRP packet.
 func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 	h := &r.headers[i]
-	if h.hdr.Flags&unix.MSG_CTRUNC != 0 {
+	controlTruncated := h.hdr.Flags&unix.MSG_CTRUNC != 0
+	if controlTruncated {
 		return false
 	}
 	received := d.Buffer[:h.len]
@@ -127,12 +128,17 @@ func (r *receiver) attach(into []vrrp.Datagram) {
 		}
 	}
 	for i := range into {
-		r.vectors[i].Base = &into[i].Buffer[0]
-		r.vectors[i].SetLen(len(into[i].Buffer))
-		r.headers[i] = mmsghdr{hdr: unix.Msghdr{Iov: &r.vectors[i]}}
-		r.headers[i].hdr.SetIovlen(1)
+		buffer := into[i].Buffer
+		vector := &r.vectors[i]
+		vector.Base = &buffer[0]
+		vector.SetLen(len(buffer))
+
+		r.headers[i] = mmsghdr{}
+		header := &r.headers[i].hdr
+		header.Iov = vector
+		header.SetIovlen(1)
 		if r.metadata != nil {
-			r.metadata[i].attach(&r.headers[i].hdr)
+			r.metadata[i].attach(header)
 		}
 	}
 	r.n = len(into)
@@ -149,12 +155,15 @@ func (r *receiver) recvmmsg(fd uintptr) {
 	if errno != 0 {
 		n = 0
 	}
-	r.streak = min(r.streak+int(n), floodStreak)
-	if int(n) < r.n {
+	count := int(n)
+	drained := count < r.n
+	if drained {
 		r.streak = 0
+	} else {
+		r.streak = min(r.streak+count, floodStreak)
 	}
 	r.errno = errno
-	r.n = int(n)
+	r.n = count
 }
 
 // metadata6 receives the data about an IPv6 message: its sender, and control messages with

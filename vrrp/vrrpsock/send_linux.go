@@ -56,7 +56,8 @@ func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) 
 		rest := messages[sent:]
 		batch := rest[:countSameWay(rest)]
 		if batch[0].Via != "" {
-			if n := p.frames.send(source, batch); n > 0 {
+			n := p.frames.send(source, batch)
+			if n > 0 {
 				sent += n
 				continue
 			}
@@ -87,14 +88,16 @@ func countSameWay(messages []vrrp.Outgoing) int {
 func (p *port) sendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	p.sender.begin(source, p.index)
 	for _, m := range messages {
-		p.sender.add(m.Message, cmp.Or(m.To, p.sender.group))
+		destination := cmp.Or(m.To, p.sender.group)
+		p.sender.add(m.Message, destination)
 	}
 	return p.write(source)
 }
 
 // add adds a message to the batch.
 func (s *sender) add(message []byte, to netip.Addr) {
-	e := envelope{message: unix.Iovec{Base: unsafe.SliceData(message)}}
+	var e envelope
+	e.message.Base = unsafe.SliceData(message)
 	e.message.SetLen(len(message))
 	if to.Is4() {
 		e.to4 = unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: to.As4()}
@@ -131,7 +134,7 @@ func (s *sender) sendmmsg(fd uintptr) {
 		h.SetControllen(len(s.control))
 		h.Name = (*byte)(unsafe.Pointer(&e.to4))
 		h.Namelen = unix.SizeofSockaddrInet4
-		if e.to6.Family != 0 {
+		if e.to6.Family == unix.AF_INET6 {
 			h.Name = (*byte)(unsafe.Pointer(&e.to6))
 			h.Namelen = unix.SizeofSockaddrInet6
 		}

@@ -27,12 +27,13 @@ import (
 // address as source.
 func TestIPv6AdvertOnTheWire(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", vip6, alpha6)
-	b := s.host("b", beta6)
+	a := s.addHost("a", vip6, alpha6)
+	b := s.addHost("b", beta6)
 	tap := b.capture()
 	p := a.mustOpen6()
 	want := message(t, alpha6, 51)
-	if n, err := p.Send(alpha6, [][]byte{want}); n != 1 || err != nil {
+	n, err := p.Send(alpha6, [][]byte{want})
+	if n != 1 || err != nil {
 		t.Fatalf("Send = %d, %v", n, err)
 	}
 	const ( // offsets in an IPv6 header
@@ -46,7 +47,8 @@ func TestIPv6AdvertOnTheWire(t *testing.T) {
 		etherType := binary.BigEndian.Uint16(f[etherTypeAt:])
 		return etherType == unix.ETH_P_IPV6 && f[ipAt+nextHeaderAt] == vrrp.Protocol
 	})
-	if got := net.HardwareAddr(frame[:6]).String(); got != "33:33:00:00:00:12" {
+	destinationMAC := net.HardwareAddr(frame[:6])
+	if got := destinationMAC.String(); got != "33:33:00:00:00:12" {
 		t.Errorf("destination MAC = %s", got)
 	}
 	ip := frame[ipAt:]
@@ -56,7 +58,9 @@ func TestIPv6AdvertOnTheWire(t *testing.T) {
 	}
 	source := ip[sourceAt:destinationAt]
 	destination := ip[destinationAt:headerLen]
-	if !bytes.Equal(source, alpha6.AsSlice()) || !bytes.Equal(destination, vrrp.Group6.AsSlice()) {
+	fromAlpha := bytes.Equal(source, alpha6.AsSlice())
+	toGroup := bytes.Equal(destination, vrrp.Group6.AsSlice())
+	if !fromAlpha || !toGroup {
 		t.Errorf("sent from %x to %x, want from %v to %v", source, destination, alpha6, vrrp.Group6)
 	}
 	if got := ip[headerLen:]; !bytes.HasPrefix(got, want) {
@@ -66,13 +70,15 @@ func TestIPv6AdvertOnTheWire(t *testing.T) {
 
 func TestIPv6ReceiveShowsHopLimitAndDestination(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha6)
-	b := s.host("b", beta6)
+	a := s.addHost("a", alpha6)
+	b := s.addHost("b", beta6)
 	to := b.mustOpen6()
 	var conn net.PacketConn
 	a.ns.Do(t, func() { conn, _ = net.ListenPacket("ip6:112", alpha6.String()+"%eth0") })
 	defer conn.Close()
-	if _, err := conn.WriteTo(message(t, alpha6, 51), &net.IPAddr{IP: beta6.AsSlice(), Zone: "eth0"}); err != nil {
+	advert := message(t, alpha6, 51)
+	destination := &net.IPAddr{IP: beta6.AsSlice(), Zone: "eth0"}
+	if _, err := conn.WriteTo(advert, destination); err != nil {
 		t.Fatal(err)
 	}
 	got := receive(t, to)
@@ -87,17 +93,19 @@ func TestIPv6ReceiveShowsHopLimitAndDestination(t *testing.T) {
 
 func TestIPv6WorksWithoutTheOptionMulticastAll(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha6)
-	b := s.host("b", beta6)
+	a := s.addHost("a", alpha6)
+	b := s.addHost("b", beta6)
 	from := a.mustOpen6()
+	openWithoutOption := func(ifname string) (vrrp.Port, error) {
+		refuseOption(t, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_ALL)
+		return vrrpsock.Network{}.Open6(ifname)
+	}
 	to := b.mustOpenWith(func(ifname string) (vrrp.Port, error) {
-		return b.open(ifname, func(ifname string) (vrrp.Port, error) {
-			refuseOption(t, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_ALL)
-			return vrrpsock.Network{}.Open6(ifname)
-		})
+		return b.open(ifname, openWithoutOption)
 	})
 	sendAdvert(t, from, alpha6, 51)
-	if got := receive(t, to); len(got) != 1 || got[0].Destination != vrrp.Group6 {
+	got := receive(t, to)
+	if len(got) != 1 || got[0].Destination != vrrp.Group6 {
 		t.Errorf("received %+v, want one advert to %v", got, vrrp.Group6)
 	}
 }
@@ -105,7 +113,11 @@ func TestIPv6WorksWithoutTheOptionMulticastAll(t *testing.T) {
 // refuseOption makes the kernel refuse a socket option on the current thread, as if it did not know it.
 func refuseOption(tb testing.TB, level, option uint32) {
 	tb.Helper()
-	const number, secondArgument, thirdArgument = 0, 24, 32 // offsets in struct seccomp_data
+	const ( // offsets in struct seccomp_data
+		number         = 0
+		secondArgument = 24
+		thirdArgument  = 32
+	)
 	program, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: number, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.SYS_SETSOCKOPT, SkipTrue: 5},
@@ -132,7 +144,7 @@ func refuseOption(tb testing.TB, level, option uint32) {
 }
 
 func TestIPv6SourceIsALinkLocalAddressThatIsNotVirtual(t *testing.T) {
-	h := newSegment(t).host("a", vip6, alpha6, local6)
+	h := newSegment(t).addHost("a", vip6, alpha6, local6)
 	p := h.mustOpen6()
 	want := wantSources(t, p)
 	want(alpha6, local6)
@@ -152,24 +164,25 @@ func TestIPv6SourceIsALinkLocalAddressThatIsNotVirtual(t *testing.T) {
 // Adverts to peers on other links come from global addresses, but not from temporary or
 // deprecated ones.
 func TestIPv6SourceForGlobalPeersIsAGlobalAddress(t *testing.T) {
-	h := newSegment(t).host("a", alpha6, global6)
-	h.do(func(eth0 netlink.Link) {
+	h := newSegment(t).addHost("a", alpha6, global6)
+	h.withEth0(func(eth0 netlink.Link) {
 		moving := h.address(vip6)
 		moving.ValidLft = math.MaxInt32
 		moving.PreferedLft = 0
 		h.must(netlink.AddrAdd(eth0, moving))
 	})
 	p := h.mustOpen6()
-	want := func(want netip.Addr, peers ...netip.Addr) {
+	wantSourceForPeers := func(want netip.Addr, peers ...netip.Addr) {
 		t.Helper()
-		if got, err := p.Source(vrrp.SourceRule{Peers: peers}); err != nil || got != want {
+		got, err := p.Source(vrrp.SourceRule{Peers: peers})
+		if err != nil || got != want {
 			t.Errorf("Source for %v = %v, %v, want %v", peers, got, err, want)
 		}
 	}
-	want(global6, other6, global6)
-	want(global6, other6)
-	want(alpha6, beta6)
-	want(alpha6)
+	wantSourceForPeers(global6, other6, global6)
+	wantSourceForPeers(global6, other6)
+	wantSourceForPeers(alpha6, beta6)
+	wantSourceForPeers(alpha6)
 	h.remove(global6)
 	got, err := p.Source(vrrp.SourceRule{Peers: []netip.Addr{other6, global6}})
 	if !errors.Is(err, vrrp.ErrNoSource) {
@@ -179,22 +192,22 @@ func TestIPv6SourceForGlobalPeersIsAGlobalAddress(t *testing.T) {
 
 // An address that is still being checked for duplicates cannot be sent from.
 func TestIPv6SourceIsNotTentative(t *testing.T) {
-	h := newSegment(t).host("a")
+	h := newSegment(t).addHost("a")
 	p := h.mustOpen6()
-	check := func(milliseconds string) {
-		h.do(func(eth0 netlink.Link) {
+	addTentativeFor := func(milliseconds string) {
+		h.withEth0(func(eth0 netlink.Link) {
 			h.must(os.WriteFile("/proc/sys/net/ipv6/neigh/eth0/retrans_time_ms", []byte(milliseconds), 0))
 			checked := h.address(alpha6)
 			checked.Flags = 0
 			h.must(netlink.AddrAdd(eth0, checked))
 		})
 	}
-	check("600000")
+	addTentativeFor("600000")
 	if got, err := p.Source(vrrp.SourceRule{}); !errors.Is(err, vrrp.ErrNoSource) {
 		t.Errorf("Source during the check = %v, %v, want ErrNoSource", got, err)
 	}
 	h.remove(alpha6)
-	check("100")
+	addTentativeFor("100")
 	testenv.Await(t, "the end of duplicate address detection", func() bool {
 		got, err := p.Source(vrrp.SourceRule{})
 		return err == nil && got == alpha6
@@ -203,8 +216,8 @@ func TestIPv6SourceIsNotTentative(t *testing.T) {
 
 func TestIPv6ResignationIsDelivered(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha6)
-	b := s.host("b", beta6)
+	a := s.addHost("a", alpha6)
+	b := s.addHost("b", beta6)
 	from := a.mustOpen6()
 	to := b.mustOpen6()
 	cfg := config(100, fast)
@@ -225,8 +238,8 @@ func TestIPv6ResignationIsDelivered(t *testing.T) {
 
 func TestIPv6SockDoesNotAllocatePerAdvert(t *testing.T) {
 	s := newSegment(t)
-	from := s.host("a", alpha6).mustOpen6()
-	to := s.host("b", beta6).mustOpen6()
+	from := s.addHost("a", alpha6).mustOpen6()
+	to := s.addHost("b", beta6).mustOpen6()
 	wantNoAllocations(t, from, to, alpha6)
 }
 
@@ -237,7 +250,9 @@ func TestIPv6ElectionOnRealSockets(t *testing.T) {
 		cfg.Addresses = []netip.Addr{local6, vip6}
 		return cfg
 	}
-	a, b := elect(s.host("a", alpha6), s.host("b", beta6), six(200), six(100))
+	hostA := s.addHost("a", alpha6)
+	hostB := s.addHost("b", beta6)
+	a, b := elect(hostA, hostB, six(200), six(100))
 	got := b.status()
 	followsA := got.State == vrrp.Backup && got.Master == alpha6
 	if !followsA || got.Source != beta6 {
@@ -256,11 +271,11 @@ func TestIPv6ElectionOnRealSockets(t *testing.T) {
 // joined groups.
 func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha6)
-	b := s.host("b", beta6)
+	a := s.addHost("a", alpha6)
+	b := s.addHost("b", beta6)
 	from := a.mustOpen6()
 	to := b.mustOpen6()
-	source := func() {
+	wantSource := func() {
 		t.Helper()
 		if got, err := to.Source(vrrp.SourceRule{}); err != nil || got != beta6 {
 			t.Errorf("Source = %v, %v, want %v", got, err, beta6)
@@ -268,7 +283,7 @@ func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 	}
 	advert := [][]byte{message(t, alpha6, 51)}
 	// Joining the group takes the kernel some time, so send several adverts.
-	expect := func() {
+	awaitAdvert := func() {
 		t.Helper()
 		ended := make(chan struct{})
 		sending := make(chan struct{})
@@ -291,18 +306,18 @@ func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 		}()
 		receive(t, to)
 	}
-	source()
-	expect()
+	wantSource()
+	awaitAdvert()
 	// The kernel counts the age of an address in hundredths of a second.
 	begin := time.Now()
 	testenv.Await(t, "some time to pass", func() bool {
 		return time.Since(begin) > 50*time.Millisecond
 	})
-	b.do(func(eth0 netlink.Link) {
+	b.withEth0(func(eth0 netlink.Link) {
 		s.must(netlink.LinkSetMTU(eth0, 1000))
 		s.must(netlink.LinkSetMTU(eth0, 1500))
 	})
 	b.add(beta6)
-	source()
-	expect()
+	wantSource()
+	awaitAdvert()
 }

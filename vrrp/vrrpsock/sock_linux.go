@@ -40,9 +40,10 @@ type port struct {
 }
 
 func open(ifname string, family vrrp.Family, deposit func(fd int)) (*port, error) {
-	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		return control(c, func(fd int) error { return isolate(fd, ifname, family) })
-	}}
+	isolateSocket := func(fd int) error { return isolate(fd, ifname, family) }
+	config := net.ListenConfig{
+		Control: func(_, _ string, c syscall.RawConn) error { return control(c, isolateSocket) },
+	}
 	protocol := strconv.Itoa(vrrp.Protocol)
 	network := "ip4:" + protocol
 	wildcard := "0.0.0.0"
@@ -118,10 +119,11 @@ func setBuffers(fd int) error {
 	}
 	// The forced option can exceed the kernel's limit, but needs CAP_NET_ADMIN.
 	for _, buffer := range buffers {
-		if unix.SetsockoptInt(fd, unix.SOL_SOCKET, buffer.forced, bufferSize) == nil {
-			continue
+		err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, buffer.forced, bufferSize)
+		if err != nil {
+			err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, buffer.limited, bufferSize)
 		}
-		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, buffer.limited, bufferSize); err != nil {
+		if err != nil {
 			return fmt.Errorf("setting the size of the buffers: %w", err)
 		}
 	}

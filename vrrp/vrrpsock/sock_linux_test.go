@@ -24,19 +24,21 @@ import (
 // TTL MUST be set to 255"; and the group's address and MAC, the primary address as source.
 func TestAdvertOnTheWire(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	tap := b.capture()
 	p := a.mustOpen()
 	want := message(t, alpha, 51)
-	if n, err := p.Send(alpha, [][]byte{want}); n != 1 || err != nil {
+	n, err := p.Send(alpha, [][]byte{want})
+	if n != 1 || err != nil {
 		t.Fatalf("Send = %d, %v", n, err)
 	}
 	frame := tap.next(t, func(f []byte) bool {
 		etherType := binary.BigEndian.Uint16(f[etherTypeAt:])
 		return etherType == unix.ETH_P_IP && f[ipAt+ipProtocolAt] == vrrp.Protocol
 	})
-	if got := net.HardwareAddr(frame[:6]).String(); got != "01:00:5e:00:00:12" {
+	destinationMAC := net.HardwareAddr(frame[:6])
+	if got := destinationMAC.String(); got != "01:00:5e:00:00:12" {
 		t.Errorf("destination MAC = %s", got)
 	}
 	ip := frame[ipAt:]
@@ -45,7 +47,9 @@ func TestAdvertOnTheWire(t *testing.T) {
 	}
 	source := ip[ipSourceAt:ipDestinationAt]
 	destination := ip[ipDestinationAt:ipHeaderLen]
-	if !bytes.Equal(source, alpha.AsSlice()) || !bytes.Equal(destination, []byte{224, 0, 0, 18}) {
+	fromAlpha := bytes.Equal(source, alpha.AsSlice())
+	toGroup := bytes.Equal(destination, []byte{224, 0, 0, 18})
+	if !fromAlpha || !toGroup {
 		t.Errorf("sent from %v to %v, want from %v to 224.0.0.18", source, destination, alpha)
 	}
 	if got := ip[ipHeaderLen:]; !bytes.HasPrefix(got, want) {
@@ -55,8 +59,8 @@ func TestAdvertOnTheWire(t *testing.T) {
 
 func TestReceiveFillsDatagrams(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	from := a.mustOpen()
 	to := b.mustOpen()
 	want := [][]byte{message(t, alpha, 51), message(t, alpha, 52), message(t, alpha, 53)}
@@ -80,13 +84,15 @@ func TestReceiveFillsDatagrams(t *testing.T) {
 // sent to the group.
 func TestReceiveShowsTTLAndDestination(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	to := b.mustOpen()
 	var conn net.PacketConn
 	a.ns.Do(t, func() { conn, _ = net.ListenPacket("ip4:112", alpha.String()) })
 	defer conn.Close()
-	if _, err := conn.WriteTo(message(t, alpha, 51), &net.IPAddr{IP: beta.AsSlice()}); err != nil {
+	advert := message(t, alpha, 51)
+	destination := &net.IPAddr{IP: beta.AsSlice()}
+	if _, err := conn.WriteTo(advert, destination); err != nil {
 		t.Fatal(err)
 	}
 	got := receive(t, to)
@@ -99,8 +105,8 @@ func TestReceiveShowsTTLAndDestination(t *testing.T) {
 // still receives the next packet.
 func TestReceiveSurvivesGiants(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	from := a.mustOpen()
 	to := b.mustOpen()
 	giant := make([]byte, 4200)
@@ -113,7 +119,8 @@ func TestReceiveSurvivesGiants(t *testing.T) {
 	if len(got) != 2 || len(got[1].Payload) != 12 {
 		t.Fatalf("received %d datagrams, want the giant and the good one", len(got))
 	}
-	if reason := new(vrrp.Packet).Parse(&got[0]); reason != vrrp.DropLength {
+	var p vrrp.Packet
+	if reason := p.Parse(&got[0]); reason != vrrp.DropLength {
 		t.Errorf("the giant is dropped for its %v, want length", reason)
 	}
 }
@@ -123,9 +130,9 @@ func TestReceiveSurvivesGiants(t *testing.T) {
 func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 	s1 := newSegment(t)
 	s2 := newSegment(t)
-	a := s1.host("a", alpha)
-	b := s1.host("b", beta)
-	c := s2.host("c", netip.MustParseAddr("203.0.113.3"))
+	a := s1.addHost("a", alpha)
+	b := s1.addHost("b", beta)
+	c := s2.addHost("c", netip.MustParseAddr("203.0.113.3"))
 	// b gets a second interface, on the other segment.
 	s2.ns.Do(t, func() {
 		bridge, err := netlink.LinkByName("br0")
@@ -171,8 +178,8 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 
 func TestListenLimitsToVRIDs(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	from := a.mustOpen()
 	to := b.mustOpen()
 	var vrids vrrp.VRIDs
@@ -191,8 +198,8 @@ func TestListenLimitsToVRIDs(t *testing.T) {
 
 func TestOwnAdvertsAreNotReceived(t *testing.T) {
 	s := newSegment(t)
-	a := s.host("a", alpha)
-	b := s.host("b", beta)
+	a := s.addHost("a", alpha)
+	b := s.addHost("b", beta)
 	pa := a.mustOpen()
 	pb := b.mustOpen()
 	sendAdvert(t, pa, alpha, 51)
@@ -203,7 +210,7 @@ func TestOwnAdvertsAreNotReceived(t *testing.T) {
 }
 
 func TestSourceIsTheFirstAddressThatIsNotVirtual(t *testing.T) {
-	h := newSegment(t).host("a", vip, alpha)
+	h := newSegment(t).addHost("a", vip, alpha)
 	p := h.mustOpen()
 	want := wantSources(t, p)
 	want(vip)
@@ -226,23 +233,27 @@ func TestSourceIsTheFirstAddressThatIsNotVirtual(t *testing.T) {
 // The address in the list of peers may come after others.
 func TestSourceIsTheAddressThatPeersList(t *testing.T) {
 	first := netip.MustParseAddr("192.0.2.1")
-	h := newSegment(t).host("a", first, alpha)
+	h := newSegment(t).addHost("a", first, alpha)
 	p := h.mustOpen()
-	want := func(want, before netip.Addr, peers ...netip.Addr) {
+	wantSource := func(want netip.Addr, rule vrrp.SourceRule) {
 		t.Helper()
-		got, err := p.Source(vrrp.SourceRule{Peers: peers, Before: before})
+		got, err := p.Source(rule)
 		if err != nil || got != want {
-			t.Errorf("Source for %v = %v, %v, want %v", peers, got, err, want)
+			t.Errorf("Source for %v = %v, %v, want %v", rule.Peers, got, err, want)
 		}
 	}
-	want(alpha, first, beta, alpha)
-	want(alpha, first, beta) // of the same network
-	want(first, netip.Addr{}, netip.MustParseAddr("203.0.113.2"))
+	withAlpha := []netip.Addr{beta, alpha}
+	sameNetwork := []netip.Addr{beta}
+	otherNetwork := []netip.Addr{netip.MustParseAddr("203.0.113.2")}
+	wantSource(alpha, vrrp.SourceRule{Peers: withAlpha, Before: first})
+	wantSource(alpha, vrrp.SourceRule{Peers: sameNetwork, Before: first})
+	wantSource(first, vrrp.SourceRule{Peers: otherNetwork})
 	h.remove(alpha)
-	want(first, alpha, beta, alpha)
+	wantSource(first, vrrp.SourceRule{Peers: withAlpha, Before: alpha})
 }
 
-// wantSources calls Source repeatedly, like a Speaker.
+// wantSources returns a function that asserts which source the port chooses, given the virtual addresses. Like a
+// Speaker, the function passes each result on to the next call of Source.
 func wantSources(t *testing.T, p vrrp.Port) func(want netip.Addr, virtual ...netip.Addr) {
 	var before netip.Addr
 	return func(want netip.Addr, virtual ...netip.Addr) {
@@ -257,7 +268,7 @@ func wantSources(t *testing.T, p vrrp.Port) func(want netip.Addr, virtual ...net
 
 func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 	s := newSegment(t)
-	h := s.host("a", alpha)
+	h := s.addHost("a", alpha)
 	p := h.mustOpen()
 	wantError := func(want string) {
 		t.Helper()
@@ -266,17 +277,21 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 			return err != nil && err.Error() == want && !errors.Is(err, vrrp.ErrNoSource)
 		})
 	}
-	h.cable(false)
+	h.setCable(false)
 	wantError("interface eth0 has no carrier")
-	h.cable(true)
-	h.do(func(eth0 netlink.Link) { s.must(netlink.LinkSetDown(eth0)) })
+	h.setCable(true)
+	h.withEth0(func(eth0 netlink.Link) {
+		s.must(netlink.LinkSetDown(eth0))
+	})
 	wantError("interface eth0 is down")
 	const isDown = "opening a VRRP socket on eth0: interface eth0 is down"
 	_, err := h.Open("eth0")
 	if err == nil || !strings.Contains(err.Error(), isDown) {
 		t.Errorf("Open of an interface that is down: %v", err)
 	}
-	h.do(func(eth0 netlink.Link) { s.must(netlink.LinkDel(eth0)) })
+	h.withEth0(func(eth0 netlink.Link) {
+		s.must(netlink.LinkDel(eth0))
+	})
 	wantError("interface eth0 does not exist")
 	h2 := &host{segment: s, ns: h.ns}
 	h2.ns.Do(t, func() {
@@ -293,7 +308,7 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 
 // A change interrupts the kernel's list of addresses.
 func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
-	h := newSegment(t).host("a", alpha, alpha6)
+	h := newSegment(t).addHost("a", alpha, alpha6)
 	tests := []struct {
 		port vrrp.Port
 		want netip.Addr
@@ -310,7 +325,7 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 		}
 		changes := make(chan struct{}, 5)
 		changed := make(chan struct{})
-		h.do(func(eth0 netlink.Link) {
+		h.withEth0(func(eth0 netlink.Link) {
 			next := test.more
 			for range 200 {
 				h.must(netlink.AddrAdd(eth0, single(next)))
@@ -319,7 +334,7 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 		})
 		go func() {
 			defer close(changed)
-			h.do(func(eth0 netlink.Link) {
+			h.withEth0(func(eth0 netlink.Link) {
 				for range changes {
 					h.must(netlink.AddrDel(eth0, single(test.more)))
 					h.must(netlink.AddrAdd(eth0, single(test.more)))
@@ -342,7 +357,7 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 }
 
 func TestOpenOfAMissingInterface(t *testing.T) {
-	h := newSegment(t).host("a", alpha)
+	h := newSegment(t).addHost("a", alpha)
 	_, err := h.Open("eth7")
 	if err == nil || err.Error() != "opening a VRRP socket on eth7: interface eth7 does not exist" {
 		t.Errorf("Open = %v", err)
@@ -350,13 +365,15 @@ func TestOpenOfAMissingInterface(t *testing.T) {
 }
 
 func TestSendReportsWhatTheKernelRefuses(t *testing.T) {
-	h := newSegment(t).host("a", alpha)
+	h := newSegment(t).addHost("a", alpha)
 	p := h.mustOpen()
 	n, err := p.Send(beta, [][]byte{message(t, beta, 51)})
 	if n != 0 || err == nil || !strings.Contains(err.Error(), "sending on eth0 from 198.51.100.2") {
 		t.Errorf("Send from a foreign address = %d, %v", n, err)
 	}
-	h.do(func(eth0 netlink.Link) { h.must(netlink.LinkSetDown(eth0)) })
+	h.withEth0(func(eth0 netlink.Link) {
+		h.must(netlink.LinkSetDown(eth0))
+	})
 	n, err = p.Send(alpha, [][]byte{message(t, alpha, 51)})
 	noNetwork := errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.ENETDOWN)
 	if n != 0 || !noNetwork {
@@ -365,7 +382,7 @@ func TestSendReportsWhatTheKernelRefuses(t *testing.T) {
 }
 
 func TestCloseEndsWait(t *testing.T) {
-	p := newSegment(t).host("a", alpha).mustOpen()
+	p := newSegment(t).addHost("a", alpha).mustOpen()
 	ended := make(chan error)
 	go func() { ended <- p.Wait() }()
 	p.Close()
@@ -382,8 +399,8 @@ func TestCloseEndsWait(t *testing.T) {
 // Another process resigns for a Speaker that crashed.
 func TestResignationIsDelivered(t *testing.T) {
 	s := newSegment(t)
-	from := s.host("a", alpha).mustOpen()
-	p := s.host("b", beta).mustOpen()
+	from := s.addHost("a", alpha).mustOpen()
+	p := s.addHost("b", beta).mustOpen()
 	cfg := config(100, time.Second)
 	if err := vrrp.Resign(from, &cfg, alpha); err != nil {
 		t.Fatal(err)
@@ -401,8 +418,8 @@ func TestResignationIsDelivered(t *testing.T) {
 // advert must not allocate.
 func TestSockDoesNotAllocatePerAdvert(t *testing.T) {
 	s := newSegment(t)
-	from := s.host("a", alpha).mustOpen()
-	to := s.host("b", beta).mustOpen()
+	from := s.addHost("a", alpha).mustOpen()
+	to := s.addHost("b", beta).mustOpen()
 	wantNoAllocations(t, from, to, alpha)
 }
 
@@ -450,30 +467,34 @@ func (h *host) capture() *tap {
 }
 
 // next returns the next frame that fits.
-func (c *tap) next(tb testing.TB, fits func([]byte) bool) []byte {
+func (t *tap) next(tb testing.TB, fits func([]byte) bool) []byte {
 	tb.Helper()
-	if err := c.conn.SetReadDeadline(time.Now().Add(testenv.Patience)); err != nil {
+	deadline := time.Now().Add(testenv.Patience)
+	if err := t.conn.SetReadDeadline(deadline); err != nil {
 		tb.Fatal(err)
 	}
 	for {
 		b := make([]byte, 2048)
-		n, _, err := c.conn.ReadFrom(b)
+		n, _, err := t.conn.ReadFrom(b)
 		if err != nil {
 			tb.Fatal(err)
 		}
-		if n >= ipAt+ipHeaderLen && fits(b[:n]) {
-			return b[:n]
+		frame := b[:n]
+		hasIPHeader := n >= ipAt+ipHeaderLen
+		if hasIPHeader && fits(frame) {
+			return frame
 		}
 	}
 }
 
 func BenchmarkSendBatch(b *testing.B) {
-	p := newSegment(b).host("a", alpha).mustOpen()
+	p := newSegment(b).addHost("a", alpha).mustOpen()
 	for _, size := range []int{1, 16, 255} {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {
 			var messages [][]byte
 			for i := range size {
-				messages = append(messages, message(b, alpha, uint8(i+1)))
+				vrid := uint8(i + 1)
+				messages = append(messages, message(b, alpha, vrid))
 			}
 			b.ReportAllocs()
 			for b.Loop() {
@@ -500,8 +521,8 @@ func TestContract(t *testing.T) {
 		t.Run(family.name, func(t *testing.T) {
 			vrrptest.Contract(t, func(t *testing.T) (a, b vrrptest.Endpoint) {
 				s := newSegment(t)
-				hostA := s.host("a", family.virtual, family.real)
-				hostB := s.host("b", family.virtual, family.real2)
+				hostA := s.addHost("a", family.virtual, family.real)
+				hostB := s.addHost("b", family.virtual, family.real2)
 				a = vrrptest.Endpoint{
 					Network:   hostA,
 					Interface: "eth0",

@@ -16,8 +16,13 @@ import (
 // usableFlags reports whether an IPv6 address with these flags can be the source of packets. It cannot if it is a
 // duplicate, or while the kernel checks it for duplicates, unless it is optimistic (RFC 4429).
 func usableFlags(flags uint32) bool {
-	tentative := flags&unix.IFA_F_TENTATIVE != 0 && flags&unix.IFA_F_OPTIMISTIC == 0
-	return !tentative && flags&unix.IFA_F_DADFAILED == 0
+	tentative := flags&unix.IFA_F_TENTATIVE != 0
+	optimistic := flags&unix.IFA_F_OPTIMISTIC != 0
+	duplicate := flags&unix.IFA_F_DADFAILED != 0
+	if duplicate {
+		return false
+	}
+	return !tentative || optimistic
 }
 
 // address6 is the kernel's record of an address.
@@ -54,14 +59,19 @@ func parseAddressReply(replies []netlink.Message, index int) (a address6, err er
 	if len(replies) == 0 || !isAddressMessage(replies[0]) {
 		return a, errors.New("reading a netlink reply: it has no address")
 	}
-	message := nl.DeserializeIfAddrmsg(replies[0].Data)
-	a.usable = usableFlags(uint32(message.Flags)) && int(message.Index) == index
-	attributes, err := nl.ParseRouteAttrAsMap(replies[0].Data[unix.SizeofIfAddrmsg:])
+	data := replies[0].Data
+	message := nl.DeserializeIfAddrmsg(data)
+	onInterface := int(message.Index) == index
+	a.usable = onInterface && usableFlags(uint32(message.Flags))
+	attributes, err := nl.ParseRouteAttrAsMap(data[unix.SizeofIfAddrmsg:])
+	if err != nil {
+		return a, err
+	}
 	info := attributes[unix.IFA_CACHEINFO].Value
 	if len(info) >= unix.SizeofIfaCacheinfo {
 		a.created = nl.DeserializeIfaCacheInfo(info).Cstamp
 	}
-	return a, err
+	return a, nil
 }
 
 func isAddressMessage(m netlink.Message) bool {
@@ -77,14 +87,16 @@ func (p *port) rejoin(source netip.Addr) {
 		return
 	}
 	current.address = source
-	if before := p.lastSource6; before.address.IsValid() && before != current {
+	changed := p.lastSource6.address.IsValid() && p.lastSource6 != current
+	if changed {
 		group := &unix.IPv6Mreq{Multiaddr: vrrp.Group6.As16(), Interface: uint32(p.index)}
 		_ = p.raw.Control(func(fd uintptr) {
 			_ = unix.SetsockoptIPv6Mreq(int(fd), unix.IPPROTO_IPV6, unix.IPV6_LEAVE_GROUP, group)
 			err = unix.SetsockoptIPv6Mreq(int(fd), unix.IPPROTO_IPV6, unix.IPV6_JOIN_GROUP, group)
 		})
+		if err != nil {
+			return // the next call tries again
+		}
 	}
-	if err == nil {
-		p.lastSource6 = current
-	}
+	p.lastSource6 = current
 }

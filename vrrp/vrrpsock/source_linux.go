@@ -32,7 +32,9 @@ func (p *port) source(rule vrrp.SourceRule) (netip.Addr, error) {
 	if index != p.index {
 		return netip.Addr{}, fmt.Errorf("interface %s was replaced", p.ifname)
 	}
-	allowed := func(a netip.Addr) bool { return a.IsValid() && !slices.Contains(rule.Virtual, a) }
+	allowed := func(a netip.Addr) bool {
+		return a.IsValid() && !slices.Contains(rule.Virtual, a)
+	}
 
 	// Try the best addresses first, without listing all.
 	best := rule.Peers
@@ -88,25 +90,30 @@ func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
 	all, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
 		return netlink.AddrList(link, family)
 	})
+	if err != nil {
+		return nil, nil, err
+	}
 
 	for _, entry := range all {
 		a, ok := netip.AddrFromSlice(entry.IP)
+		if !ok {
+			continue
+		}
 		bits, _ := entry.Mask.Size()
 		transient := entry.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) != 0
 		permanent := a.IsLinkLocalUnicast() || !transient
 		duplicate := entry.Flags&unix.IFA_F_DADFAILED != 0
 		switch {
-		case !ok:
 		case p.family == vrrp.IPv4:
 			addresses = append(addresses, netip.PrefixFrom(a.Unmap(), bits))
-		case !permanent || duplicate:
+		case !permanent || duplicate: // omitted from both lists
 		case usableFlags(uint32(entry.Flags)):
 			addresses = append(addresses, netip.PrefixFrom(a, bits))
 		default:
 			pending = append(pending, netip.PrefixFrom(a, bits))
 		}
 	}
-	return addresses, pending, err
+	return addresses, pending, nil
 }
 
 // checkInterface returns the current index of the interface. It fails if the interface does not
@@ -153,7 +160,11 @@ func (p *port) has4(a netip.Addr) bool {
 		return false
 	}
 	ip, err := r.Inet4Addr()
-	return err == nil && netip.AddrFrom4([4]byte(ip)) == a
+	if err != nil {
+		return false
+	}
+	found := netip.AddrFrom4([4]byte(ip))
+	return found == a
 }
 
 // ifreq makes an interface request of netdevice(7).

@@ -13,8 +13,8 @@ import (
 // of the master.
 func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 	testenv.Suspension(t)
-	h := newSegment(t).host("a", alpha)
-	a := h.direct(config(200, 100*time.Millisecond))
+	h := newSegment(t).addHost("a", alpha)
+	a := h.startDirector(config(200, 100*time.Millisecond))
 	a.await(vrrp.Master, vrrp.ReasonMasterDown)
 	began := time.Now()
 	orders := []struct{ file, text string }{
@@ -27,12 +27,14 @@ func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 		}
 	}
 	monotonic := time.Since(began)
-	wall := time.Now().Round(0).Sub(began.Round(0)) // Round(0) removes the monotonic reading
-	if wall-monotonic < time.Second {
-		t.Fatalf("it slept for %v at most", wall-monotonic)
+	wallNow := time.Now().Round(0) // Round(0) removes the monotonic reading
+	wall := wallNow.Sub(began.Round(0))
+	slept := wall - monotonic
+	if slept < time.Second {
+		t.Fatalf("it slept for %v at most", slept)
 	}
-	silent := a.await(vrrp.Backup, vrrp.ReasonStalled).Silent
-	if silent < time.Second {
-		t.Errorf("it was silent for %v", silent)
+	stalled := a.await(vrrp.Backup, vrrp.ReasonStalled)
+	if stalled.Silent < time.Second {
+		t.Errorf("it was silent for %v", stalled.Silent)
 	}
 }

@@ -38,7 +38,8 @@ func (s *sleep) Slept() time.Duration {
 	wall := now.Round(0).Sub(s.began.Round(0)) // Round(0) removes the monotonic reading
 	monotonic := now.Sub(s.began)
 	ahead := wall - monotonic
-	if (ahead - s.ahead).Abs() >= vrrp.MinInterval {
+	jump := ahead - s.ahead
+	if jump.Abs() >= vrrp.MinInterval {
 		s.measure()
 	}
 	s.ahead = ahead
@@ -49,7 +50,9 @@ func (s *sleep) Slept() time.Duration {
 // A delay between the two readings makes the result smaller, never larger.
 func (s *sleep) measure() {
 	var boot unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &boot) == nil {
-		s.slept = time.Duration(boot.Nano()) - time.Since(s.began)
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &boot); err != nil {
+		return // keep the last result
 	}
+	sinceBoot := time.Duration(boot.Nano())
+	s.slept = sinceBoot - time.Since(s.began)
 }

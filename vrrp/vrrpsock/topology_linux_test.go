@@ -53,8 +53,8 @@ func (s *segment) must(err error) {
 	}
 }
 
-// host adds a namespace whose eth0 is connected to the bridge.
-func (s *segment) host(port string, addresses ...netip.Addr) *host {
+// addHost adds a namespace whose eth0 is connected to the bridge.
+func (s *segment) addHost(port string, addresses ...netip.Addr) *host {
 	h := &host{segment: s, ns: testenv.NewNetns(s.TB), port: port}
 	s.ns.Do(s.TB, func() {
 		bridge, err := netlink.LinkByName("br0")
@@ -70,7 +70,7 @@ func (s *segment) host(port string, addresses ...netip.Addr) *host {
 		s.must(netlink.LinkAdd(veth))
 		s.must(netlink.LinkSetUp(veth))
 	})
-	h.do(func(eth0 netlink.Link) {
+	h.withEth0(func(eth0 netlink.Link) {
 		// Tests add the link-local addresses themselves.
 		s.must(os.WriteFile("/proc/sys/net/ipv6/conf/eth0/addr_gen_mode", []byte("1"), 0))
 		s.must(netlink.LinkSetUp(eth0))
@@ -101,7 +101,8 @@ type host struct {
 	port string
 }
 
-func (h *host) do(fn func(eth0 netlink.Link)) {
+// withEth0 calls fn in the host's namespace.
+func (h *host) withEth0(fn func(eth0 netlink.Link)) {
 	h.Helper()
 	h.ns.Do(h.TB, func() {
 		eth0, err := netlink.LinkByName("eth0")
@@ -114,33 +115,41 @@ func (h *host) do(fn func(eth0 netlink.Link)) {
 
 func (h *host) address(a netip.Addr) *netlink.Addr {
 	if a.Is6() {
-		return &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD}
+		prefix := &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(64, 128)}
+		return &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD}
 	}
-	return &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)}}
+	prefix := &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)}
+	return &netlink.Addr{IPNet: prefix}
 }
 
 func (h *host) add(a netip.Addr) {
-	h.do(func(eth0 netlink.Link) { h.must(netlink.AddrAdd(eth0, h.address(a))) })
+	h.withEth0(func(eth0 netlink.Link) {
+		h.must(netlink.AddrAdd(eth0, h.address(a)))
+	})
 }
 
 func (h *host) remove(a netip.Addr) {
-	h.do(func(eth0 netlink.Link) { h.must(netlink.AddrDel(eth0, h.address(a))) })
+	h.withEth0(func(eth0 netlink.Link) {
+		h.must(netlink.AddrDel(eth0, h.address(a)))
+	})
 }
 
 func (h *host) has(a netip.Addr) (found bool) {
-	h.do(func(eth0 netlink.Link) {
+	h.withEth0(func(eth0 netlink.Link) {
 		all := testenv.List(h, func() ([]netlink.Addr, error) {
 			return netlink.AddrList(eth0, netlink.FAMILY_ALL)
 		})
 		for _, one := range all {
-			found = found || one.IP.Equal(a.AsSlice())
+			if one.IP.Equal(a.AsSlice()) {
+				found = true
+			}
 		}
 	})
 	return found
 }
 
-// cable connects or disconnects the host at the bridge.
-func (h *host) cable(in bool) {
+// setCable connects or disconnects the host at the bridge.
+func (h *host) setCable(in bool) {
 	h.Helper()
 	h.segment.ns.Do(h.TB, func() {
 		port, err := netlink.LinkByName(h.port)
@@ -161,15 +170,17 @@ func (h *host) waitRunning() {
 	h.Helper()
 	testenv.Await(h.TB, "the link to run", func() bool {
 		running := true
-		look := func(link netlink.Link) {
-			running = running && link.Attrs().OperState == netlink.OperUp
+		checkLink := func(link netlink.Link) {
+			if running && link.Attrs().OperState != netlink.OperUp {
+				running = false
+			}
 		}
-		h.do(look)
+		h.withEth0(checkLink)
 		h.segment.ns.Do(h.TB, func() {
 			for _, name := range []string{h.port, "br0"} {
 				link, err := netlink.LinkByName(name)
 				h.must(err)
-				look(link)
+				checkLink(link)
 			}
 		})
 		return running
@@ -208,7 +219,8 @@ func (p *hostPort) Source(rule vrrp.SourceRule) (a netip.Addr, err error) {
 }
 
 func (p *hostPort) ListenEarly(vrids vrrp.VRIDs) (err error) {
-	p.host.ns.Do(p.host.TB, func() { err = p.Port.(vrrp.EarlyPort).ListenEarly(vrids) })
+	early := p.Port.(vrrp.EarlyPort)
+	p.host.ns.Do(p.host.TB, func() { err = early.ListenEarly(vrids) })
 	return err
 }
 
