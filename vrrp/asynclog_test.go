@@ -37,11 +37,11 @@ func TestLostLogLinesAreCounted(t *testing.T) {
 
 // RFC 9568, 7.1: "SHOULD log the event (subject to rate-limiting)".
 func TestLogLimitPassesOneALinePerMinute(t *testing.T) {
-	var g logLimit
+	var limit logLimit
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	passed, suppressed := 0, 0
 	for range 121 { // seconds 0..120
-		if ok, n := g.allow(now); ok {
+		if ok, n := limit.allow(now); ok {
 			passed++
 			suppressed += n
 		}

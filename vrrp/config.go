@@ -122,7 +122,7 @@ func (c *RouterConfig) Validate() error {
 		bad("authentication and HMAC exclude each other")
 	}
 	switch {
-	case c.Checksum == "":
+	case c.Checksum == "": // the default suits every version and family
 	case c.Checksum != ChecksumRFC5798 && c.Checksum != ChecksumRFC9568:
 		bad("checksum %q: must be %q or %q", c.Checksum, ChecksumRFC5798, ChecksumRFC9568)
 	case c.version() != 3 || c.Family() != IPv4:
@@ -137,7 +137,7 @@ func (c *RouterConfig) Validate() error {
 	}
 	for _, a := range c.Addresses {
 		switch {
-		case !plain(a):
+		case !isPlain(a):
 			bad("address %v: must be an IPv4 or IPv6 address without zone", a)
 		case FamilyOf(a) != c.Family():
 			bad("address %v: must be %v like the first one", a, c.Family())
@@ -145,12 +145,13 @@ func (c *RouterConfig) Validate() error {
 	}
 
 	for _, a := range c.Peers {
+		sameScope := a.IsLinkLocalUnicast() == c.Peers[0].IsLinkLocalUnicast()
 		switch {
-		case !plain(a) || FamilyOf(a) != c.Family():
+		case !isPlain(a) || FamilyOf(a) != c.Family():
 			bad("peer %v: must be an %v address", a, c.Family())
 		case a.IsUnspecified() || a.IsMulticast():
 			bad("peer %v: must be the address of a host", a)
-		case a.Is6() && a.IsLinkLocalUnicast() != c.Peers[0].IsLinkLocalUnicast():
+		case a.Is6() && !sameScope:
 			bad("peer %v: either all peers must be link-local or none", a)
 		case slices.Contains(c.Addresses, a):
 			bad("peer %v: is a virtual address of this router", a)
@@ -165,7 +166,8 @@ func (c *RouterConfig) Validate() error {
 // Warnings describes settings that are valid but may surprise the user.
 func (c *RouterConfig) Warnings() []string {
 	var warnings []string
-	if c.Family() == IPv6 && !slices.ContainsFunc(c.Addresses, netip.Addr.IsLinkLocalUnicast) {
+	hasLinkLocal := slices.ContainsFunc(c.Addresses, netip.Addr.IsLinkLocalUnicast)
+	if c.Family() == IPv6 && !hasLinkLocal {
 		warnings = append(warnings, "no link-local virtual address: hosts cannot use this virtual router as their "+
 			"default router, and peers that implement erratum 8300 of RFC 9568 drop its adverts")
 	}

@@ -22,11 +22,12 @@ func TestValidateNamesEveryFault(t *testing.T) {
 			t.Errorf("interval %v: %v", interval, err)
 		}
 	}
+	mappedToIPv6 := netip.AddrFrom16(vip.As16())
 	bad := RouterConfig{
 		Name:         "edge",
 		Interval:     15 * time.Millisecond,
 		PreemptDelay: -1,
-		Addresses:    []netip.Addr{vip, netip.IPv6Loopback(), alpha6.WithZone("eth0"), netip.AddrFrom16(vip.As16())},
+		Addresses:    []netip.Addr{vip, netip.IPv6Loopback(), alpha6.WithZone("eth0"), mappedToIPv6},
 	}
 	err := bad.Validate()
 	faults := []string{
@@ -74,7 +75,8 @@ func TestStateText(t *testing.T) {
 }
 
 func TestOnlyMasterAndLeavingHoldAddresses(t *testing.T) {
-	for state, want := range map[State]bool{Init: false, Backup: false, Master: true, Leaving: true} {
+	holds := map[State]bool{Init: false, Backup: false, Master: true, Leaving: true}
+	for state, want := range holds {
 		if got := state.Holds(); got != want {
 			t.Errorf("%v.Holds() = %v, want %v", state, got, want)
 		}
@@ -84,11 +86,11 @@ func TestOnlyMasterAndLeavingHoldAddresses(t *testing.T) {
 func TestEveryDropReasonHasAName(t *testing.T) {
 	seen := map[string]bool{}
 	for r := Accepted; r < dropReasons; r++ {
-		if name := r.String(); name == "" || seen[name] {
+		name := r.String()
+		if name == "" || seen[name] {
 			t.Errorf("reason %d is named %q, empty or not unique", r, name)
-		} else {
-			seen[name] = true
 		}
+		seen[name] = true
 	}
 }
 

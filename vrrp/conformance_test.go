@@ -38,7 +38,7 @@ func rules(t *testing.T) map[int]string {
 func sections(text string) (all []string) {
 	rfc := ""
 	for _, part := range strings.Split(strings.TrimSpace(text), ", ") {
-		if number, section, whole := strings.Cut(part, " "); whole {
+		if number, section, namesRFC := strings.Cut(part, " "); namesRFC {
 			rfc, part = number, section
 		}
 		all = append(all, rfc+" "+part)
@@ -69,18 +69,21 @@ func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 	explained := deviations(t)
 	for number := 1; number <= len(rows); number++ {
 		row := rows[number]
+		tested := strings.Contains(row, "`Test")
+		deviates := strings.Contains(row, "deviation")
 		if row == "" {
 			t.Errorf("rule %d is missing", number)
-		} else if !strings.Contains(row, "`Test") && !strings.Contains(row, "deviation") {
+		} else if !tested && !deviates {
 			t.Errorf("rule %d has neither a test nor a deviation: %s", number, row)
 		}
-		if !strings.Contains(row, "deviation") {
+		if !deviates {
 			continue
 		}
 		const sourceColumn = 3
 		cells := strings.Split(row, "|")
 		isExplained := func(s string) bool { return explained[s] }
-		if !slices.ContainsFunc(sections(cells[sourceColumn]), isExplained) {
+		cited := sections(cells[sourceColumn])
+		if !slices.ContainsFunc(cited, isExplained) {
 			t.Errorf("rule %d is a deviation of which docs/development/deviations.md has no row: %s", number, row)
 		}
 	}

@@ -18,18 +18,19 @@ func ExampleSpeaker() {
 	network := vrrptest.NewLAN().Host("lvs1", "eth0", address)
 
 	master := make(chan struct{})
-	speaker := vrrp.NewSpeaker(network, func(t vrrp.Transition) {
+	onTransition := func(t vrrp.Transition) {
 		fmt.Printf("%s: %s to %s: %s\n", t.Router, t.From, t.To, t.Reason)
 		if t.To == vrrp.Master {
 			close(master) // add the virtual address to eth0 and announce it
 		}
-	}, slog.New(slog.DiscardHandler))
+	}
+	speaker := vrrp.NewSpeaker(network, onTransition, slog.New(slog.DiscardHandler))
 
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- speaker.Run(ctx) }()
 
-	speaker.Set([]vrrp.RouterConfig{{
+	edge := vrrp.RouterConfig{
 		Name:      "edge",
 		Interface: "eth0",
 		VRID:      51,
@@ -37,7 +38,8 @@ func ExampleSpeaker() {
 		Interval:  10 * time.Millisecond,
 		Preempt:   true,
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
-	}}, nil)
+	}
+	speaker.Set([]vrrp.RouterConfig{edge}, nil)
 	<-master
 
 	// Hand over, and wait for the successor. There is none on this LAN.
@@ -59,7 +61,7 @@ func ExampleSpeaker() {
 // the caller passes events and the time, and carries out the returned actions.
 func ExampleMachine() {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	router := vrrp.NewMachine(vrrp.RouterConfig{
+	edge := vrrp.RouterConfig{
 		Name:      "edge",
 		Interface: "eth0",
 		VRID:      51,
@@ -67,7 +69,9 @@ func ExampleMachine() {
 		Interval:  time.Second,
 		Preempt:   true,
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
-	}, netip.MustParseAddr("192.0.2.1"), now)
+	}
+	source := netip.MustParseAddr("192.0.2.1")
+	router := vrrp.NewMachine(edge, source, now)
 
 	show := func(actions []vrrp.Action) {
 		for _, a := range actions {
@@ -79,7 +83,8 @@ func ExampleMachine() {
 			}
 		}
 	}
-	show(router.Step(now, vrrp.Event{Kind: vrrp.EventStart, Reason: vrrp.ReasonStart}))
+	start := vrrp.Event{Kind: vrrp.EventStart, Reason: vrrp.ReasonStart}
+	show(router.Step(now, start))
 	deadline, _ := router.Deadline()
 	fmt.Println("no advert for", deadline.Sub(now))
 	show(router.Advance(deadline))

@@ -49,16 +49,16 @@ func (f Family) unspecified() netip.Addr {
 // addressLen returns the length of an address in octets.
 func (f Family) addressLen() int { return f.Group().BitLen() / 8 }
 
-// plain reports whether packets can carry the address: IPv4 or IPv6 without a zone, but not
+// isPlain reports whether packets can carry the address: IPv4 or IPv6 without a zone, but not
 // IPv4 mapped to IPv6.
-func plain(a netip.Addr) bool {
+func isPlain(a netip.Addr) bool {
 	if a.Is6() {
 		return !a.Is4In6() && a.Zone() == ""
 	}
 	return a.Is4()
 }
 
-// plainPair reports whether a packet can carry both addresses: they are plain, and of the same family.
-func plainPair(a, b netip.Addr) bool {
-	return plain(a) && plain(b) && FamilyOf(a) == FamilyOf(b)
+// isPlainPair reports whether a packet can carry both addresses: they are plain, and of the same family.
+func isPlainPair(a, b netip.Addr) bool {
+	return isPlain(a) && isPlain(b) && FamilyOf(a) == FamilyOf(b)
 }

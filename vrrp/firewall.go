@@ -40,7 +40,8 @@ func (r *router) earlyAt() (at time.Time, ok bool) {
 	if r.arrival.early || !r.link.hearsEarly || r.cfg.ObeyFirewall {
 		return at, false
 	}
-	return r.arrival.passedAt.Add(r.machine.masterInterval * 3 / 2), true
+	overdueAfter := r.machine.masterInterval * 3 / 2
+	return r.arrival.passedAt.Add(overdueAfter), true
 }
 
 // listenEarly makes the port of a link receive adverts before the firewall, for the routers whose earlyAt has come.

@@ -9,12 +9,12 @@ import (
 
 func TestForeseeCallsBeforeTakeover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(4 * time.Second)
-		w.took()
+		w.discardEvents()
 		b.Foresee(func(t vrrp.Transition) {
 			w.note("b: foresees %s to %s in %v", t.From, t.To, time.Until(t.At))
 		})
@@ -31,14 +31,14 @@ func TestForeseeCallsBeforeTakeover(t *testing.T) {
 // A call for each of a thousand takeovers would delay the processes that set up the addresses.
 func TestForeseeLimitsItsCalls(t *testing.T) {
 	inBubble(t, func(w *world) {
-		n := w.node("n", alpha)
+		n := w.startNode("n", alpha)
 		n.Foresee(func(t vrrp.Transition) { w.note("n: foresees %s", t.Router) })
 		first := config(200)
 		second := config(190)
 		second.Name = "other"
 		second.VRID = 52
-		n.Set([]vrrp.RouterConfig{first, second}, nil)
-		w.took()
+		n.setRouters(first, second)
+		w.discardEvents()
 		time.Sleep(3300 * time.Millisecond)
 		w.want("3.21375s n: foresees edge", "3.21875s n sends 200", "3.21875s n: backup to master: master silent",
 			"3.2578125s n sends 190", "3.2578125s n: backup to master: master silent")

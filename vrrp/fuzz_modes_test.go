@@ -55,8 +55,7 @@ func FuzzParseFor(f *testing.F) {
 		var again Packet
 		encoded := &Datagram{Source: m.source, Destination: m.destination, TTL: 255, Payload: written}
 		reason = again.ParseFor(&m.cfg, encoded)
-		sameHeader := again.VRID == p.VRID && again.Priority == p.Priority && again.Interval == p.Interval
-		if reason != Accepted || !sameHeader || !slices.Equal(again.Addresses, p.Addresses) {
+		if reason != Accepted || !sameMeaning(&again, &p) {
 			t.Errorf("%x is parsed as %+v, and after encoding as %+v (%v)", d.Payload, p, again, reason)
 		}
 		if m.cfg.version() == 2 && p.Interval != time.Second {

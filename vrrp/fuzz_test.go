@@ -36,8 +36,7 @@ func FuzzParse(f *testing.F) {
 		}
 		var again Packet
 		reason = again.Parse(datagram(written))
-		sameHeader := again.VRID == p.VRID && again.Priority == p.Priority && again.Interval == p.Interval
-		if reason != Accepted || !sameHeader || !slices.Equal(again.Addresses, p.Addresses) {
+		if reason != Accepted || !sameMeaning(&again, &p) {
 			t.Errorf("%x is parsed as %+v, and after encoding as %+v (%v)", payload, p, again, reason)
 		}
 		// Only the reserved bits and the form of the checksum may differ.
@@ -48,6 +47,14 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%x is encoded as %x", payload, written)
 		}
 	})
+}
+
+// sameMeaning reports whether two adverts agree in the fields that matter to an election.
+func sameMeaning(a, b *Packet) bool {
+	return a.VRID == b.VRID &&
+		a.Priority == b.Priority &&
+		a.Interval == b.Interval &&
+		slices.Equal(a.Addresses, b.Addresses)
 }
 
 // The operations in a script of FuzzMachine. Each is followed by two bytes, which are its arguments.
@@ -94,7 +101,9 @@ func FuzzMachine(f *testing.F) {
 				if b%2 == 1 {
 					from = gamma
 				}
-				heard := &Packet{VRID: 51, Priority: a, Interval: MinInterval * time.Duration(1+int(b)*16)}
+				centiseconds := 1 + int(b)*16 // spreads a byte over the legal intervals
+				interval := MinInterval * time.Duration(centiseconds)
+				heard := &Packet{VRID: 51, Priority: a, Interval: interval}
 				actions = m.Step(now, Event{Kind: EventPacket, From: from, Packet: heard})
 			case opStop:
 				actions = m.Step(now, Event{Kind: EventStop, Reason: ReasonShutdown})
@@ -102,7 +111,8 @@ func FuzzMachine(f *testing.F) {
 				actions = m.Step(now, Event{Kind: EventFault, Reason: ReasonLinkDown})
 			case opSetAdvert:
 				cfg.Priority = max(a, 1)
-				cfg.Interval = MinInterval * time.Duration(1+int(b))
+				centiseconds := 1 + int(b)
+				cfg.Interval = MinInterval * time.Duration(centiseconds)
 				actions = m.Step(now, Event{Kind: EventConfigure, Config: &cfg})
 			case opSetPreempt:
 				cfg.Preempt = a%2 == 0

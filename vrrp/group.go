@@ -161,7 +161,8 @@ func (m *Machine) mayYield(now time.Time, rivalInterval time.Duration) bool {
 	}
 	wait := max(m.cfg.Interval, rivalInterval)
 	leaderWonAt := m.leader.asMaster.assertedAt
-	if !leaderWonAt.IsZero() && now.Sub(leaderWonAt) < 2*wait {
+	leaderJustWon := !leaderWonAt.IsZero() && now.Sub(leaderWonAt) < 2*wait
+	if leaderJustWon {
 		m.asMaster.contestedAt = time.Time{}
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/netip"
 	"os"
+	"slices"
 	"testing"
 	"time"
 )
@@ -28,7 +29,7 @@ type vector struct {
 
 func (v vector) number() uint64 { return v.Seconds<<32 | v.Fraction<<16 | v.Counter }
 
-func decode(t *testing.T, text string) []byte {
+func decodeHex(t *testing.T, text string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(text)
 	if err != nil {
@@ -40,9 +41,10 @@ func decode(t *testing.T, text string) []byte {
 func vectors(t *testing.T) (all []vector) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/hmac-keepalived.json")
-	if err == nil {
-		err = json.Unmarshal(b, &all)
+	if err != nil {
+		t.Fatal(err)
 	}
+	err = json.Unmarshal(b, &all)
 	if err != nil || len(all) == 0 {
 		t.Fatalf("%d vectors, %v", len(all), err)
 	}
@@ -56,9 +58,9 @@ func TestHMACMatchesKeepalived(t *testing.T) {
 		if v.Source.Is6() {
 			ipHeaderLen = 40
 		}
-		packet := decode(t, v.Packet)
+		packet := decodeHex(t, v.Packet)
 		advert := packet[ipHeaderLen:]
-		key := HMACKey{ID: v.KeyID, Secret: decode(t, v.Key)}
+		key := HMACKey{ID: v.KeyID, Secret: decodeHex(t, v.Key)}
 		cfg := RouterConfig{
 			Version:  v.Version,
 			Interval: time.Second,
@@ -76,8 +78,9 @@ func TestHMACMatchesKeepalived(t *testing.T) {
 		case advert[countStart] == 0:
 			want = DropCount
 		}
-		if got := p.ParseFor(&cfg, d); got != want || p.number != v.number() {
-			t.Errorf("%d, %s: %v with number %x, want %v with %x", v.N, v.What, got, p.number, want, v.number())
+		reason := p.ParseFor(&cfg, d)
+		if reason != want || p.number != v.number() {
+			t.Errorf("%d, %s: %v with number %x, want %v with %x", v.N, v.What, reason, p.number, want, v.number())
 		}
 		if want == DropUnsigned {
 			continue
@@ -105,13 +108,14 @@ func TestHMACIsEnforced(t *testing.T) {
 		t.Fatal(err)
 	}
 	signed := sender.sign(plain, alpha, Group, 1)
+	end := len(plain)
 	changed := func(at int, to byte) []byte {
 		b := bytes.Clone(signed)
 		b[at] = to
-		writeChecksum(b[:len(plain)], pseudoHeader(alpha, Group, len(plain)))
+		writeChecksum(b[:end], pseudoHeader(alpha, Group, end))
 		return b
 	}
-	end := len(plain)
+	trailer := signed[end:]
 	last := end + trailerLen - 1
 	tests := []struct {
 		what    string
@@ -123,7 +127,7 @@ func TestHMACIsEnforced(t *testing.T) {
 		{"a signed advert", signed, alpha, Accepted, Accepted},
 		{"an unsigned one", plain, alpha, DropUnsigned, Accepted},
 		{"half a trailer", signed[:end+trailerLen/2], alpha, DropLength, DropLength},
-		{"two trailers", append(bytes.Clone(signed), signed[end:]...), alpha, DropLength, DropLength},
+		{"two trailers", slices.Concat(signed, trailer), alpha, DropLength, DropLength},
 		{"a different scheme", changed(end+trailerScheme, 2), alpha, DropTrailer, Accepted},
 		{"a reserved bit", changed(end+trailerReserved+1, 1), alpha, DropTrailer, Accepted},
 		{"a different key", changed(end+trailerKeyID, 2), alpha, DropKey, Accepted},
@@ -154,7 +158,8 @@ func TestHMACIsEnforced(t *testing.T) {
 
 func TestSequenceNumbersAreTimes(t *testing.T) {
 	at := time.Unix(1797724389, 500_000_000)
-	want := uint64(1797724389)<<32 | 0x8000<<16
+	const halfSecond = 0x8000
+	want := uint64(1797724389)<<32 | halfSecond<<16
 	if got := numberAt(at); got != want {
 		t.Errorf("number %x, want %x", got, want)
 	}
@@ -176,7 +181,8 @@ func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
 	for _, step := range []time.Duration{0, -24 * time.Hour, time.Second, time.Second + time.Microsecond} {
 		now := at.Add(step)
 		next := l.nextNumber(now)
-		needlesslyAhead := step > 0 && timeAhead(next, numberAt(now)) > time.Millisecond
+		aheadOfClock := timeAhead(next, numberAt(now))
+		needlesslyAhead := step > 0 && aheadOfClock > time.Millisecond
 		if !isNewer(next, last) || needlesslyAhead {
 			t.Errorf("%v after the first number, %x follows %x", step, next, last)
 		}

@@ -63,7 +63,10 @@ func (k *keeper) session(ctx context.Context) error {
 	nextReport := time.Now().Add(checkEvery) // when to report even without a change
 	var lostAt time.Time                     // when a source disappeared; zero if none is missing
 	wait := checkEvery
-	reader.Go(func() { fail(k.read(ctx, port)) })
+	reader.Go(func() {
+		err := k.read(ctx, port)
+		fail(err)
+	})
 	for k.pause(ctx, wait) {
 		if latest := k.vrids.Load(); *latest != *vrids {
 			if err := port.Listen(*latest); err != nil {
@@ -80,20 +83,22 @@ func (k *keeper) session(ctx context.Context) error {
 			if lostAt.IsZero() {
 				lostAt = time.Now()
 			}
-			wait = k.wanted.Load().interval - time.Since(lostAt)
+			grace := k.wanted.Load().interval
+			wait = grace - time.Since(lostAt)
 			if wait > 0 {
 				continue
 			}
 		}
-		lostAt = time.Time{}
-		wait = checkEvery
-		if err != nil {
+		if err != nil { // checked only now, because ErrNoSource gets the grace period too
 			return err
 		}
+		lostAt = time.Time{}
+		wait = checkEvery
 
 		now := time.Now()
 		changed := earlyFailed || !slices.EqualFunc(found, sources, source.equal)
-		if changed || !now.Before(nextReport) {
+		reportDue := !now.Before(nextReport)
+		if changed || reportDue {
 			sources = found
 			nextReport = now.Add(strangersEvery)
 			k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, earlyErr: early.err})
@@ -184,9 +189,10 @@ func (k *keeper) read(ctx context.Context, port Port) error {
 			return fmt.Errorf("receiving on %s: %w", k.name, got.err)
 		}
 		now := time.Now()
-		gather := now.Sub(last) < gatherSpan && got.n < batchLen
+		inBurst := now.Sub(last) < gatherSpan
+		drained := got.n < batchLen
 		last = now
-		if gather {
+		if inBurst && drained {
 			time.Sleep(gatherPause)
 		}
 	}

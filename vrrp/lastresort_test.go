@@ -17,12 +17,12 @@ func lastResort(cfg vrrp.RouterConfig) vrrp.RouterConfig {
 // A better node takes over at once, and the role stays there when the first one recovers.
 func TestMasterOfLastResortIsRelieved(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{lastResort(config(200))}, nil)
-		b.Set([]vrrp.RouterConfig{lastResort(config(100))}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(lastResort(config(200)))
+		b.setRouters(lastResort(config(100)))
 		time.Sleep(masterDown200)
-		w.took()
+		w.discardEvents()
 		a.Standing("edge", vrrp.LastResort, "")
 		time.Sleep(700 * time.Millisecond)
 		w.want("3.21875s a sends 1",
@@ -39,12 +39,12 @@ func TestMasterOfLastResortIsRelieved(t *testing.T) {
 
 func TestRoleStaysWhileAllNodesAreOfLastResort(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		for _, n := range []*node{a, b} { // b has the higher address
 			cfg := lastResort(config(vrrp.LastResort))
 			cfg.Preempt = true
-			n.Set([]vrrp.RouterConfig{cfg}, nil)
+			n.setRouters(cfg)
 			time.Sleep(5 * time.Second)
 		}
 		if got := a.status(); got.State != vrrp.Master {
@@ -61,12 +61,12 @@ func TestRoleStaysWhileAllNodesAreOfLastResort(t *testing.T) {
 func TestGroupOfLastResortIsRelievedAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
 		group := func(priority uint8) (all []vrrp.RouterConfig) {
-			for _, cfg := range dual(priority, priority) {
+			for _, cfg := range dualStack(priority, priority) {
 				all = append(all, lastResort(cfg))
 			}
 			return all
 		}
-		a, b := w.twins(group(200), group(100))
+		a, b := w.startGroupPair(group(200), group(100))
 		a.Standing("edge", vrrp.LastResort, "")
 		a.Standing("edge/ipv6", vrrp.LastResort, "")
 		time.Sleep(time.Second)
@@ -78,14 +78,14 @@ func TestGroupOfLastResortIsRelievedAsOne(t *testing.T) {
 // Without the setting the rules of the RFC apply to priority 1 too.
 func TestPriorityOneIsOrdinaryByDefault(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		one := config(1)
 		hundred := config(100)
 		hundred.Preempt = false
-		a.Set([]vrrp.RouterConfig{one}, nil)
+		a.setRouters(one)
 		time.Sleep(5 * time.Second)
-		b.Set([]vrrp.RouterConfig{hundred}, nil)
+		b.setRouters(hundred)
 		time.Sleep(10 * time.Second)
 		if got := a.status(); got.State != vrrp.Master {
 			t.Errorf("a is %v, want master", got.State)

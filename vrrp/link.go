@@ -81,12 +81,13 @@ func (lnk *link) sourceFor(peers []netip.Addr) source {
 
 // enqueue keeps an advert of a router for the end of the turn.
 func (lnk *link) enqueue(r *router, o Outgoing) {
+	unicast := o.To.IsValid()
 	// Only a master uses the virtual MAC address. A router that gives way does not: its
 	// successor may have announced the addresses already.
-	if !o.To.IsValid() && r.state() == Master {
+	if !unicast && r.state() == Master {
 		o.Via = r.cfg.Via
 	}
-	if o.To.IsValid() || o.Via != "" {
+	if unicast || o.Via != "" {
 		lnk.directed = append(lnk.directed, o)
 		lnk.directedSenders = append(lnk.directedSenders, r)
 		return
@@ -104,14 +105,14 @@ type logLimit struct {
 const logEvery = time.Minute
 
 // allow reports whether to write a line now, and how many were suppressed since the last one.
-func (g *logLimit) allow(now time.Time) (ok bool, suppressed int) {
-	if now.Before(g.next) {
-		g.suppressed++
+func (l *logLimit) allow(now time.Time) (ok bool, suppressed int) {
+	if now.Before(l.next) {
+		l.suppressed++
 		return false, 0
 	}
-	suppressed = g.suppressed
-	g.suppressed = 0
-	g.next = now.Add(logEvery)
+	suppressed = l.suppressed
+	l.suppressed = 0
+	l.next = now.Add(logEvery)
 	return true, suppressed
 }
 

@@ -146,8 +146,9 @@ func (l *loop) endTurn(now time.Time) (next time.Time) {
 		return next
 	}
 	l.heartbeat()
-	if beat := now.Add(l.heartbeatEvery); next.IsZero() || beat.Before(next) {
-		return beat
+	nextBeat := now.Add(l.heartbeatEvery)
+	if next.IsZero() || nextBeat.Before(next) {
+		return nextBeat
 	}
 	return next
 }
@@ -351,12 +352,14 @@ func (l *loop) flush() {
 func (l *loop) send(lnk *link) {
 	if lnk.port != nil {
 		l.sendAll(lnk, lnk.multicastSenders, func(i int) (int, error) {
+			from := lnk.multicastSenders[i].source
 			end := i + countSameSource(lnk.multicastSenders[i:])
-			return lnk.port.Send(lnk.multicastSenders[i].source, lnk.multicast[i:end])
+			return lnk.port.Send(from, lnk.multicast[i:end])
 		})
 		l.sendAll(lnk, lnk.directedSenders, func(i int) (int, error) {
+			from := lnk.directedSenders[i].source
 			end := i + countSameSource(lnk.directedSenders[i:])
-			return lnk.port.SendTo(lnk.directedSenders[i].source, lnk.directed[i:end])
+			return lnk.port.SendTo(from, lnk.directed[i:end])
 		})
 	}
 	lnk.multicast = lnk.multicast[:0]
@@ -384,7 +387,7 @@ func (l *loop) sendAll(lnk *link, senders []*router, send func(i int) (int, erro
 
 	for i := 0; i < len(senders); {
 		n, err := send(i)
-		for _, r := range senders[i : i+n] {
+		for _, r := range senders[i : i+n] { // n is valid even with an error
 			r.sent++
 		}
 		i += n

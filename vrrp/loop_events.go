@@ -35,9 +35,10 @@ func (l *loop) updateLink(now time.Time, update linkUpdate) {
 	}
 	lnk.earlyErr = update.earlyErr
 
+	sourcesChanged := !slices.EqualFunc(before, lnk.sources, source.equal)
 	switch {
 	case !l.configured: // the first Set logs the sources
-	case !slices.EqualFunc(before, lnk.sources, source.equal):
+	case sourcesChanged:
 		l.logNewSources(lnk, before)
 	default: // nothing changed; the keeper reports that too, once every strangersEvery
 		lnk.acceptUnknown(now)
@@ -303,7 +304,7 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 	}
 	signed := l.packet.number != 0
 	switch {
-	case reason != Accepted:
+	case reason != Accepted: // the first failed check counts
 	case d.Source == r.source:
 		reason = DropOwn
 	case r.isStranger(d.Source, l.packet.Addresses):
@@ -325,20 +326,7 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 	}
 
 	l.recordArrival(now, r, d)
-	r.received++
-	r.heard.Heard = Heard{
-		From:     d.Source,
-		Priority: l.packet.Priority,
-		Interval: l.packet.Interval,
-		Checksum: l.packet.Checksum,
-		Key:      l.packet.key,
-	}
-	r.heard.at = now
-	r.heard.addresses = r.differingAddresses(l.packet.Addresses)
-	if signed {
-		r.heard.Ahead = timeAhead(l.packet.number, numberAt(now))
-	}
-
+	r.recordHeard(now, d.Source, &l.packet)
 	if r.machine == nil {
 		return
 	}
@@ -346,6 +334,23 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 		l.logMismatch(now, r, &l.packet)
 	}
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
+}
+
+// recordHeard counts an accepted advert, and keeps it for the router's status.
+func (r *router) recordHeard(now time.Time, from netip.Addr, p *Packet) {
+	r.received++
+	r.heard.Heard = Heard{
+		From:     from,
+		Priority: p.Priority,
+		Interval: p.Interval,
+		Checksum: p.Checksum,
+		Key:      p.key,
+	}
+	r.heard.at = now
+	r.heard.addresses = r.differingAddresses(p.Addresses)
+	if p.number != 0 { // only a signed advert carries its sender's time
+		r.heard.Ahead = timeAhead(p.number, numberAt(now))
+	}
 }
 
 // logMismatch logs how an advert differs from the configuration of a router, at most once a minute.
@@ -407,7 +412,10 @@ func (l *loop) linkStatus(now time.Time) []LinkStatus {
 		all = append(all, lnk.status(now))
 	}
 	slices.SortFunc(all, func(a, b LinkStatus) int {
-		return cmp.Or(strings.Compare(a.Interface, b.Interface), cmp.Compare(a.Family, b.Family))
+		return cmp.Or(
+			strings.Compare(a.Interface, b.Interface),
+			cmp.Compare(a.Family, b.Family),
+		)
 	})
 	return all
 }

@@ -10,13 +10,15 @@ func (s *Speaker) Follow(able func() bool) {
 }
 
 // Call makes Run call fn, and returns at once.
-func (s *Speaker) Call(fn func()) { s.post(func(time.Time, *loop) { fn() }) }
+func (s *Speaker) Call(fn func()) {
+	s.post(func(time.Time, *loop) { fn() })
+}
 
-// Heartbeat makes Run call fn whenever it has handled something, and at the latest after the time every. So the calls
+// Heartbeat makes Run call fn whenever it has handled something, and at least once in each interval. So the calls
 // show that Run works, and most of them need no wake-up of their own. fn must not block.
-func (s *Speaker) Heartbeat(every time.Duration, fn func()) {
+func (s *Speaker) Heartbeat(interval time.Duration, fn func()) {
 	s.post(func(_ time.Time, l *loop) {
-		l.heartbeatEvery = every
+		l.heartbeatEvery = interval
 		l.heartbeat = fn
 	})
 }

@@ -38,9 +38,12 @@ func (l *loop) regroup() {
 // releaseWaiting lets backups take over that were waiting only for a former member of their group.
 func (l *loop) releaseWaiting(now time.Time) {
 	for _, r := range l.routers {
+		if r.machine == nil {
+			continue
+		}
+		leftGroup := r.group == nil && r.machine.leader != nil
 		switch {
-		case r.machine == nil:
-		case r.group == nil && r.machine.leader != nil:
+		case leftGroup:
 			r.machine.leaveGroup(now)
 			l.schedule(r)
 		case r.group != nil && r.machine.asBackup.ready:
@@ -110,7 +113,7 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	}
 	for _, m := range g.routers {
 		switch {
-		case m.state() != Init:
+		case m.state() != Init: // already running
 		case m == r:
 			l.startMachine(now, m, reason)
 		default:
@@ -137,7 +140,8 @@ func (l *loop) reportGroupObstacle(now time.Time, other *router) {
 func (l *loop) restartGroups(now time.Time) {
 	inInit := func(r *router) bool { return r.state() == Init }
 	for _, name := range slices.Sorted(maps.Keys(l.groups)) {
-		if r, found := slicesx.Find(l.groups[name].routers, inInit); found {
+		members := l.groups[name].routers
+		if r, found := slicesx.Find(members, inInit); found {
 			l.startGroup(now, r, ReasonGroupFit)
 		}
 	}

@@ -55,9 +55,8 @@ func (l *loop) finishRemovals(now time.Time) {
 	l.restartGroups(now)
 }
 
-// reconcile applies the desired configuration to the running routers. A router that is
-// handing over keeps its name and VRID until it has finished.
-func (l *loop) reconcile(now time.Time) {
+// desiredByName returns the desired routers. Of several with the same name, it keeps the first and logs the others.
+func (l *loop) desiredByName() map[string]*RouterConfig {
 	want := make(map[string]*RouterConfig, len(l.desired))
 	for i := range l.desired {
 		cfg := &l.desired[i]
@@ -67,14 +66,21 @@ func (l *loop) reconcile(now time.Time) {
 			l.log.Error("ignoring a virtual router: its name is not unique", "router", cfg.Name)
 		}
 	}
+	return want
+}
 
+// reconcile applies the desired configuration to the running routers. A router that is
+// handing over keeps its name and VRID until it has finished.
+func (l *loop) reconcile(now time.Time) {
+	want := l.desiredByName()
 	var kept, gone []*router
 	for _, name := range slices.Sorted(maps.Keys(l.routers)) {
 		r := l.routers[name]
 		cfg := want[name]
+		startedAndWanted := r.machine != nil && cfg != nil
 		switch {
-		case r.removing:
-		case cfg != nil && r.machine != nil && cfg.Validate() != nil:
+		case r.removing: // finishRemovals removes it after its handover
+		case startedAndWanted && cfg.Validate() != nil:
 			r.reconfigProblem = cfg.Validate().Error()
 			l.log.Error("virtual router keeps its previous configuration: the new one is invalid",
 				"router", name, "error", r.reconfigProblem)
@@ -289,8 +295,9 @@ func (l *loop) virtualAddresses() []netip.Addr {
 func (l *loop) ownedAddresses() []netip.Addr {
 	var all []netip.Addr
 	for i := range l.desired {
-		if l.desired[i].Owner || l.desired[i].Priority == OwnerPriority {
-			all = append(all, l.desired[i].Addresses...)
+		cfg := &l.desired[i]
+		if cfg.Owner || cfg.Priority == OwnerPriority {
+			all = append(all, cfg.Addresses...)
 		}
 	}
 	return sortedSet(all)
@@ -302,7 +309,8 @@ func (l *loop) dropVirtualSources() {
 	virtual := l.virtualAddresses()
 	isVirtual := func(s source) bool { return slices.Contains(virtual, s.address) }
 	for _, lnk := range l.links {
-		lnk.sources = slices.DeleteFunc(slices.Clone(lnk.sources), isVirtual)
+		sources := slices.Clone(lnk.sources) // the keeper still reads the original
+		lnk.sources = slices.DeleteFunc(sources, isVirtual)
 	}
 }
 
@@ -406,7 +414,8 @@ func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
 	}
 
 	// A usable router in Init was not eligible before, or its group was not.
-	if r.state() == Init && r.usable && r.cfg.Ineligible == "" {
+	eligible := r.cfg.Ineligible == ""
+	if r.state() == Init && r.usable && eligible {
 		l.start(now, r, ReasonEligible)
 	}
 }

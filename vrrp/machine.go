@@ -169,7 +169,8 @@ func (m *Machine) start(now time.Time, reason Reason) {
 	// with the Virtual Router: Send an ADVERTISEMENT; ... Transition to the
 	// {Active} state."
 	owner := m.cfg.Priority == OwnerPriority
-	if owner && m.leader == nil {
+	inGroup := m.leader != nil
+	if owner && !inGroup {
 		m.enterMaster(now, ReasonOwner, netip.Addr{})
 		return
 	}

@@ -39,7 +39,8 @@ func (m *Machine) countSilence(now, since time.Time) {
 
 // nextAdvert returns the time by which the next advert of a running master must have arrived.
 func (m *Machine) nextAdvert(now time.Time) time.Time {
-	return now.Add(m.masterInterval + m.cfg.SkewTime(m.masterInterval))
+	longestGap := m.masterInterval + m.cfg.SkewTime(m.masterInterval)
+	return now.Add(longestGap)
 }
 
 // listenUntil extends the wait of a new backup until the link is sure to forward. The
@@ -166,8 +167,9 @@ func (m *Machine) takeOver(now time.Time, reason Reason) {
 }
 
 func (m *Machine) takeoverReason(now time.Time) Reason {
+	ownerInGroup := m.cfg.Priority == OwnerPriority && m.leader != nil
 	switch {
-	case m.cfg.Priority == OwnerPriority && m.leader != nil:
+	case ownerInGroup:
 		return ReasonOwner
 	case m.asBackup.resigned:
 		return ReasonMasterResigned

@@ -8,18 +8,18 @@ import (
 // The loss of the link is the event Shutdown of RFC 9568, 6.4. No advert is sent, because it could
 // not leave the host. The return of the link is the event Startup.
 func TestFaultEndsEveryStateAtOnce(t *testing.T) {
-	b := started(t, config(100))
-	b.want(b.step(Event{Kind: EventFault, Reason: ReasonLinkDown}), "backup to init: link down")
-	b.want(b.step(Event{Kind: EventFault, Reason: ReasonLinkDown}))
-	b.want(b.sleep(time.Hour))
-	b.want(b.step(Event{Kind: EventStart, Reason: ReasonLinkUp}), "init to backup: link up")
+	b := startedBench(t, config(100))
+	b.want(b.fault(ReasonLinkDown), "backup to init: link down")
+	b.wantNoAction(b.fault(ReasonLinkDown))
+	b.wantNoAction(b.sleep(time.Hour))
+	b.want(b.startUp(ReasonLinkUp), "init to backup: link up")
 
-	b = mastered(t, config(100))
-	b.want(b.step(Event{Kind: EventFault, Reason: ReasonNoSource}), "master to init: no source address")
+	b = masterBench(t, config(100))
+	b.want(b.fault(ReasonNoSource), "master to init: no source address")
 
-	b = mastered(t, config(100))
-	b.step(Event{Kind: EventStop, Reason: ReasonShutdown})
-	b.want(b.step(Event{Kind: EventFault, Reason: ReasonLinkDown}), "leaving to init: link down")
+	b = masterBench(t, config(100))
+	b.stop(ReasonShutdown)
+	b.want(b.fault(ReasonLinkDown), "leaving to init: link down")
 }
 
 // Until the link forwards for certain, silence is no reason to take over. Any advert proves
@@ -28,34 +28,34 @@ func TestBackupListensUntilTheLinkHasSettled(t *testing.T) {
 	cfg := config(128)
 	cfg.Interval = 100 * time.Millisecond // down after 350 ms
 	begin := func() *bench {
-		b := started(t, cfg)
-		b.step(Event{Kind: EventFault, Reason: ReasonLinkDown})
+		b := startedBench(t, cfg)
+		b.fault(ReasonLinkDown)
 		b.step(Event{Kind: EventStart, Reason: ReasonLinkUp, Settled: b.now.Add(time.Second)})
 		b.wantDeadline(time.Second)
 		return b
 	}
 	b := begin()
 	b.sleep(100 * time.Millisecond)
-	b.hearEvery(alpha, 100, cfg.Interval)
+	b.hearWithInterval(alpha, 100, cfg.Interval)
 	b.wantDeadline(250 * time.Millisecond)
 
 	b = begin()
 	b.sleep(600 * time.Millisecond)
-	b.hearEvery(alpha, 100, cfg.Interval)
+	b.hearWithInterval(alpha, 100, cfg.Interval)
 	b.want(b.sleep(0), "send 128 100ms", "backup to master: took over from a lower priority")
 
 	b = begin()
 	b.sleep(600 * time.Millisecond)
-	b.hearEvery(alpha, 200, cfg.Interval)
+	b.hearWithInterval(alpha, 200, cfg.Interval)
 	b.wantDeadline(350 * time.Millisecond)
 
 	// The owner does not wait, and a long interval needs no extension.
-	b = started(t, config(255))
-	b.step(Event{Kind: EventFault, Reason: ReasonLinkDown})
+	b = startedBench(t, config(255))
+	b.fault(ReasonLinkDown)
 	b.step(Event{Kind: EventStart, Reason: ReasonLinkUp, Settled: b.now.Add(time.Hour)})
 	b.wantState(Master)
-	b = started(t, config(128))
-	b.step(Event{Kind: EventFault, Reason: ReasonLinkDown})
+	b = startedBench(t, config(128))
+	b.fault(ReasonLinkDown)
 	b.step(Event{Kind: EventStart, Reason: ReasonLinkUp, Settled: b.now.Add(time.Second)})
 	b.wantDeadline(3500 * time.Millisecond)
 }
@@ -71,11 +71,11 @@ func TestStalledMasterListensBeforeItSpeaks(t *testing.T) {
 		{masterDown254 + 1, []string{"master to backup: own silence outlasted the peer's patience"}},
 	}
 	for _, test := range tests {
-		b := started(t, config(128))
+		b := startedBench(t, config(128))
 		b.sleep(3500 * time.Millisecond) // now it becomes master and sends its first advert
 		b.want(b.stall(test.silence), test.want...)
 	}
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	b.stall(5 * time.Second)
 	b.wantDeadline(3500 * time.Millisecond)
 	b.want(b.sleep(3500*time.Millisecond), "send 128", "backup to master: master silent")
@@ -84,14 +84,14 @@ func TestStalledMasterListensBeforeItSpeaks(t *testing.T) {
 // A stalled master becomes backup before it handles the first advert, so it does not assert
 // itself.
 func TestStalledMasterHearsItsSuccessor(t *testing.T) {
-	b := mastered(t, config(200))
+	b := masterBench(t, config(200))
 	b.now = b.now.Add(5 * time.Second)
 	b.want(b.hear(alpha, 100), "master to backup: own silence outlasted the peer's patience")
 	b.wantDeadline(masterDown200)
 
 	cfg := config(200)
 	cfg.Preempt = false
-	b = mastered(t, cfg)
+	b = masterBench(t, cfg)
 	b.now = b.now.Add(5 * time.Second)
 	b.hear(alpha, 100)
 	b.sleep(time.Second)
@@ -102,7 +102,7 @@ func TestStalledMasterHearsItsSuccessor(t *testing.T) {
 
 // The owner wins in any case.
 func TestStalledOwnerStaysMaster(t *testing.T) {
-	b := mastered(t, config(255))
+	b := masterBench(t, config(255))
 	b.want(b.stall(time.Minute), "send 255")
 }
 
@@ -193,7 +193,8 @@ func TestResume(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			b := newBench(t, config(test.priority))
 			test.resume.Since = since
-			b.want(b.step(Event{Kind: EventResume, Resume: &test.resume}), test.want...)
+			actions := b.step(Event{Kind: EventResume, Resume: &test.resume})
+			b.want(actions, test.want...)
 			b.wantDeadline(test.deadline)
 			_, got, _ := b.m.State()
 			if kept := got.Equal(since); kept != test.since {
@@ -205,84 +206,84 @@ func TestResume(t *testing.T) {
 
 // The priority changes at run time (tracking) without a change of role.
 func TestPriorityChangeAsMasterIsAdvertisedAtOnce(t *testing.T) {
-	b := mastered(t, config(150))
+	b := masterBench(t, config(150))
 	b.sleep(300 * time.Millisecond)
 	lower := config(90)
-	b.want(b.step(Event{Kind: EventConfigure, Config: &lower}), "send 90")
+	b.want(b.configure(&lower), "send 90")
 	b.wantDeadline(time.Second)
 	b.want(b.hear(alpha, 100), "send 90", "master to backup: higher priority heard")
 }
 
 func TestPriorityChangeAsBackupMovesTheSkew(t *testing.T) {
-	b := started(t, config(128))
+	b := startedBench(t, config(128))
 	b.hear(alpha, 200)
 	b.sleep(time.Second)
 	higher := config(192)
-	b.want(b.step(Event{Kind: EventConfigure, Config: &higher}))
+	b.wantNoAction(b.configure(&higher))
 	b.wantDeadline(2250 * time.Millisecond)
 }
 
 func TestIntervalChange(t *testing.T) {
 	faster := config(128)
 	faster.Interval = 100 * time.Millisecond
-	b := mastered(t, config(128))
-	b.want(b.step(Event{Kind: EventConfigure, Config: &faster}), "send 128 100ms")
+	b := masterBench(t, config(128))
+	b.want(b.configure(&faster), "send 128 100ms")
 	b.wantDeadline(100 * time.Millisecond)
 
-	b = started(t, config(128)) // no advert heard: its own interval counts
-	b.step(Event{Kind: EventConfigure, Config: &faster})
+	b = startedBench(t, config(128)) // no advert heard: its own interval counts
+	b.configure(&faster)
 	b.wantDeadline(350 * time.Millisecond)
 
-	b = started(t, config(128)) // the master's interval counts
+	b = startedBench(t, config(128)) // the master's interval counts
 	b.hear(alpha, 200)
-	b.step(Event{Kind: EventConfigure, Config: &faster})
+	b.configure(&faster)
 	b.wantDeadline(3500 * time.Millisecond)
 }
 
 func TestConfigurationWithoutEffectOnTheWireSendsNothing(t *testing.T) {
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	cfg := config(128)
 	cfg.Preempt = false
 	cfg.PreemptDelay = time.Second
-	b.want(b.step(Event{Kind: EventConfigure, Config: &cfg}))
+	b.wantNoAction(b.configure(&cfg))
 	b.wantDeadline(990 * time.Millisecond)
 }
 
 func TestSourceChange(t *testing.T) {
-	b := mastered(t, config(128))
-	b.want(b.step(Event{Kind: EventSource, From: gamma}), "send 128")
-	b.want(b.step(Event{Kind: EventSource, From: gamma}))
+	b := masterBench(t, config(128))
+	b.want(b.setSource(gamma), "send 128")
+	b.wantNoAction(b.setSource(gamma))
 	if master, _ := b.m.Master(); master != gamma {
 		t.Errorf("master = %v, want the new own address %v", master, gamma)
 	}
-	b = started(t, config(128))
-	b.want(b.step(Event{Kind: EventSource, From: gamma}))
+	b = startedBench(t, config(128))
+	b.wantNoAction(b.setSource(gamma))
 	b.wantDeadline(3500 * time.Millisecond)
 }
 
 // Returned messages must stay unchanged, because they are sent later.
 func TestMessagesAreNotOverwritten(t *testing.T) {
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	resignation := &Packet{Priority: 0, Interval: time.Second}
 	actions := b.m.Step(b.now, Event{Kind: EventPacket, From: alpha, Packet: resignation})
 	first := actions[0].Message
 	before := string(first)
 	cfg := config(90)
-	b.step(Event{Kind: EventConfigure, Config: &cfg})
+	b.configure(&cfg)
 	if string(first) != before {
 		t.Error("a configuration change overwrote a message")
 	}
 }
 
 func TestEarlyAdvanceDoesNothing(t *testing.T) {
-	b := started(t, config(128))
-	b.want(b.stall(time.Second))
+	b := startedBench(t, config(128))
+	b.wantNoAction(b.stall(time.Second))
 	b.wantDeadline(2500 * time.Millisecond)
 }
 
 func TestMachineDoesNotAllocate(t *testing.T) {
-	master := mastered(t, config(128))
-	backup := started(t, config(128))
+	master := masterBench(t, config(128))
+	backup := startedBench(t, config(128))
 	lower := &Packet{Priority: 1, Interval: time.Second}
 	higher := &Packet{Priority: 200, Interval: time.Second}
 	now := master.now

@@ -22,7 +22,8 @@ func (m *Machine) enterMaster(now time.Time, reason Reason, displaced netip.Addr
 	m.masterInterval = m.cfg.Interval
 	m.ceded = false
 	m.advertise(now)
-	m.enter(now, Master, reason, memory{asMaster: masterMemory{displaced: displaced}})
+	fresh := masterMemory{displaced: displaced}
+	m.enter(now, Master, reason, memory{asMaster: fresh})
 }
 
 // advertise sends an advert. The next one is due an interval later.
@@ -54,8 +55,8 @@ func (m *Machine) Join(now time.Time) []Action {
 		return m.actions
 	}
 	slack := joinSlack(m.cfg.Interval)
-	nearlyDue := !m.deadline.After(now.Add(slack))
-	justSent := now.Before(m.sentAt.Add(answerSpacing / 2))
+	nearlyDue := m.deadline.Sub(now) <= slack
+	justSent := now.Sub(m.sentAt) < answerSpacing/2
 	if nearlyDue && !justSent {
 		m.advertise(now)
 	}
@@ -64,9 +65,10 @@ func (m *Machine) Join(now time.Time) []Action {
 
 // answer advertises at once, or as soon as answerSpacing allows.
 func (m *Machine) answer(now time.Time) {
-	if at := m.sentAt.Add(answerSpacing); now.Before(at) {
-		if at.Before(m.deadline) {
-			m.deadline = at
+	earliest := m.sentAt.Add(answerSpacing)
+	if now.Before(earliest) {
+		if earliest.Before(m.deadline) {
+			m.deadline = earliest
 		}
 		return
 	}
@@ -117,7 +119,8 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 
 // reportRival reports a second master. The parameter spacing is the minimum time between two reports.
 func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Duration) {
-	if last := m.asMaster.rivalAt; last.IsZero() || now.Sub(last) >= spacing {
+	lastReport := m.asMaster.rivalAt
+	if lastReport.IsZero() || now.Sub(lastReport) >= spacing {
 		m.asMaster.rivalAt = now
 		m.report(now, Master, ReasonRival, rival)
 	}

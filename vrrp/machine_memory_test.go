@@ -1,7 +1,6 @@
 package vrrp
 
 import (
-	"net/netip"
 	"testing"
 	"time"
 )
@@ -9,7 +8,7 @@ import (
 // After a change of state, a machine forgets what concerned only the previous state.
 
 func TestTakeoverReasonIsNotStale(t *testing.T) {
-	b := started(t, config(128))
+	b := startedBench(t, config(128))
 	b.hear(alpha, 0)
 	b.sleep(500 * time.Millisecond)
 	b.wantState(Master) // "master resigned"
@@ -21,28 +20,28 @@ func TestTakeoverReasonIsNotStale(t *testing.T) {
 func TestNewMasterReportsSecondMasterAtOnce(t *testing.T) {
 	cfg := config(128)
 	cfg.Interval = 10 * time.Millisecond
-	b := mastered(t, cfg)
+	b := masterBench(t, cfg)
 	report := "master to master: second master heard, staying master"
-	b.want(b.hearEvery(alpha, 1, cfg.Interval), report)
-	b.hearEvery(alpha, 200, cfg.Interval)
+	b.want(b.hearWithInterval(alpha, 1, cfg.Interval), report)
+	b.hearWithInterval(alpha, 200, cfg.Interval)
 	b.sleep(35 * time.Millisecond)
 	b.wantState(Master)
-	b.want(b.hearEvery(alpha, 1, cfg.Interval), report)
+	b.want(b.hearWithInterval(alpha, 1, cfg.Interval), report)
 }
 
 func TestAnswerIsNotLaterThanTheNextAdvert(t *testing.T) {
 	cfg := config(128)
 	cfg.Interval = 100 * time.Millisecond
-	b := mastered(t, cfg) // 10 ms after the takeover
+	b := masterBench(t, cfg) // 10 ms after the takeover
 	b.want(b.stall(185*time.Millisecond), "send 128 100ms")
 	b.wantDeadline(5 * time.Millisecond)
-	b.want(b.hear(alpha, 0))
+	b.wantNoAction(b.hear(alpha, 0))
 	b.wantDeadline(5 * time.Millisecond)
 }
 
 // The duration of the silence shows which backup may have taken over.
 func TestStalledMasterReportsItsSilence(t *testing.T) {
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	b.now = b.m.sentAt.Add(5 * time.Second)
 	actions := b.m.Advance(b.now)
 	if got := actions[0].Transition; got.Silent != 5*time.Second {
@@ -57,7 +56,7 @@ func TestStalledMasterReportsItsSilence(t *testing.T) {
 }
 
 func TestStalledMasterKnowsNoMaster(t *testing.T) {
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	b.stall(5 * time.Second)
 	if master, _ := b.m.Master(); master.IsValid() {
 		t.Errorf("master = %v, want none", master)
@@ -71,7 +70,7 @@ func TestStalledMasterListensWhateverHappensFirst(t *testing.T) {
 		"source":        {Kind: EventSource, From: gamma},
 	}
 	for name, ev := range events {
-		b := mastered(t, config(128))
+		b := masterBench(t, config(128))
 		b.now = b.now.Add(5 * time.Second)
 		t.Log(name)
 		b.want(b.step(ev), "master to backup: own silence outlasted the peer's patience")
@@ -79,46 +78,46 @@ func TestStalledMasterListensWhateverHappensFirst(t *testing.T) {
 }
 
 func TestLeavingTwice(t *testing.T) {
-	b := mastered(t, config(128))
-	b.step(Event{Kind: EventStop, Reason: ReasonRemoved})
+	b := masterBench(t, config(128))
+	b.stop(ReasonRemoved)
 	b.hear(alpha, 100)
 	b.want(b.sleep(time.Second), "leaving to init: successor heard")
 	if master, _ := b.m.Master(); master != alpha {
 		t.Errorf("master = %v, want the successor %v", master, alpha)
 	}
-	b.step(Event{Kind: EventStart, Reason: ReasonStart})
+	b.startUp(ReasonStart)
 	if master, _ := b.m.Master(); master.IsValid() {
 		t.Errorf("master = %v after a new start, want none", master)
 	}
 	b.sleep(3500 * time.Millisecond)
-	b.step(Event{Kind: EventStop, Reason: ReasonRemoved})
-	b.want(b.sleep(4*time.Second - 1))
+	b.stop(ReasonRemoved)
+	b.wantNoAction(b.sleep(4*time.Second - 1))
 	b.want(b.sleep(1), "leaving to init: no successor heard")
 }
 
 func TestLateSuccessorDoesNotProlongTheBound(t *testing.T) {
-	b := mastered(t, config(128))
-	b.step(Event{Kind: EventStop, Reason: ReasonShutdown})
+	b := masterBench(t, config(128))
+	b.stop(ReasonShutdown)
 	b.sleep(3950 * time.Millisecond)
 	b.hear(alpha, 100)
 	b.wantDeadline(50 * time.Millisecond)
 }
 
 func TestFaultForgetsTheMaster(t *testing.T) {
-	b := started(t, config(128))
-	b.hearEvery(alpha, 200, 2*time.Second)
+	b := startedBench(t, config(128))
+	b.hearWithInterval(alpha, 200, 2*time.Second)
 	actions := b.m.Step(b.now, Event{Kind: EventFault, Reason: ReasonLinkDown})
 	got := actions[0].Transition
-	if got.Master != (netip.Addr{}) || got.MasterInterval != time.Second {
+	if got.Master.IsValid() || got.MasterInterval != time.Second {
 		t.Errorf("transition = %+v, want no master and its own interval", got)
 	}
 }
 
 func TestMastersIntervalFollowsItsConfiguration(t *testing.T) {
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	cfg := config(128)
 	cfg.Interval = 100 * time.Millisecond
-	b.step(Event{Kind: EventConfigure, Config: &cfg})
+	b.configure(&cfg)
 	if _, got := b.m.Master(); got != 100*time.Millisecond {
 		t.Errorf("interval of the master = %v, want 100ms", got)
 	}
@@ -126,7 +125,7 @@ func TestMastersIntervalFollowsItsConfiguration(t *testing.T) {
 
 // Callers build the Resume of the next process from transitions, so these must be complete.
 func TestTransitionHasWhatAResumeNeeds(t *testing.T) {
-	b := mastered(t, config(128))
+	b := masterBench(t, config(128))
 	handedOver := b.m.Step(b.now, Event{Kind: EventHandover})
 	if got := handedOver[1].Transition; got.To != Leaving || !got.Ceded {
 		t.Errorf("handover: transition = %+v, want Ceded", got)

@@ -1,8 +1,8 @@
 package vrrp
 
 import (
+	"fmt"
 	"net/netip"
-	"strconv"
 	"testing"
 	"time"
 
@@ -49,18 +49,18 @@ func newBench(t *testing.T, cfg RouterConfig) *bench {
 	return &bench{T: t, m: NewMachine(cfg, beta, now), start: now, now: now}
 }
 
-// started returns a bench after Startup.
-func started(t *testing.T, cfg RouterConfig) *bench {
+// startedBench returns a bench after Startup.
+func startedBench(t *testing.T, cfg RouterConfig) *bench {
 	t.Helper()
 	b := newBench(t, cfg)
 	b.m.Step(b.now, Event{Kind: EventStart, Reason: ReasonStart})
 	return b
 }
 
-// mastered returns a bench that has just become master without a previous one.
-func mastered(t *testing.T, cfg RouterConfig) *bench {
+// masterBench returns a bench that has just become master without a previous one.
+func masterBench(t *testing.T, cfg RouterConfig) *bench {
 	t.Helper()
-	b := started(t, cfg)
+	b := startedBench(t, cfg)
 	if cfg.Priority != OwnerPriority {
 		b.sleep(MasterDownInterval(cfg.Priority, cfg.Interval))
 	}
@@ -69,13 +69,13 @@ func mastered(t *testing.T, cfg RouterConfig) *bench {
 	return b
 }
 
-// did describes the actions of a Machine: "send PRIORITY", with the interval unless it is one second, and
+// trace describes the actions of a Machine: "send PRIORITY", with the interval unless it is one second, and
 // "FROM to TO: REASON".
-type did []string
+type trace []string
 
-func (b *bench) words(actions []Action) did {
+func (b *bench) describe(actions []Action) trace {
 	b.Helper()
-	var words did
+	var lines trace
 	for _, a := range actions {
 		switch a.Kind {
 		case ActionSend:
@@ -84,55 +84,80 @@ func (b *bench) words(actions []Action) did {
 			if reason := p.Parse(sent); reason != Accepted {
 				b.Fatalf("sent a packet that is dropped: %v", reason)
 			}
-			word := "send " + strconv.Itoa(int(p.Priority))
+			line := fmt.Sprintf("send %d", p.Priority)
 			if p.Interval != time.Second {
-				word += " " + p.Interval.String()
+				line += " " + p.Interval.String()
 			}
-			words = append(words, word)
+			lines = append(lines, line)
 		case ActionTransition:
 			t := a.Transition
-			words = append(words, t.From.String()+" to "+t.To.String()+": "+string(t.Reason))
+			lines = append(lines, fmt.Sprintf("%s to %s: %s", t.From, t.To, t.Reason))
 		}
 	}
-	return words
+	return lines
 }
 
 // sleep advances the time and lets the timer fire when it is due.
-func (b *bench) sleep(d time.Duration) did {
+func (b *bench) sleep(d time.Duration) trace {
 	b.Helper()
-	var words did
+	var lines trace
 	until := b.now.Add(d)
 	for {
 		deadline, ok := b.m.Deadline()
 		if !ok || deadline.After(until) {
 			b.now = until
-			return words
+			return lines
 		}
 		b.now = deadline
 		actions := b.m.Advance(b.now)
-		words = append(words, b.words(actions)...)
+		lines = append(lines, b.describe(actions)...)
 	}
 }
 
 // stall advances the time without a call of Advance, and then lets the timer fire.
-func (b *bench) stall(d time.Duration) did {
+func (b *bench) stall(d time.Duration) trace {
 	b.Helper()
 	b.now = b.now.Add(d)
-	return b.words(b.m.Advance(b.now))
+	return b.describe(b.m.Advance(b.now))
 }
 
-func (b *bench) step(ev Event) did {
+func (b *bench) step(ev Event) trace {
 	b.Helper()
-	return b.words(b.m.Step(b.now, ev))
+	return b.describe(b.m.Step(b.now, ev))
+}
+
+func (b *bench) startUp(reason Reason) trace {
+	b.Helper()
+	return b.step(Event{Kind: EventStart, Reason: reason})
+}
+
+func (b *bench) stop(reason Reason) trace {
+	b.Helper()
+	return b.step(Event{Kind: EventStop, Reason: reason})
+}
+
+func (b *bench) fault(reason Reason) trace {
+	b.Helper()
+	return b.step(Event{Kind: EventFault, Reason: reason})
+}
+
+func (b *bench) configure(cfg *RouterConfig) trace {
+	b.Helper()
+	return b.step(Event{Kind: EventConfigure, Config: cfg})
+}
+
+func (b *bench) setSource(source netip.Addr) trace {
+	b.Helper()
+	return b.step(Event{Kind: EventSource, From: source})
 }
 
 // hear delivers an advert of interval one second.
-func (b *bench) hear(from netip.Addr, priority uint8) did {
+func (b *bench) hear(from netip.Addr, priority uint8) trace {
 	b.Helper()
-	return b.hearEvery(from, priority, time.Second)
+	return b.hearWithInterval(from, priority, time.Second)
 }
 
-func (b *bench) hearEvery(from netip.Addr, priority uint8, interval time.Duration) did {
+func (b *bench) hearWithInterval(from netip.Addr, priority uint8, interval time.Duration) trace {
 	b.Helper()
 	p := &Packet{VRID: 51, Priority: priority, Interval: interval, Addresses: []netip.Addr{vip}}
 	return b.step(Event{Kind: EventPacket, From: from, Packet: p})
@@ -154,9 +179,15 @@ func (b *bench) wantDeadline(want time.Duration) {
 	}
 }
 
-func (b *bench) want(got did, want ...string) {
+func (b *bench) wantNoAction(got trace) {
 	b.Helper()
-	if d := cmp.Diff(did(want), got, cmpopts.EquateEmpty()); d != "" {
+	b.want(got)
+}
+
+// want asserts that the Machine returned exactly these actions.
+func (b *bench) want(got trace, want ...string) {
+	b.Helper()
+	if d := cmp.Diff(trace(want), got, cmpopts.EquateEmpty()); d != "" {
 		b.Errorf("unexpected actions (-want +got):\n%s", d)
 	}
 }

@@ -116,7 +116,10 @@ func Datagrams(n int) []Datagram {
 type VRIDs [8]uint32
 
 // Add adds a VRID to the set.
-func (v *VRIDs) Add(vrid uint8) { v[vrid/32] |= 1 << (vrid % 32) }
+func (v *VRIDs) Add(vrid uint8) {
+	bit := uint32(1) << (vrid % 32)
+	v[vrid/32] |= bit
+}
 
 // Has reports whether the set contains the VRID.
 func (v *VRIDs) Has(vrid uint8) bool {

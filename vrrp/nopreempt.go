@@ -32,7 +32,8 @@ type contest struct {
 // heard records an advert of the other master and returns how long the contest has lasted.
 // After a long silence a new contest starts.
 func (c *contest) heard(now time.Time, interval time.Duration) time.Duration {
-	if c.since.IsZero() || now.Sub(c.last) > holdOutTime(interval) {
+	silence := now.Sub(c.last)
+	if c.since.IsZero() || silence > holdOutTime(interval) {
 		c.since = now
 	}
 	c.last = now

@@ -36,8 +36,9 @@ func advert(cfg *RouterConfig, source, destination netip.Addr, priority uint8) (
 		Checksum:       cfg.Checksum,
 		Authentication: cfg.Authentication,
 	}
-	size := headerLen + cfg.Family().addressLen()*len(cfg.Addresses) + authLen
-	return p.Append(make([]byte, 0, size), source, destination)
+	addressesLen := cfg.Family().addressLen() * len(cfg.Addresses)
+	buffer := make([]byte, 0, headerLen+addressesLen+authLen)
+	return p.Append(buffer, source, destination)
 }
 
 // Resign sends adverts with priority 0 to the group or to all peers. It is for a router whose

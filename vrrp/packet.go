@@ -77,7 +77,7 @@ type Packet struct {
 // p.Checksum, the checksum covers the source and destination addresses.
 func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error) {
 	family := FamilyOf(source)
-	if !plainPair(source, destination) {
+	if !isPlainPair(source, destination) {
 		return nil, fmt.Errorf("encoding an advert from %v to %v: both must be IPv4 or both IPv6 addresses",
 			source, destination)
 	}
@@ -105,13 +105,15 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	versionAndType := version<<4 | typeAdvert
 	b = append(b, versionAndType, p.VRID, p.Priority, byte(len(p.Addresses)))
 	if version == 2 {
-		b = append(b, authType(p.Authentication), byte(p.Interval/time.Second))
+		seconds := byte(p.Interval / time.Second)
+		b = append(b, authType(p.Authentication), seconds)
 	} else {
-		b = binary.BigEndian.AppendUint16(b, uint16(p.Interval/centisecond))
+		centiseconds := uint16(p.Interval / centisecond)
+		b = binary.BigEndian.AppendUint16(b, centiseconds)
 	}
 	b = append(b, 0, 0) // the checksum, see below
 	for _, a := range p.Addresses {
-		if !plain(a) || FamilyOf(a) != family {
+		if !isPlain(a) || FamilyOf(a) != family {
 			return nil, bad("address %v: must be an %v address", a, family)
 		}
 		b, _ = a.AppendBinary(b) // never fails

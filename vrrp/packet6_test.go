@@ -54,7 +54,8 @@ func TestIPv6ParseReadsLiteralOctets(t *testing.T) {
 	var p Packet
 	reason := p.Parse(datagram6(literal6))
 	rightHeader := p.VRID == 51 && p.Priority == 150 && p.Interval == time.Second
-	if reason != Accepted || !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{local6}) {
+	rightAddresses := slices.Equal(p.Addresses, []netip.Addr{local6})
+	if reason != Accepted || !rightHeader || !rightAddresses {
 		t.Errorf("Parse = %+v, %v", p, reason)
 	}
 }
@@ -139,7 +140,8 @@ func TestIPv6WithoutLinkLocalAddressCausesWarning(t *testing.T) {
 func TestIPv6LongestMessage(t *testing.T) {
 	p := Packet{VRID: 255, Priority: 255, Interval: MaxInterval}
 	for i := range MaxAddresses {
-		p.Addresses = append(p.Addresses, netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 15: byte(i)}))
+		address := netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 15: byte(i)}) // fe80::xx
+		p.Addresses = append(p.Addresses, address)
 	}
 	b, err := p.Append(nil, alpha6, Group6)
 	if err != nil || len(b)+trailerLen != MaxDatagram6 {
@@ -171,8 +173,9 @@ func TestIPv6TieComparesAddresses(t *testing.T) {
 		m.Advance(now)
 		tie := &Packet{VRID: 51, Priority: 100, Interval: time.Second}
 		m.Step(now, Event{Kind: EventPacket, From: netip.MustParseAddr(from), Packet: tie})
-		if got := m.state == Backup; got != yields {
-			t.Errorf("tie with %s: yields %v, want %v", from, got, yields)
+		yielded := m.state == Backup
+		if yielded != yields {
+			t.Errorf("tie with %s: yields %v, want %v", from, yielded, yields)
 		}
 	}
 }

@@ -90,17 +90,21 @@ func TestParseReadsLiteralOctets(t *testing.T) {
 // The checksum is correct except in the rows that test it.
 func TestReceiveChecks(t *testing.T) {
 	const versionAndType = 0 // the offset of their octet
-	fix := func(b []byte) []byte {
+	withChecksum := func(b []byte) []byte {
 		writeChecksum(b, pseudoHeader(alpha, Group, len(b)))
 		return b
 	}
 	changed := func(i int, v byte) []byte {
 		b := slices.Clone(literal)
 		b[i] = v
-		return fix(b)
+		return withChecksum(b)
 	}
 	extraAddress := append(slices.Clone(literal), 0, 0, 0, 0)
-	lastBitFlipped := append(slices.Clone(literal[:11]), 101)
+	lastBitFlipped := slices.Clone(literal)
+	lastBitFlipped[len(literal)-1] ^= 1
+	zeroChecksum := []byte{0x31, 51, 150, 1, 0, 100, 0, 0, 192, 0, 2, 100}
+	noAddresses := withChecksum([]byte{0x31, 51, 150, 0, 0, 100, 0, 0})
+	onlyReservedBits := withChecksum([]byte{0x31, 51, 150, 1, 0xf0, 0, 0, 0, 192, 0, 2, 100})
 	six := netip.MustParseAddr("fe80::1")
 	tests := []struct {
 		rule string
@@ -124,16 +128,14 @@ func TestReceiveChecks(t *testing.T) {
 		{"complete packet: no list", datagram(literal[:8]), DropLength},
 		{"complete packet: list cut", datagram(literal[:11]), DropLength},
 		{"complete packet: count promises more", datagram(changed(countStart, 2)), DropLength},
-		{"complete packet: more than promised", datagram(fix(extraAddress)), DropLength},
+		{"complete packet: more than promised", datagram(withChecksum(extraAddress)), DropLength},
 		{"MUST verify the VRRP checksum: one bit", datagram(lastBitFlipped), DropChecksum},
-		{"MUST verify the VRRP checksum: zero",
-			datagram([]byte{0x31, 51, 150, 1, 0, 100, 0, 0, 192, 0, 2, 100}), DropChecksum},
+		{"MUST verify the VRRP checksum: zero", datagram(zeroChecksum), DropChecksum},
 		{"MUST verify the VRRP checksum: of another source",
 			&Datagram{Source: beta, Destination: Group, TTL: 255, Payload: literal}, DropChecksum},
-		{"count 0 MUST be ignored", datagram(fix([]byte{0x31, 51, 150, 0, 0, 100, 0, 0})), DropCount},
+		{"count 0 MUST be ignored", datagram(noAddresses), DropCount},
 		{"MUST verify that Max Advertise Interval is not 0", datagram(changed(intervalStart+1, 0)), DropInterval},
-		{"reserved bits do not make an interval",
-			datagram(fix([]byte{0x31, 51, 150, 1, 0xf0, 0, 0, 0, 192, 0, 2, 100})), DropInterval},
+		{"reserved bits do not make an interval", datagram(onlyReservedBits), DropInterval},
 		{"VRID is 1..255", datagram(changed(vridStart, 0)), DropVRID},
 		{"reserved bits are ignored on reception", datagram(changed(intervalStart, 0xf0)), Accepted},
 		{"any priority, also 0", datagram(changed(priorityStart, 0)), Accepted},
@@ -149,7 +151,8 @@ func TestReceiveChecks(t *testing.T) {
 func TestParseOfTheLongestMessage(t *testing.T) {
 	p := Packet{VRID: 255, Priority: 255, Interval: MaxInterval}
 	for i := range MaxAddresses {
-		p.Addresses = append(p.Addresses, netip.AddrFrom4([4]byte{10, 255, 255, byte(i)}))
+		address := netip.AddrFrom4([4]byte{10, 255, 255, byte(i)})
+		p.Addresses = append(p.Addresses, address)
 	}
 	b, err := p.Append(nil, alpha, Group)
 	if err != nil {

@@ -16,7 +16,7 @@ func (p *Packet) Parse(d *Datagram) DropReason { return p.ParseFor(&RouterConfig
 // ParseFor is like Parse, with the receive checks of a router with this configuration.
 func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	family := FamilyOf(d.Source)
-	if !plainPair(d.Source, d.Destination) {
+	if !isPlainPair(d.Source, d.Destination) {
 		return DropFamily
 	}
 	if reason := checkPath(cfg, d, family); reason != Accepted {
@@ -133,7 +133,8 @@ func checkChecksum(version uint8, family Family, d *Datagram, b []byte) (Checksu
 	}
 
 	correctFor := func(destination netip.Addr) bool {
-		return isCorrect(messageSum + pseudoHeader(d.Source, destination, len(b)))
+		headerSum := pseudoHeader(d.Source, destination, len(b))
+		return isCorrect(messageSum + headerSum)
 	}
 	full := correctFor(d.Destination)
 	switch {

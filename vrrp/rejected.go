@@ -43,7 +43,8 @@ func (rej *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
 // interval than this router: one second is usual.
 func (rej *rejected) ongoingAt(at time.Time, cfg *RouterConfig) bool {
 	senderInterval := max(cfg.Interval, time.Second)
-	return rej.from.IsValid() && at.Sub(rej.at) < 4*senderInterval
+	recent := at.Sub(rej.at) < 4*senderInterval
+	return rej.from.IsValid() && recent
 }
 
 // isCARP reports whether a message belongs to CARP, which uses the same protocol number and multicast group as VRRP.
@@ -69,7 +70,9 @@ func (rej *rejected) foreignUse(cfg *RouterConfig) string {
 	if rej.carp {
 		return "CARP"
 	}
-	if HaveCommon(cfg.Addresses, rej.addresses) || slices.Contains(cfg.Peers, rej.from) {
+	sharesAddress := HaveCommon(cfg.Addresses, rej.addresses)
+	fromPeer := slices.Contains(cfg.Peers, rej.from)
+	if sharesAddress || fromPeer {
 		return ""
 	}
 	return abridge(rej.addresses)
@@ -116,5 +119,6 @@ var dropRemedies = map[DropReason]string{
 // abridge names the first three addresses.
 func abridge(addresses []netip.Addr) string {
 	const most = 3
-	return phrase.List(slicesx.Map(addresses, netip.Addr.String), most)
+	texts := slicesx.Map(addresses, netip.Addr.String)
+	return phrase.List(texts, most)
 }

@@ -54,6 +54,23 @@ type signer struct {
 	challenge uint64
 }
 
+// signerOf returns the sequence numbers that a router knows of a sender. The first call finds their storage.
+func (l *loop) signerOf(r *router, sender netip.Addr) *signer {
+	if s := r.signers[sender]; s != nil {
+		return s
+	}
+	name := numberName(r, sender)
+	s := &signer{
+		newest: l.numberStorage(name),
+		wrong:  l.numberStorage(name + " wrong"),
+	}
+	if r.signers == nil {
+		r.signers = map[netip.Addr]*signer{}
+	}
+	r.signers[sender] = s
+	return s
+}
+
 // isLive reports whether an unknown sender has heard this node since the sender's first advert arrived. A live
 // sender then uses higher numbers than this node had reached at that time, but a recording does not. Only a master
 // can tell, because a backup sends no adverts.
@@ -84,16 +101,7 @@ func ClockWindow(interval time.Duration) time.Duration {
 // exception: keepalived returns to lower numbers after its clock was ahead. Such numbers are accepted if they agree
 // with the clock of this node.
 func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64) DropReason {
-	s := r.signers[d.Source]
-	if s == nil {
-		name := numberName(r, d.Source)
-		s = &signer{newest: l.numberStorage(name), wrong: l.numberStorage(name + " wrong")}
-		if r.signers == nil {
-			r.signers = map[netip.Addr]*signer{}
-		}
-		r.signers[d.Source] = s
-	}
-
+	s := l.signerOf(r, d.Source)
 	clock := numberAt(now)
 	window := ClockWindow(r.cfg.Interval)
 	matchesClock := timeAhead(number, clock).Abs() <= window
@@ -108,11 +116,12 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 		firstOfLiveSender = matchesClock || l.isLive(r, s, number)
 	}
 	plausible := matchesClock || newerThanWrongClock
+	newestWasAhead := timeAhead(newest, clock) > window
 	switch {
-	case firstOfLiveSender:
+	case firstOfLiveSender: // there is no earlier number to compare with
 	case grows && plausible: // the usual case
 	case number == newest && passedFirewall: // the same packet, received before and now behind the firewall
-	case matchesClock && timeAhead(newest, clock) > window: // the sender's clock was ahead, and has been corrected
+	case matchesClock && newestWasAhead: // the sender's clock has been corrected
 		if wrong == 0 || isNewer(newest, wrong) {
 			s.wrong.Store(newest)
 		}

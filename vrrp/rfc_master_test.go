@@ -10,17 +10,17 @@ import (
 // the Adver_Timer to Advertisement_Interval." It uses its own interval, even after
 // it adopted a different one as Backup.
 func TestMasterAdvertisesEveryOwnInterval(t *testing.T) {
-	b := started(t, config(128))
-	b.hearEvery(alpha, 200, 4*time.Second)
+	b := startedBench(t, config(128))
+	b.hearWithInterval(alpha, 200, 4*time.Second)
 	b.want(b.sleep(14*time.Second), "send 128", "backup to master: master silent")
-	b.want(b.sleep(time.Second - 1))
+	b.wantNoAction(b.sleep(time.Second - 1))
 	b.want(b.sleep(1), "send 128")
 	b.want(b.sleep(3*time.Second), "send 128", "send 128", "send 128")
 }
 
 // Delays do not add up.
 func TestLateAdvertKeepsTheRhythm(t *testing.T) {
-	b := mastered(t, config(128)) // 10 ms after the takeover
+	b := masterBench(t, config(128)) // 10 ms after the takeover
 	b.want(b.stall(1090*time.Millisecond), "send 128")
 	b.wantDeadline(900 * time.Millisecond)
 	b.want(b.stall(2500*time.Millisecond), "send 128") // too late to keep the rhythm, which starts again
@@ -30,7 +30,7 @@ func TestLateAdvertKeepsTheRhythm(t *testing.T) {
 // RFC 9568, 6.4.3: "If the Priority in the ADVERTISEMENT is 0, then: Send an
 // ADVERTISEMENT; Reset the Adver_Timer to Advertisement_Interval."
 func TestMasterAnswersPriorityZero(t *testing.T) {
-	b := mastered(t, config(100))
+	b := masterBench(t, config(100))
 	b.sleep(300 * time.Millisecond)
 	b.want(b.hear(alpha, 0), "send 100")
 	b.wantDeadline(time.Second)
@@ -56,8 +56,8 @@ func TestMasterYields(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			b := mastered(t, config(128))
-			b.want(b.hearEvery(test.from, test.priority, 2*time.Second), "send 128", test.want)
+			b := masterBench(t, config(128))
+			b.want(b.hearWithInterval(test.from, test.priority, 2*time.Second), "send 128", test.want)
 			b.wantDeadline(7 * time.Second)
 			master, interval := b.m.Master()
 			if master != test.from || interval != 2*time.Second {
@@ -78,10 +78,11 @@ func TestTieComparesAddressesUnsignedInNetworkOrder(t *testing.T) {
 		"10.255.255.3":  false,
 	}
 	for from, yields := range tests {
-		b := mastered(t, config(100))
+		b := masterBench(t, config(100))
 		b.hear(netip.MustParseAddr(from), 100)
 		state, _, _ := b.m.State()
-		if yielded := state == Backup; yielded != yields {
+		yielded := state == Backup
+		if yielded != yields {
 			t.Errorf("after a tie with %s: %v, yields should be %v", from, state, yields)
 		}
 	}
@@ -91,7 +92,7 @@ func TestTieComparesAddressesUnsignedInNetworkOrder(t *testing.T) {
 // ADVERTISEMENT to assert {Active} state to the sending VRRP router and to update
 // any learning bridges with the correct {Active} VRRP router path."
 func TestMasterAssertsItselfAgainstALowerPriority(t *testing.T) {
-	b := mastered(t, config(100))
+	b := masterBench(t, config(100))
 	b.sleep(300 * time.Millisecond)
 	b.want(b.hear(gamma, 99), "send 100", "master to master: second master heard, staying master")
 	b.wantDeadline(time.Second)
@@ -103,7 +104,7 @@ func TestMasterAssertsItselfAgainstALowerPriority(t *testing.T) {
 func TestNoPreemptMasterYieldsToPersistentRival(t *testing.T) {
 	cfg := config(100)
 	cfg.Preempt = false
-	b := mastered(t, cfg)
+	b := masterBench(t, cfg)
 	b.want(b.hear(alpha, 101), "master to master: second master heard, staying master")
 	for range 2 {
 		b.sleep(time.Second)
@@ -118,7 +119,7 @@ func TestNoPreemptMasterYieldsToPersistentRival(t *testing.T) {
 func TestNoPreemptMasterHoldsOutInEachContest(t *testing.T) {
 	cfg := config(100)
 	cfg.Preempt = false
-	b := mastered(t, cfg)
+	b := masterBench(t, cfg)
 	for range 3 {
 		b.hear(alpha, 101)
 		b.wantState(Master)
@@ -130,13 +131,13 @@ func TestNoPreemptMasterHoldsOutInEachContest(t *testing.T) {
 func TestNoPreemptMasterYieldsToTheOwner(t *testing.T) {
 	cfg := config(100)
 	cfg.Preempt = false
-	b := mastered(t, cfg)
+	b := masterBench(t, cfg)
 	b.want(b.hear(alpha, 255), "send 100", "master to backup: higher priority heard")
 }
 
-// displacing returns a master that took over from alpha after its silence.
-func displacing(t *testing.T, cfg RouterConfig) *bench {
-	b := started(t, cfg)
+// displacingBench returns a master that took over from alpha after its silence.
+func displacingBench(t *testing.T, cfg RouterConfig) *bench {
+	b := startedBench(t, cfg)
 	b.hear(alpha, 99)
 	b.sleep(cfg.MasterDownInterval(cfg.Interval))
 	b.wantState(Master)
@@ -146,7 +147,7 @@ func displacing(t *testing.T, cfg RouterConfig) *bench {
 func TestNoPreemptMasterYieldsToDisplacedMaster(t *testing.T) {
 	cfg := config(100)
 	cfg.Preempt = false
-	b := displacing(t, cfg)
+	b := displacingBench(t, cfg)
 	// It asserts itself, so that a peer without our rule gives way at once.
 	b.sleep(300 * time.Millisecond)
 	b.want(b.hear(alpha, 99), "send 100", "master to master: second master heard, staying master")
@@ -162,7 +163,7 @@ func TestNoPreemptMasterYieldsToDisplacedMaster(t *testing.T) {
 func TestThirdMasterDoesNotHastenGivingBack(t *testing.T) {
 	cfg := config(100)
 	cfg.Preempt = false
-	b := displacing(t, cfg)
+	b := displacingBench(t, cfg)
 	b.hear(gamma, 101)
 	b.sleep(600 * time.Millisecond)
 	b.hear(alpha, 99)
@@ -187,7 +188,7 @@ func TestMasterStaysAgainstLesserMasterItDidNotDisplace(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			b := displacing(t, test.cfg)
+			b := displacingBench(t, test.cfg)
 			for range 5 {
 				b.hear(test.from, 99)
 				b.sleep(time.Second)
@@ -200,10 +201,10 @@ func TestMasterStaysAgainstLesserMasterItDidNotDisplace(t *testing.T) {
 // Other routers cannot make a master send more often than every 10 ms. A delayed answer is
 // sent after that time.
 func TestAnswersAreSpaced(t *testing.T) {
-	b := mastered(t, config(100))
+	b := masterBench(t, config(100))
 	b.want(b.hear(alpha, 0), "send 100")
 	for range 100 {
-		b.want(b.hear(alpha, 0))
+		b.wantNoAction(b.hear(alpha, 0))
 	}
 	b.wantDeadline(10 * time.Millisecond)
 	b.want(b.sleep(10*time.Millisecond), "send 100")
@@ -211,11 +212,12 @@ func TestAnswersAreSpaced(t *testing.T) {
 
 // A second master is reported at once, and then no more than once a second.
 func TestSecondMasterIsReportedOnceASecond(t *testing.T) {
-	b := mastered(t, config(100))
+	b := masterBench(t, config(100))
 	reports := 0
 	for range 40 { // 2 s
-		for _, word := range b.hear(alpha, 50) {
-			if word == "master to master: second master heard, staying master" {
+		actions := b.hear(alpha, 50)
+		for _, action := range actions {
+			if action == "master to master: second master heard, staying master" {
 				reports++
 			}
 		}
@@ -227,7 +229,7 @@ func TestSecondMasterIsReportedOnceASecond(t *testing.T) {
 }
 
 func TestReportOfASecondMasterNamesIt(t *testing.T) {
-	b := mastered(t, config(100))
+	b := masterBench(t, config(100))
 	lesser := &Packet{VRID: 51, Priority: 1, Interval: time.Second}
 	actions := b.m.Step(b.now, Event{Kind: EventPacket, From: alpha, Packet: lesser})
 	if len(actions) != 2 || actions[1].Transition.Master != alpha {
@@ -241,7 +243,7 @@ func TestReportOfASecondMasterNamesIt(t *testing.T) {
 // RFC 9568, 7.1: "MUST verify that ... the local router is not the IPvX address owner". The owner
 // stays master if it hears a priority below 255, or 255 from a lower address.
 func TestOwnerStays(t *testing.T) {
-	b := mastered(t, config(255))
+	b := masterBench(t, config(255))
 	b.hear(gamma, 254)
 	b.hear(alpha, 255)
 	b.wantState(Master)
@@ -251,11 +253,11 @@ func TestOwnerStays(t *testing.T) {
 // ADVERTISEMENT with Priority = 0; Transition to the {Initialize} state." This implementation
 // passes through Leaving.
 func TestMasterResigns(t *testing.T) {
-	b := mastered(t, config(100))
-	b.want(b.step(Event{Kind: EventStop, Reason: ReasonShutdown}), "send 0", "master to leaving: shutdown")
+	b := masterBench(t, config(100))
+	b.want(b.stop(ReasonShutdown), "send 0", "master to leaving: shutdown")
 	b.wantDeadline(4 * time.Second)
 	b.want(b.sleep(4*time.Second), "leaving to init: no successor heard")
-	b.want(b.sleep(time.Hour))
+	b.wantNoAction(b.sleep(time.Hour))
 }
 
 // A resigned master keeps the addresses until the successor's first advert and a little
@@ -268,49 +270,49 @@ func TestLeavingEndsAfterTheSuccessor(t *testing.T) {
 	for interval, linger := range lingers {
 		cfg := config(100)
 		cfg.Interval = interval
-		b := mastered(t, cfg)
-		b.step(Event{Kind: EventStop, Reason: ReasonRemoved})
+		b := masterBench(t, cfg)
+		b.stop(ReasonRemoved)
 		b.sleep(interval / 2)
-		b.want(b.hearEvery(alpha, 90, interval))
+		b.wantNoAction(b.hearWithInterval(alpha, 90, interval))
 		b.wantDeadline(linger)
 		b.sleep(linger / 2)
-		b.hearEvery(alpha, 90, interval) // its second advert does not extend the wait
+		b.hearWithInterval(alpha, 90, interval) // its second advert does not extend the wait
 		b.want(b.sleep(linger/2), "leaving to init: successor heard")
 	}
 }
 
 // A router that resigns is not a successor.
 func TestLeavingIgnoresPriorityZero(t *testing.T) {
-	b := mastered(t, config(100))
-	b.step(Event{Kind: EventStop, Reason: ReasonShutdown})
-	b.want(b.hear(alpha, 0))
+	b := masterBench(t, config(100))
+	b.stop(ReasonShutdown)
+	b.wantNoAction(b.hear(alpha, 0))
 	b.wantDeadline(4 * time.Second)
 }
 
 // A second Stop or a Start does not disturb the handover.
 func TestLeavingIsNotDisturbed(t *testing.T) {
-	b := mastered(t, config(100))
-	b.step(Event{Kind: EventStop, Reason: ReasonRemoved})
-	b.want(b.step(Event{Kind: EventStop, Reason: ReasonShutdown}))
-	b.want(b.step(Event{Kind: EventStart, Reason: ReasonStart}))
+	b := masterBench(t, config(100))
+	b.stop(ReasonRemoved)
+	b.wantNoAction(b.stop(ReasonShutdown))
+	b.wantNoAction(b.startUp(ReasonStart))
 	b.wantState(Leaving)
 }
 
 // Not in the RFC: the loser's last advert shows the winner that it had a rival. It is sent
 // regardless of the spacing of answers, and only once.
 func TestWinnerHearsTheLosersLastAdvert(t *testing.T) {
-	loser := mastered(t, config(100))
-	winner := mastered(t, config(200))
+	loser := masterBench(t, config(100))
+	winner := masterBench(t, config(200))
 	loser.want(loser.hear(alpha, 50), "send 100", "master to master: second master heard, staying master")
 	loser.want(loser.hear(gamma, 200), "send 100", "master to backup: higher priority heard")
-	loser.want(loser.hear(gamma, 200))
+	loser.wantNoAction(loser.hear(gamma, 200))
 	winner.want(winner.hear(alpha, 100), "send 200", "master to master: second master heard, staying master")
 }
 
 // A master that was silent for too long yields without a last advert, because a backup has
 // taken over by now.
 func TestStalledMasterYieldsSilently(t *testing.T) {
-	b := mastered(t, config(100))
+	b := masterBench(t, config(100))
 	b.now = b.now.Add(5 * time.Second)
 	b.want(b.hear(gamma, 200), "master to backup: own silence outlasted the peer's patience")
 }

@@ -235,7 +235,8 @@ func (r *router) status(now time.Time) RouterStatus {
 	}
 	for state, n := range r.entered {
 		if n > 0 {
-			s.Entered[State(state).String()] = n
+			name := State(state).String()
+			s.Entered[name] = n
 		}
 	}
 	return s
@@ -245,7 +246,8 @@ func (r *router) status(now time.Time) RouterStatus {
 // routers count only while their adverts arrive.
 func (r *router) problem(now time.Time) string {
 	mismatch := r.mismatch
-	if now.Sub(r.heard.at) > 4*r.heard.Interval {
+	silent := now.Sub(r.heard.at) > 4*r.heard.Interval
+	if silent {
 		mismatch = ""
 	}
 	if r.rejected.ongoingAt(now, r.cfg) {

@@ -29,8 +29,9 @@ func TestAddressListsAreComparedAsSets(t *testing.T) {
 	for _, test := range tests {
 		r.mismatch = ""
 		r.recordMismatch(alpha, &Packet{Interval: time.Second, Addresses: test.list})
-		if got := r.mismatch == ""; got != test.same {
-			t.Errorf("%v is the same as %v: %v, want %v", test.list, cfg.Addresses, got, test.same)
+		same := r.mismatch == ""
+		if same != test.same {
+			t.Errorf("%v is the same as %v: %v, want %v", test.list, cfg.Addresses, same, test.same)
 		}
 	}
 }
@@ -183,7 +184,8 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 	other := slices.Clone(literal2)
 	other[headerLen+3] = 200 // the address becomes 192.0.2.200
 	carpHeader := []byte{0x21, 51, 0, 7, 0, 1, 0, 0}
-	carp := append(carpHeader, make([]byte, 28)...)
+	counterAndHMAC := make([]byte, 28)
+	carp := slices.Concat(carpHeader, counterAndHMAC)
 	tests := map[string]struct {
 		payload []byte
 		reason  DropReason
@@ -201,9 +203,9 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 		"too short": {other[:5], DropLength, "the adverts of 198.51.100.1 are dropped: length"},
 	}
 	for name, test := range tests {
-		var u rejected
-		u.reject(datagram(test.payload), test.reason, time.Time{})
-		if got := u.problem(&cfg); got != test.want {
+		var rej rejected
+		rej.reject(datagram(test.payload), test.reason, time.Time{})
+		if got := rej.problem(&cfg); got != test.want {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
 	}
@@ -218,10 +220,12 @@ func TestProblemWithRejectedAdvertsIsSteady(t *testing.T) {
 		link:     &link{carrier: true},
 		rejected: rejected{from: alpha, reason: DropVersion, at: now},
 	}
-	if got := r.problem(now.Add(2 * time.Second)); !strings.Contains(got, alpha.String()) {
+	soon := now.Add(2 * time.Second)
+	if got := r.problem(soon); !strings.Contains(got, alpha.String()) {
 		t.Errorf("problem %q two seconds after the last advert, want its sender named", got)
 	}
-	if got := r.problem(now.Add(5 * time.Second)); got != "" {
+	later := now.Add(5 * time.Second)
+	if got := r.problem(later); got != "" {
 		t.Errorf("problem %q after the adverts have ended, want none", got)
 	}
 }

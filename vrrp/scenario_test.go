@@ -37,8 +37,9 @@ func TestScenarios(t *testing.T) {
 			}
 		}
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		setsInterval := bytes.Contains(want, []byte("interval="))
 		for _, w := range wires {
-			if w.name == "version 2" && bytes.Contains(want, []byte("interval=")) {
+			if w.name == "version 2" && setsInterval {
 				continue // version 2 supports only whole seconds, and the same interval on all nodes
 			}
 			t.Run(name+" "+w.name, func(t *testing.T) {
@@ -69,7 +70,7 @@ func play(text []byte, w wire) ([]byte, error) {
 		case line == "":
 			expected = false
 			out.WriteByte('\n')
-		case expected:
+		case expected: // the current output was written in its place
 		case line == dashes:
 			expected = true
 			fmt.Fprintln(&out, dashes)

@@ -107,7 +107,8 @@ func (s *simulation) command(words []string) error {
 		}
 		return nil
 	case "node":
-		n := &simNode{name: args[0], cfg: s.wire.cfg(100), source: s.wire.source(len(s.nodes) + 1)}
+		number := len(s.nodes) + 1
+		n := &simNode{name: args[0], cfg: s.wire.cfg(100), source: s.wire.source(number)}
 		n.cfg.Name = args[0]
 		s.nodes[n.name] = n
 		return n.set(args[1:])
@@ -132,30 +133,31 @@ func (s *simulation) command(words []string) error {
 	case "down":
 		s.step(n, Event{Kind: EventFault, Reason: ReasonLinkDown})
 	case "up":
-		s.step(n, Event{Kind: EventStart, Reason: ReasonLinkUp, Settled: s.clock(n).Add(carrierSettle)})
+		settled := s.clock(n).Add(carrierSettle)
+		s.step(n, Event{Kind: EventStart, Reason: ReasonLinkUp, Settled: settled})
 	case "crash":
 		n.known.State, n.known.Since, _ = n.m.State()
 		n.known.Master, n.known.MasterInterval = n.m.Master()
 		n.known.Ceded = n.m.Ceded()
 		n.m = nil
-		s.say(n.name + " crashes")
+		s.record(n.name + " crashes")
 	case "stall":
 		return s.withDuration(args, 1, func(d time.Duration) {
 			n.awakeFrom = s.now.Add(d)
-			s.say(n.name + " stalls")
+			s.record(n.name + " stalls")
 		})
 	case "sleep":
 		return s.withDuration(args, 1, func(d time.Duration) {
 			n.awakeFrom = s.now.Add(d)
 			n.behind = n.behind + d
 			n.slept = d
-			s.say(n.name + " sleeps")
+			s.record(n.name + " sleeps")
 		})
 	case "pause":
 		return s.withDuration(args, 1, func(d time.Duration) {
 			n.awakeFrom = s.now.Add(d)
 			n.behind = n.behind + d
-			s.say(n.name + " is paused")
+			s.record(n.name + " is paused")
 		})
 	case "set":
 		if err := n.set(args[1:]); err != nil {
@@ -168,15 +170,17 @@ func (s *simulation) command(words []string) error {
 	return nil
 }
 
+// withDuration parses args[i] as a duration, and passes it to fn.
 func (s *simulation) withDuration(args []string, i int, fn func(time.Duration)) error {
 	if len(args) <= i {
 		return fmt.Errorf("a duration is missing")
 	}
 	d, err := time.ParseDuration(args[i])
-	if err == nil {
-		fn(d)
+	if err != nil {
+		return err
 	}
-	return err
+	fn(d)
+	return nil
 }
 
 func (n *simNode) set(options []string) error {
@@ -214,7 +218,7 @@ func (s *simulation) run(d time.Duration) {
 		var who *simNode
 		for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 			n := s.nodes[name]
-			at, ok := n.wakes()
+			at, ok := n.nextWakeup()
 			if !ok || at.After(next) {
 				continue
 			}
@@ -222,7 +226,8 @@ func (s *simulation) run(d time.Duration) {
 				next, who = at, n
 			}
 		}
-		if len(s.flying) > 0 && !s.flying[0].at.After(next) {
+		datagramComesFirst := len(s.flying) > 0 && !s.flying[0].at.After(next)
+		if datagramComesFirst {
 			f := s.flying[0]
 			s.flying = s.flying[1:]
 			s.now = f.at
@@ -237,8 +242,8 @@ func (s *simulation) run(d time.Duration) {
 	}
 }
 
-// wakes returns when a node has something to do.
-func (n *simNode) wakes() (time.Time, bool) {
+// nextWakeup returns when a node has something to do.
+func (n *simNode) nextWakeup() (time.Time, bool) {
 	if n.m == nil {
 		return time.Time{}, false
 	}
@@ -258,14 +263,14 @@ func (s *simulation) wake(n *simNode) {
 	for i := range inbox {
 		s.step(n, Event{Kind: EventPacket, From: from[i], Packet: &inbox[i]})
 	}
-	s.tell(n)
+	s.reportSuspension(n)
 	actions := n.m.Advance(s.clock(n))
 	s.perform(n, actions)
 }
 
 func (s *simulation) step(n *simNode, ev Event) {
 	if n.m != nil {
-		s.tell(n)
+		s.reportSuspension(n)
 		actions := n.m.Step(s.clock(n), ev)
 		s.perform(n, actions)
 	}
@@ -274,8 +279,8 @@ func (s *simulation) step(n *simNode, ev Event) {
 // clock returns the time of a node's own clock.
 func (s *simulation) clock(n *simNode) time.Time { return s.now.Add(-n.behind) }
 
-// tell reports a suspension to a Machine. It must be called before any other event.
-func (s *simulation) tell(n *simNode) {
+// reportSuspension reports a suspension to a Machine. It must be called before any other event.
+func (s *simulation) reportSuspension(n *simNode) {
 	if d := n.slept; d > 0 {
 		n.slept = 0
 		actions := n.m.Step(s.clock(n), Event{Kind: EventWake, Slept: d})
@@ -292,22 +297,22 @@ func (s *simulation) perform(n *simNode, actions []Action) {
 			s.send(n, a.Message)
 		case ActionTransition:
 			t := a.Transition
-			s.say(fmt.Sprintf("%s %v to %v: %s", n.name, t.From, t.To, t.Reason))
+			s.record(fmt.Sprintf("%s %v to %v: %s", n.name, t.From, t.To, t.Reason))
 		}
 	}
 }
 
 func (s *simulation) send(from *simNode, message []byte) {
-	s.saySend(fmt.Sprintf("%s sends %d", from.name, message[priorityStart]))
+	s.recordSend(fmt.Sprintf("%s sends %d", from.name, message[priorityStart]))
 	for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 		to := s.nodes[name]
-		if to == from || to.m == nil || !s.together(from.name, name) {
+		if to == from || to.m == nil || !s.connected(from.name, name) {
 			continue
 		}
 		var p Packet
 		d := &Datagram{Source: from.source, Destination: s.wire.group, TTL: 255, Payload: message}
 		if reason := p.ParseFor(&to.cfg, d); reason != Accepted {
-			s.say(fmt.Sprintf("%s drops: %v", name, reason))
+			s.record(fmt.Sprintf("%s drops: %v", name, reason))
 			continue
 		}
 		s.flying = append(s.flying, flight{at: s.now.Add(s.delay), to: to, from: from.source, packet: p})
@@ -318,7 +323,7 @@ func (s *simulation) send(from *simNode, message []byte) {
 func (s *simulation) deliver(f flight) {
 	if s.now.Before(f.to.awakeFrom) {
 		if f.to.slept > 0 {
-			return
+			return // a suspended machine loses its packets
 		}
 		f.to.inbox = append(f.to.inbox, f.packet)
 		f.to.inboxFrom = append(f.to.inboxFrom, f.from)
@@ -327,24 +332,32 @@ func (s *simulation) deliver(f flight) {
 	s.step(f.to, Event{Kind: EventPacket, From: f.from, Packet: &f.packet})
 }
 
-func (s *simulation) together(a, b string) bool {
-	hasBoth := func(g []string) bool { return slices.Contains(g, a) && slices.Contains(g, b) }
-	return s.groups == nil || slices.ContainsFunc(s.groups, hasBoth)
+func (s *simulation) connected(a, b string) bool {
+	if s.groups == nil {
+		return true
+	}
+	for _, group := range s.groups {
+		if slices.Contains(group, a) && slices.Contains(group, b) {
+			return true
+		}
+	}
+	return false
 }
 
-func (s *simulation) say(what string) {
+func (s *simulation) record(what string) {
 	s.endRepetition()
-	s.lines = append(s.lines, fmt.Sprintf("%v %s", s.now.Sub(s.start), what))
+	elapsed := s.now.Sub(s.start)
+	s.lines = append(s.lines, fmt.Sprintf("%v %s", elapsed, what))
 }
 
-// saySend combines consecutive adverts into one line.
-func (s *simulation) saySend(what string) {
+// recordSend combines consecutive adverts into one line.
+func (s *simulation) recordSend(what string) {
 	if what == s.lastSend {
 		s.repeated++
 		s.lastAt = s.now.Sub(s.start)
 		return
 	}
-	s.say(what)
+	s.record(what)
 	s.lastSend = what
 }
 

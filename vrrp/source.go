@@ -42,7 +42,8 @@ func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
 		if i := slices.Index(r.Peers, a); i >= 0 {
 			listed = min(listed, i)
 		}
-		if a.Is6() && a.IsLinkLocalUnicast() != r.linkLocal() {
+		scopeFits := a.IsLinkLocalUnicast() == r.linkLocal()
+		if a.Is6() && !scopeFits {
 			continue
 		}
 		candidates = append(candidates, a)

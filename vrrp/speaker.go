@@ -54,7 +54,8 @@ func NewSpeaker(net Network, sink func(Transition), log *slog.Logger) *Speaker {
 // Run runs the routers until ctx ends. It then stops without another packet, as after a
 // crash, so call Shutdown first to hand over. Run can be called only once.
 func (s *Speaker) Run(ctx context.Context) error {
-	if s.started.Swap(true) {
+	alreadyStarted := s.started.Swap(true)
+	if alreadyStarted {
 		return errors.New("running a VRRP speaker: Run was already called")
 	}
 	defer close(s.done)
@@ -139,17 +140,20 @@ func (s *Speaker) Shutdown(ctx context.Context) error {
 
 // Status returns a snapshot of all routers, sorted by name.
 func (s *Speaker) Status(ctx context.Context) ([]RouterStatus, error) {
-	return query(ctx, s, "the VRRP status", func(now time.Time, l *loop) []RouterStatus { return l.status(now) })
+	read := func(now time.Time, l *loop) []RouterStatus { return l.status(now) }
+	return query(ctx, s, "the VRRP status", read)
 }
 
 // Links returns the dropped packets of each interface and family.
 func (s *Speaker) Links(ctx context.Context) ([]LinkStatus, error) {
-	return query(ctx, s, "the dropped packets", func(now time.Time, l *loop) []LinkStatus { return l.linkStatus(now) })
+	read := func(now time.Time, l *loop) []LinkStatus { return l.linkStatus(now) }
+	return query(ctx, s, "the dropped packets", read)
 }
 
 // Lateness returns how late adverts were sent.
 func (s *Speaker) Lateness(ctx context.Context) (Lateness, error) {
-	return query(ctx, s, "the lateness of adverts", func(_ time.Time, l *loop) Lateness { return l.lateness })
+	read := func(_ time.Time, l *loop) Lateness { return l.lateness }
+	return query(ctx, s, "the lateness of adverts", read)
 }
 
 // query runs the function read in the loop and returns its result.

@@ -50,11 +50,11 @@ func TestBackupTakesOverIfItCannotListenBeforeTheFirewall(t *testing.T) {
 			quick.Interval = vrrp.MinInterval
 			return []vrrp.RouterConfig{slow, quick}
 		}
-		master := w.node("master", alpha)
+		master := w.startNode("master", alpha)
 		master.Set(routers(200), nil)
 		time.Sleep(5 * time.Second)
 		host := &halfDeaf{Host: w.lan.Host("backup", "eth0", beta)}
-		backup := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
+		backup := vrrp.NewSpeaker(host, ignoreTransition, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- backup.Run(ctx) }()
@@ -85,6 +85,6 @@ func TestBackupTakesOverIfItCannotListenBeforeTheFirewall(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		w.took()
+		w.discardEvents()
 	})
 }

@@ -29,10 +29,10 @@ func config6(priority uint8) vrrp.RouterConfig {
 // themselves and do not overlap").
 func TestFamiliesAreIndependent(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha, local6, alpha6)
-		b := w.node("b", beta, beta6)
-		a.Set([]vrrp.RouterConfig{config(200), config6(100)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100), config6(200)}, nil)
+		a := w.startNode("a", alpha, local6, alpha6)
+		b := w.startNode("b", beta, beta6)
+		a.setRouters(config(200), config6(100))
+		b.setRouters(config(100), config6(200))
 		time.Sleep(10 * time.Second)
 		want := map[string][2]vrrp.State{ // over IPv4 and over IPv6
 			"a": {vrrp.Master, vrrp.Backup},
@@ -45,7 +45,8 @@ func TestFamiliesAreIndependent(t *testing.T) {
 				w.Fatalf("Status = %+v, %v", all, err)
 			}
 			for i, s := range all {
-				if s.State != want[name][i] || len(s.Dropped) != 0 || s.Problem != "" {
+				troubleFree := len(s.Dropped) == 0 && s.Problem == ""
+				if s.State != want[name][i] || !troubleFree {
 					w.Errorf("%s on %s is %v, dropped %v, problem %q; want %v",
 						s.Name, name, s.State, s.Dropped, s.Problem, want[name][i])
 				}
@@ -61,9 +62,9 @@ func TestFamiliesAreIndependent(t *testing.T) {
 // An interface has one carrier, which concerns the routers of both families.
 func TestCarrierAffectsBothFamilies(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha, alpha6)
-		a.Set([]vrrp.RouterConfig{config(100), config6(100)}, nil)
-		w.took()
+		a := w.startNode("a", alpha, alpha6)
+		a.setRouters(config(100), config6(100))
+		w.discardEvents()
 		a.Link("eth0", false)
 		w.want("0s a: backup to init: link down", "0s a: backup to init: link down")
 		a.Link("eth0", true)
@@ -76,9 +77,9 @@ func TestCarrierAffectsBothFamilies(t *testing.T) {
 func TestIPv6WaitsForALinkLocalAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha, vip6)
-		a := w.on("a", host)
-		a.Set([]vrrp.RouterConfig{config(100), config6(100)}, nil)
-		got := w.took()
+		a := w.startNodeOn("a", host)
+		a.setRouters(config(100), config6(100))
+		got := w.takeEvents()
 		slices.Sort(got) // the families are opened at the same time
 		w.compare([]string{"0s a: init to backup: start", "0s a: init to init: no source address"}, got)
 		host.SetAddresses(alpha, vip6, alpha6)
@@ -90,12 +91,12 @@ func TestIPv6WaitsForALinkLocalAddress(t *testing.T) {
 // The same name with addresses of the other family is a different router.
 func TestChangeOfFamilyHandsOverFirst(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha, alpha6)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha, alpha6)
+		a.setRouters(config(255))
+		w.discardEvents()
 		six := config6(255)
 		six.Name = "edge"
-		a.Set([]vrrp.RouterConfig{six}, nil)
+		a.setRouters(six)
 		time.Sleep(4 * time.Second)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration",
 			"4s a: leaving to init: no successor heard", "4s a sends 255", "4s a: init to master: address owner")
@@ -117,10 +118,10 @@ func TestIPv6LongestAdvertIsReceived(t *testing.T) {
 			}
 			return cfg
 		}
-		a := w.node("a", alpha6)
-		b := w.node("b", beta6)
-		a.Set([]vrrp.RouterConfig{full(255)}, nil)
-		b.Set([]vrrp.RouterConfig{full(100)}, nil)
+		a := w.startNode("a", alpha6)
+		b := w.startNode("b", beta6)
+		a.setRouters(full(255))
+		b.setRouters(full(100))
 		time.Sleep(1500 * time.Millisecond)
 		got := b.status()
 		if got.Received == 0 || len(got.Dropped) != 0 || got.Problem != "" {

@@ -31,7 +31,8 @@ type walledPort struct {
 }
 
 func (p *walledPort) ListenEarly(vrids vrrp.VRIDs) error {
-	p.early.Store(vrids != vrrp.VRIDs{})
+	wantsAny := vrids != vrrp.VRIDs{}
+	p.early.Store(wantsAny)
 	return nil
 }
 
@@ -116,7 +117,7 @@ func TestReportAboutTheFirewallEnds(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				host := &walled{Host: w.lan.Host("a", "eth0", alpha)}
-				speaker := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
+				speaker := vrrp.NewSpeaker(host, ignoreTransition, slog.New(slog.DiscardHandler))
 				var reports []string
 				speaker.Blocked(func(router string, now vrrp.Blocked) {
 					reports = append(reports, fmt.Sprintf("%+v", now))
@@ -125,8 +126,8 @@ func TestReportAboutTheFirewallEnds(t *testing.T) {
 				ended := make(chan error, 1)
 				go func() { ended <- speaker.Run(ctx) }()
 				speaker.Set([]vrrp.RouterConfig{config(test.priority)}, nil)
-				other := w.node("b", beta)
-				other.Set([]vrrp.RouterConfig{config(100)}, nil)
+				other := w.startNode("b", beta)
+				other.setRouters(config(100))
 				time.Sleep(10 * time.Second)
 				test.begin(host)
 				time.Sleep(10 * time.Second)

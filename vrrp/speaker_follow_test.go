@@ -14,23 +14,23 @@ func TestFollowBlocksTakeover(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var able atomic.Bool
 		able.Store(true)
-		n := w.node("n", alpha)
+		n := w.startNode("n", alpha)
 		n.Follow(able.Load)
-		n.Set([]vrrp.RouterConfig{config(200)}, nil)
+		n.setRouters(config(200))
 		time.Sleep(4 * time.Second)
 		w.want("0s n: init to backup: start", "3.21875s n sends 200", "3.21875s n: backup to master: master silent")
 		able.Store(false)
 		time.Sleep(time.Second)
 		w.want("4.21875s n sends 200")
 
-		b := w.node("b", beta)
+		b := w.startNode("b", beta)
 		b.Follow(able.Load)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		b.setRouters(config(100))
 		time.Sleep(time.Second)
 		n.crash()
-		w.took()
+		w.discardEvents()
 		time.Sleep(time.Minute)
-		w.want()
+		w.wantNoEvents()
 		able.Store(true)
 		time.Sleep(vrrp.MinInterval)
 		got := b.status()
@@ -44,22 +44,23 @@ func TestFollowBlocksTakeover(t *testing.T) {
 func TestHeartbeatsShareTheTurnsOfAdverts(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var beats atomic.Int64
-		n := w.node("n", alpha)
-		count := func(every time.Duration) int64 {
+		n := w.startNode("n", alpha)
+		countBeats := func(every time.Duration) int64 {
 			n.Heartbeat(every, func() { beats.Add(1) })
 			time.Sleep(time.Millisecond)
 			before := beats.Load()
 			time.Sleep(10 * time.Second)
 			return beats.Load() - before
 		}
-		if got := count(time.Second); got != 10 {
+		if got := countBeats(time.Second); got != 10 {
 			t.Errorf("%d heartbeats in 10 s without routers, want 10", got)
 		}
-		n.Set([]vrrp.RouterConfig{config(200)}, nil)
+		n.setRouters(config(200))
 		time.Sleep(4 * time.Second)
-		if got := count(1500 * time.Millisecond); got < 10 || got > 11 { // the link's keeper may cause one turn
+		got := countBeats(1500 * time.Millisecond)
+		if got < 10 || got > 11 { // the link's keeper may cause one turn
 			t.Errorf("%d heartbeats during 10 adverts, want one for each", got)
 		}
-		w.took()
+		w.discardEvents()
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// dual returns a group with a router over IPv4, which leads, and one over IPv6.
-func dual(priority, priority6 uint8) []vrrp.RouterConfig {
+// dualStack returns a group with a router over IPv4, which leads, and one over IPv6.
+func dualStack(priority, priority6 uint8) []vrrp.RouterConfig {
 	four := config(priority)
 	six := config6(priority6)
 	four.Group = "edge"
@@ -21,23 +21,28 @@ func dual(priority, priority6 uint8) []vrrp.RouterConfig {
 	return []vrrp.RouterConfig{four, six}
 }
 
-// groupNode is a node whose notes include the name of the router.
-func (w *world) groupNode(name string, addresses ...netip.Addr) *node {
-	return w.with(w.lan.Host(name, "eth0", addresses...), func(t vrrp.Transition) {
+// startGroupNode starts a node whose events include the name of the router.
+func (w *world) startGroupNode(name string, addresses ...netip.Addr) *node {
+	host := w.lan.Host(name, "eth0", addresses...)
+	return w.startSpeaker(host, func(t vrrp.Transition) {
 		w.note("%s %s: %s to %s: %s", name, t.Router, t.From, t.To, t.Reason)
 	})
 }
 
-// transitions returns the transitions since the last call, without the adverts.
-func (w *world) transitions() []string {
-	return slices.DeleteFunc(w.took(), func(line string) bool {
-		return !strings.Contains(line, ": ")
-	})
+// takeTransitions returns the transitions since the last call, without the adverts.
+func (w *world) takeTransitions() []string {
+	isAdvert := func(line string) bool { return !strings.Contains(line, ": ") }
+	return slices.DeleteFunc(w.takeEvents(), isAdvert)
 }
 
 func (w *world) wantTransitions(want ...string) {
 	w.Helper()
-	w.compare(want, w.transitions())
+	w.compare(want, w.takeTransitions())
+}
+
+func (w *world) wantNoTransitions() {
+	w.Helper()
+	w.wantTransitions()
 }
 
 // roles returns the states of a node's routers.
@@ -65,25 +70,25 @@ func (w *world) wantRoles(state vrrp.State, nodes ...*node) {
 	}
 }
 
-// twins returns two nodes with the group. Node a has just become master.
-func (w *world) twins(a, b []vrrp.RouterConfig) (na, nb *node) {
-	na = w.groupNode("a", alpha, alpha6)
-	nb = w.groupNode("b", beta, beta6)
+// startGroupPair returns two nodes with the group. Node a has just become master.
+func (w *world) startGroupPair(a, b []vrrp.RouterConfig) (na, nb *node) {
+	na = w.startGroupNode("a", alpha, alpha6)
+	nb = w.startGroupNode("b", beta, beta6)
 	na.Set(a, nil)
 	nb.Set(b, nil)
 	time.Sleep(4 * time.Second)
 	w.wantRoles(vrrp.Master, na)
 	w.wantRoles(vrrp.Backup, nb)
-	w.took()
+	w.discardEvents()
 	return na, nb
 }
 
 // All members change their state in the same instant, after the adverts of all.
 func TestGroupRisesAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha, alpha6)
+		a := w.startGroupNode("a", alpha, alpha6)
 		// The skew times differ, and the later one counts.
-		a.Set(dual(200, 100), nil)
+		a.Set(dualStack(200, 100), nil)
 		w.wantTransitions("0s a edge: init to backup: start", "0s a edge/ipv6: init to backup: start")
 		time.Sleep(4 * time.Second)
 		w.want("3.609375s a sends 200", "3.609375s a sends 100", "3.609375s a edge: backup to master: master silent",
@@ -93,8 +98,8 @@ func TestGroupRisesAsOne(t *testing.T) {
 
 func TestGroupOfOwnersIsMasterAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha, alpha6)
-		a.Set(dual(255, 255), nil)
+		a := w.startGroupNode("a", alpha, alpha6)
+		a.Set(dualStack(255, 255), nil)
 		w.wantTransitions("0s a edge: init to backup: start", "0s a edge/ipv6: init to backup: start",
 			"0s a edge: backup to master: address owner", "0s a edge/ipv6: backup to master: address owner")
 	})
@@ -106,12 +111,12 @@ func TestGroupFollowsTheMasterThatAnyMemberHears(t *testing.T) {
 	for _, family := range []vrrp.Family{vrrp.IPv4, vrrp.IPv6} {
 		t.Run(family.String(), func(t *testing.T) {
 			inBubble(t, func(w *world) {
-				a, b := w.twins(dual(200, 200), dual(100, 100))
+				a, b := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
 				w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool {
 					return to == "b" && f == family
 				})
 				time.Sleep(20 * time.Second)
-				w.wantTransitions()
+				w.wantNoTransitions()
 				w.wantRoles(vrrp.Master, a)
 				all, _ := b.Status(w.Context())
 				deaf := all[0]
@@ -133,10 +138,10 @@ func TestGroupFollowsTheMasterThatAnyMemberHears(t *testing.T) {
 
 func TestGroupFallsAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.twins(dual(150, 150), dual(100, 100))
-		b.Set(dual(200, 200), nil)
+		a, b := w.startGroupPair(dualStack(150, 150), dualStack(100, 100))
+		b.Set(dualStack(200, 200), nil)
 		time.Sleep(4 * time.Second)
-		got := w.transitions()
+		got := w.takeTransitions()
 		slices.Sort(got)
 		want := []string{
 			"6.6328125s a edge/ipv6: master to backup: the group gave way",
@@ -160,14 +165,14 @@ func TestLeaderDecidesBetweenTwoMasters(t *testing.T) {
 	high6 := netip.MustParseAddr("fe80::ff")
 	low6 := netip.MustParseAddr("fe80::3")
 	tests := map[string]struct{ a, b []vrrp.RouterConfig }{
-		"equal priorities, contrary addresses": {dual(100, 100), dual(100, 100)},
-		"contrary priorities":                  {dual(100, 200), dual(200, 100)},
+		"equal priorities, contrary addresses": {dualStack(100, 100), dualStack(100, 100)},
+		"contrary priorities":                  {dualStack(100, 200), dualStack(200, 100)},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
-				a := w.groupNode("a", alpha, high6) // the lower address in IPv4, the higher in IPv6
-				b := w.groupNode("b", beta, low6)
+				a := w.startGroupNode("a", alpha, high6) // the lower address in IPv4, the higher in IPv6
+				b := w.startGroupNode("b", beta, low6)
 				w.lan.Partition([]string{"a"}, []string{"b"})
 				a.Set(test.a, nil)
 				b.Set(test.b, nil)
@@ -177,9 +182,9 @@ func TestLeaderDecidesBetweenTwoMasters(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				w.wantRoles(vrrp.Backup, a)
 				w.wantRoles(vrrp.Master, b)
-				w.took()
+				w.discardEvents()
 				time.Sleep(time.Minute)
-				w.wantTransitions()
+				w.wantNoTransitions()
 			})
 		})
 	}
@@ -189,15 +194,15 @@ func TestLeaderDecidesBetweenTwoMasters(t *testing.T) {
 // there are no further reports.
 func TestGroupGivesBackAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		keep := func(priority uint8) []vrrp.RouterConfig {
-			all := dual(priority, priority)
+		withoutPreempt := func(priority uint8) []vrrp.RouterConfig {
+			all := dualStack(priority, priority)
 			for i := range all {
 				all[i].Preempt = false
 			}
 			return all
 		}
-		a, b := w.twins(keep(150), keep(100))
-		b.Set(keep(200), nil)
+		a, b := w.startGroupPair(withoutPreempt(150), withoutPreempt(100))
+		b.Set(withoutPreempt(200), nil)
 		w.lan.Partition([]string{"a"}, []string{"b"})
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Master, a, b)
@@ -205,45 +210,46 @@ func TestGroupGivesBackAsOne(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w.wantRoles(vrrp.Master, a)
 		w.wantRoles(vrrp.Backup, b)
-		w.took()
+		w.discardEvents()
 		time.Sleep(time.Minute)
-		w.wantTransitions()
+		w.wantNoTransitions()
 	})
 }
 
 // If the leaders do not hear each other, the other members decide.
 func TestMemberYieldsIfLeaderHearsNoRival(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha, alpha6)
-		b := w.groupNode("b", beta, beta6)
+		a := w.startGroupNode("a", alpha, alpha6)
+		b := w.startGroupNode("b", beta, beta6)
 		w.lan.SetFamilyLoss(func(string, string, vrrp.Family) bool { return true })
-		a.Set(dual(200, 200), nil)
-		b.Set(dual(100, 100), nil)
+		a.Set(dualStack(200, 200), nil)
+		b.Set(dualStack(100, 100), nil)
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Master, a, b)
 		w.lan.SetFamilyLoss(func(_, _ string, f vrrp.Family) bool { return f == vrrp.IPv4 })
 		time.Sleep(3 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
 		w.wantRoles(vrrp.Master, a)
-		w.took()
+		w.discardEvents()
 		time.Sleep(time.Minute)
-		w.wantTransitions()
+		w.wantNoTransitions()
 	})
 }
 
 // If one member cannot run, the others hand over. When it can run again, all of them return.
 func TestGroupRunsAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.twins(dual(200, 200), dual(100, 100))
+		a, b := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
 		a.host.SetAddresses(alpha) // removes the link-local address
 		time.Sleep(6 * time.Second)
 		w.wantRoles(vrrp.Init, a)
 		w.wantRoles(vrrp.Master, b)
 		all, _ := a.Status(w.Context())
-		if want := "waits for edge/ipv6 of the same group: "; !strings.HasPrefix(all[0].Problem, want) {
-			w.Errorf("problem of the member that could run = %q, want %q…", all[0].Problem, want)
+		const wantPrefix = "waits for edge/ipv6 of the same group: "
+		if !strings.HasPrefix(all[0].Problem, wantPrefix) {
+			w.Errorf("problem of the member that could run = %q, want %q…", all[0].Problem, wantPrefix)
 		}
-		got := w.transitions()
+		got := w.takeTransitions()
 		wanted := []string{
 			"a edge/ipv6: master to init: no source address",
 			"a edge: master to leaving: the group cannot run",
@@ -264,12 +270,12 @@ func TestGroupRunsAsOne(t *testing.T) {
 // A planned stop concerns all members. Each sends its own last advert.
 func TestGroupLeavesAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, _ := w.twins(dual(200, 200), dual(100, 100))
+		a, _ := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
 		if err := a.Shutdown(w.Context()); err != nil {
 			w.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		lines := w.took()
+		lines := w.takeEvents()
 		resignations := 0
 		for _, line := range lines {
 			if strings.HasSuffix(line, "a sends 0") {
@@ -295,12 +301,12 @@ func TestGroupLeavesAsOne(t *testing.T) {
 // hands over by itself.
 func TestMembershipChangeKeepsRole(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha, alpha6)
-		both := dual(200, 200)
+		a := w.startGroupNode("a", alpha, alpha6)
+		both := dualStack(200, 200)
 		onlyIPv4 := both[:1]
 		a.Set(onlyIPv4, nil)
 		time.Sleep(4 * time.Second)
-		w.took()
+		w.discardEvents()
 		a.Set(both, nil)
 		w.wantTransitions("4s a edge/ipv6: init to backup: start",
 			"4s a edge/ipv6: backup to master: the group is master")
@@ -315,13 +321,13 @@ func TestMembershipChangeKeepsRole(t *testing.T) {
 // A member that leaves the group no longer keeps the others from taking over.
 func TestLeavingMemberReleasesTheGroup(t *testing.T) {
 	inBubble(t, func(w *world) {
-		_, b := w.twins(dual(200, 200), dual(100, 100))
+		_, b := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
 		w.lan.SetFamilyLoss(func(_, to string, f vrrp.Family) bool {
 			return to == "b" && f == vrrp.IPv6
 		})
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
-		onlyIPv6 := dual(100, 100)[1:]
+		onlyIPv6 := dualStack(100, 100)[1:]
 		b.Set(onlyIPv6, nil)
 		w.wantTransitions("9s b edge: backup to init: removed from the configuration",
 			"9s b edge/ipv6: backup to master: master silent",
@@ -333,7 +339,7 @@ func TestLeavingMemberReleasesTheGroup(t *testing.T) {
 // the middle of a takeover.
 func TestGroupResumesAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha, alpha6)
+		a := w.startGroupNode("a", alpha, alpha6)
 		known := vrrp.Resume{State: vrrp.Master, Since: w.start, Silent: time.Millisecond}
 		half := vrrp.Resume{
 			State:          vrrp.Backup,
@@ -342,8 +348,8 @@ func TestGroupResumesAsOne(t *testing.T) {
 			Master:         beta6,
 			MasterInterval: time.Second,
 		}
-		a.Set(dual(200, 200), map[string]vrrp.Resume{"edge": known, "edge/ipv6": half})
-		w.took()
+		a.Set(dualStack(200, 200), map[string]vrrp.Resume{"edge": known, "edge/ipv6": half})
+		w.discardEvents()
 		w.wantRoles(vrrp.Master, a)
 	})
 }
@@ -351,7 +357,7 @@ func TestGroupResumesAsOne(t *testing.T) {
 // A handover on request concerns all members, no matter which one was named.
 func TestGroupHandsOverAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.twins(dual(200, 200), dual(100, 100))
+		a, b := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
 		a.Handover([]string{"edge/ipv6"})
 		w.wantTransitions("4s a edge/ipv6: master to leaving: handed over on request",
 			"4s a edge: master to leaving: handed over on request")
@@ -364,8 +370,8 @@ func TestGroupHandsOverAsOne(t *testing.T) {
 // If one member becomes ineligible, so does the group. It returns as a whole.
 func TestGroupIsEligibleAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.twins(dual(200, 200), dual(100, 100))
-		cfg := dual(200, 200)
+		a, b := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
+		cfg := dualStack(200, 200)
 		cfg[1].Ineligible = vrrp.ReasonMaintenance
 		a.Set(cfg, nil)
 		w.wantTransitions("4s a edge/ipv6: master to leaving: maintenance", "4s a edge: master to leaving: maintenance")
@@ -377,7 +383,7 @@ func TestGroupIsEligibleAsOne(t *testing.T) {
 		if all[0].Problem != want {
 			w.Errorf("problem = %q, want %q", all[0].Problem, want)
 		}
-		a.Set(dual(200, 200), nil)
+		a.Set(dualStack(200, 200), nil)
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Master, a)
 		w.wantRoles(vrrp.Backup, b)
@@ -386,8 +392,8 @@ func TestGroupIsEligibleAsOne(t *testing.T) {
 
 func TestIneligibleMemberDoesNotBlameItsGroup(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, _ := w.twins(dual(200, 200), dual(100, 100))
-		cfg := dual(200, 200)
+		a, _ := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
+		cfg := dualStack(200, 200)
 		cfg[0].Ineligible = vrrp.ReasonNotLeader
 		cfg[1].Ineligible = vrrp.ReasonNotLeader
 		a.Set(cfg, nil)
@@ -406,8 +412,8 @@ func TestIneligibleMemberDoesNotBlameItsGroup(t *testing.T) {
 // is no reason yet.
 func TestNewGroupReportsWhyItCannotRun(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha, alpha6)
-		cfg := dual(200, 200)
+		a := w.startGroupNode("a", alpha, alpha6)
+		cfg := dualStack(200, 200)
 		cfg[1].Ineligible = vrrp.ReasonWaiting
 		a.Set(cfg, nil)
 		w.wantTransitions("0s a edge/ipv6: init to init: tracker not checked")
@@ -417,8 +423,8 @@ func TestNewGroupReportsWhyItCannotRun(t *testing.T) {
 		a.Standing("edge/ipv6", 200, "")
 		w.wantTransitions("1s a edge: init to backup: start", "1s a edge/ipv6: init to backup: eligible again")
 
-		b := w.groupNode("b", beta) // without a link-local address
-		b.Set(dual(100, 100), nil)
+		b := w.startGroupNode("b", beta) // without a link-local address
+		b.Set(dualStack(100, 100), nil)
 		w.wantTransitions("1s b edge/ipv6: init to init: no source address",
 			"1s b edge: init to init: the group cannot run")
 	})
@@ -428,13 +434,13 @@ func TestNewGroupReportsWhyItCannotRun(t *testing.T) {
 // seconds. IPv4 sends adverts for both families in the meantime.
 func TestGroupDoesNotWaitForAnAddressThatIsStillChecked(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha)
+		a := w.startGroupNode("a", alpha)
 		a.host.SetPending(alpha6)
-		a.Set(dual(200, 200), nil)
+		a.Set(dualStack(200, 200), nil)
 		time.Sleep(4 * time.Second)
 		w.wantRoles(vrrp.Master, a)
-		b := w.groupNode("b", beta, beta6)
-		b.Set(dual(100, 100), nil)
+		b := w.startGroupNode("b", beta, beta6)
+		b.Set(dualStack(100, 100), nil)
 		time.Sleep(10 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
 		a.host.SetAddresses(alpha, alpha6)
@@ -454,9 +460,9 @@ func TestGroupDoesNotWaitForAnAddressThatIsStillChecked(t *testing.T) {
 // Without a group, a router that cannot send must not be master.
 func TestRouterWaitsForAnAddressThatIsStillChecked(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.groupNode("a", alpha)
+		a := w.startGroupNode("a", alpha)
 		a.host.SetPending(alpha6)
-		a.Set([]vrrp.RouterConfig{config6(200)}, nil)
+		a.setRouters(config6(200))
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Init, a)
 		got := a.status().Problem

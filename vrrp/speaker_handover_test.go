@@ -11,12 +11,12 @@ import (
 
 func TestHandoverOnRequest(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(masterDown200)
-		w.took()
+		w.discardEvents()
 		a.Handover([]string{"edge", "no such router"})
 		time.Sleep(skew100 + handoverLinger)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: handed over on request",
@@ -31,10 +31,10 @@ func TestHandoverOnRequest(t *testing.T) {
 // A router that hands over to the preferred node may preempt again later.
 func TestRouterPreemptsAfterHandingBack(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		a.Handover([]string{"edge"})
 		time.Sleep(5 * time.Second)
@@ -43,34 +43,34 @@ func TestRouterPreemptsAfterHandingBack(t *testing.T) {
 		if got := b.status(); got.State != vrrp.Backup || got.Ceded {
 			w.Errorf("after handing back it is %v, ceded %v, want a backup that may take over", got.State, got.Ceded)
 		}
-		a.Set([]vrrp.RouterConfig{config(50)}, nil)
+		a.setRouters(config(50))
 		time.Sleep(5 * time.Second)
 		if got := b.status(); got.State != vrrp.Master {
 			w.Errorf("with the highest priority it is %v, want it master", got.State)
 		}
-		w.took()
+		w.discardEvents()
 	})
 }
 
 // A router that handed over for maintenance preempts again after its end.
 func TestPreferredNodeReturnsAfterMaintenance(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		a.Handover([]string{"edge"})
 		time.Sleep(time.Second)
 		held := config(200)
 		held.Ineligible = vrrp.ReasonMaintenance
-		a.Set([]vrrp.RouterConfig{held}, nil)
+		a.setRouters(held)
 		time.Sleep(time.Minute)
-		w.took()
+		w.discardEvents()
 		held.Ineligible = vrrp.ReasonTracker // the server on this node starts only after the maintenance
-		a.Set([]vrrp.RouterConfig{held}, nil)
+		a.setRouters(held)
 		time.Sleep(time.Second)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a.setRouters(config(200))
 		time.Sleep(5 * time.Second)
 		if got := a.status(); got.State != vrrp.Master || got.Ceded {
 			w.Errorf("after the maintenance it is %v, ceded %v, want it master again", got.State, got.Ceded)
@@ -81,21 +81,21 @@ func TestPreferredNodeReturnsAfterMaintenance(t *testing.T) {
 // A Reclaim while the router is ineligible takes effect when it is eligible again.
 func TestReclaimWorksWhileIneligible(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		a.Handover([]string{"edge"})
 		time.Sleep(time.Second)
 		held := config(200)
 		held.Ineligible = vrrp.ReasonTracker
-		a.Set([]vrrp.RouterConfig{held}, nil)
+		a.setRouters(held)
 		time.Sleep(time.Second)
 		a.Reclaim([]string{"edge"})
 		time.Sleep(time.Second)
-		w.took()
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		w.discardEvents()
+		a.setRouters(config(200))
 		time.Sleep(5 * time.Second)
 		if got := a.status(); got.State != vrrp.Master || got.Ceded {
 			w.Errorf("when its tracker is up again it is %v, ceded %v, want it master again", got.State, got.Ceded)
@@ -105,25 +105,25 @@ func TestReclaimWorksWhileIneligible(t *testing.T) {
 
 func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		held := config(200)
 		held.Ineligible = vrrp.ReasonMaintenance
-		a.Set([]vrrp.RouterConfig{held}, nil)
+		a.setRouters(held)
 		time.Sleep(10 * time.Second)
 		w.want("0s a: init to init: maintenance")
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a.setRouters(config(200))
 		w.want("10s a: init to backup: eligible again")
 		time.Sleep(masterDown200)
 		w.want("13.21875s a sends 200", "13.21875s a: backup to master: master silent")
 
 		// The router is eligible again before the handover has ended.
-		a.Set([]vrrp.RouterConfig{held}, nil)
+		a.setRouters(held)
 		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance")
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a.setRouters(config(200))
 		w.want("13.21875s a sends 200", "13.21875s a: leaving to master: eligible again")
 
 		// The return of a link does not start an ineligible router.
-		a.Set([]vrrp.RouterConfig{held}, nil)
+		a.setRouters(held)
 		time.Sleep(4 * time.Second)
 		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance",
 			"17.21875s a: leaving to init: no successor heard")
@@ -136,10 +136,10 @@ func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 
 func TestEligibleRouterStaysMasterOnlyWithoutSuccessor(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		a.Standing("edge", 200, vrrp.ReasonTracker)
 		for b.status().State != vrrp.Master {
@@ -155,14 +155,14 @@ func TestEligibleRouterStaysMasterOnlyWithoutSuccessor(t *testing.T) {
 
 func TestGroupStaysMasterWhenAllMembersAreEligibleAgain(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		first := config(200)
 		second := config(200)
 		first.Group = "both"
 		second.Group = "both"
 		second.Name = "second"
 		second.VRID = first.VRID + 1
-		a.Set([]vrrp.RouterConfig{first, second}, nil)
+		a.setRouters(first, second)
 		time.Sleep(5 * time.Second)
 		want := func(state vrrp.State) {
 			w.Helper()
@@ -182,10 +182,10 @@ func TestGroupStaysMasterWhenAllMembersAreEligibleAgain(t *testing.T) {
 
 func TestFormerLeaderWaitsForNoSuccessor(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(200))
 		time.Sleep(4 * time.Second)
-		w.took()
+		w.discardEvents()
 		a.Standing("edge", 200, vrrp.ReasonNotLeader)
 		w.want("4s a sends 0", "4s a: master to init: not the leader")
 		a.Link("eth0", false)
@@ -197,7 +197,7 @@ func TestFormerLeaderWaitsForNoSuccessor(t *testing.T) {
 		a.Standing("edge", 200, "")
 		time.Sleep(4 * time.Second)
 		a.Standing("edge", 200, vrrp.ReasonTracker)
-		w.took()
+		w.discardEvents()
 		a.Standing("edge", 200, vrrp.ReasonNotLeader)
 		w.want("8s a: leaving to init: not the leader")
 	})
@@ -205,12 +205,12 @@ func TestFormerLeaderWaitsForNoSuccessor(t *testing.T) {
 
 func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		other := config(100)
 		other.Version = 2
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{other}, nil)
+		a.setRouters(config(200))
+		b.setRouters(other)
 		time.Sleep(5 * time.Second)
 		b.Link("eth0", false)
 		time.Sleep(time.Minute)
@@ -221,7 +221,7 @@ func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 		if got := a.status().Incompatible; got == nil || got.Why != "version 2 instead of 3" {
 			w.Errorf("the incompatible router is %+v", got)
 		}
-		b.Set([]vrrp.RouterConfig{config(250)}, nil)
+		b.setRouters(config(250))
 		b.Link("eth0", true)
 		time.Sleep(10 * time.Second)
 		if got := a.status(); got.Rejected != "" || got.Incompatible != nil {
@@ -232,10 +232,10 @@ func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 
 func TestCountersOfTransitionsAndLateness(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(200))
 		time.Sleep(6 * time.Second) // the takeover after 3.2 s, and two adverts on time
-		w.took()
+		w.discardEvents()
 		wantEntered := map[string]uint64{"backup": 1, "master": 1}
 		if got := a.status().Entered; !maps.Equal(got, wantEntered) {
 			w.Errorf("entered %v, want %v", got, wantEntered)

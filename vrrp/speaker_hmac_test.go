@@ -15,12 +15,13 @@ import (
 // signed returns a router whose secret repeats the octet key.
 func signed(priority uint8, mode vrrp.HMACMode, key byte) []vrrp.RouterConfig {
 	cfg := config(priority)
-	keys := []vrrp.HMACKey{{ID: 1, Secret: bytes.Repeat([]byte{key}, 32)}}
+	secret := bytes.Repeat([]byte{key}, 32)
+	keys := []vrrp.HMACKey{{ID: 1, Secret: secret}}
 	cfg.HMAC = &vrrp.HMAC{Mode: mode, Keys: keys}
 	return []vrrp.RouterConfig{cfg}
 }
 
-// numbers outlive their Speaker.
+// numbers stores sequence numbers by name for Speaker.Remember. They outlive their Speaker.
 type numbers map[string]*atomic.Uint64
 
 func (n numbers) place(name string) *atomic.Uint64 {
@@ -35,7 +36,7 @@ func remembered(times map[string]time.Duration) numbers {
 	n := numbers{}
 	for name, ahead := range times {
 		when := time.Now().Add(ahead)
-		n.place(name).Store(at(when))
+		n.place(name).Store(numberAt(when))
 	}
 	return n
 }
@@ -46,16 +47,19 @@ func ownNumberAhead(by time.Duration) numbers {
 	return remembered(map[string]time.Duration{own: by})
 }
 
-// at returns the sequence number for a time.
-func at(t time.Time) uint64 { return uint64(uint32(t.Unix())) << 32 }
+// numberAt returns the sequence number for a time.
+func numberAt(t time.Time) uint64 {
+	seconds := uint32(t.Unix())
+	return uint64(seconds) << 32
+}
 
 // A pair goes through all modes one node at a time, without a second master.
 func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		modes := []vrrp.HMACMode{
 			vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce, vrrp.HMACPermissive, vrrp.HMACReceive,
@@ -81,7 +85,7 @@ func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 				w.Errorf("%s: b has heard %+v, want key 1 if adverts are signed: %v", mode, got.Heard, signed)
 			}
 		}
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		got := b.status()
 		stayedBackup := got.State == vrrp.Backup && got.Entered["master"] == 0
@@ -94,8 +98,8 @@ func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 // Without the key, adverts take no role away. The status names their sender.
 func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		a.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(5 * time.Second)
 		tests := []struct {
@@ -110,7 +114,8 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			got := a.status()
 			namesSender := strings.Contains(got.Problem, beta.String())
-			if got.State != vrrp.Master || !namesSender || !strings.Contains(got.Problem, test.want) {
+			namesReason := strings.Contains(got.Problem, test.want)
+			if got.State != vrrp.Master || !namesSender || !namesReason {
 				w.Errorf("a is %v, problem %q; want a master that names the sender: %s",
 					got.State, got.Problem, test.want)
 			}
@@ -128,7 +133,7 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 func TestRecordedAdvertsAreDropped(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var recorded []vrrptest.Frame
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		w.lan.Tap(func(f vrrptest.Frame) {
 			if f.Source == alpha {
 				recorded = append(recorded, f)
@@ -136,16 +141,16 @@ func TestRecordedAdvertsAreDropped(t *testing.T) {
 		})
 		a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 		memory := numbers{}
-		b := w.node("b", beta)
+		b := w.startNode("b", beta)
 		b.Remember(memory.place)
 		b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(8 * time.Second)
 		a.crash()
 		b.crash()
-		again := w.node("b2", netip.MustParseAddr("198.51.100.3"))
+		again := w.startNode("b2", netip.MustParseAddr("198.51.100.3"))
 		again.Remember(memory.place)
 		again.Set(signed(100, vrrp.HMACEnforce, 1), nil)
-		w.took()
+		w.discardEvents()
 		for range 10 {
 			f := recorded[len(recorded)-1]
 			w.lan.Inject(vrrp.Datagram{Source: f.Source, Destination: f.Destination, TTL: 255, Payload: f.Message})
@@ -165,13 +170,13 @@ func TestDamagedCopyDoesNotReplaceAnAdvert(t *testing.T) {
 		var last vrrptest.Frame
 		w.lan.Tap(func(f vrrptest.Frame) { last = f })
 		w.lan.SetLoss(func(string, string) bool { return true })
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(5 * time.Second)
 		b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		for range 10 {
-			w.took()
+			w.discardEvents()
 			damaged := bytes.Clone(last.Message)
 			const checksumLowOctet = 7
 			damaged[checksumLowOctet]++
@@ -204,11 +209,11 @@ func TestRecordedAdvertsOfAnUnknownRouterDoNotEndAMaster(t *testing.T) {
 				recorded = append(recorded, f)
 			}
 		})
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(20 * time.Second)
 		a.crash()
-		b := w.node("b", beta)
+		b := w.startNode("b", beta)
 		b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(time.Hour)
 		for _, f := range recorded {
@@ -229,12 +234,16 @@ func TestRecordedAdvertsOfAnUnknownRouterDoNotEndAMaster(t *testing.T) {
 // no more than an advert.
 func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 	const day = 24 * time.Hour
-	for _, clocks := range [][2]time.Duration{{day, 2 * day}, {2 * day, day}} {
+	tests := []struct{ a, b time.Duration }{
+		{a: day, b: 2 * day},
+		{a: 2 * day, b: day},
+	}
+	for _, clocks := range tests {
 		inBubble(t, func(w *world) {
-			a := w.node("a", alpha)
-			b := w.node("b", beta)
-			a.Remember(ownNumberAhead(clocks[0]).place)
-			b.Remember(ownNumberAhead(clocks[1]).place)
+			a := w.startNode("a", alpha)
+			b := w.startNode("b", beta)
+			a.Remember(ownNumberAhead(clocks.a).place)
+			b.Remember(ownNumberAhead(clocks.b).place)
 			w.lan.Partition([]string{"a"}, []string{"b"})
 			a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 			b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
@@ -316,8 +325,8 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 	}
 	for _, test := range tests {
 		inBubble(t, func(w *world) {
-			a := w.node("a", alpha)
-			b := w.node("b", beta)
+			a := w.startNode("a", alpha)
+			b := w.startNode("b", beta)
 			a.Remember(remembered(test.alpha).place)
 			b.Remember(remembered(test.beta).place)
 			a.Set(signed(100, vrrp.HMACEnforce, 1), nil)
@@ -356,25 +365,27 @@ func TestKeepalivedCorrectsItsClock(t *testing.T) {
 		memory := numbers{}
 		clock := keepalived.place("")
 		own := memory.place("")
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		a.Remember(keepalived.place)
 		b.Remember(memory.place)
 		a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 		b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(10 * time.Second)
-		if got := b.status().Heard; got == nil || got.Ahead.Round(time.Minute) != 24*time.Hour {
-			w.Errorf("b has heard %+v, want a clock that is a day ahead", got)
+		heard := b.status().Heard
+		if heard == nil || heard.Ahead.Round(time.Minute) != 24*time.Hour {
+			w.Errorf("b has heard %+v, want a clock that is a day ahead", heard)
 		}
-		clock.Store(at(time.Now()))
+		clock.Store(numberAt(time.Now()))
 		time.Sleep(10 * time.Second)
-		if got := b.status().Heard; got == nil || got.Ahead.Abs() > time.Second {
-			w.Errorf("b has heard %+v, want the same time", got)
+		heard = b.status().Heard
+		if heard == nil || heard.Ahead.Abs() > time.Second {
+			w.Errorf("b has heard %+v, want the same time", heard)
 		}
 		if got := b.status(); got.Entered["master"] != 0 || len(got.Dropped) != 0 {
 			w.Errorf("b was master %d times, and has dropped %v", got.Entered["master"], got.Dropped)
 		}
-		highest := at(time.Now().Add(time.Second))
+		highest := numberAt(time.Now().Add(time.Second))
 		if next := own.Load(); next > highest {
 			w.Errorf("b would sign its adverts with a time that keepalived does not accept: %x", next)
 		}

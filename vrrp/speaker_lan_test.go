@@ -19,20 +19,20 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// pair starts two nodes with priorities 200 and 100. Node a has just become master.
-func (w *world) pair() (a, b *node) {
-	a = w.node("a", alpha)
-	b = w.node("b", beta)
-	a.Set([]vrrp.RouterConfig{config(200)}, nil)
-	b.Set([]vrrp.RouterConfig{config(100)}, nil)
+// startPair starts two nodes with priorities 200 and 100. Node a has just become master.
+func (w *world) startPair() (a, b *node) {
+	a = w.startNode("a", alpha)
+	b = w.startNode("b", beta)
+	a.setRouters(config(200))
+	b.setRouters(config(100))
 	time.Sleep(masterDown200)
-	w.took()
+	w.discardEvents()
 	return a, b
 }
 
 func TestPartitionAndHeal(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, _ := w.pair()
+		a, _ := w.startPair()
 		w.lan.Partition([]string{"a"}, []string{"b"})
 		time.Sleep(3700 * time.Millisecond)
 		w.want("4.21875s a sends 200", "5.21875s a sends 200", "6.21875s a sends 200",
@@ -50,13 +50,13 @@ func TestPartitionAndHeal(t *testing.T) {
 // The master that stays hears the other one first.
 func TestHealNoticedByRemainingMaster(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		w.lan.Partition([]string{"a"}, []string{"b"})
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(4300 * time.Millisecond)
-		w.took()
+		w.discardEvents()
 		w.lan.Heal()
 		time.Sleep(400 * time.Millisecond)
 		w.want("4.609375s b sends 100", "4.609375s a sends 200",
@@ -67,14 +67,14 @@ func TestHealNoticedByRemainingMaster(t *testing.T) {
 
 func TestLossBelowThePatienceChangesNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		w.pair()
+		w.startPair()
 		n := 0
 		w.lan.SetLoss(func(_, _ string) bool {
 			n++
 			return n%3 != 0 // two of three
 		})
 		time.Sleep(30 * time.Second)
-		for _, line := range w.took() {
+		for _, line := range w.takeEvents() {
 			if !strings.Contains(line, "a sends 200") {
 				w.Errorf("unexpected %q", line)
 			}
@@ -86,7 +86,7 @@ func TestLossBelowThePatienceChangesNothing(t *testing.T) {
 // unread. It must read them first.
 func TestWaitingAdvertsAreReadBeforeTimers(t *testing.T) {
 	inBubble(t, func(w *world) {
-		_, b := w.pair()
+		_, b := w.startPair()
 		b.host.Starve(true)
 		time.Sleep(4500 * time.Millisecond)
 		w.want("4.21875s a sends 200", "5.21875s a sends 200", "6.21875s a sends 200", "7.21875s a sends 200")
@@ -98,11 +98,11 @@ func TestWaitingAdvertsAreReadBeforeTimers(t *testing.T) {
 
 func TestDelayAndDuplicationChangeNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		_, b := w.pair()
+		_, b := w.startPair()
 		w.lan.SetDelay(150 * time.Millisecond)
 		w.lan.SetCopies(3)
 		time.Sleep(10 * time.Second)
-		for _, line := range w.took() {
+		for _, line := range w.takeEvents() {
 			if !strings.Contains(line, "a sends 200") {
 				w.Errorf("unexpected %q", line)
 			}
@@ -118,8 +118,8 @@ func TestDelayAndDuplicationChangeNothing(t *testing.T) {
 func TestLoopedBackAdvertsHaveNoEffect(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.lan.SetLoopback(true)
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
 		time.Sleep(2 * time.Second)
 		w.want("0s a sends 255", "0s a: init to master: address owner", "1s a sends 255", "2s a sends 255")
 		got := a.status()
@@ -133,8 +133,8 @@ func TestLoopedBackAdvertsHaveNoEffect(t *testing.T) {
 // Every dropped packet is counted under its reason, and moves no timer.
 func TestDroppedPacketsAreCountedAndHaveNoEffect(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(200))
 		w.want("0s a: init to backup: start")
 		stranger := netip.MustParseAddr("198.51.100.9")
 		ours := vrrp.Packet{
@@ -189,9 +189,9 @@ func TestDroppedPacketsAreCountedAndHaveNoEffect(t *testing.T) {
 // 20,000 random and mutated packets change neither the state nor the process.
 func TestGarbageHasNoEffect(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(200))
+		w.discardEvents()
 		stranger := netip.MustParseAddr("198.51.100.9")
 		advert := vrrp.Packet{
 			VRID:      51,
@@ -213,7 +213,8 @@ func TestGarbageHasNoEffect(t *testing.T) {
 				}
 			} else {
 				damaged := random.IntN(len(b))
-				b[damaged] ^= byte(1 + random.IntN(255))
+				flippedBits := 1 + random.IntN(255) // never zero
+				b[damaged] ^= byte(flippedBits)
 				shorten := random.IntN(2) == 1
 				cut := random.IntN(len(b))
 				if shorten {
@@ -227,7 +228,7 @@ func TestGarbageHasNoEffect(t *testing.T) {
 		}
 		const elapsed = 2 * time.Second
 		time.Sleep(masterDown200 - elapsed - time.Nanosecond)
-		w.want()
+		w.wantNoEvents()
 		time.Sleep(time.Nanosecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		got := a.status()
@@ -238,8 +239,8 @@ func TestGarbageHasNoEffect(t *testing.T) {
 	})
 }
 
-// advert is one that another router sends, of priority 250.
-func (w *world) advert(from netip.Addr, ttl uint8, interval time.Duration, addresses ...netip.Addr) {
+// injectAdvert delivers an advert of priority 250 from another router, and waits until it is handled.
+func (w *world) injectAdvert(from netip.Addr, ttl uint8, interval time.Duration, addresses ...netip.Addr) {
 	w.Helper()
 	p := vrrp.Packet{VRID: 51, Priority: 250, Interval: interval, Addresses: addresses}
 	m, err := p.Append(nil, from, vrrp.Group)
@@ -254,16 +255,16 @@ func (w *world) advert(from netip.Addr, ttl uint8, interval time.Duration, addre
 // RFC 9568, 7.1: other addresses or another interval are logged, not dropped.
 func TestDifferentConfigurationIsShownAndFollowed(t *testing.T) {
 	inBubble(t, func(w *world) {
-		_, b := w.pair()
+		_, b := w.startPair()
 		stranger := netip.MustParseAddr("198.51.100.9")
-		say := func(interval time.Duration, addresses ...netip.Addr) {
-			w.advert(stranger, 255, interval, addresses...)
+		advertise := func(interval time.Duration, addresses ...netip.Addr) {
+			w.injectAdvert(stranger, 255, interval, addresses...)
 		}
-		say(time.Second, vip, beta)
+		advertise(time.Second, vip, beta)
 		b.wantProblem("198.51.100.9 advertises different addresses")
-		say(2*time.Second, vip)
+		advertise(2*time.Second, vip)
 		b.wantProblem("198.51.100.9 advertises a different interval: 2s")
-		say(time.Second, vip)
+		advertise(time.Second, vip)
 		b.wantProblem("")
 		if got := b.status(); got.Master != stranger || got.State != vrrp.Backup {
 			w.Errorf("master = %v in state %v, want %v", got.Master, got.State, stranger)
@@ -274,12 +275,12 @@ func TestDifferentConfigurationIsShownAndFollowed(t *testing.T) {
 // RFC 9568, 7.1, allows to drop adverts with different addresses.
 func TestStrangerWithTheSameVRIDIsIgnored(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.pair()
+		a, b := w.startPair()
 		stranger := netip.MustParseAddr("198.51.100.9")
 		theirs := netip.MustParseAddr("198.51.100.200")
-		w.took()
+		w.discardEvents()
 		for range 10 {
-			w.advert(stranger, 255, time.Second, theirs)
+			w.injectAdvert(stranger, 255, time.Second, theirs)
 			time.Sleep(time.Second)
 		}
 		got := a.status()
@@ -294,24 +295,24 @@ func TestStrangerWithTheSameVRIDIsIgnored(t *testing.T) {
 // While the addresses are replaced on one node after the other there is one master.
 func TestPreviousAddressesCountUntilTheOtherNodeHasTheNewOnes(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.pair()
+		a, b := w.startPair()
 		next := config(100)
 		next.Addresses = []netip.Addr{netip.MustParseAddr("198.51.100.200")}
-		b.Set([]vrrp.RouterConfig{next}, nil)
+		b.setRouters(next)
 		time.Sleep(10 * time.Second)
 		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha {
 			w.Errorf("state %v, master %v before the change of the master, want backup of %v",
 				got.State, got.Master, alpha)
 		}
 		next.Priority = a.status().Priority
-		a.Set([]vrrp.RouterConfig{next}, nil)
+		a.setRouters(next)
 		time.Sleep(10 * time.Second)
 		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha {
 			w.Errorf("state %v, master %v after the change of the master, want backup of %v",
 				got.State, got.Master, alpha)
 		}
 		b.wantProblem("")
-		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, vip)
+		w.injectAdvert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, vip)
 		b.wantProblem("router_id 51 is also used by 198.51.100.9 for " + vip.String() +
 			": ignored (remedy: a router_id that is free in this network)")
 	})
@@ -320,12 +321,14 @@ func TestPreviousAddressesCountUntilTheOtherNodeHasTheNewOnes(t *testing.T) {
 // The master changes first. The other addresses of a router that was never master are still those of a stranger.
 func TestBackupFollowsItsMasterToNewAddresses(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.pair()
+		a, b := w.startPair()
 		next := config(a.status().Priority)
 		next.Addresses = []netip.Addr{netip.MustParseAddr("198.51.100.200")}
-		a.Set([]vrrp.RouterConfig{next}, nil)
+		a.setRouters(next)
 		time.Sleep(10 * time.Second)
-		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, netip.MustParseAddr("198.51.100.201"))
+		stranger := netip.MustParseAddr("198.51.100.9")
+		theirs := netip.MustParseAddr("198.51.100.201")
+		w.injectAdvert(stranger, 255, time.Second, theirs)
 		got := b.status()
 		followsA := got.State == vrrp.Backup && got.Master == alpha
 		if !followsA || got.Dropped["other addresses"] != 1 {
@@ -337,10 +340,10 @@ func TestBackupFollowsItsMasterToNewAddresses(t *testing.T) {
 
 func TestDroppedAdvertsAreAProblem(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
 		synctest.Wait()
-		w.advert(beta, 254, time.Second, vip)
+		w.injectAdvert(beta, 254, time.Second, vip)
 		a.wantProblem("the adverts of 198.51.100.2 are dropped: TTL not 255 " +
 			"(remedy: the same peers on all nodes, or none)")
 		time.Sleep(5 * time.Second)
@@ -350,10 +353,10 @@ func TestDroppedAdvertsAreAProblem(t *testing.T) {
 
 func TestMismatchOfSilentRouterIsNoProblem(t *testing.T) {
 	inBubble(t, func(w *world) {
-		b := w.node("b", beta)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		b := w.startNode("b", beta)
+		b.setRouters(config(100))
 		synctest.Wait()
-		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, vip, beta)
+		w.injectAdvert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, vip, beta)
 		time.Sleep(3 * time.Second)
 		b.wantProblem("198.51.100.9 advertises different addresses")
 		time.Sleep(2 * time.Second)
@@ -363,7 +366,7 @@ func TestMismatchOfSilentRouterIsNoProblem(t *testing.T) {
 
 func TestStatusShowsTheMasterAndItsAge(t *testing.T) {
 	inBubble(t, func(w *world) {
-		_, b := w.pair()
+		_, b := w.startPair()
 		time.Sleep(300 * time.Millisecond)
 		got := b.status()
 		want := vrrp.Heard{
@@ -398,10 +401,11 @@ func (h stuck) Handle(context.Context, slog.Record) error {
 
 func TestStuckLogDelaysNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		h := stuck{slog.NewTextHandler(io.Discard, nil), make(chan struct{})}
+		h := stuck{Handler: slog.NewTextHandler(io.Discard, nil), release: make(chan struct{})}
 		sent := 0
 		w.lan.Tap(func(vrrptest.Frame) { sent++ })
-		s := vrrp.NewSpeaker(w.lan.Host("a", "eth0", alpha), func(vrrp.Transition) {}, slog.New(h))
+		host := w.lan.Host("a", "eth0", alpha)
+		s := vrrp.NewSpeaker(host, ignoreTransition, slog.New(h))
 		ctx, cancel := context.WithCancel(w.Context())
 		done := make(chan error)
 		go func() { done <- s.Run(ctx) }()
@@ -413,7 +417,11 @@ func TestStuckLogDelaysNothing(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		const atStart, afterFlaps, regular = 1, 1000, 10
+		const (
+			atStart    = 1
+			afterFlaps = 1000
+			regular    = 10
+		)
 		if sent != atStart+afterFlaps+regular {
 			w.Errorf("%d adverts, want 1011", sent)
 		}
@@ -428,18 +436,19 @@ func TestStuckLogDelaysNothing(t *testing.T) {
 // adverts would exceed that.
 func TestSteadyStateDoesNotAllocate(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		w.lan.Tap(nil)
 		for n, priority := range map[*node]uint8{a: 200, b: 100} {
 			cfg := config(priority)
 			cfg.Interval = 10 * time.Millisecond
-			n.Set([]vrrp.RouterConfig{cfg}, nil)
+			n.setRouters(cfg)
 		}
 		time.Sleep(time.Minute)
 		before := b.status().Received
 		objects := testing.AllocsPerRun(100, func() { time.Sleep(time.Second) })
-		if received := b.status().Received - before; received < 100*100 {
+		received := b.status().Received - before
+		if received < 100*100 {
 			t.Fatalf("received %d adverts in 101 s, want 100 a second", received)
 		}
 		if objects > 50 {

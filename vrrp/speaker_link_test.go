@@ -22,8 +22,8 @@ func TestMissingInterfaceIsRetriedOnceASecond(t *testing.T) {
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha)
 		host.SetExists(false)
-		a := w.on("a", host)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNodeOn("a", host)
+		a.setRouters(config(255))
 		w.want("0s a: init to init: link down")
 		a.wantProblem("opening eth0: no such interface")
 		time.Sleep(2500 * time.Millisecond)
@@ -38,8 +38,8 @@ func TestLinkUpOpensPortAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha)
 		host.SetExists(false)
-		a := w.on("a", host)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNodeOn("a", host)
+		a.setRouters(config(255))
 		time.Sleep(2500 * time.Millisecond)
 		w.want("0s a: init to init: link down")
 		host.SetExists(true)
@@ -50,10 +50,10 @@ func TestLinkUpOpensPortAtOnce(t *testing.T) {
 
 func TestVanishedInterface(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(200))
 		time.Sleep(masterDown200 + 500*time.Millisecond)
-		w.took()
+		w.discardEvents()
 		a.host.SetExists(false)
 		time.Sleep(time.Second) // the check at 4 s finds it
 		w.want("4s a: master to init: link down")
@@ -68,13 +68,13 @@ func TestVanishedInterface(t *testing.T) {
 
 func TestFailedSendIsShown(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
 		time.Sleep(500 * time.Millisecond)
-		w.took()
+		w.discardEvents()
 		a.host.FailSends(errors.New("no buffer space available"))
 		time.Sleep(time.Second)
-		w.want()
+		w.wantNoEvents()
 		a.wantProblem("no buffer space available")
 		if got := a.status().Sent; got != 1 {
 			w.Errorf("sent = %d, want 1: only adverts that left count", got)
@@ -90,12 +90,12 @@ func TestFailedSendIsShown(t *testing.T) {
 // second.
 func TestFailedSendFindsTheInterfaceGone(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		cfg := config(255)
 		cfg.Interval = 700 * time.Millisecond
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(1100 * time.Millisecond)
-		w.took()
+		w.discardEvents()
 		a.host.SetExists(false)
 		time.Sleep(500 * time.Millisecond)
 		w.want("1.4s a: master to init: link down")
@@ -104,11 +104,11 @@ func TestFailedSendFindsTheInterfaceGone(t *testing.T) {
 
 func TestCarrierChanges(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		a.Link("eth0", false)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a.setRouters(config(200))
 		time.Sleep(10 * time.Second)
-		w.want()
+		w.wantNoEvents()
 		a.wantProblem("interface eth0 has no carrier")
 		a.Link("eth0", true)
 		w.want("10s a: init to backup: start")
@@ -116,7 +116,7 @@ func TestCarrierChanges(t *testing.T) {
 		time.Sleep(masterDown200)
 		w.want("13.21875s a sends 200", "13.21875s a: backup to master: master silent")
 		a.Link("eth1", false) // this interface is not used
-		w.want()
+		w.wantNoEvents()
 		a.Link("eth0", false)
 		a.Link("eth0", true) // a flap is Shutdown and Startup
 		w.want("13.21875s a: master to init: link down", "13.21875s a: init to backup: link up")
@@ -125,9 +125,9 @@ func TestCarrierChanges(t *testing.T) {
 
 func TestLinkLossDuringHandoverEndsIt(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		done := make(chan error, 1)
 		go func() { done <- a.Shutdown(w.Context()) }()
 		w.want("0s a sends 0", "0s a: master to leaving: shutdown")
@@ -144,7 +144,7 @@ func TestLinkLossDuringHandoverEndsIt(t *testing.T) {
 // of this node.
 func TestSourceIsNoVirtualAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", vip, beta, alpha)
+		a := w.startNode("a", vip, beta, alpha)
 		second := config(254)
 		second.Name = "second"
 		second.VRID = 52
@@ -152,9 +152,9 @@ func TestSourceIsNoVirtualAddress(t *testing.T) {
 		first := config(254)
 		first.Interval = 10 * time.Second
 		second.Interval = 10 * time.Second
-		a.Set([]vrrp.RouterConfig{first, second}, nil)
+		a.setRouters(first, second)
 		time.Sleep(31 * time.Second)
-		w.took()
+		w.discardEvents()
 		all, err := a.Status(w.Context())
 		if err != nil {
 			w.Fatal(err)
@@ -173,10 +173,10 @@ func TestSourceIsNoVirtualAddress(t *testing.T) {
 // The owner's address is "the real interface address" as well (RFC 9568, section 1.6).
 func TestOwnerSendsFromItsOnlyAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", vip)
-		b := w.node("b", beta)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNode("a", vip)
+		b := w.startNode("b", beta)
+		b.setRouters(config(100))
+		a.setRouters(config(255))
 		time.Sleep(10 * time.Second)
 		got := a.status()
 		if got.State != vrrp.Master || got.Source != vip || got.Problem != "" {
@@ -192,15 +192,15 @@ func TestOwnerSendsFromItsOnlyAddress(t *testing.T) {
 // An owner that is a last resort has a lower priority, but still its address.
 func TestOwnerOfLastResortSendsFromItsOnlyAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", vip)
-		b := w.node("b", beta)
-		b.Set([]vrrp.RouterConfig{lastResort(config(100))}, nil)
+		a := w.startNode("a", vip)
+		b := w.startNode("b", beta)
+		b.setRouters(lastResort(config(100)))
 		cfg := lastResort(config(255))
 		cfg.Owner = true
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(10 * time.Second)
 		cfg.Priority = vrrp.LastResort
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(10 * time.Second)
 		owner := a.status()
 		other := b.status()
@@ -225,13 +225,13 @@ func TestRouterWithoutCarrierStaysMaster(t *testing.T) {
 	inBubble(t, func(w *world) {
 		cfg := config(100)
 		cfg.WithoutCarrier = true
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(cfg)
 		time.Sleep(5 * time.Second)
-		b.Set([]vrrp.RouterConfig{cfg}, nil)
+		b.setRouters(cfg)
 		time.Sleep(5 * time.Second)
-		w.took()
+		w.discardEvents()
 		a.crash()
 		b.Link("eth0", false)
 		time.Sleep(4 * time.Second)
@@ -249,10 +249,10 @@ func TestRouterStartsWithoutCarrier(t *testing.T) {
 	inBubble(t, func(w *world) {
 		cfg := config(100)
 		cfg.WithoutCarrier = true
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		a.host.SetExists(false)
 		a.Link("eth0", false)
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(5 * time.Second)
 		w.want("0s a: init to backup: start", "3.609375s a: backup to master: master silent")
 		a.host.SetExists(true)
@@ -268,9 +268,9 @@ func TestRouterStartsWithoutCarrier(t *testing.T) {
 
 func TestSourceChangesAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		time.Sleep(500 * time.Millisecond)
 		a.host.SetAddresses(beta, alpha) // the current source still exists
 		time.Sleep(time.Second)
@@ -280,7 +280,7 @@ func TestSourceChangesAtRunTime(t *testing.T) {
 		a.host.SetAddresses(beta)
 		time.Sleep(time.Second) // the check at 2 s notices it
 		var last netip.Addr
-		for _, line := range w.took() {
+		for _, line := range w.takeEvents() {
 			if !strings.Contains(line, "sends 255") {
 				w.Errorf("unexpected %q: the role must not change", line)
 			}
@@ -297,13 +297,13 @@ func TestSourceChangesAtRunTime(t *testing.T) {
 // An address that becomes virtual with a new configuration must not remain the source.
 func TestSourceGivesWayToAVirtualAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", beta, alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", beta, alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		cfg := config(255)
 		cfg.Addresses = append(cfg.Addresses, beta)
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
-		w.took()
+		a.setRouters(cfg)
+		w.discardEvents()
 		if got := a.status().Source; got != alpha {
 			w.Errorf("source = %v, want %v", got, alpha)
 		}

@@ -1,7 +1,6 @@
 package vrrp_test
 
 import (
-	"bytes"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -20,26 +19,26 @@ func TestListeningBeforeTheFirstSetCounts(t *testing.T) {
 		later := config(200)
 		heard.Name, heard.VRID = "heard", 52
 		later.Name, later.VRID = "later", 53
-		stranger := w.node("b", beta)
-		a := w.node("a", alpha)
-		early := a.early()
-		stranger.Set([]vrrp.RouterConfig{owner(52)}, nil)
+		stranger := w.startNode("b", beta)
+		a := w.startNode("a", alpha)
+		early := a.openEarly()
+		stranger.setRouters(owner(52))
 		w.want("0s b sends 255", "0s b: init to master: address owner")
 		stranger.crash()
 		time.Sleep(time.Second)
 		a.Listen(early)
 		time.Sleep(time.Second)
-		a.Set([]vrrp.RouterConfig{config(200), heard}, nil)
+		a.setRouters(config(200), heard)
 		w.want("2s a: init to backup: start", "2s a: init to backup: start")
-		a.Set([]vrrp.RouterConfig{config(200), heard, later}, nil)
+		a.setRouters(config(200), heard, later)
 		w.want("2s a: init to backup: start")
 		time.Sleep(1300 * time.Millisecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
-		a.Set([]vrrp.RouterConfig{heard, later}, nil)
+		a.setRouters(heard, later)
 		w.want("3.3s a sends 0", "3.3s a: master to leaving: removed from the configuration")
 		const sinceSet = 1300 * time.Millisecond
 		time.Sleep(masterDown200 - sinceSet - time.Microsecond)
-		w.want()
+		w.wantNoEvents()
 		time.Sleep(time.Microsecond)
 		w.want("5.21875s a sends 200", "5.21875s a sends 200",
 			"5.21875s a: backup to master: master silent", "5.21875s a: backup to master: master silent")
@@ -49,10 +48,10 @@ func TestListeningBeforeTheFirstSetCounts(t *testing.T) {
 // This time also counts for unicast routers, whose peers were unknown before Set.
 func TestListeningBeforeTheFirstSetCountsForUnicast(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Listen(a.early())
+		a := w.startNode("a", alpha)
+		a.Listen(a.openEarly())
 		time.Sleep(2 * time.Second)
-		a.Set([]vrrp.RouterConfig{unicast(200)}, nil)
+		a.setRouters(unicast(200))
 		time.Sleep(1300 * time.Millisecond)
 		w.want("2s a: init to backup: start", "3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 	})
@@ -91,12 +90,12 @@ func TestListeningBeforeTheFirstSetLeavesAnIntervalToHear(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
-				a := w.node("a", alpha)
-				early := a.early()
+				a := w.startNode("a", alpha)
+				early := a.openEarly()
 				time.Sleep(test.read)
 				a.Listen(early)
 				time.Sleep(test.set - test.read)
-				a.Set([]vrrp.RouterConfig{config(200)}, nil)
+				a.setRouters(config(200))
 				w.want(fmt.Sprintf("%v a: init to backup: start", test.set))
 				time.Sleep(test.after)
 				w.want(fmt.Sprintf("%v a sends 200", test.master),
@@ -110,12 +109,12 @@ func TestListeningBeforeTheFirstSetLeavesAnIntervalToHear(t *testing.T) {
 // counts.
 func TestListeningBeforeTheFirstSetCountsForUnicastRouters(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Listen(a.early())
+		a := w.startNode("a", alpha)
+		a.Listen(a.openEarly())
 		time.Sleep(2 * time.Second)
 		cfg := config(200)
 		cfg.Peers = []netip.Addr{beta}
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(1300 * time.Millisecond)
 		w.want("2s a: init to backup: start", "3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 	})
@@ -125,27 +124,27 @@ func TestListeningBeforeTheFirstSetCountsForUnicastRouters(t *testing.T) {
 // opened again.
 func TestUnneededEarlyPortsAreClosed(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		early := a.early()
+		a := w.startNode("a", alpha)
+		early := a.openEarly()
 		a.host.SetExists(false)
 		a.Listen(early)
-		w.want()
+		w.wantNoEvents()
 		a.host.SetExists(true)
-		a.Set([]vrrp.RouterConfig{owner(51)}, nil)
+		a.setRouters(owner(51))
 		w.want("0s a sends 255", "0s a: init to master: address owner")
 		a.crash()
-		if bytes.Contains(a.log.Bytes(), []byte("cannot use interface")) {
+		if strings.Contains(a.log.String(), "cannot use interface") {
 			w.Errorf("the log has a problem with an interface that no router uses:\n%s", a.log)
 		}
 
-		b := w.node("b", beta)
-		b.Listen(b.early())
-		w.took()
+		b := w.startNode("b", beta)
+		b.Listen(b.openEarly())
+		w.discardEvents()
 		if b.host.OpenPorts() != 1 {
 			w.Error("no port receives before the first Set")
 		}
 		b.Set(nil, nil)
-		w.took()
+		w.discardEvents()
 		if n := b.host.OpenPorts(); n != 0 {
 			w.Errorf("%d ports are open without a router", n)
 		}
@@ -156,18 +155,18 @@ func TestUnneededEarlyPortsAreClosed(t *testing.T) {
 // address cannot send, and a node with one must use that.
 func TestTheSourceIsNoVirtualAddressAfterListeningEarly(t *testing.T) {
 	inBubble(t, func(w *world) {
-		b := w.node("b", beta)
-		b.Set([]vrrp.RouterConfig{config(200)}, nil)
+		b := w.startNode("b", beta)
+		b.setRouters(config(200))
 		time.Sleep(4 * time.Second)
-		w.took()
-		a := w.node("a", vip)
-		a.Listen(a.early())
-		w.want()
-		a.Set([]vrrp.RouterConfig{owner(51)}, nil)
-		w.want()
+		w.discardEvents()
+		a := w.startNode("a", vip)
+		a.Listen(a.openEarly())
+		w.wantNoEvents()
+		a.setRouters(owner(51))
+		w.wantNoEvents()
 		a.host.SetAddresses(vip, alpha)
 		time.Sleep(1100 * time.Millisecond)
-		got := w.took()
+		got := w.takeEvents()
 		want := "a: init to master: address owner"
 		if !strings.Contains(strings.Join(got, "\n"), want) {
 			w.Errorf("%q, want %q once there is an address to speak with", got, want)
@@ -179,7 +178,9 @@ func TestTheSourceIsNoVirtualAddressAfterListeningEarly(t *testing.T) {
 // that start from nothing, and not those that resume.
 func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 	const masterDown = masterDown200 / 10 // at an interval of 100 ms
-	follows := map[string]vrrp.Resume{"r": {State: vrrp.Backup, Master: beta, MasterInterval: 100 * time.Millisecond}}
+	follows := map[string]vrrp.Resume{
+		"r": {State: vrrp.Backup, Master: beta, MasterInterval: 100 * time.Millisecond},
+	}
 	tests := []struct {
 		name   string
 		fresh  bool
@@ -203,10 +204,10 @@ func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
-				a := w.node("a", alpha)
+				a := w.startNode("a", alpha)
 				listening := vrrp.Listening{Since: time.Now()}
 				if test.port {
-					listening = a.early()
+					listening = a.openEarly()
 				}
 				listening.Fresh = test.fresh
 				a.Listen(listening)
@@ -218,9 +219,10 @@ func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 				cfg.Name = "r"
 				cfg.Interval = 100 * time.Millisecond
 				a.Set([]vrrp.RouterConfig{cfg}, test.resume)
-				w.took()
-				time.Sleep(test.master - test.later - time.Microsecond)
-				w.want()
+				w.discardEvents()
+				untilTakeover := test.master - test.later
+				time.Sleep(untilTakeover - time.Microsecond)
+				w.wantNoEvents()
 				time.Sleep(time.Microsecond)
 				w.want(fmt.Sprintf("%v a sends 200", test.master),
 					fmt.Sprintf("%v a: backup to master: master silent", test.master))
@@ -235,8 +237,8 @@ func owner(vrid uint8) vrrp.RouterConfig {
 	return cfg
 }
 
-// early returns a port that receives from now on.
-func (n *node) early() vrrp.Listening {
+// openEarly returns a port that receives from now on.
+func (n *node) openEarly() vrrp.Listening {
 	n.w.Helper()
 	port, err := n.host.Open("eth0")
 	if err != nil {

@@ -51,16 +51,19 @@ func TestGroupRecoversFromEventsDuringAHandover(t *testing.T) {
 // reloads add, remove and change members, all at random times. In the end, all group members take part on each
 // node whose links are up, and each virtual router has one master.
 func TestGroupRecoversFromRandomEvents(t *testing.T) {
+	events := []string{
+		"eth0 down", "eth0 up", "eth1 down", "eth1 up",
+		"handover", "reclaim",
+		"reload", "third member", "two members",
+		"priority", "ineligible", "eligible", "crash",
+	}
 	step := rapid.Custom(func(t *rapid.T) groupStep {
+		const tick = 50 * time.Millisecond
+		ticks := rapid.IntRange(0, 40).Draw(t, "wait")
 		return groupStep{
-			after: time.Duration(rapid.IntRange(0, 40).Draw(t, "wait")) * 50 * time.Millisecond,
+			after: time.Duration(ticks) * tick,
 			node:  rapid.IntRange(0, 1).Draw(t, "node"),
-			event: rapid.SampledFrom([]string{
-				"eth0 down", "eth0 up", "eth1 down", "eth1 up",
-				"handover", "reclaim",
-				"reload", "third member", "two members",
-				"priority", "ineligible", "eligible", "crash",
-			}).Draw(t, "event"),
+			event: rapid.SampledFrom(events).Draw(t, "event"),
 		}
 	})
 	rapid.Check(t, func(rt *rapid.T) {
@@ -68,7 +71,7 @@ func TestGroupRecoversFromRandomEvents(t *testing.T) {
 		problem := ""
 		synctest.Test(t, func(t *testing.T) { problem = playGroup(t, steps) })
 		if problem != "" {
-			rt.Fatalf("%s\nafter %s", problem, strings.Join(lines(steps), "\n      "))
+			rt.Fatalf("%s\nafter %s", problem, describeSteps(steps))
 		}
 	})
 }
@@ -79,22 +82,24 @@ type groupStep struct {
 	event string
 }
 
-func lines(steps []groupStep) (all []string) {
+func describeSteps(steps []groupStep) string {
+	var lines []string
 	for _, s := range steps {
-		all = append(all, fmt.Sprintf("%v: %c %s", s.after, 'a'+s.node, s.event))
+		nodeName := 'a' + s.node
+		lines = append(lines, fmt.Sprintf("%v: %c %s", s.after, nodeName, s.event))
 	}
-	return all
+	return strings.Join(lines, "\n      ")
 }
 
 // twoLinks is the network of a node with two interfaces.
 type twoLinks map[string]*vrrptest.Host
 
-func (n twoLinks) Open(ifname string) (vrrp.Port, error)  { return n[ifname].Open(ifname) }
-func (n twoLinks) Open6(ifname string) (vrrp.Port, error) { return n[ifname].Open6(ifname) }
-func (n twoLinks) Timer() vrrp.Timer                      { return n["eth0"].Timer() }
+func (l twoLinks) Open(ifname string) (vrrp.Port, error)  { return l[ifname].Open(ifname) }
+func (l twoLinks) Open6(ifname string) (vrrp.Port, error) { return l[ifname].Open6(ifname) }
+func (l twoLinks) Timer() vrrp.Timer                      { return l["eth0"].Timer() }
 
-// groupMember is a node of the test.
-type groupMember struct {
+// twoLinkNode is a node whose sync group spans two interfaces.
+type twoLinkNode struct {
 	*vrrp.Speaker
 	crash      context.CancelFunc
 	roles      map[string]vrrp.Transition // the last of each router
@@ -106,7 +111,7 @@ type groupMember struct {
 }
 
 // start starts a Speaker, which continues the roles of an earlier one.
-func (n *groupMember) start(t *testing.T) {
+func (n *twoLinkNode) start(t *testing.T) {
 	resume := map[string]vrrp.Resume{}
 	for name, r := range n.roles {
 		resume[name] = vrrp.Resume{
@@ -130,9 +135,9 @@ func (n *groupMember) start(t *testing.T) {
 	n.Set(n.routers(), resume)
 }
 
-func (n *groupMember) reload() { n.Set(n.routers(), nil) }
+func (n *twoLinkNode) reload() { n.Set(n.routers(), nil) }
 
-func (n *groupMember) routers() []vrrp.RouterConfig {
+func (n *twoLinkNode) routers() []vrrp.RouterConfig {
 	var all []vrrp.RouterConfig
 	for i, name := range []string{"edge", "inside", "third"} {
 		if name == "third" && !n.third {
@@ -153,7 +158,7 @@ func (n *groupMember) routers() []vrrp.RouterConfig {
 	return all
 }
 
-func (n *groupMember) link(ifname string, up bool) {
+func (n *twoLinkNode) setLink(ifname string, up bool) {
 	n.down[ifname] = !up
 	n.links[ifname].SetCable(up)
 	n.Link(ifname, up)
@@ -163,9 +168,9 @@ func (n *groupMember) link(ifname string, up bool) {
 func playGroup(t *testing.T, steps []groupStep) string {
 	lans := map[string]*vrrptest.LAN{"eth0": vrrptest.NewLAN(), "eth1": vrrptest.NewLAN()}
 	priorities := map[string]uint8{"a": 150, "b": 100}
-	var nodes []*groupMember
+	var nodes []*twoLinkNode
 	for i, name := range []string{"a", "b"} {
-		n := &groupMember{
+		n := &twoLinkNode{
 			links:    twoLinks{},
 			down:     map[string]bool{},
 			roles:    map[string]vrrp.Transition{},
@@ -185,9 +190,9 @@ func playGroup(t *testing.T, steps []groupStep) string {
 		ifname, _, _ := strings.Cut(s.event, " ")
 		switch s.event {
 		case "eth0 down", "eth1 down":
-			n.link(ifname, false)
+			n.setLink(ifname, false)
 		case "eth0 up", "eth1 up":
-			n.link(ifname, true)
+			n.setLink(ifname, true)
 		case "handover":
 			n.Handover([]string{"edge", "inside", "third"})
 		case "reclaim":
@@ -217,8 +222,8 @@ func playGroup(t *testing.T, steps []groupStep) string {
 		return problem
 	}
 	for _, n := range nodes {
-		n.link("eth0", true)
-		n.link("eth1", true)
+		n.setLink("eth0", true)
+		n.setLink("eth1", true)
 		n.third = true
 		n.ineligible = ""
 		n.reload()
@@ -231,7 +236,7 @@ func playGroup(t *testing.T, steps []groupStep) string {
 }
 
 // groupProblem compares the states of both nodes with their links.
-func groupProblem(t *testing.T, nodes []*groupMember) string {
+func groupProblem(t *testing.T, nodes []*twoLinkNode) string {
 	masters := map[string]int{}
 	able := 0
 	var seen []string
@@ -245,10 +250,12 @@ func groupProblem(t *testing.T, nodes []*groupMember) string {
 		if runs {
 			able++
 		}
+		nodeName := 'a' + i
 		for _, r := range all {
-			seen = append(seen, fmt.Sprintf("%c %s %v (%s)", 'a'+i, r.Name, r.State, r.Reason))
+			seen = append(seen, fmt.Sprintf("%c %s %v (%s)", nodeName, r.Name, r.State, r.Reason))
 			takesPart := r.State != vrrp.Init
-			if takesPart != runs || r.State != all[0].State {
+			followsLeader := r.State == all[0].State
+			if takesPart != runs || !followsLeader {
 				problem = "a member does not take part with its group"
 			}
 			if r.State == vrrp.Master {

@@ -13,13 +13,13 @@ import (
 
 func TestRouterThatComesBackWhileLeavingStartsAfterwards(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		a.Set(nil, nil)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration")
-		a.Set([]vrrp.RouterConfig{config(254)}, nil)
-		w.want()
+		a.setRouters(config(254))
+		w.wantNoEvents()
 		if got := a.status(); got.State != vrrp.Leaving || got.Priority != 255 {
 			w.Errorf("%v, priority %d, want leaving with the previous 255", got.State, got.Priority)
 		}
@@ -31,9 +31,9 @@ func TestRouterThatComesBackWhileLeavingStartsAfterwards(t *testing.T) {
 // A link that fails and returns in the same instant does not restart a removed router.
 func TestRemovedRouterStaysRemoved(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		a.Set(nil, nil)
 		a.Link("eth0", false)
 		a.Link("eth0", true)
@@ -47,44 +47,45 @@ func TestRemovedRouterStaysRemoved(t *testing.T) {
 // use.
 func TestPortsFollowTheRouters(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		second := config(100)
 		second.Name = "second"
 		second.VRID = 52
-		want := func(first, other int) {
+		wantListening := func(want51, want52 int) {
 			w.Helper()
 			synctest.Wait()
-			got := a.host.Listening(51)
-			got2 := a.host.Listening(52)
-			if got != first || got2 != other {
-				w.Errorf("ports that listen to VRIDs 51 and 52: %d and %d, want %d and %d", got, got2, first, other)
+			got51 := a.host.Listening(51)
+			got52 := a.host.Listening(52)
+			if got51 != want51 || got52 != want52 {
+				w.Errorf("ports that listen to VRIDs 51 and 52: %d and %d, want %d and %d",
+					got51, got52, want51, want52)
 			}
 		}
-		a.Set([]vrrp.RouterConfig{config(100)}, nil)
-		want(1, 0)
-		a.Set([]vrrp.RouterConfig{config(100), second}, nil)
-		want(1, 1)
-		a.Set([]vrrp.RouterConfig{second}, nil)
-		want(0, 1)
+		a.setRouters(config(100))
+		wantListening(1, 0)
+		a.setRouters(config(100), second)
+		wantListening(1, 1)
+		a.setRouters(second)
+		wantListening(0, 1)
 		a.Set(nil, nil)
-		want(0, 0)
+		wantListening(0, 0)
 		if got := a.host.OpenPorts(); got != 0 {
 			w.Errorf("%d ports are open without a router, want none", got)
 		}
-		a.Set([]vrrp.RouterConfig{config(100)}, nil)
-		want(1, 0)
+		a.setRouters(config(100))
+		wantListening(1, 0)
 	})
 }
 
 // The same name with a different VRID is a different router.
 func TestChangedVRIDHandsOver(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		cfg := config(255)
 		cfg.VRID = 52
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(4 * time.Second)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration",
 			"4s a: leaving to init: no successor heard", "4s a sends 255", "4s a: init to master: address owner")
@@ -97,53 +98,53 @@ func TestChangedVRIDHandsOver(t *testing.T) {
 // An invalid configuration only changes the reported problem.
 func TestUnusableConfigurationChangesNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		bad := config(255)
 		bad.Interval = 0
-		a.Set([]vrrp.RouterConfig{bad}, nil)
+		a.setRouters(bad)
 		time.Sleep(time.Second)
 		w.want("1s a sends 255")
 		a.wantProblem(`virtual router "edge": interval 0s: must be a multiple of 10ms from 10ms to 40.95s`)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a.setRouters(config(255))
 		a.wantProblem("")
-		w.want()
+		w.wantNoEvents()
 	})
 }
 
 func TestInvalidRouterRunsOnceCorrected(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		bad := config(255)
 		bad.Priority = 0
-		a.Set([]vrrp.RouterConfig{bad}, nil)
-		w.want()
+		a.setRouters(bad)
+		w.wantNoEvents()
 		a.wantProblem(`virtual router "edge": priority 0: must be 1..255`)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a.setRouters(config(255))
 		w.want("0s a sends 255", "0s a: init to master: address owner")
 
 		twin := config(255)
 		twin.Name = "twin"
-		a.Set([]vrrp.RouterConfig{config(255), twin}, nil)
-		w.want()
+		a.setRouters(config(255), twin)
+		w.wantNoEvents()
 		twin.VRID = 52
-		a.Set([]vrrp.RouterConfig{config(255), twin}, nil)
+		a.setRouters(config(255), twin)
 		w.want("0s a sends 255", "0s a: init to master: address owner")
 	})
 }
 
 func TestChangedAddressesAreAdvertised(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(255))
+		w.discardEvents()
+		b.setRouters(config(100))
 		cfg := config(255)
 		cfg.Addresses = append(cfg.Addresses, vip.Next())
-		w.took()
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		w.discardEvents()
+		a.setRouters(cfg)
 		w.want("0s a sends 255")
 		b.wantProblem("198.51.100.1 advertises different addresses")
 		if got := len(a.status().Addresses); got != 2 {
@@ -154,9 +155,9 @@ func TestChangedAddressesAreAdvertised(t *testing.T) {
 
 func TestFailedReceiveReopensThePort(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		a.host.FailReceives(errors.New("network is down"))
 		w.want("0s a: master to init: link down")
 		a.wantProblem("receiving on eth0: network is down")
@@ -171,21 +172,22 @@ func TestFailedReceiveReopensThePort(t *testing.T) {
 func TestPacketsAreHandledBeforeTimers(t *testing.T) {
 	for range 20 { // which of the two comes first is a matter of chance
 		inBubble(t, func(w *world) {
-			a := w.node("a", alpha)
-			a.Set([]vrrp.RouterConfig{config(200)}, nil)
+			a := w.startNode("a", alpha)
+			a.setRouters(config(200))
 			host := w.lan.Host("b", "eth0", beta)
-			b := vrrp.NewSpeaker(host, func(t vrrp.Transition) {
+			stallAsBackup := func(t vrrp.Transition) {
 				w.note("b: %s to %s", t.From, t.To)
 				if t.To == vrrp.Backup {
 					time.Sleep(3700 * time.Millisecond)
 				}
-			}, slog.New(slog.DiscardHandler))
+			}
+			b := vrrp.NewSpeaker(host, stallAsBackup, slog.New(slog.DiscardHandler))
 			ctx, cancel := context.WithCancel(context.Background())
 			done := make(chan error)
 			go func() { done <- b.Run(ctx) }()
 			b.Set([]vrrp.RouterConfig{config(100)}, nil)
 			time.Sleep(3710 * time.Millisecond)
-			for _, line := range w.took() {
+			for _, line := range w.takeEvents() {
 				if line == "3.7s b: backup to master" {
 					w.Error("b took over from a master that it had heard")
 				}

@@ -30,20 +30,22 @@ func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 	for name, first := range tests {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
-				a := w.node("a", alpha)
-				a.Set([]vrrp.RouterConfig{config(200)}, nil)
+				a := w.startNode("a", alpha)
+				a.setRouters(config(200))
 				time.Sleep(4 * time.Second)
-				w.took()
+				w.discardEvents()
 				a.host.Sleep(time.Second)
 				time.Sleep(500 * time.Millisecond)
 				w.want("4.21875s a sends 200")
 				a.host.Sleep(time.Hour)
 				first(a)
-				if got := w.took(); len(got) != 1 || a.status().Reason != vrrp.ReasonStalled {
+				got := w.takeEvents()
+				if len(got) != 1 || a.status().Reason != vrrp.ReasonStalled {
 					w.Errorf("%q, want a backup because of its own silence, and nothing else", got)
 				}
-				if silent := time.Since(a.status().Since); silent > time.Second {
-					w.Errorf("it noticed %v ago", silent)
+				noticedAt := a.status().Since
+				if age := time.Since(noticedAt); age > time.Second {
+					w.Errorf("it noticed %v ago", age)
 				}
 			})
 		})
@@ -54,12 +56,12 @@ func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 // silence of the master.
 func TestSuspensionCountsInAgeOfLastAdvert(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(4 * time.Second)
-		w.took()
+		w.discardEvents()
 		b.host.Sleep(time.Hour)
 		if got := b.status(); got.Heard.Age < time.Hour || got.State != vrrp.Backup {
 			w.Errorf("it is %v and heard %+v, want a backup and an hour ago", got.State, got.Heard)

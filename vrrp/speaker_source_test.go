@@ -13,10 +13,10 @@ import (
 // Both nodes have another address before the one in the list of peers.
 func TestUnicastAdvertsComeFromTheListedAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", netip.MustParseAddr("203.0.113.1"), alpha)
-		b := w.node("b", netip.MustParseAddr("203.0.113.2"), beta)
-		a.Set([]vrrp.RouterConfig{unicast(200)}, nil)
-		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)
+		a := w.startNode("a", netip.MustParseAddr("203.0.113.1"), alpha)
+		b := w.startNode("b", netip.MustParseAddr("203.0.113.2"), beta)
+		a.setRouters(unicast(200))
+		b.setRouters(unicast(100))
 		time.Sleep(10 * time.Second)
 		if got := a.status(); got.State != vrrp.Master || got.Source != alpha {
 			w.Errorf("a is %v and sends from %v, want a master that sends from %v", got.State, got.Source, alpha)
@@ -31,22 +31,21 @@ func TestUnicastAdvertsComeFromTheListedAddress(t *testing.T) {
 
 // Routers on one interface have different sources, depending on their peers.
 func TestEachListOfPeersHasItsSource(t *testing.T) {
-	var (
-		global, other = netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2")
-		near          = config6(255)
-		far           = config6(255)
-	)
+	global := netip.MustParseAddr("2001:db8::1")
+	other := netip.MustParseAddr("2001:db8::2")
+	near := config6(255)
+	far := config6(255)
 	far.Name = "far"
 	far.VRID = 52
 	far.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::101")}
 	far.Peers = []netip.Addr{global, other}
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha6)
-		a := w.on("a", host)
-		a.Set([]vrrp.RouterConfig{near, far}, nil)
+		a := w.startNodeOn("a", host)
+		a.setRouters(near, far)
 		time.Sleep(time.Second)
 		statuses := func() (near, far vrrp.RouterStatus) {
-			w.took()
+			w.discardEvents()
 			all, err := a.Status(w.Context())
 			if err != nil || len(all) != 2 {
 				w.Fatalf("Status = %+v, %v", all, err)
@@ -83,12 +82,12 @@ func TestEachListOfPeersHasItsSource(t *testing.T) {
 func TestNewPeersHaveTheirSource(t *testing.T) {
 	inBubble(t, func(w *world) {
 		second := netip.MustParseAddr("203.0.113.1")
-		a := w.node("a", alpha, second)
+		a := w.startNode("a", alpha, second)
 		cfg := unicast(255)
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(time.Second)
 		cfg.Peers = []netip.Addr{second, netip.MustParseAddr("203.0.113.2")}
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(time.Second)
 		if got := a.status(); got.Source != second || got.Entered["master"] != 1 {
 			w.Errorf("sends from %v, was master %d times; want %v and once", got.Source, got.Entered["master"], second)
@@ -100,13 +99,13 @@ func TestNewPeersHaveTheirSource(t *testing.T) {
 // interface again.
 func TestAddressThatReturnsWithinAnIntervalChangesNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
-		w.took()
-		missing := func(d time.Duration) {
+		w.discardEvents()
+		removeAddressesFor := func(d time.Duration) {
 			for _, n := range []*node{a, b} {
 				n.host.SetAddresses()
 				n.Link("eth0", true) // reports the change
@@ -119,10 +118,10 @@ func TestAddressThatReturnsWithinAnIntervalChangesNothing(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		for _, d := range []time.Duration{0, time.Millisecond, 990 * time.Millisecond} {
-			missing(d)
-			w.wantTransitions()
+			removeAddressesFor(d)
+			w.wantNoTransitions()
 		}
-		missing(1010 * time.Millisecond)
+		removeAddressesFor(1010 * time.Millisecond)
 		if got := a.status(); got.Entered["init"] != 1 {
 			w.Errorf("a was in init %d times, want once, after an interval without an address", got.Entered["init"])
 		}
@@ -131,18 +130,18 @@ func TestAddressThatReturnsWithinAnIntervalChangesNothing(t *testing.T) {
 
 func TestStatusHasTheAddressesOfTheMasterIfTheyDiffer(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		both := config(200)
 		both.Addresses = []netip.Addr{vip, netip.MustParseAddr("192.0.2.101")}
-		a.Set([]vrrp.RouterConfig{both}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a.setRouters(both)
+		b.setRouters(config(100))
 		time.Sleep(5 * time.Second)
 		if got := b.status().HeardAddresses; !slices.Equal(got, both.Addresses) {
 			w.Errorf("heard addresses %v, want %v", got, both.Addresses)
 		}
 		both.Priority = 100
-		b.Set([]vrrp.RouterConfig{both}, nil)
+		b.setRouters(both)
 		time.Sleep(2 * time.Second)
 		if got := b.status().HeardAddresses; got != nil {
 			w.Errorf("heard addresses %v, want none: they are the same", got)

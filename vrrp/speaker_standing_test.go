@@ -12,12 +12,12 @@ import (
 // backup of a higher one then lets its timer run out and takes over.
 func TestStandingChangesThePriorityAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(3500 * time.Millisecond)
-		w.took()
+		w.discardEvents()
 		a.Standing("edge", 50, "")
 		w.want("3.5s a sends 50")
 		if got := a.status(); got.Priority != 50 {
@@ -28,7 +28,7 @@ func TestStandingChangesThePriorityAtRunTime(t *testing.T) {
 			t.Errorf("b is %v, want master", got.State)
 		}
 		// A later Set replaces the priority. Setting the same value again changes nothing.
-		w.took()
+		w.discardEvents()
 		a.Standing("edge", 200, "")
 		a.Standing("edge", 200, "")
 		time.Sleep(4 * time.Second)
@@ -40,12 +40,12 @@ func TestStandingChangesThePriorityAtRunTime(t *testing.T) {
 
 func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(masterDown200)
-		w.took()
+		w.discardEvents()
 		a.Standing("edge", 200, vrrp.ReasonTracker)
 		time.Sleep(skew100 + handoverLinger)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: tracker down",
@@ -58,9 +58,9 @@ func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 
 func TestStandingIgnoresUnknownRouters(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		a.Standing("edge", 50, "")
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a.setRouters(config(200))
 		a.Standing("other", 50, vrrp.ReasonTracker)
 		a.Standing("edge", 0, vrrp.ReasonTracker)
 		time.Sleep(time.Second)
@@ -82,14 +82,15 @@ func TestGroupStartsWithItsLastEligibleMember(t *testing.T) {
 		last.Name = "last"
 		last.Group = "g"
 		last.VRID = 52
-		n := w.node("n", alpha)
-		n.Set([]vrrp.RouterConfig{first, last}, nil) // the group waits for the first one
+		n := w.startNode("n", alpha)
+		n.setRouters(first, last) // the group waits for the first one
 		time.Sleep(time.Second)
 		n.Standing("last", 200, vrrp.ReasonMaintenance)
 		n.Standing("first", 200, "")
 		n.Standing("last", 200, "")
 		time.Sleep(4 * time.Second)
-		if got := n.roles(); !slices.Equal(got, []vrrp.State{vrrp.Master, vrrp.Master}) {
+		want := []vrrp.State{vrrp.Master, vrrp.Master}
+		if got := n.roles(); !slices.Equal(got, want) {
 			t.Errorf("they are %v, want both master: nothing holds them back", got)
 		}
 	})

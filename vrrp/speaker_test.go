@@ -84,11 +84,11 @@ func (w *world) note(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	event := fmt.Sprintf(format, args...)
-	w.lines = append(w.lines, time.Since(w.start).String()+" "+event)
+	w.lines = append(w.lines, fmt.Sprintf("%v %s", time.Since(w.start), event))
 }
 
-// took waits until all goroutines are idle, and returns the events since the last call.
-func (w *world) took() []string {
+// takeEvents waits until all goroutines are idle, and returns the events since the last call.
+func (w *world) takeEvents() []string {
 	synctest.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -97,38 +97,49 @@ func (w *world) took() []string {
 	return lines
 }
 
-// want asserts all events since the last call of want or took.
+// discardEvents waits until all goroutines are idle, and forgets the events so far.
+func (w *world) discardEvents() { w.takeEvents() }
+
+func (w *world) wantNoEvents() {
+	w.Helper()
+	w.want()
+}
+
+// want asserts all events since the last call of want or takeEvents.
 func (w *world) want(lines ...string) {
 	w.Helper()
-	w.compare(lines, w.took())
+	w.compare(lines, w.takeEvents())
 }
 
 // compare compares events. The order of several nodes in one instant does not matter.
 func (w *world) compare(want, got []string) {
 	w.Helper()
-	ordered := func(lines []string) []string {
-		key := func(line string) (time.Duration, string) {
-			words := strings.Fields(line)
-			at, err := time.ParseDuration(words[0])
-			if err != nil {
-				w.Fatal(err)
-			}
-			return at, strings.TrimSuffix(words[1], ":")
-		}
-		lines = append([]string{}, lines...)
-		slices.SortStableFunc(lines, func(a, b string) int {
-			at, node := key(a)
-			at2, node2 := key(b)
-			if at != at2 {
-				return int(at - at2)
-			}
-			return strings.Compare(node, node2)
-		})
-		return lines
-	}
-	if d := cmp.Diff(ordered(want), ordered(got)); d != "" {
+	if d := cmp.Diff(w.sortEvents(want), w.sortEvents(got)); d != "" {
 		w.Errorf("unexpected events (-want +got):\n%s", d)
 	}
+}
+
+// sortEvents returns a copy of the events, sorted by time and then by node. The copy is never nil.
+func (w *world) sortEvents(events []string) []string {
+	sorted := append([]string{}, events...)
+	slices.SortStableFunc(sorted, func(a, b string) int {
+		timeA, nodeA := w.parseEvent(a)
+		timeB, nodeB := w.parseEvent(b)
+		if timeA != timeB {
+			return int(timeA - timeB)
+		}
+		return strings.Compare(nodeA, nodeB)
+	})
+	return sorted
+}
+
+func (w *world) parseEvent(event string) (at time.Duration, node string) {
+	words := strings.Fields(event)
+	at, err := time.ParseDuration(words[0])
+	if err != nil {
+		w.Fatal(err)
+	}
+	return at, strings.TrimSuffix(words[1], ":")
 }
 
 // node is a host with a running Speaker.
@@ -136,26 +147,29 @@ type node struct {
 	*vrrp.Speaker
 	w      *world
 	host   *vrrptest.Host
-	log    *bytes.Buffer // complete after stop
+	log    *bytes.Buffer // complete after crash
 	cancel context.CancelFunc
 	ended  chan error
 }
 
-// node starts a Speaker on a new host. It is stopped when the test ends.
-func (w *world) node(name string, addresses ...netip.Addr) *node {
-	return w.on(name, w.lan.Host(name, "eth0", addresses...))
+// startNode starts a Speaker on a new host. It is stopped when the test ends.
+func (w *world) startNode(name string, addresses ...netip.Addr) *node {
+	host := w.lan.Host(name, "eth0", addresses...)
+	return w.startNodeOn(name, host)
 }
 
-func (w *world) on(name string, host *vrrptest.Host) *node {
-	return w.with(host, func(t vrrp.Transition) {
+// startNodeOn starts a Speaker on an existing host, and records its transitions as events.
+func (w *world) startNodeOn(name string, host *vrrptest.Host) *node {
+	return w.startSpeaker(host, func(t vrrp.Transition) {
 		w.note("%s: %s to %s: %s", name, t.From, t.To, t.Reason)
 	})
 }
 
-// with starts a Speaker with the given sink.
-func (w *world) with(host *vrrptest.Host, sink func(vrrp.Transition)) *node {
+// startSpeaker starts a Speaker with the given sink.
+func (w *world) startSpeaker(host *vrrptest.Host, sink func(vrrp.Transition)) *node {
 	n := &node{w: w, host: host, log: &bytes.Buffer{}, ended: make(chan error, 1)}
-	n.Speaker = vrrp.NewSpeaker(host, sink, slog.New(slog.NewTextHandler(n.log, nil)))
+	log := slog.New(slog.NewTextHandler(n.log, nil))
+	n.Speaker = vrrp.NewSpeaker(host, sink, log)
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(context.Background())
 	go func() { n.ended <- n.Run(ctx) }()
@@ -163,16 +177,22 @@ func (w *world) with(host *vrrptest.Host, sink func(vrrp.Transition)) *node {
 	return n
 }
 
+// ignoreTransition is a sink for tests that do not check transitions.
+func ignoreTransition(vrrp.Transition) {}
+
+// setRouters calls Set without roles to resume.
+func (n *node) setRouters(routers ...vrrp.RouterConfig) { n.Set(routers, nil) }
+
 // crash ends the Speaker without a last advert.
 func (n *node) crash() {
 	n.cancel()
-	if err, ok := <-n.ended; ok && err != nil {
-		n.w.Errorf("Run = %v", err)
+	err, open := <-n.ended
+	if !open {
+		return // it has crashed before
 	}
-	select {
-	case <-n.ended:
-	default:
-		close(n.ended)
+	close(n.ended)
+	if err != nil {
+		n.w.Errorf("Run = %v", err)
 	}
 }
 
@@ -187,21 +207,21 @@ func (n *node) status() vrrp.RouterStatus {
 
 func TestElectionAndFailover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
 		w.want("0s a: init to backup: start")
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		b.setRouters(config(100))
 		w.want("0s b: init to backup: start")
 		time.Sleep(masterDown200 - 1)
-		w.want()
+		w.wantNoEvents()
 		time.Sleep(time.Nanosecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		time.Sleep(2 * time.Second)
 		w.want("4.21875s a sends 200", "5.21875s a sends 200")
 		a.crash()
 		time.Sleep(masterDown100 - 1)
-		w.want()
+		w.wantNoEvents()
 		time.Sleep(time.Nanosecond)
 		w.want("8.828125s b sends 100", "8.828125s b: backup to master: master silent")
 	})
@@ -209,12 +229,12 @@ func TestElectionAndFailover(t *testing.T) {
 
 func TestHandoverIsMakeBeforeBreak(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(150)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(150))
 		time.Sleep(masterDown200)
-		w.took()
+		w.discardEvents()
 		done := make(chan error, 1)
 		go func() { done <- a.Shutdown(context.Background()) }()
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: shutdown")
@@ -233,7 +253,7 @@ func TestHandoverIsMakeBeforeBreak(t *testing.T) {
 		if got := a.status().State; got != vrrp.Init {
 			w.Errorf("state after Shutdown = %v, want init", got)
 		}
-		a.Set([]vrrp.RouterConfig{config(250)}, nil) // no effect any more
+		a.setRouters(config(250)) // no effect any more
 		time.Sleep(900 * time.Millisecond)
 		w.want("4.6328125s b sends 150")
 		if got := a.status(); got.Priority != 200 || got.Reason != vrrp.ReasonSuccessor {
@@ -241,14 +261,14 @@ func TestHandoverIsMakeBeforeBreak(t *testing.T) {
 		}
 		a.Link("eth0", false)
 		a.Link("eth0", true)
-		w.want()
+		w.wantNoEvents()
 	})
 }
 
 func TestShutdownWithoutSuccessorIsBounded(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
 		w.want("0s a sends 255", "0s a: init to master: address owner")
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -264,7 +284,7 @@ func TestShutdownWithoutSuccessorIsBounded(t *testing.T) {
 
 func TestShutdownOfNothingReturnsAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		if err := a.Shutdown(context.Background()); err != nil {
 			w.Errorf("Shutdown = %v", err)
 		}
@@ -276,19 +296,19 @@ func TestShutdownOfNothingReturnsAtOnce(t *testing.T) {
 
 func TestSetIsIdempotentAndReconfigures(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(masterDown200 + 300*time.Millisecond)
-		w.took()
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		w.discardEvents()
+		a.setRouters(config(200))
+		a.setRouters(config(200))
 		time.Sleep(700 * time.Millisecond)
 		w.want("4.21875s a sends 200")
 		time.Sleep(500 * time.Millisecond)
 		lower := config(50)
-		a.Set([]vrrp.RouterConfig{lower}, nil)
+		a.setRouters(lower)
 		w.want("4.71875s a sends 50")
 		time.Sleep(3 * time.Second)
 		// b heard 200 for the last time at 4.21875 s and waits 3.609375 s.
@@ -306,12 +326,12 @@ func TestSetIsIdempotentAndReconfigures(t *testing.T) {
 
 func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(masterDown200)
-		w.took()
+		w.discardEvents()
 		a.Set(nil, nil)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: removed from the configuration")
 		got := a.status()
@@ -331,12 +351,12 @@ func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 // the new one starts after that.
 func TestReplacedRouterWaitsForTheOldOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		renamed := config(255)
 		renamed.Name = "other"
-		a.Set([]vrrp.RouterConfig{renamed}, nil)
+		a.setRouters(renamed)
 		time.Sleep(4 * time.Second)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration",
 			"4s a: leaving to init: no successor heard", "4s a sends 255", "4s a: init to master: address owner")
@@ -348,13 +368,13 @@ func TestReplacedRouterWaitsForTheOldOne(t *testing.T) {
 
 func TestUnusableRoutersAreShown(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		bad := config(100)
 		twin := config(100)
 		good := config(100)
 		bad.Name, bad.VRID = "bad", 0
 		twin.Name = "twin"
-		a.Set([]vrrp.RouterConfig{good, twin, bad}, nil)
+		a.setRouters(good, twin, bad)
 		w.want("0s a: init to backup: start")
 		all, err := a.Status(w.Context())
 		if err != nil {
@@ -378,16 +398,16 @@ func TestUnusableRoutersAreShown(t *testing.T) {
 func TestResumedSpeakerStaysMaster(t *testing.T) {
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha)
-		a := w.on("a", host)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		a := w.startNodeOn("a", host)
+		b := w.startNode("b", beta)
+		a.setRouters(config(200))
+		b.setRouters(config(100))
 		time.Sleep(masterDown200)
 		since := a.status().Since
 		a.crash()
 		time.Sleep(2 * time.Second)
-		w.took()
-		a = w.on("a", host)
+		w.discardEvents()
+		a = w.startNodeOn("a", host)
 		asMaster := vrrp.Resume{State: vrrp.Master, Since: since, Silent: 2 * time.Second}
 		a.Set([]vrrp.RouterConfig{config(200)}, map[string]vrrp.Resume{"edge": asMaster})
 		w.want("5.21875s a sends 200", "5.21875s a: init to master: resumed after a crash")
@@ -404,7 +424,7 @@ func TestResumeCountsTheTimeUntilTheInterfaceIsOpen(t *testing.T) {
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha)
 		host.SetExists(false)
-		a := w.on("a", host)
+		a := w.startNodeOn("a", host)
 		asMaster := vrrp.Resume{State: vrrp.Master, Silent: 2 * time.Second}
 		a.Set([]vrrp.RouterConfig{config(200)}, map[string]vrrp.Resume{"edge": asMaster})
 		time.Sleep(1500 * time.Millisecond)
@@ -416,11 +436,11 @@ func TestResumeCountsTheTimeUntilTheInterfaceIsOpen(t *testing.T) {
 
 func TestRunEndsAndCannotBeRepeated(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		a.crash()
-		w.want() // no priority 0
+		w.wantNoEvents() // no priority 0
 		err := a.Run(w.Context())
 		if err == nil || !strings.Contains(err.Error(), "already called") {
 			w.Errorf("second Run = %v", err)
@@ -437,7 +457,7 @@ func TestRunEndsAndCannotBeRepeated(t *testing.T) {
 // Adverts that are due together are sent together, before the sink is called.
 func TestManyRoutersOnOneLink(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		var set []vrrp.RouterConfig
 		for vrid := 255; vrid >= 1; vrid-- {
 			cfg := config(255)
@@ -447,9 +467,9 @@ func TestManyRoutersOnOneLink(t *testing.T) {
 			set = append(set, cfg)
 		}
 		a.Set(set, nil)
-		w.took()
+		w.discardEvents()
 		time.Sleep(time.Second)
-		lines := w.took()
+		lines := w.takeEvents()
 		if len(lines) != 2550 {
 			w.Fatalf("%d adverts in a second, want 2550", len(lines))
 		}
@@ -458,8 +478,8 @@ func TestManyRoutersOnOneLink(t *testing.T) {
 		if !strings.HasPrefix(first, "100ms ") || !strings.HasPrefix(last, "1s ") {
 			w.Errorf("adverts from %q to %q, want from 100ms to 1s", first, last)
 		}
-		all, err := a.Status(w.Context())
 		byName := func(x, y vrrp.RouterStatus) int { return strings.Compare(x.Name, y.Name) }
+		all, err := a.Status(w.Context())
 		if err != nil || len(all) != 255 || !slices.IsSortedFunc(all, byName) {
 			w.Errorf("Status has %d routers (%v), want 255 sorted by name", len(all), err)
 		}

@@ -21,13 +21,13 @@ func unicast(priority uint8) vrrp.RouterConfig {
 
 func TestUnicastElectionAndHandover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		// A multicast router with the same VRID, which must not receive the adverts.
-		c := w.node("c", netip.MustParseAddr("198.51.100.9"))
-		a.Set([]vrrp.RouterConfig{unicast(200)}, nil)
-		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)
-		w.took()
+		c := w.startNode("c", netip.MustParseAddr("198.51.100.9"))
+		a.setRouters(unicast(200))
+		b.setRouters(unicast(100))
+		w.discardEvents()
 		time.Sleep(4300 * time.Millisecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent", "4.21875s a sends 200")
 		got := b.status()
@@ -43,7 +43,7 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 		w.want("4.3s a sends 0", "4.3s a: master to leaving: shutdown",
 			"4.909375s b sends 100", "4.909375s b: backup to master: master resigned",
 			"5.009375s a: leaving to init: successor heard")
-		c.Set([]vrrp.RouterConfig{config(250)}, nil)
+		c.setRouters(config(250))
 		time.Sleep(10 * time.Second)
 		got = b.status()
 		ignoresMulticast := got.Dropped["destination"] > 0 && got.Received == 3
@@ -56,9 +56,9 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 
 func TestUnicastStrangersAreDropped(t *testing.T) {
 	inBubble(t, func(w *world) {
-		b := w.node("b", beta)
-		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)
-		w.took()
+		b := w.startNode("b", beta)
+		b.setRouters(unicast(100))
+		w.discardEvents()
 		stranger := netip.MustParseAddr("198.51.100.9")
 		advert := vrrp.Packet{
 			VRID:      51,
@@ -77,8 +77,8 @@ func TestUnicastStrangersAreDropped(t *testing.T) {
 		const elapsed = 3600 * time.Millisecond
 		time.Sleep(masterDown100 - elapsed)
 		w.want("3.609375s b sends 100", "3.609375s b: backup to master: master silent")
-		d := cmp.Diff(map[string]uint64{"not a peer": 36}, b.status().Dropped)
-		if d != "" {
+		want := map[string]uint64{"not a peer": 36}
+		if d := cmp.Diff(want, b.status().Dropped); d != "" {
 			w.Errorf("dropped (-want +got):\n%s", d)
 		}
 	})
@@ -89,18 +89,18 @@ func TestPeersChangeAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var destinations []netip.Addr
 		w.lan.Tap(func(f vrrptest.Frame) { destinations = append(destinations, f.Destination) })
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
 		cfg := config(255)
 		cfg.Peers = []netip.Addr{beta}
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
-		w.took()
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
-		w.want()
+		a.setRouters(cfg)
+		w.discardEvents()
+		a.setRouters(config(255))
+		w.wantNoEvents()
 		sameAddress := cmp.Comparer(func(x, y netip.Addr) bool { return x == y })
-		d := cmp.Diff([]netip.Addr{vrrp.Group, beta, vrrp.Group}, destinations, sameAddress)
-		if d != "" {
+		want := []netip.Addr{vrrp.Group, beta, vrrp.Group}
+		if d := cmp.Diff(want, destinations, sameAddress); d != "" {
 			w.Errorf("destinations (-want +got):\n%s", d)
 		}
 	})
@@ -110,11 +110,11 @@ func TestPeersChangeAtRunTime(t *testing.T) {
 // once.
 func TestUnicastSendFailureIsShownAndLoggedOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		a.host.FailSendsTo(beta, errors.New("no route"))
 		cfg := config(255)
 		cfg.Peers = []netip.Addr{beta, netip.MustParseAddr("198.51.100.9")}
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(10 * time.Second)
 		if got := a.status(); got.Sent != 11 || !strings.Contains(got.Problem, "no route") {
 			w.Errorf("sent %d, problem %q; want 11 to the other peer, and the problem", got.Sent, got.Problem)
@@ -135,10 +135,10 @@ func TestUnicastSendFailureIsShownAndLoggedOnce(t *testing.T) {
 // not keep the caller's slice.
 func TestReceiveChecksChangeAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
-		b := w.node("b", beta)
+		b := w.startNode("b", beta)
 		cfg := unicast(100)
-		b.Set([]vrrp.RouterConfig{cfg}, nil)
-		w.took()
+		b.setRouters(cfg)
+		w.discardEvents()
 		advert := vrrp.Packet{
 			VRID:      51,
 			Priority:  50,
@@ -151,17 +151,18 @@ func TestReceiveChecksChangeAtRunTime(t *testing.T) {
 		}
 		inject := func() vrrp.RouterStatus {
 			w.lan.Inject(vrrp.Datagram{Source: alpha, Destination: beta, TTL: 200, Payload: m})
-			w.took()
+			w.discardEvents()
 			return b.status()
 		}
 		cfg.Peers[0] = netip.MustParseAddr("198.51.100.9")
-		if got := inject(); got.Received != 1 {
+		got := inject()
+		if got.Received != 1 {
 			w.Errorf("received %d, dropped %v, want the advert of a peer", got.Received, got.Dropped)
 		}
 		cfg = unicast(100)
 		cfg.MinTTL = 255
-		b.Set([]vrrp.RouterConfig{cfg}, nil)
-		got := inject()
+		b.setRouters(cfg)
+		got = inject()
 		if got.Received != 1 || got.Dropped["TTL below the minimum"] != 1 {
 			w.Errorf("received %d, dropped %v, want one below the minimum", got.Received, got.Dropped)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-func (n *node) link() vrrp.LinkStatus {
+func (n *node) linkStatus() vrrp.LinkStatus {
 	n.w.Helper()
 	all, err := n.Links(n.w.Context())
 	if err != nil || len(all) != 1 {
@@ -25,13 +25,13 @@ func (n *node) link() vrrp.LinkStatus {
 // Only one packet a minute is counted.
 func TestAnotherVRIDIsShown(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		mistyped := config(100)
 		mistyped.VRID = 15
 		mistyped.Interval = 100 * time.Millisecond
-		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		b.Set([]vrrp.RouterConfig{mistyped}, nil)
+		a.setRouters(config(200))
+		b.setRouters(mistyped)
 		time.Sleep(5 * time.Second)
 		want := vrrp.LinkStatus{
 			Interface: "eth0",
@@ -39,18 +39,21 @@ func TestAnotherVRIDIsShown(t *testing.T) {
 			Dropped:   map[string]uint64{"unknown VRID": 1},
 			Strangers: []vrrp.Stranger{{VRID: 15, From: beta}},
 		}
-		options := cmp.Options{cmpopts.IgnoreFields(vrrp.Stranger{}, "Age"), cmpopts.EquateComparable(netip.Addr{})}
-		if d := cmp.Diff(want, a.link(), options); d != "" {
+		options := cmp.Options{
+			cmpopts.IgnoreFields(vrrp.Stranger{}, "Age"),
+			cmpopts.EquateComparable(netip.Addr{}),
+		}
+		if d := cmp.Diff(want, a.linkStatus(), options); d != "" {
 			w.Errorf("a hears (-want +got):\n%s", d)
 		}
 		time.Sleep(10 * time.Minute)
 		want.Dropped["unknown VRID"] = 11
-		if d := cmp.Diff(want, a.link(), options); d != "" {
+		if d := cmp.Diff(want, a.linkStatus(), options); d != "" {
 			w.Errorf("ten minutes later a hears (-want +got):\n%s", d)
 		}
 		b.crash()
 		time.Sleep(4 * time.Minute)
-		if got := a.link().Strangers; len(got) != 0 {
+		if got := a.linkStatus().Strangers; len(got) != 0 {
 			w.Errorf("a stranger that was not heard lately is still shown: %+v", got)
 		}
 		a.crash()
@@ -64,8 +67,8 @@ func TestAnotherVRIDIsShown(t *testing.T) {
 // counted separately.
 func TestManyOtherVRIDsAreLoggedOneByOne(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
 		time.Sleep(1500 * time.Millisecond)
 		inject := func(payload ...byte) {
 			w.lan.Inject(vrrp.Datagram{Source: beta, Destination: vrrp.Group, TTL: 255, Payload: payload})
@@ -78,7 +81,7 @@ func TestManyOtherVRIDsAreLoggedOneByOne(t *testing.T) {
 			inject(versionAndType)
 			time.Sleep(time.Second)
 		}
-		got := a.link()
+		got := a.linkStatus()
 		wantDropped := map[string]uint64{"unknown VRID": 60, "length": 10}
 		if d := cmp.Diff(wantDropped, got.Dropped); d != "" || len(got.Strangers) != 7 {
 			w.Errorf("%d others, dropped (-want +got):\n%s", len(got.Strangers), d)
@@ -86,8 +89,8 @@ func TestManyOtherVRIDsAreLoggedOneByOne(t *testing.T) {
 		another := config(255)
 		another.Name = "another"
 		another.VRID = 100
-		a.Set([]vrrp.RouterConfig{config(255), another}, nil)
-		if got := a.link().Strangers; len(got) != 6 || got[1].VRID != 101 {
+		a.setRouters(config(255), another)
+		if got := a.linkStatus().Strangers; len(got) != 6 || got[1].VRID != 101 {
 			w.Errorf("with VRID 100 configured the others are %+v", got)
 		}
 		a.crash()

@@ -20,11 +20,11 @@ func config2(priority uint8) vrrp.RouterConfig {
 
 func TestVersion2ElectionAndFailover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set([]vrrp.RouterConfig{config2(200)}, nil)
-		b.Set([]vrrp.RouterConfig{config2(100)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.setRouters(config2(200))
+		b.setRouters(config2(100))
+		w.discardEvents()
 		time.Sleep(3300 * time.Millisecond)
 		w.want("3.21875s a sends 200", "3.21875s a: backup to master: master silent")
 		got := b.status()
@@ -52,9 +52,9 @@ func TestVersion2ElectionAndFailover(t *testing.T) {
 // counted by reason.
 func TestVersion2DropsMismatchedAdverts(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		a.Set([]vrrp.RouterConfig{config2(200)}, nil)
-		w.took()
+		a := w.startNode("a", alpha)
+		a.setRouters(config2(200))
+		w.discardEvents()
 		inject := func(p vrrp.Packet) {
 			p.VRID = 51
 			p.Priority = 250
@@ -85,12 +85,12 @@ func TestVersion2DropsMismatchedAdverts(t *testing.T) {
 func TestStatusShowsChecksumOfThePeer(t *testing.T) {
 	for _, form := range []vrrp.Checksum{vrrp.ChecksumRFC5798, vrrp.ChecksumRFC9568} {
 		inBubble(t, func(w *world) {
-			a := w.node("a", alpha)
-			b := w.node("b", beta)
+			a := w.startNode("a", alpha)
+			b := w.startNode("b", beta)
 			cfg := config(200)
 			cfg.Checksum = form
-			a.Set([]vrrp.RouterConfig{cfg}, nil)
-			b.Set([]vrrp.RouterConfig{config(100)}, nil)
+			a.setRouters(cfg)
+			b.setRouters(config(100))
 			time.Sleep(3300 * time.Millisecond)
 			got := b.status()
 			if got.Heard == nil || got.Heard.Checksum != form || len(got.Dropped) != 0 {
@@ -103,17 +103,17 @@ func TestStatusShowsChecksumOfThePeer(t *testing.T) {
 // A password that is set at run time takes effect at once, with a warning.
 func TestPasswordChangesAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
 		open := config2(200)
 		open.Authentication = ""
-		a.Set([]vrrp.RouterConfig{config2(255)}, nil)
-		b.Set([]vrrp.RouterConfig{open}, nil)
+		a.setRouters(config2(255))
+		b.setRouters(open)
 		time.Sleep(1500 * time.Millisecond)
 		if got := b.status(); got.Received != 0 {
 			w.Errorf("received %d with a password that is not ours", got.Received)
 		}
-		b.Set([]vrrp.RouterConfig{config2(200)}, nil)
+		b.setRouters(config2(200))
 		time.Sleep(time.Second)
 		if got := b.status(); got.Received != 1 || got.Master != alpha {
 			w.Errorf("received %d from %v, want one from %v", got.Received, got.Master, alpha)

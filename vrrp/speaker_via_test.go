@@ -19,15 +19,15 @@ func TestOnlyAMasterSpeaksFromTheVirtualMAC(t *testing.T) {
 			priority := f.Message[priorityAt]
 			via[f.From][priority] = f.Via
 		})
-		with := func(priority uint8) []vrrp.RouterConfig {
+		withVirtualMAC := func(priority uint8) []vrrp.RouterConfig {
 			cfg := config(priority)
 			cfg.Via = "vr4.51.eth0"
 			return []vrrp.RouterConfig{cfg}
 		}
-		a := w.node("a", alpha)
-		b := w.node("b", beta)
-		a.Set(with(200), nil)
-		b.Set(with(100), nil)
+		a := w.startNode("a", alpha)
+		b := w.startNode("b", beta)
+		a.Set(withVirtualMAC(200), nil)
+		b.Set(withVirtualMAC(100), nil)
 		time.Sleep(5 * time.Second)
 		a.Handover([]string{"edge"})
 		time.Sleep(5 * time.Second)
@@ -51,20 +51,20 @@ func TestOnlyAMasterSpeaksFromTheVirtualMAC(t *testing.T) {
 func TestViaChangesWithoutATransition(t *testing.T) {
 	inBubble(t, func(w *world) {
 		last := ""
-		a := w.node("a", alpha)
+		a := w.startNode("a", alpha)
 		w.lan.Tap(func(f vrrptest.Frame) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			last = f.Via
 		})
-		a.Set([]vrrp.RouterConfig{config(255)}, nil)
+		a.setRouters(config(255))
 		time.Sleep(1500 * time.Millisecond)
-		w.took()
+		w.discardEvents()
 		cfg := config(255)
 		cfg.Via = "vr4.51.eth0"
-		a.Set([]vrrp.RouterConfig{cfg}, nil)
+		a.setRouters(cfg)
 		time.Sleep(time.Second)
-		w.want()
+		w.wantNoEvents()
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if last != cfg.Via {

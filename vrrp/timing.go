@@ -16,7 +16,8 @@ const (
 // SkewTime returns Skew_Time of version 3 (RFC 9568, section 6.1). It is shorter for a backup
 // of higher priority, which therefore takes over first.
 func SkewTime(priority uint8, masterInterval time.Duration) time.Duration {
-	return time.Duration(256-int(priority)) * masterInterval / 256
+	steps := 256 - int(priority) // each is 1/256 of the interval
+	return time.Duration(steps) * masterInterval / 256
 }
 
 // SkewTime returns Skew_Time of the router's version. In version 2 it does not depend on the

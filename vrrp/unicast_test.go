@@ -43,7 +43,9 @@ func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 	if len(actions) != 3 {
 		t.Fatalf("after a stop: %+v, want two adverts and a transition", actions)
 	}
-	if actions[0].Message[priorityStart] != 0 || actions[1].Message[priorityStart] != 0 {
+	toAlpha := actions[0].Message
+	toBeta := actions[1].Message
+	if toAlpha[priorityStart] != 0 || toBeta[priorityStart] != 0 {
 		t.Errorf("after a stop: %+v, want priority 0 for both", actions)
 	}
 }
@@ -51,8 +53,9 @@ func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 // Rule 62 of docs/development/vrrp-conformance.md: adverts from other hosts are dropped, multicast is
 // ignored, and the TTL may be limited.
 func TestUnicastReceiveChecks(t *testing.T) {
-	to := func(destination netip.Addr) []byte {
-		b, err := advert(new(config(150)), alpha, destination, 150)
+	advertTo := func(destination netip.Addr) []byte {
+		sender := config(150)
+		b, err := advert(&sender, alpha, destination, 150)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,14 +85,14 @@ func TestUnicastReceiveChecks(t *testing.T) {
 			Source:      test.source,
 			Destination: test.destination,
 			TTL:         test.ttl,
-			Payload:     to(test.destination),
+			Payload:     advertTo(test.destination),
 		}
 		if got := p.ParseFor(&test.cfg, d); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}
 	var p Packet
-	d := &Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: to(gamma)}
+	d := &Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: advertTo(gamma)}
 	receiver := unicast(100, alpha)
 	if got := p.ParseFor(&receiver, d); got != DropChecksum {
 		t.Errorf("checksum of another destination: %v, want %v", got, DropChecksum)
@@ -148,7 +151,8 @@ func (r *recorder) SendTo(_ netip.Addr, messages []Outgoing) (int, error) {
 func resignation(t *testing.T, cfg RouterConfig, source netip.Addr) []byte {
 	t.Helper()
 	var r recorder
-	if err := Resign(&r, &cfg, source); err != nil || len(r.group) != 1 {
+	err := Resign(&r, &cfg, source)
+	if err != nil || len(r.group) != 1 {
 		t.Fatalf("Resign = %v, sent %x", err, r.group)
 	}
 	return r.group[0]

@@ -33,11 +33,13 @@ func (lnk *link) wants(vrid uint8) bool {
 		return true
 	}
 	acceptsUnknown := !lnk.filterOpenedAt.IsZero()
-	if !acceptsUnknown {
-		return false
-	}
+	return acceptsUnknown && !lnk.heardSinceFilterOpened(vrid)
+}
+
+// heardSinceFilterOpened reports whether a packet with this unknown VRID has arrived since the last acceptUnknown.
+func (lnk *link) heardSinceFilterOpened(vrid uint8) bool {
 	s, known := lnk.strangers[vrid]
-	return !known || s.at.Before(lnk.filterOpenedAt)
+	return known && !s.at.Before(lnk.filterOpenedAt)
 }
 
 // countUnknown counts a packet with an unknown VRID, and logs the first one of each VRID.
@@ -48,10 +50,10 @@ func (l *loop) countUnknown(now time.Time, lnk *link, d *Datagram) {
 		reason = DropLength
 	}
 	lnk.dropped[reason]++
-	s, known := lnk.strangers[id]
-	if known && !s.at.Before(lnk.filterOpenedAt) {
+	if lnk.heardSinceFilterOpened(id) {
 		return // received before the port filtered it out
 	}
+	s := lnk.strangers[id]
 	s.from = d.Source
 	s.at = now
 	if !s.logged {

@@ -43,7 +43,8 @@ func checkInterval(version uint8, d time.Duration) error {
 		lowest = time.Second
 		highest = MaxInterval2
 	}
-	if d < lowest || d > highest || d%lowest != 0 {
+	inRange := lowest <= d && d <= highest
+	if !inRange || d%lowest != 0 {
 		return fmt.Errorf("interval %v: must be a multiple of %v from %v to %v", d, lowest, lowest, highest)
 	}
 	return nil

@@ -79,6 +79,8 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 	full.Authentication = "secret\x01" // all 8 octets are compared
 	withPseudo := slices.Clone(literal2)
 	writeChecksum(withPseudo, pseudoHeader(alpha, Group, len(withPseudo)))
+	lastBitFlipped := slices.Clone(literal2Auth)
+	lastBitFlipped[last] ^= 1
 	tests := []struct {
 		rule string
 		cfg  RouterConfig
@@ -91,8 +93,7 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 		{"complete packet: authentication data is cut", config2(100), literal2[:last], DropLength},
 		{"complete packet: count promises more", config2(100), changed(literal2, countStart, 2), DropLength},
 		{"MUST verify the VRRP checksum: of the message with pseudo-header", config2(100), withPseudo, DropChecksum},
-		{"MUST verify the VRRP checksum: one bit of the authentication data",
-			secret, append(slices.Clone(literal2Auth[:last]), 1), DropChecksum},
+		{"MUST verify the VRRP checksum: one bit of the authentication data", secret, lastBitFlipped, DropChecksum},
 		{"MUST verify that the Auth Type matches: none for a router with a password",
 			secret, literal2, DropAuthentication},
 		{"MUST verify that the Auth Type matches: a password for a router without",
@@ -126,11 +127,11 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 func TestVersion2Timers(t *testing.T) {
 	cfg := config2(128)
 	cfg.Interval = 10 * time.Second
-	b := started(t, cfg)
+	b := startedBench(t, cfg)
 	b.wantDeadline(30*time.Second + 500*time.Millisecond)
-	b.step2(alpha, 200, 10*time.Second)
+	b.hearVersion2(alpha, 200, 10*time.Second)
 	b.wantDeadline(30*time.Second + 500*time.Millisecond)
-	b.step2(alpha, 0, 10*time.Second)
+	b.hearVersion2(alpha, 0, 10*time.Second)
 	b.wantDeadline(500 * time.Millisecond)
 	const skew254 = time.Second * (256 - 254) / 256
 	want := 30*time.Second + skew254
@@ -139,8 +140,8 @@ func TestVersion2Timers(t *testing.T) {
 	}
 }
 
-// step2 delivers an advert as version 2 would.
-func (b *bench) step2(from netip.Addr, priority uint8, interval time.Duration) {
+// hearVersion2 delivers an advert as version 2 would.
+func (b *bench) hearVersion2(from netip.Addr, priority uint8, interval time.Duration) {
 	b.Helper()
 	p := &Packet{Version: 2, VRID: 51, Priority: priority, Interval: interval}
 	b.m.Step(b.now, Event{Kind: EventPacket, From: from, Packet: p})
@@ -149,8 +150,8 @@ func (b *bench) step2(from netip.Addr, priority uint8, interval time.Duration) {
 // A new interval counts at once, because adverts with the old one are dropped. After a
 // change of version, the master's interval is void.
 func TestVersionAndIntervalChangeAtRunTime(t *testing.T) {
-	b := started(t, config2(128))
-	b.step2(alpha, 200, time.Second)
+	b := startedBench(t, config2(128))
+	b.hearVersion2(alpha, 200, time.Second)
 	slower := config2(128)
 	slower.Interval = 4 * time.Second
 	b.m.Step(b.now, Event{Kind: EventConfigure, Config: &slower})
@@ -165,12 +166,13 @@ func TestVersionAndIntervalChangeAtRunTime(t *testing.T) {
 }
 
 func TestVersion2TakesOverAndAdvertises(t *testing.T) {
-	b := started(t, config2(128))
+	b := startedBench(t, config2(128))
 	b.now = b.now.Add(3500 * time.Millisecond)
 	actions := b.m.Advance(b.now)
 	var p Packet
 	d := &Datagram{Source: beta, Destination: Group, TTL: 255, Payload: actions[0].Message}
-	reason := p.ParseFor(new(config2(1)), d)
+	receiver := config2(1)
+	reason := p.ParseFor(&receiver, d)
 	advertised := reason == Accepted && p.Priority == 128
 	if !advertised || actions[1].Transition.To != Master {
 		t.Errorf("actions = %+v: %v", actions, reason)
@@ -234,7 +236,9 @@ func TestValidateOfVersions(t *testing.T) {
 			Addresses:      cfg.Addresses,
 			Authentication: cfg.Authentication,
 		}
-		if _, err := p.Append(nil, alpha, Group); err == nil && cfg.Checksum == "" {
+		packetHasFault := cfg.Checksum == "" // the checksum is not copied
+		_, err := p.Append(nil, alpha, Group)
+		if err == nil && packetHasFault {
 			t.Errorf("%s: a packet with this value can be encoded", want)
 		}
 	}
