@@ -57,7 +57,10 @@ func Join(lines ...string) string {
 		comments = slicesx.Include(comments, parts[1:]...)
 	}
 	command := strings.Join(commands, " && ")
-	return strings.Join(append([]string{command}, comments...), " # ")
+	for _, comment := range comments {
+		command += " # " + comment
+	}
+	return command
 }
 
 // Adverts matches VRRP adverts.
@@ -76,7 +79,8 @@ func (b Blocker) Command(p Path, accept ...Match) string {
 			return fmt.Sprintf("accept %s in the configuration of %s", m.NFT, b.Program)
 		}
 	}
-	return commandLine(map[Path][]Blocker{p: {b}}, accept...)
+	blockers := map[Path][]Blocker{p: {b}}
+	return commandLine(blockers, accept...)
 }
 
 // hasCommand reports whether the program that manages the chain has a command for a match.
@@ -99,33 +103,25 @@ const (
 	dropsAll               // all packets that no rule accepts
 )
 
-// commands returns the commands that make the chain accept packets.
-func (b Blocker) commands(p Path, accept []Match) []string {
-	each := func(format string, text func(Match) string) []string {
-		return slicesx.Map(accept, func(m Match) string { return fmt.Sprintf(format, text(m)) })
-	}
+// acceptCommand returns the command that makes the chain accept the packets of one match.
+func (b Blocker) acceptCommand(p Path, m Match) string {
 	switch b.Program {
 	case "firewalld":
-		// One call cannot add both a protocol and a port.
-		format := "firewall-cmd --permanent" + b.Zone + " %s"
-		return each(format, func(m Match) string { return m.Firewalld })
+		return fmt.Sprintf("firewall-cmd --permanent%s %s", b.Zone, m.Firewalld)
 	case "ufw":
 		direction := "in"
 		if p.Out {
 			direction = "out"
 		}
-		format := "ufw allow " + direction + " on " + p.Interface + " %s"
-		return each(format, func(m Match) string { return m.UFW })
+		return fmt.Sprintf("ufw allow %s on %s %s", direction, p.Interface, m.UFW)
 	case "nft":
-		format := "nft insert rule " + b.Family + " " + b.Table + " " + b.Name + " %s accept"
-		return each(format, func(m Match) string { return m.NFT })
+		return fmt.Sprintf("nft insert rule %s %s %s %s accept", b.Family, b.Table, b.Name, m.NFT)
 	}
 	table := ""
 	if b.Table != "" && b.Table != "filter" {
 		table = " -t " + b.Table
 	}
-	format := b.Program + table + " -I " + b.Name + " %s -j ACCEPT"
-	return each(format, func(m Match) string { return m.IPTables })
+	return fmt.Sprintf("%s%s -I %s %s -j ACCEPT", b.Program, table, b.Name, m.IPTables)
 }
 
 // commandLine joins the commands for all blockers. If one blocker on a path drops everything that no rule accepts,
@@ -142,7 +138,9 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 				continue
 			}
 			programs[b.Program] = true
-			all = slicesx.Include(all, b.commands(p, accept)...)
+			for _, m := range accept { // one call of firewall-cmd cannot add both a protocol and a port
+				all = slicesx.Include(all, b.acceptCommand(p, m))
+			}
 		}
 	}
 	if programs["firewalld"] {

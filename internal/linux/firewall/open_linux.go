@@ -170,7 +170,7 @@ func (r Rules) manager(c *nftables.Chain) string {
 		return "firewalld"
 	case has("ufw-user-input"), has("ufw6-user-input"):
 		return "ufw"
-	case c.Table.Family != nftables.TableFamilyINet && namedByIPTables:
+	case namedByIPTables && c.Table.Family != nftables.TableFamilyINet: // iptables has no family inet
 		programs := map[nftables.TableFamily]string{
 			nftables.TableFamilyIPv4: "iptables",
 			nftables.TableFamilyIPv6: "ip6tables",
@@ -192,7 +192,7 @@ func (r Rules) drops(chain nft.Chain, visited []nft.Chain) dropLevel {
 		unconditional := true
 		for _, e := range rule {
 			switch e := e.(type) {
-			case *expr.Counter, *expr.Log:
+			case *expr.Counter, *expr.Log: // neither a condition nor a verdict
 			case *expr.Reject:
 				dropped = dropsAll
 			case *expr.Target: // of iptables
@@ -226,7 +226,7 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 			matches := true
 			for _, e := range rule {
 				switch e := e.(type) {
-				case *expr.Counter:
+				case *expr.Counter: // not a condition
 				case *expr.Meta:
 					matches = matches && e.Key == expr.MetaKeyIIFNAME
 				case *expr.Cmp:

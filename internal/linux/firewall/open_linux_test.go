@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -19,10 +20,20 @@ func load(t *testing.T, nft, rules string) {
 	}
 }
 
-// hook returns a firewall with two chains at a hook: "early" drops invalid packets, "mine" has the policy and rules.
-func hook(name, policy, rules string) string {
-	return "table inet filter {\nchain early { type filter hook " + name + " priority -10; ct state invalid drop\n}\n" +
-		"chain mine { type filter hook " + name + " priority 0; policy " + policy + ";\n" + rules + "\n}\n}\n"
+// chainsAt returns a table with two chains at a hook: "early" drops invalid packets, "mine" has the policy and rules.
+func chainsAt(hook, policy, rules string) string {
+	const format = `table inet filter {
+	chain early {
+		type filter hook %s priority -10;
+		ct state invalid drop
+	}
+	chain mine {
+		type filter hook %s priority 0; policy %s;
+		%s
+	}
+}
+`
+	return fmt.Sprintf(format, hook, hook, policy, rules)
 }
 
 func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
@@ -60,19 +71,19 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 		},
 		{
 			name:  "a firewall that drops nothing",
-			rules: hook("forward", "drop", ""),
+			rules: chainsAt("forward", "drop", ""),
 			path:  eth0,
 			want:  "",
 		},
 		{
 			name:  "a policy",
-			rules: hook("input", "drop", "tcp dport 22 accept"),
+			rules: chainsAt("input", "drop", "tcp dport 22 accept"),
 			path:  eth0,
 			want:  byNFT,
 		},
 		{
 			name:  "a rule with a direction",
-			rules: hook("input", "drop", "ct original ip daddr 192.0.2.100 ct reply ip saddr 192.0.2.11 accept"),
+			rules: chainsAt("input", "drop", "ct original ip daddr 192.0.2.100 ct reply ip saddr 192.0.2.11 accept"),
 			path:  eth0,
 			want:  byNFT,
 		},
@@ -84,13 +95,13 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 		},
 		{
 			name:  "a last rule",
-			rules: hook("input", "accept", "tcp dport 22 accept\ncounter reject"),
+			rules: chainsAt("input", "accept", "tcp dport 22 accept\ncounter reject"),
 			path:  eth0,
 			want:  byNFT,
 		},
 		{
 			name:  "sent packets",
-			rules: hook("output", "drop", ""),
+			rules: chainsAt("output", "drop", ""),
 			path:  Path{Interface: "eth0", Out: true},
 			want:  byNFT,
 		},
@@ -195,10 +206,11 @@ func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 }
 
 func TestFirewalldReloadsAfterAllZones(t *testing.T) {
-	got := commandLine(map[Path][]Blocker{
+	blockers := map[Path][]Blocker{
 		{Interface: "eth0"}: {{Program: "firewalld", Zone: " --zone=public"}},
 		{Interface: "eth1"}: {{Program: "firewalld", Zone: " --zone=internal"}},
-	}, Adverts)
+	}
+	got := commandLine(blockers, Adverts)
 	if !strings.HasSuffix(got, "--zone=internal --add-protocol=vrrp && firewall-cmd --reload") {
 		t.Error(got)
 	}

@@ -43,15 +43,18 @@ func ReadTables() (t Tables, err error) {
 		return t, err
 	}
 	tables, err := conn.ListTables()
+	if nft.Unsupported(err) {
+		return t, nil
+	}
+	if err != nil {
+		return t, err
+	}
 	for _, table := range tables {
 		if !strings.HasPrefix(table.Name, "haldir") {
 			t.NFT = append(t.NFT, table.Name)
 		}
 	}
-	if nft.Unsupported(err) {
-		err = nil
-	}
-	return t, err
+	return t, nil
 }
 
 // Passage returns the path that a traced packet took through the firewall. Only a dropped packet has a Blocker,
@@ -85,6 +88,9 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 	return p
 }
 
+// addressExtensions are the extensions of iptables that can look at any address.
+var addressExtensions = []string{"iprange", "set", "recent", "geoip"}
+
 // dependsOn reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6
 // header. Link-local and multicast addresses do not count, because neither clients nor services have them.
 func dependsOn(rule []expr.Any, offset4, offset6 uint32) bool {
@@ -101,8 +107,8 @@ func dependsOn(rule []expr.Any, offset4, offset6 uint32) bool {
 			if multicastOrLinkLocal(e.Data) {
 				return false
 			}
-		case *expr.Match: // extensions of iptables that can look at any address
-			found = found || slices.Contains([]string{"iprange", "set", "recent", "geoip"}, e.Name)
+		case *expr.Match:
+			found = found || slices.Contains(addressExtensions, e.Name)
 		}
 	}
 	return found

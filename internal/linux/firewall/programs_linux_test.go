@@ -42,40 +42,56 @@ var (
 	metrics   = []flow{{"tcp", "192.0.2.2:9512"}}
 )
 
+// passTimeout is the time after which a packet counts as dropped.
+const passTimeout = 200 * time.Millisecond
+
 // passes reports whether a packet passes the firewall.
 func (s site) passes(f flow) bool {
-	const wait = 200 * time.Millisecond
+	if f.network == "tcp" {
+		return s.connectionPasses(f)
+	}
+	return s.datagramPasses(f)
+}
+
+func (s site) dialFromNeighbour(f flow) (conn net.Conn, err error) {
+	s.neighbour.Do(s.T, func() { conn, err = net.DialTimeout(f.network, f.address, passTimeout) })
+	return conn, err
+}
+
+func (s site) connectionPasses(f flow) bool {
 	var listener net.Listener
-	var receiver net.PacketConn
-	var sender net.Conn
 	var err error
-	s.Do(s.T, func() {
-		if f.network == "tcp" {
-			listener, err = net.Listen(f.network, f.address)
-		} else {
-			receiver, err = net.ListenPacket(f.network, f.address)
-		}
-	})
+	s.Do(s.T, func() { listener, err = net.Listen(f.network, f.address) })
 	testenv.Must(s, err)
-	s.neighbour.Do(s.T, func() { sender, err = net.DialTimeout(f.network, f.address, wait) })
-	if err == nil {
+
+	sender, err := s.dialFromNeighbour(f)
+	connected := err == nil
+	if connected {
 		defer sender.Close()
 	}
-	if listener != nil {
-		testenv.Must(s, listener.Close())
-		return err == nil
-	}
-	defer receiver.Close()
+	testenv.Must(s, listener.Close())
+	return connected
+}
+
+func (s site) datagramPasses(f flow) bool {
+	var receiver net.PacketConn
+	var err error
+	s.Do(s.T, func() { receiver, err = net.ListenPacket(f.network, f.address) })
 	testenv.Must(s, err)
+	defer receiver.Close()
+
+	sender, err := s.dialFromNeighbour(f)
+	testenv.Must(s, err)
+	defer sender.Close()
 	_, err = sender.Write([]byte("a packet"))
 	testenv.Must(s, err)
-	testenv.Must(s, receiver.SetReadDeadline(time.Now().Add(wait)))
+	testenv.Must(s, receiver.SetReadDeadline(time.Now().Add(passTimeout)))
 	_, _, err = receiver.ReadFrom(make([]byte, 100))
 	return err == nil
 }
 
-// opens checks that the firewall drops the flows until a command has run.
-func (s site) opens(command string, flows []flow) {
+// checkOpens checks that the firewall drops the flows until a command has run.
+func (s site) checkOpens(command string, flows []flow) {
 	s.Helper()
 	for _, f := range flows {
 		if s.passes(f) {
@@ -110,17 +126,19 @@ func (s site) printed(page, containing, program string) (script string) {
 	return script
 }
 
-// opensAsPrinted runs the remedy and the commands of the pages. The script reset closes the firewall again.
-func (s site) opensAsPrinted(program, reset string) {
-	s.opens(s.remedy(program), directors)
+// checkPrintedCommands checks that the remedy and the commands in the documents open the firewall. The script reset
+// closes it again.
+func (s site) checkPrintedCommands(program, reset string) {
+	s.checkOpens(s.remedy(program), directors)
 	s.run(reset)
 	readme := s.printed("README.md", "vrrp", program)
-	s.opens(readme, directors)
+	s.checkOpens(readme, directors)
 	if page := s.printed("docs/vrrp.md", "--add-protocol", program); page != readme {
 		s.Errorf("docs/vrrp.md has\n%sbut the README\n%s", page, readme)
 	}
 	s.run(reset)
-	s.opens(s.printed("docs/production.md", "9512", program), slices.Concat(directors, metrics))
+	production := s.printed("docs/production.md", "9512", program)
+	s.checkOpens(production, slices.Concat(directors, metrics))
 }
 
 func TestCommandsOpenFirewalld(t *testing.T) {
@@ -138,7 +156,7 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 	if !strings.Contains(remedy, " --zone=work ") {
 		t.Errorf("the remedy does not name the zone of the interface: %s", remedy)
 	}
-	s.opensAsPrinted("firewall-cmd",
+	s.checkPrintedCommands("firewall-cmd",
 		`sed -i '/<port\|<protocol/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
 }
 
@@ -148,9 +166,9 @@ func TestCommandsOpenUFW(t *testing.T) {
 	s := newSite(t, "/etc/ufw")
 	const reset = "ufw --force reset; ufw logging off; ufw --force enable"
 	s.run(reset)
-	s.opensAsPrinted("ufw", reset)
+	s.checkPrintedCommands("ufw", reset)
 	s.run(reset)
-	s.opens(testenv.Commands(t, "docs/vrrp.md", "ufw allow in on eth0 from"), directors)
+	s.checkOpens(testenv.Commands(t, "docs/vrrp.md", "ufw allow in on eth0 from"), directors)
 }
 
 func TestRemedyOpensOwnRules(t *testing.T) {
@@ -165,7 +183,7 @@ func TestRemedyOpensOwnRules(t *testing.T) {
 			testenv.Program(t, "firewall", program)
 			s := newSite(t)
 			s.run(rules)
-			s.opens(s.remedy(program), directors)
+			s.checkOpens(s.remedy(program), directors)
 		})
 	}
 }
