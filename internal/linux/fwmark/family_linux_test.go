@@ -43,7 +43,7 @@ func TestPacketsOfIPv6AreMarked(t *testing.T) {
 		both.Addresses = append([]Span{span("fd00::10", "fd00::19")}, four.Addresses...)
 		set(t, wantChange, both)
 		set(t, wantNoChange, both)
-		marked := foreignOf(t, conn, nftables.TableFamilyIPv6, 7)
+		marked := countMarked(t, conn, nftables.TableFamilyIPv6, 7)
 		send := func(host, port string) uint64 {
 			before := marked()
 			l, err := net.ListenPacket("udp6", ":"+port)

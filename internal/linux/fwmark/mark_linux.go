@@ -88,9 +88,9 @@ func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (cha
 		return f.has(conn, rules)
 	})
 	switch {
-	case same && err == nil:
+	case err == nil && same:
 		return false, nil
-	case absent(err) && len(rules) == 0:
+	case absent(err) && len(rules) == 0: // nothing to remove
 		return false, nil
 	case err != nil && !errors.Is(err, unix.ENOENT):
 		return false, fmt.Errorf("reading the rules that mark packets: %w", explain(err))
@@ -172,13 +172,14 @@ func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 	table := f.ourTable()
 	tables, err := conn.ListTablesOfFamily(f.table)
-	isOurs := func(t *nftables.Table) bool { return t.Name == TableName }
-	switch {
-	case err != nil:
+	if err != nil {
 		return false, err
-	case !slices.ContainsFunc(tables, isOurs):
+	}
+	isOurs := func(t *nftables.Table) bool { return t.Name == TableName }
+	if !slices.ContainsFunc(tables, isOurs) {
 		return false, unix.ENOENT
-	case len(rules) == 0:
+	}
+	if len(rules) == 0 {
 		return false, nil
 	}
 	live, err := conn.GetRules(table, &nftables.Chain{Name: chainName, Table: table})

@@ -33,13 +33,9 @@ func set(t *testing.T, wantChanged bool, rules ...Rule) {
 	}
 }
 
-// foreign adds a table of another program that counts packets with a mark, and returns a function
+// countMarked adds a table of another program that counts packets with a mark, and returns a function
 // that reads the counter.
-func foreign(t *testing.T, conn *nftables.Conn, mark uint32) func() uint64 {
-	return foreignOf(t, conn, nftables.TableFamilyIPv4, mark)
-}
-
-func foreignOf(t *testing.T, conn *nftables.Conn, family nftables.TableFamily, mark uint32) func() uint64 {
+func countMarked(t *testing.T, conn *nftables.Conn, family nftables.TableFamily, mark uint32) func() uint64 {
 	table := conn.AddTable(&nftables.Table{Family: family, Name: "foreign"})
 	chain := conn.AddChain(&nftables.Chain{
 		Name:     "count",
@@ -78,7 +74,7 @@ func TestPacketsAreMarked(t *testing.T) {
 	testenv.NewNetns(t).Do(t, func() {
 		conn, err := nftables.New()
 		must(t, err)
-		marked := foreign(t, conn, 7)
+		marked := countMarked(t, conn, nftables.TableFamilyIPv4, 7)
 		set(t, wantNoChange)
 		rules := []Rule{{
 			Mark:      7,
