@@ -50,7 +50,8 @@ func (host) read(ctx context.Context) (addressTable, error) {
 }
 
 func heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
-	held, err := nldump.List(ctx, unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), decodeAddress)
+	emptyHeader := make([]byte, unix.SizeofIfAddrmsg)
+	held, err := nldump.List(ctx, unix.RTM_GETADDR, emptyHeader, decodeAddress)
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses: %w", explain(err))
 	}

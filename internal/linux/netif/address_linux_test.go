@@ -30,6 +30,13 @@ func apply(t *testing.T, desired ...Address) AddressResult {
 	return result
 }
 
+// mustApply is like apply, but ends the test if an address fails.
+func mustApply(t *testing.T, desired ...Address) {
+	t.Helper()
+	result := apply(t, desired...)
+	must(t, result.Err())
+}
+
 // kernelPrefixes returns the sorted keys of kernelAddresses, such as "192.0.2.1/24".
 func kernelPrefixes(t *testing.T, link netlink.Link) []string {
 	t.Helper()
@@ -74,7 +81,7 @@ func TestKernelAddressesHaveTag(t *testing.T) {
 
 func TestKernelAddressesOfCrashAreRemoved(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
-	must(t, apply(t, address("eth0", "192.0.2.8/32")).Err())
+	mustApply(t, address("eth0", "192.0.2.8/32"))
 	result := apply(t, address("eth0", "192.0.2.9/32"))
 	must(t, result.Err())
 	got := kernelPrefixes(t, link)
@@ -96,7 +103,7 @@ func TestKernelAddressWithOurMetricIsOurs(t *testing.T) {
 	otherMetric := binary.NativeEndian.AppendUint32(nil, 100)
 	addWithMetric("192.0.2.9/24", ourMetric)
 	addWithMetric("198.51.100.9/24", otherMetric)
-	must(t, apply(t).Err())
+	mustApply(t)
 	got := kernelPrefixes(t, link)
 	if !slices.Equal(got, []string{"198.51.100.9/24"}) {
 		t.Errorf("addresses %v, want only that with the other metric", got)
@@ -109,13 +116,13 @@ func TestKernelSecondReconcileChangesNothing(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	addForeign(t, link, "192.0.2.7/24")
 	desired := []Address{address("eth0", "192.0.2.9/24"), address("eth0", "192.0.2.7/24"), address("lo", "192.0.2.10/32")}
-	must(t, apply(t, desired...).Err())
+	mustApply(t, desired...)
 	t.Cleanup(func() { apply(t) })
 
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_IFADDR)
 	must(t, err)
 	defer socket.Close()
-	must(t, apply(t, desired...).Err())
+	mustApply(t, desired...)
 	addForeign(t, link, "203.0.113.99/32")
 	msgs, _, err := socket.Receive()
 	must(t, err)
@@ -128,7 +135,7 @@ func TestKernelSecondReconcileChangesNothing(t *testing.T) {
 func TestKernelKeepsForeignSecondaryAddress(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	vip := address("eth0", "192.0.2.9/24")
-	must(t, apply(t, vip).Err())
+	mustApply(t, vip)
 	addForeign(t, link, "192.0.2.1/24")
 	sysctl := "net/ipv4/conf/eth0/promote_secondaries"
 	must(t, WriteSysctl(sysctl, "0"))
@@ -137,7 +144,7 @@ func TestKernelKeepsForeignSecondaryAddress(t *testing.T) {
 	if foreign.Flags&unix.IFA_F_SECONDARY == 0 {
 		t.Fatal("the foreign address is not secondary, so the test shows nothing")
 	}
-	must(t, apply(t).Err())
+	mustApply(t)
 	got := kernelPrefixes(t, link)
 	if !slices.Equal(got, []string{"192.0.2.1/24"}) {
 		t.Errorf("addresses %v, want only 192.0.2.1/24", got)
@@ -149,7 +156,7 @@ func TestKernelKeepsForeignSecondaryAddress(t *testing.T) {
 
 func TestKernelAddressOnLoopbackIsHostScoped(t *testing.T) {
 	testenv.Root(t)
-	must(t, apply(t, address("lo", "192.0.2.9/32")).Err())
+	mustApply(t, address("lo", "192.0.2.9/32"))
 	t.Cleanup(func() { apply(t) })
 	lo, err := netlink.LinkByName("lo")
 	must(t, err)
@@ -169,7 +176,7 @@ func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	must(t, WriteSysctl("net/ipv6/conf/eth0/disable_ipv6", "0"))
 	vip := address("eth0", "2001:db8::9/64")
-	must(t, apply(t, vip).Err())
+	mustApply(t, vip)
 	got := kernelAddresses(t, link)["2001:db8::9/64"]
 	tentative := got.Flags&unix.IFA_F_TENTATIVE != 0
 	skipsDAD := got.Flags&unix.IFA_F_NODAD != 0
@@ -180,15 +187,17 @@ func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
 	// waits only for usableTimeout.
 	vips := []Address{vip}
 	for i := range 100 {
-		vips = append(vips, address("eth0", fmt.Sprintf("2001:db8::1:%x/64", i)))
+		last := address("eth0", fmt.Sprintf("2001:db8::1:%x/64", i))
+		vips = append(vips, last)
 		begun := time.Now()
-		must(t, apply(t, vips...).Err())
-		last := vips[len(vips)-1]
-		if !isLocal(last.Prefix.Addr()) && time.Since(begun) < usableTimeout {
+		mustApply(t, vips...)
+		usable := isLocal(last.Prefix.Addr())
+		timedOut := time.Since(begun) >= usableTimeout
+		if !usable && !timedOut {
 			t.Fatalf("the interface has %s, but the host does not accept packets for it", last)
 		}
 	}
-	must(t, apply(t, vip).Err())
+	mustApply(t, vip)
 	other := address("eth0", "2001:db8::9/128")
 	err := apply(t, vip, other).Err()
 	if err == nil || !strings.Contains(err.Error(), "the interface has it with a different prefix length") {
@@ -214,9 +223,11 @@ func sourceFor(t *testing.T, to string) string {
 // An IPv6 virtual address must be the source of a connection only if the host has no other address.
 func TestKernelDoesNotUseIPv6VIPAsSource(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
-	must(t, apply(t, address("eth0", "2001:db8::9/64")).Err())
+	mustApply(t, address("eth0", "2001:db8::9/64"))
 	got := kernelAddresses(t, link)["2001:db8::9/64"]
-	if got.Flags&unix.IFA_F_DEPRECATED == 0 || got.Flags&unix.IFA_F_PERMANENT == 0 {
+	deprecated := got.Flags&unix.IFA_F_DEPRECATED != 0
+	permanent := got.Flags&unix.IFA_F_PERMANENT != 0
+	if !deprecated || !permanent {
 		t.Errorf("flags %#x, want deprecated and permanent", got.Flags)
 	}
 	if source := sourceFor(t, "2001:db8::77"); source != "2001:db8::9" {
@@ -243,7 +254,7 @@ func TestKernelReportsMissingPrivilege(t *testing.T) {
 	newVeth(t, "eth0", "eth0p")
 	var result AddressResult
 	var err error
-	onPlainThread(t, func() {
+	withoutNetAdmin(t, func() {
 		result, err = NewAddresses().Reconcile(t.Context(), []Address{address("eth0", "192.0.2.9/32")})
 	})
 	must(t, err)
@@ -254,18 +265,19 @@ func TestKernelReportsMissingPrivilege(t *testing.T) {
 	}
 }
 
-// onPlainThread runs fn without CAP_NET_ADMIN.
-func onPlainThread(t *testing.T, fn func()) {
+// withoutNetAdmin runs fn without CAP_NET_ADMIN.
+func withoutNetAdmin(t *testing.T, fn func()) {
 	t.Helper()
 	var err error
 	osthread.Do(func() {
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		var data [2]unix.CapUserData
 		err = unix.Capget(&header, &data[0])
-		data[0].Effective &^= 1 << unix.CAP_NET_ADMIN
-		if err == nil {
-			err = unix.Capset(&header, &data[0])
+		if err != nil {
+			return
 		}
+		data[0].Effective &^= 1 << unix.CAP_NET_ADMIN
+		err = unix.Capset(&header, &data[0])
 		if err == nil {
 			fn()
 		}

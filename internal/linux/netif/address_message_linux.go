@@ -55,6 +55,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	h.Scope = cmp.Or(scopeNames[scope], strconv.Itoa(scope))
 	h.attributes.Scope = h.Scope
 	var local, address netip.Addr
+	hasOurMetric := false
 	for kind, value := range nldump.Attributes(body) {
 		switch {
 		case kind == unix.IFA_LOCAL:
@@ -68,7 +69,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 		case kind == ifaProto && len(value) == 1:
 			h.Proto = value[0]
 		case kind == unix.IFA_RT_PRIORITY:
-			h.byMetric = slices.Equal(value, ourMetric)
+			hasOurMetric = slices.Equal(value, ourMetric)
 		case kind == unix.IFA_FLAGS && len(value) == 4:
 			flags = int(binary.NativeEndian.Uint32(value))
 		}
@@ -82,7 +83,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 		h.Prefix = netip.PrefixFrom(local, local.BitLen())
 	}
 
-	h.byMetric = h.byMetric && h.Proto == 0
+	h.byMetric = hasOurMetric && h.Proto == 0
 	if h.byMetric {
 		h.Proto = Protocol
 	}

@@ -28,7 +28,9 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 	var plan addressPlan
 	present := make(map[Address]int, len(actual.held)) // indexes of actual.held
 	for i := range actual.held {
-		if h := &actual.held[i]; !h.peer.IsValid() {
+		h := &actual.held[i]
+		pointToPoint := h.peer.IsValid()
+		if !pointToPoint {
 			present[h.Address] = i
 		}
 	}
@@ -49,8 +51,8 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", errExcluded))
 		case !exists:
 			plan.add = append(plan.add, want)
-		case actual.held[i].Ours && !actual.held[i].attributes.satisfy(actual.attributes[want], link):
-			wanted[i] = false // replace it
+		case actual.held[i].needsReplacing(actual.attributes[want], link):
+			wanted[i] = false
 			plan.add = append(plan.add, want)
 		}
 	}
@@ -70,6 +72,11 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 // isUnicast reports whether an interface can have the address.
 func isUnicast(addr netip.Addr) bool {
 	return !addr.Is4In6() && !addr.IsUnspecified() && !addr.IsMulticast()
+}
+
+// needsReplacing reports whether the address is ours and lacks the desired attributes.
+func (h heldAddress) needsReplacing(want Attributes, link Link) bool {
+	return h.Ours && !h.attributes.satisfy(want, link)
 }
 
 // satisfy reports whether the attributes of an existing address are the desired ones.
@@ -93,7 +100,9 @@ func (p *addressPlan) dropFailed(failed map[Address]*ChangeError) {
 	p.failed = slices.DeleteFunc(p.failed, func(e *ChangeError) bool { return known(e.Address) })
 }
 
-func (p *addressPlan) empty() bool { return len(p.add)+len(p.remove)+len(p.failed) == 0 }
+func (p *addressPlan) empty() bool {
+	return len(p.add) == 0 && len(p.remove) == 0 && len(p.failed) == 0
+}
 
 // secondariesToKeep returns the secondary addresses that should stay, but that the kernel would remove together with
 // their primary address, which is the parameter held.

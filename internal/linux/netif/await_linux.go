@@ -62,5 +62,8 @@ func awaitLocal(ctx context.Context, addresses ...netip.Addr) {
 // isLocal reports whether the kernel accepts packets for an address.
 func isLocal(address netip.Addr) bool {
 	routes, err := netlink.RouteGet(address.AsSlice())
-	return err == nil && slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Type == unix.RTN_LOCAL })
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Type == unix.RTN_LOCAL })
 }

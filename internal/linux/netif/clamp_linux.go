@@ -13,13 +13,14 @@ import (
 // clampTable returns the table of clamps. Its chain runs after source NAT, so that its rules match the address that the
 // peer sees.
 func clampTable() ruleTable[Clamp] {
+	afterSourceNAT := *nftables.ChainPriorityNATSource + 10
 	return ruleTable[Clamp]{
 		family:   nftables.TableFamilyINet,
 		name:     ClampTable,
 		chain:    "postrouting",
 		kind:     nftables.ChainTypeFilter,
 		hook:     nftables.ChainHookPostrouting,
-		priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 10),
+		priority: nftables.ChainPriorityRef(afterSourceNAT),
 		exprs:    clampExprs,
 		parse:    clampOf,
 		feature:  "lowering the segment size of TCP by nftables",

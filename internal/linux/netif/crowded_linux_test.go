@@ -19,8 +19,10 @@ func crowdedHost(b *testing.B) *testenv.Netns {
 		fmt.Fprintf(&batch, "link add a%d type veth peer name b%d\n", i, i)
 	}
 	batch.WriteString("link set a0 up\nlink set b0 up\naddress add 192.0.2.1/24 dev a0\n")
-	for i := range 5000 {
-		fmt.Fprintf(&batch, "address add 10.96.%d.%d/32 dev a1\n", i/250, i%250+1)
+	for network := range 20 {
+		for host := 1; host <= 250; host++ {
+			fmt.Fprintf(&batch, "address add 10.96.%d.%d/32 dev a1\n", network, host)
+		}
 	}
 	for i := range 1000 {
 		fmt.Fprintf(&batch, "rule add fwmark %d lookup 100 priority %d\n", i+1, i+1)

@@ -10,5 +10,5 @@
 // Watch reports changes of interfaces and addresses. The kernel binds a socket, a group membership or an IPVS
 // synchronisation daemon to the current state of an interface. The owner of such an object must create it again after
 // an event for which Event.Renews is true. If the object depends on an address, the same applies after AddressNew and
-// AddressGone. In the director the method renew does that.
+// AddressGone. For an example, see changedLink in package director.
 package netif

@@ -84,9 +84,9 @@ func (e *SysctlError) Error() string { return e.Err.Error() }
 // Unwrap returns the reasons.
 func (e *SysctlError) Unwrap() error { return e.Err }
 
-// unlessGone returns the error of a removal, or nil if the object was already missing. The parameter gone is the error
+// ignoreGone returns the error of a removal, or nil if the object was already missing. The parameter gone is the error
 // number with which the kernel reports that.
-func unlessGone(err error, gone syscall.Errno) error {
+func ignoreGone(err error, gone syscall.Errno) error {
 	if errors.Is(err, gone) {
 		return nil
 	}

@@ -29,10 +29,10 @@ type fakeKernel struct {
 	// noPromote means that /proc/sys is read-only.
 	noPromote bool
 	refuse    map[Address]error
-	// intrude is called before each reading.
-	intrude  func(*fakeKernel)
-	promoted bool
-	ops      []string
+	// beforeRead is called before each reading.
+	beforeRead func(*fakeKernel)
+	promoted   bool
+	ops        []string
 }
 
 func newFakeKernel(names ...string) *fakeKernel {
@@ -44,13 +44,13 @@ func newFakeKernel(names ...string) *fakeKernel {
 }
 
 func (k *fakeKernel) read(context.Context) (addressTable, error) {
-	if k.intrude != nil {
-		k.intrude(k)
+	if k.beforeRead != nil {
+		k.beforeRead(k)
 	}
 	return addressTable{links: k.links, held: slices.Clone(k.held)}, nil
 }
 
-func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag addressTag) error {
+func (k *fakeKernel) add(link Link, prefix netip.Prefix, attrs Attributes, tag addressTag) error {
 	addr := Address{link.Name, prefix}
 	k.ops = append(k.ops, "add "+addr.String())
 	if err := k.refuse[addr]; err != nil {
@@ -62,14 +62,14 @@ func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag ad
 	if byMetric && !storesMetric {
 		proto = noTag
 	}
-	err := k.put(addr, proto)
-	if err == nil {
-		i := k.find(addr)
-		with.Label = cmp.Or(with.Label, link.Name)
-		k.held[i].attributes = with
-		k.held[i].byMetric = byMetric
+	if err := k.put(addr, proto); err != nil {
+		return err
 	}
-	return err
+	i := k.find(addr)
+	attrs.Label = cmp.Or(attrs.Label, link.Name)
+	k.held[i].attributes = attrs
+	k.held[i].byMetric = byMetric
+	return nil
 }
 
 // put adds an address with any tag.
@@ -81,7 +81,7 @@ func (k *fakeKernel) put(addr Address, proto uint8) error {
 	k.held = append(k.held, heldAddress{
 		PresentAddress: PresentAddress{Address: addr, Proto: proto, Ours: proto == Protocol},
 		index:          index,
-		secondary:      addr.Prefix.Addr().Is4() && k.primary(index, addr.Prefix) >= 0,
+		secondary:      addr.Prefix.Addr().Is4() && k.hasPrimary(index, addr.Prefix),
 	})
 	return nil
 }
@@ -91,10 +91,11 @@ func (k *fakeKernel) find(addr Address) int {
 	return slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr })
 }
 
-// primary returns the position in k.held of the primary address of a network on an interface, or -1.
-func (k *fakeKernel) primary(index int, prefix netip.Prefix) int {
-	return slices.IndexFunc(k.held, func(h heldAddress) bool {
-		return h.index == index && !h.secondary && h.Prefix.Masked() == prefix.Masked()
+// hasPrimary reports whether an interface has a primary address in a network.
+func (k *fakeKernel) hasPrimary(index int, prefix netip.Prefix) bool {
+	return slices.ContainsFunc(k.held, func(h heldAddress) bool {
+		sameNetwork := h.index == index && h.Prefix.Masked() == prefix.Masked()
+		return sameNetwork && !h.secondary
 	})
 }
 
@@ -116,12 +117,15 @@ func (k *fakeKernel) remove(held heldAddress) error {
 	if gone.secondary || gone.Prefix.Addr().Is6() {
 		return nil
 	}
-	follows := func(h heldAddress) bool {
-		return h.secondary && h.index == gone.index && h.Prefix.Masked() == gone.Prefix.Masked()
+	isItsSecondary := func(h heldAddress) bool {
+		sameNetwork := h.index == gone.index && h.Prefix.Masked() == gone.Prefix.Masked()
+		return sameNetwork && h.secondary
 	}
 	if !k.promoted {
-		k.held = slices.DeleteFunc(k.held, follows)
-	} else if heir := slices.IndexFunc(k.held, follows); heir >= 0 {
+		k.held = slices.DeleteFunc(k.held, isItsSecondary)
+		return nil
+	}
+	if heir := slices.IndexFunc(k.held, isItsSecondary); heir >= 0 {
 		k.held[heir].secondary = false
 	}
 	return nil
@@ -142,7 +146,8 @@ func address(ifname, prefix string) Address { return Address{ifname, netip.MustP
 
 func reconcile(t *testing.T, k *fakeKernel, desired ...Address) AddressResult {
 	t.Helper()
-	result, err := (&Addresses{kernel: k}).Reconcile(t.Context(), desired)
+	a := &Addresses{kernel: k}
+	result, err := a.Reconcile(t.Context(), desired)
 	if err != nil {
 		t.Fatalf("Reconcile: %v", err)
 	}

@@ -33,6 +33,7 @@ func newFakeSystem(sysctls map[string]string) *fakeSystem {
 	}
 }
 
+// step uses up one step. It returns errCrash if none is left.
 func (s *fakeSystem) step() error {
 	if s.steps == 0 {
 		return errCrash

@@ -73,7 +73,7 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 	var inserted []Sysctl
 	for _, name := range names {
 		path := "net/ipv6/conf/" + name + "/"
-		if name == "all" || indexOf(want, path+"accept_ra") >= 0 {
+		if name == "all" || hasPath(want, path+"accept_ra") {
 			continue
 		}
 		accept, err := u.sys.readSysctl(path + "accept_ra")
@@ -84,19 +84,19 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 		if err != nil {
 			return nil, err
 		}
-		// A value of 2 is ours, or already correct.
+		acceptsAlways := accept == "2" // set by an earlier call, or already correct
 		acceptsNow := accept == "1" && forwarding == "0"
-		if accept == "2" || acceptsNow {
+		if acceptsAlways || acceptsNow {
 			inserted = append(inserted, Sysctl{path + "accept_ra", "2"})
 		}
 	}
 	return slices.Concat(want[:at], inserted, want[at:]), nil
 }
 
-// effects returns entries for the sysctls that the kernel changes together with s, whose present value is the
+// sideEffects returns entries for the sysctls that the kernel changes together with s, whose present value is the
 // argument current. Setting Forwarding6 also changes the forwarding sysctl of every interface and of conf/default
 // (addrconf_fixup_forwarding in the kernel).
-func (u undo) effects(s Sysctl, current string) ([]undoEntry, error) {
+func (u undo) sideEffects(s Sysctl, current string) ([]undoEntry, error) {
 	if s.Path != Forwarding6 || sameValue(current, s.Value) {
 		return nil, nil
 	}

@@ -29,7 +29,8 @@ func (RealServer) GUEPorts(ctx context.Context) ([]netip.AddrPort, error) {
 	var ports []netip.AddrPort
 	for _, f := range list {
 		if f.EncapType == netlink.FOU_ENCAP_GUE {
-			ports = append(ports, GUEPort(uint16(f.Port), f.Family == unix.AF_INET6))
+			ipv6 := f.Family == unix.AF_INET6
+			ports = append(ports, GUEPort(uint16(f.Port), ipv6))
 		}
 	}
 	slices.SortFunc(ports, netip.AddrPort.Compare)

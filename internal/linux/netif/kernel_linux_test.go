@@ -36,6 +36,9 @@ func newVeth(t *testing.T, name, peer string) (netlink.Link, netlink.Link) {
 
 var must = testenv.Must
 
+// realServer has no state, so the tests share it.
+var realServer RealServer
+
 func ipNet(prefix string) *net.IPNet {
 	p := netip.MustParsePrefix(prefix)
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
@@ -74,15 +77,20 @@ func kernelAddresses(t *testing.T, link netlink.Link) map[string]kernelAddress {
 		must(t, err)
 		header := nl.DeserializeIfAddrmsg(m)
 		ip := net.IP(attrs[unix.IFA_ADDRESS].Value)
-		prefix := net.IPNet{IP: ip, Mask: net.CIDRMask(int(header.Prefixlen), 8*len(ip))}
+		addressBits := 8 * len(ip)
+		mask := net.CIDRMask(int(header.Prefixlen), addressBits)
+		prefix := net.IPNet{IP: ip, Mask: mask}
 		key := prefix.String()
 		a, ok := addrs[key]
-		if !ok || int(header.Index) != link.Attrs().Index {
+		onLink := int(header.Index) == link.Attrs().Index
+		if !ok || !onLink {
 			continue
 		}
-		if tag := attrs[ifaProto].Value; len(tag) == 1 {
+		tag := attrs[ifaProto].Value
+		metric := attrs[unix.IFA_RT_PRIORITY].Value
+		if len(tag) == 1 {
 			a.Protocol = int(tag[0])
-		} else if slices.Equal(attrs[unix.IFA_RT_PRIORITY].Value, ourMetric) { // before Linux 5.18
+		} else if slices.Equal(metric, ourMetric) { // before Linux 5.18
 			a.Protocol = Protocol
 		}
 		addrs[key] = a

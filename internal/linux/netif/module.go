@@ -35,7 +35,7 @@ func Module(name string) (ModuleState, error) {
 func findModule(root fs.FS, name string) (ModuleState, error) {
 	name = moduleName(name)
 	loaded, err := listed(root, "proc/modules", name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without loadable modules
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without loadable modules lacks the file
 		return "", err
 	}
 	if loaded {
@@ -102,7 +102,8 @@ func listed(root fs.FS, file, name string) (bool, error) {
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		word, _, _ := strings.Cut(lines.Text(), " ")
-		if moduleName(strings.TrimSuffix(word, ":")) == name {
+		word = strings.TrimSuffix(word, ":") // as in modules.dep
+		if moduleName(word) == name {
 			return true, nil
 		}
 	}

@@ -27,18 +27,12 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 	if err != nil {
 		return o, err
 	}
-	affected := map[uint32]bool{} // the indexes of the interface, and of those above it, such as its VLANs
-	for range links {             // each pass finds at least one more layer
-		for _, l := range links {
-			if l.Name == ifname {
-				o.MAC = l.MAC.String()
-			}
-			aboveAffected := l.Parent != 0 && affected[uint32(l.Parent)]
-			if l.Name == ifname || aboveAffected {
-				affected[uint32(l.Index)] = true
-			}
+	for _, l := range links {
+		if l.Name == ifname {
+			o.MAC = l.MAC.String()
 		}
 	}
+	affected := affectedIndexes(links, ifname)
 	if len(affected) == 0 {
 		return o, fmt.Errorf("%w: %s", ErrNoInterface, ifname)
 	}
@@ -47,6 +41,21 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 	}
 	err = o.saveRoutes(ctx, affected)
 	return o, err
+}
+
+// affectedIndexes returns the indexes of an interface and of the interfaces above it, such as its VLANs.
+func affectedIndexes(links []Link, ifname string) map[uint32]bool {
+	affected := map[uint32]bool{}
+	// Each pass finds one more layer, and there are no more layers than links.
+	for range len(links) {
+		for _, l := range links {
+			parentAffected := l.Parent != 0 && affected[uint32(l.Parent)]
+			if l.Name == ifname || parentAffected {
+				affected[uint32(l.Index)] = true
+			}
+		}
+	}
+	return affected
 }
 
 // saveAddresses saves the IPv6 addresses of the affected interfaces that neither the kernel nor haldir would add again.
@@ -108,19 +117,16 @@ func leadsTo(attributes []byte, interfaces map[uint32]bool) bool {
 	for _, a := range attributesOf(attributes) {
 		switch a.Attr.Type {
 		case unix.RTA_OIF:
-			return len(a.Value) == 4 && interfaces[binary.NativeEndian.Uint32(a.Value)]
+			if len(a.Value) != 4 {
+				return false
+			}
+			index := binary.NativeEndian.Uint32(a.Value)
+			return interfaces[index]
 		case unix.RTA_MULTIPATH:
-			for hops := a.Value; len(hops) >= unix.SizeofRtNexthop; {
-				index := binary.NativeEndian.Uint32(hops[hopIndexAt:])
-				if interfaces[index] {
+			for _, hop := range decodeHops(a.Value) {
+				if interfaces[uint32(hop.index)] {
 					return true
 				}
-				length := int(binary.NativeEndian.Uint16(hops))
-				size := (length + 3) &^ 3 // padded to a multiple of 4
-				if size < unix.SizeofRtNexthop || size > len(hops) {
-					break
-				}
-				hops = hops[size:]
 			}
 		}
 	}
@@ -144,16 +150,21 @@ func (o Outage) Begin() error {
 	return nil
 }
 
+// bringUp brings the interface up, unless a different interface has its name by now.
+func (o Outage) bringUp() error {
+	link, err := netlink.LinkByName(o.Interface)
+	if err != nil {
+		return err
+	}
+	if mac := link.Attrs().HardwareAddr; mac.String() != o.MAC {
+		return fmt.Errorf("this is another interface: its MAC address is %s, not %s", mac, o.MAC)
+	}
+	return netlink.LinkSetUp(link)
+}
+
 // End brings the interface up and restores the missing addresses and routes.
 func (o Outage) End() error {
-	link, err := netlink.LinkByName(o.Interface)
-	if err == nil && link.Attrs().HardwareAddr.String() != o.MAC {
-		err = fmt.Errorf("this is another interface: its MAC address is %s, not %s", link.Attrs().HardwareAddr, o.MAC)
-	}
-	if err == nil {
-		err = netlink.LinkSetUp(link)
-	}
-	if err != nil {
+	if err := o.bringUp(); err != nil {
 		return fmt.Errorf("bringing %s up: %w", o.Interface, err)
 	}
 	if err := createAll(unix.RTM_NEWADDR, o.Addresses); err != nil {

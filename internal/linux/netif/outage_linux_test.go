@@ -83,7 +83,7 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 	}()
 	testenv.Await(t, "the previous state", func() bool { return state() == before })
 	again.MAC = "02:00:00:00:00:01"
-	if again.End() == nil {
+	if err := again.End(); err == nil {
 		t.Error("another interface of that name was brought up")
 	}
 	if _, err := NewOutage(t.Context(), "eth9"); err == nil {

@@ -15,10 +15,10 @@ func TestChangeReusesRecentReading(t *testing.T) {
 
 func testRecentReading(t *testing.T) {
 	k := newFakeKernel("eth0")
-	k.intrude = func(k *fakeKernel) { k.ops = append(k.ops, "read") }
+	k.beforeRead = func(k *fakeKernel) { k.ops = append(k.ops, "read") }
 	a := &Addresses{kernel: k}
 	vip := address("eth0", "192.0.2.9/24")
-	want := func(when string, desired []Address, operations ...string) {
+	checkReconcile := func(when string, desired []Address, operations ...string) {
 		t.Helper()
 		k.ops = nil
 		result, err := a.Reconcile(t.Context(), desired)
@@ -30,11 +30,11 @@ func testRecentReading(t *testing.T) {
 		}
 	}
 	add := "add " + vip.String()
-	want("at first", nil, "read")
-	want("soon after", []Address{vip}, add, "read")
+	checkReconcile("at first", nil, "read")
+	checkReconcile("soon after", []Address{vip}, add, "read")
 	k.held = nil
-	want("after another program took it away", []Address{vip}, "read", add, "read")
+	checkReconcile("after another program took it away", []Address{vip}, "read", add, "read")
 	k.held = nil
 	time.Sleep(maxReadingAge)
-	want("long after", []Address{vip}, "read", add, "read")
+	checkReconcile("long after", []Address{vip}, "read", add, "read")
 }

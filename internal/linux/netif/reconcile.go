@@ -31,11 +31,11 @@ const (
 // not be changed or read at all. The result is then incomplete.
 func (a *Addresses) Reconcile(ctx context.Context, desired []Address) (AddressResult, error) {
 	c, err := a.Begin(ctx, desired)
-	c.addFirst = true
-	if err == nil {
-		err = c.repair(ctx)
-	}
 	if err != nil {
+		return c.result(), err
+	}
+	c.addFirst = true
+	if err := c.repair(ctx); err != nil {
 		return c.result(), err
 	}
 	return c.Finish(ctx)
@@ -114,7 +114,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 		clear(c.failed) // the old reading might have caused the failures
 	}
 	done := !c.reused && c.plan.empty() // a fresh reading showed nothing to change
-	for ; !done; round++ {
+	for !done {
 		if err := c.read(ctx); err != nil {
 			return c.result(), err
 		}
@@ -132,6 +132,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 				return c.result(), err
 			}
 		}
+		round++
 	}
 	c.addresses.last = c.table
 	c.addresses.lastAt = c.readAt
@@ -221,7 +222,7 @@ func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
 			// All these secondary addresses are ours, so the next round adds them again.
 		}
 	}
-	return unlessGone(c.addresses.kernel.remove(held), syscall.EADDRNOTAVAIL)
+	return ignoreGone(c.addresses.kernel.remove(held), syscall.EADDRNOTAVAIL)
 }
 
 // checkTags removes new addresses whose tag the kernel did not store, because haldir could not
@@ -229,11 +230,14 @@ func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
 func (c *Change) checkTags() {
 	added := make(map[Address]bool, len(c.added))
 	for _, addr := range c.added {
-		added[addr] = c.failed[addr] == nil
+		if c.failed[addr] == nil {
+			added[addr] = true
+		}
 	}
 	for _, held := range c.table.held {
 		isNew := added[held.Address] && !held.peer.IsValid() // haldir adds no address with a peer
-		if !isNew || held.Proto != 0 {
+		tagged := held.Proto != 0
+		if !isNew || tagged {
 			continue
 		}
 		var err error = &UnsupportedError{
@@ -263,7 +267,8 @@ func (c *Change) giveUp() {
 func (c *Change) result() AddressResult {
 	result := AddressResult{Present: c.table.present()}
 	exists := make(map[Address]bool)
-	if len(c.added)+len(c.removed) > 0 {
+	changed := len(c.added) > 0 || len(c.removed) > 0
+	if changed {
 		for _, p := range result.Present {
 			exists[p.Address] = true
 		}

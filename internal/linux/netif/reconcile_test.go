@@ -38,19 +38,21 @@ func TestReconcileAddsAndRemovesOnlyOurs(t *testing.T) {
 
 var cmpAddresses = cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })
 
-// inSteps removes before it adds, and reports each step.
-func inSteps(ctx context.Context, a *Addresses, desired []Address, say func(string)) (AddressResult, error) {
+// reconcileInSteps removes before it adds, and reports each step.
+func reconcileInSteps(ctx context.Context, a *Addresses, desired []Address, note func(string)) (AddressResult, error) {
 	c, err := a.Begin(ctx, desired)
-	removeErr := c.Remove(ctx)
-	if err = errors.Join(err, removeErr); err != nil {
+	if err != nil {
 		return AddressResult{}, err
 	}
-	say("adding")
+	if err := c.Remove(ctx); err != nil {
+		return AddressResult{}, err
+	}
+	note("adding")
 	added, err := c.Add(ctx)
 	if err != nil {
 		return AddressResult{}, err
 	}
-	say(fmt.Sprintf("added %d", len(added)))
+	note(fmt.Sprintf("added %d", len(added)))
 	return c.Finish(ctx)
 }
 
@@ -60,7 +62,7 @@ func TestRemoveFirst(t *testing.T) {
 	a := &Addresses{kernel: k}
 	desired := []Address{address("eth0", "198.51.100.9/24"), address("eth0", "2001:db8::9/64")}
 	noteStep := func(step string) { k.ops = append(k.ops, step) }
-	if _, err := inSteps(t.Context(), a, desired, noteStep); err != nil {
+	if _, err := reconcileInSteps(t.Context(), a, desired, noteStep); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
@@ -81,7 +83,9 @@ func TestAddWorksInBatches(t *testing.T) {
 	a := &Addresses{kernel: newFakeKernel("eth0")}
 	desired := make([]Address, 2*addBatch+1)
 	for i := range desired {
-		desired[i] = address("eth0", fmt.Sprintf("192.0.%d.%d/16", 2+i/200, 1+i%200))
+		subnet := 2 + i/200
+		host := 1 + i%200
+		desired[i] = address("eth0", fmt.Sprintf("192.0.%d.%d/16", subnet, host))
 	}
 	c, err := a.Begin(t.Context(), desired)
 	if err != nil {
@@ -107,7 +111,8 @@ func TestReadDuringReconcile(t *testing.T) {
 	}()
 	a.Attributes = map[Address]Attributes{}
 	_, err := a.Reconcile(t.Context(), nil)
-	if err = errors.Join(err, <-read); err != nil {
+	readErr := <-read
+	if err := errors.Join(err, readErr); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -148,8 +153,10 @@ func TestOtherInterfacesAreNotOurs(t *testing.T) {
 	k := newFakeKernel("eth0", "lo")
 	_ = k.put(address("eth0", "192.0.2.8/24"), Protocol)
 	_ = k.put(address("lo", "192.0.2.8/32"), Protocol)
-	a := &Addresses{kernel: k, Interfaces: func(name string) bool { return name == "lo" }}
-	result, err := a.Reconcile(t.Context(), []Address{address("lo", "192.0.2.9/32"), address("eth0", "192.0.2.9/24")})
+	onlyLoopback := func(name string) bool { return name == "lo" }
+	a := &Addresses{kernel: k, Interfaces: onlyLoopback}
+	desired := []Address{address("lo", "192.0.2.9/32"), address("eth0", "192.0.2.9/24")}
+	result, err := a.Reconcile(t.Context(), desired)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +198,8 @@ func TestFailureAffectsOnlyItsAddress(t *testing.T) {
 	if !denied || !errors.Is(err, ErrNoInterface) {
 		t.Errorf("Err() = %v, want it to match errPrivilege and ErrNoInterface", err)
 	}
-	tries := strings.Count(strings.Join(k.ops, "\n"), "192.0.2.8/32")
+	operations := strings.Join(k.ops, "\n")
+	tries := strings.Count(operations, "192.0.2.8/32")
 	if tries != 1 {
 		t.Errorf("%d attempts at the refused change, want 1", tries)
 	}
@@ -220,7 +228,8 @@ func TestOlderKernelStoresTheOwnerAsMetric(t *testing.T) {
 	first := address("eth0", "192.0.2.9/24")
 	second := address("eth0", "192.0.2.10/24")
 	for _, desired := range [][]Address{{first}, {first, second}, {second}, {}} {
-		if err := reconcile(t, k, desired...).Err(); err != nil {
+		result := reconcile(t, k, desired...)
+		if err := result.Err(); err != nil {
 			t.Fatal(err)
 		}
 		if len(k.held) != len(desired) {
@@ -293,7 +302,7 @@ func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 
 func TestAddressRemovedByAnotherProgramIsReported(t *testing.T) {
 	k := newFakeKernel("eth0")
-	k.intrude = func(k *fakeKernel) { k.held = nil }
+	k.beforeRead = func(k *fakeKernel) { k.held = nil }
 	got := reconcile(t, k, address("eth0", "192.0.2.9/24"))
 	want := "adding address 192.0.2.9/24 on eth0: " +
 		"added 3 times, but another program removes it (remedy: stop that program)"
@@ -316,7 +325,8 @@ func TestReconcileEndsAtTheDesiredState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		k := newFakeKernel(names...)
 		foreign := map[Address]bool{}
-		for _, addr := range rapid.SliceOfN(drawAddress, 0, 10).Draw(t, "actual") {
+		actual := rapid.SliceOfN(drawAddress, 0, 10).Draw(t, "actual")
+		for _, addr := range actual {
 			tag := rapid.SampledFrom([]uint8{0, 2, Protocol}).Draw(t, "tag")
 			err := k.put(addr, tag)
 			if err == nil && tag != Protocol {
@@ -328,7 +338,7 @@ func TestReconcileEndsAtTheDesiredState(t *testing.T) {
 		reconcile := a.Reconcile
 		if rapid.Bool().Draw(t, "remove first") {
 			reconcile = func(ctx context.Context, desired []Address) (AddressResult, error) {
-				return inSteps(ctx, a, desired, func(string) {})
+				return reconcileInSteps(ctx, a, desired, func(string) {})
 			}
 		}
 		result, err := reconcile(t.Context(), desired)

@@ -51,12 +51,15 @@ func redirectExprs(r Redirect) ([]expr.Any, error) {
 	}
 	toAddress := nft.MatchIP(r.Address, destination4At, destination6At, protocol)
 	toPort := nft.MatchBytes(expr.PayloadBaseTransportHeader, destinationPortAt, be16(r.Port))
-	return slices.Concat(toAddress, toPort, []expr.Any{
+	notHeld := []expr.Any{ // by the receiving interface
 		&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
+	}
+	redirect := []expr.Any{
 		&expr.Immediate{Register: 1, Data: be16(r.To)},
 		&expr.Redir{RegisterProtoMin: 1},
-	}), nil
+	}
+	return slices.Concat(toAddress, toPort, notHeld, redirect), nil
 }
 
 // redirectOf decodes a rule that redirectExprs built.
@@ -73,8 +76,9 @@ func redirectOf(exprs []expr.Any) Redirect {
 		Port:    numberAt(exprs, portIndex),
 		To:      numberAt(exprs, toIndex),
 	}
+	protocol := dataAt(exprs, protocolIndex)
 	for name, number := range redirectProtocols {
-		if bytes.Equal(dataAt(exprs, protocolIndex), []byte{number}) {
+		if bytes.Equal(protocol, []byte{number}) {
 			r.Protocol = name
 		}
 	}

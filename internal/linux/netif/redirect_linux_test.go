@@ -22,7 +22,7 @@ func redirect(protocol, at string, to uint16) Redirect {
 
 func readTable(t *testing.T) Redirects {
 	t.Helper()
-	got, err := new(RealServer).ReadRedirects(t.Context())
+	got, err := realServer.ReadRedirects(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func readTable(t *testing.T) Redirects {
 
 func TestKernelRedirects(t *testing.T) {
 	testenv.Root(t)
-	t.Cleanup(func() { _ = new(RealServer).SetRedirects(context.Background(), nil) })
+	t.Cleanup(func() { _ = realServer.SetRedirects(context.Background(), nil) })
 	if got := readTable(t); got.Present {
 		t.Fatalf("before: %+v", got)
 	}
@@ -47,13 +47,13 @@ func TestKernelRedirects(t *testing.T) {
 	}
 	for _, want := range sets {
 		for range 2 {
-			if err := new(RealServer).SetRedirects(t.Context(), want); err != nil {
+			if err := realServer.SetRedirects(t.Context(), want); err != nil {
 				t.Fatalf("%v: %v", want, err)
 			}
 			got := readTable(t)
 			equate := cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
-			d := cmp.Diff(Redirects{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate)
-			if d != "" {
+			wantTable := Redirects{Present: len(want) > 0, Rules: sortedSet(want)}
+			if d := cmp.Diff(wantTable, got, equate); d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		}
@@ -79,13 +79,13 @@ func TestRedirectsWithoutNATInFamilyInet(t *testing.T) {
 
 func TestManyRedirectsAreOneTransaction(t *testing.T) {
 	testenv.Root(t)
-	t.Cleanup(func() { _ = new(RealServer).SetRedirects(context.Background(), nil) })
+	t.Cleanup(func() { _ = realServer.SetRedirects(context.Background(), nil) })
 	vip := netip.MustParseAddr("192.0.2.100")
 	var many []Redirect
 	for port := uint16(1); port <= 500; port++ {
 		many = append(many, Redirect{Protocol: "tcp", Address: vip, Port: port, To: port + 10000})
 	}
-	if err := new(RealServer).SetRedirects(t.Context(), many); err != nil {
+	if err := realServer.SetRedirects(t.Context(), many); err != nil {
 		t.Fatal(err)
 	}
 	if got := readTable(t); !got.Are(many) {
@@ -94,7 +94,7 @@ func TestManyRedirectsAreOneTransaction(t *testing.T) {
 	}
 	// An invalid redirect prevents all changes.
 	invalid := Redirect{Protocol: "icmp"}
-	err := new(RealServer).SetRedirects(t.Context(), []Redirect{many[0], invalid})
+	err := realServer.SetRedirects(t.Context(), []Redirect{many[0], invalid})
 	if err == nil {
 		t.Error("an impossible redirect is accepted")
 	}
@@ -106,7 +106,7 @@ func TestManyRedirectsAreOneTransaction(t *testing.T) {
 func TestUnknownRulesAreCountedAndOtherTablesKept(t *testing.T) {
 	testenv.Root(t)
 	want := []Redirect{redirect("tcp", "192.0.2.100:80", 8080)}
-	if err := new(RealServer).SetRedirects(t.Context(), want); err != nil {
+	if err := realServer.SetRedirects(t.Context(), want); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := nftables.New()
@@ -130,7 +130,7 @@ func TestUnknownRulesAreCountedAndOtherTablesKept(t *testing.T) {
 	t.Cleanup(func() {
 		conn.DelTable(theirs)
 		errTheirs := conn.Flush()
-		errOurs := new(RealServer).SetRedirects(context.Background(), nil)
+		errOurs := realServer.SetRedirects(context.Background(), nil)
 		if err := errors.Join(errTheirs, errOurs); err != nil {
 			t.Error(err)
 		}
@@ -138,7 +138,7 @@ func TestUnknownRulesAreCountedAndOtherTablesKept(t *testing.T) {
 	if got := readTable(t); got.Strange != 2 || len(got.Rules) != 1 {
 		t.Errorf("%+v, want one redirect and two strange things", got)
 	}
-	if err := new(RealServer).SetRedirects(t.Context(), want); err != nil {
+	if err := realServer.SetRedirects(t.Context(), want); err != nil {
 		t.Fatal(err)
 	}
 	if got := readTable(t); !got.Are(want) {

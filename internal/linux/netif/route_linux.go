@@ -113,12 +113,12 @@ func (RealServer) ReplyWays(ctx context.Context, from netip.Addr) ([]Route, erro
 // them for benchmarks. It returns several, so that lookups can find the different next hops of a multipath route.
 func sampleClients(ipv6 bool) []netip.Addr {
 	var all []netip.Addr
-	for i := range byte(8) {
+	for i := range 8 {
+		client := fmt.Sprintf("198.18.%d.1", i)
 		if ipv6 {
-			all = append(all, netip.AddrFrom16([16]byte{0x20, 0x01, 0, 2, 0, 0, 0, i, 15: 1})) // 2001:2:0:i::1
-		} else {
-			all = append(all, netip.AddrFrom4([4]byte{198, 18, i, 1}))
+			client = fmt.Sprintf("2001:2:0:%d::1", i)
 		}
+		all = append(all, netip.MustParseAddr(client))
 	}
 	return all
 }

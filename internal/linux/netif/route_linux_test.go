@@ -49,7 +49,7 @@ func TestKernelRoutes(t *testing.T) {
 	}
 	// A virtual address on lo needs no route to be a source, except the kernel's own entry in the local
 	// table.
-	must(t, apply(t, address("lo", "198.51.100.9/32")).Err())
+	mustApply(t, address("lo", "198.51.100.9/32"))
 	t.Cleanup(func() { apply(t) })
 	reply, err := RouteTo(t.Context(), addr("203.0.113.5"), addr("198.51.100.9"))
 	must(t, err)

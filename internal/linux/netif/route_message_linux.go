@@ -51,9 +51,12 @@ func listRoutes(ctx context.Context, protocol uint8, keep func(routeMessage) boo
 	var all []routeMessage
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		decode := func(body []byte) (routeMessage, bool) {
-			r, ok := decodeRoute(body, family) // a kernel without IPv6 answers with the other families
+			r, ok := decodeRoute(body, family)
+			if !ok { // for example, a kernel without IPv6 answers with the other families
+				return r, false
+			}
 			ofProtocol := protocol == anyProtocol || r.protocol == protocol
-			return r, ok && ofProtocol && keep(r)
+			return r, ofProtocol && keep(r)
 		}
 		list, err := nldump.List(ctx, unix.RTM_GETROUTE, routesRequest(family, protocol), decode)
 		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) {
@@ -122,8 +125,10 @@ func decodeHops(data []byte) (hops []nextHop) {
 		if length < unix.SizeofRtNexthop || length > len(data) {
 			break
 		}
-		gateway := nldump.Attribute(data[unix.SizeofRtNexthop:length], unix.RTA_GATEWAY)
-		hops = append(hops, nextHop{gateway: addrOf(gateway), index: intOf(data[hopIndexAt:])})
+		index := intOf(data[hopIndexAt:])
+		attributes := data[unix.SizeofRtNexthop:length]
+		gateway := nldump.Attribute(attributes, unix.RTA_GATEWAY)
+		hops = append(hops, nextHop{gateway: addrOf(gateway), index: index})
 		data = nldump.After(data, length)
 	}
 	return hops

@@ -116,11 +116,15 @@ func (t ruleTable[T]) active(c *nftables.Chain) bool {
 func (t ruleTable[T]) decode(exprs []expr.Any) (T, bool) {
 	r := t.parse(exprs)
 	want, err := t.exprs(r)
-	return r, err == nil && nft.Same(want, exprs)
+	if err != nil {
+		return r, false
+	}
+	return r, nft.Same(want, exprs)
 }
 
 func (t ruleTable[T]) set(ctx context.Context, want []T) error {
-	return describe(t.replace(ctx, want), "setting the nftables table %s", t.name)
+	err := t.replace(ctx, want)
+	return describe(err, "setting the nftables table %s", t.name)
 }
 
 func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
@@ -139,9 +143,10 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	table := &nftables.Table{Family: t.family, Name: t.name}
 	nft.Remove(conn, table)
 	if len(want) > 0 {
+		conn.AddTable(table)
 		chain := conn.AddChain(&nftables.Chain{
 			Name:     t.chain,
-			Table:    conn.AddTable(table),
+			Table:    table,
 			Type:     t.kind,
 			Hooknum:  t.hook,
 			Priority: t.priority,

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// eachIsReadBack sets several lists of rules in turn and verifies each. The last one is empty.
-func eachIsReadBack[T Rule[T]](
+// checkReadBack sets several lists of rules in turn, then an empty one, and verifies each.
+func checkReadBack[T Rule[T]](
 	t *testing.T,
 	read func(context.Context) (Rules[T], error),
 	set func(context.Context, []T) error,
@@ -22,8 +22,9 @@ func eachIsReadBack[T Rule[T]](
 ) {
 	t.Helper()
 	t.Cleanup(func() { _ = set(context.Background(), nil) })
-	for _, want := range append(sets, nil) {
-		for range 2 {
+	sets = append(sets, nil)
+	for _, want := range sets {
+		for range 2 { // a second call changes nothing
 			if err := set(t.Context(), want); err != nil {
 				t.Fatalf("%v: %v", want, err)
 			}
@@ -32,8 +33,8 @@ func eachIsReadBack[T Rule[T]](
 				t.Fatal(err)
 			}
 			equate := cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
-			d := cmp.Diff(Rules[T]{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate)
-			if d != "" {
+			wantTable := Rules[T]{Present: len(want) > 0, Rules: sortedSet(want)}
+			if d := cmp.Diff(wantTable, got, equate); d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		}
@@ -50,8 +51,8 @@ func TestKernelClamps(t *testing.T) {
 		{Address: four, Port: 0, MSS: 1436},
 	}
 	second := []Clamp{{Address: four, Port: 80, MSS: 1400}}
-	eachIsReadBack(t, new(RealServer).ReadClamps, new(RealServer).SetClamps, first, second)
-	err := new(RealServer).SetClamps(t.Context(), []Clamp{{Address: four, Port: 80, MSS: 0}})
+	checkReadBack(t, realServer.ReadClamps, realServer.SetClamps, first, second)
+	err := realServer.SetClamps(t.Context(), []Clamp{{Address: four, Port: 80, MSS: 0}})
 	if err == nil {
 		t.Error("a segment size of 0 is accepted")
 	}
@@ -61,13 +62,13 @@ func TestKernelSilences(t *testing.T) {
 	testenv.Root(t)
 	one := Silence{netip.MustParseAddr("192.0.2.100")}
 	other := Silence{netip.MustParseAddr("192.0.2.101")}
-	can, err := new(RealServer).CanSilence()
+	can, err := realServer.CanSilence()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !can {
 		var unsupported *UnsupportedError
-		err := new(RealServer).SetSilences(t.Context(), []Silence{one})
+		err := realServer.SetSilences(t.Context(), []Silence{one})
 		if !errors.As(err, &unsupported) {
 			t.Errorf("error %v, want an UnsupportedError", err)
 		}
@@ -76,7 +77,7 @@ func TestKernelSilences(t *testing.T) {
 		}
 		t.Skip("this kernel has no rules for ARP")
 	}
-	eachIsReadBack(t, new(RealServer).ReadSilences, new(RealServer).SetSilences, []Silence{other, one}, []Silence{one})
+	checkReadBack(t, realServer.ReadSilences, realServer.SetSilences, []Silence{other, one}, []Silence{one})
 	conn, err := nftables.New()
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +87,7 @@ func TestKernelSilences(t *testing.T) {
 		t.Errorf("%d tables are left (%v)", len(tables), err)
 	}
 	six := Silence{netip.MustParseAddr("2001:db8::1")}
-	if err := new(RealServer).SetSilences(t.Context(), []Silence{six}); err == nil {
+	if err := realServer.SetSilences(t.Context(), []Silence{six}); err == nil {
 		t.Error("a silence about an IPv6 address is accepted")
 	}
 }

@@ -44,7 +44,10 @@ func (RealServer) CanSilence() (bool, error) {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return false, nil
 	}
-	return err == nil, describe(err, "testing nftables rules for ARP")
+	if err != nil {
+		return false, describe(err, "testing nftables rules for ARP")
+	}
+	return true, nil
 }
 
 // silenceExprs returns the rule
@@ -55,7 +58,12 @@ func silenceExprs(s Silence) ([]expr.Any, error) {
 		return nil, fmt.Errorf("%s: ARP is only for IPv4", s.Address)
 	}
 	const senderAt = 14 // the offset of the sender's IP address
-	ipv4OverEthernet := nft.MatchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4})
+	header := []byte{
+		0, 1, // hardware type: Ethernet
+		8, 0, // protocol type: IPv4
+		6, 4, // the lengths of their addresses
+	}
+	ipv4OverEthernet := nft.MatchBytes(expr.PayloadBaseNetworkHeader, 0, header)
 	fromAddress := nft.MatchBytes(expr.PayloadBaseNetworkHeader, senderAt, s.Address.AsSlice())
 	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
 	return slices.Concat(ipv4OverEthernet, fromAddress, drop), nil

@@ -37,7 +37,9 @@ func (s *subscription) receive() ([]syscall.NetlinkMessage, error) {
 		if err != nil {
 			return nil, err
 		}
-		if sender, ok := from.(*unix.SockaddrNetlink); ok && sender.Pid == 0 { // the kernel
+		sender, ok := from.(*unix.SockaddrNetlink)
+		fromKernel := ok && sender.Pid == 0
+		if fromKernel {
 			return syscall.ParseNetlinkMessage(s.buffer[:n])
 		}
 	}

@@ -47,8 +47,9 @@ func WriteSysctl(path, value string) error {
 	if err != nil {
 		return fmt.Errorf("writing sysctl %s: %w", path, explainSysctl(err))
 	}
-	_, err = f.WriteString(value)
-	if err = errors.Join(err, f.Close()); err != nil {
+	_, writeErr := f.WriteString(value)
+	closeErr := f.Close()
+	if err := errors.Join(writeErr, closeErr); err != nil {
 		return fmt.Errorf("writing %q to sysctl %s: %w", value, path, explainSysctl(err))
 	}
 	return nil
@@ -83,6 +84,9 @@ func explainSysctl(err error) error {
 func sameValue(a, b string) bool {
 	return slices.Equal(strings.Fields(a), strings.Fields(b))
 }
+
+// hasPath reports whether a list has a sysctl with a path.
+func hasPath(list []Sysctl, path string) bool { return indexOf(list, path) >= 0 }
 
 // indexOf returns the index of the sysctl with a path, or -1.
 func indexOf(list []Sysctl, path string) int {

@@ -69,7 +69,8 @@ func TestKernelSysctlsAreRestored(t *testing.T) {
 	if diff := cmp.Diff(before, sysctlTree(t)); diff != "" {
 		t.Errorf("sysctls (-before +after):\n%s", diff)
 	}
-	if left, err := filepath.Glob(filepath.Dir(record) + "/*"); err != nil || len(left) > 0 {
+	left, err := filepath.Glob(filepath.Dir(record) + "/*")
+	if err != nil || len(left) > 0 {
 		t.Errorf("files left: %v, %v", left, err)
 	}
 	if again, err := RestoreSysctls(record); err != nil || len(again.Restored) > 0 {
@@ -169,25 +170,26 @@ func TestSysctlErrors(t *testing.T) {
 	}
 }
 
+// mountSysctlsReadOnly gives this thread a mount namespace in which /proc/sys is read-only.
+func mountSysctlsReadOnly() error {
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return err
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return err
+	}
+	if err := unix.Mount(sysctlRoot, sysctlRoot, "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
+	return unix.Mount("", sysctlRoot, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
+}
+
 func TestReadOnlyProcSysIsReported(t *testing.T) {
 	testenv.Root(t)
 	record := filepath.Join(t.TempDir(), "sysctl.json")
 	var err error
 	osthread.Do(func() {
-		err = unix.Unshare(unix.CLONE_NEWNS)
-		mounts := []struct {
-			source, target string
-			flags          uintptr
-		}{
-			{"", "/", unix.MS_REC | unix.MS_PRIVATE},
-			{sysctlRoot, sysctlRoot, unix.MS_BIND},
-			{"", sysctlRoot, unix.MS_BIND | unix.MS_REMOUNT | unix.MS_RDONLY},
-		}
-		for _, mount := range mounts {
-			if err == nil {
-				err = unix.Mount(mount.source, mount.target, "", mount.flags, "")
-			}
-		}
+		err = mountSysctlsReadOnly()
 		if err == nil {
 			_, err = ApplySysctls(record, []Sysctl{{"net/ipv4/conf/lo/arp_ignore", "1"}})
 		}

@@ -53,7 +53,8 @@ func ApplySysctls(record string, want []Sysctl) ([]SysctlChange, error) {
 		return nil, fmt.Errorf("applying sysctls: %w", err)
 	}
 	defer unlock()
-	changes, err := undo{sys: hostSysctls{}, record: record}.apply(want)
+	u := undo{sys: hostSysctls{}, record: record}
+	changes, err := u.apply(want)
 	if err != nil {
 		return changes, fmt.Errorf("applying sysctls: %w", err)
 	}
@@ -72,7 +73,8 @@ func RestoreSysctls(record string) (SysctlRestore, error) {
 		return SysctlRestore{}, fmt.Errorf("restoring sysctls: %w", err)
 	}
 	defer unlock()
-	result, err := undo{sys: hostSysctls{}, record: record}.restore()
+	u := undo{sys: hostSysctls{}, record: record}
+	result, err := u.restore()
 	if err != nil {
 		return result, fmt.Errorf("restoring sysctls: %w", err)
 	}

@@ -17,17 +17,9 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	adaptReuse := func(want []Sysctl) ([]Sysctl, error) { return u.adaptReuse(record, want) }
-	adaptations := []func([]Sysctl) ([]Sysctl, error){
-		u.applicable,
-		u.adaptForwarding,
-		adaptReuse,
-		u.keepAdvertisements,
-	}
-	for _, adapt := range adaptations {
-		if want, err = adapt(want); err != nil {
-			return nil, err
-		}
+	want, err = u.adaptToHost(record, want)
+	if err != nil {
+		return nil, err
 	}
 
 	if err := u.plan(record, want); err != nil {
@@ -63,13 +55,30 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	return changes, u.save(record)
 }
 
+// adaptToHost adapts the wanted sysctls to the interfaces, the kernel and the settings of this host.
+func (u undo) adaptToHost(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
+	want, err := u.applicable(want)
+	if err != nil {
+		return nil, err
+	}
+	want, err = u.adaptForwarding(want)
+	if err != nil {
+		return nil, err
+	}
+	want, err = u.adaptReuse(record, want)
+	if err != nil {
+		return nil, err
+	}
+	return u.keepAdvertisements(want)
+}
+
 // applicable returns the wanted sysctls, except those of missing interfaces.
 func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
 	present := map[string][]string{} // interfaces by folder
 	var out []Sysctl
 	for _, s := range want {
-		folder, name := path.Split(path.Dir(s.Path))
-		folder = path.Clean(folder)
+		dir := path.Dir(s.Path) // such as net/ipv4/conf/eth0
+		folder, name := path.Dir(dir), path.Base(dir)
 		ofInterface := folder == "net/ipv4/conf" || folder == "net/ipv6/conf"
 		if !ofInterface {
 			out = append(out, s)
@@ -93,7 +102,8 @@ func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
 func (u undo) plan(record *undoRecord, want []Sysctl) error {
 	var errs []error
 	for i, s := range want {
-		if indexOf(want, s.Path) < i {
+		duplicate := hasPath(want[:i], s.Path)
+		if duplicate {
 			errs = append(errs, fmt.Errorf("sysctl %s is wanted twice", s.Path))
 			continue
 		}
@@ -104,7 +114,7 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 		}
 		// Record the effects before their cause: restoring in reverse order starts with the
 		// cause.
-		effects, err := u.effects(s, current)
+		effects, err := u.sideEffects(s, current)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -120,8 +130,8 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 // split divides the entries into two lists. An entry is kept if its sysctl or its Cause is still wanted.
 func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
 	for _, e := range r.Entries {
-		wanted := indexOf(want, e.Path) >= 0
-		causeWanted := e.Cause != "" && indexOf(want, e.Cause) >= 0
+		wanted := hasPath(want, e.Path)
+		causeWanted := e.Cause != "" && hasPath(want, e.Cause)
 		if wanted || causeWanted {
 			kept = append(kept, e)
 		} else {
@@ -139,7 +149,8 @@ const passes = 2
 func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 	var changes []SysctlChange
 	failed := map[string]error{}
-	for pass := range passes + 1 { // the last pass only verifies
+	for pass := range passes + 1 {
+		verifyOnly := pass == passes
 		for _, s := range want {
 			if failed[s.Path] != nil {
 				continue
@@ -148,13 +159,16 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 			switch {
 			case err != nil:
 				failed[s.Path] = err
-			case sameValue(current, s.Value):
-			case pass == passes:
+			case sameValue(current, s.Value): // nothing to write
+			case verifyOnly:
 				failed[s.Path] = fmt.Errorf("setting sysctl %s: the value is still %q", s, current)
 			default:
-				failed[s.Path] = u.sys.writeSysctl(s.Path, s.Value)
+				if err := u.sys.writeSysctl(s.Path, s.Value); err != nil {
+					failed[s.Path] = err
+					continue
+				}
 				changedBefore := slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path })
-				if failed[s.Path] == nil && !changedBefore {
+				if !changedBefore {
 					changes = append(changes, SysctlChange{Path: s.Path, From: current, Value: s.Value})
 				}
 			}
@@ -181,7 +195,8 @@ func (u undo) adaptReuse(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
 		return want, nil
 	}
 	want = slices.Clone(want)
-	if tracked, _ := u.valueAfter(record, want, IPVSConntrack); tracked > 0 { // a kernel may lack the parameter
+	conntrack, _ := u.valueAfter(record, want, IPVSConntrack) // zero if the kernel lacks the parameter
+	if conntrack > 0 {
 		want[i].Value = "1"
 		return want, nil
 	}
@@ -206,8 +221,11 @@ func (u undo) valueAfter(record *undoRecord, want []Sysctl, path string) (int, e
 	if i := indexOf(want, path); i >= 0 {
 		return strconv.Atoi(want[i].Value)
 	}
-	if i := record.find(path); i >= 0 && record.Entries[i].expects(value) {
-		return strconv.Atoi(record.Entries[i].Earlier)
+	if i := record.find(path); i >= 0 {
+		entry := record.Entries[i]
+		if entry.expects(value) {
+			return strconv.Atoi(entry.Earlier)
+		}
 	}
 	return strconv.Atoi(value)
 }
@@ -228,6 +246,7 @@ func (u undo) restore() (SysctlRestore, error) {
 func (u undo) restoreEntries(entries []undoEntry) (SysctlRestore, error) {
 	var result SysctlRestore
 	var target []Sysctl
+	isLeft := map[string]bool{} // the paths in result.Left
 	var errs []error
 	for _, e := range slices.Backward(entries) {
 		current, err := u.sys.readSysctl(e.Path)
@@ -243,13 +262,15 @@ func (u undo) restoreEntries(entries []undoEntry) (SysctlRestore, error) {
 			ours := slices.Concat(e.Along, e.Ours)
 			left := SysctlLeft{Path: e.Path, Earlier: e.Earlier, Ours: ours[len(ours)-1], Now: current}
 			result.Left = append(result.Left, left)
+			isLeft[e.Path] = true
 		}
 	}
-	if indexOf(target, Forwarding6) >= 0 {
+	if hasPath(target, Forwarding6) {
+		// Restoring Forwarding6 may disable forwarding for single interfaces, so write their values again.
 		forced, err := u.forcedForwarding()
 		errs = append(errs, err)
 		missing := slicesx.Filter(forced, func(s Sysctl) bool {
-			return indexOf(target, s.Path) < 0
+			return !hasPath(target, s.Path)
 		})
 		target = append(target, missing...)
 	}
@@ -257,7 +278,7 @@ func (u undo) restoreEntries(entries []undoEntry) (SysctlRestore, error) {
 	changes, err := u.set(target)
 	errs = append(errs, err)
 	result.Restored = slicesx.Filter(changes, func(c SysctlChange) bool {
-		return !slices.ContainsFunc(result.Left, func(l SysctlLeft) bool { return l.Path == c.Path })
+		return !isLeft[c.Path]
 	})
 	return result, errors.Join(errs...)
 }

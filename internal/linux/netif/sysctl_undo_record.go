@@ -90,7 +90,7 @@ func decodeRecord(data []byte) (*undoRecord, error) {
 		if _, err := sysctlFile(e.Path); err != nil {
 			return nil, fmt.Errorf("entry %d: %q is %w", i, e.Path, err)
 		}
-		hasValue := len(e.Ours)+len(e.Along) > 0
+		hasValue := len(e.Ours) > 0 || len(e.Along) > 0
 		duplicate := r.find(e.Path) != i
 		if !hasValue || duplicate {
 			return nil, fmt.Errorf("entry %d: %s has no value or is a duplicate", i, e.Path)

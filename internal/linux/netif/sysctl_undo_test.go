@@ -18,8 +18,8 @@ const (
 	record = "/run/x/sysctl.json"
 )
 
-// found has the original sysctls of a host.
-func found() map[string]string {
+// originals has the original sysctls of a host.
+func originals() map[string]string {
 	return map[string]string{
 		all + "arp_ignore":                 "0",
 		all + "arp_announce":               "0",
@@ -36,7 +36,7 @@ func found() map[string]string {
 	}
 }
 
-func realServer() []Sysctl {
+func realServerSysctls() []Sysctl {
 	return []Sysctl{
 		{all + "arp_ignore", "1"},
 		{eth0 + "arp_ignore", "1"},
@@ -45,13 +45,14 @@ func realServer() []Sysctl {
 	}
 }
 
-// router contains a sysctl that the kernel changes together with another one.
-func router() []Sysctl {
+// routerSysctls contains a sysctl that the kernel changes together with another one.
+func routerSysctls() []Sysctl {
 	return []Sysctl{{Forwarding6, "1"}, {all + "arp_ignore", "2"}, {"net/ipv6/conf/lo/forwarding", "0"}}
 }
 
-func with(values map[string]string, want []Sysctl) map[string]string {
-	values = maps.Clone(values)
+// originalsWith returns the original sysctls, overwritten with the wanted values.
+func originalsWith(want []Sysctl) map[string]string {
+	values := originals()
 	for _, s := range want {
 		values[s.Path] = s.Value
 	}
@@ -59,9 +60,10 @@ func with(values map[string]string, want []Sysctl) map[string]string {
 }
 
 func TestRestoreUndoesApply(t *testing.T) {
-	for name, want := range map[string][]Sysctl{"real server": realServer(), "router": router()} {
+	tests := map[string][]Sysctl{"real server": realServerSysctls(), "router": routerSysctls()}
+	for name, want := range tests {
 		t.Run(name, func(t *testing.T) {
-			s := newFakeSystem(found())
+			s := newFakeSystem(originals())
 			u := undo{s, record}
 			if _, err := u.apply(want); err != nil {
 				t.Fatal(err)
@@ -74,7 +76,7 @@ func TestRestoreUndoesApply(t *testing.T) {
 			if _, err := u.restore(); err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(found(), s.sysctls); diff != "" {
+			if diff := cmp.Diff(originals(), s.sysctls); diff != "" {
 				t.Errorf("sysctls (-found +now):\n%s", diff)
 			}
 			if len(s.files) > 0 {
@@ -85,9 +87,9 @@ func TestRestoreUndoesApply(t *testing.T) {
 }
 
 func TestRecordIsSavedBeforeFirstChange(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	u := undo{s, record}
-	if _, err := u.apply(realServer()); err != nil {
+	if _, err := u.apply(realServerSysctls()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := u.restore(); err != nil {
@@ -103,7 +105,7 @@ func TestRecordIsSavedBeforeFirstChange(t *testing.T) {
 }
 
 func TestSecondApplyKeepsRecordedValue(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	u := undo{s, record}
 	for _, value := range []string{"1", "1", "2"} {
 		if _, err := u.apply([]Sysctl{{eth0 + "arp_ignore", value}}); err != nil {
@@ -119,29 +121,29 @@ func TestSecondApplyKeepsRecordedValue(t *testing.T) {
 }
 
 func TestApplyRestoresUnwantedSysctls(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	u := undo{s, record}
-	both := append(router(), realServer()[1:]...) // the router has its own value for the first sysctl
-	for _, want := range [][]Sysctl{both, realServer()} {
+	both := append(routerSysctls(), realServerSysctls()[1:]...) // the router has its own value for the first sysctl
+	for _, want := range [][]Sysctl{both, realServerSysctls()} {
 		if _, err := u.apply(want); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if diff := cmp.Diff(with(found(), realServer()), s.sysctls); diff != "" {
+	if diff := cmp.Diff(originalsWith(realServerSysctls()), s.sysctls); diff != "" {
 		t.Errorf("sysctls (-want +got):\n%s", diff)
 	}
 	if _, err := u.apply(nil); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(found(), s.sysctls); diff != "" || len(s.files) > 0 {
+	if diff := cmp.Diff(originals(), s.sysctls); diff != "" || len(s.files) > 0 {
 		t.Errorf("files %v, sysctls after applying nothing (-found +now):\n%s", s.files, diff)
 	}
 }
 
 func TestRestoreKeepsValueOfAnotherProgram(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	u := undo{s, record}
-	if _, err := u.apply(realServer()); err != nil {
+	if _, err := u.apply(realServerSysctls()); err != nil {
 		t.Fatal(err)
 	}
 	s.sysctls[all+"arp_ignore"] = "3"
@@ -162,6 +164,9 @@ func TestRestoreKeepsValueOfAnotherProgram(t *testing.T) {
 
 func TestInvalidInputChangesNothing(t *testing.T) {
 	good := `{"version":1,"boot":"boot 1","entries":[{"path":"net/x","earlier":"0","ours":["1"]}]}`
+	unknownVersion := strings.Replace(good, `"version":1`, `"version":7`, 1)
+	pathOutside := strings.Replace(good, "net/x", "../x", 1)
+	noNewValue := strings.Replace(good, `"ours":["1"]`, `"ours":[]`, 1)
 	tests := []struct {
 		name    string
 		prepare func(*fakeSystem)
@@ -171,64 +176,65 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 		{
 			name:    "empty record",
 			prepare: func(s *fakeSystem) { s.files[record] = "\n" },
-			want:    realServer(),
+			want:    realServerSysctls(),
 			message: "is damaged, so the previous values are unknown; nothing was changed",
 		},
 		{
 			name:    "cut record",
 			prepare: func(s *fakeSystem) { s.files[record] = good[:40] },
-			want:    realServer(),
+			want:    realServerSysctls(),
 			message: "unexpected EOF",
 		},
 		{
 			name:    "two records",
 			prepare: func(s *fakeSystem) { s.files[record] = good + good },
-			want:    realServer(),
+			want:    realServerSysctls(),
 			message: "unexpected data after the end",
 		},
 		{
 			name:    "unknown version",
-			prepare: func(s *fakeSystem) { s.files[record] = strings.Replace(good, ":1", ":7", 1) },
-			want:    realServer(),
+			prepare: func(s *fakeSystem) { s.files[record] = unknownVersion },
+			want:    realServerSysctls(),
 			message: "version 7, want 1",
 		},
 		{
 			name:    "path outside",
-			prepare: func(s *fakeSystem) { s.files[record] = strings.Replace(good, "net/x", "../x", 1) },
-			want:    realServer(),
+			prepare: func(s *fakeSystem) { s.files[record] = pathOutside },
+			want:    realServerSysctls(),
 			message: `"../x" is not a path below /proc/sys`,
 		},
 		{
 			name:    "missing new value",
-			prepare: func(s *fakeSystem) { s.files[record] = strings.Replace(good, `"1"`, "", 1) },
-			want:    realServer(),
+			prepare: func(s *fakeSystem) { s.files[record] = noNewValue },
+			want:    realServerSysctls(),
 			message: "has no value",
 		},
 		{
 			name:    "unknown sysctl",
 			prepare: func(*fakeSystem) {},
-			want:    append(realServer(), Sysctl{eth0 + "arp_accept", "1"}),
+			want:    append(realServerSysctls(), Sysctl{eth0 + "arp_accept", "1"}),
 			message: "reading sysctl net/ipv4/conf/eth0/arp_accept",
 		},
 		{
 			name:    "wanted twice",
 			prepare: func(*fakeSystem) {},
-			want:    append(realServer(), realServer()[0]),
+			want:    append(realServerSysctls(), realServerSysctls()[0]),
 			message: "is wanted twice",
 		},
 		{
 			name:    "full disk",
 			prepare: func(s *fakeSystem) { s.refuse[record] = syscall.ENOSPC },
-			want:    realServer(),
+			want:    realServerSysctls(),
 			message: "no space left on device",
 		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			s := newFakeSystem(found())
+			s := newFakeSystem(originals())
 			test.prepare(s)
 			before := maps.Clone(s.files)
-			_, err := undo{s, record}.apply(test.want)
+			u := undo{s, record}
+			_, err := u.apply(test.want)
 			if err == nil || !strings.Contains(err.Error(), test.message) {
 				t.Errorf("error %v, want %q in it", err, test.message)
 			}
@@ -236,7 +242,7 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 			if refused && test.name == "full disk" {
 				t.Errorf("error %v blames the kernel for a full disk", err)
 			}
-			if diff := cmp.Diff(found(), s.sysctls); diff != "" {
+			if diff := cmp.Diff(originals(), s.sysctls); diff != "" {
 				t.Errorf("sysctls (-found +now):\n%s", diff)
 			}
 			if diff := cmp.Diff(before, s.files); diff != "" {
@@ -247,15 +253,15 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 }
 
 func TestFailureAffectsOnlyItsSysctl(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	s.refuse[eth0+"arp_ignore"] = syscall.EINVAL
 	u := undo{s, record}
-	_, err := u.apply(realServer())
+	_, err := u.apply(realServerSysctls())
 	_, refused := errors.AsType[*SysctlError](err)
 	if !refused || !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("error %v, want a SysctlError because of EINVAL", err)
 	}
-	want := found()
+	want := originals()
 	want[all+"arp_ignore"] = "1"
 	want[all+"arp_announce"] = "2"
 	if diff := cmp.Diff(want, s.sysctls); diff != "" {
@@ -264,20 +270,20 @@ func TestFailureAffectsOnlyItsSysctl(t *testing.T) {
 	if _, err := u.restore(); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(found(), s.sysctls); diff != "" {
+	if diff := cmp.Diff(originals(), s.sysctls); diff != "" {
 		t.Errorf("sysctls after the restore (-found +now):\n%s", diff)
 	}
 }
 
 func TestMissingInterfaceAffectsOnlyItsSysctls(t *testing.T) {
 	const late = "net/ipv4/conf/eth7/arp_ignore"
-	want := append(realServer(), Sysctl{late, "1"})
-	s := newFakeSystem(found())
+	want := append(realServerSysctls(), Sysctl{late, "1"})
+	s := newFakeSystem(originals())
 	u := undo{s, record}
 	// The value of a new interface, or empty if the interface is missing.
 	for _, value := range []string{"", "0", "", "2"} {
 		delete(s.sysctls, late)
-		expected := with(found(), realServer())
+		expected := originalsWith(realServerSysctls())
 		if value != "" {
 			s.sysctls[late] = value
 			expected[late] = "1"
@@ -292,16 +298,16 @@ func TestMissingInterfaceAffectsOnlyItsSysctls(t *testing.T) {
 	if _, err := u.restore(); err != nil {
 		t.Fatal(err)
 	}
-	restored := with(found(), []Sysctl{{late, "2"}})
+	restored := originalsWith([]Sysctl{{late, "2"}})
 	if diff := cmp.Diff(restored, s.sysctls); diff != "" {
 		t.Errorf("sysctls after the restore (-found +now):\n%s", diff)
 	}
 }
 
 func TestRecordStaysWhenARestoreFails(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	u := undo{s, record}
-	if _, err := u.apply(realServer()); err != nil {
+	if _, err := u.apply(realServerSysctls()); err != nil {
 		t.Fatal(err)
 	}
 	s.refuse[all+"arp_ignore"] = syscall.EROFS
@@ -312,20 +318,20 @@ func TestRecordStaysWhenARestoreFails(t *testing.T) {
 	if _, err := u.restore(); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(found(), s.sysctls); diff != "" || len(s.files) > 0 {
+	if diff := cmp.Diff(originals(), s.sysctls); diff != "" || len(s.files) > 0 {
 		t.Errorf("files %v, sysctls (-found +now):\n%s", s.files, diff)
 	}
 }
 
 func TestRecordOfEarlierBootIsIgnored(t *testing.T) {
-	s := newFakeSystem(found())
+	s := newFakeSystem(originals())
 	u := undo{s, record}
-	if _, err := u.apply(realServer()); err != nil {
+	if _, err := u.apply(realServerSysctls()); err != nil {
 		t.Fatal(err)
 	}
 	s.id = "boot 2"
-	s.sysctls = with(found(), []Sysctl{{all + "arp_ignore", "2"}})
-	if _, err := u.apply(realServer()); err != nil {
+	s.sysctls = originalsWith([]Sysctl{{all + "arp_ignore", "2"}})
+	if _, err := u.apply(realServerSysctls()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := u.restore(); err != nil {
@@ -339,10 +345,10 @@ func TestRecordOfEarlierBootIsIgnored(t *testing.T) {
 // After crashes at any two steps, the next call must succeed.
 func TestCrashAtEveryStep(t *testing.T) {
 	// Start with a new host, or with different sysctls applied.
-	starts := map[string][]Sysctl{"first": nil, "after another set": realServer()}
+	starts := map[string][]Sysctl{"first": nil, "after another set": realServerSysctls()}
 	runs := map[string]func(undo) error{
 		"apply": func(u undo) error {
-			_, err := u.apply(router())
+			_, err := u.apply(routerSysctls())
 			return err
 		},
 		"restore": func(u undo) error {
@@ -365,7 +371,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 // host, to which the sysctls in start are applied.
 func crashTwice(t *testing.T, start []Sysctl, first, second func(undo) error) {
 	begin := func() (*fakeSystem, undo) {
-		s := newFakeSystem(found())
+		s := newFakeSystem(originals())
 		u := undo{s, record}
 		if start != nil {
 			if _, err := u.apply(start); err != nil {
@@ -403,27 +409,29 @@ func crashTwice(t *testing.T, start []Sysctl, first, second func(undo) error) {
 	}
 }
 
+// checkConverges checks that restore returns to the original values after a crash, with or without an apply before it.
 func checkConverges(t *testing.T, at string, s *fakeSystem, u undo) {
 	t.Helper()
 	copied := *s
 	copied.sysctls = maps.Clone(s.sysctls)
 	copied.files = maps.Clone(s.files)
-	if _, err := (undo{&copied, record}).restore(); err != nil {
+	onCopy := undo{&copied, record}
+	if _, err := onCopy.restore(); err != nil {
 		t.Fatalf("%s: restore: %v", at, err)
 	}
-	if diff := cmp.Diff(found(), copied.sysctls); diff != "" || len(copied.files) > 0 {
+	if diff := cmp.Diff(originals(), copied.sysctls); diff != "" || len(copied.files) > 0 {
 		t.Fatalf("%s, then restored: files %v, sysctls (-found +now):\n%s", at, copied.files, diff)
 	}
-	if _, err := u.apply(realServer()); err != nil {
+	if _, err := u.apply(realServerSysctls()); err != nil {
 		t.Fatalf("%s: apply: %v", at, err)
 	}
-	if diff := cmp.Diff(with(found(), realServer()), s.sysctls); diff != "" {
+	if diff := cmp.Diff(originalsWith(realServerSysctls()), s.sysctls); diff != "" {
 		t.Fatalf("%s, then applied: sysctls (-want +got):\n%s", at, diff)
 	}
 	if _, err := u.restore(); err != nil {
 		t.Fatalf("%s: restore after apply: %v", at, err)
 	}
-	if diff := cmp.Diff(found(), s.sysctls); diff != "" || len(s.files) > 0 {
+	if diff := cmp.Diff(originals(), s.sysctls); diff != "" || len(s.files) > 0 {
 		t.Fatalf("%s, then applied and restored: files %v, sysctls (-found +now):\n%s", at, s.files, diff)
 	}
 }

@@ -17,6 +17,7 @@ func TestWatchSysctlReportsWrites(t *testing.T) {
 	ended := make(chan error)
 	report := func() { reported.Store(true) }
 	go func() { ended <- WatchSysctl(ctx, path, report) }()
+	// Write in each round, because the watch may not have begun yet.
 	testenv.Await(t, "a write to be reported", func() bool {
 		testenv.Must(t, WriteSysctl(path, "0"))
 		return reported.Load()

@@ -63,22 +63,15 @@ func tunnelOf(link netlink.Link) Tunnel {
 //
 // EnsureTunnel loads the kernel module if that is allowed. The call can be repeated at any time.
 func (RealServer) EnsureTunnel(ctx context.Context, name string, mtu int) error {
-	return describe(ensureTunnel(ctx, name, mtu), "setting up tunnel device %s", name)
+	err := ensureTunnel(ctx, name, mtu)
+	return describe(err, "setting up tunnel device %s", name)
 }
 
 func ensureTunnel(ctx context.Context, name string, mtu int) error {
 	kind := kindOf(name)
 	link, err := findLink(ctx, name)
 	if errors.Is(err, ErrNoInterface) {
-		err = netlink.LinkAdd(&netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Name: name}, LinkType: kind.link})
-		switch {
-		case errors.Is(err, unix.EOPNOTSUPP):
-			return &UnsupportedError{
-				Feature: kind.feature,
-				Remedy:  "load the kernel module " + kind.module + " (modprobe " + kind.module + "), or use a kernel that has it",
-				Err:     err,
-			}
-		case err != nil && !errors.Is(err, fs.ErrExist): // loading the module adds the device
+		if err := addTunnel(name, kind); err != nil {
 			return err
 		}
 		link, err = findLink(ctx, name)
@@ -114,6 +107,23 @@ func ensureTunnel(ctx context.Context, name string, mtu int) error {
 	return nil
 }
 
+func addTunnel(name string, kind tunnelKind) error {
+	attrs := netlink.LinkAttrs{Name: name}
+	err := netlink.LinkAdd(&netlink.GenericLink{LinkAttrs: attrs, LinkType: kind.link})
+	switch {
+	case errors.Is(err, unix.EOPNOTSUPP):
+		return &UnsupportedError{
+			Feature: kind.feature,
+			Remedy: "load the kernel module " + kind.module + " (modprobe " + kind.module + "), " +
+				"or use a kernel that has it",
+			Err: err,
+		}
+	case errors.Is(err, fs.ErrExist): // loading the module has added the device
+		return nil
+	}
+	return err
+}
+
 // RestoreTunnel restores the state that a tunnel device had before EnsureTunnel. The argument ours lists the MTUs that
 // haldir has set. Any other MTU stays, because another program set it. A device that comes with the kernel module
 // cannot be deleted, so it is only set down.
@@ -122,7 +132,8 @@ func (RealServer) RestoreTunnel(ctx context.Context, before Tunnel, ours ...int)
 	if errors.Is(err, ErrNoInterface) {
 		return nil
 	}
-	if err == nil && link.Type() == kindOf(before.Name).link {
+	wantType := kindOf(before.Name).link
+	if err == nil && link.Type() == wantType {
 		err = restoreTunnel(link, before, ours)
 	}
 	return describe(err, "restoring tunnel device %s", before.Name)

@@ -21,17 +21,17 @@ func TestKernelWithoutTunnelsIsReported(t *testing.T) {
 	if hasIPIP(t) {
 		t.Skip("this kernel has ipip")
 	}
-	err := new(RealServer).EnsureTunnel(t.Context(), "tunl0", 0)
+	err := realServer.EnsureTunnel(t.Context(), "tunl0", 0)
 	var unsupported *UnsupportedError
 	isUnsupported := errors.As(err, &unsupported) && errors.Is(err, errors.ErrUnsupported)
 	if !isUnsupported || !strings.Contains(err.Error(), "modprobe ipip") {
 		t.Errorf("error %v, want an UnsupportedError with the remedy", err)
 	}
-	before, err := new(RealServer).ReadTunnel(t.Context(), "tunl0")
+	before, err := realServer.ReadTunnel(t.Context(), "tunl0")
 	if err != nil || before != (Tunnel{Name: "tunl0"}) {
 		t.Errorf("tunnel %+v, %v, want none", before, err)
 	}
-	must(t, new(RealServer).RestoreTunnel(t.Context(), before))
+	must(t, realServer.RestoreTunnel(t.Context(), before))
 }
 
 func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
@@ -47,7 +47,7 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 		t.Run(device, func(t *testing.T) {
 			read := func() Tunnel {
 				t.Helper()
-				tunnel, err := new(RealServer).ReadTunnel(t.Context(), device)
+				tunnel, err := realServer.ReadTunnel(t.Context(), device)
 				must(t, err)
 				return tunnel
 			}
@@ -56,8 +56,8 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 			if before.Up {
 				t.Fatal("it is up in a new namespace")
 			}
-			must(t, new(RealServer).EnsureTunnel(t.Context(), device, 0))
-			must(t, new(RealServer).RestoreTunnel(t.Context(), before))
+			must(t, realServer.EnsureTunnel(t.Context(), device, 0))
+			must(t, realServer.RestoreTunnel(t.Context(), before))
 			before = read()
 			if before.Up || !before.Exists || before.MTU < 1280 {
 				t.Fatalf("%+v, want a device that is down", before)
@@ -68,7 +68,7 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 				t.Fatalf("%+v, want an inner protocol: %v", before, wantInnerProtocol)
 			}
 			for _, mtu := range []int{1400, 1400, 0} {
-				must(t, new(RealServer).EnsureTunnel(t.Context(), device, mtu))
+				must(t, realServer.EnsureTunnel(t.Context(), device, mtu))
 				link, err := netlink.LinkByName(device)
 				must(t, err)
 				const want = unix.IFF_UP | unix.IFF_NOARP
@@ -86,7 +86,7 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 				vips = append(vips, address(device, "2001:db8::9/128"))
 			}
 			must(t, WriteSysctl("net/ipv6/conf/"+device+"/disable_ipv6", "0"))
-			must(t, apply(t, vips...).Err())
+			mustApply(t, vips...)
 			link, err := netlink.LinkByName(device)
 			must(t, err)
 			held := kernelAddresses(t, link)
@@ -100,18 +100,19 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 			list, err := NewAddresses().Read(t.Context())
 			must(t, err)
 			for _, p := range list {
-				if p.Interface == device && !p.Ours && !ByKernel(p.Address) {
+				addedByKernel := p.Interface == device && !p.Ours
+				if addedByKernel && !ByKernel(p.Address) {
 					t.Errorf("the kernel added %s, but ByKernel reports false", p.Address)
 				}
 			}
-			must(t, apply(t).Err())
-			must(t, new(RealServer).RestoreTunnel(t.Context(), before, 1400))
+			mustApply(t)
+			must(t, realServer.RestoreTunnel(t.Context(), before, 1400))
 			if after := read(); after != before {
 				t.Errorf("tunnel %+v, want %+v", after, before)
 			}
 			// Keep an MTU of another program.
-			must(t, new(RealServer).EnsureTunnel(t.Context(), device, 1300))
-			must(t, new(RealServer).RestoreTunnel(t.Context(), before, 1400))
+			must(t, realServer.EnsureTunnel(t.Context(), device, 1300))
+			must(t, realServer.RestoreTunnel(t.Context(), before, 1400))
 			if after := read(); after.MTU != 1300 {
 				t.Errorf("tunnel %+v, want the MTU that another program set", after)
 			}
@@ -125,14 +126,14 @@ func TestKernelReceivesGUE(t *testing.T) {
 		t.Fatalf("loading fou: %v: %s", err, out)
 	}
 	for _, port := range []netip.AddrPort{GUEPort(6080, forIPv4), GUEPort(6080, forIPv6)} {
-		must(t, new(RealServer).AddGUEPort(t.Context(), port))
-		got, err := new(RealServer).GUEPorts(t.Context())
+		must(t, realServer.AddGUEPort(t.Context(), port))
+		got, err := realServer.GUEPorts(t.Context())
 		if err != nil || !slices.Equal(got, []netip.AddrPort{port}) {
 			t.Errorf("GUE is received at %v, %v, want %s", got, err, port)
 		}
-		must(t, new(RealServer).RemoveGUEPort(t.Context(), port))
+		must(t, realServer.RemoveGUEPort(t.Context(), port))
 	}
-	got, err := new(RealServer).GUEPorts(t.Context())
+	got, err := realServer.GUEPorts(t.Context())
 	if err != nil || len(got) != 0 {
 		t.Errorf("GUE is received at %v, %v after it was removed", got, err)
 	}
@@ -140,11 +141,11 @@ func TestKernelReceivesGUE(t *testing.T) {
 
 func TestKernelDeviceOfWrongTypeIsRejected(t *testing.T) {
 	link, _ := newVeth(t, "tunl7", "tunl7p")
-	err := new(RealServer).EnsureTunnel(t.Context(), "tunl7", 0)
+	err := realServer.EnsureTunnel(t.Context(), "tunl7", 0)
 	if err == nil || !strings.Contains(err.Error(), `setting up tunnel device tunl7: its type is "veth", not "ipip"`) {
 		t.Errorf("error %v, want the type named", err)
 	}
-	must(t, new(RealServer).RestoreTunnel(t.Context(), Tunnel{Name: "tunl7"}))
+	must(t, realServer.RestoreTunnel(t.Context(), Tunnel{Name: "tunl7"}))
 	if _, err := netlink.LinkByIndex(link.Attrs().Index); err != nil {
 		t.Errorf("a device that is no tunnel was removed: %v", err)
 	}

@@ -79,17 +79,25 @@ type VirtualLinkResult struct {
 func (r VirtualLinkResult) Err() error { return joinFailures(r.Failed) }
 
 // record records the result of a change. A failure is described by op, such as "adding", and a success by past, such as
-// "added". A caller that knows the outcome may leave the other word empty.
+// "added".
 func (r *VirtualLinkResult) record(op, past string, l VirtualLink, err error) {
 	if err != nil {
-		r.Failed = append(r.Failed, &ChangeError{
-			Op:      op,
-			What:    "virtual interface " + l.Name,
-			Address: Address{Interface: l.Name},
-			Err:     explain(err),
-		})
+		r.recordFailure(op, l, err)
 		return
 	}
+	r.recordSuccess(past, l)
+}
+
+func (r *VirtualLinkResult) recordFailure(op string, l VirtualLink, err error) {
+	r.Failed = append(r.Failed, &ChangeError{
+		Op:      op,
+		What:    "virtual interface " + l.Name,
+		Address: Address{Interface: l.Name},
+		Err:     explain(err),
+	})
+}
+
+func (r *VirtualLinkResult) recordSuccess(past string, l VirtualLink) {
 	r.Changed = append(r.Changed, past+" "+l.String())
 }
 
@@ -123,165 +131,166 @@ var (
 // PrepareLinks adds the desired links, removes those of our links that are not desired, and sets links down that should
 // be down. It sets no link up. It skips a link if the link should be down and its parent is missing. A link that is
 // down does not answer for its addresses, so set the link down before you remove the addresses.
-func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+func (d Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	var result VirtualLinkResult
-	links, err := v.links(ctx)
+	links, err := d.links(ctx)
 	if err != nil {
 		return result, err
 	}
 
 	for _, l := range links {
-		describesLink := func(d VirtualLink) bool { return d.matches(l, links) }
-		if l.Virtual && !slices.ContainsFunc(desired, describesLink) {
-			err := v.remove(l.Index)
+		describesLink := func(want VirtualLink) bool { return want.matches(l, links) }
+		surplus := l.Virtual && !slices.ContainsFunc(desired, describesLink)
+		if surplus {
+			err := d.remove(l.Index)
 			result.record("removing", "removed", virtualOf(l, links), err)
 		}
 	}
 
 	// Set links down first, because another node already answers for their addresses.
-	for _, d := range desired {
-		l, exists := d.existing(links)
-		if exists && l.Up && !d.Up {
-			err := v.setUp(l.Index, false)
-			result.record("lowering", "lowered", d, err)
+	for _, want := range desired {
+		l, exists := want.existing(links)
+		if exists && l.Up && !want.Up {
+			err := d.setUp(l.Index, false)
+			result.record("lowering", "lowered", want, err)
 		}
 	}
 
-	for _, d := range desired {
-		if _, hasParent := find(links, d.Parent); hasParent || d.Up {
-			v.prepareLink(d, links, &result)
+	for _, want := range desired {
+		_, hasParent := linkNamed(links, want.Parent)
+		if hasParent || want.Up {
+			d.prepareLink(want, links, &result)
 		}
 	}
 	return result, nil
 }
 
 // prepareLink adds a desired link if it is missing, and corrects its settings.
-func (v Director) prepareLink(d VirtualLink, links []Link, result *VirtualLinkResult) {
-	l, found := find(links, d.Name)
-	matches := found && d.matches(l, links)
+func (d Director) prepareLink(want VirtualLink, links []Link, result *VirtualLinkResult) {
+	l, found := linkNamed(links, want.Name)
+	matches := found && want.matches(l, links)
 	foreign := found && !l.Virtual
-	if d.dummy() {
+	if want.dummy() {
 		if !matches && !foreign { // a dummy serves even if another program has added it
-			err := v.addDummy(d.Name)
-			result.record("adding", "added", d, err)
+			err := d.addDummy(want.Name)
+			result.record("adding", "added", want, err)
 		}
 		return
 	}
 
 	switch {
 	case matches:
-		if l.Up && d.Up {
-			v.setMuted(d, l, result)
+		if l.Up && want.Up {
+			d.setMuted(want, l, result)
 		}
 	case foreign:
-		result.record("adding", "", d, errNameTaken)
+		result.recordFailure("adding", want, errNameTaken)
 		return
 	default:
-		err := v.addToParent(d, links)
-		result.record("adding", "added", d, err)
+		err := d.addToParent(want, links)
+		result.record("adding", "added", want, err)
 	}
-	if err := v.setParameters(d); err != nil {
-		result.record("setting up", "", d, err)
+	if err := d.setParameters(want); err != nil {
+		result.recordFailure("setting up", want, err)
 	}
 }
 
 // setMuted mutes or unmutes a link that is up. If muting fails, it sets the link down.
-func (v Director) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
-	changed, err := v.ensureMuted(l, d.Muted)
+func (d Director) setMuted(want VirtualLink, l Link, result *VirtualLinkResult) {
+	changed, err := d.ensureMuted(l, want.Muted)
 	switch {
-	case err == nil && !changed:
-	case err == nil && d.Muted:
-		result.record("", "muted", d, nil)
-	case err == nil:
-		result.record("", "unmuted", d, nil)
-	case d.Muted:
+	case err != nil && want.Muted:
 		past := fmt.Sprintf("lowered, since it cannot be muted (%v),", err)
-		lowerErr := v.setUp(l.Index, false)
-		result.record("lowering", past, d, lowerErr)
-	default:
-		result.record("unmuting", "", d, err)
+		lowerErr := d.setUp(l.Index, false)
+		result.record("lowering", past, want, lowerErr)
+	case err != nil:
+		result.recordFailure("unmuting", want, err)
+	case changed && want.Muted:
+		result.recordSuccess("muted", want)
+	case changed:
+		result.recordSuccess("unmuted", want)
 	}
 }
 
 // ensureMuted mutes or unmutes a link, and reports whether that was necessary.
-func (v Director) ensureMuted(l Link, want bool) (changed bool, err error) {
-	muted, err := v.muted(l.Index)
+func (d Director) ensureMuted(l Link, want bool) (changed bool, err error) {
+	muted, err := d.muted(l.Index)
 	if err != nil {
 		return false, err
 	}
 	if muted == want {
 		return false, nil
 	}
-	return true, v.mute(l.Index, want)
+	return true, d.mute(l.Index, want)
 }
 
 // addToParent adds a desired link on top of its parent, which must be one of links.
-func (v Director) addToParent(d VirtualLink, links []Link) error {
-	parent, found := find(links, d.Parent)
+func (d Director) addToParent(want VirtualLink, links []Link) error {
+	parent, found := linkNamed(links, want.Parent)
 	switch {
 	case !found:
-		return fmt.Errorf("%s: %w", d.Parent, ErrNoInterface)
+		return fmt.Errorf("%s: %w", want.Parent, ErrNoInterface)
 	case parent.Type == "macvlan" || parent.Type == "macvtap":
 		return errOnMacvlan
 	}
-	return v.add(parent, d)
+	return d.add(parent, want)
 }
 
 // RaiseLinks sets the desired links up. When it returns, this host accepts packets for
 // their addresses.
-func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+func (d Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	var result VirtualLinkResult
-	links, err := v.links(ctx)
+	links, err := d.links(ctx)
 	if err != nil {
 		return result, err
 	}
 	var raised []int // the indexes of the raised IPv6 links whose parent is running
-	for _, d := range desired {
-		if !d.Up || d.Muted { // raising a link only to mute it has no use
+	for _, want := range desired {
+		if !want.Up || want.Muted { // raising a link only to mute it has no use
 			continue
 		}
-		l, exists := d.existing(links)
+		l, exists := want.existing(links)
 		if !exists || l.Up {
 			continue
 		}
-		_, err := v.ensureMuted(l, false)
+		_, err := d.ensureMuted(l, false)
 		if err == nil {
-			err = v.setUp(l.Index, true)
+			err = d.setUp(l.Index, true)
 		}
-		result.record("raising", "raised", d, err)
-		if err != nil || !d.IPv6 {
+		result.record("raising", "raised", want, err)
+		if err != nil || !want.IPv6 {
 			continue
 		}
-		if parent, _ := find(links, d.Parent); parent.Running() {
+		if parent, _ := linkNamed(links, want.Parent); parent.Running() {
 			raised = append(raised, l.Index)
 		}
 	}
 	if len(raised) > 0 {
-		v.await(ctx, raised)
+		d.await(ctx, raised)
 	}
 	return result, nil
 }
 
-// matches reports whether the existing link l is the desired link d, regardless of whether it is up.
-func (d VirtualLink) matches(l Link, links []Link) bool {
-	if !l.Virtual || l.Name != d.Name {
+// matches reports whether an existing link is the desired link l, regardless of whether it is up.
+func (l VirtualLink) matches(actual Link, links []Link) bool {
+	if !actual.Virtual || actual.Name != l.Name {
 		return false
 	}
-	if d.dummy() {
-		return l.Type == "dummy"
+	if l.dummy() {
+		return actual.Type == "dummy"
 	}
-	parent, found := find(links, d.Parent)
-	sameParent := found && l.Parent == parent.Index
-	return sameParent && slices.Equal(l.MAC, d.MAC[:])
+	parent, found := linkNamed(links, l.Parent)
+	sameParent := found && actual.Parent == parent.Index
+	return sameParent && slices.Equal(actual.MAC, l.MAC[:])
 }
 
-// existing returns the link that has the name of the desired link d, and whether it matches d.
-func (d VirtualLink) existing(links []Link) (Link, bool) {
-	l, found := find(links, d.Name)
-	return l, found && d.matches(l, links)
+// existing returns the link that has the name of the desired link l, and whether it matches l.
+func (l VirtualLink) existing(links []Link) (Link, bool) {
+	actual, found := linkNamed(links, l.Name)
+	return actual, found && l.matches(actual, links)
 }
 
-func find(links []Link, name string) (Link, bool) {
+func linkNamed(links []Link, name string) (Link, bool) {
 	return slicesx.Find(links, func(l Link) bool { return l.Name == name })
 }
 
@@ -301,45 +310,45 @@ func virtualOf(l Link, links []Link) VirtualLink {
 
 // setParameters sets the sysctls that make a link answer only for its own addresses, with its own MAC address. The
 // sysctls disappear with the link.
-func (v Director) setParameters(d VirtualLink) error {
-	want, err := v.parameters(d)
+func (d Director) setParameters(want VirtualLink) error {
+	sysctls, err := d.parameters(want)
 	if err != nil {
 		return err
 	}
-	for _, s := range want {
-		current, err := v.readSysctl(s.Path)
+	for _, s := range sysctls {
+		current, err := d.readSysctl(s.Path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // this kernel lacks IPv6 or the sysctl
 		}
 		if err == nil && !sameValue(current, s.Value) {
-			err = v.writeSysctl(s.Path, s.Value)
+			err = d.writeSysctl(s.Path, s.Value)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	// This value overrides arp_filter of the link.
-	filter, err := v.readSysctl("net/ipv4/conf/all/arp_filter")
+	filter, err := d.readSysctl("net/ipv4/conf/all/arp_filter")
 	filtered := err == nil && !sameValue(filter, "0")
-	if filtered && !d.IPv6 {
+	if filtered && !want.IPv6 {
 		return errARPFilter
 	}
 	return nil
 }
 
 // parameters returns the sysctls that setParameters sets. The link forwards packets if its parent does.
-func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
-	conf4 := "net/ipv4/conf/" + d.Name + "/"
-	conf6 := "net/ipv6/conf/" + d.Name + "/"
+func (d Director) parameters(want VirtualLink) ([]Sysctl, error) {
+	conf4 := "net/ipv4/conf/" + want.Name + "/"
+	conf6 := "net/ipv6/conf/" + want.Name + "/"
 	conf := "net/ipv4/conf/"
-	if d.IPv6 {
+	if want.IPv6 {
 		conf = "net/ipv6/conf/"
 	}
-	forwarding, err := v.readSysctl(conf + d.Parent + "/forwarding")
+	forwarding, err := d.readSysctl(conf + want.Parent + "/forwarding")
 	if err != nil {
 		return nil, err
 	}
-	if !d.IPv6 {
+	if !want.IPv6 {
 		return []Sysctl{
 			{conf6 + "disable_ipv6", "1"},
 			// Packets of clients arrive here, but replies leave through the parent.

@@ -53,11 +53,11 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 		return err
 	}
 	err = netlink.LinkSetIP6AddrGenMode(link, addrGenNone)
-	if err == nil || !l.IPv6 {
-		return nil // without IPv6, the kernel adds no link-local address
+	if err != nil && l.IPv6 { // without IPv6, the kernel adds no link-local address anyway
+		_ = netlink.LinkDel(link)
+		return fmt.Errorf("disabling its automatic link-local address: %w", err)
 	}
-	_ = netlink.LinkDel(link)
-	return fmt.Errorf("disabling its automatic link-local address: %w", err)
+	return nil
 }
 
 func (kernelLinks) addDummy(name string) error {
@@ -80,7 +80,8 @@ func device(index int) netlink.Link {
 }
 
 func (kernelLinks) remove(index int) error {
-	return unlessGone(netlink.LinkDel(device(index)), unix.ENODEV)
+	err := netlink.LinkDel(device(index))
+	return ignoreGone(err, unix.ENODEV)
 }
 
 func (kernelLinks) setUp(index int, up bool) error {

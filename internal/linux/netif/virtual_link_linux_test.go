@@ -21,7 +21,7 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	six := NewVirtualLink("va", 51, forIPv6)
 	held := Address{six.Name, netip.MustParsePrefix("2001:db8::100/64")}
 	type state struct{ up, muted bool }
-	bring := func(to state) {
+	setAndCheck := func(to state) {
 		t.Helper()
 		begun := time.Now()
 		four.Up, six.Up = to.up, to.up
@@ -42,8 +42,9 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 		for _, want := range desired {
 			links, err := Links(t.Context())
 			must(t, err)
-			l, _ := find(links, want.Name)
-			if !l.Virtual || l.Up != to.up || !slices.Equal(l.MAC, want.MAC[:]) {
+			l, _ := linkNamed(links, want.Name)
+			sameMAC := slices.Equal(l.MAC, want.MAC[:])
+			if !l.Virtual || l.Up != to.up || !sameMAC {
 				t.Errorf("%s is %+v, want it up: %v", want, l, to.up)
 			}
 			wantMuted := to.up && to.muted
@@ -53,13 +54,13 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 			}
 		}
 	}
-	bring(state{up: false})
+	setAndCheck(state{up: false})
 	addresses := NewAddresses()
 	addresses.Attributes = map[Address]Attributes{held: {NoRoute: true}}
 	result, err := addresses.Reconcile(t.Context(), []Address{held})
 	must(t, err)
 	must(t, result.Err())
-	bring(state{up: true})
+	setAndCheck(state{up: true})
 	unexpected := func(a PresentAddress) bool {
 		onVirtualLink := a.Interface == four.Name || a.Interface == six.Name
 		return onVirtualLink && a.Address != held
@@ -100,11 +101,12 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 			t.Errorf("%s = %q, %v; want %q", path, got, err, want)
 		}
 	}
-	bring(state{up: true, muted: true})
-	bring(state{up: true})
-	bring(state{up: false})
+	setAndCheck(state{up: true, muted: true})
+	setAndCheck(state{up: true})
+	setAndCheck(state{up: false})
+	parent := mustLink(t, "va")
 	foreign := &netlink.Macvlan{
-		LinkAttrs: netlink.LinkAttrs{Name: "other", ParentIndex: mustLink(t, "va").Attrs().Index},
+		LinkAttrs: netlink.LinkAttrs{Name: "other", ParentIndex: parent.Attrs().Index},
 		Mode:      netlink.MACVLAN_MODE_BRIDGE,
 	}
 	must(t, netlink.LinkAdd(foreign))
@@ -154,7 +156,8 @@ func TestVirtualLinkIsInTheVRFOfItsParent(t *testing.T) {
 	must(t, err)
 	must(t, result.Err())
 	got := mustLink(t, link.Name).Attrs().MasterIndex
-	if got != mustLink(t, "red").Attrs().Index {
+	want := mustLink(t, "red").Attrs().Index
+	if got != want {
 		t.Errorf("%s belongs to interface %d, want the VRF of its parent", link.Name, got)
 	}
 }

@@ -57,21 +57,25 @@ func newFakeLinks() *fakeLinks {
 	}
 }
 
-func (f *fakeLinks) say(format string, args ...any) {
+func (f *fakeLinks) logf(format string, args ...any) {
 	f.did = append(f.did, fmt.Sprintf(format, args...))
 }
-func (f *fakeLinks) at(index int) *Link {
+
+func (f *fakeLinks) byIndex(index int) *Link {
 	i := slices.IndexFunc(f.list, func(l Link) bool { return l.Index == index })
 	return &f.list[i]
 }
+
 func (f *fakeLinks) links(context.Context) ([]Link, error) { return slices.Clone(f.list), nil }
+
 func (f *fakeLinks) addDummy(name string) error {
-	f.say("add %s", name)
+	f.logf("add %s", name)
 	f.list = append(f.list, Link{Name: name, Index: 10 + len(f.list), Type: "dummy", Virtual: true})
 	return nil
 }
+
 func (f *fakeLinks) add(parent Link, l VirtualLink) error {
-	f.say("add %s", l.Name)
+	f.logf("add %s", l.Name)
 	f.list = append(f.list, Link{
 		Name:    l.Name,
 		Index:   10 + len(f.list),
@@ -84,30 +88,36 @@ func (f *fakeLinks) add(parent Link, l VirtualLink) error {
 	f.sysctls["net/ipv6/conf/"+l.Name+"/disable_ipv6"] = "0"
 	return nil
 }
+
 func (f *fakeLinks) remove(index int) error {
-	f.say("remove %s", f.at(index).Name)
+	f.logf("remove %s", f.byIndex(index).Name)
 	f.list = slices.DeleteFunc(f.list, func(l Link) bool { return l.Index == index })
 	return nil
 }
+
 func (f *fakeLinks) setUp(index int, up bool) error {
-	f.say("%s up: %v", f.at(index).Name, up)
-	f.at(index).Up = up
+	f.logf("%s up: %v", f.byIndex(index).Name, up)
+	f.byIndex(index).Up = up
 	return nil
 }
+
 func (f *fakeLinks) await(_ context.Context, raised []int) {
 	for _, index := range raised {
-		f.say("await addresses of %s", f.at(index).Name)
+		f.logf("await addresses of %s", f.byIndex(index).Name)
 	}
 }
+
 func (f *fakeLinks) muted(index int) (bool, error) { return f.quiet[index], nil }
+
 func (f *fakeLinks) mute(index int, mute bool) error {
 	if f.muteErr != nil {
 		return f.muteErr
 	}
-	f.say("%s muted: %v", f.at(index).Name, mute)
+	f.logf("%s muted: %v", f.byIndex(index).Name, mute)
 	f.quiet[index] = mute
 	return nil
 }
+
 func (f *fakeLinks) readSysctl(path string) (string, error) {
 	if value, ok := f.sysctls[path]; ok {
 		return value, nil
@@ -120,19 +130,18 @@ func (f *fakeLinks) writeSysctl(path, value string) error {
 	return nil
 }
 
-// bring prepares and raises links, and returns the changes.
-func (f *fakeLinks) bring(t *testing.T, desired ...VirtualLink) []string {
+// apply prepares and raises links, and returns the changes.
+func (f *fakeLinks) apply(t *testing.T, desired ...VirtualLink) []string {
 	t.Helper()
 	f.did = nil
-	steps := []func(context.Context, []VirtualLink) (VirtualLinkResult, error){
-		Director{virtualKernel: f}.PrepareLinks,
-		Director{virtualKernel: f}.RaiseLinks,
+	director := Director{virtualKernel: f}
+	prepared, err := director.PrepareLinks(t.Context(), desired)
+	if err != nil || prepared.Err() != nil {
+		t.Fatalf("PrepareLinks: %v, %v", err, prepared.Err())
 	}
-	for _, step := range steps {
-		result, err := step(t.Context(), desired)
-		if err = errors.Join(err, result.Err()); err != nil {
-			t.Fatal(err)
-		}
+	raised, err := director.RaiseLinks(t.Context(), desired)
+	if err != nil || raised.Err() != nil {
+		t.Fatalf("RaiseLinks: %v, %v", err, raised.Err())
 	}
 	return f.did
 }
@@ -162,14 +171,14 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 		{"none", nil, []string{"remove vr4.52.eth0"}},
 	}
 	for _, step := range steps {
-		if got := f.bring(t, step.want...); !slices.Equal(got, step.did) {
+		if got := f.apply(t, step.want...); !slices.Equal(got, step.did) {
 			t.Errorf("%s: did %q, want %q", step.name, got, step.did)
 		}
 	}
-	f.bring(t, up)
+	f.apply(t, up)
 	f.muteErr = errors.New("no traffic control")
 	want := []string{"vr4.51.eth0 up: false"}
-	if got := f.bring(t, muted); !slices.Equal(got, want) {
+	if got := f.apply(t, muted); !slices.Equal(got, want) {
 		t.Errorf("if the kernel cannot mute a link: did %q, want %q", got, want)
 	}
 }
@@ -178,11 +187,11 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 // their addresses.
 func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 	f := newFakeLinks()
-	f.at(2).Carrier = true
+	f.byIndex(2).Carrier = true
 	one := NewVirtualLink("eth0", 51, forIPv6)
 	two := NewVirtualLink("eth0", 52, forIPv6)
 	four := NewVirtualLink("eth0", 51, forIPv4)
-	f.bring(t, one, two, four)
+	f.apply(t, one, two, four)
 	one.Up = true
 	two.Up = true
 	four.Up = true
@@ -190,10 +199,10 @@ func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 		"vr6.51.eth0 up: true", "vr6.52.eth0 up: true", "vr4.51.eth0 up: true",
 		"await addresses of vr6.51.eth0", "await addresses of vr6.52.eth0",
 	}
-	if got := f.bring(t, one, two, four); !slices.Equal(got, want) {
+	if got := f.apply(t, one, two, four); !slices.Equal(got, want) {
 		t.Errorf("did %q, want %q", got, want)
 	}
-	if got := f.bring(t, one, two, four); len(got) != 0 {
+	if got := f.apply(t, one, two, four); len(got) != 0 {
 		t.Errorf("again: did %q, want nothing", got)
 	}
 }
@@ -218,24 +227,26 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 		{orphan, ErrNoInterface},
 		{NewVirtualLink("mv0", 53, forIPv4), errOnMacvlan},
 	}
+	director := Director{virtualKernel: f}
 	for _, test := range tests {
-		result, err := Director{virtualKernel: f}.PrepareLinks(t.Context(), []VirtualLink{test.want})
-		if err != nil || !errors.Is(result.Err(), test.reason) || len(f.did) != 0 {
+		result, err := director.PrepareLinks(t.Context(), []VirtualLink{test.want})
+		refused := errors.Is(result.Err(), test.reason)
+		if err != nil || !refused || len(f.did) != 0 {
 			t.Errorf("%s: %v, %v, did %q; want %v", test.want, err, result.Err(), f.did, test.reason)
 		}
 	}
-	if got := f.bring(t); len(got) != 0 {
+	if got := f.apply(t); len(got) != 0 {
 		t.Errorf("no link is desired: did %q, want nothing", got)
 	}
 	orphan.Up = false
-	if got := f.bring(t, orphan); len(got) != 0 {
+	if got := f.apply(t, orphan); len(got) != 0 {
 		t.Errorf("the parent of a link that should be down is missing: did %q, want nothing", got)
 	}
 }
 
 func TestVirtualLinkParameters(t *testing.T) {
 	f := newFakeLinks()
-	f.bring(t, NewVirtualLink("eth0", 51, forIPv4))
+	f.apply(t, NewVirtualLink("eth0", 51, forIPv4))
 	tests := map[string]string{
 		"net/ipv4/conf/vr4.51.eth0/forwarding":   "1",
 		"net/ipv6/conf/vr4.51.eth0/disable_ipv6": "1",
@@ -251,20 +262,20 @@ func TestDummyIsAddedAndRemovedUnlessItIsForeign(t *testing.T) {
 	f := newFakeLinks()
 	dummy := VirtualLink{Name: "haldir0", Up: true}
 	wantAtStart := []string{"add haldir0", "haldir0 up: true"}
-	if did := f.bring(t, dummy); !slices.Equal(did, wantAtStart) {
+	if did := f.apply(t, dummy); !slices.Equal(did, wantAtStart) {
 		t.Errorf("the start did %q", did)
 	}
-	if did := f.bring(t, dummy); len(did) > 0 {
+	if did := f.apply(t, dummy); len(did) > 0 {
 		t.Errorf("a repetition did %q", did)
 	}
-	if did := f.bring(t); !slices.Equal(did, []string{"remove haldir0"}) {
+	if did := f.apply(t); !slices.Equal(did, []string{"remove haldir0"}) {
 		t.Errorf("the stop did %q", did)
 	}
 	f.list = append(f.list, Link{Name: "haldir0", Index: 20, Type: "dummy"})
-	if did := f.bring(t, dummy); len(did) > 0 {
+	if did := f.apply(t, dummy); len(did) > 0 {
 		t.Errorf("the start changed the dummy of another program: %q", did)
 	}
-	if did := f.bring(t); len(did) > 0 {
+	if did := f.apply(t); len(did) > 0 {
 		t.Errorf("the stop changed the dummy of another program: %q", did)
 	}
 }

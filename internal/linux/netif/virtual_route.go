@@ -83,6 +83,9 @@ func (r VirtualRoute) String() string {
 	return text
 }
 
+// label names the route in a RoutingResult.
+func (r VirtualRoute) label() string { return "route " + r.String() }
+
 // option returns an option of the ip command, or an empty string if the option is not set.
 func option(isSet bool, name string, value any) string {
 	if !isSet {
@@ -145,8 +148,12 @@ func (r VirtualRule) String() string {
 	if r.Mark != 0 {
 		text += fmt.Sprintf(" fwmark %#x", r.Mark)
 	}
-	return strings.TrimSpace(text + fmt.Sprintf(" lookup %d priority %d", r.Table, r.Priority))
+	text += fmt.Sprintf(" lookup %d priority %d", r.Table, r.Priority)
+	return strings.TrimSpace(text)
 }
+
+// label names the rule in a RoutingResult.
+func (r VirtualRule) label() string { return "rule " + r.String() }
 
 // heldRule is a rule in the kernel.
 type heldRule struct {
@@ -161,21 +168,31 @@ type Routing struct {
 }
 
 // Empty reports whether there are no routes and rules.
-func (r Routing) Empty() bool { return len(r.Routes)+len(r.Rules) == 0 }
+func (r Routing) Empty() bool { return len(r.Routes) == 0 && len(r.Rules) == 0 }
 
 // Without returns the routes and rules that other lacks.
 func (r Routing) Without(other Routing) Routing {
+	lacksRoute := func(route VirtualRoute) bool { return !slices.Contains(other.Routes, route) }
+	lacksRule := func(rule VirtualRule) bool { return !slices.Contains(other.Rules, rule) }
 	return Routing{
-		Routes: slicesx.Filter(r.Routes, func(d VirtualRoute) bool { return !slices.Contains(other.Routes, d) }),
-		Rules:  slicesx.Filter(r.Rules, func(d VirtualRule) bool { return !slices.Contains(other.Rules, d) }),
+		Routes: slicesx.Filter(r.Routes, lacksRoute),
+		Rules:  slicesx.Filter(r.Rules, lacksRule),
 	}
 }
 
 // Has reports whether a route or rule is desired. The argument is its text, as it appears in a RoutingResult.
 func (r Routing) Has(what string) bool {
-	isRoute := func(d VirtualRoute) bool { return "route "+d.withDefaults().String() == what }
-	isRule := func(d VirtualRule) bool { return "rule "+d.String() == what }
-	return slices.ContainsFunc(r.Routes, isRoute) || slices.ContainsFunc(r.Rules, isRule)
+	for _, route := range r.Routes {
+		if route.withDefaults().label() == what {
+			return true
+		}
+	}
+	for _, rule := range r.Rules {
+		if rule.label() == what {
+			return true
+		}
+	}
+	return false
 }
 
 // RoutingResult is the result of SetRouting.
@@ -207,64 +224,82 @@ type routingChange struct {
 func planRouting(
 	desired Routing, routes []heldRoute, rules []heldRule,
 ) (changes []routingChange, failed []*ChangeError) {
-	var adding []routingChange
-	first := make(map[routeKey]heldRoute, len(routes)) // the kernel uses the first route with a key
-	for _, h := range slices.Backward(routes) {
-		first[h.key()] = h
+	addRoutes, removeRoutes, failed := planRoutes(desired.Routes, routes)
+	addRules, removeRules := planRules(desired.Rules, rules)
+	return slices.Concat(removeRules, removeRoutes, addRoutes, addRules), failed
+}
+
+// planRoutes is the part of planRouting for routes. A replacement counts as an addition.
+func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals []routingChange, failed []*ChangeError) {
+	inUse := make(map[routeKey]heldRoute, len(held))
+	for _, h := range held {
+		if _, seen := inUse[h.key()]; !seen { // the kernel uses the first route with a key
+			inUse[h.key()] = h
+		}
 	}
+
 	wanted := make(map[routeKey]bool)
-	for _, d := range desired.Routes {
-		d = d.withDefaults()
-		if wanted[d.key()] {
+	for _, route := range desired {
+		route = route.withDefaults()
+		key := route.key()
+		if wanted[key] { // a duplicate
 			continue
 		}
-		wanted[d.key()] = true
-		held, exists := first[d.key()]
-		switch {
-		case exists && held.satisfies(d):
-		case exists && !held.ours:
-			failed = append(failed, &ChangeError{Op: "adding", What: "route " + d.String(), Err: errRouteConflict})
-		default:
-			adding = append(adding, routingChange{
-				what:     "route " + d.String(),
-				op:       "adding",
-				key:      d.key(),
-				replaces: exists,
-				do:       func(k routingKernel) error { return k.setRoute(d, exists) },
-			})
+		wanted[key] = true
+		current, exists := inUse[key]
+		if exists && current.satisfies(route) {
+			continue
 		}
+		if exists && !current.ours {
+			failed = append(failed, &ChangeError{Op: "adding", What: route.label(), Err: errRouteConflict})
+			continue
+		}
+		additions = append(additions, routingChange{
+			what:     route.label(),
+			op:       "adding",
+			key:      key,
+			replaces: exists,
+			do:       func(k routingKernel) error { return k.setRoute(route, exists) },
+		})
 	}
 
-	for i, d := range desired.Rules {
-		exists := slices.ContainsFunc(rules, func(h heldRule) bool { return h.VirtualRule == d })
-		if !exists && !slices.Contains(desired.Rules[:i], d) {
-			adding = append(adding, routingChange{
-				what: "rule " + d.String(),
-				op:   "adding",
-				do:   func(k routingKernel) error { return k.addRule(d) },
-			})
-		}
-	}
-
-	for _, h := range rules {
-		if h.ours && !slices.Contains(desired.Rules, h.VirtualRule) {
-			changes = append(changes, routingChange{
-				what: "rule " + h.String(),
-				op:   "removing",
-				do:   func(k routingKernel) error { return k.removeRule(h.VirtualRule) },
-			})
-		}
-	}
-	for _, h := range routes {
+	for _, h := range held {
 		if h.ours && !wanted[h.key()] {
-			changes = append(changes, routingChange{
-				what: "route " + h.String(),
+			removals = append(removals, routingChange{
+				what: h.label(),
 				op:   "removing",
 				do:   func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) },
 			})
 		}
 	}
-	return append(changes, adding...), failed // the removals come first
+	return additions, removals, failed
+}
+
+// planRules is the part of planRouting for rules.
+func planRules(desired []VirtualRule, held []heldRule) (additions, removals []routingChange) {
+	for i, rule := range desired {
+		exists := slices.ContainsFunc(held, func(h heldRule) bool { return h.VirtualRule == rule })
+		duplicate := slices.Contains(desired[:i], rule)
+		if !exists && !duplicate {
+			additions = append(additions, routingChange{
+				what: rule.label(),
+				op:   "adding",
+				do:   func(k routingKernel) error { return k.addRule(rule) },
+			})
+		}
+	}
+
+	for _, h := range held {
+		surplus := h.ours && !slices.Contains(desired, h.VirtualRule)
+		if surplus {
+			removals = append(removals, routingChange{
+				what: h.label(),
+				op:   "removing",
+				do:   func(k routingKernel) error { return k.removeRule(h.VirtualRule) },
+			})
+		}
+	}
+	return additions, removals
 }
 
 // routingKernel is what SetRouting needs from the kernel.
@@ -283,8 +318,8 @@ type routingKernel interface {
 // AddRouting adds routes and rules quickly. It does not read the existing routes, because the kernel would walk through
 // the routes of all programs for that. It stops at the first route or rule that it cannot add, and leaves the rest to
 // SetRouting. It returns the added ones as text, and whether it added all of them.
-func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string, all bool) {
-	rules, err := v.readRules(ctx)
+func (d Director) AddRouting(ctx context.Context, fresh Routing) (added []string, all bool) {
+	rules, err := d.readRules(ctx)
 	if err != nil {
 		return nil, false
 	}
@@ -293,7 +328,7 @@ func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string
 		if c.op != "adding" {
 			continue
 		}
-		if err := c.do(v); err != nil {
+		if err := c.do(d); err != nil {
 			return added, false
 		}
 		added = append(added, c.what)
@@ -303,20 +338,23 @@ func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string
 
 // SetRouting adds the desired routes and rules and removes the undesired ones that haldir added. It does not change
 // routes and rules of other programs. One failed change does not affect the other changes.
-func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
+func (d Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
 	var result RoutingResult
 	contested := make(map[routeKey]bool) // the keys that a route of another program might have too
-	changes, failed, err := v.readAndPlan(ctx, desired, contested)
+	changes, failed, err := d.readAndPlan(ctx, desired, contested)
+	if err != nil {
+		return result, fmt.Errorf("reading routes and rules: %w", err)
+	}
 	for _, c := range changes {
 		if c.replaces { // the kernel would replace another program's route that was put before ours
 			contested[c.key] = true
 		}
 	}
-	if len(contested) > 0 {
-		changes, failed, err = v.readAndPlan(ctx, desired, contested)
-	}
-	if err != nil {
-		return result, fmt.Errorf("reading routes and rules: %w", err)
+	if len(contested) > 0 { // plan again, now with the routes of other programs
+		changes, failed, err = d.readAndPlan(ctx, desired, contested)
+		if err != nil {
+			return result, fmt.Errorf("reading routes and rules: %w", err)
+		}
 	}
 	if len(changes) == 0 {
 		return RoutingResult{Failed: failed}, nil
@@ -324,7 +362,7 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 
 	taken := make(map[routeKey]bool) // the keys for which the kernel reported an existing route
 	for _, c := range changes {
-		err := c.do(v)
+		err := c.do(d)
 		addsRoute := c.key.destination.IsValid()
 		switch {
 		case addsRoute && errors.Is(err, fs.ErrExist):
@@ -340,11 +378,11 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 
 	// Verify the changes: a new plan should be empty.
 	maps.Copy(contested, taken)
-	left, failed, err := v.readAndPlan(ctx, desired, contested)
+	left, conflicts, err := d.readAndPlan(ctx, desired, contested)
 	if err != nil {
 		return result, fmt.Errorf("reading routes and rules back: %w", err)
 	}
-	result.Failed = append(failed, result.Failed...)
+	result.Failed = slices.Concat(conflicts, result.Failed)
 	for _, c := range left {
 		reported := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == c.what })
 		if reported {
@@ -359,14 +397,14 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 	return result, nil
 }
 
-func (v Director) readAndPlan(
+func (d Director) readAndPlan(
 	ctx context.Context, desired Routing, contested map[routeKey]bool,
 ) ([]routingChange, []*ChangeError, error) {
-	routes, err := v.readRoutes(ctx, contested)
+	routes, err := d.readRoutes(ctx, contested)
 	if err != nil {
 		return nil, nil, err
 	}
-	rules, err := v.readRules(ctx)
+	rules, err := d.readRules(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

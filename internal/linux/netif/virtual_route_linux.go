@@ -31,7 +31,9 @@ func (hostRouting) readRoutes(ctx context.Context, contested map[routeKey]bool) 
 		protocol = anyProtocol
 	}
 	list, err := listRoutes(ctx, protocol, func(r routeMessage) bool {
-		return r.protocol == RouteProtocol || contested[routeKey{r.destination, r.table, r.metric}]
+		ours := r.protocol == RouteProtocol
+		key := routeKey{r.destination, r.table, r.metric}
+		return ours || contested[key]
 	})
 	if err != nil {
 		return nil, err
@@ -59,8 +61,9 @@ func (hostRouting) readRules(ctx context.Context) ([]heldRule, error) {
 		if err != nil {
 			return nil, fmt.Errorf("listing rules: %w", err)
 		}
+		isIPv6 := family == netlink.FAMILY_V6
 		for _, r := range list {
-			if h, ok := heldRuleOf(r, family == netlink.FAMILY_V6); ok {
+			if h, ok := heldRuleOf(r, isIPv6); ok {
 				rules = append(rules, h)
 			}
 		}
@@ -129,7 +132,7 @@ func (hostRouting) removeRoute(r VirtualRoute) error {
 	if err != nil {
 		return err
 	}
-	return unlessGone(netlink.RouteDel(route), unix.ESRCH)
+	return ignoreGone(netlink.RouteDel(route), unix.ESRCH)
 }
 
 func kernelRoute(r VirtualRoute) (*netlink.Route, error) {
@@ -172,7 +175,8 @@ func kernelPrefix(p netip.Prefix) *net.IPNet {
 func (hostRouting) addRule(r VirtualRule) error { return netlink.RuleAdd(kernelRule(r)) }
 
 func (hostRouting) removeRule(r VirtualRule) error {
-	return unlessGone(netlink.RuleDel(kernelRule(r)), unix.ENOENT)
+	err := netlink.RuleDel(kernelRule(r))
+	return ignoreGone(err, unix.ENOENT)
 }
 
 func kernelRule(r VirtualRule) *netlink.Rule {

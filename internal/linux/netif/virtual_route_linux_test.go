@@ -60,7 +60,8 @@ func mustAtoi(text string) int {
 	return n
 }
 
-func routing(t *testing.T, desired Routing) RoutingResult {
+// trySetRouting calls SetRouting, and leaves the failures of single routes and rules to the caller.
+func trySetRouting(t *testing.T, desired Routing) RoutingResult {
 	t.Helper()
 	result, err := NewDirector().SetRouting(t.Context(), desired)
 	must(t, err)
@@ -98,7 +99,7 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 			{To: netip.MustParsePrefix("2001:db8:2::/48"), IPv6: true, Table: 100, Priority: 1001, Mark: 7},
 		},
 	}
-	result := routing(t, desired)
+	result := trySetRouting(t, desired)
 	if len(result.Failed) != 0 || len(result.Added) != 6 {
 		t.Fatalf("result %+v, want 6 added", result)
 	}
@@ -111,22 +112,23 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 		"-6 rule show pref 1001":    "1001: from all to 2001:db8:2::/48 fwmark 0x7 lookup 100 proto 72",
 	}
 	for args, want := range tests {
-		if got := ip(t, strings.Fields(args)...); !strings.Contains(got, want) {
+		got := ip(t, strings.Fields(args)...)
+		if !strings.Contains(got, want) {
 			t.Errorf("ip %s = %q, want %q", args, got, want)
 		}
 	}
-	again := routing(t, desired)
-	if len(again.Added)+len(again.Removed)+len(again.Failed) != 0 {
+	again := trySetRouting(t, desired)
+	if len(again.Added) > 0 || len(again.Removed) > 0 || len(again.Failed) > 0 {
 		t.Errorf("the second time: %+v, want nothing to do", again)
 	}
 	// Replace the gateway without removing the route.
 	desired.Routes[0].Gateway = netip.MustParseAddr("192.0.2.253")
 	replacement := []string{"route default via 192.0.2.253 dev vr0 src 192.0.2.1 table 100"}
-	changed := routing(t, desired)
+	changed := trySetRouting(t, desired)
 	if !slices.Equal(changed.Added, replacement) || len(changed.Removed) != 0 {
 		t.Errorf("another gateway: %+v, want it replaced", changed)
 	}
-	gone := routing(t, Routing{})
+	gone := trySetRouting(t, Routing{})
 	if len(gone.Removed) != 6 || len(gone.Failed) != 0 {
 		t.Errorf("at the end: %+v, want 6 removed", gone)
 	}
@@ -143,7 +145,7 @@ func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 		Dst:       ipNet("203.0.113.0/24"),
 		Gw:        ipNet("192.0.2.9/32").IP,
 	}))
-	result := routing(t, Routing{Routes: []VirtualRoute{
+	result := trySetRouting(t, Routing{Routes: []VirtualRoute{
 		route("203.0.113.0/24 via 192.0.2.254"),
 		route("203.0.114.0/24 via 192.0.2.254"),
 	}})
@@ -158,7 +160,7 @@ func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 	if got := ip(t, "route", "show", "203.0.113.0/24"); got != want {
 		t.Errorf("route = %q, want %q", got, want)
 	}
-	routing(t, Routing{})
+	trySetRouting(t, Routing{})
 }
 
 func TestInvalidRouteIsReported(t *testing.T) {
@@ -168,9 +170,13 @@ func TestInvalidRouteIsReported(t *testing.T) {
 		"203.0.113.0/24 dev none":         "no such interface: none",
 	}
 	for text, want := range tests {
-		result := routing(t, Routing{Routes: []VirtualRoute{route(text)}})
-		explained := len(result.Failed) == 1 && strings.Contains(result.Failed[0].Error(), want)
-		if !explained || !strings.Contains(result.Failed[0].Error(), "203.0.113.0/24") {
+		result := trySetRouting(t, Routing{Routes: []VirtualRoute{route(text)}})
+		if len(result.Failed) != 1 {
+			t.Errorf("%s: failed %v, want one failure", text, result.Failed)
+			continue
+		}
+		message := result.Failed[0].Error()
+		if !strings.Contains(message, want) || !strings.Contains(message, "203.0.113.0/24") {
 			t.Errorf("%s: failed %v, want %q", text, result.Failed, want)
 		}
 	}
@@ -179,12 +185,12 @@ func TestInvalidRouteIsReported(t *testing.T) {
 func TestUnusualRoutesOfOtherProgramsAreNotReplaced(t *testing.T) {
 	link, _ := newVeth(t, "vu0", "vu1")
 	addForeign(t, link, "192.0.2.1/24")
-	routing(t, Routing{Routes: []VirtualRoute{route("203.0.113.0/24 via 192.0.2.253")}})
+	trySetRouting(t, Routing{Routes: []VirtualRoute{route("203.0.113.0/24 via 192.0.2.253")}})
 	ip(t, strings.Fields("route prepend 203.0.113.0/24 via 192.0.2.9")...)
 	ip(t, strings.Fields("route add 203.0.114.0/24 nexthop via 192.0.2.8 nexthop via 192.0.2.9")...)
 	before := ip(t, "route")
 	desired := []VirtualRoute{route("203.0.113.0/24 via 192.0.2.254"), route("203.0.114.0/24 via 192.0.2.254")}
-	result := routing(t, Routing{Routes: desired})
+	result := trySetRouting(t, Routing{Routes: desired})
 	if len(result.Failed) != 2 {
 		t.Errorf("failed %v, want two routes", result.Failed)
 	}
@@ -196,18 +202,18 @@ func TestUnusualRoutesOfOtherProgramsAreNotReplaced(t *testing.T) {
 	if after := ip(t, "route"); after != before {
 		t.Errorf("the routes are %s, want %s", after, before)
 	}
-	routing(t, Routing{})
+	trySetRouting(t, Routing{})
 }
 
 func TestKernelFiltersRoutesByProtocol(t *testing.T) {
 	link, _ := newVeth(t, "vk0", "vk1")
 	addForeign(t, link, "192.0.2.1/24")
 	addForeign(t, link, "2001:db8::1/64")
-	routing(t, Routing{Routes: []VirtualRoute{
+	trySetRouting(t, Routing{Routes: []VirtualRoute{
 		route("203.0.113.0/24 via 192.0.2.9"),
 		route("2001:db8:1::/48 via 2001:db8::9"),
 	}})
-	defer routing(t, Routing{})
+	defer trySetRouting(t, Routing{})
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		request := routesRequest(family, RouteProtocol)
 		sent, err := nldump.List(t.Context(), unix.RTM_GETROUTE, request, func(body []byte) (routeMessage, bool) {

@@ -29,14 +29,18 @@ func (k *fakeRouting) readRules(context.Context) ([]heldRule, error) {
 }
 
 func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
+	if err := k.refuse[r.String()]; err != nil {
+		return err
+	}
+	if k.lose {
+		return nil
+	}
 	i := slices.IndexFunc(k.routes, func(h heldRoute) bool { return h.key() == r.key() })
+	exists := i >= 0
 	switch {
-	case k.refuse[r.String()] != nil:
-		return k.refuse[r.String()]
-	case k.lose:
-	case i >= 0 && replace:
+	case exists && replace:
 		k.routes[i] = heldRoute{VirtualRoute: r, ours: true}
-	case i >= 0:
+	case exists:
 		return fs.ErrExist
 	default:
 		k.routes = append(k.routes, heldRoute{VirtualRoute: r, ours: true})
@@ -82,52 +86,65 @@ var drawRule = rapid.Custom(func(t *rapid.T) VirtualRule {
 	}
 })
 
+// drawKernel returns a kernel with random routes and rules, some of which are ours.
+func drawKernel(t *rapid.T) *fakeRouting {
+	kernel := &fakeRouting{}
+	taken := map[routeKey]bool{}
+	routes := rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "present")
+	for _, r := range routes {
+		r.Interface = "eth0"
+		if !taken[r.key()] {
+			taken[r.key()] = true
+			ours := rapid.Bool().Draw(t, "ours")
+			kernel.routes = append(kernel.routes, heldRoute{VirtualRoute: r, ours: ours})
+		}
+	}
+	rules := rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules present")
+	for i, r := range rules {
+		r.Priority += 10 * i // so that no two rules are the same
+		ours := rapid.Bool().Draw(t, "our rule")
+		kernel.rules = append(kernel.rules, heldRule{VirtualRule: r, ours: ours})
+	}
+	return kernel
+}
+
+// foreign lists the routes and rules of other programs.
+func (k *fakeRouting) foreign() string {
+	text := ""
+	for _, h := range k.routes {
+		if !h.ours {
+			text += h.String() + "\n"
+		}
+	}
+	for _, h := range k.rules {
+		if !h.ours {
+			text += h.String() + "\n"
+		}
+	}
+	return text
+}
+
 // TestRoutingMatchesDesired verifies for random routes and rules: all desired ones
 // exist or have failed, those of other programs are unchanged, our other ones are removed, and a second
 // call changes nothing.
 func TestRoutingMatchesDesired(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		kernel := &fakeRouting{}
-		taken := map[routeKey]bool{}
-		for _, r := range rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "present") {
-			r.Interface = "eth0"
-			if !taken[r.key()] {
-				taken[r.key()] = true
-				kernel.routes = append(kernel.routes, heldRoute{VirtualRoute: r, ours: rapid.Bool().Draw(t, "ours")})
-			}
-		}
-		for i, r := range rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules present") {
-			r.Priority += 10 * i // so that no two rules are the same
-			kernel.rules = append(kernel.rules, heldRule{VirtualRule: r, ours: rapid.Bool().Draw(t, "our rule")})
-		}
-		foreign := func() string {
-			text := ""
-			for _, h := range kernel.routes {
-				if !h.ours {
-					text += h.String() + "\n"
-				}
-			}
-			for _, h := range kernel.rules {
-				if !h.ours {
-					text += h.String() + "\n"
-				}
-			}
-			return text
-		}
-		before := foreign()
+		kernel := drawKernel(t)
+		director := Director{routingKernel: kernel}
+		before := kernel.foreign()
 		desired := Routing{
 			Routes: rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "wanted"),
 			Rules:  rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules"),
 		}
-		result, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), desired)
+		result, err := director.SetRouting(t.Context(), desired)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if after := foreign(); after != before {
+		if after := kernel.foreign(); after != before {
 			t.Errorf("of other programs:\n%swant\n%s", after, before)
 		}
 		wanted := map[routeKey]VirtualRoute{}
-		for _, d := range slices.Backward(desired.Routes) {
+		for _, d := range slices.Backward(desired.Routes) { // so that the first route with a key wins
 			wanted[d.key()] = d
 		}
 		for _, d := range wanted {
@@ -135,17 +152,18 @@ func TestRoutingMatchesDesired(t *testing.T) {
 			named := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool {
 				return e.What == "route "+d.String()
 			})
-			if there == named {
+			if there == named { // exactly one must be true
 				t.Errorf("%s: there %v, named as failed %v", d, there, named)
 			}
 		}
 		for _, h := range kernel.routes {
-			if _, kept := wanted[h.key()]; h.ours && !kept {
+			_, isWanted := wanted[h.key()]
+			if h.ours && !isWanted {
 				t.Errorf("left over: %s", h)
 			}
 		}
-		again, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), desired)
-		if err != nil || len(again.Added)+len(again.Removed) != 0 {
+		again, err := director.SetRouting(t.Context(), desired)
+		if err != nil || len(again.Added) > 0 || len(again.Removed) > 0 {
 			t.Errorf("the second time: %+v, %v", again, err)
 		}
 	})
@@ -181,7 +199,8 @@ func TestAddRoutingOnlyAdds(t *testing.T) {
 	if !all || !slices.Equal(added, want) || len(kernel.rules) != 3 {
 		t.Errorf("added %q, all %v, rules %v; want %q besides the old rules", added, all, kernel.rules, want)
 	}
-	if added, all := director.AddRouting(t.Context(), fresh); all || len(added) > 0 {
+	added, all = director.AddRouting(t.Context(), fresh)
+	if all || len(added) > 0 {
 		t.Errorf("added %q, all %v, although the route exists", added, all)
 	}
 }

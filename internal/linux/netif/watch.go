@@ -121,7 +121,8 @@ func (t *tracker) address(h heldAddress) []Event {
 		return nil
 	}
 	h.Interface = link.Name
-	if t.addresses[h.key()] == h.PresentAddress {
+	unchanged := t.addresses[h.key()] == h.PresentAddress
+	if unchanged {
 		return nil
 	}
 	t.addresses[h.key()] = h.PresentAddress
@@ -144,7 +145,8 @@ func (t *tracker) sync(links []Link, held []heldAddress) []Event {
 	names := namesOf(links)
 	// Report renamed links as gone first, because another link may have their old name now.
 	for _, index := range slices.Sorted(maps.Keys(t.links)) {
-		if names[index] != t.links[index].Name {
+		goneOrRenamed := names[index] != t.links[index].Name
+		if goneOrRenamed {
 			events = append(events, t.linkGone(index)...)
 		}
 	}

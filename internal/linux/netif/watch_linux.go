@@ -58,13 +58,15 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 	if err != nil {
 		return false, err
 	}
-	report(t.sync(table.sortedLinks(), table.held))
+	differences := t.sync(table.sortedLinks(), table.held)
+	report(differences)
 	for {
 		msgs, err := socket.receive()
 		if err != nil {
 			// After a loss of events (ENOBUFS) the queue still holds old events, which must not be applied to a newer
 			// reading. So close this socket.
-			return received || errors.Is(err, unix.ENOBUFS), fmt.Errorf("receiving: %w", err)
+			lost := errors.Is(err, unix.ENOBUFS)
+			return received || lost, fmt.Errorf("receiving: %w", err)
 		}
 		received = true
 		for _, m := range msgs {

@@ -41,8 +41,8 @@ func startWatch(t *testing.T) <-chan Event {
 	return events
 }
 
-// wait returns the first event that matches, and fails at a forbidden one.
-func wait(t *testing.T, events <-chan Event, what string, match func(Event) bool, never ...EventKind) Event {
+// awaitEvent returns the first event that matches, and fails at a forbidden one.
+func awaitEvent(t *testing.T, events <-chan Event, what string, match func(Event) bool, never ...EventKind) Event {
 	t.Helper()
 	limit := time.After(testenv.Patience)
 	for {
@@ -62,58 +62,59 @@ func wait(t *testing.T, events <-chan Event, what string, match func(Event) bool
 	}
 }
 
-func of(kind EventKind, name string) func(Event) bool {
+func isEvent(kind EventKind, name string) func(Event) bool {
 	return func(e Event) bool { return e.Kind == kind && e.Link.Name == name }
 }
 
 func TestWatchReportsLinks(t *testing.T) {
 	link, peer := newVeth(t, "eth0", "eth0p")
 	events := startWatch(t)
-	wait(t, events, "what is there", of(LinkUp, "eth0"))
-	wait(t, events, "the end of the first reading", of(Synced, ""))
+	awaitEvent(t, events, "what is there", isEvent(LinkUp, "eth0"))
+	awaitEvent(t, events, "the end of the first reading", isEvent(Synced, ""))
 
 	must(t, netlink.LinkSetDown(peer))
-	lost := wait(t, events, "loss of carrier", of(LinkDown, "eth0"))
+	lost := awaitEvent(t, events, "loss of carrier", isEvent(LinkDown, "eth0"))
 	if !lost.Link.Up || lost.Link.Carrier {
 		t.Errorf("up %v, carrier %v, want true, false", lost.Link.Up, lost.Link.Carrier)
 	}
 	must(t, netlink.LinkSetUp(peer))
-	wait(t, events, "carrier again", of(LinkUp, "eth0"))
+	awaitEvent(t, events, "carrier again", isEvent(LinkUp, "eth0"))
 	must(t, netlink.LinkSetDown(link))
-	off := wait(t, events, "set down", of(LinkDown, "eth0"))
+	off := awaitEvent(t, events, "set down", isEvent(LinkDown, "eth0"))
 	if off.Link.Up {
 		t.Error("the link is reported up after it was set down")
 	}
 	must(t, netlink.LinkSetName(link, "lan"))
-	wait(t, events, "renamed: gone", of(LinkGone, "eth0"))
-	wait(t, events, "renamed: new", of(LinkNew, "lan"))
+	awaitEvent(t, events, "renamed: gone", isEvent(LinkGone, "eth0"))
+	awaitEvent(t, events, "renamed: new", isEvent(LinkNew, "lan"))
 	must(t, netlink.LinkDel(link))
-	wait(t, events, "deleted", of(LinkGone, "lan"))
+	awaitEvent(t, events, "deleted", isEvent(LinkGone, "lan"))
 }
 
 func TestWatchReportsANewMACAddressAndMTU(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	events := startWatch(t)
-	wait(t, events, "the first reading", of(Synced, ""))
+	awaitEvent(t, events, "the first reading", isEvent(Synced, ""))
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 0x77}
 	must(t, netlink.LinkSetHardwareAddr(link, mac))
-	e := wait(t, events, "another MAC address", of(LinkChanged, "eth0"))
+	e := awaitEvent(t, events, "another MAC address", isEvent(LinkChanged, "eth0"))
 	if e.Link.MAC.String() != mac.String() || !e.Renews() {
 		t.Errorf("got an event with %v, renews %v, want %v, true", e.Link.MAC, e.Renews(), mac)
 	}
 	must(t, netlink.LinkSetMTU(link, 1000))
-	wait(t, events, "another MTU", of(LinkChanged, "eth0"))
+	awaitEvent(t, events, "another MTU", isEvent(LinkChanged, "eth0"))
 }
 
 // An IPv6 address cannot be a source before duplicate address detection ends.
 func TestWatchReportsEndOfTentativeAddress(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	events := startWatch(t)
-	wait(t, events, "the first reading", of(Synced, ""))
+	awaitEvent(t, events, "the first reading", isEvent(Synced, ""))
 	addForeign(t, link, "2001:db8::7/64")
+	addr := netip.MustParseAddr("2001:db8::7")
 	for _, tentative := range []bool{true, false} {
-		wait(t, events, fmt.Sprintf("tentative: %v", tentative), func(e Event) bool {
-			added := e.Kind == AddressNew && e.Address.Prefix.Addr() == netip.MustParseAddr("2001:db8::7")
+		awaitEvent(t, events, fmt.Sprintf("tentative: %v", tentative), func(e Event) bool {
+			added := e.Kind == AddressNew && e.Address.Prefix.Addr() == addr
 			return added && e.Address.Tentative == tentative
 		})
 	}
@@ -125,36 +126,37 @@ func TestWatchIgnoresLeavingBridgePort(t *testing.T) {
 	must(t, netlink.LinkAdd(bridge))
 	t.Cleanup(func() { _ = netlink.LinkDel(bridge) })
 	events := startWatch(t)
-	wait(t, events, "the first reading", of(Synced, ""))
+	awaitEvent(t, events, "the first reading", isEvent(Synced, ""))
 	must(t, netlink.LinkSetMaster(link, bridge))
 	must(t, netlink.LinkSetNoMaster(link))
 	must(t, netlink.LinkSetDown(bridge))
 	must(t, netlink.LinkDel(bridge))
-	wait(t, events, "only the bridge gone", of(LinkGone, "br0"), LinkGone)
+	const forbidden = LinkGone // of any other link
+	awaitEvent(t, events, "only the bridge gone", isEvent(LinkGone, "br0"), forbidden)
 }
 
 func TestWatchReportsAddresses(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	vip := address("eth0", "192.0.2.9/24")
 	events := startWatch(t)
-	wait(t, events, "the first reading", of(Synced, ""))
-	must(t, apply(t, vip).Err())
-	added := wait(t, events, "the address", of(AddressNew, "eth0"))
+	awaitEvent(t, events, "the first reading", isEvent(Synced, ""))
+	mustApply(t, vip)
+	added := awaitEvent(t, events, "the address", isEvent(AddressNew, "eth0"))
 	want := PresentAddress{Address: vip, Ours: true, Proto: Protocol, Scope: "global"}
 	if added.Address != want {
 		t.Errorf("new address %+v, want %+v", added.Address, want)
 	}
 	vipAddr := &netlink.Addr{IPNet: ipNet("192.0.2.9/24")}
 	must(t, netlink.AddrDel(link, vipAddr))
-	gone := wait(t, events, "the address gone", of(AddressGone, "eth0"))
+	gone := awaitEvent(t, events, "the address gone", isEvent(AddressGone, "eth0"))
 	if gone.Address.Address != vip || !gone.Address.Ours {
 		t.Errorf("gone %+v, want %v, ours", gone.Address, vip)
 	}
 	peerAddr := &netlink.Addr{IPNet: ipNet("198.51.100.1/32"), Peer: ipNet("198.51.100.2/32")}
 	must(t, netlink.AddrAdd(link, peerAddr))
-	wait(t, events, "a point-to-point address", of(AddressNew, "eth0"))
+	awaitEvent(t, events, "a point-to-point address", isEvent(AddressNew, "eth0"))
 	must(t, netlink.AddrDel(link, peerAddr))
-	wait(t, events, "the point-to-point address gone", of(AddressGone, "eth0"))
+	awaitEvent(t, events, "the point-to-point address gone", isEvent(AddressGone, "eth0"))
 }
 
 // After a slow sink has lost events, Watch still reports the current state.
@@ -164,9 +166,9 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 	var mu sync.Mutex
 	present := map[netip.Prefix]bool{}
 	syncs := 0
-	standstill := make(chan struct{})
+	resume := make(chan struct{})
 	ended := make(chan error, 1)
-	first := make(chan struct{})
+	stalled := make(chan struct{})
 	record := func(e Event) {
 		mu.Lock()
 		switch e.Kind {
@@ -180,13 +182,13 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 		count := syncs
 		mu.Unlock()
 		if e.Kind == Synced && count == 1 {
-			close(first)
-			<-standstill
+			close(stalled)
+			<-resume
 		}
 	}
 	const smallBuffer = 16 << 10
 	go func() { ended <- watch(ctx, smallBuffer, record) }()
-	<-first
+	<-stalled
 	stale := &netlink.Addr{IPNet: ipNet("192.0.2.1/32")}
 	flood := &netlink.Addr{IPNet: ipNet("192.0.2.2/32")}
 	must(t, netlink.AddrAdd(link, stale))
@@ -196,7 +198,7 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 	}
 	must(t, netlink.AddrDel(link, stale))
 	addForeign(t, link, "192.0.2.3/32")
-	close(standstill)
+	close(resume)
 	testenv.Await(t, "the state after the flood", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
@@ -212,7 +214,8 @@ func addressMessage(bits uint8, attrs map[uint16][]byte) []byte {
 	data := []byte{unix.AF_INET, bits, 0, 0, 7, 0, 0, 0} // struct ifaddrmsg, for interface 7
 	for _, kind := range []uint16{unix.IFA_ADDRESS, unix.IFA_LOCAL, unix.IFA_FLAGS, ifaProto, unix.IFA_RT_PRIORITY} {
 		if value, ok := attrs[kind]; ok {
-			data = binary.NativeEndian.AppendUint16(data, uint16(4+len(value)))
+			length := unix.SizeofRtAttr + len(value)
+			data = binary.NativeEndian.AppendUint16(data, uint16(length))
 			data = binary.NativeEndian.AppendUint16(data, kind)
 			data = append(data, value...)
 			for len(data)%4 != 0 {

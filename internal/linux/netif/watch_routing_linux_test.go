@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -55,7 +56,7 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 	socket, err := subscribeRouting()
 	must(t, err)
 	defer socket.Close()
-	queuedTypes(t, socket)      // from before the filter was set
+	queuedTypes(t, socket)      // discard the notifications from before the filter was set
 	newVeth(t, "eth0", "eth0p") // later, because the kernel adds its routes in the background
 	setRouting(t, virtualRouting)
 	other := &netlink.Route{
@@ -81,22 +82,17 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 func TestWatchRoutingReportsDeletions(t *testing.T) {
 	newVeth(t, "eth0", "eth0p")
 	ctx, cancel := context.WithCancel(t.Context())
-	deleted := make(chan struct{}, 1)
+	var reported atomic.Bool
+	report := func() { reported.Store(true) }
 	ended := make(chan error, 1)
-	go func() {
-		ended <- WatchRouting(ctx, func() {
-			select {
-			case deleted <- struct{}{}:
-			default:
-			}
-		})
-	}()
+	go func() { ended <- WatchRouting(ctx, report) }()
+	// Delete repeatedly, because the watch may not have begun yet.
 	deadline := time.Now().Add(testenv.Patience)
-	for len(deleted) == 0 && time.Now().Before(deadline) {
+	for !reported.Load() && time.Now().Before(deadline) {
 		setRouting(t, virtualRouting)
 		setRouting(t, Routing{})
 	}
-	if len(deleted) == 0 {
+	if !reported.Load() {
 		t.Error("no deletion is reported")
 	}
 	cancel()

@@ -40,6 +40,8 @@ func eventLines(events []Event) []string {
 func TestTrackerReportsChanges(t *testing.T) {
 	down := Link{Name: "eth0", Index: 2, Up: true}
 	off := Link{Name: "eth0", Index: 2, Carrier: true}
+	untagged := held(2, "192.0.2.1/24", noTag)
+	otherLength := held(2, "192.0.2.1/32", noTag)
 	tests := []struct {
 		name string
 		news func(*tracker) []Event
@@ -74,7 +76,9 @@ func TestTrackerReportsChanges(t *testing.T) {
 			news: func(t *tracker) []Event {
 				l := running("eth0", 2)
 				l.MTU = 1000
-				return append(t.link(l), t.link(running("eth0", 2))...)
+				changed := t.link(l)
+				changedBack := t.link(running("eth0", 2))
+				return append(changed, changedBack...)
 			},
 			want: []string{"link changed eth0", "link changed eth0"},
 		},
@@ -103,17 +107,17 @@ func TestTrackerReportsChanges(t *testing.T) {
 		},
 		{
 			name: "address removed",
-			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/24", noTag).key()) },
+			news: func(t *tracker) []Event { return t.addressGone(untagged.key()) },
 			want: []string{"address gone eth0 192.0.2.1/24 0x48"},
 		},
 		{
 			name: "another address removed",
-			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/32", noTag).key()) },
+			news: func(t *tracker) []Event { return t.addressGone(otherLength.key()) },
 			want: nil,
 		},
 		{
 			name: "address replaced by another program's",
-			news: func(t *tracker) []Event { return t.address(held(2, "192.0.2.1/24", noTag)) },
+			news: func(t *tracker) []Event { return t.address(untagged) },
 			want: []string{"address new eth0 192.0.2.1/24 0x0"},
 		},
 		{
@@ -204,7 +208,9 @@ func TestEventsMatchState(t *testing.T) {
 				follow(tr.addressGone(removed.key()))
 			}
 		}
-		links := rapid.SliceOfNDistinct(drawLink, 0, 3, func(l Link) string { return l.Name }).Draw(t, "links")
+		// A complete reading follows. No two of its links have the same name or index.
+		nameOf := func(l Link) string { return l.Name }
+		links := rapid.SliceOfNDistinct(drawLink, 0, 3, nameOf).Draw(t, "links")
 		slices.SortFunc(links, func(a, b Link) int { return a.Index - b.Index })
 		links = slices.CompactFunc(links, func(a, b Link) bool { return a.Index == b.Index })
 		names := map[int]string{}
@@ -215,7 +221,8 @@ func TestEventsMatchState(t *testing.T) {
 		}
 		var present []heldAddress
 		want := map[string]uint8{}
-		for _, h := range rapid.SliceOfNDistinct(drawHeld, 0, 5, heldAddress.key).Draw(t, "held") {
+		candidates := rapid.SliceOfNDistinct(drawHeld, 0, 5, heldAddress.key).Draw(t, "held")
+		for _, h := range candidates {
 			if name, ok := names[h.index]; ok {
 				present = append(present, h)
 				want[name+" "+h.Prefix.String()] = h.Proto
