@@ -38,8 +38,9 @@ func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, 
 		all, err := read(conn)
 		after, errAfter := generation()
 		errGeneration := errors.Join(errBefore, errAfter)
+		rulesChanged := errGeneration == nil && before != after
 		switch {
-		case errGeneration == nil && before != after:
+		case rulesChanged: // this may have caused err, so it comes first
 			return none, nldump.ErrInterrupted
 		case err != nil:
 			return none, err
@@ -54,6 +55,13 @@ type Chain struct {
 	Family      nftables.TableFamily
 	Table, Name string
 }
+
+// The types of netlink messages. The upper byte selects the subsystem.
+const (
+	typeGetRule       = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE
+	typeGetGeneration = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN
+	typeNewGeneration = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWGEN
+)
 
 // headerSize is the length of the nftables header, which follows the netlink header.
 const headerSize = 4
@@ -74,7 +82,7 @@ func generation() (uint32, error) {
 	}
 	defer func() { _ = conn.Close() }()
 	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
+		Header: netlink.Header{Type: typeGetGeneration, Flags: netlink.Request},
 		Data:   make([]byte, headerSize),
 	})
 	if err != nil {

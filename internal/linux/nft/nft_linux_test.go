@@ -21,7 +21,8 @@ var must = testenv.Must
 // replace replaces a table with one that has a chain with this number of rules.
 func replace(conn *nftables.Conn, table *nftables.Table, rules int) error {
 	Remove(conn, table)
-	chain := conn.AddChain(&nftables.Chain{Name: "rules", Table: conn.AddTable(table)})
+	conn.AddTable(table)
+	chain := conn.AddChain(&nftables.Chain{Name: "rules", Table: table})
 	for range rules {
 		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Counter{}}})
 	}
@@ -34,6 +35,8 @@ func TestReadIsConsistent(t *testing.T) {
 	testenv.Root(t)
 	ns := testenv.NewNetns(t)
 	const rules = 1500
+	stableTable := &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}
+	busyTable := &nftables.Table{Family: nftables.TableFamilyINet, Name: "busy"}
 	busy, err := New(nftables.WithNetNSFd(ns.Fd()))
 	must(t, err)
 	change := make(chan struct{})
@@ -41,33 +44,39 @@ func TestReadIsConsistent(t *testing.T) {
 	defer close(change)
 	go func() {
 		for range change {
-			changed <- replace(busy, &nftables.Table{Family: nftables.TableFamilyINet, Name: "busy"}, 3)
+			changed <- replace(busy, busyTable, 3)
 		}
 	}()
 	readings := 0
-	stays := func(conn *nftables.Conn) (handles map[uint64]int, err error) {
+	readStable := func(conn *nftables.Conn) (handles map[uint64]int, err error) {
 		readings++
-		if readings%3 != 0 {
+		disturb := readings%3 != 0
+		if disturb {
 			change <- struct{}{}
-			defer func() { err = errors.Join(err, <-changed) }()
+			defer func() { // the change must end before this reading does
+				changeErr := <-changed
+				err = errors.Join(err, changeErr)
+			}()
 		}
-		table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}
-		list, err := conn.GetRules(table, &nftables.Chain{Name: "rules", Table: table})
+		list, err := conn.GetRules(stableTable, &nftables.Chain{Name: "rules", Table: stableTable})
+		if err != nil {
+			return nil, err
+		}
 		handles = map[uint64]int{}
 		for _, r := range list {
 			handles[r.Handle]++
 		}
-		if err == nil && len(list) != len(handles) {
-			err = fmt.Errorf("%d rules of %d are there twice", len(list)-len(handles), len(list))
+		if duplicates := len(list) - len(handles); duplicates != 0 {
+			return nil, fmt.Errorf("%d rules of %d are there twice", duplicates, len(list))
 		}
-		return handles, err
+		return handles, nil
 	}
 	ns.Do(t, func() {
 		conn, err := New()
 		must(t, err)
-		must(t, replace(conn, &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}, rules))
+		must(t, replace(conn, stableTable, rules))
 		for range 30 {
-			handles, err := Read(t.Context(), stays)
+			handles, err := Read(t.Context(), readStable)
 			if err != nil || len(handles) != rules {
 				t.Errorf("%d rules, %v, want %d", len(handles), err, rules)
 				return
@@ -83,14 +92,14 @@ func TestWatchReportsEachTransaction(t *testing.T) {
 	testenv.Root(t)
 	ns := testenv.NewNetns(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	told := make(chan struct{}, 16)
+	reported := make(chan struct{}, 16)
 	ended := make(chan error, 1)
-	report := func() { told <- struct{}{} }
+	report := func() { reported <- struct{}{} }
 	go ns.Do(t, func() { ended <- Watch(ctx, report) })
 	wait := func(what string) {
 		t.Helper()
 		select {
-		case <-told:
+		case <-reported:
 		case <-time.After(time.Minute):
 			t.Fatalf("no change was reported for %s", what)
 		}
@@ -107,7 +116,7 @@ func TestWatchReportsEachTransaction(t *testing.T) {
 	cancel()
 	must(t, <-ended)
 	select {
-	case <-told:
+	case <-reported:
 		t.Error("a transaction was reported more than once")
 	default:
 	}

@@ -25,13 +25,14 @@ func Rules(chain Chain) ([][]expr.Any, error) {
 	if err != nil {
 		return nil, err
 	}
+	nftablesHeader := []byte{byte(chain.Family), unix.NFNETLINK_V0, 0, 0}
 	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{
-			Type:  unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE,
-			Flags: netlink.Request | netlink.Dump,
-		},
-		Data: append([]byte{byte(chain.Family), unix.NFNETLINK_V0, 0, 0}, attributes...),
+		Header: netlink.Header{Type: typeGetRule, Flags: netlink.Request | netlink.Dump},
+		Data:   append(nftablesHeader, attributes...),
 	})
+	if err != nil {
+		return nil, err
+	}
 	rules := make([][]expr.Any, len(replies))
 	for i, m := range replies {
 		list := attribute(attributesOf(m), unix.NFTA_RULE_EXPRESSIONS)
@@ -43,7 +44,7 @@ func Rules(chain Chain) ([][]expr.Any, error) {
 			rules[i] = append(rules[i], decode(chain.Family, elements.Bytes()))
 		}
 	}
-	return rules, err
+	return rules, nil
 }
 
 // attribute returns the value of the first netlink attribute of a type, or nil.
@@ -101,7 +102,7 @@ func decode(family nftables.TableFamily, element []byte) expr.Any {
 	default:
 		return nil
 	}
-	if expr.Unmarshal(byte(family), data, e) != nil {
+	if err := expr.Unmarshal(byte(family), data, e); err != nil {
 		return nil
 	}
 	return e
@@ -114,7 +115,10 @@ func decodeCt(data []byte) expr.Any {
 	if len(key) != 4 || len(register) != 4 {
 		return nil
 	}
-	e := &expr.Ct{Key: expr.CtKey(binary.BigEndian.Uint32(key)), Register: binary.BigEndian.Uint32(register)}
+	e := &expr.Ct{
+		Key:      expr.CtKey(binary.BigEndian.Uint32(key)),
+		Register: binary.BigEndian.Uint32(register),
+	}
 	if direction := attribute(data, unix.NFTA_CT_DIRECTION); len(direction) > 0 {
 		e.Direction = uint32(direction[0])
 	}

@@ -50,7 +50,7 @@ func Generation() (uint32, error) { return generation() }
 func transactionsOnly() []bpf.RawInstruction {
 	const typeAt = 4 // in the header of a netlink message
 	// The filter reads the type in network byte order, but the kernel writes it in native order.
-	native := binary.NativeEndian.AppendUint16(nil, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWGEN)
+	native := binary.NativeEndian.AppendUint16(nil, typeNewGeneration)
 	kind := binary.BigEndian.Uint16(native)
 	program, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: typeAt, Size: 2},
