@@ -50,9 +50,8 @@ func (e *entries) prepare(p Packet) (err error) {
 		}
 		e.created = make(map[flow]bool)
 	}
-	err = e.request(nl.IPCTNL_MSG_CT_NEW, netlink.Create|netlink.Excl, f, func(a *netlink.AttributeEncoder) {
-		f.describe(a, p.Tracking)
-	})
+	addAttributes := func(a *netlink.AttributeEncoder) { f.describe(a, p.Tracking) }
+	err = e.request(nl.IPCTNL_MSG_CT_NEW, netlink.Create|netlink.Excl, f, addAttributes)
 	if errors.Is(err, unix.EEXIST) {
 		return nil
 	}
@@ -64,8 +63,9 @@ func (e *entries) prepare(p Packet) (err error) {
 }
 
 func (e *entries) close() {
+	noAttributes := func(*netlink.AttributeEncoder) {}
 	for f := range e.created {
-		_ = e.request(nl.IPCTNL_MSG_CT_DELETE, 0, f, func(*netlink.AttributeEncoder) {}) // it expires anyway
+		_ = e.request(nl.IPCTNL_MSG_CT_DELETE, 0, f, noAttributes) // it expires anyway
 	}
 	if e.conn != nil {
 		_ = e.conn.Close()
@@ -89,12 +89,13 @@ func (e *entries) request(
 	if f.client.Addr().Is6() {
 		family = unix.AF_INET6
 	}
+	netfilterHeader := []byte{family, unix.NFNETLINK_V0, 0, 0}
 	_, err = e.conn.Execute(netlink.Message{
 		Header: netlink.Header{
 			Type:  unix.NFNL_SUBSYS_CTNETLINK<<8 | kind,
 			Flags: netlink.Request | netlink.Acknowledge | flags,
 		},
-		Data: append([]byte{family, unix.NFNETLINK_V0, 0, 0}, data...),
+		Data: append(netfilterHeader, data...),
 	})
 	return err
 }

@@ -26,7 +26,7 @@ var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: 
 // TCP segments also contain it 4 octets after the IP header.
 func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
 	id := uint16(number + 1) // the kernel would replace an IP identification of zero
-	if p.Protocol == 0 {
+	if p.Protocol == 0 {     // ARP
 		// The number is in the MAC address of the sender. No neighbour learns that MAC address, because the request
 		// lacks the sender's IP address.
 		request := []byte{0, 1, 8, 0, 6, 4, 0, 1} // for IPv4 over Ethernet

@@ -76,7 +76,8 @@ func (r *receiver) redirect(name, ifname string) error {
 
 // inject makes the kernel receive a packet in an Ethernet frame from the MAC address source.
 func (r *receiver) inject(source [6]byte, etherType uint16, b []byte) error {
-	frame := slices.Concat(r.mac, source[:], binary.BigEndian.AppendUint16(nil, etherType), b)
+	typeField := binary.BigEndian.AppendUint16(nil, etherType)
+	frame := slices.Concat(r.mac, source[:], typeField, b)
 	_, err := r.Write(frame)
 	return err
 }

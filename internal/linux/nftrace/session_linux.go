@@ -57,16 +57,27 @@ func Start() (*Session, error) {
 	s := &Session{
 		receivers: map[string]*receiver{},
 		refused:   map[string]error{},
-		markers:   markers{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()},
-	}
-	for i := 1; i < len(s.markers.mac); i++ { // the first byte marks a locally administered address
-		s.markers.mac[i] = byte(rand.Uint32())
+		markers:   randomMarkers(),
 	}
 	err := s.open()
 	if err != nil {
 		s.close()
 	}
 	return s, err
+}
+
+// randomMarkers returns markers that other packets are unlikely to have.
+func randomMarkers() markers {
+	const (
+		locallyAdministered = 2       // the first byte of a MAC address
+		highestBit          = 1 << 31 // ordinary packets have small priorities
+	)
+	m := markers{priority: rand.Uint32() | highestBit, sequence: rand.Uint32()}
+	m.mac[0] = locallyAdministered
+	for i := 1; i < len(m.mac); i++ {
+		m.mac[i] = byte(rand.Uint32())
+	}
+	return m
 }
 
 // open subscribes to the traces, and creates the rules.
@@ -83,8 +94,9 @@ func (s *Session) open() (err error) {
 		return nil
 	}
 	s.rules, err = nft.New(nftables.AsLasting(), nftables.WithSockOptions(keepSocket))
-	err = errors.Join(err, s.messages.JoinGroup(unix.NFNLGRP_NFTRACE), s.messages.SetReadBuffer(messageBuffer))
-	if err != nil {
+	errGroup := s.messages.JoinGroup(unix.NFNLGRP_NFTRACE)
+	errBuffer := s.messages.SetReadBuffer(messageBuffer)
+	if err := errors.Join(err, errGroup, errBuffer); err != nil {
 		return err
 	}
 	return s.markers.load(s.rules, socket)
@@ -127,8 +139,8 @@ func (s *Session) receiverFor(ifname string) (*receiver, error) {
 		return nil, err
 	}
 	r, err := newReceiver(ifname)
-	s.refused[ifname] = err
 	if err != nil {
+		s.refused[ifname] = err
 		return nil, err
 	}
 	s.receivers[ifname] = r
@@ -148,10 +160,10 @@ const collectTimeout = 5 * time.Second
 // collect reads all pending events. To find their end it sends a request, whose reply arrives after the events.
 func (s *Session) collect() error {
 	request := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}
-	_, err := s.messages.Send(netlink.Message{Header: request, Data: make([]byte, headerLength)})
+	_, errSend := s.messages.Send(netlink.Message{Header: request, Data: make([]byte, headerLength)})
 	deadline := time.Now().Add(collectTimeout)
-	err = errors.Join(err, s.messages.SetReadDeadline(deadline))
-	if err != nil {
+	errDeadline := s.messages.SetReadDeadline(deadline)
+	if err := errors.Join(errSend, errDeadline); err != nil {
 		return err
 	}
 	for {
@@ -205,7 +217,7 @@ func (s *Session) output(p Packet, b []byte) error {
 	defer func() { _ = unix.Close(fd) }()
 	priority := s.markers.priority
 	if p.Tracking == Untracked {
-		priority++
+		priority = s.markers.untrackedPriority()
 	}
 	err = errors.Join(
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)),
@@ -215,7 +227,8 @@ func (s *Session) output(p Packet, b []byte) error {
 		err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_NODEFRAG, 1))
 	}
 	// The last of our chains drops the packet, which causes EPERM.
-	if sendErr := unix.Sendto(fd, b, 0, to); !errors.Is(sendErr, unix.EPERM) {
+	sendErr := unix.Sendto(fd, b, 0, to)
+	if !errors.Is(sendErr, unix.EPERM) {
 		err = errors.Join(err, sendErr)
 	}
 	if err != nil {

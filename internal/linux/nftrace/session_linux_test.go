@@ -1,7 +1,6 @@
 package nftrace
 
 import (
-	"errors"
 	"io"
 	"net/netip"
 	"os"
@@ -37,8 +36,8 @@ func TestMain(m *testing.M) {
 
 var at = netip.MustParseAddrPort
 
-// host returns a host with an interface.
-func host(t *testing.T) *testenv.Netns {
+// newHost returns a host with an interface.
+func newHost(t *testing.T) *testenv.Netns {
 	testenv.Root(t)
 	ns := testenv.NewNetns(t)
 	far := testenv.NewNetns(t)
@@ -50,13 +49,11 @@ func host(t *testing.T) *testenv.Netns {
 			PeerNamespace: netlink.NsFd(far.Fd()),
 		})
 	})
-	far.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0")) })
-	ns.Do(t, func() {
-		err = errors.Join(err, testenv.SetUp("eth0", "192.0.2.2/24", "2001:db8::2/64"))
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
+	far.Do(t, func() { err = testenv.SetUp("eth0") })
+	testenv.Must(t, err)
+	ns.Do(t, func() { err = testenv.SetUp("eth0", "192.0.2.2/24", "2001:db8::2/64") })
+	testenv.Must(t, err)
 	return ns
 }
 
@@ -81,7 +78,7 @@ table inet filter {
 
 // The kernel reports which rule decides on each test packet, and neither these nor replies leave the host.
 func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
-	ns := host(t)
+	ns := newHost(t)
 	const passes = ""
 	tests := []struct {
 		packet Packet
@@ -210,10 +207,13 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		nft := testenv.Program(t, "firewall", "nft")
 		cmd := exec.Command(nft, "-f", "-")
 		cmd.Stdin = strings.NewReader(rules)
-		out, err := cmd.CombinedOutput()
-		session, startErr := Start()
-		if err != nil || startErr != nil {
-			t.Errorf("%v: %s, %v", err, out, startErr)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("nft: %v: %s", err, out)
+			return
+		}
+		session, err := Start()
+		if err != nil {
+			t.Error(err)
 			return
 		}
 		for i, tt := range tests {
@@ -244,7 +244,7 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 			t.Errorf("mark %d by %s, want 7 by chain ssh", mark, by)
 		}
 		list := exec.Command(nft, "list", "chain", "inet", "filter", "leave")
-		out, err = list.CombinedOutput()
+		out, err := list.CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "packets 0 ") {
 			t.Errorf("%v, packets left the host: %s", err, out)
 		}
@@ -253,19 +253,23 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 
 // leftovers counts our tables and interfaces.
 func leftovers(t *testing.T) int {
-	tables, err := exec.Command(testenv.Program(t, "firewall", "nft"), "list", "tables").Output()
+	nft := testenv.Program(t, "firewall", "nft")
+	tables, err := exec.Command(nft, "list", "tables").Output()
 	if err != nil {
 		t.Error(err)
 	}
+	count := strings.Count(string(tables), " haldir")
 	for _, l := range testenv.List(t, netlink.LinkList) {
-		tables = append(tables, " "+l.Attrs().Name...)
+		if strings.HasPrefix(l.Attrs().Name, "haldir") {
+			count++
+		}
 	}
-	return strings.Count(string(tables), " haldir")
+	return count
 }
 
 // The kernel removes what a killed process leaves. Before Linux 5.12, the next session removes the tables.
 func TestKilledProcessLeavesNothing(t *testing.T) {
-	ns := host(t)
+	ns := newHost(t)
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), holdVariable+"=1")
 	cmd.Stderr = os.Stderr
@@ -277,6 +281,7 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The process writes one byte when its session has begun.
 	if _, err := io.ReadFull(out, make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
@@ -299,10 +304,14 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 		return gone
 	})
 	ns.Do(t, func() {
-		out, err := exec.Command("nft", "add table inet "+tableName+"; add chain inet "+tableName+" old").CombinedOutput()
-		session, startErr := Start()
-		if err != nil || startErr != nil {
-			t.Errorf("%v: %s, %v", err, out, startErr)
+		const addLeftover = "add table inet " + tableName + "; add chain inet " + tableName + " old"
+		if out, err := exec.Command("nft", addLeftover).CombinedOutput(); err != nil {
+			t.Errorf("nft: %v: %s", err, out)
+			return
+		}
+		session, err := Start()
+		if err != nil {
+			t.Error(err)
 			return
 		}
 		if _, err := session.Stop(); err != nil {

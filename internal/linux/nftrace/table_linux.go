@@ -25,9 +25,12 @@ const beforeIPVS = 97
 // markers identify our test packets, and the replies of the firewall to them.
 type markers struct {
 	mac      [5]byte // the beginning of the source MAC address of received packets; see source
-	priority uint32  // the priority of sent packets; untracked packets use this value plus one
+	priority uint32  // the priority of sent packets; see also untrackedPriority
 	sequence uint32  // the TCP sequence number
 }
+
+// untrackedPriority returns the priority of sent packets that are exempt from connection tracking.
+func (m markers) untrackedPriority() uint32 { return m.priority + 1 }
 
 // arrival is a kind of received packet.
 type arrival byte
@@ -39,7 +42,7 @@ const (
 )
 
 // source returns the source MAC address of received packets of a kind.
-func (s markers) source(kind arrival) []byte { return append(s.mac[:], byte(kind)) }
+func (m markers) source(kind arrival) []byte { return append(m.mac[:], byte(kind)) }
 
 // chain is one of our base chains. It accepts what no rule drops.
 type chain struct {
@@ -79,13 +82,17 @@ func rulesFor(action []expr.Any, matches ...[]expr.Any) (list [][]expr.Any) {
 func native32(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
 
 // bySequence returns the matches that recognise our test packets, and the replies to them, by the sequence number.
-func (s markers) bySequence() [][]expr.Any {
+func (m markers) bySequence() [][]expr.Any {
 	const (
 		transport  = expr.PayloadBaseTransportHeader
 		icmpHeader = 8 // its length
+
+		// The offsets of the sequence number of a segment that an ICMP error quotes.
+		quotedSequence4At = icmpHeader + rawip.Header4 + sequenceAt
+		quotedSequence6At = icmpHeader + rawip.Header6 + sequenceAt
 	)
-	number := binary.BigEndian.AppendUint32(nil, s.sequence)
-	next := binary.BigEndian.AppendUint32(nil, s.sequence+1)
+	number := binary.BigEndian.AppendUint32(nil, m.sequence)
+	next := binary.BigEndian.AppendUint32(nil, m.sequence+1)
 	noAck := []byte{0, 0, 0, 0}
 	reset := slices.Concat(number, noAck, []byte{tcpHeaderWords, flagRST})
 	resetWithAck := slices.Concat(next, []byte{tcpHeaderWords, flagRST | flagACK})
@@ -96,13 +103,13 @@ func (s markers) bySequence() [][]expr.Any {
 		// Replies of rules that reject TCP: resets, and ICMP errors with the segment.
 		nft.MatchBytes(transport, sequenceAt, reset),
 		nft.MatchBytes(transport, ackAt, resetWithAck),
-		nft.MatchBytes(transport, icmpHeader+rawip.Header4+sequenceAt, twice),
-		nft.MatchBytes(transport, icmpHeader+rawip.Header6+sequenceAt, twice),
+		nft.MatchBytes(transport, quotedSequence4At, twice),
+		nft.MatchBytes(transport, quotedSequence6At, twice),
 	}
 }
 
 // chains returns the chains for each family.
-func (s markers) chains() map[nftables.TableFamily][]chain {
+func (m markers) chains() map[nftables.TableFamily][]chain {
 	const (
 		link      = expr.PayloadBaseLLHeader
 		transport = expr.PayloadBaseTransportHeader
@@ -111,13 +118,14 @@ func (s markers) chains() map[nftables.TableFamily][]chain {
 	)
 
 	// The matches.
-	received := nft.MatchBytes(link, sourceMACAt, s.mac[:])
-	local := nft.MatchBytes(link, sourceMACAt, s.source(delivered))
-	localUntracked := nft.MatchBytes(link, sourceMACAt, s.source(deliveredUntracked))
-	sent := matchMeta(expr.MetaKeyPRIORITY, native32(s.priority)...)
-	sentUntracked := matchMeta(expr.MetaKeyPRIORITY, native32(s.priority+1)...)
+	received := nft.MatchBytes(link, sourceMACAt, m.mac[:])
+	local := nft.MatchBytes(link, sourceMACAt, m.source(delivered))
+	localUntracked := nft.MatchBytes(link, sourceMACAt, m.source(deliveredUntracked))
+	sent := matchMeta(expr.MetaKeyPRIORITY, native32(m.priority)...)
+	sentUntracked := matchMeta(expr.MetaKeyPRIORITY, native32(m.untrackedPriority())...)
 	advert := matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol)
-	toPeerPort := nft.MatchBytes(transport, destinationPortAt, binary.BigEndian.AppendUint16(nil, peer.Port))
+	peerPort := binary.BigEndian.AppendUint16(nil, peer.Port)
+	toPeerPort := nft.MatchBytes(transport, destinationPortAt, peerPort)
 	peerMessage := slices.Concat(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), toPeerPort)
 
 	// The actions.
@@ -137,7 +145,7 @@ func (s markers) chains() map[nftables.TableFamily][]chain {
 		slices.Concat(sent, trace),
 		slices.Concat(sentUntracked, trace, untrack),
 	}
-	leaving := append([][]expr.Any{sent, sentUntracked}, s.bySequence()...)
+	leaving := append([][]expr.Any{sent, sentUntracked}, m.bySequence()...)
 
 	arpInput := nftables.ChainHookRef(0) // NF_ARP_IN
 	return map[nftables.TableFamily][]chain{
@@ -165,33 +173,36 @@ var tableFamilies = []nftables.TableFamily{nftables.TableFamilyARP, nftables.Tab
 
 // load creates our tables. Linux 5.12 and newer remove them when the connection is closed. The argument socket is the
 // netlink socket of conn.
-func (s markers) load(conn *nftables.Conn, socket *netlink.Conn) error {
-	for family, chains := range s.chains() {
+func (m markers) load(conn *nftables.Conn, socket *netlink.Conn) error {
+	for family, chains := range m.chains() {
 		if err := remove(conn, family); err != nil {
 			return err
 		}
-		err := create(socket, family, ownerFlag)
-		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
-			err = create(socket, family, 0) // an older kernel does not know the flag
-		}
-		table := &nftables.Table{Family: family, Name: tableName}
-		for _, c := range chains {
-			added := conn.AddChain(&nftables.Chain{
-				Name:     c.name,
-				Table:    table,
-				Type:     nftables.ChainTypeFilter,
-				Hooknum:  c.hook,
-				Priority: &c.priority,
-			})
-			for _, r := range c.rules {
-				conn.AddRule(&nftables.Rule{Table: table, Chain: added, Exprs: r})
-			}
-		}
-		if err := errors.Join(err, conn.Flush()); err != nil {
+		errTable := createOwned(socket, family)
+		errChains := addChains(conn, family, chains)
+		if err := errors.Join(errTable, errChains); err != nil {
 			return fmt.Errorf("creating the rules that trace packets: %w", err)
 		}
 	}
 	return nil
+}
+
+// addChains adds chains to our table of one family, in one transaction.
+func addChains(conn *nftables.Conn, family nftables.TableFamily, chains []chain) error {
+	table := &nftables.Table{Family: family, Name: tableName}
+	for _, c := range chains {
+		added := conn.AddChain(&nftables.Chain{
+			Name:     c.name,
+			Table:    table,
+			Type:     nftables.ChainTypeFilter,
+			Hooknum:  c.hook,
+			Priority: &c.priority,
+		})
+		for _, r := range c.rules {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: added, Exprs: r})
+		}
+	}
+	return conn.Flush()
 }
 
 // remove removes our table of one family. This includes a table that a killed process left behind on an older kernel.
@@ -207,6 +218,15 @@ func remove(conn *nftables.Conn, family nftables.TableFamily) error {
 
 // ownerFlag is NFT_TABLE_F_OWNER: only this connection can change the table, which disappears with it.
 const ownerFlag = 2
+
+// createOwned creates our table with ownerFlag, or without it if the kernel is too old to know the flag.
+func createOwned(socket *netlink.Conn, family nftables.TableFamily) error {
+	err := create(socket, family, ownerFlag)
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
+		return create(socket, family, 0)
+	}
+	return err
+}
 
 // create creates a table with flags. It uses netlink directly, because the nftables library does not send table flags.
 func create(socket *netlink.Conn, family nftables.TableFamily, flags uint32) error {

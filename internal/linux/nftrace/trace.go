@@ -5,6 +5,7 @@ package nftrace
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -101,20 +102,26 @@ func (t Trace) last() Step {
 
 // Arrived reports whether the packet passed all rules.
 func (t Trace) Arrived() bool {
-	return t.last().Table == tableName && strings.HasPrefix(t.last().Chain, endPrefix)
+	last := t.last()
+	return last.Table == tableName && strings.HasPrefix(last.Chain, endPrefix)
 }
 
 // Dropped returns the last step, and whether that step dropped the packet. A drop by our own table does not count.
 func (t Trace) Dropped() (Step, bool) {
 	last := t.last()
-	return last, last.Drops && last.Table != tableName
+	ours := last.Table == tableName
+	return last, last.Drops && !ours
 }
 
 // Mark returns the last mark of the packet and the step that set it.
 func (t Trace) Mark() (mark uint32, by Step) {
 	mark = t.last().Mark
-	for i := len(t.Steps) - 1; i >= 0 && t.Steps[i].Mark == mark; i-- {
-		by = t.Steps[i]
+	// Go back to the step since which the packet has had this mark.
+	for _, step := range slices.Backward(t.Steps) {
+		if step.Mark != mark {
+			break
+		}
+		by = step
 	}
 	return mark, by
 }
@@ -142,7 +149,8 @@ func assemble(events []event) []Trace {
 		test := strings.HasPrefix(e.step.Chain, testPrefix)
 		ofDirectors := strings.HasPrefix(e.step.Chain, directorsPrefix)
 		first := e.step.Table == tableName && (test || ofDirectors)
-		if first && !inFirstChain[e.id] {
+		newPacket := first && !inFirstChain[e.id]
+		if newPacket {
 			e.packet.Test = -1
 			if test {
 				e.packet.Test = numberOf(e.packet.Network)
