@@ -28,9 +28,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 	want := chainRules(rules)
 	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return has(conn, want) })
 	switch {
-	case same && err == nil:
+	case err == nil && same:
 		return false, nil
-	case nft.Unsupported(err) && len(rules) == 0:
+	case nft.Unsupported(err) && len(rules) == 0: // nothing to remove
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("reading the table %s: %w", TableName, err)
@@ -45,13 +45,19 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 func has(conn *nftables.Conn, want [][]expr.Any) (bool, error) {
 	if len(want) == 0 {
 		tables, err := conn.ListTablesOfFamily(nftables.TableFamilyINet)
+		if err != nil {
+			return false, err
+		}
 		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool {
 			return t.Name == TableName
 		})
-		return !exists, err
+		return !exists, nil
 	}
 	live, err := nft.Rules(nft.Chain{Family: nftables.TableFamilyINet, Table: TableName, Name: chainName})
-	return slices.EqualFunc(want, live, nft.Same), err
+	if err != nil {
+		return false, err
+	}
+	return slices.EqualFunc(want, live, nft.Same), nil
 }
 
 // replace replaces our table with one that has the rules, in one transaction. Without rules it only removes the table.
@@ -63,12 +69,14 @@ func replace(rules [][]expr.Any) error {
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: TableName}
 	nft.Remove(conn, table)
 	if len(rules) > 0 {
+		conn.AddTable(table)
+		afterConntrack := *nftables.ChainPriorityConntrack + 1
 		chain := conn.AddChain(&nftables.Chain{
 			Name:     chainName,
-			Table:    conn.AddTable(table),
+			Table:    table,
 			Type:     nftables.ChainTypeFilter,
 			Hooknum:  nftables.ChainHookPrerouting,
-			Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityConntrack + 1),
+			Priority: nftables.ChainPriorityRef(afterConntrack),
 		})
 		for _, rule := range rules {
 			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
@@ -85,10 +93,13 @@ func chainRules(rules []Rule) [][]expr.Any {
 	}
 	native := binaryutil.NativeEndian.PutUint32
 	accept := &expr.Verdict{Kind: expr.VerdictAccept}
-	valid := &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(expr.CtStateBitINVALID)}
+	loadState := &expr.Ct{Key: expr.CtKeySTATE, Register: 1}
+	isValid := &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(expr.CtStateBitINVALID)}
+	loadPriority := &expr.Meta{Key: expr.MetaKeyPRIORITY, Register: 1}
+	isTestPacket := nft.Equals(native(TestPriority))
 	all := [][]expr.Any{
-		{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}, valid, accept},
-		{&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: 1}, nft.Equals(native(TestPriority)), accept},
+		{loadState, isValid, accept},
+		{loadPriority, isTestPacket, accept},
 	}
 	for _, r := range rules {
 		all = append(all, r.expressions())
@@ -110,13 +121,22 @@ func (r Rule) expressions() []expr.Any {
 		destination.Offset = destination6At
 		destination.Len = 16
 	}
-	port := binaryutil.BigEndian.PutUint16
+	fromPort := binaryutil.BigEndian.PutUint16(r.FromPort)
+	toPort := binaryutil.BigEndian.PutUint16(r.ToPort)
 	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, nft.Equals([]byte{byte(family)}),
-		destination, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{syscall.IPPROTO_TCP}),
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
+		nft.Equals([]byte{byte(family)}),
+
+		destination,
+		nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
+
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
+		nft.Equals([]byte{syscall.IPPROTO_TCP}),
+
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: destinationPortAt, Len: 2},
-		nft.CompareRange(expr.CmpOpEq, port(r.FromPort), port(r.ToPort)),
-		&expr.Counter{}, &expr.Notrack{},
+		nft.CompareRange(expr.CmpOpEq, fromPort, toPort),
+
+		&expr.Counter{},
+		&expr.Notrack{},
 	}
 }
