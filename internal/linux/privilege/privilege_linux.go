@@ -14,11 +14,13 @@ func Check() error {
 	if err := unix.Capget(&header, &data[0]); err != nil {
 		return fmt.Errorf("reading the capabilities of this process: %w", err)
 	}
+	effective := data[0].Effective
+	has := func(capability int) bool { return effective&(1<<capability) != 0 }
 	var missing []string
-	if data[0].Effective&(1<<unix.CAP_NET_ADMIN) == 0 {
+	if !has(unix.CAP_NET_ADMIN) {
 		missing = append(missing, "CAP_NET_ADMIN")
 	}
-	if data[0].Effective&(1<<unix.CAP_NET_RAW) == 0 {
+	if !has(unix.CAP_NET_RAW) {
 		missing = append(missing, "CAP_NET_RAW")
 	}
 	if len(missing) > 0 {
