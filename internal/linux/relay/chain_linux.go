@@ -115,11 +115,15 @@ func keyOf(c tcpconn.Connection) []byte {
 func (c relayChain) loadKey() []expr.Any {
 	size := c.family.address.Bytes
 	words := size / 4 // the registers that an address fills; a port fills one
+	sourceRegister := uint32(unix.NFT_REG32_00)
+	sourcePortRegister := sourceRegister + words
+	destinationRegister := sourcePortRegister + 1
+	destinationPortRegister := destinationRegister + words
 	return []expr.Any{
-		load(unix.NFT_REG32_00, expr.PayloadBaseNetworkHeader, c.family.sourceAt, size),
-		load(unix.NFT_REG32_00+words, expr.PayloadBaseTransportHeader, sourcePortAt, 2),
-		load(unix.NFT_REG32_00+words+1, expr.PayloadBaseNetworkHeader, c.family.destinationAt, size),
-		load(unix.NFT_REG32_00+2*words+1, expr.PayloadBaseTransportHeader, destinationPortAt, 2),
+		load(sourceRegister, expr.PayloadBaseNetworkHeader, c.family.sourceAt, size),
+		load(sourcePortRegister, expr.PayloadBaseTransportHeader, sourcePortAt, 2),
+		load(destinationRegister, expr.PayloadBaseNetworkHeader, c.family.destinationAt, size),
+		load(destinationPortRegister, expr.PayloadBaseTransportHeader, destinationPortAt, 2),
 	}
 }
 
@@ -190,10 +194,12 @@ func (c relayChain) forward(conn *nftables.Conn) {
 			&expr.Dup{RegDev: 1, IsRegDevSet: true},
 		})
 	tooBig := nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, c.family.tooBig)
-	foreign := slices.Concat(c.loadKey(), notIn(c.own), loadProtocol(), notIn(c.full))
+	notRecorded := slices.Concat(c.loadKey(), notIn(c.own))
+	recordComplete := slices.Concat(loadProtocol(), notIn(c.full))
+	drop := verdict(expr.VerdictDrop)
 	addRules(conn, c.chain,
 		slices.Concat(isEthernet(), c.isProtocol(c.family.icmp), tooBig, sendCopy),
-		slices.Concat(isEthernet(), c.isProtocol(tcp), foreign, sendCopy, verdict(expr.VerdictDrop)))
+		slices.Concat(isEthernet(), c.isProtocol(tcp), notRecorded, recordComplete, sendCopy, drop))
 }
 
 // isFamily matches the version of IP. Each rule repeats that, so that the program nft can name the fields.
@@ -207,7 +213,8 @@ func (c relayChain) isProtocol(protocol byte) []expr.Any {
 }
 
 func isEthernet() []expr.Any {
-	return meta(expr.MetaKeyIIFTYPE, expr.CmpOpEq, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...)
+	ethernet := binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)
+	return meta(expr.MetaKeyIIFTYPE, expr.CmpOpEq, ethernet...)
 }
 
 func loadProtocol() []expr.Any {

@@ -77,8 +77,13 @@ func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
 		Hooknum:  nftables.ChainHookRef(arpOutput),
 		Priority: nftables.ChainPriorityFilter,
 	})
-	ipv4OverEthernet := nft.MatchBytes(header, 0, []byte{0, 1, 8, 0, 6, 4})
-	fromAddress := slices.Concat(ipv4OverEthernet, nft.MatchBytes(header, senderAt, h.Address.AsSlice()))
+	ipv4OverEthernet := nft.MatchBytes(header, 0, []byte{
+		0, 1, // hardware type: Ethernet
+		8, 0, // protocol type: IPv4
+		6, 4, // the lengths of their addresses
+	})
+	hasSender := nft.MatchBytes(header, senderAt, h.Address.AsSlice())
+	fromAddress := slices.Concat(ipv4OverEthernet, hasSender)
 	isRequest := nft.MatchBytes(header, opcodeAt, be16(request))
 	clearSender := store(header, senderAt, make([]byte, 4))
 	addRules(conn, chain,

@@ -35,18 +35,21 @@ func newSegment(t *testing.T) *segment {
 		s.servers[number] = server
 		s.client.Connect(t, port, server)
 		s.run(s.client, "ip", "link set "+port+" master lan up")
-		s.run(server, "ip", fmt.Sprintf(`link set %s name eth0 address 02:00:00:00:00:0%d
-			link set eth0 up
-			address add 192.0.2.%[2]d/24 dev eth0
-			route add local %s dev lo`, port, number, vip))
-		s.in(server, func() error {
-			_, errHide := Hide(t.Context(), []Hidden{{Address: vip}})
-			listener, err := net.Listen("tcp", ":80")
-			if err == nil {
-				t.Cleanup(func() { _ = listener.Close() })
-				go echo(listener)
+		s.run(server, "ip", fmt.Sprintf("link set %s name eth0 address 02:00:00:00:00:0%d", port, number))
+		s.run(server, "ip", "link set eth0 up")
+		s.run(server, "ip", fmt.Sprintf("address add 192.0.2.%d/24 dev eth0", number))
+		s.run(server, "ip", fmt.Sprintf("route add local %s dev lo", vip))
+		s.mustIn(server, func() error {
+			if _, err := Hide(t.Context(), []Hidden{{Address: vip}}); err != nil {
+				return err
 			}
-			return errors.Join(errHide, err)
+			listener, err := net.Listen("tcp", ":80")
+			if err != nil {
+				return err
+			}
+			t.Cleanup(func() { _ = listener.Close() })
+			go echo(listener)
+			return nil
 		})
 	}
 	return s
@@ -65,7 +68,8 @@ func echo(listener net.Listener) {
 	}
 }
 
-func (s *segment) in(n *testenv.Netns, do func() error) {
+// mustIn calls a function in a namespace, and ends the test if it fails.
+func (s *segment) mustIn(n *testenv.Netns, do func() error) {
 	s.Helper()
 	var err error
 	n.Do(s.T, func() { err = do() })
@@ -79,7 +83,7 @@ func (s *segment) run(n *testenv.Netns, program, script string) (out string) {
 	path := testenv.Program(s.T, "root", program)
 	cmd := exec.Command(path, scriptFlags[program], "/dev/stdin")
 	cmd.Stdin = strings.NewReader(script + "\n")
-	s.in(n, func() error {
+	s.mustIn(n, func() error {
 		text, err := cmd.CombinedOutput()
 		out = string(text)
 		if err != nil {
@@ -97,7 +101,7 @@ func (s *segment) sendTo(server byte) {
 
 func (s *segment) relay(from, to byte) (changed bool) {
 	s.Helper()
-	s.in(s.servers[from], func() (err error) {
+	s.mustIn(s.servers[from], func() (err error) {
 		mac := [6]byte{2, 0, 0, 0, 0, to}
 		relay := Relay{Address: vip, In: "eth0", Out: "eth0", To: mac}
 		changed, err = Set(s.Context(), []Relay{relay})
@@ -108,16 +112,16 @@ func (s *segment) relay(from, to byte) (changed bool) {
 
 func (s *segment) connect() (conn net.Conn) {
 	s.Helper()
-	s.in(s.client, func() (err error) {
+	s.mustIn(s.client, func() (err error) {
 		conn, err = net.DialTimeout("tcp", netip.AddrPortFrom(vip, 80).String(), testenv.Patience)
 		return err
 	})
 	s.Cleanup(func() { _ = conn.Close() })
-	testenv.Must(s.T, use(conn))
+	testenv.Must(s.T, roundTrip(conn))
 	return conn
 }
 
-func use(conn net.Conn) error {
+func roundTrip(conn net.Conn) error {
 	errDeadline := conn.SetDeadline(time.Now().Add(testenv.Patience))
 	_, errWrite := conn.Write([]byte{1})
 	_, errRead := conn.Read(make([]byte, 1))
@@ -137,20 +141,24 @@ func TestEachServerKeepsItsOwnConnections(t *testing.T) {
 		t.Error("the second call changes the rules")
 	}
 	after := s.connect()
-	testenv.Must(t, use(ofOne))
-	testenv.Must(t, use(before))
-	testenv.Must(t, use(after))
-	s.in(s.servers[2], func() error {
+	testenv.Must(t, roundTrip(ofOne))
+	testenv.Must(t, roundTrip(before))
+	testenv.Must(t, roundTrip(after))
+	s.mustIn(s.servers[2], func() error {
 		open, err := tcpconn.List([]netip.Addr{vip})
+		if err != nil {
+			return err
+		}
 		if len(open) != 2 {
 			t.Errorf("the new master has the connections %v, want two", open)
 		}
-		return err
+		return nil
 	})
-	s.in(s.servers[2], func() error {
+	s.mustIn(s.servers[2], func() error {
 		_, errSet := Set(t.Context(), nil)
 		_, errHide := Hide(t.Context(), nil)
-		return errors.Join(errSet, errHide, Try())
+		errTry := Try()
+		return errors.Join(errSet, errHide, errTry)
 	})
 	if left := s.run(s.servers[2], "nft", "list ruleset"); left != "" {
 		t.Errorf("rules are left:\n%s", left)
@@ -162,13 +170,16 @@ func TestSegmentOfNoServerIsRefusedInsteadOfCircling(t *testing.T) {
 	s.sendTo(2)
 	orphan := s.connect()
 	s.run(s.servers[2], "ip", fmt.Sprintf("route del local %s dev lo", vip))
-	s.in(s.servers[2], func() error {
+	s.mustIn(s.servers[2], func() error {
 		sockets, err := tcpconn.Stranded([]netip.Addr{vip})
-		return errors.Join(err, tcpconn.Reset(sockets)) // without the route, the client learns nothing
+		if err != nil {
+			return err
+		}
+		return tcpconn.Reset(sockets) // without the route, the client learns nothing
 	})
 	s.relay(1, 2)
 	s.relay(2, 1)
-	if err := use(orphan); !errors.Is(err, syscall.ECONNRESET) {
+	if err := roundTrip(orphan); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("error %v, want a reset", err)
 	}
 }
@@ -183,7 +194,7 @@ func TestNewConnectionsWorkWhenTheRecordIsFull(t *testing.T) {
 	s.run(s.servers[2], "nft", "flush ruleset\n"+rules)
 	for range 3 {
 		conn := s.connect()
-		testenv.Must(t, use(conn))
+		testenv.Must(t, roundTrip(conn))
 	}
 	full := s.run(s.servers[2], "nft", "list set netdev "+RelayTable+" full")
 	if !strings.Contains(full, "elements") {

@@ -68,10 +68,14 @@ func readChains(ctx context.Context, conn *nftables.Conn, table *nftables.Table)
 	chains, err := nft.Read(ctx, func(*nftables.Conn) ([]*nftables.Chain, error) {
 		return conn.ListChainsOfTableFamily(table.Family)
 	})
-	return slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return !isOurs(c.Table) }), err
+	if err != nil {
+		return nil, err
+	}
+	inOtherTable := func(c *nftables.Chain) bool { return !isOurs(c.Table) }
+	return slices.DeleteFunc(chains, inOtherTable), nil
 }
 
-func (d difference[T]) hasChanges() bool { return len(d.missing)+len(d.surplus) > 0 }
+func (d difference[T]) hasChanges() bool { return len(d.missing) > 0 || len(d.surplus) > 0 }
 
 // removeSurplus adds the removal of the surplus chains to the next transaction. If no value is wanted, it removes the
 // whole table.
@@ -123,33 +127,39 @@ func Try() error {
 	if _, err := tcpconn.List(nil); err != nil {
 		return err
 	}
-	_, err := withConn(1, func(conn *nftables.Conn) (bool, error) {
-		example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
-		services := Ports{{Protocol: tcp, From: 1, To: 2}}
-		hidden := Hidden{Address: example, Services: services}
-		relays := relayTable()
-		silences := arpTable()
-		drops := servicesTable()
-		tables := []*nftables.Table{relays, silences, drops}
-		for _, table := range tables {
-			table.Name += "-trial"
-		}
-		r, err := newRelayChain(relays, Relay{Address: example, In: "lo", Out: "lo", Services: services})
-		if err == nil {
-			err = r.record(conn)
-		}
-		if err != nil {
-			return false, err
-		}
-		r.forward(conn)
-		addSilence(conn, silences, hidden)
-		addDrops(conn, drops, hidden, hidden.Services)
-		for _, table := range tables {
-			conn.DelTable(table)
-		}
-		return false, conn.Flush()
+	const addresses = 1
+	_, err := withConn(addresses, func(conn *nftables.Conn) (bool, error) {
+		return false, tryRules(conn)
 	})
 	return err
+}
+
+// tryRules adds and removes all rules for an example address, in one transaction.
+func tryRules(conn *nftables.Conn) error {
+	example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
+	services := Ports{{Protocol: tcp, From: 1, To: 2}}
+	hidden := Hidden{Address: example, Services: services}
+	relays := relayTable()
+	silences := arpTable()
+	drops := servicesTable()
+	tables := []*nftables.Table{relays, silences, drops}
+	for _, table := range tables {
+		table.Name += "-trial"
+	}
+	r, err := newRelayChain(relays, Relay{Address: example, In: "lo", Out: "lo", Services: services})
+	if err != nil {
+		return err
+	}
+	if err := r.record(conn); err != nil {
+		return err
+	}
+	r.forward(conn)
+	addSilence(conn, silences, hidden)
+	addDrops(conn, drops, hidden, hidden.Services)
+	for _, table := range tables {
+		conn.DelTable(table)
+	}
+	return conn.Flush()
 }
 
 // explain adds the cause if the kernel lacks a feature. The kernel reports a missing expression as ENOENT.
