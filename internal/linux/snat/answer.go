@@ -10,7 +10,7 @@ import (
 const (
 	// connections is how many connections Answers opens, so that they get different real servers.
 	connections = 8
-	// connectTimeout allows one repetition of a lost request.
+	// connectTimeout leaves time for one retransmitted SYN, which the kernel sends after a second.
 	connectTimeout = 1500 * time.Millisecond
 )
 

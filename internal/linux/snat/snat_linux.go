@@ -46,9 +46,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 			return f.has(conn, chains)
 		})
 		switch {
-		case same && err == nil:
+		case err == nil && same:
 			continue
-		case nft.Unsupported(err) && len(chains) == 0:
+		case nft.Unsupported(err) && len(chains) == 0: // nothing to remove
 			continue
 		case err != nil:
 			return false, fmt.Errorf("reading the rules for source NAT: %w", explain(err))
@@ -84,7 +84,8 @@ func Try(rules []Rule) error {
 	return explain(conn.Flush())
 }
 
-// explain adds the cause if the kernel lacks a feature. It reports a missing expression or type of chain as ENOENT.
+// explain adds the cause if the kernel lacks a feature. The kernel reports a missing expression or type of chain as
+// ENOENT.
 func explain(err error) error {
 	if number, ok := errors.AsType[unix.Errno](err); ok {
 		err = number // the kernel repeats it for each rule
@@ -110,10 +111,13 @@ func add(conn *nftables.Conn, table *nftables.Table, chains []chain) {
 func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
 	if len(chains) == 0 {
 		tables, err := conn.ListTablesOfFamily(f.table)
+		if err != nil {
+			return false, err
+		}
 		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool {
 			return t.Name == TableName
 		})
-		return !exists, err
+		return !exists, nil
 	}
 	for _, c := range chains {
 		live, err := nft.Rules(nft.Chain{Family: f.table, Table: TableName, Name: c.Name})
@@ -129,12 +133,14 @@ func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
 
 // chains returns the chains for the rules of this family, or nil if there are no such rules.
 func (f family) chains(rules []Rule) []chain {
+	beforeSourceNAT := *nftables.ChainPriorityNATSource - 1
+	afterSourceNAT := *nftables.ChainPriorityNATSource + 1
 	// The first chain that translates a connection decides, so this one precedes the usual masquerading.
 	sources := chain{Chain: nftables.Chain{
 		Name:     "sources",
 		Type:     nftables.ChainTypeNAT,
 		Hooknum:  nftables.ChainHookPostrouting,
-		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource - 1),
+		Priority: nftables.ChainPriorityRef(beforeSourceNAT),
 	}}
 	// This chain drops replies of real servers that belong to no known connection; see dropStrays. IPVS takes the
 	// packets of clients before this chain.
@@ -142,7 +148,7 @@ func (f family) chains(rules []Rule) []chain {
 		Name:     "strays",
 		Type:     nftables.ChainTypeFilter,
 		Hooknum:  nftables.ChainHookInput,
-		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
+		Priority: nftables.ChainPriorityRef(afterSourceNAT),
 	}}
 
 	type server struct {
@@ -174,9 +180,15 @@ func (f family) chains(rules []Rule) []chain {
 // counter, snat to SOURCE. A packet that still has its first destination was not forwarded by IPVS.
 func (f family) translate(r Rule) []expr.Any {
 	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{r.Protocol}),
-		&expr.Ct{Key: expr.CtKeyDST, Register: 1}, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
-		&expr.Ct{Key: expr.CtKeyPROTODST, Register: 1}, r.Ports.match(),
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
+		nft.Equals([]byte{r.Protocol}),
+
+		&expr.Ct{Key: expr.CtKeyDST, Register: 1},
+		nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
+
+		&expr.Ct{Key: expr.CtKeyPROTODST, Register: 1},
+		r.Ports.match(),
+
 		&expr.Payload{
 			DestRegister: 1,
 			Base:         expr.PayloadBaseNetworkHeader,
@@ -184,6 +196,7 @@ func (f family) translate(r Rule) []expr.Any {
 			Len:          f.addressLength,
 		},
 		nft.CompareRange(expr.CmpOpNeq, r.From.AsSlice(), r.To.AsSlice()),
+
 		&expr.Counter{},
 		&expr.Immediate{Register: 1, Data: r.Source.AsSlice()},
 		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.table), RegAddrMin: 1, RegAddrMax: 1},
@@ -199,10 +212,11 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		flagsAt      = 13
 		ack          = 0x10
 	)
-	// anyOf matches if the loaded value has at least one of the bits.
-	anyOf := func(bits []byte) []expr.Any {
+	// hasAnyBit loads a value, and matches if it has at least one of the bits.
+	hasAnyBit := func(load expr.Any, bits []byte) []expr.Any {
 		none := make([]byte, len(bits))
 		return []expr.Any{
+			load,
 			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(bits)), Mask: bits, Xor: none},
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: none},
 		}
@@ -220,10 +234,10 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		Offset:       flagsAt,
 		Len:          1,
 	}
-	hasAck := append([]expr.Any{loadFlags}, anyOf([]byte{ack})...)
+	hasAck := hasAnyBit(loadFlags, []byte{ack})
 	loadState := &expr.Ct{Key: expr.CtKeySTATE, Register: 1}
 	states := binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW | expr.CtStateBitINVALID)
-	newOrInvalid := append([]expr.Any{loadState}, anyOf(states)...)
+	newOrInvalid := hasAnyBit(loadState, states)
 	drop := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
 	return slices.Concat(toSource, isTCP, fromPorts, hasAck, newOrInvalid, drop)
 }
