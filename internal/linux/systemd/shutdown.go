@@ -23,7 +23,8 @@ func OrderShutdown(dir string, units []string) (changed bool, err error) {
 	if len(units) > 0 {
 		text = "# Written by haldir: the units of its virtual routers.\n[Unit]\nAfter=" + strings.Join(units, " ") + "\n"
 	}
-	if before, _ := os.ReadFile(path); string(before) == text {
+	before, _ := os.ReadFile(path) // empty if the file is missing
+	if string(before) == text {
 		return false, nil
 	}
 	if text == "" {

@@ -12,17 +12,23 @@ import (
 // systemctl waits only for the units that it was given. The parameter stopped lists those units. The result is empty if
 // there are no such services, or if systemd does not answer.
 func (s Systemd) Survivors(ctx context.Context, unit string, stopped []string) string {
-	if !slices.Contains([]string{".target", ".socket", ".timer", ".path"}, path.Ext(unit)) {
+	var property string // lists the units that this one starts
+	switch path.Ext(unit) {
+	case ".target":
+		property = "Wants,Requires"
+	case ".socket", ".timer", ".path":
+		property = "Triggers"
+	default:
 		return ""
 	}
-	property := "Triggers" // lists the units that this one starts
-	if path.Ext(unit) == ".target" {
-		property = "Wants,Requires"
-	}
 	text, _ := s.show(ctx, "--value", "--property="+property, unit) // Problem reports the error
-	left := slices.DeleteFunc(strings.Fields(text), func(u string) bool {
-		return path.Ext(u) != ".service" || slices.Contains(stopped, u)
-	})
+	var left []string
+	for _, started := range strings.Fields(text) {
+		isService := path.Ext(started) == ".service"
+		if isService && !slices.Contains(stopped, started) {
+			left = append(left, started)
+		}
+	}
 	if len(left) == 0 {
 		return ""
 	}

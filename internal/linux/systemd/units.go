@@ -88,7 +88,7 @@ func (s Systemd) loggedError(ctx context.Context, unit string) string {
 	text := strings.TrimSpace(string(got.Output))
 	newestFirst := strings.Split(text, "\n")
 	recent := newestFirst[:min(len(newestFirst), lastLines)]
-	for _, line := range slices.Backward(recent) {
+	for _, line := range slices.Backward(recent) { // the oldest first
 		if errorLine().MatchString(line) {
 			return line
 		}
@@ -106,9 +106,12 @@ func (s Systemd) Stop(ctx context.Context, units []string) error {
 	}
 	var errs []error
 	for _, unit := range slices.Backward(units) {
-		stopUnit := append(slices.Clip(args), unit)
+		stopUnit := slices.Concat(args, []string{unit})
 		got, err := s.systemctl(ctx, onlyErrors, stopUnit...)
-		if err := failure(got, err); err != nil && got.Exit != notLoaded {
+		if got.Exit == notLoaded {
+			continue
+		}
+		if err := failure(got, err); err != nil {
 			errs = append(errs, fmt.Errorf("%s did not stop: %w", unit, err))
 		}
 	}
@@ -117,7 +120,9 @@ func (s Systemd) Stop(ctx context.Context, units []string) error {
 
 // Cleanup stops the units of a node whose haldir has crashed, and undoes nft.DropRefusals.
 func (s Systemd) Cleanup(ctx context.Context, units []string) error {
-	return errors.Join(s.Stop(ctx, units), nft.DropRefusals(nil))
+	errStop := s.Stop(ctx, units)
+	errRules := nft.DropRefusals(nil)
+	return errors.Join(errStop, errRules)
 }
 
 // States returns the states of units, such as "active", "inactive" or "failed", in their order.

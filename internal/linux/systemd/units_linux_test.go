@@ -46,20 +46,25 @@ kill $systemd; wait; echo $$ >/sys/fs/cgroup/systemd/cgroup.procs
 find $own -depth -type d -exec rmdir {} \;
 exit $status`
 
+// rerunWithManager runs TestSystemd in a new process that has a service manager of its own.
+func rerunWithManager(t *testing.T) {
+	testenv.Long(t)
+	testenv.Root(t)
+	testenv.Program(t, "systemd", "/lib/systemd/systemd")
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
+		"bash", "-c", manager, os.Args[0], "^TestSystemd$")
+	cmd.Env = append(os.Environ(), inside+"=1")
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--- PASS: TestSystemd") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 func TestSystemd(t *testing.T) {
 	if os.Getenv(inside) == "" {
-		testenv.Long(t)
-		testenv.Root(t)
-		testenv.Program(t, "systemd", "/lib/systemd/systemd")
-		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-			"bash", "-c", manager, os.Args[0], "^TestSystemd$")
-		cmd.Env = append(os.Environ(), inside+"=1")
-		out, err := cmd.CombinedOutput()
-		if err != nil || !strings.Contains(string(out), "--- PASS: TestSystemd") {
-			t.Errorf("%v\n%s", err, out)
-		}
+		rerunWithManager(t)
 		return
 	}
 	s := Systemd{
@@ -158,13 +163,14 @@ func watchUnits(t *testing.T, w *Watch) {
 		}
 		testenv.Must(t, w.Stop(ctx, units))
 	}
-	well := []string{"good.service", "once.service", "remains.service", "good.timer", "all.target"}
-	testenv.Must(t, w.Start(ctx, well))
-	testenv.Must(t, w.Check(ctx, well, justStarted))
-	testenv.Must(t, w.Check(ctx, well, startedEarlier))
-	testenv.Must(t, w.Stop(ctx, well))
-	err := w.Check(ctx, well, startedEarlier)
-	if err != (UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}) {
+	healthy := []string{"good.service", "once.service", "remains.service", "good.timer", "all.target"}
+	testenv.Must(t, w.Start(ctx, healthy))
+	testenv.Must(t, w.Check(ctx, healthy, justStarted))
+	testenv.Must(t, w.Check(ctx, healthy, startedEarlier))
+	testenv.Must(t, w.Stop(ctx, healthy))
+	err := w.Check(ctx, healthy, startedEarlier)
+	stopped := UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}
+	if err != stopped {
 		t.Errorf("a unit that an operator has stopped: %v, want an error that is no failure", err)
 	}
 }

@@ -63,6 +63,7 @@ func (w *Watch) Check(ctx context.Context, units []string, justStarted bool) err
 		restarted := w.recordRestarts(unit, props["NRestarts"])
 		oneshot := props["Type"] == "oneshot"
 		meantToEnd := oneshot && props["RemainAfterExit"] != "yes"
+		stoppedUnexpectedly := states[i] == "inactive" && !meantToEnd
 		switch {
 		case states[i] == "failed":
 			return w.failure(ctx, unit, "has failed")
@@ -73,10 +74,9 @@ func (w *Watch) Check(ctx context.Context, units []string, justStarted bool) err
 			w.exited = slicesx.Include(w.exited, unit)
 			w.mu.Unlock()
 			return w.failure(ctx, unit, "ended, although systemd calls it active")
-		case states[i] != "inactive" || meantToEnd: // the unit is in order
-		case justStarted:
+		case stoppedUnexpectedly && justStarted:
 			return w.failure(ctx, unit, "ended at once, or has a condition that is not met")
-		default:
+		case stoppedUnexpectedly:
 			return UnitError{Unit: unit, Stopped: true, What: "was stopped"}
 		}
 	}
