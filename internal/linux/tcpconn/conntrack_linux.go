@@ -33,13 +33,17 @@ func readTranslated(wanted map[netip.Addr]bool) (all []Connection, err error) {
 		return nil, nil
 	}
 	status := binary.BigEndian.AppendUint32(nil, destinationNAT)
-	request := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP)
+	const getEntries = unix.NFNL_SUBSYS_CTNETLINK<<8 | nl.IPCTNL_MSG_CT_GET
+	request := nl.NewNetlinkRequest(getEntries, unix.NLM_F_DUMP)
 	request.AddData(&nl.Nfgenmsg{NfgenFamily: unix.AF_UNSPEC, Version: unix.NFNETLINK_V0})
 	request.AddData(nl.NewRtAttr(nl.CTA_STATUS, status)) // Linux before 5.15 ignores this filter
 	request.AddData(nl.NewRtAttr(ctaStatusMask, status))
 	err = request.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
-		entry := message[min(nl.SizeofNfgenmsg, len(message)):]
-		if c, ok := parseTranslated(entry); ok && wanted[c.Local.Addr()] {
+		if len(message) < nl.SizeofNfgenmsg {
+			return true
+		}
+		c, ok := parseTranslated(message[nl.SizeofNfgenmsg:])
+		if ok && wanted[c.Local.Addr()] {
 			all = append(all, c)
 		}
 		return true
@@ -54,7 +58,11 @@ func readTranslated(wanted map[netip.Addr]bool) (all []Connection, err error) {
 // destination NAT.
 func parseTranslated(entry []byte) (Connection, bool) {
 	status := attribute(entry, nl.CTA_STATUS)
-	if len(status) != 4 || binary.BigEndian.Uint32(status)&destinationNAT == 0 {
+	if len(status) != 4 {
+		return Connection{}, false
+	}
+	translated := binary.BigEndian.Uint32(status)&destinationNAT != 0
+	if !translated {
 		return Connection{}, false
 	}
 	state := attribute(entry, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -45,11 +44,13 @@ func Stranded(addresses []netip.Addr) ([]Socket, error) {
 		if _, known := local[address]; known {
 			continue
 		}
-		if local[address], err = IsLocal(address); err != nil {
+		local[address], err = IsLocal(address)
+		if err != nil {
 			return nil, err
 		}
 	}
-	return slicesx.Filter(sockets, func(s Socket) bool { return !local[s.Local.Addr()] }), nil
+	stranded := func(s Socket) bool { return !local[s.Local.Addr()] }
+	return slicesx.Filter(sockets, stranded), nil
 }
 
 // IsLocal reports whether this host accepts packets for an address, because an interface has it or by a local route.
@@ -62,10 +63,13 @@ func IsLocal(address netip.Addr) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("reading the addresses of the host: %w", err)
 	}
-	return slices.ContainsFunc(assigned, func(a net.Addr) bool {
+	for _, a := range assigned {
 		prefix, ok := a.(*net.IPNet)
-		return ok && prefix.IP.Equal(address.AsSlice())
-	}), nil
+		if ok && prefix.IP.Equal(address.AsSlice()) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 func setOf[T comparable](list []T) map[T]bool {

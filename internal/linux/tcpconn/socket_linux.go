@@ -32,7 +32,8 @@ const openStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<u
 
 // diagRequest returns a struct inet_diag_req_v2.
 func diagRequest(family byte, id []byte) []byte {
-	request := binary.NativeEndian.AppendUint32([]byte{family, unix.IPPROTO_TCP, 0, 0}, openStates)
+	request := []byte{family, unix.IPPROTO_TCP, 0, 0} // no extensions, and padding
+	request = binary.NativeEndian.AppendUint32(request, openStates)
 	return append(request, id...)
 }
 
@@ -40,7 +41,8 @@ func diagRequest(family byte, id []byte) []byte {
 func readSockets(wanted map[netip.Addr]bool) (all []Socket, err error) {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		request := nl.NewNetlinkRequest(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
-		request.AddRawData(diagRequest(family, make([]byte, idSize)))
+		anySocket := make([]byte, idSize)
+		request.AddRawData(diagRequest(family, anySocket))
 		err := request.ExecuteIter(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, func(message []byte) bool {
 			if len(message) < msgSize || finished(message) {
 				return true
