@@ -47,7 +47,8 @@ func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now
 		if err := p.send(); err != nil {
 			return p.replies, err
 		}
-		until := now.Add(Wait * time.Duration(i+1) / attempts)
+		sinceStart := Wait * time.Duration(i+1) / attempts // each attempt gets an equal share of Wait
+		until := now.Add(sinceStart)
 		done, err := p.listen(until)
 		if err != nil {
 			return p.replies, errors.Join(err, ctx.Err())
@@ -83,14 +84,18 @@ func (p *probe) open(way Way) error {
 	}
 	route := routes[0]
 	source, ok := netip.AddrFromSlice(route.Src)
-	ifi, err := net.InterfaceByIndex(route.LinkIndex)
-	if err != nil || !ok {
+	if !ok {
 		return errNotApplicable
 	}
-	local := source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0
+	ifi, err := net.InterfaceByIndex(route.LinkIndex)
+	if err != nil {
+		return errNotApplicable
+	}
+	fromVirtual := source.Unmap() == p.virtual.Addr()
+	loopback := ifi.Flags&net.FlagLoopback != 0
 	onEthernetSegment := route.Gw == nil && len(ifi.HardwareAddr) == 6
 	reachable := way.Tunnel != "" || onEthernetSegment
-	if local || !reachable {
+	if fromVirtual || loopback || !reachable {
 		return errNotApplicable
 	}
 
@@ -98,6 +103,12 @@ func (p *probe) open(way Way) error {
 	const portCount = 1<<16 - lowestPort
 	port := lowestPort + uint16(rand.N(portCount))
 	p.from = netip.AddrPortFrom(source.Unmap(), port)
+	return p.openSockets(way, ifi)
+}
+
+// openSockets opens the sockets for a server behind an interface.
+func (p *probe) openSockets(way Way, ifi *net.Interface) (err error) {
+	real := p.real.Addr()
 	etherType := rawip.EtherIPv4
 	network := "ip4:"
 	inner := byte(rawip.IPIP)
@@ -107,7 +118,8 @@ func (p *probe) open(way Way) error {
 		inner = rawip.IPv6
 	}
 
-	if p.capture, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
+	p.capture, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from))
+	if err != nil {
 		return fmt.Errorf("listening on %s: %w", ifi.Name, err)
 	}
 	to := real.String()
@@ -147,22 +159,26 @@ func repliesTo(here netip.AddrPort) []bpf.Instruction {
 		protocol4At = 9 // in the header of IPv4
 		protocol6At = 6 // in the header of IPv6
 	)
-	protocol := []bpf.Instruction{bpf.LoadAbsolute{Off: protocol4At, Size: 1}}
-	port := []bpf.Instruction{
+	loadProtocol := bpf.LoadAbsolute{Off: protocol4At, Size: 1}
+	loadPort := []bpf.Instruction{
 		bpf.LoadMemShift{Off: 0}, // the length of the IPv4 header
 		bpf.LoadIndirect{Off: destinationPortAt, Size: 2},
 	}
 	if here.Addr().Is6() {
-		protocol = []bpf.Instruction{bpf.LoadAbsolute{Off: protocol6At, Size: 1}}
-		port = []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + destinationPortAt, Size: 2}}
+		loadProtocol.Off = protocol6At
+		loadPort = []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + destinationPortAt, Size: 2}}
 	}
-	toDrop := uint8(len(port) + 2) // skips to the last instruction
-	filter := append(protocol, bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: toDrop})
-	filter = append(filter, port...)
-	return append(filter,
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1},
+	acceptOurPort := []bpf.Instruction{
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1}, // to drop
 		bpf.RetConstant{Val: snapLength},
-		bpf.RetConstant{Val: 0})
+	}
+	toDrop := len(loadPort) + len(acceptOurPort)
+	requireTCP := []bpf.Instruction{
+		loadProtocol,
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: uint8(toDrop)},
+	}
+	drop := []bpf.Instruction{bpf.RetConstant{Val: 0}}
+	return slices.Concat(requireTCP, loadPort, acceptOurPort, drop)
 }
 
 // send sends a SYN to an address that has not replied yet. The server's own address comes first:

@@ -18,9 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
-// server returns a namespace behind eth0 of this one. A program listens there on port 80 of all
+// newServer returns a namespace behind eth0 of this one. A program listens there on port 80 of all
 // addresses.
-func server(t testing.TB) *testenv.Netns {
+func newServer(t testing.TB) *testenv.Netns {
 	t.Helper()
 	testenv.Root(t)
 	ns := testenv.NewNetns(t)
@@ -53,13 +53,13 @@ func addAddress(t testing.TB, link, text string) {
 	must(t, netlink.AddrAdd(to, address))
 }
 
-// check repeats the check until it has the wanted outcome, because a busy machine may be late.
-func check(t *testing.T, virtual, real string, want healthcheck.Outcome) healthcheck.Result {
+// awaitOutcome repeats the check until it has the wanted outcome, because a busy machine may be late.
+func awaitOutcome(t *testing.T, virtual, real string, want healthcheck.Outcome) healthcheck.Result {
 	t.Helper()
-	return checkBy(t, Way{}, virtual, real, want)
+	return awaitOutcomeVia(t, Way{}, virtual, real, want)
 }
 
-func checkBy(t *testing.T, way Way, virtual, real string, want healthcheck.Outcome) healthcheck.Result {
+func awaitOutcomeVia(t *testing.T, way Way, virtual, real string, want healthcheck.Outcome) healthcheck.Result {
 	t.Helper()
 	target := healthcheck.Target{
 		Address: netip.MustParseAddrPort(virtual),
@@ -83,28 +83,28 @@ func checkBy(t *testing.T, way Way, virtual, real string, want healthcheck.Outco
 }
 
 func TestServerWithoutVirtualAddressFails(t *testing.T) {
-	ns := server(t)
+	ns := newServer(t)
 	tests := []struct{ virtual, real, address string }{
 		{"192.0.2.100:80", "192.0.2.11:80", "192.0.2.100/32"},
 		{"[2001:db8::100]:80", "[2001:db8::11]:80", "2001:db8::100/128"},
 	}
 	for _, c := range tests {
-		got := check(t, c.virtual, c.real, healthcheck.Fail)
+		got := awaitOutcome(t, c.virtual, c.real, healthcheck.Fail)
 		if got.Reason != healthcheck.ReasonVIP {
 			t.Errorf("%s: %+v", c.virtual, got)
 		}
 		ns.Do(t, func() { addAddress(t, "lo", c.address) })
-		check(t, c.virtual, c.real, healthcheck.Pass)
+		awaitOutcome(t, c.virtual, c.real, healthcheck.Pass)
 		// The master has the address itself.
 		addAddress(t, "eth0", c.address)
-		check(t, c.virtual, c.real, healthcheck.Pass)
+		awaitOutcome(t, c.virtual, c.real, healthcheck.Pass)
 	}
 	// A server that is down is no evidence of a missing address.
-	check(t, "192.0.2.100:80", "192.0.2.12:80", healthcheck.Moot)
+	awaitOutcome(t, "192.0.2.100:80", "192.0.2.12:80", healthcheck.Moot)
 }
 
 func TestCheckWithoutRawSocketsIsInconclusive(t *testing.T) {
-	server(t)
+	newServer(t)
 	runCheck, err := checker(Way{}.Options())
 	must(t, err)
 	target := healthcheck.Target{
@@ -114,8 +114,11 @@ func TestCheckWithoutRawSocketsIsInconclusive(t *testing.T) {
 	var got healthcheck.Result
 	osthread.Do(func() {
 		var none [2]unix.CapUserData
-		err = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
-		got = runCheck(t.Context(), time.Now(), target)
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+		err = unix.Capset(&header, &none[0])
+		if err == nil {
+			got = runCheck(t.Context(), time.Now(), target)
+		}
 	})
 	must(t, err)
 	if got.Outcome != healthcheck.Inconclusive || !strings.Contains(got.Detail, "listening on eth0") {
@@ -127,41 +130,47 @@ var must = testenv.Must
 
 func TestCheckUsesTunnelOfServer(t *testing.T) {
 	testenv.IPVS(t) // whose kernel has tunnels
-	ns := server(t)
+	ns := newServer(t)
 	tunnels := map[string]struct{ device, virtual, real, address string }{
 		"ipip": {netif.DeviceIPIP, "192.0.2.101:80", "192.0.2.11:80", "192.0.2.101/32"},
 		"gre":  {netif.DeviceGRE, "192.0.2.102:80", "192.0.2.11:80", "192.0.2.102/32"},
 	}
 	for kind, c := range tunnels {
-		ask := func(want healthcheck.Outcome) {
+		await := func(want healthcheck.Outcome) {
 			t.Helper()
-			checkBy(t, Way{Tunnel: kind}, c.virtual, c.real, want)
+			awaitOutcomeVia(t, Way{Tunnel: kind}, c.virtual, c.real, want)
 		}
-		ask(healthcheck.Fail)
+		await(healthcheck.Fail)
 		ns.Do(t, func() {
 			must(t, new(netif.RealServer).EnsureTunnel(t.Context(), c.device, 0))
 			must(t, netif.WriteSysctl("net/ipv4/conf/all/rp_filter", "0"))
 			must(t, netif.WriteSysctl("net/ipv4/conf/"+c.device+"/rp_filter", "0"))
 		})
-		ask(healthcheck.Fail)
+		await(healthcheck.Fail)
 		ns.Do(t, func() { addAddress(t, c.device, c.address) })
-		ask(healthcheck.Pass)
+		await(healthcheck.Pass)
 	}
+}
+
+// cpuTime returns the processor time that this process has used.
+func cpuTime(b *testing.B) time.Duration {
+	var usage unix.Rusage
+	must(b, unix.Getrusage(unix.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // BenchmarkProbe measures one check of a real server.
 func BenchmarkProbe(b *testing.B) {
-	server(b).Do(b, func() { addAddress(b, "lo", "192.0.2.100/32") })
+	newServer(b).Do(b, func() { addAddress(b, "lo", "192.0.2.100/32") })
 	virtual := netip.MustParseAddrPort("192.0.2.100:80")
 	real := netip.MustParseAddrPort("192.0.2.11:80")
-	var before, after unix.Rusage
-	must(b, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	before := cpuTime(b)
 	for b.Loop() {
 		if _, err := probeServer(b.Context(), Way{}, virtual, real, time.Now()); err != nil {
 			b.Fatal(err)
 		}
 	}
-	must(b, unix.Getrusage(unix.RUSAGE_SELF, &after))
-	used := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
-	b.ReportMetric(float64(used)/1000/float64(b.N), "µs-cpu/op")
+	used := cpuTime(b) - before
+	perProbe := float64(used.Microseconds()) / float64(b.N)
+	b.ReportMetric(perProbe, "µs-cpu/op")
 }

@@ -89,7 +89,7 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 			Reason:  healthcheck.ReasonCannot,
 			Detail:  err.Error(),
 		}
-	case err != nil || got.own == noReply:
+	case skipped || got.own == noReply:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	case got.virtual == accepted:
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
