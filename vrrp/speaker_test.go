@@ -2,6 +2,7 @@ package vrrp_test
 
 import (
 	"bytes"
+	stdcmp "cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +127,7 @@ func (w *world) sortEvents(events []string) []string {
 		timeA, nodeA := w.parseEvent(a)
 		timeB, nodeB := w.parseEvent(b)
 		if timeA != timeB {
-			return int(timeA - timeB)
+			return stdcmp.Compare(timeA, timeB)
 		}
 		return strings.Compare(nodeA, nodeB)
 	})
