@@ -52,10 +52,10 @@ func Look(in Input) facts.Look {
 		}
 		link, ok := e.Host.Link(v.Interface)
 		usable := ok && link.Up && !link.Loopback
-		if !usable || slices.Contains(look.Listen, v.Interface) {
+		if !usable {
 			continue
 		}
-		look.Listen = append(look.Listen, v.Interface)
+		look.Listen = slicesx.Include(look.Listen, v.Interface)
 		needed := min(2*v.Interval, longestLook)
 		look.For = max(look.For, needed)
 	}

@@ -388,6 +388,20 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 	}
 }
 
+func TestLookLastsForTheSlowestRouterOfAnInterface(t *testing.T) {
+	cfg := cluster("dr")
+	cfg.VRRP[0].Interval = 100 * time.Millisecond
+	slow := cfg.VRRP[0]
+	slow.Name = "slow"
+	slow.Interval = 2 * time.Second
+	cfg.VRRP = append(cfg.VRRP, slow)
+
+	got := Look(Input{Host: onSegment(noChange), Config: cfg})
+	if got.For != 4*time.Second || len(got.Listen) != 1 {
+		t.Errorf("listens on %q for %v, want eth0 for 4s", got.Listen, got.For)
+	}
+}
+
 // The kernel does not report the decisions of the old iptables, and would log every rule that a traced packet passes.
 func TestNoTestPacketsWithTheOldIptables(t *testing.T) {
 	host := onSegment(func(h *facts.Host) { h.Firewall.NFT = []string{"filter"} })

@@ -28,17 +28,17 @@ const (
 
 // readListeners lists the sockets that wait for connections or datagrams.
 func (h *Host) readListeners(protocols ...string) error {
-	h.Listeners = []Listener{}
+	all := []Listener{} // not nil, which would mean unknown
 	for _, protocol := range protocols {
 		sockets, err := waitingSockets(protocol)
 		if err != nil {
 			return err
 		}
 		for _, s := range sockets {
-			h.Listeners = append(h.Listeners, Listener{protocol, s.at})
+			all = append(all, Listener{protocol, s.at})
 		}
 	}
-	h.Listeners = slices.Compact(h.Listeners)
+	h.Listeners = slices.Compact(all)
 	return nil
 }
 

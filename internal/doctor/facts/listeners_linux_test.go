@@ -35,3 +35,12 @@ func TestListeningSocketsAreThoseOfProc(t *testing.T) {
 		}
 	})
 }
+
+func TestListenersStayUnknownAfterAnError(t *testing.T) {
+	const unreadable = "stat" // a folder in /proc/net, and no table of sockets
+	var h Host
+	err := h.readListeners("tcp", unreadable)
+	if err == nil || h.Listeners != nil {
+		t.Errorf("listeners %v and error %v, want only an error", h.Listeners, err)
+	}
+}

@@ -171,8 +171,11 @@ func (h *Host) readTable(ctx context.Context) error {
 	}
 	h.Buckets = info.ConnTableSize
 	daemons, err := handle.SyncDaemons(ctx)
+	if err != nil {
+		return err
+	}
 	h.SyncDaemons = append([]ipvsctl.SyncDaemon{}, daemons...) // not nil, which would mean unknown
-	return err
+	return nil
 }
 
 // ReadModules reads the state of kernel modules.
