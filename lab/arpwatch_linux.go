@@ -99,8 +99,8 @@ func (w *ARPWatch) Stop() (ARPReport, error) {
 }
 
 func (w *ARPWatch) watch(ctx context.Context, address netip.Addr, every time.Duration) error {
-	unknown := make(net.HardwareAddr, 6)
-	question, err := arp.NewPacket(arp.OperationRequest, w.own, netip.IPv4Unspecified(), unknown, address)
+	unknownMAC := make(net.HardwareAddr, 6)
+	question, err := arp.NewPacket(arp.OperationRequest, w.own, netip.IPv4Unspecified(), unknownMAC, address)
 	if err != nil {
 		return fmt.Errorf("making a probe: %w", err)
 	}

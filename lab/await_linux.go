@@ -98,7 +98,7 @@ func (n *Node) awaitServing(ctx context.Context) error {
 	if !n.cluster.Spec.balances() {
 		return nil
 	}
-	return n.AwaitPool(ctx, n.cluster.Spec.pool())
+	return n.AwaitPool(ctx, n.cluster.Spec.poolSize())
 }
 
 // AwaitPool waits until each service in the node's kernel contains the given number of real servers.

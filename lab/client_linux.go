@@ -15,10 +15,11 @@ type ClientRun = traffic.Client
 func (c *Cluster) StartClient(_ context.Context, watch func(traffic.Tick)) (*ClientRun, error) {
 	ns := c.Node(Client).ns
 	client, err := traffic.Start(c.Spec.clientConfig(), ns.path(), watch)
-	if err == nil {
-		c.clients = append(c.clients, client)
+	if err != nil {
+		return nil, err
 	}
-	return client, err
+	c.clients = append(c.clients, client)
+	return client, nil
 }
 
 // Find returns the report of a stream and phase.

@@ -20,7 +20,7 @@ func (s Spec) clientConfig() traffic.ClientConfig {
 		for _, f := range s.families() {
 			cfg.Streams = append(cfg.Streams, traffic.StreamConfig{
 				Protocol: protocol,
-				Target:   netip.AddrPortFrom(host(f.segment, hostVIP), service.Port),
+				Target:   f.vipPort(service.Port),
 				Rate:     rate,
 				Sources:  f.clientSources(),
 			})

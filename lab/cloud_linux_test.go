@@ -6,20 +6,26 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// take moves the address like a cloud, which ignores ARP: it changes a route on the router. It first refuses as many
-// requests as the file refuse contains, and then takes 3 s.
-const take = `cd %s; n=$(cat refuse)
-if [ "$n" -gt 0 ]; then echo $((n - 1)) >refuse; echo "429 Too Many Requests" >&2; exit 1; fi
-sleep 3; ip -n "$(cat router)" route replace "$HALDIR_ADDRESSES" via "$(cat "$HALDIR_NODE")"`
+// takeScript moves the address like a cloud, which ignores ARP: it changes a route on the router. The file "refuse"
+// has the number of requests that it refuses first. The move itself takes 3 s.
+const takeScript = `cd %s
+refusals=$(cat refuse)
+if [ "$refusals" -gt 0 ]; then
+  echo $((refusals - 1)) >refuse
+  echo "429 Too Many Requests" >&2
+  exit 1
+fi
+sleep 3
+router=$(cat router)
+gateway=$(cat "$HALDIR_NODE")
+ip -n "$router" route replace "$HALDIR_ADDRESSES" via "$gateway"`
 
 // A planned handover waits for a slow cloud, and no request is lost.
 func TestAHandoverWaitsForTheCloud(t *testing.T) {
 	dir := t.TempDir()
-	write := func(name, text string) {
+	writeFile := func(name, text string) {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -31,30 +37,29 @@ user = "root"
 timeout = "1m"
 take = ["/bin/sh", "-c", '''%s''']
 `
-	script := fmt.Sprintf(take, dir)
+	script := fmt.Sprintf(takeScript, dir)
 	spec.Lab.Extra = fmt.Sprintf(move, script)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
-	write("router", c.Node(Router).ns.name)
-	write("refuse", "0")
+	writeFile("router", c.Node(Router).ns.name)
+	writeFile("refuse", "0")
 	for _, n := range c.Nodes(KindDirector) {
-		write(n.Name, n.Address.String())
+		writeFile(n.Name, n.Address.String())
 	}
 	p := startPair(t, c)
-	p.reportsOf("OK: d1 has the address, d2 can take over.")
+	p.awaitExactVerdict("OK: d1 has the address, d2 can take over.")
 	p.mark("failover")
-	write("refuse", "2")
-	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
-	p.must(err)
+	writeFile("refuse", "2")
+	result := p.requestFailover(p.d1)
 	if !result.Done {
 		t.Fatalf("handover: %+v", result)
 	}
-	p.served("d2")
-	p.holds(p.d2)
+	p.awaitServedBy("d2")
+	p.awaitHolders(p.d2)
 
 	p.mark("stop")
-	write("refuse", "2")
-	p.must(p.d2.StopDirector(bound(t, patience)))
-	p.served("d1")
+	writeFile("refuse", "2")
+	p.stopDirector(p.d2)
+	p.awaitServedBy("d1")
 	p.await("d1 to have the address", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)
 		if err == nil && !status.Routers[0].Moved.Here {
@@ -62,10 +67,10 @@ take = ["/bin/sh", "-c", '''%s''']
 		}
 		return err
 	})
-	reports := p.reports()
+	reports := p.stopClient()
 	for _, phase := range []string{"failover", "stop"} {
 		for _, stream := range p.Spec.streams() {
-			p.clean(p.report(reports, stream, phase))
+			p.expectNoLoss(reports, stream, phase)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func (c *Cluster) Close() error {
 	for _, conn := range c.downloads {
 		errs = append(errs, conn.Close())
 	}
-	for _, n := range slices.Backward(c.order) {
+	for _, n := range slices.Backward(c.order) { // the switch, to which the others connect, is closed last
 		errs = append(errs, n.close())
 	}
 	errs = append(errs, c.lease.release())

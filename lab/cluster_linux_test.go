@@ -24,11 +24,12 @@ var everyday = []string{
 // newCluster builds a lab. At the end of the test it closes the lab and checks that nothing is left.
 func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 	t.Helper()
-	if story, _, _ := strings.Cut(t.Name(), "/"); !slices.Contains(everyday, story) {
+	story, _, _ := strings.Cut(t.Name(), "/")
+	if !slices.Contains(everyday, story) {
 		testenv.Long(t)
 	}
 	if spec.Lab.Forward == ForwardNone {
-		native(t)
+		skipInGuest(t)
 	} else {
 		testenv.IPVS(t)
 	}
@@ -43,7 +44,7 @@ func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 	id := c.lease.id
 	t.Cleanup(func() {
 		if t.Failed() {
-			logs(t, c)
+			printLogs(t, c)
 		}
 		if err := c.Close(); err != nil {
 			t.Errorf("closing the lab: %v", err)
@@ -51,7 +52,9 @@ func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 		for _, root := range []string{leaseRoot, netnsRoot} {
 			entries, _ := os.ReadDir(root)
 			for _, e := range entries {
-				if e.Name() == id || strings.HasPrefix(e.Name(), namePrefix+id+"-") {
+				isFolder := e.Name() == id
+				isNamespace := strings.HasPrefix(e.Name(), namePrefix+id+"-")
+				if isFolder || isNamespace {
 					t.Errorf("left behind: %s", filepath.Join(root, e.Name()))
 				}
 			}
@@ -60,53 +63,61 @@ func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 	return c
 }
 
-func logs(t *testing.T, c *Cluster) {
+func printLogs(t *testing.T, c *Cluster) {
 	paths, _ := filepath.Glob(filepath.Join(c.Dir(), "*", "*.log"))
 	for _, path := range paths {
-		if text, err := os.ReadFile(path); err == nil && len(text) > 0 {
+		text, err := os.ReadFile(path)
+		if err == nil && len(text) > 0 {
 			t.Logf("%s:\n%s", path, text)
 		}
 	}
 }
 
-// bound returns a context that ends after d, or with the test.
-func bound(t *testing.T, d time.Duration) context.Context {
+// timeoutContext returns a context that ends after d, or with the test.
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// direct builds a lab without haldir. d1 has the virtual address and answers the client itself.
-func direct(t *testing.T) *Cluster {
+// mustAwait waits until done returns nil. It ends the test if ctx ends first.
+func mustAwait(ctx context.Context, t *testing.T, what string, done func(context.Context) error) {
+	t.Helper()
+	err := Await(ctx, what, done)
+	testenv.Must(t, err)
+}
+
+// newBareCluster builds a lab without haldir. d1 has the virtual address and answers the client itself.
+func newBareCluster(t *testing.T) *Cluster {
 	t.Helper()
 	spec := DefaultSpec(ForwardNone)
 	c := newCluster(t, spec, Options{})
 	d1 := c.Node("d1")
-	if err := addAddress(d1.ns, Interface, within(ipv4.segment, hostVIP)); err != nil {
+	if err := addAddress(d1.ns, Interface, hostPrefix(ipv4.segment, hostVIP)); err != nil {
 		t.Fatal(err)
 	}
-	if err := d1.StartResponder(bound(t, patience)); err != nil {
+	if err := d1.StartResponder(timeoutContext(t, patience)); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
 func TestTheClientReachesANodeThroughTheRouter(t *testing.T) {
-	c := direct(t)
-	client, err := c.StartClient(bound(t, patience), nil)
+	c := newBareCluster(t)
+	client, err := c.StartClient(timeoutContext(t, patience), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, stream := range []string{"udp", "tcp"} {
-		err := client.Until(bound(t, patience), stream, "answers by d1", func(tick traffic.Tick) bool {
+		err := client.Until(timeoutContext(t, patience), stream, "answers by d1", func(tick traffic.Tick) bool {
 			return tick.Answered["d1"] > 0 && tick.Good() == tick.Sent
 		})
 		if err != nil {
 			t.Error(err)
 		}
 	}
-	reports, err := client.Stop(bound(t, patience))
+	reports, err := client.Stop(timeoutContext(t, patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,9 +136,9 @@ func TestTheClientReachesANodeThroughTheRouter(t *testing.T) {
 	}
 }
 
-// native skips the test in a guest. The test needs no ip_vs, so it runs on the host's kernel, where
+// skipInGuest skips the test in a guest. The test needs no ip_vs, so it runs on the host's kernel, where
 // time is exact.
-func native(t *testing.T) {
+func skipInGuest(t *testing.T) {
 	t.Helper()
 	if release, inside := guest.Inside(); inside {
 		t.Skipf("runs on the host's kernel, not in the guest's %s", release)

@@ -15,10 +15,10 @@ import (
 // downloads is the number of long connections in each IP family.
 const downloads = 2
 
-// continuous returns a lab with downloads and a little other traffic. A restarted node stays backup
+// downloadSpec returns a lab with downloads and a little other traffic. A restarted node stays backup
 // until the other node dies. service is added to each service, top to the top level.
-func continuous(forward, service, top string) Spec {
-	spec := dual(forward)
+func downloadSpec(forward, service, top string) Spec {
+	spec := dualStackSpec(forward)
 	spec.Lab.Preempt = false
 	spec.Lab.Extra = top
 	spec.Client.UDP = 30
@@ -51,12 +51,13 @@ func TestDownloadsOutliveDirectorsWithSync(t *testing.T) {
 	}
 	for forward, service := range tests {
 		t.Run(forward, func(t *testing.T) {
-			spec := continuous(forward, service, connectionSync)
-			outlive(t, spec, func(p *pair, n *Node) {
+			spec := downloadSpec(forward, service, connectionSync)
+			expectDownloadsSurvive(t, spec, func(p *pair, n *Node) {
 				count := downloads * len(p.Spec.families())
-				p.learned(n, count)
-				if service != "" {
-					p.assigned(n, count)
+				p.awaitLearned(n, count)
+				loadedOnBackup := service != ""
+				if loadedOnBackup {
+					p.awaitAssigned(n, count)
 				}
 			})
 		})
@@ -69,52 +70,52 @@ func TestDownloadsOutliveDirectorsWithoutState(t *testing.T) {
 	testenv.IPVS(t)
 	for _, forward := range []string{ForwardDR, ForwardTUN} {
 		t.Run(forward, func(t *testing.T) {
-			spec := continuous(forward, "stateless = true\n", "")
+			spec := downloadSpec(forward, "stateless = true\n", "")
 			for i := range spec.Services {
 				spec.Services[i].Scheduler = "mh"
 			}
-			outlive(t, spec, func(*pair, *Node) {})
+			expectDownloadsSurvive(t, spec, func(*pair, *Node) {})
 		})
 	}
 }
 
-// outlive checks that downloads survive a planned handover and a crash. ready waits until a backup
+// expectDownloadsSurvive checks that downloads survive a planned handover and a crash. ready waits until a backup
 // can take over the connections.
-func outlive(t *testing.T, spec Spec, ready func(*pair, *Node)) {
+func expectDownloadsSurvive(t *testing.T, spec Spec, ready func(*pair, *Node)) {
 	p := newPair(t, spec)
-	all, err := p.StartDownloads(bound(t, patience), downloads)
+	all, err := p.StartDownloads(timeoutContext(t, patience), downloads)
 	p.must(err)
-	p.continued(all)
+	p.awaitMoreData(all)
 	p.awaitAllUp(p.d2)
 	ready(p, p.d2)
 
-	p.must(p.d1.StopDirector(bound(t, patience)))
-	p.state(p.d2, "master")
-	p.continued(all)
+	p.stopDirector(p.d1)
+	p.awaitState(p.d2, "master")
+	p.awaitMoreData(all)
 	p.must(p.d1.StartDirector())
-	p.state(p.d1, "backup")
-	p.must(p.d2.AwaitPool(bound(t, patience), spec.Lab.RealServers))
+	p.awaitState(p.d1, "backup")
+	p.awaitPool(p.d2, spec.Lab.RealServers)
 	p.awaitAllUp(p.d1)
 	ready(p, p.d1)
 
 	p.must(p.d2.Crash())
-	p.state(p.d1, "master")
-	p.continued(all)
-	p.continued(all)
+	p.awaitState(p.d1, "master")
+	p.awaitMoreData(all)
+	p.awaitMoreData(all)
 }
 
-// continued checks that each download receives more data.
-func (p *pair) continued(all *Downloads) {
+// awaitMoreData checks that each download receives more data.
+func (p *pair) awaitMoreData(all *Downloads) {
 	p.t.Helper()
-	if err := all.GoOn(bound(p.t, patience)); err != nil {
-		p.dump()
+	if err := all.GoOn(timeoutContext(p.t, patience)); err != nil {
+		p.logIPVS()
 		p.t.Fatal(err)
 	}
 }
 
-// learned waits until a director's kernel has count downloads, and checks the status of the
+// awaitLearned waits until a director's kernel has count downloads, and checks the status of the
 // connection sync. A backup must have learned them from the other director.
-func (p *pair) learned(n *Node, count int) {
+func (p *pair) awaitLearned(n *Node, count int) {
 	p.t.Helper()
 	port := uint16(servicePort + 1)
 	p.await(n.Name+" to learn connections", func(ctx context.Context) error {
@@ -134,7 +135,7 @@ func (p *pair) learned(n *Node, count int) {
 		}
 		return err
 	})
-	status, err := n.Status(bound(p.t, patience))
+	status, err := n.Status(timeoutContext(p.t, patience))
 	p.must(err)
 	s := status.Sync
 	if s == nil {
@@ -147,15 +148,16 @@ func (p *pair) learned(n *Node, count int) {
 	if s.Backlog == nil {
 		p.t.Errorf("connection sync of %s is %+v, want it to report its backlog", n.Name, s)
 	}
-	if s.Connections == nil || s.Connections.Own+s.Connections.Learned < count {
+	reportsAll := s.Connections != nil && s.Connections.Own+s.Connections.Learned >= count
+	if !reportsAll {
 		p.t.Errorf("connection sync of %s has the connections %+v, want %d", n.Name, s.Connections, count)
 	}
 }
 
-// assigned waits until a director's kernel has count connections to the real servers of the
+// awaitAssigned waits until a director's kernel has count connections to the real servers of the
 // downloads. Connections that it learned before it had the real servers are assigned when the
 // master sends them again.
-func (p *pair) assigned(n *Node, count int) {
+func (p *pair) awaitAssigned(n *Node, count int) {
 	p.t.Helper()
 	p.await("connections on "+n.Name+" to be assigned", func(ctx context.Context) error {
 		status, err := n.Status(ctx)
@@ -196,8 +198,8 @@ func (p *pair) awaitAllUp(n *Node) {
 	})
 }
 
-// dump logs the services and the downloads in the directors' kernels.
-func (p *pair) dump() {
+// logIPVS logs the services and the downloads in the directors' kernels.
+func (p *pair) logIPVS() {
 	// The ports of the downloads, as the kernel prints them.
 	virtualPort := fmt.Sprintf(" %04X ", servicePort+1)
 	realPort := fmt.Sprintf(" %04X ", mappedPort+1)

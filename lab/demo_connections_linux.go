@@ -59,13 +59,16 @@ func (d *demo) countDownloads(open probe.Lasting) {
 func (d *demo) downloadsTable() string {
 	rows := [][]string{{"open connections when", "kept", "reset", "hanging"}}
 	for _, a := range d.acts {
-		if l := a.downloads; l.Opened > 0 {
-			rows = append(rows, []string{a.title, fmt.Sprint(l.Kept), fmt.Sprint(l.Reset), fmt.Sprint(l.Hanging)})
+		counts := a.downloads
+		if counts.Opened > 0 {
+			row := []string{a.title, fmt.Sprint(counts.Kept), fmt.Sprint(counts.Reset), fmt.Sprint(counts.Hanging)}
+			rows = append(rows, row)
 		}
 	}
-	if len(rows) == 1 {
+	if len(rows) == 1 { // only the heading
 		return ""
 	}
-	const note = "After a handover, they finish on the old master (linger = %q). After a crash they cannot."
-	return fmt.Sprintf("\n%s\n  "+note+"\n", table(rows), demoLinger)
+	note := fmt.Sprintf("After a handover, they finish on the old master (linger = %q). After a crash they cannot.",
+		demoLinger)
+	return fmt.Sprintf("\n%s\n  %s\n", table(rows), note)
 }

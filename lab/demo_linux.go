@@ -62,13 +62,15 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if o.HTML != nil && o.Report == nil {
 		o.Report = new(report.Report)
 	}
-	if d.recorder, err = d.cluster.record(o.Report != nil); err != nil {
+	wantsReport := o.Report != nil
+	if d.recorder, err = d.cluster.record(wantsReport); err != nil {
 		return err
 	}
 	defer d.recorder.stop()
 	d.recorder.onlyStream = "udp" // as in the table: the few TCP connections would overstate an outage
+	machines := o.Spec.Lab.Directors + o.Spec.Lab.RealServers
 	d.say("%d machines, a switch, a router and a client were built in %v, each in a network namespace of its own.",
-		o.Spec.Lab.Directors+o.Spec.Lab.RealServers, time.Since(begin).Round(time.Millisecond))
+		machines, time.Since(begin).Round(time.Millisecond))
 
 	reports, err := d.play(playCtx)
 	if err != nil {
@@ -80,7 +82,7 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 		fault = fmt.Errorf("the cluster did not behave as expected: %w", fault)
 	}
 
-	if o.Report == nil {
+	if !wantsReport {
 		return fault
 	}
 	*o.Report, err = d.recorder.finish(ctx, reports)
@@ -283,7 +285,7 @@ type scene struct {
 	// name and opening are printed before the step.
 	name    string
 	opening string
-	// When the scene ends, the node named in the field master must be the VRRP master, and answer all requests.
+	// master is the node that must have the address and answer all requests when the scene ends.
 	master string
 	// closing is printed at the end of the scene.
 	closing string
@@ -408,7 +410,8 @@ func (d *demo) awaitSteady(ctx context.Context, master string) error {
 		servers = d.spec.nodeNames(KindReal)
 	}
 	period := calmPeriod{servers: servers}
-	return d.client.Until(ctx, "udp", fmt.Sprintf("answers by %v to every request", servers), period.add)
+	what := fmt.Sprintf("answers by %v to every request", servers)
+	return d.client.Until(ctx, "udp", what, period.add)
 }
 
 // calmPeriod is the time in which only the expected servers have answered, and no request has failed.
@@ -420,11 +423,11 @@ type calmPeriod struct {
 
 // add adds a tick, and reports whether the period is long enough. At a low rate, not every server answers in each tick.
 func (p *calmPeriod) add(t traffic.Tick) bool {
-	expected := 0
+	answered := 0
 	for _, name := range p.servers {
-		expected += t.Answered[name]
+		answered += t.Answered[name]
 	}
-	if expected != t.Sent {
+	if answered != t.Sent {
 		p.ticks = 0
 		return false
 	}

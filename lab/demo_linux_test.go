@@ -20,8 +20,8 @@ func TestDemonstrationOfBalancing(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	var page report.Report
-	spec := patient(DefaultSpec(ForwardDR))
-	demonstrated(t, DemoOptions{Spec: spec, Report: &page},
+	spec := forSlowMachine(DefaultSpec(ForwardDR))
+	runDemo(t, DemoOptions{Spec: spec, Report: &page},
 		"Election. d1 becomes master", "All real servers answer",
 		"The master crashes.", "d2 is master, and all requests are answered again", "d1 is master again",
 		"what happened", "d1 crashes", "a backup waits 3 x 500ms and a skew of 12ms",
@@ -39,7 +39,7 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	var page strings.Builder
-	terminal := demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
+	terminal := runDemo(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
 		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
 		"d2 is master, and all requests are answered again", "d1 is master again",
 		"d2 is master, and d1 has removed the address",
@@ -51,7 +51,8 @@ func TestDemonstrationOfAPair(t *testing.T) {
 		"d1 is stopped +5 +0 +0",
 	}
 	for _, row := range rows {
-		if !regexp.MustCompile(row + ` *\n`).MatchString(terminal) {
+		pattern := regexp.MustCompile(row + ` *\n`)
+		if !pattern.MatchString(terminal) {
 			t.Errorf("the table of open connections lacks the row %q", row)
 		}
 	}
@@ -76,13 +77,13 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	want := fmt.Sprintf("Outage %s timers allow %s, the budget is %s Lost %s of %s requests",
 		gap, timers, budget, lost, sent)
 	if !strings.Contains(text, want) {
-		t.Errorf("the page lacks the figures of the terminal, %q: %s",
-			want, regexp.MustCompile(`Outage .{0,120}`).FindString(text))
+		got := regexp.MustCompile(`Outage .{0,120}`).FindString(text)
+		t.Errorf("the page lacks the figures of the terminal, %q: %s", want, got)
 	}
 }
 
-// demonstrated runs a demonstration whose output must have these texts.
-func demonstrated(t *testing.T, o DemoOptions, wanted ...string) string {
+// runDemo runs a demonstration whose output must have these texts.
+func runDemo(t *testing.T, o DemoOptions, wanted ...string) string {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
@@ -92,7 +93,7 @@ func demonstrated(t *testing.T, o DemoOptions, wanted ...string) string {
 	o.Haldir = haldirBinary(t)
 	o.Out = out
 	o.Kernel = "a test"
-	if err := Demo(bound(t, 2*demoTimeout), o); err != nil {
+	if err := Demo(timeoutContext(t, 2*demoTimeout), o); err != nil {
 		t.Error(err)
 	}
 	text, err := os.ReadFile(out.Name())
@@ -214,7 +215,7 @@ func TestDemoReportsTheRateOfItsClient(t *testing.T) {
 		{sent: 1000, skipped: 4000, want: "the client sent only 200 a second"},
 	}
 	for _, c := range tests {
-		if got := pace(1000, c.sent, c.skipped); !strings.Contains(got, c.want) {
+		if got := describeRate(1000, c.sent, c.skipped); !strings.Contains(got, c.want) {
 			t.Errorf("sent %d, skipped %d: %q, want %q", c.sent, c.skipped, got, c.want)
 		}
 	}

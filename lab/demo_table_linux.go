@@ -38,25 +38,25 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		skipped += udp.Skipped
 		rows = append(rows, []string{
 			a.title,
-			outage(udp.Gap.Duration),
-			outage(a.floor),
+			formatOutage(udp.Gap.Duration),
+			formatOutage(a.floor),
 			fmt.Sprint(udp.Failed()),
 			fmt.Sprint(udp.Sent),
-			served(udp),
+			formatServers(udp),
 		})
 		if a.floor > 0 {
-			notes = append(notes, outage(a.floor)+": "+a.floorReason+".")
+			notes = append(notes, formatOutage(a.floor)+": "+a.floorReason+".")
 		}
 	}
 	rows = append(rows, []string{
-		"The whole run", outage(longest), outage(timers), fmt.Sprint(lost), fmt.Sprint(sent), "",
+		"The whole run", formatOutage(longest), formatOutage(timers), fmt.Sprint(lost), fmt.Sprint(sent), "",
 	})
 	notes = append(notes, fmt.Sprintf("The budget is %s: a busy machine may add %v to the timers.",
-		outage(budget), demoAllowance))
+		formatOutage(budget), demoAllowance))
 
 	lines := []string{
 		"Outage: from the last answered UDP request to the next one.",
-		pace(d.spec.Client.UDP, sent, skipped),
+		describeRate(d.spec.Client.UDP, sent, skipped),
 	}
 	lines = append(lines, notes...)
 	if connections > 0 {
@@ -67,31 +67,33 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	}
 	lines = append(lines, fmt.Sprintf("Of the client's requests, 99 %% were sent within %v of their planned time.",
 		late.Round(100*time.Microsecond)))
-	return table(rows) + "\n  " + strings.Join(lines, "\n  ") + "\n" + d.downloadsTable()
+	legend := strings.Join(lines, "\n  ")
+	return fmt.Sprintf("%s\n  %s\n%s", table(rows), legend, d.downloadsTable())
 }
 
-// pace describes the actual rate of requests.
-func pace(wanted int, sent, skipped uint64) string {
-	text := fmt.Sprintf("The client sent %d requests a second", wanted)
+// describeRate describes the actual rate of requests.
+func describeRate(wanted int, sent, skipped uint64) string {
 	if skipped == 0 {
-		return text + "."
+		return fmt.Sprintf("The client sent %d requests a second.", wanted)
 	}
-	achieved := uint64(wanted) * sent / (sent + skipped)
+	planned := sent + skipped
+	achieved := uint64(wanted) * sent / planned
 	return fmt.Sprintf("This machine was too slow for %d requests a second: "+
 		"the client sent only %d a second, and skipped the rest.",
 		wanted, achieved)
 }
 
-// outage formats the duration of an outage.
-func outage(d time.Duration) string {
+// formatOutage formats the duration of an outage.
+func formatOutage(d time.Duration) string {
 	if d == 0 {
 		return "none"
 	}
-	return fmt.Sprintf("%.0f ms", float64(d)/float64(time.Millisecond))
+	milliseconds := float64(d) / float64(time.Millisecond)
+	return fmt.Sprintf("%.0f ms", milliseconds)
 }
 
-// served lists how many requests each server has answered.
-func served(r traffic.Report) string {
+// formatServers lists how many requests each server has answered.
+func formatServers(r traffic.Report) string {
 	describe := func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }
 	return strings.Join(slicesx.Map(r.Servers, describe), ", ")
 }

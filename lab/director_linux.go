@@ -35,7 +35,7 @@ func (n *Node) StartDirector() error {
 		"--state-dir", n.StateDir(),
 	}
 	argv = append(argv, n.cluster.options.Flags...)
-	p, err := start(n.ns, "haldir run on "+n.Name, n.LogPath("haldir"), argv, nil, nil)
+	p, err := n.ns.start("haldir run on "+n.Name, n.LogPath("haldir"), argv, nil)
 	if err != nil {
 		return err
 	}

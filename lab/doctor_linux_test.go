@@ -37,13 +37,14 @@ type unknown struct{ What, Reason string }
 // the machine that runs the lab.
 func (p *pair) examine(n *Node, args ...string) []string {
 	p.t.Helper()
-	args = append([]string{"doctor", "-c", p.ConfigPath, "--node", n.Name, "--run-dir", n.RunDir(), "--json"}, args...)
+	command := []string{"doctor", "-c", p.ConfigPath, "--node", n.Name, "--run-dir", n.RunDir(), "--json"}
+	args = append(command, args...)
 	var e examination
 	// Repeat it if something is unknown, because a probe can time out on a busy machine.
 	end := time.Now().Add(patience)
 	for {
 		e = examination{}
-		output, _ := n.Haldir(bound(p.t, patience), args...) // the exit status reflects the findings
+		output, _ := n.Haldir(timeoutContext(p.t, patience), args...) // the exit status reflects the findings
 		if err := json.Unmarshal([]byte(output), &e); err != nil {
 			p.t.Errorf("doctor on %s: %v: %s", n.Name, err, output)
 		}
@@ -59,7 +60,8 @@ func (p *pair) examine(n *Node, args ...string) []string {
 	}
 	var kinds []string
 	for _, f := range e.Findings {
-		if f.ID != "clock-unsynchronised" && f.ID != "scheduler-late" {
+		aboutMachine := f.ID == "clock-unsynchronised" || f.ID == "scheduler-late"
+		if !aboutMachine {
 			p.t.Logf("doctor on %s: %s: %s: %s", n.Name, f.ID, f.Title, f.Evidence)
 			kinds = append(kinds, f.ID)
 		}
@@ -67,8 +69,8 @@ func (p *pair) examine(n *Node, args ...string) []string {
 	return kinds
 }
 
-// healthy expects the doctor to find nothing on any of the nodes.
-func (p *pair) healthy(nodes ...string) {
+// expectNoFindings expects the doctor to find nothing on any of the nodes.
+func (p *pair) expectNoFindings(nodes ...string) {
 	p.t.Helper()
 	var wait sync.WaitGroup
 	defer wait.Wait()
@@ -79,7 +81,8 @@ func (p *pair) healthy(nodes ...string) {
 
 func (p *pair) expectFindings(n *Node, want ...string) {
 	p.t.Helper()
-	if d := cmp.Diff(want, p.examine(n)); d != "" {
+	found := p.examine(n)
+	if d := cmp.Diff(want, found); d != "" {
 		p.t.Errorf("findings on %s (-want +got):\n%s", n.Name, d)
 	}
 }
@@ -92,17 +95,17 @@ func TestDoctorUsesTheReportsOfTheOtherDirector(t *testing.T) {
 	const refresh = `refresh = "8s"`
 	spec.Lab.Extra = "[vrrp.garp]\n" + refresh + "\n"
 	p := newPair(t, spec)
-	p.healthy("d1", "d2", Client)
+	p.expectNoFindings("d1", "d2", Client)
 
 	// Restart d2 with a different configuration, and drop the ARP packets that it receives.
-	p.must(p.d2.StopDirector(bound(t, patience)))
-	p.must(p.d2.Do(func() error { return dropARP(Interface) }))
+	p.stopDirector(p.d2)
+	p.mustDo(p.d2, func() error { return dropARP(Interface) })
 	text, err := os.ReadFile(p.ConfigPath)
 	p.must(err)
 	changed := bytes.Replace(text, []byte(refresh), []byte(`refresh = "9s"`), 1)
 	p.must(os.WriteFile(p.ConfigPath, changed, 0o600))
 	p.must(p.d2.StartDirector())
-	restarted := p.state(p.d2, "backup").Since
+	restarted := p.awaitState(p.d2, "backup").Since
 	p.await("the doctor of d1 to find both", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)
 		if err != nil {
@@ -110,7 +113,9 @@ func TestDoctorUsesTheReportsOfTheOtherDirector(t *testing.T) {
 		}
 		const reported = 5 * time.Second // within this time d2 would report an announcement that it received
 		at := status.Routers[0].Addresses[0].Announced
-		if !at.After(restarted) || status.At.Sub(at) < reported {
+		announcedAgain := at.After(restarted)
+		justNow := status.At.Sub(at) < reported
+		if !announcedAgain || justNow {
 			return errors.New("d1 has not announced the address again, or only just now")
 		}
 		want := []string{"config-differs", "announcements-unheard"}
@@ -137,35 +142,37 @@ func dropARP(name string) error {
 		Priority: nftables.ChainPriorityFilter,
 		Device:   name,
 	})
+	etherTypeARP := binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)
 	conn.AddRule(&nftables.Rule{
 		Table: table,
 		Chain: chain,
 		Exprs: []expr.Any{
 			&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: unix.NFT_REG_1},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: etherTypeARP},
 			&expr.Verdict{Kind: expr.VerdictDrop},
 		},
 	})
 	return conn.Flush()
 }
 
-// examined checks that the doctor finds nothing on any machine, and then that it finds a fault that
+// checkDoctor checks that the doctor finds nothing on any machine, and then that it finds a fault that
 // only a cluster can have.
-func (p *pair) examined() {
+func (p *pair) checkDoctor() {
 	p.t.Helper()
-	p.healthy("d1", "d2", "rs1", "rs2", Client)
+	p.expectNoFindings("d1", "d2", "rs1", "rs2", Client)
 	switch p.Spec.Lab.Forward {
 	case ForwardDR:
 		// Use another service: the director would soon repair its own, and the kernel parameters of IPVS.
 		p.addService(p.d1, netip.MustParseAddrPort("192.0.2.99:80"), netip.MustParseAddrPort("192.0.2.11:8080"))
 		p.expectFindings(p.d1, "port-mismatch")
 	case ForwardTUN:
-		p.must(p.Node("rs1").ns.sysctl([2]string{"net/ipv4/conf/tunl0/rp_filter", "1"}))
-		p.expectFindings(p.Node("rs1"), "rp-filter-tunnel")
+		rs1 := p.Node("rs1")
+		p.must(rs1.ns.sysctl(sysctlSetting{"net/ipv4/conf/tunl0/rp_filter", "1"}))
+		p.expectFindings(rs1, "rp-filter-tunnel")
 	case ForwardNAT:
-		p.answersItsSegment()
+		p.checkClientInSegment()
 	case ForwardSNAT:
-		p.answersEverybody()
+		p.checkNearbyClients()
 	}
 }
 
@@ -177,7 +184,7 @@ func (p *pair) addService(n *Node, at, to netip.AddrPort) {
 		Scheduler: ipvsctl.DefaultScheduler,
 	}
 	dest := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()}, Weight: 1}
-	p.must(n.Do(func() error {
+	p.mustDo(n, func() error {
 		handle, err := ipvsnl.Open()
 		if err != nil {
 			return err
@@ -188,5 +195,5 @@ func (p *pair) addService(n *Node, at, to netip.AddrPort) {
 			{Kind: ipvsctl.AddDest, Service: service, Dest: dest},
 		})
 		return errors.Join(errs...)
-	}))
+	})
 }

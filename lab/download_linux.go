@@ -33,16 +33,11 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 	}
 	var all []*download
 	for _, f := range c.Spec.families() {
-		target := netip.AddrPortFrom(host(f.segment, hostVIP), service.Port)
+		target := f.vipPort(service.Port)
 		sources := f.clientSources()
 		for n := range count {
 			source := sources[n%len(sources)]
-			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: source.AsSlice()}, Timeout: connectTimeout}
-			var conn net.Conn
-			err := c.Node(Client).Do(func() (err error) {
-				conn, err = dialer.DialContext(ctx, "tcp", target.String())
-				return err
-			})
+			conn, err := c.dialFromClient(ctx, source, target)
 			if err != nil {
 				return nil, fmt.Errorf("starting a download: %w", err)
 			}
@@ -56,10 +51,23 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 	return &Downloads{all: all}, nil
 }
 
+// dialFromClient opens a TCP connection from one of the client's addresses.
+func (c *Cluster) dialFromClient(ctx context.Context, source netip.Addr, target netip.AddrPort) (net.Conn, error) {
+	local := &net.TCPAddr{IP: source.AsSlice()}
+	dialer := net.Dialer{LocalAddr: local, Timeout: connectTimeout}
+	var conn net.Conn
+	err := c.Node(Client).Do(func() (err error) {
+		conn, err = dialer.DialContext(ctx, "tcp", target.String())
+		return err
+	})
+	return conn, err
+}
+
+// read updates the state until the connection breaks. The first line of the data is the server's name.
 func (d *download) read(conn net.Conn) {
 	r := bufio.NewReader(conn)
-	name, err := r.ReadString('\n')
 	buffer := make([]byte, 2048)
+	name, err := r.ReadString('\n')
 	for err == nil {
 		var n int
 		n, err = r.Read(buffer)

@@ -7,7 +7,8 @@ import (
 
 func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
-	spec.Services = append(spec.Services, Service{Name: "download", Protocol: "tcp", Port: servicePort + 1, Stream: true})
+	stream := Service{Name: "download", Protocol: "tcp", Port: servicePort + 1, Stream: true}
+	spec.Services = append(spec.Services, stream)
 	c := newCluster(t, spec, Options{})
 	must := func(err error) {
 		t.Helper()
@@ -15,9 +16,9 @@ func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx := bound(t, patience)
+	ctx := timeoutContext(t, patience)
 	d1 := c.Node("d1")
-	must(addAddress(d1.ns, Interface, within(ipv4.segment, hostVIP)))
+	must(addAddress(d1.ns, Interface, hostPrefix(ipv4.segment, hostVIP)))
 	must(d1.StartResponder(ctx))
 	all, err := c.StartDownloads(ctx, 2)
 	must(err)

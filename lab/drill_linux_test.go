@@ -27,24 +27,24 @@ func TestKilledProcessLosesNoRequest(t *testing.T) {
 // change, and only the master may answer ARP requests for the address.
 func killDrill(t *testing.T, spec Spec, role supervisor.Role) {
 	p := newPair(t, spec)
-	before1 := p.state(p.d1, "master")
-	before2 := p.state(p.d2, "backup")
+	before1 := p.awaitState(p.d1, "master")
+	before2 := p.awaitState(p.d2, "backup")
 	for range kills {
 		p.kill(p.d1, role)
-		p.grown(p.d1, role)
+		p.awaitMatureProcess(p.d1, role)
 	}
 	p.mark("after")
-	p.served(p.answerers()...)
-	after1 := p.state(p.d1, "master")
-	after2 := p.state(p.d2, "backup")
+	p.awaitServedBy(p.answerers()...)
+	after1 := p.awaitState(p.d1, "master")
+	after2 := p.awaitState(p.d2, "backup")
 	if !after1.Since.Equal(before1.Since) {
 		t.Errorf("d1 is master since %v (%s), want since %v as before", after1.Since, after1.Reason, before1.Since)
 	}
 	if !after2.Since.Equal(before2.Since) {
 		t.Errorf("d2 is backup since %v (%s), want since %v as before", after2.Since, after2.Reason, before2.Since)
 	}
-	p.holds(p.d1)
-	status, err := p.d1.Status(bound(t, patience))
+	p.awaitHolders(p.d1)
+	status, err := p.d1.Status(timeoutContext(t, patience))
 	p.must(err)
 	for _, s := range status.Processes {
 		want := 0
@@ -55,12 +55,12 @@ func killDrill(t *testing.T, spec Spec, role supervisor.Role) {
 			t.Errorf("restarts of the %s = %d, want %d", s.Role, s.Restarts, want)
 		}
 	}
-	reports := p.reports()
+	reports := p.stopClient()
 	for _, stream := range []string{"udp", "tcp"} {
-		p.clean(p.report(reports, stream, "test"))
-		p.clean(p.report(reports, stream, "after"))
+		p.expectNoLoss(reports, stream, "test")
+		p.expectNoLoss(reports, stream, "after")
 	}
-	p.owners(0, "d1")
+	p.expectARPOwners(0, "d1")
 }
 
 // answerers returns the nodes that answer the client while the pair is healthy.
@@ -79,27 +79,32 @@ func (p *pair) answerers() []string {
 // any other way to recover, such as the expiry of a neighbour entry. Benchmarks measure the speed.
 const allowance = 5 * time.Second
 
-// takeover checks the duration of an outage. The VRRP timers allow a range of one interval, because
+// expectTakeoverTime checks the duration of an outage. The VRRP timers allow a range of one interval, because
 // the master dies at any time between two adverts.
-func (p *pair) takeover(what string, got time.Duration) {
+func (p *pair) expectTakeoverTime(what string, got time.Duration) {
 	p.t.Helper()
 	most := p.Spec.MasterDown()
 	least := most - p.Spec.Lab.Interval
-	if got < least-25*time.Millisecond || got > most+allowance {
+	tooShort := got < least-25*time.Millisecond
+	tooLong := got > most+allowance
+	if tooShort || tooLong {
 		p.t.Errorf("%s = %v, want %v to %v by the timers, and at most %v more", what, got, least, most, allowance)
 	}
 }
 
 func TestTheBackupTakesOverFromACrashedMachine(t *testing.T) {
-	spec := patient(DefaultSpec(ForwardNone))
+	spec := forSlowMachine(DefaultSpec(ForwardNone))
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
-	check := p.crashes()
-	check(p.reports())
+	check := p.crashMaster()
+	check(p.stopClient())
 }
 
-// crashes lets the master crash and return under load. The returned function checks the reports.
-func (p *pair) crashes() func([]traffic.Report) {
+// reportCheck checks the reports of the client, which exist only after the client has stopped.
+type reportCheck func([]traffic.Report)
+
+// crashMaster lets the master crash and return under load. The returned function checks the reports.
+func (p *pair) crashMaster() reportCheck {
 	p.t.Helper()
 	p.watchARP()
 	p.mark("crash")
@@ -108,26 +113,27 @@ func (p *pair) crashes() func([]traffic.Report) {
 	if p.Spec.Lab.Forward == ForwardNone {
 		after = []string{"d2"}
 	}
-	p.served(after...)
-	p.state(p.d2, "master")
+	p.awaitServedBy(after...)
+	p.awaitState(p.d2, "master")
 	p.mark("return")
-	p.must(p.d1.Reboot(bound(p.t, patience)))
-	p.state(p.d1, "master")
-	p.state(p.d2, "backup")
-	p.served(p.answerers()...)
-	p.holds(p.d1)
+	p.mustFinish(p.d1.Reboot)
+	p.awaitState(p.d1, "master")
+	p.awaitState(p.d2, "backup")
+	p.awaitServedBy(p.answerers()...)
+	p.awaitHolders(p.d1)
 	p.mark("end")
-	p.served(p.answerers()...)
+	p.awaitServedBy(p.answerers()...)
 	// d2 keeps the addresses until it hears the adverts of d1.
-	p.owners(allowance, "d1", "d2")
+	p.expectARPOwners(allowance, "d1", "d2")
 	return func(reports []traffic.Report) {
 		for _, stream := range p.udpStreams() {
 			crash := p.report(reports, stream, "crash")
-			p.takeover(stream+": outage by the crash", crash.Gap.Duration)
-			if r := p.report(reports, stream, "return"); r.Gap.Duration > allowance {
+			p.expectTakeoverTime(stream+": outage by the crash", crash.Gap.Duration)
+			r := p.report(reports, stream, "return")
+			if r.Gap.Duration > allowance {
 				p.t.Errorf("%s: gap when the better node came back = %v, want at most %v", stream, r.Gap.Duration, allowance)
 			}
-			p.clean(p.report(reports, stream, "end"))
+			p.expectNoLoss(reports, stream, "end")
 		}
 	}
 }
@@ -138,40 +144,40 @@ func TestRestartedNodeFirstRemovesItsOldAddress(t *testing.T) {
 	p := newPair(t, spec)
 	killed := time.Now()
 	p.must(p.d1.KillAll())
-	router := p.state(p.d2, "master")
-	p.takeover("time from the kill to the takeover", router.Since.Sub(killed))
+	router := p.awaitState(p.d2, "master")
+	p.expectTakeoverTime("time from the kill to the takeover", router.Since.Sub(killed))
 	// The dead node's kernel still has the address, and so has the new master's.
-	p.holds(p.d1, p.d2)
+	p.awaitHolders(p.d1, p.d2)
 
 	p.must(p.d1.StartDirector())
-	p.running(p.d1)
+	p.awaitAPI(p.d1)
 	// The director removes the old address before it opens its API.
 	if has, err := p.d1.Has(p.Spec.VIP()); has || err != nil {
 		t.Errorf("the API of d1 answers, and d1 still has the address: %v, %v", has, err)
 	}
-	p.state(p.d1, "backup")
-	p.holds(p.d2)
+	p.awaitState(p.d1, "backup")
+	p.awaitHolders(p.d2)
 	// While two nodes had the address, the router may have used either.
 	p.awaitSteady()
 	p.mark("after")
-	p.served("d2")
-	reports := p.reports()
-	p.clean(p.report(reports, "udp", "after"))
+	p.awaitServedBy("d2")
+	reports := p.stopClient()
+	p.expectNoLoss(reports, "udp", "after")
 }
 
 func TestAPlannedStopLosesNothing(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
-	p.must(p.d1.StopDirector(bound(t, patience)))
-	p.served("d2")
-	p.holds(p.d2)
+	p.stopDirector(p.d1)
+	p.awaitServedBy("d2")
+	p.awaitHolders(p.d2)
 	p.mark("return")
 	p.must(p.d1.StartDirector())
-	p.state(p.d1, "master")
-	p.served("d1")
-	reports := p.reports()
+	p.awaitState(p.d1, "master")
+	p.awaitServedBy("d1")
+	reports := p.stopClient()
 	for _, stream := range p.Spec.streams() {
-		p.clean(p.report(reports, stream, "test"))
-		p.clean(p.report(reports, stream, "return"))
+		p.expectNoLoss(reports, stream, "test")
+		p.expectNoLoss(reports, stream, "return")
 	}
 }
 
@@ -190,22 +196,23 @@ func TestTwoMastersWithOneMACAddressHearEachOther(t *testing.T) {
 func partitionDrill(t *testing.T, spec Spec) {
 	p := newPair(t, spec)
 	p.must(p.Partition())
-	p.state(p.d2, "master")
-	p.state(p.d1, "master")
+	p.awaitState(p.d2, "master")
+	p.awaitState(p.d1, "master")
 	p.must(p.Heal())
 	healed := time.Now()
-	p.state(p.d2, "backup")
-	p.holds(p.d1)
+	p.awaitState(p.d2, "backup")
+	p.awaitHolders(p.d1)
 	// The router has the MAC address of the second master. Linux does not replace a neighbour entry
 	// within a second (neigh/locktime).
-	p.served("d1")
-	if took := time.Since(healed); took > 2*time.Second+allowance {
-		t.Errorf("the remaining master was heard after %v, want at most %v", took, 2*time.Second+allowance)
+	p.awaitServedBy("d1")
+	const limit = 2*time.Second + allowance
+	if took := time.Since(healed); took > limit {
+		t.Errorf("the remaining master was heard after %v, want at most %v", took, limit)
 	}
 	p.mark("after")
-	p.served("d1")
-	reports := p.reports()
+	p.awaitServedBy("d1")
+	reports := p.stopClient()
 	for _, stream := range p.udpStreams() {
-		p.clean(p.report(reports, stream, "after"))
+		p.expectNoLoss(reports, stream, "after")
 	}
 }

@@ -18,22 +18,22 @@ import (
 
 var forwards = []string{ForwardDR, ForwardTUN, ForwardNAT}
 
-// forwarded returns a lab with a load that an emulated guest can easily handle. Under emulation a
+// forwardingSpec returns a lab with a load that an emulated guest can easily handle. Under emulation a
 // packet costs more than a whole request on real hardware, and an overloaded client takes the
 // processor from the processes under test.
-func forwarded(forward string) Spec {
+func forwardingSpec(forward string) Spec {
 	spec := DefaultSpec(forward)
 	spec.Client.UDP = 500
 	spec.Client.TCP = 20
 	if _, inside := guest.Inside(); inside {
-		return patient(spec)
+		return forSlowMachine(spec)
 	}
 	return spec
 }
 
-// patient adapts a lab to a slow or busy machine: little load, and a master may be silent for more
+// forSlowMachine adapts a lab to a slow or busy machine: little load, and a master may be silent for more
 // than a second.
-func patient(spec Spec) Spec {
+func forSlowMachine(spec Spec) Spec {
 	spec.Client.UDP = 100
 	spec.Client.TCP = 5
 	spec.Client.Timeout = 3 * time.Second
@@ -42,9 +42,9 @@ func patient(spec Spec) Spec {
 	return spec
 }
 
-// dual returns such a lab with IPv4 and IPv6, which share the load.
-func dual(forward string) Spec {
-	spec := forwarded(forward)
+// dualStackSpec is like forwardingSpec, with IPv4 and IPv6, which share the load.
+func dualStackSpec(forward string) Spec {
+	spec := forwardingSpec(forward)
 	spec.Lab.IPv6 = true
 	spec.Client.UDP = spec.Client.UDP / 2
 	spec.Client.TCP = spec.Client.TCP / 2
@@ -64,41 +64,41 @@ func forEachForward(t *testing.T, story func(*testing.T, string)) {
 // Long tests compare the output of trace and doctor with the facts.
 func TestServicesInEveryWayOfForwarding(t *testing.T) {
 	story := func(t *testing.T, forward string) {
-		p := newPair(t, dual(forward))
-		checks := []func([]traffic.Report){p.forwards()}
+		p := newPair(t, dualStackSpec(forward))
+		checks := []reportCheck{p.checkForwarding()}
 		if forward == ForwardDR || !testenv.Abridged(t) {
-			checks = append(checks, p.losesRealServer())
+			checks = append(checks, p.loseRealServer())
 		}
-		checks = append(checks, p.crashes())
-		reports := p.reports()
+		checks = append(checks, p.crashMaster())
+		reports := p.stopClient()
 		for _, check := range checks {
 			check(reports)
 		}
 		if !testenv.Abridged(t) {
-			p.traced()
-			p.examined()
+			p.checkTrace()
+			p.checkDoctor()
 		}
 	}
 	forEachForward(t, story)
 	t.Run(ForwardSNAT, func(t *testing.T) { story(t, ForwardSNAT) })
 }
 
-// forwards checks the phase "test", without faults. The returned function checks the reports.
-func (p *pair) forwards() func([]traffic.Report) {
+// checkForwarding checks the phase "test", without faults. The returned function checks the reports.
+func (p *pair) checkForwarding() reportCheck {
 	p.t.Helper()
 	for _, n := range p.Nodes(KindReal) {
-		p.must(n.VerifyRealServer(bound(p.t, patience)))
+		p.mustFinish(n.VerifyRealServer)
 	}
 	for _, vip := range p.Spec.VIPs() {
 		replies, err := p.WatchReplies(vip)
 		p.must(err)
-		p.served("rs1", "rs2")
+		p.awaitServedBy("rs1", "rs2")
 		origins, err := replies.Stop()
 		p.must(err)
-		p.replyPath(origins)
+		p.checkReplyPath(origins)
 	}
 	// Real servers, which have the address on lo or tunl0, must not answer ARP requests for it.
-	p.owners(0, "d1")
+	p.expectARPOwners(0, "d1")
 	for _, n := range p.Nodes(KindReal) {
 		for _, vip := range p.Spec.VIPs() {
 			has, err := n.Has(vip)
@@ -111,17 +111,17 @@ func (p *pair) forwards() func([]traffic.Report) {
 	}
 	return func(reports []traffic.Report) {
 		for _, stream := range p.Spec.streams() {
-			p.clean(p.report(reports, stream, "test"))
+			p.expectNoLoss(reports, stream, "test")
 		}
 		for _, stream := range p.udpStreams() {
-			p.hops(p.report(reports, stream, "test"))
+			p.checkHops(p.report(reports, stream, "test"))
 		}
 	}
 }
 
-// replyPath checks which nodes send the replies to the segment: the real servers with the initial
+// checkReplyPath checks which nodes send the replies to the segment: the real servers with the initial
 // TTL of Linux, or with NAT only the master, with one less.
-func (p *pair) replyPath(origins map[Origin]int) {
+func (p *pair) checkReplyPath(origins map[Origin]int) {
 	p.t.Helper()
 	want := []Origin{{Node: "rs1", TTL: 64}, {Node: "rs2", TTL: 64}}
 	if translates(p.Spec.Lab.Forward) {
@@ -139,9 +139,9 @@ func (p *pair) replyPath(origins map[Origin]int) {
 	}
 }
 
-// hops checks the TTL at the client: a direct reply has passed one router, a reply through the
+// checkHops checks the TTL at the client: a direct reply has passed one router, a reply through the
 // director one more.
-func (p *pair) hops(r traffic.Report) {
+func (p *pair) checkHops(r traffic.Report) {
 	p.t.Helper()
 	want := uint8(63)
 	if translates(p.Spec.Lab.Forward) {
@@ -154,30 +154,28 @@ func (p *pair) hops(r traffic.Report) {
 	}
 }
 
-// losesRealServer lets rs1 die and return. The returned function checks the reports.
-func (p *pair) losesRealServer() func([]traffic.Report) {
+// loseRealServer lets rs1 die and return. The returned function checks the reports.
+func (p *pair) loseRealServer() reportCheck {
 	p.t.Helper()
 	p.watchARP()
 	rs1 := p.Node("rs1")
 	p.mark("death")
 	p.must(rs1.Cut())
-	p.must(p.d1.AwaitPool(bound(p.t, patience), 1))
+	p.awaitPool(p.d1, 1)
 	p.awaitSteady()
 	p.mark("without")
-	p.served("rs2")
+	p.awaitServedBy("rs2")
 	p.mark("its return")
 	p.must(rs1.Restore())
-	p.served("rs1", "rs2")
-	p.owners(0, "d1")
+	p.awaitServedBy("rs1", "rs2")
+	p.expectARPOwners(0, "d1")
 	return func(reports []traffic.Report) {
 		for _, stream := range p.udpStreams() {
 			death := p.report(reports, stream, "death")
 			if len(death.Episodes) == 0 {
 				p.t.Fatalf("%s: nothing was lost: the real server was not dead", stream)
 			}
-			first := death.Episodes[0]
-			last := death.Episodes[len(death.Episodes)-1]
-			trouble := last.Start.Add(last.Duration).Sub(first.Start)
+			trouble := lossTime(death)
 			if most := p.Spec.RemovalFloor() + allowance; trouble > most {
 				p.t.Errorf("%s: requests were lost for %v, want at most %v", stream, trouble, most)
 			}
@@ -187,9 +185,10 @@ func (p *pair) losesRealServer() func([]traffic.Report) {
 					stream, death.Failed(), others)
 			}
 			for _, phase := range []string{"without", "its return"} {
-				p.clean(p.report(reports, stream, phase))
+				p.expectNoLoss(reports, stream, phase)
 			}
-			if n := p.report(reports, stream, "without").Server("rs1").Answered; n != 0 {
+			without := p.report(reports, stream, "without")
+			if n := without.Server("rs1").Answered; n != 0 {
 				p.t.Errorf("%s: rs1 answered %d requests while it was dead", stream, n)
 			}
 		}
@@ -200,7 +199,7 @@ func TestKilledProcessLosesNoRequestWithIPVS(t *testing.T) {
 	testenv.IPVS(t)
 	for _, role := range []supervisor.Role{supervisor.Speaker, supervisor.Director, supervisor.Checker} {
 		t.Run(string(role), func(t *testing.T) {
-			spec := forwarded(ForwardDR)
+			spec := forwardingSpec(ForwardDR)
 			// Under emulation a process starts so slowly that the peer would take over at shorter
 			// intervals.
 			spec.Lab.Interval = time.Second
@@ -213,9 +212,9 @@ func TestRemoveRestoresTheRealServer(t *testing.T) {
 	forEachForward(t, func(t *testing.T, forward string) {
 		c := newCluster(t, DefaultSpec(forward), Options{Haldir: haldirBinary(t)})
 		rs1 := c.Node("rs1")
-		ctx := bound(t, patience)
+		ctx := timeoutContext(t, patience)
 		// Removing must restore this value, not the default.
-		if err := rs1.ns.sysctl([2]string{"net/ipv4/conf/all/arp_announce", "1"}); err != nil {
+		if err := rs1.ns.sysctl(sysctlSetting{"net/ipv4/conf/all/arp_announce", "1"}); err != nil {
 			t.Fatal(err)
 		}
 		before := hostState(t, rs1)
@@ -252,7 +251,8 @@ func hostState(t *testing.T, n *Node) string {
 		"conf/all/accept_redirects", "conf/eth0/accept_redirects",
 	}
 	for _, key := range keys {
-		state += fmt.Sprintf("%s = %s\n", key, readSysctl(t, n, "net/ipv4/"+key))
+		value := readSysctl(t, n, "net/ipv4/"+key)
+		state += fmt.Sprintf("%s = %s\n", key, value)
 	}
 	return state
 }

@@ -55,8 +55,7 @@ func (n *Node) KillAll() error {
 		return fmt.Errorf("killing %s: %w", n.Name, ErrNotRunning)
 	}
 	var errs []error
-	roles := slices.Clone(everyRole)
-	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
+	signalAll := func(sig syscall.Signal, roles []supervisor.Role) {
 		for _, role := range roles {
 			pid, ok := processes[role]
 			if !ok {
@@ -66,8 +65,11 @@ func (n *Node) KillAll() error {
 				errs = append(errs, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err))
 			}
 		}
-		slices.Reverse(roles) // SIGKILL goes to the supervisor last
 	}
+	supervisorLast := slices.Clone(everyRole)
+	slices.Reverse(supervisorLast)
+	signalAll(syscall.SIGSTOP, everyRole)
+	signalAll(syscall.SIGKILL, supervisorLast)
 	<-n.director.ended
 	return errors.Join(errs...)
 }

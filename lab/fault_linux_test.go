@@ -16,23 +16,23 @@ import (
 func answered(tick traffic.Tick) bool   { return tick.Sent > 0 && tick.Good() == tick.Sent }
 func unanswered(tick traffic.Tick) bool { return tick.Sent > 0 && tick.Good() == 0 }
 
-// wholeUDP starts the client and waits until all UDP requests are answered.
-func wholeUDP(t *testing.T, c *Cluster) *ClientRun {
+// startServedClient starts the client and waits until all UDP requests are answered.
+func startServedClient(t *testing.T, c *Cluster) *ClientRun {
 	t.Helper()
-	client, err := c.StartClient(bound(t, patience), nil)
+	client, err := c.StartClient(timeoutContext(t, patience), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := client.Until(bound(t, patience), "udp", "answers", answered); err != nil {
+	if err := client.Until(timeoutContext(t, patience), "udp", "answers", answered); err != nil {
 		t.Fatal(err)
 	}
 	return client
 }
 
-// account stops the client and returns its UDP report for a phase.
-func account(t *testing.T, client *ClientRun, phase string) traffic.Report {
+// finalUDPReport stops the client and returns its UDP report for a phase.
+func finalUDPReport(t *testing.T, client *ClientRun, phase string) traffic.Report {
 	t.Helper()
-	reports, err := client.Stop(bound(t, 20*time.Second))
+	reports, err := client.Stop(timeoutContext(t, 20*time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,13 +54,13 @@ func TestLinkFaultsAreSeenByTheClientAndTheKernel(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			c := direct(t)
+			c := newBareCluster(t)
 			d1 := c.Node("d1")
-			client := wholeUDP(t, c)
+			client := startServedClient(t, c)
 			if err := test.fault(d1); err != nil {
 				t.Fatal(err)
 			}
-			if err := client.Until(bound(t, patience), "udp", "no answers", unanswered); err != nil {
+			if err := client.Until(timeoutContext(t, patience), "udp", "no answers", unanswered); err != nil {
 				t.Error(err)
 			}
 			if got, err := d1.Carrier(); got != test.carrier || err != nil {
@@ -69,13 +69,13 @@ func TestLinkFaultsAreSeenByTheClientAndTheKernel(t *testing.T) {
 			if err := d1.Restore(); err != nil {
 				t.Fatal(err)
 			}
-			if err := client.Until(bound(t, patience), "udp", "answers again", answered); err != nil {
+			if err := client.Until(timeoutContext(t, patience), "udp", "answers again", answered); err != nil {
 				t.Error(err)
 			}
 			if got, err := d1.Carrier(); !got || err != nil {
 				t.Errorf("carrier of d1 after the fault = %v, %v, want true", got, err)
 			}
-			r := account(t, client, "start")
+			r := finalUDPReport(t, client, "start")
 			if len(r.Episodes) != 1 || r.Failed() != r.Gap.Failed {
 				t.Errorf("report = %+v, want one outage with all losses", r)
 			}
@@ -87,32 +87,32 @@ func TestLinkFaultsAreSeenByTheClientAndTheKernel(t *testing.T) {
 }
 
 func TestOutageLastsAsLongAsTheResponderIsDown(t *testing.T) {
-	c := direct(t)
+	c := newBareCluster(t)
 	d1 := c.Node("d1")
-	client := wholeUDP(t, c)
-	if err := client.Mark(bound(t, patience), "dead"); err != nil {
+	client := startServedClient(t, c)
+	if err := client.Mark(timeoutContext(t, patience), "dead"); err != nil {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	if err := d1.StopResponder(bound(t, patience)); err != nil {
+	if err := d1.StopResponder(timeoutContext(t, patience)); err != nil {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	err := client.Until(bound(t, patience), "udp", "refusals", func(tick traffic.Tick) bool {
+	err := client.Until(timeoutContext(t, patience), "udp", "refusals", func(tick traffic.Tick) bool {
 		return tick.Failed > 0 && tick.Good() == 0
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	restart := time.Now()
-	if err := d1.StartResponder(bound(t, patience)); err != nil {
+	if err := d1.StartResponder(timeoutContext(t, patience)); err != nil {
 		t.Fatal(err)
 	}
 	ready := time.Now()
-	if err := client.Until(bound(t, patience), "udp", "answers again", answered); err != nil {
+	if err := client.Until(timeoutContext(t, patience), "udp", "answers again", answered); err != nil {
 		t.Fatal(err)
 	}
-	r := account(t, client, "dead")
+	r := finalUDPReport(t, client, "dead")
 	if len(r.Episodes) != 1 || r.Episodes[0].Failed() != r.Gap.Failed {
 		t.Fatalf("report = %+v, want one outage without answers", r)
 	}
@@ -141,19 +141,19 @@ func TestPartitionSeparatesOnlyTheDirectors(t *testing.T) {
 	d1 := c.Node("d1")
 	d2 := c.Node("d2")
 	router := c.Node(Router)
-	reaches(t, d1, d2)
+	awaitReachable(t, d1, d2)
 	if err := c.Partition(); err != nil {
 		t.Fatal(err)
 	}
-	reaches(t, router, d1)
-	reaches(t, router, d2)
+	awaitReachable(t, router, d1)
+	awaitReachable(t, router, d2)
 	if answersARP(t, d1, d2) {
 		t.Error("d1 reaches d2 in spite of the partition")
 	}
 	if err := c.Heal(); err != nil {
 		t.Fatal(err)
 	}
-	reaches(t, d1, d2)
+	awaitReachable(t, d1, d2)
 }
 
 func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
@@ -168,21 +168,24 @@ func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
 			return n.IP.Equal(absent.AsSlice()) && n.State == netlink.NUD_INCOMPLETE
 		})
 	}
-	testenv.Must(t, d1.ns.sysctl([2]string{"net/ipv4/neigh/" + Interface + "/retrans_time_ms", "60000"}))
+	sendToAbsent := func() error {
+		discard := netip.AddrPortFrom(absent, 9)
+		conn, err := net.Dial("udp", discard.String())
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		_, err = conn.Write([]byte("anybody there?"))
+		return err
+	}
+	slowRetries := sysctlSetting{"net/ipv4/neigh/" + Interface + "/retrans_time_ms", "60000"}
+	testenv.Must(t, d1.ns.sysctl(slowRetries))
 	testenv.Must(t, d1.Crash())
 	testenv.Await(t, "the kernel of d1 to ask for a neighbour", func() bool {
-		_ = d1.Do(func() error {
-			conn, err := net.Dial("udp", netip.AddrPortFrom(absent, 9).String())
-			if err != nil {
-				return err
-			}
-			defer conn.Close()
-			_, err = conn.Write([]byte("anybody there?"))
-			return err
-		})
+		_ = d1.Do(sendToAbsent)
 		return waiting()
 	})
-	testenv.Must(t, d1.Reboot(bound(t, patience)))
+	testenv.Must(t, d1.Reboot(timeoutContext(t, patience)))
 	if waiting() {
 		t.Error("after the reboot, d1 still waits for an answer to its request from before")
 	}

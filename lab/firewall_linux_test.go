@@ -49,12 +49,14 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 	spec.Lab.Directors = 1
 	spec.Lab.Interval = 300 * time.Millisecond
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
-	g := guarded{&pair{Cluster: c, t: t, d1: c.Node("d1")}}
+	p := &pair{Cluster: c, t: t, d1: c.Node("d1")}
+	g := guarded{p}
 	g.configure(withSNAT)
-	g.must(g.Node("rs1").ApplyRealServer(bound(t, patience)))
-	g.ran(g.Node("rs2"), "ip", "route", "replace", "default", "via", spec.VIP().String())
+	rs1 := g.Node("rs1")
+	g.mustFinish(rs1.ApplyRealServer)
+	g.mustRun(g.Node("rs2"), "ip", "route", "replace", "default", "via", spec.VIP().String())
 	g.must(g.d1.StartDirector())
-	g.state(g.d1, "master")
+	g.awaitState(g.d1, "master")
 
 	rows := []struct {
 		firewall firewalls.Firewall
@@ -70,12 +72,12 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 		{firewall: firewalls.Strict, blocked: []mode{modeDR, modeTUN, modeNAT, modeBoth}, stopsTUN: true},
 	}
 	for _, row := range rows {
-		cell := func(m mode) {
+		checkCell := func(m mode) {
 			t.Logf("%s behind %s", m.name, row.firewall.Name)
 			if slices.Contains(row.blocked, m) {
-				g.mend(m)
+				g.applyRemedy(m)
 			}
-			g.serves(m)
+			g.checkConnections(m)
 		}
 		g.install(row.firewall)
 		g.must(g.reload(withoutSNAT))
@@ -85,29 +87,29 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 				t.Fatalf("the reload that stops a service: %v", err)
 			}
 		}
-		cell(modeDR)
-		cell(modeTUN)
-		cell(modeNAT)
+		checkCell(modeDR)
+		checkCell(modeTUN)
+		checkCell(modeNAT)
 
-		g.must(g.d1.ns.sysctl([2]string{netif.IPVSConntrack, "0"})) // as before the remedy for NAT
+		g.must(g.d1.ns.sysctl(sysctlSetting{netif.IPVSConntrack, "0"})) // as before the remedy for NAT
 		g.must(g.reload(withSNAT))
-		cell(modeSNAT)
-		cell(modeBoth)
-		g.serves(modeTUN)
+		checkCell(modeSNAT)
+		checkCell(modeBoth)
+		g.checkConnections(modeTUN)
 		if len(row.blocked) < 2 { // after several remedies, the next test of the firewall may be a minute away
-			g.namesNoFirewall()
+			g.awaitNoFirewallProblem()
 		}
 	}
 
 	// A stop removes what haldir has added for a firewall.
 	g.install(firewalls.Firewalld)
-	g.serves(modeBoth)
-	tables := g.ran(g.d1, "nft", "list tables")
+	g.checkConnections(modeBoth)
+	tables := g.mustRun(g.d1, "nft", "list tables")
 	if !strings.Contains(tables, notrack.TableName) {
 		t.Errorf("the table of haldir is missing:\n%s", tables)
 	}
-	g.must(g.d1.StopDirector(bound(t, patience)))
-	tables = g.ran(g.d1, "nft", "list tables")
+	g.stopDirector(g.d1)
+	tables = g.mustRun(g.d1, "nft", "list tables")
 	if strings.Contains(tables, notrack.TableName) {
 		t.Errorf("left after the stop:\n%s", tables)
 	}
@@ -115,24 +117,30 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 
 // configure writes a configuration with these services.
 func (g guarded) configure(modes []mode) {
+	const service = `[[service]]
+name = %q
+listen = [%q]
+forward = %q
+real = [{ address = %q }]
+`
 	spec := g.Spec
 	spec.Services = nil
 	for _, m := range modes {
 		server := g.realAddress(m.server, spec.VIP())
-		spec.Lab.Extra += fmt.Sprintf("[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nreal = [{ address = %q }]\n",
-			m.name, g.at(m), m.forward, server)
+		spec.Lab.Extra += fmt.Sprintf(service, m.name, g.addressOf(m), m.forward, server)
 	}
 	g.must(os.WriteFile(g.ConfigPath, []byte(spec.Configuration()), 0o644))
 }
 
-func (g guarded) at(m mode) netip.AddrPort { return netip.AddrPortFrom(g.Spec.VIP(), m.port) }
+func (g guarded) addressOf(m mode) netip.AddrPort { return netip.AddrPortFrom(g.Spec.VIP(), m.port) }
 
 // reload returns the answer of the director. In a busy guest, the test packets can take longer than the command waits.
 func (g guarded) reload(modes []mode) (err error) {
 	g.configure(modes)
 	for range 3 {
-		_, err = g.d1.Haldir(bound(g.t, patience), "reload", "--run-dir", g.d1.RunDir())
-		if err == nil || !strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
+		_, err = g.d1.Haldir(timeoutContext(g.t, patience), "reload", "--run-dir", g.d1.RunDir())
+		timedOut := err != nil && strings.Contains(err.Error(), context.DeadlineExceeded.Error())
+		if !timedOut {
 			break
 		}
 	}
@@ -142,29 +150,32 @@ func (g guarded) reload(modes []mode) (err error) {
 // install replaces all rules of the director, as many firewalls do at their start.
 func (g guarded) install(f firewalls.Firewall) {
 	g.t.Helper()
-	g.ran(g.d1, "nft", "flush ruleset")
+	g.mustRun(g.d1, "nft", "flush ruleset")
 	if f.Rules == "" {
 		return
 	}
-	g.must(g.d1.Do(func() error {
+	g.mustDo(g.d1, func() error {
 		load := exec.Command(f.Loader[0], f.Loader[1:]...)
 		load.Stdin = strings.NewReader(f.Rules)
 		if out, err := load.CombinedOutput(); err != nil {
 			return fmt.Errorf("loading %s: %w: %s", f.Name, err, out)
 		}
 		return nil
-	}))
+	})
 }
 
 // complaints returns the lines of the status, each with its remedy.
 func (g guarded) complaints(ctx context.Context) ([]string, error) {
 	status, err := g.d1.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
 	pairLine := fmt.Sprintf("%s (remedy: %s)", status.Pair.Text, status.Pair.Remedy)
-	return append(status.Problems, pairLine), err
+	return append(status.Problems, pairLine), nil
 }
 
-// mend checks that a connection fails, waits until the status names the firewall, and runs the remedy.
-func (g guarded) mend(m mode) {
+// applyRemedy checks that a connection fails, waits until the status names the firewall, and runs the remedy.
+func (g guarded) applyRemedy(m mode) {
 	g.t.Helper()
 	const reset = false
 	if err := g.connect(m, 2*time.Second, reset); err == nil {
@@ -174,6 +185,9 @@ func (g guarded) mend(m mode) {
 	var remedy string
 	g.await("the status to name the firewall", func(ctx context.Context) error {
 		lines, err := g.complaints(ctx)
+		if err != nil {
+			return err
+		}
 		for _, line := range lines {
 			if found := named.FindStringSubmatch(line); found != nil {
 				g.t.Log(line)
@@ -181,25 +195,29 @@ func (g guarded) mend(m mode) {
 				return nil
 			}
 		}
-		return errors.Join(err, fmt.Errorf("it reports %q", lines))
+		return fmt.Errorf("it reports %q", lines)
 	})
-	g.ran(g.d1, "bash", "-c", remedy)
+	g.mustRun(g.d1, "bash", "-c", remedy)
 }
 
-func (g guarded) namesNoFirewall() {
+func (g guarded) awaitNoFirewallProblem() {
 	g.t.Helper()
 	g.await("the status not to name the firewall", func(ctx context.Context) error {
 		lines, err := g.complaints(ctx)
+		if err != nil {
+			return err
+		}
 		all := strings.Join(lines, "\n")
 		if strings.Contains(all, "the firewall drops") {
 			return errors.New(all)
 		}
-		return err
+		return nil
 	})
 }
 
-// serves checks that connections open, carry data and close in both ways, and that the director keeps none open.
-func (g guarded) serves(m mode) {
+// checkConnections checks that connections open, carry data and close in both ways, and that the director keeps none
+// open.
+func (g guarded) checkConnections(m mode) {
 	g.t.Helper()
 	before := g.clients(m) // the firewall may have kept them open before its remedy
 	for _, reset := range []bool{false, true} {
@@ -221,9 +239,9 @@ func (g guarded) serves(m mode) {
 // clients returns the clients whose connections IPVS counts as established.
 func (g guarded) clients(m mode) (all []string) {
 	g.t.Helper()
-	service := regexp.QuoteMeta(g.at(m).String())
+	service := regexp.QuoteMeta(g.addressOf(m).String())
 	open := regexp.MustCompile(`ESTABLISHED +(\S+) +` + service + ` `)
-	connections := g.ran(g.d1, "ipvsadm", "-Lnc")
+	connections := g.mustRun(g.d1, "ipvsadm", "-Lnc")
 	for _, found := range open.FindAllStringSubmatch(connections, -1) {
 		all = append(all, found[1])
 	}
@@ -234,15 +252,15 @@ func (g guarded) clients(m mode) (all []string) {
 func (g guarded) connect(m mode, timeout time.Duration, reset bool) error {
 	deadline := time.Now().Add(timeout)
 	var listener *net.TCPListener
-	g.must(g.Node(m.server).Do(func() (err error) {
+	g.mustDo(g.Node(m.server), func() (err error) {
 		listener, err = net.ListenTCP("tcp4", &net.TCPAddr{Port: int(m.port)})
 		return err
-	}))
+	})
 	defer func() { _ = listener.Close() }()
 	var client net.Conn
 	err := g.Node(Client).Do(func() (err error) {
 		dialer := net.Dialer{Deadline: deadline}
-		client, err = dialer.Dial("tcp", g.at(m).String())
+		client, err = dialer.Dial("tcp", g.addressOf(m).String())
 		return err
 	})
 	if err != nil {
@@ -266,7 +284,8 @@ func (g guarded) connect(m mode, timeout time.Duration, reset bool) error {
 		g.must(client.(*net.TCPConn).SetLinger(0))
 	}
 	g.must(client.Close())
-	if _, err := server.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+	_, err = server.Read(make([]byte, 1))
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("closing: %w", err)
 	}
 	return nil

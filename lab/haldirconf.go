@@ -44,7 +44,9 @@ func (s Spec) RemovalFloor() time.Duration {
 func (s Spec) Configuration() string {
 	var b strings.Builder
 	b.WriteString("[[vrrp]]\n")
-	fmt.Fprintf(&b, "name      = %q\ninterface = %q\nrouter_id = %d\n", routerName, Interface, routerID)
+	fmt.Fprintf(&b, "name      = %q\n", routerName)
+	fmt.Fprintf(&b, "interface = %q\n", Interface)
+	fmt.Fprintf(&b, "router_id = %d\n", routerID)
 
 	var priorities []string
 	for i := range s.Lab.Directors {
@@ -52,13 +54,16 @@ func (s Spec) Configuration() string {
 		priorities = append(priorities, entry)
 	}
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
-	fmt.Fprintf(&b, "interval  = %q\npreempt   = %v\n", s.Lab.Interval, s.Lab.Preempt)
+	fmt.Fprintf(&b, "interval  = %q\n", s.Lab.Interval)
+	fmt.Fprintf(&b, "preempt   = %v\n", s.Lab.Preempt)
 
 	var addresses []string
 	for _, f := range s.families() {
-		addresses = append(addresses, fmt.Sprintf("%q", within(f.segment, hostVIP)))
+		vip := hostPrefix(f.segment, hostVIP)
+		addresses = append(addresses, fmt.Sprintf("%q", vip))
 		if s.Lab.Forward == ForwardNAT {
-			addresses = append(addresses, fmt.Sprintf("%q", within(f.segment, hostInside)))
+			inside := hostPrefix(f.segment, hostInside)
+			addresses = append(addresses, fmt.Sprintf("%q", inside))
 		}
 	}
 	if s.Lab.VMAC {
@@ -74,23 +79,31 @@ func (s Spec) Configuration() string {
 		}
 	}
 	if s.Lab.Extra != "" {
-		b.WriteString("\n" + strings.TrimSuffix(s.Lab.Extra, "\n") + "\n")
+		b.WriteString("\n" + withFinalNewline(s.Lab.Extra))
 	}
 	return b.String()
 }
 
+func withFinalNewline(text string) string { return strings.TrimSuffix(text, "\n") + "\n" }
+
 func (s Spec) writeService(b *strings.Builder, service Service, f networks) {
 	vip := host(f.segment, hostVIP)
-	fmt.Fprintf(b, "\n[[service]]\nname      = %q\nlisten    = [%q]\n",
-		traffic.StreamName(service.Name, vip), netip.AddrPortFrom(vip, service.Port))
-	fmt.Fprintf(b, "protocol  = %q\nscheduler = %q\nforward   = %q\n",
-		service.Protocol, cmp.Or(service.Scheduler, "rr"), s.Lab.Forward)
+	b.WriteString("\n[[service]]\n")
+	fmt.Fprintf(b, "name      = %q\n", traffic.StreamName(service.Name, vip))
+	fmt.Fprintf(b, "listen    = [%q]\n", netip.AddrPortFrom(vip, service.Port))
+	fmt.Fprintf(b, "protocol  = %q\n", service.Protocol)
+	fmt.Fprintf(b, "scheduler = %q\n", cmp.Or(service.Scheduler, "rr"))
+	fmt.Fprintf(b, "forward   = %q\n", s.Lab.Forward)
 	if service.Extra != "" {
-		b.WriteString(strings.TrimSuffix(service.Extra, "\n") + "\n")
+		b.WriteString(withFinalNewline(service.Extra))
 	}
 
-	fmt.Fprintf(b, "\n[service.check]\ntype    = \"tcp\"\nevery   = %q\ntimeout = %q\nrise    = %d\nfall    = %d\n",
-		s.Lab.CheckEvery, s.Lab.CheckEvery, s.Lab.CheckRise, s.Lab.CheckFall)
+	b.WriteString("\n[service.check]\n")
+	b.WriteString("type    = \"tcp\"\n")
+	fmt.Fprintf(b, "every   = %q\n", s.Lab.CheckEvery)
+	fmt.Fprintf(b, "timeout = %q\n", s.Lab.CheckEvery)
+	fmt.Fprintf(b, "rise    = %d\n", s.Lab.CheckRise)
+	fmt.Fprintf(b, "fall    = %d\n", s.Lab.CheckFall)
 	if s.Lab.CheckVIP {
 		b.WriteString("via     = \"vip\"\n")
 	}

@@ -12,13 +12,12 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
-// announcing starts a pair whose master repeats its announcements at an interval.
-func announcing(t *testing.T, refresh string) *pair {
+// newAnnouncingPair starts a pair whose master repeats its announcements at an interval.
+func newAnnouncingPair(t *testing.T, refresh string) *pair {
 	t.Helper()
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.Preempt = false
@@ -26,8 +25,8 @@ func announcing(t *testing.T, refresh string) *pair {
 	return newPair(t, spec)
 }
 
-// pass waits for at least span.
-func (p *pair) pass(span time.Duration) {
+// waitAtLeast waits for at least span.
+func (p *pair) waitAtLeast(span time.Duration) {
 	p.t.Helper()
 	begun := time.Now()
 	p.awaitTick("udp", span.String()+" to pass", func(traffic.Tick) bool {
@@ -38,22 +37,22 @@ func (p *pair) pass(span time.Duration) {
 // An announcement that became due while the master was suspended would divert traffic from the new
 // master.
 func TestResumedMasterDoesNotAnnounce(t *testing.T) {
-	p := announcing(t, "2s")
+	p := newAnnouncingPair(t, "2s")
 	for _, role := range everyRole {
 		_, err := p.d1.Pause(role)
 		p.must(err)
 	}
-	p.state(p.d2, "master")
-	p.pass(3 * time.Second)
+	p.awaitState(p.d2, "master")
+	p.waitAtLeast(3 * time.Second)
 	p.stopARP()
 	p.watchARP()
 	for _, role := range slices.Backward(everyRole) { // the supervisor last, because it replaces hanging processes
 		_, err := p.d1.Resume(role)
 		p.must(err)
 	}
-	p.state(p.d1, "backup")
-	p.holds(p.d2)
-	p.served("d2")
+	p.awaitState(p.d1, "backup")
+	p.awaitHolders(p.d2)
+	p.awaitServedBy("d2")
 	report := p.stopARP()
 	for _, o := range report.Owners {
 		if o.Node == "d1" && o.Gratuitous > 0 {
@@ -67,14 +66,15 @@ func TestHandoverToAHangingBackupKeepsTheService(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
 	hung, err := p.d2.Pause(supervisor.Director)
 	p.must(err)
-	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
-	p.must(err)
+	result := p.requestFailover(p.d1)
 	p.await("the supervisor of d2 to replace the director", func(ctx context.Context) error {
 		processes, err := p.d2.Processes()
 		if err != nil {
 			return err
 		}
-		if pid := processes[supervisor.Director]; pid == 0 || pid == hung {
+		pid := processes[supervisor.Director]
+		replaced := pid != 0 && pid != hung
+		if !replaced {
 			return errors.New("it has not yet")
 		}
 		return nil
@@ -83,23 +83,23 @@ func TestHandoverToAHangingBackupKeepsTheService(t *testing.T) {
 	if result.Done {
 		master = p.d2
 	}
-	p.state(master, "master")
-	p.holds(master)
-	p.served(master.Name)
+	p.awaitState(master, "master")
+	p.awaitHolders(master)
+	p.awaitServedBy(master.Name)
 }
 
 func TestChangedMACAddressIsAnnounced(t *testing.T) {
-	p := announcing(t, "1h")
-	p.pass(2 * time.Second) // until the first announcements are over
+	p := newAnnouncingPair(t, "1h")
+	p.waitAtLeast(2 * time.Second) // until the first announcements are over
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 0x77}
-	p.must(p.d1.Do(func() error {
+	p.mustDo(p.d1, func() error {
 		link, err := netlink.LinkByName(Interface)
 		if err != nil {
 			return err
 		}
 		return netlink.LinkSetHardwareAddr(link, mac)
-	}))
-	p.served("d1")
+	})
+	p.awaitServedBy("d1")
 	report := p.stopARP()
 	for _, o := range report.Owners {
 		if bytes.Equal(o.MAC, mac) && o.Gratuitous > 0 {

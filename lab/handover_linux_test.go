@@ -9,12 +9,13 @@ import (
 
 // api returns a client for the API of a node.
 func (p *pair) api(n *Node) *api.Client {
-	return api.NewClient(filepath.Join(n.RunDir(), api.SocketName))
+	socket := filepath.Join(n.RunDir(), api.SocketName)
+	return api.NewClient(socket)
 }
 
-// lastWord stops the ARP watch after a handover. It checks that the successor announced the address
+// expectAnnouncedLast stops the ARP watch after a handover. It checks that the successor announced the address
 // after the last ARP answer of the former master, so that all neighbours use the successor.
-func (p *pair) lastWord(successor, former *Node) {
+func (p *pair) expectAnnouncedLast(successor, former *Node) {
 	p.t.Helper()
 	report := p.stopARP()
 	owners := make(map[string]ARPOwner)
@@ -46,7 +47,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
-	ctx := bound(t, patience)
+	ctx := timeoutContext(t, patience)
 	result, err := p.api(p.d1).Failover(ctx, api.FailoverRequest{})
 	p.must(err)
 	if !result.Done {
@@ -61,16 +62,16 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	if got := result.Handovers[0].To; got != p.d2.Address.String() {
 		t.Errorf("handed over to %s, want %s", got, p.d2.Address)
 	}
-	p.served("d2")
+	p.awaitServedBy("d2")
 	p.awaitSteady()
-	p.lastWord(p.d2, p.d1)
+	p.expectAnnouncedLast(p.d2, p.d1)
 	p.mark("back")
 	result, err = p.api(p.d2).Failover(ctx, api.FailoverRequest{})
 	p.must(err)
 	if !result.Done {
 		t.Fatalf("handing back: %+v", result)
 	}
-	p.served("d1")
+	p.awaitServedBy("d1")
 
 	p.mark("maintenance")
 	maintained, err := p.api(p.d1).Maintenance(ctx, api.MaintenanceRequest{On: true, Reason: "test"})
@@ -78,25 +79,25 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	if !maintained.Done {
 		t.Fatalf("maintenance: %+v", maintained)
 	}
-	p.served("d2")
+	p.awaitServedBy("d2")
 	p.must(p.d1.StopDirector(ctx))
 	p.must(p.d1.StartDirector())
-	p.running(p.d1)
+	p.awaitAPI(p.d1)
 	status, err := p.d1.Status(ctx)
 	p.must(err)
 	m := status.Maintenance
 	if m == nil || m.By.User != "root" || m.Reason != "test" {
 		t.Errorf("maintenance after a restart: %+v", m)
 	}
-	_, err = p.api(p.d1).Maintenance(ctx, api.MaintenanceRequest{})
+	_, err = p.api(p.d1).Maintenance(ctx, api.MaintenanceRequest{On: false})
 	p.must(err)
-	p.state(p.d1, "master")
-	p.served("d1")
-	p.holds(p.d1)
-	reports := p.reports()
+	p.awaitState(p.d1, "master")
+	p.awaitServedBy("d1")
+	p.awaitHolders(p.d1)
+	reports := p.stopClient()
 	for _, phase := range []string{"test", "back", "maintenance"} {
 		for _, stream := range p.Spec.streams() {
-			p.clean(p.report(reports, stream, phase))
+			p.expectNoLoss(reports, stream, phase)
 		}
 	}
 }

@@ -23,8 +23,8 @@ func (p *pair) removeExtra(n *Node) {
 	p.must(n.ns.change("removing", extra, n.ns.links.LinkDel))
 }
 
-// reportsOf waits until all directors report the same verdict.
-func (p *pair) reportsOf(verdict string) {
+// awaitExactVerdict waits until all directors report the same verdict.
+func (p *pair) awaitExactVerdict(verdict string) {
 	p.t.Helper()
 	for _, n := range p.Nodes(KindDirector) {
 		p.await(n.Name+" to report "+verdict, func(ctx context.Context) error {
@@ -48,26 +48,26 @@ func TestMasterWithoutAnInterfaceGivesTheRoleUp(t *testing.T) {
 		machines.addExtra(n)
 	}
 	p := startPair(t, c)
-	p.reportsOf("OK: d1 has the address, d2 can take over.")
+	p.awaitExactVerdict("OK: d1 has the address, d2 can take over.")
 	p.removeExtra(p.d1)
-	p.served("d2")
-	p.holds(p.d2)
-	p.reportsOf("Not redundant: d2 has the address, but extra does not exist on d1.")
+	p.awaitServedBy("d2")
+	p.awaitHolders(p.d2)
+	p.awaitExactVerdict("Not redundant: d2 has the address, but extra does not exist on d1.")
 
 	p.mark("both")
 	p.removeExtra(p.d2)
-	p.reportsOf("Nobody has 203.0.113.100: extra does not exist on d2.")
-	p.served("d2")
+	p.awaitExactVerdict("Nobody has 203.0.113.100: extra does not exist on d2.")
+	p.awaitServedBy("d2")
 
 	p.mark("back")
 	p.addExtra(p.d1)
-	p.served("d1")
-	p.holds(p.d1)
-	p.reportsOf("Not redundant: d1 has the address, but extra does not exist on d2.")
-	reports := p.reports()
+	p.awaitServedBy("d1")
+	p.awaitHolders(p.d1)
+	p.awaitExactVerdict("Not redundant: d1 has the address, but extra does not exist on d2.")
+	reports := p.stopClient()
 	for _, phase := range []string{"test", "both", "back"} {
 		for _, stream := range p.udpStreams() {
-			p.clean(p.report(reports, stream, phase))
+			p.expectNoLoss(reports, stream, phase)
 		}
 	}
 }

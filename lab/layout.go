@@ -89,10 +89,12 @@ const (
 // 2001:db8:0:1::11.
 func host(network netip.Prefix, number int) netip.Addr {
 	b := network.Masked().Addr().AsSlice()
-	b[len(b)-1] = byte(number)
+	last := len(b) - 1
 	if network.Addr().Is6() {
-		b[len(b)-2] = byte(number / 100)
-		b[len(b)-1] = decimalDigits(number % 100)
+		b[last-1] = byte(number / 100)
+		b[last] = decimalDigits(number % 100)
+	} else {
+		b[last] = byte(number)
 	}
 	address, _ := netip.AddrFromSlice(b)
 	return address
@@ -105,8 +107,13 @@ func decimalDigits(number int) byte {
 	return byte(tens<<4 | ones)
 }
 
-// within is like host, with the prefix length of the network.
-func within(network netip.Prefix, number int) netip.Prefix {
+// vipPort returns a port of the virtual address.
+func (f networks) vipPort(port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(host(f.segment, hostVIP), port)
+}
+
+// hostPrefix is like host, with the prefix length of the network.
+func hostPrefix(network netip.Prefix, number int) netip.Prefix {
 	return netip.PrefixFrom(host(network, number), network.Bits())
 }
 
@@ -147,7 +154,7 @@ func (p place) address(f networks) netip.Prefix {
 	if p.kind == KindSwitch {
 		return netip.Prefix{}
 	}
-	return within(p.network(f), p.number)
+	return hostPrefix(p.network(f), p.number)
 }
 
 // layout returns the positions of the switch, router, client, directors and real servers.
@@ -197,8 +204,8 @@ func (s Spec) serves(k Kind) bool {
 	return k == KindReal || (k == KindDirector && s.Lab.DirectorsServe)
 }
 
-// pool returns the number of real servers of each service.
-func (s Spec) pool() int {
+// poolSize returns the number of real servers of each service.
+func (s Spec) poolSize() int {
 	servers := slicesx.Filter(s.layout(), func(p place) bool { return s.serves(p.kind) })
 	return len(servers)
 }

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -36,9 +35,10 @@ func takeLease() (*lease, error) {
 	for serial := 1; ; serial++ {
 		id := fmt.Sprintf("%d-%d", os.Getpid(), serial)
 		l := &lease{id: id, dir: filepath.Join(leaseRoot, id)}
-		rootErr := os.MkdirAll(leaseRoot, 0o755)
-		dirErr := os.Mkdir(l.dir, 0o755)
-		err := cmp.Or(rootErr, dirErr)
+		err := os.MkdirAll(leaseRoot, 0o755)
+		if err == nil {
+			err = os.Mkdir(l.dir, 0o755)
+		}
 		if errors.Is(err, os.ErrExist) {
 			continue
 		}
@@ -116,8 +116,12 @@ func Sweep() ([]string, error) {
 
 // removeLab removes the namespaces of a lab and then, if that succeeded, its directory.
 func removeLab(id string) error {
-	mounts, err := filepath.Glob(filepath.Join(netnsRoot, namePrefix+id+"-*"))
-	errs := []error{err}
+	pattern := filepath.Join(netnsRoot, namePrefix+id+"-*")
+	mounts, err := filepath.Glob(pattern)
+	if err != nil {
+		return err
+	}
+	var errs []error
 	for _, path := range mounts {
 		if err := unix.Unmount(path, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 			errs = append(errs, fmt.Errorf("unmounting %s: %w", path, err))

@@ -28,7 +28,7 @@ func waitToBeKilled() int {
 }
 
 func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	testenv.Root(t)
 	cmd := exec.Command("/proc/self/exe", killedLab)
 	stdin, err := cmd.StdinPipe()
@@ -55,7 +55,8 @@ func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
 	}
 
 	// Sweep must not touch a running lab.
-	if swept, err := Sweep(); err != nil || slices.Contains(swept, id) {
+	swept, err := Sweep()
+	if err != nil || slices.Contains(swept, id) {
 		t.Errorf("sweep = %v, %v, want the running lab unchanged", swept, err)
 	}
 	if got := traces(t, id); len(got) < allTraces {
@@ -69,7 +70,7 @@ func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
 	if got := traces(t, id); len(got) < allTraces {
 		t.Fatalf("traces of the killed lab = %v, want folder and namespaces: there is nothing to sweep", got)
 	}
-	swept, err := Sweep()
+	swept, err = Sweep()
 	if err != nil || !slices.Contains(swept, id) {
 		t.Errorf("sweep = %v, %v, want %s among them", swept, err, id)
 	}
@@ -97,10 +98,12 @@ func traces(t *testing.T, id string) []string {
 func TestTwoLabsAtOnceDoNotDisturbEachOther(t *testing.T) {
 	a := newCluster(t, DefaultSpec(ForwardNone), Options{})
 	b := newCluster(t, DefaultSpec(ForwardNone), Options{})
-	if a.Dir() == b.Dir() || a.Node("d1").Namespace() == b.Node("d1").Namespace() {
+	sameNamespace := a.Node("d1").Namespace() == b.Node("d1").Namespace()
+	if a.Dir() == b.Dir() || sameNamespace {
 		t.Fatalf("both labs are in %s", a.Dir())
 	}
-	if err := addAddress(a.Node("d1").ns, Interface, within(ipv4.segment, hostVIP)); err != nil {
+	vip := hostPrefix(ipv4.segment, hostVIP)
+	if err := addAddress(a.Node("d1").ns, Interface, vip); err != nil {
 		t.Fatal(err)
 	}
 	if has, err := b.Node("d1").Has(b.Spec.VIP()); has || err != nil {
@@ -109,7 +112,7 @@ func TestTwoLabsAtOnceDoNotDisturbEachOther(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	reaches(t, b.Node(Router), b.Node("d1"))
+	awaitReachable(t, b.Node(Router), b.Node("d1"))
 }
 
 // The first "ip netns add" on a machine mounts the folder of the namespaces onto itself, which would

@@ -14,7 +14,7 @@ import (
 type logReader struct {
 	*pair
 	node *Node
-	read int // the length of the part that expect has passed
+	read int // the length of the part that awaitMatch has passed
 }
 
 func (r *logReader) text() string {
@@ -23,8 +23,8 @@ func (r *logReader) text() string {
 	return string(text)
 }
 
-// expect waits for a further line that matches a regular expression.
-func (r *logReader) expect(format string, args ...any) {
+// awaitMatch waits for a further line that matches a regular expression.
+func (r *logReader) awaitMatch(format string, args ...any) {
 	r.t.Helper()
 	pattern := regexp.MustCompile(fmt.Sprintf(format, args...))
 	r.await(r.node.Name+" to log "+pattern.String(), func(context.Context) error {
@@ -50,53 +50,56 @@ func TestLogWarnsOnlyOfFailures(t *testing.T) {
 	d2 := &logReader{pair: p, node: p.d2}
 	do := func(n *Node, what string) {
 		t.Helper()
-		p.must(c.do(bound(t, patience), Step{Do: what, Node: n.Name}))
+		step := Step{Do: what, Node: n.Name}
+		ctx := timeoutContext(t, patience)
+		p.must(c.do(ctx, step))
 	}
-	line := func(r *logReader, level, message, rest string) {
+	awaitLine := func(r *logReader, level, message, rest string) {
 		t.Helper()
-		r.expect(`level=%s msg="?%s"? process=director address=%s router=lab node=%s %s`,
+		r.awaitMatch(`level=%s msg="?%s"? process=director address=%s router=lab node=%s %s`,
 			level, message, spec.VIP(), r.node.Name, rest)
 	}
 
-	p.must(c.Start(bound(t, patience)))
-	line(d1, "INFO", "verdict", "state=ok")
-	line(d2, "INFO", "verdict", "state=ok")
+	p.mustFinish(c.Start)
+	awaitLine(d1, "INFO", "verdict", "state=ok")
+	awaitLine(d2, "INFO", "verdict", "state=ok")
 	do(p.d1, "reload")
 	do(p.d1, "failover")
-	line(d1, "INFO", "handed over", `to=d2 cause="handed over on request"`)
-	line(d2, "INFO", "became master", `from=d1 cause="d1 handed over"`)
+	awaitLine(d1, "INFO", "handed over", `to=d2 cause="handed over on request"`)
+	awaitLine(d2, "INFO", "became master", `from=d1 cause="d1 handed over"`)
 	do(p.d1, "failback")
-	line(d2, "INFO", "handed over", `to=d1`)
+	awaitLine(d2, "INFO", "handed over", `to=d1`)
 	do(p.d1, "stop")
-	line(d2, "INFO", "became master", `from=d1 cause="haldir was stopped on d1"`)
-	line(d2, "INFO", "verdict", `state="not redundant"`)
+	awaitLine(d2, "INFO", "became master", `from=d1 cause="haldir was stopped on d1"`)
+	awaitLine(d2, "INFO", "verdict", `state="not redundant"`)
 	do(p.d1, "start")
-	line(d1, "INFO", "became master", `from=d2 cause="d2 has a lower priority"`)
-	line(d2, "INFO", "verdict", "state=ok")
+	awaitLine(d1, "INFO", "became master", `from=d2 cause="d2 has a lower priority"`)
+	awaitLine(d2, "INFO", "verdict", "state=ok")
 	// Whether the machine grants real-time scheduling does not depend on the pair.
 	for text := range strings.Lines(d1.text() + d2.text()) {
-		if !strings.Contains(text, "level=INFO") && !strings.Contains(text, "real-time scheduling refused") {
+		harmless := strings.Contains(text, "level=INFO") || strings.Contains(text, "real-time scheduling refused")
+		if !harmless {
 			t.Errorf("a correct pair has logged %s", text)
 		}
 	}
 
 	tracker := fmt.Sprintf("tcp 127.0.0.1:%d", servicePort)
 	do(p.d1, "close")
-	line(d1, "WARN", "tracker is down", `tracker="`+tracker+`" cause="connection refused`)
-	line(d1, "WARN", "gave up the master role", `to=d2 cause="`+tracker+` is down \(connection refused`)
-	line(d2, "WARN", "took over", `from=d1 cause="on d1, `+tracker+` is down \(connection refused\)"`)
-	line(d2, "WARN", "verdict", `state="not redundant"`)
+	awaitLine(d1, "WARN", "tracker is down", `tracker="`+tracker+`" cause="connection refused`)
+	awaitLine(d1, "WARN", "gave up the master role", `to=d2 cause="`+tracker+` is down \(connection refused`)
+	awaitLine(d2, "WARN", "took over", `from=d1 cause="on d1, `+tracker+` is down \(connection refused\)"`)
+	awaitLine(d2, "WARN", "verdict", `state="not redundant"`)
 	do(p.d2, "close")
-	line(d2, "ERROR", "verdict", `state="not served"`)
+	awaitLine(d2, "ERROR", "verdict", `state="not served"`)
 	do(p.d1, "open")
 	do(p.d2, "open")
-	line(d2, "INFO", "verdict", "state=ok")
-	p.state(p.d1, "master")
-	p.state(p.d2, "backup")
+	awaitLine(d2, "INFO", "verdict", "state=ok")
+	p.awaitState(p.d1, "master")
+	p.awaitState(p.d2, "backup")
 
 	do(p.d1, "crash")
-	line(d2, "WARN", "took over", `from=d1 cause="d1 sent no advert for 1.2\d*s"`)
+	awaitLine(d2, "WARN", "took over", `from=d1 cause="d1 sent no advert for 1.2\d*s"`)
 	if testing.Verbose() {
-		logs(t, c)
+		printLogs(t, c)
 	}
 }

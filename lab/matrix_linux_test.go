@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -20,11 +21,11 @@ const (
 
 // fault is a fault of a healthy pair.
 type fault struct {
-	name       string
-	begin, end []Step // cause the fault and end it; empty for the drill with this name
-	serves     string // the master during the fault; empty if every director is master
-	cost       cost
-	least      int // required number of directors; zero for any
+	name         string
+	begin, end   []Step // cause the fault and end it; empty for the drill with this name
+	serves       string // the master during the fault; empty if every director is master
+	cost         cost
+	minDirectors int // required number of directors; zero for any
 }
 
 var faults = []fault{
@@ -86,12 +87,12 @@ var faults = []fault{
 		end:   []Step{{Do: "heal"}},
 	},
 	{
-		name:   "the crash of two",
-		serves: "d3",
-		cost:   takeover,
-		least:  3,
-		begin:  []Step{{Do: "crash", Node: "d2"}, {Do: "crash", Node: "d1"}},
-		end:    []Step{{Do: "reboot", Node: "d2"}, {Do: "reboot", Node: "d1"}},
+		name:         "the crash of two",
+		serves:       "d3",
+		cost:         takeover,
+		minDirectors: 3,
+		begin:        []Step{{Do: "crash", Node: "d2"}, {Do: "crash", Node: "d1"}},
+		end:          []Step{{Do: "reboot", Node: "d2"}, {Do: "reboot", Node: "d1"}},
 	},
 }
 
@@ -116,71 +117,74 @@ func TestEveryFaultEndsAsExpected(t *testing.T) {
 			spec := DefaultSpec(ForwardNone)
 			spec.Lab.Directors = directors
 			p := newPair(t, spec)
-			possible := slicesx.Filter(faults, func(f fault) bool { return f.least <= directors })
+			possible := slicesx.Filter(faults, func(f fault) bool { return f.minDirectors <= directors })
 			for _, f := range possible {
-				p.suffer(f)
+				p.playFault(f)
 			}
-			p.well()
+			p.awaitHealthy()
 			p.mark("end")
-			reports := p.reports()
+			reports := p.stopClient()
 			for _, f := range possible {
-				p.account(f, p.report(reports, "udp", f.name))
+				p.checkCost(f, p.report(reports, "udp", f.name))
 			}
 		})
 	}
 }
 
-// suffer causes a fault, ends it, and waits until d1 serves again.
-func (p *pair) suffer(f fault) {
+// playFault causes a fault, ends it, and waits until d1 serves again.
+func (p *pair) playFault(f fault) {
 	p.t.Helper()
-	p.well()
+	p.awaitHealthy()
 	p.awaitSteady()
 	p.mark(f.name)
-	before := p.state(p.d1, "master")
-	if f.begin == nil {
+	before := p.awaitState(p.d1, "master")
+	isDrill := f.begin == nil
+	if isDrill {
 		p.drillUnmeasured(f.name)
 	} else {
 		p.play(f.begin...)
 		if f.serves == "" {
 			for _, n := range p.Nodes(KindDirector) {
-				p.state(n, "master")
+				p.awaitState(n, "master")
 			}
 		} else {
-			p.state(p.Node(f.serves), "master")
-			p.served(f.serves)
+			p.awaitState(p.Node(f.serves), "master")
+			p.awaitServedBy(f.serves)
 		}
 		p.play(f.end...)
 	}
-	after := p.state(p.d1, "master")
-	if f.serves == "d1" && !after.Since.Equal(before.Since) {
+	after := p.awaitState(p.d1, "master")
+	stayedMaster := after.Since.Equal(before.Since)
+	if f.serves == "d1" && !stayedMaster {
 		p.t.Errorf("%s: d1 is master since %v (%s), want since %v", f.name, after.Since, after.Reason, before.Since)
 	}
-	for _, n := range p.Nodes(KindDirector)[1:] {
-		p.state(n, "backup")
+	backups := p.Nodes(KindDirector)[1:]
+	for _, n := range backups {
+		p.awaitState(n, "backup")
 	}
-	p.holds(p.d1)
-	p.served("d1")
+	p.awaitHolders(p.d1)
+	p.awaitServedBy("d1")
 }
 
 // play carries out steps without pauses.
 func (p *pair) play(steps ...Step) {
 	p.t.Helper()
 	for _, s := range steps {
-		if err := p.do(bound(p.t, patience), s); err != nil {
+		if err := p.do(timeoutContext(p.t, patience), s); err != nil {
 			p.t.Fatalf("%s: %v", s, err)
 		}
 	}
 }
 
-// account checks the effect of a fault on the client.
-func (p *pair) account(f fault, r traffic.Report) {
+// checkCost checks the effect of a fault on the client.
+func (p *pair) checkCost(f fault, r traffic.Report) {
 	p.t.Helper()
 	// The timers of two backups expire almost together, so the one with the lower priority may have
 	// served for a moment.
 	others := slicesx.Filter(r.Servers, func(s traffic.Server) bool { return s.Name != "d1" })
 	successor := ""
 	if len(others) > 0 {
-		byAnswers := func(a, b traffic.Server) int { return int(a.Answered) - int(b.Answered) }
+		byAnswers := func(a, b traffic.Server) int { return cmp.Compare(a.Answered, b.Answered) }
 		successor = slices.MaxFunc(others, byAnswers).Name
 	}
 	switch {
@@ -192,9 +196,9 @@ func (p *pair) account(f fault, r traffic.Report) {
 	}
 	switch f.cost {
 	case free:
-		p.clean(r)
+		p.expectAllAnswered(r)
 	case takeover:
-		p.takeover(f.name+": outage", r.Gap.Duration)
+		p.expectTakeoverTime(f.name+": outage", r.Gap.Duration)
 	case shadow:
 		if most := p.Spec.MasterDown() + allowance; r.Gap.Duration > most {
 			p.t.Errorf("%s: outage of %v, want %v at most", f.name, r.Gap.Duration, most)

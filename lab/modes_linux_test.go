@@ -33,8 +33,8 @@ var ways = []way{
 	{port: 8105, listen: 8105, tunnel: "gre", keys: "forward = \"tun\"\ntunnel = { type = \"gre\" }"},
 }
 
-// everyWay returns the configuration of a service for each way and IP family.
-func (s Spec) everyWay() string {
+// everyWayConfig returns the configuration of a service for each way and IP family.
+func (s Spec) everyWayConfig() string {
 	var b strings.Builder
 	for _, f := range s.families() {
 		vip := host(f.segment, hostVIP)
@@ -63,49 +63,47 @@ func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
 	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
 		t.Fatalf("loading fou: %v: %s", err, out)
 	}
-	spec := dual(ForwardDR)
-	spec.Lab.Extra = spec.everyWay()
+	spec := dualStackSpec(ForwardDR)
+	spec.Lab.Extra = spec.everyWayConfig()
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &pair{Cluster: c, t: t}
 	for _, n := range p.Nodes(KindReal) {
 		for _, way := range ways {
-			answer(t, n, way.listen)
+			startAnswering(t, n, way.listen)
 		}
 	}
-	p.must(p.StartServers(bound(t, patience)))
+	p.mustFinish(p.StartServers)
 	p.d1 = p.Node("d1")
-	p.must(p.d1.Do(func() error { return netif.WriteSysctl("net/ipv4/vs/pmtu_disc", "0") }))
+	p.mustDo(p.d1, func() error { return netif.WriteSysctl("net/ipv4/vs/pmtu_disc", "0") })
 	p.must(p.d1.StartDirector())
-	p.state(p.d1, "master")
-	p.must(p.d1.AwaitPool(bound(t, patience), spec.pool()))
+	p.awaitState(p.d1, "master")
+	p.awaitPool(p.d1, spec.poolSize())
 	for _, n := range p.Nodes(KindReal) {
-		if err := n.VerifyRealServer(bound(t, patience)); err != nil {
+		if err := n.VerifyRealServer(timeoutContext(t, patience)); err != nil {
 			t.Error(err)
 		}
 	}
-	p.healthy("d1", "rs1")
+	p.expectNoFindings("d1", "rs1")
 	for _, vip := range spec.VIPs() {
 		for _, way := range ways {
-			p.received(netip.AddrPortFrom(vip, way.port), way)
+			p.checkWay(netip.AddrPortFrom(vip, way.port), way)
 		}
 	}
-	p.narrows()
+	p.checkLowerMTU()
 }
 
-// narrows lowers the MTU from the director to the real servers, which do not know it. The director must
+// checkLowerMTU lowers the MTU from the director to the real servers, which do not know it. The director must
 // report to clients how large a packet may be to fit into the tunnels.
 //
 // The client sends each segment separately, like a network card, because Linux 6.1 before 6.1.174 sends
 // no ICMP error for merged segments.
-func (p *pair) narrows() {
+func (p *pair) checkLowerMTU() {
 	p.t.Helper()
-	_, err := run(bound(p.t, patience), p.Node(Client).ns, "ip", "link", "set", "dev", Interface, "gso_max_segs", "1")
-	p.must(err)
+	p.mustRun(p.Node(Client), "ip", "link", "set", "dev", Interface, "gso_max_segs", "1")
 	for _, f := range p.Spec.families() {
 		for i := range p.Spec.Lab.RealServers {
 			server := host(f.segment, hostReal+i).String()
-			_, err := run(bound(p.t, patience), p.d1.ns, "ip", "route", "add", server, "dev", Interface, "mtu", "1400")
-			p.must(err)
+			p.mustRun(p.d1, "ip", "route", "add", server, "dev", Interface, "mtu", "1400")
 		}
 		vip := host(f.segment, hostVIP)
 		fits := "mtu 1368" // for GUE, which has the largest header
@@ -119,7 +117,7 @@ func (p *pair) narrows() {
 				p.t.Errorf("an upload to %s by %s: %v", target, way.keys, err)
 			}
 		}
-		err := Await(bound(p.t, patience), "the client to learn the MTU", func(ctx context.Context) error {
+		err := Await(timeoutContext(p.t, patience), "the client to learn the MTU", func(ctx context.Context) error {
 			learned, err := run(ctx, p.Node(Client).ns, "ip", "route", "get", vip.String())
 			if err == nil && !strings.Contains(learned, fits) {
 				err = fmt.Errorf("its route to %s is %q, want %s", vip, learned, fits)
@@ -132,15 +130,15 @@ func (p *pair) narrows() {
 	}
 }
 
-// received connects from the client until both real servers have answered, and checks how the director
+// checkWay connects from the client until both real servers have answered, and checks how the director
 // forwards the packets.
-func (p *pair) received(target netip.AddrPort, by way) {
+func (p *pair) checkWay(target netip.AddrPort, by way) {
 	p.t.Helper()
 	client := netip.AddrPortFrom(p.clientOf(target), 0)
-	passed := p.capture(p.d1, client, target)
+	awaitFrames := p.capture(p.d1, client, target)
 	heard := map[string]bool{}
 	what := fmt.Sprintf("answers of both real servers at %s with %s", target, by.keys)
-	err := Await(bound(p.t, patience), what, func(context.Context) error {
+	err := Await(timeoutContext(p.t, patience), what, func(context.Context) error {
 		name, err := p.request(p.Node(Client), client, target)
 		heard[name] = true
 		heardBoth := heard["rs1"] && heard["rs2"]
@@ -153,37 +151,40 @@ func (p *pair) received(target netip.AddrPort, by way) {
 		p.t.Error(err)
 		return
 	}
-	frames := passed()
+	frames := awaitFrames()
 	sent := frames[1] // the first frame is the one that the director received
+	inWantedTunnel := sent.Outer != nil && sent.Outer.Type == by.tunnel
 	strayTunnel := by.tunnel == "" && sent.Outer != nil
-	lacksTunnel := by.tunnel != "" && (sent.Outer == nil || sent.Outer.Type != by.tunnel)
+	lacksTunnel := by.tunnel != "" && !inWantedTunnel
 	if strayTunnel || lacksTunnel {
 		p.t.Errorf("the director sent %+v, outer header %+v, want it in tunnel %q", sent, sent.Outer, by.tunnel)
 	}
 }
 
-// answersItsSegment connects from a client in the network of the real servers, with NAT. That requires
+// checkClientInSegment connects from a client in the network of the real servers, with NAT. That requires
 // real servers without a route to this network, as docs/realserver.md explains, because their replies
 // would bypass the director.
-func (p *pair) answersItsSegment() {
+func (p *pair) checkClientInSegment() {
 	p.t.Helper()
 	for _, f := range p.Spec.families() {
 		gateway := host(f.segment, hostInside)
 		for _, real := range p.Nodes(KindReal) {
-			p.ran(real, "ip", "route", "add", gateway.String(), "dev", Interface)
-			p.ran(real, "ip", "route", "del", f.segment.String(), "dev", Interface)
+			p.mustRun(real, "ip", "route", "add", gateway.String(), "dev", Interface)
+			p.mustRun(real, "ip", "route", "del", f.segment.String(), "dev", Interface)
 		}
 		near := host(f.segment, hostRouter)
-		target := netip.AddrPortFrom(host(f.segment, hostVIP), servicePort)
-		if _, err := p.request(p.Node(Router), netip.AddrPortFrom(near, 0), target); err != nil {
+		source := netip.AddrPortFrom(near, 0)
+		vip := host(f.segment, hostVIP)
+		target := netip.AddrPortFrom(vip, servicePort)
+		if _, err := p.request(p.Node(Router), source, target); err != nil {
 			p.t.Errorf("a client in the segment: %v", err)
 		}
 	}
 }
 
-// answer starts a server on a node. It reads each connection to its end, and answers with the name of
+// startAnswering starts a server on a node. It reads each connection to its end, and answers with the name of
 // the node.
-func answer(t *testing.T, n *Node, port uint16) {
+func startAnswering(t *testing.T, n *Node, port uint16) {
 	t.Helper()
 	var listener net.Listener
 	err := n.Do(func() (err error) {

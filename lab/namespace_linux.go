@@ -99,14 +99,19 @@ func (n *namespace) do(fn func() error) error {
 	return <-done
 }
 
-// sysctl sets kernel parameters. Each setting is a path below /proc/sys and a value.
-func (n *namespace) sysctl(settings ...[2]string) error {
+// sysctlSetting is a value for a kernel parameter.
+type sysctlSetting struct {
+	path  string // below /proc/sys
+	value string
+}
+
+// sysctl sets kernel parameters.
+func (n *namespace) sysctl(settings ...sysctlSetting) error {
 	return n.do(func() error {
 		for _, s := range settings {
-			path := s[0]
-			value := s[1]
-			if err := os.WriteFile(filepath.Join("/proc/sys", path), []byte(value), 0); err != nil {
-				return fmt.Errorf("setting %s to %s in %s: %w", path, value, n.name, err)
+			file := filepath.Join("/proc/sys", s.path)
+			if err := os.WriteFile(file, []byte(s.value), 0); err != nil {
+				return fmt.Errorf("setting %s to %s in %s: %w", s.path, s.value, n.name, err)
 			}
 		}
 		return nil

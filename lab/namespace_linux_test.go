@@ -31,14 +31,21 @@ func TestNoThreadStaysInAClosedNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = Await(bound(t, patience), "the threads to end", func(context.Context) error {
+	err = Await(timeoutContext(t, patience), "the threads to end", func(context.Context) error {
 		links, err := filepath.Glob("/proc/self/task/*/ns/net")
+		if err != nil {
+			return err
+		}
 		for _, link := range links {
-			if theirs, readErr := os.Readlink(link); readErr == nil && theirs != ours {
-				err = fmt.Errorf("%s is %s, want %s", link, theirs, ours)
+			theirs, err := os.Readlink(link)
+			if err != nil {
+				continue // the thread has ended
+			}
+			if theirs != ours {
+				return fmt.Errorf("%s is %s, want %s", link, theirs, ours)
 			}
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		t.Error(err)

@@ -96,7 +96,8 @@ func (n *Node) Carrier() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("finding %s of %s: %w", Interface, n.Name, err)
 	}
-	return link.Attrs().RawFlags&unix.IFF_RUNNING != 0, nil
+	running := link.Attrs().RawFlags&unix.IFF_RUNNING != 0
+	return running, nil
 }
 
 func (n *Node) close() error {

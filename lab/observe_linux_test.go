@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// reaches waits until b answers an ARP request of a.
-func reaches(t *testing.T, a, b *Node) {
+// awaitReachable waits until b answers an ARP request of a.
+func awaitReachable(t *testing.T, a, b *Node) {
 	t.Helper()
 	testenv.Await(t, a.Name+" to reach "+b.Name, func() bool { return answersARP(t, a, b) })
 }

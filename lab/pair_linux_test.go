@@ -43,16 +43,17 @@ func startPair(t *testing.T, c *Cluster) *pair {
 	t.Helper()
 	spec := c.Spec
 	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
-	ctx := bound(t, patience)
+	ctx := timeoutContext(t, patience)
 	p.must(c.StartServers(ctx))
 	p.must(p.d1.StartDirector())
-	p.state(p.d1, "master")
-	for _, n := range c.Nodes(KindDirector)[1:] {
+	p.awaitState(p.d1, "master")
+	backups := c.Nodes(KindDirector)[1:]
+	for _, n := range backups {
 		p.must(n.StartDirector())
-		p.state(n, "backup")
+		p.awaitState(n, "backup")
 	}
 	if spec.Lab.Forward != ForwardNone {
-		p.must(p.d1.AwaitPool(ctx, spec.pool()))
+		p.must(p.d1.AwaitPool(ctx, spec.poolSize()))
 	}
 	var err error
 	p.client, err = c.StartClient(ctx, nil)
@@ -88,21 +89,42 @@ func (p *pair) must(err error) {
 	testenv.Must(p.t, err)
 }
 
+// mustFinish runs an action, and ends the test if it fails or takes too long.
+func (p *pair) mustFinish(action func(context.Context) error) {
+	p.t.Helper()
+	ctx := timeoutContext(p.t, patience)
+	p.must(action(ctx))
+}
+
+// mustDo runs fn in the namespace of a node, and ends the test if it fails.
+func (p *pair) mustDo(n *Node, fn func() error) {
+	p.t.Helper()
+	err := n.Do(fn)
+	p.must(err)
+}
+
+// runCommand is like Haldir, but adds the node's --run-dir to the arguments.
+func (n *Node) runCommand(ctx context.Context, args ...string) (string, error) {
+	args = append(args, "--run-dir", n.RunDir())
+	return n.Haldir(ctx, args...)
+}
+
 // await waits until done returns nil.
 func (p *pair) await(what string, done func(context.Context) error) {
 	p.t.Helper()
-	p.must(Await(bound(p.t, patience), what, done))
+	ctx := timeoutContext(p.t, patience)
+	mustAwait(ctx, p.t, what, done)
 }
 
 // awaitTick waits until done returns true for a tick of a stream of the client.
 func (p *pair) awaitTick(stream, what string, done func(traffic.Tick) bool) {
 	p.t.Helper()
-	ctx := bound(p.t, patience)
+	ctx := timeoutContext(p.t, patience)
 	p.must(p.client.Until(ctx, stream, what, done))
 }
 
-// running waits until the API of a node answers.
-func (p *pair) running(n *Node) {
+// awaitAPI waits until the API of a node answers.
+func (p *pair) awaitAPI(n *Node) {
 	p.t.Helper()
 	p.await(n.Name+" to answer", func(ctx context.Context) error {
 		_, err := n.Status(ctx)
@@ -112,14 +134,37 @@ func (p *pair) running(n *Node) {
 
 func (p *pair) mark(phase string) {
 	p.t.Helper()
-	p.must(p.client.Mark(bound(p.t, patience), phase))
+	ctx := timeoutContext(p.t, patience)
+	p.must(p.client.Mark(ctx, phase))
 }
 
-func (p *pair) state(n *Node, state string) api.RouterStatus {
+func (p *pair) awaitState(n *Node, state string) api.RouterStatus {
 	p.t.Helper()
-	status, err := n.AwaitState(bound(p.t, patience), state)
+	status, err := n.AwaitState(timeoutContext(p.t, patience), state)
 	p.must(err)
 	return status.Routers[0]
+}
+
+// awaitPool waits until each service of a node has size real servers.
+func (p *pair) awaitPool(n *Node, size int) {
+	p.t.Helper()
+	ctx := timeoutContext(p.t, patience)
+	p.must(n.AwaitPool(ctx, size))
+}
+
+// stopDirector stops haldir on a node, and waits for its end.
+func (p *pair) stopDirector(n *Node) {
+	p.t.Helper()
+	p.mustFinish(n.StopDirector)
+}
+
+// requestFailover asks a master to hand over.
+func (p *pair) requestFailover(master *Node) api.FailoverResult {
+	p.t.Helper()
+	ctx := timeoutContext(p.t, patience)
+	result, err := p.api(master).Failover(ctx, api.FailoverRequest{})
+	p.must(err)
+	return result
 }
 
 // awaitSteady waits until all requests of half a second are answered, so that no earlier outage counts for
@@ -146,8 +191,8 @@ func (p *pair) udpStreams() []string {
 	})
 }
 
-// served waits until all requests of a tick are answered, by exactly these nodes.
-func (p *pair) served(by ...string) {
+// awaitServedBy waits until all requests of a tick are answered, by exactly these nodes.
+func (p *pair) awaitServedBy(by ...string) {
 	p.t.Helper()
 	for _, stream := range p.udpStreams() {
 		what := fmt.Sprintf("answers only by %v", by)
@@ -157,13 +202,14 @@ func (p *pair) served(by ...string) {
 					return false
 				}
 			}
-			return answered(tick) && len(tick.Answered) == len(by)
+			noOthers := len(tick.Answered) == len(by)
+			return answered(tick) && noOthers
 		})
 	}
 }
 
-// holds waits until exactly the wanted nodes have the virtual addresses.
-func (p *pair) holds(want ...*Node) {
+// awaitHolders waits until exactly the wanted nodes have the virtual addresses.
+func (p *pair) awaitHolders(want ...*Node) {
 	p.t.Helper()
 	device := Interface
 	if p.Spec.Lab.VMAC {
@@ -190,7 +236,8 @@ func (p *pair) kill(n *Node, role supervisor.Role) {
 	p.t.Helper()
 	old, err := n.Kill(role)
 	p.must(err)
-	p.await(fmt.Sprintf("a new %s on %s", role, n.Name), func(ctx context.Context) error {
+	what := fmt.Sprintf("a new %s on %s", role, n.Name)
+	p.await(what, func(ctx context.Context) error {
 		status, err := n.Status(ctx)
 		if err != nil {
 			return err
@@ -205,12 +252,13 @@ func (p *pair) kill(n *Node, role supervisor.Role) {
 	})
 }
 
-// grown waits until a process is so old that the supervisor restarts it without a delay. If processes
+// awaitMatureProcess waits until a process is so old that the supervisor restarts it without a delay. If processes
 // repeatedly die young, the supervisor assumes a crash loop.
-func (p *pair) grown(n *Node, role supervisor.Role) {
+func (p *pair) awaitMatureProcess(n *Node, role supervisor.Role) {
 	p.t.Helper()
 	const age = 400 * time.Millisecond
-	p.await(fmt.Sprintf("the %s on %s to be older than %v", role, n.Name, age), func(ctx context.Context) error {
+	what := fmt.Sprintf("the %s on %s to be older than %v", role, n.Name, age)
+	p.await(what, func(ctx context.Context) error {
 		status, err := n.Status(ctx)
 		if err != nil {
 			return err
@@ -225,10 +273,10 @@ func (p *pair) grown(n *Node, role supervisor.Role) {
 	})
 }
 
-// reports stops the client and returns its reports.
-func (p *pair) reports() []traffic.Report {
+// stopClient stops the client and returns its reports.
+func (p *pair) stopClient() []traffic.Report {
 	p.t.Helper()
-	reports, err := p.client.Stop(bound(p.t, patience))
+	reports, err := p.client.Stop(timeoutContext(p.t, patience))
 	p.must(err)
 	return reports
 }
@@ -246,13 +294,15 @@ func (p *pair) report(reports []traffic.Report, stream, phase string) traffic.Re
 	return r
 }
 
-// owners stops the ARP watch. It checks that exactly the wanted nodes have answered ARP requests for
+// expectARPOwners stops the ARP watch. It checks that exactly the wanted nodes have answered ARP requests for
 // the address, and two at the same time for no longer than overlap.
-func (p *pair) owners(overlap time.Duration, want ...string) {
+func (p *pair) expectARPOwners(overlap time.Duration, want ...string) {
 	p.t.Helper()
 	report := p.stopARP()
 	if n := len(report.Conflicts); n > 0 {
-		both := report.Conflicts[n-1].At.Sub(report.Conflicts[0].At)
+		first := report.Conflicts[0]
+		last := report.Conflicts[n-1]
+		both := last.At.Sub(first.At)
 		if overlap == 0 || both > overlap {
 			p.t.Errorf("two hosts answered ARP for the address over %v, want %v at most: %v", both, overlap, report.Conflicts)
 		}
@@ -270,10 +320,17 @@ func (p *pair) owners(overlap time.Duration, want ...string) {
 	p.t.Logf("ARP: %d probes, %d unanswered, owners %v", report.Probes, report.Unanswered, got)
 }
 
-// clean checks that no request of a phase failed.
-func (p *pair) clean(r traffic.Report) {
+// expectAllAnswered checks that no request of a phase failed.
+func (p *pair) expectAllAnswered(r traffic.Report) {
 	p.t.Helper()
 	if r.Failed() != 0 {
 		p.t.Errorf("%s: %d of %d requests failed, want none: %+v", r.Stream, r.Failed(), r.Sent, r.Episodes)
 	}
+}
+
+// expectNoLoss is expectAllAnswered for the report of a stream and phase.
+func (p *pair) expectNoLoss(reports []traffic.Report, stream, phase string) {
+	p.t.Helper()
+	r := p.report(reports, stream, phase)
+	p.expectAllAnswered(r)
 }

@@ -28,12 +28,12 @@ type keyed struct {
 // one node. The client loses no request, except while no director is master because one was killed.
 func TestOneKeyForThePair(t *testing.T) {
 	released := testenv.LastRelease(t)
-	spec := forwarded(ForwardNone)
+	spec := forwardingSpec(ForwardNone)
 	spec.Client.TCP = 0 // without IPVS, connections end at a director, so a handover resets them
 	// Without IPVS this subtest is skipped, and make test-all runs the whole test in a guest.
 	t.Run("with services", func(t *testing.T) {
 		testenv.IPVS(t)
-		spec = forwarded(ForwardDR)
+		spec = forwardingSpec(ForwardDR)
 		spec.Services[1].Scheduler = "mh"
 		spec.Services[1].Extra = "stateless = true" // so a handover resets no connection
 		// An emulated processor also encrypts what the directors exchange.
@@ -47,56 +47,57 @@ func TestOneKeyForThePair(t *testing.T) {
 	k := newKeyed(t, spec)
 	d1, d2 := k.d1, k.d2
 
-	k.phase("the key is made")
+	k.beginPhase("the key is made")
 	old := k.newKey()
 	k.writeKeys(old, d1, d2)
-	k.shared()
+	k.awaitSharing()
 
 	if spec.balances() {
-		k.served("rs1", "rs2")
-		k.phase("rs1 is drained")
+		k.awaitServedBy("rs1", "rs2")
+		k.beginPhase("rs1 is drained")
 		for _, service := range spec.Services {
 			rs1 := host(ipv4.segment, hostReal).String()
 			k.haldir(d1, "also on d2", "drain", service.Name, rs1, "--no-wait", "--reason", "disk")
 		}
-		k.served("rs2")
+		k.awaitServedBy("rs2")
 	}
 	drained := len(k.phases) // from this phase on, rs1 gets no requests
 	k.failover(d1, d2)
 
-	k.phase("both reload")
+	k.beginPhase("both reload")
 	oldPriority := fmt.Sprint("d2 = ", priority(1))
 	newPriority := fmt.Sprint("d2 = ", priority(1)-1)
-	first := strings.Replace(k.read(d1), oldPriority, newPriority, 1)
-	k.write(d1, first)
-	k.undisturbed(func() {
+	first := strings.Replace(k.readConfig(d1), oldPriority, newPriority, 1)
+	k.writeConfig(d1, first)
+	k.expectNoRoleChange(func() {
 		k.haldir(d1, "unless you run haldir confirm", "reload", "--pair", "--confirm", "1h")
 	})
-	killed := len(k.phases)
-	k.phase("the master is killed before the change is confirmed")
+	killed := len(k.phases) // the index of the next phase
+	k.beginPhase("the master is killed before the change is confirmed")
 	k.must(d2.Crash())
-	k.served(k.answers(d1))
+	k.awaitServedBy(k.serverBehind(d1))
 	k.awaitSteady()
-	k.phase("the killed node returns")
+	k.beginPhase("the killed node returns")
 	k.haldir(d1, "confirmed", "confirm")
-	k.must(d2.Reboot(bound(t, patience)))
-	k.same(first)
-	k.holds(d1)
+	k.mustFinish(d2.Reboot)
+	k.awaitSameConfig(first)
+	k.awaitHolders(d1)
 
 	stranger := k.connectStranger()
-	with := func(mode vrrp.HMACMode) string {
-		return strings.Replace(first, "preempt ", fmt.Sprintf("hmac = %q\npreempt ", mode), 1)
+	withHMAC := func(mode vrrp.HMACMode) string {
+		hmacLine := fmt.Sprintf("hmac = %q\n", mode)
+		return strings.Replace(first, "preempt ", hmacLine+"preempt ", 1)
 	}
 	for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce} {
-		k.reload("hmac is "+string(mode), with(mode))
+		k.reload("hmac is "+string(mode), withHMAC(mode))
 	}
 	k.failover(d1, d2)
 	k.failover(d2, d1)
 
-	k.phase("a third machine has no key")
-	k.undisturbed(func() {
+	k.beginPhase("a third machine has no key")
+	k.expectNoRoleChange(func() {
 		stranger.disturb()
-		k.same(with(vrrp.HMACEnforce))
+		k.awaitSameConfig(withHMAC(vrrp.HMACEnforce))
 	})
 
 	second := k.newKey(old)
@@ -107,33 +108,33 @@ func TestOneKeyForThePair(t *testing.T) {
 		{what: "the key is replaced", keys: third, signs: third},
 	}
 	for _, step := range steps {
-		k.phase(step.what)
-		k.undisturbed(func() {
+		k.beginPhase(step.what)
+		k.expectNoRoleChange(func() {
 			for _, n := range []*Node{d1, d2} {
 				k.writeKeys(step.keys, n)
 				k.awaitSteady()
 			}
 			stranger.awaitKey(step.signs)
-			k.shared()
+			k.awaitSharing()
 		})
 	}
 
 	for _, mode := range []vrrp.HMACMode{vrrp.HMACPermissive, vrrp.HMACReceive} {
-		k.reload("hmac is "+string(mode), with(mode))
+		k.reload("hmac is "+string(mode), withHMAC(mode))
 	}
 	k.reload("hmac is removed from the file", first)
 
-	k.phase("d2 returns to the last release")
+	k.beginPhase("d2 returns to the last release")
 	k.install(d2, released)
 	_, emulated := guest.Inside()
 	if emulated { // its processes start more slowly than an upgrade allows
-		k.must(d2.StopDirector(bound(t, patience)))
+		k.stopDirector(d2)
 		k.must(d2.StartDirector())
 	} else {
 		k.haldir(d2, "now running haldir", "upgrade")
 	}
-	k.state(d2, "backup")
-	k.shared()
+	k.awaitState(d2, "backup")
+	k.awaitSharing()
 	downgraded := len(k.phases)
 	k.failover(d1, d2)
 
@@ -147,16 +148,18 @@ func TestOneKeyForThePair(t *testing.T) {
 		// by a program, because it has to translate the code.
 		outages[downgraded] = allowance
 	}
-	reports := k.reports()
+	reports := k.stopClient()
 	for i, phase := range k.phases {
 		for _, stream := range spec.streams() {
 			r := k.report(reports, stream, phase)
-			if most, expected := outages[i]; !expected {
-				k.clean(r)
+			most, outageExpected := outages[i]
+			if !outageExpected {
+				k.expectAllAnswered(r)
 			} else if lost := lossTime(r); lost > most {
 				t.Errorf("%s, %s: requests were lost for %v, want at most %v: %+v", stream, phase, lost, most, r.Episodes)
 			}
-			if n := r.Server("rs1").Answered; i >= drained && n > 0 {
+			afterDrain := i >= drained
+			if n := r.Server("rs1").Answered; afterDrain && n > 0 {
 				t.Errorf("%s, %s: rs1 answered %d requests after it was drained", stream, phase, n)
 			}
 		}
@@ -168,8 +171,10 @@ func lossTime(r traffic.Report) time.Duration {
 	if len(r.Episodes) == 0 {
 		return 0
 	}
+	first := r.Episodes[0]
 	last := r.Episodes[len(r.Episodes)-1]
-	return last.Start.Add(last.Duration).Sub(r.Episodes[0].Start)
+	end := last.Start.Add(last.Duration)
+	return end.Sub(first.Start)
 }
 
 // newKeyed starts a pair without a key.
@@ -180,7 +185,7 @@ func newKeyed(t *testing.T, spec Spec) *keyed {
 	for _, n := range c.Nodes(KindDirector) {
 		n.ConfigPath = filepath.Join(n.RunDir(), "etc", "haldir.toml")
 		k.must(os.MkdirAll(filepath.Dir(n.ConfigPath), 0o755))
-		k.write(n, spec.Configuration())
+		k.writeConfig(n, spec.Configuration())
 		n.Program = filepath.Join(n.RunDir(), "haldir")
 		k.install(n, haldirBinary(t))
 	}
@@ -198,14 +203,14 @@ func (k *keyed) install(n *Node, program string) {
 	k.must(os.Rename(n.Program+".new", n.Program))
 }
 
-func (k *keyed) read(n *Node) string {
+func (k *keyed) readConfig(n *Node) string {
 	k.t.Helper()
 	text, err := os.ReadFile(n.ConfigPath)
 	k.must(err)
 	return string(text)
 }
 
-func (k *keyed) write(n *Node, text string) {
+func (k *keyed) writeConfig(n *Node, text string) {
 	k.t.Helper()
 	k.must(os.WriteFile(n.ConfigPath, []byte(text), 0o644))
 }
@@ -213,14 +218,14 @@ func (k *keyed) write(n *Node, text string) {
 // haldir runs a command on a node. want is a part of its output.
 func (k *keyed) haldir(n *Node, want string, args ...string) {
 	k.t.Helper()
-	out, err := n.Haldir(bound(k.t, patience), append(args, "--run-dir", n.RunDir())...)
+	out, err := n.runCommand(timeoutContext(k.t, patience), args...)
 	if err != nil || !strings.Contains(out, want) {
 		k.t.Fatalf("haldir %v on %s: %v: %s; want %q", args, n.Name, err, out, want)
 	}
 }
 
-// phase begins a part of the story.
-func (k *keyed) phase(name string) {
+// beginPhase begins a part of the story.
+func (k *keyed) beginPhase(name string) {
 	k.t.Helper()
 	name = fmt.Sprintf("%d. %s", len(k.phases)+1, name)
 	k.t.Log(name)
@@ -232,7 +237,7 @@ func (k *keyed) phase(name string) {
 func (k *keyed) newKey(others ...string) string {
 	k.t.Helper()
 	for {
-		key, err := k.d1.Haldir(bound(k.t, patience), "pair", "key")
+		key, err := k.d1.Haldir(timeoutContext(k.t, patience), "pair", "key")
 		k.must(err)
 		sameNumber := func(other string) bool { return keyID(other) == keyID(key) }
 		if !slices.ContainsFunc(others, sameNumber) {
@@ -255,8 +260,8 @@ func (k *keyed) writeKeys(keys string, nodes ...*Node) {
 	}
 }
 
-// shared waits until the directors share their orders.
-func (k *keyed) shared() {
+// awaitSharing waits until the directors share their orders.
+func (k *keyed) awaitSharing() {
 	k.t.Helper()
 	k.await("the directors to share orders", func(ctx context.Context) error {
 		for _, n := range []*Node{k.d1, k.d2} {
@@ -264,7 +269,9 @@ func (k *keyed) shared() {
 			if err != nil {
 				return err
 			}
-			shares := func(d api.DirectorStatus) bool { return d.Sharing != nil && d.Sharing.Problem == "" }
+			shares := func(d api.DirectorStatus) bool {
+				return d.Sharing != nil && d.Sharing.Problem == ""
+			}
 			if !slices.ContainsFunc(status.Directors, shares) {
 				return fmt.Errorf("%s: %+v", n.Name, status.Directors)
 			}
@@ -273,8 +280,8 @@ func (k *keyed) shared() {
 	})
 }
 
-// answers returns the node that answers the client while n is master and rs1 is drained.
-func (k *keyed) answers(n *Node) string {
+// serverBehind returns the node that answers the client while n is master and rs1 is drained.
+func (k *keyed) serverBehind(n *Node) string {
 	if k.Spec.balances() {
 		return "rs2"
 	}
@@ -285,28 +292,28 @@ func (k *keyed) answers(n *Node) string {
 func (k *keyed) failover(from, to *Node) {
 	k.t.Helper()
 	k.awaitAllUp(to)
-	k.phase(from.Name + " hands over to " + to.Name)
+	k.beginPhase(from.Name + " hands over to " + to.Name)
 	k.haldir(from, "handed over", "failover")
-	k.served(k.answers(to))
-	k.holds(to)
+	k.awaitServedBy(k.serverBehind(to))
+	k.awaitHolders(to)
 	k.awaitSteady() // so that each stream has requests in this phase
 }
 
 // reload changes the configuration of both directors, which is given to d2.
 func (k *keyed) reload(phase, text string) {
 	k.t.Helper()
-	k.phase(phase)
-	k.undisturbed(func() {
-		k.write(k.d2, text)
+	k.beginPhase(phase)
+	k.expectNoRoleChange(func() {
+		k.writeConfig(k.d2, text)
 		k.haldir(k.d2, "unless you run haldir confirm", "reload", "--pair")
 		k.awaitSteady()
 		k.haldir(k.d2, "also on d1", "confirm")
-		k.same(text)
+		k.awaitSameConfig(text)
 	})
 }
 
-// same waits until both directors have a configuration, in use and on disk, and the orders.
-func (k *keyed) same(text string) {
+// awaitSameConfig waits until both directors have a configuration, in use and on disk, and the orders.
+func (k *keyed) awaitSameConfig(text string) {
 	k.t.Helper()
 	k.await("both nodes to have the same configuration and orders", func(ctx context.Context) error {
 		one, err := k.d1.Status(ctx)
@@ -321,7 +328,7 @@ func (k *keyed) same(text string) {
 			return fmt.Errorf("d1 runs %.8s, d2 %.8s", one.Config.Digest, two.Config.Digest)
 		}
 		for _, n := range []*Node{k.d1, k.d2} {
-			if k.read(n) != text {
+			if k.readConfig(n) != text {
 				return fmt.Errorf("%s does not have the new file", n.Name)
 			}
 		}
@@ -336,12 +343,12 @@ func (k *keyed) same(text string) {
 	})
 }
 
-// undisturbed checks that no role changes while fn runs, not even for a moment.
-func (k *keyed) undisturbed(fn func()) {
+// expectNoRoleChange checks that no role changes while fn runs, not even for a moment.
+func (k *keyed) expectNoRoleChange(fn func()) {
 	k.t.Helper()
 	roles := func() (all []string) {
 		for _, n := range []*Node{k.d1, k.d2} {
-			r := k.router(n, "to answer", func(api.RouterStatus) bool { return true })
+			r := k.awaitRouter(n, "to answer", anyStatus)
 			all = append(all, fmt.Sprintf("%s is %s since %v (%s)", n.Name, r.State, r.Since, r.Reason))
 		}
 		return all
@@ -350,6 +357,7 @@ func (k *keyed) undisturbed(fn func()) {
 	fn()
 	k.awaitSteady()
 	if after := roles(); !slices.Equal(before, after) {
-		k.t.Errorf("%s: %q, was %q", k.phases[len(k.phases)-1], after, before)
+		phase := k.phases[len(k.phases)-1]
+		k.t.Errorf("%s: %q, was %q", phase, after, before)
 	}
 }

@@ -44,17 +44,20 @@ func (k *keyed) connectStranger() *stranger {
 	s.ns, err = newNamespace(k.lease.namespace("stranger"))
 	k.must(err)
 	k.t.Cleanup(s.ns.close)
-	port := k.Node(Switch).ns
-	k.must(connect(s.ns, port, "stranger", mac(number)))
-	k.must(enslave(port, "stranger"))
-	k.must(addAddress(s.ns, Interface, within(ipv4.segment, number)))
-	k.must(s.ns.do(func() error {
+	switchNS := k.Node(Switch).ns
+	k.must(connect(s.ns, switchNS, "stranger", mac(number)))
+	k.must(enslave(switchNS, "stranger"))
+	address := hostPrefix(ipv4.segment, number)
+	k.must(addAddress(s.ns, Interface, address))
+	err = s.ns.do(func() error {
 		ifi, err := net.InterfaceByName(Interface)
-		if err == nil {
-			s.conn, err = packet.Listen(ifi, packet.Datagram, unix.ETH_P_IP, nil)
+		if err != nil {
+			return err
 		}
+		s.conn, err = packet.Listen(ifi, packet.Datagram, unix.ETH_P_IP, nil)
 		return err
-	}))
+	})
+	k.must(err)
 	k.t.Cleanup(func() { _ = s.conn.Close() })
 	go s.record()
 	return s
@@ -99,7 +102,8 @@ func (s *stranger) awaitKey(key string) {
 		defer s.mu.Unlock()
 		last := s.heard[len(s.heard)-1].Payload
 		const keyIDFromEnd = 27 // the signature at the end of the advert contains the number of its key
-		id := fmt.Sprint(last[len(last)-keyIDFromEnd])
+		idOffset := len(last) - keyIDFromEnd
+		id := fmt.Sprint(last[idOffset])
 		if id != keyID(key) {
 			return fmt.Errorf("key %s signs, want %s", id, keyID(key))
 		}
@@ -107,7 +111,7 @@ func (s *stranger) awaitKey(key string) {
 	})
 }
 
-// disturb tries everything for some advertisement intervals.
+// disturb replays and forges adverts for some intervals, and then forges the messages and requests of a director.
 func (s *stranger) disturb() {
 	s.t.Helper()
 	s.mu.Lock()
@@ -138,14 +142,14 @@ func (s *stranger) disturb() {
 		s.must(syncx.Sleep(s.t.Context(), s.Spec.Lab.Interval))
 	}
 	for _, from := range senders {
-		s.pretend(from)
+		s.forgeMessages(from)
 	}
-	s.ask()
+	s.forgeRequests()
 	var sent time.Time
 	s.await("both nodes to name the machine, and to find the pair well", func(ctx context.Context) error {
 		if time.Since(sent) >= peer.Every {
 			sent = time.Now()
-			s.pretend(s.own)
+			s.forgeMessages(s.own)
 		}
 		for _, n := range []*Node{s.d1, s.d2} {
 			status, err := n.Status(ctx)
@@ -162,9 +166,10 @@ func (s *stranger) disturb() {
 	})
 }
 
-// pretend sends messages between directors.
-func (s *stranger) pretend(from netip.Addr) {
+// forgeMessages sends messages between directors.
+func (s *stranger) forgeMessages(from netip.Addr) {
 	s.t.Helper()
+	rs2 := host(ipv4.segment, hostReal+1)
 	for _, n := range []*Node{s.d1, s.d2} {
 		datagrams, err := peer.Encode(peer.Message{
 			Node:        n.Name,
@@ -174,50 +179,58 @@ func (s *stranger) pretend(from netip.Addr) {
 			Maintenance: true,
 			Reason:      "made up",
 			Routers:     []peer.Router{{Name: routerName, State: "master", Priority: 254}},
-			Orders:      []peer.Order{{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), What: "disable"}},
+			Orders:      []peer.Order{{Service: "udp", Real: rs2.String(), What: "disable"}},
 		})
 		s.must(err)
 		for _, d := range datagrams {
 			const headerLength = 8
+			length := headerLength + len(d)
 			header := binary.BigEndian.AppendUint16(nil, peer.Port)   // source
 			header = binary.BigEndian.AppendUint16(header, peer.Port) // destination
-			header = binary.BigEndian.AppendUint16(header, uint16(headerLength+len(d)))
+			header = binary.BigEndian.AppendUint16(header, uint16(length))
 			header = binary.BigEndian.AppendUint16(header, 0) // no checksum
 			s.send(from, rawip.UDP, append(header, d...))
 		}
 	}
 }
 
-// ask sends the requests of a director, without the key.
-func (s *stranger) ask() {
+// dial connects to the port at which a director answers the other one.
+func (s *stranger) dial(ctx context.Context, n *Node) (conn net.Conn, err error) {
+	director := netip.AddrPortFrom(n.Address, peer.Port)
+	err = s.ns.do(func() error {
+		var dialer net.Dialer
+		conn, err = dialer.DialContext(ctx, "tcp4", director.String())
+		return err
+	})
+	return conn, err
+}
+
+// forgeRequests sends the requests of a director, without the key.
+func (s *stranger) forgeRequests() {
 	s.t.Helper()
 	key := secret.Key{ID: 1, Secret: secret.Text(strings.Repeat("a", 32))}
 	guessed, err := peer.TLS([]secret.Key{key})
 	s.must(err)
 	guessed.VerifyConnection = nil
+	rs2 := host(ipv4.segment, hostReal+1)
 	for _, n := range []*Node{s.d1, s.d2} {
 		tests := map[string]func(net.Conn) net.Conn{
 			"without TLS":      func(c net.Conn) net.Conn { return c },
 			"with another key": func(c net.Conn) net.Conn { return tls.Client(c, guessed) },
 		}
 		for how, secure := range tests {
-			client := api.NewPartner(n.Name, "mallory", func(ctx context.Context) (conn net.Conn, err error) {
-				err = s.ns.do(func() error {
-					var dialer net.Dialer
-					director := netip.AddrPortFrom(n.Address, peer.Port)
-					conn, err = dialer.DialContext(ctx, "tcp4", director.String())
-					return err
-				})
+			client := api.NewPartner(n.Name, "mallory", func(ctx context.Context) (net.Conn, error) {
+				conn, err := s.dial(ctx, n)
 				if err != nil {
 					s.t.Errorf("%s cannot be reached: %v", n.Name, err)
 					return nil, err
 				}
 				return secure(conn), nil
 			})
-			ctx := bound(s.t, patience)
+			ctx := timeoutContext(s.t, patience)
 			order := api.StandingOrder{
 				Service:  "udp",
-				Real:     host(ipv4.segment, hostReal+1).String(),
+				Real:     rs2.String(),
 				Override: api.Override{What: "disable"},
 				Stamp:    1 << 60,
 			}

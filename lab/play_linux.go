@@ -50,13 +50,14 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 		return err
 	}
 	defer recorder.stop()
-	client, err := begin(ctx, cluster, recorder.tick)
+	client, err := cluster.startWithClient(ctx, recorder.tick)
 	if err != nil {
 		return err
 	}
 	recorder.begin(ctx)
+	master := cluster.Nodes(KindDirector)[0]
 	say("%s is master; the client sends %d UDP requests and %d TCP connections a second to %s",
-		cluster.Nodes(KindDirector)[0].Name, o.Spec.Client.UDP, o.Spec.Client.TCP, o.Spec.VIP())
+		master.Name, o.Spec.Client.UDP, o.Spec.Client.TCP, o.Spec.VIP())
 
 	const quiet = "before the first step"
 	phases := []string{quiet}
@@ -74,7 +75,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 			return err
 		}
 		outage, lost := o.Spec.allowed(step)
-		recorder.step(step, outage, outage, lost)
+		recorder.step(step, outage, outage, lost) // the outage includes a margin, so it is also the budget
 		if err := cluster.do(ctx, step); err != nil {
 			return fmt.Errorf("step %s: %w", phase, err)
 		}
@@ -103,15 +104,16 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	return err
 }
 
-// begin starts everything. It waits until the first director is master, all real servers are in its pool
+// startWithClient starts everything. It waits until the first director is master, all real servers are in its pool
 // and the client gets answers.
-func begin(ctx context.Context, c *Cluster, watch func(traffic.Tick)) (*ClientRun, error) {
+func (c *Cluster) startWithClient(ctx context.Context, watch func(traffic.Tick)) (*ClientRun, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("not ready within %v", readyTimeout))
 	defer cancel()
 	if err := c.Start(ctx); err != nil {
 		return nil, err
 	}
-	if err := c.Nodes(KindDirector)[0].awaitServing(ctx); err != nil {
+	master := c.Nodes(KindDirector)[0]
+	if err := master.awaitServing(ctx); err != nil {
 		return nil, err
 	}
 	client, err := c.StartClient(ctx, watch)
@@ -119,7 +121,9 @@ func begin(ctx context.Context, c *Cluster, watch func(traffic.Tick)) (*ClientRu
 		return nil, err
 	}
 	for _, stream := range c.Spec.streams() {
-		allAnswered := func(t traffic.Tick) bool { return t.Sent > 0 && t.Good() == t.Sent }
+		allAnswered := func(t traffic.Tick) bool {
+			return t.Sent > 0 && t.Good() == t.Sent
+		}
 		if err := client.Until(ctx, stream, "answers to all requests", allAnswered); err != nil {
 			return nil, err
 		}
@@ -185,7 +189,7 @@ func reportTable(reports []traffic.Report, phases []string) string {
 			}
 			rows = append(rows, []string{
 				phase, stream, fmt.Sprint(r.Sent), fmt.Sprint(r.Answered), fmt.Sprint(r.Lost), fmt.Sprint(r.Refused),
-				fmt.Sprint(r.Reset), outage(r.Gap.Duration), served(r),
+				fmt.Sprint(r.Reset), formatOutage(r.Gap.Duration), formatServers(r),
 			})
 		}
 	}

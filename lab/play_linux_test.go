@@ -12,7 +12,7 @@ import (
 
 func TestPlayAccountsForEachStep(t *testing.T) {
 	testenv.Long(t)
-	native(t)
+	skipInGuest(t)
 	testenv.Root(t)
 	spec, err := ParseSpec(`
 [lab]
@@ -54,7 +54,8 @@ for = "3s"
 			killed.Failed(), killed.Sent, killed.Episodes, killed.To)
 	}
 	crashed, _ := Find(reports, "udp", "2 crash d1")
-	if crashed.Gap.Duration < 2*spec.Lab.Interval || crashed.Server("d2").Answered == 0 {
+	hasGap := crashed.Gap.Duration >= 2*spec.Lab.Interval
+	if !hasGap || crashed.Server("d2").Answered == 0 {
 		t.Errorf("with the master crashed the gap is %v and d2 answered %d, want a gap and answers",
 			crashed.Gap.Duration, crashed.Server("d2").Answered)
 	}
@@ -67,7 +68,7 @@ for = "3s"
 // The report combines what the client, the network and the directors recorded.
 func TestPlayWritesTheReportOfADrill(t *testing.T) {
 	testenv.Long(t)
-	native(t)
+	skipInGuest(t)
 	testenv.Root(t)
 	spec, err := ParseSpec(`
 [lab]

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,21 +24,28 @@ const heldPort = 8001
 
 var markedPorts = [...]int{8002, 8005}
 
-// held returns a lab with one director and a persistent service. It has two real servers, and a third
+// heldSpec returns a lab with one director and a persistent service. It has two real servers, and a third
 // as sorry server.
-func held() Spec {
-	spec := forwarded(ForwardDR)
+func heldSpec() Spec {
+	spec := forwardingSpec(ForwardDR)
 	spec.Lab.Directors = 1
 	spec.Lab.RealServers = 3
 	rs1 := host(ipv4.segment, hostReal)
 	rs2 := host(ipv4.segment, hostReal+1)
 	sorry := host(ipv4.segment, hostReal+2)
-	spec.Lab.Extra = fmt.Sprintf(`
+	placeholders := strings.NewReplacer(
+		"HELD", fmt.Sprintf("%s:%d", spec.VIP(), heldPort),
+		"MARKED", fmt.Sprintf("%s:%d-%d", spec.VIP(), markedPorts[0], markedPorts[1]),
+		"RS1", rs1.String(),
+		"RS2", rs2.String(),
+		"SORRY", sorry.String(),
+	)
+	spec.Lab.Extra = placeholders.Replace(`
 [[service]]
 name = "held"
-listen = ["%[1]s:%[2]d"]
+listen = ["HELD"]
 persistence = "5m"
-sorry = "%[5]s"
+sorry = "SORRY"
 drain = "10m"
 [service.check]
 every = "500ms"
@@ -45,26 +53,26 @@ timeout = "500ms"
 rise = 1
 fall = 1
 [[service.real]]
-address = "%[3]s"
+address = "RS1"
 [[service.real]]
-address = "%[4]s"
+address = "RS2"
 
 [[service]]
 name = "marked"
 fwmark = 7
-listen = ["%[1]s:%[6]d-%[7]d"]
+listen = ["MARKED"]
 persistence = "5m"
 [[service.real]]
-address = "%[3]s"
+address = "RS1"
 [[service.real]]
-address = "%[4]s"
-`, spec.VIP(), heldPort, rs1, rs2, sorry, markedPorts[0], markedPorts[1])
+address = "RS2"
+`)
 	spec.Lab.Extra += tableServices(spec)
 	return spec
 }
 
-// greet starts a server on a node. It sends its name to each client, and then echoes what it receives.
-func (n *Node) greet(port int) (listener net.Listener, err error) {
+// startGreeter starts a server on a node. It sends its name to each client, and then echoes what it receives.
+func (n *Node) startGreeter(port int) (listener net.Listener, err error) {
 	err = n.ns.do(func() (err error) {
 		listener, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
 		return err
@@ -91,8 +99,9 @@ func (n *Node) greet(port int) (listener net.Listener, err error) {
 
 // call connects to a service, and returns the connection and the name of the server.
 func (c *Cluster) call(port int) (conn net.Conn, by string, err error) {
+	service := netip.AddrPortFrom(c.Spec.VIP(), uint16(port))
 	err = c.Node(Client).ns.do(func() error {
-		conn, err = net.DialTimeout("tcp4", fmt.Sprintf("%s:%d", c.Spec.VIP(), port), 3*time.Second)
+		conn, err = net.DialTimeout("tcp4", service.String(), 3*time.Second)
 		return err
 	})
 	if err != nil {
@@ -109,7 +118,14 @@ func (c *Cluster) call(port int) (conn net.Conn, by string, err error) {
 
 // hangUp resets a connection, so that the director sees the end of both directions at once.
 func hangUp(conn net.Conn) error {
-	return errors.Join(conn.(*net.TCPConn).SetLinger(0), conn.Close())
+	lingerErr := conn.(*net.TCPConn).SetLinger(0)
+	return errors.Join(lingerErr, conn.Close())
+}
+
+func anyServer(string) bool { return true }
+
+func isServer(name string) func(string) bool {
+	return func(server string) bool { return server == name }
 }
 
 // callUntil connects until want returns true for the server that answers.
@@ -134,30 +150,31 @@ func (c *Cluster) callUntil(ctx context.Context, what string, want func(string) 
 func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	c := newCluster(t, held(), Options{Haldir: haldirBinary(t)})
+	c := newCluster(t, heldSpec(), Options{Haldir: haldirBinary(t)})
 	must := func(err error) {
 		t.Helper()
 		testenv.Must(t, err)
 	}
-	ctx := bound(t, 4*patience)
+	ctx := timeoutContext(t, 4*patience)
 	must(c.StartServers(ctx))
 	greeters := make(map[string]net.Listener) // of the held service
 	for _, n := range c.Nodes(KindReal) {
 		for _, port := range []int{markedPorts[0], markedPorts[1], heldPort} {
-			listener, err := n.greet(port)
+			listener, err := n.startGreeter(port)
 			must(err)
 			defer func() { _ = listener.Close() }()
 			greeters[n.Name] = listener
 		}
 	}
 	d1 := c.Node("d1")
-	hidden, back := hideScheduler(t)
+	hidden, unhide := hideScheduler(t)
 	must(d1.StartDirector())
 	_, err := d1.AwaitState(ctx, "master")
 	must(err)
 	order := func(words ...string) api.Server {
 		t.Helper()
-		out, err := d1.Haldir(ctx, append(words, "--json", "--run-dir", d1.RunDir())...)
+		words = append(words, "--json")
+		out, err := d1.runCommand(ctx, words...)
 		must(err)
 		var server api.Server
 		must(json.Unmarshal([]byte(out), &server))
@@ -165,7 +182,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	}
 
 	// Persistence keeps the client on one server.
-	must(c.callUntil(ctx, "an answer", func(string) bool { return true }))
+	must(c.callUntil(ctx, "an answer", anyServer))
 	first, a, err := c.call(heldPort)
 	must(err)
 	defer func() { _ = first.Close() }()
@@ -210,10 +227,11 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	must(err)
 	echo := make([]byte, len("still here"))
 	_ = first.SetReadDeadline(time.Now().Add(patience))
-	if _, err := io.ReadFull(first, echo); err != nil || string(echo) != "still here" {
+	_, err = io.ReadFull(first, echo)
+	if err != nil || string(echo) != "still here" {
 		t.Fatalf("the connection to the drained server answers %q, %v", echo, err)
 	}
-	table, err := d1.Haldir(ctx, "connections", "--service", "held", "--real", address, "--json", "--run-dir", d1.RunDir())
+	table, err := d1.runCommand(ctx, "connections", "--service", "held", "--real", address, "--json")
 	must(err)
 	otherAddress := c.Node(b).Address.String()
 	if !strings.Contains(table, `"state":"ESTABLISHED"`) || strings.Contains(table, otherAddress) {
@@ -222,25 +240,28 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	client := api.NewClient(filepath.Join(d1.RunDir(), api.SocketName))
 	server, err = client.Server(ctx, "held", address)
 	must(err)
-	if d := server.Draining(); d == nil || !d.Ended.IsZero() {
+	drain = server.Draining()
+	stillDraining := drain != nil && drain.Ended.IsZero()
+	if !stillDraining {
 		t.Fatalf("the drain ended before the last connection: %+v", server)
 	}
 	// The drain ends with the last connection.
 	must(hangUp(first))
-	must(Await(ctx, "the end of the drain", func(ctx context.Context) error {
+	mustAwait(ctx, t, "the end of the drain", func(ctx context.Context) error {
 		server, err := client.Server(ctx, "held", address)
+		if err != nil {
+			return err
+		}
 		d := server.Draining()
 		ended := d != nil && !d.Ended.IsZero()
 		switch {
-		case err != nil:
-			return err
 		case !ended || server.Loaded != 0:
 			return fmt.Errorf("%d active, %d inactive, loaded %d times", server.Active, server.Inactive, server.Loaded)
 		case d.Left != 0:
 			t.Fatalf("%d connections were cut, want none", d.Left)
 		}
 		return nil
-	}))
+	})
 
 	// All ports with one firewall mark are one service, so persistence applies across them.
 	_, marked, err := c.call(markedPorts[0])
@@ -257,20 +278,21 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 
 	// If no real server is left, the sorry server answers, until one returns.
 	must(greeters[b].Close())
-	must(c.callUntil(ctx, "the sorry server", func(by string) bool { return by == "rs3" }))
+	must(c.callUntil(ctx, "the sorry server", isServer("rs3")))
 	status, err := d1.Status(ctx)
 	must(err)
 	i := slices.IndexFunc(status.Services, func(s api.ServiceStatus) bool { return s.Name == "held" })
 	if pool := status.Services[i].Pool; pool.State != "sorry" || pool.Up != 0 {
 		t.Errorf("the pool is %+v, want the sorry server", pool)
 	}
-	if server := order("undrain", "held", address); len(server.Overrides) != 0 {
+	server = order("undrain", "held", address)
+	if len(server.Overrides) != 0 {
 		t.Errorf("after undrain: %+v", server)
 	}
-	must(c.callUntil(ctx, a+" again", func(by string) bool { return by == a }))
+	must(c.callUntil(ctx, a+" again", isServer(a)))
 	out, err := d1.Haldir(ctx, "drain", "held", "192.0.2.99", "--run-dir", d1.RunDir())
 	if err == nil {
 		t.Errorf("an unknown server was drained: %s", out)
 	}
-	tableStory(ctx, t, c, hidden, back)
+	tableStory(ctx, t, c, hidden, unhide)
 }

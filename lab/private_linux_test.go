@@ -11,16 +11,16 @@ import (
 func TestPrivateRealServersAnswerThroughTheirOwnRouter(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	spec := dual(ForwardDR)
+	spec := dualStackSpec(ForwardDR)
 	spec.Lab.PrivateReal = true
 	p := newPair(t, spec)
-	p.served("rs1", "rs2")
+	p.awaitServedBy("rs1", "rs2")
 	for _, n := range p.Nodes(KindReal) {
-		p.must(n.VerifyRealServer(bound(t, patience)))
+		p.mustFinish(n.VerifyRealServer)
 	}
-	reports := p.reports()
+	reports := p.stopClient()
 	for _, stream := range p.Spec.streams() {
-		p.clean(p.report(reports, stream, "test"))
+		p.expectNoLoss(reports, stream, "test")
 	}
 	for _, stream := range p.udpStreams() {
 		r := p.report(reports, stream, "test")

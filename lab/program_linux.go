@@ -20,16 +20,15 @@ type program struct {
 	err   error
 }
 
-// start starts argv in ns. The program's standard error is appended to the file at the path log. If the writer out is
-// nil, standard output goes there too. The reader in may be nil.
-func start(ns *namespace, name, log string, argv []string, in io.Reader, out io.Writer) (*program, error) {
-	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+// start starts argv in the namespace. The program's standard error is appended to the file at logPath. If the writer
+// out is nil, standard output goes there too.
+func (n *namespace) start(name, logPath string, argv []string, out io.Writer) (*program, error) {
+	file, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("opening the log of %s: %w", name, err)
 	}
 	defer func() { _ = file.Close() }()
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdin = in
 	cmd.Stdout = out
 	if out == nil {
 		cmd.Stdout = file
@@ -39,7 +38,7 @@ func start(ns *namespace, name, log string, argv []string, in io.Reader, out io.
 	// in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	p := &program{name: name, cmd: cmd, ended: make(chan struct{})}
-	if err := ns.do(cmd.Start); err != nil {
+	if err := n.do(cmd.Start); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", name, err)
 	}
 	go func() {

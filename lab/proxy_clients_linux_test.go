@@ -29,10 +29,11 @@ func startWebApp(t *testing.T, n *Node) *webApp {
 	t.Helper()
 	app := &webApp{name: n.Name, downloads: make(chan chan struct{}, 1)}
 	var listener net.Listener
-	testenv.Must(t, n.Do(func() (err error) {
+	err := n.Do(func() (err error) {
 		listener, err = net.Listen("tcp4", "127.0.0.1:8080")
 		return err
-	}))
+	})
+	testenv.Must(t, err)
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", app.answer)
 	mux.HandleFunc("/download", app.download)
@@ -54,7 +55,7 @@ func (a *webApp) download(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, strings.Repeat(".", 4000))
 		_ = http.NewResponseController(w).Flush()
 		select {
-		case <-time.After(answerTime):
+		case <-time.After(answerTime): // send the next part
 		case <-r.Context().Done():
 			return
 		case <-end:
@@ -68,7 +69,7 @@ func (a *webApp) download(w http.ResponseWriter, r *http.Request) {
 func (p *proxyPair) startDownload(app *webApp) (finish func()) {
 	p.t.Helper()
 	url := fmt.Sprintf("http://%s/download", p.Spec.VIP())
-	wait := p.cause(func(ctx context.Context) error {
+	wait := p.inBackground(func(ctx context.Context) error {
 		_, err := run(ctx, p.Node(Client).ns, "curl", "--noproxy", "*", "-fsS", "-o", "/dev/null", url)
 		return err
 	})
@@ -94,7 +95,8 @@ type webClient struct {
 // dial opens a connection from the client's machine.
 func (p *proxyPair) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = p.Node(Client).Do(func() error {
-		conn, err = new(net.Dialer).DialContext(ctx, network, address)
+		var dialer net.Dialer
+		conn, err = dialer.DialContext(ctx, network, address)
 		return err
 	})
 	return conn, err
@@ -204,14 +206,15 @@ func (r *webRequests) await(from *Node) {
 func (p *proxyPair) openIdle(port uint16) (awaitEnd func() error) {
 	p.t.Helper()
 	proxy := netip.AddrPortFrom(p.Spec.VIP(), port)
-	conn, err := p.dial(bound(p.t, patience), "tcp", proxy.String())
+	conn, err := p.dial(timeoutContext(p.t, patience), "tcp", proxy.String())
 	p.must(err)
 	p.t.Cleanup(func() { _ = conn.Close() })
 	_, err = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: lab\r\n\r\n")
 	p.must(err)
 	return func() error {
 		defer func() { _ = conn.Close() }()
-		p.must(conn.SetReadDeadline(time.Now().Add(patience)))
+		deadline := time.Now().Add(patience)
+		p.must(conn.SetReadDeadline(deadline))
 		_, err := io.Copy(io.Discard, conn)
 		return err
 	}

@@ -102,7 +102,7 @@ func newProxyPair(t *testing.T, proxy proxyProgram) *proxyPair {
 	t.Helper()
 	testenv.Program(t, proxy.name, proxy.name)
 	testenv.Program(t, "curl", "curl")
-	spec := patient(DefaultSpec(ForwardNone))
+	spec := forSlowMachine(DefaultSpec(ForwardNone))
 	spec.Lab.Extra = `linger = "1m"`
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &proxyPair{
@@ -127,13 +127,16 @@ func (p *proxyPair) startProxy(n *Node) {
 	placeholders := strings.NewReplacer("ADVICE", p.program.advice(p.t), "FOLDER", n.RunDir())
 	config := placeholders.Replace(p.program.config)
 	p.must(os.WriteFile(path, []byte(config), 0o644))
-	argv := append([]string{testenv.Program(p.t, name, name)}, p.program.flags...)
-	proxy, err := start(n.ns, name, n.LogPath(name), append(argv, path), nil, nil)
+	argv := []string{testenv.Program(p.t, name, name)}
+	argv = append(argv, p.program.flags...)
+	argv = append(argv, path)
+	proxy, err := n.ns.start(name, n.LogPath(name), argv, nil)
 	p.must(err)
 	p.proxies[n] = proxy
 	p.t.Cleanup(func() { kill(proxy) })
 	p.await(name+" on "+n.Name, func(ctx context.Context) error {
-		_, err := p.webClient(n.Address, keepingPort, withoutKeepAlive).ask(ctx)
+		client := p.webClient(n.Address, keepingPort, withoutKeepAlive)
+		_, err := client.ask(ctx)
 		return err
 	})
 }
@@ -147,7 +150,7 @@ func kill(p *program) {
 // command returns a function that runs a command of haldir on a node.
 func (p *proxyPair) command(n *Node, args ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := n.Haldir(ctx, append(args, "--run-dir", n.RunDir())...)
+		_, err := n.runCommand(ctx, args...)
 		return err
 	}
 }
@@ -165,16 +168,17 @@ func (p *proxyPair) thenKillProxy(n *Node, first func(context.Context) error) fu
 func rebootArguments(t *testing.T) []string {
 	t.Helper()
 	unit := testenv.Page(t, "etc/systemd/haldir-handover.service")
-	found := regexp.MustCompile(`(?m)^ExecStop=-/usr/sbin/haldir (.*)$`).FindStringSubmatch(unit)
+	execStop := regexp.MustCompile(`(?m)^ExecStop=-/usr/sbin/haldir (.*)$`)
+	found := execStop.FindStringSubmatch(unit)
 	if found == nil {
 		t.Fatal("the unit does not run haldir")
 	}
 	return strings.Fields(found[1])
 }
 
-// cause runs a function in the background. The returned function waits for its end, and checks its result.
-func (p *proxyPair) cause(handover func(context.Context) error) (wait func()) {
-	ctx := bound(p.t, 2*patience)
+// inBackground runs a function in the background. The returned function waits for its end, and checks its result.
+func (p *proxyPair) inBackground(handover func(context.Context) error) (wait func()) {
+	ctx := timeoutContext(p.t, 2*patience)
 	result := make(chan error, 1)
 	var running sync.WaitGroup
 	running.Go(func() { result <- handover(ctx) })
@@ -185,11 +189,11 @@ func (p *proxyPair) cause(handover func(context.Context) error) (wait func()) {
 	}
 }
 
-// settled waits until a node is master, and only it has the address.
-func (p *proxyPair) settled(master *Node) {
+// awaitSoleMaster waits until a node is master, and only it has the address.
+func (p *proxyPair) awaitSoleMaster(master *Node) {
 	p.t.Helper()
-	p.state(master, "master")
-	p.holds(master)
+	p.awaitState(master, "master")
+	p.awaitHolders(master)
 }
 
 // handOver causes a handover while clients use the address. New connections must reach the new master, open ones must
@@ -197,16 +201,16 @@ func (p *proxyPair) settled(master *Node) {
 func (p *proxyPair) handOver(name string, from, to *Node, handover func(context.Context) error) {
 	p.t.Helper()
 	p.t.Logf("%s: from %s to %s", name, from.Name, to.Name)
-	p.settled(from)
+	p.awaitSoleMaster(from)
 	short := p.startRequests(keepingPort, withoutKeepAlive)
 	short.await(from)
 	kept := p.startRequests(keepingPort, withKeepAlive)
 	kept.await(from)
 	finishDownload := p.startDownload(p.apps[from])
 
-	wait := p.cause(handover)
+	wait := p.inBackground(handover)
 	short.await(to)
-	p.holds(to)
+	p.awaitHolders(to)
 	for range 5 { // the command must not return early, if it kills the proxy afterwards
 		kept.await(from)
 	}
@@ -228,29 +232,29 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 			d1, d2 := p.d1, p.d2
 			startAgain := func(context.Context) error { return d1.StartDirector() }
 
-			p.well()
+			p.awaitHealthy()
 			p.handOver("failover", d1, d2, p.command(d1, "failover"))
 			p.handOver("failback", d2, d1, p.command(d1, "failback"))
 
-			p.well()
+			p.awaitHealthy()
 			maintenance := p.command(d1, "maintenance", "on")
 			p.handOver("maintenance", d1, d2, p.thenKillProxy(d1, maintenance))
 			p.startProxy(d1)
 			p.handOver("end of the maintenance", d2, d1, p.command(d1, "maintenance", "off"))
 
-			p.well()
+			p.awaitHealthy()
 			p.handOver("stop", d1, d2, p.thenKillProxy(d1, d1.StopDirector))
 			p.startProxy(d1)
 			p.handOver("return of the preferred node", d2, d1, startAgain)
 
-			p.well()
+			p.awaitHealthy()
 			reboot := p.command(d1, rebootArguments(t)...)
 			p.handOver("reboot", d1, d2, p.thenKillProxy(d1, reboot))
-			p.must(d1.StopDirector(bound(t, patience)))
+			p.stopDirector(d1)
 			p.startProxy(d1)
 			p.handOver("return after the reboot", d2, d1, startAgain)
 
-			p.well()
+			p.awaitHealthy()
 			p.followAdvice()
 		})
 	}
@@ -260,13 +264,14 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 // closes one.
 func (p *proxyPair) followAdvice() {
 	p.t.Helper()
-	p.settled(p.d1)
-	idle := p.openIdle(closingPort)
+	p.awaitSoleMaster(p.d1)
+	awaitIdleEnd := p.openIdle(closingPort)
 	busy := p.startRequests(closingPort, withKeepAlive)
 	busy.await(p.d1)
-	wait := p.cause(p.command(p.d1, "maintenance", "on"))
+	maintenance := p.command(p.d1, "maintenance", "on")
+	wait := p.inBackground(maintenance)
 	busy.await(p.d2)
-	if err := idle(); err != nil {
+	if err := awaitIdleEnd(); err != nil {
 		p.t.Errorf("the idle connection was not closed normally: %v", err)
 	}
 	wait()

@@ -21,35 +21,53 @@ import (
 )
 
 // hostFaults are faults of the host and its network that only the random test needs.
-var hostFaults = map[string]func(context.Context, *struck, *Node) error{
+var hostFaults = map[string]func(context.Context, *faultyPair, *Node) error{
 	"flap":                           flap,
 	"restart the network manager of": restartNetworkManager,
-	"rename":                         func(_ context.Context, _ *struck, n *Node) error { return n.Rename("renamed") },
-	"rename back":                    func(_ context.Context, _ *struck, n *Node) error { return n.Rename(n.Name) },
-	"filter adverts on": func(ctx context.Context, _ *struck, n *Node) error {
-		_, err := run(ctx, n.ns, "nft", `table inet faults {
+	"rename":                         rename,
+	"rename back":                    renameBack,
+	"filter adverts on":              filterAdverts,
+	"stop filtering on":              stopFiltering,
+	"start a stranger on":            startStranger,
+	"stop the stranger on":           stopStranger,
+}
+
+func rename(_ context.Context, _ *faultyPair, n *Node) error {
+	return n.Rename("renamed")
+}
+
+func renameBack(_ context.Context, _ *faultyPair, n *Node) error {
+	return n.Rename(n.Name)
+}
+
+// filterAdverts drops the adverts and the messages of other directors.
+func filterAdverts(ctx context.Context, _ *faultyPair, n *Node) error {
+	const rules = `table inet faults {
 	chain input {
 		type filter hook input priority 0;
 		meta l4proto 112 drop
 		udp dport 9513 drop
 	}
-}`)
-		return err
-	},
-	"stop filtering on": func(ctx context.Context, _ *struck, n *Node) error {
-		_, err := run(ctx, n.ns, "nft", "delete table inet faults")
-		return err
-	},
-	"start a stranger on":  startStranger,
-	"stop the stranger on": func(ctx context.Context, p *struck, _ *Node) error { return p.stopStranger(ctx) },
+}`
+	_, err := run(ctx, n.ns, "nft", rules)
+	return err
+}
+
+func stopFiltering(ctx context.Context, _ *faultyPair, n *Node) error {
+	_, err := run(ctx, n.ns, "nft", "delete table inet faults")
+	return err
 }
 
 // flapTime is shorter than the time after which a backup takes over.
 const flapTime = 100 * time.Millisecond
 
 // flap takes the carrier of a node away for a moment.
-func flap(ctx context.Context, _ *struck, n *Node) error {
-	return errors.Join(n.Cut(), syncx.Sleep(ctx, flapTime), n.Restore())
+func flap(ctx context.Context, _ *faultyPair, n *Node) error {
+	return errors.Join(
+		n.Cut(),
+		syncx.Sleep(ctx, flapTime),
+		n.Restore(),
+	)
 }
 
 // movingRoutes are a route and a rule of the master. A network manager does not know them.
@@ -65,7 +83,7 @@ const (
 
 // restartNetworkManager does what systemd-networkd does at its start: it removes the routes and rules that it does not
 // know, and replaces the addresses of the host. The kernel removes the default route together with them.
-func restartNetworkManager(ctx context.Context, p *struck, n *Node) error {
+func restartNetworkManager(ctx context.Context, p *faultyPair, n *Node) error {
 	_, _ = run(ctx, n.ns, "ip", "route", "flush", "table", "100", "proto", routeProtocol)
 	_, _ = run(ctx, n.ns, "ip", "rule", "flush", "protocol", routeProtocol)
 	for _, place := range p.Spec.layout() {
@@ -92,10 +110,10 @@ func restartNetworkManager(ctx context.Context, p *struck, n *Node) error {
 }
 
 // startStranger starts a director of another pair, which uses the same router_id for other addresses.
-func startStranger(_ context.Context, p *struck, n *Node) error {
+func startStranger(_ context.Context, p *faultyPair, n *Node) error {
 	var addresses []string
 	for _, f := range p.Spec.families() {
-		otherVIP := within(f.segment, hostVIP+100)
+		otherVIP := hostPrefix(f.segment, hostVIP+100)
 		addresses = append(addresses, fmt.Sprintf("%q", otherVIP))
 	}
 	dir := filepath.Join(n.RunDir(), "stranger")
@@ -117,11 +135,15 @@ addresses = [%s]
 		"--run-dir", dir, "--state-dir", filepath.Join(dir, "state"),
 	}
 	var err error
-	p.stranger, err = start(n.ns, "the stranger", n.LogPath("stranger"), argv, nil, nil)
+	p.stranger, err = n.ns.start("the stranger", n.LogPath("stranger"), argv, nil)
 	return err
 }
 
-func (p *struck) stopStranger(ctx context.Context) error {
+func stopStranger(ctx context.Context, p *faultyPair, _ *Node) error {
+	return p.stopStranger(ctx)
+}
+
+func (p *faultyPair) stopStranger(ctx context.Context) error {
 	if !p.stranger.running() {
 		return nil
 	}
@@ -134,9 +156,8 @@ func (p *struck) stopStranger(ctx context.Context) error {
 // hung finds the role of a process that a supervisor has replaced because it seemed to hang.
 var hung = regexp.MustCompile(`msg="process hangs: replacing it".* role=(\w+) .*`)
 
-// noneKilledInVain checks that no process was replaced as hanging that no step has suspended. The machine may have been
-// busy all the time.
-func (p *struck) noneKilledInVain() {
+// expectNoneKilledInVain checks that only suspended processes were replaced as hanging, even if the machine was busy.
+func (p *faultyPair) expectNoneKilledInVain() {
 	p.t.Helper()
 	for _, n := range p.Nodes(KindDirector) {
 		log, err := os.ReadFile(n.LogPath("haldir"))
@@ -169,11 +190,12 @@ func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alo
 		served = served && answered(tick)
 		silent = silent && unanswered(tick)
 	}
+	reportsOutage := !v.Served && v.State != string(verdict.CutOff)
 	wrong := ""
 	switch {
 	case v.Served && silent:
 		wrong = "the client gets no answer"
-	case !v.Served && served && v.State != string(verdict.CutOff):
+	case reportsOutage && served:
 		wrong = "the client gets all answers"
 	case v.State == string(verdict.OK) && alone:
 		wrong = "all other nodes are off"
@@ -196,32 +218,20 @@ func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alo
 
 // watch starts to check the verdicts of a director. The returned function ends that, and returns those that were wrong
 // for too long.
-func (p *struck) watch(n *Node) (stop func() []string) {
+func (p *faultyPair) watch(n *Node) (stop func() []string) {
 	ctx, cancel := context.WithCancel(p.t.Context())
 	done := make(chan []string, 1)
 	go func() {
 		w := witness{stalls: p.stalls}
-		for syncx.Sleep(ctx, wrongFor/20) == nil {
+		const checkEvery = wrongFor / 20
+		for syncx.Sleep(ctx, checkEvery) == nil {
 			status, err := n.Status(ctx)
-			stored, _ := p.excused.Load(n.Name)
-			excused, _ := stored.(bool)
-			if err != nil || excused {
+			if err != nil || p.isExcused(n) {
 				w = witness{stalls: p.stalls, found: w.found} // what follows counts only if it lasts
 				continue
 			}
-			var ticks []traffic.Tick
-			for _, stream := range p.udpStreams() {
-				_ = p.client.Until(ctx, stream, "a result", func(tick traffic.Tick) bool {
-					ticks = append(ticks, tick)
-					return true
-				})
-			}
-			holders := 0
-			for _, n := range p.Nodes(KindDirector) {
-				if has, err := n.Has(p.Spec.VIP()); has && err == nil {
-					holders++
-				}
-			}
+			ticks := p.nextTicks(ctx)
+			holders := p.countHolders()
 			if ctx.Err() == nil {
 				w.see(time.Now(), status.Pair, ticks, p.alone.Load(), holders)
 			}
@@ -232,4 +242,36 @@ func (p *struck) watch(n *Node) (stop func() []string) {
 		cancel()
 		return <-done
 	}
+}
+
+// isExcused reports whether the verdicts of a director may be wrong at present.
+func (p *faultyPair) isExcused(n *Node) bool {
+	stored, _ := p.excused.Load(n.Name)
+	excused, _ := stored.(bool)
+	return excused
+}
+
+// nextTicks waits for one tick of each UDP stream.
+func (p *faultyPair) nextTicks(ctx context.Context) []traffic.Tick {
+	var ticks []traffic.Tick
+	takeFirst := func(tick traffic.Tick) bool {
+		ticks = append(ticks, tick)
+		return true
+	}
+	for _, stream := range p.udpStreams() {
+		_ = p.client.Until(ctx, stream, "a result", takeFirst)
+	}
+	return ticks
+}
+
+// countHolders returns the number of directors that have the virtual address.
+func (p *faultyPair) countHolders() int {
+	holders := 0
+	for _, n := range p.Nodes(KindDirector) {
+		has, err := n.Has(p.Spec.VIP())
+		if err == nil && has {
+			holders++
+		}
+	}
+	return holders
 }

@@ -54,7 +54,7 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			spec.Lab.IPv6 = random.IntN(2) == 0
 			spec.Lab.VMAC = random.IntN(2) == 0
 			spec.Lab.Extra = movingRoutes
-			p := &struck{
+			p := &faultyPair{
 				pair:   newPair(t, spec),
 				stalls: watchStalls(t),
 				off:    make(map[string]bool),
@@ -67,57 +67,71 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			})
 			w := weather{Rand: random, directors: spec.nodeNames(KindDirector)}
 			for group := range randomGroups {
-				p.mark(fmt.Sprint("group ", group))
-				w.clear()
-				stops := make(map[string]func() []string)
-				for _, n := range p.Nodes(KindDirector) {
-					stops[n.Name] = p.watch(n)
-				}
-				for range randomSteps {
-					s := w.draw()
-					for name, h := range w.harmed {
-						impaired := h.off != "" || h.unplugged || len(h.paused) > 0
-						p.excused.Store(name, impaired)
-					}
-					p.strike(s)
-				}
-				p.mend(w.mend())
-				p.excused.Clear()
-				p.recovered()
-				for name, stop := range stops {
-					for _, wrong := range stop() {
-						t.Errorf("group %d: %s: %s", group, name, wrong)
-					}
-				}
+				p.playGroup(group, &w)
 			}
 			p.mark("end")
-			p.noneKilledInVain()
-			reports := p.reports()
+			p.expectNoneKilledInVain()
+			reports := p.stopClient()
 			for group := range randomGroups {
 				for _, stream := range p.udpStreams() {
-					r := p.report(reports, stream, fmt.Sprint("group ", group))
-					for _, e := range r.Episodes {
-						from := e.Start.Add(e.Gap.After)
-						to := from.Add(e.Gap.Duration)
-						outage := e.Gap.Duration - p.stalls.within(from, to)
-						longest := spec.MasterDown() + neighbourLock
-						if outage > longest {
-							t.Errorf("group %d: %s: from %s on, the client had no answer for %v, "+
-								"%v of it by the fault of the directors; want %v at most",
-								group, stream, from.Format(clock), e.Gap.Duration, outage, longest)
-						}
-					}
+					r := p.report(reports, stream, groupPhase(group))
+					p.checkOutages(group, r)
 				}
 			}
 		})
 	}
 }
 
+// groupPhase returns the name of a group in the client's reports.
+func groupPhase(group int) string { return fmt.Sprint("group ", group) }
+
+// playGroup causes a group of random faults, repairs them, and checks the verdicts of the directors during that time.
+func (p *faultyPair) playGroup(group int, w *weather) {
+	p.mark(groupPhase(group))
+	w.clear()
+	stops := make(map[string]func() []string)
+	for _, n := range p.Nodes(KindDirector) {
+		stops[n.Name] = p.watch(n)
+	}
+	for range randomSteps {
+		s := w.draw()
+		for name, h := range w.harmed {
+			impaired := h.off != "" || h.unplugged || len(h.paused) > 0
+			p.excused.Store(name, impaired)
+		}
+		p.strike(s)
+	}
+	p.mend(w.mend())
+	p.excused.Clear()
+	p.awaitRecovery()
+	for name, stop := range stops {
+		wrongVerdicts := stop()
+		for _, wrong := range wrongVerdicts {
+			p.t.Errorf("group %d: %s: %s", group, name, wrong)
+		}
+	}
+}
+
+// checkOutages checks that no outage was longer than a takeover. Stalls of the machine do not count.
+func (p *faultyPair) checkOutages(group int, r traffic.Report) {
+	longest := p.Spec.MasterDown() + neighbourLock
+	for _, e := range r.Episodes {
+		from := e.Start.Add(e.Gap.After)
+		to := from.Add(e.Gap.Duration)
+		outage := e.Gap.Duration - p.stalls.within(from, to)
+		if outage > longest {
+			p.t.Errorf("group %d: %s: from %s on, the client had no answer for %v, "+
+				"%v of it by the fault of the directors; want %v at most",
+				group, r.Stream, from.Format(clock), e.Gap.Duration, outage, longest)
+		}
+	}
+}
+
 // clock is the format of times in messages.
 const clock = "15:04:05.000"
 
-// struck is a pair with random faults.
-type struck struct {
+// faultyPair is a pair with random faults.
+type faultyPair struct {
 	*pair
 	stalls *stalls
 	orders sync.WaitGroup  // running commands of operators
@@ -131,22 +145,23 @@ type struck struct {
 }
 
 // do runs a step of the lab or of hostFaults.
-func (p *struck) do(ctx context.Context, s Step) error {
+func (p *faultyPair) do(ctx context.Context, s Step) error {
 	if fault, own := hostFaults[s.Do]; own {
 		return fault(ctx, p, p.Node(s.Node))
 	}
 	if s.Do == "start" || s.Do == "reboot" {
-		p.must(p.Node(s.Node).Rename(s.Node)) // under another name it would not be a director
+		n := p.Node(s.Node)
+		p.must(n.Rename(n.Name)) // under another name it would not be a director
 	}
 	return p.pair.do(ctx, s)
 }
 
 // strike carries out a step and waits for its duration. Commands of operators run in parallel with the
 // next steps, and may be refused.
-func (p *struck) strike(s Step) {
+func (p *faultyPair) strike(s Step) {
 	p.t.Helper()
-	p.manage()
-	ctx := bound(p.t, patience)
+	p.restartExited()
+	ctx := timeoutContext(p.t, patience)
 	do := func() error {
 		err := p.do(ctx, s)
 		p.t.Logf("%s %s, then %v: %v", time.Now().Format(clock), s, s.span(), err)
@@ -154,7 +169,7 @@ func (p *struck) strike(s Step) {
 	}
 	if slices.Contains(operated, s.Do) {
 		p.orders.Go(func() { _ = do() })
-	} else if err := do(); err != nil && !gone(err) {
+	} else if err := do(); err != nil && !isProcessGone(err) {
 		p.t.Fatalf("%s: %v", s, err)
 	}
 	switch s.Do {
@@ -174,21 +189,25 @@ func (p *struck) strike(s Step) {
 	p.alone.Store(running == 1)
 	if s.Do == "kill" && s.Process == string(supervisor.Supervisor) {
 		<-p.Node(s.Node).Ended()
-		p.manage()
+		p.restartExited()
 	}
 	p.must(syncx.Sleep(ctx, s.span()))
 }
 
-// gone reports whether err means that an earlier step has killed the process, or that it was stopped
+// isProcessGone reports whether err means that an earlier step has killed the process, or that it was stopped
 // while it started.
-func gone(err error) bool {
-	var exit *exec.ExitError
-	stopped := errors.As(err, &exit) && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGTERM
-	return stopped || errors.Is(err, ErrNotRunning) || errors.Is(err, syscall.ESRCH)
+func isProcessGone(err error) bool {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		status := exit.Sys().(syscall.WaitStatus)
+		if status.Signal() == syscall.SIGTERM {
+			return true
+		}
+	}
+	return errors.Is(err, ErrNotRunning) || errors.Is(err, syscall.ESRCH)
 }
 
-// manage restarts haldir on nodes where it has exited, like a service manager.
-func (p *struck) manage() {
+// restartExited restarts haldir on nodes where it has exited, like a service manager.
+func (p *faultyPair) restartExited() {
 	p.t.Helper()
 	for _, n := range p.Nodes(KindDirector) {
 		if !p.off[n.Name] && !n.Running() {
@@ -199,7 +218,7 @@ func (p *struck) manage() {
 }
 
 // mend carries out the steps that undo a group.
-func (p *struck) mend(steps []Step) {
+func (p *faultyPair) mend(steps []Step) {
 	p.t.Helper()
 	for _, s := range steps {
 		p.strike(s)
@@ -209,7 +228,7 @@ func (p *struck) mend(steps []Step) {
 		// A reload under another host name was refused, which is reported until the next one.
 		for _, verb := range []string{"maintenance off", "reload"} {
 			p.await("the "+verb+" of "+name, func(ctx context.Context) error {
-				p.manage()
+				p.restartExited()
 				return p.do(ctx, Step{Do: verb, Node: name})
 			})
 		}
@@ -217,12 +236,12 @@ func (p *struck) mend(steps []Step) {
 }
 
 // await is like that of a pair, but its time does not pass while the machine stalls.
-func (p *struck) await(what string, done func(context.Context) error) {
+func (p *faultyPair) await(what string, done func(context.Context) error) {
 	p.t.Helper()
 	begun := time.Now()
 	left := patience
 	for {
-		err := Await(bound(p.t, left), what, done)
+		err := Await(timeoutContext(p.t, left), what, done)
 		if err == nil {
 			return
 		}
@@ -234,18 +253,18 @@ func (p *struck) await(what string, done func(context.Context) error) {
 	}
 }
 
-// recovered waits until one director serves for half a second, and all report a healthy pair.
-func (p *struck) recovered() {
+// awaitRecovery waits until one director serves for half a second, and all report a healthy pair.
+func (p *faultyPair) awaitRecovery() {
 	p.t.Helper()
 	var before error // result of the previous attempt
 	p.await("one serving director and a healthy pair", func(ctx context.Context) error {
-		p.manage()
-		serving, err := p.answerer(ctx)
+		p.restartExited()
+		serving, err := p.awaitSoleAnswerer(ctx)
 		if err != nil {
 			return errors.Join(err, before)
 		}
 		for _, n := range p.Nodes(KindDirector) {
-			before = p.agrees(ctx, n, serving)
+			before = p.checkDirector(ctx, n, serving)
 			if before != nil {
 				return before
 			}
@@ -254,8 +273,8 @@ func (p *struck) recovered() {
 	})
 }
 
-// agrees checks the state, the addresses and the report of a director while one director serves.
-func (p *struck) agrees(ctx context.Context, n *Node, serving string) error {
+// checkDirector checks the state, the addresses and the report of a director while one director serves.
+func (p *faultyPair) checkDirector(ctx context.Context, n *Node, serving string) error {
 	status, err := n.Status(ctx)
 	if err != nil {
 		return err
@@ -285,8 +304,8 @@ func (p *struck) agrees(ctx context.Context, n *Node, serving string) error {
 	return nil
 }
 
-// answerer waits until one director has answered all requests of half a second, and returns its name.
-func (p *pair) answerer(ctx context.Context) (name string, err error) {
+// awaitSoleAnswerer waits until one director has answered all requests of half a second, and returns its name.
+func (p *pair) awaitSoleAnswerer(ctx context.Context) (name string, err error) {
 	for _, stream := range p.udpStreams() {
 		good := 0
 		var other traffic.Tick // the latest tick that restarted the count
@@ -340,29 +359,39 @@ func (w *weather) clear() {
 	for _, name := range w.directors {
 		w.harmed[name] = new(harm)
 	}
-	w.spared = w.directors[w.IntN(len(w.directors))]
+	w.spared = pickOne(w.Rand, w.directors)
+}
+
+func pickOne[T any](random *rand.Rand, choices []T) T {
+	i := random.IntN(len(choices))
+	return choices[i]
 }
 
 // draw returns one of the possible steps.
 func (w *weather) draw() Step {
 	// Half of the steps have no duration.
-	span := time.Duration(w.IntN(2)*w.IntN(1500)) * time.Millisecond
+	instant := w.IntN(2) == 0
+	span := time.Duration(w.IntN(1500)) * time.Millisecond
+	if instant {
+		span = 0
+	}
 	steps := w.possible()
-	s := steps[w.IntN(len(steps))]
+	s := pickOne(w.Rand, steps)
 	s.For = &span
 	w.note(s)
 	return s
 }
 
 func (w *weather) possible() []Step {
-	steps := []Step{{Do: "partition"}}
+	partitionStep := Step{Do: "partition"}
 	if w.parted {
-		steps[0].Do = "heal"
+		partitionStep.Do = "heal"
 	}
-	steps = append(steps, Step{Do: "start a stranger on", Node: Router})
+	strangerStep := Step{Do: "start a stranger on", Node: Router}
 	if w.stranger {
-		steps[1].Do = "stop the stranger on"
+		strangerStep.Do = "stop the stranger on"
 	}
+	steps := []Step{partitionStep, strangerStep}
 	for _, name := range w.directors {
 		h := w.harmed[name]
 		add := func(verbs ...string) {
@@ -408,7 +437,8 @@ func (w *weather) possible() []Step {
 			if slices.Contains(h.paused, role) {
 				verb = "resume"
 			}
-			steps = append(steps, Step{Do: "kill", Node: name, Process: role}, Step{Do: verb, Node: name, Process: role})
+			steps = append(steps, Step{Do: "kill", Node: name, Process: role})
+			steps = append(steps, Step{Do: verb, Node: name, Process: role})
 		}
 	}
 	return steps
@@ -449,7 +479,7 @@ func (w *weather) mend() []Step {
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.harmed)) {
 		h := w.harmed[name]
-		for _, role := range slices.Backward(everyRole) {
+		for _, role := range slices.Backward(everyRole) { // the supervisor last, because it replaces hanging processes
 			if slices.Contains(h.paused, string(role)) {
 				steps = append(steps, Step{Do: "resume", Node: name, Process: string(role)})
 			}
@@ -468,7 +498,7 @@ func (w *weather) mend() []Step {
 		}
 	}
 	for i := range steps {
-		steps[i].For = new(time.Duration)
+		steps[i].For = new(time.Duration) // zero instead of the default
 	}
 	return steps
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// usesOver6 waits until a director answers all requests of the IPv6 client. IPv4 would prove less, because ARPWatch
-// makes the clients' router ask for that address all the time.
-func (p *pair) usesOver6(n *Node) {
+// awaitIPv6ServedBy waits until a director answers all requests of the IPv6 client. IPv4 would prove less, because
+// ARPWatch makes the clients' router ask for that address all the time.
+func (p *pair) awaitIPv6ServedBy(n *Node) {
 	p.t.Helper()
 	p.awaitTick("udp6", "answers by "+n.Name, func(tick traffic.Tick) bool {
 		onlyByNode := len(tick.Answered) == 1 && tick.Answered[n.Name] > 0
@@ -28,12 +28,12 @@ func (p *pair) usesOver6(n *Node) {
 	})
 }
 
-// part makes both directors master. The second one has announced the addresses last.
-func (p *pair) part() {
+// makeTwoMasters makes both directors master. The second one has announced the addresses last.
+func (p *pair) makeTwoMasters() {
 	p.t.Helper()
 	p.play(Step{Do: "partition"})
-	p.state(p.d2, "master")
-	p.usesOver6(p.d2)
+	p.awaitState(p.d2, "master")
+	p.awaitIPv6ServedBy(p.d2)
 }
 
 // Behind a partition, a master learns through the gateway that the master which clients use has ended.
@@ -42,18 +42,18 @@ func TestClientsLeaveAMasterThatEndsBehindAPartition(t *testing.T) {
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
 	stalls := watchStalls(t)
-	ends := func(how string, used, other *Node) {
+	endMaster := func(how string, used, other *Node) {
 		t.Helper()
 		p.play(Step{Do: how, Node: used.Name, For: new(time.Duration)})
 		ended := time.Now()
-		p.usesOver6(other)
+		p.awaitIPv6ServedBy(other)
 		now := time.Now()
 		took := now.Sub(ended) - stalls.within(ended, now)
 		if most := spec.MasterDown() + neighbourLock; took > most {
 			t.Errorf("clients use %s %v after the %s of %s, want %v at most", other.Name, took, how, used.Name, most)
 		}
 	}
-	isolated := func() {
+	awaitPartitionReport := func() {
 		t.Helper()
 		for _, n := range []*Node{p.d1, p.d2} {
 			p.await(n.Name+" to report the partition", func(ctx context.Context) error {
@@ -69,22 +69,22 @@ func TestClientsLeaveAMasterThatEndsBehindAPartition(t *testing.T) {
 			})
 		}
 	}
-	p.part()
-	ends("crash", p.d2, p.d1)
+	p.makeTwoMasters()
+	endMaster("crash", p.d2, p.d1)
 
 	// Both nodes start behind the partition, and know each other only from their files.
 	p.play(Step{Do: "stop", Node: "d1"}, Step{Do: "reboot", Node: "d2"}, Step{Do: "partition"})
-	p.state(p.d2, "master")
+	p.awaitState(p.d2, "master")
 	p.play(Step{Do: "start", Node: "d1"})
-	isolated()
-	p.usesOver6(p.d1)
-	ends("stop", p.d1, p.d2)
+	awaitPartitionReport()
+	p.awaitIPv6ServedBy(p.d1)
+	endMaster("stop", p.d1, p.d2)
 
 	p.play(Step{Do: "heal"}, Step{Do: "start", Node: "d1"})
-	p.state(p.d2, "backup")
-	p.part()
-	p.usesOver6(p.d1)
-	ends("cut", p.d1, p.d2)
+	p.awaitState(p.d2, "backup")
+	p.makeTwoMasters()
+	p.awaitIPv6ServedBy(p.d1)
+	endMaster("cut", p.d1, p.d2)
 }
 
 // TestClientsLeaveAnUnnoticedSecondMaster ends a second master behind a partition, and the gateway forwards no beacons.
@@ -99,30 +99,32 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	rule.Type = unix.RTN_BLACKHOLE
 	rule.IPProto = unix.IPPROTO_UDP
 	rule.Dport = netlink.NewRulePortRange(peer.Port, peer.Port)
-	p.must(p.Node(Router).ns.links.RuleAdd(rule))
-	p.part()
-	p.usesOver6(p.d1)
+	router := p.Node(Router)
+	p.must(router.ns.links.RuleAdd(rule))
+	p.makeTwoMasters()
+	p.awaitIPv6ServedBy(p.d1)
 	p.mark("a crash after some time")
 	p.play(Step{Do: "crash", Node: "d2"})
 	p.must(syncx.Sleep(t.Context(), 3*time.Second))
 	p.play(Step{Do: "heal"}, Step{Do: "reboot", Node: "d2"})
-	p.state(p.d2, "backup")
+	p.awaitState(p.d2, "backup")
 
-	p.part()
+	p.makeTwoMasters()
 	p.mark("an early crash")
 	p.play(Step{Do: "crash", Node: "d2"}, Step{Do: "heal"})
 	p.must(syncx.Sleep(t.Context(), time.Second))
 	p.play(Step{Do: "reboot", Node: "d2"})
 	returned := time.Now()
-	p.usesOver6(p.d1)
+	p.awaitIPv6ServedBy(p.d1)
 	took := time.Since(returned)
 	if most := vrrp.HandoverBound(spec.Lab.Interval) + allowance; took > most {
 		t.Errorf("clients use d1 %v after the return of d2, want %v at most", took, most)
 	}
 	p.mark("end")
-	for _, r := range p.reports() {
+	reports := p.stopClient()
+	for _, r := range reports {
 		if r.Phase == "a crash after some time" && strings.HasPrefix(r.Stream, "udp") {
-			p.clean(r)
+			p.expectAllAnswered(r)
 		}
 	}
 }
@@ -135,7 +137,7 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 	down := time.Now()
 	p.must(flap(t.Context(), nil, p.d2))
 	up := time.Now()
-	p.router(p.d2, "to be backup again", func(r api.RouterStatus) bool {
+	p.awaitRouter(p.d2, "to be backup again", func(r api.RouterStatus) bool {
 		return r.State == "backup" && r.Since.After(down)
 	})
 	p.await("d1 to know that", func(ctx context.Context) error {
@@ -143,21 +145,22 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		inStateFor := status.Directors[0].Routers[0].For.Duration()
-		if inStateFor > time.Since(up)+time.Second {
+		d2 := status.Directors[0]
+		inStateFor := d2.Routers[0].For.Duration()
+		fromBeforeFlap := inStateFor > time.Since(up)+time.Second
+		if fromBeforeFlap {
 			return errors.New("its last report is older")
 		}
 		return nil
 	})
-	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
-	p.must(err)
+	result := p.requestFailover(p.d1)
 	if took := time.Since(up); !result.Done || took < time.Second {
 		t.Errorf("handed over %v after the link came up, want a second at least: %+v", took, result)
 	}
-	p.served("d2")
+	p.awaitServedBy("d2")
 	p.mark("end")
-	reports := p.reports()
+	reports := p.stopClient()
 	for _, stream := range p.udpStreams() {
-		p.clean(p.report(reports, stream, "test"))
+		p.expectNoLoss(reports, stream, "test")
 	}
 }

@@ -8,15 +8,15 @@ import (
 )
 
 func TestADrillWithServicesByIPVS(t *testing.T) {
-	p := newPair(t, patient(DefaultSpec(ForwardDR)))
+	p := newPair(t, forSlowMachine(DefaultSpec(ForwardDR)))
 	drills := []string{"server", "failover", "reload", "upgrade", "checker", "director", "speaker", "interface", "node"}
 	for _, fault := range drills {
-		p.well()
+		p.awaitHealthy()
 		p.drillUnmeasured(fault)
-		p.served(p.answerers()...)
-		p.holds(p.d1)
+		p.awaitServedBy(p.answerers()...)
+		p.awaitHolders(p.d1)
 	}
-	happened, err := p.api(p.d1).Events(bound(t, patience), api.EventsRequest{})
+	happened, err := p.api(p.d1).Events(timeoutContext(t, patience), api.EventsRequest{})
 	p.must(err)
 	var orders []string
 	for _, e := range happened.Events {

@@ -16,10 +16,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/report"
 )
 
-// well waits until every director reports a healthy pair.
-func (p *pair) well() {
+// awaitHealthy waits until every director reports a healthy pair.
+func (p *pair) awaitHealthy() {
 	p.t.Helper()
-	p.must(p.AwaitWell(bound(p.t, patience)))
+	p.mustFinish(p.AwaitWell)
 }
 
 // drill runs haldir drill on d1 and returns its output. It restarts haldir whenever it exits, like a
@@ -29,7 +29,7 @@ func (p *pair) drill(args ...string) (output string) {
 	done := make(chan string, 1)
 	command := []string{"drill", "--run-dir", p.d1.RunDir(), "--state-dir", p.d1.StateDir(), "--yes", "--for", "2s"}
 	args = append(command, args...)
-	ctx := bound(p.t, patience)
+	ctx := timeoutContext(p.t, patience)
 	go func() {
 		out, _ := p.d1.Haldir(ctx, args...)
 		done <- out
@@ -53,99 +53,138 @@ func (p *pair) drillUnmeasured(fault string) {
 	}
 }
 
+// drillProcess is one of the two processes of a drill.
+type drillProcess struct {
+	name           string
+	uniqueArgument string // only this process has it in its command line
+}
+
+var (
+	drillCommand = drillProcess{name: "command", uniqueArgument: "--yes"}
+	drillGuard   = drillProcess{name: "guard", uniqueArgument: "internal-guard"}
+)
+
 // TestFaultIsUndoneAfterItsProcessesDie kills the processes of a drill while it keeps an interface down,
 // long before its end.
 func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
 	tests := []struct {
-		name   string
-		killed []string // an argument of each process
+		name         string
+		killed       []drillProcess
+		needsRestore bool // no process is left to undo the fault
 	}{
-		{"the command", []string{"--yes"}},
-		{"the guard", []string{"internal-guard"}},
-		{"both", []string{"--yes", "internal-guard"}},
+		{name: "the command", killed: []drillProcess{drillCommand}},
+		{name: "the guard", killed: []drillProcess{drillGuard}},
+		{name: "both", killed: []drillProcess{drillCommand, drillGuard}, needsRestore: true},
 	}
 	for _, test := range tests {
-		p.readyForDrill()
+		t.Logf("killing %s", test.name)
+		p.awaitReadyForDrill()
 		ended := make(chan struct{})
-		ctx := bound(t, patience)
+		ctx := timeoutContext(t, patience)
 		go func() {
 			defer close(ended)
 			output, err := p.d1.Haldir(ctx, "drill", "interface", "--yes", "--no-probe", "--for", "10m",
 				"--run-dir", p.d1.RunDir(), "--state-dir", p.d1.StateDir())
 			t.Logf("%s: the drill ended with %v:\n%s", test.name, err, output)
 		}()
-		carrier := func(want bool) {
-			t.Helper()
-			what := fmt.Sprintf("%s: the interface of d1 to be up: %v", test.name, want)
-			p.must(Await(ctx, what, func(context.Context) error {
-				if up, err := p.d1.Carrier(); up != want || err != nil {
-					return fmt.Errorf("up: %v, %v", up, err)
-				}
-				return nil
-			}))
-		}
 		var pids []int
-		for _, part := range test.killed {
-			p.must(Await(ctx, "a process of the drill with "+part, func(context.Context) error {
-				pid := drilling(p.d1.RunDir(), part)
-				if pid == 0 {
-					return errors.New("there is none")
-				}
-				pids = append(pids, pid)
-				return nil
-			}))
+		for _, process := range test.killed {
+			pid := p.awaitDrillProcess(ctx, process)
+			pids = append(pids, pid)
 		}
-		carrier(false)
+		p.awaitCarrier(ctx, withoutCarrier)
 		// Stopped first, neither process can undo the fault when it sees the other one die.
 		for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
 			for _, pid := range pids {
 				p.must(syscall.Kill(pid, signal))
 			}
 		}
-		if len(test.killed) == 2 {
-			p.must(Await(ctx, "a problem with the remedy", func(ctx context.Context) error {
-				status, err := p.d1.Status(ctx)
-				text := strings.Join(status.Problems, "\n")
-				if err == nil && !strings.Contains(text, "haldir drill restore") {
-					err = errors.New(text)
-				}
-				return err
-			}))
-			_, err := p.d1.Haldir(ctx, "drill", "restore", "--run-dir", p.d1.RunDir())
-			p.must(err)
+		if test.needsRestore {
+			p.restoreAsAdvised(ctx)
 		}
-		carrier(true)
+		p.awaitCarrier(ctx, withCarrier)
 		<-ended
 	}
-	p.well()
-	p.state(p.d1, "master")
+	p.awaitHealthy()
+	p.awaitState(p.d1, "master")
 }
 
-// readyForDrill waits until d1 is master of a healthy pair, and no process of an earlier drill is left.
-func (p *pair) readyForDrill() {
+// The states that awaitCarrier can wait for.
+const (
+	withCarrier    = true
+	withoutCarrier = false
+)
+
+// awaitCarrier waits until the interface of d1 has a carrier, or until it has none.
+func (p *pair) awaitCarrier(ctx context.Context, want bool) {
 	p.t.Helper()
-	p.must(Await(bound(p.t, patience), "the end of the previous drill", func(context.Context) error {
-		if pid := drilling(p.d1.RunDir(), "internal-guard"); pid != 0 {
+	mustAwait(ctx, p.t, "the carrier of d1 to change", func(context.Context) error {
+		got, err := p.d1.Carrier()
+		if err != nil {
+			return err
+		}
+		if got != want {
+			return fmt.Errorf("carrier = %v, want %v", got, want)
+		}
+		return nil
+	})
+}
+
+// awaitDrillProcess waits until a process of a drill runs on d1, and returns its ID.
+func (p *pair) awaitDrillProcess(ctx context.Context, process drillProcess) (pid int) {
+	p.t.Helper()
+	mustAwait(ctx, p.t, "the drill's "+process.name, func(context.Context) error {
+		pid = process.pidOn(p.d1)
+		if pid == 0 {
+			return errors.New("it does not run")
+		}
+		return nil
+	})
+	return pid
+}
+
+// restoreAsAdvised waits until the status of d1 names haldir drill restore as a remedy, and runs that command.
+func (p *pair) restoreAsAdvised(ctx context.Context) {
+	p.t.Helper()
+	mustAwait(ctx, p.t, "a problem with the remedy", func(ctx context.Context) error {
+		status, err := p.d1.Status(ctx)
+		if err != nil {
+			return err
+		}
+		problems := strings.Join(status.Problems, "\n")
+		if !strings.Contains(problems, "haldir drill restore") {
+			return errors.New(problems)
+		}
+		return nil
+	})
+	_, err := p.d1.runCommand(ctx, "drill", "restore")
+	p.must(err)
+}
+
+// awaitReadyForDrill waits until d1 is master of a healthy pair, and no process of an earlier drill is left.
+func (p *pair) awaitReadyForDrill() {
+	p.t.Helper()
+	p.await("the end of the previous drill", func(context.Context) error {
+		if pid := drillGuard.pidOn(p.d1); pid != 0 {
 			return fmt.Errorf("its guard %d runs", pid)
 		}
 		return nil
-	}))
-	p.state(p.d1, "master")
-	p.state(p.d2, "backup")
-	p.holds(p.d1)
-	p.well()
+	})
+	p.awaitState(p.d1, "master")
+	p.awaitState(p.d2, "backup")
+	p.awaitHolders(p.d1)
+	p.awaitHealthy()
 }
 
-// drilling returns the ID of a process that belongs to a drill of the node with runDir and has the
-// argument part. It returns 0 if there is none.
-func drilling(runDir, part string) int {
+// pidOn returns the ID of the process on a node, or 0 if it does not run.
+func (d drillProcess) pidOn(n *Node) int {
 	all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, path := range all {
 		line, _ := os.ReadFile(path)
 		args := strings.Split(string(line), "\x00")
-		ofThisDrill := slices.Contains(args, "drill") && slices.Contains(args, runDir)
-		if ofThisDrill && slices.Contains(args, part) {
+		ofThisDrill := slices.Contains(args, "drill") && slices.Contains(args, n.RunDir())
+		if ofThisDrill && slices.Contains(args, d.uniqueArgument) {
 			folder := filepath.Dir(path)
 			pid, _ := strconv.Atoi(filepath.Base(folder))
 			return pid
@@ -155,34 +194,45 @@ func drilling(runDir, part string) int {
 }
 
 func TestADrillIsMeasuredFromTheClientsSide(t *testing.T) {
-	p := newPair(t, patient(DefaultSpec(ForwardNone)))
+	p := newPair(t, forSlowMachine(DefaultSpec(ForwardNone)))
 	for _, fault := range []string{"failover", "interface"} {
-		p.well()
+		p.awaitHealthy()
 		p.awaitSteady()
-		p.measured(fault)
+		p.drillMeasured(fault)
 	}
 }
 
-// measured runs a drill with a probe on the client, and checks its report.
-func (p *pair) measured(fault string) {
-	p.t.Helper()
+// probeResult is the result of haldir drill probe.
+type probeResult struct {
+	output string
+	err    error
+}
+
+// runProbe waits for the key of a drill on d1, and then runs the probe on the client.
+func (p *pair) runProbe(ctx context.Context) probeResult {
 	key := filepath.Join(p.d1.StateDir(), "drill.key")
-	probed := make(chan string, 1)
-	ctx := bound(p.t, patience)
-	var probeErr error
-	go func() {
-		err := Await(ctx, "the key of the drill", func(context.Context) error {
-			_, err := os.Stat(key)
-			return err
-		})
-		out, failed := p.Node(Client).Haldir(ctx, "drill", "probe", p.d1.Address.String(), "--key-file", key)
-		probeErr = failed
-		probed <- fmt.Sprint(out, err, failed)
-	}()
+	err := Await(ctx, "the key of the drill", func(context.Context) error {
+		_, err := os.Stat(key)
+		return err
+	})
+	if err != nil {
+		return probeResult{err: err}
+	}
+	client := p.Node(Client)
+	output, err := client.Haldir(ctx, "drill", "probe", p.d1.Address.String(), "--key-file", key)
+	return probeResult{output: output, err: err}
+}
+
+// drillMeasured runs a drill with a probe on the client, and checks its report.
+func (p *pair) drillMeasured(fault string) {
+	p.t.Helper()
+	ctx := timeoutContext(p.t, patience)
+	probed := make(chan probeResult, 1)
+	go func() { probed <- p.runProbe(ctx) }()
 	service := fmt.Sprintf("%s:%d", p.Spec.VIP(), servicePort)
 	drillOutput := p.drill(fault, "--ask", service)
-	probeOutput := <-probed
-	p.t.Log(drillOutput, probeOutput)
+	probe := <-probed
+	p.t.Log(drillOutput, probe.output, probe.err)
 	text, err := p.d1.Haldir(ctx, "drill", "report", "--json", "--state-dir", p.d1.StateDir())
 	p.must(err)
 	var r report.Report
@@ -200,10 +250,10 @@ func (p *pair) measured(fault string) {
 	case fault == "failover" && !slices.ContainsFunc(r.Timeline, d2TakesOver):
 		p.t.Errorf("%s: the report does not mention that d2 was master", fault)
 	}
-	probePassed := probeErr == nil
+	probePassed := probe.err == nil
 	drillPassed := r.Result == report.Passed
 	if probePassed != drillPassed {
-		p.t.Errorf("%s: the result is %q, but the probe ends with %v", fault, r.Result, probeErr)
+		p.t.Errorf("%s: the result is %q, but the probe ends with %v", fault, r.Result, probe.err)
 	}
 	if r.Result == report.Failed { // on a busy machine the outage may be too long
 		_, err := p.d1.Haldir(ctx, "drill", "accept", "--state-dir", p.d1.StateDir())

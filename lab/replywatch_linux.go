@@ -49,9 +49,10 @@ func (f format) filter(source netip.Addr) []bpf.Instruction {
 	var program []bpf.Instruction
 	address := source.AsSlice()
 	for at := 0; at < len(address); at += 4 {
+		word := binary.BigEndian.Uint32(address[at:])
 		program = append(program,
 			bpf.LoadAbsolute{Off: uint32(f.source + at), Size: 4},
-			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(address[at:]), SkipTrue: 1},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: word, SkipTrue: 1},
 			drop,
 		)
 	}
@@ -110,8 +111,8 @@ func (w *ReplyWatch) count(c *Cluster, f format) error {
 			case <-w.stop:
 				return nil
 			default:
+				return fmt.Errorf("listening on the router: %w", err)
 			}
-			return fmt.Errorf("listening on the router: %w", err)
 		}
 		if n < f.end {
 			continue

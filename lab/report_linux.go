@@ -106,11 +106,12 @@ func (c *Cluster) states(ctx context.Context) []report.State {
 // tick records the requests of a tenth of a second.
 func (r *recorder) tick(t traffic.Tick) {
 	p := r.pictures[t.Stream]
+	failed := t.Sent - t.Good()
 	r.pictures[t.Stream] = report.Picture{
 		From: cmp.Or(p.From, t.At),
 		Step: 100, // milliseconds
 		Good: append(p.Good, t.Good()),
-		Bad:  append(p.Bad, t.Sent-t.Good()),
+		Bad:  append(p.Bad, failed),
 	}
 }
 
@@ -228,8 +229,9 @@ func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 		// The other real servers still answer, so only a few consecutive requests can fail.
 		untilRemoval := withMargin(s.RemovalFloor())
 		sent := s.requests(untilRemoval) + 1
-		servers := max(s.pool(), 1)
-		return 5 * requestInterval, sent / uint64(servers)
+		servers := max(s.poolSize(), 1)
+		lost = sent / uint64(servers)
+		return 5 * requestInterval, lost
 	}
 	return 0, 0
 }
@@ -248,7 +250,8 @@ func (r Requests) lowestRate() int {
 // requests returns the number of requests that the client sends during d.
 func (s Spec) requests(d time.Duration) uint64 {
 	perSecond := (s.Client.UDP + s.Client.TCP) * len(s.families())
-	return uint64(float64(perSecond) * d.Seconds())
+	total := float64(perSecond) * d.Seconds()
+	return uint64(total)
 }
 
 // stream combines one stream's reports from all steps.

@@ -33,7 +33,8 @@ func TestAllowedFollowsFromTheTimers(t *testing.T) {
 		}
 	}
 	spec.Client = Requests{}
-	if outage, lost := spec.allowed(Step{Do: "crash", Node: "d1"}); outage != 0 || lost != 0 {
+	outage, lost := spec.allowed(Step{Do: "crash", Node: "d1"})
+	if outage != 0 || lost != 0 {
 		t.Errorf("without requests %v and %d are allowed", outage, lost)
 	}
 }

@@ -24,7 +24,7 @@ type talk struct{ client, server net.Conn }
 // TestSourceNATKeepsConnectionsAndIsRepaired follows long connections of both families through a handover, its return
 // and a crash. In between, another program removes what source NAT needs.
 func TestSourceNATKeepsConnectionsAndIsRepaired(t *testing.T) {
-	spec := dual(ForwardSNAT)
+	spec := dualStackSpec(ForwardSNAT)
 	spec.Services = spec.Services[:1]
 	spec.Client.UDP = 20
 	spec.Client.TCP = 0
@@ -39,18 +39,18 @@ real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
 `, talkPort)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
-	p.must(c.StartServers(bound(t, patience)))
+	p.mustFinish(c.StartServers)
 	p.must(p.d1.StartDirector())
-	p.state(p.d1, "master")
+	p.awaitState(p.d1, "master")
 	p.must(p.d2.StartDirector())
-	p.state(p.d2, "backup")
-	p.holds(p.d1)
+	p.awaitState(p.d2, "backup")
+	p.awaitHolders(p.d1)
 
-	p.ran(p.d1, "nft", "flush ruleset")
-	p.must(p.d1.ns.sysctl([2]string{netif.IPVSConntrack, "0"}))
+	p.mustRun(p.d1, "nft", "flush ruleset")
+	p.must(p.d1.ns.sysctl(sysctlSetting{netif.IPVSConntrack, "0"}))
 	p.awaitSourceNAT(p.d1, true)
 
-	talks := p.talks(15)
+	talks := p.openTalks(15)
 	p.await("d2 to learn the connections", func(ctx context.Context) error {
 		status, err := p.d2.Status(ctx)
 		if err != nil {
@@ -63,30 +63,30 @@ real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
 		return nil
 	})
 	maintenance := func(state string) {
-		_, err := p.d1.Haldir(bound(t, patience), "maintenance", state, "--run-dir", p.d1.RunDir())
+		_, err := p.d1.Haldir(timeoutContext(t, patience), "maintenance", state, "--run-dir", p.d1.RunDir())
 		p.must(err)
 	}
-	p.must(c.AwaitWell(bound(t, patience)))
+	p.awaitHealthy()
 	maintenance("on")
-	p.holds(p.d2)
+	p.awaitHolders(p.d2)
 	p.converse("after a handover", talks, 1)
 	p.converse("with much data", talks[:1], 1<<20) // more than the window that d1 knows
 
 	maintenance("off")
-	p.holds(p.d1)
+	p.awaitHolders(p.d1)
 	p.converse("after the return", talks, 1)
 
 	p.must(p.d1.Crash())
-	p.state(p.d2, "master")
+	p.awaitState(p.d2, "master")
 	p.converse("after a crash", talks, 1)
-	p.must(p.d2.StopDirector(bound(t, patience)))
+	p.stopDirector(p.d2)
 	p.awaitSourceNAT(p.d2, false)
 }
 
-// ran runs a program on a node and returns its output.
-func (p *pair) ran(n *Node, args ...string) string {
+// mustRun runs a program on a node and returns its output.
+func (p *pair) mustRun(n *Node, args ...string) string {
 	p.t.Helper()
-	out, err := run(bound(p.t, patience), n.ns, args...)
+	out, err := run(timeoutContext(p.t, patience), n.ns, args...)
 	p.must(err)
 	return out
 }
@@ -99,36 +99,41 @@ func (p *pair) awaitSourceNAT(n *Node, want bool) {
 	if want {
 		wantTables, wantTracks = 2, "1"
 	}
-	p.await(fmt.Sprintf("source NAT on %s to be %v", n.Name, want), func(context.Context) error {
-		tables := strings.Count(p.ran(n, "nft", "list tables"), snat.TableName)
+	p.await("source NAT on "+n.Name+" to change", func(context.Context) error {
+		listing := p.mustRun(n, "nft", "list tables")
+		tables := strings.Count(listing, snat.TableName)
 		tracks := readSysctl(p.t, n, netif.IPVSConntrack)
 		if tables == wantTables && tracks == wantTracks {
 			return nil
 		}
-		return fmt.Errorf("it has %d tables, and conntrack = %s", tables, tracks)
+		return fmt.Errorf("it has %d tables, and conntrack = %s; want %d and %s", tables, tracks, wantTables, wantTracks)
 	})
 }
 
-// talks opens count connections from the client to rs1 in each family, and checks their source at the server.
-func (p *pair) talks(count int) (all []talk) {
+// openTalks opens count connections from the client to rs1 in each family, and checks their source at the server.
+func (p *pair) openTalks(count int) (all []talk) {
 	p.t.Helper()
 	var listener net.Listener
-	p.must(p.Node("rs1").Do(func() (err error) {
+	p.mustDo(p.Node("rs1"), func() (err error) {
 		listener, err = net.Listen("tcp", fmt.Sprint(":", talkPort))
 		return err
-	}))
+	})
 	defer func() { _ = listener.Close() }()
 	for _, vip := range p.Spec.VIPs() {
+		service := netip.AddrPortFrom(vip, talkPort)
 		for range count {
 			var one talk
-			p.must(p.Node(Client).Do(func() (err error) {
-				one.client, err = net.DialTimeout("tcp", netip.AddrPortFrom(vip, talkPort).String(), patience)
+			p.mustDo(p.Node(Client), func() (err error) {
+				one.client, err = net.DialTimeout("tcp", service.String(), patience)
 				if err == nil {
 					one.server, err = listener.Accept()
 				}
 				return err
-			}))
-			p.t.Cleanup(func() { _ = errors.Join(one.client.Close(), one.server.Close()) })
+			})
+			p.t.Cleanup(func() {
+				_ = one.client.Close()
+				_ = one.server.Close()
+			})
 			remote := one.server.RemoteAddr().(*net.TCPAddr)
 			from := remote.AddrPort().Addr().Unmap()
 			if from != vip {
@@ -149,7 +154,8 @@ func (p *pair) converse(when string, talks []talk, size int) {
 		done := make(chan error, 2)
 		ends := []net.Conn{one.server, one.client}
 		for _, conn := range ends {
-			p.must(conn.SetDeadline(time.Now().Add(patience)))
+			deadline := time.Now().Add(patience)
+			p.must(conn.SetDeadline(deadline))
 			go func() {
 				_, err := io.CopyN(io.Discard, conn, int64(size))
 				done <- err
@@ -160,14 +166,15 @@ func (p *pair) converse(when string, talks []talk, size int) {
 				p.t.Fatalf("%s, the connection of %s: %v", when, one.client.LocalAddr(), err)
 			}
 		}
-		if err := errors.Join(<-done, <-done); err != nil {
+		err := errors.Join(<-done, <-done) // one result for each end
+		if err != nil {
 			p.t.Fatalf("%s, the connection of %s: %v", when, one.client.LocalAddr(), err)
 		}
 	}
 }
 
-// answersEverybody connects from the network of the real servers, from one of them, and from both directors.
-func (p *pair) answersEverybody() {
+// checkNearbyClients connects from the network of the real servers, from one of them, and from both directors.
+func (p *pair) checkNearbyClients() {
 	p.t.Helper()
 	for _, vip := range p.Spec.VIPs() {
 		service := netip.AddrPortFrom(vip, servicePort)

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -27,7 +26,7 @@ const membership = 3 * time.Second
 // group only to their ports.
 func (p *pair) snoop() {
 	p.t.Helper()
-	p.must(p.Node(Switch).Do(func() error {
+	p.mustDo(p.Node(Switch), func() error {
 		// Set the intervals first, because they apply only to later queries.
 		intervalsErr := setBridge(
 			timing(nl.IFLA_BR_MCAST_MEMBERSHIP_INTVL, membership),
@@ -41,8 +40,8 @@ func (p *pair) snoop() {
 			nl.NewRtAttr(nl.IFLA_BR_MCAST_QUERIER, on),
 		)
 		return errors.Join(intervalsErr, snoopingErr)
-	}))
-	p.await("the switch to send adverts only to listeners", p.unheard)
+	})
+	p.await("the switch to send adverts only to listeners", p.checkAdvertsUnheard)
 }
 
 // timing returns a bridge parameter with a duration, in hundredths of a second.
@@ -72,9 +71,9 @@ func setBridge(parameters ...*nl.RtAttr) error {
 	return err
 }
 
-// unheard returns an error if the router receives adverts over IPv6, although it has not joined their
+// checkAdvertsUnheard returns an error if the router receives adverts over IPv6, although it has not joined their
 // group. Switches flood adverts over IPv4, like all packets to 224.0.0.0/24 (RFC 4541, section 2.1.2).
-func (p *pair) unheard(context.Context) error {
+func (p *pair) checkAdvertsUnheard(context.Context) error {
 	var conn *packet.Conn
 	err := p.Node(Router).Do(func() error {
 		ifi, err := net.InterfaceByName(Interface)
@@ -97,7 +96,8 @@ func (p *pair) unheard(context.Context) error {
 		return err
 	}
 	defer conn.Close()
-	if err := conn.SetReadDeadline(time.Now().Add(5 * p.Spec.Lab.Interval)); err != nil {
+	deadline := time.Now().Add(5 * p.Spec.Lab.Interval)
+	if err := conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	_, _, err = conn.ReadFrom(make([]byte, 2048))
@@ -107,8 +107,8 @@ func (p *pair) unheard(context.Context) error {
 	return fmt.Errorf("the router receives them: %w", err)
 }
 
-// forget makes the router resolve the virtual addresses again, without losing a packet.
-func (p *pair) forget() {
+// forgetVIPs makes the router resolve the virtual addresses again, without losing a packet.
+func (p *pair) forgetVIPs() {
 	p.t.Helper()
 	links := p.Node(Router).ns.links
 	link, err := links.LinkByName(Interface)
@@ -130,22 +130,21 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 	spec.Lab.VMAC = true
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
-	p.settled(p.d1, p.d2)
+	p.awaitVirtualMACLinks(p.d1, p.d2)
 	p.snoop()
 	master, backup := p.d1, p.d2
 	for _, move := range []bool{false, true, true} {
 		if move {
-			result, err := p.api(master).Failover(bound(t, patience), api.FailoverRequest{})
-			p.must(err)
+			result := p.requestFailover(master)
 			if !result.Done {
 				t.Fatalf("handover: %+v", result)
 			}
 			master, backup = backup, master
 		}
-		p.settled(master, backup)
+		p.awaitVirtualMACLinks(master, backup)
 		before := map[*Node]time.Time{
-			master: p.state(master, "master").Since,
-			backup: p.state(backup, "backup").Since,
+			master: p.awaitState(master, "master").Since,
+			backup: p.awaitState(backup, "backup").Since,
 		}
 		moved := time.Now()
 		p.await("the switch to forget listeners of before the handover", func(context.Context) error {
@@ -154,19 +153,19 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 			}
 			return nil
 		})
-		p.forget()
+		p.forgetVIPs()
 		p.awaitSteady()
-		p.atVirtualMAC()
+		p.expectVirtualMACs()
 		for n, since := range before {
-			r := p.router(n, "to answer", func(api.RouterStatus) bool { return true })
+			r := p.awaitRouter(n, "to answer", anyStatus)
 			if !r.Since.Equal(since) {
 				t.Errorf("%s is %s since %v (%s), want no change since %v", n.Name, r.State, r.Since, r.Reason, since)
 			}
 		}
 	}
-	p.must(p.unheard(t.Context()))
-	reports := p.reports()
+	p.must(p.checkAdvertsUnheard(t.Context()))
+	reports := p.stopClient()
 	for _, stream := range spec.streams() {
-		p.clean(p.report(reports, stream, "test"))
+		p.expectNoLoss(reports, stream, "test")
 	}
 }

@@ -51,7 +51,8 @@ func ParseSpec(text string) (Spec, error) {
 
 	var errs []error
 	for _, key := range meta.Undecoded() {
-		legal := cmp.Or(legalKeys[key[0]], "[lab], [client], [[service]], [[step]]")
+		tableName := key[0]
+		legal := cmp.Or(legalKeys[tableName], "[lab], [client], [[service]], [[step]]")
 		errs = append(errs, fmt.Errorf("%s: unknown key (legal: %s)", key, legal))
 	}
 	if len(spec.Services) == 0 {
@@ -179,7 +180,8 @@ func (s Spec) validateServices() []error {
 			errs = append(errs, fmt.Errorf("%s: %s = %v: legal is %s", where, key, value, legal))
 		}
 
-		if service.Name == "" || strings.ContainsAny(service.Name, "\"\\\n") {
+		needsEscaping := strings.ContainsAny(service.Name, "\"\\\n")
+		if service.Name == "" || needsEscaping {
 			bad("name", fmt.Sprintf("%q", service.Name), "a name")
 		}
 		if service.Protocol != "udp" && service.Protocol != "tcp" {

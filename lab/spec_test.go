@@ -190,7 +190,8 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 			for i, s := range cfg.Services {
 				vip := vips[i%len(vips)]
 				protocol := spec.Services[i/len(vips)].Protocol
-				if s.Listen[0].Addr() != vip || s.Real[0].Address.Is4() != vip.Is4() {
+				sameFamily := s.Real[0].Address.Is4() == vip.Is4()
+				if s.Listen[0].Addr() != vip || !sameFamily {
 					t.Errorf("service %s is of %v and %v, want %s", s.Name, s.Listen, s.Real, vip)
 				}
 				if s.Forward != forward || s.Protocol != protocol {

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// router waits until want returns true for the virtual router of a node.
-func (p *pair) router(n *Node, what string, want func(api.RouterStatus) bool) api.RouterStatus {
+// awaitRouter waits until want returns true for the virtual router of a node.
+func (p *pair) awaitRouter(n *Node, what string, want func(api.RouterStatus) bool) api.RouterStatus {
 	p.t.Helper()
 	var last api.RouterStatus
 	p.await(n.Name+" "+what, func(ctx context.Context) error {
@@ -31,10 +31,12 @@ func (p *pair) router(n *Node, what string, want func(api.RouterStatus) bool) ap
 	return last
 }
 
-// happened returns a node's events of a kind.
-func (p *pair) happened(n *Node, kind journal.Kind) []string {
+func anyStatus(api.RouterStatus) bool { return true }
+
+// eventsOf returns a node's events of a kind.
+func (p *pair) eventsOf(n *Node, kind journal.Kind) []string {
 	p.t.Helper()
-	result, err := p.api(n).Events(bound(p.t, patience), api.EventsRequest{})
+	result, err := p.api(n).Events(timeoutContext(p.t, patience), api.EventsRequest{})
 	p.must(err)
 	var lines []string
 	for _, e := range result.Events {
@@ -64,9 +66,9 @@ func deafDrill(t *testing.T, spec Spec) {
 	spec.Lab.Extra = "obey_firewall = true" // it stands for a switch that loses the adverts
 	p := newPair(t, spec)
 	p.must(p.Deafen())
-	both := p.state(p.d2, "master").Since
+	splitSince := p.awaitState(p.d2, "master").Since
 	for _, n := range []*Node{p.d1, p.d2} {
-		r := p.router(n, "to notice a second master", func(r api.RouterStatus) bool {
+		r := p.awaitRouter(n, "to notice a second master", func(r api.RouterStatus) bool {
 			return r.SplitBrain != nil
 		})
 		other := p.d1
@@ -80,18 +82,19 @@ func deafDrill(t *testing.T, spec Spec) {
 		if r.SplitBrain.Evidence != "arp" || r.SplitBrain.With != mac.String() {
 			t.Errorf("%s: split brain with %s by %s, want %s by arp", n.Name, r.SplitBrain.With, r.SplitBrain.Evidence, mac)
 		}
-		took := r.SplitBrain.Since.Sub(both)
-		if most := 3 * p.Spec.Lab.Interval; took > most+allowance {
+		took := r.SplitBrain.Since.Sub(splitSince)
+		most := 3 * p.Spec.Lab.Interval
+		if took > most+allowance {
 			t.Errorf("%s noticed after %v, want at most three intervals, %v, and %v more", n.Name, took, most, allowance)
 		}
 	}
 	p.must(p.Undeafen())
-	p.state(p.d2, "backup")
+	p.awaitState(p.d2, "backup")
 	for _, n := range []*Node{p.d1, p.d2} {
-		p.router(n, "to report the end of the split brain", func(r api.RouterStatus) bool {
+		p.awaitRouter(n, "to report the end of the split brain", func(r api.RouterStatus) bool {
 			return r.SplitBrain == nil && r.SplitBrains == 1
 		})
-		lines := p.happened(n, journal.KindSplitBrain)
+		lines := p.eventsOf(n, journal.KindSplitBrain)
 		if len(lines) != 2 {
 			t.Fatalf("%s: events %q, want two", n.Name, lines)
 		}
@@ -99,8 +102,8 @@ func deafDrill(t *testing.T, spec Spec) {
 			t.Errorf("%s: events %q, want the begin and the end", n.Name, lines)
 		}
 	}
-	p.holds(p.d1)
-	p.served("d1")
+	p.awaitHolders(p.d1)
+	p.awaitServedBy("d1")
 }
 
 // A speaker that was suspended until its peer took over must not send adverts as master when it resumes.
@@ -108,7 +111,7 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.Preempt = false
 	p := newPair(t, spec)
-	before := p.state(p.d2, "backup")
+	before := p.awaitState(p.d2, "backup")
 
 	// Suspend the supervisor too, because it would replace the speaker.
 	suspended := []supervisor.Role{supervisor.Supervisor, supervisor.Speaker}
@@ -116,12 +119,12 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 		_, err := p.d1.Pause(role)
 		p.must(err)
 	}
-	p.state(p.d2, "master")
-	for _, role := range slices.Backward(suspended) {
+	p.awaitState(p.d2, "master")
+	for _, role := range slices.Backward(suspended) { // the supervisor last, for the same reason
 		_, err := p.d1.Resume(role)
 		p.must(err)
 	}
-	r := p.router(p.d1, "to be backup", func(r api.RouterStatus) bool {
+	r := p.awaitRouter(p.d1, "to be backup", func(r api.RouterStatus) bool {
 		return r.State == "backup"
 	})
 	late := r.MaxLate.Duration()
@@ -129,18 +132,18 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 		t.Errorf("its reported maximum delay is %v, want %v at least", late, least)
 	}
 	const want = `transition lab: master to backup (own silence outlasted the peer's patience)`
-	lines := p.happened(p.d1, journal.KindTransition)
+	lines := p.eventsOf(p.d1, journal.KindTransition)
 	isWanted := func(line string) bool { return strings.HasPrefix(line, want) }
 	if !slices.ContainsFunc(lines, isWanted) {
 		t.Errorf("d1: transitions %q, want %q among them", lines, want)
 	}
-	after := p.state(p.d2, "master")
+	after := p.awaitState(p.d2, "master")
 	if after.Since.Before(before.Since) || after.Reason != "master silent" {
 		t.Errorf("d2 is master since %v (%s), want it undisturbed", after.Since, after.Reason)
 	}
-	p.holds(p.d2)
-	p.served("d2")
-	status, err := p.d1.Status(bound(t, patience))
+	p.awaitHolders(p.d2)
+	p.awaitServedBy("d2")
+	status, err := p.d1.Status(timeoutContext(t, patience))
 	p.must(err)
 	if l := status.Lateness; l == nil || l.Count == 0 {
 		t.Errorf("lateness %+v, want a histogram", l)

@@ -7,7 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// stalls are those of the machine, whose processors the directors share with the client and the test.
+// stalls records when the machine stalls. The directors share its processors with the client and the test.
 type stalls struct{ testenv.Stalls }
 
 func watchStalls(t *testing.T) *stalls {

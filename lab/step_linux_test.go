@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -8,7 +9,7 @@ import (
 )
 
 func TestStepsOfTheExampleAreLegal(t *testing.T) {
-	native(t) // the guest has no such file
+	skipInGuest(t) // the guest has no such file
 	text, err := os.ReadFile("../etc/lab/failover.toml")
 	if err != nil {
 		t.Fatal(err)
@@ -32,23 +33,23 @@ func TestStepsOfTheExampleAreLegal(t *testing.T) {
 }
 
 func TestStepErrorsNameLegalValues(t *testing.T) {
-	tests := map[string]string{
-		`do = "explode"`: `step 1 (explode): do = "explode": legal is close, crash, cut, failback, failover, heal,`,
-
-		`do = "stop"`:                                `node = "": legal is d1, d2`,
-		`do = "stop"` + "\n" + `node = "rs1"`:        `node = "rs1": legal is d1, d2`,
-		`do = "close"` + "\n" + `node = "d1"`:        `node = "d1": legal is rs1, rs2`,
-		`do = "cut"` + "\n" + `node = "router"`:      `node = "router": legal is d1, d2, rs1, rs2`,
-		`do = "kill"` + "\n" + `node = "d1"`:         `process = "": legal is supervisor, speaker, director, checker`,
-		`do = "heal"` + "\n" + `node = "d1"`:         `node = "d1": heal concerns the whole cluster`,
-		`do = "heal"` + "\n" + `process = "speaker"`: `process = "speaker": heal does not affect single processes`,
-		`do = "wait"` + "\n" + `for = "11m"`:         `for = 11m0s: legal is 0s to 10m0s`,
-		`do = "wait"` + "\n" + `until = "tomorrow"`:  `step.until: unknown key (legal: do, node, process, for)`,
+	tests := []struct{ do, extraLine, want string }{
+		{"explode", "", `step 1 (explode): do = "explode": legal is close, crash, cut, failback, failover, heal,`},
+		{"stop", "", `node = "": legal is d1, d2`},
+		{"stop", `node = "rs1"`, `node = "rs1": legal is d1, d2`},
+		{"close", `node = "d1"`, `node = "d1": legal is rs1, rs2`},
+		{"cut", `node = "router"`, `node = "router": legal is d1, d2, rs1, rs2`},
+		{"kill", `node = "d1"`, `process = "": legal is supervisor, speaker, director, checker`},
+		{"heal", `node = "d1"`, `node = "d1": heal concerns the whole cluster`},
+		{"heal", `process = "speaker"`, `process = "speaker": heal does not affect single processes`},
+		{"wait", `for = "11m"`, `for = 11m0s: legal is 0s to 10m0s`},
+		{"wait", `until = "tomorrow"`, `step.until: unknown key (legal: do, node, process, for)`},
 	}
-	for text, want := range tests {
-		_, err := ParseSpec("[[step]]\n" + text)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want an error with %q", text, err, want)
+	for _, test := range tests {
+		text := fmt.Sprintf("[[step]]\ndo = %q\n%s", test.do, test.extraLine)
+		_, err := ParseSpec(text)
+		if err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%q: %v, want an error with %q", text, err, test.want)
 		}
 	}
 }

@@ -10,14 +10,17 @@ import (
 
 // table lays out rows in columns, with a horizontal line below the first row.
 func table(rows [][]string) string {
-	rule := make([]string, len(rows[0]))
+	widths := make([]int, len(rows[0]))
 	for _, r := range rows {
 		for i, text := range r {
-			if n := utf8.RuneCountInString(text); n > utf8.RuneCountInString(rule[i]) {
-				rule[i] = strings.Repeat("─", n)
-			}
+			widths[i] = max(widths[i], utf8.RuneCountInString(text))
 		}
 	}
+	var rule []string
+	for _, width := range widths {
+		rule = append(rule, strings.Repeat("─", width))
+	}
+
 	var b strings.Builder
 	const padding = 2
 	w := tabwriter.NewWriter(&b, 0, 0, padding, ' ', 0)

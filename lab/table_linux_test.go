@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,26 +29,29 @@ const (
 
 // tableServices returns the part of the configuration that tableStory needs.
 func tableServices(spec Spec) string {
+	own := netip.AddrPortFrom(spec.VIP(), ownPort)
+	odd := netip.AddrPortFrom(spec.VIP(), oddPort)
+	rs1 := host(ipv4.segment, hostReal)
 	return fmt.Sprintf(`
 [[service]]
 name = "own"
-listen = ["%[1]s:%[2]d"]
+listen = ["%s"]
 real = [{ address = "local" }]
 
 [[service]]
 name = "odd"
-listen = ["%[1]s:%[3]d"]
-scheduler = "%[4]s"
-real = [{ address = "%[5]s" }]
+listen = ["%s"]
+scheduler = "%s"
+real = [{ address = "%s" }]
 
 [ipvs.timeouts]
 tcp = "2h"
-`, spec.VIP(), ownPort, oddPort, oddScheduler, host(ipv4.segment, hostReal))
+`, own, odd, oddScheduler, rs1)
 }
 
 // hideScheduler removes the module of a scheduler, and returns a function that restores it. It does so
 // only in a guest, because a test must not change the modules of the host.
-func hideScheduler(t *testing.T) (hidden bool, back func() error) {
+func hideScheduler(t *testing.T) (hidden bool, unhide func() error) {
 	t.Helper()
 	release, inside := guest.Inside()
 	if !inside {
@@ -59,15 +63,15 @@ func hideScheduler(t *testing.T) (hidden bool, back func() error) {
 		t.Fatal(err)
 	}
 	done := false
-	back = func() error {
+	unhide = func() error {
 		if done {
 			return nil
 		}
 		done = true
 		return os.Rename(file+".hidden", file)
 	}
-	t.Cleanup(func() { _ = back() })
-	return true, back
+	t.Cleanup(func() { _ = unhide() })
+	return true, unhide
 }
 
 func (n *Node) ipvsadm(args ...string) (out string, err error) {
@@ -86,12 +90,16 @@ func (n *Node) ipvsadm(args ...string) (out string, err error) {
 // during the test.
 func (n *Node) rules() ([]string, error) {
 	out, err := n.ipvsadm("-S", "-n")
+	if err != nil {
+		return nil, err
+	}
 	lines := strings.Split(strings.TrimSpace(out), "\n")
+	port := fmt.Sprintf(":%d ", heldPort)
 	lines = slices.DeleteFunc(lines, func(line string) bool {
-		return strings.Contains(line, fmt.Sprintf(":%d ", heldPort))
+		return strings.Contains(line, port)
 	})
 	slices.Sort(lines)
-	return lines, err
+	return lines, nil
 }
 
 // connectionsOf returns the kernel's count of connections for a service.
@@ -106,7 +114,7 @@ func connectionsOf(status api.Status, name string) uint64 {
 
 // tableStory changes the IPVS table of a running director, kills the director, and unloads ip_vs. Each
 // time the table must recover.
-func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back func() error) {
+func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, unhide func() error) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -119,7 +127,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 		must(err)
 		return s
 	}
-	own, err := d1.greet(ownPort)
+	own, err := d1.startGreeter(ownPort)
 	must(err)
 	defer func() { _ = own.Close() }()
 	callOwn := func(context.Context) error {
@@ -132,7 +140,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 		}
 		return hangUp(conn)
 	}
-	must(Await(ctx, "the director to answer itself", callOwn))
+	mustAwait(ctx, t, "the director to answer itself", callOwn)
 
 	// A service that the kernel cannot load does not affect others, and is loaded as soon as possible.
 	if hidden {
@@ -142,17 +150,20 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 				t.Errorf("the problems do not mention %q:\n%s", word, text)
 			}
 		}
-		must(back())
+		must(unhide())
 	}
 	// Wait until the director has read the table back. It would not report earlier changes as drift.
-	must(Await(ctx, "every service to be loaded", func(ctx context.Context) error {
+	mustAwait(ctx, t, "every service to be loaded", func(ctx context.Context) error {
 		s, err := d1.Status(ctx)
-		text := strings.Join(s.Problems, "\n")
-		if err == nil && strings.Contains(text, `service "odd"`) {
-			err = errors.New(text)
+		if err != nil {
+			return err
 		}
-		return errors.Join(err, d1.allLoaded(ctx))
-	}))
+		text := strings.Join(s.Problems, "\n")
+		if strings.Contains(text, `service "odd"`) {
+			return errors.New(text)
+		}
+		return d1.allLoaded(ctx)
+	})
 
 	timeouts, err := d1.ipvsadm("-L", "--timeout")
 	must(err)
@@ -177,14 +188,14 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	}
 	want := append(slices.Clone(before), foreign)
 	slices.Sort(want)
-	must(Await(ctx, "the table to be repaired", func(context.Context) error {
+	mustAwait(ctx, t, "the table to be repaired", func(context.Context) error {
 		got, err := d1.rules()
 		if err == nil && !slices.Equal(got, want) {
 			err = fmt.Errorf("the table is %q, want %q", got, want)
 		}
 		return err
-	}))
-	must(Await(ctx, "the status to report the repair", func(ctx context.Context) error {
+	})
+	mustAwait(ctx, t, "the status to report the repair", func(ctx context.Context) error {
 		s, err := d1.Status(ctx)
 		if err != nil {
 			return err
@@ -194,7 +205,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 			return fmt.Errorf("drift %+v, foreign %v", s.Drift, s.Foreign)
 		}
 		return nil
-	}))
+	})
 	events, err := d1.Haldir(ctx, "events", "--run-dir", d1.RunDir())
 	must(err)
 	if !strings.Contains(events, "drift ipvs: undone") {
@@ -211,26 +222,27 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	}
 	upgradeStory(ctx, t, c, want)
 	must(d1.KillAll())
-	must(Await(ctx, "the API to stop answering", func(ctx context.Context) error {
+	mustAwait(ctx, t, "the API to stop answering", func(ctx context.Context) error {
 		_, err := d1.Status(ctx)
 		if errors.Is(err, api.ErrNotRunning) {
 			return nil
 		}
 		return fmt.Errorf("asking a dead director: %w", err)
-	}))
+	})
 	must(d1.StartDirector())
 	_, err = d1.AwaitState(ctx, "master")
 	must(err)
-	must(Await(ctx, "every service to be adopted", d1.allLoaded))
+	mustAwait(ctx, t, "every service to be adopted", d1.allLoaded)
 	if now := counted(); now < held {
 		t.Errorf("the held service has counted %d connections after the crash, and %d before", now, held)
 	}
-	if got, err := d1.rules(); err != nil || !slices.Equal(got, want) {
+	got, err := d1.rules()
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("after the crash the table is %q, %v, want %q", got, err, want)
 	}
 	if hidden {
 		moduleStory(ctx, t, d1)
-		must(Await(ctx, "the director to answer itself again", callOwn))
+		mustAwait(ctx, t, "the director to answer itself again", callOwn)
 	}
 	must(d1.StopDirector(ctx))
 	timeouts, err = d1.ipvsadm("-L", "--timeout")
@@ -285,11 +297,19 @@ func (n *Node) allLoaded(ctx context.Context) error {
 // unloadIPVS unloads ip_vs and the modules that depend on it.
 func unloadIPVS() error {
 	loaded, err := ipvsModules()
-	for _, name := range loaded {
-		err = errors.Join(err, unix.DeleteModule(name, unix.O_NONBLOCK))
+	if err != nil {
+		return err
 	}
-	if left, readErr := ipvsModules(); readErr != nil || len(left) > 0 {
-		return fmt.Errorf("%v are loaded: %w", left, errors.Join(readErr, err))
+	var errs []error // they matter only if a module is left
+	for _, name := range loaded {
+		errs = append(errs, unix.DeleteModule(name, unix.O_NONBLOCK))
+	}
+	left, err := ipvsModules()
+	if err != nil {
+		return err
+	}
+	if len(left) > 0 {
+		return fmt.Errorf("%v are loaded: %w", left, errors.Join(errs...))
 	}
 	return nil
 }
@@ -297,11 +317,15 @@ func unloadIPVS() error {
 // ipvsModules lists the loaded modules of IPVS in an order in which they can be unloaded.
 func ipvsModules() ([]string, error) {
 	text, err := os.ReadFile("/proc/modules")
+	if err != nil {
+		return nil, err
+	}
 	var names []string
 	for line := range strings.Lines(string(text)) {
-		if name, _, _ := strings.Cut(line, " "); strings.HasPrefix(name, "ip_vs") {
+		name, _, _ := strings.Cut(line, " ")
+		if strings.HasPrefix(name, "ip_vs") {
 			names = append(names, name)
 		}
 	}
-	return names, err
+	return names, nil
 }

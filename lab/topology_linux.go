@@ -15,10 +15,10 @@ const bridgeName = "lan"
 
 // baselineSysctls returns the initial kernel parameters of every node. Without them, a new namespace inherits the
 // host's values.
-func (s Spec) baselineSysctls() [][2]string {
-	settings := [][2]string{{"net/ipv4/ip_forward", "0"}}
+func (s Spec) baselineSysctls() []sysctlSetting {
+	settings := []sysctlSetting{{"net/ipv4/ip_forward", "0"}}
 	if s.Lab.IPv6 {
-		settings = append(settings, [2]string{"net/ipv6/conf/all/forwarding", "0"})
+		settings = append(settings, sysctlSetting{"net/ipv6/conf/all/forwarding", "0"})
 	}
 	perInterface := []struct{ key, value string }{
 		{"rp_filter", "0"}, {"arp_ignore", "0"}, {"arp_announce", "0"}, {"arp_filter", "0"},
@@ -27,7 +27,7 @@ func (s Spec) baselineSysctls() [][2]string {
 	for _, name := range []string{"all", "default"} {
 		for _, setting := range perInterface {
 			path := "net/ipv4/conf/" + name + "/" + setting.key
-			settings = append(settings, [2]string{path, setting.value})
+			settings = append(settings, sysctlSetting{path, setting.value})
 		}
 	}
 	return settings
@@ -112,7 +112,7 @@ func (c *Cluster) addAddresses(n *Node, p place, f networks) error {
 		if f == ipv6 {
 			forwarding = "net/ipv6/conf/all/forwarding"
 		}
-		if err := n.ns.sysctl([2]string{forwarding, "1"}); err != nil {
+		if err := n.ns.sysctl(sysctlSetting{forwarding, "1"}); err != nil {
 			return err
 		}
 		if !p.private {
@@ -121,7 +121,7 @@ func (c *Cluster) addAddresses(n *Node, p place, f networks) error {
 		return c.setUpUplink(n, f)
 	case KindDirector:
 		if c.Spec.Lab.PrivateReal {
-			if err := addAddress(n.ns, Interface, within(f.private, p.number)); err != nil {
+			if err := addAddress(n.ns, Interface, hostPrefix(f.private, p.number)); err != nil {
 				return err
 			}
 		}
@@ -137,18 +137,19 @@ func (c *Cluster) addAddresses(n *Node, p place, f networks) error {
 // addClientAddresses adds the client's other addresses, and the router's address on the link between them.
 func (c *Cluster) addClientAddresses(n *Node, f networks) error {
 	for i := 1; i < clientAddresses; i++ {
-		if err := addAddress(n.ns, Interface, within(f.clientSide, hostClient+i)); err != nil {
+		address := hostPrefix(f.clientSide, hostClient+i)
+		if err := addAddress(n.ns, Interface, address); err != nil {
 			return err
 		}
 	}
-	return addAddress(c.Node(Router).ns, clientPort, within(f.clientSide, hostRouter))
+	return addAddress(c.Node(Router).ns, clientPort, hostPrefix(f.clientSide, hostRouter))
 }
 
 // setUpUplink routes the second router's packets through the first one.
 func (c *Cluster) setUpUplink(n *Node, f networks) error {
 	return errors.Join(
-		addAddress(n.ns, uplinkPort, within(f.uplink, hostRouter2)),
-		addAddress(c.Node(Router).ns, uplinkPort, within(f.uplink, hostRouter)),
+		addAddress(n.ns, uplinkPort, hostPrefix(f.uplink, hostRouter2)),
+		addAddress(c.Node(Router).ns, uplinkPort, hostPrefix(f.uplink, hostRouter)),
 		addDefaultRoute(n.ns, host(f.uplink, hostRouter)),
 	)
 }
@@ -199,7 +200,8 @@ func enslave(ns *namespace, port string) error {
 }
 
 func addAddress(ns *namespace, name string, prefix netip.Prefix) error {
-	return ns.change(fmt.Sprintf("adding address %s to", prefix), name, func(link netlink.Link) error {
+	what := fmt.Sprintf("adding address %s to", prefix)
+	return ns.change(what, name, func(link netlink.Link) error {
 		// Skip duplicate address detection, which would delay IPv6 addresses.
 		return ns.links.AddrAdd(link, &netlink.Addr{IPNet: ipNet(prefix), Flags: unix.IFA_F_NODAD})
 	})
@@ -207,12 +209,14 @@ func addAddress(ns *namespace, name string, prefix netip.Prefix) error {
 
 func addDefaultRoute(ns *namespace, via netip.Addr) error {
 	all, _ := via.Prefix(0)
-	if err := ns.links.RouteAdd(&netlink.Route{Dst: ipNet(all), Gw: via.AsSlice()}); err != nil {
+	route := &netlink.Route{Dst: ipNet(all), Gw: via.AsSlice()}
+	if err := ns.links.RouteAdd(route); err != nil {
 		return fmt.Errorf("adding the default route via %s: %w", via, err)
 	}
 	return nil
 }
 
 func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
+	mask := net.CIDRMask(p.Bits(), p.Addr().BitLen())
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: mask}
 }

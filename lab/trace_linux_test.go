@@ -13,19 +13,19 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor/trace"
 )
 
-// traced runs haldir trace for a connection on the master, and compares the result with the real server
+// checkTrace runs haldir trace for a connection on the master, and compares the result with the real server
 // that answered and the captured packets.
-func (p *pair) traced() {
+func (p *pair) checkTrace() {
 	p.t.Helper()
 	for _, vip := range p.Spec.VIPs() {
 		target := netip.AddrPortFrom(vip, servicePort)
 		client := netip.AddrPortFrom(p.clientOf(target), 40000)
-		passed := p.capture(p.d1, client, target)
+		awaitFrames := p.capture(p.d1, client, target)
 		name, err := p.request(p.Node(Client), client, target)
 		p.must(err)
-		frames := passed()
+		frames := awaitFrames()
 
-		output, err := p.d1.Haldir(bound(p.t, patience), "trace",
+		output, err := p.d1.Haldir(timeoutContext(p.t, patience), "trace",
 			"-c", p.ConfigPath, "--node", p.d1.Name, "--run-dir", p.d1.RunDir(),
 			"--json", client.String(), target.String())
 		p.must(err)
@@ -93,7 +93,7 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 		address := p.realAddress(real.Name, target.Addr())
 		w.Ends = append(w.Ends, netip.AddrPortFrom(address, mappedPort))
 	}
-	ctx := bound(p.t, patience)
+	ctx := timeoutContext(p.t, patience)
 	var frames []trace.Frame
 	ready := make(chan struct{})
 	ended := make(chan error, 1)
@@ -113,7 +113,7 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 		})
 	}()
 	select {
-	case <-ready:
+	case <-ready: // the capture runs
 	case err := <-ended:
 		p.t.Fatal(err)
 	}

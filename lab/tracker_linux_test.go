@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// uplink sets the tracked interface of a node, lo, up or down.
-func (p *pair) uplink(n *Node, up bool) {
+// setUplink sets the tracked interface of a node, lo, up or down.
+func (p *pair) setUplink(n *Node, up bool) {
 	p.t.Helper()
 	link, err := n.ns.links.LinkByName("lo")
 	p.must(err)
@@ -33,11 +33,11 @@ any = ["/bin/sh", "-c", 'echo "$HALDIR_NODE $3 $HALDIR_REASON" >>%s', "sh"]
 user = "root"
 `, told)
 	p := newPair(t, spec)
-	ctx := bound(t, patience)
-	p.uplink(p.d1, false)
-	p.served("d2")
-	p.holds(p.d2)
-	p.must(Await(ctx, "d1 to report the reason", func(ctx context.Context) error {
+	ctx := timeoutContext(t, patience)
+	p.setUplink(p.d1, false)
+	p.awaitServedBy("d2")
+	p.awaitHolders(p.d2)
+	mustAwait(ctx, t, "d1 to report the reason", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)
 		if err != nil {
 			return err
@@ -48,21 +48,21 @@ user = "root"
 			return fmt.Errorf("state %s, ineligible %q, tracker %+v", r.State, r.Ineligible, r.Trackers[0])
 		}
 		return nil
-	}))
+	})
 	p.mark("back")
-	p.uplink(p.d1, true)
-	p.state(p.d1, "master")
-	p.served("d1")
-	p.holds(p.d1)
-	reports := p.reports()
+	p.setUplink(p.d1, true)
+	p.awaitState(p.d1, "master")
+	p.awaitServedBy("d1")
+	p.awaitHolders(p.d1)
+	reports := p.stopClient()
 	for _, phase := range []string{"test", "back"} {
 		for _, stream := range []string{"udp", "tcp"} {
-			p.clean(p.report(reports, stream, phase))
+			p.expectNoLoss(reports, stream, phase)
 		}
 	}
 	// On a busy machine, d1 may leave the backup state before the hook for BACKUP starts.
 	want := []string{"MASTER master silent", "FAULT tracker down", "MASTER took over from a lower priority"}
-	p.must(Await(ctx, "the notifications", func(context.Context) error {
+	mustAwait(ctx, t, "the notifications", func(context.Context) error {
 		text, err := os.ReadFile(told)
 		if err != nil {
 			return err
@@ -78,5 +78,5 @@ user = "root"
 			return fmt.Errorf("hooks of d1 ran for %q, want %q", lines, want)
 		}
 		return nil
-	}))
+	})
 }

@@ -65,8 +65,9 @@ func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
 	for _, mode := range yardModes {
 		for _, h := range habits {
 			y.clients.Go(func() {
-				if err := h.client(y, ctx, y.listens[mode+"-"+h.name]); err != nil {
-					t.Errorf("the client of %s-%s: %v", mode, h.name, err)
+				service := mode + "-" + h.name
+				if err := h.client(y, ctx, y.listens[service]); err != nil {
+					t.Errorf("the client of %s: %v", service, err)
 				}
 			})
 		}
@@ -79,31 +80,33 @@ func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
 		to := y.listens[mode+"-kept"]
 		newConnections := fmt.Sprintf("tcp dport %d tcp flags syn", to.Port())
 		y.drop(y.serverOf(mode), newConnections)
-		y.try(trying, to)
+		y.keepConnecting(trying, to)
 	}
-	y.expect("only open connections work", func(status api.Status) error {
+	y.awaitStatus("only open connections work", func(status api.Status) error {
 		if !status.Pair.Served {
 			t.Fatalf("open connections are answered, but the status is %q", status.Pair.Lines)
 		}
-		n := strings.Count(strings.Join(status.Problems, "\n"), "ignore the answers")
+		problems := strings.Join(status.Problems, "\n")
+		n := strings.Count(problems, "ignore the answers")
 		if n != len(yardModes) {
 			return fmt.Errorf("%d problems name both readings", n)
 		}
 		return nil
 	})
 	giveUp()
-	outage := func(what, want string) {
-		y.expect(what, func(status api.Status) error {
-			if status.Pair.Served || !strings.Contains(status.Pair.Text+status.Pair.Remedy, want) {
+	awaitOutage := func(what, want string) {
+		y.awaitStatus(what, func(status api.Status) error {
+			explanation := status.Pair.Text + status.Pair.Remedy
+			if status.Pair.Served || !strings.Contains(explanation, want) {
 				return fmt.Errorf("want an outage with %q", want)
 			}
 			return nil
 		})
 	}
-	y.try(ctx, y.listens["refusing"])
-	outage("a server refuses", "it refuses all connections")
-	y.try(ctx, y.listens["full"])
-	outage("the only server is full", "have reached their upper limit")
+	y.keepConnecting(ctx, y.listens["refusing"])
+	awaitOutage("a server refuses", "it refuses all connections")
+	y.keepConnecting(ctx, y.listens["full"])
+	awaitOutage("the only server is full", "have reached their upper limit")
 }
 
 func newYard(t *testing.T) *yard {
@@ -122,25 +125,26 @@ func newYard(t *testing.T) *yard {
 	spec.Services = nil
 	y.config.WriteString(spec.Configuration())
 	// The verdict names the first service with an outage.
-	full := y.add("full", ForwardNAT, "tcp", extraKeys{server: ", upper = 3"})
+	full := y.addToConfig("full", ForwardNAT, "tcp", extraKeys{server: ", upper = 3"})
 	y.serve(ForwardNAT, "tcp", full)
-	y.add("refusing", ForwardNAT, "tcp", extraKeys{})
+	y.addToConfig("refusing", ForwardNAT, "tcp", extraKeys{})
 	gateway := host(ipv4.segment, hostInside)
-	y.ran(y.Node("rs2"), "ip", "route", "add", ipv4.clientSide.String(), "via", gateway.String())
+	y.mustRun(y.Node("rs2"), "ip", "route", "add", ipv4.clientSide.String(), "via", gateway.String())
 	for _, mode := range yardModes {
 		for _, h := range habits {
 			var keys extraKeys
 			if h.protocol == "tcp" {
 				keys.service = "check = { type = \"tcp\", every = \"20s\", timeout = \"20s\" }\n"
 			}
-			listen := y.add(mode+"-"+h.name, mode, h.protocol, keys)
+			listen := y.addToConfig(mode+"-"+h.name, mode, h.protocol, keys)
 			y.serve(mode, h.protocol, listen)
 		}
 	}
 	y.must(os.WriteFile(c.ConfigPath, []byte(y.config.String()), 0o644))
-	y.must(y.Node("rs1").ApplyRealServer(bound(t, patience)))
+	rs1 := y.Node("rs1")
+	y.mustFinish(rs1.ApplyRealServer)
 	y.must(y.d1.StartDirector())
-	y.expect("the start", func(status api.Status) error {
+	y.awaitStatus("the start", func(status api.Status) error {
 		if !status.Pair.Served || len(status.Problems) > 0 {
 			return fmt.Errorf("the state is %s", status.Pair.State)
 		}
@@ -158,8 +162,8 @@ func (y *yard) serverOf(mode string) *Node {
 // extraKeys are further keys of a service and of its real server, in TOML.
 type extraKeys struct{ service, server string }
 
-// add adds a service with a port of its own to the configuration.
-func (y *yard) add(name, mode, protocol string, keys extraKeys) netip.AddrPort {
+// addToConfig adds a service with a port of its own to the configuration.
+func (y *yard) addToConfig(name, mode, protocol string, keys extraKeys) netip.AddrPort {
 	port := servicePort + uint16(len(y.listens))
 	listen := netip.AddrPortFrom(y.Spec.VIP(), port)
 	y.listens[name] = listen
@@ -178,7 +182,7 @@ const question = "anybody there?"
 
 // serve starts the server of a service. Over UDP it ignores everything but the question.
 func (y *yard) serve(mode, protocol string, listen netip.AddrPort) {
-	y.must(y.serverOf(mode).Do(func() error {
+	y.mustDo(y.serverOf(mode), func() error {
 		if protocol == "tcp" {
 			listener, err := net.Listen("tcp4", fmt.Sprint(":", listen.Port()))
 			if err == nil {
@@ -197,7 +201,7 @@ func (y *yard) serve(mode, protocol string, listen netip.AddrPort) {
 			go echoQuestions(conn)
 		}
 		return err
-	}))
+	})
 }
 
 // listenFreely binds an address that the host does not have yet.
@@ -239,13 +243,16 @@ func (y *yard) watch(d time.Duration) {
 	end := time.Now().Add(d)
 	for time.Now().Before(end) {
 		y.must(syncx.Sleep(y.t.Context(), 2*time.Second))
-		status, err := y.d1.Status(bound(y.t, patience))
+		status, err := y.d1.Status(timeoutContext(y.t, patience))
+		if err != nil {
+			continue
+		}
 		alarm := !status.Pair.Served || len(status.Problems) > 0
-		if err == nil && alarm {
+		if alarm {
 			y.t.Fatalf("a false alarm: %q, %q", status.Pair.Lines, status.Problems)
 		}
 	}
-	y.expect("the traffic of all clients", func(status api.Status) error {
+	y.awaitStatus("the traffic of all clients", func(status api.Status) error {
 		for _, s := range status.Services {
 			i := slices.IndexFunc(habits, func(h habit) bool {
 				return strings.HasSuffix(s.Name, "-"+h.name)
@@ -261,10 +268,12 @@ func (y *yard) watch(d time.Duration) {
 	})
 }
 
-// drop makes a node drop the packets that match an expression of nft.
+// drop makes a node drop the packets that match an expression of nft, unless they come from the director.
 func (y *yard) drop(n *Node, match string) {
-	y.ran(n, "nft", "add table ip test; add chain ip test input { type filter hook input priority 0; };",
-		"add rule ip test input", match, "ip saddr != "+host(ipv4.segment, hostDirector).String(), "drop")
+	const addChain = "add table ip test; add chain ip test input { type filter hook input priority 0; };"
+	director := host(ipv4.segment, hostDirector)
+	addRule := fmt.Sprintf("add rule ip test input %s ip saddr != %s drop", match, director)
+	y.mustRun(n, "nft", addChain, addRule)
 }
 
 // startProxy starts an HAProxy on the client, with its default check. It listens at the ports of the services.
@@ -282,14 +291,15 @@ func (y *yard) startProxy() {
 	path := filepath.Join(y.t.TempDir(), "haproxy.cfg")
 	y.must(os.WriteFile(path, []byte(text), 0o644))
 	argv := []string{testenv.Program(y.t, "haproxy", "haproxy"), "-db", "-f", path}
-	proxy, err := start(client.ns, "haproxy", path+".log", argv, nil, y.t.Output())
+	proxy, err := client.ns.start("haproxy", path+".log", argv, y.t.Output())
 	y.must(err)
 	y.t.Cleanup(func() {
 		_ = proxy.cmd.Process.Kill()
 		<-proxy.ended
 	})
+	lastListener := throughProxy(y.listens[ForwardSNAT+"-proxy"])
 	y.await("HAProxy to listen", func(context.Context) error {
-		conn, err := y.dial("tcp", throughProxy(y.listens[ForwardSNAT+"-proxy"]), patience)
+		conn, err := y.dial("tcp", lastListener, patience)
 		if err != nil {
 			return err
 		}
@@ -320,7 +330,8 @@ func inquire(conn net.Conn) error {
 	if _, err := io.WriteString(conn, question); err != nil {
 		return err
 	}
-	_, err := io.ReadFull(conn, make([]byte, len(question)))
+	echo := make([]byte, len(question))
+	_, err := io.ReadFull(conn, echo)
 	return err
 }
 
@@ -369,21 +380,25 @@ func (y *yard) reset(ctx context.Context, to netip.AddrPort) error {
 // scan sends single SYNs that are as long as those of Linux, from changing addresses. It ignores the answers.
 func (y *yard) scan(ctx context.Context, to netip.AddrPort) error {
 	const (
-		fixedLength   = 20 // of a TCP header without options
-		optionsLength = 20
-		words         = (fixedLength + optionsLength) / 4
-		syn           = 2
-		noOption      = 1
+		fixedLength    = 20 // of a TCP header without options
+		optionsLength  = 20
+		words          = (fixedLength + optionsLength) / 4
+		syn            = 2
+		lengthAndFlags = words<<12 | syn
+		noOption       = 1
 	)
 	options := bytes.Repeat([]byte{noOption}, optionsLength)
 	sent := 0
 	return regularly(ctx, 4*time.Second, func() error {
 		sent++
-		from := host(ipv4.clientSide, hostClient+sent%clientAddresses)
-		segment := append(make([]byte, fixedLength), options...)
-		binary.BigEndian.PutUint16(segment, uint16(20000+sent)) // source port
-		binary.BigEndian.PutUint16(segment[2:], to.Port())      // destination port
-		binary.BigEndian.PutUint16(segment[12:], words<<12|syn) // header length and flags
+		number := hostClient + sent%clientAddresses
+		from := host(ipv4.clientSide, number)
+		sourcePort := uint16(20000 + sent)
+		segment := make([]byte, fixedLength)
+		binary.BigEndian.PutUint16(segment, sourcePort)
+		binary.BigEndian.PutUint16(segment[2:], to.Port())
+		binary.BigEndian.PutUint16(segment[12:], lengthAndFlags)
+		segment = append(segment, options...)
 		packet := rawip.Packet{
 			Source:      from,
 			Destination: to.Addr(),
@@ -430,8 +445,8 @@ func (y *yard) keepalives(ctx context.Context, to netip.AddrPort) error {
 	return inquire(conn)
 }
 
-// try begins a connection twice a second until ctx ends. Each one repeats its SYN twice.
-func (y *yard) try(ctx context.Context, to netip.AddrPort) {
+// keepConnecting begins a connection twice a second until ctx ends. Each one repeats its SYN twice.
+func (y *yard) keepConnecting(ctx context.Context, to netip.AddrPort) {
 	y.clients.Go(func() {
 		for syncx.Sleep(ctx, 500*time.Millisecond) == nil {
 			y.clients.Go(func() {

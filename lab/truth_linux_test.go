@@ -114,7 +114,7 @@ var mistakes = []mistake{
 func TestVerdictAgreesWithClients(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	haldirBinary(t)
+	haldirBinary(t) // build it before the sites start
 	var sites sync.WaitGroup
 	defer sites.Wait()
 	slots := make(chan struct{}, 3)
@@ -122,7 +122,10 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 		slots <- struct{}{}
 		sites.Go(func() {
 			defer func() { <-slots }()
-			t.Run(name, func(t *testing.T) { play(newSite(t, forward, family, service)) })
+			t.Run(name, func(t *testing.T) {
+				s := newSite(t, forward, family, service)
+				play(s)
+			})
 		})
 	}
 	for _, forward := range forwards {
@@ -130,13 +133,13 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 			run(forward+" "+name, forward, family, Service{Protocol: "tcp"}, func(s *site) {
 				for _, m := range mistakes {
 					if slices.Contains(m.forwards, forward) {
-						s.fromTheStart(m)
+						s.playBeforeStart(m)
 					}
 				}
 			})
 		}
 	}
-	later := func(s *site) { s.afterSuccess(noRouteBack, oneWithoutRouteBack) }
+	later := func(s *site) { s.playWhileServing(noRouteBack, oneWithoutRouteBack) }
 	run("dr with a mark", ForwardDR, ipv4, Service{Protocol: "tcp", Extra: "fwmark = 7"}, later)
 	run("nat with UDP", ForwardNAT, ipv6, Service{Protocol: "udp"}, later)
 }
@@ -163,12 +166,12 @@ func newSite(t *testing.T, forward string, family networks, service Service) *si
 	text.WriteString(spec.Configuration())
 	spec.writeService(&text, service, family)
 	s.must(os.WriteFile(c.ConfigPath, []byte(text.String()), 0o644))
-	s.must(c.StartServers(bound(t, patience)))
+	s.mustFinish(c.StartServers)
 	return s
 }
 
-// fromTheStart makes a mistake before the director starts.
-func (s *site) fromTheStart(m mistake) {
+// playBeforeStart makes a mistake before the director starts.
+func (s *site) playBeforeStart(m mistake) {
 	s.must(m.set(s, true))
 	s.must(s.d1.StartDirector())
 	// Without clients there is no alarm unless haldir finds the mistake, and no "serves" unless it has a test.
@@ -178,11 +181,12 @@ func (s *site) fromTheStart(m mistake) {
 	} else if s.tested {
 		want = "OK: d1 serves"
 	}
-	s.expect(m.name+", without clients", func(status api.Status) error {
+	s.awaitStatus(m.name+", without clients", func(status api.Status) error {
 		if pool := status.Services[0].Pool; pool.Up != pool.All {
 			return errors.New("not all real servers are up")
 		}
-		said := strings.Contains(strings.Join(status.Pair.Lines, "\n"), want)
+		lines := strings.Join(status.Pair.Lines, "\n")
+		said := strings.Contains(lines, want)
 		servedWithProblems := status.Pair.Served && len(status.Problems) > 0
 		wantServed := m.found == ""
 		if !said || status.Pair.Served != wantServed || servedWithProblems {
@@ -191,39 +195,39 @@ func (s *site) fromTheStart(m mistake) {
 		return nil
 	})
 	c := s.startClient()
-	s.agree(m.name, c, m.answered)
+	s.awaitAgreement(m.name, c, m.answered)
 	if m.answered != allThrough {
 		s.must(m.set(s, false))
-		s.agree(m.name+", repaired", c, allThrough)
+		s.awaitAgreement(m.name+", repaired", c, allThrough)
 	}
 	c.stop()
-	s.must(s.d1.StopDirector(bound(s.t, patience)))
+	s.stopDirector(s.d1)
 	s.must(os.RemoveAll(s.d1.StateDir()))
 }
 
-// afterSuccess makes mistakes while a client is served.
-func (s *site) afterSuccess(list ...mistake) {
+// playWhileServing makes mistakes while a client is served.
+func (s *site) playWhileServing(list ...mistake) {
 	s.must(s.d1.StartDirector())
 	c := s.startClient()
 	defer c.stop()
-	s.expect("some answers", func(api.Status) error {
+	s.awaitStatus("some answers", func(api.Status) error {
 		if _, n := c.latest(); n < 30 {
 			return fmt.Errorf("there were %d", n)
 		}
 		return nil
 	})
 	for _, m := range list {
-		s.agree("before "+m.name, c, allThrough)
-		s.monitor("before "+m.name, allThrough)
+		s.awaitAgreement("before "+m.name, c, allThrough)
+		s.awaitMonitorResult("before "+m.name, allThrough)
 		s.must(m.set(s, true))
-		s.agree(m.name+", after success", c, m.answered)
-		s.monitor(m.name, m.answered)
+		s.awaitAgreement(m.name+", after success", c, m.answered)
+		s.awaitMonitorResult(m.name, m.answered)
 		s.must(m.set(s, false))
 	}
 }
 
-// expect waits until the status is right, and logs how long that took.
-func (s *site) expect(what string, right func(api.Status) error) {
+// awaitStatus waits until the status is right, and logs how long that took.
+func (s *site) awaitStatus(what string, right func(api.Status) error) {
 	s.t.Helper()
 	begin := time.Now()
 	s.await(what, func(ctx context.Context) error {
@@ -241,10 +245,10 @@ func (s *site) expect(what string, right func(api.Status) error) {
 	})
 }
 
-// agree waits until the client gets a share of its requests through, and the status agrees with it.
-func (s *site) agree(what string, c *asker, want share) {
+// awaitAgreement waits until the client gets a share of its requests through, and the status agrees with it.
+func (s *site) awaitAgreement(what string, c *asker, want share) {
 	s.t.Helper()
-	s.expect(what, func(status api.Status) error {
+	s.awaitStatus(what, func(status api.Status) error {
 		got, _ := c.latest()
 		if got != want || !s.statusAgrees(status, got) {
 			return fmt.Errorf("the client gets %q of its requests through, want %s and a status that agrees", got, want)
@@ -278,9 +282,9 @@ func (s *site) statusAgrees(status api.Status, got share) bool {
 	return false
 }
 
-// monitor waits until the command agrees with the client, as a monitoring system runs it. On a busy machine it may
-// first give up waiting for the director.
-func (s *site) monitor(what string, got share) {
+// awaitMonitorResult waits until the command agrees with the client, as a monitoring system runs it. On a busy
+// machine it may first give up waiting for the director.
+func (s *site) awaitMonitorResult(what string, got share) {
 	s.t.Helper()
 	results := map[share]string{ // the exit status and the beginning of the output
 		allThrough:  "0 OK: d1 serves",
@@ -298,7 +302,8 @@ func (s *site) monitor(what string, got share) {
 			code = exit.ExitCode()
 		}
 		text := fmt.Sprint(code, " ", out)
-		if !strings.HasPrefix(text, want) || strings.Contains(out, "\nOK") {
+		laterLineIsOK := strings.Contains(out, "\nOK")
+		if !strings.HasPrefix(text, want) || laterLineIsOK {
 			return fmt.Errorf("it ends with %s, want %q", text, want)
 		}
 		return nil
@@ -312,7 +317,7 @@ func (s *site) unprepare(wrong bool) (err error) {
 		if wrong {
 			change = n.RemoveRealServer
 		}
-		ctx := bound(s.t, patience)
+		ctx := timeoutContext(s.t, patience)
 		err = errors.Join(err, change(ctx))
 	}
 	return err
@@ -325,12 +330,14 @@ const noGateway = 0
 func (s *site) route(wrong bool, gateway int, servers ...string) (err error) {
 	route := &netlink.Route{Dst: ipNet(s.family.clientSide), Type: unix.RTN_UNREACHABLE}
 	if gateway != noGateway {
-		route = &netlink.Route{Dst: route.Dst, Gw: host(s.family.segment, gateway).AsSlice()}
+		via := host(s.family.segment, gateway)
+		route = &netlink.Route{Dst: route.Dst, Gw: via.AsSlice()}
 	}
 	for _, name := range servers {
-		change := s.Node(name).ns.links.RouteDel
+		links := s.Node(name).ns.links
+		change := links.RouteDel
 		if wrong {
-			change = s.Node(name).ns.links.RouteAdd
+			change = links.RouteAdd
 		}
 		err = errors.Join(err, change(route))
 	}
@@ -376,29 +383,46 @@ func (s *site) startClient() *asker {
 	}}
 	s.t.Cleanup(c.stop)
 	ns := s.Node(Client).ns.fd
-	to := netip.AddrPortFrom(host(s.family.segment, hostVIP), servicePort)
+	vip := host(s.family.segment, hostVIP)
+	to := netip.AddrPortFrom(vip, servicePort)
 	requests.Go(func() {
-		for n := 0; syncx.Sleep(ctx, 500*time.Millisecond) == nil; n++ {
-			c.mu.Lock()
-			c.results = append(c.results, "")
-			c.mu.Unlock()
+		for syncx.Sleep(ctx, 500*time.Millisecond) == nil {
+			i := c.beginRequest()
 			requests.Go(func() {
-				result := noneThrough
-				osthread.Do(func() {
-					if err := netns.Set(ns); err != nil {
-						return
-					}
-					if err := ask(ctx, s.protocol, to); err == nil {
-						result = allThrough
-					}
-				})
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				c.results[n] = result
+				result := s.askFrom(ctx, ns, to)
+				c.endRequest(i, result)
 			})
 		}
 	})
 	return c
+}
+
+// beginRequest records an open request, and returns its index.
+func (c *asker) beginRequest() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.results = append(c.results, "")
+	return len(c.results) - 1
+}
+
+func (c *asker) endRequest(i int, result share) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.results[i] = result
+}
+
+// askFrom sends one request from a namespace. It has its own thread, so that it does not delay other requests.
+func (s *site) askFrom(ctx context.Context, ns netns.NsHandle, to netip.AddrPort) share {
+	result := noneThrough
+	osthread.Do(func() {
+		if err := netns.Set(ns); err != nil {
+			return
+		}
+		if err := ask(ctx, s.protocol, to); err == nil {
+			result = allThrough
+		}
+	})
+	return result
 }
 
 // ask returns nil if a responder answers.
@@ -410,13 +434,15 @@ func ask(ctx context.Context, protocol string, to netip.AddrPort) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	err = conn.SetDeadline(time.Now().Add(timeout))
-	if err == nil && protocol == "udp" {
-		_, err = conn.Write([]byte("haldir lab: who are you?"))
+	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = conn.Read(make([]byte, 16))
+	if protocol == "udp" {
+		if _, err := conn.Write([]byte("haldir lab: who are you?")); err != nil {
+			return err
+		}
 	}
+	_, err = conn.Read(make([]byte, 16))
 	return err
 }
 

@@ -11,49 +11,49 @@ import (
 func TestTwoMachinesAreDirectorsAndRealServersAtOnce(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	spec := dual(ForwardDR)
+	spec := dualStackSpec(ForwardDR)
 	spec.Lab.RealServers = 0
 	spec.Lab.DirectorsServe = true
 	p := newPair(t, spec)
-	serve := func(phase string, master *Node, owners ...string) {
+	expectServing := func(phase string, master *Node, owners ...string) {
 		t.Helper()
-		p.must(master.AwaitPool(bound(t, patience), 2))
-		p.served("d1", "d2")
-		p.owners(allowance, owners...)
+		p.awaitPool(master, 2)
+		p.awaitServedBy("d1", "d2")
+		p.expectARPOwners(allowance, owners...)
 		p.watchARP()
-		p.holds(master)
+		p.awaitHolders(master)
 		for _, n := range p.servers() {
-			p.must(n.VerifyRealServer(bound(t, patience)))
+			p.mustFinish(n.VerifyRealServer)
 			if has, err := n.HasOn("lo", p.Spec.VIP()); err != nil || !has {
 				t.Errorf("%s: %s has the address on lo: %v, %v", phase, n.Name, has, err)
 			}
 		}
 	}
-	serve("test", p.d1, "d1")
+	expectServing("test", p.d1, "d1")
 	p.mark("roles exchanged")
-	p.must(p.d1.StopDirector(bound(t, patience)))
-	p.state(p.d2, "master")
-	serve("roles exchanged", p.d2, "d1", "d2")
+	p.stopDirector(p.d1)
+	p.awaitState(p.d2, "master")
+	expectServing("roles exchanged", p.d2, "d1", "d2")
 	p.mark("and back")
 	p.must(p.d1.StartDirector())
-	p.state(p.d1, "master")
-	serve("and back", p.d1, "d1", "d2")
+	p.awaitState(p.d1, "master")
+	expectServing("and back", p.d1, "d1", "d2")
 
 	// The master stops being a real server, but stays director.
 	p.mark("refused meanwhile")
-	p.healthy("d1", "d2")
-	p.must(p.d1.StopResponder(bound(t, patience)))
-	p.must(p.d1.AwaitPool(bound(t, patience), 1))
-	p.must(p.d1.RemoveRealServer(bound(t, patience)))
+	p.expectNoFindings("d1", "d2")
+	p.mustFinish(p.d1.StopResponder)
+	p.awaitPool(p.d1, 1)
+	p.mustFinish(p.d1.RemoveRealServer)
 	p.mark("without one")
-	p.served("d2")
-	p.holds(p.d1)
+	p.awaitServedBy("d2")
+	p.awaitHolders(p.d1)
 
-	reports := p.reports()
+	reports := p.stopClient()
 	for _, phase := range []string{"test", "roles exchanged", "and back", "without one"} {
 		for _, stream := range p.udpStreams() {
-			p.clean(p.report(reports, stream, phase))
+			p.expectNoLoss(reports, stream, phase)
 		}
 	}
-	p.owners(0, "d1")
+	p.expectARPOwners(0, "d1")
 }

@@ -37,7 +37,8 @@ func upgradeStory(ctx context.Context, t *testing.T, c *Cluster, table []string)
 	if err != nil {
 		t.Errorf("the open connection after the upgrade: %v", err)
 	}
-	if got, err := d1.rules(); err != nil || !slices.Equal(got, table) {
+	got, err := d1.rules()
+	if err != nil || !slices.Equal(got, table) {
 		t.Errorf("after the upgrade the table is %q, %v, want %q", got, err, table)
 	}
 	after, err := d1.Processes()

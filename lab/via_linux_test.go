@@ -13,7 +13,8 @@ import (
 // awaitHealth waits until all services of a node report the health and reason for a real server.
 func (p *pair) awaitHealth(n, real *Node, health, reason string) {
 	p.t.Helper()
-	p.await(fmt.Sprintf("%s %s on %s", real.Name, health, n.Name), func(ctx context.Context) error {
+	what := fmt.Sprintf("%s to be %s on %s", real.Name, health, n.Name)
+	p.await(what, func(ctx context.Context) error {
 		status, err := n.Status(ctx)
 		if err != nil {
 			return err
@@ -38,7 +39,7 @@ func TestChecksThroughTheVirtualAddress(t *testing.T) {
 	testenv.IPVS(t)
 	for _, forward := range forwards {
 		t.Run(forward, func(t *testing.T) {
-			spec := forwarded(forward)
+			spec := forwardingSpec(forward)
 			spec.Lab.CheckVIP = true
 			p := newPair(t, spec)
 			rs1 := p.Node("rs1")
@@ -47,31 +48,34 @@ func TestChecksThroughTheVirtualAddress(t *testing.T) {
 				p.awaitHealth(n, rs1, "up", "")
 				p.awaitHealth(n, rs2, "up", "")
 			}
-			p.served("rs1", "rs2")
+			p.awaitServedBy("rs1", "rs2")
 			if forward == ForwardNAT {
 				return
 			}
-			p.must(rs1.RemoveRealServer(bound(t, patience)))
+			p.mustFinish(rs1.RemoveRealServer)
 			for _, n := range []*Node{p.d1, p.d2} {
 				p.awaitHealth(n, rs1, "down", "virtual address not served")
 				p.awaitHealth(n, rs2, "up", "")
 			}
-			p.must(p.d1.AwaitPool(bound(t, patience), 1))
-			p.must(rs1.ApplyRealServer(bound(t, patience)))
-			p.must(p.d1.AwaitPool(bound(t, patience), 2))
-			p.must(p.d1.StopDirector(bound(t, patience)))
-			p.must(p.d1.Do(func() error {
+			p.awaitPool(p.d1, 1)
+			p.mustFinish(rs1.ApplyRealServer)
+			p.awaitPool(p.d1, 2)
+			p.stopDirector(p.d1)
+			p.mustDo(p.d1, func() error {
 				table, err := os.ReadFile("/proc/thread-self/net/ip_vs")
+				if err != nil {
+					return err
+				}
 				if strings.Contains(string(table), "FWM") {
 					t.Errorf("the stopped director left services:\n%s", table)
 				}
-				return err
-			}))
+				return nil
+			})
 		})
 	}
 }
 
-// awaitVerdict waits until both directors report this pair verdict.
+// awaitVerdict waits until both directors report a pair verdict that contains want.
 func (p *pair) awaitVerdict(want string) {
 	p.t.Helper()
 	for _, n := range []*Node{p.d1, p.d2} {
@@ -94,25 +98,25 @@ func TestAServerWithoutTheVirtualAddressIsFound(t *testing.T) {
 	testenv.IPVS(t)
 	for _, forward := range []string{ForwardDR, ForwardTUN} {
 		t.Run(forward, func(t *testing.T) {
-			p := newPair(t, forwarded(forward))
+			p := newPair(t, forwardingSpec(forward))
 			rs1 := p.Node("rs1")
 			rs2 := p.Node("rs2")
 			p.awaitVerdict("OK")
-			p.must(rs1.RemoveRealServer(bound(t, patience)))
+			p.mustFinish(rs1.RemoveRealServer)
 			for _, n := range []*Node{p.d1, p.d2} {
 				p.awaitHealth(n, rs1, "down", "virtual address not served")
 				p.awaitHealth(n, rs2, "up", "")
 			}
-			p.must(p.d1.AwaitPool(bound(t, patience), 1))
-			p.served("rs2")
+			p.awaitPool(p.d1, 1)
+			p.awaitServedBy("rs2")
 			p.awaitVerdict("OK")
-			p.must(rs2.RemoveRealServer(bound(t, patience)))
+			p.mustFinish(rs2.RemoveRealServer)
 			p.awaitVerdict("Not served: too few real servers")
-			p.must(p.d1.AwaitPool(bound(t, patience), 2))
-			p.must(rs1.ApplyRealServer(bound(t, patience)))
-			p.must(rs2.ApplyRealServer(bound(t, patience)))
+			p.awaitPool(p.d1, 2)
+			p.mustFinish(rs1.ApplyRealServer)
+			p.mustFinish(rs2.ApplyRealServer)
 			p.awaitVerdict("OK")
-			p.served("rs1", "rs2")
+			p.awaitServedBy("rs1", "rs2")
 		})
 	}
 }

@@ -25,8 +25,8 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 	peer := testenv.NewNetns(t)
 	director.Connect(t, "eth0", peer)
 	var directorErr, peerErr error
-	director.Do(t, func() { directorErr = tagged("eth0", net.IPv4(192, 0, 2, 1)) })
-	peer.Do(t, func() { peerErr = tagged("eth0", net.IPv4(192, 0, 2, 2)) })
+	director.Do(t, func() { directorErr = addVLAN("eth0", net.IPv4(192, 0, 2, 1)) })
+	peer.Do(t, func() { peerErr = addVLAN("eth0", net.IPv4(192, 0, 2, 2)) })
 	err := errors.Join(directorErr, peerErr)
 	testenv.Lacks(t, "vlan", err)
 	if err != nil {
@@ -64,7 +64,7 @@ addresses = ["192.0.2.100/24"]
 		}
 	}()
 
-	router := func(state, reason string) {
+	awaitRouter := func(state, reason string) {
 		t.Helper()
 		client := api.NewClient(filepath.Join(folder, "run", api.SocketName))
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -81,11 +81,11 @@ addresses = ["192.0.2.100/24"]
 			select {
 			case <-ctx.Done():
 				t.Fatalf("the router does not become %s because of %q: %+v", state, reason, last.Routers)
-			case <-time.After(20 * time.Millisecond):
+			case <-time.After(20 * time.Millisecond): // ask again
 			}
 		}
 	}
-	router("master", "master silent")
+	awaitRouter("master", "master silent")
 	peer.Do(t, func() {
 		_, found, err := arp.Reach(t.Context(), "eth0.10", netip.MustParseAddr("192.0.2.100"), patience)
 		if err != nil || !found {
@@ -99,11 +99,11 @@ addresses = ["192.0.2.100/24"]
 			t.Error(err)
 		}
 	})
-	router("init", "link down")
+	awaitRouter("init", "link down")
 }
 
-// tagged sets an interface up, and adds an interface for VLAN 10 with an address.
-func tagged(name string, address net.IP) error {
+// addVLAN sets an interface up, and adds an interface for VLAN 10 with an address.
+func addVLAN(name string, address net.IP) error {
 	below, err := netlink.LinkByName(name)
 	if err != nil {
 		return err

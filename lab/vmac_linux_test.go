@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,8 +20,8 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // The virtual router's MAC addresses and interfaces (RFC 9568, section 7.3).
@@ -53,7 +52,7 @@ type tap struct {
 func (p *pair) tap(n *Node) *tap {
 	p.t.Helper()
 	tp := &tap{ended: make(chan struct{})}
-	p.must(p.Node(Switch).Do(func() error {
+	p.mustDo(p.Node(Switch), func() error {
 		ifi, err := net.InterfaceByName(n.Name)
 		if err != nil {
 			return err
@@ -70,13 +69,15 @@ func (p *pair) tap(n *Node) *tap {
 		}
 		tp.conn, err = packet.Listen(ifi, packet.Raw, unix.ETH_P_ALL, &packet.Config{Filter: incoming})
 		return err
-	}))
+	})
 	raw, err := tp.conn.SyscallConn()
 	p.must(err)
-	p.must(raw.Control(func(fd uintptr) {
-		err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)
-	}))
+	var optionErr error
+	err = raw.Control(func(fd uintptr) {
+		optionErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)
+	})
 	p.must(err)
+	p.must(optionErr)
 	go func() {
 		defer close(tp.ended)
 		tp.listen(raw)
@@ -183,7 +184,8 @@ func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
 		return "", err
 	}
 	for _, e := range entries {
-		if bytes.Equal(e.HardwareAddr, mac) && e.State&netlink.NUD_PERMANENT == 0 {
+		learned := e.State&netlink.NUD_PERMANENT == 0
+		if learned && bytes.Equal(e.HardwareAddr, mac) {
 			link, err := links.LinkByIndex(e.LinkIndex)
 			if err != nil {
 				return "", err
@@ -194,8 +196,8 @@ func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
 	return "", nil
 }
 
-// learnt waits until the switch has learned both virtual MAC addresses at the port of a node.
-func (p *pair) learnt(n *Node) {
+// awaitVirtualMACsAt waits until the switch has learned both virtual MAC addresses at the port of a node.
+func (p *pair) awaitVirtualMACsAt(n *Node) {
 	p.t.Helper()
 	p.await("the switch to have the virtual MAC addresses at "+n.Name, func(context.Context) error {
 		for _, mac := range vmacs {
@@ -207,8 +209,8 @@ func (p *pair) learnt(n *Node) {
 	})
 }
 
-// atVirtualMAC checks that the router maps the virtual addresses to the virtual MAC addresses.
-func (p *pair) atVirtualMAC() {
+// expectVirtualMACs checks that the router maps the virtual addresses to the virtual MAC addresses.
+func (p *pair) expectVirtualMACs() {
 	p.t.Helper()
 	for i, vip := range p.Spec.VIPs() {
 		want := vmacs[i].String()
@@ -245,40 +247,38 @@ func TestVirtualMAC(t *testing.T) {
 	spec.Lab.VMAC = true
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
-	p.settled(p.d1, p.d2)
-	p.learnt(p.d1)
+	p.awaitVirtualMACLinks(p.d1, p.d2)
+	p.awaitVirtualMACsAt(p.d1)
 	taps := map[*Node]*tap{p.d1: p.tap(p.d1), p.d2: p.tap(p.d2)}
 	const handovers = 10
 	from := p.d1
 	to := p.d2
 	late := time.Duration(0)
 	for range handovers {
+		// Discard the frames from before this handover.
 		taps[p.d1].take()
 		taps[p.d2].take()
-		result, err := p.api(from).Failover(bound(t, patience), api.FailoverRequest{})
-		p.must(err)
+		result := p.requestFailover(from)
 		if !result.Done {
 			t.Fatalf("handover: %+v", result)
 		}
-		p.served(to.Name)
-		p.settled(to, from)
-		p.learnt(to)
-		new, former := p.lastWordOf(taps[to], taps[from])
-		for _, f := range new {
+		p.awaitServedBy(to.Name)
+		p.awaitVirtualMACLinks(to, from)
+		p.awaitVirtualMACsAt(to)
+		ofNew, ofFormer := p.awaitAnnouncedLast(taps[to], taps[from])
+		for _, f := range ofNew {
 			if strings.HasPrefix(f.what, "ARP operation 1") {
 				t.Errorf("%s sends ARP requests from the virtual MAC address", to.Name)
 			}
 		}
-		for _, f := range former {
-			i := slices.IndexFunc(new, func(n vframe) bool { return n.announce && n.mac == f.mac })
-			if f.at.After(new[i].at) {
-				late = max(late, f.at.Sub(new[i].at))
-			}
+		for _, f := range ofFormer {
+			first := announcementsOf(ofNew, f.mac)[0]
+			late = max(late, f.at.Sub(first.at))
 			if f.itself {
 				t.Errorf("%s answers %s from the same MAC address: %s", from.Name, to.Name, f.what)
 			}
 		}
-		p.atVirtualMAC()
+		p.expectVirtualMACs()
 		from, to = to, from
 	}
 	t.Logf("the former master sent frames from the virtual MAC addresses for up to %v "+
@@ -299,54 +299,56 @@ func TestVirtualMAC(t *testing.T) {
 	// After a crash, the next start removes the interfaces and addresses that remained in the kernel.
 	p.mark("crash")
 	p.must(from.Crash())
-	p.state(to, "master")
-	p.learnt(to)
-	p.must(from.Reboot(bound(t, patience)))
-	p.settled(p.d1, p.d2)
-	p.learnt(p.d1)
-	p.must(p.d2.StopDirector(bound(t, patience)))
-	p.must(p.d1.StopDirector(bound(t, patience)))
+	p.awaitState(to, "master")
+	p.awaitVirtualMACsAt(to)
+	p.mustFinish(from.Reboot)
+	p.awaitVirtualMACLinks(p.d1, p.d2)
+	p.awaitVirtualMACsAt(p.d1)
+	p.stopDirector(p.d2)
+	p.stopDirector(p.d1)
 	for _, n := range []*Node{p.d1, p.d2} {
 		n.expectNoVirtualMAC(t)
 	}
-	reports := p.reports()
+	reports := p.stopClient()
 	for _, stream := range spec.streams() {
-		p.clean(p.report(reports, stream, "test"))
+		p.expectNoLoss(reports, stream, "test")
 	}
 }
 
-// lastWordOf waits for an announcement of both virtual MAC addresses by the new master that comes after all
-// frames of the former master. Each frame that the former master still sends from these addresses makes switches
-// learn its port again. lastWordOf returns the frames of both masters.
-func (p *pair) lastWordOf(successor, predecessor *tap) (new, former []vframe) {
+// announcementsOf returns the frames that announce a MAC address.
+func announcementsOf(frames []vframe, mac string) []vframe {
+	return slicesx.Filter(frames, func(f vframe) bool {
+		return f.announce && f.mac == mac
+	})
+}
+
+// awaitAnnouncedLast waits until the new master has announced both virtual MAC addresses after the last frame of the
+// former master. Each such frame makes switches learn the old port again. It returns the frames of both masters.
+func (p *pair) awaitAnnouncedLast(successor, predecessor *tap) (ofNew, ofFormer []vframe) {
 	p.t.Helper()
 	p.await("the last announcement of the new master", func(context.Context) error {
-		former = append(former, predecessor.take()...)
-		new = append(new, successor.take()...)
+		ofFormer = append(ofFormer, predecessor.take()...)
+		ofNew = append(ofNew, successor.take()...)
 		for _, mac := range []string{vmac4.String(), vmac6.String()} {
-			last := -1
-			for i, f := range new {
-				if f.announce && f.mac == mac {
-					last = i
-				}
-			}
-			if last < 0 {
+			announcements := announcementsOf(ofNew, mac)
+			if len(announcements) == 0 {
 				return fmt.Errorf("it has not announced %s", mac)
 			}
-			for _, f := range former {
-				if f.mac == mac && f.at.After(new[last].at) {
-					return fmt.Errorf("the former master sent %s from %s %v later", f.what, mac, f.at.Sub(new[last].at))
+			last := announcements[len(announcements)-1]
+			for _, f := range ofFormer {
+				if f.mac == mac && f.at.After(last.at) {
+					return fmt.Errorf("the former master sent %s from %s %v later", f.what, mac, f.at.Sub(last.at))
 				}
 			}
 		}
 		return nil
 	})
-	return new, former
+	return ofNew, ofFormer
 }
 
-// settled waits until the virtual MAC interfaces are up on the master and down on the backup, and neither
+// awaitVirtualMACLinks waits until the virtual MAC interfaces are up on the master and down on the backup, and neither
 // reports a problem.
-func (p *pair) settled(master, backup *Node) {
+func (p *pair) awaitVirtualMACLinks(master, backup *Node) {
 	p.t.Helper()
 	for n, want := range map[*Node]string{master: "master", backup: "backup"} {
 		wantUp := want == "master"

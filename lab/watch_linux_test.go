@@ -7,19 +7,19 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// probed waits until the watch has sent ten probes.
-func probed(t *testing.T, w *ARPWatch) {
+// awaitTenProbes waits until the watch has sent ten probes.
+func awaitTenProbes(t *testing.T, w *ARPWatch) {
 	t.Helper()
 	testenv.Await(t, "ten probes", func() bool { return w.probes.Load() > 10 })
 }
 
 func TestAnARPWatchNamesTheOwner(t *testing.T) {
-	c := direct(t)
+	c := newBareCluster(t)
 	w, err := c.WatchARP(c.Spec.VIP(), 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
-	probed(t, w)
+	awaitTenProbes(t, w)
 	r, err := w.Stop()
 	if err != nil {
 		t.Fatal(err)
@@ -36,15 +36,16 @@ func TestAnARPWatchNamesTheOwner(t *testing.T) {
 }
 
 func TestAnARPWatchSeesTwoOwners(t *testing.T) {
-	c := direct(t)
-	if err := addAddress(c.Node("d2").ns, Interface, within(ipv4.segment, hostVIP)); err != nil {
+	c := newBareCluster(t)
+	vip := hostPrefix(ipv4.segment, hostVIP)
+	if err := addAddress(c.Node("d2").ns, Interface, vip); err != nil {
 		t.Fatal(err)
 	}
 	w, err := c.WatchARP(c.Spec.VIP(), 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
-	probed(t, w)
+	awaitTenProbes(t, w)
 	r, err := w.Stop()
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +64,7 @@ func TestAnARPWatchCountsSilence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	probed(t, w)
+	awaitTenProbes(t, w)
 	r, err := w.Stop()
 	if err != nil {
 		t.Fatal(err)
@@ -74,13 +75,13 @@ func TestAnARPWatchCountsSilence(t *testing.T) {
 }
 
 func TestReplyWatchNamesTheSender(t *testing.T) {
-	c := direct(t)
+	c := newBareCluster(t)
 	w, err := c.WatchReplies(c.Spec.VIP())
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := wholeUDP(t, c)
-	r := account(t, client, "start")
+	client := startServedClient(t, c)
+	r := finalUDPReport(t, client, "start")
 	origins, err := w.Stop()
 	if err != nil {
 		t.Fatal(err)
@@ -92,26 +93,26 @@ func TestReplyWatchNamesTheSender(t *testing.T) {
 }
 
 func TestAThousandConnectionsASecondAreAccountedFor(t *testing.T) {
-	c := direct(t)
+	c := newBareCluster(t)
 	c.Spec.Client.UDP = 0
 	c.Spec.Client.TCP = 1000
-	client, err := c.StartClient(bound(t, patience), nil)
+	client, err := c.StartClient(timeoutContext(t, patience), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := client.Until(bound(t, patience), "tcp", "connections", answered); err != nil {
+	if err := client.Until(timeoutContext(t, patience), "tcp", "connections", answered); err != nil {
 		t.Fatal(err)
 	}
-	if err := client.Mark(bound(t, patience), "closed"); err != nil {
+	if err := client.Mark(timeoutContext(t, patience), "closed"); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Node("d1").StopResponder(bound(t, patience)); err != nil {
+	if err := c.Node("d1").StopResponder(timeoutContext(t, patience)); err != nil {
 		t.Fatal(err)
 	}
-	if err := client.Until(bound(t, patience), "tcp", "refusals", unanswered); err != nil {
+	if err := client.Until(timeoutContext(t, patience), "tcp", "refusals", unanswered); err != nil {
 		t.Fatal(err)
 	}
-	reports, err := client.Stop(bound(t, patience))
+	reports, err := client.Stop(timeoutContext(t, patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +124,8 @@ func TestAThousandConnectionsASecondAreAccountedFor(t *testing.T) {
 	if open.Sent == 0 || open.Failed() > 5 {
 		t.Errorf("while it answered = %+v, want no more than the last few without an answer", open)
 	}
-	if closed.Sent != closed.Answered+closed.Refused+closed.Reset {
+	accountedFor := closed.Answered + closed.Refused + closed.Reset
+	if closed.Sent != accountedFor {
 		t.Errorf("after it was closed = %+v, want each connection answered, refused or reset", closed)
 	}
 	if closed.Refused == 0 || closed.Lost != 0 {

@@ -68,7 +68,10 @@ func TestWitnessFindsLastingContradictions(t *testing.T) {
 		},
 	}
 	const holders = 1
-	second := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
+	second := func(n int) time.Time {
+		elapsed := time.Duration(n) * time.Second
+		return start.Add(elapsed)
+	}
 	for _, test := range tests {
 		w := witness{stalls: new(stalls)}
 		for s := range 9 {
@@ -84,8 +87,8 @@ func TestWitnessFindsLastingContradictions(t *testing.T) {
 			w.see(second(s), ok, ticks, alone, holders)
 		}
 		end := start.Add(time.Hour)
-		w.see(start.Add(time.Minute), ok, bad, alone, holders)
-		w.stalls.add(start.Add(time.Minute+time.Second), end)
+		w.see(second(60), ok, bad, alone, holders)
+		w.stalls.add(second(61), end)
 		w.see(end, ok, bad, alone, holders) // the machine stalled in between
 		if len(w.found) > 0 {
 			t.Errorf("short contradictions are reported: %q", w.found)
