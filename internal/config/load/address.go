@@ -49,8 +49,9 @@ func explainVIP(text string, err error) problem {
 	case portErr == nil:
 		return problem{message: "a virtual address has no port", legal: vipLegal}
 	}
-	if host, dotted, _ := strings.Cut(text, "/"); strings.Contains(dotted, ".") {
-		mask := net.ParseIP(dotted).To4()
+	host, afterSlash, _ := strings.Cut(text, "/")
+	if strings.Contains(afterSlash, ".") {
+		mask := net.ParseIP(afterSlash).To4()
 		if bits, _ := net.IPMask(mask).Size(); bits > 0 {
 			return problem{
 				message:    "expected a prefix length, not a mask",
@@ -167,8 +168,9 @@ func portWithoutBrackets(text string) (host netip.Addr, port uint16, ok bool) {
 
 // checkBrackets returns a problem if text is an address in brackets without a port.
 func checkBrackets(text, legal string) problem {
-	inner := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
-	inBrackets := len(text) == len(inner)+len("[]")
+	inner, opened := strings.CutPrefix(text, "[")
+	inner, closed := strings.CutSuffix(inner, "]")
+	inBrackets := opened && closed
 	if _, err := netip.ParseAddr(inner); err != nil || !inBrackets {
 		return problem{}
 	}
@@ -323,7 +325,7 @@ func checkInterface(name string) problem {
 			suggestion: strconv.Quote(device),
 		}
 	}
-	if device := strings.TrimSuffix(name, ":"); device != name && isName(device) {
+	if device, endsInColon := strings.CutSuffix(name, ":"); endsInColon && isName(device) {
 		return problem{
 			message:    "the colon does not belong to the name",
 			legal:      interfaceLegal,

@@ -46,8 +46,9 @@ const authenticationWarning = "simple-text authentication does not stop attacker
 func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 	for _, p := range before {
 		bothIPv6 := p.parsed.Is6() && f.parsed.Is6()
+		sameScope := p.parsed.IsLinkLocalUnicast() == f.parsed.IsLinkLocalUnicast()
 		switch {
-		case bothIPv6 && p.parsed.IsLinkLocalUnicast() != f.parsed.IsLinkLocalUnicast():
+		case bothIPv6 && !sameScope:
 			return problem{
 				message: "link-local and other peers need different source addresses, but all adverts come from one",
 				legal:   "IPv6 peers of one kind: all link-local, or none",
@@ -89,8 +90,10 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 			continue
 		}
 		first := peers[0].parsed
-		sources := slicesx.Filter(doc.host.addressesOn(b.VRRP.Interface, first), func(a netip.Addr) bool {
-			return !doc.host.vips[a] && a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
+		ownAddresses := doc.host.addressesOn(b.VRRP.Interface, first)
+		sources := slicesx.Filter(ownAddresses, func(a netip.Addr) bool {
+			sameScope := a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
+			return sameScope && !doc.host.vips[a]
 		})
 		isOwnSource := func(p listed[netip.Addr]) bool { return slices.Contains(sources, p.parsed) }
 		if len(sources) == 0 || slices.ContainsFunc(peers, isOwnSource) {
@@ -100,6 +103,8 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 		const consequence = "the other nodes drop its adverts, so there are several masters"
 		candidates := commaList(sortedText(sources, netip.Addr.Compare))
 		legal := fmt.Sprintf("this node's address on %s: %s", b.VRRP.Interface, syntax.Shorten(candidates))
+		nodes := len(b.Priorities.ByNode)
+		peerForEachNode := nodes > 0 && len(peers) >= nodes
 		onThisHost := func(p listed[netip.Addr]) bool { return interfaceOf[p.parsed] != "" }
 		if i := slices.IndexFunc(peers, onThisHost); i >= 0 {
 			doc.report.fault(peers[i].place, problem{
@@ -107,7 +112,7 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 					interfaceOf[peers[i].parsed], b.VRRP.Interface, consequence),
 				legal: legal,
 			})
-		} else if nodes := len(b.Priorities.ByNode); nodes > 0 && len(peers) >= nodes {
+		} else if peerForEachNode {
 			doc.report.fault(peers[0].place, problem{
 				message: "there is a peer for each node, but none of them is this node: " + consequence,
 				legal:   legal,

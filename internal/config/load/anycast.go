@@ -25,10 +25,12 @@ var defaultAnycast = defaults[config.Anycast](anycastKeys)
 func (l *loader) decodeAnycast(t *table) *anycastBlock {
 	b := &anycastBlock{Anycast: defaultAnycast(), table: t}
 	t.fill(anycastKeys, &b.Anycast)
-	b.addresses, _ = readList[netip.Addr](t, "addresses", parsed[netip.Addr]{anycastLegal, parseAnycast}, nil)
+	anycastAddress := parsed[netip.Addr]{anycastLegal, parseAnycast}
+	b.addresses, _ = readList[netip.Addr](t, "addresses", anycastAddress, nil)
 	b.Addresses = parsedValues(b.addresses)
 	listNode := t.child("addresses") // nil only if b.addresses is empty
-	if len(b.addresses) == 0 || len(b.addresses) < len(listNode.Children) {
+	incomplete := len(b.addresses) == 0 || len(b.addresses) < len(listNode.Children)
+	if incomplete {
 		l.vipsUnknown = true
 	}
 	for _, a := range b.Addresses {
@@ -113,7 +115,10 @@ func (doc *document) checkAnycast() {
 			taken := problem{message: f.parsed.String() + " is already a virtual address"}
 			if doc.holders[f.parsed] != nil {
 				doc.report.add(f.place, taken)
-			} else if seen.claim(f.parsed, f.place, &doc.report, taken) {
+				continue
+			}
+			unique := seen.claim(f.parsed, f.place, &doc.report, taken)
+			if unique {
 				doc.checkOutsideNetworks(f)
 			}
 		}

@@ -43,7 +43,8 @@ func TestAnycastMistakeGivesOneMessage(t *testing.T) {
 		{minimal + listen("'192.0.2.100:80'"), "a service for each"},
 	}
 	for _, test := range tests {
-		_, err := Files(write(t, "haldir.toml", test.text), testHost())
+		path := writeTempFile(t, "haldir.toml", test.text)
+		_, err := Files(path, testHost())
 		got := errorText(err)
 		several := strings.Contains(got, "\n")
 		if several || !strings.Contains(got, test.want) {
@@ -61,7 +62,7 @@ func TestServiceAtAnycastAddressIsStatelessByDefault(t *testing.T) {
 		{line: "stateless = false", scheduler: "wlc", stateless: false},
 	}
 	for _, test := range tests {
-		path := write(t, "haldir.toml", anycastService+test.line)
+		path := writeTempFile(t, "haldir.toml", anycastService+test.line)
 		s := load(t, path, testHost()).Services[0]
 		if s.Stateless != test.stateless || s.Scheduler != test.scheduler {
 			t.Errorf("with %q: stateless is %t, and the scheduler %s", test.line, s.Stateless, s.Scheduler)
@@ -76,7 +77,7 @@ func TestAnycastAddressInANetworkOfTheHostIsAWarning(t *testing.T) {
 	host := testHost()
 	host.RequireDirector = false // as in haldir check
 	text := strings.Replace(anycastEdge, "203.0.113.10", "10.1.0.100", 1)
-	c := load(t, write(t, "haldir.toml", text), host)
+	c := loadText(t, text, host)
 	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Message, "in the network of eth10") {
 		t.Errorf("got the warnings %v", c.Warnings)
 	}

@@ -37,8 +37,8 @@ func parseAPIListen(text string) (netip.AddrPort, problem) {
 
 func (l *loader) decodeAPI(t *table) {
 	t.fill(apiKeys, &l.config.API)
-	hostName := matching(hostNameLegal, "not a host name", hostNamePattern().MatchString)
-	hosts, _ := readList(t, "hosts", hostName, refuseDuplicates[string]("this name occurs twice", hostNameLegal))
+	noDuplicates := refuseDuplicates[string]("this name occurs twice", hostNameLegal)
+	hosts, _ := readList(t, "hosts", hostNameKind(), noDuplicates)
 	l.config.API.Hosts = parsedValues(hosts)
 	onLoopback := l.config.API.Listen.Addr().IsLoopback()
 	if len(hosts) > 0 && t.valid("listen") && !onLoopback {

@@ -18,15 +18,13 @@ type Backups map[string]string
 // backup, backUp first renames that file by appending a number.
 func (made Backups) backUp(path string, linkOrRename func(from, to string) error) error {
 	backup := path + backupSuffix
+	digest := digestOfFile(backup)
+	ours := digest != "" && digest == made[backup]
 	var err error
-	if digest := digestOfFile(backup); digest != "" && digest == made[backup] {
+	if ours {
 		err = os.Remove(backup)
 	} else if exists(backup) {
-		number := 1
-		for exists(fmt.Sprint(backup, ".", number)) {
-			number++
-		}
-		err = os.Rename(backup, fmt.Sprint(backup, ".", number))
+		err = os.Rename(backup, withUnusedNumber(backup))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -36,6 +34,16 @@ func (made Backups) backUp(path string, linkOrRename func(from, to string) error
 	}
 	made[backup] = digestOfFile(backup)
 	return nil
+}
+
+// withUnusedNumber returns the first of path.1, path.2 and so on that does not exist.
+func withUnusedNumber(path string) string {
+	for number := 1; ; number++ {
+		numbered := fmt.Sprintf("%s.%d", path, number)
+		if !exists(numbered) {
+			return numbered
+		}
+	}
 }
 
 func exists(path string) bool {

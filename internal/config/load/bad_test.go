@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// golden compares got with the file at path.
-func golden(t *testing.T, path, got string) {
+// checkGolden compares got with the file at path.
+func checkGolden(t *testing.T, path, got string) {
 	t.Helper()
 	if *update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
@@ -36,7 +36,7 @@ func golden(t *testing.T, path, got string) {
 }
 
 // testHost returns the director lvs1, which has the virtual address 192.0.2.100 and a private network on
-// eth1.
+// eth10.
 func testHost() Options {
 	ifi := func(index int, name string, flags net.Flags) net.Interface {
 		return net.Interface{Index: index, Name: name, MTU: 1500, Flags: net.FlagUp | flags}
@@ -97,7 +97,7 @@ func TestBad(t *testing.T) {
 			if severalMessages != severalMistakes {
 				t.Errorf("one mistake gave %d messages", len(found))
 			}
-			golden(t, strings.TrimSuffix(file, ".toml")+".txt", found.Error()+"\n")
+			checkGolden(t, goldenFile(file), found.Error()+"\n")
 		})
 	}
 	for name := range variants {

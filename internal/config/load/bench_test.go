@@ -19,9 +19,15 @@ priority = 100
 addresses = ["192.0.2.150/24"]
 `)
 	const realsPerService, hostsPerNetwork = 4, 250
+	const service = `
+[[service]]
+name = "s%05d"
+listen = ["192.0.2.150:%d"]
+scheduler = "wrr"
+`
 	for i := range 10000 {
-		fmt.Fprintf(&text, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"192.0.2.150:%d\"]\nscheduler = \"wrr\"\n",
-			i, 10000+i)
+		port := 10000 + i
+		fmt.Fprintf(&text, service, i, port)
 		network := i / hostsPerNetwork
 		for j := range realsPerService {
 			server := i*realsPerService + j

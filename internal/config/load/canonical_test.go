@@ -30,14 +30,14 @@ func canonicalText(c *config.Config) string {
 		Sync     any   `toml:"connection_sync"`
 		IPVS     any   `toml:"ipvs"`
 	}{
-		VRRP:     texts(head.VRRP),
-		Anycast:  texts(head.Anycast),
-		Groups:   texts(head.Groups),
-		Services: texts(services),
+		VRRP:     asStructs(head.VRRP),
+		Anycast:  asStructs(head.Anycast),
+		Groups:   asStructs(head.Groups),
+		Services: asStructs(services),
 		IPVS:     head.IPVS,
 	}
 	if c.Sync != nil {
-		doc.Sync = connectionSyncKeys.canonical(c.Sync).text()
+		doc.Sync = connectionSyncKeys.canonical(c.Sync).asStruct()
 	}
 	var b bytes.Buffer
 	enc := toml.NewEncoder(&b)
@@ -48,20 +48,20 @@ func canonicalText(c *config.Config) string {
 	return b.String()
 }
 
-// text returns a struct with the keys in their canonical order.
-func (s canonicalBlock) text() any {
-	fields := make([]reflect.StructField, 0, len(s.keys))
-	values := make([]any, 0, len(s.keys))
-	for i, k := range s.keys {
-		value := s.values[i]
-		if k.traits&omitEmpty != 0 && empty(value) {
+// asStruct returns a struct with the keys in their canonical order.
+func (b canonicalBlock) asStruct() any {
+	fields := make([]reflect.StructField, 0, len(b.keys))
+	values := make([]any, 0, len(b.keys))
+	for i, k := range b.keys {
+		value := b.values[i]
+		if k.traits.has(omitEmpty) && empty(value) {
 			continue
 		}
 		switch inner := value.(type) {
 		case canonicalBlock:
-			value = inner.text()
+			value = inner.asStruct()
 		case []canonicalBlock:
-			value = texts(inner)
+			value = asStructs(inner)
 		}
 		fields = append(fields, reflect.StructField{
 			Name: k.digestName(),
@@ -77,13 +77,13 @@ func (s canonicalBlock) text() any {
 	return out.Interface()
 }
 
-func texts(blocks []canonicalBlock) []any {
+func asStructs(blocks []canonicalBlock) []any {
 	if len(blocks) == 0 {
 		return nil
 	}
 	all := make([]any, len(blocks))
-	for i, s := range blocks {
-		all[i] = s.text()
+	for i, b := range blocks {
+		all[i] = b.asStruct()
 	}
 	return all
 }

@@ -1,15 +1,27 @@
 package load
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
+
+// routerOn returns a [[vrrp]] block. The argument addresses is the content of a TOML list.
+func routerOn(ifname, addresses string) string {
+	const block = `[[vrrp]]
+name = "edge"
+interface = %q
+router_id = 51
+addresses = [%s]
+`
+	return fmt.Sprintf(block, ifname, addresses)
+}
 
 // A direct cable between the nodes loses its carrier when the other node is switched off. Just then this node
 // must take over.
 func TestSeparateElectionInterfaceCausesWarning(t *testing.T) {
 	text := func(addresses, key string) string {
-		return "[[vrrp]]\nname = \"edge\"\ninterface = \"eth10\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" + key
+		return routerOn("eth10", addresses) + key
 	}
 	const elsewhere = `"192.0.2.100/24 dev eth0"`
 	const warning = "none of the addresses is on this interface"
@@ -37,12 +49,13 @@ func TestSeparateElectionInterfaceCausesWarning(t *testing.T) {
 func TestAnInterfaceMayBeGivenByAnotherOfItsNames(t *testing.T) {
 	host := testHost()
 	host.KernelName = func(name string) string { return strings.Replace(name, "enp2s0", "eth0", 1) }
-	text := "[[vrrp]]\nname = \"edge\"\ninterface = \"enp2s0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\n"
+	text := routerOn("enp2s0", `"192.0.2.100/24"`)
 	c := loadText(t, text, host)
 	if c.VRRP[0].Interface != "eth0" || !strings.Contains(canonicalText(c), `interface = "enp2s0"`) {
 		t.Errorf("interface %q, want eth0, and the other name in:\n%s", c.VRRP[0].Interface, canonicalText(c))
 	}
-	_, err := tryLoadText(t, strings.Replace(text, "/24", "/24 dev enp2s0", 1), host)
+	withDev := routerOn("enp2s0", `"192.0.2.100/24 dev enp2s0"`)
+	_, err := tryLoadText(t, withDev, host)
 	if err == nil || !strings.Contains(err.Error(), `enp2s0 is an alternative name`) {
 		t.Errorf("with dev: %v", err)
 	}
@@ -53,9 +66,8 @@ func TestAddressOnLoopbackCausesWarning(t *testing.T) {
 	host := testHost()
 	host.Interfaces = func() ([]string, error) { return []string{"lo", "eth0"}, nil }
 	for ifname, warned := range map[string]bool{"lo": true, "eth0": false} {
-		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"" + ifname +
-			"\"\nrouter_id = 51\naddresses = [\"192.0.2.100/32\"]\n"
-		c := load(t, write(t, ifname+".toml", text), host)
+		text := routerOn(ifname, `"192.0.2.100/32"`)
+		c := loadText(t, text, host)
 		got := strings.Contains(c.Warnings.Error(), "directors cannot have a virtual address on lo")
 		if got != warned {
 			t.Errorf("%s: warned %v: %v", ifname, got, c.Warnings)

@@ -16,26 +16,28 @@ import (
 // Changes returns the differences between two configurations, one per line, in the terms that the configuration files
 // use. Secrets are masked.
 func Changes(old, next *config.Config) []string {
-	routerName := func(v *config.VRRP) string { return v.Name }
-	groupName := func(g *config.SyncGroup) string { return g.Name }
-	anycastName := func(a *config.Anycast) string { return a.Name }
-	serviceName := func(s *config.Service) string { return s.Name }
+	routers := labeler[config.VRRP]{`virtual router "%s"`, func(v *config.VRRP) string { return v.Name }}
+	groups := labeler[config.SyncGroup]{`sync group "%s"`, func(g *config.SyncGroup) string { return g.Name }}
+	anycast := labeler[config.Anycast]{`anycast "%s"`, func(a *config.Anycast) string { return a.Name }}
+	services := labeler[config.Service]{`service "%s"`, func(s *config.Service) string { return s.Name }}
 	noName := func(*config.ConnectionSync) string { return "" }
+	connectionSync := labeler[config.ConnectionSync]{"connection_sync%s", noName}
 
 	var c changes
 	c.keys("node", nodeKeys, old, next)
 	compareRouters := func(label string, a, b *config.VRRP) {
 		c.keys(label, vrrpKeys, a, b)
-		if a.InterfaceTemplate == b.InterfaceTemplate && a.InterfaceTemplate != "" {
+		sameTemplate := a.InterfaceTemplate != "" && a.InterfaceTemplate == b.InterfaceTemplate
+		if sameTemplate { // it may still yield a different interface
 			c.value(label+": interface", "", a.Interface, b.Interface)
 		}
 	}
-	pairByName(&c, `virtual router "%s"`, old.VRRP, next.VRRP, routerName, compareRouters)
-	compareBlocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, groupName)
-	compareBlocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, anycastName)
+	pairByName(&c, routers, old.VRRP, next.VRRP, compareRouters)
+	compareBlocks(&c, groups, syncGroupKeys, old.SyncGroups, next.SyncGroups)
+	compareBlocks(&c, anycast, anycastKeys, old.Anycast, next.Anycast)
 	was, now := config.Different(old, next)
-	compareBlocks(&c, `service "%s"`, serviceKeys, was, now, serviceName)
-	compareBlocks(&c, "connection_sync%s", connectionSyncKeys, asList(old.Sync), asList(next.Sync), noName)
+	compareBlocks(&c, services, serviceKeys, was, now)
+	compareBlocks(&c, connectionSync, connectionSyncKeys, asList(old.Sync), asList(next.Sync))
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
 	c.keys("api", apiKeys, &old.API, &next.API)
@@ -56,8 +58,8 @@ func (c *changes) addf(format string, args ...any) { *c = append(*c, fmt.Sprintf
 
 // keys compares two blocks, key by key.
 func (c *changes) keys(label string, s *section, old, next any) {
-	a := s.canonical(old)
-	b := s.canonical(next)
+	oldValues := s.canonical(old).values
+	nextValues := s.canonical(next).values
 	for i := range s.keys {
 		k := &s.keys[i]
 		if k.parts != nil {
@@ -65,18 +67,19 @@ func (c *changes) keys(label string, s *section, old, next any) {
 			continue
 		}
 		name := label + ": " + k.name
+		was, now := oldValues[i], nextValues[i]
 		partlySecret := k.name == "notify" || k.name == "move"
-		if was, isTable := a.values[i].(map[string]any); isTable && partlySecret {
-			c.table(name, "", was, b.values[i].(map[string]any))
+		if oldTable, isTable := was.(map[string]any); isTable && partlySecret {
+			c.table(name, "", oldTable, now.(map[string]any))
 			continue
 		}
 		if k.name == "priority" {
 			name += " of" // the name of the node follows
 		}
-		if k.traits&sensitive != 0 {
-			c.secretValue(name, a.values[i], b.values[i])
+		if k.traits.has(sensitive) {
+			c.secretValue(name, was, now)
 		} else {
-			c.value(name, "", k.shown(a.values[i]), k.shown(b.values[i]))
+			c.value(name, "", k.shown(was), k.shown(now))
 		}
 	}
 }
@@ -88,11 +91,13 @@ func (c *changes) parts(label, key string, old, next any) {
 		compare := func(label string, a, b *config.Tracker) {
 			c.table(label+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
 		}
-		pairByName(c, label+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, compare)
+		labels := labeler[config.Tracker]{label + ": tracker %s", (*config.Tracker).Name}
+		pairByName(c, labels, old, next.([]config.Tracker), compare)
 	case []config.Check:
 		c.checks(label, old, next.([]config.Check))
 	case []config.Real:
-		compareBlocks(c, label+": real server %s", realKeys, old, next.([]config.Real), (*config.Real).String)
+		labels := labeler[config.Real]{label + ": real server %s", (*config.Real).String}
+		compareBlocks(c, labels, realKeys, old, next.([]config.Real))
 	default:
 		c.value(label+": "+key, "", old, next)
 	}
@@ -109,7 +114,8 @@ func (c *changes) checks(label string, old, next []config.Check) {
 		}
 		return fmt.Sprintf(" %s of port %d", k.Type, k.Port)
 	}
-	pairByName(c, label+": check%s", old, next, name, func(label string, a, b *config.Check) {
+	labels := labeler[config.Check]{label + ": check%s", name}
+	pairByName(c, labels, old, next, func(label string, a, b *config.Check) {
 		c.table(label+":", b.Type, canonicalRealCheck(*a), canonicalRealCheck(*b))
 	})
 }
@@ -168,7 +174,8 @@ func entries(v any) (map[string]any, bool) {
 	case canonicalBlock:
 		all := make(map[string]any, len(v.keys))
 		for i := range v.keys {
-			all[v.keys[i].name] = v.keys[i].shown(v.values[i])
+			k := &v.keys[i]
+			all[k.name] = k.shown(v.values[i])
 		}
 		return all, true
 	}
@@ -236,8 +243,8 @@ func formatValue(v any) string {
 func (k *key) shown(value any) any {
 	switch {
 	case value == "" && k.preset != "":
-		return strings.Trim(k.preset, `"`) // omitted in the canonical form
-	case value == int64(0) && k.traits&omitEmpty != 0:
+		return k.presetText() // omitted in the canonical form
+	case value == int64(0) && k.traits.has(omitEmpty):
 		return nil
 	}
 	return value
@@ -251,24 +258,32 @@ func asList[T any](block *T) []T {
 	return []T{*block}
 }
 
+// labeler makes the labels for the elements of a list.
+type labeler[T any] struct {
+	format string // the first %s stands for the name
+	name   func(*T) string
+}
+
+func (l labeler[T]) label(name string) string { return strings.Replace(l.format, "%s", name, 1) }
+
 // compareBlocks compares two lists of blocks with pairByName. It compares matching blocks by the keys of section s.
-func compareBlocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {
-	pairByName(c, format, old, next, name, func(label string, a, b *T) { c.keys(label, s, a, b) })
+func compareBlocks[T any](c *changes, labels labeler[T], s *section, old, next []T) {
+	pairByName(c, labels, old, next, func(label string, a, b *T) {
+		c.keys(label, s, a, b)
+	})
 }
 
 // pairByName matches the elements of two lists by name. It reports elements that are in only one list, and compares the
 // matching pairs. Elements with the same name are matched in order.
-func pairByName[T any](
-	c *changes, format string, old, next []T, name func(*T) string, compare func(label string, a, b *T),
-) {
+func pairByName[T any](c *changes, labels labeler[T], old, next []T, compare func(label string, a, b *T)) {
 	unmatched := make(map[string][]*T) // the elements of old that have no partner yet, by name
 	for i := range old {
-		id := name(&old[i])
+		id := labels.name(&old[i])
 		unmatched[id] = append(unmatched[id], &old[i])
 	}
 	for i := range next {
-		id := name(&next[i])
-		label := strings.Replace(format, "%s", id, 1)
+		id := labels.name(&next[i])
+		label := labels.label(id)
 		if candidates := unmatched[id]; len(candidates) > 0 {
 			unmatched[id] = candidates[1:]
 			if !reflect.DeepEqual(candidates[0], &next[i]) {
@@ -279,8 +294,9 @@ func pairByName[T any](
 		c.addf("%s added", label)
 	}
 	for i := range old {
-		if id := name(&old[i]); slices.Contains(unmatched[id], &old[i]) {
-			c.addf("%s removed", strings.Replace(format, "%s", id, 1))
+		id := labels.name(&old[i])
+		if slices.Contains(unmatched[id], &old[i]) {
+			c.addf("%s removed", labels.label(id))
 		}
 	}
 }

@@ -264,7 +264,8 @@ func TestNoDifferenceIsLeftOut(t *testing.T) {
 		default:
 			return
 		}
-		if changes := Changes(load(), next); len(changes) == 0 {
+		original := load()
+		if changes := Changes(original, next); len(changes) == 0 {
 			t.Errorf("another %s is no change", name)
 		}
 	}

@@ -136,5 +136,9 @@ const hostNameLegal = "a host name of up to 253 ASCII letters, digits, '.', '_',
 var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 
 func (t *table) hostName(key string) field[string] {
-	return read[string](t, key, matching(hostNameLegal, "not a host name", hostNamePattern().MatchString))
+	return read[string](t, key, hostNameKind())
+}
+
+func hostNameKind() parsed[string] {
+	return matching(hostNameLegal, "not a host name", hostNamePattern().MatchString)
 }

@@ -84,7 +84,8 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	e.BodyRegexp = pattern.value
 	e.Headers = t.stringTable("headers", func(name, _ string) error {
 		expect := healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}
-		return healthcheck.Encode(healthcheck.HTTP{Expect: expect}).Validate("http")
+		options := healthcheck.Encode(healthcheck.HTTP{Expect: expect})
+		return options.Validate("http")
 	})
 	t.finish()
 	return e
@@ -158,11 +159,10 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	}
 	warns := warning.good && warning.value != 0
 	if warns && failure.good && warning.value <= failure.value {
+		limit := phrase.Duration(failure.value, phrase.Exact)
 		t.found.add(warning.place, problem{
-			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late",
-				phrase.Duration(failure.value, phrase.Exact)),
-			legal: fmt.Sprintf("more than %q, or %q for no warning",
-				phrase.Duration(failure.value, phrase.Exact), "0s"),
+			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late", limit),
+			legal:   fmt.Sprintf(`more than %q, or "0s" for no warning`, limit),
 		})
 	}
 
@@ -180,7 +180,7 @@ func readTLSKeys(t *table) healthcheck.TLS {
 }
 
 // defaultExpiryWarning is two weeks.
-const defaultExpiryWarning = 336 * time.Hour
+const defaultExpiryWarning = 14 * 24 * time.Hour
 
 func expirySpan() span {
 	const year = 365 * 24 * time.Hour

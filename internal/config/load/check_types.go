@@ -108,9 +108,10 @@ func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	before := len(t.found.findings)
 	spec := k.read(t)
 	options := healthcheck.Encode(spec)
-	revealed := healthcheck.Options(t.found.secrets.RevealJSON(string(options)))
+	withSecrets := t.found.secrets.RevealJSON(string(options))
 	reported := t.found.findings[before:].haveErrors()
-	if err := revealed.Validate(k.name); err != nil && !reported {
+	err := healthcheck.Options(withSecrets).Validate(k.name)
+	if err != nil && !reported {
 		t.found.add(t.as(theBlock), problem{message: err.Error()})
 	}
 	if exec, ok := spec.(healthcheck.Exec); ok {
@@ -121,7 +122,10 @@ func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 
 // checkSpec reports prob at f if spec, which holds the value of f, is invalid for this kind of check.
 func (t *table) checkSpec(f field[string], kind string, spec healthcheck.Spec, prob problem) {
-	if f.good && healthcheck.Encode(spec).Validate(kind) != nil {
+	if !f.good {
+		return
+	}
+	if err := healthcheck.Encode(spec).Validate(kind); err != nil {
 		t.found.add(f.place, prob)
 	}
 }
@@ -163,7 +167,8 @@ func readDNS(t *table) healthcheck.Spec {
 			suggestion: strconv.Quote(u.Hostname()),
 		})
 	}
-	t.checkSpec(name, "dns", healthcheck.DNS{Name: name.value}, problem{message: "not a domain name", legal: nameLegal})
+	notDomainName := problem{message: "not a domain name", legal: nameLegal}
+	t.checkSpec(name, "dns", healthcheck.DNS{Name: name.value}, notDomainName)
 
 	// Each name has one form, so that the digest is the same.
 	canonical := strings.TrimSuffix(strings.ToLower(name.value), ".") + "."
@@ -192,7 +197,8 @@ func readGRPC(t *table) healthcheck.GRPC {
 	host := t.str("host", legal)
 	tooLong := problem{message: "too long", legal: "up to 1024 bytes"}
 	t.checkSpec(service, "grpc", healthcheck.GRPC{Service: service.value}, tooLong)
-	t.checkSpec(host, "grpc", healthcheck.GRPC{Host: host.value}, problem{message: "not a host name", legal: legal})
+	notHostName := problem{message: "not a host name", legal: legal}
+	t.checkSpec(host, "grpc", healthcheck.GRPC{Host: host.value}, notHostName)
 	return healthcheck.GRPC{Service: service.value, Host: host.value}
 }
 
@@ -277,8 +283,9 @@ func canonicalOptions(options healthcheck.Options) map[string]any {
 	if err != nil {
 		panic("reading check options: " + err.Error()) // they were encoded by this package
 	}
-	// A zero expiry_warning is not the default, so it must be explicit. min_version identifies the types with TLS.
-	if keys["min_version"] != nil && keys["expiry_warning"] == nil {
+	// A zero expiry_warning is not the default, so it must be explicit.
+	usesTLS := keys["min_version"] != nil
+	if usesTLS && keys["expiry_warning"] == nil {
 		keys["expiry_warning"] = "0s"
 	}
 	return keys

@@ -95,7 +95,7 @@ func (doc *document) checkStateless(b *serviceBlock) {
 
 // checkSync checks that [connection_sync] has something to synchronise.
 func (doc *document) checkSync() {
-	hasBlocks := len(doc.vrrp)+len(doc.anycast) > 0
+	hasBlocks := len(doc.vrrp) > 0 || len(doc.anycast) > 0
 	if doc.sync != nil && hasBlocks && len(doc.services) == 0 {
 		doc.report.add(doc.sync.place, problem{
 			message: "there is no [[service]], so there are no connections to synchronise",
@@ -122,8 +122,9 @@ func (doc *document) checkPresent(at place, name string) {
 		legal:      alternatives(doc.interfaces),
 		suggestion: nearestQuoted(device, doc.interfaces),
 	}
+	isAlternativeName := doc.opt.KernelName != nil && doc.opt.KernelName(name) != name
 	switch {
-	case doc.opt.KernelName != nil && doc.opt.KernelName(name) != name:
+	case isAlternativeName:
 		doc.report.add(at, problem{
 			message: name + " is an alternative name, which only the key interface accepts",
 			legal:   strconv.Quote(doc.opt.KernelName(name)),

@@ -85,7 +85,8 @@ func TestAddressesMayUseOtherInterfaces(t *testing.T) {
 // The warning names the missing interface and suggests an existing one.
 func TestMissingInterfacesAreAwaited(t *testing.T) {
 	const sync = "[connection_sync]\ninterface = \"eth11\"\nid = 7\n"
-	file := write(t, "a.toml", strings.Replace(continuityDoc, "eth0", "eth1", 1)+sync)
+	onMissingInterface := strings.Replace(continuityDoc, "eth0", "eth1", 1)
+	file := writeTempFile(t, "a.toml", onMissingInterface+sync)
 	opt := testHost()
 	opt.Awaited = func(ifname string) bool { return ifname != "eth11" }
 	_, err := Files(file, opt)
@@ -97,16 +98,18 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 	c := load(t, file, opt)
 	opt.Awaited = nil
 	opt.RequireDirector = false
-	if other := load(t, file, opt); other.Warnings.Error() != c.Warnings.Error() {
+	other := load(t, file, opt)
+	if other.Warnings.Error() != c.Warnings.Error() {
 		t.Errorf("a host that need not be a director: %v, want %v", other.Warnings, c.Warnings)
 	}
-	onePriority := strings.NewReplacer("eth0", "eth1", "{ lvs1 = 150, lvs2 = 100 }", "100").Replace(continuityDoc)
-	everybody := write(t, "b.toml", onePriority)
-	if other := load(t, everybody, opt); len(other.Warnings) > 0 {
+	onePriority := strings.Replace(onMissingInterface, "{ lvs1 = 150, lvs2 = 100 }", "100", 1)
+	other = loadText(t, onePriority, opt)
+	if len(other.Warnings) > 0 {
 		t.Errorf("a host that may be none: %v", other.Warnings)
 	}
 	opt.Node = "rs1"
-	if other := load(t, file, opt); len(other.Warnings) > 0 {
+	other = load(t, file, opt)
+	if len(other.Warnings) > 0 {
 		t.Errorf("a host that is none: %v", other.Warnings)
 	}
 	wanted := []string{

@@ -75,24 +75,24 @@ func needsEscape(r rune) bool {
 	return r < ' ' || r > '~'
 }
 
-func (s canonicalBlock) appendJSON(text []byte) []byte {
+func (b canonicalBlock) appendJSON(text []byte) []byte {
 	text = append(text, '{')
 	start := len(text)
-	for i, value := range s.values {
-		if s.keys[i].traits&addedLater != 0 && empty(value) {
+	for i, value := range b.values {
+		if b.keys[i].traits.has(addedLater) && empty(value) {
 			continue
 		}
 		if len(text) > start {
 			text = append(text, ',')
 		}
-		text = append(text, s.labels[i]...)
+		text = append(text, b.labels[i]...)
 		text = appendJSON(text, value)
 	}
 	return append(text, '}')
 }
 
 // MarshalJSON is for blocks inside other values.
-func (s canonicalBlock) MarshalJSON() ([]byte, error) { return s.appendJSON(nil), nil }
+func (b canonicalBlock) MarshalJSON() ([]byte, error) { return b.appendJSON(nil), nil }
 
 // canonicalConfig is the part of a configuration that all directors share, with all defaults and
 // sorted blocks and lists. It omits what may differ between nodes: [node], [api] and the result of a
@@ -151,7 +151,8 @@ func sortedPointers[T any](values []T, name func(T) string) []*T {
 
 // sortedBy returns a copy of values, sorted by the string that the function text returns for each element.
 func sortedBy[T any](values []T, text func(T) string) []T {
-	return slicesx.Map(sortedPointers(values, text), func(v *T) T { return *v })
+	sorted := sortedPointers(values, text)
+	return slicesx.Map(sorted, func(v *T) T { return *v })
 }
 
 // withoutEmpty removes the keys with empty values from a canonical table, and returns it.

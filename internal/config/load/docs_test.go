@@ -81,7 +81,8 @@ func TestDocumentedTrackingAndNotifications(t *testing.T) {
 			t.Errorf("docs/%s.md has no example", page)
 		}
 		for _, example := range examples {
-			doc := strings.Replace(withCheck("tcp", ""), "[[service]]", example+"\n[[service]]", 1)
+			doc := withCheck("tcp", "")
+			doc = strings.Replace(doc, "[[service]]", example+"\n[[service]]", 1)
 			const group = "[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n[sync_group.notify]"
 			doc = strings.Replace(doc, "[sync_group.notify]", insideRouter+group, 1)
 			if strings.HasPrefix(example, "[[sync_group]]") {
@@ -107,7 +108,8 @@ func TestREADME(t *testing.T) {
 		file += example + "\n"
 		on := testHost()
 		on.Node = "web1"
-		c := load(t, write(t, "haldir.toml", file), on)
+		path := writeTempFile(t, "haldir.toml", file)
+		c := load(t, path, on)
 		if len(c.VRRP) != 1 || len(c.Services) != services {
 			t.Errorf("%d virtual routers, %d services, want 1 and %d", len(c.VRRP), len(c.Services), services)
 			continue
@@ -141,7 +143,8 @@ func TestComingFromKeepalived(t *testing.T) {
 	if len(c.VRRP) != 1 || len(c.Warnings) != 1 {
 		t.Errorf("%d virtual routers, warnings %q, want one of each: the password's", len(c.VRRP), c.Warnings)
 	}
-	_, table, _ := strings.Cut(testenv.Page(t, "docs/reference/keepalived.md"), "| keepalived | haldir |")
+	reference := testenv.Page(t, "docs/reference/keepalived.md")
+	_, table, _ := strings.Cut(reference, "| keepalived | haldir |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	lastColumn := regexp.MustCompile(`(?m)^\| .* \| (.*) \|$`)
 	quotedKey := regexp.MustCompile("`([a-z_]+)`")

@@ -27,7 +27,8 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 			suggestion: strconv.Quote(words[0] + strings.Join(words[1:], " ")),
 		}
 	}
-	i := slices.IndexFunc(words, func(word string) bool { return strings.Contains(word, "/") })
+	hasPrefixLength := func(word string) bool { return strings.Contains(word, "/") }
+	i := slices.IndexFunc(words, hasPrefixLength)
 	beginsWithFamily := words[0] == "inet" || words[0] == "inet6"
 	if i > 0 && beginsWithFamily {
 		return config.ExtraAddress{}, problem{

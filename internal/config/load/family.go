@@ -21,55 +21,69 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 	}
 
 	s := &b.Service
-	idle := func(r *config.Real) bool {
-		return !slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return s.Serves(at, *r) })
+	idle := slicesx.Filter(b.real, func(r realField) bool { return isIdle(s, r.Real) })
+	for _, r := range idle {
+		doc.report.add(r.place, explainIdle(s, r.Real))
 	}
-	idleProblem := func(r *config.Real) problem {
-		prob := problem{
-			message: fmt.Sprintf("an %s server, but no listener of the service is %s",
-				family(r.Address), family(r.Address)),
-			legal: fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),
-		}
-		served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool {
-			return len(s.At(at).Real) > 0
-		})
-		if s.Forward != "tun" && !served {
-			prob.message += fmt.Sprintf(", and %s cannot carry %s over %s",
-				s.Forward, family(s.Listen[0].Addr()), family(r.Address))
-			prob.legal += `, or forward = "tun"`
-		}
-		return prob
+	if b.sorry != nil && isIdle(s, b.sorry.Real) {
+		doc.report.add(b.sorry.place, explainIdle(s, b.sorry.Real))
 	}
-	unused := slicesx.Filter(b.real, func(r realField) bool { return idle(r.Real) })
-	for _, r := range unused {
-		doc.report.add(r.place, idleProblem(r.Real))
-	}
-	if b.sorry != nil && idle(b.sorry.Real) {
-		doc.report.add(b.sorry.place, idleProblem(b.sorry.Real))
-	}
-	if len(unused) > 0 {
+	if len(idle) > 0 {
 		return
 	}
 
 	for _, f := range b.listen {
-		if len(s.At(f.at).Real) > 0 {
-			continue
+		if len(s.At(f.at).Real) == 0 {
+			doc.report.add(f.place, explainUnserved(s, f.at))
+			return
 		}
-		prob := problem{
-			message: fmt.Sprintf("an %s listener, but no real server is %s", family(f.at.Addr()), family(f.at.Addr())),
-			legal:   fmt.Sprintf("an %s real server for it", family(f.at.Addr())),
-		}
-		if s.Forward != "tun" {
-			prob.message += fmt.Sprintf(", and %s cannot carry %s over %s",
-				s.Forward, family(f.at.Addr()), family(s.Real[0].Address))
-			prob.legal += `, or forward = "tun"`
-		}
-		doc.report.add(f.place, prob)
-		return
 	}
+	doc.checkSyncedFamilies(b)
+}
 
-	// "The synchronization protocol is incompatible with mixed family services", says
-	// the kernel, and refuses such servers while a daemon runs.
+// isIdle reports whether a real server can serve no listener of its service.
+func isIdle(s *config.Service, r *config.Real) bool {
+	served := func(at netip.AddrPort) bool { return s.Serves(at, *r) }
+	return !slices.ContainsFunc(s.Listen, served)
+}
+
+// explainIdle returns the problem of a real server that can serve no listener.
+func explainIdle(s *config.Service, r *config.Real) problem {
+	serverFamily := family(r.Address)
+	listenerFamily := family(s.Listen[0].Addr())
+	prob := problem{
+		message: fmt.Sprintf("an %s server, but no listener of the service is %[1]s", serverFamily),
+		legal:   fmt.Sprintf("an %s address", listenerFamily),
+	}
+	served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool {
+		return len(s.At(at).Real) > 0
+	})
+	if s.Forward != "tun" && !served {
+		prob.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, listenerFamily, serverFamily)
+		prob.legal += `, or forward = "tun"`
+	}
+	return prob
+}
+
+// explainUnserved returns the problem of a listener that no real server can serve.
+func explainUnserved(s *config.Service, listener netip.AddrPort) problem {
+	listenerFamily := family(listener.Addr())
+	prob := problem{
+		message: fmt.Sprintf("an %s listener, but no real server is %[1]s", listenerFamily),
+		legal:   fmt.Sprintf("an %s real server for it", listenerFamily),
+	}
+	if s.Forward != "tun" {
+		serverFamily := family(s.Real[0].Address)
+		prob.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, listenerFamily, serverFamily)
+		prob.legal += `, or forward = "tun"`
+	}
+	return prob
+}
+
+// checkSyncedFamilies refuses tunnels from one family to the other with [connection_sync]. The kernel refuses them
+// while a sync daemon runs: "The synchronization protocol is incompatible with mixed family services".
+func (doc *document) checkSyncedFamilies(b *serviceBlock) {
+	s := &b.Service
 	if doc.sync == nil || s.Forward != "tun" {
 		return
 	}
@@ -97,10 +111,11 @@ func family(a netip.Addr) string {
 
 // checkRouterFamilies checks the keys that depend on the families of a block's addresses.
 func (doc *document) checkRouterFamilies(b *vrrpBlock) {
-	first := map[string]place{} // the first address of each family
-	for _, f := range slices.Backward(b.addresses) {
-		first[family(f.parsed.Prefix.Addr())] = f.place
-		if f.parsed.Prefix.Addr().Is6() && b.Version == 2 {
+	first := map[string]place{}                      // the first address of each family
+	for _, f := range slices.Backward(b.addresses) { // backward, so that earlier addresses overwrite later ones
+		addr := f.parsed.Prefix.Addr()
+		first[family(addr)] = f.place
+		if addr.Is6() && b.Version == 2 {
 			doc.report.add(f.place, problem{message: "version 2 supports only IPv4", legal: "version = 3"})
 		}
 	}

@@ -22,7 +22,7 @@ func TestFaultsStart(t *testing.T) {
 			opt := testHost()
 			opt.Begins = true
 			c := load(t, file, opt)
-			golden(t, strings.TrimSuffix(file, ".toml")+".txt", c.Faults.Error()+"\n")
+			checkGolden(t, goldenFile(file), c.Faults.Error()+"\n")
 			if len(c.Faults) != 1 {
 				t.Errorf("found %d faults, want 1", len(c.Faults))
 			}
@@ -30,7 +30,7 @@ func TestFaultsStart(t *testing.T) {
 	}
 }
 
-// inRelease is the source of a test that prints with which of some files a node of the last release starts.
+// inRelease is the source of a test that runs in the last release. It prints each file that a node starts with.
 const inRelease = `package load
 
 import (
@@ -54,8 +54,8 @@ func TestStarts(t *testing.T) {
 }
 `
 
-// A node starts with every file of testdata with which the last release starts, and so with those of all releases. If
-// it does not, let the rule report a fault instead of an error, and move the file to testdata/fault.
+// If the last release starts with a file of testdata, this version must start with it too. If this test fails, let the
+// rule report a fault instead of an error, and move the file to testdata/fault.
 func TestFilesOfLastReleaseStillStart(t *testing.T) {
 	source, number := testenv.LastReleaseSource(t)
 	files, err := filepath.Abs("testdata/*/*.toml")

@@ -22,7 +22,8 @@ func read[T any](t *table, key string, k kind) field[T] {
 		return field[T]{place: v.place}
 	}
 	var got T
-	good := t.found.accept(v.place, k.read(v, &got))
+	prob := k.read(v, &got)
+	good := t.found.accept(v.place, prob)
 	return field[T]{place: v.place, value: got, set: true, good: good}
 }
 
@@ -86,7 +87,8 @@ func parseName(text string) (string, problem) {
 		return text, problem{}
 	}
 	prob := problem{message: "not a name", legal: nameLegal}
-	if joined := strings.Join(strings.Fields(text), "-"); isName(joined) {
+	joined := strings.Join(strings.Fields(text), "-")
+	if isName(joined) {
 		prob.suggestion = strconv.Quote(joined)
 	}
 	return "", prob
@@ -97,9 +99,8 @@ const nameLegal = "1 to 63 ASCII letters, digits, dots, underscores and hyphens,
 func isName(s string) bool {
 	for i, c := range []byte(s) {
 		switch {
-		case 'a' <= c && c <= 'z':
-		case 'A' <= c && c <= 'Z':
-		case '0' <= c && c <= '9':
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
+			// Letters and digits are legal in any position.
 		case c == '.', c == '_', c == '-':
 			if i == 0 {
 				return false
@@ -266,7 +267,8 @@ func readList[T any](
 	fields, _ := t.strings(key, k.legal())
 	for _, f := range slicesx.Filter(fields, field[string].isGood) {
 		element := listed[T]{field: f}
-		prob := k.read(value{place: f.place, found: t.found}, &element.parsed)
+		v := value{place: f.place, found: t.found}
+		prob := k.read(v, &element.parsed)
 		if prob.message == "" && refuse != nil {
 			prob = refuse(element, all)
 		}

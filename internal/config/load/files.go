@@ -33,6 +33,9 @@ func Main(path string) string {
 	return path
 }
 
+// dropInPath returns the path of dropInFolder next to the main file.
+func dropInPath(main string) string { return filepath.Join(filepath.Dir(main), dropInFolder) }
+
 // CandidatePath returns the path that a file will have as a part of the configuration at path. The argument name must
 // refer to the main file or to a file in dropInFolder.
 func CandidatePath(path, name string) (string, error) {
@@ -41,8 +44,7 @@ func CandidatePath(path, name string) (string, error) {
 	if !filepath.IsAbs(at) {
 		at = filepath.Join(filepath.Dir(main), at)
 	}
-	dropIn := filepath.Join(filepath.Dir(main), dropInFolder)
-	inFolder := filepath.Base(main) == mainFile && filepath.Dir(at) == dropIn
+	inFolder := filepath.Base(main) == mainFile && filepath.Dir(at) == dropInPath(main)
 	hidden := strings.HasPrefix(filepath.Base(at), ".")
 	isDropIn := inFolder && strings.HasSuffix(at, ".toml") && !hidden
 	if at != main && !isDropIn {
@@ -54,7 +56,7 @@ func CandidatePath(path, name string) (string, error) {
 
 // readSources reads the configuration at path, which is a file or a folder that contains mainFile.
 func readSources(path string, opt Options) ([]*source, error) {
-	names, listErr := fileNames(path)
+	names, listErr := fileNames(path) // an error becomes the last source, and is reported with the other findings
 	if opt.As != "" && !slices.Contains(names, opt.As) {
 		names = append(names, opt.As)
 		slices.Sort(names[1:]) // the main file stays first
@@ -74,7 +76,7 @@ func readSources(path string, opt Options) ([]*source, error) {
 	}
 	if listErr != nil {
 		sources = append(sources, &source{
-			name:    filepath.Join(filepath.Dir(names[0]), dropInFolder),
+			name:    dropInPath(names[0]),
 			rank:    len(sources),
 			readErr: listErr,
 		})
@@ -92,18 +94,19 @@ func fileNames(path string) ([]string, error) {
 	}
 	dropIns, err := inDropInFolder(main)
 	isTOML := func(name string) bool { return strings.HasSuffix(name, ".toml") }
-	return append(names, slicesx.Filter(dropIns, isTOML)...), err
+	names = append(names, slicesx.Filter(dropIns, isTOML)...)
+	return names, err
 }
 
 // inDropInFolder lists the files in dropInFolder next to main, sorted. It omits hidden files,
 // which belong to editors and package managers.
 func inDropInFolder(main string) (names []string, err error) {
-	folder := filepath.Join(filepath.Dir(main), dropInFolder)
+	folder := dropInPath(main)
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	for _, e := range entries {
+	for _, e := range entries { // after an error, these are the entries that could be read
 		if !e.IsDir() && !strings.HasPrefix(e.Name(), ".") {
 			names = append(names, filepath.Join(folder, e.Name()))
 		}
@@ -124,7 +127,8 @@ func (s *source) read(from string) error {
 		size := min(info.Size(), maxFileSize)
 		text.Grow(int(size))
 	}
-	if _, err := io.Copy(&text, io.LimitReader(f, maxFileSize+1)); err != nil {
+	limited := io.LimitReader(f, maxFileSize+1) // the extra byte reveals a file that is too large
+	if _, err := io.Copy(&text, limited); err != nil {
 		return err
 	}
 	if text.Len() > maxFileSize {
@@ -150,7 +154,7 @@ func parseSource(src *source, found *collector) *table {
 		return nil
 	}
 	top := value{place: place{src: src, node: root}, found: found}
-	if !top.include() {
+	if ok := top.include(); !ok {
 		return nil
 	}
 	return top.table()

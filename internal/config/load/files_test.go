@@ -21,7 +21,7 @@ real = [{ address = "192.0.2.11" }]
 // withDropIn writes minimal and the files of conf.d next to it, and returns the path of the first.
 func withDropIn(t *testing.T, files map[string]string) string {
 	t.Helper()
-	main := write(t, mainFile, minimal)
+	main := writeTempFile(t, mainFile, minimal)
 	folder := filepath.Join(filepath.Dir(main), dropInFolder)
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)
@@ -53,7 +53,8 @@ func TestDropInFolderIsRead(t *testing.T) {
 	if err := os.Rename(main, other); err != nil {
 		t.Fatal(err)
 	}
-	if c := load(t, other, testHost()); len(c.Files) != 1 || len(c.Warnings) > 0 {
+	c := load(t, other, testHost())
+	if len(c.Files) != 1 || len(c.Warnings) > 0 {
 		t.Errorf("a file of another name: read %v, %v", c.Files, c.Warnings)
 	}
 }
@@ -116,7 +117,8 @@ func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
 	}
 	options := testHost()
 	options.Begins = true
-	if c := load(t, main, options); !slices.Equal(c.Files, []string{main}) {
+	c := load(t, main, options)
+	if !slices.Equal(c.Files, []string{main}) {
 		t.Errorf("read %v", c.Files)
 	}
 }
@@ -124,13 +126,12 @@ func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
 // The same text in other encodings and with other line ends has the same meaning.
 func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 	units := utf16.Encode([]rune("\ufeff# für lvs1\r\n" + minimal))
-	little := make([]byte, 2*len(units))
-	big := make([]byte, 2*len(units))
-	for i, u := range units {
-		binary.LittleEndian.PutUint16(little[2*i:], u)
-		binary.BigEndian.PutUint16(big[2*i:], u)
+	var little, big []byte
+	for _, u := range units {
+		little = binary.LittleEndian.AppendUint16(little, u)
+		big = binary.BigEndian.AppendUint16(big, u)
 	}
-	want := load(t, write(t, mainFile, minimal), testHost()).Digest()
+	want := loadText(t, minimal, testHost()).Digest()
 	tests := map[string]string{
 		"a byte-order mark":   "\ufeff" + minimal,
 		"UTF-16":              string(little),
@@ -139,7 +140,8 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 		"lines of an old Mac": strings.ReplaceAll(minimal, "\n", "\r"),
 	}
 	for name, text := range tests {
-		c := load(t, write(t, mainFile, text), testHost())
+		path := writeTempFile(t, mainFile, text)
+		c := load(t, path, testHost())
 		if c.Digest() != want || len(c.Warnings) > 0 {
 			t.Errorf("%s: %+v, %v", name, c.VRRP, c.Warnings)
 		}
@@ -149,7 +151,7 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 // A file is checked as a part of the configuration before it is there.
 func TestCandidateIsReadInItsPlace(t *testing.T) {
 	main := withDropIn(t, map[string]string{"web.toml": "]"})
-	candidate := write(t, "tmp1234", dropIn)
+	candidate := writeTempFile(t, "tmp1234", dropIn)
 	tests := map[string]string{
 		"conf.d/web.toml":   "",
 		"conf.d/other.toml": "web.toml:1",

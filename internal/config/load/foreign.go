@@ -243,7 +243,8 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	if isTable && topLevel {
 		for _, s := range sections() {
 			path := strings.Trim(s.header, "[]")
-			if _, last, ok := strings.Cut(path, "."); ok && last == n.Key {
+			_, subtable, nested := strings.Cut(path, ".")
+			if nested && subtable == n.Key {
 				return problem{
 					message:    "unknown table: it belongs to another table",
 					legal:      s.header + " below that table",
@@ -265,9 +266,11 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 // foreignKey returns the problem of a keyword of another program. The argument word is its translation.
 func (t *table) foreignKey(n *syntax.Node, word string) problem {
 	key, where, elsewhere := strings.Cut(word, " in ")
-	belongsHere := !elsewhere || where == "[service.check]" || where == "["+t.node.Header()+"]"
+	ownHeader := "[" + t.node.Header() + "]"
+	belongsHere := !elsewhere || where == "[service.check]" || where == ownHeader
+	wordIsHeader := strings.HasPrefix(word, "[")
 	switch {
-	case strings.HasPrefix(word, "[") && n.Start == n.End: // n has a header, which word can replace
+	case wordIsHeader && hasHeader(n):
 		return problem{message: "unknown key: in haldir it is " + word, suggestion: word}
 	case belongsHere && slices.Contains(t.known, key):
 		return t.renamed(n, key)
@@ -295,8 +298,11 @@ func (t *table) opposite(n *syntax.Node) string {
 		if !negated {
 			continue
 		}
-		if k := t.section.find(name); k != nil && k.kind == kind(boolean{}) {
-			inverse := booleans[strings.ToLower(n.Text)] == "false"
+		k := t.section.find(name)
+		isBoolean := k != nil && k.kind == boolean{}
+		if isBoolean {
+			written := booleans[strings.ToLower(n.Text)]
+			inverse := written == "false"
 			return fmt.Sprintf("%s = %t", name, inverse)
 		}
 	}
@@ -320,7 +326,7 @@ func (t *table) renamed(n *syntax.Node, name string) problem {
 // suggest returns the name of k if v is a legal value for k. Otherwise it returns "name = corrected value", or an empty
 // string if it cannot correct v.
 func (k *key) suggest(v value) string {
-	if k.traits&sensitive != 0 {
+	if k.traits.has(sensitive) {
 		return k.name
 	}
 	meant, legal := k.correct(v)
@@ -349,7 +355,8 @@ func (k *key) correct(v value) (meant string, legal bool) {
 	if wanted == v.node.Kind {
 		return "", true
 	}
-	if wanted != syntax.Array || v.node.Kind != syntax.String {
+	stringForList := wanted == syntax.Array && v.node.Kind == syntax.String
+	if !stringForList {
 		return "", false
 	}
 	_, prob := parseVIP(v.node.Text)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -24,24 +23,7 @@ func FuzzLoad(f *testing.F) {
 		}
 		c, err := Files(path, testHost())
 		if err == nil {
-			hasExtras := func(v config.VRRP) bool { return len(v.Also)+len(v.Routes)+len(v.Rules) > 0 }
-			if slices.ContainsFunc(c.VRRP, hasExtras) {
-				return // the canonical form of these keys is not valid in a file
-			}
-			canonical := canonicalText(c)
-			if err := os.WriteFile(path, []byte(canonical), 0o644); err != nil {
-				t.Fatal(err)
-			}
-			opt := testHost()
-			opt.Node = c.Node
-			again, err := Files(path, opt)
-			if err != nil {
-				t.Fatalf("the canonical form is refused: %v\n%s", err, canonical)
-			}
-			if again.Digest() != c.Digest() {
-				diff := cmp.Diff(canonical, canonicalText(again))
-				t.Errorf("the canonical form has another digest:\n%s", diff)
-			}
+			checkCanonicalForm(t, c, path)
 			return
 		}
 		found, ok := errors.AsType[config.Diagnostics](err)
@@ -58,6 +40,30 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 	})
+}
+
+// checkCanonicalForm writes the canonical form of c to path, and checks that it loads with the same digest.
+func checkCanonicalForm(t *testing.T, c *config.Config, path string) {
+	t.Helper()
+	for _, v := range c.VRRP {
+		if len(v.Also) > 0 || len(v.Routes) > 0 || len(v.Rules) > 0 {
+			return // the canonical form of these keys is not valid in a file
+		}
+	}
+	canonical := canonicalText(c)
+	if err := os.WriteFile(path, []byte(canonical), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	opt := testHost()
+	opt.Node = c.Node
+	again, err := Files(path, opt)
+	if err != nil {
+		t.Fatalf("the canonical form is refused: %v\n%s", err, canonical)
+	}
+	if again.Digest() != c.Digest() {
+		diff := cmp.Diff(canonical, canonicalText(again))
+		t.Errorf("the canonical form has another digest:\n%s", diff)
+	}
 }
 
 // standsBefore reports whether the position of a comes before that of b in their file.

@@ -56,10 +56,12 @@ func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, k
 	kind = kindOfCheck(typeName.or(defaultCheckType))
 	check.Type = kind.name
 	if !kind.portless {
-		check.Port = uint16(c.number("port", 1, 65535).value)
+		port := c.number("port", 1, 65535)
+		check.Port = uint16(port.value)
 	}
 	if owner != ofService {
-		check.Address = read[netip.Addr](c, "address", parsed[netip.Addr]{targetLegal, parseTarget}).value
+		target := parsed[netip.Addr]{targetLegal, parseTarget}
+		check.Address = read[netip.Addr](c, "address", target).value
 	}
 	if kind.supportsViaVIP() && owner != ofTracker {
 		via := c.choice("via", []string{"real", "vip"})
@@ -125,10 +127,12 @@ var defaultTimes = checkTimes{every: 2 * time.Second, rise: 2, fall: 3}
 func readTimes(c *config.Check, t *table, defaults checkTimes) {
 	every := t.duration("every", everySpan)
 	timeout := t.duration("timeout", timeoutSpan)
+	rise := t.number("rise", 1, 100)
+	fall := t.number("fall", 1, 100)
 	c.Every = every.or(defaults.every)
 	c.Timeout = timeout.or(min(defaultTimeout, c.Every))
-	c.Rise = int(t.number("rise", 1, 100).or(defaults.rise))
-	c.Fall = int(t.number("fall", 1, 100).or(defaults.fall))
+	c.Rise = int(rise.or(defaults.rise))
+	c.Fall = int(fall.or(defaults.fall))
 }
 
 // isSource reports whether a text can be the source of a check: an address or an interface.
@@ -171,7 +175,8 @@ func canonicalChecks(checks []config.Check) any {
 	if len(checks) == 0 {
 		return nil
 	}
-	tables := slicesx.Map(sortedBy(checks, config.Check.Identity), canonicalRealCheck)
+	sorted := sortedBy(checks, config.Check.Identity)
+	tables := slicesx.Map(sorted, canonicalRealCheck)
 	if len(tables) == 1 {
 		return tables[0]
 	}

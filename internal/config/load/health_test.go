@@ -10,15 +10,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// checked loads a service that has the given keys and tables.
-func checked(t *testing.T, text string) config.Service {
+// loadService loads a service that has the given keys and tables.
+func loadService(t *testing.T, text string) config.Service {
 	t.Helper()
 	before, _, _ := strings.Cut(withCheck("", ""), "real = ")
 	return loadText(t, before+text, testHost()).Services[0]
 }
 
 func TestSeveralChecks(t *testing.T) {
-	s := checked(t, `
+	s := loadService(t, `
 healthy_when = "any"
 real = [{ address = "192.0.2.11" }]
 [[service.check]]
@@ -79,9 +79,9 @@ type = "tcp"
 [[service.real]]
 address = "192.0.2.13"
 `
-	s := checked(t, tables)
-	path := string(healthcheck.Encode(healthcheck.HTTP{Path: "/healthz"}))
-	path = strings.Trim(path, "{}")
+	s := loadService(t, tables)
+	onlyPath := healthcheck.Encode(healthcheck.HTTP{Path: "/healthz"})
+	pathInJSON := strings.Trim(string(onlyPath), "{}")
 	own := s.ChecksOf(s.Real[0])
 	if len(own) != 1 {
 		t.Fatalf("checks of the first: %v, want one", own)
@@ -90,7 +90,7 @@ address = "192.0.2.13"
 	if first.Type != "http" || first.Every != 3*time.Second {
 		t.Errorf("check of the first: %v, want the type and the interval of the service", first)
 	}
-	if !strings.Contains(string(first.Options), path) {
+	if !strings.Contains(string(first.Options), pathInJSON) {
 		t.Errorf("check of the first: %v, want the path of the service", first)
 	}
 	if first.Fall != 7 || first.Rise != int(defaultTimes.rise) {
@@ -117,7 +117,7 @@ address = "192.0.2.13"
 }
 
 func TestRequiredKeysMayComeFromTheService(t *testing.T) {
-	s := checked(t, `
+	s := loadService(t, `
 [service.check]
 type = "file"
 path = "/run/a"
@@ -127,7 +127,8 @@ address = "192.0.2.11"
 up_when = "present"
 `)
 	c := s.Real[0].Checks[0]
-	if !strings.Contains(string(c.Options), `"/run/a"`) || !strings.Contains(string(c.Options), "present") {
+	options := string(c.Options)
+	if !strings.Contains(options, `"/run/a"`) || !strings.Contains(options, "present") {
 		t.Errorf("check %v", c)
 	}
 }

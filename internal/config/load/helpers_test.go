@@ -10,14 +10,17 @@ import (
 // loadText loads a file with this text, which must have no errors.
 func loadText(t *testing.T, text string, opt Options) *config.Config {
 	t.Helper()
-	return load(t, write(t, "a.toml", text), opt)
+	return load(t, writeTempFile(t, "a.toml", text), opt)
 }
 
 // tryLoadText is like loadText, but returns the error.
 func tryLoadText(t *testing.T, text string, opt Options) (*config.Config, error) {
 	t.Helper()
-	return Files(write(t, "a.toml", text), opt)
+	return Files(writeTempFile(t, "a.toml", text), opt)
 }
+
+// goldenFile returns the path of the golden file that belongs to a configuration in testdata.
+func goldenFile(path string) string { return strings.TrimSuffix(path, ".toml") + ".txt" }
 
 // oneFile returns the argument of Texts for a file a.toml with this text.
 func oneFile(text string) []config.Text {

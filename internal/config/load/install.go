@@ -20,7 +20,7 @@ func Placed(path string, files []config.Text) ([]config.Text, error) {
 		return nil, fmt.Errorf("this host reads only %s, and no files of %s", main, dropInFolder)
 	}
 	placed := make([]config.Text, len(files))
-	folder := filepath.Join(filepath.Dir(main), dropInFolder)
+	folder := dropInPath(main)
 	for i, f := range files {
 		name := filepath.Join(folder, filepath.Base(f.Name))
 		placed[i] = config.Text{Name: name, Text: f.Text}
@@ -103,7 +103,8 @@ func protectCredential(path, text string) error {
 	if !next.hasCredential() {
 		return nil
 	}
-	return os.Chmod(path, info.Mode().Perm()&^othersAll)
+	closedToOthers := info.Mode().Perm() &^ othersAll
+	return os.Chmod(path, closedToOthers)
 }
 
 // installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and

@@ -24,7 +24,8 @@ func TestFullDiskKeepsAllPreviousFiles(t *testing.T) {
 	testenv.Must(t, os.WriteFile(path, []byte("old"), 0o640))
 	drop := filepath.Join(dir, dropInFolder, "more.toml")
 	tooLarge := strings.Repeat("#", 32<<10)
-	err := Install(path, []config.Text{{Name: path, Text: "new"}, {Name: drop, Text: tooLarge}}, Backups{})
+	files := []config.Text{{Name: path, Text: "new"}, {Name: drop, Text: tooLarge}}
+	err := Install(path, files, Backups{})
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("installing the files: %v, want %v", err, syscall.ENOSPC)
 	}

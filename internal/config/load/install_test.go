@@ -47,10 +47,10 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 		{Name: "/srv/conf.d/20-same.toml", Text: safetext.Decode("same\r")},
 		{Name: "/srv/conf.d/30-more.toml", Text: "more"},
 	})
-	if err == nil {
-		err = Install(dir, files, Backups{})
-	}
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Install(dir, files, Backups{}); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]string{}

@@ -103,10 +103,10 @@ func notifyKeys(states []string) []key {
 
 // checkKeys are the keys of a check with the default type, tcp. They come from check_types.go, which
 // lists the keys of every type.
-var checkKeys = newSection("[service.check]",
-	namedKeys(slices.Concat(commonCheckKeys(), sharedCheckKeys(), tcpKeys()))...)
+var checkKeys = newSection("[service.check]", defaultCheckKeys()...)
 
-func namedKeys(names []string) []key {
+func defaultCheckKeys() []key {
+	names := slices.Concat(commonCheckKeys(), sharedCheckKeys(), tcpKeys())
 	return slicesx.Map(names, func(name string) key {
 		return key{name: name, kind: custom("")}
 	})

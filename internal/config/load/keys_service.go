@@ -302,7 +302,9 @@ var serviceKeys = newSection("[[service]]",
 		kind:   custom("[[service.real]]"),
 		traits: mandatory,
 		parts:  valueOf(func(s *config.Service) any { return s.Real }),
-		value:  valueOf(func(s *config.Service) any { return canonicalBlocks(realKeys, s.Real, config.Real.String) }),
+		value: valueOf(func(s *config.Service) any {
+			return canonicalBlocks(realKeys, s.Real, config.Real.String)
+		}),
 	},
 )
 

@@ -426,7 +426,8 @@ type advertInterval struct{}
 func (advertInterval) legal() string { return intervalSpan(3).legal() }
 
 func (advertInterval) read(v value, into any) problem {
-	return intervalSpan(versionBeside(v.node)).read(v, into)
+	allowed := intervalSpan(versionBeside(v.node))
+	return allowed.read(v, into)
 }
 
 // versionBeside returns the VRRP version of the table that contains n, or zero if that version is invalid.

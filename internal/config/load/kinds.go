@@ -27,7 +27,8 @@ type kind interface {
 // store is the last step of a successful kind.read. It stores the value unless the pointer into is nil.
 func store[T any](into any, value T) problem {
 	if into != nil {
-		*into.(*T) = value
+		target := into.(*T)
+		*target = value
 	}
 	return problem{}
 }
@@ -120,7 +121,8 @@ type either [2]string
 func (k either) legal() string { return commaList(k[:]) }
 
 func (k either) read(v value, into any) problem {
-	if prob := oneOf(k[:]).read(v, nil); prob.message != "" {
+	words := oneOf(k[:])
+	if prob := words.read(v, nil); prob.message != "" {
 		return prob
 	}
 	return store(into, v.string() == k[1])
@@ -221,7 +223,7 @@ func canonicalValue(k kind, from any) any {
 		} else {
 			n = int64(v.Uint())
 		}
-		if k == kind(percentage{}) {
+		if _, isPercentage := k.(percentage); isPercentage {
 			return fmt.Sprintf("%d%%", n)
 		}
 		return n

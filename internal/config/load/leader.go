@@ -9,7 +9,8 @@ import (
 
 // followsLeader reports whether a tracker of a block, or of its group, has leader = true.
 func (doc *document) followsLeader(b *vrrpBlock) bool {
-	return slices.ContainsFunc(doc.config.Trackers(b.VRRP), func(t config.Tracker) bool { return t.Leader })
+	tracksLeader := func(t config.Tracker) bool { return t.Leader }
+	return slices.ContainsFunc(doc.config.Trackers(b.VRRP), tracksLeader)
 }
 
 // disableLeaderPreemption switches preemption off for the blocks that follow a leader, unless the file sets the
@@ -26,15 +27,25 @@ func (l *loader) disableLeaderPreemption() {
 
 // warnPreemptedLeader warns if a node that only claims to lead can take the addresses from the real leader.
 func (doc *document) warnPreemptedLeader(b *vrrpBlock) {
+	if !doc.followsLeader(b) {
+		return
+	}
 	const harm = "a former leader that restarts can take the addresses from the real one, and writes get lost"
 	owner := func(node string) bool { return b.Priorities.For(node) == track.Owner }
 	switch {
-	case !doc.followsLeader(b):
 	case b.Preempt:
-		doc.report.warn(b.at("preempt"), problem{message: harm, legal: "no preempt with a tracker that has leader = true"})
+		doc.report.warn(b.at("preempt"), problem{
+			message: harm,
+			legal:   "no preempt with a tracker that has leader = true",
+		})
 	case slices.ContainsFunc(b.Priorities.Nodes(), owner):
-		doc.report.warn(b.at("priority"), problem{message: "255 always preempts, so " + harm, legal: "at most 254"})
+		doc.report.warn(b.at("priority"), problem{
+			message: "255 always preempts, so " + harm,
+			legal:   "at most 254",
+		})
 	case b.LeaderStays && b.PreemptDelay > 0:
-		doc.report.warn(b.at("preempt_delay"), problem{message: "no effect: with leader = true, a node does not preempt"})
+		doc.report.warn(b.at("preempt_delay"), problem{
+			message: "no effect: with leader = true, a node does not preempt",
+		})
 	}
 }

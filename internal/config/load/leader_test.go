@@ -9,12 +9,24 @@ import (
 
 func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 	const tracker = "track = [{ check = { port = 6379 }, leader = true }]\n"
-	const group = "[[vrrp]]\nname = 'b'\ninterface = 'eth0'\nrouter_id = 2\naddresses = ['192.0.2.101/24']\n" +
-		"[[sync_group]]\nname = 'g'\nmembers = ['a', 'b']\n"
+	const router = `[[vrrp]]
+name = 'a'
+interface = 'eth0'
+router_id = 1
+addresses = ['192.0.2.100/24']
+`
+	const group = `[[vrrp]]
+name = 'b'
+interface = 'eth0'
+router_id = 2
+addresses = ['192.0.2.101/24']
+[[sync_group]]
+name = 'g'
+members = ['a', 'b']
+`
 	read := func(keys string) *config.Config {
 		t.Helper()
-		text := "[[vrrp]]\nname = 'a'\ninterface = 'eth0'\nrouter_id = 1\naddresses = ['192.0.2.100/24']\n" + keys
-		c, err := Texts(oneFile(text), testHost())
+		c, err := Texts(oneFile(router+keys), testHost())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ func (doc *document) checkLinger(b *vrrpBlock) {
 		})
 		return
 	}
-	if len(b.Routes)+len(b.Rules) > 0 {
+	if len(b.Routes) > 0 || len(b.Rules) > 0 {
 		doc.report.warn(b.at("linger"), problem{
 			message: "the routes and rules of this block leave with the addresses. If the old master needs them to reach " +
 				"its clients, their connections hang until the linger is over",

@@ -33,7 +33,7 @@ func (doc *document) checkListeners() {
 			i, _ := slices.BinarySearchFunc(others, f.at.Port(), byLastPort)
 			overlaps := i < len(others) && others[i].at.Port() <= f.lastPort
 			switch {
-			case f.node == reported:
+			case f.node == reported: // a later part of the same range
 			case overlaps:
 				doc.report.add(f.place, problem{
 					message: fmt.Sprintf("%s %s is already in use, at %s",
@@ -62,7 +62,8 @@ func (doc *document) unknownVIPProblem(listen netip.AddrPort) problem {
 			"or an [[anycast]] block if all nodes have the address at the same time",
 			netip.PrefixFrom(address, address.BitLen()))
 	}
-	if near := spelling.Nearest(address.String(), all); near != "" && len(all) > 1 {
+	near := spelling.Nearest(address.String(), all)
+	if near != "" && len(all) > 1 {
 		port := strconv.Itoa(int(listen.Port()))
 		prob.suggestion = strconv.Quote(net.JoinHostPort(near, port))
 	}
@@ -75,11 +76,12 @@ func (doc *document) checkListenVIPs(b *serviceBlock) {
 	for _, f := range b.listen {
 		kind, holder := doc.holderOf(f.at.Addr())
 		switch {
-		case f.node == reported:
+		case f.node == reported: // a later part of the same range
 		case kind == "" && !doc.vipsUnknown:
 			doc.report.add(f.place, doc.unknownVIPProblem(f.at))
 			reported = f.node
-		case kind == "" || holder == b.Service.VRRP:
+		case kind == "": // an earlier error may have hidden the address
+		case holder == b.Service.VRRP: // the right block
 		case kind == "anycast" || b.anycast:
 			doc.report.add(f.place, problem{
 				message: fmt.Sprintf("this address belongs to %s %q, and an earlier listener to the block %q",

@@ -32,7 +32,9 @@ func Files(path string, opt Options) (*config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Warnings = slices.Concat(c.Warnings, warnIgnoredFiles(path, len(c.Files)), warnWorldReadable(sources))
+	ignored := warnIgnoredFiles(path, len(c.Files))
+	worldReadable := warnWorldReadable(sources)
+	c.Warnings = slices.Concat(c.Warnings, ignored, worldReadable)
 	sortDiagnostics(c.Warnings)
 	return c, nil
 }
@@ -225,11 +227,13 @@ func (l *loader) complete(sources []*source) {
 			b.VRRP.Checksum = "" // IPv6 has only one form
 		}
 		c.VRRP = append(c.VRRP, b.VRRP)
-		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
+		head := finding{place: b.place}
+		c.Heads = append(c.Heads, head.diagnostic())
 	}
 	for _, b := range l.anycast {
 		c.Anycast = append(c.Anycast, b.Anycast)
-		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
+		head := finding{place: b.place}
+		c.Heads = append(c.Heads, head.diagnostic())
 	}
 	c.SyncGroups = slicesx.Map(l.groups, func(g *groupBlock) config.SyncGroup { return g.SyncGroup })
 	l.disableLeaderPreemption()
@@ -254,7 +258,11 @@ func textsIn(sources []*source) []config.Text {
 func (l *loader) readBlocks(sources []*source) {
 	for _, src := range sources {
 		top := parseSource(src, &l.found)
-		if top == nil || !l.readFile(top) {
+		complete := false
+		if top != nil {
+			complete = l.readFile(top)
+		}
+		if !complete {
 			l.vipsUnknown = true
 			l.nodesUnknown = true
 		}

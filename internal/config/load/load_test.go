@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-// write writes text to a new file and returns its path.
-func write(t testing.TB, name, text string) string {
+// writeTempFile writes text to a new file and returns its path.
+func writeTempFile(t testing.TB, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -57,7 +57,8 @@ func TestGood(t *testing.T) {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			c := load(t, file, testHost())
 			text := canonicalText(c)
-			golden(t, strings.TrimSuffix(file, ".toml")+".txt", text+"# SHA-256 "+c.Digest()+"\n")
+			digestLine := "# SHA-256 " + c.Digest() + "\n"
+			checkGolden(t, goldenFile(file), text+digestLine)
 			again := loadText(t, text, testHost())
 			if diff := cmp.Diff(text, canonicalText(again)); diff != "" {
 				t.Errorf("the canonical form means something else:\n%s", diff)
@@ -215,7 +216,8 @@ func TestLoadValues(t *testing.T) {
 			},
 		},
 	}
-	diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{}),
+	diff := cmp.Diff(want, got,
+		cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{}),
 		cmpopts.IgnoreFields(config.Config{}, "Texts", "Warnings", "Heads", "Digester"),
 		cmpopts.IgnoreUnexported(config.Config{}))
 	if diff != "" {
@@ -278,7 +280,10 @@ func TestFolderErrors(t *testing.T) {
 		}
 	}
 	_, err := Files(folder, testHost())
-	want := strings.Join([]string{
+	if err == nil {
+		t.Fatal("no error")
+	}
+	lines := []string{
 		`haldir.toml:7:11: vrrp "edge" preempt = 1: expected true or false, not a number (legal: true, false)`,
 		`conf.d/a.toml:1:1: api: the table [api] exists already, at haldir.toml:8`,
 		`conf.d/a.toml:5:8: vrrp "edge" name = "edge": another [[vrrp]] block has this name, at haldir.toml:3`,
@@ -286,10 +291,8 @@ func TestFolderErrors(t *testing.T) {
 		`conf.d/a.toml:8:14: vrrp "edge" addresses[0] = "192.0.2.100/24": 192.0.2.100 is already a virtual address, at haldir.toml:6`,
 		`conf.d/b.toml:1:1: not the header of a table (legal: [name] or [[name]] on its own line; did you mean [node]?)`,
 		`conf.d/c.toml:4:35: service "web" real[0].port: the port of a real server is a part of its address (legal: address = "192.0.2.11:80"; a port that differs from the service's needs forward = "nat" or receive = "redirect")`,
-	}, "\n")
-	if err == nil {
-		t.Fatal("no error")
 	}
+	want := strings.Join(lines, "\n")
 	if got := strings.ReplaceAll(err.Error(), folder+"/", ""); got != want {
 		t.Errorf("findings differ (-want +got):\n%s", cmp.Diff(want, got))
 	}
@@ -304,14 +307,15 @@ func TestFolderErrors(t *testing.T) {
 }
 
 func TestUnreadable(t *testing.T) {
-	_, err := Files(filepath.Join(t.TempDir(), "none.toml"), Options{})
+	missing := filepath.Join(t.TempDir(), "none.toml")
+	_, err := Files(missing, Options{})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing file gave %v", err)
 	}
 	if _, err := Files(t.TempDir(), Options{}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a folder without haldir.toml gave %v", err)
 	}
-	large := write(t, "large.toml", "")
+	large := writeTempFile(t, "large.toml", "")
 	if err := os.Truncate(large, maxFileSize+1); err != nil {
 		t.Fatal(err)
 	}
@@ -347,8 +351,8 @@ func TestNodeName(t *testing.T) {
 // TestDirectorOnly checks that a host that is not a director accepts a file although it lacks the directors'
 // interfaces.
 func TestDirectorOnly(t *testing.T) {
-	text := strings.Replace(minimal, `"eth0"`, `'{{ GetDefaultInterfaces | attr "name" }}'`, 1) +
-		`priority = { lvs8 = 150, lvs9 = 100 }
+	templated := strings.Replace(minimal, `"eth0"`, `'{{ GetDefaultInterfaces | attr "name" }}'`, 1)
+	text := templated + `priority = { lvs8 = 150, lvs9 = 100 }
 [[vrrp]]
 name = "b"
 interface = "eth7"
@@ -356,7 +360,7 @@ router_id = 51
 priority = { lvs9 = 100, lvs7 = 90 }
 addresses = ["10.0.0.1/8"]
 `
-	path := write(t, "a.toml", text)
+	path := writeTempFile(t, "a.toml", text)
 	opt := testHost()
 	opt.DefaultInterface = func() (string, error) { return "", errNoDefaultRoute }
 	opt.Node = "lvs8"
@@ -475,8 +479,13 @@ func TestDigest(t *testing.T) {
 }
 
 func TestLoadTextsDoesNotReadTheFiles(t *testing.T) {
-	const text = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 1\naddresses = [\"192.0.2.1/24\"]\n"
-	path := write(t, "haldir.toml", text)
+	const text = `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 1
+addresses = ["192.0.2.1/24"]
+`
+	path := writeTempFile(t, "haldir.toml", text)
 	first := load(t, path, testHost())
 	if err := os.WriteFile(path, []byte("half an ed"), 0o644); err != nil {
 		t.Fatal(err)
@@ -493,7 +502,8 @@ func TestLoadTextsDoesNotReadTheFiles(t *testing.T) {
 // TestSecretIsNotPrinted prints a configuration in all formats of a log.
 func TestSecretIsNotPrinted(t *testing.T) {
 	const password = "s3cret"
-	c := loadText(t, minimal+"version = 2\nauthentication = \""+password+"\"\n", testHost())
+	keys := fmt.Sprintf("version = 2\nauthentication = %q\n", password)
+	c := loadText(t, minimal+keys, testHost())
 	if c.VRRP[0].Authentication != password {
 		t.Fatalf("authentication is %q", string(c.VRRP[0].Authentication))
 	}

@@ -70,7 +70,8 @@ func cutPort(text string) (hosts, ports string, ok bool) {
 // withinMaxRange reports whether r has at most maxRange addresses. It counts them as the listeners of a range
 // with a single port.
 func withinMaxRange(r config.Range) bool {
-	return config.Range{From: r.From, To: r.To}.Listeners(maxRange) != nil
+	singlePort := config.Range{From: r.From, To: r.To}
+	return singlePort.Listeners(maxRange) != nil
 }
 
 // decodeListeners reads the key listen. Without a mark, each address and port becomes a listener.
@@ -80,7 +81,7 @@ func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 	for _, f := range slicesx.Filter(listen, field[string].isGood) {
 		r, ok := resolve(l, f, parseRange)
 		switch {
-		case !ok:
+		case !ok: // resolve has reported the error
 		case b.has("fwmark"):
 			b.marked = append(b.marked, r)
 			for a := range r.Addresses() {
@@ -114,7 +115,8 @@ func (b *serviceBlock) finishMark() {
 	for _, six := range []bool{false, true} {
 		inFamily := func(f listenField) bool { return f.at.Addr().Is6() == six }
 		if first, found := slicesx.Find(b.listen, inFamily); found {
-			s.Listen = append(s.Listen, netip.AddrPortFrom(first.at.Addr(), 0))
+			portless := netip.AddrPortFrom(first.at.Addr(), 0)
+			s.Listen = append(s.Listen, portless)
 		}
 	}
 
@@ -138,8 +140,9 @@ func (b *serviceBlock) finishMark() {
 	needsPort := func(r config.Real) bool { return r.Port == 0 && len(r.Checks) == 0 }
 	serversHavePorts := !slices.ContainsFunc(s.Real, needsPort)
 	setPorts(s.Checks, serversHavePorts)
-	for i := range s.Real {
-		setPorts(s.Real[i].Checks, s.Real[i].Port != 0)
+	for _, r := range s.Real {
+		hasPort := r.Port != 0
+		setPorts(r.Checks, hasPort)
 	}
 }
 
@@ -148,11 +151,13 @@ func (doc *document) checkMark(b *serviceBlock) {
 	if !b.isSet("fwmark") {
 		return
 	}
-	base := int64(doc.config.MarkBase)
-	if mark := int64(b.FWMark); base <= mark && mark < base+config.MarkCount {
+	mark := int64(b.FWMark)
+	firstReserved := int64(doc.config.MarkBase)
+	lastReserved := firstReserved + config.MarkCount - 1
+	if firstReserved <= mark && mark <= lastReserved {
 		doc.report.add(b.at("fwmark"), problem{
 			message: fmt.Sprintf("the marks from %#x to %#x are reserved for checks through a virtual address",
-				base, base+config.MarkCount-1),
+				firstReserved, lastReserved),
 			legal: "a different mark, or a different mark_base in [checks]",
 		})
 	}
@@ -178,10 +183,12 @@ func (doc *document) checkMark(b *serviceBlock) {
 // checksThroughVIP reports whether any real server has a check with via = "vip".
 func (b *serviceBlock) checksThroughVIP() bool {
 	through := func(c config.Check) bool { return c.ThroughVIP }
-	checkedThrough := func(r config.Real) bool {
-		return slices.ContainsFunc(b.Service.ChecksOf(r), through)
+	for _, r := range b.Service.Real {
+		if slices.ContainsFunc(b.Service.ChecksOf(r), through) {
+			return true
+		}
 	}
-	return slices.ContainsFunc(b.Service.Real, checkedThrough)
+	return false
 }
 
 // checkMarks finds services with the same mark.

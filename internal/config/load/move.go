@@ -20,7 +20,8 @@ func (l *loader) decodeMove(t *table, blockHasAddresses bool) *config.Move {
 	c.fill(moveKeys, m)
 	m.Take = l.decodeProgram(c, "take", m.User)
 	m.Here = l.decodeProgram(c, "here", m.User)
-	if c.child("addresses") == nil && !blockHasAddresses && !c.hasUnknownKeys() {
+	noAddresses := c.child("addresses") == nil && !blockHasAddresses
+	if noAddresses && !c.hasUnknownKeys() {
 		c.found.add(c.as(theBlock), problem{
 			message: "the virtual router has no addresses, so the ones that clients use are missing",
 			legal:   `addresses = ["203.0.113.10"] in this table`,

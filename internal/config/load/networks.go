@@ -29,6 +29,9 @@ func containing(networks []HostAddress, a netip.Addr) []HostAddress {
 	return slicesx.Filter(networks, func(n HostAddress) bool { return n.Prefix.Contains(a) })
 }
 
+// inNetworks reports whether any of the networks contains an address.
+func inNetworks(networks []HostAddress, a netip.Addr) bool { return len(containing(networks, a)) > 0 }
+
 func onInterface(iface string) func(HostAddress) bool {
 	return func(n HostAddress) bool { return n.Interface.Name == iface }
 }
@@ -44,17 +47,22 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 	for _, f := range b.allVIPs {
 		iface := cmp.Or(f.parsed.Interface, b.VRRP.Interface)
 		localNetworks := containing(networks, f.parsed.Prefix.Addr())
-		anyInNetwork = anyInNetwork || len(localNetworks) > 0
-		if here := slicesx.Filter(localNetworks, onInterface(iface)); len(here) > 0 {
-			if f.parsed.Interface != "" || !b.VMAC { // with vmac, the address adds no route
+		if len(localNetworks) == 0 {
+			continue
+		}
+		anyInNetwork = true
+		here := slicesx.Filter(localNetworks, onInterface(iface))
+		ifaceHasNetwork := slices.ContainsFunc(networks, onInterface(iface))
+		if len(here) > 0 {
+			onVMAC := b.VMAC && f.parsed.Interface == "" // such an address adds no route
+			if !onVMAC {
 				doc.warnPrefixLength(f, here)
 			}
-		} else if len(localNetworks) > 0 && slices.ContainsFunc(networks, onInterface(iface)) {
+		} else if ifaceHasNetwork {
+			meant := localNetworks[0].Interface.Name
 			doc.report.warn(f.place, problem{
-				message: fmt.Sprintf("this network is on %s, but the address would be on %s",
-					localNetworks[0].Interface.Name, iface),
-				legal: fmt.Sprintf(`interface = %q, or "%s dev %s"`,
-					localNetworks[0].Interface.Name, f.parsed.Prefix, localNetworks[0].Interface.Name),
+				message: fmt.Sprintf("this network is on %s, but the address would be on %s", meant, iface),
+				legal:   fmt.Sprintf(`interface = %q, or "%s dev %s"`, meant, f.parsed.Prefix, meant),
 			})
 		}
 	}
@@ -67,7 +75,8 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 	}
 	for _, p := range b.peers {
 		localNetworks := containing(networks, p.parsed)
-		if len(localNetworks) > 0 && !slices.ContainsFunc(localNetworks, onInterface(b.VRRP.Interface)) {
+		reachable := slices.ContainsFunc(localNetworks, onInterface(b.VRRP.Interface))
+		if len(localNetworks) > 0 && !reachable {
 			doc.report.warn(p.place, problem{
 				message: fmt.Sprintf("the network of this peer is on %s, "+
 					"but adverts are sent on %s and do not reach it",
@@ -84,7 +93,7 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 	gateway := f.parsed.Gateway
 	source := f.parsed.Source
 	needsNetwork := gateway.IsValid() && !f.parsed.OnLink && !gateway.IsLinkLocalUnicast()
-	inOwnNetwork := len(containing(networks, gateway)) > 0
+	inOwnNetwork := inNetworks(networks, gateway)
 	isNeighbour := b.hasGatewayFor(gateway, nil) || inOwnNetwork || b.isDirect(gateway)
 	switch {
 	case needsNetwork && !isNeighbour:
@@ -143,12 +152,12 @@ func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 			sameScope := n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
 			return n.Interface.Name == iface && sameFamily && sameScope
 		})
-		if i >= 0 && !prefix.IsSingleIP() && !prefix.Addr().IsLinkLocalUnicast() {
+		needsNetwork := !prefix.IsSingleIP() && !prefix.Addr().IsLinkLocalUnicast()
+		if i >= 0 && needsNetwork {
+			network := networks[i].Prefix.Masked()
 			doc.report.warn(f.place, problem{
-				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address",
-					iface, networks[i].Prefix.Masked()),
-				legal: fmt.Sprintf("an address in %s, unless %s is on this link too",
-					networks[i].Prefix.Masked(), prefix.Masked()),
+				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address", iface, network),
+				legal:   fmt.Sprintf("an address in %s, unless %s is on this link too", network, prefix.Masked()),
 			})
 			return
 		}
@@ -191,10 +200,13 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	}
 	anycastWithNAT := b.anycast && b.NAT()
 	earlierError := !b.valid("forward") || doc.vipsUnknown || anycastWithNAT
+	if earlierError {
+		return
+	}
 	for _, r := range reals {
 		prob := problem{}
 		switch {
-		case earlierError || r.Local():
+		case r.Local(): // the director always reaches itself
 		case b.Forward == "dr" && len(networks) > 0:
 			prob = doc.unreachable(r.Address, networks)
 		case b.SNAT():
@@ -214,12 +226,15 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 
 // unreachable returns the problem of a real server behind a router, which DR cannot reach.
 func (doc *document) unreachable(real netip.Addr, networks []HostAddress) problem {
-	contains := func(f listed[config.ExtraAddress]) bool { return f.parsed.Prefix.Contains(real) }
-	routed := func(b *vrrpBlock) bool {
-		return b.isDirect(real) || slices.ContainsFunc(b.allVIPs, contains)
-	}
-	if len(containing(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
+	if inNetworks(networks, real) {
 		return problem{}
+	}
+	contains := func(f listed[config.ExtraAddress]) bool { return f.parsed.Prefix.Contains(real) }
+	for _, b := range doc.vrrp {
+		inNetworkOfVIP := slices.ContainsFunc(b.allVIPs, contains)
+		if inNetworkOfVIP || b.isDirect(real) {
+			return problem{}
+		}
 	}
 	return problem{
 		message: "dr reaches only servers on the networks of this host: a router would send the packets back",
@@ -236,7 +251,7 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 		if !b.hasGatewayFor(real, localNetworks) {
 			continue
 		}
-		if b.VRRP.Name == router || doc.grouped(b.VRRP.Name, router) {
+		if doc.moveTogether(b.VRRP.Name, router) {
 			return problem{}
 		}
 		if other == "" {
@@ -270,13 +285,14 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 // server. It notices that if an address of the virtual router is in that network, or by a tracker.
 func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks []HostAddress) problem {
 	mayWatchNetwork := func(t config.Tracker) bool { return !t.OfServer() }
+	localNetworks := containing(networks, real)
 	routerFound := false
 	for _, b := range doc.vrrp {
-		if b.VRRP.Name != router && !doc.grouped(b.VRRP.Name, router) {
+		if !doc.moveTogether(b.VRRP.Name, router) {
 			continue
 		}
 		singleNode := len(b.Priorities.ByNode) == 1
-		if singleNode || b.hasGatewayFor(real, containing(networks, real)) {
+		if singleNode || b.hasGatewayFor(real, localNetworks) {
 			return problem{}
 		}
 		if slices.ContainsFunc(doc.config.Trackers(b.VRRP), mayWatchNetwork) {
@@ -307,15 +323,21 @@ func (b *vrrpBlock) hasGatewayFor(host netip.Addr, localNetworks []HostAddress) 
 		if a.IsLinkLocalUnicast() || f.parsed.Prefix.Contains(host) {
 			return true
 		}
-		return len(containing(localNetworks, a)) > 0
+		return inNetworks(localNetworks, a)
 	})
 }
 
-// grouped reports whether two virtual routers are in the same group.
-func (doc *document) grouped(a, b string) bool {
-	return slices.ContainsFunc(doc.groups, func(g *groupBlock) bool {
-		return slices.Contains(g.Members, a) && slices.Contains(g.Members, b)
-	})
+// moveTogether reports whether two names belong to the same virtual router, or to members of one group.
+func (doc *document) moveTogether(a, b string) bool {
+	if a == b {
+		return true
+	}
+	for _, g := range doc.groups {
+		if slices.Contains(g.Members, a) && slices.Contains(g.Members, b) {
+			return true
+		}
+	}
+	return false
 }
 
 // isDirect reports whether the block has a route that reaches an address directly, without a gateway.

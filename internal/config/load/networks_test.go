@@ -1,6 +1,7 @@
 package load
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -17,7 +18,8 @@ func twoNetworks() Options {
 		eth0 := net.Interface{Index: 2, Name: "eth0"}
 		eth1 := net.Interface{Index: 3, Name: "eth1"}
 		return []HostAddress{
-			{eth0, netip.MustParsePrefix("192.0.2.1/24")}, {eth0, netip.MustParsePrefix("2001:db8::1/64")},
+			{eth0, netip.MustParsePrefix("192.0.2.1/24")},
+			{eth0, netip.MustParsePrefix("2001:db8::1/64")},
 			{eth1, netip.MustParsePrefix("10.0.0.1/24")},
 		}, nil
 	}
@@ -26,9 +28,17 @@ func twoNetworks() Options {
 
 // pairWith returns the configuration of a pair, with additional keys and these real servers.
 func pairWith(router, service string, reals ...string) string {
-	text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = { lvs1 = 150, lvs2 = 100 }\n" +
-		router +
-		"\n[[service]]\nname = \"web\"\n" + service + "\n"
+	const pair = `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+priority = { lvs1 = 150, lvs2 = 100 }
+%s
+[[service]]
+name = "web"
+%s
+`
+	text := fmt.Sprintf(pair, router, service)
 	for _, real := range reals {
 		text += "[[service.real]]\naddress = \"" + real + "\"\n"
 	}
@@ -55,8 +65,9 @@ func TestNetworksAreCompared(t *testing.T) {
 	nat := func(router string) string {
 		return pairWith(router, usualListen+"\nforward = \"nat\"", "10.0.0.11:8080")
 	}
-	checked := func(port, more string) string {
-		return pairWith(usualAddress, `listen = ["192.0.2.100:`+port+`"]`+"\n"+more, "192.0.2.11")
+	serviceAt := func(port, more string) string {
+		listen := fmt.Sprintf(`listen = ["192.0.2.100:%s"]`, port)
+		return pairWith(usualAddress, listen+"\n"+more, "192.0.2.11")
 	}
 	tests := map[string]struct{ text, want string }{
 		"prefix too wide": {
@@ -134,42 +145,42 @@ func TestNetworksAreCompared(t *testing.T) {
 				"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n",
 		},
 		"http at a TLS port": {
-			text: checked("443", `check = { type = "http" }`),
+			text: serviceAt("443", `check = { type = "http" }`),
 			want: `type = "https"`,
 		},
 		"https at a port without TLS": {
-			text: checked("80", `check = [{ type = "ping" }, { type = "https", sni = "a.example" }]`),
+			text: serviceAt("80", `check = [{ type = "ping" }, { type = "https", sni = "a.example" }]`),
 			want: `check[1]: servers do not use TLS at port 80`,
 		},
 		"tcp for radius": {
-			text: checked("1812", "protocol = \"udp\"\ncheck = { every = \"1s\" }"),
+			text: serviceAt("1812", "protocol = \"udp\"\ncheck = { every = \"1s\" }"),
 			want: `servers answer only by UDP at port 1812`,
 		},
 		"tcp for dns": {
-			text: checked("53", "protocol = \"udp\"\ncheck = { type = \"tcp\" }"),
+			text: serviceAt("53", "protocol = \"udp\"\ncheck = { type = \"tcp\" }"),
 		},
 		"http beside https": {
-			text: checked("443", `check = { type = "http", port = 8080 }`),
+			text: serviceAt("443", `check = { type = "http", port = 8080 }`),
 		},
 		"https without a name": {
-			text: checked("443", `check = { type = "https" }`),
+			text: serviceAt("443", `check = { type = "https" }`),
 			want: `sni = "www.example.org"`,
 		},
 		"https by a name": {
-			text: checked("443", `check = { type = "https", host = "www.example.org" }`),
+			text: serviceAt("443", `check = { type = "https", host = "www.example.org" }`),
 		},
 		"https with a private authority": {
-			text: checked("443", `check = { type = "https", ca = "/etc/ca.pem" }`),
+			text: serviceAt("443", `check = { type = "https", ca = "/etc/ca.pem" }`),
 		},
 		"smtp": {
-			text: checked("25", `check = { type = "smtp" }`),
+			text: serviceAt("25", `check = { type = "smtp" }`),
 		},
 		"smtp with tls": {
-			text: checked("25", `check = { type = "smtp", starttls = true }`),
+			text: serviceAt("25", `check = { type = "smtp", starttls = true }`),
 			want: `sni = "www.example.org"`,
 		},
 		"sorry server behind a router": {
-			text: checked("80", `sorry = "10.9.9.9"`),
+			text: serviceAt("80", `sorry = "10.9.9.9"`),
 			want: `dr reaches only servers on the networks of this host`,
 		},
 		"route by an unreachable gateway": {
@@ -195,15 +206,15 @@ func TestNetworksAreCompared(t *testing.T) {
 			want: `no address, so that each node checks its own server`,
 		},
 		"missing source interface": {
-			text: checked("80", `check = { source = "eth7" }`),
+			text: serviceAt("80", `check = { source = "eth7" }`),
 			want: `no interface "eth7" now: all checks from it fail`,
 		},
 		"missing source address": {
-			text: checked("80", `check = { source = "192.0.2.2" }`),
+			text: serviceAt("80", `check = { source = "192.0.2.2" }`),
 			want: `this host does not have this address`,
 		},
 		"source is virtual": {
-			text: checked("80", `check = { source = "192.0.2.100" }`),
+			text: serviceAt("80", `check = { source = "192.0.2.100" }`),
 		},
 		"missing interface of an address": {
 			text: dr(usualAddress + "\nalso = [\"10.7.0.1/24 dev eth7\"]"),
@@ -258,7 +269,8 @@ func TestAnOwnerHasItsAddress(t *testing.T) {
 	opt := typedHost()
 	pair := pairWith(`addresses = ["192.0.2.1/24"]`, `listen = ["192.0.2.1:80"]`, "192.0.2.11")
 	text := strings.Replace(pair, "150", "255", 1)
-	if said := complaints(tryLoadText(t, text, opt)); len(said) > 0 {
+	said := complaints(tryLoadText(t, text, opt))
+	if len(said) > 0 {
 		t.Errorf("got %v, want no findings", said)
 	}
 }

@@ -23,14 +23,17 @@ func (doc *document) warnNodes() {
 			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
-			if _, err := netip.ParseAddr(name); err == nil && name != node {
+			_, err := netip.ParseAddr(name)
+			isAddress := err == nil
+			if isAddress && name != node {
 				doc.report.warn(b.byNode[name].as(theKey), problem{
 					message: "expected the name of a node, not an address: " +
 						"a host recognises itself by this only as its [node] name",
 					legal: "short host names, such as lvs1",
 				})
 			}
-			if slices.Contains(roleNames, strings.ToLower(name)) && !slices.Contains(listed, node) {
+			isRole := slices.Contains(roleNames, strings.ToLower(name))
+			if isRole && !slices.Contains(listed, node) {
 				doc.report.warn(b.byNode[name].as(theKey), problem{
 					message: "expected the name of a node, not its role: no host recognises itself by this",
 					legal:   fmt.Sprintf("short host names; this host is %s", node),
@@ -57,9 +60,9 @@ func (doc *document) warnNodes() {
 			if isShortHostname(name) && !isShortHostname(other) {
 				wrong, right = other, name
 			}
-			doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: "+
-				"haldir takes these for two nodes, and neither can be backup of both routers",
-				right))
+			message := "another priority has " + right +
+				": haldir takes these for two nodes, and neither can be backup of both routers"
+			doc.warnName(wrong, right, message)
 		}
 	}
 }
@@ -73,10 +76,17 @@ func (doc *document) likelyDirector(b *vrrpBlock) bool {
 	if len(doc.services) > 0 {
 		return false
 	}
-	return slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
-		inNetwork := func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) }
-		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, inNetwork)
-	})
+	for _, a := range doc.host.addresses {
+		if a.Interface.Name != b.VRRP.Interface {
+			continue
+		}
+		for _, vip := range b.VRRP.Addresses {
+			if a.Prefix.Contains(vip.Addr()) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // warnParticipation warns if this host is on the network of the virtual addresses, but no priority names it. That is
@@ -99,10 +109,10 @@ func (doc *document) warnParticipation(names []string) {
 			continue
 		}
 		misspelt := slices.ContainsFunc(names, func(name string) bool {
-			return sameHost(name, doc.node) || mistyped(name, doc.node) || mistyped(doc.node, name)
+			return similarNames(name, doc.node)
 		})
 		if !misspelt {
-			doc.report.warn(b.at("priority").as(theKey), problem{
+			doc.report.warn(b.atKey("priority"), problem{
 				message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node),
 				legal:   "the host names of both nodes; to check the file for another host, haldir check --node NAME",
 			})
@@ -112,23 +122,25 @@ func (doc *document) warnParticipation(names []string) {
 
 // warnName reports a name that is probably a misspelt form of another one.
 func (doc *document) warnName(name, meant, message string) {
-	same := sameHost(name, meant)
-	similar := same || mistyped(name, meant) || mistyped(meant, name)
-	if name == meant || !similar {
+	if name == meant || !similarNames(name, meant) {
 		return
 	}
 	for _, b := range doc.vrrp {
 		f, hasName := b.byNode[name]
 		_, hasMeant := b.byNode[meant]
 		switch {
-		case !hasName || hasMeant:
-		case same:
+		case !hasName: // nothing to correct in this block
+		case hasMeant: // two names in one table are meant to be two nodes
+		case sameHost(name, meant):
 			doc.report.fault(f.as(theKey), problem{message: message, suggestion: meant})
 		default:
 			doc.report.warn(f.as(theKey), problem{message: message, suggestion: meant})
 		}
 	}
 }
+
+// similarNames reports whether two names belong to the same host, or either is a mistyped form of the other.
+func similarNames(a, b string) bool { return sameHost(a, b) || mistyped(a, b) || mistyped(b, a) }
 
 // isShortHostname reports whether a name looks like a short host name.
 func isShortHostname(name string) bool {
@@ -152,7 +164,8 @@ func mistyped(typed, meant string) bool {
 		if i == 0 || i >= len(meant)-1 {
 			return false
 		}
-		return meant[i] < '0' || meant[i] > '9'
+		isDigit := '0' <= meant[i] && meant[i] <= '9'
+		return !isDigit
 	}
 	for i := range meant {
 		if !innerLetter(i) {
@@ -161,10 +174,13 @@ func mistyped(typed, meant string) bool {
 		before := meant[:i]
 		letter := meant[i : i+1]
 		after := meant[i+1:]
-		missing := typed == before+after
+		withoutLetter := before + after
+		if typed == withoutLetter {
+			return true
+		}
 		nextLetter, rest := after[:1], after[1:]
-		swapped := innerLetter(i+1) && typed == before+nextLetter+letter+rest
-		if missing || swapped {
+		swapped := before + nextLetter + letter + rest
+		if innerLetter(i+1) && typed == swapped {
 			return true
 		}
 	}

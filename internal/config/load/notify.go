@@ -71,7 +71,7 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 	pathValid := false
 	for i, f := range words {
 		switch {
-		case !f.good:
+		case !f.good: // already reported
 		case strings.ContainsRune(f.value, 0):
 			t.found.add(f.place, problem{message: "a NUL character is not allowed", legal: commandLegal})
 		case i == 0 && strings.Contains(f.value, "://"):
@@ -110,7 +110,10 @@ func canonicalNotify(n *config.Notify) map[string]any {
 	}
 	c := map[string]any{"user": n.User, "timeout": phrase.Duration(n.Timeout, phrase.Exact)}
 	for state, hook := range n.On {
-		c[state] = withoutEmpty(map[string]any{"command": []string(hook.Command), "url": string(hook.URL)})
+		c[state] = withoutEmpty(map[string]any{
+			"command": []string(hook.Command),
+			"url":     string(hook.URL),
+		})
 	}
 	return c
 }

@@ -59,10 +59,11 @@ priority = %s
 peers = [%s]
 addresses = ["192.0.2.100/24"]
 `
-		path := write(t, "a.toml", fmt.Sprintf(block, test.priority, test.peers))
+		path := writeTempFile(t, "a.toml", fmt.Sprintf(block, test.priority, test.peers))
+		c := load(t, path, opt)
 		got := ""
-		for _, w := range load(t, path, opt).Faults {
-			got += strings.TrimPrefix(w.Error(), path)
+		for _, fault := range c.Faults {
+			got += strings.TrimPrefix(fault.Error(), path)
 		}
 		if got != test.want {
 			t.Errorf("%s: warnings\n%s\nwant\n%s", test.name, got, test.want)
@@ -74,9 +75,18 @@ addresses = ["192.0.2.100/24"]
 func TestPriorityInOneBlockIsEnough(t *testing.T) {
 	opt := testHost()
 	opt.RequireDirector = false
-	const block = "[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n"
-	text := fmt.Sprintf(block, "a", 100, 100) + "priority = { lvs2 = 150, lvs3 = 100 }\n" +
-		fmt.Sprintf(block, "b", 101, 101)
+	const text = `[[vrrp]]
+name = "a"
+interface = "eth0"
+router_id = 100
+addresses = ["192.0.2.100/24"]
+priority = { lvs2 = 150, lvs3 = 100 }
+[[vrrp]]
+name = "b"
+interface = "eth0"
+router_id = 101
+addresses = ["192.0.2.101/24"]
+`
 	warnings := loadText(t, text, opt).Warnings
 	if len(warnings) > 0 {
 		t.Error(warnings)
@@ -109,7 +119,8 @@ func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
 		opt := testHost()
 		opt.RequireDirector = false
 		opt.Node = test.node
-		c := loadText(t, minimal+"priority = "+test.priority+"\n", opt)
+		text := minimal + "priority = " + test.priority + "\n"
+		c := loadText(t, text, opt)
 		if len(c.Faults) > 0 || !strings.Contains(c.Warnings.Error(), test.want) {
 			t.Errorf("%s: faults %v, warnings %v, want only a warning with %q", test.name, c.Faults, c.Warnings, test.want)
 		}

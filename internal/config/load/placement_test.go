@@ -40,7 +40,9 @@ func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
 	edge6 := config.ExtraAddress{Prefix: netip.MustParsePrefix("2001:db8:1::100/64"), Interface: "eth10"}
 	for i, want := range []config.ExtraAddress{edge, edge6} {
 		r := routers[i]
-		if !slices.Equal(r.Attributes, []config.ExtraAddress{want}) || !slices.Contains(r.Addresses, want.Prefix) {
+		hasAttributes := slices.Equal(r.Attributes, []config.ExtraAddress{want})
+		advertised := slices.Contains(r.Addresses, want.Prefix)
+		if !hasAttributes || !advertised {
 			t.Errorf("%s has %v with %+v, want %+v among them", r.Name, r.Addresses, r.Attributes, want)
 		}
 	}
@@ -55,11 +57,13 @@ func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
 	if got := c.Services[0].VRRP; got != "edge" {
 		t.Errorf("the service's address is held by %q", got)
 	}
-	if read(four).Digest() == read(`"10.1.0.100/16"`).Digest() {
-		t.Error("directors of which one has the attributes agree on their configuration")
+	withAttributes := read(four).Digest()
+	withoutAttributes := read(`"10.1.0.100/16"`).Digest()
+	if withAttributes == withoutAttributes {
+		t.Error("the attributes do not change the digest")
 	}
 	const reordered = `"10.1.0.100/16 dev eth10 label eth10:0 scope link broadcast 10.1.0.255"`
-	if read(four).Digest() != read(reordered).Digest() {
+	if read(reordered).Digest() != withAttributes {
 		t.Error("the order of the attributes matters")
 	}
 }

@@ -27,11 +27,12 @@ func (percentage) read(v value, into any) problem {
 		}
 		return prob
 	}
+	if v.node.Kind != syntax.String {
+		return v.typeProblem("a share", percentLegal, "")
+	}
 	digits, hasUnit := strings.CutSuffix(v.node.Text, "%")
 	n, err := strconv.ParseUint(digits, 10, 8)
 	switch {
-	case v.node.Kind != syntax.String:
-		return v.typeProblem("a share", percentLegal, "")
 	case err != nil || !hasUnit:
 		return problem{message: "not a share", legal: percentLegal}
 	case n > 100:
@@ -44,9 +45,10 @@ func (percentage) read(v value, into any) problem {
 // checkPool checks the pool settings against the real servers and the scheduler.
 func (doc *document) checkPool(b *serviceBlock) {
 	if b.allRealsValid() {
-		doc.checkQuorum(b, uint64(b.Pool.Quorum), uint64(b.Pool.Hysteresis), b.totalWeight())
+		doc.checkQuorum(b)
 	}
-	if !b.isSet("slow_start") || b.Pool.SlowStart == 0 || !b.isSet("scheduler") {
+	startsSlowly := b.isSet("slow_start") && b.Pool.SlowStart != 0
+	if !startsSlowly || !b.isSet("scheduler") {
 		return
 	}
 	s := b.Scheduler
@@ -70,7 +72,8 @@ var withWeights = map[string]string{"rr": "wrr", "lc": "wlc", "dh": "lblc"}
 // warnWeights warns of different weights that have no effect.
 func (doc *document) warnWeights(b *serviceBlock) {
 	alternative, ignoresWeights := withWeights[b.Scheduler]
-	if !ignoresWeights || b.Pool.Quorum > 1 || b.Pool.Panic > 0 {
+	poolUsesWeights := b.Pool.Quorum > 1 || b.Pool.Panic > 0
+	if !ignoresWeights || poolUsesWeights {
 		return
 	}
 	weighted := slicesx.Filter(b.Real, func(r config.Real) bool { return r.Weight > 0 })
@@ -88,32 +91,39 @@ func slowStartSchedulers() []string {
 	return []string{"wrr", "wlc", "lblc", "lblcr", "sed", "nq", "twos"}
 }
 
-func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint64) {
+func (doc *document) checkQuorum(b *serviceBlock) {
+	quorum := uint64(b.Pool.Quorum)
+	hysteresis := uint64(b.Pool.Hysteresis)
+	total := b.totalWeight()
+	hasHysteresis := b.isSet("hysteresis") && hysteresis != 0
 	switch {
 	case b.isSet("quorum") && quorum > total:
 		doc.report.add(b.at("quorum"), problem{
 			message: fmt.Sprintf("the weights of all real servers are only %d: the quorum can never be met", total),
 			legal:   fmt.Sprintf("1 to %d", total),
 		})
-	case !b.isSet("hysteresis") || hysteresis == 0 || !b.valid("quorum"):
+	case !hasHysteresis || !b.valid("quorum"): // the remaining cases compare the two
 	case hysteresis >= quorum:
 		doc.report.add(b.at("hysteresis"), problem{
 			message: fmt.Sprintf("not less than the quorum of %d, which could never be lost", quorum),
 			legal:   fmt.Sprintf("0 to %d", quorum-1),
 		})
 	case quorum+hysteresis > total:
+		spareWeight := total - quorum
+		highestLegal := min(spareWeight, quorum-1)
 		doc.report.add(b.at("hysteresis"), problem{
 			message: fmt.Sprintf("the weights of all real servers are only %d: "+
 				"a lost quorum of %d could never be regained",
 				total, quorum),
-			legal: fmt.Sprintf("0 to %d", min(total-quorum, quorum-1)),
+			legal: fmt.Sprintf("0 to %d", highestLegal),
 		})
 	}
 }
 
 // finishSorry reads the sorry server, which must not be one of the real servers.
 func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField) {
-	f := read[netip.AddrPort](b.table, "sorry", parsed[netip.AddrPort]{realLegal, parseReal})
+	serverAddress := parsed[netip.AddrPort]{realLegal, parseReal}
+	f := read[netip.AddrPort](b.table, "sorry", serverAddress)
 	if !f.good {
 		return
 	}

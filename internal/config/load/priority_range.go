@@ -44,12 +44,12 @@ func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
 	slices.SortStableFunc(nodes, highestFirst)
 	first := rangeOf(nodes[0])
 	second := rangeOf(nodes[1])
-	switch {
-	case first.Healthy == track.Owner, notAboveFloor(c, v) != nil: // these have warnings of their own
-	case !first.Out && first.Low >= second.Healthy:
+	hasOwnWarning := first.Healthy == track.Owner || notAboveFloor(c, v) != nil
+	alwaysWins := !first.Out && first.Low >= second.Healthy
+	if alwaysWins && !hasOwnWarning {
 		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, "+
-			"whose priority is at least %d, while %s has %d: %s",
-			nodes[0], first.Low, nodes[1], second.Healthy, "use larger weights, or none"))
+			"whose priority is at least %d, while %s has %d: use larger weights, or none",
+			nodes[0], first.Low, nodes[1], second.Healthy))
 	}
 	return out
 }
@@ -72,8 +72,8 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 			weightsApply := base > track.LastResort && base != track.Owner
 			return other != node && weightsApply && base+worst < track.Floor
 		}
-		low := c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor
-		if !low {
+		priority := c.PriorityRange(v, v.Priorities.For(node))
+		if priority.Healthy > track.Floor {
 			continue
 		}
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.

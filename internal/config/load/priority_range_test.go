@@ -15,7 +15,7 @@ var (
 	number   = config.Tracker{Kind: config.TrackNumber, Subject: "/shift"}
 )
 
-func preferred(weight int) config.Tracker {
+func weightedTracker(weight int) config.Tracker {
 	return config.Tracker{Kind: config.TrackProcess, Subject: "named", Weight: weight}
 }
 
@@ -43,7 +43,7 @@ func TestPriorityRange(t *testing.T) {
 		},
 		{
 			base:     150,
-			trackers: []config.Tracker{preferred(-60)},
+			trackers: []config.Tracker{weightedTracker(-60)},
 			want: config.PriorityRange{
 				Low:     90,
 				High:    150,
@@ -53,7 +53,7 @@ func TestPriorityRange(t *testing.T) {
 		},
 		{
 			base:     150,
-			trackers: []config.Tracker{preferred(20)},
+			trackers: []config.Tracker{weightedTracker(20)},
 			want: config.PriorityRange{
 				Low:     150,
 				High:    170,
@@ -63,7 +63,7 @@ func TestPriorityRange(t *testing.T) {
 		},
 		{
 			base:     150,
-			trackers: []config.Tracker{preferred(-200), required},
+			trackers: []config.Tracker{weightedTracker(-200), required},
 			want: config.PriorityRange{
 				Low:     2,
 				High:    150,
@@ -88,7 +88,7 @@ func TestPriorityRange(t *testing.T) {
 		},
 		{
 			base:     255,
-			trackers: []config.Tracker{preferred(-60), required},
+			trackers: []config.Tracker{weightedTracker(-60), required},
 			want: config.PriorityRange{
 				Low:     255,
 				High:    255,
@@ -102,7 +102,8 @@ func TestPriorityRange(t *testing.T) {
 		},
 	}
 	for _, test := range tests {
-		got := new(config.Config).PriorityRange(config.VRRP{Track: test.trackers}, test.base)
+		var c config.Config
+		got := c.PriorityRange(config.VRRP{Track: test.trackers}, test.base)
 		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("base %d, %v (-want +got):\n%s", test.base, test.trackers, diff)
 		}
@@ -131,56 +132,56 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 			name:       "large enough",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-60)},
+			trackers:   []config.Tracker{weightedTracker(-60)},
 			want:       "",
 		},
 		{
 			name:       "too small",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-20)},
+			trackers:   []config.Tracker{weightedTracker(-20)},
 			want:       "no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100",
 		},
 		{
 			name:       "to a tie",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-50)},
+			trackers:   []config.Tracker{weightedTracker(-50)},
 			want:       "priority is at least 100, while lvs2 has 100",
 		},
 		{
 			name:       "two are enough together",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}},
+			trackers:   []config.Tracker{weightedTracker(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}},
 			want:       "",
 		},
 		{
 			name:       "a bonus that both have",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(60)},
+			trackers:   []config.Tracker{weightedTracker(60)},
 			want:       "",
 		},
 		{
 			name:       "a bonus too small",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(40)},
+			trackers:   []config.Tracker{weightedTracker(40)},
 			want:       "priority is at least 150, while lvs2 has 140",
 		},
 		{
 			name:       "too small besides one that disables",
 			priorities: table(150, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-20), required},
+			trackers:   []config.Tracker{weightedTracker(-20), required},
 			want:       "",
 		},
 		{
 			name:       "no preemption",
 			priorities: table(150, 100),
 			preempt:    false,
-			trackers:   []config.Tracker{preferred(-60)},
+			trackers:   []config.Tracker{weightedTracker(-60)},
 			want:       "with preempt = false the weights of trackers have no effect",
 		},
 		{
@@ -194,21 +195,21 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 			name:       "owner",
 			priorities: table(255, 100),
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-200)},
+			trackers:   []config.Tracker{weightedTracker(-200)},
 			want:       "weights have no effect on the priority 255 of lvs1",
 		},
 		{
 			name:       "equal",
 			priorities: config.Priorities{All: 100},
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-1)},
+			trackers:   []config.Tracker{weightedTracker(-1)},
 			want:       "",
 		},
 		{
 			name:       "alone",
 			priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150}},
 			preempt:    true,
-			trackers:   []config.Tracker{preferred(-1)},
+			trackers:   []config.Tracker{weightedTracker(-1)},
 			want:       "",
 		},
 	}
@@ -279,7 +280,8 @@ func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
 		{"1 in a shared table", "{ lvs1 = 150, lvs2 = 1 }", "preempt = false\n", ""},
 	}
 	for _, test := range tests {
-		c := loadText(t, minimal+"priority = "+test.priority+"\n"+test.more, testHost())
+		text := minimal + "priority = " + test.priority + "\n" + test.more
+		c := loadText(t, text, testHost())
 		for _, warning := range []string{floor, lastResort} {
 			warned := strings.Contains(c.Warnings.Error(), warning)
 			expected := warning == test.want

@@ -23,7 +23,8 @@ type entry struct {
 var allEntries = sync.OnceValue(func() (all []entry) {
 	for _, c := range chapters() {
 		for _, k := range c.keys {
-			if k.sample != "" || !strings.HasPrefix(k.kind.legal(), "[") {
+			hasOwnChapter := k.sample == "" && strings.HasPrefix(k.kind.legal(), "[")
+			if !hasOwnChapter {
 				all = append(all, entry{k, c})
 			}
 		}
@@ -35,8 +36,10 @@ var allEntries = sync.OnceValue(func() (all []entry) {
 func referencePage(intro string) string {
 	var b strings.Builder
 	b.WriteString(intro + "\n## Tables\n\n")
-	for i, c := range chapters() {
-		if i == 0 || chapters()[i-1].header != c.header {
+	previousHeader := ""
+	for _, c := range chapters() {
+		if c.header != previousHeader {
+			previousHeader = c.header
 			anchor := strings.ReplaceAll(strings.ToLower(c.title), " ", "-")
 			header := strings.Replace(c.header, trackHeader, "track", 1)
 			fmt.Fprintf(&b, "- [%s](#%s): `%s`\n", c.title, anchor, header)
@@ -49,14 +52,15 @@ func referencePage(intro string) string {
 			fmt.Fprintf(&b, "\n## %s\n\n%s\n", title, markdown(e.intro))
 		}
 		meaning, fallback, _ := strings.Cut(e.help, " Default: ")
-		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n- Type: %s\n", e.heading(), markdown(meaning), markdown(e.typeInWords()))
+		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n", e.heading(), markdown(meaning))
+		fmt.Fprintf(&b, "- Type: %s\n", markdown(e.typeInWords()))
 		types := e.checkTypes()
 		onlySomeTypes := len(types) > 0 && len(types) < len(checkTypes())
 		if onlySomeTypes {
 			fmt.Fprintf(&b, "- For the checks: %s\n", commaList(types))
 		}
 		switch {
-		case e.traits&mandatory != 0:
+		case e.traits.has(mandatory):
 			b.WriteString("- Required\n")
 		case e.preset != "":
 			fmt.Fprintf(&b, "- Default: `%s`\n", e.preset)
@@ -109,7 +113,8 @@ func (e entry) checkTypes() []string {
 		return nil
 	}
 	return slicesx.Filter(checkTypes(), func(name string) bool {
-		switch k := kindOfCheck(name); {
+		k := kindOfCheck(name)
+		switch {
 		case len(e.types) > 0:
 			return slices.Contains(e.types, name) && slices.Contains(k.keys, e.name)
 		case e.name == "port":
@@ -135,7 +140,8 @@ func (e entry) example() string {
 func (e entry) lines(value string) []string {
 	var lines []string
 	if len(e.types) > 0 {
-		lines = append(lines, "type = "+strconv.Quote(e.checkTypes()[0]))
+		firstType := e.checkTypes()[0]
+		lines = append(lines, "type = "+strconv.Quote(firstType))
 	}
 	if e.with != "" {
 		lines = append(lines, strings.Split(e.with, "\n")...)
@@ -160,14 +166,13 @@ func (e entry) shownExample() string {
 	return text
 }
 
-// markup matches what markdown changes or must leave alone: code, a page, a string with or without its key, a table,
-// and a name with an underscore.
-var markup = regexp.MustCompile("`[^`]*`" +
-	`|docs/[a-z/-]+\.md` +
-	`|(\b[a-z_]+ = )?"[^"]*"` +
-	`|\b[a-z_]+ = \w+` +
-	`|\[\[?[a-z_.]+\]\]?` +
-	`|\b[A-Za-z]+_\w+`)
+// markup matches the parts of a text that markdown formats.
+var markup = regexp.MustCompile("`[^`]*`" + // code that is already marked
+	`|docs/[a-z/-]+\.md` + // a page
+	`|(\b[a-z_]+ = )?"[^"]*"` + // a string, with or without its key
+	`|\b[a-z_]+ = \w+` + // a key with a number or a boolean
+	`|\[\[?[a-z_.]+\]\]?` + // the header of a table
+	`|\b[A-Za-z]+_\w+`) // a name with an underscore
 
 // markdown turns the names of pages into links, and marks code.
 func markdown(text string) string {

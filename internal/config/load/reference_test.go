@@ -23,7 +23,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "../../../docs/reference/keys.md", referencePage(string(intro)))
+	checkGolden(t, "../../../docs/reference/keys.md", referencePage(string(intro)))
 }
 
 func TestReferenceDescribesEachKeyOfTheSchema(t *testing.T) {
@@ -80,7 +80,7 @@ func legalKeys(t *testing.T, document string) []string {
 	return strings.Split(legal, ", ")
 }
 
-func sameKeys(t *testing.T, of string, described, decoded []string) {
+func checkSameKeys(t *testing.T, of string, described, decoded []string) {
 	t.Helper()
 	want := slices.Sorted(slices.Values(described))
 	got := slices.Sorted(slices.Values(decoded))
@@ -93,11 +93,12 @@ func sameKeys(t *testing.T, of string, described, decoded []string) {
 func TestDecoderKnowsTheKeysOfTheSchema(t *testing.T) {
 	for _, s := range sections() {
 		doc := s.header + "\n" + unknownKey
-		parent, _, ok := strings.Cut(strings.Trim(s.header, "[]"), ".")
-		if ok && parent != "ipvs" {
+		path := strings.Trim(s.header, "[]")
+		parent, _, nested := strings.Cut(path, ".")
+		if nested && parent != "ipvs" {
 			doc = "[[" + parent + "]]\n" + doc
 		}
-		sameKeys(t, s.header, s.names, legalKeys(t, doc))
+		checkSameKeys(t, s.header, s.names, legalKeys(t, doc))
 	}
 }
 
@@ -108,7 +109,7 @@ func TestReferenceHasTheKeysOfEachCheck(t *testing.T) {
 		})
 		described := slicesx.Map(entries, func(e entry) string { return e.name })
 		decoded := legalKeys(t, withCheck(kind, unknownKey))
-		sameKeys(t, kind, described, decoded)
+		checkSameKeys(t, kind, described, decoded)
 	}
 	types := checkTypes()
 	slices.Sort(types)
@@ -130,7 +131,8 @@ func TestReferenceHasTheKeysOfEachTracker(t *testing.T) {
 			decoded = append(decoded, legalKeys(t, text)...)
 		}
 	}
-	sameKeys(t, trackHeader, described, append(decoded, trackSubjects()...))
+	decoded = append(decoded, trackSubjects()...)
+	checkSameKeys(t, trackHeader, described, decoded)
 }
 
 // documentWith returns a valid configuration in which the key has this value. An empty value omits the key.
@@ -138,6 +140,23 @@ func (e entry) documentWith(value string) string { return e.document(e.lines(val
 
 // document returns a valid configuration that has these lines in the table of the entry.
 func (e entry) document(lines []string) string {
+	text := insideRouter
+	for _, header := range e.neededTables() {
+		all := slices.Concat(e.requiredLines(header), e.supportingLines(header))
+		if header == vrrpKeys.header {
+			all = append(all, "priority = { lvs1 = 150, lvs2 = 100 }")
+		}
+		if header == e.header {
+			all = append(all, lines...)
+		}
+		body := strings.Join(lastLineOfEachKey(all), "\n")
+		text += header + "\n" + body + "\n"
+	}
+	return strings.ReplaceAll(text, `interface = "eth1"`, `interface = "eth10"`) // the second interface of testHost
+}
+
+// supportingLines returns the lines that a table needs so that the example of the entry is valid.
+func (e entry) supportingLines(header string) []string {
 	needs := map[string][]string{
 		vrrpKeys.header:          {`addresses = ["192.0.2.100/24"]`},
 		serviceKeys.header:       {`listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.21", weight = 9 }]`},
@@ -158,50 +177,53 @@ func (e entry) document(lines []string) string {
 		needs[vrrpKeys.header] = nil
 		needs[serviceKeys.header] = []string{`listen = ["[2001:db8::100]:80"]`, `real = [{ address = "2001:db8::21" }]`}
 	}
+	return needs[header]
+}
+
+// neededTables returns the headers of a virtual router, a service, the entry's parent table and its own, each once.
+func (e entry) neededTables() []string {
 	headers := []string{vrrpKeys.header, serviceKeys.header}
-	parent, _, _ := strings.Cut(strings.Trim(e.header, "[]"), ".")
+	path := strings.Trim(e.header, "[]")
+	parent, _, _ := strings.Cut(path, ".")
 	parentHeader := "[[" + parent + "]]"
 	isParent := func(s *section) bool { return s.header == parentHeader }
-	if slices.ContainsFunc(sections(), isParent) {
+	hasParent := slices.ContainsFunc(sections(), isParent)
+	if hasParent && !slices.Contains(headers, parentHeader) {
 		headers = append(headers, parentHeader)
 	}
-	text := insideRouter
-	seen := map[string]bool{}
-	for _, header := range append(headers, e.header) {
-		if seen[header] {
-			continue
-		}
-		seen[header] = true
-		var required []string
-		for _, r := range allEntries() {
-			isRequired := r.header == header && r.traits&mandatory != 0
-			ofOtherChapter := header == e.header && r.chapter.title != e.chapter.title
-			if isRequired && !ofOtherChapter {
-				required = append(required, r.name+" = "+r.sample)
-			}
-		}
-		all := append(required, needs[header]...)
-		if header == vrrpKeys.header {
-			all = append(all, "priority = { lvs1 = 150, lvs2 = 100 }")
-		}
-		if header == e.header {
-			all = append(all, lines...)
-		}
-		last := map[string]string{} // the last line for each key
-		for _, line := range all {
-			name, _, _ := strings.Cut(line, " ")
-			last[name] = line
-		}
-		sorted := slices.Sorted(maps.Values(last))
-		text += header + "\n" + strings.Join(sorted, "\n") + "\n"
+	if !slices.Contains(headers, e.header) {
+		headers = append(headers, e.header)
 	}
-	return strings.ReplaceAll(text, `interface = "eth1"`, `interface = "eth10"`) // the second interface of testHost
+	return headers
+}
+
+// requiredLines returns the mandatory keys of a table with their samples.
+func (e entry) requiredLines(header string) (lines []string) {
+	for _, r := range allEntries() {
+		isRequired := r.header == header && r.traits.has(mandatory)
+		ofOtherChapter := header == e.header && r.chapter.title != e.chapter.title
+		if isRequired && !ofOtherChapter {
+			lines = append(lines, r.name+" = "+r.sample)
+		}
+	}
+	return lines
+}
+
+// lastLineOfEachKey lets later lines replace earlier ones with the same key. The result is sorted.
+func lastLineOfEachKey(lines []string) []string {
+	last := map[string]string{}
+	for _, line := range lines {
+		name, _, _ := strings.Cut(line, " ")
+		last[name] = line
+	}
+	return slices.Sorted(maps.Values(last))
 }
 
 // The installed file is valid, but makes no machine a node until it is edited.
 func TestInstalledFile(t *testing.T) {
 	const installed = "../../../etc/haldir.toml"
-	if c := load(t, installed, testHost()); len(c.Warnings) > 0 || len(c.VRRP) != 1 {
+	c := load(t, installed, testHost())
+	if len(c.Warnings) > 0 || len(c.VRRP) != 1 {
 		t.Errorf("%d virtual routers, warnings %v", len(c.VRRP), c.Warnings)
 	}
 	on := testHost()
@@ -215,7 +237,7 @@ func TestInstalledFile(t *testing.T) {
 	}
 	disabledLine := regexp.MustCompile(`(?m)^#(\S)`)
 	enabled := disabledLine.ReplaceAllString(string(text), "$1")
-	c := loadText(t, enabled, testHost())
+	c = loadText(t, enabled, testHost())
 	if len(c.Warnings) > 0 {
 		t.Errorf("with its disabled lines: warnings %v", c.Warnings)
 	}
@@ -251,7 +273,8 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		first := "lvs1"
-		named := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))
+		firstNode := regexp.MustCompile(`priority = \{ (\w+)`)
+		named := firstNode.FindStringSubmatch(string(text))
 		if named != nil {
 			first = named[1]
 		}

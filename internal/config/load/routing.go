@@ -123,8 +123,9 @@ func completeRoute(r *config.Route, destination string) problem {
 		}
 		r.Destination = netip.PrefixFrom(addr, 0)
 	} else {
-		into := optionInto("destination", &r.Destination, parseNetwork)
-		prob := readOptions([]string{"destination", destination}, routeLegal, into)
+		// The destination is read like an option, so that its errors have the same form.
+		words := []string{"destination", destination}
+		prob := readOptions(words, routeLegal, optionInto("destination", &r.Destination, parseNetwork))
 		if prob.message != "" {
 			return prob
 		}
@@ -212,7 +213,8 @@ func parseNetwork(value string) (netip.Prefix, problem) {
 }
 
 func parseInterfaceName(value string) (string, problem) {
-	return value, problem{message: checkInterface(value).message}
+	prob := checkInterface(value)
+	return value, problem{message: prob.message} // readOptions adds what is legal
 }
 
 func numberParser(low, high int) func(string) (int, problem) {

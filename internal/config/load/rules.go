@@ -169,8 +169,9 @@ func (doc *document) checkRouterIDs() {
 		}
 		for _, r := range b.Routers() {
 			key := router{iface: iface, id: b.RouterID, six: r.Six()}
-			if !seen.claim(key, b.at("router_id"), &doc.report, taken) {
-				break
+			unique := seen.claim(key, b.at("router_id"), &doc.report, taken)
+			if !unique {
+				break // a block gets one message
 			}
 		}
 	}
@@ -257,7 +258,7 @@ func (doc *document) warnEqualPriorities(b *vrrpBlock) {
 	first := map[int64]string{} // the first node with each priority
 	for _, node := range b.Priorities.Nodes() {
 		f := b.byNode[node]
-		if other, equal := first[f.value]; !equal {
+		if other, taken := first[f.value]; !taken {
 			first[f.value] = node
 		} else {
 			doc.report.warn(f.place, problem{
@@ -301,7 +302,8 @@ func (doc *document) checkInterfaces() {
 		return
 	}
 	anycastDirector := len(doc.anycast) > 0 && doc.opt.RequireDirector
-	if slices.ContainsFunc(doc.vrrp, doc.takesPart) || anycastDirector {
+	vrrpDirector := slices.ContainsFunc(doc.vrrp, doc.takesPart)
+	if vrrpDirector || anycastDirector {
 		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface)
 	}
 }

@@ -23,13 +23,14 @@ func TestOrderOfRulesHasNoEffect(t *testing.T) {
 		if err := l.read(sources); err != nil {
 			t.Fatal(err)
 		}
-		forward := rules()
-		backward := rules()
-		slices.Reverse(backward)
-		want := l.check(forward)
-		got := l.check(backward)
+		reversedRules := rules()
+		slices.Reverse(reversedRules)
+		forward := l.check(rules())
+		backward := l.check(reversedRules)
 		for _, severity := range []severity{severityError, severityFault, severityWarning} {
-			if diff := cmp.Diff(want.diagnose(severity).Error(), got.diagnose(severity).Error()); diff != "" {
+			want := forward.diagnose(severity).Error()
+			got := backward.diagnose(severity).Error()
+			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("%s: findings of severity %d differ (-forward +backward):\n%s", file, severity, diff)
 			}
 		}

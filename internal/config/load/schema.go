@@ -47,6 +47,11 @@ const (
 	addedLater                    // omitted in the digest too if it is empty, because earlier versions lack it
 )
 
+func (t traits) has(trait traits) bool { return t&trait != 0 }
+
+// presetText returns the preset without its quotes.
+func (k *key) presetText() string { return strings.Trim(k.preset, `"`) }
+
 // ptrOf returns the function for key.ptr.
 func ptrOf[T, F any](field func(*T) *F) func(any) any {
 	return func(block any) any { return field(block.(*T)) }
@@ -70,7 +75,7 @@ type section struct {
 func newSection(header string, keys ...key) *section {
 	name := func(k key) string { return k.name }
 	label := func(k key) string { return `"` + k.digestName() + `":` }
-	required := slicesx.Filter(keys, func(k key) bool { return k.traits&mandatory != 0 })
+	required := slicesx.Filter(keys, func(k key) bool { return k.traits.has(mandatory) })
 	return &section{
 		header:   header,
 		keys:     keys,
@@ -142,7 +147,7 @@ func (s *section) canonical(block any) canonicalBlock {
 		case k.ptr != nil:
 			out.values[i] = canonicalValue(k.kind, k.ptr(block))
 		}
-		if k.traits&omitPreset != 0 && out.values[i] == strings.Trim(k.preset, `"`) {
+		if k.traits.has(omitPreset) && out.values[i] == k.presetText() {
 			out.values[i] = ""
 		}
 	}
@@ -167,7 +172,8 @@ func (k *key) digestName() string {
 	}
 	name := ""
 	for part := range strings.SplitSeq(k.name, "_") {
-		if slices.Contains([]string{"id", "ttl", "vmac", "garp"}, part) {
+		isAcronym := slices.Contains([]string{"id", "ttl", "vmac", "garp"}, part)
+		if isAcronym {
 			name += strings.ToUpper(part)
 		} else {
 			name += strings.ToUpper(part[:1]) + part[1:]
@@ -218,8 +224,8 @@ func headerOf(key string) string {
 // keyOfNode returns the description of n's key, or nil if there is none. The parent of n must be a table.
 func keyOfNode(n *syntax.Node) *key {
 	header := n.Parent.Header()
-	hasHeader := func(s *section) bool { return strings.Trim(s.header, "[]") == header }
-	if s, found := slicesx.Find(sections(), hasHeader); found {
+	sameHeader := func(s *section) bool { return strings.Trim(s.header, "[]") == header }
+	if s, found := slicesx.Find(sections(), sameHeader); found {
 		return s.find(n.Key)
 	}
 	return nil
@@ -254,7 +260,7 @@ func (schema) Wants(key string) syntax.Kind {
 func (schema) Showable(key string) bool {
 	k := keyCalled(key)
 	known := k != nil || checkHeaderOf(key) != ""
-	markedSecret := k != nil && k.traits&sensitive != 0
+	markedSecret := k != nil && k.traits.has(sensitive)
 	return known && !markedSecret && !partIsSecret("", key)
 }
 

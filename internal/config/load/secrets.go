@@ -35,7 +35,7 @@ func mayBeSecret(n *syntax.Node) bool {
 // depends on the table's own keys.
 func keyIsSecret(n *syntax.Node) bool {
 	k := keyOfNode(n)
-	markedSecret := k != nil && k.traits&sensitive != 0
+	markedSecret := k != nil && k.traits.has(sensitive)
 	if markedSecret && !n.Holds(syntax.Table) {
 		return true
 	}
@@ -60,14 +60,17 @@ var credentialKey = lazyregexp.New(
 // warnWorldReadable warns of world-readable files that contain a password or token.
 func warnWorldReadable(sources []*source) (warnings config.Diagnostics) {
 	for _, src := range sources {
-		if src.mode.Perm()&othersRead != 0 && src.hasCredential() {
+		mode := src.mode.Perm()
+		worldReadable := mode&othersRead != 0
+		closedToOthers := mode &^ othersAll
+		if worldReadable && src.hasCredential() {
 			warnings = append(warnings, config.Diagnostic{
 				File: src.name,
 				Rank: src.rank,
 				Message: fmt.Sprintf("all users of this host can read the password or token in this file: "+
 					"its mode is %04o",
-					src.mode.Perm()),
-				Legal: fmt.Sprintf("mode %04o", src.mode.Perm()&^othersAll),
+					mode),
+				Legal: fmt.Sprintf("mode %04o", closedToOthers),
 			})
 		}
 	}
@@ -97,9 +100,10 @@ func takesReference(n *syntax.Node) bool {
 		return false
 	}
 	if k := keyOfNode(n); k != nil && k.ptr != nil {
-		return k.traits&sensitive != 0
+		return k.traits.has(sensitive)
 	}
-	return slices.Contains([]string{"url", "send", "body"}, n.Key) || n.Parent.Key == "headers"
+	isHTTPHeader := n.Parent.Key == "headers"
+	return isHTTPHeader || slices.Contains([]string{"url", "send", "body"}, n.Key)
 }
 
 // reference returns the placeholder for the secret that { file = "..." } or { credential = "..." } names. It also reads
@@ -159,7 +163,8 @@ func (c *collector) resolve(placeholder string, read func(string) (string, error
 // that could not be read.
 func (c *collector) reveal(text string) (revealed string, known bool) {
 	revealed = c.secrets.Reveal(text)
-	return revealed, revealed != "" || text == ""
+	unreadable := text != "" && revealed == ""
+	return revealed, !unreadable
 }
 
 // checkSecrets reports secrets that this director needs and could not read. Without its password, a virtual router

@@ -99,7 +99,7 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 		{text: minimal + "# authentication = \"x\"\n", mode: 0o644},
 	}
 	for _, c := range tests {
-		path := write(t, "a.toml", c.text)
+		path := writeTempFile(t, "a.toml", c.text)
 		if err := os.Chmod(path, c.mode); err != nil {
 			t.Fatal(err)
 		}
@@ -125,14 +125,15 @@ func TestSecretsFromFiles(t *testing.T) {
 		"token":    "S3CR3T1",
 		"login":    "AUTH S3CR3T\r\nPING",
 	}
-	put := func(name, value string) {
+	writeSecret := func(name, value string) {
 		t.Helper()
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(value+"\n"), 0o600); err != nil {
+		path := filepath.Join(folder, name)
+		if err := os.WriteFile(path, []byte(value+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for name, value := range secrets {
-		put(name, value)
+		writeSecret(name, value)
 	}
 	file := func(name string) string {
 		return fmt.Sprintf("{ file = %q }", filepath.Join(folder, name))
@@ -184,7 +185,7 @@ real = [{ address = "192.0.2.11" }]
 	if secretText.MatchString(c.Warnings.Error()) {
 		t.Errorf("there is a secret in the warnings: %v", c.Warnings)
 	}
-	put("password", "S3CR3T2")
+	writeSecret("password", "S3CR3T2")
 	next := read()
 	wantChanges := []string{"content of file " + folder + "/password: changed"}
 	if got := Changes(c, next); !slices.Equal(got, wantChanges) {
@@ -201,12 +202,12 @@ real = [{ address = "192.0.2.11" }]
 		"token":    "a\nS3CR3T",
 	}
 	for name, wrong := range wrongSecrets {
-		put(name, wrong)
+		writeSecret(name, wrong)
 		_, err := Texts(oneFile(text), testHost())
 		if err == nil || secretText.MatchString(err.Error()) {
 			t.Errorf("wrong %s: %v", name, err)
 		}
-		put(name, secrets[name])
+		writeSecret(name, secrets[name])
 	}
 
 	// Without the password, a director does not start. Without another secret, it serves the rest.
@@ -238,7 +239,7 @@ real = [{ address = "192.0.2.11" }]
 				t.Errorf("faults %v, warnings %v, want only a warning with %q", c.Faults, c.Warnings, notYet)
 			}
 		}
-		put(name, secrets[name])
+		writeSecret(name, secrets[name])
 	}
 	if err := os.Remove(filepath.Join(folder, "password")); err != nil {
 		t.Fatal(err)

@@ -70,7 +70,7 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, baseCheck *table) {
 	rt := new(table) // one table reads them all, because there may be 100,000
 	b.real = make([]realField, 0, len(nodes))
 	for _, n := range nodes {
-		r := &reals[len(b.real)]
+		r := &reals[len(b.real)] // the next free element; that of an omitted server is used again
 		*r = defaultReal()
 		*rt = table{place: place{src: t.src, node: n}, found: t.found}
 		rt.fill(realKeys, r)
@@ -119,7 +119,8 @@ func (l *loader) finishService(b *serviceBlock) {
 	if s.Stateless && !s.NAT() && b.child("scheduler") == nil {
 		s.Scheduler = statelessScheduler
 	}
-	seen := make(map[netip.AddrPort]*realField, len(b.real)*len(b.listen))
+	destinations := len(b.real) * len(b.listen)
+	seen := make(map[netip.AddrPort]*realField, destinations)
 	l.finishReals(b, seen)
 	b.finishSorry(l.host, seen)
 	b.finishMark()

@@ -46,7 +46,7 @@ func (b *serviceBlock) decodeSNAT() {
 	b.sources, _ = readList(b.table, "snat_source", sourceKind, refuseSameFamily)
 	b.Sources = parsedValues(b.sources)
 	switch {
-	case !b.valid("forward"):
+	case !b.valid("forward"): // already reported
 	case !b.SNAT() && len(b.sources) > 0:
 		b.found.add(b.at("snat_source"), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
@@ -111,7 +111,7 @@ func (doc *document) sourceProblem(b *serviceBlock, source netip.Addr) problem {
 				"so after a takeover the replies would not reach the master",
 			legal: legal,
 		}
-	case holder.VRRP.Name != b.VRRP && !doc.grouped(holder.VRRP.Name, b.VRRP):
+	case !doc.moveTogether(holder.VRRP.Name, b.VRRP):
 		return problem{
 			message: fmt.Sprintf("this address belongs to vrrp %q, which may have a different master than vrrp %q",
 				holder.VRRP.Name, b.VRRP),

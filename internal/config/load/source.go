@@ -186,7 +186,8 @@ func (f finding) diagnostic() config.Diagnostic {
 		d.Value = syntax.Shorten(f.src.Text[f.node.Start:f.node.End])
 	}
 	showsContent := len(d.Value) > len("{}")
-	if showsContent && f.node.Holds(syntax.Table) && f.node.Holds(syntax.String) { // it may contain a secret
+	mayContainSecret := showsContent && f.node.Holds(syntax.Table) && f.node.Holds(syntax.String)
+	if mayContainSecret {
 		d.Value = "{…}"
 		if f.node.Kind == syntax.Array {
 			d.Value = "[…]"

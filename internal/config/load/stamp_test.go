@@ -24,14 +24,15 @@ func TestTheStampFollowsTheFiles(t *testing.T) {
 		}
 	}
 	early := time.Unix(1000, 0)
+	later := early.Add(time.Nanosecond)
 	seen := map[string]string{}
 	steps := []struct {
 		name string
 		do   func()
 	}{
 		{"one file", func() { write(main, "a", early) }},
-		{"written in the same size", func() { write(main, "b", early.Add(time.Nanosecond)) }},
-		{"longer, of the same time", func() { write(main, "bb", early.Add(time.Nanosecond)) }},
+		{"written in the same size", func() { write(main, "b", later) }},
+		{"longer, of the same time", func() { write(main, "bb", later) }},
 		{"a file added", func() { write(drop, "", early) }},
 	}
 	for _, step := range steps {
@@ -49,7 +50,9 @@ func TestTheStampFollowsTheFiles(t *testing.T) {
 		}
 	}
 	write(filepath.Join(dir, dropInFolder, ".hidden.toml"), "", early)
-	if stamp, err := Stamp(dir); err != nil || seen[stamp] == "" {
+	stamp, err := Stamp(dir)
+	_, seenBefore := seen[stamp]
+	if err != nil || !seenBefore {
 		t.Errorf("an editor's file changes the stamp: %v", err)
 	}
 	if _, err := Stamp(filepath.Join(dir, "absent")); err == nil {

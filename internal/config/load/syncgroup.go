@@ -45,7 +45,8 @@ func (doc *document) checkGroups() {
 			if !m.good {
 				continue
 			}
-			if !seen.claim(m.value, m.place, &doc.report, taken) {
+			unique := seen.claim(m.value, m.place, &doc.report, taken)
+			if !unique {
 				continue
 			}
 			names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
@@ -59,7 +60,8 @@ func (doc *document) checkGroups() {
 				continue
 			}
 			for _, other := range blocks {
-				if doc.reportDifference(m.place, doc.vrrp[i], other) {
+				reported := doc.reportDifference(m.place, doc.vrrp[i], other)
+				if reported {
 					break
 				}
 			}
@@ -91,7 +93,7 @@ func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 
 	for i, x := range nodes {
 		for _, y := range nodes[i+1:] {
-			if order(b, x, y) != order(other, x, y) {
+			if b.comparePriorities(x, y) != other.comparePriorities(x, y) {
 				deciding := min(b.VRRP.Name, other.VRRP.Name) // the member whose name sorts first
 				doc.report.warn(at, problem{
 					message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
@@ -112,7 +114,7 @@ func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 	return false
 }
 
-// order compares the priorities of two nodes.
-func order(b *vrrpBlock, x, y string) int {
+// comparePriorities compares the priorities of two nodes.
+func (b *vrrpBlock) comparePriorities(x, y string) int {
 	return cmp.Compare(b.Priorities.For(x), b.Priorities.For(y))
 }

@@ -93,6 +93,12 @@ func (t *table) at(key string) place {
 	return t.as(theBlock)
 }
 
+// atKey is like at, but returns the place of the key's name, not of its value.
+func (t *table) atKey(key string) place { return t.at(key).as(theKey) }
+
+// hasHeader reports whether a table is written with a header. Such a table has no text of its own in the file.
+func hasHeader(n *syntax.Node) bool { return n.Start == n.End }
+
 // isSet reports whether the table has the key, without an error.
 func (t *table) isSet(key string) bool {
 	n := t.child(key)
@@ -101,7 +107,10 @@ func (t *table) isSet(key string) bool {
 
 // valid reports whether the value of key has no error, so that rules may use it or its default.
 func (t *table) valid(key string) bool {
-	return len(t.found.invalid) == 0 || !t.found.invalid[t.child(key)]
+	if len(t.found.invalid) == 0 {
+		return true // saves the search for the key
+	}
+	return !t.found.invalid[t.child(key)]
 }
 
 // keys returns the keys in the table itself, in order.
@@ -123,13 +132,13 @@ func (t *table) finish() {
 			name, _, _ := strings.Cut(part, " ")
 			t.suggested = append(t.suggested, strings.Trim(name, "[]"))
 		}
-		t.found.add(t.at(n.Key).as(theKey), prob)
+		t.found.add(t.atKey(n.Key), prob)
 	}
 	for _, key := range t.required {
 		if t.has(key) {
 			continue
 		}
-		reported := slices.Contains(t.suggested, key) || t.belongsToParent(key)
+		reported := slices.Contains(t.suggested, key) || t.misplacedInSubtable(key)
 		if !reported {
 			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the key %q is missing", key)})
 		}
@@ -147,8 +156,8 @@ func (t *table) misnamed(key string) bool {
 	})
 }
 
-// belongsToParent reports whether a key of this table was put into one of its subtables by mistake.
-func (t *table) belongsToParent(key string) bool {
+// misplacedInSubtable reports whether a key of this table was put into one of its subtables by mistake.
+func (t *table) misplacedInSubtable(key string) bool {
 	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
 		c := n.Child(key)
 		if c == nil {
@@ -213,7 +222,8 @@ func (v value) table() *table {
 // no error.
 func (t *table) tables(key string) (tables []*table, ok bool) {
 	nodes, ok := t.tableNodes(key)
-	return slicesx.Map(nodes, func(n *syntax.Node) *table { return t.valueOf(n).table() }), ok
+	asTable := func(n *syntax.Node) *table { return t.valueOf(n).table() }
+	return slicesx.Map(nodes, asTable), ok
 }
 
 // tableNodes returns the nodes of the array of tables called key.

@@ -155,13 +155,14 @@ func templateReason(err error) string {
 	if _, after, ok := strings.Cut(text, ">: "); ok {
 		text = after
 	} else if rest, ok := strings.CutPrefix(text, "template: "); ok {
-		if parts := strings.SplitN(rest, ": ", 2); len(parts) == 2 {
-			text = parts[1]
+		if _, afterPosition, ok := strings.Cut(rest, ": "); ok {
+			text = afterPosition
 		}
 	}
 	text = strings.TrimSuffix(text, ": "+errHost.Error())
-	text, _, _ = strings.Cut(strings.TrimPrefix(text, "error calling "), "\n")
-	return text
+	text = strings.TrimPrefix(text, "error calling ")
+	firstLine, _, _ := strings.Cut(text, "\n")
+	return firstLine
 }
 
 // expand runs text as a go-sockaddr template over addresses.
@@ -231,28 +232,30 @@ type templateFuncs struct {
 	all  sockaddr.IfAddrs
 }
 
-func (l templateFuncs) functions() template.FuncMap {
+func (f templateFuncs) functions() template.FuncMap {
 	return template.FuncMap{
-		"GetAllInterfaces":     func() sockaddr.IfAddrs { return l.all },
-		"GetDefaultInterfaces": l.onDefaultRoute,
-		"GetPrivateInterfaces": func() (sockaddr.IfAddrs, error) { return l.reachable(private) },
-		"GetPublicInterfaces":  func() (sockaddr.IfAddrs, error) { return l.reachable(public) },
-		"GetPrivateIP":         func() (string, error) { return addressesOf(l.reachable(private)) },
-		"GetPublicIP":          func() (string, error) { return addressesOf(l.reachable(public)) },
-		"GetPrivateIPs":        func() (string, error) { return addressesOf(filter(l.all, forwardable, private)) },
-		"GetPublicIPs":         func() (string, error) { return addressesOf(filter(l.all, forwardable, public)) },
+		"GetAllInterfaces":     func() sockaddr.IfAddrs { return f.all },
+		"GetDefaultInterfaces": f.onDefaultRoute,
+		"GetPrivateInterfaces": func() (sockaddr.IfAddrs, error) { return f.reachable(private) },
+		"GetPublicInterfaces":  func() (sockaddr.IfAddrs, error) { return f.reachable(public) },
+		"GetPrivateIP":         func() (string, error) { return addressesOf(f.reachable(private)) },
+		"GetPublicIP":          func() (string, error) { return addressesOf(f.reachable(public)) },
+		"GetPrivateIPs":        func() (string, error) { return addressesOf(filter(f.all, forwardable, private)) },
+		"GetPublicIPs":         func() (string, error) { return addressesOf(filter(f.all, forwardable, public)) },
 		"GetInterfaceIP": func(name string) (string, error) {
-			return addressesOf(filter(l.all, interfaceNamed(name), forwardable))
+			return addressesOf(filter(f.all, interfaceNamed(name), forwardable))
 		},
-		"GetInterfaceIPs": func(name string) (string, error) { return addressesOf(filter(l.all, interfaceNamed(name))) },
-		"attr":            attr,
-		"sort":            sortBy,
+		"GetInterfaceIPs": func(name string) (string, error) {
+			return addressesOf(filter(f.all, interfaceNamed(name)))
+		},
+		"attr": attr,
+		"sort": sortBy,
 	}
 }
 
 // onDefaultRoute returns the addresses of the default route's interface.
-func (l templateFuncs) onDefaultRoute() (sockaddr.IfAddrs, error) {
-	find := l.host.opt.DefaultInterface
+func (f templateFuncs) onDefaultRoute() (sockaddr.IfAddrs, error) {
+	find := f.host.opt.DefaultInterface
 	if find == nil {
 		find = defaultInterface
 	}
@@ -260,7 +263,7 @@ func (l templateFuncs) onDefaultRoute() (sockaddr.IfAddrs, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errHost)
 	}
-	return slicesx.Filter(l.all, func(a sockaddr.IfAddr) bool { return a.Name == name }), nil
+	return slicesx.Filter(f.all, func(a sockaddr.IfAddr) bool { return a.Name == name }), nil
 }
 
 var errNoDefaultRoute = errors.New("this host has no default route")
@@ -284,8 +287,8 @@ func defaultInterface() (string, error) {
 }
 
 // reachable returns the usable addresses in a scope on the default route's interface.
-func (l templateFuncs) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
-	list, err := l.onDefaultRoute()
+func (f templateFuncs) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
+	list, err := f.onDefaultRoute()
 	if err != nil {
 		return nil, err
 	}

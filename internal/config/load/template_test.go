@@ -57,10 +57,14 @@ func TestTemplate(t *testing.T) {
 
 // TestTemplateVIP checks that a template never yields a virtual address, even if that comes from another template.
 func TestTemplateVIP(t *testing.T) {
-	text := strings.Replace(minimal, `"192.0.2.100/24"`, `"192.0.2.100/24", '{{ GetInterfaceIPs "eth10" }}/16'`, 1) +
-		"[[service]]\nname = \"w\"\nlisten = [\"192.0.2.100:80\"]\n" +
-		"real = [{ address = '{{ GetAllInterfaces | include \"name\" \"eth\" | attr \"address\" }}' }]\n"
-	c := loadText(t, text, testHost())
+	const addresses = `"192.0.2.100/24", '{{ GetInterfaceIPs "eth10" }}/16'`
+	const service = `[[service]]
+name = "w"
+listen = ["192.0.2.100:80"]
+real = [{ address = '{{ GetAllInterfaces | include "name" "eth" | attr "address" }}' }]
+`
+	router := strings.Replace(minimal, `"192.0.2.100/24"`, addresses, 1)
+	c := loadText(t, router+service, testHost())
 	if got := c.VRRP[0].Addresses[1].String(); got != "10.1.0.2/16" {
 		t.Errorf("the second virtual address is %s", got)
 	}
@@ -97,7 +101,8 @@ func TestTemplateRunsNoProgram(t *testing.T) {
 func TestTemplateHostError(t *testing.T) {
 	opt := testHost()
 	opt.Addresses = func() ([]HostAddress, error) { return nil, errors.New("no netlink") }
-	_, err := tryLoadText(t, strings.Replace(minimal, `"eth0"`, `"{{ GetInterfaceIP }}"`, 1), opt)
+	templated := strings.Replace(minimal, `"eth0"`, `"{{ GetInterfaceIP }}"`, 1)
+	_, err := tryLoadText(t, templated, opt)
 	if err == nil || !strings.Contains(err.Error(), "cannot evaluate the template: no netlink") {
 		t.Errorf("got %v", err)
 	}

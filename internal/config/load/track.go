@@ -3,6 +3,7 @@ package load
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -57,7 +58,8 @@ func (l *loader) decodeTrack(t *table) []trackBlock {
 	if isList && n.Children[0].Kind == syntax.String {
 		for _, e := range n.Children {
 			if e.Kind == syntax.String {
-				t.found.add(t.valueOf(e).as(theBlock), trackedByName(e.Text))
+				at := t.valueOf(e).as(theBlock)
+				t.found.add(at, trackedByName(e.Text))
 			}
 		}
 		return nil
@@ -114,13 +116,12 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 
 	b.Leader = b.leader.value
 	switch {
-	case !b.Leader:
-	case b.weight.good:
+	case b.Leader && b.weight.good:
 		t.found.add(b.leader.place, problem{
 			message: "with a weight, a node that is not the leader could have the addresses",
 			legal:   "leader or weight",
 		})
-	case !slices.Contains(leaderKinds, b.Kind):
+	case b.Leader && !slices.Contains(leaderKinds, b.Kind):
 		t.found.add(b.leader.place, problem{
 			message: "this tracker cannot find out which node is the leader",
 			legal:   "leader with check, script, process, or a file without number",
@@ -133,7 +134,8 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 		})
 	}
 	b.Weight = int(b.weight.value)
-	return b, !t.found.findings[before:].haveErrors()
+	ownFindings := t.found.findings[before:]
+	return b, !ownFindings.haveErrors()
 }
 
 func (l *loader) decodeTrackInterface(t *table, b *trackBlock) {
@@ -158,9 +160,9 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 			suggestion: "process = " + strconv.Quote(process),
 		}
 		if filepath.IsAbs(b.command[0]) {
-			t.found.warn(t.at("script").as(theKey), prob)
+			t.found.warn(t.atKey("script"), prob)
 		} else {
-			t.found.add(t.at("script").as(theKey), prob)
+			t.found.add(t.atKey("script"), prob)
 		}
 	} else if hasProgram && !filepath.IsAbs(b.command[0]) {
 		t.found.add(words[0].place, problem{
@@ -181,7 +183,8 @@ func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
 	isPath := func(path string) bool {
 		return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}")
 	}
-	path := read[string](t, "file", matching("an absolute path", "not an absolute path", isPath))
+	absolutePath := matching("an absolute path", "not an absolute path", isPath)
+	path := read[string](t, "file", absolutePath)
 	when := t.choice("up_when", healthcheck.FileStates())
 	number := t.boolean("number")
 	b.Kind = config.TrackFile
@@ -225,19 +228,23 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 	b.subject = name.place
 	program, rest, hasSpace := strings.Cut(name.value, " ")
 	if prob := wrongProcess(name.value); name.good && prob.message != "" {
-		t.found.fault(t.at("process").as(theKey), prob)
+		t.found.fault(t.atKey("process"), prob)
 	} else if name.good && hasSpace && !arguments.set {
-		t.found.warn(t.at("process").as(theKey), problem{
-			message: "the name of a program has no spaces",
-			legal:   "only the name, and a separate key for the arguments",
-			suggestion: "process = " + strconv.Quote(program) + ", arguments = " +
-				strconv.Quote(strings.TrimSpace(rest)),
+		rest = strings.TrimSpace(rest)
+		t.found.warn(t.atKey("process"), problem{
+			message:    "the name of a program has no spaces",
+			legal:      "only the name, and a separate key for the arguments",
+			suggestion: fmt.Sprintf("process = %q, arguments = %q", program, rest),
 		})
 	}
 	if arguments.good && arguments.value != "" {
 		b.Subject += " " + arguments.value
 	}
-	options := track.Encode(track.Process{Name: name.value, Arguments: arguments.value, AtLeast: int(atLeast.or(1))})
+	options := track.Encode(track.Process{
+		Name:      name.value,
+		Arguments: arguments.value,
+		AtLeast:   int(atLeast.or(1)),
+	})
 	b.Check = decodeTrackCheck(t, track.TypeProcess, options, checkTimes{every: time.Second, rise: 1, fall: 1})
 }
 
@@ -280,7 +287,7 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 
 func (l *loader) decodeTrackService(t *table, b *trackBlock) {
 	f := t.name("service")
-	t.choice("below", []string{"quorum"})
+	t.choice("below", []string{"quorum"}) // only checked, because it has just one legal value
 	b.Kind = config.TrackService
 	b.Subject = f.value
 	b.subject = f.place
@@ -290,7 +297,7 @@ func (l *loader) decodeTrackService(t *table, b *trackBlock) {
 // host.
 func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	b.Kind = config.TrackCheck
-	b.subject = t.at("check").as(theKey)
+	b.subject = t.atKey("check")
 	b.Check = decodeTrackCheck(t, "", "", defaultTimes) // the type and the options follow below
 	v, _ := t.get("check")
 	if v.node.Kind != syntax.Table {
@@ -321,7 +328,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	for _, key := range []string{"every", "timeout", "rise", "fall"} {
 		if c.child(key) != nil {
 			c.known = append(c.known, key)
-			c.found.add(c.at(key).as(theKey), problem{
+			c.found.add(c.atKey(key), problem{
 				message: "this key belongs next to check",
 				legal:   "{ check = { … }, " + key + " = … }",
 			})
@@ -406,7 +413,8 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string, services ma
 			again.legal = "a different name for each, if the checks differ"
 		}
 		identity := b.Name() + strings.Join(b.command, " ")
-		if !seen.claim(identity, b.subject, &doc.report, again) {
+		unique := seen.claim(identity, b.subject, &doc.report, again)
+		if !unique {
 			continue
 		}
 		switch {

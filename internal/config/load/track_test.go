@@ -119,16 +119,20 @@ func TestTrackValues(t *testing.T) {
 
 // Trackers share a check only if all its settings are equal.
 func TestTrackersShareOnlyEqualChecks(t *testing.T) {
-	a := config.Tracker{
+	ping := config.Tracker{
 		Kind:    "ping",
 		Subject: "192.0.2.254",
 		Check:   &config.Check{Type: "ping", Every: time.Second},
 	}
-	b, c := a, a
-	b.Weight = -5
-	c.Check = &config.Check{Type: "ping", Every: 2 * time.Second}
-	if a.Target() != b.Target() || a.Target() == c.Target() {
-		t.Errorf("targets %q, %q and %q, want the first two alike", a.Target(), b.Target(), c.Target())
+	weighted := ping
+	weighted.Weight = -5
+	slower := ping
+	slower.Check = &config.Check{Type: "ping", Every: 2 * time.Second}
+	if weighted.Target() != ping.Target() {
+		t.Errorf("a weight changes the target from %q to %q", ping.Target(), weighted.Target())
+	}
+	if slower.Target() == ping.Target() {
+		t.Errorf("a different interval keeps the target %q", ping.Target())
 	}
 	link := config.Tracker{Kind: "interface", Subject: "eth1"}
 	if got := link.Target(); got != "" {
@@ -151,7 +155,8 @@ func TestNamesOfTrackedChecks(t *testing.T) {
 		`{ type = "exec", port = 80, command = ["/usr/lib/haldir/ask", "token"] }`: "exec 127.0.0.1:80 by /usr/lib/haldir/ask",
 	}
 	for check, want := range tests {
-		c := loadText(t, withTracker("{ check = "+check+" }"), testHost())
+		text := withTracker("{ check = " + check + " }")
+		c := loadText(t, text, testHost())
 		if got := c.VRRP[0].Track[0].Name(); got != want {
 			t.Errorf("%s is called %q, want %q", check, got, want)
 		}
@@ -254,7 +259,7 @@ func TestTrackerThatOthersCanReplace(t *testing.T) {
 	opt.Program = func(command []string, _ string) error {
 		return fmt.Errorf("%s: %w", command[0], script.ErrUnsafe)
 	}
-	file := write(t, "a.toml", withTracker(`{ script = ["/tmp/x"] }`))
+	file := writeTempFile(t, "a.toml", withTracker(`{ script = ["/tmp/x"] }`))
 	_, err := Files(file, opt)
 	if err == nil || !strings.Contains(err.Error(), "/tmp/x") {
 		t.Errorf("at the start: %v, want an error", err)

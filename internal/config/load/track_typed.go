@@ -27,11 +27,12 @@ func (t *table) wrapInCheck() string {
 	var inside, beside []string
 	for _, n := range t.node.Children {
 		text := n.Key + " = " + t.valueOf(n).sourceText()
+		namesTarget := slices.Contains([]string{"type", "port", "address"}, n.Key)
+		isPlainPath := n.Key == "path" && plainPath().MatchString(n.Text)
 		switch {
 		case slices.Contains(trackerLevelKeys(), n.Key):
 			beside = append(beside, text)
-		case slices.Contains([]string{"type", "port", "address"}, n.Key),
-			n.Key == "path" && plainPath().MatchString(n.Text):
+		case namesTarget || isPlainPath:
 			inside = append(inside, text)
 		default:
 			return ""
@@ -41,7 +42,8 @@ func (t *table) wrapInCheck() string {
 		return ""
 	}
 	check := "check = { " + commaList(inside) + " }"
-	return commaList(append([]string{check}, beside...))
+	settings := append([]string{check}, beside...)
+	return commaList(settings)
 }
 
 // missingSubject returns the problem of a tracker without a subject.
@@ -69,7 +71,7 @@ func (t *table) missingSubject() problem {
 
 // suggestContent returns a problem that suggests replacing the whole content of the table with the given keys.
 func (t *table) suggestContent(message, keys string) problem {
-	if t.node.Start == t.node.End {
+	if hasHeader(t.node) {
 		// A table with a header has its keys on separate lines, so there is no single text to replace.
 		return problem{message: message, legal: keys}
 	}
@@ -87,8 +89,8 @@ func (t *table) misplacedCheck(n *syntax.Node) problem {
 	}
 	check := t.valueOf(n).table().wrapInCheck()
 	switch {
-	case check == "":
-	case n.Start == n.End: // the table has a header
+	case check == "": // the general example has to do
+	case hasHeader(n):
 		prob.legal = "[[vrrp.track]], then " + check
 	default:
 		prob.legal = ""
@@ -119,13 +121,14 @@ func checkKeysOfURL(text string) string {
 	if u == nil {
 		return ""
 	}
-	keys := fmt.Sprintf("type = %q, port = %s", u.Scheme, cmp.Or(u.Port(), webPorts[u.Scheme]))
+	port := cmp.Or(u.Port(), webPorts[u.Scheme])
+	keys := fmt.Sprintf("type = %q, port = %s", u.Scheme, port)
 	address, err := netip.ParseAddr(u.Hostname())
 	if err == nil && !address.IsLoopback() {
 		keys += fmt.Sprintf(", address = %q", address)
 	}
 	switch {
-	case u.Path == "" || u.Path == "/":
+	case u.Path == "" || u.Path == "/": // the default needs no key
 	case plainPath().MatchString(u.Path) && u.RawQuery == "":
 		keys += fmt.Sprintf(", path = %q", u.Path)
 	default:

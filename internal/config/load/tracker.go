@@ -44,7 +44,8 @@ func checkSubject(c config.Check, address netip.Addr) string {
 // canonicalTrack returns the canonical form of trackers, sorted by name because their order has no
 // meaning.
 func canonicalTrack(trackers []config.Tracker) []map[string]any {
-	return slicesx.Map(sortedBy(trackers, config.Tracker.Name), canonicalTracker)
+	sorted := sortedBy(trackers, config.Tracker.Name)
+	return slicesx.Map(sorted, canonicalTracker)
 }
 
 func canonicalTracker(t config.Tracker) map[string]any {

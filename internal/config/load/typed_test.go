@@ -202,12 +202,14 @@ func TestSuggestionsAreAccepted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, d := range complaints(Files(file, typedHost())) {
+		found := complaints(Files(file, typedHost()))
+		for _, d := range found {
 			if d.Suggestion == "" {
 				continue
 			}
-			after := write(t, "followed.toml", follow(string(text), d))
-			for _, again := range complaints(Files(after, typedHost())) {
+			corrected := applySuggestion(string(text), d)
+			remaining := complaints(tryLoadText(t, corrected, typedHost()))
+			for _, again := range remaining {
 				if again.Line == d.Line && again.Suggestion != "" {
 					t.Errorf("%s: following\n%v\nleads to\n%v", file, d, again)
 				}
@@ -216,8 +218,8 @@ func TestSuggestionsAreAccepted(t *testing.T) {
 	}
 }
 
-// follow applies the suggestion of an error to a text.
-func follow(text string, d config.Diagnostic) string {
+// applySuggestion applies the suggestion of an error to a text.
+func applySuggestion(text string, d config.Diagnostic) string {
 	lines := strings.Split(text, "\n")
 	line := lines[d.Line-1]
 	runes := []rune(line) // columns count characters
@@ -241,12 +243,14 @@ func follow(text string, d config.Diagnostic) string {
 		}
 	}
 	lines[d.Line-1] = before + strings.Replace(rest, old, d.Suggestion, 1)
-	if strings.HasPrefix(d.Suggestion, "[") && strings.HasPrefix(old, "[") {
+	mayRenameTable := strings.HasPrefix(d.Suggestion, "[") && strings.HasPrefix(old, "[")
+	if mayRenameTable {
 		// The headers of its subtables contain the name too.
 		was := strings.Trim(old, "[]")
 		now := strings.Trim(d.Suggestion, "[]")
 		for i := range lines {
-			if strings.HasPrefix(strings.TrimLeft(lines[i], "["), was) {
+			afterBrackets := strings.TrimLeft(lines[i], "[")
+			if strings.HasPrefix(afterBrackets, was) {
 				lines[i] = strings.Replace(lines[i], was, now, 1)
 			}
 		}

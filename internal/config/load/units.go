@@ -19,10 +19,11 @@ var unitPattern = lazyregexp.New(`^[\w:.\\@-]+$`)
 // parseUnit reads the name of a unit.
 func parseUnit(name string) (string, problem) {
 	dot := strings.LastIndexByte(name, '.')
+	hasType := dot >= 0 && slices.Contains(unitTypes(), name[dot+1:])
 	switch {
 	case !unitPattern().MatchString(name) || strings.HasPrefix(name, "-"):
 		return "", problem{message: "not the name of a unit", legal: unitLegal}
-	case dot < 0 || !slices.Contains(unitTypes(), name[dot+1:]):
+	case !hasType:
 		return "", problem{
 			message:    "the type of the unit is missing",
 			legal:      unitLegal + "; the types are " + commaList(unitTypes()),

@@ -26,6 +26,6 @@ func TestVirtualMACIsOffUnlessAskedFor(t *testing.T) {
 		}
 	}
 	if off.Digest() == on.Digest() {
-		t.Error("directors of which one has it agree on their configuration")
+		t.Error("vmac does not change the digest")
 	}
 }

@@ -68,8 +68,10 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	extraAddress := parsed[config.ExtraAddress]{alsoLegal, parseExtraAddress}
 	extra, extraRead := readList[config.ExtraAddress](t, "also", extraAddress, nil)
 	b.extra = extra
-	b.routes, _ = readList[config.Route](t, "routes", parsed[config.Route]{routeLegal, parseRoute}, nil)
-	b.rules, _ = readList[config.Rule](t, "rules", parsed[config.Rule]{ruleLegal, parseRule}, nil)
+	route := parsed[config.Route]{routeLegal, parseRoute}
+	b.routes, _ = readList[config.Route](t, "routes", route, nil)
+	routingRule := parsed[config.Rule]{ruleLegal, parseRule}
+	b.rules, _ = readList[config.Rule](t, "rules", routingRule, nil)
 	for _, f := range b.extra {
 		l.expectOnHost(f.field, f.parsed.Interface, "the address is missing")
 	}
@@ -83,7 +85,8 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	refuseTwice := refuseDuplicates[string]("this unit occurs twice", unitLegal)
 	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, refuseTwice)
 	b.VRRP.Units = parsedValues(units)
-	mayHaveAddresses := !complete || len(addresses)+len(b.extra) > 0
+	hasAddresses := len(addresses) > 0 || len(b.extra) > 0
+	mayHaveAddresses := hasAddresses || !complete
 	b.VRRP.Move = l.decodeMove(t, mayHaveAddresses)
 	if !complete || !extraRead {
 		l.vipsUnknown = true
@@ -101,7 +104,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 			legal:   "only one of the two keys",
 		})
 	}
-	holdsNothing := len(addresses)+len(b.extra)+len(b.routes)+len(b.rules) == 0
+	holdsNothing := !hasAddresses && len(b.routes) == 0 && len(b.rules) == 0
 	runsNothing := b.VRRP.Notify == nil && b.VRRP.Move == nil && len(b.VRRP.Units) == 0
 	if complete && holdsNothing && runsNothing {
 		t.found.warn(t.at("addresses"), problem{
@@ -170,7 +173,7 @@ func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 	b.byNode = map[string]field[int64]{}
 	b.Priorities.ByNode = map[string]uint8{}
 	for _, node := range nodes.keys() {
-		at := nodes.at(node).as(theKey)
+		at := nodes.atKey(node)
 		switch {
 		case isMisplacedKey(at.node):
 			l.found.add(at, problem{
@@ -183,8 +186,9 @@ func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 		case !isName(node):
 			l.found.add(at, problem{message: "not the name of a node", legal: nameLegal})
 		default: // the name of a node is known even if its priority is wrong
-			b.byNode[node] = nodes.number(node, 1, 255)
-			b.Priorities.ByNode[node] = uint8(b.byNode[node].or(defaultPriority))
+			priority := nodes.number(node, 1, 255)
+			b.byNode[node] = priority
+			b.Priorities.ByNode[node] = uint8(priority.or(defaultPriority))
 		}
 	}
 	return len(b.byNode) == len(nodes.node.Children)
@@ -238,10 +242,11 @@ func (l *loader) resolveVIPs() {
 		for _, b := range l.vrrp {
 			for i := range b.addresses {
 				f := &b.addresses[i]
-				if !f.good || isTemplate(f.value) != templatePass {
+				inThisPass := isTemplate(f.value) == templatePass
+				if !f.good || !inThisPass {
 					continue
 				}
-				f.parsed, f.good = resolve(l, f.field, b.parseAddress(l))
+				f.parsed, f.good = resolve(l, f.field, b.addressParser(l))
 				if f.good {
 					vips = append(vips, f.parsed.Prefix.Addr())
 				}
@@ -267,14 +272,15 @@ func (l *loader) resolveVIPs() {
 	}
 }
 
-// parseAddress returns a parser that works like parseExtraAddress. If the prefix length is missing, this parser
+// addressParser returns a parser that works like parseExtraAddress. If the prefix length is missing, this parser
 // suggests the length of the address's network.
-func (b *vrrpBlock) parseAddress(l *loader) func(string) (config.ExtraAddress, problem) {
+func (b *vrrpBlock) addressParser(l *loader) func(string) (config.ExtraAddress, problem) {
 	return func(text string) (config.ExtraAddress, problem) {
 		e, prob := parseExtraAddress(text)
 		if address, err := netip.ParseAddr(text); err == nil && prob.suggestion != "" {
 			if bits := b.networkLength(l, address); bits > 0 {
-				prob.suggestion = strconv.Quote(netip.PrefixFrom(address, bits).String())
+				meant := netip.PrefixFrom(address, bits)
+				prob.suggestion = strconv.Quote(meant.String())
 			}
 		}
 		return e, prob

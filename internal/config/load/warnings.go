@@ -63,7 +63,8 @@ func shellWords(line string) (words []string, ok bool) {
 	if inWord {
 		words = append(words, word.String())
 	}
-	return words, quote == 0 && len(words) > 0
+	quotesClosed := quote == 0
+	return words, quotesClosed && len(words) > 0
 }
 
 const (
@@ -107,8 +108,8 @@ var shellVariable = lazyregexp.New(`^\$\{?([A-Z_]+)\}?$`)
 func (c *collector) warnCommand(words []field[string]) {
 	for i, w := range words {
 		switch {
-		case !w.good:
-		case i == 0 && len(words) == 1 && strings.ContainsAny(w.value, " \t"):
+		case !w.good: // already reported
+		case len(words) == 1 && strings.ContainsAny(w.value, " \t"):
 			c.warn(w.as(theBlock), problem{
 				message: "the path of a program contains spaces: haldir does not split it",
 				legal:   `["/usr/lib/x", "--full"], or ` + shellLegal,
@@ -148,8 +149,9 @@ func searchedProcess(words []string) string {
 	if len(words) < 2 || !isName(words[last]) {
 		return ""
 	}
+	program := filepath.Base(words[0])
 	options := strings.Join(words[1:last], " ")
-	switch filepath.Base(words[0]) + " " + options {
+	switch program + " " + options {
 	case "killall -0", "pkill -0 -x", "pidof ", "pgrep -x":
 		return words[last]
 	}
@@ -166,7 +168,8 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 		vip := f.parsed.Prefix.Addr()
 		own := doc.host.addressesOn(b.Interface, vip)
 		other := func(a netip.Addr) bool { return a != vip && !a.IsLinkLocalUnicast() }
-		if slices.Contains(own, vip) && !slices.ContainsFunc(own, other) {
+		isOnlyAddress := slices.Contains(own, vip) && !slices.ContainsFunc(own, other)
+		if isOnlyAddress {
 			doc.report.fault(f.place, problem{
 				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away",
 					vip, b.Interface),
@@ -178,8 +181,12 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 
 // warnSource warns of an interface without an address to send adverts from.
 func (doc *document) warnSource(b *vrrpBlock) {
+	if doc.host.listErr != nil {
+		return
+	}
 	for _, p := range b.VRRP.Addresses {
-		if doc.host.listErr == nil && len(doc.host.addressesOn(b.Interface, p.Addr())) == 0 {
+		sources := doc.host.addressesOn(b.Interface, p.Addr())
+		if len(sources) == 0 {
 			doc.report.warn(b.iface.place, problem{
 				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, "+
 					"so it cannot become master",
@@ -205,7 +212,8 @@ func (doc *document) warnLabels(b *vrrpBlock) {
 		label := f.parsed.Label
 		onMainInterface := f.parsed.Interface == "" && b.Interface != ""
 		if label != "" && onMainInterface && !labelFits(label, b.Interface) {
-			meant := strings.Replace(f.value, "label "+label, "label "+b.Interface+":"+label, 1)
+			fullLabel := b.Interface + ":" + label
+			meant := strings.Replace(f.value, "label "+label, "label "+fullLabel, 1)
 			doc.report.warn(f.place, problem{
 				message: "label " + label + " does not begin with the name of the interface, " +
 					"so ifconfig does not show it",
@@ -223,15 +231,18 @@ func (doc *document) warnReals(b *serviceBlock) {
 			continue
 		}
 		host, port, ok := portWithoutBrackets(r.value)
+		if !ok {
+			continue
+		}
 		listens := slices.ContainsFunc(b.listen, func(f listenField) bool {
 			return f.at.Port() == port
 		})
 		isWebPort := slices.Contains([]uint16{80, 443, 8080, 8443}, port)
-		likelyPort := listens || isWebPort
-		if ok && likelyPort {
+		if listens || isWebPort {
+			meant := netip.AddrPortFrom(host, port)
 			doc.report.warn(r.place, problem{
 				message: fmt.Sprintf("this is the address %s without a port", r.Address),
-				legal:   strconv.Quote(netip.AddrPortFrom(host, port).String()) + " for an address with a port",
+				legal:   strconv.Quote(meant.String()) + " for an address with a port",
 			})
 		}
 	}
