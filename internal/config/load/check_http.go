@@ -59,7 +59,7 @@ const pathLegal = `a path that begins with one "/", optionally with a query`
 func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	e := healthcheck.HTTPExpect{Status: []healthcheck.StatusRange{{Low: 200, High: 299}}}
 	if v, present := parent.get("expect"); present && v.node.Kind == syntax.Integer {
-		v.reportType("a table", "{ status = 200 }", "")
+		v.reportType("a table", "{ status = [200] }", "")
 		return e
 	}
 	t := parent.table("expect")

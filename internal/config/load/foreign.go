@@ -102,9 +102,9 @@ var foreignKeywords = map[string]string{
 // foreignByTable translates keywords whose meaning depends on the table.
 var foreignByTable = map[string]map[string]string{
 	"check": {
-		"status":               "expect = { status = 200 }",
-		"status_code":          "expect = { status = 200 }",
-		"code":                 "expect = { status = 200 }",
+		"status":               "expect = { status = [200] }",
+		"status_code":          "expect = { status = [200] }",
+		"code":                 "expect = { status = [200] }",
 		"url":                  "path, with the keys port and host",
 		"uri":                  "path",
 		"http":                 "path",
