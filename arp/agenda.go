@@ -115,7 +115,8 @@ func (a *agenda) requestSeen(now time.Time, t Target) {
 		return
 	}
 
-	due := latest(now, e.progress.sent.Add(repeatSpacing))
+	earliest := e.progress.sent.Add(repeatSpacing)
+	due := latest(now, earliest)
 	switch {
 	case !e.Queued():
 		e.regularDue = time.Time{}

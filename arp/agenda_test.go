@@ -1,9 +1,7 @@
 package arp
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -19,14 +17,16 @@ const ms = time.Millisecond
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func target(host int) Target {
-	return Target{"eth0", netip.AddrFrom4([4]byte{192, 0, byte(host >> 8), byte(host)})}
+	octets := [4]byte{192, 0, byte(host >> 8), byte(host)}
+	return Target{"eth0", netip.AddrFrom4(octets)}
 }
 
-// follow runs an agenda until a given time, without delays, and returns when the rounds of
+// runAgenda runs an agenda until a given time, without delays, and returns when the rounds of
 // each target were sent, counted from start.
-func follow(a *agenda, from, until time.Time) map[Target][]time.Duration {
+func runAgenda(a *agenda, from, until time.Time) map[Target][]time.Duration {
 	rounds := map[Target][]time.Duration{}
-	for now := from; ; {
+	now := from
+	for {
 		due, ok := a.deadline()
 		if !ok || due.After(until) {
 			return rounds
@@ -43,9 +43,9 @@ func follow(a *agenda, from, until time.Time) map[Target][]time.Duration {
 	}
 }
 
-// roundsOf is like follow, but returns only the rounds of one target.
+// roundsOf is like runAgenda, but returns only the rounds of one target.
 func roundsOf(t Target, a *agenda, from, until time.Time) []time.Duration {
-	rounds := follow(a, from, until)
+	rounds := runAgenda(a, from, until)
 	return rounds[t]
 }
 
@@ -89,9 +89,9 @@ func TestSetLeavesKnownTargetsAsTheyAre(t *testing.T) {
 	a := newAgenda(unpaced())
 	s := Schedule{Burst: 3, Spacing: 100 * ms}
 	a.set(start, map[Target]Schedule{target(1): s, target(2): s})
-	follow(a, start, start.Add(50*ms))
+	runAgenda(a, start, start.Add(50*ms))
 	a.set(start.Add(50*ms), map[Target]Schedule{target(1): s, target(3): s})
-	got := follow(a, start.Add(50*ms), start.Add(time.Second))
+	got := runAgenda(a, start.Add(50*ms), start.Add(time.Second))
 	want := map[Target][]time.Duration{
 		target(1): {100 * ms, 200 * ms},          // keeps its times
 		target(3): {50 * ms, 150 * ms, 250 * ms}, // is new, so it starts at once
@@ -101,12 +101,14 @@ func TestSetLeavesKnownTargetsAsTheyAre(t *testing.T) {
 	}
 }
 
-func compareTarget() diff.Option { return diff.Comparer(func(a, b netip.Addr) bool { return a == b }) }
+func compareTarget() diff.Option {
+	return diff.Comparer(func(a, b netip.Addr) bool { return a == b })
+}
 
 func TestChangedScheduleTakesOverWithoutANewBurst(t *testing.T) {
 	a := newAgenda(unpaced())
 	a.set(start, map[Target]Schedule{target(1): {Burst: 2, Spacing: 100 * ms}})
-	follow(a, start, start.Add(time.Second))
+	runAgenda(a, start, start.Add(time.Second))
 	changed := Schedule{Burst: 5, Spacing: 100 * ms, Refresh: 3 * time.Second}
 	a.set(start.Add(time.Second), map[Target]Schedule{target(1): changed})
 	got := roundsOf(target(1), a, start.Add(time.Second), start.Add(7*time.Second))
@@ -134,7 +136,7 @@ func TestRequestsCauseExtraRounds(t *testing.T) {
 	}
 	a = newAgenda(unpaced())
 	a.set(start, map[Target]Schedule{target(1): {Burst: 1}})
-	follow(a, start, start)
+	runAgenda(a, start, start)
 	a.requestSeen(start.Add(5*ms), target(1))
 	got = roundsOf(target(1), a, start, start.Add(time.Second))
 	if !slices.Equal(got, []time.Duration{5 * ms}) {
@@ -145,7 +147,7 @@ func TestRequestsCauseExtraRounds(t *testing.T) {
 func TestRepeatStartsOver(t *testing.T) {
 	a := newAgenda(unpaced())
 	a.set(start, map[Target]Schedule{target(1): {Burst: 2, Spacing: 100 * ms, Again: time.Second}})
-	follow(a, start, start.Add(10*time.Second))
+	runAgenda(a, start, start.Add(10*time.Second))
 	a.repeat(start.Add(20*time.Second), "")
 	got := roundsOf(target(1), a, start.Add(20*time.Second), start.Add(30*time.Second))
 	want := []time.Duration{20000 * ms, 20100 * ms, 21000 * ms, 21100 * ms}
@@ -158,8 +160,9 @@ func TestAFailedRoundIsNotLost(t *testing.T) {
 	a := newAgenda(unpaced())
 	a.set(start, map[Target]Schedule{target(1): {Burst: 2, Spacing: 100 * ms, Again: time.Second}})
 	e, _ := a.take(start)
-	a.failed(e, errors.New("down"), start.Add(700*ms))
-	if due, _ := a.deadline(); !due.Equal(start.Add(700 * ms)) {
+	retryAt := start.Add(700 * ms)
+	a.failed(e, errors.New("down"), retryAt)
+	if due, _ := a.deadline(); !due.Equal(retryAt) {
 		t.Errorf("next try at %v, want 700ms", due.Sub(start))
 	}
 	a.retry(start.Add(300 * ms))
@@ -192,7 +195,7 @@ func TestEveryAddressIsAnnouncedOnceBeforeAnyIsTwice(t *testing.T) {
 		targets[target(i)] = Schedule{Burst: 3, Spacing: 100 * ms}
 	}
 	a.set(start, targets)
-	rounds := follow(a, start, start.Add(time.Minute))
+	rounds := runAgenda(a, start, start.Add(time.Minute))
 	var first, second []time.Duration
 	var every []time.Duration
 	for target, at := range rounds {
@@ -212,11 +215,13 @@ func TestEveryAddressIsAnnouncedOnceBeforeAnyIsTwice(t *testing.T) {
 	if atOnce != 256 {
 		t.Errorf("%d addresses are announced at once, want 256", atOnce)
 	}
-	want := (count - 256) * 500 * time.Microsecond
+	const interval = 500 * time.Microsecond // between the rounds after the first 256
+	want := (count - 256) * interval
 	if last := slices.Max(first); last != want {
 		t.Errorf("the last address is first announced after %v, want %v", last, want)
 	}
-	want = time.Duration(3*count-256) * 500 * time.Microsecond
+	const allRounds = 3 * count
+	want = (allRounds - 256) * interval
 	if last := slices.Max(every); last > want+100*ms {
 		t.Errorf("the last round is after %v, want about %v", last, want)
 	}
@@ -233,7 +238,7 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 		a := newAgenda(p)
 		schedule := Schedule{
 			Burst:   rapid.IntRange(1, 4).Draw(t, "burst"),
-			Spacing: time.Duration(rapid.IntRange(0, 20).Draw(t, "spacing")) * ms,
+			Spacing: drawMilliseconds(t, "spacing", 20),
 		}
 		now := start
 		var sent []time.Time
@@ -268,7 +273,8 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 				}
 			} else {
 				set := map[Target]Schedule{}
-				hosts := rapid.SliceOfNDistinct(rapid.IntRange(1, 8), 0, 8, rapid.ID).Draw(t, "hosts")
+				anyHost := rapid.IntRange(1, 8)
+				hosts := rapid.SliceOfNDistinct(anyHost, 0, 8, rapid.ID).Draw(t, "hosts")
 				for _, host := range hosts {
 					set[target(host)] = schedule
 				}
@@ -283,7 +289,7 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 					}
 				}
 			}
-			pause := time.Duration(rapid.IntRange(0, 60).Draw(t, "pause")) * ms
+			pause := drawMilliseconds(t, "pause", 60)
 			deliver(now.Add(pause))
 		}
 		deliver(now.Add(time.Hour))
@@ -293,15 +299,22 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 			}
 		}
 		for i := p.burst; i < len(sent); i++ {
-			if gap := sent[i].Sub(sent[i-p.burst]); gap < p.interval {
+			oneBurstEarlier := sent[i-p.burst]
+			if gap := sent[i].Sub(oneBurstEarlier); gap < p.interval {
 				t.Fatalf("%d rounds within %v", p.burst+1, gap)
 			}
 		}
 	})
 }
 
+// drawMilliseconds draws a duration between zero and limit milliseconds.
+func drawMilliseconds(t *rapid.T, label string, limit int) time.Duration {
+	n := rapid.IntRange(0, limit).Draw(t, label)
+	return time.Duration(n) * ms
+}
+
 func maxTime(a, b time.Time) time.Time {
-	if cmp.Compare(a.UnixNano(), b.UnixNano()) < 0 {
+	if a.Before(b) {
 		return b
 	}
 	return a
@@ -321,7 +334,7 @@ func BenchmarkAgenda(b *testing.B) {
 		now = maxTime(now, due)
 		e, ok := a.take(now)
 		if !ok {
-			b.Fatal(fmt.Sprint("nothing due at ", now))
+			b.Fatalf("nothing due at %v", now)
 		}
 		a.sent(now, e)
 	}

@@ -117,9 +117,10 @@ func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
 // requestSeen reports that another station has requested the address of t. The target need not be one of those passed
 // to Set. requestSeen never blocks.
 func (a *Announcer) requestSeen(t Target) {
+	call := func(now time.Time) { a.agenda.requestSeen(now, t) }
 	a.post(func() {
 		if len(a.calls) < batchLen { // a flood of requests must not fill the memory
-			a.calls = append(a.calls, func(now time.Time) { a.agenda.requestSeen(now, t) })
+			a.calls = append(a.calls, call)
 		}
 	})
 }
@@ -152,12 +153,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	defer a.closeAll()
 	for ctx.Err() == nil {
 		a.receive(time.Now())
-		if due, ok := a.agenda.deadline(); ok && a.Sure != nil {
-			if late := time.Since(due); late >= 0 {
-				a.Sure(ctx, late)
-				a.receive(time.Now())
-			}
-		}
+		a.confirmTargets(ctx)
 		a.announce(ctx)
 
 		timer.Stop()
@@ -173,6 +169,18 @@ func (a *Announcer) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// confirmTargets calls Sure if a round is due, and then applies the changes that were posted in the meantime.
+func (a *Announcer) confirmTargets(ctx context.Context) {
+	due, scheduled := a.agenda.deadline()
+	if !scheduled || a.Sure == nil {
+		return
+	}
+	if late := time.Since(due); late >= 0 {
+		a.Sure(ctx, late)
+		a.receive(time.Now())
+	}
 }
 
 // receive applies the changes that the other methods have posted since receive last ran.
@@ -219,7 +227,7 @@ func (a *Announcer) announce(ctx context.Context) {
 		p := a.port(e.target.Interface, now)
 		if p.err == nil {
 			err := sendRound(p.port, e)
-			if p.outdated(now) {
+			if p.outdated(now) { // then err does not matter
 				p.close()
 				a.agenda.failed(e, nil, now) // no error: send the round again at once, through a new port
 				continue

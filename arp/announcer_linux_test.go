@@ -22,7 +22,7 @@ import (
 func startAnnouncer(t *testing.T) *Announcer {
 	t.Helper()
 	ignore := goleak.IgnoreCurrent()
-	a := NewAnnouncer(Open, quiet())
+	a := NewAnnouncer(Open, discardLog())
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
@@ -40,8 +40,11 @@ const (
 	opReply   = 2
 )
 
-// wire is the expected form of an announcement on the wire.
-func wire(op byte, mac net.HardwareAddr, target net.HardwareAddr, addr [4]byte) []byte {
+// zeroMAC is the target hardware address of a request.
+var zeroMAC = net.HardwareAddr{0, 0, 0, 0, 0, 0}
+
+// arpFrame is the expected form of an announcement on the wire.
+func arpFrame(op byte, mac net.HardwareAddr, target net.HardwareAddr, addr [4]byte) []byte {
 	var b []byte
 	b = append(b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)
 	b = append(b, mac...)
@@ -59,24 +62,26 @@ func wire(op byte, mac net.HardwareAddr, target net.HardwareAddr, addr [4]byte) 
 // gratuitous ARP message". The sending interface has no IPv4 address at all.
 func TestFramesOnTheWire(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	listener := sniff(t, "br0")
-	h.announce(t, on("eth0", "192.0.2.9"), Schedule{Burst: 2, Spacing: 20 * ms, Again: 200 * ms}, 8)
+	fourRounds := Schedule{Burst: 2, Spacing: 20 * ms, Again: 200 * ms}
+	const frameCount = 8
+	h.announce(t, on("eth0", "192.0.2.9"), fourRounds, frameCount)
 	addr := [4]byte{192, 0, 2, 9}
 	var want [][]byte
 	for range 4 {
-		request := wire(opRequest, h.mac, make(net.HardwareAddr, 6), addr)
-		reply := wire(opReply, h.mac, h.mac, addr)
+		request := arpFrame(opRequest, h.mac, zeroMAC, addr)
+		reply := arpFrame(opReply, h.mac, h.mac, addr)
 		want = append(want, request, reply)
 	}
-	if diff := cmp.Diff(want, frames(t, listener, 100*ms)); diff != "" {
+	if diff := cmp.Diff(want, readFrames(t, listener, 100*ms)); diff != "" {
 		t.Errorf("frames (-want +got):\n%s", diff)
 	}
 }
 
 func TestNeighboursFollowAnAnnouncement(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t, "192.0.2.1/24")
+	h := l.addHost(t, "192.0.2.1/24")
 	h.ns.Do(t, func() {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)
@@ -115,25 +120,25 @@ func neighbours(t *testing.T, h host) map[string]net.HardwareAddr {
 
 func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 	l := newLAN(t)
-	l.add(t)
+	l.addHost(t)
 	a := startAnnouncer(t)
+	lost := on("eth7", "192.0.2.9")
+	other := on("br0", "192.0.2.8")
 	a.Set(map[Target]Schedule{
-		on("eth7", "192.0.2.9"): {Burst: 1, Refresh: 50 * ms},
-		on("br0", "192.0.2.8"):  {Burst: 1, Refresh: 50 * ms},
+		lost:  {Burst: 1, Refresh: 50 * ms},
+		other: {Burst: 1, Refresh: 50 * ms},
 	})
-	state := func() map[Target]TargetStatus {
+	statusOf := func(target Target) TargetStatus {
 		list, err := a.Status(t.Context())
 		must(t, err)
 		targets := map[Target]TargetStatus{}
 		for _, s := range list {
 			targets[s.Target] = s
 		}
-		return targets
+		return targets[target]
 	}
-	lost := on("eth7", "192.0.2.9")
-	other := on("br0", "192.0.2.8")
 	testenv.Await(t, "the problem of a missing interface", func() bool {
-		return strings.Contains(state()[lost].Problem, "no such network interface")
+		return strings.Contains(statusOf(lost).Problem, "no such network interface")
 	})
 	for life := range 2 {
 		address := net.HardwareAddr{2, 0, 0, 0, 7, byte(life)}
@@ -144,19 +149,19 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 		must(t, netlink.LinkSetUp(peer))
 		listener := sniff(t, "eth7p")
 		must(t, netlink.LinkSetUp(pair))
-		want := wire(opRequest, address, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
+		want := arpFrame(opRequest, address, zeroMAC, [4]byte{192, 0, 2, 9})
 		testenv.Await(t, fmt.Sprintf("announcements from %v", address), func() bool {
-			all := frames(t, listener, 20*ms)
+			all := readFrames(t, listener, 20*ms)
 			return len(all) > 0 && bytes.Equal(all[0], want)
 		})
 		must(t, netlink.LinkDel(pair))
 		testenv.Await(t, "the problem of a vanished interface", func() bool {
-			return state()[lost].Problem != ""
+			return statusOf(lost).Problem != ""
 		})
 	}
-	before := state()[other]
+	before := statusOf(other)
 	testenv.Await(t, "announcements on the other interface", func() bool {
-		return state()[other].Frames > before.Frames
+		return statusOf(other).Frames > before.Frames
 	})
 	if before.Problem != "" {
 		t.Errorf("problem of the other interface: %s", before.Problem)
@@ -165,7 +170,7 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 
 func TestAnnouncerNoticesANewHardwareAddress(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	a := startAnnouncer(t)
 	a.Set(map[Target]Schedule{on("br0", "192.0.2.9"): {Burst: 1, Refresh: 50 * ms}})
 	testenv.Await(t, "the first round", func() bool {
@@ -180,12 +185,12 @@ func TestAnnouncerNoticesANewHardwareAddress(t *testing.T) {
 	bridge, err := netlink.LinkByName("br0")
 	must(t, err)
 	must(t, netlink.LinkSetHardwareAddr(bridge, address))
-	want := wire(opReply, address, address, [4]byte{192, 0, 2, 9})
+	want := arpFrame(opReply, address, address, [4]byte{192, 0, 2, 9})
 	testenv.Await(t, "announcements with the new address", func() bool {
 		buf := make([]byte, 256)
 		n, _, err := listener.ReadFrom(buf)
 		must(t, err)
-		return bytes.Equal(buf[:min(n, len(want))], want)
+		return bytes.HasPrefix(buf[:n], want)
 	})
 }
 
@@ -230,7 +235,7 @@ func TestPortOfARenamedInterfaceIsNotCurrent(t *testing.T) {
 // first announcement of the next takeover.
 func TestTheFirstAnnouncementAfterTheInterfaceWasDownIsSent(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	for _, addr := range []string{"192.0.2.9", "2001:db8::9"} {
 		h.ns.Do(t, func() {
 			port, err := Open("eth0")
@@ -257,7 +262,7 @@ func TestTheFirstAnnouncementAfterTheInterfaceWasDownIsSent(t *testing.T) {
 
 // An interface that sends nothing must not delay the announcements on the others for long.
 func TestFullQueueEndsTheAttempt(t *testing.T) {
-	h := newLAN(t).add(t)
+	h := newLAN(t).addHost(t)
 	h.ns.Do(t, func() {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)

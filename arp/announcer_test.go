@@ -68,8 +68,8 @@ func (p fakePort) Close() error {
 	return nil
 }
 
-// set makes the interface fail with err; nil repairs it.
-func (l *fakeLAN) set(ifname string, err error) {
+// setError makes the interface fail with err; nil repairs it.
+func (l *fakeLAN) setError(ifname string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.broken, ifname)
@@ -78,10 +78,11 @@ func (l *fakeLAN) set(ifname string, err error) {
 	}
 }
 
-// run starts an announcer in a bubble. stop ends it and checks that it closed all ports.
-func run(t *testing.T, log *bytes.Buffer) (a *Announcer, lan *fakeLAN, stop func()) {
+// startOnFakeLAN starts an announcer in a synctest bubble. stop ends it and checks that it closed all ports.
+func startOnFakeLAN(t *testing.T, log *bytes.Buffer) (a *Announcer, lan *fakeLAN, stop func()) {
 	lan = &fakeLAN{begin: time.Now(), broken: map[string]error{}}
-	a = NewAnnouncer(lan.open, slog.New(slog.NewTextHandler(log, nil)))
+	logger := slog.New(slog.NewTextHandler(log, nil))
+	a = NewAnnouncer(lan.open, logger)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
@@ -96,7 +97,8 @@ func run(t *testing.T, log *bytes.Buffer) (a *Announcer, lan *fakeLAN, stop func
 	}
 }
 
-func pass(d time.Duration) {
+// passTime advances the fake clock, and waits until the announcer is idle.
+func passTime(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -105,11 +107,11 @@ func on(ifname, addr string) Target { return Target{ifname, netip.MustParseAddr(
 
 func TestAnnouncerSendsBothFormsAtOnceAndOnSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
-		pass(time.Second)
+		passTime(time.Second)
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 2, Spacing: 100 * ms}})
-		pass(time.Second)
+		passTime(time.Second)
 		want := []string{
 			"1s eth0 request 192.0.2.1", "1s eth0 reply 192.0.2.1",
 			"1.1s eth0 request 192.0.2.1", "1.1s eth0 reply 192.0.2.1",
@@ -118,9 +120,9 @@ func TestAnnouncerSendsBothFormsAtOnceAndOnSchedule(t *testing.T) {
 			t.Errorf("frames (-want +got):\n%s", diff)
 		}
 		a.Repeat()
-		pass(50 * ms)
+		passTime(50 * ms)
 		a.Set(nil)
-		pass(time.Second)
+		passTime(time.Second)
 		want = append(want, "2s eth0 request 192.0.2.1", "2s eth0 reply 192.0.2.1")
 		if diff := cmp.Diff(want, lan.frames); diff != "" {
 			t.Errorf("frames after the address was removed during a repetition (-want +got):\n%s", diff)
@@ -131,12 +133,12 @@ func TestAnnouncerSendsBothFormsAtOnceAndOnSchedule(t *testing.T) {
 // An IPv6 address has the same schedule, with one frame in each round.
 func TestAnnouncerAdvertisesIPv6Addresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
 		a.Set(map[Target]Schedule{
 			on("eth0", "2001:db8::1"): {Burst: 2, Spacing: 100 * ms, Again: time.Second, Refresh: time.Minute},
 		})
-		pass(63 * time.Second)
+		passTime(63 * time.Second)
 		want := []string{
 			"0s eth0 advertisement 2001:db8::1", "100ms eth0 advertisement 2001:db8::1",
 			"1s eth0 advertisement 2001:db8::1", "1.1s eth0 advertisement 2001:db8::1",
@@ -163,7 +165,7 @@ func TestSetBeforeRunIsKeptAndNeverBlocks(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = a.Run(ctx) }()
-		pass(time.Second)
+		passTime(time.Second)
 		want := []string{"0s eth0 request 192.0.2.99", "0s eth0 reply 192.0.2.99"}
 		if diff := cmp.Diff(want, lan.frames); diff != "" {
 			t.Errorf("frames: the last set counts (-want +got):\n%s", diff)
@@ -174,14 +176,14 @@ func TestSetBeforeRunIsKeptAndNeverBlocks(t *testing.T) {
 func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		a, lan, stop := run(t, &log)
+		a, lan, stop := startOnFakeLAN(t, &log)
 		defer stop()
-		lan.set("eth1", errors.New("no such network interface"))
+		lan.setError("eth1", errors.New("no such network interface"))
 		a.Set(map[Target]Schedule{
 			on("eth0", "192.0.2.1"):    {Burst: 1},
 			on("eth1", "198.51.100.1"): {Burst: 2, Spacing: 100 * ms},
 		})
-		pass(10 * time.Second)
+		passTime(10 * time.Second)
 		want := []string{"0s eth0 request 192.0.2.1", "0s eth0 reply 192.0.2.1"}
 		if !slices.Equal(lan.frames, want) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
@@ -203,8 +205,8 @@ func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 		lan.mu.Lock()
 		lan.frames = nil
 		lan.mu.Unlock()
-		lan.set("eth1", nil)
-		pass(time.Second)
+		lan.setError("eth1", nil)
+		passTime(time.Second)
 		if len(lan.frames) != 4 {
 			t.Errorf("frames %q after the interface came, want both rounds of its burst", lan.frames)
 		}
@@ -219,15 +221,15 @@ func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 
 func TestSetRetriesFailedInterface(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
-		lan.set("eth0", errors.New("down"))
+		lan.setError("eth0", errors.New("down"))
 		first := map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 1}}
 		a.Set(first)
-		pass(100 * ms)
-		lan.set("eth0", nil)
+		passTime(100 * ms)
+		lan.setError("eth0", nil)
 		a.Set(first)
-		pass(0)
+		passTime(0)
 		want := []string{"100ms eth0 request 192.0.2.1", "100ms eth0 reply 192.0.2.1"}
 		if !slices.Equal(lan.frames, want) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
@@ -237,14 +239,14 @@ func TestSetRetriesFailedInterface(t *testing.T) {
 
 func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 1, Refresh: 10 * time.Second}})
-		pass(time.Second)
+		passTime(time.Second)
 		lan.mu.Lock()
 		lan.stale = true
 		lan.mu.Unlock()
-		pass(10 * time.Second)
+		passTime(10 * time.Second)
 		if lan.opened != 2 || lan.closed != 1 {
 			t.Errorf("opened %d, closed %d; want 2 and 1", lan.opened, lan.closed)
 		}
@@ -252,7 +254,7 @@ func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 			t.Errorf("frames %q, want 6: the second round is sent again on the new port", lan.frames)
 		}
 		a.Set(nil)
-		pass(0)
+		passTime(0)
 		if lan.closed != 2 {
 			t.Errorf("closed %d ports when no target is left, want 2", lan.closed)
 		}
@@ -261,19 +263,22 @@ func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 
 func TestAFailureInTheMiddleOfARoundRepeatsTheRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 2, Spacing: 100 * ms}})
-		pass(50 * ms)
-		lan.set("eth0", errors.New("network is down"))
-		pass(100 * ms)
-		lan.set("eth0", nil)
-		pass(time.Second)
+		passTime(50 * ms)
+		lan.setError("eth0", errors.New("network is down"))
+		passTime(100 * ms)
+		lan.setError("eth0", nil)
+		passTime(time.Second)
 		status, err := a.Status(t.Context())
+		if err != nil {
+			t.Errorf("status: %v", err)
+		}
 		want := []TargetStatus{{Target: on("eth0", "192.0.2.1"), Frames: 4, Last: lan.begin.Add(600 * ms)}}
 		sameAddress := cmp.Comparer(func(a, b netip.Addr) bool { return a == b })
-		if diff := cmp.Diff(want, status, sameAddress); err != nil || diff != "" {
-			t.Errorf("status: %v (-want +got):\n%s", err, diff)
+		if diff := cmp.Diff(want, status, sameAddress); diff != "" {
+			t.Errorf("status (-want +got):\n%s", diff)
 		}
 	})
 }
@@ -289,20 +294,20 @@ func TestStatusEndsWithItsContext(t *testing.T) {
 
 func TestExpectedInterfaceIsOpenedBeforeItHasATarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
-		lan.set("eth1", errors.New("not there yet"))
+		lan.setError("eth1", errors.New("not there yet"))
 		a.Expect("eth0")
 		a.Expect("eth1")
-		pass(0)
+		passTime(0)
 		a.Set(nil)
-		pass(time.Minute)
+		passTime(time.Minute)
 		if lan.opened != 1 || lan.closed != 0 {
 			t.Errorf("opened %d, closed %d; want eth0 open", lan.opened, lan.closed)
 		}
-		lan.set("eth1", nil)
+		lan.setError("eth1", nil)
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 1}, on("eth1", "192.0.2.2"): {Burst: 1}})
-		pass(0)
+		passTime(0)
 		if lan.opened != 2 || len(lan.frames) != 4 {
 			t.Errorf("opened %d, frames %q; want 2, and both announced at once", lan.opened, lan.frames)
 		}
@@ -312,21 +317,21 @@ func TestExpectedInterfaceIsOpenedBeforeItHasATarget(t *testing.T) {
 // Clients must learn a new MAC address at once, and must not be sent the old one again.
 func TestRenewAnnouncesAfterChangeOfMACAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, lan, stop := run(t, &bytes.Buffer{})
+		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
 		a.Set(map[Target]Schedule{
 			on("eth0", "192.0.2.1"): {Burst: 1, Refresh: time.Minute, MovingMAC: true},
 			on("eth1", "192.0.2.2"): {Burst: 1, Refresh: time.Minute, MovingMAC: true},
 		})
-		pass(10 * time.Second)
+		passTime(10 * time.Second)
 		lan.frames = nil
 		a.Renew("eth0", nil) // its MAC address is the same
-		pass(time.Second)
+		passTime(time.Second)
 		lan.mu.Lock()
 		lan.stale = true
 		lan.mu.Unlock()
 		a.Renew("eth0", nil)
-		pass(time.Second)
+		passTime(time.Second)
 		if diff := cmp.Diff([]string{"11s eth0 reply 192.0.2.1"}, lan.frames); diff != "" {
 			t.Errorf("frames (-want +got):\n%s", diff)
 		}
@@ -343,18 +348,19 @@ func TestLateAnnouncementsWaitForSure(t *testing.T) {
 		a := NewAnnouncer(lan.open, slog.New(slog.DiscardHandler))
 		kept := on("eth0", "192.0.2.1")
 		lost := on("eth0", "192.0.2.2")
+		twice := Schedule{Burst: 2, Spacing: time.Second}
 		asked := 0
 		a.Sure = func(context.Context, time.Duration) {
 			asked++
 			if asked > 1 {
-				a.Set(map[Target]Schedule{kept: {Burst: 2, Spacing: time.Second}})
+				a.Set(map[Target]Schedule{kept: twice})
 			}
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- a.Run(ctx) }()
-		a.Set(map[Target]Schedule{kept: {Burst: 2, Spacing: time.Second}, lost: {Burst: 2, Spacing: time.Second}})
-		pass(2 * time.Second)
+		a.Set(map[Target]Schedule{kept: twice, lost: twice})
+		passTime(2 * time.Second)
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)

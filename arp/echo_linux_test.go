@@ -22,8 +22,8 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.vip, func(t *testing.T) {
 			l := newLAN(t)
-			master := l.add(t, "192.0.2.2/24")
-			other := l.add(t, test.neighbour)
+			master := l.addHost(t, "192.0.2.2/24")
+			other := l.addHost(t, test.neighbour)
 			port, err := netlink.LinkByName("port1")
 			must(t, err)
 			must(t, netlink.LinkSetHairpin(port, true))
@@ -43,21 +43,21 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 			vip := netip.MustParsePrefix(test.vip).Addr()
 			neighbour := netip.MustParsePrefix(test.neighbour).Addr()
 			var got map[netip.Addr]net.HardwareAddr
-			ask := func(what string, until netip.Addr) {
+			askUntil := func(what string, awaited netip.Addr) {
 				testenv.Await(t, what, func() bool {
 					master.ns.Do(t, func() {
 						got, err = ReachAll(t.Context(), "eth0", []netip.Addr{vip, neighbour}, 300*ms)
 					})
-					return err == nil && got[until] != nil
+					return err == nil && got[awaited] != nil
 				})
 			}
 			// The answer of the neighbour proves that there was enough time.
-			ask("an answer of the neighbour", neighbour)
+			askUntil("an answer of the neighbour", neighbour)
 			if got[vip] != nil {
 				t.Errorf("%v counts as another host", got[vip])
 			}
 			other.ns.Do(t, hold)
-			ask("an answer of the second master", vip)
+			askUntil("an answer of the second master", vip)
 			if !bytes.Equal(got[vip], virtual) {
 				t.Errorf("the second master is %v, want %v", got[vip], virtual)
 			}
@@ -75,7 +75,7 @@ func TestOnlyAFurtherAnswerIsASecondMaster(t *testing.T) {
 		client    = netip.MustParseAddr("192.0.2.7")
 		answer    = Claim{Address: vip, MAC: virtual}
 	)
-	master := newLAN(t).add(t, "192.0.2.2/24")
+	master := newLAN(t).addHost(t, "192.0.2.2/24")
 	master.ns.Do(t, func() {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)

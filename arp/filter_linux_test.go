@@ -15,8 +15,10 @@ func TestFilterPassesOnlyRequestsThatClaimAnAddress(t *testing.T) {
 	testenv.Must(t, err)
 	var noSender netip.Addr
 	tests := map[netip.Addr]bool{noSender: false, netip.MustParseAddr("192.0.2.9"): true}
+	senderMAC := net.HardwareAddr{2, 1, 1, 1, 1, 1}
+	asked := netip.MustParseAddr("192.0.2.100")
 	for from, want := range tests {
-		data, err := request(net.HardwareAddr{2, 1, 1, 1, 1, 1}, from, netip.MustParseAddr("192.0.2.100"))
+		data, err := request(senderMAC, from, asked)
 		testenv.Must(t, err)
 		passed, err := filter.Run(data)
 		testenv.Must(t, err)

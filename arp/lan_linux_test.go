@@ -1,6 +1,7 @@
 package arp
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -44,8 +45,8 @@ func newLAN(t *testing.T) *lan {
 	return &lan{}
 }
 
-// add connects a host with these addresses.
-func (l *lan) add(t *testing.T, addrs ...string) host {
+// addHost connects a host with these addresses.
+func (l *lan) addHost(t *testing.T, addrs ...string) host {
 	t.Helper()
 	l.hosts++
 	port := fmt.Sprintf("port%d", l.hosts)
@@ -86,8 +87,8 @@ func sniff(t *testing.T, ifname string) *packet.Conn {
 	return conn
 }
 
-// frames returns the received frames without their padding, until none arrives for a while.
-func frames(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
+// readFrames returns the received frames without their padding, until none arrives for a while.
+func readFrames(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
 	t.Helper()
 	var all [][]byte
 	for {
@@ -97,15 +98,18 @@ func frames(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
 		if err != nil {
 			return all
 		}
-		all = append(all, buf[:min(n, arpFrameLen)])
+		unpaddedLen := min(n, arpFrameLen)
+		all = append(all, buf[:unpaddedLen])
 	}
 }
 
 var must = testenv.Must
 
-// owners probes for an address until this many stations have answered, because a busy
+func compareMACs(a, b net.HardwareAddr) int { return bytes.Compare(a, b) }
+
+// awaitOwners probes for an address until this many stations have answered, because a busy
 // machine may miss some answers.
-func owners(t *testing.T, address netip.Addr, want int) (answers []Answer) {
+func awaitOwners(t *testing.T, address netip.Addr, want int) (answers []Answer) {
 	t.Helper()
 	testenv.Await(t, fmt.Sprintf("%d answers for %v", want, address), func() bool {
 		var err error
@@ -119,7 +123,7 @@ func owners(t *testing.T, address netip.Addr, want int) (answers []Answer) {
 // announce runs an announcer in a host until it has sent this many frames.
 func (h host) announce(t *testing.T, target Target, s Schedule, frames uint64) {
 	t.Helper()
-	a := NewAnnouncer(Open, quiet())
+	a := NewAnnouncer(Open, discardLog())
 	a.Set(map[Target]Schedule{target: s})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -134,4 +138,4 @@ func (h host) announce(t *testing.T, target Target, s Schedule, frames uint64) {
 	must(t, <-ended)
 }
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLog() *slog.Logger { return slog.New(slog.DiscardHandler) }

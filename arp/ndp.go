@@ -75,7 +75,7 @@ func solicitation(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, net.Hard
 // solicitedNodeGroup returns ff02::1:ff00:0 with the last 24 bits of addr (RFC 4291, section 2.7.1).
 func solicitedNodeGroup(addr netip.Addr) netip.Addr {
 	octets := addr.As16()
-	group := [16]byte{0: 0xff, 1: 0x02, 11: 1, 12: 0xff}
+	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	copy(group[13:], octets[13:])
 	return netip.AddrFrom16(group)
 }

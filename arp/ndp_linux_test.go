@@ -37,8 +37,8 @@ func (h host) hold(t *testing.T, addrs ...netip.Addr) {
 	h.ns.Settle(t)
 }
 
-// discovery returns the messages about vip6, until none arrives for a while.
-func discovery(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
+// readDiscovery returns the messages about vip6, until none arrives for a while.
+func readDiscovery(t *testing.T, conn *packet.Conn, quiet time.Duration) [][]byte {
 	t.Helper()
 	var all [][]byte
 	for {
@@ -69,8 +69,8 @@ func sniff6(t *testing.T, ifname string) *packet.Conn {
 	return conn
 }
 
-// forward turns forwarding on for an interface of this thread's namespace.
-func forward(t *testing.T, ifname string) {
+// enableForwarding turns forwarding on for an interface of this thread's namespace.
+func enableForwarding(t *testing.T, ifname string) {
 	t.Helper()
 	must(t, os.WriteFile("/proc/sys/net/ipv6/conf/"+ifname+"/forwarding", []byte("1"), 0o644))
 }
@@ -79,17 +79,19 @@ func forward(t *testing.T, ifname string) {
 // announced one.
 func TestAdvertisementsOnTheWire(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	listener := sniff6(t, "br0")
-	h.ns.Do(t, func() { forward(t, "eth0") })
-	h.announce(t, Target{Interface: "eth0", Address: vip6}, Schedule{Burst: 2, Spacing: 20 * ms, Again: 200 * ms}, 4)
+	h.ns.Do(t, func() { enableForwarding(t, "eth0") })
+	fourRounds := Schedule{Burst: 2, Spacing: 20 * ms, Again: 200 * ms}
+	const frameCount = 4
+	h.announce(t, Target{Interface: "eth0", Address: vip6}, fourRounds, frameCount)
 	body, _, err := advertisement(h.mac, vip6, asRouter)
 	must(t, err)
 	allNodesMAC := []byte{0x33, 0x33, 0, 0, 0, 1}
 	etherType := []byte{0x86, 0xdd}
 	frame := slices.Concat(allNodesMAC, []byte(h.mac), etherType, body)
 	want := [][]byte{frame, frame, frame, frame}
-	got := discovery(t, listener, 100*ms)
+	got := readDiscovery(t, listener, 100*ms)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("frames (-want +got):\n%s", diff)
 	}
@@ -98,7 +100,7 @@ func TestAdvertisementsOnTheWire(t *testing.T) {
 // The router flag follows the interface's forwarding setting.
 func TestRouterFlagFollowsForwarding(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	listener := sniff6(t, "br0")
 	var port Port
 	h.ns.Do(t, func() {
@@ -109,7 +111,7 @@ func TestRouterFlagFollowsForwarding(t *testing.T) {
 		if !port.Current() {
 			t.Error("the port is out of date although nothing has changed")
 		}
-		forward(t, "eth0")
+		enableForwarding(t, "eth0")
 		if port.Current() {
 			t.Error("the port does not notice that the interface forwards now")
 		}
@@ -120,7 +122,7 @@ func TestRouterFlagFollowsForwarding(t *testing.T) {
 		must(t, port.Close())
 	})
 	var got []byte
-	for _, frame := range discovery(t, listener, 100*ms) {
+	for _, frame := range readDiscovery(t, listener, 100*ms) {
 		got = append(got, frame[frameMessageAt+flagsAt])
 	}
 	want := []byte{flagOverride, flagOverride | flagRouter}
@@ -132,7 +134,7 @@ func TestRouterFlagFollowsForwarding(t *testing.T) {
 // The override flag makes a neighbour replace its entry, and it sees the router flag.
 func TestNeighboursFollowAnAdvertisement(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	h.hold(t, netip.MustParseAddr("2001:db8::1"))
 	entry := func() (found netlink.Neigh) {
 		h.ns.Do(t, func() {
@@ -159,31 +161,33 @@ func TestNeighboursFollowAnAdvertisement(t *testing.T) {
 			HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 0x66},
 		}))
 	})
-	forward(t, "br0")
+	enableForwarding(t, "br0")
 	a := startAnnouncer(t)
-	a.Set(map[Target]Schedule{{Interface: "br0", Address: vip6}: {Burst: 3, Spacing: 100 * ms}})
+	announced := Target{Interface: "br0", Address: vip6}
+	a.Set(map[Target]Schedule{announced: {Burst: 3, Spacing: 100 * ms}})
 	testenv.Await(t, "the neighbour's entry", func() bool {
 		n := entry()
-		return bytes.Equal(n.HardwareAddr, l.bridge.HardwareAddr) && n.Flags&unix.NTF_ROUTER != 0
+		isRouter := n.Flags&unix.NTF_ROUTER != 0
+		return bytes.Equal(n.HardwareAddr, l.bridge.HardwareAddr) && isRouter
 	})
 }
 
 func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 	l := newLAN(t)
-	one := l.add(t)
-	two := l.add(t)
-	bystander := l.add(t)
+	one := l.addHost(t)
+	two := l.addHost(t)
+	bystander := l.addHost(t)
 	one.hold(t, vip6, netip.MustParseAddr("2001:db8::1"))
 	two.hold(t, vip6, local6)
-	client := func(do func(eth0 netlink.Link)) {
+	onClient := func(do func(eth0 netlink.Link)) {
 		bystander.ns.Do(t, func() {
 			eth0, err := netlink.LinkByName("eth0")
 			must(t, err)
 			do(eth0)
 		})
 	}
-	used := net.HardwareAddr{2, 0, 0, 0, 0, 0x66} // by a client, whose station does not answer
-	client(func(eth0 netlink.Link) {
+	used := net.HardwareAddr{2, 0, 0, 0, 0, 0x66} // the client's entry for vip6; no station has this MAC address
+	onClient(func(eth0 netlink.Link) {
 		must(t, netlink.NeighSet(&netlink.Neigh{
 			LinkIndex:    eth0.Attrs().Index,
 			IP:           vip6.AsSlice(),
@@ -201,24 +205,25 @@ func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 	}
 	for _, test := range tests {
 		var got []net.HardwareAddr
-		for _, a := range owners(t, test.addr, len(test.want)) {
+		for _, a := range awaitOwners(t, test.addr, len(test.want)) {
 			got = append(got, a.MAC)
 			if a.After <= 0 || a.After > 300*ms {
 				t.Errorf("answer of %v after %v", a.MAC, a.After)
 			}
 		}
-		slices.SortFunc(got, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
-		slices.SortFunc(test.want, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
+		slices.SortFunc(got, compareMACs)
+		slices.SortFunc(test.want, compareMACs)
 		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("owners of %v (-want +got):\n%s", test.addr, diff)
 		}
 	}
-	client(func(eth0 netlink.Link) {
+	onClient(func(eth0 netlink.Link) {
 		list := testenv.List(t, func() ([]netlink.Neigh, error) {
 			return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V6)
 		})
 		for _, n := range list {
-			if n.IP.Equal(vip6.AsSlice()) && !bytes.Equal(n.HardwareAddr, used) {
+			moved := !bytes.Equal(n.HardwareAddr, used)
+			if n.IP.Equal(vip6.AsSlice()) && moved {
 				t.Errorf("the probes moved a client of %v from %v to %v", vip6, used, n.HardwareAddr)
 			}
 		}
@@ -242,7 +247,7 @@ func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 // Malformed packets, and those about another address, are not answers.
 func TestProbeIgnoresForgedAdvertisements(t *testing.T) {
 	l := newLAN(t)
-	hostile := l.add(t)
+	hostile := l.addHost(t)
 	other, to, err := advertisement(hostile.mac, netip.MustParseAddr("2001:db8::8"), asRouter)
 	must(t, err)
 	wrongSum, _, err := advertisement(hostile.mac, vip6, asRouter)
@@ -279,7 +284,7 @@ func TestProbeIgnoresForgedAdvertisements(t *testing.T) {
 // IPv4 addresses are announced even if the interface has no IPv6.
 func TestPortOpensWithoutIPv6(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t, "192.0.2.9/24")
+	h := l.addHost(t, "192.0.2.9/24")
 	h.ns.Do(t, func() {
 		must(t, os.WriteFile("/proc/sys/net/ipv6/conf/eth0/disable_ipv6", []byte("1"), 0))
 		port, err := Open("eth0")
@@ -291,7 +296,7 @@ func TestPortOpensWithoutIPv6(t *testing.T) {
 
 func TestAskByIPv6FromAnAddress(t *testing.T) {
 	l := newLAN(t)
-	owner := l.add(t)
+	owner := l.addHost(t)
 	owner.hold(t, vip6)
 	link, err := netlink.LinkByName("br0")
 	must(t, err)
@@ -300,9 +305,10 @@ func TestAskByIPv6FromAnAddress(t *testing.T) {
 		IPNet: &net.IPNet{IP: own.AsSlice(), Mask: net.CIDRMask(64, 128)},
 		Flags: unix.IFA_F_NODAD,
 	}))
+	question := Question{Interface: "br0", Address: vip6, Wait: 200 * ms, Count: 1, From: own}
 	var answers []Answer
 	testenv.Await(t, "an answer for "+vip6.String(), func() bool {
-		answers, err = Ask(t.Context(), Question{Interface: "br0", Address: vip6, Wait: 200 * ms, Count: 1, From: own})
+		answers, err = Ask(t.Context(), question)
 		return err != nil || len(answers) > 0
 	})
 	must(t, err)

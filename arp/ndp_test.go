@@ -97,7 +97,8 @@ func TestNeighbourDiscoveryOctets(t *testing.T) {
 
 // sign6 corrects the checksum of an ICMPv6 message.
 func sign6(packet []byte) {
-	sum := packet[messageAt+checksumAt : messageAt+flagsAt]
+	message := packet[messageAt:]
+	sum := message[checksumAt:flagsAt]
 	clear(sum)
 	asVersion6 := append([]byte{0x60}, packet[1:]...)
 	p, _ := rawip.Parse(asVersion6)
@@ -177,9 +178,11 @@ func FuzzParseAdvertisement(f *testing.F) {
 	f.Add(good)
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if len(data) > rawip.Header6+4 { // a random packet almost never has the right checksum
+		const icmpHeaderLen = 4 // type, code and checksum
+		available := len(data) - rawip.Header6
+		if available > icmpHeaderLen { // a random packet almost never has the right checksum
 			length := int(binary.BigEndian.Uint16(data[lengthAt:]))
-			if length >= 4 && len(data) >= rawip.Header6+length {
+			if length >= icmpHeaderLen && length <= available {
 				sign6(data)
 			}
 		}

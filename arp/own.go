@@ -37,8 +37,8 @@ func ownMACs() map[string]bool {
 type echoes struct {
 	sender   net.HardwareAddr // the MAC address that this host sends the probes from
 	reflects bool             // one of the probes came back, so the switch returns frames
-	// unanswered counts, for each address, the requests that were received since then, less the answers that were taken
-	// for this host's own.
+	// unanswered counts the open requests for each address, once reflects is true. A request adds one, and an answer
+	// that is attributed to this host subtracts one.
 	unanswered map[netip.Addr]int
 }
 
@@ -79,7 +79,8 @@ func hasVirtualMAC(mac net.HardwareAddr) bool {
 	}
 	interfaces, _ := net.Interfaces() // after an error, no answer counts as our own
 	return slices.ContainsFunc(interfaces, func(ifi net.Interface) bool {
-		return ifi.Flags&net.FlagUp != 0 && bytes.Equal(ifi.HardwareAddr, mac)
+		up := ifi.Flags&net.FlagUp != 0
+		return up && bytes.Equal(ifi.HardwareAddr, mac)
 	})
 }
 

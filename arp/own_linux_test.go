@@ -42,16 +42,16 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 	l := newLAN(t)
 	second := l.addSecond(t)
 	must(t, testenv.SetUp("br0", "192.0.2.5/24", "192.0.2.9/24"))
-	other := l.add(t, "192.0.2.7/24")
+	other := l.addHost(t, "192.0.2.7/24")
 	vip := netip.MustParseAddr("192.0.2.9")
 	neighbour := netip.MustParseAddr("192.0.2.7")
-	answer := owners(t, vip, 1)[0]
+	answer := awaitOwners(t, vip, 1)[0]
 	if !answer.Own || !bytes.Equal(answer.MAC, second) {
 		t.Errorf("answer %+v, want that of eth1, %v", answer, second)
 	}
 	// The answer of the neighbour proves that there was enough time for one of eth1.
 	var got map[netip.Addr]net.HardwareAddr
-	ask := func(what string, want int) {
+	askUntil := func(what string, want int) {
 		t.Helper()
 		testenv.Await(t, what, func() bool {
 			var err error
@@ -60,7 +60,7 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 			return len(got) >= want
 		})
 	}
-	ask("an answer of the neighbour", 1)
+	askUntil("an answer of the neighbour", 1)
 	if mac, found := got[vip]; found {
 		t.Errorf("%v counts as another host with %v", mac, vip)
 	}
@@ -76,11 +76,11 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 		must(t, netlink.LinkSetHardwareAddr(eth0, virtual))
 		must(t, testenv.SetUp("eth0", "192.0.2.9/24"))
 	})
-	ask("an answer of the second master", 2)
+	askUntil("an answer of the second master", 2)
 	if !bytes.Equal(got[vip], virtual) {
 		t.Errorf("%v has %v, want %v", got[vip], vip, virtual)
 	}
-	for _, answer := range owners(t, vip, 2) {
+	for _, answer := range awaitOwners(t, vip, 2) {
 		if want := bytes.Equal(answer.MAC, second); answer.Own != want {
 			t.Errorf("answer %+v: want Own = %v", answer, want)
 		}
@@ -91,13 +91,13 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 func TestAnnouncementOfOwnInterfaceIsNoClaim(t *testing.T) {
 	l := newLAN(t)
 	l.addSecond(t)
-	other := l.add(t)
+	other := l.addHost(t)
 	vip := netip.MustParseAddr("192.0.2.9")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	claims := make(chan Claim, 100)
 	ended := make(chan error, 1)
-	a := NewAnnouncer(Open, quiet())
+	a := NewAnnouncer(Open, discardLog())
 	a.Renew("br0", l.bridge.HardwareAddr)
 	held := func(a netip.Addr) bool { return a == vip }
 	sink := func(c Claim) { claims <- c }
@@ -111,14 +111,15 @@ func TestAnnouncementOfOwnInterfaceIsNoClaim(t *testing.T) {
 		must(t, err)
 	})
 	defer func() { _ = port.Close() }()
-	for range 3 { // the first claim may be older than an announcement that it could hear
+	for range 3 { // Claims may not listen yet when this host sends its first announcement
 		must(t, own.Announce(RequestForm, vip))
 		testenv.Await(t, "a claim", func() bool {
 			must(t, port.Announce(RequestForm, vip))
 			return len(claims) > 0
 		})
 		for len(claims) > 0 {
-			if c := <-claims; !bytes.Equal(c.MAC, other.mac) {
+			c := <-claims
+			if !bytes.Equal(c.MAC, other.mac) {
 				t.Fatalf("%v counts as another host, want only %v", c.MAC, other.mac)
 			}
 		}

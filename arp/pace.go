@@ -21,4 +21,8 @@ func (p *pace) next() time.Time {
 	return p.fullAt.Add(-refill)
 }
 
-func (p *pace) take(now time.Time) { p.fullAt = latest(p.fullAt, now).Add(p.interval) }
+// take uses up the token for one round.
+func (p *pace) take(now time.Time) {
+	refillFrom := latest(p.fullAt, now)
+	p.fullAt = refillFrom.Add(p.interval)
+}

@@ -110,7 +110,7 @@ func parsePacket(data []byte) (Claim, bool) {
 		MAC:       slices.Clone(p.SenderHardwareAddr),
 		Announced: gratuitous,
 	}
-	if p.Operation == arp.OperationRequest && !claim.Announced {
+	if p.Operation == arp.OperationRequest && !gratuitous {
 		claim.Asked = p.TargetIP
 	}
 	if p.SenderIP.IsUnspecified() {

@@ -148,7 +148,8 @@ func TestCollectKeepsOneAnswerPerStation(t *testing.T) {
 	var answers []Answer
 	for range 2 {
 		for i := range 1000 {
-			answers = collect(answers, net.HardwareAddr{2, 0, 0, 0, byte(i >> 8), byte(i)}, ms)
+			station := net.HardwareAddr{2, 0, 0, 0, byte(i >> 8), byte(i)}
+			answers = collect(answers, station, ms)
 		}
 	}
 	if len(answers) != maxAnswers {

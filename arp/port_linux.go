@@ -65,7 +65,8 @@ func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Con
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(ifi.HardwareAddr) != macLen || ifi.Flags&net.FlagLoopback != 0 {
+	loopback := ifi.Flags&net.FlagLoopback != 0
+	if len(ifi.HardwareAddr) != macLen || loopback {
 		return nil, nil, ErrNoARP
 	}
 	program := append(dropVLANFrames(ifi.Index), filter...)
@@ -158,7 +159,8 @@ func (p *packetPort) Current() bool {
 	if err != nil || current.Index != p.ifi.Index {
 		return false
 	}
-	return bytes.Equal(current.HardwareAddr, p.ifi.HardwareAddr) && forwards(p.ifi.Name) == p.router
+	sameMAC := bytes.Equal(current.HardwareAddr, p.ifi.HardwareAddr)
+	return sameMAC && forwards(p.ifi.Name) == p.router
 }
 
 func (p *packetPort) Close() error { return errors.Join(p.conn.Close(), p.conn6.Close()) }

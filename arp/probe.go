@@ -85,8 +85,10 @@ func ReachAll(
 		own := loadOwnMACs()
 		return own[string(mac)]
 	}
-	err := query(ctx, Question{Interface: ifname, Wait: wait}, addrs, func(c Claim, _ time.Duration) bool {
-		if _, known := first[c.Address]; !known && !isOwn(c.MAC) {
+	question := Question{Interface: ifname, Wait: wait}
+	err := query(ctx, question, addrs, func(c Claim, _ time.Duration) (enough bool) {
+		_, known := first[c.Address]
+		if !known && !isOwn(c.MAC) {
 			first[c.Address] = c.MAC
 		}
 		return len(first) == len(addrs)
@@ -117,8 +119,8 @@ func Ask(ctx context.Context, q Question) ([]Answer, error) {
 	})
 	if len(answers) > 0 {
 		own := ownMACs()
-		for i := range answers {
-			answers[i].Own = own[string(answers[i].MAC)]
+		for i, answer := range answers {
+			answers[i].Own = own[string(answer.MAC)]
 		}
 	}
 	if err != nil {

@@ -46,16 +46,12 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 
 	echo := echoes{sender: ifi.HardwareAddr, unanswered: make(map[netip.Addr]int)}
 	start := time.Now()
-	count := cmp.Or(q.Count, probes)
-	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
-		err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs)
-		roundEnd := q.Wait * time.Duration(round) / time.Duration(count)
-		until := start.Add(roundEnd)
-		for err == nil { // receive until the round ends with os.ErrDeadlineExceeded
-			var claim Claim
-			claim, err = receive(conn, until, parse)
+	// receiveUntil returns nil as soon as heard returns true, and os.ErrDeadlineExceeded at the deadline.
+	receiveUntil := func(deadline time.Time) error {
+		for {
+			claim, err := receive(conn, deadline, parse)
 			if err != nil {
-				break
+				return err
 			}
 			claims := slices.Contains(addrs, claim.Address)
 			asks := slices.Contains(addrs, claim.Asked)
@@ -69,6 +65,18 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 			if enough := heard(claim, time.Since(start)); enough {
 				return nil
 			}
+		}
+	}
+
+	count := cmp.Or(q.Count, probes)
+	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
+		if err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs); err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		roundEnd := q.Wait * time.Duration(round) / time.Duration(count)
+		err := receiveUntil(start.Add(roundEnd))
+		if err == nil { // enough answers
+			return nil
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return cmp.Or(ctx.Err(), err)
@@ -113,7 +121,8 @@ func (q Question) validate(addrs []netip.Addr) error {
 	is4 := addrs[0].Is4()
 	for _, addr := range addrs {
 		plain := addr.Is4() || isPlain6(addr)
-		if !plain || addr.Is4() != is4 {
+		sameFamily := addr.Is4() == is4
+		if !plain || !sameFamily {
 			return fmt.Errorf("%s is not a plain IPv4 or IPv6 address: %w", addr, errors.ErrUnsupported)
 		}
 		fromFits := q.From.Is4() == is4 && q.From.Zone() == ""
@@ -128,7 +137,8 @@ func (q Question) validate(addrs []netip.Addr) error {
 func linkLocal(ifi *net.Interface) netip.Addr {
 	addresses, _ := nldump.Addresses(ifi.Index)
 	for _, a := range addresses {
-		if address := a.Prefix.Addr(); address.Is6() && address.IsLinkLocalUnicast() {
+		address := a.Prefix.Addr()
+		if address.Is6() && address.IsLinkLocalUnicast() {
 			return address
 		}
 	}

@@ -24,8 +24,8 @@ import (
 // with the Virtual Router".
 func TestProbeFindsEveryOwner(t *testing.T) {
 	l := newLAN(t)
-	one := l.add(t, "192.0.2.1/24", "192.0.2.9/24")
-	two := l.add(t, "192.0.2.2/24", "192.0.2.9/24")
+	one := l.addHost(t, "192.0.2.1/24", "192.0.2.9/24")
+	two := l.addHost(t, "192.0.2.2/24", "192.0.2.9/24")
 	tests := []struct {
 		addr string
 		want []net.HardwareAddr
@@ -37,7 +37,7 @@ func TestProbeFindsEveryOwner(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.addr, func(t *testing.T) {
 			start := time.Now()
-			answers := owners(t, netip.MustParseAddr(test.addr), len(test.want))
+			answers := awaitOwners(t, netip.MustParseAddr(test.addr), len(test.want))
 			if took := time.Since(start); took < 300*ms {
 				t.Errorf("it waited %v, want 300ms: another answer might have come", took)
 			}
@@ -48,8 +48,8 @@ func TestProbeFindsEveryOwner(t *testing.T) {
 					t.Errorf("answer of %v after %v", a.MAC, a.After)
 				}
 			}
-			slices.SortFunc(got, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
-			slices.SortFunc(test.want, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
+			slices.SortFunc(got, compareMACs)
+			slices.SortFunc(test.want, compareMACs)
 			if diff := cmp.Diff(test.want, got); diff != "" {
 				t.Errorf("owners (-want +got):\n%s", diff)
 			}
@@ -59,8 +59,8 @@ func TestProbeFindsEveryOwner(t *testing.T) {
 
 func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 	l := newLAN(t)
-	one := l.add(t, "192.0.2.1/24", "192.0.2.9/24")
-	two := l.add(t, "192.0.2.2/24")
+	one := l.addHost(t, "192.0.2.1/24", "192.0.2.9/24")
+	two := l.addHost(t, "192.0.2.2/24")
 	asked := []netip.Addr{
 		netip.MustParseAddr("192.0.2.9"),
 		netip.MustParseAddr("192.0.2.77"),
@@ -87,14 +87,14 @@ func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 
 func TestProbeDoesNotChangeNeighbourTables(t *testing.T) {
 	l := newLAN(t)
-	owner := l.add(t, "192.0.2.9/24")
-	bystander := l.add(t, "192.0.2.2/24")
+	owner := l.addHost(t, "192.0.2.9/24")
+	bystander := l.addHost(t, "192.0.2.2/24")
 	var listener *packet.Conn
 	owner.ns.Do(t, func() { listener = sniff(t, "eth0") })
 	var asked [][]byte
 	testenv.Await(t, fmt.Sprintf("%d probes in their time", probes), func() bool {
-		owners(t, netip.MustParseAddr("192.0.2.9"), 1)
-		asked = frames(t, listener, 50*ms)
+		awaitOwners(t, netip.MustParseAddr("192.0.2.9"), 1)
+		asked = readFrames(t, listener, 50*ms)
 		return len(asked) == probes
 	})
 	for _, h := range []host{owner, bystander} {
@@ -102,7 +102,7 @@ func TestProbeDoesNotChangeNeighbourTables(t *testing.T) {
 			t.Errorf("neighbours after a probe: %v, want none", table)
 		}
 	}
-	want := wire(opRequest, l.bridge.HardwareAddr, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
+	want := arpFrame(opRequest, l.bridge.HardwareAddr, zeroMAC, [4]byte{192, 0, 2, 9})
 	copy(want[frameSenderAt:], []byte{0, 0, 0, 0})
 	for _, frame := range asked {
 		if !bytes.Equal(frame, want) {
@@ -113,8 +113,8 @@ func TestProbeDoesNotChangeNeighbourTables(t *testing.T) {
 
 func TestMalformedFramesDoNotEndAProbe(t *testing.T) {
 	l := newLAN(t)
-	owner := l.add(t, "192.0.2.9/24")
-	hostile := l.add(t)
+	owner := l.addHost(t, "192.0.2.9/24")
+	hostile := l.addHost(t)
 	reply, err := announcement(ReplyForm, hostile.mac, netip.MustParseAddr("192.0.2.9"))
 	must(t, err)
 	long := bytes.Clone(reply)
@@ -134,13 +134,13 @@ func TestMalformedFramesDoNotEndAProbe(t *testing.T) {
 	flood.Go(func() {
 		for ctx.Err() == nil {
 			for _, data := range bad {
-				if send(conn, broadcast(), data) == nil {
+				if err := send(conn, broadcast(), data); err == nil {
 					sent++
 				}
 			}
 		}
 	})
-	answers := owners(t, netip.MustParseAddr("192.0.2.9"), 1)
+	answers := awaitOwners(t, netip.MustParseAddr("192.0.2.9"), 1)
 	cancel()
 	flood.Wait()
 	if !bytes.Equal(answers[0].MAC, owner.mac) {
@@ -153,7 +153,7 @@ func TestMalformedFramesDoNotEndAProbe(t *testing.T) {
 
 func TestProbeEndsWithItsContextAndItsInterface(t *testing.T) {
 	l := newLAN(t)
-	l.add(t)
+	l.addHost(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*ms)
 	defer cancel()
 	addr := netip.MustParseAddr("192.0.2.9")
@@ -209,14 +209,14 @@ func TestClaimsReportsAddressConflicts(t *testing.T) {
 
 func testClaims(t *testing.T, form Form, address, another netip.Addr) {
 	l := newLAN(t)
-	other := l.add(t)
+	other := l.addHost(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	claims := make(chan Claim, 100)
 	ended := make(chan error, 1)
 	held := func(a netip.Addr) bool { return a == address }
 	sink := func(c Claim) { claims <- c }
-	a := NewAnnouncer(Open, quiet())
+	a := NewAnnouncer(Open, discardLog())
 	go func() { ended <- a.Claims(ctx, "br0", held, sink) }()
 	var port Port
 	other.ns.Do(t, func() {
@@ -249,7 +249,8 @@ func testClaims(t *testing.T, form Form, address, another netip.Addr) {
 // TestRequestAfterTakeoverRepeatsAnnouncement: the former master may have answered the
 // request first.
 func TestRequestAfterTakeoverRepeatsAnnouncement(t *testing.T) {
-	for held, from := range map[string]string{"192.0.2.9": "192.0.2.8", "2001:db8::9": "2001:db8::8"} {
+	askers := map[string]string{"192.0.2.9": "192.0.2.8", "2001:db8::9": "2001:db8::8"} // by held address
+	for held, from := range askers {
 		t.Run(held, func(t *testing.T) {
 			testAnnouncedAgain(t, netip.MustParseAddr(held), netip.MustParseAddr(from))
 		})
@@ -258,24 +259,26 @@ func TestRequestAfterTakeoverRepeatsAnnouncement(t *testing.T) {
 
 func testAnnouncedAgain(t *testing.T, address, from netip.Addr) {
 	l := newLAN(t)
-	other := l.add(t)
+	other := l.addHost(t)
 	a := startAnnouncer(t)
 	held := func(a netip.Addr) bool { return a == address }
-	go func() { _ = a.Claims(t.Context(), "br0", held, func(Claim) {}) }()
-	a.Set(map[Target]Schedule{{"br0", address}: {Burst: 1}})
+	ignore := func(Claim) {}
+	go func() { _ = a.Claims(t.Context(), "br0", held, ignore) }()
+	announced := Target{Interface: "br0", Address: address}
+	a.Set(map[Target]Schedule{announced: {Burst: 1}})
 	const movingMAC = false
 	framesPerRound := len(formsOf(address, movingMAC))
 	question := Question{Interface: "eth0", Address: address, From: from, Wait: 5 * ms, Count: 1}
-	frames := uint64(0)
+	var regularFrames uint64 // sent by the schedule, without additional rounds
 	testenv.Await(t, "another round", func() bool {
-		frames += uint64(framesPerRound)
+		regularFrames += uint64(framesPerRound)
 		other.ns.Do(t, func() {
 			_, err := Ask(t.Context(), question)
 			must(t, err)
 		})
 		status, err := a.Status(t.Context())
 		must(t, err)
-		if len(status) == 1 && status[0].Frames > frames {
+		if len(status) == 1 && status[0].Frames > regularFrames {
 			return true
 		}
 		a.Repeat() // as after another takeover
@@ -286,7 +289,7 @@ func testAnnouncedAgain(t *testing.T, address, from netip.Addr) {
 // A probe from an address of this host teaches the neighbours only that address.
 func TestAskFromAnAddress(t *testing.T) {
 	l := newLAN(t)
-	owner := l.add(t, "192.0.2.9/24")
+	owner := l.addHost(t, "192.0.2.9/24")
 	link, err := netlink.LinkByName("br0")
 	must(t, err)
 	own, err := netlink.ParseAddr("192.0.2.5/24")
@@ -305,10 +308,10 @@ func TestAskFromAnAddress(t *testing.T) {
 	if len(answers) != 1 || !bytes.Equal(answers[0].MAC, owner.mac) {
 		t.Fatalf("answers %v, want that of the owner", answers)
 	}
-	want := wire(opRequest, l.bridge.HardwareAddr, make(net.HardwareAddr, 6), [4]byte{192, 0, 2, 9})
+	want := arpFrame(opRequest, l.bridge.HardwareAddr, zeroMAC, [4]byte{192, 0, 2, 9})
 	copy(want[frameSenderAt:], []byte{192, 0, 2, 5})
 	asked := 0
-	for _, frame := range frames(t, listener, 50*ms) {
+	for _, frame := range readFrames(t, listener, 50*ms) {
 		if bytes.Equal(frame, want) {
 			asked++
 		}
@@ -337,7 +340,7 @@ func TestAskFromAnAddressOfAnotherFamilyIsRefused(t *testing.T) {
 // VLANs on the same trunk may use the same addresses.
 func TestClaimsIgnoresOtherVLANs(t *testing.T) {
 	l := newLAN(t)
-	h := l.add(t)
+	h := l.addHost(t)
 	vip := netip.MustParseAddr("192.0.2.9")
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	claim, err := announcement(RequestForm, mac, vip)
@@ -354,7 +357,8 @@ func TestClaimsIgnoresOtherVLANs(t *testing.T) {
 	h.ns.Do(t, func() {
 		ifi, err := net.InterfaceByName("eth0")
 		must(t, err)
-		conn, err := packet.Listen(ifi, packet.Raw, 0x8100, nil)
+		const etherTypeVLAN = 0x8100
+		conn, err := packet.Listen(ifi, packet.Raw, etherTypeVLAN, nil)
 		must(t, err)
 		defer func() { _ = conn.Close() }()
 		for _, f := range [][]byte{tagged, untagged} {

@@ -79,8 +79,9 @@ func (s Schedule) advance(p *progress, now time.Time) time.Time {
 	p.quick = min(p.quick, s.Quick)
 	if p.quick > 0 {
 		doublings := s.Quick - p.quick
+		pause := quickSpacing << doublings
 		p.quick--
-		return now.Add(quickSpacing << doublings)
+		return now.Add(pause)
 	}
 
 	p.left = min(p.left, s.Burst)
@@ -97,7 +98,9 @@ func (s Schedule) next(p *progress) time.Time {
 	case hasSecondBurst && !p.secondBurst:
 		p.secondBurst = true
 		p.left = s.Burst
-		return latest(p.first.Add(s.Again), p.sent.Add(s.Spacing))
+		planned := p.first.Add(s.Again)
+		earliest := p.sent.Add(s.Spacing)
+		return latest(planned, earliest)
 	case s.Refresh > 0:
 		return p.sent.Add(s.Refresh)
 	}
