@@ -25,9 +25,15 @@ type segment struct {
 // newSegment returns a segment whose machine has 192.0.2.5/24 and 2001:db8::5/64 on br0.
 func newSegment(t *testing.T, config string) *segment {
 	t.Helper()
-	s := &segment{machine: machine{t: t, ns: testenv.NewNetns(t), config: write(t, config), runDir: t.TempDir()}}
+	s := &segment{machine: machine{
+		t:      t,
+		ns:     testenv.NewNetns(t),
+		config: writeConfig(t, config),
+		runDir: t.TempDir(),
+	}}
 	s.inside(s.ns, func() error {
-		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}); err != nil {
+		bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+		if err := netlink.LinkAdd(bridge); err != nil {
 			return err
 		}
 		return testenv.SetUp("br0", "192.0.2.5/24", "2001:db8::5/64")
@@ -44,8 +50,8 @@ func (s *segment) inside(ns *testenv.Netns, fn func() error) {
 	}
 }
 
-// station adds a station with these addresses and the MAC address 02:00:00:00:00:NN.
-func (s *segment) station(number byte, addrs ...string) *testenv.Netns {
+// addStation adds a station with these addresses and the MAC address 02:00:00:00:00:NN.
+func (s *segment) addStation(number byte, addrs ...string) *testenv.Netns {
 	s.t.Helper()
 	s.stations++
 	far := testenv.NewNetns(s.t)
@@ -84,8 +90,8 @@ const webCluster = router + service
 
 func TestARPNamesEveryOwner(t *testing.T) {
 	s := newSegment(t, webCluster)
-	one := s.station(0x11, "192.0.2.11/24", "192.0.2.100/24", "2001:db8::100/64")
-	s.station(0x22, "192.0.2.22/24")
+	one := s.addStation(0x11, "192.0.2.11/24", "192.0.2.100/24", "2001:db8::100/64")
+	s.addStation(0x22, "192.0.2.22/24")
 
 	status, output := 0, ""
 	testenv.Await(s.t, "an answer by ARP", func() bool {
@@ -139,20 +145,22 @@ func TestARPNamesEveryOwner(t *testing.T) {
 
 func TestTwoOwnersAreAProblem(t *testing.T) {
 	s := newSegment(t, webCluster)
-	s.station(0x11, "192.0.2.11/24", "192.0.2.100/24")
-	s.station(0x22, "192.0.2.22/24", "192.0.2.100/24", "192.0.2.5/24")
+	s.addStation(0x11, "192.0.2.11/24", "192.0.2.100/24")
+	s.addStation(0x22, "192.0.2.22/24", "192.0.2.100/24", "192.0.2.5/24")
 	status := 0
 	output := ""
 	names := map[string]string{}
 	testenv.Await(t, "both answers", func() bool {
 		status, output = s.arp("192.0.2.100", "--json")
 		var found render.Ownership
-		err := json.Unmarshal([]byte(output), &found)
+		if err := json.Unmarshal([]byte(output), &found); err != nil {
+			return false
+		}
 		clear(names)
 		for _, a := range found.Answers {
 			names[a.MAC] = a.Name
 		}
-		return err == nil && len(names) == 2
+		return len(names) == 2
 	})
 	named := names["02:00:00:00:00:11"] == "real server 192.0.2.11" && names["02:00:00:00:00:22"] == ""
 	if status != exitProblem || !named {
@@ -172,12 +180,14 @@ func TestTwoOwnersAreAProblem(t *testing.T) {
 func TestARPCountsThisHostOnce(t *testing.T) {
 	s := newSegment(t, webCluster)
 	s.inside(s.ns, func() error {
-		err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"})
-		err = errors.Join(err, testenv.SetUp("eth0", "198.51.100.5/24"), testenv.SetUp("eth1"))
-		for _, name := range []string{"all", "eth1"} {
-			err = errors.Join(err, os.WriteFile("/proc/sys/net/ipv4/conf/"+name+"/arp_ignore", []byte("0"), 0))
-		}
-		return err
+		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
+		return errors.Join(
+			netlink.LinkAdd(pair),
+			testenv.SetUp("eth0", "198.51.100.5/24"),
+			testenv.SetUp("eth1"),
+			os.WriteFile("/proc/sys/net/ipv4/conf/all/arp_ignore", []byte("0"), 0),
+			os.WriteFile("/proc/sys/net/ipv4/conf/eth1/arp_ignore", []byte("0"), 0),
+		)
 	})
 	status, output := 0, ""
 	testenv.Await(t, "both answers", func() bool {
@@ -185,15 +195,16 @@ func TestARPCountsThisHostOnce(t *testing.T) {
 		return strings.Contains(output, "this host, eth1")
 	})
 	hasIt := strings.HasPrefix(output, "198.51.100.5  this host has it on eth0\n")
-	if status != exitDone || !hasIt || strings.Contains(output, "hosts have") {
+	conflict := strings.Contains(output, "hosts have")
+	if status != exitDone || !hasIt || conflict {
 		t.Errorf("status %d, output %q, want %d, since only this host has it", status, output, exitDone)
 	}
 }
 
 func TestARPWatchPrintsWhatChanges(t *testing.T) {
 	s := newSegment(t, webCluster)
-	one := s.station(0x11, "192.0.2.100/24")
-	two := s.station(0x22)
+	one := s.addStation(0x11, "192.0.2.100/24")
+	two := s.addStation(0x22)
 	log, err := os.CreateTemp(t.TempDir(), "")
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // vrrpSockets returns the number of VRRP sockets of all processes.
@@ -28,23 +26,22 @@ func (m *machine) vrrpSockets() int {
 func TestFirstSpeakerOfABootedHostWaitsForItsLinks(t *testing.T) {
 	m := newMachine(t)
 	begun := time.Now()
-	cmd, _ := m.start(nil, append(m.runArgs(m.config), "--uptime", "59s")...)
+	args := append(m.runArgs(m.config), "--uptime", "59s")
+	cmd, _ := m.start(nil, args...)
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
 	})
-	status := m.master(whatever)
-	if took := status.Routers[0].Since.Sub(begun); took < time.Second {
+	status := m.awaitMaster(anyStatus)
+	masterSince := status.Routers[0].Since
+	if took := masterSince.Sub(begun); took < time.Second {
 		t.Errorf("master %v after the start, want a second at least", took)
 	}
 	first := pids(status)["speaker"]
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	restarted := m.master(func(s api.Status) bool {
-		speaker := pids(s)["speaker"]
-		return speaker != first && speaker != 0
-	})
+	restarted := m.awaitMaster(hasNewPID("speaker", first))
 	second := pids(restarted)["speaker"]
 	arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", second))
 	if err != nil || bytes.Contains(arguments, []byte("--booted")) {

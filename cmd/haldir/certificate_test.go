@@ -33,13 +33,14 @@ func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
 	defer server.Close()
 
 	port := server.Listener.Addr().(*net.TCPAddr).Port
-	path := write(t, router+service+fmt.Sprintf(`
+	check := fmt.Sprintf(`
 [service.real.check]
 type = "tls"
 address = "127.0.0.1"
 port = %d
 skip_verify = true
-`, port))
+`, port)
+	path := writeConfig(t, router+service+check)
 	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitDone {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)

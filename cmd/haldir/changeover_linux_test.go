@@ -39,7 +39,7 @@ type network struct {
 var peerOf = map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}
 
 func newNetwork(t *testing.T, vip string) *network {
-	s := &network{
+	lan := &network{
 		T:       t,
 		hosts:   map[string]*testenv.Netns{},
 		dir:     t.TempDir(),
@@ -47,10 +47,10 @@ func newNetwork(t *testing.T, vip string) *network {
 		vip:     netip.MustParseAddr(vip),
 		stalls:  new(testenv.Stalls),
 	}
-	s.stalls.Watch(t)
+	lan.stalls.Watch(t)
 	t.Cleanup(func() {
-		for name := range s.running {
-			text, _ := os.ReadFile(filepath.Join(s.dir, name+".log"))
+		for name := range lan.running {
+			text, _ := os.ReadFile(filepath.Join(lan.dir, name+".log"))
 			if t.Failed() {
 				t.Logf("%s:\n%s", name, text)
 			}
@@ -68,7 +68,7 @@ func newNetwork(t *testing.T, vip string) *network {
 	})
 	for i, name := range []string{"lvs1", "lvs2", "client"} {
 		ns := testenv.NewNetns(t)
-		s.hosts[name] = ns
+		lan.hosts[name] = ns
 		middle.Do(t, func() {
 			attrs := netlink.NewLinkAttrs()
 			attrs.Name = name
@@ -83,118 +83,126 @@ func newNetwork(t *testing.T, vip string) *network {
 			must(testenv.SetUp("eth0", address4, address6))
 		})
 	}
-	return s
+	return lan
 }
 
 // holds reports whether a node has the virtual address.
-func (s *network) holds(node string) (held bool) {
-	s.hosts[node].Do(s.T, func() {
+func (lan *network) holds(node string) (held bool) {
+	lan.hosts[node].Do(lan.T, func() {
 		link, err := netlink.LinkByName("eth0")
 		if err != nil {
-			s.Error(err)
+			lan.Error(err)
 			return
 		}
-		list := testenv.List(s, func() ([]netlink.Addr, error) {
+		list := testenv.List(lan, func() ([]netlink.Addr, error) {
 			return netlink.AddrList(link, netlink.FAMILY_ALL)
 		})
 		held = slices.ContainsFunc(list, func(a netlink.Addr) bool {
-			return a.IP.Equal(s.vip.AsSlice())
+			return a.IP.Equal(lan.vip.AsSlice())
 		})
 	})
 	return held
 }
 
-// await waits until node has the address and other does not.
-func (s *network) await(node, other string) {
-	s.Helper()
+// holdsAlone reports whether node has the virtual address and other does not.
+func (lan *network) holdsAlone(node, other string) bool {
+	return lan.holds(node) && !lan.holds(other)
+}
+
+// awaitHolder waits until node has the address and other does not.
+func (lan *network) awaitHolder(node, other string) {
+	lan.Helper()
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	over := time.After(2 * patience)
-	for !s.holds(node) || s.holds(other) {
+	for !lan.holdsAlone(node, other) {
 		select {
 		case <-ticker.C:
 		case <-over:
-			s.Fatalf("%s: %v, %s: %v: want the address only on the first", node, s.holds(node), other, s.holds(other))
+			lan.Fatalf("%s: %v, %s: %v: want the address only on the first",
+				node, lan.holds(node), other, lan.holds(other))
 		}
 	}
 }
 
-// begin replaces the daemon that runs on a node.
-func (s *network) begin(node string, argv ...string) {
-	s.Helper()
-	if last := s.running[node]; last != nil {
+// replaceDaemon replaces the daemon that runs on a node.
+func (lan *network) replaceDaemon(node string, argv ...string) {
+	lan.Helper()
+	if last := lan.running[node]; last != nil {
 		_ = last.Process.Signal(syscall.SIGTERM)
 		_ = last.Wait()
 	}
-	log, err := os.OpenFile(filepath.Join(s.dir, node+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	logPath := filepath.Join(lan.dir, node+".log")
+	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		s.Fatal(err)
+		lan.Fatal(err)
 	}
 	defer log.Close()
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
 	cmd.Stdout, cmd.Stderr = log, log
-	s.hosts[node].Do(s.T, func() { err = cmd.Start() })
+	lan.hosts[node].Do(lan.T, func() { err = cmd.Start() })
 	if err != nil {
-		s.Fatal(err)
+		lan.Fatal(err)
 	}
-	if s.running[node] == nil {
-		s.Cleanup(func() {
-			_ = s.running[node].Process.Signal(syscall.SIGTERM)
-			_ = s.running[node].Wait()
+	if lan.running[node] == nil {
+		lan.Cleanup(func() {
+			_ = lan.running[node].Process.Signal(syscall.SIGTERM)
+			_ = lan.running[node].Wait()
 		})
 	}
-	s.running[node] = cmd
+	lan.running[node] = cmd
 }
 
-func (s *network) keepalived(node, config string) {
-	s.Helper()
-	file := s.write(node+".conf", config)
-	s.begin(node, "keepalived", "--dont-fork", "--log-console", "--vrrp",
+func (lan *network) startKeepalived(node, config string) {
+	lan.Helper()
+	file := lan.write(node+".conf", config)
+	lan.replaceDaemon(node, "keepalived", "--dont-fork", "--log-console", "--vrrp",
 		"--use-file", file, "--pid", file+".pid", "--vrrp_pid", file+".vrrp.pid")
 }
 
-func (s *network) haldir(node, config string) {
-	s.Helper()
-	run := filepath.Join(s.dir, node)
-	s.begin(node, "/proc/self/exe", "run", "-c", s.write(node+".toml", config), "--node", node,
+func (lan *network) startHaldir(node, config string) {
+	lan.Helper()
+	run := filepath.Join(lan.dir, node)
+	file := lan.write(node+".toml", config)
+	lan.replaceDaemon(node, "/proc/self/exe", "run", "-c", file, "--node", node,
 		"--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
-	testenv.Await(s.T, "haldir on "+node, func() bool {
+	testenv.Await(lan.T, "haldir on "+node, func() bool {
 		_, err := os.Stat(filepath.Join(run, api.SocketName))
 		return err == nil
 	})
 }
 
 // reload writes the configuration of a node and reloads it.
-func (s *network) reload(node, config string) {
-	s.Helper()
-	s.write(node+".toml", config)
+func (lan *network) reload(node, config string) {
+	lan.Helper()
+	lan.write(node+".toml", config)
 	var out bytes.Buffer
-	status := run([]string{"reload", "--run-dir", filepath.Join(s.dir, node)}, &out, &out)
+	status := run([]string{"reload", "--run-dir", filepath.Join(lan.dir, node)}, &out, &out)
 	if status != exitDone {
-		s.Fatalf("haldir reload: status %d: %s", status, &out)
+		lan.Fatalf("haldir reload: status %d: %s", status, &out)
 	}
 }
 
-func (s *network) write(name, text string) string {
-	s.Helper()
-	path := filepath.Join(s.dir, name)
+func (lan *network) write(name, text string) string {
+	lan.Helper()
+	path := filepath.Join(lan.dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		s.Fatal(err)
+		lan.Fatal(err)
 	}
 	return path
 }
 
-// ask pings the address every 10 ms until the returned function is called, which returns the longest
+// startPings pings the address every 10 ms until the returned function is called, which returns the longest
 // time without an answer. It does not count the time for which the machine stalled.
-func (s *network) ask() func() time.Duration {
+func (lan *network) startPings() func() time.Duration {
 	const every = 10 * time.Millisecond
 	const sequenceNumbers = 1 << 16
 	family := "ip4:icmp"
 	wildcard := "0.0.0.0"
 	protocol := syscall.IPPROTO_ICMP
 	var request, reply icmp.Type = ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply
-	if s.vip.Is6() {
+	if lan.vip.Is6() {
 		family = "ip6:ipv6-icmp"
 		wildcard = "::"
 		protocol = syscall.IPPROTO_ICMPV6
@@ -203,9 +211,9 @@ func (s *network) ask() func() time.Duration {
 	}
 	var conn *icmp.PacketConn
 	var err error
-	s.hosts["client"].Do(s.T, func() { conn, err = icmp.ListenPacket(family, wildcard) })
+	lan.hosts["client"].Do(lan.T, func() { conn, err = icmp.ListenPacket(family, wildcard) })
 	if err != nil {
-		s.Fatal(err)
+		lan.Fatal(err)
 	}
 	answered := make(chan []bool)
 	go func() {
@@ -217,10 +225,12 @@ func (s *network) ask() func() time.Duration {
 				answered <- got
 				return
 			}
-			if m, err := icmp.ParseMessage(protocol, buffer[:n]); err == nil && m.Type == reply {
-				if echo, ok := m.Body.(*icmp.Echo); ok {
-					got[echo.Seq] = true
-				}
+			m, err := icmp.ParseMessage(protocol, buffer[:n])
+			if err != nil || m.Type != reply {
+				continue
+			}
+			if echo, ok := m.Body.(*icmp.Echo); ok {
+				got[echo.Seq] = true
 			}
 		}
 	}()
@@ -231,10 +241,11 @@ func (s *network) ask() func() time.Duration {
 		ticker := time.NewTicker(every)
 		defer ticker.Stop()
 		for n := 0; ; n++ {
-			message := icmp.Message{Type: request, Body: &icmp.Echo{ID: 7, Seq: n % sequenceNumbers}}
+			echo := &icmp.Echo{ID: 7, Seq: n % sequenceNumbers}
+			message := icmp.Message{Type: request, Body: echo}
 			packet, _ := message.Marshal(nil)
 			times = append(times, time.Now())
-			_, _ = conn.WriteTo(packet, &net.IPAddr{IP: s.vip.AsSlice()}) // a refused packet counts as unanswered
+			_, _ = conn.WriteTo(packet, &net.IPAddr{IP: lan.vip.AsSlice()}) // a refused packet counts as unanswered
 			select {
 			case <-ticker.C:
 			case <-stop:
@@ -249,20 +260,26 @@ func (s *network) ask() func() time.Duration {
 		<-time.After(500 * time.Millisecond) // wait for the last answers
 		_ = conn.Close()
 		got := <-answered
-		most := time.Duration(0)
-		since := time.Time{}
-		for n, at := range times {
-			if since.IsZero() {
-				since = at
-			}
-			gap := at.Sub(since) - s.stalls.Within(since, at)
-			most = max(most, gap)
-			if got[n] {
-				since = time.Time{}
-			}
-		}
-		return most
+		return lan.longestGap(times, got)
 	}
+}
+
+// longestGap returns the longest time without an answer, less the stalls of the machine. The index of both lists is
+// the sequence number of a ping.
+func (lan *network) longestGap(sent []time.Time, answered []bool) time.Duration {
+	var most time.Duration
+	var since time.Time // of the first ping after the last answered one
+	for n, at := range sent {
+		if since.IsZero() {
+			since = at
+		}
+		gap := at.Sub(since) - lan.stalls.Within(since, at)
+		most = max(most, gap)
+		if answered[n] {
+			since = time.Time{}
+		}
+	}
+	return most
 }
 
 // TestChangingOver takes a pair from keepalived to haldir and back, by the steps of
@@ -297,7 +314,7 @@ func TestChangingOver(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			address, _, _ := strings.Cut(test.address, "/")
-			s := newNetwork(t, address)
+			lan := newNetwork(t, address)
 			conf := func(state, priority, own, peer string) string {
 				more := strings.NewReplacer("OWN", own, "PEER", peer).Replace(test.more)
 				values := strings.NewReplacer("STATE", state, "PRIORITY", priority, "ADDRESS", test.address, "MORE", more)
@@ -305,41 +322,40 @@ func TestChangingOver(t *testing.T) {
 			}
 			first := conf("MASTER", "150", "192.0.2.1", "192.0.2.2")
 			second := conf("BACKUP", "100", "192.0.2.2", "192.0.2.1")
-			s.keepalived("lvs1", first)
-			s.keepalived("lvs2", second)
-			s.await("lvs1", "lvs2")
+			lan.startKeepalived("lvs1", first)
+			lan.startKeepalived("lvs2", second)
+			lan.awaitHolder("lvs1", "lvs2")
 
 			var imported, report bytes.Buffer
 			args := []string{
 				"import", "keepalived",
-				"lvs1=" + filepath.Join(s.dir, "lvs1.conf"),
-				"lvs2=" + filepath.Join(s.dir, "lvs2.conf"),
+				"lvs1=" + filepath.Join(lan.dir, "lvs1.conf"),
+				"lvs2=" + filepath.Join(lan.dir, "lvs2.conf"),
 			}
 			if status := run(args, &imported, &report); status != exitDone {
 				t.Fatalf("haldir import: status %d: %s", status, &report)
 			}
 			config := imported.String()
 			higher := strings.Replace(config, "lvs2 = 100", "lvs2 = 200", 1)
+			secondHigher := strings.Replace(second, "100\n", "200\n", 1)
 
 			steps := []struct {
 				what string
 				do   func()
 				to   string
 			}{
-				{"haldir on the backup", func() { s.haldir("lvs2", config) }, "lvs1"},
-				{"it takes over from keepalived", func() { s.reload("lvs2", higher) }, "lvs2"},
-				{"haldir on the former master", func() { s.haldir("lvs1", higher) }, "lvs2"},
+				{"haldir on the backup", func() { lan.startHaldir("lvs2", config) }, "lvs1"},
+				{"it takes over from keepalived", func() { lan.reload("lvs2", higher) }, "lvs2"},
+				{"haldir on the former master", func() { lan.startHaldir("lvs1", higher) }, "lvs2"},
 				{"the priorities as they were", func() {
-					s.reload("lvs2", config)
-					s.reload("lvs1", config)
+					lan.reload("lvs2", config)
+					lan.reload("lvs1", config)
 				}, "lvs1"},
-				{"back: keepalived on the backup", func() {
-					s.keepalived("lvs2", strings.Replace(second, "100\n", "200\n", 1))
-				}, "lvs2"},
-				{"back: keepalived on the former master", func() { s.keepalived("lvs1", first) }, "lvs2"},
+				{"back: keepalived on the backup", func() { lan.startKeepalived("lvs2", secondHigher) }, "lvs2"},
+				{"back: keepalived on the former master", func() { lan.startKeepalived("lvs1", first) }, "lvs2"},
 			}
 			for _, step := range steps {
-				changeOver(t, step.what, step.do, map[*network]string{s: step.to})
+				changeOver(t, step.what, step.do, map[*network]string{lan: step.to})
 			}
 		})
 	}
@@ -350,10 +366,10 @@ func TestChangingOverCrosswise(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	testenv.Program(t, "keepalived", "keepalived")
-	s := newNetwork(t, "192.0.2.100")
-	second := *s // the same network, with the other address
+	lan := newNetwork(t, "192.0.2.100")
+	second := *lan // the same network, with the other address
 	second.vip = netip.MustParseAddr("192.0.2.101")
-	conf := func(one, two string) string {
+	conf := func(priority51, priority52 string) string {
 		const file = `vrrp_instance VI_ID {
 	interface eth0
 	virtual_router_id ID
@@ -363,21 +379,22 @@ func TestChangingOverCrosswise(t *testing.T) {
 	}
 }
 `
-		return strings.NewReplacer("ID", "51", "PRIORITY", one, "ADDRESS", "192.0.2.100").Replace(file) +
-			strings.NewReplacer("ID", "52", "PRIORITY", two, "ADDRESS", "192.0.2.101").Replace(file)
+		router51 := strings.NewReplacer("ID", "51", "PRIORITY", priority51, "ADDRESS", "192.0.2.100")
+		router52 := strings.NewReplacer("ID", "52", "PRIORITY", priority52, "ADDRESS", "192.0.2.101")
+		return router51.Replace(file) + router52.Replace(file)
 	}
 	first := conf("150", "100")
 	other := conf("100", "150")
-	s.keepalived("lvs1", first)
-	s.keepalived("lvs2", other)
-	s.await("lvs1", "lvs2")
-	second.await("lvs2", "lvs1")
+	lan.startKeepalived("lvs1", first)
+	lan.startKeepalived("lvs2", other)
+	lan.awaitHolder("lvs1", "lvs2")
+	second.awaitHolder("lvs2", "lvs1")
 
 	var imported, report bytes.Buffer
 	args := []string{
 		"import", "keepalived",
-		"lvs1=" + filepath.Join(s.dir, "lvs1.conf"),
-		"lvs2=" + filepath.Join(s.dir, "lvs2.conf"),
+		"lvs1=" + filepath.Join(lan.dir, "lvs1.conf"),
+		"lvs2=" + filepath.Join(lan.dir, "lvs2.conf"),
 	}
 	if status := run(args, &imported, &report); status != exitDone {
 		t.Fatalf("haldir import: status %d: %s", status, &report)
@@ -386,8 +403,8 @@ func TestChangingOverCrosswise(t *testing.T) {
 	higher := regexp.MustCompile(`lvs2 = \d+`).ReplaceAllString(config, "lvs2 = 250")
 	reload := func(node, config string) func() {
 		return func() {
-			s.write(node+".conf", config)
-			testenv.Must(t, s.running[node].Process.Signal(syscall.SIGHUP))
+			lan.write(node+".conf", config)
+			testenv.Must(t, lan.running[node].Process.Signal(syscall.SIGHUP))
 		}
 	}
 	steps := []struct {
@@ -396,25 +413,26 @@ func TestChangingOverCrosswise(t *testing.T) {
 		first, then string // the masters of the two addresses
 	}{
 		{"all addresses to lvs1", reload("lvs1", conf("200", "200")), "lvs1", "lvs1"},
-		{"haldir on the backup", func() { s.haldir("lvs2", config) }, "lvs1", "lvs1"},
-		{"it takes over from keepalived", func() { s.reload("lvs2", higher) }, "lvs2", "lvs2"},
-		{"haldir on the former master", func() { s.haldir("lvs1", higher) }, "lvs2", "lvs2"},
+		{"haldir on the backup", func() { lan.startHaldir("lvs2", config) }, "lvs1", "lvs1"},
+		{"it takes over from keepalived", func() { lan.reload("lvs2", higher) }, "lvs2", "lvs2"},
+		{"haldir on the former master", func() { lan.startHaldir("lvs1", higher) }, "lvs2", "lvs2"},
 		{"the priorities as they were", func() {
-			s.reload("lvs2", config)
-			s.reload("lvs1", config)
+			lan.reload("lvs2", config)
+			lan.reload("lvs1", config)
 		}, "lvs1", "lvs2"},
 		{"back: all addresses to lvs1", func() {
-			failover := []string{"failover", "--run-dir", filepath.Join(s.dir, "lvs2")}
+			failover := []string{"failover", "--run-dir", filepath.Join(lan.dir, "lvs2")}
 			if status := run(failover, &report, &report); status != exitDone {
 				t.Errorf("haldir failover: status %d: %s", status, &report)
 			}
 		}, "lvs1", "lvs1"},
-		{"back: keepalived on the backup", func() { s.keepalived("lvs2", conf("250", "250")) }, "lvs2", "lvs2"},
-		{"back: keepalived on the former master", func() { s.keepalived("lvs1", first) }, "lvs2", "lvs2"},
+		{"back: keepalived on the backup", func() { lan.startKeepalived("lvs2", conf("250", "250")) }, "lvs2", "lvs2"},
+		{"back: keepalived on the former master", func() { lan.startKeepalived("lvs1", first) }, "lvs2", "lvs2"},
 		{"back: the priorities as they were", reload("lvs2", other), "lvs1", "lvs2"},
 	}
 	for _, step := range steps {
-		changeOver(t, step.what, step.do, map[*network]string{s: step.first, &second: step.then})
+		masters := map[*network]string{lan: step.first, &second: step.then}
+		changeOver(t, step.what, step.do, masters)
 	}
 }
 
@@ -423,29 +441,30 @@ func TestChangingOverCrosswise(t *testing.T) {
 func changeOver(t *testing.T, what string, do func(), to map[*network]string) {
 	t.Helper()
 	ends := map[*network]func() time.Duration{}
-	for s := range to {
-		ends[s] = s.ask()
+	for lan := range to {
+		ends[lan] = lan.startPings()
 	}
 	do()
-	for s, node := range to {
-		s.settled(node, peerOf[node])
+	for lan, node := range to {
+		lan.awaitSettled(node, peerOf[node])
 	}
-	for s, end := range ends {
+	for lan, end := range ends {
 		gap := end()
-		t.Logf("%s: %v without an answer from %v", what, gap, s.vip)
+		t.Logf("%s: %v without an answer from %v", what, gap, lan.vip)
 		// The takeover from a silent master takes longer.
 		if gap > 400*time.Millisecond {
-			t.Errorf("%s: the client was without an answer from %v for %v", what, s.vip, gap)
+			t.Errorf("%s: the client was without an answer from %v for %v", what, lan.vip, gap)
 		}
 	}
 }
 
-// settled waits until only node has had the address for so long that no backup takes over any more.
-func (s *network) settled(node, other string) {
-	s.Helper()
-	for begun := time.Now(); time.Since(begun) < 4*time.Second; {
-		if !s.holds(node) || s.holds(other) {
-			s.await(node, other)
+// awaitSettled waits until only node has had the address for so long that no backup takes over any more.
+func (lan *network) awaitSettled(node, other string) {
+	lan.Helper()
+	begun := time.Now()
+	for time.Since(begun) < 4*time.Second {
+		if !lan.holdsAlone(node, other) {
+			lan.awaitHolder(node, other)
 			begun = time.Now()
 		}
 		<-time.After(20 * time.Millisecond)

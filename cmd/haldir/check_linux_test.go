@@ -24,20 +24,22 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 	case netif.ModuleUnknown:
 		want = "cannot tell whether this host supports services"
 	}
-	status, out, errs := haldir("check", "-c", write(t, router+service), "--node", "lvs1", "--director")
+	withService := writeConfig(t, router+service)
+	status, out, errs := haldir("check", "-c", withService, "--node", "lvs1", "--director")
 	said := out + errs
 	needless := want == "" && strings.Contains(said, "director of services")
 	if status != code || !strings.Contains(said, want) || needless {
 		t.Errorf("ip_vs is %s: exit status %d, %q; want %d, %q", state, status, said, code, want)
 	}
-	status, out, errs = haldir("check", "-c", write(t, router), "--node", "lvs1", "--director")
+	withoutService := writeConfig(t, router)
+	status, out, errs = haldir("check", "-c", withoutService, "--node", "lvs1", "--director")
 	if status != exitDone {
 		t.Errorf("without services: exit status %d, %q, %q", status, out, errs)
 	}
 }
 
 func TestCheckDirectorWarnsOfAMissingKey(t *testing.T) {
-	path := write(t, router+"hmac = \"enforce\"\n")
+	path := writeConfig(t, router+"hmac = \"enforce\"\n")
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1", "--director")
 	const want = "hmac needs the key of the pair"
 	if status != exitDone || !strings.Contains(out+errs, want) {
@@ -45,11 +47,12 @@ func TestCheckDirectorWarnsOfAMissingKey(t *testing.T) {
 	}
 }
 
-// The kernel decides on test packets as on those of the other director.
+// The firewall treats the test packets of haldir check like packets from the other director.
 func TestCheckNamesTheClosedFirewall(t *testing.T) {
 	testenv.Root(t)
 	m := newMachine(t)
-	cmd := exec.Command(testenv.Program(t, "firewall", "nft"), "-f", "-")
+	nft := testenv.Program(t, "firewall", "nft")
+	cmd := exec.Command(nft, "-f", "-")
 	cmd.Stdin = strings.NewReader("table inet filter {\n" +
 		"chain mine { type filter hook input priority 0; policy drop; udp dport 9513 accept\n" +
 		"}\n" +

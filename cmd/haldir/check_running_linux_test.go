@@ -10,7 +10,7 @@ import (
 // file, and for a new version of it.
 func TestCheckAsksTheRunningDaemon(t *testing.T) {
 	m := newMachine(t)
-	m.serves()
+	m.startAsMaster()
 	text, err := os.ReadFile(m.config)
 	if err != nil {
 		t.Fatal(err)
@@ -25,8 +25,9 @@ func TestCheckAsksTheRunningDaemon(t *testing.T) {
 			t.Errorf("%q: exit status %d, want %d: %q, want %q", args, status, want, got, refusal)
 		}
 	}
-	same := write(t, string(text))
-	typo := write(t, strings.Replace(string(text), `"lan"`, `"eth9"`, 1))
+	same := writeConfig(t, string(text))
+	wrongInterface := strings.Replace(string(text), `"lan"`, `"eth9"`, 1)
+	typo := writeConfig(t, wrongInterface)
 	check(exitDone, "")
 	check(exitDone, "", "--as", "haldir.toml", same)
 	check(exitProblem, `"eth9"`, "--as", "haldir.toml", typo)

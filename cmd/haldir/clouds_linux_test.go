@@ -36,8 +36,8 @@ type cloud struct {
 	calls  []string
 }
 
-// look returns the owner. A reassignment takes some requests.
-func (c *cloud) look() string {
+// pollOwner advances a running reassignment by one request, and returns the owner.
+func (c *cloud) pollOwner() string {
 	c.polls--
 	if c.polls == 0 {
 		c.owner = c.next
@@ -45,10 +45,14 @@ func (c *cloud) look() string {
 	return c.owner
 }
 
-func (c *cloud) move(to string) { c.next, c.polls = to, 2 }
+// move starts a reassignment, which takes two requests.
+func (c *cloud) move(to string) {
+	c.next = to
+	c.polls = 2
+}
 
-// refusal returns the status of an error to answer with, or 0.
-func (c *cloud) refusal() int {
+// takeRefusal returns the status of an error to answer with, or 0.
+func (c *cloud) takeRefusal() int {
 	if len(c.errors) == 0 {
 		return 0
 	}
@@ -79,13 +83,14 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 			code, message)
 	}
 	body, _ := io.ReadAll(r.Body)
-	form, err := url.ParseQuery(string(body))
+	form, parseErr := url.ParseQuery(string(body)) // a planned refusal takes precedence over parseErr
 	c.calls = append(c.calls, form.Get("Action"))
-	if status := c.refusal(); status != 0 {
+	if status := c.takeRefusal(); status != 0 {
 		refuse(status, "RequestLimitExceeded", "Request limit exceeded.")
 		return
 	}
-	if err = errors.Join(err, checkAWSSignature(r, body)); err != nil {
+	signatureErr := checkAWSSignature(r, body)
+	if err := errors.Join(parseErr, signatureErr); err != nil {
 		refuse(http.StatusForbidden, "SignatureDoesNotMatch", err.Error())
 		return
 	}
@@ -98,8 +103,9 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 	case action == "DescribeNetworkInterfaces":
 		id := form.Get("NetworkInterfaceId.1")
 		second := ""
-		owner := c.look()
-		if cmp.Or(c.stale, owner) == id {
+		owner := c.pollOwner()
+		reportedOwner := cmp.Or(c.stale, owner)
+		if reportedOwner == id {
 			second = "\n<item><privateIpAddress>192.0.2.100</privateIpAddress><primary>false</primary></item>"
 		}
 		fmt.Fprintf(w, `<DescribeNetworkInterfacesResponse %s><requestId>fc45294c</requestId><networkInterfaceSet><item><networkInterfaceId>%s</networkInterfaceId>
@@ -126,12 +132,14 @@ func (c *cloud) metadata(w http.ResponseWriter, r *http.Request, path string) {
 		w.WriteHeader(http.StatusUnauthorized)
 	case path == macs:
 		fmt.Fprint(w, "0e:49:61:0f:c3:11/")
-	case path != macs+"0e:49:61:0f:c3:11/local-ipv4s":
-		w.WriteHeader(http.StatusNotFound)
-	case c.look() == "eni-2":
-		fmt.Fprint(w, "192.0.2.1\n192.0.2.100")
-	default:
+	case path == macs+"0e:49:61:0f:c3:11/local-ipv4s":
+		owner := c.pollOwner()
 		fmt.Fprint(w, "192.0.2.1")
+		if owner == "eni-2" {
+			fmt.Fprint(w, "\n192.0.2.100")
+		}
+	default:
+		w.WriteHeader(http.StatusNotFound)
 	}
 }
 
@@ -168,9 +176,17 @@ func checkAWSSignature(r *http.Request, body []byte) error {
 		canonical += name + ":" + strings.TrimSpace(value) + "\n"
 	}
 	canonical += "\n" + signed + "\n" + hash(body)
+	toSign := strings.Join([]string{
+		"AWS4-HMAC-SHA256",
+		r.Header.Get("X-Amz-Date"),
+		scope,
+		hash([]byte(canonical)),
+	}, "\n")
+
+	// Each HMAC is the key of the next one.
+	parts := append(strings.Split(scope, "/"), toSign)
 	sum := []byte("AWS4" + awsSecret)
-	toSign := "AWS4-HMAC-SHA256\n" + r.Header.Get("X-Amz-Date") + "\n" + scope + "\n" + hash([]byte(canonical))
-	for _, part := range append(strings.Split(scope, "/"), toSign) {
+	for _, part := range parts {
 		mac := hmac.New(sha256.New, sum)
 		mac.Write([]byte(part))
 		sum = mac.Sum(nil)
@@ -204,23 +220,24 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 	}
 	const action = `{"id": 13, "command": "assign_floating_ip", "status": "running", "progress": 0, "error": null}`
 	assigns := post && r.URL.Path == "/v1/floating_ips/4711/actions/assign"
-	status := c.refusal()
+	collidesWithMove := post && c.polls > 0
+	status := c.takeRefusal()
 	switch {
 	case r.Header.Get("Authorization") != "Bearer "+token:
 		refuse(http.StatusUnauthorized, "unauthorized", "unable to authenticate")
 	case status == http.StatusTooManyRequests:
 		refuse(status, "rate_limit_exceeded", "limit of 3600 requests per hour reached")
-	case status == http.StatusLocked, post && c.polls > 0:
+	case status == http.StatusLocked || collidesWithMove:
 		refuse(http.StatusLocked, "locked", "floating IP is locked")
 	case assigns && c.owner != request.Server.String():
 		c.move(request.Server.String())
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, "{\n  \"action\": %s\n}", action)
-	case r.Method == http.MethodPost:
+	case post:
 		refuse(http.StatusUnprocessableEntity, "floating_ip_assigned", "the floating IP is already assigned")
 	case r.URL.String() == "/v1/floating_ips/4711/actions?status=running":
 		running := ""
-		c.look()
+		c.pollOwner()
 		if c.polls > 0 {
 			running = action
 		}
@@ -272,7 +289,7 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 		errors         []int
 		reasons        []string
 		change, secret string
-		changes        int    // of all takes: AWS gets one each time
+		changes        int    // requests to move the address; AWS gets one for each take
 		denial         string // the output if the secret is wrong
 	}{
 		"aws-address": {
@@ -412,7 +429,8 @@ echo "sent a request" >&2; exit 1`
 	}
 	for addresses, want := range tests {
 		cmd := exec.Command(testenv.Path(t, "etc/cloud/aws-address"), "take", file)
-		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HALDIR_NODE=lvs2", "HALDIR_ADDRESSES=" + addresses}
+		oldCurlFirst := dir + ":" + os.Getenv("PATH")
+		cmd.Env = []string{"PATH=" + oldCurlFirst, "HALDIR_NODE=lvs2", "HALDIR_ADDRESSES=" + addresses}
 		out, err := cmd.CombinedOutput()
 		if err == nil || !strings.HasPrefix(string(out), want) {
 			t.Errorf("%s: %v, %q, want %q", addresses, err, out, want)

@@ -16,8 +16,8 @@ func TestConnectionSyncFollowsItsInterface(t *testing.T) {
 	testenv.IPVS(t)
 	m := newMachine(t)
 	m.addLate()
-	m.append(service + "[connection_sync]\ninterface = \"late\"\nid = 51\n")
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
+	m.appendConfig(service + "[connection_sync]\ninterface = \"late\"\nid = 51\n")
+	cmd, output := m.startDaemon()
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
@@ -25,11 +25,11 @@ func TestConnectionSyncFollowsItsInterface(t *testing.T) {
 			t.Log(output.String())
 		}
 	})
-	m.routers(map[string]string{"edge": "master"})
+	m.awaitRouters(map[string]string{"edge": "master"})
 	steps := []struct {
 		what    string
 		do      func()
-		address string // of the interface, as the kernel lists it
+		address string // of the interface, in reversed hexadecimal bytes
 	}{
 		{
 			what:    "begun",
@@ -56,7 +56,9 @@ func TestConnectionSyncFollowsItsInterface(t *testing.T) {
 	for _, step := range steps {
 		step.do()
 		testenv.Await(m.t, step.what+": both daemons to be bound to it", func() bool {
-			return m.listensToSync("late") && strings.Contains(m.proc("udp"), step.address+":")
+			receiverBound := m.listensToSync("late")
+			senderBound := strings.Contains(m.readProcNet("udp"), step.address+":")
+			return receiverBound && senderBound
 		})
 	}
 }
@@ -66,12 +68,15 @@ func (m *machine) listensToSync(name string) bool {
 	m.t.Helper()
 	// The line of an interface is followed by an indented line for each of its groups.
 	const group = "510000E0" // 224.0.0.81, in reversed hexadecimal bytes
-	joined := regexp.MustCompile(`(?m)^\d+\t` + name + ` .*\n(\t.*\n)*\t+` + group + ` `)
-	return joined.MatchString(m.proc("igmp"))
+	interfaceLine := `(?m)^\d+\t` + name + ` .*\n`
+	const otherGroups = `(\t.*\n)*`
+	const groupLine = `\t+` + group + ` `
+	joined := regexp.MustCompile(interfaceLine + otherGroups + groupLine)
+	return joined.MatchString(m.readProcNet("igmp"))
 }
 
-// proc reads a file in /proc/net of the machine.
-func (m *machine) proc(name string) string {
+// readProcNet reads a file in /proc/net of the machine.
+func (m *machine) readProcNet(name string) string {
 	m.t.Helper()
 	var text []byte
 	var err error

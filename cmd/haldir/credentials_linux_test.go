@@ -17,19 +17,20 @@ import (
 func TestCredentialsOfSystemd(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
+	lan := newNetwork(t, "192.0.2.100")
 	const path = "/hooks/S3CR3T"
 	called := make(chan string, 1)
-	hook := s.serve("lvs1", "127.0.0.1:0", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	recordCall := func(_ http.ResponseWriter, r *http.Request) {
 		select {
 		case called <- r.URL.Path:
-		default:
+		default: // only the first call matters
 		}
-	}))
+	}
+	hook := lan.serve("lvs1", "127.0.0.1:0", http.HandlerFunc(recordCall))
 	hook.Start()
 	key := secret.NewKey()
 	// The node does not start without the key.
-	home := s.units("lvs1", `[[vrrp]]
+	home := lan.writeUnits("lvs1", `[[vrrp]]
 name = "web"
 interface = "eth0"
 router_id = 100
@@ -41,13 +42,13 @@ notify = { any = { url = { credential = "webhook" } } }
 `)
 	edited := filepath.Join(home, "systemd/user/haldir.service.d")
 	testenv.Must(t, os.Mkdir(edited, 0o755))
-	webhookFile := s.write("webhook", hook.URL+path+"\n")
-	keyFile := s.write("lvs1.key", key)
+	webhookFile := lan.write("webhook", hook.URL+path+"\n")
+	keyFile := lan.write("lvs1.key", key)
 	override := "[Service]\n" +
 		"LoadCredential=webhook:" + webhookFile + "\n" +
 		"LoadCredential=pair.key:" + keyFile + "\n"
 	writeFile(t, filepath.Join(edited, "override.conf"), override, 0o644)
-	node := s.boot("lvs1", home)
+	node := lan.boot("lvs1", home)
 	select {
 	case got := <-called:
 		if got != path {
@@ -58,18 +59,19 @@ notify = { any = { url = { credential = "webhook" } } }
 	}
 
 	check := func() string {
-		return node.haldir("check", "--config", filepath.Join(s.dir, "lvs1.toml"), "--node", "lvs1")
+		return node.haldir("check", "--config", filepath.Join(lan.dir, "lvs1.toml"), "--node", "lvs1")
 	}
-	const valid, missing = "The configuration is valid", "haldir.service is not running with this credential"
+	const valid = "The configuration is valid"
+	const missing = "haldir.service is not running with this credential"
 	running := check()
 	if !strings.Contains(running, valid) || strings.Contains(running, missing) {
 		t.Errorf("haldir check: %s", running)
 	}
-	log, err := os.ReadFile(filepath.Join(s.dir, "lvs1.log"))
+	log, err := os.ReadFile(filepath.Join(lan.dir, "lvs1.log"))
 	testenv.Must(t, err)
 	files, _ := node.inside("sh", "-c",
 		`cat /proc/[0-9]*/environ /proc/[0-9]*/cmdline; find /run/haldir "$0" -type f -exec cat {} +`,
-		filepath.Join(s.dir, "lvs1-state")) // some processes end in the meantime
+		filepath.Join(lan.dir, "lvs1-state")) // some processes end in the meantime
 	if !strings.Contains(files, "CREDENTIALS_DIRECTORY=") || !strings.Contains(files, "internal-director") {
 		t.Errorf("the environment or the arguments of haldir are missing: %q", files)
 	}
@@ -94,7 +96,8 @@ notify = { any = { url = { credential = "webhook" } } }
 
 	// Before the service starts, its credentials do not exist.
 	node.systemctl("stop", "haldir")
-	if stopped := check(); !strings.Contains(stopped, valid) || !strings.Contains(stopped, missing) {
+	stopped := check()
+	if !strings.Contains(stopped, valid) || !strings.Contains(stopped, missing) {
 		t.Errorf("haldir check without the service: %s", stopped)
 	}
 }

@@ -56,7 +56,7 @@ var files = map[string]occasion{
 func TestNodeRunsWithDamagedFiles(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	text := func(text string) func(string) error {
+	fileWith := func(text string) func(string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
 	const laterVersion = `{"version":99,"entries":{"all":"new"},"services":{"all":"new"},"at":{"all":"new"},` +
@@ -66,16 +66,19 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 		lines bool // a file that consists of lines loses only the damaged ones
 		make  func(path string) error
 	}{
-		{name: "empty", lines: true, make: text("")},
-		{name: "cut off", lines: true, make: text(`[{"ser`)},
-		{name: "of a later version", lines: true, make: text(laterVersion)},
-		{name: "of another type", lines: true, make: text("7")},
+		{name: "empty", lines: true, make: fileWith("")},
+		{name: "cut off", lines: true, make: fileWith(`[{"ser`)},
+		{name: "of a later version", lines: true, make: fileWith(laterVersion)},
+		{name: "of another type", lines: true, make: fileWith("7")},
 		{name: "a pipe", make: func(path string) error { return syscall.Mkfifo(path, 0o600) }},
 		{name: "a folder", make: func(path string) error {
 			return os.MkdirAll(filepath.Join(path, "with", "something"), 0o700)
 		}},
 		{name: "of somebody else", make: func(path string) error {
-			return errors.Join(os.WriteFile(path, []byte("{}"), 0o600), os.Chown(path, 65534, 65534))
+			if err := os.WriteFile(path, []byte("{}"), 0o600); err != nil {
+				return err
+			}
+			return os.Chown(path, nobodyID, nobodyID)
 		}},
 	}
 	for _, damage := range damages {
@@ -84,32 +87,38 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 			if err := os.MkdirAll(filepath.Join(m.runDir, "state"), 0o755); err != nil {
 				t.Fatal(err)
 			}
-			spoil := func(but ...string) {
+			spoil := func(except ...string) {
 				t.Helper()
 				for name := range files {
 					path := filepath.Join(m.runDir, name)
-					if slices.Contains(but, name) {
+					if slices.Contains(except, name) {
 						continue
 					}
 					replace := func() error {
-						return errors.Join(os.RemoveAll(path), os.RemoveAll(path+".damaged"), damage.make(path))
+						return errors.Join(
+							os.RemoveAll(path),
+							os.RemoveAll(path+".damaged"),
+							damage.make(path),
+						)
 					}
-					if replace() != nil { // a running director restores a missing file once a second
+					if err := replace(); err != nil { // a running director restores a missing file once a second
 						testenv.Must(t, replace())
 					}
 				}
 			}
-			told := func(when string, now occasion, but ...string) {
+			wantReported := func(when string, now occasion, except ...string) {
 				t.Helper()
-				problems := strings.Join(m.master(whatever).Problems, "\n")
+				status := m.awaitMaster(anyStatus)
+				problems := strings.Join(status.Problems, "\n")
 				for name, read := range files {
 					kept := filepath.Join(m.runDir, name) + ".damaged"
 					readNow := read&now != 0
 					losesOnlyLines := damage.lines && strings.Contains(name, ".jsonl")
-					if !readNow || losesOnlyLines || slices.Contains(but, name) {
+					if !readNow || losesOnlyLines || slices.Contains(except, name) {
 						continue
 					}
-					if _, err := os.Stat(kept); err != nil || !strings.Contains(problems, kept) {
+					_, err := os.Stat(kept)
+					if err != nil || !strings.Contains(problems, kept) {
 						t.Errorf("%s: %v, and the status does not show the new name of %s:\n%s",
 							when, err, name, problems)
 					}
@@ -122,9 +131,9 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 				spoil()
 			}
 			supervisor := m.startWithoutPrivilegeOverFiles()
-			told("at the start", atStart)
+			wantReported("at the start", atStart)
 			m.killEach(func() { spoil(live...) })
-			told("after the death of the director", afterADeath)
+			wantReported("after the death of the director", afterADeath)
 
 			spoil(live...)
 			if err := supervisor.Process.Kill(); err != nil {
@@ -132,12 +141,12 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 			}
 			_ = supervisor.Wait()
 			_, cleanup := m.run(nil, "cleanup", "--run-dir", m.runDir)
-			if slices.Contains(m.addresses(), "192.0.2.100/24") {
+			if m.holdsVIP() {
 				t.Errorf("after the death of the supervisor the address is still there: %s", cleanup)
 			}
 			spoil(live...)
 			m.startWithoutPrivilegeOverFiles()
-			told("after the death of the supervisor", atStart, live...)
+			wantReported("after the death of the supervisor", atStart, live...)
 		})
 	}
 }
@@ -154,7 +163,8 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 	}
 	fill := func(t *testing.T, dir string) {
 		t.Helper()
-		err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 1<<20), 0o600)
+		tooMuch := make([]byte, 1<<20)
+		err := os.WriteFile(filepath.Join(dir, "full"), tooMuch, 0o600)
 		if !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("filling the folder: %v", err)
 		}
@@ -190,13 +200,13 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 			m := newMachine(t)
 			c.before(t, m.runDir)
 			m.startWithoutPrivilegeOverFiles()
-			m.master(whatever)
+			m.awaitMaster(anyStatus)
 			if c.after != nil {
 				c.after(t, m.runDir)
 			}
 			m.killEach(func() {})
-			m.master(func(s api.Status) bool {
-				return strings.Contains(strings.Join(s.Problems, "\n"), c.problem)
+			m.awaitMaster(func(s api.Status) bool {
+				return hasProblem(s, c.problem)
 			})
 		})
 	}
@@ -212,7 +222,7 @@ func (m *machine) killEach(prepare func()) {
 		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
 			m.t.Fatal(err)
 		}
-		m.master(func(s api.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
+		m.awaitMaster(hasNewPID(role, before))
 	}
 }
 

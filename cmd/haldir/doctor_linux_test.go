@@ -19,9 +19,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// examined runs haldir doctor. It returns the exit status and the IDs of the findings, except those
+// runDoctor runs haldir doctor. It returns the exit status and the IDs of the findings, except those
 // about the machine that runs the tests.
-func (s *segment) examined(args ...string) (int, []string) {
+func (s *segment) runDoctor(args ...string) (int, []string) {
 	s.t.Helper()
 	command := []string{"doctor", "-c", s.config, "--run-dir", s.runDir, "--json"}
 	status, output := s.run(nil, append(command, args...)...)
@@ -37,15 +37,16 @@ func (s *segment) examined(args ...string) (int, []string) {
 	}
 	var kinds []string
 	for _, f := range e.Findings {
-		if f.ID != "clock-unsynchronised" && f.ID != "scheduler-late" {
+		aboutTestMachine := f.ID == "clock-unsynchronised" || f.ID == "scheduler-late"
+		if !aboutTestMachine {
 			kinds = append(kinds, f.ID)
 		}
 	}
 	return status, kinds
 }
 
-// speak repeats an advert until the test ends.
-func (s *segment) speak(from *testenv.Netns, source string, p vrrp.Packet) {
+// sendAdverts repeats an advert until the test ends.
+func (s *segment) sendAdverts(from *testenv.Netns, source string, p vrrp.Packet) {
 	s.t.Helper()
 	group := netip.MustParseAddr("224.0.0.18")
 	message, err := p.Append(nil, netip.MustParseAddr(source), group)
@@ -54,7 +55,9 @@ func (s *segment) speak(from *testenv.Netns, source string, p vrrp.Packet) {
 	}
 	var conn net.Conn
 	s.inside(from, func() (err error) {
-		conn, err = net.DialIP("ip4:112", &net.IPAddr{IP: net.ParseIP(source)}, &net.IPAddr{IP: group.AsSlice()})
+		local := &net.IPAddr{IP: net.ParseIP(source)}
+		remote := &net.IPAddr{IP: group.AsSlice()}
+		conn, err = net.DialIP("ip4:112", local, remote)
 		return err
 	})
 	ticker := time.NewTicker(50 * time.Millisecond)
@@ -76,7 +79,7 @@ func (s *segment) speak(from *testenv.Netns, source string, p vrrp.Packet) {
 
 // The tests of internal/doctor cover the findings themselves.
 func TestDoctorSeesTheSegment(t *testing.T) {
-	cluster := strings.Replace(router, `"lo"`, `"br0"`, 1)
+	cluster := routerOn("br0")
 	ours := vrrp.Packet{
 		Version:   3,
 		VRID:      51,
@@ -93,8 +96,8 @@ func TestDoctorSeesTheSegment(t *testing.T) {
 		{
 			name: "a master that speaks and answers",
 			fault: func(s *segment) {
-				master := s.station(0x22, "192.0.2.3/24", "192.0.2.100/24")
-				s.speak(master, "192.0.2.3", ours)
+				master := s.addStation(0x22, "192.0.2.3/24", "192.0.2.100/24")
+				s.sendAdverts(master, "192.0.2.3", ours)
 			},
 			status: exitDone,
 			want:   nil,
@@ -108,8 +111,8 @@ func TestDoctorSeesTheSegment(t *testing.T) {
 		{
 			name: "two owners",
 			fault: func(s *segment) {
-				s.station(0x22, "192.0.2.100/24")
-				s.station(0x33, "192.0.2.100/24")
+				s.addStation(0x22, "192.0.2.100/24")
+				s.addStation(0x33, "192.0.2.100/24")
 			},
 			status: exitProblem,
 			want:   []string{"duplicate-vip"},
@@ -120,17 +123,20 @@ func TestDoctorSeesTheSegment(t *testing.T) {
 			t.Parallel() // each waits for two seconds
 			s := newSegment(t, cluster)
 			tt.fault(s)
-			status, kinds := s.examined("--node", "lvs1")
-			if d := cmp.Diff(tt.want, kinds); d != "" || status != tt.status {
-				t.Errorf("status %d, want %d; kinds of findings (-want +got):\n%s", status, tt.status, d)
+			status, kinds := s.runDoctor("--node", "lvs1")
+			if status != tt.status {
+				t.Errorf("status %d, want %d", status, tt.status)
+			}
+			if d := cmp.Diff(tt.want, kinds); d != "" {
+				t.Errorf("kinds of findings (-want +got):\n%s", d)
 			}
 		})
 	}
 }
 
 func TestDoctorWithoutProbes(t *testing.T) {
-	s := newSegment(t, strings.Replace(router, `"lo"`, `"br0"`, 1))
-	status, kinds := s.examined("--node", "lvs1", "--no-probe") // probes would find vip-unanswered
+	s := newSegment(t, routerOn("br0"))
+	status, kinds := s.runDoctor("--node", "lvs1", "--no-probe") // probes would find vip-unanswered
 	if status != exitDone || len(kinds) > 0 {
 		t.Errorf("status %d, findings %v, want %d and none", status, kinds, exitDone)
 	}
@@ -138,12 +144,13 @@ func TestDoctorWithoutProbes(t *testing.T) {
 
 func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
 	nft := testenv.Program(t, "firewall", "nft")
-	s := newSegment(t, strings.Replace(router, `"lo"`, `"br0"`, 1))
-	s.station(0x22, "192.0.2.3/24") // for a carrier
+	s := newSegment(t, routerOn("br0"))
+	s.addStation(0x22, "192.0.2.3/24") // for a carrier
 	const dropAll = "add table inet filter; " +
 		"add chain inet filter input { type filter hook input priority 0; policy drop; }"
-	s.inside(s.ns, exec.Command(nft, dropAll).Run)
-	status, kinds := s.examined("--node", "lvs1", "--no-probe")
+	closeFirewall := exec.Command(nft, dropAll)
+	s.inside(s.ns, closeFirewall.Run)
+	status, kinds := s.runDoctor("--node", "lvs1", "--no-probe")
 	if status != exitProblem {
 		t.Errorf("status %d, want %d", status, exitProblem)
 	}
@@ -153,7 +160,8 @@ func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
 }
 
 func TestDoctorRefusesAWrongConfiguration(t *testing.T) {
-	status, _, stderr := haldir("doctor", "-c", write(t, "colour = \"red\"\n"))
+	unknownKey := writeConfig(t, "colour = \"red\"\n")
+	status, _, stderr := haldir("doctor", "-c", unknownKey)
 	if status != exitUsage || !strings.Contains(stderr, "colour") {
 		t.Errorf("status %d, %q, want %d and the key", status, stderr, exitUsage)
 	}
@@ -165,7 +173,7 @@ func TestDoctorRefusesAWrongConfiguration(t *testing.T) {
 
 func TestDoctorWithoutRootSaysOnlyThat(t *testing.T) {
 	m := newMachine(t)
-	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}
 	const want = "haldir: the doctor needs root (remedy: sudo haldir doctor)\n"
 	status, output := m.run(nobody, "doctor", "-c", m.config)
 	if status != exitUsage || output != want {

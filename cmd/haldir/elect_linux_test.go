@@ -32,20 +32,23 @@ func TestAReloadRefusesTwoMastersAsCheckDoes(t *testing.T) {
 		return said
 	}
 
-	m.serves()
+	m.startAsMaster()
 	store(wrong)
 	_, said := m.run(nil, "check", "--node", "lvs1", m.config, "--run-dir", filepath.Join(m.runDir, "none"))
 	fromCheck, _, _ := strings.Cut(said, "\n")
 	fromReload := reload(exitUsage)
-	if !strings.Contains(fromCheck, "are master") || !strings.HasPrefix(fromReload, fromCheck+"\n") {
+	sameFirstLine := strings.HasPrefix(fromReload, fromCheck+"\n")
+	if !strings.Contains(fromCheck, "are master") || !sameFirstLine {
 		t.Errorf("check prints\n%s\nbut reload\n%s", fromCheck, fromReload)
 	}
 	store(string(right))
 	reload(exitDone)
-	if status, said := m.run(nil, "reload", m.config, "--run-dir", m.runDir); status != exitDone {
+	status, said := m.run(nil, "reload", m.config, "--run-dir", m.runDir)
+	if status != exitDone {
 		t.Errorf("with its own file: exit status %d, %s", status, said)
 	}
-	status, said := m.run(nil, "reload", "-c", write(t, string(right)), "--run-dir", m.runDir)
+	anotherFile := writeConfig(t, string(right))
+	status, said = m.run(nil, "reload", "-c", anotherFile, "--run-dir", m.runDir)
 	if status != exitUsage || !strings.Contains(said, "a reload reads "+m.config) {
 		t.Errorf("with another file: exit status %d, %s", status, said)
 	}

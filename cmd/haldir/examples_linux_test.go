@@ -25,42 +25,43 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 	testenv.Long(t)
 	tests := map[string]struct {
 		nodes []string
-		serve func(s *network, node string) (fail func())
+		serve func(lan *network, node string) (fail func())
 	}{
-		"proxy-pair":     {[]string{"web1", "web2"}, (*network).haproxy},
+		"proxy-pair":     {[]string{"web1", "web2"}, (*network).startHAProxy},
 		"kubernetes-api": {[]string{"master1", "master2"}, (*network).apiServer},
 		"database-pair":  {[]string{"db1", "db2"}, (*network).patroni},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newNetwork(t, "192.0.2.100")
+			lan := newNetwork(t, "192.0.2.100")
 			text, err := os.ReadFile("../../etc/examples/" + name + ".toml")
 			if err != nil {
 				t.Fatal(err)
 			}
-			file := strings.NewReplacer(
+			adapt := strings.NewReplacer(
 				test.nodes[0]+" ", "lvs1 ",
 				test.nodes[1]+" ", "lvs2 ",
-				"/etc/kubernetes/pki/ca.crt", filepath.Join(s.dir, "ca.crt"),
+				"/etc/kubernetes/pki/ca.crt", filepath.Join(lan.dir, "ca.crt"),
 				`"kubernetes"`, `"example.com"`,
-			).Replace(string(text))
-			fail := test.serve(s, "lvs1")
+			)
+			file := adapt.Replace(string(text))
+			fail := test.serve(lan, "lvs1")
 			if name == "database-pair" { // it has one leader
-				s.haldir("lvs1", file)
-				s.haldir("lvs2", file)
-				s.await("lvs1", "lvs2")
+				lan.startHaldir("lvs1", file)
+				lan.startHaldir("lvs2", file)
+				lan.awaitHolder("lvs1", "lvs2")
 				fail()
-				test.serve(s, "lvs2")
-				s.await("lvs2", "lvs1")
+				test.serve(lan, "lvs2")
+				lan.awaitHolder("lvs2", "lvs1")
 				return
 			}
-			test.serve(s, "lvs2")
-			s.haldir("lvs1", file)
-			s.haldir("lvs2", file)
-			s.await("lvs1", "lvs2")
+			test.serve(lan, "lvs2")
+			lan.startHaldir("lvs1", file)
+			lan.startHaldir("lvs2", file)
+			lan.awaitHolder("lvs1", "lvs2")
 			fail()
-			s.await("lvs2", "lvs1")
+			lan.awaitHolder("lvs2", "lvs1")
 		})
 	}
 }
@@ -71,18 +72,18 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
+	lan := newNetwork(t, "192.0.2.100")
 	text, err := os.ReadFile("../../README.md")
 	testenv.Must(t, err)
 	_, file, _ := strings.Cut(string(text), "```toml\n")
 	file, _, _ = strings.Cut(file, "```")
 	file = strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ").Replace(file)
-	end := s.haproxy("lvs1")
-	kill := s.haproxy("lvs2")
-	s.haldir("lvs1", file)
-	s.haldir("lvs2", file)
-	s.await("lvs1", "lvs2")
-	says := func(want string) {
+	end := lan.startHAProxy("lvs1")
+	kill := lan.startHAProxy("lvs2")
+	lan.startHaldir("lvs1", file)
+	lan.startHaldir("lvs2", file)
+	lan.awaitHolder("lvs1", "lvs2")
+	awaitStatus := func(want string) {
 		t.Helper()
 		var out string
 		defer func() {
@@ -92,32 +93,33 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 		}()
 		for _, node := range []string{"lvs1", "lvs2"} {
 			testenv.Await(t, node+" to report "+want, func() bool {
-				_, out, _ = haldir("status", "--run-dir", filepath.Join(s.dir, node))
+				_, out, _ = haldir("status", "--run-dir", filepath.Join(lan.dir, node))
 				return strings.HasPrefix(out, want)
 			})
 		}
 	}
-	says("OK: lvs1 serves, lvs2 can take over.")
+	awaitStatus("OK: lvs1 serves, lvs2 can take over.")
 	end()
-	end = s.runHAProxy("lvs1", strings.Replace(haproxyText, "*:80", "192.0.2.1:80", 1))
-	s.await("lvs2", "lvs1")
-	says("Not redundant: lvs2 serves, " +
+	onlyOwnAddress := strings.Replace(haproxyText, "*:80", "192.0.2.1:80", 1)
+	end = lan.runHAProxy("lvs1", onlyOwnAddress)
+	lan.awaitHolder("lvs2", "lvs1")
+	awaitStatus("Not redundant: lvs2 serves, " +
 		"but tcp 127.0.0.1:80 is down on lvs1. " +
 		"Remedy: start what listens on port 80 on lvs1")
 
 	kill()
-	says("Not served: lvs2 has 192.0.2.100, " +
+	awaitStatus("Not served: lvs2 has 192.0.2.100, " +
 		"but tcp 127.0.0.1:80 is down there. " +
 		"Remedy: start what listens on port 80 on lvs2")
-	if !s.holds("lvs2") || s.holds("lvs1") {
+	if !lan.holdsAlone("lvs2", "lvs1") {
 		t.Error("the address did not stay on lvs2")
 	}
-	s.haproxy("lvs2")
-	says("Not redundant: lvs2 serves, but tcp 127.0.0.1:80 is down on lvs1.")
+	lan.startHAProxy("lvs2")
+	awaitStatus("Not redundant: lvs2 serves, but tcp 127.0.0.1:80 is down on lvs1.")
 	end()
-	s.haproxy("lvs1")
-	s.await("lvs1", "lvs2")
-	says("OK: lvs1 serves, lvs2 can take over.")
+	lan.startHAProxy("lvs1")
+	lan.awaitHolder("lvs1", "lvs2")
+	awaitStatus("OK: lvs1 serves, lvs2 can take over.")
 }
 
 // TestExampleOfFirewalls moves both addresses when the inner link of the first firewall fails, and runs the
@@ -125,7 +127,7 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 func TestExampleOfFirewalls(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
+	lan := newNetwork(t, "192.0.2.100")
 	text, err := os.ReadFile("../../etc/examples/firewall-pair.toml")
 	if err != nil {
 		t.Fatal(err)
@@ -136,34 +138,35 @@ func TestExampleOfFirewalls(t *testing.T) {
 	}
 	defer func() { _ = os.RemoveAll(folder) }()
 	for i, node := range []string{"lvs1", "lvs2"} {
-		s.hosts[node].Do(t, func() {
+		lan.hosts[node].Do(t, func() {
 			eth0, err := netlink.LinkByName("eth0")
 			testenv.Must(t, err)
 			attrs := netlink.NewLinkAttrs()
 			attrs.Name = "eth1"
 			attrs.ParentIndex = eth0.Attrs().Index
 			testenv.Must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
-			testenv.Must(t, testenv.SetUp("eth1", fmt.Sprintf("10.0.0.%d/24", i+2)))
+			innerAddress := fmt.Sprintf("10.0.0.%d/24", i+2)
+			testenv.Must(t, testenv.SetUp("eth1", innerAddress))
 		})
 		program := filepath.Join(folder, node)
-		script := fmt.Appendf(nil, "#!/bin/sh\necho $1 >> %s/%s.told\n", s.dir, node)
+		script := fmt.Appendf(nil, "#!/bin/sh\necho $1 >> %s/%s.told\n", lan.dir, node)
 		if err := os.WriteFile(program, script, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		adapt := strings.NewReplacer("fw1 ", "lvs1 ", "fw2 ", "lvs2 ", "/etc/conntrackd/primary-backup.sh", program)
-		s.haldir(node, adapt.Replace(string(text)))
+		lan.startHaldir(node, adapt.Replace(string(text)))
 	}
-	told := func(node, last string) {
+	awaitHook := func(node, last string) {
 		t.Helper()
 		testenv.Await(t, node+" to run the program for "+last, func() bool {
-			text, _ := os.ReadFile(filepath.Join(s.dir, node+".told"))
+			text, _ := os.ReadFile(filepath.Join(lan.dir, node+".told"))
 			return strings.HasSuffix(string(text), last+"\n")
 		})
 	}
-	s.await("lvs1", "lvs2")
-	told("lvs1", "primary")
-	told("lvs2", "backup")
-	s.hosts["lvs1"].Do(t, func() {
+	lan.awaitHolder("lvs1", "lvs2")
+	awaitHook("lvs1", "primary")
+	awaitHook("lvs2", "backup")
+	lan.hosts["lvs1"].Do(t, func() {
 		link, err := netlink.LinkByName("eth1")
 		if err == nil {
 			err = netlink.LinkSetDown(link)
@@ -172,9 +175,9 @@ func TestExampleOfFirewalls(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	s.await("lvs2", "lvs1")
-	told("lvs2", "primary")
-	told("lvs1", "fault")
+	lan.awaitHolder("lvs2", "lvs1")
+	awaitHook("lvs2", "primary")
+	awaitHook("lvs1", "fault")
 }
 
 // TestExampleOfACloud runs the packaged example with an imitated cloud, which refuses the first request. The floating
@@ -183,7 +186,7 @@ func TestExampleOfACloud(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	testenv.Program(t, "curl", "curl")
-	s := newNetwork(t, "203.0.113.10")
+	lan := newNetwork(t, "203.0.113.10")
 	text, err := os.ReadFile("../../etc/examples/cloud-pair.toml")
 	testenv.Must(t, err)
 	folder, err := os.MkdirTemp("/var/lib", "haldir-test-") // only root can write there, unlike in the folders of tests
@@ -194,14 +197,15 @@ func TestExampleOfACloud(t *testing.T) {
 	c := &cloud{owner: "null", errors: []int{http.StatusTooManyRequests}}
 	var fail func()
 	for _, node := range []string{"lvs1", "lvs2"} {
-		api := s.serve(node, "127.0.0.1:0", http.HandlerFunc(c.hetzner))
+		api := lan.serve(node, "127.0.0.1:0", http.HandlerFunc(c.hetzner))
 		api.Start()
-		settings := strings.Replace(settingsOf("hetzner-address", api.URL), "192.0.2.100", "203.0.113.10", 1)
-		end := s.haproxy(node)
+		settings := settingsOf("hetzner-address", api.URL)
+		settings = strings.Replace(settings, "192.0.2.100", "203.0.113.10", 1)
+		end := lan.startHAProxy(node)
 		if node == "lvs1" {
 			fail = end
 		}
-		settingsFile := s.write(node+".cloud", settings)
+		settingsFile := lan.write(node+".cloud", settings)
 		adapt := strings.NewReplacer(
 			"web1 ", "lvs1 ",
 			"web2 ", "lvs2 ",
@@ -211,9 +215,9 @@ func TestExampleOfACloud(t *testing.T) {
 			"10.0.0.3", "192.0.2.2",
 			"/etc/haldir/cloud", settingsFile,
 		)
-		s.haldir(node, adapt.Replace(string(text)))
+		lan.startHaldir(node, adapt.Replace(string(text)))
 	}
-	belongs := func(server string) {
+	awaitOwner := func(server string) {
 		t.Helper()
 		testenv.Await(t, "the floating IP to belong to "+server, func() bool {
 			c.mu.Lock()
@@ -221,17 +225,17 @@ func TestExampleOfACloud(t *testing.T) {
 			return c.owner == server
 		})
 	}
-	s.await("lvs1", "lvs2")
-	belongs("42")
+	lan.awaitHolder("lvs1", "lvs2")
+	awaitOwner("42")
 	fail()
-	s.await("lvs2", "lvs1")
-	belongs("43")
+	lan.awaitHolder("lvs2", "lvs1")
+	awaitOwner("43")
 }
 
-// haproxyConfig writes the configuration of an HAProxy that answers each request with status 200.
-func (s *network) haproxyConfig(node string) string {
-	s.Helper()
-	return s.write(node+".cfg", haproxyText)
+// writeHAProxyConfig writes the configuration of an HAProxy that answers each request with status 200.
+func (lan *network) writeHAProxyConfig(node string) string {
+	lan.Helper()
+	return lan.write(node+".cfg", haproxyText)
 }
 
 const haproxyText = `defaults
@@ -244,64 +248,66 @@ frontend web
  http-request return status 200
 `
 
-// haproxy runs HAProxy on a node.
-func (s *network) haproxy(node string) func() {
-	s.Helper()
-	return s.runHAProxy(node, haproxyText)
+// startHAProxy runs HAProxy on a node.
+func (lan *network) startHAProxy(node string) func() {
+	lan.Helper()
+	return lan.runHAProxy(node, haproxyText)
 }
 
-func (s *network) runHAProxy(node, config string) func() {
-	s.Helper()
-	cmd := exec.Command(testenv.Program(s, "haproxy", "haproxy"), "-db", "-f", s.write(node+".cfg", config))
+func (lan *network) runHAProxy(node, config string) func() {
+	lan.Helper()
+	program := testenv.Program(lan, "haproxy", "haproxy")
+	file := lan.write(node+".cfg", config)
+	cmd := exec.Command(program, "-db", "-f", file)
 	var err error
-	s.hosts[node].Do(s.T, func() { err = cmd.Start() })
+	lan.hosts[node].Do(lan.T, func() { err = cmd.Start() })
 	if err != nil {
-		s.Fatal(err)
+		lan.Fatal(err)
 	}
 	end := func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	}
-	s.Cleanup(end)
+	lan.Cleanup(end)
 	return end
 }
 
 // apiServer answers GET /readyz as kube-apiserver does, which accepts no plain HTTP.
-func (s *network) apiServer(node string) func() {
-	server := s.server(node, 6443, "/readyz")
+func (lan *network) apiServer(node string) func() {
+	server := lan.server(node, 6443, "/readyz")
 	server.StartTLS() // its certificate is for example.com
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	s.write("ca.crt", string(certificate))
+	lan.write("ca.crt", string(certificate))
 	return server.Close
 }
 
 // patroni answers GET /primary as Patroni does on the leader.
-func (s *network) patroni(node string) func() {
-	s.server(node, 5432, "/").Start() // in place of PostgreSQL
-	server := s.server(node, 8008, "/primary")
+func (lan *network) patroni(node string) func() {
+	lan.server(node, 5432, "/").Start() // in place of PostgreSQL
+	server := lan.server(node, 8008, "/primary")
 	server.Start()
 	return server.Close
 }
 
 // server returns a server on a node that answers a path with status 200.
-func (s *network) server(node string, port int, path string) *httptest.Server {
-	s.Helper()
+func (lan *network) server(node string, port int, path string) *httptest.Server {
+	lan.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+path, func(http.ResponseWriter, *http.Request) {})
-	return s.serve(node, fmt.Sprint(":", port), mux)
+	return lan.serve(node, fmt.Sprint(":", port), mux)
 }
 
 // serve returns a server that listens on a node.
-func (s *network) serve(node, address string, handler http.Handler) *httptest.Server {
-	s.Helper()
+func (lan *network) serve(node, address string, handler http.Handler) *httptest.Server {
+	lan.Helper()
 	server := httptest.NewUnstartedServer(handler)
 	_ = server.Listener.Close()
 	var err error
-	s.hosts[node].Do(s.T, func() { server.Listener, err = net.Listen("tcp", address) })
+	lan.hosts[node].Do(lan.T, func() { server.Listener, err = net.Listen("tcp", address) })
 	if err != nil {
-		s.Fatal(err)
+		lan.Fatal(err)
 	}
 	server.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
-	s.Cleanup(server.Close)
+	lan.Cleanup(server.Close)
 	return server
 }

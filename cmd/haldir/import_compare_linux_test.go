@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,7 +18,7 @@ type importCase struct {
 	name        string
 	definitions string // before the vrrp_instance
 	inside      string // in the vrrp_instance VI_1, where the last value of a keyword counts
-	after       string // the vrrp_instance
+	after       string // after the vrrp_instance
 	steps       string // "EVENT: the hosts with addresses [but those of haldir]"
 	report      string // a part of the report, which names each difference
 }
@@ -38,8 +39,8 @@ const instance = `vrrp_instance VI_1 {
 	notify /etc/keepalived/hook.sh
 `
 
-// another returns a second vrrp_instance, on a different interface.
-func another(more string) string {
+// secondInstance returns a second vrrp_instance, on a different interface.
+func secondInstance(more string) string {
 	return `vrrp_instance VI_2 {
 	interface eth1
 	virtual_router_id 52
@@ -51,11 +52,23 @@ func another(more string) string {
 ` + more + "}\n"
 }
 
+// secondInstanceOnEth0 is like secondInstance, but on the interface of the first one, with the given address.
+func secondInstanceOnEth0(address, more string) string {
+	move := strings.NewReplacer("198.51.100.100/24", address, "eth1", "eth0")
+	return move.Replace(secondInstance(more))
+}
+
 const group = "vrrp_sync_group G {\n\tgroup {\n\t\tVI_1\n\t\tVI_2\n\t}\n"
 
 // checkedBy returns a vrrp_script.
 func checkedBy(command string, more ...string) string {
-	return "vrrp_script chk {\n\tscript \"" + command + "\"\n\tinterval 1\n" + strings.Join(more, "\n") + "\n}\n"
+	const format = `vrrp_script chk {
+	script "%s"
+	interval 1
+%s
+}
+`
+	return fmt.Sprintf(format, command, strings.Join(more, "\n"))
 }
 
 // trackList returns a list of trackers.
@@ -189,7 +202,7 @@ var importCases = []importCase{
 		name:        "crosswise",
 		definitions: checkedBy("/etc/keepalived/check.sh"),
 		inside:      trackList("script", "chk weight -60"),
-		after:       another("priority {100|150}\n" + trackList("script", "chk weight -60")),
+		after:       secondInstance("priority {100|150}\n" + trackList("script", "chk weight -60")),
 		steps: "start both: lvs1+lvs2\n" +
 			"fail lvs1: lvs2\n" +
 			"heal lvs1: lvs1+lvs2\n" +
@@ -198,27 +211,27 @@ var importCases = []importCase{
 	},
 	{
 		name:  "sync group",
-		after: another("") + group + "notify /etc/keepalived/hook.sh\n}\n",
+		after: secondInstance("") + group + "notify /etc/keepalived/hook.sh\n}\n",
 		steps: "start both: lvs1\ndown lvs1 1: lvs2\nup lvs1 1: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
 		name:        "weights in a sync group",
 		definitions: checkedBy("/etc/keepalived/check.sh"),
-		after:       another("") + group + trackList("script", "chk weight -60") + "}\n",
+		after:       secondInstance("") + group + trackList("script", "chk weight -60") + "}\n",
 		steps:       "start both: lvs1\nfail lvs1: lvs2\nfail lvs2: lvs1\nheal lvs2: lvs2\nheal lvs1: lvs1",
 	},
 	{
 		name:        "weights in a member of a sync group",
 		definitions: checkedBy("/etc/keepalived/check.sh"),
 		inside:      trackList("script", "chk weight -60"),
-		after:       another("") + group + "}\n",
+		after:       secondInstance("") + group + "}\n",
 		steps:       "start both: lvs1\nfail lvs1: lvs1\nfail lvs2: lvs1",
 		report:      "its weight does not count",
 	},
 	{
 		name:   "weighted interface in a member of a sync group",
 		inside: trackList("interface", "eth1 weight -60"),
-		after:  strings.NewReplacer("198.51.100.100", "192.0.2.101", "eth1", "eth0").Replace(another("")) + group + "}\n",
+		after:  secondInstanceOnEth0("192.0.2.101/24", "") + group + "}\n",
 		steps:  "start both: lvs1\ndown lvs1 1: lvs1",
 		report: "its weight does not count",
 	},
@@ -257,9 +270,8 @@ var importCases = []importCase{
 	{
 		name:   "IPv4 and IPv6 with one router ID",
 		inside: "virtual_router_id 52\n",
-		after: strings.NewReplacer("198.51.100.100/24", "2001:db8::100/64", "eth1", "eth0").
-			Replace(another("notify_master \"/etc/keepalived/hook.sh six\"\n")),
-		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		after:  secondInstanceOnEth0("2001:db8::100/64", "notify_master \"/etc/keepalived/hook.sh six\"\n"),
+		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
 		name:   "unicast",
@@ -390,7 +402,8 @@ func TestImportedPairs(t *testing.T) {
 func (c importCase) files() nodeFiles {
 	config := beginning + c.definitions + instance + c.inside + "}\n" + c.after
 	files := nodeFiles{}
-	for node, choice := range map[string]string{"lvs1": "$1", "lvs2": "$2"} {
+	choices := map[string]string{"lvs1": "$1", "lvs2": "$2"} // see alternatives
+	for node, choice := range choices {
 		files[node] = map[string]string{
 			"keepalived.conf":    alternatives.ReplaceAllString(config, choice),
 			"conf.d/a.conf":      checkedBy("/etc/keepalived/check.sh"),
@@ -405,25 +418,25 @@ func (c importCase) files() nodeFiles {
 
 func (c importCase) play(t *testing.T, haldir string) {
 	files := c.files()
-	k := newPair(t, "keepalived --dont-fork --log-console --log-detail --vrrp", files)
+	original := newPair(t, "keepalived --dont-fork --log-console --log-detail --vrrp", files)
 	const runArgs = " run -c /etc/keepalived/haldir/haldir.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
-	h := newPair(t, haldir+runArgs, files)
-	peerFile := h.hosts[1].dir + "/keepalived.conf"
-	cmd := h.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + peerFile)
+	imported := newPair(t, haldir+runArgs, files)
+	peerFile := imported.hosts[1].dir + "/keepalived.conf"
+	cmd := imported.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + peerFile)
 	var out, report strings.Builder
 	cmd.Stdout = &out
 	cmd.Stderr = &report
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("haldir import: %v\n%s", err, &report)
 	}
-	for _, host := range h.hosts {
+	for _, host := range imported.hosts {
 		path := filepath.Join(host.dir, "haldir/haldir.toml")
 		if err := os.WriteFile(path, []byte(out.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Logf("%s\n%s", &out, &report)
-	check := h.hosts[0].shell(haldir + " check --director -c /etc/keepalived/haldir/haldir.toml")
+	check := imported.hosts[0].shell(haldir + " check --director -c /etc/keepalived/haldir/haldir.toml")
 	if text, err := check.CombinedOutput(); err != nil {
 		t.Errorf("haldir check: %v\n%s", err, text)
 	}
@@ -432,6 +445,6 @@ func (c importCase) play(t *testing.T, haldir string) {
 		t.Errorf("the report lacks %q", c.report)
 	}
 	for line := range strings.Lines(c.steps) {
-		step(t, k, h, strings.TrimSpace(line))
+		playStep(t, original, imported, strings.TrimSpace(line))
 	}
 }

@@ -85,10 +85,15 @@ func electInBothOrders(t *testing.T, files nodeFiles) {
 
 // toTestNetwork adapts the names and addresses of nodes in the test data to the hosts of a pair.
 var toTestNetwork = strings.NewReplacer(
-	"bond0.1001", "eth0", "alpha", "lvs1", "beta", "lvs2",
-	"192.0.2.31", "192.0.2.11", "192.0.2.32", "192.0.2.12",
-	"192.0.2.1\n", "{192.0.2.11|192.0.2.12}\n", "192.0.2.2\n", "{192.0.2.12|192.0.2.11}\n",
-	"198.51.100.21", "{198.51.100.11|198.51.100.12}", "198.51.100.22", "{198.51.100.12|198.51.100.11}",
+	"bond0.1001", "eth0",
+	"alpha", "lvs1",
+	"beta", "lvs2",
+	"192.0.2.31", "192.0.2.11",
+	"192.0.2.32", "192.0.2.12",
+	"192.0.2.1\n", "{192.0.2.11|192.0.2.12}\n",
+	"192.0.2.2\n", "{192.0.2.12|192.0.2.11}\n",
+	"198.51.100.21", "{198.51.100.11|198.51.100.12}",
+	"198.51.100.22", "{198.51.100.12|198.51.100.11}",
 )
 
 var priorityLine = regexp.MustCompile(`(?m)^ +priority \d+`)
@@ -97,7 +102,8 @@ var priorityLine = regexp.MustCompile(`(?m)^ +priority \d+`)
 // the file of the first, with a higher priority.
 func filesOfTestData(t *testing.T) map[string]nodeFiles {
 	raise := func(line string) string {
-		priority, _ := strconv.Atoi(strings.Fields(line)[1])
+		number := strings.Fields(line)[1]
+		priority, _ := strconv.Atoi(number)
 		return fmt.Sprint("priority ", priority+10)
 	}
 	all := map[string]nodeFiles{}
@@ -111,11 +117,16 @@ func filesOfTestData(t *testing.T) map[string]nodeFiles {
 			all[name] = nodeFiles{"lvs1": {}, "lvs2": {}}
 		}
 		data, err := fs.ReadFile(cases, path)
+		if err != nil {
+			return err
+		}
 		text := toTestNetwork.Replace(string(data))
-		all[name]["lvs1"][file] = alternatives.ReplaceAllString(text, "$1")
+		first := alternatives.ReplaceAllString(text, "$1")
 		second := alternatives.ReplaceAllString(text, "$2")
-		all[name]["lvs2"][file] = priorityLine.ReplaceAllStringFunc(second, raise)
-		return err
+		files := all[name]
+		files["lvs1"][file] = first
+		files["lvs2"][file] = priorityLine.ReplaceAllStringFunc(second, raise)
+		return nil
 	})
 	testenv.Must(t, err)
 	for _, files := range all {
@@ -138,7 +149,7 @@ type mixedPair struct {
 func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 	p := newPair(t, "keepalived --dont-fork --log-console --no-syslog --vrrp", files)
 	h := p.hosts[ours]
-	k := p.hosts[1-ours]
+	other := p.hosts[1-ours]
 	haldir := haldirProgram()
 	h.command = haldir + " run -c /etc/keepalived/imported.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
 
@@ -159,7 +170,7 @@ func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 	p.event("start both")
 	toDo, _, _ := strings.Cut(report.String(), "Different from keepalived:")
 	socket := fmt.Sprintf("/proc/%d/root/run/haldir/%s", h.init.Process.Pid, api.SocketName)
-	return &mixedPair{T: t, haldir: api.NewClient(socket), keepalived: k, toDo: toDo}
+	return &mixedPair{T: t, haldir: api.NewClient(socket), keepalived: other, toDo: toDo}
 }
 
 // awaitElection waits until each virtual router has had one master and one backup for longer than a backup waits. If
@@ -167,7 +178,7 @@ func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 func (m *mixedPair) awaitElection(maySplit bool) (split bool) {
 	var status api.Status
 	var states []string
-	settled := lasts(5*time.Second, func() bool {
+	settled := awaitStable(5*time.Second, func() bool {
 		before := states
 		status, _ = m.haldir.Status(m.Context())
 		states = statesOfPair(status, m.keepalived)
@@ -180,7 +191,8 @@ func (m *mixedPair) awaitElection(maySplit bool) (split bool) {
 	if !settled {
 		m.Fatalf("the states are %q\n%s\n%s", states, status.Pair.Text, m.toDo)
 	}
-	if split && strings.Contains(status.Pair.Text, "UDP port") && droppedAny(status) {
+	blamesPort := strings.Contains(status.Pair.Text, "UDP port")
+	if split && blamesPort && droppedAny(status) {
 		m.Errorf("haldir drops adverts, but blames a port: %s", status.Pair.Text)
 	}
 	return split
@@ -207,7 +219,8 @@ func statesOfPair(status api.Status, keepalived *host) []string {
 	combinations := map[string]bool{}
 	for _, r := range status.Routers {
 		ours := r.State
-		other := theirs[strings.TrimSuffix(r.Name, "/ipv6")]
+		theirName := strings.TrimSuffix(r.Name, "/ipv6")
+		other := theirs[theirName]
 		alphabetical := min(ours, other) + "+" + max(ours, other)
 		combinations[alphabetical] = true
 	}

@@ -21,7 +21,8 @@ import (
 // host is a machine in its own namespaces, where dir is mounted at /etc/keepalived.
 type host struct {
 	name, dir string
-	command   string // of the daemon
+	command   string   // of the daemon
+	addresses []string // its own, on eth0 and eth1
 	ns        *testenv.Netns
 	init      *exec.Cmd // process 1, which ends everything else
 	daemon    *exec.Cmd
@@ -58,55 +59,17 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 		})
 	}
 	for n, name := range []string{"lvs1", "lvs2"} {
-		h := &host{name: name, dir: t.TempDir(), command: command, ns: testenv.NewNetns(t)}
-		testenv.Must(p.T, os.Chmod(h.dir, 0o755))
-		for file, text := range files[name] {
-			path := filepath.Join(h.dir, file)
-			testenv.Must(p.T, os.MkdirAll(filepath.Dir(path), 0o755))
-			mode := os.FileMode(0o644)
-			if strings.HasPrefix(text, "#!") {
-				mode = 0o755
-			}
-			testenv.Must(p.T, os.WriteFile(path, []byte(text), mode))
+		lastOctet := fmt.Sprint(11 + n)
+		h := &host{
+			name:      name,
+			dir:       t.TempDir(),
+			command:   command,
+			addresses: []string{"192.0.2." + lastOctet, "198.51.100." + lastOctet},
+			ns:        testenv.NewNetns(t),
 		}
-		for i, net := range []string{"192.0.2.", "198.51.100."} {
-			inner := fmt.Sprint("eth", i)
-			p.middle.Do(t, func() {
-				lan, err := netlink.LinkByName(fmt.Sprint("lan", i))
-				testenv.Must(p.T, err)
-				attrs := netlink.NewLinkAttrs()
-				attrs.Name = name + inner
-				port := &netlink.Veth{LinkAttrs: attrs, PeerName: inner, PeerNamespace: netlink.NsFd(h.ns.Fd())}
-				testenv.Must(p.T, netlink.LinkAdd(port))
-				testenv.Must(p.T, netlink.LinkSetMaster(port, lan))
-				testenv.Must(p.T, netlink.LinkSetUp(port))
-			})
-			address := fmt.Sprintf("%s%d/24", net, 11+n)
-			h.ns.Do(t, func() { testenv.Must(p.T, testenv.SetUp(inner, address)) })
-		}
-		h.init = exec.Command("/bin/bash", "-c", fmt.Sprintf(boot, h.dir, name))
-		h.init.SysProcAttr = &syscall.SysProcAttr{
-			Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS,
-		}
-		log, err := os.Create(filepath.Join(h.dir, "log"))
-		testenv.Must(p.T, err)
-		defer log.Close()
-		h.init.Stdout = log
-		h.init.Stderr = log
-		h.ns.Do(t, func() { testenv.Must(p.T, h.init.Start()) })
-		t.Cleanup(func() {
-			_ = h.init.Process.Kill()
-			_ = h.init.Wait()
-			if h.daemon != nil {
-				_ = h.daemon.Wait()
-			}
-			if t.Failed() {
-				text, _ := os.ReadFile(filepath.Join(h.dir, "log"))
-				program := strings.Fields(h.command)[0]
-				tail := text[max(0, len(text)-6000):]
-				t.Logf("%s on %s:\n%s", program, name, tail)
-			}
-		})
+		p.installFiles(h, files[name])
+		p.connect(h)
+		p.startInit(h)
 		p.hosts = append(p.hosts, h)
 	}
 	for _, h := range p.hosts {
@@ -116,6 +79,67 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 		})
 	}
 	return p
+}
+
+// installFiles writes the files of /etc/keepalived for a host.
+func (p *pair) installFiles(h *host, files map[string]string) {
+	testenv.Must(p.T, os.Chmod(h.dir, 0o755))
+	for file, text := range files {
+		path := filepath.Join(h.dir, file)
+		testenv.Must(p.T, os.MkdirAll(filepath.Dir(path), 0o755))
+		mode := os.FileMode(0o644)
+		if strings.HasPrefix(text, "#!") {
+			mode = 0o755
+		}
+		testenv.Must(p.T, os.WriteFile(path, []byte(text), mode))
+	}
+}
+
+// connect links a host to both networks.
+func (p *pair) connect(h *host) {
+	for i, address := range h.addresses {
+		inner := fmt.Sprint("eth", i)
+		p.middle.Do(p.T, func() {
+			lan, err := netlink.LinkByName(fmt.Sprint("lan", i))
+			testenv.Must(p.T, err)
+			attrs := netlink.NewLinkAttrs()
+			attrs.Name = h.name + inner
+			port := &netlink.Veth{LinkAttrs: attrs, PeerName: inner, PeerNamespace: netlink.NsFd(h.ns.Fd())}
+			testenv.Must(p.T, netlink.LinkAdd(port))
+			testenv.Must(p.T, netlink.LinkSetMaster(port, lan))
+			testenv.Must(p.T, netlink.LinkSetUp(port))
+		})
+		h.ns.Do(p.T, func() { testenv.Must(p.T, testenv.SetUp(inner, address+"/24")) })
+	}
+}
+
+// startInit runs process 1 of a host until the test ends.
+func (p *pair) startInit(h *host) {
+	h.init = exec.Command("/bin/bash", "-c", fmt.Sprintf(boot, h.dir, h.name))
+	h.init.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS,
+	}
+	log, err := os.Create(filepath.Join(h.dir, "log"))
+	testenv.Must(p.T, err)
+	defer log.Close()
+	h.init.Stdout = log
+	h.init.Stderr = log
+	h.ns.Do(p.T, func() { testenv.Must(p.T, h.init.Start()) })
+	p.Cleanup(func() {
+		_ = h.init.Process.Kill()
+		_ = h.init.Wait()
+		if h.daemon != nil {
+			_ = h.daemon.Wait()
+		}
+		if p.Failed() {
+			text, _ := os.ReadFile(filepath.Join(h.dir, "log"))
+			program := strings.Fields(h.command)[0]
+			const tailLen = 6000
+			tailStart := max(0, len(text)-tailLen)
+			tail := text[tailStart:]
+			p.Logf("%s on %s:\n%s", program, h.name, tail)
+		}
+	})
 }
 
 // shell returns a command that runs on a host.
@@ -166,7 +190,8 @@ func (p *pair) event(text string) {
 			})
 		default:
 			command := strings.ReplaceAll(events[name], "%s", argument)
-			if out, err := h.shell(command).CombinedOutput(); err != nil {
+			out, err := h.shell(command).CombinedOutput()
+			if err != nil {
 				p.Errorf("%s on %s: %v: %s", text, h.name, err, out)
 			}
 		}
@@ -181,64 +206,18 @@ type state struct {
 
 func (p *pair) state() (s state) {
 	var holders []string
-	for i, h := range p.hosts {
+	for _, h := range p.hosts {
 		var lines []string
 		h.ns.Do(p.T, func() {
-			links := testenv.List(p.T, func() ([]netlink.Link, error) { return netlink.LinkList() })
-			names := map[int]string{}
-			for _, l := range links {
-				names[l.Attrs().Index] = l.Attrs().Name
-			}
-			addresses := testenv.List(p.T, func() ([]netlink.Addr, error) {
-				return netlink.AddrList(nil, netlink.FAMILY_ALL)
-			})
-			for _, a := range addresses {
-				own := []string{fmt.Sprint("192.0.2.", 11+i), fmt.Sprint("198.51.100.", 11+i)}
-				if a.IP.IsLoopback() || a.IP.IsLinkLocalUnicast() || slices.Contains(own, a.IP.String()) {
-					continue
-				}
-				name := names[a.LinkIndex]
-				if !strings.HasPrefix(name, "eth") {
-					name = "vmac" // keepalived and haldir name this interface differently
-				}
-				label := strings.TrimPrefix(a.Label, names[a.LinkIndex])
-				lines = append(lines, fmt.Sprintf("%v %s %s scope %d", a.IPNet, name, label, a.Scope))
-			}
+			names := p.linkNames()
+			lines = p.addressLines(h, names)
 			if len(lines) > 0 {
 				holders = append(holders, h.name)
 			}
-			routes := testenv.List(p.T, func() ([]netlink.Route, error) {
-				return netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{}, netlink.RT_FILTER_TABLE)
-			})
-			for _, r := range routes {
-				if r.Protocol != unix.RTPROT_KERNEL && r.Table != unix.RT_TABLE_LOCAL {
-					lines = append(lines, fmt.Sprintf("route %v via %v dev %s src %v table %d metric %d type %d",
-						r.Dst, r.Gw, names[r.LinkIndex], r.Src, r.Table, r.Priority, r.Type))
-				}
-			}
-			rules := testenv.List(p.T, func() ([]netlink.Rule, error) {
-				return netlink.RuleList(netlink.FAMILY_V4)
-			})
-			for _, r := range rules {
-				if r.Table < unix.RT_TABLE_DEFAULT {
-					lines = append(lines, fmt.Sprintf("rule from %v to %v lookup %d", r.Src, r.Dst, r.Table))
-				}
-			}
+			lines = append(lines, p.routeLines(names)...)
+			lines = append(lines, p.ruleLines()...)
 		})
-		hooks := map[string]string{}
-		list, _ := os.ReadFile(filepath.Join(h.dir, "hooks"))
-		for line := range strings.Lines(string(list)) {
-			words := append(strings.Fields(line), "", "", "") // missing words are empty
-			kind, name, entered := words[0], words[1], words[2]
-			if entered == "" { // a hook without arguments, such as notify_master
-				hooks["other"] = kind
-			} else {
-				hooks[kind+" "+name] = entered
-			}
-		}
-		for subject, last := range hooks {
-			lines = append(lines, "hook "+subject+": "+last)
-		}
+		lines = append(lines, h.hookLines()...)
 		slices.Sort(lines)
 		s.details += h.name + ":\n  " + strings.Join(lines, "\n  ") + "\n"
 	}
@@ -246,47 +225,125 @@ func (p *pair) state() (s state) {
 	return s
 }
 
-// step causes an event on a pair with keepalived (k) and on one with haldir (h). text is "EVENT: HOLDERS", with
+// linkNames returns the names of the interfaces in the current namespace, by index.
+func (p *pair) linkNames() map[int]string {
+	links := testenv.List(p.T, func() ([]netlink.Link, error) { return netlink.LinkList() })
+	names := map[int]string{}
+	for _, l := range links {
+		names[l.Attrs().Index] = l.Attrs().Name
+	}
+	return names
+}
+
+// addressLines describes the virtual addresses of a host. Call it in the namespace of that host.
+func (p *pair) addressLines(h *host, names map[int]string) (lines []string) {
+	addresses := testenv.List(p.T, func() ([]netlink.Addr, error) {
+		return netlink.AddrList(nil, netlink.FAMILY_ALL)
+	})
+	for _, a := range addresses {
+		own := slices.Contains(h.addresses, a.IP.String())
+		if a.IP.IsLoopback() || a.IP.IsLinkLocalUnicast() || own {
+			continue
+		}
+		name := names[a.LinkIndex]
+		if !strings.HasPrefix(name, "eth") {
+			name = "vmac" // keepalived and haldir name this interface differently
+		}
+		label := strings.TrimPrefix(a.Label, names[a.LinkIndex])
+		lines = append(lines, fmt.Sprintf("%v %s %s scope %d", a.IPNet, name, label, a.Scope))
+	}
+	return lines
+}
+
+// routeLines describes the routes that were added to the current namespace.
+func (p *pair) routeLines(names map[int]string) (lines []string) {
+	routes := testenv.List(p.T, func() ([]netlink.Route, error) {
+		return netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{}, netlink.RT_FILTER_TABLE)
+	})
+	for _, r := range routes {
+		automatic := r.Protocol == unix.RTPROT_KERNEL || r.Table == unix.RT_TABLE_LOCAL
+		if !automatic {
+			lines = append(lines, fmt.Sprintf("route %v via %v dev %s src %v table %d metric %d type %d",
+				r.Dst, r.Gw, names[r.LinkIndex], r.Src, r.Table, r.Priority, r.Type))
+		}
+	}
+	return lines
+}
+
+// ruleLines describes the rules that were added to the current namespace.
+func (p *pair) ruleLines() (lines []string) {
+	rules := testenv.List(p.T, func() ([]netlink.Rule, error) {
+		return netlink.RuleList(netlink.FAMILY_V4)
+	})
+	for _, r := range rules {
+		builtInTable := r.Table >= unix.RT_TABLE_DEFAULT
+		if !builtInTable {
+			lines = append(lines, fmt.Sprintf("rule from %v to %v lookup %d", r.Src, r.Dst, r.Table))
+		}
+	}
+	return lines
+}
+
+// hookLines describes the last hook of each kind that has run on a host.
+func (h *host) hookLines() (lines []string) {
+	hooks := map[string]string{}
+	list, _ := os.ReadFile(filepath.Join(h.dir, "hooks"))
+	for line := range strings.Lines(string(list)) {
+		words := append(strings.Fields(line), "", "", "") // missing words are empty
+		kind, name, entered := words[0], words[1], words[2]
+		if entered == "" { // a hook without arguments, such as notify_master
+			hooks["other"] = kind
+		} else {
+			hooks[kind+" "+name] = entered
+		}
+	}
+	for subject, last := range hooks {
+		lines = append(lines, "hook "+subject+": "+last)
+	}
+	return lines
+}
+
+// playStep causes an event on a pair with keepalived and on one with haldir. text is "EVENT: HOLDERS", with
 // the hosts that must have the addresses afterwards, or "EVENT: HOLDERS but HOLDERS" if haldir differs from
-// keepalived. step waits until both pairs have kept that state for longer than a check and an election take.
-func step(t *testing.T, k, h *pair, text string) {
+// keepalived. playStep waits until both pairs have kept that state for longer than a check and an election take.
+func playStep(t *testing.T, keepalived, haldir *pair, text string) {
 	t.Helper()
 	event, want, _ := strings.Cut(text, ": ")
-	inK, inH, differ := strings.Cut(want, " but ")
+	wantKeepalived, wantHaldir, differ := strings.Cut(want, " but ")
 	if !differ {
-		inH = inK
+		wantHaldir = wantKeepalived
 	}
 	if event == "start both" { // lvs1 first, so that the elections are the same
 		event = "start lvs2"
-		k.event("start lvs1")
-		h.event("start lvs1")
+		keepalived.event("start lvs1")
+		haldir.event("start lvs1")
 		var last [2]state
-		lasts(time.Second, func() bool {
+		awaitStable(time.Second, func() bool {
 			before := last
-			last = [2]state{k.state(), h.state()}
+			last = [2]state{keepalived.state(), haldir.state()}
 			bothRanHooks := strings.Contains(last[0].details, "hook") && strings.Contains(last[1].details, "hook")
 			return last == before && bothRanHooks
 		})
 	}
-	k.event(event)
-	h.event(event)
-	var a, b state
-	settled := lasts(3*time.Second, func() bool {
-		a = k.state()
-		b = h.state()
-		rightHolders := a.holders == inK && b.holders == inH
-		rightDetails := differ || a.details == b.details
+	keepalived.event(event)
+	haldir.event(event)
+	var gotKeepalived, gotHaldir state
+	settled := awaitStable(3*time.Second, func() bool {
+		gotKeepalived = keepalived.state()
+		gotHaldir = haldir.state()
+		rightHolders := gotKeepalived.holders == wantKeepalived && gotHaldir.holders == wantHaldir
+		rightDetails := differ || gotKeepalived.details == gotHaldir.details
 		return rightHolders && rightDetails
 	})
 	if !settled {
 		t.Fatalf("after %s: want %s\nkeepalived: %s\n%s\nhaldir: %s\n%s",
-			event, want, a.holders, a.details, b.holders, b.details)
+			event, want, gotKeepalived.holders, gotKeepalived.details, gotHaldir.holders, gotHaldir.details)
 	}
 }
 
-// lasts waits until a condition has been met for some time without interruption. It returns false if that
+// awaitStable waits until a condition has been met for some time without interruption. It returns false if that
 // takes too long.
-func lasts(long time.Duration, met func() bool) bool {
+func awaitStable(long time.Duration, met func() bool) bool {
 	poll := time.NewTicker(100 * time.Millisecond)
 	defer poll.Stop()
 	limit := time.Now().Add(testenv.Patience)

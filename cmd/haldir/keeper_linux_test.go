@@ -72,7 +72,7 @@ func fakeSystemd(t *testing.T) chan string {
 func (s *server) configure(services string) {
 	s.t.Helper()
 	next := s.config + ".next"
-	text := strings.Replace(router, `"lo"`, `"lan"`, 1) + services
+	text := routerOn("lan") + services
 	if err := os.WriteFile(next, []byte(text), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func (s *server) configure(services string) {
 	}
 }
 
-func (s *server) keep(args ...string) {
+func (s *server) startKeeper(args ...string) {
 	s.t.Helper()
 	command := []string{"realserver", "run", "-c", s.config, "--run-dir", s.runDir}
 	s.cmd, s.text = s.start(nil, append(command, args...)...)
@@ -89,13 +89,13 @@ func (s *server) keep(args ...string) {
 	s.ended = make(chan error, 1)
 	go func() { s.ended <- cmd.Wait() }()
 	s.t.Cleanup(func() { _ = cmd.Process.Kill() })
-	s.told("READY=1")
+	s.awaitNote("READY=1")
 }
 
-// told waits for a message to systemd.
-func (s *server) told(want string) {
+// awaitNote waits for a message to systemd.
+func (s *server) awaitNote(want string) {
 	s.t.Helper()
-	bound := time.After(patience)
+	timeout := time.After(patience)
 	for {
 		select {
 		case note := <-s.notes:
@@ -104,17 +104,17 @@ func (s *server) told(want string) {
 			}
 		case err := <-s.ended:
 			s.t.Fatalf("it ended before it printed %q: %v", want, err)
-		case <-bound:
+		case <-timeout:
 			s.t.Fatalf("it does not print %q", want)
 		}
 	}
 }
 
 // realserver runs a command of haldir realserver.
-func (s *server) realserver(args ...string) (status int, output string) {
+func (s *server) realserver(command string, flags ...string) (status int, output string) {
 	s.t.Helper()
-	args = append([]string{"realserver"}, args...)
-	if args[1] != "remove" {
+	args := append([]string{"realserver", command}, flags...)
+	if command != "remove" {
 		args = append(args, "-c", s.config)
 	}
 	return s.run(nil, append(args, "--run-dir", s.runDir)...)
@@ -146,11 +146,11 @@ func (s *server) await(what string, ok func() bool) {
 	s.t.Helper()
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
-	bound := time.After(patience)
+	timeout := time.After(patience)
 	for !ok() {
 		select {
 		case <-ticker.C:
-		case <-bound:
+		case <-timeout:
 			s.t.Fatalf("not in time: %s; its output is %s", what, s.text)
 		}
 	}
@@ -191,7 +191,7 @@ func (s *server) status() render.ServerStatus {
 func TestKeeperFromStartToStop(t *testing.T) {
 	s := newServer(t)
 	sysctls := s.sysctls()
-	s.keep()
+	s.startKeeper()
 	if got := s.vips(); !slices.Equal(got, []string{"192.0.2.100/32"}) {
 		t.Errorf("when it is ready the VIPs are %v", got)
 	}
@@ -243,8 +243,9 @@ func TestKeeperFromStartToStop(t *testing.T) {
 		}
 	}
 
-	s.configure(strings.Replace(serverService, "192.0.2.100:80", "192.0.2.200:80", 1))
-	s.told("invalid configuration")
+	unknownVIP := strings.Replace(serverService, "192.0.2.100:80", "192.0.2.200:80", 1)
+	s.configure(unknownVIP)
+	s.awaitNote("invalid configuration")
 	status, output = s.realserver("status")
 	if status != exitUsage || !strings.Contains(output, "no [[vrrp]] block has the address 192.0.2.200") {
 		t.Errorf("status under a configuration that is refused: %d, %s", status, output)
@@ -252,16 +253,17 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	if got := s.vips(); !slices.Equal(got, []string{"192.0.2.100/32"}) {
 		t.Errorf("under a configuration that is refused the VIPs are %v", got)
 	}
-	s.configure(strings.Replace(serverService, "192.0.2.1\"", "192.0.2.7\"", 1))
-	s.told("no service lists an address of this host")
+	otherServer := strings.Replace(serverService, `"192.0.2.1"`, `"192.0.2.7"`, 1)
+	s.configure(otherServer)
+	s.awaitNote("no service lists an address of this host")
 	s.awaitVIPs()
 	s.configure(serverService)
 	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	s.told("RELOADING=1\nMONOTONIC_USEC=")
-	s.told("READY=1")
-	s.told("WATCHDOG=1")
+	s.awaitNote("RELOADING=1\nMONOTONIC_USEC=")
+	s.awaitNote("READY=1")
+	s.awaitNote("WATCHDOG=1")
 	s.awaitVIPs("192.0.2.100/32")
 
 	// A crash leaves the host unchanged, which the status reports. The next run continues.
@@ -274,10 +276,10 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	if len(got.Problems) != 1 || !strings.Contains(got.Problems[0], "ended without undoing its changes") {
 		t.Errorf("status after a crash: %+v", got)
 	}
-	s.keep("--leave")
+	s.startKeeper("--leave")
 	s.end()
 	s.awaitVIPs("192.0.2.100/32")
-	s.keep()
+	s.startKeeper()
 	s.end()
 	s.awaitVIPs()
 	if got := s.sysctls(); got != sysctls {
@@ -288,7 +290,7 @@ func TestKeeperFromStartToStop(t *testing.T) {
 // When a keeper drains, it waits for the end of the connections to the virtual address.
 func TestAKeeperDrains(t *testing.T) {
 	s := newServer(t)
-	s.keep("--drain", "5m")
+	s.startKeeper("--drain", "5m")
 	var listener net.Listener
 	var client net.Conn
 	var err error
@@ -307,14 +309,15 @@ func TestAKeeperDrains(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = accepted.Close() }()
-	if got := s.status(); got.Connections == nil || *got.Connections != 1 {
+	got := s.status()
+	if got.Connections == nil || *got.Connections != 1 {
 		t.Errorf("status: %+v, want one connection", got)
 	}
 	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	s.told("STOPPING=1\nEXTEND_TIMEOUT_USEC=330000000")
-	s.told("draining: 1 connections")
+	s.awaitNote("STOPPING=1\nEXTEND_TIMEOUT_USEC=330000000")
+	s.awaitNote("draining: 1 connections")
 	if got := s.vips(); !slices.Equal(got, []string{"192.0.2.100/32"}) {
 		t.Errorf("while a connection is open the VIPs are %v", got)
 	}

@@ -24,13 +24,16 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 	page := filepath.Join(t.TempDir(), "demo.html")
 	cmd := exec.CommandContext(t.Context(), self, "lab", "demo", "--html", page)
 	// Without apt, nothing can be installed or downloaded.
-	cmd.Env = append(os.Environ(), actVariable+"=1", "PATH="+t.TempDir(), guest.CacheVariable+"="+t.TempDir())
+	emptyPath := "PATH=" + t.TempDir()
+	emptyCache := guest.CacheVariable + "=" + t.TempDir()
+	cmd.Env = append(os.Environ(), actVariable+"=1", emptyPath, emptyCache)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Errorf("the demonstration failed: %v", err)
 	}
 	const want = "lab demo --forward dr\n"
-	if !strings.Contains(string(out), "d1 has removed the address") || strings.Count(string(out), want) != 1 {
+	hasFirstPart := strings.Contains(string(out), "d1 has removed the address")
+	if !hasFirstPart || strings.Count(string(out), want) != 1 {
 		t.Errorf("the output lacks the first part, or one line that ends in %q:\n%s", want, out)
 	}
 	text, err := os.ReadFile(page)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,18 +28,18 @@ type loggingPair struct {
 // startLoggingPair starts the backup with a pipe that is full.
 func startLoggingPair(t *testing.T) *loggingPair {
 	p := &loggingPair{signals: filepath.Join(t.TempDir(), "status")}
-	text := strings.Replace(router, `"lo"`, `"lan"`, 1) + "interval = \"100ms\"\n"
+	text := routerOn("lan") + "interval = \"100ms\"\n"
 	hook := fmt.Sprintf("[vrrp.notify]\nuser = \"root\"\nmaster = [\"/bin/cp\", \"/proc/self/status\", %q]\n", p.signals)
 	p.preferred = &machine{
 		t:      t,
 		ns:     testenv.NewNetns(t),
-		config: write(t, text),
+		config: writeConfig(t, text),
 		runDir: t.TempDir(),
 	}
 	p.backup = &machine{
 		t:      t,
 		ns:     testenv.NewNetns(t),
-		config: write(t, text+hook),
+		config: writeConfig(t, text+hook),
 		runDir: t.TempDir(),
 	}
 	p.preferred.ns.Connect(t, "lan", p.backup.ns)
@@ -76,15 +75,15 @@ func terminate(daemon *exec.Cmd) error {
 
 // moveTheAddress makes the backup take over, give the address back, and take over again.
 func (p *loggingPair) moveTheAddress(t *testing.T) {
-	p.backup.master(whatever)
-	preferred, _ := p.preferred.start(nil, p.preferred.runArgs(p.preferred.config)...)
+	p.backup.awaitMaster(anyStatus)
+	preferred, _ := p.preferred.startDaemon()
 	t.Cleanup(func() { _ = terminate(preferred) }) // after a failure
-	p.preferred.master(whatever)
+	p.preferred.awaitMaster(anyStatus)
 	testenv.Await(t, "the backup to remove the address", func() bool {
-		return !slices.Contains(p.backup.addresses(), "192.0.2.100/24")
+		return !p.backup.holdsVIP()
 	})
 	testenv.Must(t, terminate(preferred))
-	p.backup.master(whatever)
+	p.backup.awaitMaster(anyStatus)
 }
 
 func TestNodeWorksWhileItsLogIsBlocked(t *testing.T) {
@@ -94,7 +93,10 @@ func TestNodeWorksWhileItsLogIsBlocked(t *testing.T) {
 
 	hung := p.backup.awaitPID("director")
 	testenv.Must(t, syscall.Kill(hung, syscall.SIGSTOP))
-	p.backup.master(func(s api.Status) bool { return pids(s)["director"] != hung })
+	p.backup.awaitMaster(func(s api.Status) bool {
+		director := pids(s)["director"]
+		return director != hung
+	})
 
 	status, output := p.backup.run(nil, "upgrade", "--run-dir", p.backup.runDir)
 	if status != exitUsage || !strings.Contains(output, "the log accepts no lines") {
@@ -116,7 +118,8 @@ func TestNodeWorksAfterTheReaderOfItsLogHasEnded(t *testing.T) {
 	p := startLoggingPair(t)
 	testenv.Must(t, p.log.Close())
 	p.moveTheAddress(t)
-	for _, process := range p.backup.master(whatever).Processes {
+	backup := p.backup.awaitMaster(anyStatus)
+	for _, process := range backup.Processes {
 		if strings.Contains(process.LastExit, "broken pipe") {
 			t.Errorf("the %s ended with %s", process.Role, process.LastExit)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -32,8 +33,8 @@ func haldir(args ...string) (status int, stdout, stderr string) {
 	return status, out.String(), errs.String()
 }
 
-// write writes text to a new file and returns its path.
-func write(t *testing.T, text string) string {
+// writeConfig writes text to a new file and returns its path.
+func writeConfig(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "haldir.toml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -50,6 +51,14 @@ priority = { lvs1 = 150, lvs2 = 100 }
 addresses = ["192.0.2.100/24"]
 `
 
+// routerOn returns the text of router with a different interface.
+func routerOn(ifname string) string {
+	return strings.Replace(router, `"lo"`, strconv.Quote(ifname), 1)
+}
+
+// invalidRouter is the text of router with an ID that is too large.
+var invalidRouter = strings.Replace(router, "router_id = 51", "router_id = 256", 1)
+
 const service = `
 [[service]]
 name = "web"
@@ -59,8 +68,8 @@ address = "192.0.2.11"
 `
 
 func TestExitStatusAndMessages(t *testing.T) {
-	good := write(t, router+service)
-	twoErrors := write(t, strings.Replace(router, "51", "256", 1)+"colour = \"red\"\n")
+	good := writeConfig(t, router+service)
+	twoErrors := writeConfig(t, invalidRouter+"colour = \"red\"\n")
 	absent := filepath.Join(t.TempDir(), "absent.toml")
 	nowhere := filepath.Join(t.TempDir(), "nowhere")
 	tests := []struct {

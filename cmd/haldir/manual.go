@@ -106,13 +106,16 @@ func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
 
 // referencePage converts the reference of the keys to haldir.toml(5).
 func referencePage(text string, date time.Time) []byte {
-	_, text, _ = strings.Cut(text, "\n## ")
-	text = contents.ReplaceAllString("## "+text, "")
+	_, afterIntro, _ := strings.Cut(text, "\n## ")
+	text = "## " + afterIntro
+	text = contents.ReplaceAllString(text, "")
 	text = section.ReplaceAllStringFunc(text, strings.ToUpper)
 	text = item.ReplaceAllString(text, "$1  ") // a line break, without a bullet and an empty line
-	return render(fmt.Sprintf("haldir.toml 5 %q haldir Haldir\n==\n"+
+	markdown := fmt.Sprintf("haldir.toml 5 %q haldir Haldir\n==\n"+
 		"# NAME\nhaldir.toml - the configuration of haldir\n\n%s\n"+
-		"# SEE ALSO\n**haldir**(8), and complete files in /usr/share/doc/haldir/examples/\n", date.Format("Jan 2006"), text))
+		"# SEE ALSO\n**haldir**(8), and complete files in /usr/share/doc/haldir/examples/\n",
+		date.Format("Jan 2006"), text)
+	return render(markdown)
 }
 
 // render converts Markdown to a manual page. Links to pages become paths, and words are neither hyphenated nor

@@ -45,14 +45,16 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 			t.Errorf("wider than 80 columns: %s", line)
 		}
 	}
-	shown := strings.Join(strings.Fields(string(out)), " ")
+	words := strings.Fields(string(out))
+	shown := strings.Join(words, " ")
 	headingOrExample := regexp.MustCompile("(?m)^(?:### |- Example: )(.*)$")
 	parts := headingOrExample.FindAllStringSubmatch(testenv.Page(t, reference), -1)
 	if len(parts) < 200 {
 		t.Errorf("the reference has %d headings and examples", len(parts))
 	}
 	for _, part := range parts {
-		if want := strings.ReplaceAll(part[1], "`", ""); !strings.Contains(shown, want) {
+		want := strings.ReplaceAll(part[1], "`", "")
+		if !strings.Contains(shown, want) {
 			t.Errorf("the manual page lacks %s", want)
 		}
 	}

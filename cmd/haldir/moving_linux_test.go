@@ -32,7 +32,7 @@ func (m *machine) ip(args ...string) string {
 	return string(out)
 }
 
-func (m *machine) append(text string) {
+func (m *machine) appendConfig(text string) {
 	m.t.Helper()
 	old, err := os.ReadFile(m.config)
 	if err == nil {
@@ -45,13 +45,19 @@ func (m *machine) append(text string) {
 
 func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	m := newMachine(t)
-	m.append(moving)
-	before := m.ip("-4", "address") + m.ip("-4", "route", "show", "table", "all") + m.ip("rule")
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
+	m.appendConfig(moving)
+	snapshot := func() string {
+		addresses := m.ip("-4", "address")
+		routes := m.ip("-4", "route", "show", "table", "all")
+		rules := m.ip("rule")
+		return addresses + routes + rules
+	}
+	before := snapshot()
+	cmd, output := m.startDaemon()
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	m.master(whatever)
+	m.awaitMaster(anyStatus)
 	testenv.Await(m.t, "the routes", func() bool {
 		return strings.Contains(m.ip("rule"), "1000:")
 	})
@@ -62,12 +68,15 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 		"rule show":               "1000:\tfrom 192.0.2.100 lookup 100 proto 72",
 	}
 	for args, want := range tests {
-		got := m.ip(strings.Fields("-d " + args)...)
+		withDetails := strings.Fields("-d " + args)
+		got := m.ip(withDetails...)
 		if !strings.Contains(got, want) {
 			t.Errorf("ip -d %s = %q, want %q", args, got, want)
 		}
 	}
-	status := m.master(func(s api.Status) bool { return len(s.Routers[0].Addresses) == 2 })
+	status := m.awaitMaster(func(s api.Status) bool {
+		return len(s.Routers[0].Addresses) == 2
+	})
 	a := status.Routers[0].Addresses[1]
 	present := a.Present != nil && *a.Present
 	if !a.Extra || a.Address != "198.51.100.7/32" || !present {
@@ -77,13 +86,11 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	// If another program keeps removing an address, haldir restores it and reports that.
 	for range fightsShown {
 		m.ip("address", "del", "192.0.2.100/24", "dev", "lan")
-		testenv.Await(m.t, "the address to be put back", func() bool {
-			return slices.Contains(m.addresses(), "192.0.2.100/24")
-		})
+		testenv.Await(m.t, "the address to be put back", m.holdsVIP)
 	}
 	testenv.Await(m.t, "a report that another program keeps removing the address", func() bool {
-		text := strings.Join(m.master(whatever).Problems, "\n")
-		return strings.Contains(text, "another program keeps removing 192.0.2.100/24 from lan")
+		status := m.awaitMaster(anyStatus)
+		return hasProblem(status, "another program keeps removing 192.0.2.100/24 from lan")
 	})
 
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -97,7 +104,7 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("SIGTERM does not end it")
 	}
-	after := m.ip("-4", "address") + m.ip("-4", "route", "show", "table", "all") + m.ip("rule")
+	after := snapshot()
 	if after != before {
 		t.Errorf("after the end:\n%s\nbefore the start:\n%s", after, before)
 	}
@@ -117,13 +124,17 @@ func TestAdvertisedAddressMovesWithItsAttributes(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := m.ip("-4", "address")
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
+	cmd, output := m.startDaemon()
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	status := m.master(func(s api.Status) bool {
-		a := s.Routers[0].Addresses
-		return len(a) == 2 && a[1].Present != nil && *a[1].Present
+	status := m.awaitMaster(func(s api.Status) bool {
+		addresses := s.Routers[0].Addresses
+		if len(addresses) != 2 {
+			return false
+		}
+		present := addresses[1].Present
+		return present != nil && *present
 	})
 	a := status.Routers[0].Addresses[1]
 	if a.Address != "198.51.100.8/24" || a.Interface != "peer" {
@@ -158,25 +169,27 @@ const fightsShown = 4
 
 func TestCleanupLeavesNoAddressOrRoute(t *testing.T) {
 	m := newMachine(t)
-	m.append(strings.Replace(moving, `lan:also"`, `lan:also", "2001:db8::100/64 dev lan"`, 1))
+	withIPv6 := strings.Replace(moving, `lan:also"`, `lan:also", "2001:db8::100/64 dev lan"`, 1)
+	m.appendConfig(withIPv6)
 	rules := m.ip("rule")
-	six := func() string { return m.ip("-6", "address", "show", "to", "2001:db8::100") }
-	cmd, _ := m.start(nil, m.runArgs(m.config)...)
-	processes := pids(m.master(whatever))
+	showIPv6 := func() string { return m.ip("-6", "address", "show", "to", "2001:db8::100") }
+	cmd, _ := m.startDaemon()
+	processes := m.awaitPIDs()
 	testenv.Await(m.t, "the routes and the address of IPv6", func() bool {
-		return m.ip("rule") != rules && six() != ""
+		return m.ip("rule") != rules && showIPv6() != ""
 	})
 	m.killAll(processes)
 	_ = cmd.Wait()
-	if six() == "" {
+	if showIPv6() == "" {
 		t.Error("the address of IPv6 is gone before the cleanup")
 	}
 	status, output := m.run(nil, "cleanup", "--run-dir", m.runDir)
 	if status != exitDone {
 		t.Errorf("cleanup: exit status %d, %q", status, output)
 	}
-	if got := m.addresses(); !slices.Equal(got, []string{"192.0.2.1/24"}) || six() != "" {
-		t.Errorf("after the cleanup the addresses are %v and %q", got, six())
+	got := m.addresses()
+	if !slices.Equal(got, []string{"192.0.2.1/24"}) || showIPv6() != "" {
+		t.Errorf("after the cleanup the addresses are %v and %q", got, showIPv6())
 	}
 	if got := m.ip("rule"); got != rules {
 		t.Errorf("after the cleanup the rules are %q, want %q", got, rules)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -21,13 +20,14 @@ func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(folder) })
 	program := filepath.Join(folder, "told")
 	ran := filepath.Join(folder, "ran")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\n: >"+ran+"\n"), 0o755); err != nil {
+	script := "#!/bin/sh\n: >" + ran + "\n" // creates the file
+	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	m.append(fmt.Sprintf("[vrrp.notify]\nuser = \"root\"\nfault = [%q]\n", program))
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
+	m.appendConfig(fmt.Sprintf("[vrrp.notify]\nuser = \"root\"\nfault = [%q]\n", program))
+	cmd, output := m.startDaemon()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	m.master(whatever)
+	m.awaitMaster(anyStatus)
 	if err := os.Chmod(folder, 0o777); err != nil {
 		t.Fatal(err)
 	}
@@ -35,10 +35,11 @@ func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
 	want := folder + ": users other than root can modify it"
 	testenv.Await(m.t, "the status to report the unsafe program", func() bool {
 		s, err := m.client().Status(t.Context())
-		if _, statErr := os.Stat(ran); statErr == nil {
+		reported := err == nil && hasProblem(s, want)
+		if _, err := os.Stat(ran); err == nil {
 			t.Fatal("the program has run")
 		}
-		return err == nil && strings.Contains(strings.Join(s.Problems, "\n"), want)
+		return reported
 	})
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)

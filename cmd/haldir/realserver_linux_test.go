@@ -26,9 +26,10 @@ address = "192.0.2.1:8081"
 
 func TestRealserverByHand(t *testing.T) {
 	m := newMachine(t)
-	cluster := strings.Replace(router, `"lo"`, `"lan"`, 1) + served
-	config := write(t, cluster)
-	elsewhere := write(t, strings.ReplaceAll(cluster, `address = "192.0.2.1`, `address = "192.0.2.9`))
+	cluster := routerOn("lan") + served
+	config := writeConfig(t, cluster)
+	otherServers := strings.ReplaceAll(cluster, `address = "192.0.2.1`, `address = "192.0.2.9`)
+	elsewhere := writeConfig(t, otherServers)
 	steps := []struct {
 		args   []string
 		status int
@@ -60,7 +61,7 @@ func TestRealserverByHand(t *testing.T) {
 
 func TestRealserverIgnoresDamagedRecord(t *testing.T) {
 	m := newMachine(t)
-	config := write(t, strings.Replace(router, `"lo"`, `"lan"`, 1)+served)
+	config := writeConfig(t, routerOn("lan")+served)
 	steps := []struct {
 		args   []string
 		status int

@@ -27,13 +27,13 @@ import (
 func TestRebootLosesNoRequest(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
+	lan := newNetwork(t, "192.0.2.100")
 	// A virtual router with units cannot linger.
 	config := strings.Replace(proxyExample(t), "linger = \"30s\"\n", "", 1)
-	units := s.units("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
+	units := lan.writeUnits("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
 	const held = "[Service]\nExecStart=/bin/sleep infinity\n"
 	writeFile(t, filepath.Join(units, "systemd/user/held.service"), held, 0o644)
-	holds := func(c *container) {
+	awaitUnit := func(c *container) {
 		t.Helper()
 		testenv.Await(t, "the unit of the master", func() bool {
 			state, _ := c.inside("systemctl", "is-active", "held.service")
@@ -41,10 +41,10 @@ func TestRebootLosesNoRequest(t *testing.T) {
 		})
 	}
 
-	first := s.boot("lvs1", units)
-	s.await("lvs1", "lvs2")
-	s.haproxy("lvs2")
-	s.haldir("lvs2", config)
+	first := lan.boot("lvs1", units)
+	lan.awaitHolder("lvs1", "lvs2")
+	lan.startHAProxy("lvs2")
+	lan.startHaldir("lvs2", config)
 	testenv.Await(t, "lvs2 to be able to take over", func() bool {
 		return strings.Contains(first.haldir("status"), "lvs2 can take over")
 	})
@@ -57,25 +57,25 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	if after != before || !strings.HasPrefix(after, since+"=") {
 		t.Errorf("haldir-handover changed with a restart of haldir: %q, then %q", before, after)
 	}
-	s.await("lvs1", "lvs2")
-	holds(first)
+	lan.awaitHolder("lvs1", "lvs2")
+	awaitUnit(first)
 
 	first.systemctl("exit", "--no-block")
-	s.serveUntil("the end of the shutdown", first.ended)
-	if !s.holds("lvs2") {
+	lan.serveUntil("the end of the shutdown", first.ended)
+	if !lan.holds("lvs2") {
 		t.Error("lvs2 does not have the address after the shutdown of lvs1")
 	}
-	second := s.boot("lvs1", units)
-	s.serveUntil("the return of the address", func() bool {
-		return s.holds("lvs1") && !s.holds("lvs2")
+	second := lan.boot("lvs1", units)
+	lan.serveUntil("the return of the address", func() bool {
+		return lan.holdsAlone("lvs1", "lvs2")
 	})
-	holds(second)
+	awaitUnit(second)
 
 	// Without another node, the shutdown does not wait until systemd gives up.
-	testenv.Must(t, s.running["lvs2"].Process.Kill())
+	testenv.Must(t, lan.running["lvs2"].Process.Kill())
 	second.systemctl("exit", "--no-block")
 	testenv.Await(t, "the end of the shutdown", second.ended)
-	results, err := os.ReadFile(s.results())
+	results, err := os.ReadFile(lan.resultsFile())
 	if err != nil || string(results) != "active\nsuccess\nactive\nsuccess\n" {
 		t.Errorf("at the handovers: %q (%v), want an active unit and success at both shutdowns", results, err)
 	}
@@ -92,21 +92,21 @@ func proxyExample(t *testing.T) string {
 func TestRebootWaitsForAnOpenConnection(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
-	units := s.units("lvs1", proxyExample(t))
+	lan := newNetwork(t, "192.0.2.100")
+	units := lan.writeUnits("lvs1", proxyExample(t))
 	patientProxy := strings.Replace(haproxyText, "timeout client 1s", "timeout client 10m", 1)
-	writeFile(t, s.haproxyConfig("lvs1"), patientProxy, 0o644)
-	node := s.boot("lvs1", units)
-	s.await("lvs1", "lvs2")
-	s.haproxy("lvs2")
-	s.haldir("lvs2", proxyExample(t))
+	writeFile(t, lan.writeHAProxyConfig("lvs1"), patientProxy, 0o644)
+	node := lan.boot("lvs1", units)
+	lan.awaitHolder("lvs1", "lvs2")
+	lan.startHAProxy("lvs2")
+	lan.startHaldir("lvs2", proxyExample(t))
 	testenv.Await(t, "lvs2 to be able to take over", func() bool {
 		return strings.Contains(node.haldir("status"), "lvs2 can take over")
 	})
 
 	var conn net.Conn
 	var err error
-	s.hosts["client"].Do(t, func() {
+	lan.hosts["client"].Do(t, func() {
 		conn, err = net.DialTimeout("tcp", "192.0.2.100:80", patience)
 	})
 	testenv.Must(t, err)
@@ -114,11 +114,12 @@ func TestRebootWaitsForAnOpenConnection(t *testing.T) {
 	askOver(t, conn)
 
 	node.systemctl("exit", "--no-block")
+	waiting := regexp.MustCompile(`waiting for .*connections?, \w+ left`)
 	testenv.Await(t, "the shutdown to wait", func() bool {
-		log, _ := os.ReadFile(filepath.Join(s.dir, "lvs1.log"))
-		return regexp.MustCompile(`waiting for .*connections?, \w+ left`).Match(log)
+		log, _ := os.ReadFile(filepath.Join(lan.dir, "lvs1.log"))
+		return waiting.Match(log)
 	})
-	s.await("lvs2", "lvs1")
+	lan.awaitHolder("lvs2", "lvs1")
 	askOver(t, conn)
 	testenv.Must(t, conn.Close())
 	testenv.Await(t, "the end of the shutdown", node.ended)
@@ -143,7 +144,7 @@ func askOver(t *testing.T, conn net.Conn) {
 func TestRebootWithTheProxyAsAUnit(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
+	lan := newNetwork(t, "192.0.2.100")
 	const config = `[[vrrp]]
 name = "web"
 interface = "eth0"
@@ -155,59 +156,62 @@ units = ["haproxy.service"]
 `
 	homes := make(map[string]string)
 	for _, node := range []string{"lvs1", "lvs2"} {
-		homes[node] = s.units(node, config)
+		homes[node] = lan.writeUnits(node, config)
 		units := filepath.Join(homes[node], "systemd/user")
 		testenv.Must(t, os.Remove(filepath.Join(units, "multi-user.target.wants/haproxy.service")))
 		proxy := fmt.Sprintf("[Service]\nType=notify\nExecStart=%s -Ws -f %s\nSuccessExitStatus=143\n",
-			testenv.Program(t, "haproxy", "haproxy"), s.haproxyConfig(node))
+			testenv.Program(t, "haproxy", "haproxy"), lan.writeHAProxyConfig(node))
 		writeFile(t, filepath.Join(units, "haproxy.service"), proxy, 0o644)
 	}
-	runs := func(c *container) bool {
+	runsProxy := func(c *container) bool {
 		state, _ := c.inside("systemctl", "is-active", "haproxy.service")
 		return state == "active\n"
 	}
-	first := s.boot("lvs1", homes["lvs1"])
-	testenv.Await(t, "the proxy on lvs1", func() bool { return runs(first) })
-	other := s.boot("lvs2", homes["lvs2"])
+	first := lan.boot("lvs1", homes["lvs1"])
+	testenv.Await(t, "the proxy on lvs1", func() bool { return runsProxy(first) })
+	other := lan.boot("lvs2", homes["lvs2"])
 	testenv.Await(t, "lvs2 to be able to take over", func() bool {
 		return strings.Contains(first.haldir("status"), "lvs2 can take over")
 	})
 
-	s.mayWait = true
+	lan.mayWait = true
 	first.systemctl("exit", "--no-block")
-	s.serveUntil("the end of the shutdown", first.ended)
-	if !runs(other) {
+	lan.serveUntil("the end of the shutdown", first.ended)
+	if !runsProxy(other) {
 		t.Error("lvs2 does not run the proxy after the shutdown of lvs1")
 	}
-	s.boot("lvs1", homes["lvs1"])
-	s.serveUntil("the return of the address", func() bool {
-		return s.holds("lvs1") && !s.holds("lvs2")
+	lan.boot("lvs1", homes["lvs1"])
+	lan.serveUntil("the return of the address", func() bool {
+		return lan.holdsAlone("lvs1", "lvs2")
 	})
-	s.serveUntil("one more request", func() bool { return true })
+	lan.serveUntil("one more request", func() bool { return true })
 }
 
 // serveUntil connects to the address all the time until a condition is met. Each connection must succeed, and unless
 // mayWait is set, with its first packet.
-func (s *network) serveUntil(what string, met func() bool) {
-	s.Helper()
-	count, cut := 0, false
-	testenv.Await(s.T, what, func() bool {
+func (lan *network) serveUntil(what string, met func() bool) {
+	lan.Helper()
+	address := net.JoinHostPort(lan.vip.String(), "80")
+	count := 0
+	cut := false // the previous connection was cut
+	testenv.Await(lan.T, what, func() bool {
 		var conn net.Conn
 		var err error
-		s.hosts["client"].Do(s.T, func() {
-			conn, err = net.DialTimeout("tcp", net.JoinHostPort(s.vip.String(), "80"), patience)
+		lan.hosts["client"].Do(lan.T, func() {
+			conn, err = net.DialTimeout("tcp", address, patience)
 		})
-		if errors.Is(err, syscall.ECONNRESET) && !cut { // it was open, and cut before the client noticed that
+		cutWhileDialing := errors.Is(err, syscall.ECONNRESET) // after the handshake, but before DialTimeout returned
+		if cutWhileDialing && !cut {
 			cut = true
 			return false
 		}
 		if err != nil {
-			s.Fatalf("after %d requests: %v", count, err)
+			lan.Fatalf("after %d requests: %v", count, err)
 		}
 		defer conn.Close()
 		count++
-		if repeated(s, conn) > 0 && !s.mayWait {
-			s.Fatalf("until %s, the first packet of connection %d was lost", what, count)
+		if retransmissions(lan, conn) > 0 && !lan.mayWait {
+			lan.Fatalf("until %s, the first packet of connection %d was lost", what, count)
 		}
 		_ = conn.SetDeadline(time.Now().Add(patience))
 		_, _ = fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
@@ -216,49 +220,51 @@ func (s *network) serveUntil(what string, met func() bool) {
 		cutAgain := err != nil && cut
 		wrongAnswer := err == nil && !strings.Contains(line, " 200 ")
 		if cutAgain || wrongAnswer {
-			s.Fatalf("after %d requests the answer is %q (%v)", count, line, err)
+			lan.Fatalf("after %d requests the answer is %q (%v)", count, line, err)
 		}
 		cut = err != nil
 		return met()
 	})
-	s.Logf("until %s: %d requests", what, count)
+	lan.Logf("until %s: %d requests", what, count)
 }
 
-// repeated returns the number of packets that the kernel has repeated for a connection.
-func repeated(t testing.TB, conn net.Conn) (packets uint32) {
+// retransmissions returns the number of packets that the kernel has repeated for a connection.
+func retransmissions(t testing.TB, conn net.Conn) (packets uint32) {
 	t.Helper()
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	testenv.Must(t, err)
 	var info *unix.TCPInfo
-	testenv.Must(t, raw.Control(func(fd uintptr) {
+	controlErr := raw.Control(func(fd uintptr) {
 		info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-	}))
+	})
+	testenv.Must(t, controlErr)
 	testenv.Must(t, err)
 	return info.Total_retrans
 }
 
-// results returns the file to which systemd writes whether the unit of the master runs half a second after a shutdown
-// has begun, and how haldir-handover.service has ended.
-func (s *network) results() string { return filepath.Join(s.dir, "results") }
+// resultsFile returns the file to which systemd writes whether the unit of the master runs half a second after a
+// shutdown has begun, and how haldir-handover.service has ended.
+func (lan *network) resultsFile() string { return filepath.Join(lan.dir, "results") }
 
-// units writes the units of a node and returns systemd's directory of configurations.
-func (s *network) units(node, config string) string {
-	s.Helper()
+// writeUnits writes the units of a node and returns systemd's directory of configurations.
+func (lan *network) writeUnits(node, config string) string {
+	lan.Helper()
 	self, err := os.Executable()
-	testenv.Must(s.T, err)
+	testenv.Must(lan.T, err)
+	configFile := lan.write(node+".toml", config)
 	run := fmt.Sprintf("%s run -c %s --node %s --uptime 1h --state-dir %s/%s-state\n",
-		self, s.write(node+".toml", config), node, s.dir, node)
-	home := filepath.Join(s.dir, node+"-home")
+		self, configFile, node, lan.dir, node)
+	home := filepath.Join(lan.dir, node+"-home")
 	units := filepath.Join(home, "systemd/user")
-	log := filepath.Join(s.dir, node+".log")
-	s.Cleanup(func() {
+	log := filepath.Join(lan.dir, node+".log")
+	lan.Cleanup(func() {
 		text, _ := os.ReadFile(log)
-		if s.Failed() {
-			s.Logf("%s:\n%s", node, text)
+		if lan.Failed() {
+			lan.Logf("%s:\n%s", node, text)
 		}
 	})
 	wanted := filepath.Join(units, "multi-user.target.wants")
-	testenv.Must(s.T, os.MkdirAll(wanted, 0o755))
+	testenv.Must(lan.T, os.MkdirAll(wanted, 0o755))
 	adapt := strings.NewReplacer(
 		"/usr/sbin/haldir run\n", run,
 		"/usr/sbin/haldir", self,
@@ -270,23 +276,24 @@ func (s *network) units(node, config string) string {
 	}
 	for _, file := range originals {
 		text, err := os.ReadFile(file)
-		testenv.Must(s.T, err)
+		testenv.Must(lan.T, err)
 		unit := adapt.Replace(string(text))
 		name := filepath.Base(file)
 		if name == "haldir-handover.service" {
-			stops := "ExecStop=-/bin/sh -c 'sleep 0.5; systemctl is-active held.service >>" + s.results() + "'\nExecStop="
-			unit = strings.Replace(unit, "ExecStop=", stops, 1)
-			unit += "ExecStopPost=/bin/sh -c 'echo $SERVICE_RESULT >>" + s.results() + "'\n"
+			results := lan.resultsFile()
+			recordState := "ExecStop=-/bin/sh -c 'sleep 0.5; systemctl is-active held.service >>" + results + "'\n"
+			unit = strings.Replace(unit, "ExecStop=", recordState+"ExecStop=", 1)
+			unit += "ExecStopPost=/bin/sh -c 'echo $SERVICE_RESULT >>" + results + "'\n"
 		}
-		writeFile(s.T, filepath.Join(units, name), unit, 0o644)
+		writeFile(lan.T, filepath.Join(units, name), unit, 0o644)
 	}
-	// Such a proxy could use an address that haldir sets.
+	// The proxy starts after haldir, like one that uses an address that haldir sets.
 	proxy := fmt.Sprintf("[Unit]\nAfter=haldir.service\n[Service]\nExecStart=%s -db -f %s\nSuccessExitStatus=143\n",
-		testenv.Program(s, "haproxy", "haproxy"), s.haproxyConfig(node))
-	writeFile(s.T, filepath.Join(units, "haproxy.service"), proxy, 0o644)
-	testenv.Must(s.T, os.Symlink("graphical.target", filepath.Join(units, "default.target")))
+		testenv.Program(lan, "haproxy", "haproxy"), lan.writeHAProxyConfig(node))
+	writeFile(lan.T, filepath.Join(units, "haproxy.service"), proxy, 0o644)
+	testenv.Must(lan.T, os.Symlink("graphical.target", filepath.Join(units, "default.target")))
 	for _, unit := range []string{"haldir.service", "haproxy.service"} {
-		testenv.Must(s.T, os.Symlink("../"+unit, filepath.Join(wanted, unit)))
+		testenv.Must(lan.T, os.Symlink("../"+unit, filepath.Join(wanted, unit)))
 	}
 	return home
 }
@@ -321,12 +328,12 @@ find "$1" -depth -type d -exec rmdir {} \;
 
 var systemdVariables = []string{"XDG_RUNTIME_DIR=/run/user/0", actVariable + "=1", "GORACE=atexit_sleep_ms=0"}
 
-func (s *network) boot(node, home string) *container {
-	s.Helper()
-	testenv.Program(s, "systemd", "/lib/systemd/systemd")
+func (lan *network) boot(node, home string) *container {
+	lan.Helper()
+	testenv.Program(lan, "systemd", "/lib/systemd/systemd")
 	cgroup := fmt.Sprintf("/sys/fs/cgroup/haldir-test-%d-%s", os.Getpid(), node)
 	c := &container{
-		network: s,
+		network: lan,
 		cmd:     exec.Command("sh", "-c", manage, "sh", cgroup),
 		done:    make(chan struct{}),
 	}
@@ -337,19 +344,19 @@ func (s *network) boot(node, home string) *container {
 	c.cmd.Env = append(c.cmd.Env, "XDG_CONFIG_HOME="+home)
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS}
 	var err error
-	s.hosts[node].Do(s.T, func() { err = c.cmd.Start() })
-	testenv.Must(s.T, err)
+	lan.hosts[node].Do(lan.T, func() { err = c.cmd.Start() })
+	testenv.Must(lan.T, err)
 	go func() {
 		_ = c.cmd.Wait()
 		close(c.done)
 	}()
-	s.Cleanup(func() {
+	lan.Cleanup(func() {
 		if !c.ended() {
 			_, _ = c.inside("kill", "-KILL", "--", "-1") // all but the shell, which removes the control group
 		}
 		<-c.done
-		if s.Failed() {
-			s.Log(output.String())
+		if lan.Failed() {
+			lan.Log(output.String())
 		}
 	})
 	return c
@@ -375,7 +382,8 @@ func (c *container) inside(args ...string) (string, error) {
 
 func (c *container) systemctl(args ...string) string {
 	c.Helper()
-	out, err := c.inside(append([]string{"systemctl", "--user"}, args...)...)
+	command := append([]string{"systemctl", "--user"}, args...)
+	out, err := c.inside(command...)
 	if err != nil {
 		c.Fatalf("systemctl %q: %v: %s", args, err, out)
 	}
@@ -387,7 +395,8 @@ func (c *container) haldir(args ...string) string {
 	c.Helper()
 	self, err := os.Executable()
 	testenv.Must(c.T, err)
-	out, err := c.inside(append([]string{self}, args...)...)
+	command := append([]string{self}, args...)
+	out, err := c.inside(command...)
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
 		c.Fatal(err)

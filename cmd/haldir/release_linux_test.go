@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,15 +15,15 @@ import (
 func TestPairWithLastRelease(t *testing.T) {
 	testenv.Root(t)
 	old := testenv.LastRelease(t)
-	s := newNetwork(t, "192.0.2.100")
-	config := strings.Replace(router, `"lo"`, `"eth0"`, 1)
+	lan := newNetwork(t, "192.0.2.100")
+	config := routerOn("eth0")
 	program := map[string]string{}
 	install := func(node, version string) {
 		text, err := os.ReadFile(version)
 		if err != nil {
 			t.Fatal(err)
 		}
-		program[node] = filepath.Join(s.dir, node+".program")
+		program[node] = filepath.Join(lan.dir, node+".program")
 		_ = os.Remove(program[node])
 		if err := os.WriteFile(program[node], text, 0o755); err != nil {
 			t.Fatal(err)
@@ -32,7 +31,7 @@ func TestPairWithLastRelease(t *testing.T) {
 	}
 	command := func(node string, args ...string) {
 		t.Helper()
-		runDir := filepath.Join(s.dir, node)
+		runDir := filepath.Join(lan.dir, node)
 		cmd := exec.Command(program[node], append(args, "--run-dir", runDir)...)
 		cmd.Env = append(os.Environ(), actVariable+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -41,11 +40,12 @@ func TestPairWithLastRelease(t *testing.T) {
 	}
 	for _, node := range []string{"lvs1", "lvs2"} {
 		install(node, old)
-		run := filepath.Join(s.dir, node)
-		s.begin(node, program[node], "run", "-c", s.write(node+".toml", config), "--node", node,
+		run := filepath.Join(lan.dir, node)
+		file := lan.write(node+".toml", config)
+		lan.replaceDaemon(node, program[node], "run", "-c", file, "--node", node,
 			"--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
 	}
-	s.settled("lvs1", "lvs2")
+	lan.awaitSettled("lvs1", "lvs2")
 	steps := []struct {
 		what string
 		do   func()
@@ -87,9 +87,9 @@ func TestPairWithLastRelease(t *testing.T) {
 		},
 	}
 	for _, step := range steps {
-		end := s.ask()
+		end := lan.startPings()
 		step.do()
-		s.settled(step.to, peerOf[step.to])
+		lan.awaitSettled(step.to, peerOf[step.to])
 		gap := end()
 		t.Logf("%s: %v without an answer", step.what, gap)
 		if gap > 400*time.Millisecond {

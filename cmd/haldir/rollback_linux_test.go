@@ -14,7 +14,7 @@ import (
 // The change is undone in the kernel too, even if the director dies in the meantime.
 func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	m := newMachine(t)
-	m.serves()
+	m.startAsMaster()
 	before := m.addresses()
 	text, err := os.ReadFile(m.config)
 	if err == nil {
@@ -44,11 +44,11 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	testenv.Await(m.t, "the previous addresses", func() bool {
 		return slices.Equal(m.addresses(), before)
 	})
-	m.master(func(s api.Status) bool {
+	m.awaitMaster(func(s api.Status) bool {
 		return s.Config.Until == nil && s.Config.RolledBack != nil
 	})
 	expect(change, "reload", "--confirm", "1h")
-	m.master(func(s api.Status) bool { return s.Config.Until != nil })
+	m.awaitMaster(func(s api.Status) bool { return s.Config.Until != nil })
 	expect("stays", "confirm")
 	expect("the file on disk is unchanged", "rollback")
 	if got := m.addresses(); !slices.Equal(got, before) {

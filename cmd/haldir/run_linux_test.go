@@ -1,13 +1,10 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,206 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
-
-// patience bounds every wait of a test.
-const patience = testenv.Patience
-
-// writeFile writes text to a file, or ends the test.
-func writeFile(t *testing.T, path, text string, mode os.FileMode) {
-	t.Helper()
-	err := os.WriteFile(path, []byte(text), mode)
-	testenv.Must(t, err)
-}
-
-// machine is a network namespace with an interface "lan", and the run directory of a haldir in it.
-type machine struct {
-	t      *testing.T
-	ns     *testenv.Netns
-	config string
-	runDir string
-}
-
-func newMachine(t *testing.T) *machine {
-	t.Helper()
-	m := &machine{
-		t:      t,
-		ns:     testenv.NewNetns(t),
-		config: write(t, strings.Replace(router, `"lo"`, `"lan"`, 1)+"interval = \"100ms\"\n"),
-	}
-	m.runDir = filepath.Join(t.TempDir(), "run")
-	m.ns.Do(t, func() {
-		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}
-		testenv.Must(t, netlink.LinkAdd(veth))
-		testenv.Must(t, testenv.SetUp("lan", "192.0.2.1/24"))
-		testenv.Must(t, testenv.SetUp("peer"))
-	})
-	testenv.Await(t, "carrier on lan", func() (up bool) {
-		m.ns.Do(t, func() { up = testenv.Running("lan") })
-		return up
-	})
-	return m
-}
-
-// addresses returns the IPv4 addresses of the interface.
-func (m *machine) addresses() []string {
-	m.t.Helper()
-	var all []string
-	m.ns.Do(m.t, func() {
-		link, err := netlink.LinkByName("lan")
-		if err != nil {
-			m.t.Error(err)
-			return
-		}
-		list := testenv.List(m.t, func() ([]netlink.Addr, error) {
-			return netlink.AddrList(link, netlink.FAMILY_V4)
-		})
-		for _, a := range list {
-			all = append(all, a.IPNet.String())
-		}
-	})
-	return all
-}
-
-// sysctls returns the kernel parameters that a director may change.
-func (m *machine) sysctls() string {
-	m.t.Helper()
-	var all strings.Builder
-	m.ns.Do(m.t, func() {
-		names := []string{"arp_ignore", "arp_announce", "arp_filter", "rp_filter", "forwarding", "send_redirects"}
-		for _, name := range names {
-			for _, where := range []string{"all", "lan"} {
-				path := "net/ipv4/conf/" + where + "/" + name
-				value, err := netif.ReadSysctl(path)
-				if err != nil {
-					m.t.Error(err)
-				}
-				all.WriteString(path + "=" + value + "\n")
-			}
-		}
-	})
-	return all.String()
-}
-
-func (m *machine) sysctl(path string) (value string) {
-	m.t.Helper()
-	var err error
-	m.ns.Do(m.t, func() { value, err = netif.ReadSysctl(path) })
-	if err != nil {
-		m.t.Error(err)
-	}
-	return value
-}
-
-// start starts haldir as a process in the namespace.
-func (m *machine) start(sys *syscall.SysProcAttr, args ...string) (*exec.Cmd, *bytes.Buffer) {
-	m.t.Helper()
-	cmd, output := m.command(sys, args...)
-	var err error
-	m.ns.Do(m.t, func() { err = cmd.Start() })
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	return cmd, output
-}
-
-// command returns a haldir command to start in the namespace.
-func (m *machine) command(sys *syscall.SysProcAttr, args ...string) (*exec.Cmd, *bytes.Buffer) {
-	var output bytes.Buffer
-	cmd := exec.Command("/proc/self/exe", args...)
-	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
-	cmd.Stdout = &output
-	cmd.Stderr = &output
-	cmd.SysProcAttr = sys
-	// The children of a killed daemon keep its output open.
-	cmd.WaitDelay = patience
-	return cmd, &output
-}
-
-// run runs a haldir command and waits for its end.
-func (m *machine) run(sys *syscall.SysProcAttr, args ...string) (status int, output string) {
-	m.t.Helper()
-	cmd, text := m.start(sys, args...)
-	bound := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-	defer bound.Stop()
-	err := cmd.Wait()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		m.t.Fatal(err)
-	}
-	return cmd.ProcessState.ExitCode(), text.String()
-}
-
-// serves runs haldir until the test ends, and waits until it is master.
-func (m *machine) serves() {
-	m.t.Helper()
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
-	m.t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		if err := cmd.Wait(); err != nil {
-			m.t.Errorf("at the end: %v: %s", err, output)
-		}
-	})
-	m.master(whatever)
-}
-
-func (m *machine) runArgs(config string) []string {
-	return []string{
-		"run", "-c", config, "--node", "lvs1", "--uptime", "1h",
-		"--state-dir", filepath.Join(m.runDir, "state"), "--run-dir", m.runDir,
-	}
-}
-
-// client returns a new client of the daemon's API.
-func (m *machine) client() *api.Client {
-	return api.NewClient(filepath.Join(m.runDir, api.SocketName))
-}
-
-// master waits until the daemon reports that it is master with the address, and want accepts its status.
-func (m *machine) master(want func(api.Status) bool) api.Status {
-	m.t.Helper()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
-	defer cancel()
-	var last api.Status
-	var err error
-	for {
-		last, err = m.client().Status(ctx)
-		isMaster := err == nil && len(last.Routers) == 1 && last.Routers[0].State == "master"
-		if isMaster && want(last) && slices.Contains(m.addresses(), "192.0.2.100/24") {
-			return last
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			m.t.Fatalf("haldir does not reach the wanted state: %v, %+v", err, last)
-		}
-	}
-}
-
-func whatever(api.Status) bool { return true }
-
-// awaitPID waits until the daemon is master, and returns the ID of one of its processes.
-func (m *machine) awaitPID(role string) int {
-	m.t.Helper()
-	status := m.master(whatever)
-	return pids(status)[role]
-}
-
-func pids(s api.Status) map[string]int {
-	all := make(map[string]int)
-	for _, p := range s.Processes {
-		all[p.Role] = p.PID
-	}
-	return all
-}
 
 func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 	m := newMachine(t)
@@ -223,10 +24,14 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		t.Fatal(err)
 	}
 	valid := string(text)
-	with := func(old, new string) string { return write(t, strings.ReplaceAll(valid, old, new)) }
+	configWith := func(old, new string) string {
+		changed := strings.ReplaceAll(valid, old, new)
+		return writeConfig(t, changed)
+	}
 	sameVRID := strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(valid)
-	sameAddress := strings.NewReplacer("edge", "other", "51", "52").Replace(valid)
-	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+	sameAddress := strings.NewReplacer("edge", "other", "router_id = 51", "router_id = 52").Replace(valid)
+	serviceWithoutVIP := strings.ReplaceAll(service, ".100:80", ".200:80")
+	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}
 	readable, err := os.CreateTemp("", "haldir-*.toml") // only root can read the test's own folder
 	if err != nil {
 		t.Fatal(err)
@@ -244,7 +49,7 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 	}{
 		{
 			name:   "two errors",
-			config: with("51", "256\ncolour = \"red\""),
+			config: configWith("router_id = 51", "router_id = 256\ncolour = \"red\""),
 			want:   []string{"haldir: 2 errors in the configuration:\n", ":4:13: ", ":5:1: "},
 		},
 		{
@@ -254,27 +59,27 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		},
 		{
 			name:   "another node",
-			config: with("lvs1", "lvs3"),
+			config: configWith("lvs1", "lvs3"),
 			want:   []string{`"lvs1"`, "lvs2, lvs3"},
 		},
 		{
 			name:   "VRID twice",
-			config: write(t, valid+sameVRID),
+			config: writeConfig(t, valid+sameVRID),
 			want:   []string{"another [[vrrp]] block uses this router_id"},
 		},
 		{
 			name:   "address twice",
-			config: write(t, valid+sameAddress),
+			config: writeConfig(t, valid+sameAddress),
 			want:   []string{"192.0.2.100"},
 		},
 		{
 			name:   "service on an address that nobody holds",
-			config: write(t, valid+strings.ReplaceAll(service, ".100:80", ".200:80")),
+			config: writeConfig(t, valid+serviceWithoutVIP),
 			want:   []string{"192.0.2.200"},
 		},
 		{
 			name:   "signed adverts without a key",
-			config: with("router_id", "hmac = \"enforce\"\nrouter_id"),
+			config: configWith("router_id", "hmac = \"enforce\"\nrouter_id"),
 			want: []string{
 				"haldir: hmac needs the key of the pair, and ",
 				"pair.key does not exist (remedy: copy it from another node; on the first node, run haldir pair key > ",
@@ -335,7 +140,7 @@ func TestRunNeedsIPVSForServicesOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := write(t, string(text)+service)
+	config := writeConfig(t, string(text)+service)
 	status, output := m.run(nil, m.runArgs(config)...)
 	const problem = "haldir: the configuration has 1 service: ipvs is not available in this kernel"
 	explained := strings.Contains(output, problem) && strings.Contains(output, "modprobe ip_vs")
@@ -351,20 +156,19 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stale := filepath.Join(filepath.Dir(m.config), "conf.d", "stale.toml")
-	testenv.Must(t, os.Mkdir(filepath.Dir(stale), 0o755))
+	confD := filepath.Join(filepath.Dir(m.config), "conf.d")
+	stale := filepath.Join(confD, "stale.toml")
+	testenv.Must(t, os.Mkdir(confD, 0o755))
 	testenv.Must(t, os.WriteFile(stale, text, 0o644))
 	status, said := m.run(nil, "check", "-c", m.config, "--run-dir", m.runDir)
 	if status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
 		t.Errorf("check: exit status %d, %q", status, said)
 	}
-	m.serves()
+	m.startAsMaster()
 	complains := func(s api.Status) bool {
-		return slices.ContainsFunc(s.Problems, func(p string) bool {
-			return strings.Contains(p, "conf.d: ignored")
-		})
+		return hasProblem(s, "conf.d: ignored")
 	}
-	m.master(complains)
+	m.awaitMaster(complains)
 	status, said = m.run(nil, "reload", "--run-dir", m.runDir)
 	if status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
 		t.Errorf("reload: exit status %d, %q", status, said)
@@ -372,20 +176,21 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 	if err := os.Remove(stale); err != nil {
 		t.Fatal(err)
 	}
-	if status, said := m.run(nil, "reload", "--run-dir", m.runDir); status != exitDone {
+	status, said = m.run(nil, "reload", "--run-dir", m.runDir)
+	if status != exitDone {
 		t.Errorf("reload without the file: exit status %d, %q", status, said)
 	}
-	m.master(func(s api.Status) bool { return !complains(s) })
+	m.awaitMaster(func(s api.Status) bool { return !complains(s) })
 }
 
 func TestDaemonFromStartToStop(t *testing.T) {
 	m := newMachine(t)
 	sysctls := m.sysctls()
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
+	cmd, output := m.startDaemon()
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	first := m.master(whatever)
+	first := m.awaitMaster(anyStatus)
 	if got := pids(first)["supervisor"]; got != cmd.Process.Pid {
 		t.Errorf("the status says that the supervisor is process %d, want %d", got, cmd.Process.Pid)
 	}
@@ -404,14 +209,16 @@ func TestDaemonFromStartToStop(t *testing.T) {
 		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.Contains(m.addresses(), "192.0.2.100/24") {
+		if !m.holdsVIP() {
 			t.Errorf("the host lost the address when the %s was killed", role)
 		}
-		m.master(func(s api.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
+		m.awaitMaster(hasNewPID(role, before))
 	}
-	if s := m.master(whatever); !s.Routers[0].Since.Equal(first.Routers[0].Since) {
-		t.Errorf("master since %v, before the kills since %v: the role has changed",
-			s.Routers[0].Since, first.Routers[0].Since)
+	last := m.awaitMaster(anyStatus)
+	firstSince := first.Routers[0].Since
+	lastSince := last.Routers[0].Since
+	if !lastSince.Equal(firstSince) {
+		t.Errorf("master since %v, before the kills since %v: the role has changed", lastSince, firstSince)
 	}
 
 	// Further signals, such as Ctrl-C, must not shorten the handover.
@@ -441,23 +248,23 @@ func TestDaemonFromStartToStop(t *testing.T) {
 // children of a dead parent.
 func (m *machine) killAll(processes map[string]int) {
 	m.t.Helper()
-	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
+	signalAll := func(signal syscall.Signal) {
 		for _, role := range []string{"speaker", "director", "checker", "supervisor"} {
 			if err := syscall.Kill(processes[role], signal); err != nil {
 				m.t.Error(err)
 			}
 		}
-		if signal == syscall.SIGSTOP {
-			testenv.Await(m.t, "every thread to have stopped", func() bool {
-				for _, pid := range processes {
-					if !stopped(pid) {
-						return false
-					}
-				}
-				return true
-			})
-		}
 	}
+	signalAll(syscall.SIGSTOP)
+	testenv.Await(m.t, "every thread to have stopped", func() bool {
+		for _, pid := range processes {
+			if !stopped(pid) {
+				return false
+			}
+		}
+		return true
+	})
+	signalAll(syscall.SIGKILL)
 }
 
 // stopped reports whether all threads of a process are stopped.
@@ -474,8 +281,8 @@ func stopped(pid int) bool {
 
 func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	m := newMachine(t)
-	cmd, _ := m.start(nil, m.runArgs(m.config)...)
-	m.master(whatever)
+	cmd, _ := m.startDaemon()
+	m.awaitMaster(anyStatus)
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -492,19 +299,26 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	}
 }
 
+// removeRunDir removes the run directory. It retries, because the daemon may create a file there at the same time.
+func (m *machine) removeRunDir() {
+	m.t.Helper()
+	testenv.Await(m.t, "the removal of the run directory", func() (removed bool) {
+		err := os.RemoveAll(m.runDir)
+		return err == nil
+	})
+}
+
 func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 	m := newMachine(t)
-	m.serves()
-	before := pids(m.master(whatever))
-	testenv.Await(t, "the removal of the run directory", func() bool {
-		return os.RemoveAll(m.runDir) == nil
-	})
+	m.startAsMaster()
+	before := m.awaitPIDs()
+	m.removeRunDir()
 	testenv.Await(t, "a new lock", func() bool {
 		running, _ := supervisor.Running(m.runDir)
 		return running
 	})
-	after := m.master(func(s api.Status) bool {
-		return strings.Contains(strings.Join(s.Problems, "\n"), "removed the socket of the API")
+	after := m.awaitMaster(func(s api.Status) bool {
+		return hasProblem(s, "removed the socket of the API")
 	})
 	if !maps.Equal(before, pids(after)) {
 		t.Errorf("the processes are %v, were %v", pids(after), before)
@@ -518,11 +332,11 @@ func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 func TestCleanupAfterTheDeathOfAll(t *testing.T) {
 	m := newMachine(t)
 	sysctls := m.sysctls()
-	cmd, _ := m.start(nil, m.runArgs(m.config)...)
-	processes := pids(m.master(whatever))
+	cmd, _ := m.startDaemon()
+	processes := m.awaitPIDs()
 	m.killAll(processes)
 	_ = cmd.Wait()
-	if !slices.Contains(m.addresses(), "192.0.2.100/24") {
+	if !m.holdsVIP() {
 		t.Fatal("the host lost the address when the processes were killed, so there is nothing to clean up")
 	}
 	status, output := m.run(nil, "status", "--run-dir", m.runDir)

@@ -25,7 +25,7 @@ func TestTraceFindsTheDirector(t *testing.T) {
 	if status != exitProblem || !strings.Contains(output, "no host that this host can reach by ARP has 192.0.2.100") {
 		t.Errorf("without a director: status %d, output:\n%s", status, output)
 	}
-	s.station(0x22, "192.0.2.3/24", "192.0.2.100/24")
+	s.addStation(0x22, "192.0.2.3/24", "192.0.2.100/24")
 	testenv.Await(t, "an answer of the director", func() bool {
 		status, output = s.trace("192.0.2.77", "192.0.2.100:80")
 		return strings.Contains(output, "answers for 192.0.2.100")
@@ -51,7 +51,11 @@ func TestTraceFindsTheDirector(t *testing.T) {
 	testenv.Await(t, "an answer in JSON", func() bool {
 		j = trace.Journey{}
 		status, output = s.trace("192.0.2.77", "192.0.2.100:80", "--json")
-		return status == exitDone && json.Unmarshal([]byte(output), &j) == nil
+		if status != exitDone {
+			return false
+		}
+		err := json.Unmarshal([]byte(output), &j)
+		return err == nil
 	})
 	if len(j.Hops) != 1 || j.Hops[0].DestinationMAC != "02:00:00:00:00:22" {
 		t.Errorf("journey %+v", j)
@@ -59,7 +63,7 @@ func TestTraceFindsTheDirector(t *testing.T) {
 }
 
 func TestTraceRefuses(t *testing.T) {
-	config := write(t, webCluster)
+	config := writeConfig(t, webCluster)
 	tests := []struct {
 		args []string
 		want string
@@ -76,7 +80,8 @@ func TestTraceRefuses(t *testing.T) {
 		{[]string{"192.0.2.7", "192.0.2.100:80", "--timeout", "1ms"}, "haldir: --timeout 1ms: must be between 1s and 1h"},
 	}
 	for _, tt := range tests {
-		status, _, stderr := haldir(append([]string{"trace", "-c", config}, tt.args...)...)
+		args := append([]string{"trace", "-c", config}, tt.args...)
+		status, _, stderr := haldir(args...)
 		if status != exitUsage || strings.TrimSpace(stderr) != tt.want {
 			t.Errorf("%v: status %d, %q, want %d and %q", tt.args, status, stderr, exitUsage, tt.want)
 		}
@@ -113,7 +118,7 @@ func (s *segment) dial(from *testenv.Netns, to string) {
 
 func TestTraceLiveCapturesBothDirections(t *testing.T) {
 	s := newSegment(t, webCluster)
-	client := s.station(0x77, "192.0.2.77/24")
+	client := s.addStation(0x77, "192.0.2.77/24")
 	s.inside(s.ns, func() error { return testenv.SetUp("br0", "192.0.2.100/24") })
 	s.dial(client, "192.0.2.100:80")
 	log, err := os.CreateTemp(t.TempDir(), "")
@@ -122,13 +127,14 @@ func TestTraceLiveCapturesBothDirections(t *testing.T) {
 	}
 	cmd, _ := s.command(nil, "trace", "-c", s.config, "--run-dir", s.runDir,
 		"192.0.2.77", "192.0.2.100:80", "--live", "--count", "4", "--json")
-	cmd.Stdout, cmd.Stderr = log, nil
+	cmd.Stdout = log
+	cmd.Stderr = nil
 	s.ns.Do(t, func() { err = cmd.Start() })
 	if err != nil {
 		t.Fatal(err)
 	}
-	bound := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-	defer bound.Stop()
+	killTimer := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	defer killTimer.Stop()
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("haldir trace: %v", err)
 	}

@@ -52,28 +52,34 @@ func asUnit(t *testing.T, path string) []string {
 func TestScriptsWorkUnderTheUnitAsInAShell(t *testing.T) {
 	testenv.Root(t)
 	m := newMachine(t)
-	var folders []string
-	for _, parent := range []string{"/root", "/run", "/var/log"} {
+	folderIn := func(parent string) string {
 		folder, err := os.MkdirTemp(parent, "haldir-unit-*")
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = os.RemoveAll(folder) })
-		folders = append(folders, folder)
+		return folder
 	}
-	script := filepath.Join(folders[0], "notify")
-	report := filepath.Join(folders[2], "report")
-	text := `set -e
-date >` + folders[1] + `/ran
+	script := filepath.Join(folderIn("/root"), "notify")
+	ran := filepath.Join(folderIn("/run"), "ran")
+	report := filepath.Join(folderIn("/var/log"), "report")
+	const template = `set -e
+date >RAN
 cp /usr/bin/id /run/haldir-unit-id.$$
 trap 'rm -f /run/haldir-unit-id.$$' EXIT
 chmod 4755 /run/haldir-unit-id.$$
-{ echo "as root $(setpriv --reuid nobody --clear-groups -- /run/haldir-unit-id.$$ -u)"; cat /proc/self/oom_score_adj; } >` + report + `.new
-mv ` + report + `.new ` + report + "\n"
+{
+	echo "as root $(setpriv --reuid nobody --clear-groups -- /run/haldir-unit-id.$$ -u)"
+	cat /proc/self/oom_score_adj
+} >REPORT.new
+mv REPORT.new REPORT
+`
+	text := strings.NewReplacer("RAN", ran, "REPORT", report).Replace(template)
 	if err := os.WriteFile(script, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	m.append("[vrrp.notify]\nmaster = [\"" + script + "\"]\nuser = \"root\"\n")
+	hook := fmt.Sprintf("[vrrp.notify]\nmaster = [%q]\nuser = \"root\"\n", script)
+	m.appendConfig(hook)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +103,7 @@ mv ` + report + `.new ` + report + "\n"
 			t.Log(output.String())
 		}
 	})
-	m.master(whatever)
+	m.awaitMaster(anyStatus)
 	testenv.Await(m.t, "the notification", func() bool {
 		_, err := os.Stat(report)
 		return err == nil
@@ -106,11 +112,11 @@ mv ` + report + `.new ` + report + "\n"
 	if err != nil || string(said) != "as root 0\n0\n" {
 		t.Errorf("the script reports %q, %v; want user 0 from a setuid program, and oom_score_adj 0", said, err)
 	}
-	confined(t, cmd.Process.Pid)
+	checkSpeakerConfined(t, cmd.Process.Pid)
 }
 
-// confined checks that the speaker below a supervisor has only the capabilities that it needs.
-func confined(t *testing.T, supervisor int) {
+// checkSpeakerConfined checks that the speaker below a supervisor has only the capabilities that it needs.
+func checkSpeakerConfined(t *testing.T, supervisor int) {
 	t.Helper()
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", supervisor))
 	if err != nil {
@@ -134,8 +140,13 @@ func confined(t *testing.T, supervisor int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// CAP_NET_ADMIN, CAP_NET_RAW and CAP_SYS_NICE.
-		for _, want := range []string{"NoNewPrivs:\t1\n", "CapBnd:\t0000000000803000\n", "CapPrm:\t0000000000803000\n"} {
+		const capabilities = "0000000000803000" // CAP_NET_ADMIN, CAP_NET_RAW and CAP_SYS_NICE
+		wanted := []string{
+			"NoNewPrivs:\t1\n",
+			"CapBnd:\t" + capabilities + "\n",
+			"CapPrm:\t" + capabilities + "\n",
+		}
+		for _, want := range wanted {
 			if !strings.Contains(string(status), want) {
 				t.Errorf("the speaker is not confined: want %q in\n%s", want, status)
 			}

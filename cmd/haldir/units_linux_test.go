@@ -28,7 +28,7 @@ echo NODE $1 $at >>MOMENTS
 func TestUnitsFollowTheAddress(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	s := newNetwork(t, "192.0.2.100")
+	lan := newNetwork(t, "192.0.2.100")
 	const config = `[[vrrp]]
 name = "web"
 interface = "eth0"
@@ -39,29 +39,30 @@ addresses = ["192.0.2.100/24"]
 track = [{ process = "haproxy", every = "100ms" }]
 units = ["held.service"]
 `
-	moments := filepath.Join(s.dir, "moments")
+	moments := filepath.Join(lan.dir, "moments")
 	nodes := make(map[string]*container)
 	homes := make(map[string]string)
 	for _, node := range []string{"lvs1", "lvs2"} {
-		home := s.units(node, config)
+		home := lan.writeUnits(node, config)
 		text := strings.NewReplacer("NODE", node, "MOMENTS", moments).Replace(moment)
-		script := s.write(node+".sh", text)
+		script := lan.write(node+".sh", text)
 		testenv.Must(t, os.Chmod(script, 0o755))
 		unit := fmt.Sprintf("[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s start\nExecStop=%s stop\n",
 			script, script)
 		writeFile(t, filepath.Join(home, "systemd/user/held.service"), unit, 0o644)
-		nodes[node] = s.boot(node, home)
+		nodes[node] = lan.boot(node, home)
 		homes[node] = home
 	}
-	// happened compares what the units have done since the last call.
-	seen := 0
-	happened := func(after string, want ...string) {
+	seen := 0 // the lines in moments that were already checked
+	// awaitMoments compares what the units have done since the last call.
+	awaitMoments := func(after string, want ...string) {
 		t.Helper()
 		var all []string
 		testenv.Await(t, fmt.Sprintf("%q after %s", want, after), func() bool {
 			text, _ := os.ReadFile(moments)
-			all = strings.Split(string(text), "\n")
-			all = all[seen : len(all)-1]
+			lines := strings.Split(string(text), "\n")
+			complete := lines[:len(lines)-1]
+			all = complete[seen:]
 			return len(all) >= len(want)
 		})
 		seen += len(all)
@@ -69,7 +70,7 @@ units = ["held.service"]
 			t.Errorf("after %s: %q, want %q", after, all, want)
 		}
 	}
-	well := func() {
+	awaitHealthy := func() {
 		t.Helper()
 		for _, n := range nodes {
 			testenv.Await(t, "a healthy pair", func() bool {
@@ -78,7 +79,7 @@ units = ["held.service"]
 		}
 	}
 	first := nodes["lvs1"]
-	pid := func(role string) (found string) {
+	awaitPID := func(role string) (found string) {
 		t.Helper()
 		testenv.Await(t, "a running "+role, func() bool { // the director, which answers, may just be replaced
 			var status api.Status
@@ -98,7 +99,8 @@ units = ["held.service"]
 	}
 	kill := func(role string) {
 		t.Helper()
-		if out, err := first.inside("kill", "-KILL", pid(role)); err != nil {
+		victim := awaitPID(role)
+		if out, err := first.inside("kill", "-KILL", victim); err != nil {
 			t.Fatal(err, out)
 		}
 	}
@@ -109,8 +111,8 @@ units = ["held.service"]
 		stops2  = "lvs2 stop with"
 	)
 
-	s.await("lvs1", "lvs2")
-	well()
+	lan.awaitHolder("lvs1", "lvs2")
+	awaitHealthy()
 	testenv.Await(t, "the unit on the preferred node", func() bool { // the second node may have been master first
 		text, _ := os.ReadFile(moments)
 		seen = strings.Count(string(text), "\n")
@@ -122,41 +124,41 @@ units = ["held.service"]
 	}
 
 	first.haldir("failover")
-	happened("a failover", stops1, starts2)
+	awaitMoments("a failover", stops1, starts2)
 	first.haldir("failback")
-	happened("a failback", stops2, starts1)
-	well()
+	awaitMoments("a failback", stops2, starts1)
+	awaitHealthy()
 
 	first.systemctl("stop", "haproxy")
-	happened("the death of the proxy", stops1, starts2)
-	s.await("lvs2", "lvs1")
+	awaitMoments("the death of the proxy", stops1, starts2)
+	lan.awaitHolder("lvs2", "lvs1")
 	first.systemctl("start", "haproxy")
-	happened("the return of the proxy", stops2, starts1)
-	well()
+	awaitMoments("the return of the proxy", stops2, starts1)
+	awaitHealthy()
 
-	link := func(state string) {
+	setLink := func(state string) {
 		t.Helper()
 		if out, err := first.inside("ip", "link", "set", "eth0", state); err != nil {
 			t.Fatal(err, out)
 		}
 	}
-	link("down")
-	happened("a failure of the link", stops1, starts2)
-	link("up")
-	happened("the return of the link", stops2, starts1)
-	well()
+	setLink("down")
+	awaitMoments("a failure of the link", stops1, starts2)
+	setLink("up")
+	awaitMoments("the return of the link", stops2, starts1)
+	awaitHealthy()
 
 	for _, role := range []string{"director", "speaker"} {
-		before := pid(role)
+		before := awaitPID(role)
 		kill(role)
-		testenv.Await(t, "a new "+role, func() bool { return pid(role) != before })
-		well()
+		testenv.Await(t, "a new "+role, func() bool { return awaitPID(role) != before })
+		awaitHealthy()
 	}
 	first.haldir("failover")
-	happened("crashes of two processes", stops1, starts2)
+	awaitMoments("crashes of two processes", stops1, starts2)
 	first.haldir("failback")
-	happened("a failback", stops2, starts1)
-	well()
+	awaitMoments("a failback", stops2, starts1)
+	awaitHealthy()
 
 	// systemd kills the rest and runs haldir cleanup. The other node starts the unit only if this one is away for
 	// long, and both may run it for a moment.
@@ -169,19 +171,24 @@ units = ["held.service"]
 		return len(all) > 1 && all[len(all)-1] == starts1
 	})
 	seen += len(all)
-	on := func(node string) string {
-		elsewhere := func(line string) bool { return !strings.HasPrefix(line, node) }
-		own := slices.DeleteFunc(slices.Clone(all), elsewhere)
-		return strings.Join(own, ", ")
+	momentsOn := func(node string) (own []string) {
+		for _, line := range all {
+			if strings.HasPrefix(line, node) {
+				own = append(own, line)
+			}
+		}
+		return own
 	}
-	if on("lvs1") != stops1+", "+starts1 {
+	if !slices.Equal(momentsOn("lvs1"), []string{stops1, starts1}) {
 		t.Errorf("after a crash of the supervisor: %q, want a stop and a start on lvs1", all)
 	}
-	if got := on("lvs2"); got != "" && got != starts2+", "+stops2 {
+	onSecond := momentsOn("lvs2")
+	ranBriefly := slices.Equal(onSecond, []string{starts2, stops2})
+	if len(onSecond) > 0 && !ranBriefly {
 		t.Errorf("after a crash of the supervisor: %q, want nothing on lvs2, or a start and a stop", all)
 	}
-	well()
+	awaitHealthy()
 
 	_, _ = first.inside("kill", "-KILL", "--", "-1")
-	happened("the death of a node", starts2)
+	awaitMoments("the death of a node", starts2)
 }

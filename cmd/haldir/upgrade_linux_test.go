@@ -28,8 +28,8 @@ type advert struct {
 	priority byte
 }
 
-// adverts captures the adverts that the machine sends until the test ends.
-func (m *machine) adverts() <-chan advert {
+// captureAdverts captures the adverts that the machine sends until the test ends.
+func (m *machine) captureAdverts() <-chan advert {
 	m.t.Helper()
 	var conn *packet.Conn
 	var err error
@@ -63,7 +63,8 @@ func (m *machine) adverts() <-chan advert {
 			hasPriority := n > ethernetHeader+minIPHeader+priorityAt
 			if hasPriority && ip[protocolAt] == protocolVRRP {
 				ipHeader := int(ip[0]&0x0f) * 4 // the field counts words of 4 bytes
-				seen <- advert{at: time.Now(), priority: ip[ipHeader+priorityAt]}
+				payload := ip[ipHeader:]
+				seen <- advert{at: time.Now(), priority: payload[priorityAt]}
 			}
 		}
 	}()
@@ -83,8 +84,9 @@ func install(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = io.Copy(to, from)
-	if err := errors.Join(err, to.Close()); err != nil {
+	_, copyErr := io.Copy(to, from)
+	closeErr := to.Close()
+	if err := errors.Join(copyErr, closeErr); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -111,10 +113,11 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	first := m.master(whatever)
-	adverts := m.adverts()
+	first := m.awaitMaster(anyStatus)
+	adverts := m.captureAdverts()
 	upgrade := func(args ...string) (int, string) {
-		return m.run(nil, append([]string{"upgrade", "--run-dir", m.runDir}, args...)...)
+		command := append([]string{"upgrade", "--run-dir", m.runDir}, args...)
+		return m.run(nil, command...)
 	}
 	good, err := os.ReadFile(m.config)
 	if err != nil {
@@ -170,17 +173,19 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		},
 		// This case must be the last, because haldir is still undoing it when the command ends.
 		{
-			name:    "a speaker that does not start",
-			prepare: replace(program, "#!/bin/sh\n[ $1 != internal-speaker ] || exit 1\nexec "+self+" \"$@\"\n"),
-			status:  exitProblem,
-			want:    []string{"is still running: the speaker process of the new program died: exit status 1"},
-			same:    []string{"supervisor"},
+			name: "a speaker that does not start",
+			prepare: replace(program, "#!/bin/sh\n"+
+				"[ $1 != internal-speaker ] || exit 1\n"+
+				"exec "+self+" \"$@\"\n"),
+			status: exitProblem,
+			want:   []string{"is still running: the speaker process of the new program died: exit status 1"},
+			same:   []string{"supervisor"},
 		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			test.prepare()
-			before := pids(m.master(whatever))
+			before := m.awaitPIDs()
 			status, text := upgrade()
 			if status != test.status {
 				t.Errorf("exit status %d, want %d", status, test.status)
@@ -191,7 +196,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 				}
 			}
 			restoreConfig()
-			after := pids(m.master(whatever))
+			after := m.awaitPIDs()
 			for _, role := range test.same {
 				if after[role] != before[role] {
 					t.Errorf("the %s is %d, was %d", role, after[role], before[role])
@@ -201,7 +206,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	}
 
 	install(t, program)
-	before := pids(m.master(whatever))
+	before := m.awaitPIDs()
 	status, text := upgrade("--json")
 	var report daemon.UpgradeReport
 	err = json.Unmarshal([]byte(text), &report)
@@ -211,8 +216,8 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	if len(report.Changed) > 0 || report.Silent <= 0 {
 		t.Errorf("report %q, want no changes, and a time of silence", text)
 	}
-	last := m.master(func(s api.Status) bool { return s.UpgradeProblem == "" })
-	there, err := os.Stat(program)
+	last := m.awaitMaster(func(s api.Status) bool { return s.UpgradeProblem == "" })
+	onDisk, err := os.Stat(program)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,14 +227,15 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		if samePID != wantSamePID {
 			t.Errorf("the %s is %d, was %d", role, pid, before[role])
 		}
-		runs, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
-		if err != nil || !os.SameFile(runs, there) {
+		running, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
+		if err != nil || !os.SameFile(running, onDisk) {
 			t.Errorf("the %s is not of the program on the disk (%v)", role, err)
 		}
 	}
-	if !last.Routers[0].Since.Equal(first.Routers[0].Since) {
-		t.Errorf("master since %v, before the upgrades since %v: the role has changed",
-			last.Routers[0].Since, first.Routers[0].Since)
+	firstSince := first.Routers[0].Since
+	lastSince := last.Routers[0].Since
+	if !lastSince.Equal(firstSince) {
+		t.Errorf("master since %v, before the upgrades since %v: the role has changed", lastSince, firstSince)
 	}
 	if reason := last.Routers[0].Reason; reason != string(vrrp.ReasonReplaced) {
 		t.Errorf("master because of %q, want %q", reason, vrrp.ReasonReplaced)
@@ -246,7 +252,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	for a := range adverts {
 		seen = append(seen, a.priority)
 		if a.at.After(now) {
-			break // adverts continue
+			break // the node still sends adverts after the upgrade
 		}
 	}
 	if slices.Contains(seen, 0) {
@@ -256,8 +262,8 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	bound := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-	defer bound.Stop()
+	killTimer := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	defer killTimer.Stop()
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("after the upgrades haldir ended with %v: %s", err, output)
 	}

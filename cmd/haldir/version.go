@@ -30,7 +30,8 @@ func commitOf(info *debug.BuildInfo) string {
 			return s.Value[:digits]
 		}
 	}
-	if match := pseudoVersion().FindStringSubmatch(info.Main.Version); match != nil { // go install MODULE@COMMIT
+	match := pseudoVersion().FindStringSubmatch(info.Main.Version)
+	if match != nil { // go install MODULE@COMMIT
 		return match[1]
 	}
 	return ""

@@ -51,7 +51,8 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	if len(rows) == 0 {
 		t.Fatal("the table of releases has no rows")
 	}
-	if last := rows[len(rows)-1]; last[1] != number {
+	lastRow := rows[len(rows)-1]
+	if lastRelease := lastRow[1]; lastRelease != number {
 		t.Errorf("the table of releases has %q, want %s in its last row", rows, number)
 	}
 	_, newest, _ := strings.Cut(read("CHANGELOG.md"), "\n## ")
@@ -65,8 +66,9 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	}
 	for _, name := range names {
 		for _, found := range packages.FindAllStringSubmatch(read(name), -1) {
-			if found[1] != number {
-				t.Errorf("%s names %s, want version %s", name, found[0], number)
+			pkg, version := found[0], found[1]
+			if version != number {
+				t.Errorf("%s names %s, want version %s", name, pkg, number)
 			}
 		}
 	}

@@ -35,30 +35,37 @@ func (m *machine) addLate() {
 	m.ip("link", "set", "late", "up")
 }
 
-// routers waits until each virtual router has the wanted state.
-func (m *machine) routers(want map[string]string) api.Status {
+// awaitRouters waits until each virtual router has the wanted state.
+func (m *machine) awaitRouters(want map[string]string) api.Status {
 	m.t.Helper()
 	var last api.Status
 	testenv.Await(m.t, "the routers to be as wanted", func() bool {
 		var err error
 		last, err = m.client().Status(m.t.Context())
-		differs := func(r api.RouterStatus) bool { return r.State != want[r.Name] }
-		return err == nil && !slices.ContainsFunc(last.Routers, differs)
+		if err != nil {
+			return false
+		}
+		for _, r := range last.Routers {
+			if r.State != want[r.Name] {
+				return false
+			}
+		}
+		return true
 	})
 	return last
 }
 
 func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	m := newMachine(t)
-	m.append(inside)
-	cmd, output := m.start(nil, m.runArgs(m.config)...)
+	m.appendConfig(inside)
+	cmd, output := m.startDaemon()
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("at the end: %v: %s", err, output)
 		}
 	})
-	first := m.routers(map[string]string{"edge": "master", "inside": "init"})
+	first := m.awaitRouters(map[string]string{"edge": "master", "inside": "init"})
 	aboutInside := func(p string) bool {
 		return strings.Contains(p, `"inside"`) && strings.Contains(p, "late")
 	}
@@ -67,7 +74,7 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	}
 
 	// The running configuration stays valid if its interface disappears, even after an upgrade.
-	m.append(`[[vrrp]]
+	m.appendConfig(`[[vrrp]]
 name = "third"
 interface = "lan"
 router_id = 53
@@ -76,10 +83,11 @@ addresses = ["192.0.2.101/24"]
 interval = "100ms"
 `)
 	reload := func() (int, string) { return m.run(nil, "reload", "--run-dir", m.runDir) }
-	if status, text := reload(); status != exitDone || !strings.Contains(text, "third") {
+	status, text := reload()
+	if status != exitDone || !strings.Contains(text, "third") {
 		t.Errorf("reload: exit status %d, %q", status, text)
 	}
-	status, text := m.run(nil, daemon.SuccessorCommand, strconv.Itoa(supervisor.Protocol),
+	status, text = m.run(nil, daemon.SuccessorCommand, strconv.Itoa(supervisor.Protocol),
 		"-c", m.config, "--node", "lvs1", "--run-dir", m.runDir)
 	if status != exitDone {
 		t.Errorf("the new program: exit status %d, %q", status, text)
@@ -100,7 +108,7 @@ interval = "100ms"
 
 	for range 2 {
 		m.addLate()
-		now := m.routers(map[string]string{"edge": "master", "inside": "master", "third": "master"})
+		now := m.awaitRouters(map[string]string{"edge": "master", "inside": "master", "third": "master"})
 		got := pids(now)
 		want := pids(first)
 		same := func(role string) bool { return got[role] == want[role] }
@@ -111,6 +119,6 @@ interval = "100ms"
 			return m.sysctl("net/ipv4/conf/late/arp_ignore") == "1"
 		})
 		m.ip("link", "delete", "late")
-		m.routers(map[string]string{"edge": "master", "inside": "init", "third": "master"})
+		m.awaitRouters(map[string]string{"edge": "master", "inside": "init", "third": "master"})
 	}
 }

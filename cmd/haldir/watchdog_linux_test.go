@@ -38,18 +38,18 @@ func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 			t.Errorf("at the end: %v: %s", err, output)
 		}
 	})
-	m.master(whatever)
+	m.awaitMaster(anyStatus)
 	// timeouts returns the next n watchdog timeouts that are sent to systemd.
 	timeouts := func(n int) (all []string) {
 		t.Helper()
-		bound := time.After(patience)
+		deadline := time.After(patience)
 		for len(all) < n {
 			select {
 			case note := <-notes:
 				if timeout, found := strings.CutPrefix(note, "WATCHDOG_USEC="); found {
 					all = append(all, timeout)
 				}
-			case <-bound:
+			case <-deadline:
 				t.Fatalf("the watchdog's timeouts are %v, want %d of them: %s", all, n, output)
 			}
 		}
@@ -58,7 +58,10 @@ func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 	offAndOn := []string{"0", "30000000"}
 
 	// The new checker deletes the program, before the supervisor becomes the new program.
-	vanishing := fmt.Sprintf("#!/bin/sh\n[ $1 != internal-checker ] || rm %s\nexec %s \"$@\"\n", program, copied)
+	vanishing := fmt.Sprintf(`#!/bin/sh
+[ $1 != internal-checker ] || rm %s
+exec %s "$@"
+`, program, copied)
 	_ = os.Remove(program)
 	if err := os.WriteFile(program, []byte(vanishing), 0o755); err != nil {
 		t.Fatal(err)
@@ -72,8 +75,9 @@ func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 	}
 
 	install(t, program)
-	m.master(func(s api.Status) bool { return s.UpgradeProblem != "" })
-	if status, text := m.run(nil, "upgrade", "--run-dir", m.runDir); status != exitDone {
+	m.awaitMaster(func(s api.Status) bool { return s.UpgradeProblem != "" })
+	status, text = m.run(nil, "upgrade", "--run-dir", m.runDir)
+	if status != exitDone {
 		t.Errorf("upgrade to the same program: exit status %d, %s", status, text)
 	}
 	if got := timeouts(2); !slices.Equal(got, offAndOn) {
