@@ -38,7 +38,8 @@ func (b *backoff) died(life time.Duration) (delay time.Duration, looping bool) {
 	}
 	if b.shortLives > freeRestarts {
 		const maxDoublings = 20 // avoids an overflow
-		doublings := min(b.shortLives-freeRestarts-1, maxDoublings)
+		earlierDelays := b.shortLives - freeRestarts - 1
+		doublings := min(earlierDelays, maxDoublings)
 		delay = min(firstDelay<<doublings, longestDelay)
 	}
 	looping = b.shortLives >= crashLoop || b.unsettledLives >= slowCrashLoop

@@ -60,7 +60,8 @@ func TestBackoff(t *testing.T) {
 func TestBackoffSeesASlowCrashLoop(t *testing.T) {
 	var b backoff
 	for i := 1; i < slowCrashLoop; i++ {
-		if delay, looping := b.died(shortLife); delay != 0 || looping {
+		delay, looping := b.died(shortLife)
+		if delay != 0 || looping {
 			t.Fatalf("death %d: delay %v, looping %v; want none of both", i, delay, looping)
 		}
 	}
@@ -76,7 +77,8 @@ func TestBackoffSeesASlowCrashLoop(t *testing.T) {
 func TestBackoffGrowsNoFurtherThanItsBound(t *testing.T) {
 	var b backoff
 	for range 100 {
-		if delay, _ := b.died(0); delay < 0 || delay > longestDelay {
+		delay, _ := b.died(0)
+		if delay < 0 || delay > longestDelay {
 			t.Fatalf("delay %v after %d short lives, want at most %v", delay, b.shortLives, longestDelay)
 		}
 	}

@@ -119,7 +119,7 @@ func (c *Conn) read() {
 // logEnd logs why a link ended, unless this side ended it.
 func (c *Conn) logEnd(what string, err error) {
 	select {
-	case <-c.closed:
+	case <-c.closed: // the error is expected
 	default:
 		c.log.Warn("link to another process ended", "while", what, "error", err)
 	}

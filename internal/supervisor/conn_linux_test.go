@@ -19,7 +19,7 @@ import (
 // patience bounds every wait of a test.
 const patience = testenv.Patience
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // receive returns the next message.
 func receive(t *testing.T, l Link) Message {
@@ -74,14 +74,15 @@ func newWire(t *testing.T) wire {
 	return w
 }
 
-// conn starts a link on a duplicate of end, like a process that inherits it.
-func conn(t *testing.T, end *os.File) *Conn {
+// openConn starts a link on a duplicate of end, like a process that inherits it.
+func openConn(t *testing.T, end *os.File) *Conn {
 	t.Helper()
 	fd, err := syscall.Dup(int(end.Fd()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := NewConn(os.NewFile(uintptr(fd), end.Name()), quiet())
+	duplicate := os.NewFile(uintptr(fd), end.Name())
+	c, err := NewConn(duplicate, discardLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,8 +90,8 @@ func conn(t *testing.T, end *os.File) *Conn {
 	return c
 }
 
-// links runs a test on both implementations of Link.
-func links(t *testing.T, test func(t *testing.T, a, b Link)) {
+// forEachLink runs a test on both implementations of Link.
+func forEachLink(t *testing.T, test func(t *testing.T, a, b Link)) {
 	t.Run("pipe", func(t *testing.T) {
 		a, b := Pipe()
 		defer a.Close()
@@ -99,7 +100,7 @@ func links(t *testing.T, test func(t *testing.T, a, b Link)) {
 	})
 	t.Run("socket", func(t *testing.T) {
 		w := newWire(t)
-		test(t, conn(t, w.a), conn(t, w.b))
+		test(t, openConn(t, w.a), openConn(t, w.b))
 	})
 }
 
@@ -108,7 +109,7 @@ func TestLinkCarriesMessagesOfAnySizeBothWays(t *testing.T) {
 	if !testenv.Abridged(t) {
 		sizes = append(sizes, 8<<20)
 	}
-	links(t, func(t *testing.T, a, b Link) {
+	forEachLink(t, func(t *testing.T, a, b Link) {
 		for _, size := range sizes {
 			text := strings.Repeat("x", size)
 			send(t, a, "there", "", text)
@@ -120,7 +121,7 @@ func TestLinkCarriesMessagesOfAnySizeBothWays(t *testing.T) {
 }
 
 func TestLinkKeepsTheOrderOfMessages(t *testing.T) {
-	links(t, func(t *testing.T, a, b Link) {
+	forEachLink(t, func(t *testing.T, a, b Link) {
 		const n = 500
 		for i := range n {
 			send(t, a, "n", fmt.Sprint(i), i)
@@ -132,7 +133,7 @@ func TestLinkKeepsTheOrderOfMessages(t *testing.T) {
 }
 
 func TestLinkSendNeverBlocksAndDropsOutdatedMessages(t *testing.T) {
-	links(t, func(t *testing.T, a, b Link) {
+	forEachLink(t, func(t *testing.T, a, b Link) {
 		// The receiver stops reading once it has read ahead as much as it may.
 		for i := range readAhead {
 			send(t, a, "filler", fmt.Sprint(i), i)
@@ -157,7 +158,8 @@ func TestLinkSendNeverBlocksAndDropsOutdatedMessages(t *testing.T) {
 				t.Fatal(err)
 			}
 			var i int
-			if _, err := fmt.Sscan(text, &i); err != nil || i <= newest {
+			_, err := fmt.Sscan(text, &i)
+			if err != nil || i <= newest {
 				t.Fatalf("state %d came after %d (%v)", i, newest, err)
 			}
 			newest = i
@@ -173,7 +175,7 @@ func TestLinkSendNeverBlocksAndDropsOutdatedMessages(t *testing.T) {
 }
 
 func TestLinkIsForManySenders(t *testing.T) {
-	links(t, func(t *testing.T, a, b Link) {
+	forEachLink(t, func(t *testing.T, a, b Link) {
 		const senders, each = 8, 50
 		var all sync.WaitGroup
 		for s := range senders {
@@ -188,8 +190,9 @@ func TestLinkIsForManySenders(t *testing.T) {
 		}
 		next := make([]int, senders)
 		for range senders * each {
+			m := receive(t, b)
 			var got [2]int
-			if err := receive(t, b).Decode(&got); err != nil {
+			if err := m.Decode(&got); err != nil {
 				t.Fatal(err)
 			}
 			sender, number := got[0], got[1]
@@ -203,7 +206,7 @@ func TestLinkIsForManySenders(t *testing.T) {
 }
 
 func TestLinkClose(t *testing.T) {
-	links(t, func(t *testing.T, a, b Link) {
+	forEachLink(t, func(t *testing.T, a, b Link) {
 		for range 2 {
 			if err := a.Close(); err != nil {
 				t.Errorf("closing: %v", err)
@@ -217,7 +220,7 @@ func TestLinkClose(t *testing.T) {
 
 func TestLinkCloseDoesNotWaitForAPeerThatDoesNotRead(t *testing.T) {
 	w := newWire(t) // nothing reads from w.b
-	a := conn(t, w.a)
+	a := openConn(t, w.a)
 	send(t, a, "big", "", strings.Repeat("x", 8<<20))
 	closed := make(chan error)
 	go func() { closed <- a.Close() }()
@@ -233,8 +236,8 @@ func TestLinkCloseDoesNotWaitForAPeerThatDoesNotRead(t *testing.T) {
 
 func TestLinkEndsWhenEveryHolderOfTheOtherEndIsGone(t *testing.T) {
 	w := newWire(t)
-	a := conn(t, w.a)
-	b := conn(t, w.b)
+	a := openConn(t, w.a)
+	b := openConn(t, w.b)
 	_ = b.Close()
 	send(t, a, "x", "", "the supervisor still holds the end")
 	_ = w.b.Close()
@@ -250,8 +253,8 @@ func TestLinkEndsWhenEveryHolderOfTheOtherEndIsGone(t *testing.T) {
 
 func TestSuccessorOfADeadReaderGetsQueuedMessages(t *testing.T) {
 	w := newWire(t)
-	writer := conn(t, w.a)
-	reader := conn(t, w.b)
+	writer := openConn(t, w.a)
+	reader := openConn(t, w.b)
 	send(t, writer, "n", "1", 1)
 	wantMessage(t, reader, "n", 1)
 	_ = reader.Close() // the process died
@@ -262,7 +265,7 @@ func TestSuccessorOfADeadReaderGetsQueuedMessages(t *testing.T) {
 	big := strings.Repeat("x", 3<<20) // too large for the buffer of a socket, so it waits in the writer
 	send(t, writer, "big", "", big)
 
-	successor := conn(t, w.b)
+	successor := openConn(t, w.b)
 	for i := range 3 {
 		wantMessage(t, successor, "n", 10+i)
 	}
@@ -273,7 +276,7 @@ func TestSuccessorOfADeadReaderGetsQueuedMessages(t *testing.T) {
 
 func TestSuccessorOfAReaderThatDiedInAMessageSkipsItsRest(t *testing.T) {
 	w := newWire(t)
-	writer := conn(t, w.a)
+	writer := openConn(t, w.a)
 	big := strings.Repeat("x", 2<<20)
 	send(t, writer, "torn", "", big)
 	// The reader gets one record and dies.
@@ -283,31 +286,32 @@ func TestSuccessorOfAReaderThatDiedInAMessageSkipsItsRest(t *testing.T) {
 		t.Fatalf("read %d bytes: %v", n, err)
 	}
 	send(t, writer, "whole", "", big)
-	successor := conn(t, w.b)
+	successor := openConn(t, w.b)
 	wantMessage(t, successor, "whole", big)
 }
 
 func TestReaderOutlivesAWriterThatDiedInAMessage(t *testing.T) {
 	w := newWire(t)
-	reader := conn(t, w.b)
+	reader := openConn(t, w.b)
 	body := `"` + strings.Repeat("x", 200<<10) + `"`
 	torn, err := json.Marshal(Message{Kind: "torn", Body: json.RawMessage(body)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range records(t, 1, torn)[:3] {
+	beforeDeath := records(t, 1, torn)[:3]
+	for _, r := range beforeDeath {
 		if _, err := w.a.Write(r); err != nil {
 			t.Fatal(err)
 		}
 	}
-	successor := conn(t, w.a)
+	successor := openConn(t, w.a)
 	send(t, successor, "whole", "", "y")
 	wantMessage(t, reader, "whole", "y")
 }
 
 func TestReaderSkipsInvalidRecords(t *testing.T) {
 	w := newWire(t)
-	reader := conn(t, w.b)
+	reader := openConn(t, w.b)
 	invalid := [][]byte{
 		[]byte("x"),
 		bytes.Repeat([]byte{0xff}, 100),
@@ -319,13 +323,15 @@ func TestReaderSkipsInvalidRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	send(t, conn(t, w.a), "fine", "", 1)
+	writer := openConn(t, w.a)
+	send(t, writer, "fine", "", 1)
 	wantMessage(t, reader, "fine", 1)
 }
 
 func TestDecodeNamesTheKind(t *testing.T) {
 	var n int
-	err := Message{Kind: "count", Body: json.RawMessage(`"many"`)}.Decode(&n)
+	m := Message{Kind: "count", Body: json.RawMessage(`"many"`)}
+	err := m.Decode(&n)
 	if err == nil || !strings.Contains(err.Error(), `decoding a "count" message`) {
 		t.Errorf("Decode = %v, want an error that names the kind", err)
 	}
@@ -336,7 +342,8 @@ func TestNewConnRefusesFileThatIsNoSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c, err := NewConn(f, quiet()); err == nil {
+	c, err := NewConn(f, discardLog())
+	if err == nil {
 		_ = c.Close()
 		t.Error("a file was taken for a link")
 	} else if !strings.Contains(err.Error(), os.DevNull) {
@@ -346,8 +353,9 @@ func TestNewConnRefusesFileThatIsNoSocket(t *testing.T) {
 
 // readRecord reads from an end without starting a link.
 func readRecord(end *os.File, into []byte) (int, error) {
-	bound := syscall.NsecToTimeval(int64(patience))
-	if err := syscall.SetsockoptTimeval(int(end.Fd()), syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &bound); err != nil {
+	timeout := syscall.NsecToTimeval(int64(patience))
+	err := syscall.SetsockoptTimeval(int(end.Fd()), syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &timeout)
+	if err != nil {
 		return 0, err
 	}
 	return end.Read(into)

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -16,7 +15,7 @@ import (
 // The supervisor closes a deposit when the next speaker has started, not when the owner dies.
 func TestDepositOutlivesItsOwner(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
-	locked := func() (*os.File, error) {
+	tryLock := func() (*os.File, error) {
 		f, err := os.Create(path)
 		if err != nil {
 			t.Fatal(err)
@@ -28,23 +27,23 @@ func TestDepositOutlivesItsOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := supervisor{deposit: ours}
-	f, err := locked()
+	f, err := tryLock()
 	if err != nil {
 		t.Fatal(err)
 	}
 	speaker := &Inherited{deposit: int(theirs)}
 	speaker.Deposit(int(f.Fd()))
-	if err := errors.Join(f.Close(), syscall.Close(int(theirs))); err != nil {
-		t.Fatal(err)
-	}
-	if g, err := locked(); !errors.Is(err, syscall.EWOULDBLOCK) {
+	testenv.Must(t, f.Close())
+	testenv.Must(t, syscall.Close(int(theirs)))
+	g, err := tryLock()
+	if !errors.Is(err, syscall.EWOULDBLOCK) {
 		t.Errorf("a lock that was deposited is free: %v", err)
 	} else {
 		_ = g.Close()
 	}
 	s.replaceDeposit(0)
 	testenv.Await(t, "the end of the deposit", func() bool {
-		g, err := locked()
+		g, err := tryLock()
 		_ = g.Close()
 		return err == nil
 	})
@@ -52,7 +51,7 @@ func TestDepositOutlivesItsOwner(t *testing.T) {
 
 func TestSpeakerCanDeposit(t *testing.T) {
 	s := newStage(t)
-	speaker, _, _ := s.play()
+	speaker, _, _ := s.startAndAwait()
 	to, err := os.Readlink(inheritedBy(t, speaker, depositVariable))
 	if !strings.HasPrefix(to, "socket:") {
 		t.Errorf("the speaker deposits at %q (%v), want a socket", to, err)
@@ -63,10 +62,12 @@ func TestSpeakerCanDeposit(t *testing.T) {
 func inheritedBy(t *testing.T, pid int, variable string) string {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	_, fd, found := bytes.Cut(text, []byte("\x00"+variable+"="))
+	testenv.Must(t, err)
+	const separator = "\x00"
+	_, rest, found := strings.Cut(string(text), separator+variable+"=")
 	if !found {
-		t.Fatalf("process %d has no %s (%v)", pid, variable, err)
+		t.Fatalf("process %d has no %s", pid, variable)
 	}
-	fd, _, _ = bytes.Cut(fd, []byte{0})
+	fd, _, _ := strings.Cut(rest, separator)
 	return fmt.Sprintf("/proc/%d/fd/%s", pid, fd)
 }

@@ -24,7 +24,8 @@ const detachedOutput = 3
 // It returns the file whose content the other process reads as Detached.Output. The programs that
 // the caller starts do not inherit any of these files.
 func Attach(files int) *os.File {
-	for fd := detachedOutput; fd <= detachedOutput+files; fd++ {
+	lastFile := detachedOutput + files
+	for fd := detachedOutput; fd <= lastFile; fd++ {
 		syscall.CloseOnExec(fd)
 	}
 	return os.NewFile(detachedOutput, "output")
@@ -38,7 +39,8 @@ func Detach(path string, args []string, files ...*os.File) (*Detached, error) {
 	}
 	output, write, err := os.Pipe()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("starting %s: %w", path, err), input.Close(), hold.Close())
+		err = fmt.Errorf("starting %s: %w", path, err)
+		return nil, errors.Join(err, input.Close(), hold.Close())
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Dir = "/"
@@ -49,7 +51,8 @@ func Detach(path string, args []string, files ...*os.File) (*Detached, error) {
 	_ = input.Close()
 	_ = write.Close()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("starting %s: %w", path, err), hold.Close(), output.Close())
+		err = fmt.Errorf("starting %s: %w", path, err)
+		return nil, errors.Join(err, hold.Close(), output.Close())
 	}
 	go func() { _ = cmd.Wait() }() // the caller sees the end of the output
 	return &Detached{Hold: hold, Output: output}, nil

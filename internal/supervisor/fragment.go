@@ -9,8 +9,9 @@ import "encoding/binary"
 const (
 	headerSize = 12
 	recordSize = 32 << 10
-	// maxRecords limits the memory that one message can take.
-	maxRecords = 64 << 20 / recordSize
+	// maxMessageSize limits the memory that one message can take.
+	maxMessageSize = 64 << 20
+	maxRecords     = maxMessageSize / recordSize
 )
 
 // fragments splits a message into records, and calls write for each of them.
@@ -18,7 +19,8 @@ func fragments(number uint32, data []byte, write func([]byte) error) error {
 	const room = recordSize - headerSize
 	count := (len(data) + room - 1) / room // rounded up
 	count = max(count, 1)                  // an empty message needs a record too
-	buf := make([]byte, 0, min(recordSize, headerSize+len(data)))
+	longestRecord := headerSize + min(len(data), room)
+	buf := make([]byte, 0, longestRecord)
 	for i := range count {
 		start := i * room
 		end := min(start+room, len(data))

@@ -41,7 +41,8 @@ func TestFragmentsRoundTrip(t *testing.T) {
 	}
 	for _, test := range tests {
 		pattern := []byte("haldir!")
-		data := bytes.Repeat(pattern, test.size/len(pattern)+1)
+		repeats := test.size/len(pattern) + 1
+		data := bytes.Repeat(pattern, repeats)
 		data = data[:test.size]
 		all := records(t, 7, data)
 		if len(all) != test.records {
@@ -76,7 +77,8 @@ func TestFragmentsStopAtAnError(t *testing.T) {
 
 func TestAssemblerSkipsTornMessages(t *testing.T) {
 	const room = recordSize - headerSize
-	const threeRecords, twoRecords = 2*room + 5, room + 1
+	const threeRecords = 2*room + 5
+	const twoRecords = room + 1
 	textA := strings.Repeat("a", threeRecords)
 	textB := strings.Repeat("b", threeRecords)
 	textC := strings.Repeat("c", threeRecords)
@@ -123,7 +125,8 @@ func TestAssemblerRefusesCountsOutOfRange(t *testing.T) {
 		r = binary.BigEndian.AppendUint32(r, count)
 		r = append(r, "data"...)
 		var a assembler
-		if data, ok := a.add(r); ok || a.data != nil {
+		data, ok := a.add(r)
+		if ok || a.data != nil {
 			t.Errorf("a message of %d records: %q is kept", count, data)
 		}
 	}
@@ -141,14 +144,16 @@ func FuzzAssembler(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte, size uint16) {
 		var a assembler
 		fed := 0
-		for part := range slices.Chunk(in, max(1, int(size))) {
+		partSize := max(1, int(size))
+		for part := range slices.Chunk(in, partSize) {
 			fed += len(part)
 			data, ok := a.add(part)
 			if !ok && data != nil {
 				t.Fatal("data of a message that is not whole")
 			}
-			if len(data)+len(a.data) > fed {
-				t.Fatalf("%d bytes were fed, %d are held or came out", fed, len(data)+len(a.data))
+			assembled := len(data) + len(a.data)
+			if assembled > fed {
+				t.Fatalf("%d bytes were fed, %d are held or came out", fed, assembled)
 			}
 			if a.next > a.count || a.count > maxRecords {
 				t.Fatalf("at record %d of %d", a.next, a.count)

@@ -66,7 +66,8 @@ func (h *hangDetector) checkHang(now, late time.Duration, readActivity func() ac
 	}
 	// If this check itself is late, the machine was suspended or has no free CPU. The process then gets extra time
 	// equal to the delay, because it might have been delayed for longer than the supervisor.
-	if delay := now - planned; delay > 2*recheckInterval {
+	delay := now - planned
+	if delay > 2*recheckInterval {
 		h.graceUntil = now + min(delay, busyTimeout)
 		h.asleepChecks = 0
 	}
@@ -131,7 +132,9 @@ func (s *supervisor) killHung() time.Duration {
 			}
 			return found
 		}
-		if c.hang.checkHang(now, now-due, readActivity) {
+		late := now - due
+		hangs := c.hang.checkHang(now, late, readActivity)
+		if hangs {
 			c.hung = true
 			silent := s.pulse.sinceBeat(role).Round(time.Millisecond)
 			s.Log.Error("process hangs: replacing it", "role", role, "pid", c.PID, "silent", silent)

@@ -16,20 +16,21 @@ func TestProcessThatHangsIsReplacedLikeOneThatDied(t *testing.T) {
 		t.Run(string(victim), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
-			s.play()
-			before := s.started(victim)
+			s.startAndAwait()
+			before := s.startedPIDs(victim)
 			began := time.Now()
 			if err := syscall.Kill(before[0], syscall.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
-			next := s.successor(victim, before...)
-			c := s.told("the director to be told of the successor", victim, func(c Child) bool { return c.PID == next })
+			next := s.awaitSuccessor(victim, before...)
+			c := s.awaitChild("the director to be told of the successor", victim, hasPID(next))
 			if c.Restarts != 1 || !strings.Contains(c.LastExit, "it hung") {
 				t.Errorf("the director got %+v, want one restart of a process that hung", c)
 			}
 			// The role counts as down since the process was suspended, not since it was killed.
-			if c.Down < 200*time.Millisecond || c.Down > time.Since(began)+time.Second {
-				t.Errorf("the role was down for %v of %v", c.Down, time.Since(began))
+			elapsed := time.Since(began)
+			if c.Down < 200*time.Millisecond || c.Down > elapsed+time.Second {
+				t.Errorf("the role was down for %v of %v", c.Down, elapsed)
 			}
 		})
 	}
@@ -50,9 +51,11 @@ func TestActivityOfAProcess(t *testing.T) {
 	for name, test := range tests {
 		cmd := exec.Command(test.command[0], test.command[1:]...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: test.traced}
-		if err := cmd.Start(); errors.Is(err, syscall.EPERM) {
+		err := cmd.Start()
+		if errors.Is(err, syscall.EPERM) {
 			t.Skip("no process may be traced here")
-		} else if err != nil {
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		end := time.Now().Add(patience)

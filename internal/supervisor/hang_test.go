@@ -14,8 +14,8 @@ type watched struct {
 	doing activity
 }
 
-// until checks the process at the required times, until end or until the process is found to hang.
-func (w *watched) until(end time.Duration) (hung bool) {
+// checkUntil checks the process at the required times, until end or until the process is found to hang.
+func (w *watched) checkUntil(end time.Duration) (hung bool) {
 	for w.now < end && !hung {
 		next := min(w.nextCheck, end)
 		w.now = max(w.now+ms, next)
@@ -29,8 +29,9 @@ func alwaysAsleep() activity { return asleep }
 
 func TestIdleProcessWithoutHeartbeatIsHung(t *testing.T) {
 	w := &watched{}
-	hung := w.until(time.Minute)
-	if !hung || w.now > time.Second+3*recheckInterval {
+	hung := w.checkUntil(time.Minute)
+	inTime := w.now <= time.Second+3*recheckInterval
+	if !hung || !inTime {
 		t.Errorf("replaced after %v, want soon after a second", w.now)
 	}
 }
@@ -39,7 +40,8 @@ func TestSuspendedMachineIsNoHang(t *testing.T) {
 	w := &watched{now: 900 * ms}
 	for range 100 { // the supervisor was suspended too
 		w.now += time.Minute
-		if w.checkHang(w.now, w.now-time.Second, alwaysAsleep) {
+		late := w.now - time.Second
+		if w.checkHang(w.now, late, alwaysAsleep) {
 			t.Fatal("a process was replaced by a supervisor that has just woken up")
 		}
 	}
@@ -66,7 +68,7 @@ func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 			}
 		}
 		resumed := w.now
-		hung := w.until(time.Minute)
+		hung := w.checkUntil(time.Minute)
 		grace := w.now - resumed
 		inTime := grace >= delay && grace <= delay+3*recheckInterval
 		if !hung || !inTime {
@@ -85,7 +87,7 @@ func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
 	}
 	for name, test := range tests {
 		w := &watched{doing: test.doing}
-		hung := w.until(time.Hour)
+		hung := w.checkUntil(time.Hour)
 		wantHung := test.until > 0
 		if hung != wantHung {
 			t.Errorf("%s: replaced: %v, want %v", name, hung, wantHung)
@@ -103,14 +105,18 @@ func TestPausesBetweenHangsGrow(t *testing.T) {
 	var last, pause time.Duration
 	for n := range 2 * maxSeries {
 		start := w.now
-		for hung := false; !hung; {
+		due := start + ms
+		hung := false
+		for !hung {
 			w.now += recheckInterval
-			hung = w.checkHang(w.now, w.now-start-ms, alwaysAsleep)
+			late := w.now - due
+			hung = w.checkHang(w.now, late, alwaysAsleep)
 		}
 		last = pause
 		pause = w.now - start
 		mustGrow := n > 0 && n < maxSeries
-		if mustGrow && pause < last*3/2 {
+		grewByHalf := pause >= last*3/2
+		if mustGrow && !grewByHalf {
 			t.Errorf("process %d was replaced after %v, its predecessor after %v", n+1, pause, last)
 		}
 	}

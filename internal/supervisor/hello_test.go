@@ -38,7 +38,8 @@ func TestNewHelloReadsItsEnvironment(t *testing.T) {
 	name, value, _ := strings.Cut(DiedEnvironment(died), "=")
 	t.Setenv(name, value)
 	h := NewHello()
-	if h.PID != os.Getpid() || h.Down < time.Minute || h.Down > 2*time.Minute {
+	downForAMinute := h.Down >= time.Minute && h.Down <= 2*time.Minute
+	if h.PID != os.Getpid() || !downForAMinute {
 		t.Errorf("NewHello = %+v, want process %d, down for a minute", h, os.Getpid())
 	}
 }

@@ -38,6 +38,23 @@ const (
 	linksIndex // the first end of the first link
 )
 
+// endsPerLink is the number of descriptors that each link has in ExecState.Files.
+const endsPerLink = 2
+
+// parseExecState reads the value of execStateVariable.
+func parseExecState(text string) (ExecState, error) {
+	var state ExecState
+	if err := json.Unmarshal([]byte(text), &state); err != nil {
+		return ExecState{}, err
+	}
+	links := len(peers[Director])
+	want := linksIndex + endsPerLink*links
+	if len(state.Files) != want {
+		return ExecState{}, fmt.Errorf("%d descriptors instead of %d", len(state.Files), want)
+	}
+	return state, nil
+}
+
 // descriptors returns all descriptors that the next program inherits.
 func (e ExecState) descriptors() []int {
 	all := append([]int{e.Pulse, e.Deposit, e.Memory}, e.Files...)
@@ -62,6 +79,7 @@ func (s *supervisor) become() error {
 		Memory:   int(s.memory),
 	}
 	own, err := s.director.descriptor()
+	failures := []error{err}
 	for _, peer := range peers[Director] {
 		peerEnd := own // connect has taken the supervisor's end out of s.ends
 		if peer != Supervisor {
@@ -72,12 +90,14 @@ func (s *supervisor) become() error {
 	}
 
 	for _, fd := range state.descriptors() {
-		_, fcntlErr := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // keeps it open in the new program
-		err = errors.Join(err, os.NewSyscallError("fcntl", fcntlErr))
-		defer syscall.CloseOnExec(fd)
+		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // keeps it open in the new program
+		failures = append(failures, os.NewSyscallError("fcntl", err))
+		defer syscall.CloseOnExec(fd) // runs only if the new program does not
 	}
-	text, encodeErr := json.Marshal(state)
-	err = errors.Join(err, encodeErr)
+	text, err := json.Marshal(state)
+	failures = append(failures, err)
+
+	err = errors.Join(failures...)
 	if err == nil {
 		err = s.Become(execStateVariable + "=" + string(text))
 	}
@@ -92,12 +112,7 @@ func (s *supervisor) adopt() (bool, error) {
 		return false, nil
 	}
 	_ = os.Unsetenv(execStateVariable)
-	var state ExecState
-	err := json.Unmarshal([]byte(text), &state)
-	want := linksIndex + 2*len(peers[Director])
-	if err == nil && len(state.Files) != want {
-		err = fmt.Errorf("%d descriptors instead of %d", len(state.Files), want)
-	}
+	state, err := parseExecState(text)
 	if err != nil {
 		return false, fmt.Errorf("taking over from the previous program: %w", err)
 	}
@@ -105,14 +120,18 @@ func (s *supervisor) adopt() (bool, error) {
 	for _, fd := range state.descriptors() {
 		syscall.CloseOnExec(fd)
 	}
-	file := func(i int, name string) *os.File { return os.NewFile(uintptr(state.Files[i]), name) }
+	file := func(i int, name string) *os.File {
+		fd := state.Files[i]
+		return os.NewFile(uintptr(fd), name)
+	}
 	s.lock = file(lockIndex, "lock")
 	s.lifeline = file(lifelineIndex, "lifeline")
 	s.lifelineWriter = file(lifelineWriterIndex, "lifeline")
-	for i, peer := range peers[Director] {
-		ends := state.Files[linksIndex+2*i:]
+	ends := state.Files[linksIndex:]
+	for _, peer := range peers[Director] {
 		s.ends[Director][peer] = descriptor(ends[0])
 		s.ends[peer][Director] = descriptor(ends[1])
+		ends = ends[endsPerLink:]
 	}
 	s.pulseFile = descriptor(state.Pulse)
 	s.deposit = descriptor(state.Deposit)
@@ -122,8 +141,11 @@ func (s *supervisor) adopt() (bool, error) {
 	if state.Pulse == 0 {
 		s.openPulse()
 		program = withoutPulse
-	} else if s.pulse, err = mapPulse(state.Pulse); err != nil {
-		return false, err
+	} else {
+		s.pulse, err = mapPulse(state.Pulse)
+		if err != nil {
+			return false, err
+		}
 	}
 	for _, c := range state.Children {
 		if s.children[c.Role] == nil || c.PID == 0 {
@@ -167,7 +189,8 @@ const depositVariable = "HALDIR_DEPOSIT"
 // copy earlier. If there is no deposit, the only effect is that this process takes longer to exit.
 func (in *Inherited) Deposit(fd int) {
 	if in.deposit != 0 {
-		_ = syscall.Sendmsg(in.deposit, []byte{0}, syscall.UnixRights(fd), nil, syscall.MSG_DONTWAIT)
+		dummyData := []byte{0}
+		_ = syscall.Sendmsg(in.deposit, dummyData, syscall.UnixRights(fd), nil, syscall.MSG_DONTWAIT)
 	}
 }
 

@@ -31,9 +31,8 @@ func InvocationOf(pid int) (Invocation, error) {
 	if err := cmp.Or(argsErr, envErr, dirErr, programErr); err != nil {
 		return Invocation{}, fmt.Errorf("reading how process %d was started: %w", pid, err)
 	}
-	// The name has this suffix if an update has replaced the file.
 	i := Invocation{
-		Program: strings.TrimSuffix(program, " (deleted)"),
+		Program: strings.TrimSuffix(program, " (deleted)"), // the suffix appears if an update has replaced the file
 		Args:    splitAtNUL(args),
 		Dir:     dir,
 	}

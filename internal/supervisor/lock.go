@@ -25,7 +25,9 @@ func Lock(dir string) (*os.File, error) { return LockAs(dir, lockName) }
 // relock locks a run directory again if another program has removed the lock file, and returns the lock to keep.
 // Without the lock file, a second node could start while this one runs.
 func relock(lock *os.File, dir string) *os.File {
-	if _, err := os.Lstat(filepath.Join(dir, lockName)); !errors.Is(err, fs.ErrNotExist) {
+	_, err := os.Lstat(filepath.Join(dir, lockName))
+	removed := errors.Is(err, fs.ErrNotExist)
+	if !removed {
 		return lock
 	}
 	next, err := Lock(dir)

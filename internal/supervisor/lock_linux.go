@@ -17,7 +17,7 @@ import (
 // LockAs is like Lock, but uses the lock file with the given name. It is for parts of a node that need a separate lock.
 func LockAs(dir, name string) (*os.File, error) {
 	path := filepath.Join(dir, name)
-	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() { // not made by haldir
+	if isIrregularFile(path) { // not made by haldir
 		if _, err := statefile.SetAside(path); err != nil {
 			return nil, fmt.Errorf("locking the run directory: %w", err)
 		}
@@ -44,7 +44,7 @@ func LockAs(dir, name string) (*os.File, error) {
 // no lock itself.
 func Locked(dir, name string) (bool, error) {
 	path := filepath.Join(dir, name)
-	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+	if isIrregularFile(path) {
 		return false, nil
 	}
 	f, err := os.Open(path)
@@ -59,5 +59,12 @@ func Locked(dir, name string) (bool, error) {
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock); err != nil {
 		return false, fmt.Errorf("checking whether the run directory %s is in use: %w", dir, err)
 	}
-	return lock.Type != unix.F_UNLCK, nil
+	held := lock.Type != unix.F_UNLCK
+	return held, nil
+}
+
+// isIrregularFile reports whether path exists, but is not a regular file.
+func isIrregularFile(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && !info.Mode().IsRegular()
 }

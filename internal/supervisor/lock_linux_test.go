@@ -11,7 +11,8 @@ func TestLockIsVisibleUntilItIsClosed(t *testing.T) {
 	expect := func(when string, want bool) {
 		t.Helper()
 		for range 2 { // Locked must not change the lock
-			if got, err := Locked(dir, "part"); err != nil || got != want {
+			got, err := Locked(dir, "part")
+			if err != nil || got != want {
 				t.Errorf("%s: Locked = %v, %v; want %v", when, got, err, want)
 			}
 		}
@@ -50,13 +51,15 @@ func TestWantedIsTheTimeOfTheLastRefusal(t *testing.T) {
 	}
 	defer lock.Close()
 	killed := time.Now()
-	if tried, err := Wanted(dir); err != nil || tried.After(killed) {
+	tried, err := Wanted(dir)
+	if err != nil || tried.After(killed) {
 		t.Errorf("before any attempt: %v, %v", tried, err)
 	}
 	if _, err := Lock(dir); !errors.Is(err, ErrLocked) {
 		t.Fatalf("the second Lock: %v, want %v", err, ErrLocked)
 	}
-	if tried, err := Wanted(dir); err != nil || !tried.After(killed) {
+	tried, err = Wanted(dir)
+	if err != nil || !tried.After(killed) {
 		t.Errorf("an attempt was made after %v, but: %v, %v", killed, tried, err)
 	}
 }

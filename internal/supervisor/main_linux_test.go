@@ -63,7 +63,7 @@ func act(role Role) int {
 		line, _ := json.Marshal(e)
 		_, _ = os.Stdout.Write(append(line, '\n'))
 	}
-	in, err := Inherit(role, quiet())
+	in, err := Inherit(role, discardLog())
 	if err != nil {
 		report(event{What: err.Error()})
 		return 3
@@ -114,7 +114,7 @@ func act(role Role) int {
 			}
 			report(event{What: "term"})
 			switch os.Getenv(onTermVariable) {
-			case "hang":
+			case "hang": // keep running
 			case "fail":
 				return 1
 			case "ask":
@@ -133,12 +133,14 @@ func act(role Role) int {
 			case KindHello:
 				_ = in.Links[a.peer].Send("known", "", os.Getpid())
 				var from Hello
-				if speakerToDirector && a.m.Decode(&from) == nil {
+				err := a.m.Decode(&from)
+				if err == nil && speakerToDirector {
 					sendReady(from.PID)
 				}
 			case "known":
 				var pid int
-				if speakerToDirector && a.m.Decode(&pid) == nil {
+				err := a.m.Decode(&pid)
+				if err == nil && speakerToDirector {
 					sendReady(pid)
 				}
 			case "question":
@@ -167,7 +169,7 @@ func actSupervisor() int {
 		},
 		Stop:   signals.Stop,
 		Reload: signals.Reload,
-		Log:    quiet(),
+		Log:    discardLog(),
 	})
 	s.trialPeriod = 10 * time.Millisecond
 	s.speakerTimeout = patience
@@ -182,7 +184,11 @@ func actSupervisor() int {
 func actor(role Role, out *os.File, onTerm string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe")
 	// With the race detector, each process would sleep for a second at its end.
-	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", actVariable+"="+string(role), onTermVariable+"="+onTerm)
+	cmd.Env = append(os.Environ(),
+		"GORACE=atexit_sleep_ms=0",
+		actVariable+"="+string(role),
+		onTermVariable+"="+onTerm,
+	)
 	cmd.Stdout = out
 	cmd.Stderr = os.Stderr
 	return cmd

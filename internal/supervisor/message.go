@@ -23,7 +23,8 @@ func parseMessage(data []byte) (m Message, err error) {
 	rest, hasSuffix := bytes.CutSuffix(rest, []byte(`}`))
 	kind, body, hasBody := bytes.Cut(rest, []byte(`","body":`))
 	outboxForm := hasPrefix && hasSuffix && hasBody
-	if outboxForm && !bytes.ContainsAny(kind, `"\`) {
+	plainKind := !bytes.ContainsAny(kind, `"\`) // one JSON string, without escapes
+	if outboxForm && plainKind {
 		return Message{Kind: string(kind), Body: body}, nil
 	}
 	err = json.Unmarshal(data, &m)
@@ -102,10 +103,14 @@ func Restarted() bool { return os.Getenv(diedVariable) != "" }
 // hello returns the hello of a process. The argument died is the value of diedVariable, which may be empty.
 func hello(pid int, died string, now time.Time) Hello {
 	h := Hello{PID: pid}
-	if ns, err := strconv.ParseInt(died, 10, 64); err == nil {
-		if down := now.Sub(time.Unix(0, ns)); down > 0 && down < maxDown {
-			h.Down = down
-		}
+	ns, err := strconv.ParseInt(died, 10, 64)
+	if err != nil {
+		return h
+	}
+	diedAt := time.Unix(0, ns)
+	down := now.Sub(diedAt)
+	if down > 0 && down < maxDown {
+		h.Down = down
 	}
 	return h
 }

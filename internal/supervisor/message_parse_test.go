@@ -19,12 +19,12 @@ func TestMessageIsParsedLikeJSON(t *testing.T) {
 	}
 	for _, text := range texts {
 		var want Message
-		invalid := json.Unmarshal([]byte(text), &want)
+		wantErr := json.Unmarshal([]byte(text), &want)
 		got, err := parseMessage([]byte(text))
 		parsed := err == nil
-		valid := invalid == nil
+		valid := wantErr == nil
 		if parsed != valid || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %q, %v; want %q, %v", text, got, err, want, invalid)
+			t.Errorf("%s: got %q, %v; want %q, %v", text, got, err, want, wantErr)
 		}
 	}
 }

@@ -44,8 +44,9 @@ func OpenNumbers(path string) (Numbers, error) {
 	// Writing reserves the memory. If the tmpfs were full at a later write, the kernel would end this process. Two
 	// processes might write at the same time, and then the file is longer than necessary.
 	const size = maxNumbers * int(unsafe.Sizeof(entry{}))
-	missing := max(0, size-int(info.Size()))
-	if _, err := f.Write(make([]byte, missing)); err != nil {
+	missing := size - int(info.Size())
+	zeros := make([]byte, max(0, missing))
+	if _, err := f.Write(zeros); err != nil {
 		return failed(err)
 	}
 	memory, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -72,7 +73,8 @@ func (n Numbers) Place(name string) *atomic.Uint64 {
 func (n Numbers) place(hash uint64) *atomic.Uint64 {
 	attempts := uint64(min(maxProbes, len(n)))
 	for i := range attempts {
-		e := &n[(hash+i)%maxNumbers]
+		slot := (hash + i) % maxNumbers
+		e := &n[slot]
 		if e.name.Load() == hash {
 			return &e.number
 		}
@@ -88,7 +90,8 @@ func (n Numbers) All() map[uint64]uint64 {
 	all := make(map[uint64]uint64)
 	for i := range n {
 		if number := n[i].number.Load(); number != 0 {
-			all[n[i].name.Load()] = number
+			hash := n[i].name.Load()
+			all[hash] = number
 		}
 	}
 	return all

@@ -39,7 +39,8 @@ func TestNumbersOutliveTheirProcess(t *testing.T) {
 		t.Errorf("another process reads %d while both run, want 2", got)
 	}
 	for i := range uint64(3 * maxNumbers) { // more than fit
-		next.Place(strconv.FormatUint(i, 10)).Store(i + 3)
+		name := strconv.FormatUint(i, 10)
+		next.Place(name).Store(i + 3) // never the value of own
 	}
 	if got := own.Load(); got != 2 {
 		t.Errorf("a full file has changed a number from 2 to %d", got)
@@ -47,7 +48,8 @@ func TestNumbersOutliveTheirProcess(t *testing.T) {
 	if err := os.Truncate(path, 100); err != nil {
 		t.Fatal(err)
 	}
-	if got := open().Place("unknown").Load(); got != 0 {
+	damaged := open()
+	if got := damaged.Place("unknown").Load(); got != 0 {
 		t.Errorf("a damaged file has %d for a new name", got)
 	}
 }

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,8 +16,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// supervise starts a supervisor of actors as a separate process of the user uid.
-func supervise(t *testing.T, uid uint32) (*audience, *exec.Cmd) {
+// sameUser is the uid with which startSupervisor keeps the user of the test.
+const sameUser = 0
+
+// startSupervisor starts a supervisor of actors as a separate process of the user uid.
+func startSupervisor(t *testing.T, uid uint32) (*audience, *exec.Cmd) {
 	t.Helper()
 	a := newAudience(t)
 	cmd := actor(Supervisor, a.out, "")
@@ -25,11 +29,13 @@ func supervise(t *testing.T, uid uint32) (*audience, *exec.Cmd) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(runDir) })
-	if err := os.Chown(runDir, int(uid), -1); uid != 0 && err != nil {
+	const sameGroup = -1
+	err = os.Chown(runDir, int(uid), sameGroup)
+	if uid != sameUser && err != nil {
 		t.Fatal(err)
 	}
 	cmd.Env = append(cmd.Env, runDirVariable+"="+runDir)
-	if uid != 0 {
+	if uid != sameUser {
 		cmd.Dir = "/"
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 	}
@@ -39,20 +45,20 @@ func supervise(t *testing.T, uid uint32) (*audience, *exec.Cmd) {
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
-		a.end()
+		a.awaitNoActors()
 	})
 	return a, cmd
 }
 
 func TestDeathOfTheSupervisorIsSeenByAll(t *testing.T) {
-	a, cmd := supervise(t, 0)
+	a, cmd := startSupervisor(t, sameUser)
 	pids := make(map[Role]int)
 	for _, role := range []Role{Speaker, Director, Checker} {
-		pids[role] = a.successor(role)
+		pids[role] = a.awaitSuccessor(role)
 	}
 	kill(t, cmd.Process.Pid)
 	for role, pid := range pids {
-		a.wait("the "+string(role)+" to see it", func(e event) bool {
+		a.awaitEvent("the "+string(role)+" to see it", func(e event) bool {
 			return e.PID == pid && e.What == "orphaned"
 		})
 	}
@@ -61,7 +67,7 @@ func TestDeathOfTheSupervisorIsSeenByAll(t *testing.T) {
 func TestOnlySpeakerHasRealTimeScheduling(t *testing.T) {
 	testenv.Root(t)
 	s := newStage(t)
-	speaker, director, checker := s.play()
+	speaker, director, checker := s.startAndAwait()
 	tests := []struct {
 		role   Role
 		pid    int
@@ -87,8 +93,10 @@ func TestOnlySpeakerHasRealTimeScheduling(t *testing.T) {
 			}
 		}
 		if test.told != "" {
-			s.told("the policy of the "+string(test.role)+", "+test.told, test.role, func(c Child) bool {
-				return strings.HasPrefix(c.Scheduling, test.told) && !strings.Contains(c.Scheduling, "refused")
+			what := fmt.Sprintf("the policy of the %s, %s", test.role, test.told)
+			s.awaitChild(what, test.role, func(c Child) bool {
+				refused := strings.Contains(c.Scheduling, "refused")
+				return strings.HasPrefix(c.Scheduling, test.told) && !refused
 			})
 		}
 	}
@@ -113,18 +121,18 @@ func threads(t *testing.T, pid int) []int {
 
 func TestRefusalOfRealTimeIsReported(t *testing.T) {
 	const nobody = 65534
-	uid := uint32(0)
+	uid := uint32(sameUser)
 	if os.Geteuid() == 0 {
 		uid = nobody
 	}
-	a, _ := supervise(t, uid)
-	c := a.told("the speaker's scheduling", Speaker, func(c Child) bool { return c.PID != 0 })
+	a, _ := startSupervisor(t, uid)
+	c := a.awaitChild("the speaker's scheduling", Speaker, isRunning)
 	ordinary := strings.HasPrefix(c.Scheduling, "ordinary, nice ")
 	refused := strings.Contains(c.Scheduling, "real-time scheduling refused: operation not permitted")
 	if !ordinary || !refused {
 		t.Errorf("the director got %q, want an ordinary policy and the refusal", c.Scheduling)
 	}
-	c = a.told("the checker's scheduling", Checker, func(c Child) bool { return c.PID != 0 })
+	c = a.awaitChild("the checker's scheduling", Checker, isRunning)
 	if strings.Contains(c.Scheduling, "refused") {
 		t.Errorf("the director got %q for a checker that requested no policy", c.Scheduling)
 	}
@@ -133,7 +141,7 @@ func TestRefusalOfRealTimeIsReported(t *testing.T) {
 func TestInheritRefusesProcessOfAnotherRole(t *testing.T) {
 	for _, value := range []string{"", string(Director)} {
 		t.Setenv(roleVariable, value)
-		in, err := Inherit(Speaker, quiet())
+		in, err := Inherit(Speaker, discardLog())
 		if err == nil {
 			in.Close()
 		}
@@ -145,7 +153,7 @@ func TestInheritRefusesProcessOfAnotherRole(t *testing.T) {
 
 func TestInheritNamesTheMissingLink(t *testing.T) {
 	a := newAudience(t)
-	defer a.end()
+	defer a.awaitNoActors()
 	cmd := actor(Speaker, a.out, "")
 	cmd.Env = append(cmd.Env, roleVariable+"="+string(Speaker))
 	null, err := os.Open(os.DevNull)
@@ -159,7 +167,7 @@ func TestInheritNamesTheMissingLink(t *testing.T) {
 	if !errors.As(err, &exit) || exit.ExitCode() != 3 {
 		t.Errorf("a speaker without a link ended with %v, want exit status 3", err)
 	}
-	a.wait("the error", func(e event) bool {
+	a.awaitEvent("the error", func(e event) bool {
 		return strings.Contains(e.What, "inheriting the link to the director")
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// drained removes all messages from the outbox, and returns them as "kind:body".
-func drained(t *testing.T, o *outbox) []string {
+// drain removes all messages from the outbox, and returns them as "kind:body".
+func drain(t *testing.T, o *outbox) []string {
 	t.Helper()
 	var got []string
 	for o.queue.Len() > 0 {
@@ -62,7 +62,7 @@ func TestOutboxKeepsTheNewestOfAKindAndKey(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := drained(t, o); !slices.Equal(got, test.want) {
+			if got := drain(t, o); !slices.Equal(got, test.want) {
 				t.Errorf("delivered %q, want %q", got, test.want)
 			}
 			if len(o.waiting) != 0 {
@@ -79,7 +79,7 @@ func TestOutboxKeepsTakenMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := []string{fmt.Sprintf("a:%d", i)}
-		if got := drained(t, o); !slices.Equal(got, want) {
+		if got := drain(t, o); !slices.Equal(got, want) {
 			t.Errorf("delivered %q, want %q", got, want)
 		}
 	}
@@ -88,7 +88,8 @@ func TestOutboxKeepsTakenMessage(t *testing.T) {
 func TestOutboxIsBoundedByItsNames(t *testing.T) {
 	o := newOutbox()
 	for i := range 10_000 {
-		if err := o.put("verdict", fmt.Sprint(i%10), i); err != nil {
+		key := fmt.Sprint(i % 10)
+		if err := o.put("verdict", key, i); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -133,7 +134,7 @@ func TestOutboxRefusesBodyThatCannotBeEncoded(t *testing.T) {
 	if err := o.put("a", "", func() {}); err == nil {
 		t.Error("a function was accepted as a body")
 	}
-	if got := drained(t, o); len(got) != 0 {
+	if got := drain(t, o); len(got) != 0 {
 		t.Errorf("delivered %q, want nothing", got)
 	}
 }

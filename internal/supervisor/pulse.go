@@ -47,8 +47,10 @@ func (p *Pulse) Beat(role Role, within time.Duration) {
 		return
 	}
 	now := p.clock()
-	p.of(role).at.Store(int64(now))
-	p.of(role).due.Store(int64(now + within))
+	due := now + within
+	b := p.of(role)
+	b.at.Store(int64(now))
+	b.due.Store(int64(due))
 }
 
 // Timer returns a timer for a loop that sends or checks heartbeats. It fires at once, for the first heartbeat.
@@ -68,13 +70,20 @@ func (p *Pulse) Late(role Role) time.Duration {
 	if p == nil || p.due(role) == 0 {
 		return 0
 	}
-	return max(0, p.clock()-p.due(role))
+	overdue := p.clock() - p.due(role)
+	return max(0, overdue)
 }
 
 // due returns the time at which the next heartbeat is due, or 0 before the first heartbeat.
-func (p *Pulse) due(role Role) time.Duration { return time.Duration(p.of(role).due.Load()) }
+func (p *Pulse) due(role Role) time.Duration {
+	b := p.of(role)
+	return time.Duration(b.due.Load())
+}
 
 // sinceBeat returns the time since the last heartbeat of a role.
 func (p *Pulse) sinceBeat(role Role) time.Duration {
-	return p.clock() - time.Duration(p.of(role).at.Load())
+	b := p.of(role)
+	now := p.clock()
+	last := time.Duration(b.at.Load())
+	return now - last
 }

@@ -21,11 +21,11 @@ func newSharedPulse() (*Pulse, descriptor, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	var p *Pulse
-	err = os.NewSyscallError("ftruncate", unix.Ftruncate(fd, int64(pulseSize)))
-	if err == nil {
-		p, err = mapPulse(fd)
+	if err := unix.Ftruncate(fd, int64(pulseSize)); err != nil {
+		_ = unix.Close(fd)
+		return nil, 0, os.NewSyscallError("ftruncate", err)
 	}
+	p, err := mapPulse(fd)
 	if err != nil {
 		_ = unix.Close(fd)
 		return nil, 0, err

@@ -28,7 +28,7 @@ func reapOrphans(ctx context.Context) {
 		// Reap each child that is a zombie both before and after a pause.
 		before := zombies()
 		for len(before) > 0 {
-			if syncx.Sleep(ctx, reapAfter) != nil {
+			if err := syncx.Sleep(ctx, reapAfter); err != nil {
 				return
 			}
 			now := zombies()

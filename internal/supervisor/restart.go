@@ -35,8 +35,7 @@ type exit struct {
 // launch starts a process for a role. If the kernel denies the process real-time scheduling, the result realtimeErr
 // holds that error.
 func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, realtimeErr, err error) {
-	upgrading := s.program != 0
-	cmd = s.Command(role, upgrading)
+	cmd = s.Command(role, s.upgrading())
 	cmd.ExtraFiles = []*os.File{s.lifeline}
 	cmd.Env = append(cmd.Environ(), roleVariable+"="+string(role))
 	cmd.Env = append(cmd.Env, environment...)
@@ -75,7 +74,7 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, rea
 	// Ctrl-C in a terminal must reach only the supervisor, which stops the node in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	switch {
-	case err != nil:
+	case err != nil: // a descriptor is missing, so the process must not start
 	case role == Speaker:
 		realtimeErr, err = startSpeaker(cmd)
 	default:
@@ -100,7 +99,7 @@ func (s *supervisor) start(role Role) error {
 	}
 	cmd, realtimeErr, err := s.launch(role, environment)
 	if err != nil {
-		if s.program != 0 {
+		if s.upgrading() {
 			s.undoUpgrade(err)
 		}
 		return err
@@ -177,7 +176,8 @@ func (s *supervisor) recordExit(e exit) time.Duration {
 		c.LastExit = e.err.Error()
 	}
 	if c.hung { // it has done nothing since its last heartbeat
-		c.died = e.at.Add(-s.pulse.sinceBeat(e.role))
+		silent := s.pulse.sinceBeat(e.role)
+		c.died = e.at.Add(-silent)
 		c.LastExit = "killed: it hung"
 		c.hung = false
 	}

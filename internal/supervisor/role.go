@@ -72,8 +72,9 @@ func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 		Links:    make(map[Role]*Conn),
 		deposit:  inheritedFile(depositVariable),
 	}
+	const firstLink = firstDescriptor + 1 // after the lifeline
 	for i, peer := range peers[role] {
-		fd := uintptr(firstDescriptor + 1 + i)
+		fd := uintptr(firstLink + i)
 		name := fmt.Sprintf("%d (%s)", fd, peer)
 		conn, err := NewConn(os.NewFile(fd, name), log)
 		if err != nil {
@@ -84,7 +85,8 @@ func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 	}
 	if fd := inheritedFile(pulseVariable); fd != 0 {
 		var err error
-		if in.Pulse, err = mapPulse(fd); err != nil {
+		in.Pulse, err = mapPulse(fd)
+		if err != nil {
 			log.Warn("no heartbeats: a hang of this process will not be detected", "error", err)
 		}
 		_ = syscall.Close(fd)

@@ -33,7 +33,8 @@ func Silence(dir string, processes []int) (*os.File, error) {
 	go func() { // queue for the lock before any program that notices the end of the node
 		lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
 		for {
-			if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLKW, &lock); !errors.Is(err, unix.EINTR) {
+			err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLKW, &lock)
+			if !errors.Is(err, unix.EINTR) {
 				locked <- err
 				return
 			}
@@ -49,8 +50,9 @@ func Silence(dir string, processes []int) (*os.File, error) {
 		time.Sleep(stoppedPollInterval)
 	}
 	if err != nil {
+		stopErr := fmt.Errorf("stopping the processes of the node: %w", err)
 		resumeErr := signalAll(processes, unix.SIGCONT)
-		return nil, errors.Join(fmt.Errorf("stopping the processes of the node: %w", err), resumeErr)
+		return nil, errors.Join(stopErr, resumeErr)
 	}
 
 	childrenFirst := slices.Clone(processes)

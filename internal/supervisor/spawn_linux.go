@@ -62,7 +62,7 @@ func scheduling(pid int) string {
 func confine() {
 	for capability := uintptr(0); capability <= unix.CAP_LAST_CAP; capability++ {
 		switch capability {
-		case unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_SYS_NICE:
+		case unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_SYS_NICE: // the speaker keeps these
 		default:
 			_ = unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
 		}

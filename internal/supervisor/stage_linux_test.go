@@ -54,8 +54,8 @@ func newAudience(t *testing.T) *audience {
 	return a
 }
 
-// end waits until no actor is left.
-func (a *audience) end() {
+// awaitNoActors waits until no actor is left.
+func (a *audience) awaitNoActors() {
 	a.once.Do(func() { _ = a.out.Close() })
 	select {
 	case <-a.read:
@@ -64,8 +64,8 @@ func (a *audience) end() {
 	}
 }
 
-// all returns the events so far that match.
-func (a *audience) all(match func(event) bool) []event {
+// matching returns the events so far that match.
+func (a *audience) matching(match func(event) bool) []event {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var found []event
@@ -77,10 +77,10 @@ func (a *audience) all(match func(event) bool) []event {
 	return found
 }
 
-// wait waits for an event that matches, and returns the first one. It may be an earlier event.
-func (a *audience) wait(what string, match func(event) bool) event {
+// awaitEvent waits for an event that matches, and returns the first one. It may be an earlier event.
+func (a *audience) awaitEvent(what string, match func(event) bool) event {
 	a.t.Helper()
-	bound := time.After(patience)
+	timeout := time.After(patience)
 	for {
 		a.mu.Lock()
 		events := a.events
@@ -91,7 +91,7 @@ func (a *audience) wait(what string, match func(event) bool) event {
 		}
 		select {
 		case <-changed:
-		case <-bound:
+		case <-timeout:
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.t.Fatalf("waited in vain for %s; seen: %v", what, a.events)
@@ -99,37 +99,43 @@ func (a *audience) wait(what string, match func(event) bool) event {
 	}
 }
 
-// started returns the IDs of all processes that a role has had.
-func (a *audience) started(role Role) []int {
+// startedPIDs returns the IDs of all processes that a role has had.
+func (a *audience) startedPIDs(role Role) []int {
 	var pids []int
 	isStart := func(e event) bool { return e.Role == role && e.What == "start" }
-	for _, e := range a.all(isStart) {
+	for _, e := range a.matching(isStart) {
 		pids = append(pids, e.PID)
 	}
 	return pids
 }
 
-// latest returns the ID of the latest process of a role.
-func (a *audience) latest(role Role) int {
-	pids := a.started(role)
+// firstPID returns the ID of the first process of a role.
+func (a *audience) firstPID(role Role) int {
+	pids := a.startedPIDs(role)
+	return pids[0]
+}
+
+// latestPID returns the ID of the latest process of a role.
+func (a *audience) latestPID(role Role) int {
+	pids := a.startedPIDs(role)
 	return pids[len(pids)-1]
 }
 
-// successor waits for a process of a role with a different ID than these.
-func (a *audience) successor(role Role, than ...int) int {
+// awaitSuccessor waits for a process of a role with a different ID than these.
+func (a *audience) awaitSuccessor(role Role, than ...int) int {
 	a.t.Helper()
-	start := a.wait("a new "+string(role), func(e event) bool {
+	start := a.awaitEvent("a new "+string(role), func(e event) bool {
 		isStart := e.Role == role && e.What == "start"
 		return isStart && !slices.Contains(than, e.PID)
 	})
 	return start.PID
 }
 
-// told waits until the supervisor has sent the director a state of a role that want accepts.
-func (a *audience) told(what string, role Role, want func(Child) bool) Child {
+// awaitChild waits until the supervisor has sent the director a state of a role that want accepts.
+func (a *audience) awaitChild(what string, role Role, want func(Child) bool) Child {
 	a.t.Helper()
 	var found Child
-	a.wait(what, func(e event) bool {
+	a.awaitEvent(what, func(e event) bool {
 		if e.Kind != KindChildren {
 			return false
 		}
@@ -144,11 +150,18 @@ func (a *audience) told(what string, role Role, want func(Child) bool) Child {
 	return found
 }
 
-// hello waits for the hello of a speaker to the director.
-func (a *audience) hello(speaker int) Hello {
+// hasPID returns a condition for awaitChild.
+func hasPID(pid int) func(Child) bool {
+	return func(c Child) bool { return c.PID == pid }
+}
+
+func isRunning(c Child) bool { return c.PID != 0 }
+
+// awaitHello waits for the hello of a speaker to the director.
+func (a *audience) awaitHello(speaker int) Hello {
 	a.t.Helper()
 	var h Hello
-	a.wait("a hello", func(e event) bool {
+	a.awaitEvent("a hello", func(e event) bool {
 		speakerToDirector := e.Role == Director && e.Peer == Speaker
 		if !speakerToDirector || e.Kind != KindHello {
 			return false
@@ -170,6 +183,9 @@ func childrenOf(t *testing.T, e event) Children {
 	return c
 }
 
+// substitute returns a command to start instead of an actor. If use is false, the actor starts as usual.
+type substitute func() (cmd *exec.Cmd, use bool)
+
 // stage is a supervisor in the test's process, with actors as children.
 type stage struct {
 	*audience
@@ -178,10 +194,10 @@ type stage struct {
 	stop       chan os.Signal
 	result     chan error
 
-	onTerm   map[Role]string                   // reaction of the actors to SIGTERM
-	commands map[Role]func() (*exec.Cmd, bool) // their commands replace actors, if the second result is true
+	onTerm   map[Role]string     // reaction of the actors to SIGTERM
+	commands map[Role]substitute // replace actors of any program
 	// next replaces actors of the new program.
-	next map[Role]func() (*exec.Cmd, bool)
+	next map[Role]substitute
 	// commanded has the roles in the order of their starts. The supervisor owns it until it ends.
 	commanded []Role
 	became    atomic.Int32  // number of attempts to become the new program
@@ -196,8 +212,8 @@ func newStage(t *testing.T) *stage {
 		stop:     make(chan os.Signal, 1),
 		result:   make(chan error, 1),
 		onTerm:   make(map[Role]string),
-		commands: make(map[Role]func() (*exec.Cmd, bool)),
-		next:     make(map[Role]func() (*exec.Cmd, bool)),
+		commands: make(map[Role]substitute),
+		next:     make(map[Role]substitute),
 		cleaned:  make(chan struct{}),
 	}
 	s.supervisor = newSupervisor(Config{
@@ -207,7 +223,7 @@ func newStage(t *testing.T) *stage {
 		Cleanup: s.cleanup,
 		Stop:    s.stop,
 		Reload:  s.reload,
-		Log:     quiet(),
+		Log:     discardLog(),
 	})
 	s.supervisor.directorStopTimeout = patience / 4
 	s.supervisor.othersStopTimeout = patience / 4
@@ -245,14 +261,14 @@ func (s *stage) become(string) error {
 // cleanup checks that no process is left.
 func (s *stage) cleanup(context.Context) error {
 	close(s.cleaned)
-	s.wantNobody("Cleanup was called")
+	s.wantNoProcesses("Cleanup was called")
 	return s.refuse
 }
 
-func (s *stage) wantNobody(when string) {
+func (s *stage) wantNoProcesses(when string) {
 	s.t.Helper()
 	for _, role := range []Role{Speaker, Director, Checker} {
-		for _, pid := range s.started(role) {
+		for _, pid := range s.startedPIDs(role) {
 			if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
 				s.t.Errorf("when %s, %s %d still exists, alive or as a zombie (%v)", when, role, pid, err)
 			}
@@ -260,54 +276,54 @@ func (s *stage) wantNobody(when string) {
 	}
 }
 
-// ask requests a planned stop.
-func (s *stage) ask() {
+// requestStop requests a planned stop.
+func (s *stage) requestStop() {
 	select {
 	case s.stop <- syscall.SIGTERM:
-	default:
+	default: // a request is already waiting
 	}
 }
 
-// begin runs the supervisor until the test ends.
-func (s *stage) begin() {
+// start runs the supervisor until the test ends.
+func (s *stage) start() {
 	go func() { s.result <- s.supervisor.run() }()
 	s.t.Cleanup(func() {
-		s.ask()
+		s.requestStop()
 		select {
 		case <-s.result:
 		case <-time.After(patience):
 			s.t.Error("the supervisor does not end")
 		}
-		s.end()
+		s.awaitNoActors()
 	})
 }
 
-// play calls begin, and waits until all processes have exchanged messages.
-func (s *stage) play() (speaker, director, checker int) {
+// startAndAwait calls start, and waits until all processes have exchanged messages.
+func (s *stage) startAndAwait() (speaker, director, checker int) {
 	s.t.Helper()
-	s.begin()
-	speaker = s.successor(Speaker)
-	director = s.successor(Director)
-	checker = s.successor(Checker)
+	s.start()
+	speaker = s.awaitSuccessor(Speaker)
+	director = s.awaitSuccessor(Director)
+	checker = s.awaitSuccessor(Checker)
 	for _, role := range []Role{Speaker, Checker} {
-		s.met(role, Director)
+		s.awaitExchange(role, Director)
 	}
 	return speaker, director, checker
 }
 
-// met waits until the latest processes of two roles have answered each other.
-func (s *stage) met(a, b Role) {
+// awaitExchange waits until the latest processes of two roles have answered each other.
+func (s *stage) awaitExchange(a, b Role) {
 	s.t.Helper()
-	s.heard(a, b)
-	s.heard(b, a)
+	s.awaitHeard(a, b)
+	s.awaitHeard(b, a)
 }
 
-// heard waits until the latest process of receiver has learned the ID of the latest process of sender.
-func (s *stage) heard(receiver, sender Role) {
+// awaitHeard waits until the latest process of receiver has learned the ID of the latest process of sender.
+func (s *stage) awaitHeard(receiver, sender Role) {
 	s.t.Helper()
-	receiverPID := s.latest(receiver)
-	senderPID := s.latest(sender)
-	s.wait(string(receiver)+" to hear of "+string(sender), func(e event) bool {
+	receiverPID := s.latestPID(receiver)
+	senderPID := s.latestPID(sender)
+	s.awaitEvent(string(receiver)+" to hear of "+string(sender), func(e event) bool {
 		atReceiver := e.Role == receiver && e.PID == receiverPID
 		if !atReceiver || e.Peer != sender {
 			return false
@@ -333,13 +349,13 @@ func jsonOf(t *testing.T, v any) string {
 	return string(data)
 }
 
-// ended waits for the end of the supervisor and of all actors.
-func (s *stage) ended() error {
+// awaitEnd waits for the end of the supervisor and of all actors.
+func (s *stage) awaitEnd() error {
 	s.t.Helper()
 	select {
 	case err := <-s.result:
-		s.result <- err
-		s.end()
+		s.result <- err // the cleanup of the test waits for it too
+		s.awaitNoActors()
 		return err
 	case <-time.After(patience):
 		s.t.Fatal("the supervisor does not end")

@@ -68,7 +68,7 @@ func (s *supervisor) endOthers() {
 	s.signal(Speaker, syscall.SIGTERM)
 	s.signal(Checker, syscall.SIGTERM)
 	limit := time.After(s.othersStopTimeout)
-	for s.children[Speaker].PID != 0 || s.children[Checker].PID != 0 {
+	for s.othersRunning() {
 		select {
 		case e := <-s.exits:
 			s.recordStop(e)
@@ -79,6 +79,11 @@ func (s *supervisor) endOthers() {
 			s.signal(Checker, syscall.SIGKILL)
 		}
 	}
+}
+
+// othersRunning reports whether the speaker or the checker is running.
+func (s *supervisor) othersRunning() bool {
+	return s.children[Speaker].PID != 0 || s.children[Checker].PID != 0
 }
 
 // recordStop records the end of a process that is not restarted.
@@ -93,7 +98,7 @@ func (s *supervisor) recordStop(e exit) {
 func (s *supervisor) killOthers() {
 	s.signal(Speaker, syscall.SIGKILL)
 	s.signal(Checker, syscall.SIGKILL)
-	for s.children[Speaker].PID != 0 || s.children[Checker].PID != 0 {
+	for s.othersRunning() {
 		e := <-s.exits
 		s.children[e.role].PID = 0
 	}

@@ -14,7 +14,7 @@ import (
 func (a *audience) terms() []Role {
 	var roles []Role
 	isTerm := func(e event) bool { return e.What == "term" }
-	for _, e := range a.all(isTerm) {
+	for _, e := range a.matching(isTerm) {
 		roles = append(roles, e.Role)
 	}
 	return roles
@@ -23,21 +23,23 @@ func (a *audience) terms() []Role {
 func TestPlannedStopLetsTheDirectorHandOverFirst(t *testing.T) {
 	s := newStage(t)
 	s.onTerm[Director] = "ask" // exits after an answer of the speaker
-	s.play()
-	s.ask()
-	if err := s.ended(); err != nil {
+	s.startAndAwait()
+	s.requestStop()
+	if err := s.awaitEnd(); err != nil {
 		t.Errorf("the supervisor ended with %v", err)
 	}
 	terms := s.terms()
 	if len(terms) != 3 || terms[0] != Director {
 		t.Errorf("asked to end were %v, want the director first, then the two others", terms)
 	}
-	answered := s.all(func(e event) bool { return e.Role == Director && e.Kind == "answer" })
+	answered := s.matching(func(e event) bool {
+		return e.Role == Director && e.Kind == "answer"
+	})
 	if len(answered) != 1 {
 		t.Error("the speaker was not there for the director's stop")
 	}
 	s.wantCleanup(false)
-	s.wantNobody("the supervisor ended")
+	s.wantNoProcesses("the supervisor ended")
 }
 
 func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
@@ -61,20 +63,20 @@ func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
 			s.onTerm[Director] = test.onTerm
 			s.supervisor.directorStopTimeout = test.stop
 			s.refuse = test.refuse
-			s.play()
-			s.ask()
+			s.startAndAwait()
+			s.requestStop()
 			if test.killed != "" {
-				s.wait("the director to be asked", func(e event) bool {
+				s.awaitEvent("the director to be asked", func(e event) bool {
 					return e.Role == Director && e.What == "term"
 				})
-				kill(t, s.started(test.killed)[0])
+				kill(t, s.firstPID(test.killed))
 			}
-			if err := s.ended(); !errors.Is(err, test.refuse) {
+			if err := s.awaitEnd(); !errors.Is(err, test.refuse) {
 				t.Errorf("the supervisor ended with %v, want %v", err, test.refuse)
 			}
 			s.wantCleanup(true)
 			for _, role := range []Role{Speaker, Director, Checker} {
-				if n := len(s.started(role)); n != 1 {
+				if n := len(s.startedPIDs(role)); n != 1 {
 					t.Errorf("the %s was started %d times during a stop", role, n-1)
 				}
 			}
@@ -87,13 +89,13 @@ func TestHungProcessesAreKilledInAStop(t *testing.T) {
 	s.onTerm[Speaker] = "hang"
 	s.onTerm[Checker] = "hang"
 	s.supervisor.othersStopTimeout = 10 * time.Millisecond
-	s.play()
-	s.ask()
-	if err := s.ended(); err != nil {
+	s.startAndAwait()
+	s.requestStop()
+	if err := s.awaitEnd(); err != nil {
 		t.Errorf("the supervisor ended with %v", err)
 	}
 	s.wantCleanup(false) // because the director exited normally
-	s.wantNobody("the supervisor ended")
+	s.wantNoProcesses("the supervisor ended")
 }
 
 func TestStopWhileAProcessWaitsForItsRestart(t *testing.T) {
@@ -112,22 +114,25 @@ func TestStopWhileAProcessWaitsForItsRestart(t *testing.T) {
 			var starts, startsBeforeStop int
 			s.commands[test.victim] = func() (*exec.Cmd, bool) {
 				starts++
-				cmd, _ := looping()
-				return cmd, starts > 1
+				if starts == 1 {
+					return nil, false
+				}
+				return looping()
 			}
-			s.supervisor.Log = slog.New(onWarning(func(message string) {
+			stopDuringDelay := onWarning(func(message string) {
 				if message == "process keeps dying" {
 					startsBeforeStop = starts
-					s.ask() // before the delay has passed
+					s.requestStop() // before the delay has passed
 				}
-			}))
-			s.play()
-			kill(t, s.started(test.victim)[0])
-			if err := s.ended(); err != nil {
+			})
+			s.supervisor.Log = slog.New(stopDuringDelay)
+			s.startAndAwait()
+			kill(t, s.firstPID(test.victim))
+			if err := s.awaitEnd(); err != nil {
 				t.Errorf("the supervisor ended with %v, want a planned stop", err)
 			}
 			s.wantCleanup(test.cleanup)
-			s.wantNobody("the supervisor ended")
+			s.wantNoProcesses("the supervisor ended")
 			if terms := s.terms(); slices.Contains(terms, test.victim) {
 				t.Errorf("asked to end were %v, of which the %s was not running", terms, test.victim)
 			}

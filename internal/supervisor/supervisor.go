@@ -118,7 +118,8 @@ func (s *supervisor) run() error {
 			continue
 		}
 		if err := s.start(role); err != nil {
-			return errors.Join(err, s.stop())
+			stopErr := s.stop()
+			return errors.Join(err, stopErr)
 		}
 	}
 
@@ -127,15 +128,18 @@ func (s *supervisor) run() error {
 		s.killOthers()
 		return err
 	}
-	return errors.Join(err, s.stop())
+	stopErr := s.stop()
+	return errors.Join(err, stopErr)
 }
 
 // open locks the run directory, and creates the lifeline, the Pulse and the links for a node that starts afresh.
 func (s *supervisor) open() (err error) {
-	if s.lock, err = Lock(s.RunDir); err != nil {
+	s.lock, err = Lock(s.RunDir)
+	if err != nil {
 		return err
 	}
-	if s.lifeline, s.lifelineWriter, err = os.Pipe(); err != nil {
+	s.lifeline, s.lifelineWriter, err = os.Pipe()
+	if err != nil {
 		return fmt.Errorf("making the lifeline: %w", err)
 	}
 	s.openPulse()
@@ -154,7 +158,8 @@ func (s *supervisor) open() (err error) {
 // hung processes is missing.
 func (s *supervisor) openPulse() {
 	var err error
-	if s.pulse, s.pulseFile, err = newSharedPulse(); err != nil {
+	s.pulse, s.pulseFile, err = newSharedPulse()
+	if err != nil {
 		s.Log.Warn("no heartbeats: hung processes will not be detected", "error", err)
 	}
 }
@@ -175,7 +180,8 @@ func (s *supervisor) openMemory() descriptor {
 
 // connect opens the supervisor's own link to the director.
 func (s *supervisor) connect() (err error) {
-	own := os.NewFile(uintptr(s.ends[Supervisor][Director]), "director")
+	end := s.ends[Supervisor][Director]
+	own := os.NewFile(uintptr(end), "director")
 	delete(s.ends[Supervisor], Director)
 	s.director, err = NewConn(own, s.Log)
 	return err
@@ -252,8 +258,9 @@ func (s *supervisor) supervise() error {
 			err = s.handleExit(e)
 		case <-s.trialEnd:
 			s.trialEnd = nil
-			if err := s.become(); !errors.Is(err, ErrAsked) {
-				s.undoUpgrade(err)
+			becomeErr := s.become() // returns only on failure
+			if !errors.Is(becomeErr, ErrAsked) {
+				s.undoUpgrade(becomeErr)
 			}
 		case <-s.speakerDeadline:
 			s.undoUpgrade(fmt.Errorf("the new speaker was not ready within %v", s.speakerTimeout))
@@ -326,8 +333,10 @@ func (s Signals) Exec(path string, args, env []string) error {
 	signal.Ignore(syscall.SIGHUP)
 	signal.Stop(s.Stop)
 	defer s.listen()
-	if len(s.Stop) > 0 || len(s.Reload) > 0 {
+	signalPending := len(s.Stop) > 0 || len(s.Reload) > 0
+	if signalPending {
 		return ErrAsked
 	}
-	return os.NewSyscallError("execve", syscall.Exec(path, args, env))
+	err := syscall.Exec(path, args, env)
+	return os.NewSyscallError("execve", err)
 }

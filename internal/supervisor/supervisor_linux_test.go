@@ -21,16 +21,16 @@ func TestKilledProcessIsFollowedByAnotherOnTheSameLinks(t *testing.T) {
 		t.Run(string(victim), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
-			s.play()
-			before := s.started(victim)
+			s.startAndAwait()
+			before := s.startedPIDs(victim)
 			kill(t, before[0])
-			next := s.successor(victim, before...)
+			next := s.awaitSuccessor(victim, before...)
 			for _, peer := range peers[victim] {
 				if peer != Supervisor {
-					s.met(peer, victim)
+					s.awaitExchange(peer, victim)
 				}
 			}
-			c := s.told("the director to be told of the successor", victim, func(c Child) bool { return c.PID == next })
+			c := s.awaitChild("the director to be told of the successor", victim, hasPID(next))
 			if c.Restarts != 1 || c.LastExit != "signal: killed" {
 				t.Errorf("the director got %+v, want one restart after a kill", c)
 			}
@@ -38,11 +38,12 @@ func TestKilledProcessIsFollowedByAnotherOnTheSameLinks(t *testing.T) {
 				t.Errorf("the director got %+v, want how long the role was down, and since when it runs", c)
 			}
 			for _, role := range []Role{Speaker, Director, Checker} {
-				if n := len(s.started(role)); role != victim && n != 1 {
+				n := len(s.startedPIDs(role))
+				if role != victim && n != 1 {
 					t.Errorf("the %s was started %d times, want once", role, n)
 				}
 			}
-			lost := s.all(func(e event) bool { return e.What == "link ended" })
+			lost := s.matching(func(e event) bool { return e.What == "link ended" })
 			if len(lost) > 0 {
 				t.Errorf("the death of the %s was a hang-up for others: %v", victim, lost)
 			}
@@ -52,12 +53,13 @@ func TestKilledProcessIsFollowedByAnotherOnTheSameLinks(t *testing.T) {
 
 func TestSuccessorKnowsHowLongItsRoleWasDown(t *testing.T) {
 	s := newStage(t)
-	speaker, _, _ := s.play()
-	if h := s.hello(speaker); h.Down != 0 {
+	speaker, _, _ := s.startAndAwait()
+	if h := s.awaitHello(speaker); h.Down != 0 {
 		t.Errorf("the first speaker reports that its role was down for %v", h.Down)
 	}
 	kill(t, speaker)
-	h := s.hello(s.successor(Speaker, speaker))
+	successor := s.awaitSuccessor(Speaker, speaker)
+	h := s.awaitHello(successor)
 	if h.Down <= 0 || h.Down > patience {
 		t.Errorf("the successor reports that its role was down for %v, want the time since the kill", h.Down)
 	}
@@ -66,12 +68,14 @@ func TestSuccessorKnowsHowLongItsRoleWasDown(t *testing.T) {
 func TestDirectorGetsTheStateOfAllProcesses(t *testing.T) {
 	s := newStage(t)
 	began := time.Now()
-	speaker, director, checker := s.play()
-	e := s.wait("the director to be told", func(e event) bool {
-		return e.Kind == KindChildren && !strings.Contains(string(e.Body), `"pid":0`)
+	speaker, director, checker := s.startAndAwait()
+	e := s.awaitEvent("the director to be told", func(e event) bool {
+		allRunning := !strings.Contains(string(e.Body), `"pid":0`)
+		return e.Kind == KindChildren && allRunning
 	})
 	told := childrenOf(t, e)
-	implausible := told.Since.Before(began.Add(-patience)) || told.Since.After(time.Now())
+	earliest := began.Add(-patience)
+	implausible := told.Since.Before(earliest) || told.Since.After(time.Now())
 	if told.Supervisor != os.Getpid() || implausible {
 		t.Errorf("the supervisor is reported as process %d since %v, want %d since %v",
 			told.Supervisor, told.Since, os.Getpid(), began)
@@ -80,7 +84,8 @@ func TestDirectorGetsTheStateOfAllProcesses(t *testing.T) {
 	for _, c := range told.Children {
 		pids = append(pids, c.PID)
 		// Ctrl-C in a terminal must reach only the supervisor.
-		if group, err := syscall.Getpgid(c.PID); err != nil || group != c.PID {
+		group, err := syscall.Getpgid(c.PID)
+		if err != nil || group != c.PID {
 			t.Errorf("the %s is in process group %d (%v), want one of its own", c.Role, group, err)
 		}
 		if c.Restarts != 0 || c.LastExit != "" {
@@ -97,9 +102,9 @@ func TestDirectorGetsTheStateOfAllProcesses(t *testing.T) {
 
 func TestDirectorStartsFirst(t *testing.T) {
 	s := newStage(t)
-	s.play()
-	s.ask()
-	if err := s.ended(); err != nil {
+	s.startAndAwait()
+	s.requestStop()
+	if err := s.awaitEnd(); err != nil {
 		t.Fatal(err)
 	}
 	if want := []Role{Director, Speaker, Checker}; !slices.Equal(s.commanded, want) {
@@ -109,14 +114,16 @@ func TestDirectorStartsFirst(t *testing.T) {
 
 func TestReloadReachesOnlyTheDirector(t *testing.T) {
 	s := newStage(t)
-	_, director, _ := s.play()
+	_, director, _ := s.startAndAwait()
 	s.reload <- syscall.SIGHUP
-	s.wait("the signal", func(e event) bool { return e.What == "hup" && e.PID == director })
-	s.ask()
-	if err := s.ended(); err != nil {
+	s.awaitEvent("the signal", func(e event) bool {
+		return e.What == "hup" && e.PID == director
+	})
+	s.requestStop()
+	if err := s.awaitEnd(); err != nil {
 		t.Error(err)
 	}
-	all := s.all(func(e event) bool { return e.What == "hup" })
+	all := s.matching(func(e event) bool { return e.What == "hup" })
 	if len(all) != 1 {
 		t.Errorf("the signal reached %v, want only the director", all)
 	}
@@ -127,21 +134,24 @@ func TestReloadWaitsForADirectorThatListens(t *testing.T) {
 	starts := 0
 	s.commands[Director] = func() (*exec.Cmd, bool) {
 		starts++
-		return exec.Command("sleep", "0.1"), starts == 1 // the first director never listens
+		first := starts == 1
+		return exec.Command("sleep", "0.1"), first // the first director never listens
 	}
-	s.begin()
+	s.start()
 	s.reload <- syscall.SIGHUP
-	s.wait("the signal", func(e event) bool { return e.What == "hup" })
+	s.awaitEvent("the signal", func(e event) bool { return e.What == "hup" })
 }
 
 func TestEveryHelloOfTheDirectorIsAnswered(t *testing.T) {
 	s := newStage(t)
-	s.play()
-	told := func() int { return len(s.all(isChildren)) }
+	s.startAndAwait()
+	countReports := func() int { return len(s.matching(isChildren)) }
 	for range 8 { // more messages than the starts cause
-		before := told()
+		before := countReports()
 		s.reload <- syscall.SIGHUP // makes the actor send hello again
-		s.wait("an answer", func(e event) bool { return e.Kind == KindChildren && told() > before })
+		s.awaitEvent("an answer", func(e event) bool {
+			return isChildren(e) && countReports() > before
+		})
 	}
 }
 
@@ -157,8 +167,8 @@ func TestCrashLoopEndsTheNode(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
 			s.commands[victim] = looping
-			s.begin()
-			err := s.ended()
+			s.start()
+			err := s.awaitEnd()
 			if !errors.Is(err, ErrCrashLoop) {
 				t.Errorf("the supervisor ended with %v, want %v", err, ErrCrashLoop)
 			}
@@ -168,7 +178,7 @@ func TestCrashLoopEndsTheNode(t *testing.T) {
 				}
 			}
 			s.wantCleanup(true)
-			s.wantNobody("the supervisor ended")
+			s.wantNoProcesses("the supervisor ended")
 		})
 	}
 }
@@ -181,17 +191,18 @@ func refusing() (*exec.Cmd, bool) {
 func TestRefusedStartIsNotACrashLoop(t *testing.T) {
 	s := newStage(t)
 	s.commands[Director] = refusing
-	s.supervisor.Log = slog.New(onWarning(func(message string) {
+	failOnWarning := onWarning(func(message string) {
 		if message != "real-time scheduling refused" { // as it is without root
 			t.Errorf("it warns: %s", message)
 		}
-	}))
-	s.begin()
-	if err := s.ended(); !errors.Is(err, ErrRefused) {
+	})
+	s.supervisor.Log = slog.New(failOnWarning)
+	s.start()
+	if err := s.awaitEnd(); !errors.Is(err, ErrRefused) {
 		t.Errorf("the supervisor ended with %v, want %v", err, ErrRefused)
 	}
 	s.wantCleanup(false)
-	s.wantNobody("the supervisor ended")
+	s.wantNoProcesses("the supervisor ended")
 	if n := len(s.commanded); n != 3 {
 		t.Errorf("%d processes were started, want each once", n)
 	}
@@ -202,12 +213,14 @@ func TestDirectorThatRefusesLaterHasDied(t *testing.T) {
 	starts := 0
 	s.commands[Director] = func() (*exec.Cmd, bool) {
 		starts++
-		cmd, _ := refusing()
-		return cmd, starts > 1
+		if starts == 1 {
+			return nil, false
+		}
+		return refusing()
 	}
-	_, director, _ := s.play()
+	_, director, _ := s.startAndAwait()
 	kill(t, director)
-	if err := s.ended(); !errors.Is(err, ErrCrashLoop) {
+	if err := s.awaitEnd(); !errors.Is(err, ErrCrashLoop) {
 		t.Errorf("the supervisor ended with %v, want %v", err, ErrCrashLoop)
 	}
 	s.wantCleanup(true)
@@ -216,17 +229,17 @@ func TestDirectorThatRefusesLaterHasDied(t *testing.T) {
 func TestCrashLoopOfCheckerKeepsNodeRunning(t *testing.T) {
 	s := newStage(t)
 	s.commands[Checker] = looping
-	s.begin()
-	s.successor(Speaker)
-	s.successor(Director)
-	s.told("more deaths than make a crash loop", Checker, func(c Child) bool {
+	s.start()
+	s.awaitSuccessor(Speaker)
+	s.awaitSuccessor(Director)
+	s.awaitChild("more deaths than make a crash loop", Checker, func(c Child) bool {
 		return c.Restarts > crashLoop
 	})
-	s.told("a checker that waits", Checker, func(c Child) bool {
+	s.awaitChild("a checker that waits", Checker, func(c Child) bool {
 		return c.PID == 0 && c.LastExit == "exit status 1"
 	})
-	s.ask()
-	if err := s.ended(); err != nil {
+	s.requestStop()
+	if err := s.awaitEnd(); err != nil {
 		t.Errorf("the supervisor ended with %v, want a planned stop", err)
 	}
 	s.wantCleanup(false)
@@ -246,19 +259,20 @@ func TestStartThatFailsOnceIsMadeAgain(t *testing.T) {
 				}
 				return nil, false
 			}
-			s.play()
-			before := s.started(victim)
+			s.startAndAwait()
+			before := s.startedPIDs(victim)
 			kill(t, before[0])
-			next := s.successor(victim, before...)
-			s.told("the successor", victim, func(c Child) bool {
+			next := s.awaitSuccessor(victim, before...)
+			s.awaitChild("the successor", victim, func(c Child) bool {
 				return c.PID == next && c.Restarts == 1
 			})
-			s.told("why there was none", victim, func(c Child) bool {
+			s.awaitChild("why there was none", victim, func(c Child) bool {
 				notStarted := strings.Contains(c.LastExit, "starting the "+string(victim))
 				return c.PID == 0 && notStarted && strings.Contains(c.LastExit, "no such file")
 			})
-			if n := asked.Load(); n != 2+failing {
-				t.Errorf("%d starts were tried, want %d", n, 2+failing)
+			const want = failing + 2 // the first and the last start succeed
+			if n := asked.Load(); n != want {
+				t.Errorf("%d starts were tried, want %d", n, want)
 			}
 		})
 	}
@@ -273,9 +287,9 @@ func TestRepeatedStartFailuresEndNode(t *testing.T) {
 		}
 		return missing()
 	}
-	_, director, _ := s.play()
+	_, director, _ := s.startAndAwait()
 	kill(t, director)
-	if err := s.ended(); !errors.Is(err, ErrCrashLoop) {
+	if err := s.awaitEnd(); !errors.Is(err, ErrCrashLoop) {
 		t.Errorf("the supervisor ended with %v, want %v", err, ErrCrashLoop)
 	}
 	s.wantCleanup(true)
@@ -284,12 +298,12 @@ func TestRepeatedStartFailuresEndNode(t *testing.T) {
 func TestFirstStartThatFailsEndsTheNodeAtOnce(t *testing.T) {
 	s := newStage(t)
 	s.commands[Director] = missing
-	s.begin()
-	err := s.ended()
+	s.start()
+	err := s.awaitEnd()
 	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "starting the director") {
 		t.Errorf("the supervisor ended with %v, want what kept the director from starting", err)
 	}
-	s.wantNobody("the supervisor ended")
+	s.wantNoProcesses("the supervisor ended")
 }
 
 func TestSupervisorCallsAlive(t *testing.T) {
@@ -304,13 +318,13 @@ func TestSupervisorCallsAlive(t *testing.T) {
 		}
 	}
 	s.onTerm[Director] = "hang"
-	s.play()
+	s.startAndAwait()
 	<-alive
-	s.ask()
-	s.wait("the director to be asked to end", func(e event) bool {
+	s.requestStop()
+	s.awaitEvent("the director to be asked to end", func(e event) bool {
 		return e.Role == Director && e.What == "term"
 	})
 	<-alive // this one may have been sent before SIGTERM
 	<-alive // so this one was sent while the supervisor stops
-	_ = s.ended()
+	_ = s.awaitEnd()
 }

@@ -58,6 +58,9 @@ type upgrade struct {
 	trialPeriod, upgradeTimeout, speakerTimeout time.Duration
 }
 
+// upgrading reports whether the processes should run a different program than the supervisor does.
+func (u *upgrade) upgrading() bool { return u.program != 0 }
+
 // beginUpgrade makes the installed program the one that all processes should run.
 func (s *supervisor) beginUpgrade() {
 	s.Log.Info("upgrading")
@@ -89,12 +92,12 @@ func (s *supervisor) advanceUpgrade() {
 	switch {
 	case next != nil:
 		next.replaced = true
-		if next.Role == Speaker && s.program != 0 {
+		if next.Role == Speaker && s.upgrading() {
 			s.speakerDeadline = time.After(s.speakerTimeout)
 		}
 		s.signal(next.Role, syscall.SIGKILL)
 	case pending: // wait until the director and the speaker both know the roles
-	case s.program == 0: // no upgrade is in progress, or it is completely undone
+	case !s.upgrading(): // no upgrade is in progress, or it is completely undone
 		s.upgradeDeadline = nil
 	case s.trialEnd == nil && rolesKnown:
 		s.trialEnd = time.After(s.trialPeriod)
@@ -109,9 +112,11 @@ func (s *supervisor) replaceable(role Role) bool {
 	speakerKnows := s.children[Speaker].knowsRoles
 	switch role {
 	case Director:
-		return speakerKnows || !directorKnows
+		onlyDirectorKnows := directorKnows && !speakerKnows
+		return !onlyDirectorKnows
 	case Speaker:
-		return directorKnows || !speakerKnows
+		onlySpeakerKnows := speakerKnows && !directorKnows
+		return !onlySpeakerKnows
 	}
 	return directorKnows && speakerKnows // the director sends the verdicts to the next checker
 }
@@ -134,7 +139,7 @@ func (s *supervisor) handleReady(m Message) {
 
 // handleUpgradeTimeout ends an upgrade, or its undoing, that takes too long.
 func (s *supervisor) handleUpgradeTimeout() {
-	if s.program != 0 {
+	if s.upgrading() {
 		s.undoUpgrade(fmt.Errorf("the new program was not ready within %v", s.upgradeTimeout))
 		return
 	}

@@ -19,11 +19,11 @@ func askForUpgrade(t *testing.T, director int) {
 	}
 }
 
-// undone waits until the director learns the reason why an upgrade was undone, and every process runs the old program
-// again.
-func (a *audience) undone(reason string) {
+// awaitUndone waits until the director learns the reason why an upgrade was undone, and every process runs the old
+// program again.
+func (a *audience) awaitUndone(reason string) {
 	a.t.Helper()
-	a.wait("an upgrade to be undone: "+reason, func(e event) bool {
+	a.awaitEvent("an upgrade to be undone: "+reason, func(e event) bool {
 		if e.Kind != KindChildren {
 			return false
 		}
@@ -39,7 +39,7 @@ func (a *audience) undone(reason string) {
 
 // runsOldProgram reports whether a process has reported a start without nextVariable.
 func (a *audience) runsOldProgram(pid int) bool {
-	starts := a.all(func(e event) bool {
+	starts := a.matching(func(e event) bool {
 		oldStart := e.What == "start" && e.Kind == ""
 		return oldStart && e.PID == pid
 	})
@@ -48,22 +48,24 @@ func (a *audience) runsOldProgram(pid int) bool {
 
 func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
 	s := newStage(t)
-	_, director, _ := s.play()
+	_, director, _ := s.startAndAwait()
 	askForUpgrade(t, director)
-	s.undone(errCannotBecome.Error())
-	speaker := s.latest(Speaker)
-	c := s.told("of a speaker that was replaced twice", Speaker, func(c Child) bool { return c.PID == speaker })
-	if c.Restarts != 0 || c.LastExit != "" || c.Down <= 0 {
+	s.awaitUndone(errCannotBecome.Error())
+	speaker := s.latestPID(Speaker)
+	c := s.awaitChild("of a speaker that was replaced twice", Speaker, hasPID(speaker))
+	crashed := c.Restarts != 0 || c.LastExit != ""
+	if crashed || c.Down <= 0 {
 		t.Errorf("got %+v, want no crash, and how long there was no speaker", c)
 	}
-	s.ask()
-	if err := s.ended(); err != nil {
+	s.requestStop()
+	if err := s.awaitEnd(); err != nil {
 		t.Errorf("the supervisor ended with %v", err)
 	}
 	order := []Role{Director, Speaker, Checker}
-	want := slices.Concat(order, order)
-	if got := s.commanded[3:]; !slices.Equal(got, want) {
-		t.Errorf("after the first start, started were %v, want %v", got, want)
+	want := slices.Concat(order, order) // the upgrade, and its undoing
+	restarts := s.commanded[len(order):]
+	if !slices.Equal(restarts, want) {
+		t.Errorf("after the first start, started were %v, want %v", restarts, want)
 	}
 	if n := s.became.Load(); n != 1 {
 		t.Errorf("the supervisor tried to follow %d times, want once", n)
@@ -71,7 +73,7 @@ func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
 }
 
 func TestProgramThatDoesNotWorkIsReplacedByTheOldOne(t *testing.T) {
-	programs := map[string]func() (*exec.Cmd, bool){
+	programs := map[string]substitute{
 		"it dies":              looping,
 		"it cannot be started": missing,
 	}
@@ -82,14 +84,14 @@ func TestProgramThatDoesNotWorkIsReplacedByTheOldOne(t *testing.T) {
 				s := newStage(t)
 				s.next[victim] = broken
 				s.supervisor.trialPeriod = patience // it dies before that
-				_, director, _ := s.play()
+				_, director, _ := s.startAndAwait()
 				askForUpgrade(t, director)
-				s.undone("the " + string(victim))
+				s.awaitUndone("the " + string(victim))
 				if n := s.became.Load(); n != 0 {
 					t.Errorf("the supervisor followed a broken program %d times", n)
 				}
-				s.ask()
-				if err := s.ended(); err != nil {
+				s.requestStop()
+				if err := s.awaitEnd(); err != nil {
 					t.Errorf("the supervisor ended with %v", err)
 				}
 				s.wantCleanup(false)
@@ -117,9 +119,9 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 			}
 			s.supervisor.upgradeTimeout = test.upgrade
 			s.supervisor.speakerTimeout = test.speaker
-			_, director, _ := s.play()
+			_, director, _ := s.startAndAwait()
 			askForUpgrade(t, director)
-			s.undone(test.want)
+			s.awaitUndone(test.want)
 			if n := s.became.Load(); n != 0 {
 				t.Errorf("the supervisor followed a program that knows no roles %d times", n)
 			}
@@ -184,17 +186,17 @@ func TestOverdueUndoingReplacesAllProcesses(t *testing.T) {
 
 func TestStopJustBeforeTheExecIsNotLost(t *testing.T) {
 	t.Setenv(stopVariable, "1")
-	a, cmd := supervise(t, 0)
-	a.wait("the director to be ready", func(e event) bool {
+	a, cmd := startSupervisor(t, sameUser)
+	a.awaitEvent("the director to be ready", func(e event) bool {
 		return e.Role == Director && e.Kind == "known" && e.Peer == Speaker
 	})
-	askForUpgrade(t, a.started(Director)[0])
-	bound := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-	defer bound.Stop()
+	askForUpgrade(t, a.firstPID(Director))
+	killTimer := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	defer killTimer.Stop()
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the supervisor ended with %v, want a planned stop", err)
 	}
-	a.end()
+	a.awaitNoActors()
 	// Ignore the checker. It has just started, and SIGTERM may have ended it before it could report that.
 	terms := slices.DeleteFunc(a.terms(), func(r Role) bool { return r == Checker })
 	if !slices.Equal(terms, []Role{Director, Speaker}) {
@@ -230,7 +232,7 @@ func polledSockets(t *testing.T, pid int) []string {
 		text, _ := os.ReadFile(name) // it may be closed by now
 		for line := range strings.Lines(string(text)) {
 			fields := strings.Fields(line)
-			if len(fields) < 2 || fields[0] != "tfd:" {
+			if len(fields) < 2 || fields[0] != "tfd:" { // such a line names a descriptor that epoll watches
 				continue
 			}
 			file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fields[1]))
@@ -243,17 +245,17 @@ func polledSockets(t *testing.T, pid int) []string {
 }
 
 func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
-	a, cmd := supervise(t, 0)
+	a, cmd := startSupervisor(t, sameUser)
 	runDir := ""
 	for _, v := range cmd.Env {
 		if value, found := strings.CutPrefix(v, runDirVariable+"="); found {
 			runDir = value
 		}
 	}
-	director := a.successor(Director)
-	a.successor(Speaker) // wait for each process, because one that is replaced at once may not report its start
-	a.successor(Checker)
-	firstReport := a.wait("the director to be told", isChildren)
+	director := a.awaitSuccessor(Director)
+	a.awaitSuccessor(Speaker) // wait for each process, because one that is replaced at once may not report its start
+	a.awaitSuccessor(Checker)
+	firstReport := a.awaitEvent("the director to be told", isChildren)
 	first := childrenOf(t, firstReport)
 	// The supervisor also keeps the links between other processes open. Their messages must not wake it.
 	wantOnlyOwnLink := func(when string) {
@@ -283,7 +285,7 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 	memory := memoryOf(director)
 	askForUpgrade(t, director)
 	var now Children
-	a.wait("a new supervisor", func(e event) bool {
+	a.awaitEvent("a new supervisor", func(e event) bool {
 		if e.Kind != KindChildren {
 			return false
 		}
@@ -299,41 +301,46 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 		t.Errorf("got supervisor %d with problem %q, want %d without a problem",
 			now.Supervisor, now.Problem, cmd.Process.Pid)
 	}
-	if locked, err := Locked(runDir, lockName); !locked || err != nil {
+	locked, err := Locked(runDir, lockName)
+	if !locked || err != nil {
 		t.Errorf("the run directory is locked: %v, %v", locked, err)
 	}
 	for _, c := range now.Children {
-		all := a.started(c.Role)
+		all := a.startedPIDs(c.Role)
 		if len(all) != 2 || all[1] != c.PID {
 			t.Errorf("the %s is %d, and started were %v, want the second of two", c.Role, c.PID, all)
 		}
 		kill(t, c.PID)
-		next := a.successor(c.Role, all...)
-		a.told("the director to be told of the next", c.Role, func(c Child) bool {
+		next := a.awaitSuccessor(c.Role, all...)
+		a.awaitChild("the director to be told of the next", c.Role, func(c Child) bool {
 			return c.PID == next && c.Restarts == 1
 		})
 		files := descriptors(t, next)
-		shared := slices.ContainsFunc(files, func(f string) bool {
+		hasMemory := slices.ContainsFunc(files, func(f string) bool {
 			return strings.Contains(f, "haldir-director")
 		})
 		isDirector := c.Role == Director
-		if slices.Contains(files, filepath.Join(runDir, lockName)) {
+		holdsLock := slices.Contains(files, filepath.Join(runDir, lockName))
+		switch {
+		case holdsLock:
 			t.Errorf("the %s holds the lock of its supervisor: %v", c.Role, files)
-		} else if shared != isDirector {
-			t.Errorf("the %s has the memory of the director: %v", c.Role, shared)
-		} else if shared && !os.SameFile(memory, memoryOf(next)) {
+		case hasMemory != isDirector:
+			t.Errorf("the %s has the memory of the director: %v", c.Role, hasMemory)
+		case hasMemory && !os.SameFile(memory, memoryOf(next)):
 			t.Error("the director has lost its memory")
 		}
 	}
-	lost := a.all(func(e event) bool { return e.What == "link ended" || e.What == "orphaned" })
+	lost := a.matching(func(e event) bool {
+		return e.What == "link ended" || e.What == "orphaned"
+	})
 	if len(lost) > 0 {
 		t.Errorf("the upgrade was a hang-up for others: %v", lost)
 	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	bound := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-	defer bound.Stop()
+	killTimer := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	defer killTimer.Stop()
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the supervisor ended with %v", err)
 	}
