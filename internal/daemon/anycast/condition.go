@@ -112,9 +112,12 @@ func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey
 		at := s.At(listen)
 		pool := pools[desired.ServiceKey(*s, listen)]
 		for i, entry := range pool.Entries {
-			doubtful := entry.Health == healthcheck.Unknown ||
-				slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), unreliable)
-			if doubtful {
+			if entry.Health == healthcheck.Unknown {
+				allReliable = false
+				continue
+			}
+			targets := in.Probes.TargetsAt(&at, i, listen)
+			if slices.ContainsFunc(targets, unreliable) {
 				allReliable = false
 			} else if entry.Health == healthcheck.Up {
 				serves = true

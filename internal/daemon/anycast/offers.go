@@ -58,8 +58,10 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 
 	// Let the other addresses linger.
 	for _, a := range o.Addresses {
+		_, offered := s.find(a.Address)
 		// A backup must not answer for an address that a reload has given to a virtual router.
-		if _, stays := s.find(a.Address); stays || len(v.Holders[a.Address]) > 0 {
+		belongsToRouter := len(v.Holders[a.Address]) > 0
+		if offered || belongsToRouter {
 			continue
 		}
 		if a.Offered() {

@@ -44,7 +44,10 @@ type machine struct {
 
 func newMachine(t *testing.T, text string) *machine {
 	m := &machine{T: t, view: node.View{Now: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)}}
-	m.in = Inputs{Applied: true, Lack: func(config.Anycast) (string, bool) { return m.lack, true }}
+	m.in = Inputs{
+		Applied: true,
+		Lack:    func(config.Anycast) (what string, known bool) { return m.lack, true },
+	}
 	m.in.Trackers.Health = make(map[string]healthcheck.Verdict)
 	m.load(text)
 	return m
@@ -53,7 +56,7 @@ func newMachine(t *testing.T, text string) *machine {
 // offering returns a machine that offers its address.
 func offering(t *testing.T, text string) *machine {
 	m := newMachine(t, text)
-	m.set(healthcheck.Up, m.bird(), rs1, rs2)
+	m.setHealth(healthcheck.Up, m.birdTarget(), rs1, rs2)
 	m.want(node.Offered, "", "address", "route", "service")
 	return m
 }
@@ -67,9 +70,9 @@ func (m *machine) load(text string) {
 	m.in.Probes = desired.NewProbes(c)
 }
 
-func (m *machine) bird() string { return m.view.Config.Anycast[0].Track[0].Target() }
+func (m *machine) birdTarget() string { return m.view.Config.Anycast[0].Track[0].Target() }
 
-func (m *machine) set(status healthcheck.Status, targets ...string) {
+func (m *machine) setHealth(status healthcheck.Status, targets ...string) {
 	for _, id := range targets {
 		m.in.Trackers.Health[id] = healthcheck.Verdict{ID: id, Status: status}
 	}
@@ -119,11 +122,11 @@ func (m *machine) want(state node.OfferState, why string, onHost ...string) {
 func TestNothingIsOfferedBeforeItWasChecked(t *testing.T) {
 	m := newMachine(t, block+web)
 	m.want(node.Starting, "process bird has not been checked", "service")
-	m.set(healthcheck.Up, m.bird(), rs1)
+	m.setHealth(healthcheck.Up, m.birdTarget(), rs1)
 	m.want(node.Starting, "real servers have not been checked", "service")
 	m.in.Trackers.Health[rs2] = healthcheck.Verdict{Status: healthcheck.Up, Known: true}
 	m.want(node.Starting, "real servers have not been checked", "service")
-	m.set(healthcheck.Down, rs2)
+	m.setHealth(healthcheck.Down, rs2)
 	m.in.Applied = false
 	m.want(node.Starting, "being set up", "service")
 	if m.Next.IsZero() || len(m.Events) > 0 {
@@ -138,8 +141,8 @@ func TestNothingIsOfferedBeforeItWasChecked(t *testing.T) {
 
 func TestTrackerThatWasNeverUpIsNoLastResort(t *testing.T) {
 	m := newMachine(t, block+web)
-	m.set(healthcheck.Up, rs1, rs2)
-	m.set(healthcheck.Down, m.bird())
+	m.setHealth(healthcheck.Up, rs1, rs2)
+	m.setHealth(healthcheck.Down, m.birdTarget())
 	m.want(node.Withdrawn, "process bird is down", "service")
 }
 
@@ -150,12 +153,12 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 		left   []string // what the host has after the linger
 	}{
 		"process bird is down": {
-			cause:  func(m *machine) { m.set(healthcheck.Down, m.bird()) },
+			cause:  func(m *machine) { m.setHealth(healthcheck.Down, m.birdTarget()) },
 			failed: true,
 			left:   []string{"service"},
 		},
 		"all real servers are down": {
-			cause:  func(m *machine) { m.set(healthcheck.Down, rs1, rs2) },
+			cause:  func(m *machine) { m.setHealth(healthcheck.Down, rs1, rs2) },
 			failed: true,
 			left:   []string{"service"},
 		},
@@ -211,9 +214,9 @@ func TestShutdownWithdrawsForALimitedTime(t *testing.T) {
 
 func TestRecoveryEndsTheLinger(t *testing.T) {
 	m := offering(t, block+web)
-	m.set(healthcheck.Down, rs1, rs2)
+	m.setHealth(healthcheck.Down, rs1, rs2)
 	m.want(node.Withdrawn, "all real servers", "route", "service")
-	m.set(healthcheck.Up, rs2)
+	m.setHealth(healthcheck.Up, rs2)
 	m.want(node.Offered, "", "address", "route", "service")
 	m.view.Now = m.view.Now.Add(linger)
 	m.want(node.Offered, "", "address", "route", "service")
@@ -221,7 +224,7 @@ func TestRecoveryEndsTheLinger(t *testing.T) {
 
 func TestLingeringAddressIsNotOfferedBeforeItWasChecked(t *testing.T) {
 	m := offering(t, block+web)
-	m.set(healthcheck.Down, m.bird())
+	m.setHealth(healthcheck.Down, m.birdTarget())
 	m.want(node.Withdrawn, "process bird is down", "route", "service")
 	clear(m.in.Trackers.Health) // as in a new director process
 	m.want(node.Withdrawn, "process bird has not been checked", "route", "service")
@@ -235,10 +238,11 @@ func TestPoolThatServesWithoutHealthyServersKeepsTheOffer(t *testing.T) {
 	for state, setting := range tests {
 		t.Run(string(state), func(t *testing.T) {
 			m := offering(t, block+web+setting)
-			m.set(healthcheck.Down, rs1, rs2)
+			m.setHealth(healthcheck.Down, rs1, rs2)
 			m.want(node.Offered, "", "address", "route", "service")
 			service := m.view.Config.Services[0]
-			got := m.state.Pools[desired.ServiceKey(service, service.Listen[0])].State
+			key := desired.ServiceKey(service, service.Listen[0])
+			got := m.state.Pools[key].State
 			if got != state {
 				t.Errorf("the state of the pool is %q, want %q", got, state)
 			}
@@ -258,7 +262,7 @@ func TestUnknownStatesWithdrawNothing(t *testing.T) {
 
 func TestKeepIfAllDownYieldsOnlyToMaintenance(t *testing.T) {
 	m := offering(t, block+"keep_if_all_down = true\n"+web)
-	m.set(healthcheck.Down, m.bird(), rs1, rs2)
+	m.setHealth(healthcheck.Down, m.birdTarget(), rs1, rs2)
 	m.want(node.Offered, "process bird is down", "address", "route", "service")
 	m.view.Maintenance = &api.Maintenance{}
 	m.want(node.Withdrawn, "maintenance", "route", "service")
