@@ -25,17 +25,17 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 		Announce: map[arp.Target]arp.Schedule{a: {}, b: {}, c: {}},
 		Epochs:   map[arp.Target]time.Time{a: noon, b: noon, c: noon},
 	}
-	var address, link Outcome
+	var addressFailed, linkFailed Outcome
 	refused := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
-	address.Addresses.Failed = []*netif.ChangeError{{Address: refused}}
-	link.Links.Failed = []*netif.ChangeError{{Address: netif.Address{Interface: "vr4.51.eth0"}}}
+	addressFailed.Addresses.Failed = []*netif.ChangeError{{Address: refused}}
+	linkFailed.Links.Failed = []*netif.ChangeError{{Address: netif.Address{Interface: "vr4.51.eth0"}}}
 	tests := map[string]struct {
 		out  Outcome
 		want []arp.Target
 	}{
 		"all is there":            {Outcome{}, []arp.Target{a, b, c}},
-		"an address failed":       {address, []arp.Target{b, c}},
-		"a link failed":           {link, []arp.Target{a, b}},
+		"an address failed":       {addressFailed, []arp.Target{b, c}},
+		"a link failed":           {linkFailed, []arp.Target{a, b}},
 		"addresses are not known": {Outcome{AddressErr: errors.New("x")}, nil},
 		"links are not known":     {Outcome{LinkErr: errors.New("x")}, nil},
 	}

@@ -18,18 +18,19 @@ type announcements struct {
 }
 
 // stopUnwanted stops the announcements that are no longer desired. It starts none.
-func (n *announcements) stopUnwanted(d desired.State) {
-	kept := n.continuing(d)
-	first := n.epochs == nil
-	if first || len(kept) < len(n.epochs) {
-		n.host.Announce(kept, false /* again */)
+func (a *announcements) stopUnwanted(d desired.State) {
+	kept := a.continuing(d)
+	first := a.epochs == nil
+	someUnwanted := len(kept) < len(a.epochs)
+	if first || someUnwanted {
+		a.host.Announce(kept, false /* again */)
 	}
 }
 
 // continuing returns the desired announcements that have started already.
-func (n *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule {
+func (a *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule {
 	kept := make(map[arp.Target]arp.Schedule, len(d.Announce))
-	for target := range n.epochs {
+	for target := range a.epochs {
 		if schedule, stays := d.Announce[target]; stays {
 			kept[target] = schedule
 		}
@@ -38,20 +39,20 @@ func (n *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule 
 }
 
 // add announces newly added addresses before they are read back, because clients are waiting.
-func (n *announcements) add(d desired.State, added []netif.Address) {
-	announced := n.continuing(d)
+func (a *announcements) add(d desired.State, added []netif.Address) {
+	announced := a.continuing(d)
 	for _, address := range added {
 		target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}
 		if schedule, wanted := d.Announce[target]; wanted {
 			announced[target] = schedule
 		}
 	}
-	n.host.Announce(announced, false /* again */)
+	a.host.Announce(announced, false /* again */)
 	runtime.Gosched() // as in Applier.Set
 }
 
 // set announces the addresses that the host has. If this node has become master again, the announcements start over.
-func (n *announcements) set(d desired.State, out *Outcome) {
+func (a *announcements) set(d desired.State, out *Outcome) {
 	announced := d.Announce
 	epochs := d.Epochs
 	unknown := out.AddressErr != nil || out.LinkErr != nil // it is unknown which addresses the host has
@@ -65,10 +66,10 @@ func (n *announcements) set(d desired.State, out *Outcome) {
 	}
 	again := false
 	for target, epoch := range epochs {
-		if before, known := n.epochs[target]; known && !before.Equal(epoch) {
+		if before, known := a.epochs[target]; known && !before.Equal(epoch) {
 			again = true
 		}
 	}
-	n.epochs = epochs
-	n.host.Announce(announced, again)
+	a.epochs = epochs
+	a.host.Announce(announced, again)
 }

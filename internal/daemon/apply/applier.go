@@ -150,7 +150,9 @@ func (a *Applier) LinkCameUp() {
 
 // Restore restores the original settings of the host. Run must have ended.
 func (a *Applier) Restore(ctx context.Context) error {
-	return errors.Join(restoreHost(ctx, a.runDir, a.host), a.services.remove())
+	restoreErr := restoreHost(ctx, a.runDir, a.host)
+	recordErr := a.services.remove()
+	return errors.Join(restoreErr, recordErr)
 }
 
 // Outcome returns the latest outcome.
@@ -203,7 +205,7 @@ func (a *Applier) Run(ctx context.Context) error {
 			return nil
 		case <-a.wake:
 			a.routingDue = time.Time{}
-		case <-timer.C:
+		case <-timer.C: // a sweep or a retry is due
 		case <-driftTimer.C:
 			watching = a.table.asDesired
 			if !watching { // there are no services, or the next application compares everything anyway
@@ -213,7 +215,8 @@ func (a *Applier) Run(ctx context.Context) error {
 			go func() { fingerprints <- a.readFingerprint(ctx, changes) }() // takes long if the table is large
 			continue
 		case f := <-fingerprints:
-			driftTimer.Reset(max(DriftEvery, costShare*f.took))
+			affordablePause := costShare * f.took
+			driftTimer.Reset(max(DriftEvery, affordablePause))
 			if !a.table.suspicious(f) {
 				continue
 			}
@@ -244,10 +247,12 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	now := time.Now()
 	// While another program keeps removing our objects, only new work is applied without a pause.
 	pause := max(a.conflicts.pause(now), a.routeConflicts.pause(now))
-	if pause > 0 && w.Generation == a.last.Generation {
+	newWork := w.Generation != a.last.Generation
+	if pause > 0 && !newWork {
 		return pause
 	}
-	sweep := a.table.suspect || now.Sub(a.swept) >= a.sweepEvery()
+	sweepDue := now.Sub(a.swept) >= a.sweepEvery()
+	sweep := sweepDue || a.table.suspect
 	if sweep {
 		a.swept = now
 	}
@@ -272,7 +277,10 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 }
 
 // sweepEvery is the time between two sweeps. It grows if the IPVS table is slow to read.
-func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*a.table.readTook) }
+func (a *Applier) sweepEvery() time.Duration {
+	affordablePause := costShare * a.table.readTook
+	return max(SweepEvery, affordablePause)
+}
 
 // apply makes the changes in the order that a takeover needs. It stops announcing lost addresses and removes them, sets
 // the IPVS table and nftables, adds new addresses and routes, brings links up, and announces the addresses. Links with
@@ -342,7 +350,8 @@ func (a *Applier) publish(outcome Outcome) {
 	}
 	a.logOps(ops, outcome.Table.Failed)
 	failuresChanged := a.logFailures(before.Err(), outcome.Err())
-	if failuresChanged || !slices.Equal(before.NoSchedulers, outcome.NoSchedulers) {
+	schedulersChanged := !slices.Equal(before.NoSchedulers, outcome.NoSchedulers)
+	if failuresChanged || schedulersChanged {
 		syncx.Wake(a.trouble)
 	}
 }

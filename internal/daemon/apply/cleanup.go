@@ -62,7 +62,7 @@ func Cleanup(
 		})
 	}
 	var plan CleanupPlan
-	loadErr := statefile.Load(planPath(runDir), &plan)
+	loadErr := statefile.Load(planPath(runDir), &plan) // the leftovers are removed even without a plan
 
 	var resigning sync.WaitGroup
 	for _, router := range plan.Routers {
@@ -124,14 +124,7 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 		log.Warn("removed leftovers of a crashed node", "virtual_interface", what)
 	}
 
-	var addresses netif.AddressResult
-	change, addressErr := host.ChangeAddresses(ctx, nil, nil)
-	if addressErr == nil {
-		addressErr = change.Remove(ctx)
-	}
-	if addressErr == nil {
-		addresses, addressErr = change.Finish(ctx)
-	}
+	addresses, addressErr := removeOurAddresses(ctx, host)
 	for _, a := range addresses.Removed {
 		log.Warn("removed leftovers of a crashed node", "address", a.String())
 	}
@@ -145,6 +138,17 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 		failed("routes", routingErr, routing.Err()),
 		failed("rules of a linger", relayErr, hiddenErr),
 	)
+}
+
+func removeOurAddresses(ctx context.Context, host Host) (netif.AddressResult, error) {
+	change, err := host.ChangeAddresses(ctx, nil, nil)
+	if err != nil {
+		return netif.AddressResult{}, err
+	}
+	if err := change.Remove(ctx); err != nil {
+		return netif.AddressResult{}, err
+	}
+	return change.Finish(ctx)
 }
 
 // restoreHost restores the original kernel settings. It also deletes the CleanupPlan, which has been
@@ -170,13 +174,13 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 	var vrids vrrp.VRIDs
 	vrids.Add(router.VRID)
 	source, err := port.Source(vrrp.SourceRule{Virtual: router.Addresses, Peers: router.Peers})
-	if err == nil {
-		err = port.Listen(vrids)
-	}
-	if err == nil {
-		err = vrrp.Resign(port, &router, source)
-	}
 	if err != nil {
+		return err
+	}
+	if err := port.Listen(vrids); err != nil {
+		return err
+	}
+	if err := vrrp.Resign(port, &router, source); err != nil {
 		return err
 	}
 

@@ -29,20 +29,20 @@ type conflicts[T comparable] struct {
 // applied records the result of an application. It returns the added objects that the host already had
 // after the previous application, because another program must have removed those. The function held
 // reports whether the host has an object now.
-func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T {
+func (c *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T {
 	var restored []T
-	for _, a := range added {
-		if f.held != nil && f.held(a) {
-			restored = append(restored, a)
-			if f.removed == nil {
-				f.removed = make(map[T][]time.Time)
+	for _, object := range added {
+		if c.held != nil && c.held(object) {
+			restored = append(restored, object)
+			if c.removed == nil {
+				c.removed = make(map[T][]time.Time)
 			}
-			f.removed[a] = append(f.recent(now, a), now)
+			c.removed[object] = append(c.recent(now, object), now)
 		}
 	}
-	f.held = held
-	maps.DeleteFunc(f.removed, func(a T, _ []time.Time) bool {
-		return len(f.recent(now, a)) == 0
+	c.held = held
+	maps.DeleteFunc(c.removed, func(object T, _ []time.Time) bool {
+		return len(c.recent(now, object)) == 0
 	})
 	return restored
 }
@@ -59,15 +59,19 @@ func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif
 // heldRouting is like heldAddress, for routes and rules.
 func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) func(string) bool {
 	return func(what string) bool {
-		same := func(f *netif.ChangeError) bool { return f.What == what }
-		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, same)
+		if err != nil || !desired.Has(what) {
+			return false
+		}
+		failed := slices.ContainsFunc(result.Failed, func(f *netif.ChangeError) bool { return f.What == what })
+		return !failed
 	}
 }
 
 // recent returns the removals within conflictMemory, but at most the last maxQuickRepairs+1.
-func (f *conflicts[T]) recent(now time.Time, a T) []time.Time {
-	times := f.removed[a]
-	if excess := len(times) - (maxQuickRepairs + 1); excess > 0 {
+func (c *conflicts[T]) recent(now time.Time, object T) []time.Time {
+	const maxKept = maxQuickRepairs + 1
+	times := c.removed[object]
+	if excess := len(times) - maxKept; excess > 0 {
 		times = times[excess:]
 	}
 	for len(times) > 0 && now.Sub(times[0]) > conflictMemory {
@@ -78,9 +82,9 @@ func (f *conflicts[T]) recent(now time.Time, a T) []time.Time {
 
 // pause returns how long to wait before the next repair. It is zero unless an object is removed
 // again and again.
-func (f *conflicts[T]) pause(now time.Time) time.Duration {
-	for a := range f.removed {
-		times := f.recent(now, a)
+func (c *conflicts[T]) pause(now time.Time) time.Duration {
+	for object := range c.removed {
+		times := c.recent(now, object)
 		if len(times) < maxQuickRepairs {
 			continue
 		}
@@ -93,11 +97,11 @@ func (f *conflicts[T]) pause(now time.Time) time.Duration {
 }
 
 // counts returns how often each object was restored within conflictMemory.
-func (f *conflicts[T]) counts(now time.Time) map[T]int {
+func (c *conflicts[T]) counts(now time.Time) map[T]int {
 	counts := make(map[T]int)
-	for a := range f.removed {
-		if n := len(f.recent(now, a)); n > 0 {
-			counts[a] = n
+	for object := range c.removed {
+		if n := len(c.recent(now, object)); n > 0 {
+			counts[object] = n
 		}
 	}
 	return counts

@@ -23,33 +23,39 @@ func vipAdded() netif.AddressResult {
 	return r
 }
 
-func applied(
-	f *conflicts[netif.Address], now time.Time, desired []netif.Address, result netif.AddressResult,
+// noteAddresses records the result of an application, and returns the addresses that count as restored.
+func noteAddresses(
+	c *conflicts[netif.Address], now time.Time, desired []netif.Address, result netif.AddressResult,
 ) []netif.Address {
-	return f.applied(now, result.Added, heldAddress(desired, result))
+	return c.applied(now, result.Added, heldAddress(desired, result))
 }
 
 func TestAnAddressThatHadToBeAddedAgainWasTaken(t *testing.T) {
-	var f conflicts[netif.Address]
+	var c conflicts[netif.Address]
 	desired := []netif.Address{configtest.VIP}
-	if back := applied(&f, noon, desired, vipAdded()); len(back) != 0 {
-		t.Errorf("the first time: %v counted as removed by others, want none", back)
+	restored := noteAddresses(&c, noon, desired, vipAdded())
+	if len(restored) != 0 {
+		t.Errorf("the first time: %v counted as removed by others, want none", restored)
 	}
-	if back := applied(&f, noon, desired, vipPresent()); len(back) != 0 {
-		t.Errorf("nothing changed: %v counted as removed by others, want none", back)
+	restored = noteAddresses(&c, noon, desired, vipPresent())
+	if len(restored) != 0 {
+		t.Errorf("nothing changed: %v counted as removed by others, want none", restored)
 	}
-	if back := applied(&f, noon, desired, vipAdded()); !slices.Equal(back, desired) {
-		t.Errorf("added again: %v counted as removed by others, want %v", back, configtest.VIP)
+	restored = noteAddresses(&c, noon, desired, vipAdded())
+	if !slices.Equal(restored, desired) {
+		t.Errorf("added again: %v counted as removed by others, want %v", restored, configtest.VIP)
 	}
 	// If this node removed the address itself, adding it again does not count.
-	applied(&f, noon, nil, netif.AddressResult{})
-	if back := applied(&f, noon, desired, vipAdded()); len(back) != 0 {
-		t.Errorf("after the role was lost: %v counted as removed by others, want none", back)
+	noteAddresses(&c, noon, nil, netif.AddressResult{})
+	restored = noteAddresses(&c, noon, desired, vipAdded())
+	if len(restored) != 0 {
+		t.Errorf("after the role was lost: %v counted as removed by others, want none", restored)
 	}
-	if got := f.counts(noon)[configtest.VIP]; got != 1 {
+	if got := c.counts(noon)[configtest.VIP]; got != 1 {
 		t.Errorf("count = %d, want 1", got)
 	}
-	if got := f.counts(noon.Add(conflictMemory + 1)); len(got) != 0 {
+	forgottenAt := noon.Add(conflictMemory + time.Nanosecond)
+	if got := c.counts(forgottenAt); len(got) != 0 {
 		t.Errorf("counts after a minute = %v, want none", got)
 	}
 }
@@ -65,34 +71,36 @@ func TestAnAddressThatWasNotHeldIsNotPutBack(t *testing.T) {
 		"could not be added": {desired, netif.AddressResult{}},
 	}
 	for name, before := range tests {
-		var f conflicts[netif.Address]
-		applied(&f, noon, before.desired, before.result)
-		if back := applied(&f, noon, desired, vipAdded()); len(back) != 0 {
-			t.Errorf("%s before: %v counted as removed by others, want none", name, back)
+		var c conflicts[netif.Address]
+		noteAddresses(&c, noon, before.desired, before.result)
+		if restored := noteAddresses(&c, noon, desired, vipAdded()); len(restored) != 0 {
+			t.Errorf("%s before: %v counted as removed by others, want none", name, restored)
 		}
 	}
 }
 
 func TestAFightIsSlowedDown(t *testing.T) {
-	var f conflicts[netif.Address]
+	var c conflicts[netif.Address]
 	desired := []netif.Address{configtest.VIP}
-	applied(&f, noon, desired, vipAdded())
+	noteAddresses(&c, noon, desired, vipAdded())
 	now := noon
 	for i := range 100 {
-		now = now.Add(f.pause(now) + 10*time.Millisecond)
-		applied(&f, now, desired, vipAdded())
-		if i < maxQuickRepairs-1 && f.pause(now) != 0 {
-			t.Fatalf("pause after %d removals = %v, want none", i+1, f.pause(now))
+		untilRepair := c.pause(now) + 10*time.Millisecond
+		now = now.Add(untilRepair)
+		noteAddresses(&c, now, desired, vipAdded())
+		removals := i + 1
+		if removals < maxQuickRepairs && c.pause(now) != 0 {
+			t.Fatalf("pause after %d removals = %v, want none", removals, c.pause(now))
 		}
 	}
 	if took := now.Sub(noon); took < 90*conflictPause {
 		t.Errorf("100 removals were repaired within %v, want a pause of a second after each but the first %d",
 			took, maxQuickRepairs)
 	}
-	if got := f.counts(now)[configtest.VIP]; got < maxQuickRepairs || got > maxQuickRepairs+2 {
+	if got := c.counts(now)[configtest.VIP]; got < maxQuickRepairs || got > maxQuickRepairs+2 {
 		t.Errorf("count = %d, want about %d, which is the limit", got, maxQuickRepairs)
 	}
-	if got := f.pause(now.Add(conflictMemory)); got != 0 {
+	if got := c.pause(now.Add(conflictMemory)); got != 0 {
 		t.Errorf("pause after a quiet minute = %v, want none", got)
 	}
 }
@@ -104,17 +112,21 @@ func TestRoutingThatHadToBeAddedAgainWasRemoved(t *testing.T) {
 	}
 	const route, rule = "route default table 100", "rule from 192.0.2.100/32 lookup 100 priority 1000"
 	failed := netif.RoutingResult{Failed: []*netif.ChangeError{{What: route}}}
-	var f conflicts[string]
-	f.applied(noon, []string{rule}, heldRouting(desired, failed, nil))
-	back := f.applied(noon, []string{route, rule}, heldRouting(desired, netif.RoutingResult{}, nil))
-	if !slices.Equal(back, []string{rule}) {
-		t.Errorf("restored %q, want only the rule: the route could not be added before", back)
+	holdsRule := heldRouting(desired, failed, nil)
+	holdsBoth := heldRouting(desired, netif.RoutingResult{}, nil)
+	holdsNothing := heldRouting(netif.Routing{}, netif.RoutingResult{}, nil)
+
+	var c conflicts[string]
+	c.applied(noon, []string{rule}, holdsRule)
+	restored := c.applied(noon, []string{route, rule}, holdsBoth)
+	if !slices.Equal(restored, []string{rule}) {
+		t.Errorf("restored %q, want only the rule: the route could not be added before", restored)
 	}
-	back = f.applied(noon, []string{route}, heldRouting(netif.Routing{}, netif.RoutingResult{}, nil))
-	if !slices.Equal(back, []string{route}) {
-		t.Errorf("restored %q, want the route", back)
+	restored = c.applied(noon, []string{route}, holdsNothing)
+	if !slices.Equal(restored, []string{route}) {
+		t.Errorf("restored %q, want the route", restored)
 	}
-	if back := f.applied(noon, []string{route, rule}, nil); len(back) != 0 {
-		t.Errorf("restored %q, want none: they were not desired", back)
+	if restored := c.applied(noon, []string{route, rule}, nil); len(restored) != 0 {
+		t.Errorf("restored %q, want none: they were not desired", restored)
 	}
 }

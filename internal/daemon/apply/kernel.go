@@ -51,97 +51,97 @@ func NewKernel(runDir string, log *slog.Logger) *Kernel {
 }
 
 // Close closes the connections to the kernel. It changes nothing on the host.
-func (h *Kernel) Close() {
-	_ = h.ipvs.Close()
-	_ = h.counters.Close()
+func (k *Kernel) Close() {
+	_ = k.ipvs.Close()
+	_ = k.counters.Close()
 }
 
-func (h *Kernel) ChangeAddresses(
+func (k *Kernel) ChangeAddresses(
 	ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes,
 ) (netif.AddressChange, error) {
-	h.addresses.Attributes = with
-	return h.addresses.Begin(ctx, desired)
+	k.addresses.Attributes = with
+	return k.addresses.Begin(ctx, desired)
 }
 
-func (h *Kernel) Links(ctx context.Context) ([]netif.Link, error) { return netif.Links(ctx) }
+func (k *Kernel) Links(ctx context.Context) ([]netif.Link, error) { return netif.Links(ctx) }
 
-func (h *Kernel) Addresses(ctx context.Context) ([]netif.PresentAddress, error) {
-	return h.addresses.Read(ctx)
+func (k *Kernel) Addresses(ctx context.Context) ([]netif.PresentAddress, error) {
+	return k.addresses.Read(ctx)
 }
 
-func (h *Kernel) IPVS() IPVS { return h.ipvs }
+func (k *Kernel) IPVS() IPVS { return k.ipvs }
 
-func (h *Kernel) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
-	return h.counters.ReadServices(ctx, keys)
+func (k *Kernel) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+	return k.counters.ReadServices(ctx, keys)
 }
 
-func (h *Kernel) TableFingerprint(context.Context) (uint64, error) { return ipvsnl.Fingerprint() }
+func (k *Kernel) TableFingerprint(context.Context) (uint64, error) { return ipvsnl.Fingerprint() }
 
-func (h *Kernel) Buckets(ctx context.Context) (uint32, error) {
-	info, err := h.ipvs.Info(ctx)
+func (k *Kernel) Buckets(ctx context.Context) (uint32, error) {
+	info, err := k.ipvs.Info(ctx)
 	return info.ConnTableSize, err
 }
 
-func (h *Kernel) Module(name string) (netif.ModuleState, error) { return netif.Module(name) }
+func (k *Kernel) Module(name string) (netif.ModuleState, error) { return netif.Module(name) }
 
-func (h *Kernel) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
+func (k *Kernel) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 	return ipvsnl.ReadSyncBacklog(port)
 }
 
-func (h *Kernel) Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
+func (k *Kernel) Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
 	return ipvsnl.Connections(ctx, fn)
 }
 
-func (h *Kernel) SetMarks(ctx context.Context, rules []fwmark.Rule) (bool, error) {
+func (k *Kernel) SetMarks(ctx context.Context, rules []fwmark.Rule) (bool, error) {
 	return fwmark.Set(ctx, rules)
 }
 
-func (h *Kernel) SetSNAT(ctx context.Context, rules []snat.Rule) (bool, error) {
+func (k *Kernel) SetSNAT(ctx context.Context, rules []snat.Rule) (bool, error) {
 	return snat.Set(ctx, rules)
 }
 
-func (h *Kernel) TrySNAT(rules []snat.Rule) error { return snat.Try(rules) }
+func (k *Kernel) TrySNAT(rules []snat.Rule) error { return snat.Try(rules) }
 
-func (h *Kernel) WatchSysctl(ctx context.Context, path string, changed func()) error {
+func (k *Kernel) WatchSysctl(ctx context.Context, path string, changed func()) error {
 	return netif.WatchSysctl(ctx, path, changed)
 }
 
-func (h *Kernel) WatchRules(ctx context.Context, changed func()) error {
+func (k *Kernel) WatchRules(ctx context.Context, changed func()) error {
 	return nft.Watch(ctx, changed)
 }
 
-func (h *Kernel) SetSysctls(desired []netif.Sysctl) error {
-	if err := os.MkdirAll(filepath.Dir(h.sysctls), 0o755); err != nil {
+func (k *Kernel) SetSysctls(desired []netif.Sysctl) error {
+	if err := os.MkdirAll(filepath.Dir(k.sysctls), 0o755); err != nil {
 		return fmt.Errorf("creating the run directory: %w", err)
 	}
-	changes, err := netif.ApplySysctls(h.sysctls, desired)
+	changes, err := netif.ApplySysctls(k.sysctls, desired)
 	for _, c := range changes {
-		h.log.Info("kernel parameter", "path", c.Path, "value", c.Value, "was", c.From)
+		k.log.Info("kernel parameter", "path", c.Path, "value", c.Value, "was", c.From)
 	}
 	return err
 }
 
-func (h *Kernel) RestoreSysctls() error {
-	result, err := netif.RestoreSysctls(h.sysctls)
+func (k *Kernel) RestoreSysctls() error {
+	result, err := netif.RestoreSysctls(k.sysctls)
 	for _, c := range result.Restored {
-		h.log.Info("kernel parameter restored", "path", c.Path, "value", c.Value)
+		k.log.Info("kernel parameter restored", "path", c.Path, "value", c.Value)
 	}
 	for _, l := range result.Left {
-		h.log.Warn("kernel parameter not restored: another program changed it",
+		k.log.Warn("kernel parameter not restored: another program changed it",
 			"path", l.Path, "now", l.Now, "earlier", l.Earlier)
 	}
 	return err
 }
 
-func (h *Kernel) Announce(targets map[arp.Target]arp.Schedule, again bool) {
-	h.Announcer.Set(targets)
+func (k *Kernel) Announce(targets map[arp.Target]arp.Schedule, again bool) {
+	k.Announcer.Set(targets)
 	if again {
-		h.Announcer.Repeat()
+		k.Announcer.Repeat()
 	}
 }
 
-func (h *Kernel) Announced(ctx context.Context) (map[arp.Target]arp.TargetStatus, error) {
-	list, err := h.Announcer.Status(ctx)
+func (k *Kernel) Announced(ctx context.Context) (map[arp.Target]arp.TargetStatus, error) {
+	list, err := k.Announcer.Status(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the state of the announcements: %w", err)
 	}
@@ -152,10 +152,10 @@ func (h *Kernel) Announced(ctx context.Context) (map[arp.Target]arp.TargetStatus
 	return announced, nil
 }
 
-func (h *Kernel) Claimants(
+func (k *Kernel) Claimants(
 	ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration,
 ) (map[netip.Addr]string, error) {
-	answers, err := arp.ReachAll(ctx, ifname, addresses, wait)
+	answers, err := arp.ReachAll(ctx, ifname, addresses, wait) // any answers are returned with the error
 	claimants := make(map[netip.Addr]string, len(answers))
 	for address, mac := range answers {
 		claimants[address] = mac.String()
@@ -163,18 +163,18 @@ func (h *Kernel) Claimants(
 	return claimants, err
 }
 
-func (h *Kernel) Run(ctx context.Context, sink func(netif.Event)) error {
+func (k *Kernel) Run(ctx context.Context, sink func(netif.Event)) error {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watch := func(what string, run func(context.Context) error) {
-		watchers.Go(func() { retry.Forever(ctx, h.log, what, run) })
+		watchers.Go(func() { retry.Forever(ctx, k.log, what, run) })
 	}
 	watch("watching links and addresses", func(ctx context.Context) error {
 		return netif.Watch(ctx, func(e netif.Event) {
 			if e.Renews() {
-				h.Announcer.Renew(e.Link.Name, e.Link.MAC)
+				k.Announcer.Renew(e.Link.Name, e.Link.MAC)
 			}
 			sink(e)
 		})
@@ -182,5 +182,5 @@ func (h *Kernel) Run(ctx context.Context, sink func(netif.Event)) error {
 	watch("watching routes", func(ctx context.Context) error {
 		return netif.WatchRouting(ctx, func() { sink(netif.Event{Kind: netif.RoutingGone}) })
 	})
-	return h.Announcer.Run(ctx)
+	return k.Announcer.Run(ctx)
 }

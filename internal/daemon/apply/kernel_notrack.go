@@ -7,11 +7,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
 )
 
-func (h *Kernel) SetNoTrack(ctx context.Context, rules []notrack.Rule) (bool, error) {
+func (k *Kernel) SetNoTrack(ctx context.Context, rules []notrack.Rule) (bool, error) {
 	return notrack.Set(ctx, rules)
 }
 
 // OriginalSysctl returns the number that a kernel parameter has when haldir does not set it.
-func (h *Kernel) OriginalSysctl(path string) (int, error) {
-	return netif.OriginalSysctl(h.sysctls, path)
+func (k *Kernel) OriginalSysctl(path string) (int, error) {
+	return netif.OriginalSysctl(k.sysctls, path)
 }

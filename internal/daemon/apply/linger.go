@@ -31,12 +31,8 @@ type lingerState struct {
 // beginLinger sets the rules and routes that have to exist before an address comes or goes. It removes nothing, so that
 // a takeover after a failure does not wait for it.
 func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
-	isNew := func(r relay.Relay) bool {
-		return !slices.ContainsFunc(a.linger.relays, func(old relay.Relay) bool {
-			return old.Address == r.Address
-		})
-	}
-	if slices.ContainsFunc(w.Lingering.Relays, isNew) {
+	notRelayed := func(r relay.Relay) bool { return !a.linger.hasRelay(r.Address) }
+	if slices.ContainsFunc(w.Lingering.Relays, notRelayed) {
 		out.LingerErr = a.setRelays(ctx, w.Lingering.Relays)
 	}
 	notHidden := func(h relay.Hidden) bool { return !a.linger.hides(h) }
@@ -91,6 +87,11 @@ func (a *Applier) setHidden(ctx context.Context, hidden []relay.Hidden) error {
 	return nil
 }
 
+// hasRelay reports whether the kernel already has a relay for this address.
+func (l *lingerState) hasRelay(address netip.Addr) bool {
+	return slices.ContainsFunc(l.relays, func(r relay.Relay) bool { return r.Address == address })
+}
+
 // hides reports whether the kernel already has the rules that hide this address.
 func (l *lingerState) hides(h relay.Hidden) bool {
 	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool {
@@ -101,7 +102,7 @@ func (l *lingerState) hides(h relay.Hidden) bool {
 // withLocalRoutes extends routing by a local route for each of the addresses that is hidden. Without its rules, the
 // route would make this host answer ARP requests.
 func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.Hidden) netif.Routing {
-	routing.Routes = slices.Clip(routing.Routes)
+	routing.Routes = slices.Clip(routing.Routes) // append must not write to the caller's array
 	for _, h := range slicesx.Filter(addresses, l.hides) {
 		routing.Routes = append(routing.Routes, netif.LocalRoute(h.Address))
 	}

@@ -19,46 +19,55 @@ var moving = netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192
 // The values of the parameter holds of wantChanges.
 const withAddress, withoutAddress = true, false
 
-// wantChanges applies a state, and checks the order of the changes by their beginnings.
-func wantChanges(
-	t *testing.T, a *Applier, host *applytest.Host, holds bool, l desired.Lingering, want ...string,
-) Outcome {
-	t.Helper()
-	w := Work{Lingering: l, Generation: a.last.Generation + 1}
+// lingerFixture is an Applier that is not running, with its host.
+type lingerFixture struct {
+	t       *testing.T
+	host    *applytest.Host
+	applier *Applier
+}
+
+func newLingerFixture(t *testing.T, host *applytest.Host) lingerFixture {
+	return lingerFixture{t: t, host: host, applier: applierOf(t, host)}
+}
+
+// wantChanges applies a state, and checks that the changes begin with the wanted texts, in this order.
+func (f lingerFixture) wantChanges(holds bool, l desired.Lingering, want ...string) Outcome {
+	f.t.Helper()
+	w := Work{Lingering: l, Generation: f.applier.last.Generation + 1}
 	if holds {
 		w.State.Addresses = []netif.Address{moving}
 	}
-	a.Set(w)
-	a.applyLatest(t.Context())
-	got := slices.DeleteFunc(host.Did(), func(change string) bool {
+	f.applier.Set(w)
+	f.applier.applyLatest(f.t.Context())
+	got := slices.DeleteFunc(f.host.Did(), func(change string) bool {
 		return change == "read back"
 	})
 	if !slices.EqualFunc(got, want, strings.HasPrefix) {
-		t.Errorf("changes %q, want %q", got, want)
+		f.t.Errorf("changes %q, want %q", got, want)
 	}
-	return a.Outcome()
+	return f.applier.Outcome()
 }
 
 func TestRulesOfALingerComeFirstAndGoLast(t *testing.T) {
 	host := applytest.NewHost()
 	address := moving.Prefix.Addr()
-	a := applierOf(t, host)
+	f := newLingerFixture(t, host)
 	relays := desired.Lingering{Relays: []relay.Relay{{Address: address}}}
 	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: address}}}
-	wantChanges(t, a, host, withAddress, relays, "1 relays", "add")
-	wantChanges(t, a, host, withoutAddress, hidden, "1 hidden", "1 routes", "remove", "0 relays")
-	wantChanges(t, a, host, withAddress, desired.Lingering{}, "add", "0 routes", "0 hidden")
+	f.wantChanges(withAddress, relays, "1 relays", "add")
+	f.wantChanges(withoutAddress, hidden, "1 hidden", "1 routes", "remove", "0 relays")
+	f.wantChanges(withAddress, desired.Lingering{}, "add", "0 routes", "0 hidden")
 }
 
 func TestHandoverContinuesWithoutRefusedRules(t *testing.T) {
 	host := applytest.NewHost()
 	host.NoLinger = errors.New("refused")
-	a := applierOf(t, host)
+	f := newLingerFixture(t, host)
 	address := moving.Prefix.Addr()
 	relays := desired.Lingering{Relays: []relay.Relay{{Address: address}}}
 	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: address}}}
-	wantChanges(t, a, host, withAddress, relays, "add")
-	out := wantChanges(t, a, host, withoutAddress, hidden, "remove")
+	f.wantChanges(withAddress, relays, "add")
+	out := f.wantChanges(withoutAddress, hidden, "remove")
 	if !errors.Is(out.Err(), host.NoLinger) {
 		t.Errorf("the outcome has the error %v", out.Err())
 	}
@@ -69,10 +78,10 @@ func TestSocketsAreResetWhileTheAddressCanSend(t *testing.T) {
 	address := moving.Prefix.Addr()
 	connection := tcpconn.Connection{Local: netip.AddrPortFrom(address, 80)}
 	host.Sockets = []tcpconn.Socket{{Connection: connection}}
-	a := applierOf(t, host)
+	f := newLingerFixture(t, host)
 	gone := desired.Lingering{Gone: []netip.Addr{address}}
-	wantChanges(t, a, host, withAddress, desired.Lingering{}, "add")
-	wantChanges(t, a, host, withoutAddress, gone,
+	f.wantChanges(withAddress, desired.Lingering{}, "add")
+	f.wantChanges(withoutAddress, gone,
 		"remove", "1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
-	wantChanges(t, a, host, withoutAddress, gone)
+	f.wantChanges(withoutAddress, gone)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
 )
 
 // setNoTrack sets the rules that let invalid packets pass the firewall. Unless compare is true, it does not read
@@ -14,9 +15,15 @@ func (a *Applier) setNoTrack(ctx context.Context, want desired.NoTrack, compare 
 		return nil
 	}
 	last := a.last.State.NoTrack
-	unchanged := last.Decided && slices.Equal(want.Rules, last.Rules) && a.applied.NoTrackErr == nil
+	lastSucceeded := last.Decided && a.applied.NoTrackErr == nil
+	unchanged := lastSucceeded && slices.Equal(want.Rules, last.Rules)
 	if unchanged && !compare {
 		return nil
 	}
-	return setKind(ctx, a.log, "rules for invalid packets", a.host.SetNoTrack, want.Rules, &a.mayExist.notrack)
+	kind := ruleKind[notrack.Rule]{
+		name:     "rules for invalid packets",
+		replace:  a.host.SetNoTrack,
+		mayExist: &a.mayExist.notrack,
+	}
+	return kind.set(ctx, a.log, want.Rules)
 }

@@ -21,13 +21,18 @@ type routedHost struct {
 	announced []bool
 }
 
+func (h *routedHost) noteAnnounced() {
+	announcing := len(h.Announcing) > 0
+	h.announced = append(h.announced, announcing)
+}
+
 func (h *routedHost) AddRouting(context.Context, netif.Routing) ([]string, bool) {
-	h.announced = append(h.announced, len(h.Announcing) > 0)
+	h.noteAnnounced()
 	return []string{"route"}, h.addsAll
 }
 
 func (h *routedHost) SetRouting(context.Context, netif.Routing) (netif.RoutingResult, error) {
-	h.announced = append(h.announced, len(h.Announcing) > 0)
+	h.noteAnnounced()
 	return netif.RoutingResult{}, nil
 }
 

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -56,7 +58,9 @@ func setTimeouts(
 	if err := statefile.Load(path, &held); err != nil {
 		return ipvsctl.Timeouts{}, err
 	}
-	if held == (ipvsctl.HeldTimeouts{}) && desired == (ipvsctl.Timeouts{}) {
+	noneHeld := held == ipvsctl.HeldTimeouts{}
+	noneDesired := desired == ipvsctl.Timeouts{}
+	if noneHeld && noneDesired {
 		return ipvsctl.Timeouts{}, nil // the kernel need not have ip_vs
 	}
 	save := func(next ipvsctl.HeldTimeouts) error {
@@ -75,31 +79,33 @@ func setTimeouts(
 // setRules sets our rules in nftables. The kernel need not have nftables unless there are or were such rules. Unless
 // compare is true, it does not read unchanged rules for source NAT, which would delay a takeover.
 func (a *Applier) setRules(ctx context.Context, state desired.State, compare bool, out *Outcome) {
-	out.MarkErr = setKind(ctx, a.log, "firewall marks", a.host.SetMarks, state.Marks, &a.mayExist.marks)
+	marks := ruleKind[fwmark.Rule]{name: "firewall marks", replace: a.host.SetMarks, mayExist: &a.mayExist.marks}
+	out.MarkErr = marks.set(ctx, a.log, state.Marks)
 	inDoubt := compare || a.applied.SNATErr != nil
 	if inDoubt || !reflect.DeepEqual(state.SNAT, a.last.State.SNAT) {
-		out.SNATErr = setKind(ctx, a.log, "source NAT", a.host.SetSNAT, state.SNAT, &a.mayExist.snat)
+		sourceNAT := ruleKind[snat.Rule]{name: "source NAT", replace: a.host.SetSNAT, mayExist: &a.mayExist.snat}
+		out.SNATErr = sourceNAT.set(ctx, a.log, state.SNAT)
 	}
 	out.NoTrackErr = a.setNoTrack(ctx, state.NoTrack, compare)
 }
 
-// setKind sets the rules of one kind, and records whether any may exist now.
-func setKind[R any](
-	ctx context.Context,
-	log *slog.Logger,
-	kind string,
-	set func(context.Context, []R) (bool, error),
-	rules []R,
-	mayExist *bool,
-) error {
-	if len(rules) == 0 && !*mayExist {
+// ruleKind is one kind of our rules in nftables. R is the type of a rule.
+type ruleKind[R any] struct {
+	name     string // for the log
+	replace  func(context.Context, []R) (changed bool, err error)
+	mayExist *bool // points to a field of Applier.mayExist
+}
+
+// set sets the rules of this kind, and records whether any may exist now.
+func (k ruleKind[R]) set(ctx context.Context, log *slog.Logger, rules []R) error {
+	if len(rules) == 0 && !*k.mayExist {
 		return nil
 	}
-	changed, err := set(ctx, rules)
+	changed, err := k.replace(ctx, rules)
 	if changed {
-		log.Info(kind, "rules", len(rules))
+		log.Info(k.name, "rules", len(rules))
 	}
-	*mayExist = err != nil || len(rules) > 0
+	*k.mayExist = err != nil || len(rules) > 0
 	return err
 }
 
@@ -188,7 +194,7 @@ func (a *Applier) setSync(ctx context.Context, desired []ipvsctl.SyncDaemon) (ip
 		return ipvsctl.SyncResult{}, nil
 	}
 	added := slicesx.Filter(desired, func(d ipvsctl.SyncDaemon) bool { return !a.ownsSync(d) })
-	recordErr := a.recordSyncs(slices.Concat(a.syncs, added))
+	recordErr := a.recordSyncs(slices.Concat(a.syncs, added)) // the daemons are started even if this fails
 
 	var stopped []string
 	restart := a.staleSync.Swap(false)

@@ -19,10 +19,11 @@ func TestRecordOfSyncDaemonsExistsWhileItIsReplaced(t *testing.T) {
 
 	replaced := make(chan error, 1)
 	go func() { replaced <- record(2) }()
-	var missing error
-	for len(replaced) == 0 && missing == nil {
-		_, missing = os.Stat(syncsPath(a.runDir))
+	stillReplacing := func() bool { return len(replaced) == 0 }
+	var statErr error
+	for stillReplacing() && statErr == nil {
+		_, statErr = os.Stat(syncsPath(a.runDir))
 	}
 	testenv.Must(t, <-replaced)
-	testenv.Must(t, missing)
+	testenv.Must(t, statErr)
 }

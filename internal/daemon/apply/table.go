@@ -66,7 +66,7 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 
 	inDoubt := t.suspect || !wasAsDesired
 	whole := sweep || inDoubt || !managesSameServices(a.last, w)
-	result, err := a.reconcileTable(ctx, w, whole)
+	result, err := a.reconcileTable(ctx, w, whole) // the operations in the result count even after an error
 	newWork := w.Generation != a.last.Generation
 	switch {
 	case len(result.Ops) == 0:
@@ -154,7 +154,8 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 
 // summary returns the first operation, and counts the others.
 func summary(ops []ipvsctl.Op) string {
-	return phrase.Join(ops[0].String(), phrase.More(len(ops)-1))
+	first, others := ops[0], ops[1:]
+	return phrase.Join(first.String(), phrase.More(len(others)))
 }
 
 // fingerprint is the result of reading the fingerprint of the IPVS table.

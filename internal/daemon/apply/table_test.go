@@ -28,6 +28,20 @@ func applierOf(t *testing.T, host Host) *Applier {
 	return New(host, t.TempDir(), log, ignoreEvent, nil /* damaged */)
 }
 
+// startApplier runs an Applier. The function stop ends it, and checks its error.
+func startApplier(t *testing.T, a *Applier) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- a.Run(ctx) }()
+	return func() {
+		t.Helper()
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // TestDriftIsReportedUntilItIsUndone: a repair may have to wait.
 func TestDriftIsReportedUntilItIsUndone(t *testing.T) {
 	host := applytest.NewHost()
@@ -56,27 +70,26 @@ func TestDriftIsReportedUntilItIsUndone(t *testing.T) {
 	}
 }
 
-// crowd returns work with this many services, each with one real server.
-func crowd(services uint16) Work {
+// workWithServices returns work with this many services, each with one real server.
+func workWithServices(services uint16) Work {
 	w := Work{Configured: make(map[ipvsctl.ServiceKey]bool), Generation: 1}
 	for port := range services {
 		key := configtest.WebKey
 		key.Port = 1000 + port
 		w.Configured[key] = true
+		server := ipvsctl.DestKey{Address: key.Address.Next(), Port: key.Port}
 		w.State.Table = append(w.State.Table, ipvsctl.Service{
 			Key:       key,
 			Scheduler: "rr",
-			Dests: []ipvsctl.Dest{
-				{Key: ipvsctl.DestKey{Address: configtest.WebKey.Address.Next(), Port: key.Port}, Weight: 1},
-			},
+			Dests:     []ipvsctl.Dest{{Key: server, Weight: 1}},
 		})
 	}
 	w.State.Table = w.State.Table.Canonical()
 	return w
 }
 
-// weighed returns a service of the table with a different weight.
-func weighed(w Work, at int, weight uint32) ipvsctl.Service {
+// serviceWithWeight returns a service of the table with a different weight.
+func serviceWithWeight(w Work, at int, weight uint32) ipvsctl.Service {
 	s := w.State.Table[at]
 	s.Dests = slices.Clone(s.Dests)
 	s.Dests[0].Weight = weight
@@ -87,7 +100,7 @@ func weighed(w Work, at int, weight uint32) ipvsctl.Service {
 func TestChangeReadsOnlyChangedServices(t *testing.T) {
 	host := applytest.NewHost()
 	a := applierOf(t, host)
-	w := crowd(100)
+	w := workWithServices(100)
 	apply := func(w Work) {
 		out := a.apply(t.Context(), w, false /* sweep */)
 		a.last = w
@@ -103,8 +116,8 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 	next := w
 	next.Generation = 2
 	next.State.Table = slices.Clone(w.State.Table)
-	next.State.Table[3] = weighed(w, 3, 5)
-	next.State.Table[7] = weighed(w, 7, 9)
+	next.State.Table[3] = serviceWithWeight(w, 3, 5)
+	next.State.Table[7] = serviceWithWeight(w, 7, 9)
 	apply(next)
 	update := func(port int) string {
 		return fmt.Sprintf("ipvs updating destination 192.0.2.101:%[1]d of service tcp 192.0.2.100:%[1]d", port)
@@ -121,12 +134,10 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 // TestSweepFindsDriftOutsideTheFingerprint: the fingerprint does not cover thresholds.
 func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := crowd(100)
+		w := workWithServices(100)
 		host := applytest.NewHost()
 		a := applierOf(t, host)
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- a.Run(ctx) }()
+		stop := startApplier(t, a)
 		a.Set(w)
 		settle(2 * SweepEvery)
 		for _, s := range w.State.Table {
@@ -139,10 +150,7 @@ func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 			applytest.Meddle(t, host, op)
 		}
 		settle(2 * SweepEvery)
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
+		stop()
 		live, _ := host.FakeTable.Read(t.Context())
 		hasThreshold := func(s ipvsctl.LiveService) bool { return s.Dests[0].Upper != 0 }
 		if slices.ContainsFunc(live, hasThreshold) {
@@ -190,7 +198,7 @@ func (f forgetful) Fingerprint() (uint64, error) { return 1, nil }
 func TestIgnoredOperationsAreFailures(t *testing.T) {
 	for _, lacking := range []int{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
-			w := crowd(1000)
+			w := workWithServices(1000)
 			host := applytest.NewHost()
 			host.Kernel = forgetful{host.FakeTable}
 			for i := range lacking {
@@ -198,9 +206,7 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 				w.State.Table[at].Dests[0].Upper = 5
 			}
 			a := applierOf(t, host)
-			ctx, cancel := context.WithCancel(t.Context())
-			ended := make(chan error)
-			go func() { ended <- a.Run(ctx) }()
+			stop := startApplier(t, a)
 			a.Set(w)
 			settle(time.Millisecond)
 			out := a.Outcome()
@@ -213,15 +219,13 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 			if out.Drift.Times != 0 {
 				t.Errorf("%d lacking: drift %+v, want none", lacking, out.Drift)
 			}
-			tried := len(host.FakeTable.Log())
-			time.Sleep(3*retryAfter + retryAfter/2)
+			tried := len(host.FakeTable.Log()) // reading the log empties it
+			const timeForThreeRetries = 3*retryAfter + retryAfter/2
+			time.Sleep(timeForThreeRetries)
 			if again := len(host.FakeTable.Log()); again != 3*lacking {
 				t.Errorf("%d lacking: %d operations in 3 s after the first %d, want 3 for each", lacking, again, tried)
 			}
-			cancel()
-			if err := <-ended; err != nil {
-				t.Error(err)
-			}
+			stop()
 		})
 	}
 }
@@ -229,7 +233,7 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 // TestUnsupportedServiceIsRetriedOnlyBySweeps: only its first failure is logged.
 func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := crowd(3)
+		w := workWithServices(3)
 		host := applytest.NewHost()
 		w.State.Table[1].Scheduler = "twos"
 		host.FakeTable.Refuse(func(op ipvsctl.Op) error {
@@ -241,13 +245,11 @@ func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 		var text strings.Builder
 		a := applierOf(t, host)
 		a.log = slog.New(slog.NewTextHandler(&text, nil))
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- a.Run(ctx) }()
+		stop := startApplier(t, a)
 		a.Set(w)
 		settle(SweepEvery / 2)
 		logged := text.Len()
-		reads := host.FakeTable.Reads()
+		reads := host.FakeTable.Reads() // reading the count resets it
 		settle(SweepEvery / 4)
 		if again := host.FakeTable.Reads(); again != 0 || reads == 0 {
 			t.Errorf("the table was read %d times, and %d times before the next sweep, want none then", reads, again)
@@ -259,10 +261,7 @@ func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 		if more := text.String()[logged:]; more != "" {
 			t.Errorf("logged again:\n%s", more)
 		}
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
+		stop()
 	})
 }
 

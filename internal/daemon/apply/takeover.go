@@ -14,7 +14,8 @@ func (a *Applier) setLinks(ctx context.Context, w Work, out *Outcome) {
 		return
 	}
 	out.Links, out.LinkErr = a.host.PrepareLinks(ctx, w.State.Links)
-	a.mayExist.links = len(w.State.Links) > 0 || out.LinkErr != nil || len(out.Links.Failed) > 0
+	failed := out.LinkErr != nil || len(out.Links.Failed) > 0
+	a.mayExist.links = len(w.State.Links) > 0 || failed
 }
 
 // raiseLinks brings the links up. By now the host has everything that it needs to answer for them.
@@ -90,8 +91,10 @@ func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
 
 	added := out.Routing.Added // the ones that addAddresses has already added
 	out.Routing, out.RoutingErr = a.host.SetRouting(ctx, w.State.Routing)
-	pause := min(routingShare*time.Since(began), maxRoutingPause)
+	affordablePause := routingShare * time.Since(began)
+	pause := min(affordablePause, maxRoutingPause)
 	a.routingDue = began.Add(pause)
 	out.Routing.Added = append(added, out.Routing.Added...)
-	a.mayExist.routes = !w.State.Routing.Empty() || out.RoutingErr != nil || len(out.Routing.Failed) > 0
+	failed := out.RoutingErr != nil || len(out.Routing.Failed) > 0
+	a.mayExist.routes = !w.State.Routing.Empty() || failed
 }

@@ -66,11 +66,13 @@ func (o *Outcome) ok() bool { return o.Err() == nil }
 func (o *Outcome) unsupported() bool {
 	rest := *o // the outcome without the failed operations on the IPVS table
 	rest.Table.Failed = nil
-	if o.ok() || !rest.ok() {
+	onlyTableFailed := !o.ok() && rest.ok()
+	if !onlyTableFailed {
 		return false
 	}
 	for _, f := range o.Table.Failed {
-		if !errors.Is(f, ipvsctl.ErrNoModule) && !errors.Is(f, ipvsctl.ErrNoTunnel) {
+		lacksFeature := errors.Is(f, ipvsctl.ErrNoModule) || errors.Is(f, ipvsctl.ErrNoTunnel)
+		if !lacksFeature {
 			return false
 		}
 	}

@@ -242,14 +242,15 @@ func (h *Host) PrepareLinks(_ context.Context, desired []netif.VirtualLink) (net
 			})
 			continue
 		}
-		if l.Up && !desired[i].Up {
+		want := desired[i]
+		if l.Up && !want.Up {
 			h.recordLocked("lower %s", l.Name)
 			l.Up = false
 		}
-		if l.Up && l.Muted != desired[i].Muted {
-			h.recordLocked("%s muted: %v", l.Name, desired[i].Muted)
+		if l.Up && l.Muted != want.Muted {
+			h.recordLocked("%s muted: %v", l.Name, want.Muted)
 		}
-		l.Muted = l.Up && desired[i].Muted
+		l.Muted = l.Up && want.Muted
 		next = append(next, l)
 	}
 	for _, d := range desired {
@@ -296,7 +297,9 @@ func (h *Host) SetRouting(_ context.Context, desired netif.Routing) (netif.Routi
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	var result netif.RoutingResult
-	if len(h.routing.Routes) != len(desired.Routes) || len(h.routing.Rules) != len(desired.Rules) {
+	routesChanged := len(h.routing.Routes) != len(desired.Routes)
+	rulesChanged := len(h.routing.Rules) != len(desired.Rules)
+	if routesChanged || rulesChanged {
 		h.recordLocked("%d routes, %d rules", len(desired.Routes), len(desired.Rules))
 	}
 	h.routing = desired
@@ -546,7 +549,8 @@ var ErrTest = errors.New("refused by the test")
 // Meddle changes the table as another program would.
 func Meddle(t *testing.T, h *Host, ops ...ipvsctl.Op) {
 	t.Helper()
-	for i, err := range h.FakeTable.Apply(t.Context(), ops) {
+	errs := h.FakeTable.Apply(t.Context(), ops)
+	for i, err := range errs {
 		if err != nil {
 			t.Fatalf("%v: %v", ops[i], err)
 		}

@@ -59,22 +59,25 @@ func (h *Host) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
 func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
-	return slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
+	stranded := func(s tcpconn.Socket) bool {
 		address := s.Local.Addr()
-		has := slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool {
-			return p.Prefix.Addr() == address
-		})
-		return slices.Contains(at, address) && !has
-	}), nil
+		return slices.Contains(at, address) && !h.hasAddressLocked(address)
+	}
+	return slicesx.Filter(h.Sockets, stranded), nil
+}
+
+func (h *Host) hasAddressLocked(address netip.Addr) bool {
+	return slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == address })
 }
 
 func (h *Host) ResetSockets(sockets []tcpconn.Socket) error {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	h.recordLocked("reset %d sockets", len(sockets))
-	h.Sockets = slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
-		same := func(reset tcpconn.Socket) bool { return reset.Connection == s.Connection }
-		return !slices.ContainsFunc(sockets, same)
-	})
+	reset := make(map[tcpconn.Connection]bool)
+	for _, s := range sockets {
+		reset[s.Connection] = true
+	}
+	h.Sockets = slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool { return !reset[s.Connection] })
 	return nil
 }
