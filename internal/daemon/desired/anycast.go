@@ -65,12 +65,16 @@ func (d *State) addAnycast(in *Inputs) {
 			}
 			d.Untouched[key] = true
 			ofService := func(r fwmark.Rule) bool {
-				return r.Mark == key.FWMark && ipvsctl.FamilyOf(r.Addresses[0].From) == key.Family
+				if r.Mark != key.FWMark {
+					return false
+				}
+				family := ipvsctl.FamilyOf(r.Addresses[0].From)
+				return family == key.Family
 			}
 			d.Marks = append(d.Marks, slicesx.Filter(a.Marks, ofService)...)
 			// Do not drain the servers of this service, because weight 0 would refuse clients.
-			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool {
-				return p.Service.Key != key
+			in.Removed = slicesx.Filter(in.Removed, func(r RemovedDest) bool {
+				return r.Service.Key != key
 			})
 		}
 	}
@@ -95,7 +99,8 @@ func anycastSysctls(c *config.Config) []netif.Sysctl {
 func WithLinger(sysctls []netif.Sysctl, accepted []AnycastAddress) []netif.Sysctl {
 	isIPv6 := func(a AnycastAddress) bool { return a.Address.Is6() }
 	if slices.ContainsFunc(accepted, isIPv6) {
-		return slicesx.Include(slices.Clip(sysctls), nonlocalBind)
+		sysctls = slices.Clip(sysctls) // Include must not write to the caller's array
+		return slicesx.Include(sysctls, nonlocalBind)
 	}
 	return sysctls
 }
@@ -104,8 +109,11 @@ func WithLinger(sysctls []netif.Sysctl, accepted []AnycastAddress) []netif.Sysct
 func anycastLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
 	kept := next.VIPs()
 	for _, block := range old.Anycast {
+		if !roles[block.Name].Holds() {
+			continue
+		}
 		for _, a := range block.Addresses {
-			if roles[block.Name].Holds() && !slices.Contains(kept, a) {
+			if !slices.Contains(kept, a) {
 				lines = append(lines, fmt.Sprintf("address %s is withdrawn: this node answers for it for %v more",
 					a, block.Linger))
 			}

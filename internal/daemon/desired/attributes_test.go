@@ -126,9 +126,8 @@ func TestServiceByMark(t *testing.T) {
 	s.Marked = []config.Range{{From: from, To: from.Next(), FromPort: 80, ToPort: 89}}
 	s.Real = s.Real[:1]
 	key := ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv4}
-	marks := []fwmark.Rule{
-		{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: from, To: from.Next()}}},
-	}
+	spans := []fwmark.Span{{From: from, To: from.Next()}}
+	marks := []fwmark.Rule{{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: spans}}
 
 	got := Compute(Inputs{Config: c, Roles: master(), Now: noon})
 	want := ipvsctl.Table{{
@@ -150,7 +149,7 @@ func TestServiceByMark(t *testing.T) {
 		t.Errorf("undecided: untouched %v, marks %v, want the service and its marks left", open.Untouched, open.Marks)
 	}
 	backup := Compute(Inputs{Config: c, Roles: edgeRole(asBackup), Now: noon})
-	if len(backup.Table)+len(backup.Marks) != 0 {
+	if len(backup.Table) != 0 || len(backup.Marks) != 0 {
 		t.Errorf("a backup has %v and marks %v", backup.Table, backup.Marks)
 	}
 }

@@ -94,7 +94,9 @@ func Compute(in Inputs) State {
 	for _, v := range in.Routers {
 		role := in.Roles[v.Name]
 		elsewhere[v.Name] = v.Priority == 0
-		if end := handoverEnd(v, role, in.Now); !end.IsZero() && len(in.Directors) > 0 {
+		end := handoverEnd(v, role, in.Now)
+		handingOver := !end.IsZero()
+		if handingOver && len(in.Directors) > 0 {
 			handovers[v.Name] = true
 			d.Next = Earlier(d.Next, end)
 		}
@@ -113,7 +115,8 @@ func Compute(in Inputs) State {
 		servers = members(servers, &s, listen, &in)
 		pool := decidePool(s.Pool, servers, in.Pools[key].Quorum, in.Now)
 		if pool.Unreached {
-			clientsGetThrough := in.Completed[key].After(in.unreachedSince(&s, listen))
+			unreachedSince := in.unreachedSince(&s, listen)
+			clientsGetThrough := in.Completed[key].After(unreachedSince)
 			if clientsGetThrough {
 				pool.State = PoolOK
 			}
@@ -121,7 +124,9 @@ func Compute(in Inputs) State {
 		d.Pools[key] = pool
 		d.Next = Earlier(d.Next, pool.Next)
 
-		preloaded := s.LoadAlways && !elsewhere[router] && role.Reason != vrrp.ReasonShutdown
+		runsHere := !elsewhere[router]
+		shutDown := role.Reason == vrrp.ReasonShutdown
+		preloaded := s.LoadAlways && runsHere && !shutDown
 		switch {
 		case role.Holds() || preloaded:
 			loaded := service(&s, listen, pool)
@@ -130,7 +135,7 @@ func Compute(in Inputs) State {
 			}
 			d.Table = append(d.Table, loaded)
 			d.Marks = append(d.Marks, marks(s, listen)...)
-		case !role.Decided && !elsewhere[router]:
+		case runsHere && !role.Decided:
 			d.Untouched[key] = true
 			d.Marks = append(d.Marks, marks(s, listen)...)
 		}
@@ -248,7 +253,8 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 	for i := range s.Real {
 		out[i] = member{weight: s.Real[i].Weight, health: healthcheck.Up}
 		if len(in.Overrides) > 0 {
-			out[i].apply(in.Overrides.Of(s.Name, s.Real[i]))
+			overrides := in.Overrides.Of(s.Name, s.Real[i])
+			out[i].apply(overrides)
 		}
 		if !checked {
 			continue
@@ -306,13 +312,14 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 		if v.Priority == 0 {
 			continue
 		}
-		if cfg.LeftOut != "" { // a part of the configuration is missing here, so do not take over from a complete node
+		configComplete := cfg.LeftOut == ""
+		if !configComplete { // do not take over from a node that has the whole configuration
 			v.Preempt = false
 			v.Priority = min(v.Priority, vrrp.OwnerPriority-1)
 		}
 		// If any node has the configured priority vrrp.LastResort, adverts do not show whether their sender is a last
 		// resort.
-		lastResort := cfg.LeftOut == "" && v.Priorities.Lowest() > vrrp.LastResort
+		lastResortRecognisable := v.Priorities.Lowest() > vrrp.LastResort
 		r := vrrp.RouterConfig{
 			Name:           v.Name,
 			Interface:      v.Interface,
@@ -325,7 +332,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 			Interval:       v.Interval,
 			Preempt:        v.Preempt,
 			PreemptDelay:   v.PreemptDelay,
-			LastResort:     lastResort,
+			LastResort:     configComplete && lastResortRecognisable,
 			Peers:          v.Peers,
 			MinTTL:         v.MinTTL,
 			Group:          v.Group,

@@ -114,11 +114,12 @@ func TestOnlyJudgedServersAreInThePool(t *testing.T) {
 		healthcheck.Unknown: false,
 		"":                  false,
 	}
-	for status, in := range tests {
+	for status, want := range tests {
 		health := map[string]healthcheck.Verdict{"tcp 192.0.2.11:80": {Status: status}}
 		got := Compute(Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: health})
-		if present := len(got.Table[0].Dests) == 1; present != in {
-			t.Errorf("a server that is %q is in the pool: %v, want %v", status, present, in)
+		present := len(got.Table[0].Dests) == 1
+		if present != want {
+			t.Errorf("a server that is %q is in the pool: %v, want %v", status, present, want)
 		}
 	}
 }
@@ -233,7 +234,8 @@ func TestRoutersHaveConfiguredSettings(t *testing.T) {
 	second.Version = 3
 	second.Checksum = "rfc9568"
 	second.Authentication = ""
-	second.Peers, second.MinTTL = nil, 0
+	second.Peers = nil
+	second.MinTTL = 0
 	c.VRRP = append(c.VRRP, second)
 	want := []vrrp.RouterConfig{{
 		Name:           "edge",
@@ -287,17 +289,18 @@ func TestSysctls(t *testing.T) {
 	tunnels := netif.Sysctl{Path: "net/ipv4/vs/pmtu_disc", Value: "1"}
 	dr := configtest.Pair("lvs1")
 	nat := configtest.Pair("lvs1")
+	nat.Services[0].Forward = "nat"
 	tun := configtest.Pair("lvs1")
+	tun.Services[0].Forward = "tun"
 	none := configtest.Pair("lvs1")
+	none.Services = nil
 	vmac := configtest.VirtualMAC("lvs1")
 	vmac.Services = nil
 	ofParent := []netif.Sysctl{
 		{Path: "net/ipv4/conf/eth0/arp_ignore", Value: "1"},
 		{Path: "net/ipv4/conf/eth0/arp_announce", Value: "2"},
 	}
-	nat.Services[0].Forward = "nat"
-	tun.Services[0].Forward = "tun"
-	none.Services = nil
+
 	tests := map[string]struct {
 		config *config.Config
 		want   []netif.Sysctl
@@ -317,7 +320,7 @@ func TestSysctls(t *testing.T) {
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// dest is the real server 192.0.2.last.
+// dest returns the key of the real server in 192.0.2.0/24 with this last octet.
 func dest(last string) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2." + last), Port: 80}
 }

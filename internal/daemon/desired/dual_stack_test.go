@@ -73,7 +73,8 @@ func TestFamiliesFollowTheirOwnRouter(t *testing.T) {
 
 func TestEachFamilyIsCheckedAtItsOwnServers(t *testing.T) {
 	var got []string
-	for _, target := range NewProbes(configtest.DualStack("lvs1")).Targets {
+	probes := NewProbes(configtest.DualStack("lvs1"))
+	for _, target := range probes.Targets {
 		got = append(got, target.ID)
 	}
 	if !slices.Equal(got, configtest.DualTargets) {
@@ -89,7 +90,7 @@ func TestEachFamilyIsCheckedAtItsOwnServers(t *testing.T) {
 		Health: health,
 	}).Table
 	if table[0].Key.Address.Is6() {
-		slices.Reverse(table)
+		slices.Reverse(table) // put the IPv4 service first
 	}
 	if len(table[0].Dests) != 1 || len(table[1].Dests) != 0 {
 		t.Errorf("table %+v, want one server with an IPv4 address", table)
@@ -104,7 +105,8 @@ func TestTunnelCarriesTheOtherFamily(t *testing.T) {
 	s.Checks = nil
 	s.Real = s.Real[:1]
 	roles := map[string]Role{"edge": asMaster, configtest.DualName: asMaster}
-	for _, got := range Compute(Inputs{Config: c, Roles: roles}).Table {
+	state := Compute(Inputs{Config: c, Roles: roles})
+	for _, got := range state.Table {
 		if len(got.Dests) != 1 || got.Dests[0].Key.Address != s.Real[0].Address {
 			t.Errorf("%v is served by %+v, want the IPv4 server", got.Key, got.Dests)
 		}

@@ -35,11 +35,11 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		}
 		return c
 	}
-	always := func(c *config.Config) *config.Config {
+	withLoadAlways := func(c *config.Config) *config.Config {
 		c.Services[0].LoadAlways = true
 		return c
 	}
-	since := func(d time.Duration) Role {
+	masterFor := func(d time.Duration) Role {
 		return Role{State: vrrp.Master, Since: now.Add(-d), Decided: true}
 	}
 	tests := []struct {
@@ -53,7 +53,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		{
 			name:   "a new master",
 			config: pool(own, peer, third),
-			role:   since(time.Second),
+			role:   masterFor(time.Second),
 			peers:  []netip.Addr{peer},
 			want:   map[netip.Addr]uint32{own: 5, peer: 0, third: 5},
 			next:   now.Add(4 * time.Second),
@@ -61,15 +61,15 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		{
 			name:   "after the exchange",
 			config: pool(own, peer, third),
-			role:   since(5 * time.Second),
+			role:   masterFor(5 * time.Second),
 			peers:  []netip.Addr{peer},
 			want:   map[netip.Addr]uint32{own: 5, peer: 5, third: 5},
 			next:   time.Time{},
 		},
 		{
 			name:   "where both have the entries always",
-			config: always(pool(own, peer)),
-			role:   since(time.Hour),
+			config: withLoadAlways(pool(own, peer)),
+			role:   masterFor(time.Hour),
 			peers:  []netip.Addr{peer},
 			want:   map[netip.Addr]uint32{own: 5, peer: 0},
 			next:   time.Time{},
@@ -93,7 +93,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		{
 			name:   "the peer is the only real server",
 			config: pool(peer),
-			role:   since(0),
+			role:   masterFor(0),
 			peers:  []netip.Addr{peer},
 			want:   map[netip.Addr]uint32{peer: 5},
 			next:   now.Add(5 * time.Second),
@@ -101,7 +101,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		{
 			name:   "no other node",
 			config: pool(own, peer),
-			role:   since(0),
+			role:   masterFor(0),
 			want:   map[netip.Addr]uint32{own: 5, peer: 5},
 			next:   time.Time{},
 		},

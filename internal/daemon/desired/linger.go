@@ -32,7 +32,8 @@ func ServicePorts(c *config.Config, address netip.Addr) (ports relay.Ports) {
 	for i := range c.Services {
 		s := &c.Services[i]
 		add := func(from, to uint16) {
-			ports = append(ports, relay.PortRange{Protocol: uint8(protocolOf(*s)), From: from, To: to})
+			protocol := uint8(protocolOf(*s))
+			ports = append(ports, relay.PortRange{Protocol: protocol, From: from, To: to})
 		}
 		for _, r := range s.Marked {
 			outside := address.Less(r.From) || r.To.Less(address)

@@ -13,7 +13,9 @@ import (
 func manyAnycastBlocks(count int) string {
 	var text strings.Builder
 	for i := range count {
-		address := fmt.Sprintf("10.0.%d.%d", i/250, i%250+1)
+		subnet := i / 250
+		host := i%250 + 1
+		address := fmt.Sprintf("10.0.%d.%d", subnet, host)
 		fmt.Fprintf(&text, "[[anycast]]\nname = \"a%d\"\naddresses = [%q]\n", i, address)
 		fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"%s:80\"]\n", i, address)
 		text.WriteString("[[service.real]]\naddress = \"192.0.2.11\"\n")

@@ -54,7 +54,7 @@ func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 			next = append(next, o)
 		case newer(o, next[i]):
 			next[i] = o
-		default:
+		default: // our order is the same or newer
 			continue
 		}
 		adopted = append(adopted, o)
@@ -95,9 +95,14 @@ func (all Overrides) Shared() (shared Overrides) {
 // Received returns the orders of another node that apply to a configuration. The argument ahead is how far that node's
 // clock is ahead of ours.
 func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
+	onOurClock := func(t time.Time) time.Time {
+		if t.IsZero() {
+			return t
+		}
+		return t.Add(-ahead)
+	}
 	for _, o := range all {
-		_, real, err := FindReal(c, o.Service, o.Real)
-		configured := err == nil && real.String() == o.Real
+		configured := hasRealOf(c, o)
 		var applies bool
 		switch o.What {
 		case api.OverrideDrain, api.OverrideDisable, api.OverrideWeight:
@@ -110,11 +115,9 @@ func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Over
 		if !applies || o.Weight > maxWeight {
 			continue
 		}
-		for _, t := range []*time.Time{&o.At, &o.Until, &o.Ended} {
-			if !t.IsZero() {
-				*t = t.Add(-ahead)
-			}
-		}
+		o.At = onOurClock(o.At)
+		o.Until = onOurClock(o.Until)
+		o.Ended = onOurClock(o.Ended)
 		o.Here = false
 		o.By = safetext.Line(o.By, api.MaxReason)
 		o.Reason = safetext.Line(o.Reason, api.MaxReason)

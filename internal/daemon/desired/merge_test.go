@@ -32,13 +32,18 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 		}
 		now := noon
 		exchange := func(to, from *node, sent Overrides) {
-			to.all, _ = to.all.Merge(sent.Received(c, from.ahead-to.ahead))
-			to.all, _ = to.all.Merge(sent.Received(c, from.ahead-to.ahead)) // a repetition changes nothing
+			senderAhead := from.ahead - to.ahead
+			for range 2 { // a repetition changes nothing
+				received := sent.Received(c, senderAhead)
+				to.all, _ = to.all.Merge(received)
+			}
 		}
 		var late []func()
-		for step := range rapid.IntRange(1, 30).Draw(t, "steps") {
+		steps := rapid.IntRange(1, 30).Draw(t, "steps")
+		for step := range steps {
 			milliseconds := rapid.IntRange(0, 2000).Draw(t, "ms")
-			now = now.Add(time.Duration(milliseconds) * time.Millisecond)
+			elapsed := time.Duration(milliseconds) * time.Millisecond
+			now = now.Add(elapsed)
 			n := &nodes[anyNode.Draw(t, "node")]
 			other := &nodes[anyNode.Draw(t, "other")]
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
@@ -48,17 +53,18 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 				sent := other.all.Shared()
 				late = append(late, func() { exchange(n, other, sent) })
 			default: // an operator gives an order
+				nodeTime := now.Add(n.ahead)
 				order := api.Order{
 					Service: "web",
 					Real:    anyReal.Draw(t, "real"),
 					Action:  anyAction.Draw(t, "action"),
 					Weight:  7,
-					Stamp:   n.all.NextStamp(now.Add(n.ahead)),
+					Stamp:   n.all.NextStamp(nodeTime),
 				}
 				active, revoked := n.all.Split()
-				// Two orders that differ only in their time are the same order, of which each node may keep its own.
+				// The step makes the order unique. If two orders differed only in time, each node might keep its own.
 				by := rapid.StringMatching("[a-c]").Draw(t, "by") + strconv.Itoa(step)
-				next, changed, err := active.Obey(c, order, by, now.Add(n.ahead))
+				next, changed, err := active.Obey(c, order, by, nodeTime)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -119,12 +125,15 @@ func TestOrdersOfOneNodeStayThere(t *testing.T) {
 		}
 		return next
 	}
-	if sent := give(nil, "disable", forOneNode).Shared(); len(sent) > 0 {
+	disabledHere := give(nil, "disable", forOneNode)
+	if sent := disabledHere.Shared(); len(sent) > 0 {
 		t.Errorf("an order for one node is sent: %+v", sent)
 	}
 	pair := give(nil, "disable", forThePair)
-	here, news := give(pair, "enable", forOneNode).Merge(pair.Shared())
-	if active, _ := here.Split(); len(active)+len(news) > 0 {
+	enabledHere := give(pair, "enable", forOneNode)
+	here, adopted := enabledHere.Merge(pair.Shared())
+	active, _ := here.Split()
+	if len(active) > 0 || len(adopted) > 0 {
 		t.Errorf("the order for the pair is back on the node that revoked it: %+v", active)
 	}
 	later := give(pair, "enable", forThePair)
@@ -157,7 +166,8 @@ func TestRevokedOrdersAreBounded(t *testing.T) {
 		all[i] = Override{Stamp: int64(i + 1), Revoked: true}
 	}
 	_, revoked := all.Split()
-	if len(revoked) != maxRecords || revoked[0].Stamp != 2*maxRecords+1 {
+	const oldestKept = 2*maxRecords + 1
+	if len(revoked) != maxRecords || revoked[0].Stamp != oldestKept {
 		t.Errorf("%d are kept, from stamp %d", len(revoked), revoked[0].Stamp)
 	}
 }

@@ -32,7 +32,8 @@ func (in *Inputs) noTrack() NoTrack {
 	case in.stopped():
 		return NoTrack{Decided: true}
 	case len(in.Firewall.Exempt) == 0:
-		return NoTrack{Decided: in.Firewall.Exempt != nil}
+		tested := in.Firewall.Exempt != nil
+		return NoTrack{Decided: tested}
 	}
 	var rules []notrack.Rule
 	add := func(r notrack.Rule) {

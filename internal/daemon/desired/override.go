@@ -89,7 +89,8 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 
 // realName returns the usual spelling of an address that an operator has typed, with or without a port.
 func realName(typed string) string {
-	if addr, err := netip.ParseAddr(strings.Trim(typed, "[]")); err == nil {
+	withoutBrackets := strings.Trim(typed, "[]")
+	if addr, err := netip.ParseAddr(withoutBrackets); err == nil {
 		return addr.String()
 	}
 	if at, err := netip.ParseAddrPort(typed); err == nil {
@@ -130,8 +131,10 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 	switch order.Action {
 	case "drain":
 		o.What = api.OverrideDrain
-		if i := slices.IndexFunc(all, same); i >= 0 && !all[i].Ended.IsZero() {
-			return all, false, nil // this drain has already ended
+		earlier, exists := slicesx.Find(all, same)
+		alreadyEnded := exists && !earlier.Ended.IsZero()
+		if alreadyEnded {
+			return all, false, nil
 		}
 		timeout := s.Pool.Drain
 		if order.Timeout != 0 {
@@ -180,10 +183,16 @@ func Revocation(c *config.Config, order api.Order, by string, now time.Time) Ove
 	return Overrides{{Service: s.Name, Real: real.String(), Override: o, Stamp: order.Stamp, Revoked: true}}
 }
 
+// hasRealOf reports whether a configuration has the real server of an override, under exactly that name.
+func hasRealOf(c *config.Config, o Override) bool {
+	_, real, err := FindReal(c, o.Service, o.Real)
+	return err == nil && real.String() == o.Real
+}
+
 // DropUnconfigured returns the overrides of configured real servers, and a message for each override that it drops.
 func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped []string) {
 	for _, o := range all {
-		if _, real, err := FindReal(c, o.Service, o.Real); err != nil || real.String() != o.Real {
+		if !hasRealOf(c, o) {
 			dropped = append(dropped, fmt.Sprintf("removed the override %q of real server %s of service %q, "+
 				"set by %s: this real server is no longer configured",
 				o.String(), o.Real, o.Service, o.By))
@@ -204,7 +213,8 @@ func (all Overrides) EndDrains(
 	changed := false
 	for i := range next {
 		o := &next[i]
-		if o.What != api.OverrideDrain || !o.Ended.IsZero() {
+		drainInProgress := o.What == api.OverrideDrain && o.Ended.IsZero()
+		if !drainInProgress {
 			continue
 		}
 		s, real, err := FindReal(c, o.Service, o.Real)
@@ -214,7 +224,8 @@ func (all Overrides) EndDrains(
 		count := CountReal(s, real, r.Live)
 		allLoaded := count.services == len(ListenersOf(s, real))
 		countIsComplete := r.OK && holdsAll(s, real, roles) && allLoaded
-		timedOut := !o.Until.IsZero() && !now.Before(o.Until)
+		hasTimeout := !o.Until.IsZero()
+		timedOut := hasTimeout && !now.Before(o.Until)
 		drained := countIsComplete && count.Weight == 0 && count.connections() == 0
 		if drained || timedOut {
 			o.Ended = now.Round(0)
@@ -275,13 +286,23 @@ func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
 // HoldsAny reports whether this node has the address of a listener at which the
 // real server serves.
 func HoldsAny(s config.Service, real config.Real, roles map[string]Role) bool {
-	held := func(listen netip.AddrPort) bool { return roles[s.Router(listen)].Holds() }
-	return slices.ContainsFunc(ListenersOf(s, real), held)
+	for _, listen := range ListenersOf(s, real) {
+		role := roles[s.Router(listen)]
+		if role.Holds() {
+			return true
+		}
+	}
+	return false
 }
 
 // holdsAll reports whether this node has the addresses of all listeners at which the
 // real server serves.
 func holdsAll(s config.Service, real config.Real, roles map[string]Role) bool {
-	notHeld := func(listen netip.AddrPort) bool { return !roles[s.Router(listen)].Holds() }
-	return !slices.ContainsFunc(ListenersOf(s, real), notHeld)
+	for _, listen := range ListenersOf(s, real) {
+		role := roles[s.Router(listen)]
+		if !role.Holds() {
+			return false
+		}
+	}
+	return true
 }

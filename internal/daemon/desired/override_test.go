@@ -134,12 +134,12 @@ func TestOrdersThatAreWrongChangeNothing(t *testing.T) {
 }
 
 func TestOverridesOfUnconfiguredServersAreDropped(t *testing.T) {
-	by := api.Override{What: "disable", By: "alice"}
+	disabled := api.Override{What: "disable", By: "alice"}
 	all := Overrides{
-		{Service: "web", Real: "192.0.2.11", Override: by},
-		{Service: "web", Real: "192.0.2.13", Override: by},
-		{Service: "mail", Real: "192.0.2.11", Override: by},
-		{Service: "web", Real: "192.0.2.12:80", Override: by},
+		{Service: "web", Real: "192.0.2.11", Override: disabled},
+		{Service: "web", Real: "192.0.2.13", Override: disabled},
+		{Service: "mail", Real: "192.0.2.11", Override: disabled},
+		{Service: "web", Real: "192.0.2.12:80", Override: disabled},
 	}
 	kept, dropped := all.DropUnconfigured(configtest.Pair("lvs1"))
 	if len(kept) != 1 || kept[0].Real != "192.0.2.11" || len(dropped) != 3 {
@@ -207,8 +207,8 @@ func TestOrdersHoldForServersThatAreNotChecked(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Checks = nil
 	all := Overrides{{Service: "web", Real: "192.0.2.12", Override: api.Override{What: "disable"}}}
-	d := Compute(Inputs{Config: c, Roles: master(), Overrides: all, Now: noon}).Table[0].Dests
-	if len(d) != 1 {
+	state := Compute(Inputs{Config: c, Roles: master(), Overrides: all, Now: noon})
+	if d := state.Table[0].Dests; len(d) != 1 {
 		t.Errorf("destinations %+v, want only the other server", d)
 	}
 }
@@ -218,7 +218,8 @@ func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
 	in := Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: health, Now: noon}
 	weights := func() map[string]uint32 {
 		out := make(map[string]uint32)
-		for _, d := range Compute(in).Table[0].Dests {
+		state := Compute(in)
+		for _, d := range state.Table[0].Dests {
 			out[d.Key.Address.String()] = d.Weight
 		}
 		return out

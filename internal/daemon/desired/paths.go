@@ -68,9 +68,10 @@ func (p *Probes) addPaths(cfg *config.Config) {
 			offset = (offset + 1) % config.MarkCount
 		}
 		taken[offset] = true
-		p.marks[checkPath] = cfg.MarkBase + offset
+		mark := cfg.MarkBase + offset
+		p.marks[checkPath] = mark
 		p.Paths = append(p.Paths, ipvsctl.Service{
-			Key:       ipvsctl.ServiceKey{FWMark: cfg.MarkBase + offset, Family: ipvsctl.FamilyOf(checkPath.real)},
+			Key:       ipvsctl.ServiceKey{FWMark: mark, Family: ipvsctl.FamilyOf(checkPath.real)},
 			Scheduler: schedulers[checkPath],
 			Dests: []ipvsctl.Dest{{
 				Key:     ipvsctl.DestKey{Address: checkPath.real, Port: checkPath.port},
@@ -106,6 +107,11 @@ func ownedElsewhere(v config.VRRP) bool {
 	return false
 }
 
+// anyThroughVIP reports whether one of the checks goes through the virtual address.
+func anyThroughVIP(checks []config.Check) bool {
+	return slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP })
+}
+
 // pathSysctls returns the kernel parameters for packets from a virtual address. By default the kernel
 // drops packets whose source is one of its own addresses. On the master, that affects the adverts of a node that owns
 // the address. It also affects the replies of real servers to checks through the virtual address, unless they come back
@@ -113,16 +119,15 @@ func ownedElsewhere(v config.VRRP) bool {
 func pathSysctls(cfg *config.Config) []netif.Sysctl {
 	checked := make(map[string]bool) // the virtual routers with checks through the virtual address
 	for _, s := range cfg.Services {
-		checkedThroughVIP := func(r config.Real) bool {
-			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })
-		}
+		checkedThroughVIP := func(r config.Real) bool { return anyThroughVIP(s.ChecksOf(r)) }
 		if !s.NAT() && slices.ContainsFunc(s.Real, checkedThroughVIP) {
 			checked[s.VRRP] = true
 		}
 	}
 	var interfaces []string
 	for _, v := range cfg.VRRP {
-		if v.Priority != 0 && checked[v.Name] {
+		runsHere := v.Priority != 0
+		if runsHere && checked[v.Name] {
 			interfaces = append(interfaces, v.Interfaces()...)
 		}
 		if ownedElsewhere(v) {

@@ -44,7 +44,8 @@ func TestAPathLeadsToOneRealServerInEveryRole(t *testing.T) {
 		if target.Address != c.Services[0].Listen[0] || target.Real != real {
 			t.Errorf("target %+v, want the virtual address via %s", target, real)
 		}
-		if target.Mark-c.MarkBase >= config.MarkCount {
+		reserved := target.Mark >= c.MarkBase && target.Mark < c.MarkBase+config.MarkCount
+		if !reserved {
 			t.Errorf("mark %#x is not in the reserved range", target.Mark)
 		}
 		if err := target.Validate(); err != nil {
@@ -83,7 +84,7 @@ func TestPathsAreSharedAndKeepTheirMarks(t *testing.T) {
 	c.Services[1].Name = "again"
 	c.Services[1].Listen = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443")}
 	added := config.Real{Address: netip.MustParseAddr("192.0.2.9"), Weight: 1}
-	c.Services[0].Real = slices.Insert(slices.Clone(c.Services[0].Real), 0, added)
+	c.Services[0].Real = append([]config.Real{added}, c.Services[0].Real...)
 	after := NewProbes(c)
 	if len(after.Paths) != 3 || len(after.Targets) != 5 {
 		t.Errorf("%d paths for %d targets, want 3 for 5", len(after.Paths), len(after.Targets))
@@ -99,9 +100,10 @@ func TestNoTwoPathsShareAMark(t *testing.T) {
 	c := throughVIP("dr")
 	s := &c.Services[0]
 	s.Real = nil
-	for i := range 2000 {
-		address := netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)})
+	address := netip.MustParseAddr("10.1.0.0")
+	for range 2000 {
 		s.Real = append(s.Real, config.Real{Address: address, Weight: 1})
+		address = address.Next()
 	}
 	p := NewProbes(c)
 	seen := make(map[uint32]bool)
@@ -126,13 +128,15 @@ func TestANATPathMapsThePort(t *testing.T) {
 	}
 	c.Services[0].Checks[0].Port = 9000
 	p = NewProbes(c)
-	if p.Paths[0].Dests[0].Key.Port != 9000 || p.Targets[0].Address.Port() != 80 {
+	server := p.Paths[0].Dests[0].Key
+	if server.Port != 9000 || p.Targets[0].Address.Port() != 80 {
 		t.Errorf("with a port of its own: %+v by %+v", p.Targets[0], p.Paths[0])
 	}
 	dr := throughVIP("dr")
 	dr.Services[0].Checks[0].Port = 9000
 	p = NewProbes(dr)
-	if p.Paths[0].Dests[0].Key.Port != 0 || p.Targets[0].Address.Port() != 9000 {
+	server = p.Paths[0].Dests[0].Key
+	if server.Port != 0 || p.Targets[0].Address.Port() != 9000 {
 		t.Errorf("the same by DR: %+v by %+v", p.Targets[0], p.Paths[0])
 	}
 }

@@ -195,8 +195,12 @@ func (s *weightSums) add(m member) {
 
 // belowPanic reports whether members are down, and the others have less of the weight than the panic threshold.
 func (s *weightSums) belowPanic(policy config.Pool) bool {
+	if s.down == 0 {
+		return false
+	}
 	notDown := s.all - s.down
-	return s.down > 0 && notDown*100 < uint64(policy.Panic)*s.all // the threshold is a percentage
+	percentNotDown := notDown * 100 / s.all
+	return percentNotDown < uint64(policy.Panic)
 }
 
 // quorum returns whether the pool has its quorum. The previous result stays as long as the members
@@ -224,7 +228,8 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
 		state := pools[ServiceKey(*s, listen)].State
-		unreachedOnMaster := state == PoolUnreached && roles[s.Router(listen)].Holds()
+		role := roles[s.Router(listen)]
+		unreachedOnMaster := state == PoolUnreached && role.Holds()
 		tooFew := state == PoolBelow || state == PoolSorry || unreachedOnMaster
 		if tooFew && !slices.Contains(out, s.Name) {
 			out = append(out, s.Name)
@@ -275,8 +280,11 @@ func newRamp(length time.Duration, members []member) ramp {
 	return r
 }
 
-// perStep divides by rampSteps, and rounds up.
-func perStep[T uint64 | time.Duration](n T) T { return (n + rampSteps - 1) / rampSteps }
+// partAfter returns the part of a whole that corresponds to some steps of a ramp, rounded up.
+func partAfter[T uint64 | time.Duration](steps int, whole T) T {
+	product := whole * T(steps)
+	return (product + rampSteps - 1) / rampSteps
+}
 
 // entry returns the entry of a serving member. Its weight is zero only if the configured weight is zero.
 func (r ramp) entry(m member, now time.Time) Entry {
@@ -286,7 +294,8 @@ func (r ramp) entry(m member, now time.Time) Entry {
 	if step >= rampSteps {
 		return Entry{In: true, Weight: full}
 	}
-	weight := perStep(uint64(full) * uint64(step+1))
+	begun := step + 1
+	weight := partAfter(begun, uint64(full))
 	return Entry{In: true, Weight: uint32(weight), Full: full}
 }
 
@@ -303,16 +312,16 @@ func (r ramp) step(m member, now time.Time) int {
 
 // next returns when a member makes its next step.
 func (r ramp) next(m member, now time.Time) time.Time {
-	steps := time.Duration(r.step(m, now) + 1)
+	nextStep := r.step(m, now) + 1
 	start := Earlier(m.risen, now)
-	return start.Add(perStep(steps * r.length))
+	return start.Add(partAfter(nextStep, r.length))
 }
 
 // age returns, to within one step, how long the slow start of a member with this weight has lasted.
 func (r ramp) age(weight, full uint32) time.Duration {
 	begun := uint64(weight) * rampSteps / uint64(full)
-	completed := time.Duration(begun) - 1
-	return max(0, perStep(completed*r.length))
+	completed := int(begun) - 1
+	return max(0, partAfter(completed, r.length))
 }
 
 // handoverEnd returns the end of the period in which two directors might both have the IPVS entries of a router. They
@@ -324,7 +333,8 @@ func handoverEnd(v config.VRRP, role Role, now time.Time) time.Time {
 	case role.State == vrrp.Leaving, role.Release.Pending, role.Arriving:
 		return now.Add(ReleaseTimeout)
 	case role.State == vrrp.Master:
-		if end := role.Since.Add(3*v.Interval + 2*ReleaseTimeout); now.Before(end) {
+		overlap := 3*v.Interval + 2*ReleaseTimeout
+		if end := role.Since.Add(overlap); now.Before(end) {
 			return end
 		}
 	}

@@ -266,7 +266,7 @@ func TestPoolPolicy(t *testing.T) {
 
 func TestSlowStart(t *testing.T) {
 	policy := config.Pool{Quorum: 1, SlowStart: 20 * time.Second}
-	came := func(ago time.Duration) []member {
+	secondCameUp := func(ago time.Duration) []member {
 		m := servers("uu")
 		m[1].risen = noon.Add(-ago)
 		return m
@@ -284,7 +284,7 @@ func TestSlowStart(t *testing.T) {
 		{-time.Hour, 5, time.Second}, // the clock was set back
 	}
 	for _, c := range tests {
-		p := decidePool(policy, came(c.ago), QuorumMet, noon)
+		p := decidePool(policy, secondCameUp(c.ago), QuorumMet, noon)
 		want := Entry{In: true, Weight: c.weight, Full: 100, Health: healthcheck.Up}
 		var next time.Time
 		if c.next == 0 {
@@ -324,29 +324,40 @@ func drawMember(t *rapid.T) member {
 		mode:   rapid.SampledFrom(modes).Draw(t, "mode"),
 	}
 	if rapid.Bool().Draw(t, "asks") {
-		m.share = healthcheck.Percent(rapid.IntRange(0, healthcheck.MaxPercent).Draw(t, "percent"))
+		percent := rapid.IntRange(0, healthcheck.MaxPercent).Draw(t, "percent")
+		m.share = healthcheck.Percent(percent)
 	}
 	if rapid.Bool().Draw(t, "rose") {
 		secondsAgo := rapid.IntRange(-10, 100).Draw(t, "seconds ago")
-		m.risen = noon.Add(-time.Duration(secondsAgo) * time.Second)
+		ago := time.Duration(secondsAgo) * time.Second
+		m.risen = noon.Add(-ago)
 	}
 	return m
+}
+
+func drawPolicy(t *rapid.T) config.Pool {
+	quorum := rapid.IntRange(1, 100000).Draw(t, "quorum")
+	hysteresis := rapid.IntRange(0, quorum-1).Draw(t, "hysteresis")
+	onFailure := rapid.SampledFrom([]string{"remove", "quiesce"}).Draw(t, "on_failure")
+	slowStartSeconds := rapid.IntRange(0, 60).Draw(t, "slow_start")
+	panicPercent := rapid.IntRange(0, 100).Draw(t, "panic")
+	policy := config.Pool{
+		Quorum:     uint32(quorum),
+		Hysteresis: uint32(hysteresis),
+		OnFailure:  onFailure,
+		SlowStart:  time.Duration(slowStartSeconds) * time.Second,
+		Panic:      uint8(panicPercent),
+	}
+	if rapid.Bool().Draw(t, "has a sorry server") {
+		policy.Sorry = sorryServer
+	}
+	return policy
 }
 
 func TestPoolProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		members := rapid.SliceOfN(rapid.Custom(drawMember), 1, 6).Draw(t, "members")
-		quorum := rapid.IntRange(1, 100000).Draw(t, "quorum")
-		policy := config.Pool{
-			Quorum:     uint32(quorum),
-			Hysteresis: uint32(rapid.IntRange(0, quorum-1).Draw(t, "hysteresis")),
-			OnFailure:  rapid.SampledFrom([]string{"remove", "quiesce"}).Draw(t, "on_failure"),
-			SlowStart:  time.Duration(rapid.IntRange(0, 60).Draw(t, "slow_start")) * time.Second,
-			Panic:      uint8(rapid.IntRange(0, 100).Draw(t, "panic")),
-		}
-		if rapid.Bool().Draw(t, "has a sorry server") {
-			policy.Sorry = sorryServer
-		}
+		policy := drawPolicy(t)
 		before := rapid.SampledFrom([]Quorum{QuorumUndecided, QuorumMet, QuorumLost}).Draw(t, "before")
 		p := decidePool(policy, members, before, noon)
 
@@ -354,10 +365,11 @@ func TestPoolProperties(t *testing.T) {
 			entry := p.Entries[i]
 			available := m.health == healthcheck.Up && m.mode == serving
 			deservesWeight := available && !p.Sorry && m.share.Of(m.weight) > 0
+			mustBeOut := m.mode == excluded || m.health == healthcheck.Unknown
 			switch {
 			case entry.Weight > maxWeight || entry.Full > maxWeight:
 				t.Fatalf("member %d has %+v", i, entry)
-			case m.mode == excluded && entry.In, m.health == healthcheck.Unknown && entry.In:
+			case mustBeOut && entry.In:
 				t.Fatalf("member %d is in the pool: %+v", i, m)
 			case m.mode == draining && entry.Weight > 0:
 				t.Fatalf("member %d drains with weight %d", i, entry.Weight)
@@ -371,7 +383,8 @@ func TestPoolProperties(t *testing.T) {
 				t.Fatalf("member %d is up and gets nothing", i)
 			}
 		}
-		if !p.Next.IsZero() && !p.Next.After(noon) {
+		overdue := !p.Next.IsZero() && !p.Next.After(noon)
+		if overdue {
 			t.Fatalf("the next step is at %v, %v ago", p.Next, noon.Sub(p.Next))
 		}
 		// The same input gives the same result.

@@ -88,7 +88,8 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 
 // revealed returns the options of a check with the secrets in place of their placeholders.
 func revealed(options healthcheck.Options, secrets secret.Values) healthcheck.Options {
-	return healthcheck.Options(secrets.RevealJSON(string(options)))
+	withSecrets := secrets.RevealJSON(string(options))
+	return healthcheck.Options(withSecrets)
 }
 
 // add adds a target unless it exists, and returns it with its ID. The ID consists of the type and the address. If
@@ -155,7 +156,8 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 		t.Mark = p.marks[checkPath]
 		t.Real = t.Address
 		t.Address = listen
-		if c.Port != 0 && checkPath.port == 0 {
+		pathKeepsPort := checkPath.port == 0
+		if c.Port != 0 && pathKeepsPort {
 			t.Address = netip.AddrPortFrom(listen.Addr(), c.Port)
 		}
 	}

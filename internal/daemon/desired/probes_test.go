@@ -85,7 +85,8 @@ func TestAllOrAnyOfSeveralChecks(t *testing.T) {
 			"ping 192.0.2.11": {Status: test.ping},
 		}
 		got := Compute(Inputs{Config: c, Roles: master(), Health: health})
-		if in := len(got.Table[0].Dests) == 1; in != test.in {
+		in := len(got.Table[0].Dests) == 1
+		if in != test.in {
 			t.Errorf("%s of tcp %q and ping %q: in the pool %v, want %v",
 				test.healthy, test.tcp, test.ping, in, test.in)
 		}
@@ -104,7 +105,8 @@ func TestARealServersOwnCheckCountsInsteadOfTheServices(t *testing.T) {
 		t.Errorf("targets %q, want %q", got, want)
 	}
 	got := Compute(Inputs{Config: c, Roles: master(), Health: up(probe, configtest.Web1)})
-	if onlyDest(t, got.Table).Key.Address != c.Services[0].Real[0].Address {
+	server := onlyDest(t, got.Table)
+	if server.Key.Address != c.Services[0].Real[0].Address {
 		t.Errorf("pool %+v, want the first real server", got.Table[0].Dests)
 	}
 }

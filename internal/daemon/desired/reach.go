@@ -15,8 +15,7 @@ import (
 func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (healthcheck.Target, bool) {
 	checks := s.ChecksOf(*real)
 	dest := DestKey(*real, listen)
-	throughVIP := slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP })
-	if len(checks) == 0 || throughVIP {
+	if len(checks) == 0 || anyThroughVIP(checks) {
 		return healthcheck.Target{}, false
 	}
 	redirectsWithoutTCP := s.Redirect && s.Protocol != "tcp"
@@ -108,7 +107,10 @@ func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach
 // virtual address.
 func unreached(members []member) bool {
 	mayAnswer := func(m member) bool { return m.canServe() && !m.failsAtVIP() }
-	return slices.ContainsFunc(members, member.canServe) && !slices.ContainsFunc(members, mayAnswer)
+	if slices.ContainsFunc(members, mayAnswer) {
+		return false
+	}
+	return slices.ContainsFunc(members, member.canServe)
 }
 
 // unreachedSince returns when the last real server of a listener stopped answering at the virtual address.

@@ -49,9 +49,8 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 				to, stays := routerOf[address]
 				movesToBackup := to != v.Name && roles[to].State == vrrp.Backup
 				behind := others[config.Block(to)].Behind
-				offersIt := func(b config.Anycast) bool { return slices.Contains(b.Addresses, address) }
 				switch {
-				case !stays && slices.ContainsFunc(next.Anycast, offersIt):
+				case !stays && hasAnycastAddress(next, address):
 					addf("address %s becomes an anycast address: "+
 						"clients reach it only if a routing daemon announces it", address)
 				case !stays:
@@ -88,6 +87,15 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 	return lines, first
 }
 
+func hasAnycastAddress(c *config.Config, address netip.Addr) bool {
+	for _, block := range c.Anycast {
+		if slices.Contains(block.Addresses, address) {
+			return true
+		}
+	}
+	return false
+}
+
 // serviceLosses returns a line for each service, listener and real server that this node serves, and that the next
 // configuration lacks.
 func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
@@ -99,9 +107,17 @@ func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []str
 		if s.Pool.Drain > 0 {
 			consequence = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
 		}
-		withdrawn := old.IsAnycast(s.VRRP) && !slices.Contains(next.VIPs(), s.Listen[0].Addr())
-		held := func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }
-		if withdrawn || !slices.ContainsFunc(s.Listen, held) {
+		if old.IsAnycast(s.VRRP) {
+			vip := s.Listen[0].Addr()
+			if !slices.Contains(next.VIPs(), vip) {
+				continue // anycastLosses reports the withdrawal
+			}
+		}
+		held := func(listen netip.AddrPort) bool {
+			role := roles[s.Router(listen)]
+			return role.Holds()
+		}
+		if !slices.ContainsFunc(s.Listen, held) {
 			continue
 		}
 		if !stays {
@@ -183,7 +199,8 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 func hmacSteps(old, next config.VRRP) string {
 	withOldMode := next
 	withOldMode.HMAC = old.HMAC
-	if sameAdverts(old, next) || !sameAdverts(old, withOldMode) {
+	modeIsOnlyReason := !sameAdverts(old, next) && sameAdverts(old, withOldMode)
+	if !modeIsOnlyReason {
 		return ""
 	}
 	modes := []string{"", string(vrrp.HMACReceive), string(vrrp.HMACPermissive), string(vrrp.HMACEnforce)}
@@ -191,12 +208,13 @@ func hmacSteps(old, next config.VRRP) string {
 	// The nodes have to go through each mode after the old one, up to the new one.
 	from := slices.Index(modes, old.HMAC)
 	to := slices.Index(modes, next.HMAC)
-	if from > to {
+	if from > to { // a weaker mode is reached in the opposite order
+		steps = steps[to:from]
 		slices.Reverse(steps)
-		from = len(steps) - 1 - from
-		to = len(steps) - 1 - to
+	} else {
+		steps = steps[from+1 : to+1]
 	}
-	return "reload all nodes " + strings.Join(steps[from+1:to+1], ", then ")
+	return "reload all nodes " + strings.Join(steps, ", then ")
 }
 
 // describeRoleChange describes how the role of a virtual router moves with a new configuration. It is empty if
@@ -211,10 +229,12 @@ func describeRoleChange(node string, old, next config.VRRP, role Role, others Ot
 	staysPreferred := oldPreferred == node && preferred == node
 	preferredRises := staysPreferred && next.Priorities.For(node) > old.Priorities.For(node)
 	mayPreempt := role.State == vrrp.Backup && next.Preempt && !role.Ceded
+	ignoredByOthers := len(others.Behind) > 0 && !sameAdverts(old, next)
+	hasNewPreferred := preferred != "" && preferred != oldPreferred
 	switch {
 	case role.State == vrrp.Master && next.Name == "":
 		return "removed"
-	case staysInElection && !sameAdverts(old, next) && len(others.Behind) > 0:
+	case staysInElection && ignoredByOthers:
 		line := fmt.Sprintf("two masters until this change is applied on %s as well",
 			strings.Join(others.Behind, " and "))
 		if steps := hmacSteps(old, next); steps != "" {
@@ -232,7 +252,7 @@ func describeRoleChange(node string, old, next config.VRRP, role Role, others Ot
 		// According to the file, this node already had the highest priority. But another node is master, for example
 		// one that runs keepalived.
 		return "this node gets a higher priority and may take over"
-	case !next.Preempt || preferred == oldPreferred || preferred == "":
+	case !next.Preempt || !hasNewPreferred:
 		return ""
 	case role.State == vrrp.Master && preferred != node:
 		return preferred + " gets the highest priority and takes over"
@@ -305,8 +325,11 @@ func SameRouters(a, b *config.Config) bool {
 
 // RemovedUnits returns the units of a block that no block of this node has in the next configuration.
 func RemovedUnits(old config.VRRP, next *config.Config) []string {
-	return slicesx.Filter(old.Units, func(unit string) bool {
-		runsIt := func(v config.VRRP) bool { return v.Priority != 0 && slices.Contains(v.Units, unit) }
-		return !slices.ContainsFunc(next.VRRP, runsIt)
-	})
+	var kept []string
+	for _, v := range next.VRRP {
+		if v.Priority != 0 { // this node runs the block
+			kept = append(kept, v.Units...)
+		}
+	}
+	return slicesx.Filter(old.Units, func(unit string) bool { return !slices.Contains(kept, unit) })
 }

@@ -224,18 +224,19 @@ func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 // The address moves to a virtual router of which the other node is master.
 func TestLossesNameTheNodeToReloadFirst(t *testing.T) {
 	moved := netip.MustParsePrefix("192.0.2.101/24")
-	configured := func(edge, back []netip.Prefix) *config.Config {
+	const edge, back = 0, 1 // indexes in Config.VRRP
+	withAddressIn := func(router int) *config.Config {
 		c := configtest.Pair("lvs1")
-		second := c.VRRP[0]
-		c.VRRP[0].Addresses = slices.Concat(c.VRRP[0].Addresses[:1], edge)
+		second := c.VRRP[edge]
 		second.Name = "back"
 		second.RouterID = 52
-		second.Addresses = append([]netip.Prefix{netip.MustParsePrefix("192.0.2.110/24")}, back...)
+		second.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.110/24")}
 		c.VRRP = append(c.VRRP, second)
+		c.VRRP[router].Addresses = append(c.VRRP[router].Addresses, moved)
 		return c
 	}
-	old := configured([]netip.Prefix{moved}, nil)
-	next := configured(nil, []netip.Prefix{moved})
+	old := withAddressIn(edge)
+	next := withAddressIn(back)
 	roles := map[string]Role{"edge": {State: vrrp.Master}, "back": {State: vrrp.Backup}}
 	behind := Others{Able: []string{"lvs2"}, Behind: []string{"lvs2"}}
 	want := []string{`address 192.0.2.101 moves to virtual router "back", of which this node is not master: ` +

@@ -31,11 +31,12 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 		in.Probes = NewProbes(in.Config, in.Removed...)
 	}
 	next = Compute(in)
-	draining := stillDraining(in.Removed, in.Config, next.Pools, in.Roles, in.Now)
-	kept := slices.DeleteFunc(draining, func(p RemovedDest) bool {
-		return in.Probes.failed(p.Checks, in.Health) && next.Pools[p.Service.Key].State != PoolPanic
+	draining := in.stillDraining(next.Pools)
+	kept := slices.DeleteFunc(draining, func(r RemovedDest) bool {
+		panics := next.Pools[r.Service.Key].State == PoolPanic
+		return in.Probes.failed(r.Checks, in.Health) && !panics
 	})
-	newlyRemoved := unneededSorry(in.Config, was, in.Pools, next.Pools, in.Roles, in.Now)
+	newlyRemoved := in.unneededSorry(was, next.Pools)
 	if len(kept) == len(in.Removed) && len(newlyRemoved) == 0 {
 		return next, in.Removed, false
 	}
@@ -52,63 +53,66 @@ func (p *Probes) Removed(
 	before, after := config.Different(old, next)
 	withSorry := func(ipvsctl.ServiceKey) bool { return true }
 	stays := entriesOf(after, withSorry)
+	change := tableChange{was: was, roles: roles, now: now}
 	for listen, s := range config.Listeners(before) {
+		s := s.At(listen)
 		hasLeft := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
 			return !stays[tableEntry{key, dest}]
 		}
-		for _, r := range removedAt(was, s.At(listen), listen, roles, now, hasLeft) {
-			r.Checks = p.checksOfRemoved(s.At(listen), listen, r.Dest.Key, old, next)
+		for _, r := range change.removedAt(s, listen, hasLeft) {
+			r.Checks = p.checksOfRemoved(s, listen, r.Dest.Key, old, next)
 			gone = append(gone, r)
 		}
 	}
 	return gone
 }
 
-// unneededSorry returns the sorry servers that are no longer needed.
-func unneededSorry(
-	c *config.Config,
-	was ipvsctl.Table,
-	before, after map[ipvsctl.ServiceKey]Pool,
-	roles map[string]Role,
-	now time.Time,
-) []RemovedDest {
+// unneededSorry returns the sorry servers that the next pools no longer need.
+func (in *Inputs) unneededSorry(was ipvsctl.Table, next map[ipvsctl.ServiceKey]Pool) []RemovedDest {
 	var gone []RemovedDest
-	for listen, s := range config.Listeners(c.Services) {
+	change := tableChange{was: was, roles: in.Roles, now: in.Now}
+	for listen, s := range config.Listeners(in.Config.Services) {
 		if s.Pool.Sorry == nil {
 			continue
 		}
 		s := s.At(listen)
 		hasLeft := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
-			recovered := before[key].Sorry && !after[key].Sorry
-			return recovered && s.Pool.Sorry != nil && dest == DestKey(*s.Pool.Sorry, listen)
+			recovered := in.Pools[key].Sorry && !next[key].Sorry
+			isSorry := s.Pool.Sorry != nil && dest == DestKey(*s.Pool.Sorry, listen)
+			return recovered && isSorry
 		}
-		gone = append(gone, removedAt(was, s, listen, roles, now, hasLeft)...)
+		gone = append(gone, change.removedAt(s, listen, hasLeft)...)
 	}
 	return gone
 }
 
+// tableChange is the situation in which a desired table is replaced.
+type tableChange struct {
+	was   ipvsctl.Table // the previous table; canonical
+	roles map[string]Role
+	now   time.Time
+}
+
 // removedAt returns the servers of the previous table that have left a service at one listener and
 // get time to drain.
-func removedAt(
-	was ipvsctl.Table,
+func (c tableChange) removedAt(
 	s config.Service,
 	listen netip.AddrPort,
-	roles map[string]Role,
-	now time.Time,
 	hasLeft func(ipvsctl.ServiceKey, ipvsctl.DestKey) bool,
 ) []RemovedDest {
 	router := s.Router(listen)
 	key := ServiceKey(s, listen)
 	byKey := func(w ipvsctl.Service, key ipvsctl.ServiceKey) int { return w.Key.Compare(key) }
-	i, found := slices.BinarySearchFunc(was, key, byKey)
-	if s.Pool.Drain == 0 || !roles[router].Holds() || !found {
+	i, found := slices.BinarySearchFunc(c.was, key, byKey)
+	mayDrain := s.Pool.Drain != 0 && c.roles[router].Holds()
+	if !found || !mayDrain {
 		return nil
 	}
-	now = now.Round(0) // strips the reading of the monotonic clock
-	service := was[i]
+	now := c.now.Round(0) // strips the reading of the monotonic clock
+	service := c.was[i]
 	service.Dests = nil
 	var gone []RemovedDest
-	for _, dest := range was[i].Dests {
+	for _, dest := range c.was[i].Dests {
 		if hasLeft(key, dest.Key) {
 			dest.Weight = 0
 			gone = append(gone, RemovedDest{
@@ -138,10 +142,12 @@ func entriesOf(services []config.Service, withSorry func(ipvsctl.ServiceKey) boo
 		key := ServiceKey(*s, listen)
 		s := s.At(listen)
 		for _, real := range s.Real {
-			all[tableEntry{key, DestKey(real, listen)}] = true
+			entry := tableEntry{service: key, dest: DestKey(real, listen)}
+			all[entry] = true
 		}
 		if s.Pool.Sorry != nil && withSorry(key) {
-			all[tableEntry{key, DestKey(*s.Pool.Sorry, listen)}] = true
+			entry := tableEntry{service: key, dest: DestKey(*s.Pool.Sorry, listen)}
+			all[entry] = true
 		}
 	}
 	return all
@@ -149,18 +155,18 @@ func entriesOf(services []config.Service, withSorry func(ipvsctl.ServiceKey) boo
 
 // addRemoved adds removed servers to a table if their router holds the address.
 func addRemoved(table ipvsctl.Table, removed []RemovedDest, roles map[string]Role) ipvsctl.Table {
-	for _, p := range removed {
-		if !roles[p.Router].Holds() {
+	for _, r := range removed {
+		if !roles[r.Router].Holds() {
 			continue
 		}
-		i := slices.IndexFunc(table, func(s ipvsctl.Service) bool { return s.Key == p.Service.Key })
+		i := slices.IndexFunc(table, func(s ipvsctl.Service) bool { return s.Key == r.Service.Key })
 		if i < 0 {
-			table = append(table, p.Service)
+			table = append(table, r.Service)
 			i = len(table) - 1
 		}
-		sameDest := func(d ipvsctl.Dest) bool { return d.Key == p.Dest.Key }
+		sameDest := func(d ipvsctl.Dest) bool { return d.Key == r.Dest.Key }
 		if !slices.ContainsFunc(table[i].Dests, sameDest) {
-			table[i].Dests = append(table[i].Dests, p.Dest)
+			table[i].Dests = append(table[i].Dests, r.Dest)
 		}
 	}
 	return table
@@ -168,33 +174,30 @@ func addRemoved(table ipvsctl.Table, removed []RemovedDest, roles map[string]Rol
 
 // stillDraining returns the removed servers that are still draining. A drain ends when the server is
 // configured again, when its router loses the address, or when the time is over.
-func stillDraining(
-	removed []RemovedDest,
-	c *config.Config,
-	pools map[ipvsctl.ServiceKey]Pool,
-	roles map[string]Role,
-	now time.Time,
-) []RemovedDest {
-	if len(removed) == 0 {
+func (in *Inputs) stillDraining(pools map[ipvsctl.ServiceKey]Pool) []RemovedDest {
+	if len(in.Removed) == 0 {
 		return nil
 	}
-	configured := entriesOf(c.Services, func(key ipvsctl.ServiceKey) bool { return pools[key].Sorry })
-	return slices.DeleteFunc(slices.Clone(removed), func(p RemovedDest) bool {
-		configuredAgain := configured[tableEntry{p.Service.Key, p.Dest.Key}]
-		expired := !now.Before(p.Until)
-		return configuredAgain || expired || !roles[p.Router].Holds()
+	needsSorry := func(key ipvsctl.ServiceKey) bool { return pools[key].Sorry }
+	configured := entriesOf(in.Config.Services, needsSorry)
+	return slices.DeleteFunc(slices.Clone(in.Removed), func(r RemovedDest) bool {
+		configuredAgain := configured[tableEntry{r.Service.Key, r.Dest.Key}]
+		expired := !in.Now.Before(r.Until)
+		addressLost := !in.Roles[r.Router].Holds()
+		return configuredAgain || expired || addressLost
 	})
 }
 
 // Drained reports whether the entry has weight 0 and no connections, or does not exist. Until the weight in the kernel
 // is 0, new connections may still arrive.
-func (p RemovedDest) Drained(live ipvsctl.LiveTable) bool {
-	service, _ := live.Find(p.Service.Key)
-	dest := FindDest(service, p.Dest.Key)
+func (r RemovedDest) Drained(live ipvsctl.LiveTable) bool {
+	service, _ := live.Find(r.Service.Key)
+	dest := FindDest(service, r.Dest.Key)
 	if dest == nil {
 		return true
 	}
-	return dest.Weight == 0 && dest.ActiveConns+dest.InactiveConns == 0
+	connections := dest.ActiveConns + dest.InactiveConns
+	return dest.Weight == 0 && connections == 0
 }
 
 // Disabled splits removed servers into those that an operator's order cuts off, and the others. A removed server has no
@@ -206,14 +209,14 @@ func Disabled(removed []RemovedDest, c *config.Config, order api.Order) (cut, ke
 		return nil, removed
 	}
 	name := realName(order.Real)
-	for _, p := range removed {
-		withPort := netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port)
-		withoutPort := config.Real{Address: p.Dest.Key.Address}
+	for _, r := range removed {
+		withPort := netip.AddrPortFrom(r.Dest.Key.Address, r.Dest.Key.Port)
+		withoutPort := config.Real{Address: r.Dest.Key.Address}
 		named := name == withPort.String() || name == withoutPort.String()
-		if p.Name == order.Service && named {
-			cut = append(cut, p)
+		if r.Name == order.Service && named {
+			cut = append(cut, r)
 		} else {
-			kept = append(kept, p)
+			kept = append(kept, r)
 		}
 	}
 	return cut, kept

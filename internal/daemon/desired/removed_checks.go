@@ -40,7 +40,8 @@ func (p *Probes) checksOfRemoved(
 	for _, t := range p.TargetsOf(s, real, listen) {
 		t.ID = ""
 		c.Targets = append(c.Targets, t)
-		if revealed(t.Options, old.Secrets) != t.Options {
+		hasPlaceholders := revealed(t.Options, old.Secrets) != t.Options
+		if hasPlaceholders {
 			c.Secret = true
 		}
 		ofTarget := func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark }
@@ -78,6 +79,12 @@ func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 
 // failed reports whether a removed server is down.
 func (p *Probes) failed(c RemovedChecks, health map[string]healthcheck.Verdict) bool {
-	verdicts := slicesx.Map(c.Targets, func(t healthcheck.Target) healthcheck.Verdict { return health[p.ids[t]] })
-	return len(verdicts) > 0 && combine(c.HealthyWhen, verdicts).Status == healthcheck.Down
+	if len(c.Targets) == 0 {
+		return false
+	}
+	verdicts := slicesx.Map(c.Targets, func(t healthcheck.Target) healthcheck.Verdict {
+		id := p.ids[t]
+		return health[id]
+	})
+	return combine(c.HealthyWhen, verdicts).Status == healthcheck.Down
 }

@@ -32,7 +32,8 @@ func removeSecond(change func(*config.Config)) Inputs {
 	for _, t := range in.Probes.Targets {
 		in.Health[t.ID] = healthcheck.Verdict{Status: healthcheck.Up}
 	}
-	in.Removed = in.Probes.Removed(Compute(in).Table, old, next, in.Roles, in.Now)
+	oldTable := Compute(in).Table
+	in.Removed = in.Probes.Removed(oldTable, old, next, in.Roles, in.Now)
 	in.Config = next
 	in.Probes = NewProbes(next, in.Removed...)
 	return in
@@ -103,7 +104,8 @@ func TestSecretOfRemovedServerIsUsedButNotSaved(t *testing.T) {
 	if err := json.Unmarshal(saved, &loaded); err != nil {
 		t.Fatalf("saved as %s: %v", saved, err)
 	}
-	if NewProbes(in.Config, loaded...).Has(configtest.Web2) {
+	afterRestart := NewProbes(in.Config, loaded...)
+	if afterRestart.Has(configtest.Web2) {
 		t.Error("the next process checks the server without the secret")
 	}
 }

@@ -61,9 +61,10 @@ func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 			if !inSlowStart {
 				continue
 			}
+			age := ramp.age(dest.Weight, full)
 			for _, t := range in.Probes.TargetsOf(s, real, listen) {
 				if v, known := KnownVerdict(t, in.Health); known && v.Status == healthcheck.Up {
-					risen[t.ID] = in.Now.Add(-ramp.age(dest.Weight, full))
+					risen[t.ID] = in.Now.Add(-age)
 				}
 			}
 		}

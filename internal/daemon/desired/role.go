@@ -105,7 +105,8 @@ func (r Role) Due() time.Time {
 func (r Role) ElectionEnd(v *config.VRRP) time.Time {
 	own := vrrp.RouterConfig{Version: v.Version, Priority: v.Priority}
 	interval := max(v.Interval, r.Interval)
-	return r.Since.Add(own.MasterDownInterval(interval) + electionMargin)
+	wait := own.MasterDownInterval(interval) + electionMargin
+	return r.Since.Add(wait)
 }
 
 // RoleEvent is the input of Role.Next. All fields may be empty: then only time has passed.
@@ -148,7 +149,9 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.Release = r.releaseAfter(v, e.Announced, now)
 	}
 
-	if due := r.Due(); !due.IsZero() && !now.Before(due) {
+	due := r.Due()
+	timeIsUp := !due.IsZero() && !now.Before(due)
+	if timeIsUp {
 		r.Release.Pending = false
 		r.Decided = true
 		r.DecidedBy = time.Time{}
@@ -162,7 +165,8 @@ func (r Role) givesWay() bool { return r.State == vrrp.Leaving || r.Release.Pend
 // releaseAfter returns the release of a router that gives way. The argument announced is RoleEvent.Announced.
 func (r Role) releaseAfter(v *config.VRRP, announced, now time.Time) Release {
 	release := r.Release
-	if announced.Before(release.Began.Add(-reorderWindow)) {
+	earliestAnnouncement := release.Began.Add(-reorderWindow)
+	if announced.Before(earliestAnnouncement) {
 		return release // the new master has not announced the addresses yet
 	}
 	if release.Announced.IsZero() {
@@ -171,7 +175,8 @@ func (r Role) releaseAfter(v *config.VRRP, announced, now time.Time) Release {
 		release.Ends = Earlier(release.Ends, lingerEnd)
 		return release
 	}
-	announcedAgain := !announced.Before(release.Announced.Add(Linger))
+	earliestRepetition := release.Announced.Add(Linger)
+	announcedAgain := !announced.Before(earliestRepetition)
 	if announcedAgain && !v.VMAC {
 		release.Ends = now
 	}
@@ -253,7 +258,8 @@ func (r Role) keepsAddresses(v *config.VRRP, e RoleEvent) bool {
 		// silent. If there is no new master, this node becomes master again. A virtual MAC address is removed
 		// at once, because it must not be in two places.
 		silentSince := t.At.Add(-t.Silent)
-		return !v.VMAC && e.Announced.Before(silentSince)
+		awaitsAnnouncement := e.Announced.Before(silentSince)
+		return awaitsAnnouncement && !v.VMAC
 	case vrrp.ReasonLinkDown, vrrp.ReasonNoSource:
 		// No other node is master yet, and units that stop may need the addresses. Once the link works again, there may
 		// be a new master, so the addresses are removed at once. They are also removed at once if some are on another
@@ -261,7 +267,8 @@ func (r Role) keepsAddresses(v *config.VRRP, e RoleEvent) bool {
 		if !e.Units || v.VMAC {
 			return false
 		}
-		return t.Reason != vrrp.ReasonLinkDown || len(v.Interfaces()) == 1
+		allOnOneInterface := len(v.Interfaces()) == 1
+		return t.Reason == vrrp.ReasonNoSource || allOnOneInterface
 	}
 	return false
 }
@@ -285,7 +292,8 @@ func decides(state vrrp.State, master netip.Addr, reason vrrp.Reason) bool {
 	case vrrp.Backup:
 		return master.IsValid()
 	}
-	return reason != vrrp.ReasonStart && reason != ""
+	starting := reason == vrrp.ReasonStart || reason == ""
+	return !starting
 }
 
 // ReportedRole returns the role that a speaker reports to a director that has just started.

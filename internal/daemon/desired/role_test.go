@@ -25,41 +25,46 @@ func TestRoleNext(t *testing.T) {
 		holdsAddresses, holdsNothing = true, false
 		decided, undecided           = true, false
 	)
-	to := func(from, to vrrp.State, reason vrrp.Reason) RoleEvent {
+	transit := func(from, to vrrp.State, reason vrrp.Reason) RoleEvent {
 		transition := &vrrp.Transition{From: from, To: to, Reason: reason, MasterInterval: time.Second}
 		return RoleEvent{Held: true, Transition: transition}
 	}
-	known := to(vrrp.Init, vrrp.Backup, vrrp.ReasonStart)
-	known.Transition.Master = peer
+	masterKnown := transit(vrrp.Init, vrrp.Backup, vrrp.ReasonStart)
+	masterKnown.Transition.Master = peer
 	announced := RoleEvent{Announced: start} // replaced by the time of the step
-	master := step{0, to(vrrp.Backup, vrrp.Master, vrrp.ReasonMasterDown), vrrp.Master, holdsAddresses, decided}
-	lost := func(reason vrrp.Reason, holds bool) []step {
-		e := to(vrrp.Master, vrrp.Backup, reason)
-		return []step{master, {time.Hour, e, vrrp.Backup, holds, decided}}
+	takeover := transit(vrrp.Backup, vrrp.Master, vrrp.ReasonMasterDown)
+	master := step{0, takeover, vrrp.Master, holdsAddresses, decided}
+	// lost returns the steps of a master that becomes backup.
+	lost := func(reason vrrp.Reason, holds bool, then ...step) []step {
+		e := transit(vrrp.Master, vrrp.Backup, reason)
+		loss := step{time.Hour, e, vrrp.Backup, holds, decided}
+		return append([]step{master, loss}, then...)
 	}
 	stopping := RoleEvent{Units: true} // until units have stopped
+	// cutOff returns the steps of a master that can no longer advertise while its units run.
 	cutOff := func(reason vrrp.Reason, holds bool, then ...step) []step {
-		e := to(vrrp.Master, vrrp.Init, reason)
+		e := transit(vrrp.Master, vrrp.Init, reason)
 		e.Units = true
-		return append([]step{master, {time.Hour, e, vrrp.Init, holds, decided}}, then...)
+		fault := step{time.Hour, e, vrrp.Init, holds, decided}
+		return append([]step{master, fault}, then...)
 	}
-	returned := to(vrrp.Init, vrrp.Backup, vrrp.ReasonLinkUp)
+	returned := transit(vrrp.Init, vrrp.Backup, vrrp.ReasonLinkUp)
 	returned.Units = true
-	never := to(vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority)
-	never.Held = false
-	handover := to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover)
-	successor := to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor)
+	neverHeld := transit(vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority)
+	neverHeld.Held = false
+	handover := transit(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover)
+	successor := transit(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor)
 	const tick = time.Nanosecond
 	tests := map[string]struct {
 		vmac  bool
 		steps []step
 	}{
 		"a backup without a master waits for its own election": {steps: []step{
-			{0, to(vrrp.Init, vrrp.Backup, vrrp.ReasonStart), vrrp.Backup, holdsNothing, undecided},
+			{0, transit(vrrp.Init, vrrp.Backup, vrrp.ReasonStart), vrrp.Backup, holdsNothing, undecided},
 			{3 * time.Second, RoleEvent{}, vrrp.Backup, holdsNothing, undecided},
 			{3 * time.Second, RoleEvent{}, vrrp.Backup, holdsNothing, decided},
 		}},
-		"a backup that knows the master": {steps: []step{{0, known, vrrp.Backup, holdsNothing, decided}}},
+		"a backup that knows the master": {steps: []step{{0, masterKnown, vrrp.Backup, holdsNothing, decided}}},
 
 		// The node keeps the addresses only if a running master will announce them.
 		"keeps: successor":          {steps: lost(vrrp.ReasonSuccessor, holdsAddresses)},
@@ -70,7 +75,7 @@ func TestRoleNext(t *testing.T) {
 		"loses: no successor":       {steps: lost(vrrp.ReasonHandoverTimeout, holdsNothing)},
 		"loses: no source":          {steps: lost(vrrp.ReasonNoSource, holdsNothing)},
 		"loses: stalled, moved MAC": {vmac: true, steps: lost(vrrp.ReasonStalled, holdsNothing)},
-		"loses: never had them":     {steps: []step{master, {0, never, vrrp.Backup, holdsNothing, decided}}},
+		"loses: never had them":     {steps: []step{master, {0, neverHeld, vrrp.Backup, holdsNothing, decided}}},
 		"loses: announced while this node was silent": {steps: []step{
 			master,
 			{
@@ -78,7 +83,7 @@ func TestRoleNext(t *testing.T) {
 				event: RoleEvent{
 					Held:       true,
 					Announced:  start.Add(time.Hour),
-					Transition: to(vrrp.Master, vrrp.Backup, vrrp.ReasonStalled).Transition,
+					Transition: transit(vrrp.Master, vrrp.Backup, vrrp.ReasonStalled).Transition,
 				},
 				state:   vrrp.Backup,
 				holds:   false,
@@ -101,18 +106,18 @@ func TestRoleNext(t *testing.T) {
 			step{time.Second, RoleEvent{Units: true, LinkUp: true}, vrrp.Init, holdsNothing, decided})},
 		"units stop, moved MAC": {vmac: true, steps: cutOff(vrrp.ReasonLinkDown, holdsNothing)},
 
-		"nobody announces": {steps: append(lost(vrrp.ReasonHigherPriority, holdsAddresses),
+		"nobody announces": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
 			step{ReleaseTimeout - tick, RoleEvent{}, vrrp.Backup, holdsAddresses, decided},
 			step{tick, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
-		"announced once": {steps: append(lost(vrrp.ReasonHigherPriority, holdsAddresses),
+		"announced once": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
 			step{100 * time.Millisecond, announced, vrrp.Backup, holdsAddresses, decided},
 			step{longestLinger - tick, RoleEvent{}, vrrp.Backup, holdsAddresses, decided},
 			step{tick, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
-		"announced twice": {steps: append(lost(vrrp.ReasonHigherPriority, holdsAddresses),
+		"announced twice": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
 			step{0, announced, vrrp.Backup, holdsAddresses, decided},
 			step{Linger - tick, announced, vrrp.Backup, holdsAddresses, decided},
 			step{tick, announced, vrrp.Backup, holdsNothing, decided})},
-		"announced after a stall": {steps: append(lost(vrrp.ReasonStalled, holdsAddresses),
+		"announced after a stall": {steps: lost(vrrp.ReasonStalled, holdsAddresses,
 			step{0, announced, vrrp.Backup, holdsAddresses, decided},
 			step{Linger, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
 		"announced during the handover": {
@@ -155,7 +160,9 @@ func TestRoleNext(t *testing.T) {
 				if role.Decided != s.decided {
 					t.Fatalf("step %d: decided: %v, want %v", i, role.Decided, s.decided)
 				}
-				if due := role.Due(); !due.IsZero() && !due.After(now) {
+				due := role.Due()
+				overdue := !due.IsZero() && !due.After(now)
+				if overdue {
 					t.Errorf("step %d: due %v ago, and nothing happened", i, now.Sub(due))
 				}
 				again := role.Next(v, RoleEvent{Announced: s.event.Announced, Units: s.event.Units}, now)
@@ -220,7 +227,8 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 	v := &configtest.Pair("lvs1").VRRP[0]
 	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	for units, want := range map[bool]time.Duration{true: time.Hour, false: 0} {
-		role, now := Role{}, start
+		role := Role{}
+		now := start
 		steps := []struct {
 			after    time.Duration
 			from, to vrrp.State
@@ -257,7 +265,7 @@ func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 			At:     now,
 		}
 		event := RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}
-		role := Role{State: vrrp.Master, Decided: true}.Next(v, event, now)
+		role := asMaster.Next(v, event, now)
 		if got := role.Due().Sub(now); got != want {
 			t.Errorf("announced %v earlier: the addresses stay for %v, want %v", before, got, want)
 		}

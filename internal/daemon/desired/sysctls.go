@@ -136,7 +136,9 @@ func connectionSysctls(cfg *config.Config) []netif.Sysctl {
 	set := func(name, value string) {
 		out = append(out, netif.Sysctl{Path: "net/ipv4/vs/" + name, Value: value})
 	}
-	if s := cfg.Sync; s != nil && len(SyncDaemons(cfg)) > 0 {
+	runsSync := len(SyncDaemons(cfg)) > 0
+	if runsSync {
+		s := cfg.Sync
 		for _, setting := range ipvsctl.SyncSettings(s.Refresh, s.Retries, s.Queue) {
 			set(setting.Name, setting.Value)
 		}

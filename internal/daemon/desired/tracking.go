@@ -43,7 +43,7 @@ func InterfaceTrackerOf(t config.Tracker) InterfaceTracker {
 // EffectivePriorities returns the effective priority and eligibility of this node's virtual routers
 // by their names. The argument before is the previous result.
 func EffectivePriorities(
-	c *config.Config, routers []config.VRRP, r TrackerStates, before map[string]track.EffectivePriority,
+	c *config.Config, routers []config.VRRP, ts TrackerStates, before map[string]track.EffectivePriority,
 ) map[string]track.EffectivePriority {
 	out := make(map[string]track.EffectivePriority, len(routers))
 	for _, v := range routers {
@@ -52,9 +52,9 @@ func EffectivePriorities(
 		}
 		var factors []track.Factor
 		for _, t := range c.Trackers(v) {
-			factors = append(factors, r.Factor(c, v, t))
+			factors = append(factors, ts.Factor(c, v, t))
 		}
-		out[v.Name] = track.Judge(v.Priority, factors, before[v.Name], r.Late)
+		out[v.Name] = track.Judge(v.Priority, factors, before[v.Name], ts.Late)
 	}
 	return out
 }
@@ -67,17 +67,17 @@ func EffectivePriorities(
 // addresses stay. No node has to know the trackers of the others for that. Once the tracker has been up, even before a
 // reboot, its failure makes the router not eligible, as that of every other tracker does from the start. An
 // [[anycast]] block has no such last resort, because the routers would send clients to it all the same.
-func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker) track.Factor {
+func (ts TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker) track.Factor {
 	f := t.Factor()
-	f.Status, f.Number = r.status(c, t)
-	f.Misdirected = len(r.Misdirected) > 0 && r.Misdirected[t.Target()]
+	f.Status, f.Number = ts.status(c, t)
+	f.Misdirected = len(ts.Misdirected) > 0 && ts.Misdirected[t.Target()] // the first test saves computing the target
 	f.Server = c.DecidesService(v, t) && !f.Misdirected
-	f.NeverUp = !r.Proven[t.ID()]
+	f.NeverUp = !ts.Proven[t.ID()]
 	maybeTypo := f.NeverUp && t.OnlyFindsServer()
 	excused := maybeTypo && !c.IsAnycast(v.Name)
 	f.LastResort = excused || c.KeepsIfAllDown(v)
 	if t.Leader {
-		last := r.Health[t.Target()]
+		last := ts.Health[t.Target()]
 		f.NeverUp = false
 		f.LastResort = false
 		serverAnswers := last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0
@@ -86,9 +86,9 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 	return f
 }
 
-// Prove returns the trackers that have been up on this node: those of r.Proven that are still configured,
-// and those that are up now. The result added is true if r.Proven lacks any of the returned trackers.
-func (r TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven map[string]bool, added bool) {
+// Prove returns the trackers that have been up on this node: those of ts.Proven that are still configured,
+// and those that are up now. The result added is true if ts.Proven lacks any of the returned trackers.
+func (ts TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven map[string]bool, added bool) {
 	proven = make(map[string]bool)
 	for _, v := range routers {
 		if v.Priority == 0 {
@@ -96,9 +96,11 @@ func (r TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven ma
 		}
 		for _, t := range c.Trackers(v) {
 			id := t.ID()
-			if r.Proven[id] {
+			if ts.Proven[id] {
 				proven[id] = true
-			} else if status, _ := r.status(c, t); status == track.Up {
+				continue
+			}
+			if status, _ := ts.status(c, t); status == track.Up {
 				proven[id] = true
 				added = true
 			}
@@ -109,19 +111,19 @@ func (r TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven ma
 
 // status returns the status of a tracker. The second result is the number that a config.TrackNumber has read, and zero
 // for other kinds.
-func (r TrackerStates) status(c *config.Config, t config.Tracker) (track.Status, int) {
+func (ts TrackerStates) status(c *config.Config, t config.Tracker) (track.Status, int) {
 	switch t.Kind {
 	case config.TrackInterface:
-		return r.Links[InterfaceTrackerOf(t)], 0
+		return ts.Links[InterfaceTrackerOf(t)], 0
 	case config.TrackService:
-		return r.service(c, t.Subject), 0
+		return ts.service(c, t.Subject), 0
 	case config.TrackNumber:
-		if n, known := r.Numbers[t.Target()]; known {
+		if n, known := ts.Numbers[t.Target()]; known {
 			return track.Up, n
 		}
 		return track.Unknown, 0
 	}
-	switch r.Health[t.Target()].Status {
+	switch ts.Health[t.Target()].Status {
 	case healthcheck.Up:
 		return track.Up, 0
 	case healthcheck.Down:
@@ -131,14 +133,14 @@ func (r TrackerStates) status(c *config.Config, t config.Tracker) (track.Status,
 }
 
 // service returns the status of a tracked service. It is down if any listener has lost its quorum.
-func (r TrackerStates) service(c *config.Config, name string) track.Status {
+func (ts TrackerStates) service(c *config.Config, name string) track.Status {
 	status := track.Up
 	for _, s := range c.Services {
 		if s.Name != name {
 			continue
 		}
 		for _, listen := range s.Listen {
-			pool := r.Pools[ServiceKey(s, listen)]
+			pool := ts.Pools[ServiceKey(s, listen)]
 			switch pool.Quorum {
 			case QuorumLost:
 				return track.Down
@@ -198,7 +200,7 @@ func Bar(
 		return absent.Described(effective.Bar.Detail)
 	case effective.Bar.Exists():
 		return effective.Bar
-	case role.State != vrrp.Init, role.Reason == "":
+	case role.State != vrrp.Init, role.Reason == "": // the router runs, or no reason against it is known
 		return hindrance.Hindrance{}
 	}
 	switch role.Reason {
@@ -227,8 +229,9 @@ func Bar(
 // groupFault returns why the routers that move together with this one cannot run: the reason and the name of the faulty
 // member. The result is empty if no member is faulty.
 func groupFault(c *config.Config, router string, roles map[string]Role) string {
-	blocks := []string{config.Block(router)}
-	if group := c.GroupOf(blocks[0]); group != nil {
+	ownBlock := config.Block(router)
+	blocks := []string{ownBlock}
+	if group := c.GroupOf(ownBlock); group != nil {
 		blocks = group.Members
 	}
 	for _, block := range blocks {

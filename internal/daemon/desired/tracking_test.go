@@ -86,21 +86,20 @@ func TestLocalServerDecidesEligibility(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := load.Texts([]config.Text{{
-		Name: "haldir.toml",
-		Text: `[[vrrp]]
+	text := `[[vrrp]]
 name = "edge"
 interface = "eth0"
 router_id = 51
 addresses = ["192.0.2.100/24"]
 track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, every = "100ms", fall = 1, rise = 1 }]
-`,
-	}}, load.Options{Node: "lvs1"})
+`
+	c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	verdicts := make(chan healthcheck.Verdict, 1000)
-	runner := healthcheck.NewRunner(func(v healthcheck.Verdict) { verdicts <- v }, slog.New(slog.DiscardHandler))
+	report := func(v healthcheck.Verdict) { verdicts <- v }
+	runner := healthcheck.NewRunner(report, slog.New(slog.DiscardHandler))
 	runner.Set(NewProbes(c).Targets, nil)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -110,7 +109,7 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 		<-ended
 	}()
 	var proven map[string]bool
-	wait := func(eligible bool, priority uint8, why string) {
+	awaitPriority := func(eligible bool, priority uint8, why string) {
 		t.Helper()
 		limit := time.After(time.Minute)
 		for {
@@ -130,13 +129,13 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 	}
 	const eligible, barred = true, false
 	down := "http 127.0.0.1:" + port + "/healthz down"
-	wait(barred, 100, down)
+	awaitPriority(barred, 100, down)
 	broken.Store(false)
-	wait(eligible, 100, "")
+	awaitPriority(eligible, 100, "")
 	broken.Store(true)
-	wait(barred, 100, down)
+	awaitPriority(barred, 100, down)
 	broken.Store(false)
-	wait(eligible, 100, "")
+	awaitPriority(eligible, 100, "")
 }
 
 // A replica, or a node that its file drains, must not become master just because it has never been anything else.

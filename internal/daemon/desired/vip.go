@@ -23,7 +23,8 @@ func HeldAddresses(v config.VRRP) []netif.Address {
 }
 
 func extraAddress(v config.VRRP, e config.ExtraAddress) netif.Address {
-	if e.Interface != "" && e.Interface != v.Interface {
+	onOtherInterface := e.Interface != "" && e.Interface != v.Interface
+	if onOtherInterface {
 		return netif.Address{Interface: e.Interface, Prefix: e.Prefix}
 	}
 	return netif.Address{Interface: InterfaceOf(v, e.Prefix.Addr()), Prefix: e.Prefix}
@@ -80,9 +81,10 @@ func InterfaceOf(v config.VRRP, a netip.Addr) string {
 // its addresses. After a reload, a removed router that still hands over may share the interface with the router that
 // replaces it.
 func (d *State) addLink(v config.VRRP, role Role) {
-	link, ok := VirtualLink(v)
+	link, hasLink := VirtualLink(v)
 	stopped := role.Reason == vrrp.ReasonShutdown && !role.Holds()
-	if !ok || v.Priority == 0 || stopped {
+	runsHere := v.Priority != 0 && !stopped
+	if !hasLink || !runsHere {
 		return
 	}
 	link.Up = role.Holds()

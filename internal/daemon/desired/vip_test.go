@@ -40,8 +40,8 @@ func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
 		t.Errorf("attributes %v, want %v", got.Attributes, wantAttributes)
 	}
 	// Each address is announced on its own interface.
-	_, ok := got.Announce[arp.Target{Interface: "eth1", Address: extra.Prefix.Addr()}]
-	if !ok {
+	onEth1 := arp.Target{Interface: "eth1", Address: extra.Prefix.Addr()}
+	if _, announced := got.Announce[onEth1]; !announced {
 		t.Errorf("announcements %v, want one of %v", got.Announce, extra)
 	}
 	want := netif.Routing{
@@ -86,8 +86,9 @@ func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
 	if !reflect.DeepEqual(got.Attributes, want) {
 		t.Errorf("attributes %v, want %v", got.Attributes, want)
 	}
-	_, ok := got.Announce[arp.Target{Interface: "eth1", Address: placed.Prefix.Addr()}]
-	if !ok || len(got.Announce) != 2 {
+	onEth1 := arp.Target{Interface: "eth1", Address: placed.Prefix.Addr()}
+	_, announced := got.Announce[onEth1]
+	if !announced || len(got.Announce) != 2 {
 		t.Errorf("announcements %v, want one of %v", got.Announce, placed)
 	}
 	if r := Routers(c)[0]; r.Interface != "eth0" || len(r.Addresses) != 2 {

@@ -61,7 +61,8 @@ func TestVirtualMACWithoutMastership(t *testing.T) {
 		"after the end": {"lvs1", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown}, nil},
 	}
 	for name, test := range tests {
-		got := Compute(Inputs{Config: configtest.VirtualMAC(test.node), Roles: edgeRole(test.role)}).Links
+		c := configtest.VirtualMAC(test.node)
+		got := Compute(Inputs{Config: c, Roles: edgeRole(test.role)}).Links
 		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: links %+v, want %+v", name, got, test.want)
 		}

@@ -1,9 +1,6 @@
 package desired
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -12,7 +9,8 @@ const (
 	// as many buckets as its weight, and at least one. The last round is incomplete, so the last servers lose
 	// buckets.
 	shBuckets = 256
-	// shRounds is the number of rounds at which that loss is too small to move clients for it.
+	// shRounds is the number of rounds that makes this loss negligible. With at least so many rounds, the weights stay
+	// as they are, because new weights would send some clients to different servers.
 	shRounds = 8
 )
 
@@ -53,31 +51,48 @@ func fits(dests []ipvsctl.Dest) bool {
 	return enoughRounds || oneBucketEach
 }
 
+// bucketClaim is the claim of a server to the next free bucket. Its strength is its weight divided by its divisor.
+type bucketClaim struct {
+	dest    *ipvsctl.Dest
+	buckets uint32 // how many buckets the server has so far
+}
+
+func (c *bucketClaim) divisor() uint64 { return 2*uint64(c.buckets) + 1 }
+
+// strongerThan reports whether c gets the next bucket before the other claim does. On a tie, the lower key wins.
+func (c *bucketClaim) strongerThan(other *bucketClaim) bool {
+	// Each strength is multiplied by both divisors, which avoids fractions.
+	strength := uint64(c.dest.Weight) * other.divisor()
+	otherStrength := uint64(other.dest.Weight) * c.divisor()
+	if strength == otherStrength {
+		return c.dest.Key.Compare(other.dest.Key) < 0
+	}
+	return strength > otherStrength
+}
+
 // apportion replaces the weights by numbers of buckets that fill the table in one round. Each server starts with one
 // bucket, and each further one goes to the server that is furthest below its share (the method of Sainte-Laguë). The
 // order of the servers has no effect, so all directors get the same result.
 func apportion(dests []ipvsctl.Dest) {
-	type claim struct {
-		dest   *ipvsctl.Dest
-		weight uint64
-	}
-	var claims []claim
+	var claims []bucketClaim
 	for i := range dests {
-		if d := &dests[i]; d.Weight > 0 {
-			claims = append(claims, claim{dest: d, weight: uint64(d.Weight)})
-			d.Weight = 1
+		if dests[i].Weight > 0 {
+			claims = append(claims, bucketClaim{dest: &dests[i], buckets: 1})
 		}
 	}
-	// The strength of a claim is weight/divisor. Multiplying crosswise avoids the fractions.
-	divisor := func(c claim) uint64 { return uint64(2*c.dest.Weight + 1) }
-	byStrength := func(a, b claim) int {
-		if order := cmp.Compare(a.weight*divisor(b), b.weight*divisor(a)); order != 0 {
-			return order
+
+	freeBuckets := shBuckets - len(dests) // a server with weight 0 occupies a bucket too
+	for range freeBuckets {
+		strongest := &claims[0]
+		for i := range claims {
+			if claims[i].strongerThan(strongest) {
+				strongest = &claims[i]
+			}
 		}
-		return b.dest.Key.Compare(a.dest.Key)
+		strongest.buckets++
 	}
-	for range shBuckets - len(dests) {
-		strongest := slices.MaxFunc(claims, byStrength)
-		strongest.dest.Weight++
+
+	for _, c := range claims {
+		c.dest.Weight = c.buckets
 	}
 }

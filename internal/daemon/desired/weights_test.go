@@ -21,8 +21,9 @@ func kernelWeights(scheduler string, weights []uint32) []uint32 {
 	s.Scheduler = scheduler
 	s.Checks = nil
 	s.Real = nil
-	for i, w := range weights {
-		address := netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})
+	address := netip.MustParseAddr("10.0.0.0")
+	for _, w := range weights {
+		address = address.Next()
 		s.Real = append(s.Real, config.Real{Address: address, Weight: w})
 	}
 	state := Compute(Inputs{Config: cfg, Roles: edgeRole(asMaster)})
@@ -69,7 +70,8 @@ func TestShGivesEachServerItsShare(t *testing.T) {
 			share := 256 * float64(w) / sum
 			// Each other server may take one bucket more than its share.
 			tolerance := share/8 + float64(len(weights))
-			if buckets[i] == 0 || math.Abs(buckets[i]-share) > tolerance {
+			deviation := math.Abs(buckets[i] - share)
+			if buckets[i] == 0 || deviation > tolerance {
 				t.Fatalf("loaded as %v: server %d gets %v buckets, want %.1f", loaded, i, buckets[i], share)
 			}
 		}
