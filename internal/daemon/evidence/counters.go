@@ -2,7 +2,6 @@ package evidence
 
 import (
 	"maps"
-	"net/netip"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -61,36 +60,39 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 		if d.Weight == 0 {
 			continue
 		}
-		r := s.servers[d.Key]
-		if r == nil || d.Stats.InPackets < r.counters.inPackets { // the counters can be reset
-			r = &server{counters: countersOf(d), cleared: now}
-			s.servers[d.Key] = r
+		srv := s.servers[d.Key]
+		countersWereReset := srv != nil && d.Stats.InPackets < srv.counters.inPackets
+		if srv == nil || countersWereReset {
+			srv = &server{counters: countersOf(d), cleared: now}
+			s.servers[d.Key] = srv
 		}
-		growth := countersOf(d).since(r.counters)
+		growth := countersOf(d).since(srv.counters)
 		if growth.outPackets > 0 {
-			r.answered = now
+			srv.answered = now
 		}
 		switch {
 		case s.Protocol == ipvsctl.TCP:
-			if d.InactiveConns > r.counters.inactive {
-				r.closed = now
+			if d.InactiveConns > srv.counters.inactive {
+				srv.closed = now
 			}
-			r.syns.add(now, growth, s.headerLength())
+			srv.syns.add(now, growth, s.headerLength())
 			if s.Key.FWMark == 0 { // a mark may include ports that are meant to be closed
-				r.countRefusals(now, growth, s.headerLength())
+				srv.countRefusals(now, growth, s.headerLength())
 			}
 		case s.Protocol == ipvsctl.UDP && d.Forward == ipvsctl.NAT:
-			r.countDatagrams(now, growth)
+			srv.countDatagrams(now, growth)
 			enoughReplies := max(minReplies, d.Stats.InPackets/2)
-			s.replied = s.replied || d.Stats.OutPackets >= enoughReplies
+			if d.Stats.OutPackets >= enoughReplies {
+				s.replied = true
+			}
 		}
-		wasFull := r.full && growth.conns == 0
-		r.full = atLimit(d, wasFull)
-		r.counters = countersOf(d)
-		r.reading = s.readings
+		wasFull := srv.full && growth.conns == 0
+		srv.full = atLimit(d, wasFull)
+		srv.counters = countersOf(d)
+		srv.reading = s.readings
 	}
-	maps.DeleteFunc(s.servers, func(_ ipvsctl.DestKey, r *server) bool {
-		return r.reading != s.readings
+	maps.DeleteFunc(s.servers, func(_ ipvsctl.DestKey, srv *server) bool {
+		return srv.reading != s.readings
 	})
 }
 
@@ -104,7 +106,9 @@ func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 		sum.inactive += d.InactiveConns
 		s.nat = d.Forward == ipvsctl.NAT
 	}
-	if sum.inPackets > s.sum.inPackets || sum.inactive > s.sum.inactive { // the counters of packets lag
+	gotPackets := sum.inPackets > s.sum.inPackets
+	moreClosed := sum.inactive > s.sum.inactive // shows traffic sooner, because the counters of packets lag
+	if gotPackets || moreClosed {
 		s.lastInbound = now
 	}
 	if sum.outPackets > s.sum.outPackets {
@@ -115,7 +119,7 @@ func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 
 // headerLength returns the length of the IP header in the packets of clients.
 func (l Listener) headerLength() uint64 {
-	if l.Key.Address.Is6() || l.Key.Family == ipvsctl.FamilyOf(netip.IPv6Unspecified()) {
+	if l.Key.Address.Is6() || l.Key.Family == ipvsctl.IPv6 {
 		return rawip.Header6
 	}
 	return rawip.Header4
@@ -133,33 +137,38 @@ func atLimit(d ipvsctl.LiveDest, wasFull bool) bool {
 	case d.Lower > 0:
 		return total >= uint64(d.Lower)
 	}
-	return 4*total >= 3*uint64(d.Upper) // without a lower limit, the kernel uses three quarters of the upper one
+	defaultLower := 0.75 * float64(d.Upper) // as in the kernel
+	return float64(total) >= defaultLower
 }
 
 // countDatagrams counts the datagrams that get no answer through NAT. It omits one for each known flow, which may be
 // a keepalive.
-func (r *server) countDatagrams(now time.Time, growth counters) {
+func (srv *server) countDatagrams(now time.Time, growth counters) {
 	if growth.outPackets > 0 {
-		r.unreplied = failures{}
-		r.completed = now
+		srv.unreplied = failures{}
+		srv.completed = now
 		return
 	}
-	keepalives := int(r.counters.inactive)
-	count := max(int(growth.conns), int(growth.inPackets)-keepalives)
-	if count == 0 && now.Sub(r.unreplied.last) > shortFailureTTL {
-		r.unreplied = failures{}
+	keepalives := int(srv.counters.inactive)
+	requests := int(growth.inPackets) - keepalives
+	count := max(int(growth.conns), requests)
+	outdated := now.Sub(srv.unreplied.last) > shortFailureTTL
+	if count == 0 && outdated {
+		srv.unreplied = failures{}
 	}
-	r.unreplied.add(failuresAt(now, count))
+	srv.unreplied.add(failuresAt(now, count))
 }
 
 // countRefusals counts the new connections while nothing but resets returns through NAT.
-func (r *server) countRefusals(now time.Time, growth counters, header uint64) {
-	onlyResets := growth.outBytes == growth.outPackets*(header+resetLength)
-	if !onlyResets || now.Sub(r.refused.last) > shortFailureTTL {
-		r.refused = failures{}
+func (srv *server) countRefusals(now time.Time, growth counters, header uint64) {
+	bytesPerReset := header + resetLength
+	onlyResets := growth.outBytes == growth.outPackets*bytesPerReset
+	outdated := now.Sub(srv.refused.last) > shortFailureTTL
+	if !onlyResets || outdated {
+		srv.refused = failures{}
 	}
 	if onlyResets && growth.outPackets > 0 {
-		r.refused.add(failuresAt(now, int(growth.conns)))
+		srv.refused.add(failuresAt(now, int(growth.conns)))
 	}
 }
 
@@ -179,7 +188,8 @@ func (s *streak) add(now time.Time, growth counters, header uint64) {
 	if growth.inPackets == 0 {
 		return // the kernel updates its counters every two seconds
 	}
-	length := growth.inBytes/growth.inPackets - header
+	bytesPerPacket := growth.inBytes / growth.inPackets
+	length := bytesPerPacket - header
 	likeSYN := length == synLength || length == appleSYNLength
 	mixedLengths := growth.inBytes%growth.inPackets != 0
 	if !likeSYN || mixedLengths {
@@ -198,4 +208,7 @@ func (s *streak) add(now time.Time, growth counters, header uint64) {
 func (s streak) includes(at time.Time) bool { return s.conns > 0 && !at.Before(s.first) }
 
 // repeats reports whether most clients have sent their SYN again: there are more than 1.5 packets per connection.
-func (s streak) repeats() bool { return s.conns > 0 && 2*s.packets > 3*s.conns }
+func (s streak) repeats() bool {
+	ifHalfRepeat := s.conns + s.conns/2 // the number of packets if every second client repeats its SYN
+	return s.conns > 0 && s.packets > ifHalfRepeat
+}

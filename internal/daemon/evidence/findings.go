@@ -84,15 +84,22 @@ func (in Inputs) Findings() map[string]Finding {
 	all := make(map[string]Finding)
 	for _, e := range in.Report.Entrances {
 		if in.holdsBlock(e.Router) {
-			all[e.Router] = all[e.Router].Add(in.entrance(e))
+			finding := in.judgeEntrance(e)
+			all[e.Router] = all[e.Router].Add(finding)
 		}
 	}
 	for listen, s := range config.Listeners(in.Config.Services) {
-		if in.Roles[s.Router(listen)].Holds() {
+		if in.holdsListener(s, listen) {
 			all[s.VRRP] = in.addListener(all[s.VRRP], s.At(listen), listen)
 		}
 	}
 	return all
+}
+
+// holdsListener reports whether this node holds the address of a listener.
+func (in Inputs) holdsListener(s *config.Service, listen netip.AddrPort) bool {
+	router := s.Router(listen)
+	return in.Roles[router].Holds()
 }
 
 // holdsBlock reports whether this node holds the addresses of a block in either family.
@@ -102,8 +109,8 @@ func (in Inputs) holdsBlock(block string) bool {
 	return in.Roles[ipv4].Holds() || in.Roles[ipv6].Holds()
 }
 
-// entrance judges what clients find on this host.
-func (in Inputs) entrance(e Entrance) Finding {
+// judgeEntrance judges what clients find on this host.
+func (in Inputs) judgeEntrance(e Entrance) Finding {
 	switch e.State {
 	case doctor.Open:
 		return Finding{Proof: e.What, At: e.At}
@@ -195,7 +202,8 @@ func (in Inputs) lastTested(s *config.Service, listen netip.AddrPort, pool desir
 			continue
 		}
 		// The test at the virtual address is a TCP handshake, which shows nothing about other protocols.
-		v := in.Health[in.Probes.ReachOf(s, i, listen)]
+		testID := in.Probes.ReachOf(s, i, listen)
+		v := in.Health[testID]
 		connected := passedLastCheck(v) && v.Reason == healthcheck.ReasonConnected
 		if s.Protocol == "tcp" && connected {
 			at = later(at, v.Checked)
@@ -203,7 +211,8 @@ func (in Inputs) lastTested(s *config.Service, listen netip.AddrPort, pool desir
 		for _, t := range in.Probes.TargetsAt(s, i, listen) {
 			v := in.Health[t.ID]
 			answered := passedLastCheck(v) && v.Reason != healthcheck.ReasonNotRefused
-			if t.Mark != 0 && answered {
+			throughVIP := t.Mark != 0
+			if throughVIP && answered {
 				at = later(at, v.Checked)
 			}
 		}
@@ -213,7 +222,8 @@ func (in Inputs) lastTested(s *config.Service, listen netip.AddrPort, pool desir
 
 // passedLastCheck reports whether a target is up, and its last check in this process has succeeded.
 func passedLastCheck(v healthcheck.Verdict) bool {
-	return v.Status == healthcheck.Up && v.Falling == 0 && !v.Known
+	onlyRemembered := v.Known
+	return v.Status == healthcheck.Up && v.Falling == 0 && !onlyRemembered
 }
 
 // doubt returns why there is no evidence for a service.
@@ -239,7 +249,7 @@ func (in Inputs) doubt(s config.Service, traffic Service) string {
 // Listeners returns the listeners whose traffic this node has to watch: those whose addresses it holds.
 func (in Inputs) Listeners() (all []Listener) {
 	for listen, s := range config.Listeners(in.Config.Services) {
-		if !in.Roles[s.Router(listen)].Holds() {
+		if !in.holdsListener(s, listen) {
 			continue
 		}
 		protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
@@ -271,7 +281,8 @@ func (in Inputs) replies(s config.Service, listen netip.AddrPort) bool {
 			checked := cmp.Or(t.Real, t.Address)
 			samePort := port == 0 || checked.Port() == port
 			sendsDatagrams := t.Type == "udp" || t.Type == "dns"
-			if samePort && sendsDatagrams && in.Health[t.ID].Reason == healthcheck.ReasonAnswered {
+			answered := in.Health[t.ID].Reason == healthcheck.ReasonAnswered
+			if samePort && sendsDatagrams && answered {
 				return true
 			}
 		}

@@ -48,7 +48,8 @@ func TestServesNeedsEvidence(t *testing.T) {
 			Remedy:  "open it",
 		}
 		before := withTimes(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed})
-		in.Report.Entrances = confirmed(withTimes(epoch, before, []doctor.Entrance{closed}))
+		stillClosed := withTimes(epoch, before, []doctor.Entrance{closed})
+		in.Report.Entrances = confirmed(stillClosed)
 	}
 	nat := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }
 	udp := func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
@@ -156,14 +157,15 @@ func TestServesNeedsEvidence(t *testing.T) {
 			change(&in)
 		}
 		in.Probes = desired.NewProbes(in.Config)
-		in.Pools = desired.Compute(desired.Inputs{Config: in.Config, Roles: in.Roles, Health: in.Health}).Pools
+		state := desired.Compute(desired.Inputs{Config: in.Config, Roles: in.Roles, Health: in.Health})
+		in.Pools = state.Pools
 		got := in.Findings()["edge"]
 		said := strings.Join([]string{got.Outage, got.Remedy, got.Doubt, got.Proof}, " ")
 		if got.Serves() != c.serves || !strings.Contains(said, c.want) {
 			t.Errorf("%s: %+v, want %q", name, got, c.want)
 		}
 		in.Roles["edge"] = desired.Role{State: vrrp.Backup}
-		if len(in.Findings())+len(in.Listeners()) > 0 {
+		if len(in.Findings()) > 0 || len(in.Listeners()) > 0 {
 			t.Errorf("%s: a backup has findings or listeners", name)
 		}
 	}

@@ -39,21 +39,36 @@ type flow struct {
 
 func keyOf(c ipvsctl.Connection) flowKey { return flowKey{c.Client, c.Virtual, c.Dest} }
 
-func (f *flow) halfOpen() bool { return f != nil && (f.state == "SYN_RECV" || f.state == "SYNACK") }
+func (f *flow) halfOpen() bool {
+	if f == nil {
+		return false
+	}
+	return f.state == "SYN_RECV" || f.state == "SYNACK"
+}
+
+// latestExpiry returns when a timer runs out at the latest. The kernel has rounded the time left down to seconds.
+func latestExpiry(now time.Time, left time.Duration) time.Time {
+	roundedUp := left + time.Second
+	return now.Add(roundedUp)
+}
 
 // renew records the timer of an entry, which the kernel has rounded down to seconds at some time between began and now.
 // It reports whether a packet has passed, and its pause has not grown. A sender without answers doubles each pause.
 func (f *flow) renew(began, now time.Time, left time.Duration) (steady bool) {
 	f.missed = false
-	gain := began.Add(left).Sub(f.expires)
+	earliestExpiry := began.Add(left)
+	gain := earliestExpiry.Sub(f.expires)
 	if gain <= 0 {
 		return false
 	}
-	f.renewed = f.renewed || gain > roundTrip
-	expires := now.Add(left + time.Second)
+	if gain > roundTrip {
+		f.renewed = true
+	}
+	expires := latestExpiry(now, left)
 	pause := expires.Sub(f.expires)
 	tolerance := max(time.Second, f.pause/4)
-	steady = pause <= longestPause && pause <= f.pause+tolerance
+	pauseGrew := pause > f.pause+tolerance
+	steady = !pauseGrew && pause <= longestPause
 	f.expires = expires
 	f.pause = pause
 	return steady
@@ -74,7 +89,7 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 		ageKnown := old != nil || i < covered // the previous sample had it, or would have had it if it had existed
 		next := old
 		if old == nil || old.state != c.State {
-			next = &flow{state: c.State, expires: now.Add(c.Expires + time.Second), pause: longestPause}
+			next = &flow{state: c.State, expires: latestExpiry(now, c.Expires), pause: longestPause}
 			if ageKnown {
 				next.since = now
 			}
@@ -82,26 +97,28 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 		steady := next.renew(sample.Began, now, c.Expires)
 		known[keyOf(c)] = next
 
-		s, r := find(c)
+		s, srv := find(c)
 		if s == nil || slices.Contains(sample.Own, c.Client.Addr()) {
 			continue
 		}
 		if steady && c.State == "ESTABLISHED" {
-			overdue := now.Add(2*next.pause + readEvery)
+			longestSilence := 2*next.pause + readEvery
+			overdue := now.Add(longestSilence)
 			s.inUseUntil = later(s.inUseUntil, overdue)
 		}
 		justOpened := old == nil && ageKnown
 		switch {
-		case r == nil || c.Learned || c.State == "NONE": // no evidence about a watched server
+		case srv == nil || c.Learned || c.State == "NONE": // no evidence about a watched server
 		case next.halfOpen():
 			f.pending = true
 			sameState := next == old
-			if sameState && !next.since.IsZero() {
-				a := attempt{flow: next, client: c.Client.Addr(), service: s, server: r}
+			startKnown := !next.since.IsZero()
+			if sameState && startKnown {
+				a := attempt{flow: next, client: c.Client.Addr(), service: s, server: srv}
 				current.attempts = append(current.attempts, a)
 			}
 		case old.halfOpen() || justOpened:
-			current.addAnswer(c, s, r)
+			current.addAnswer(c, s, srv)
 		}
 	}
 
@@ -109,8 +126,8 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 	f.whole = sample.Whole
 	current.record(services)
 	for _, s := range services {
-		for _, r := range s.servers {
-			if r.waiting.count+r.abandoned.count > 0 {
+		for _, srv := range s.servers {
+			if srv.waiting.count > 0 || srv.abandoned.count > 0 {
 				f.pending = true
 			}
 		}
@@ -134,12 +151,22 @@ func (f *flows) covered(sample Sample) int {
 	if f.whole {
 		return len(sample.Entries)
 	}
+	// The kernel always lists the entries in the same order, so that part ends at the last known entry.
 	for i, c := range slices.Backward(sample.Entries) {
 		if _, seen := f.known[keyOf(c)]; seen {
 			return i
 		}
 	}
 	return 0
+}
+
+// marks reports whether packets to an address and port get the firewall mark of the service.
+func (s *service) marks(address netip.Addr, port uint16) bool {
+	return slices.ContainsFunc(s.Marked, func(marked config.Range) bool {
+		hasAddress := marked.From.Compare(address) <= 0 && address.Compare(marked.To) <= 0
+		hasPort := marked.FromPort <= port && port <= marked.ToPort
+		return hasAddress && hasPort
+	})
 }
 
 // finder returns a function that finds the listener and the real server of a connection. The server is nil if it is
@@ -155,22 +182,18 @@ func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (
 		address := c.Virtual.Addr()
 		port := c.Virtual.Port()
 		s := services[ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: port}]
-		contains := func(r config.Range) bool {
-			hasAddress := r.From.Compare(address) <= 0 && address.Compare(r.To) <= 0
-			hasPort := r.FromPort <= port && port <= r.ToPort
-			return hasAddress && hasPort
-		}
-		matches := func(s *service) bool { return slices.ContainsFunc(s.Marked, contains) }
+		matches := func(s *service) bool { return s.marks(address, port) }
 		if i := slices.IndexFunc(marked, matches); i >= 0 {
 			s = marked[i]
 		}
 		if s == nil {
 			return nil, nil
 		}
-		r := s.servers[ipvsctl.DestKey{Address: c.Dest.Addr(), Port: c.Dest.Port()}]
-		if r != nil {
-			return s, r
+		key := ipvsctl.DestKey{Address: c.Dest.Addr(), Port: c.Dest.Port()}
+		if srv := s.servers[key]; srv != nil {
+			return s, srv
 		}
-		return s, s.servers[ipvsctl.DestKey{Address: c.Dest.Addr()}] // a server without a port gets all ports of a mark
+		key.Port = 0 // a server without a port gets all ports of a mark
+		return s, s.servers[key]
 	}
 }

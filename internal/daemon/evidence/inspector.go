@@ -38,7 +38,8 @@ func withTimes(now time.Time, before []Entrance, found []doctor.Entrance) []Entr
 // start, or to bind an address that has just arrived.
 func confirmed(all []Entrance) []Entrance {
 	return slicesx.Map(all, func(e Entrance) Entrance {
-		if e.State == doctor.Closed && e.At.Sub(e.Since) < inspectEvery {
+		justFound := e.At.Sub(e.Since) < inspectEvery
+		if e.State == doctor.Closed && justFound {
 			e.State = doctor.Doubtful
 			e.What = "whether clients get answers: " + e.What
 		}
@@ -80,7 +81,7 @@ type Inspection struct {
 func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) Inspection {
 	protocols, needed := doctor.EntranceProtocols(c)
 	if !needed {
-		i.addExemptions(nil)
+		i.addExemptions(nil) // creates the map, because nil would mean that the firewall is still to be tested
 		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}}
 	}
 	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
@@ -137,7 +138,7 @@ func (i *Inspector) due(now time.Time, packets []nftrace.Packet, generation uint
 		return true
 	case waited < i.pause:
 		return false
-	case generation != i.generation || i.result.Untraced != "":
+	case generation != i.generation || i.result.Untraced != "": // the rules have changed, or the last test failed
 		doubled := max(2*i.pause, minRetest)
 		i.pause = min(doubled, maxRetest)
 		return true

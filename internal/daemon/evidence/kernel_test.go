@@ -96,13 +96,20 @@ func newKernel(protocol ipvsctl.Protocol, forward ipvsctl.Forward, seed uint64) 
 }
 
 // upTo returns a random duration below d.
-func (k *kernel) upTo(d time.Duration) time.Duration { return time.Duration(k.random.Int64N(int64(d))) }
+func (k *kernel) upTo(d time.Duration) time.Duration {
+	nanoseconds := k.random.Int64N(d.Nanoseconds())
+	return time.Duration(nanoseconds)
+}
 
-// after calls a function at the first tick that is more than d away. So d-tick calls it after exactly d.
+// after calls a function at the first tick that is more than d away.
 func (k *kernel) after(d time.Duration, do func()) {
-	at := k.now.Add(d.Truncate(tick) + tick).UnixNano()
+	delay := d.Truncate(tick) + tick
+	at := k.now.Add(delay).UnixNano()
 	k.due[at] = append(k.due[at], do)
 }
+
+// afterExactly calls a function after d, which is a whole number of ticks.
+func (k *kernel) afterExactly(d time.Duration, do func()) { k.after(d-tick, do) }
 
 // every calls a function regularly until stop is called.
 func (k *kernel) every(period time.Duration, do func()) {
@@ -111,7 +118,7 @@ func (k *kernel) every(period time.Duration, do func()) {
 	again = func() {
 		if k.scene == scene {
 			do()
-			k.after(period-tick, again)
+			k.afterExactly(period, again)
 		}
 	}
 	phase := k.upTo(min(period, 2*time.Second))
@@ -167,7 +174,7 @@ func (k *kernel) estimate() {
 	for i := range k.dests {
 		k.dests[i].Stats = k.stats[i]
 	}
-	k.after(2*time.Second-tick, k.estimate)
+	k.afterExactly(2*time.Second, k.estimate)
 }
 
 // watch reads the kernel as a Watcher does.
@@ -253,7 +260,7 @@ func (e *entry) out(length uint64, state string) *entry {
 func (e *entry) repeat(do func(), seconds ...float64) *entry {
 	for _, s := range seconds {
 		delay := time.Duration(s * float64(time.Second))
-		e.after(delay-tick, do)
+		e.afterExactly(delay, do)
 	}
 	return e
 }
@@ -272,11 +279,15 @@ func (e *entry) talk() {
 
 // request is a whole connection with one request.
 func (e *entry) request() {
-	e.connect().in(requestSize, "ESTABLISHED").out(responseSize, "ESTABLISHED").in(ackSize, "FIN_WAIT")
+	e.connect()
+	e.in(requestSize, "ESTABLISHED").out(responseSize, "ESTABLISHED").in(ackSize, "FIN_WAIT")
 }
 
 // giveUp is a client that gets no answer, and repeats its SYN only once.
-func (e *entry) giveUp() { e.in(synSize, "SYN_RECV").repeat(e.syn, 1) }
+func (e *entry) giveUp() {
+	e.syn()
+	e.repeat(e.syn, 1)
+}
 
 // wait is a client of any system that gets no answer, and keeps repeating its SYN.
 func (e *entry) wait() {
@@ -289,7 +300,9 @@ func (e *entry) wait() {
 
 // scan sends a SYN and ignores the answer, which the server repeats.
 func (e *entry) scan(length uint64) {
-	e.in(length, "SYN_RECV").out(synSize, "SYN_RECV").repeat(e.synACK, 1, 3, 7, 15, 31)
+	e.in(length, "SYN_RECV")
+	e.synACK()
+	e.repeat(e.synACK, 1, 3, 7, 15, 31)
 }
 
 // ignore is a client whose own firewall drops the answers.
@@ -311,5 +324,6 @@ func (e *entry) refuse() { e.in(synSize, "SYN_RECV").out(resetSize, "CLOSE") }
 
 // stranger returns a new address.
 func (k *kernel) stranger() netip.Addr {
-	return netip.AddrFrom4([4]byte{10, 0, byte(k.port >> 8), byte(k.port)})
+	high, low := byte(k.port>>8), byte(k.port) // each connection has a new port
+	return netip.AddrFrom4([4]byte{10, 0, high, low})
 }

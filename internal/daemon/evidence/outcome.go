@@ -49,11 +49,12 @@ type Service struct {
 
 // outcome judges a listener. It fails if enough attempts fail, and no server is known to work.
 func (s *service) outcome(now time.Time, whole bool) Service {
-	out := Service{Outcome: Outcome{Full: len(s.servers) > 0}}
+	var out Service
+	out.Full = len(s.servers) > 0 // until the loop finds a server that is not full
 	var all, certain, abandoned failures
 	works := false
-	for _, r := range s.servers {
-		f, symptom := s.failuresOf(r, now, whole)
+	for _, srv := range s.servers {
+		f, symptom := s.failuresOf(srv, now, whole)
 		all.add(f)
 		if symptom.certain() {
 			certain.add(f)
@@ -61,11 +62,12 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 		if f.count > 0 {
 			out.Symptom = max(out.Symptom, symptom)
 		}
-		abandoned.add(r.abandoned)
-		out.Completed = later(out.Completed, r.completed)
-		out.Full = out.Full && r.full
-		lastSuccess := later(r.completed, r.closed)
-		if f.count == 0 && now.Sub(lastSuccess) < failureTTL {
+		abandoned.add(srv.abandoned)
+		out.Completed = later(out.Completed, srv.completed)
+		out.Full = out.Full && srv.full
+		lastSuccess := later(srv.completed, srv.closed)
+		succeededLately := now.Sub(lastSuccess) < failureTTL
+		if f.count == 0 && succeededLately {
 			works = true
 		}
 	}
@@ -80,7 +82,8 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 		out.Symptom = Unanswered
 	}
 	if out.Full && s.Protocol == ipvsctl.TCP { // the kernel drops new connections without counting them
-		out.Outage = s.sum.active == 0 && now.Sub(s.lastInbound) >= alarmDelay
+		silent := now.Sub(s.lastInbound) >= alarmDelay
+		out.Outage = s.sum.active == 0 && silent
 	}
 	if s.alarming(abandoned, now) {
 		out.Questioned = abandoned.first
@@ -95,15 +98,15 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 // addServers adds the outcomes of the servers, and the suspects. The argument works is true if some server of the
 // listener is known to work. For whole, see failuresOf.
 func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
-	for key, r := range s.servers {
-		f, symptom := s.failuresOf(r, now, whole)
+	for key, srv := range s.servers {
+		f, symptom := s.failuresOf(srv, now, whole)
 		suspect := out.Failed > 0 && f.count > 0
 		if suspect {
 			out.Suspects = append(out.Suspects, key.Address)
 		}
-		o := Outcome{Completed: r.completed}
-		current := !works || now.Sub(f.last) < shortFailureTTL
-		failsByItself := s.alarming(f, now) && current
+		o := Outcome{Completed: srv.completed}
+		outdated := works && now.Sub(f.last) >= shortFailureTTL
+		failsByItself := s.alarming(f, now) && !outdated
 		if suspect || failsByItself {
 			o.Failed = f.count
 			o.Symptom = symptom
@@ -131,31 +134,34 @@ func (s *service) alarming(f failures, now time.Time) bool {
 
 // inUse reports whether clients may get answers on open connections.
 func (s *service) inUse(now time.Time) bool {
-	answersStopped := s.nat && now.Sub(s.answered) > longestPause+alarmDelay
+	const longestSilence = longestPause + alarmDelay
+	answersStopped := s.nat && now.Sub(s.answered) > longestSilence
 	return now.Before(s.inUseUntil) && !answersStopped
 }
 
 // failuresOf returns the failed attempts at a server. The argument whole is false if the connection table is too large
 // for a sample to show the connections of a small service.
-func (s *service) failuresOf(r *server, now time.Time, whole bool) (failures, Symptom) {
-	waiting := r.waiting
-	counted := failures{count: int(r.syns.conns), first: r.syns.first, last: r.syns.last}
-	countersShowMore := counted.count > waiting.count && counted.last.After(counted.first)
-	if !whole && r.syns.repeats() && countersShowMore {
+func (s *service) failuresOf(srv *server, now time.Time, whole bool) (failures, Symptom) {
+	waiting := srv.waiting
+	counted := failures{count: int(srv.syns.conns), first: srv.syns.first, last: srv.syns.last}
+	spansReadings := counted.last.After(counted.first)
+	countersShowMore := spansReadings && counted.count > waiting.count
+	if !whole && srv.syns.repeats() && countersShowMore {
 		waiting = counted
 	}
 	// The counters lag, so they may show the answers to earlier clients at the first attempt.
-	answeredAfterLag := r.answered.After(waiting.first.Add(alarmDelay / 2))
-	answeredLately := r.answered.After(waiting.last.Add(-alarmDelay))
-	keepsRefusing := r.refused.last.After(r.refused.first) // a restart takes only a moment
+	const lag = alarmDelay / 2
+	answeredAfterLag := srv.answered.Sub(waiting.first) > lag
+	answeredLately := waiting.last.Sub(srv.answered) < alarmDelay
+	keepsRefusing := srv.refused.last.After(srv.refused.first) // a restart takes only a moment
 	repliesAreDue := s.Replies || s.replied
 	switch {
 	case s.Protocol == ipvsctl.UDP && repliesAreDue:
-		return r.unreplied, Unreplied
-	case r.refused.count > waiting.count && keepsRefusing:
-		return r.refused, Refused
+		return srv.unreplied, Unreplied
+	case srv.refused.count > waiting.count && keepsRefusing:
+		return srv.refused, Refused
 	case waiting.count == 0 && !s.Tested:
-		return r.abandoned, Abandoned
+		return srv.abandoned, Abandoned
 	case s.inUse(now):
 		return waiting, OnlyNew
 	case answeredLately && answeredAfterLag:

@@ -29,6 +29,9 @@ type attempt struct {
 	server  *server
 }
 
+// outdated reports whether the attempt began before the failures of its server were last reset.
+func (a attempt) outdated() bool { return a.since.Before(a.server.cleared) }
+
 func newRound(now time.Time, whole bool) *round {
 	return &round{
 		now:      now,
@@ -41,54 +44,55 @@ func newRound(now time.Time, whole bool) *round {
 }
 
 // addAnswer adds a new connection that is past its handshake.
-func (n *round) addAnswer(c ipvsctl.Connection, s *service, r *server) {
-	n.served[c.Client.Addr()] = true
-	n.answered[r] = true
+func (r *round) addAnswer(c ipvsctl.Connection, s *service, srv *server) {
+	r.served[c.Client.Addr()] = true
+	r.answered[srv] = true
 	switch {
 	case c.State != "CLOSE":
-		r.completed = n.now
-		n.complete[s] = true
+		srv.completed = r.now
+		r.complete[s] = true
 	case s.nat: // otherwise the reset came from the client
-		n.resets[s]++
+		r.resets[s]++
 	}
 }
 
 // record updates the services and their servers.
-func (n *round) record(services map[ipvsctl.ServiceKey]*service) {
-	unresponsive := n.unresponsive()
+func (r *round) record(services map[ipvsctl.ServiceKey]*service) {
+	unresponsive := r.unresponsive()
 	for _, s := range services {
 		s.unresponsive = unresponsive[s]
-		s.resets.add(failuresAt(n.now, n.resets[s]))
-		if n.complete[s] {
+		newResets := failuresAt(r.now, r.resets[s])
+		s.resets.add(newResets)
+		if r.complete[s] {
 			s.resets = failures{}
 		}
 	}
-	for r := range n.answered {
-		r.cleared = n.now
-		r.waiting = failures{}
-		r.syns = streak{}
+	for srv := range r.answered {
+		srv.cleared = r.now
+		srv.waiting = failures{}
+		srv.syns = streak{}
 	}
-	waiting, abandoned := n.failures()
+	waiting, abandoned := r.failures()
 	for _, s := range services {
-		for _, r := range s.servers {
+		for _, srv := range s.servers {
 			// A sample that ends early, as on a busy machine, does not refute a larger one.
-			refutes := n.whole || waiting[r].count >= r.waiting.count
-			outdated := n.now.Sub(r.waiting.last) > failureTTL
+			refutes := r.whole || waiting[srv].count >= srv.waiting.count
+			outdated := r.now.Sub(srv.waiting.last) > failureTTL
 			if refutes || outdated {
-				r.waiting = waiting[r]
+				srv.waiting = waiting[srv]
 			}
-			r.abandoned = abandoned[r]
+			srv.abandoned = abandoned[srv]
 		}
 	}
 }
 
 // unresponsive returns the clients that keep failing although their server has served another client.
-func (n *round) unresponsive() map[*service]map[netip.Addr]bool {
+func (r *round) unresponsive() map[*service]map[netip.Addr]bool {
 	unresponsive := make(map[*service]map[netip.Addr]bool)
-	for _, a := range n.attempts {
-		servedOthers := n.answered[a.server] && !a.since.Before(a.server.cleared)
+	for _, a := range r.attempts {
+		servedOthers := r.answered[a.server] && !a.outdated()
 		suspect := servedOthers || a.service.unresponsive[a.client]
-		if n.served[a.client] || !suspect {
+		if r.served[a.client] || !suspect {
 			continue
 		}
 		if unresponsive[a.service] == nil {
@@ -101,7 +105,7 @@ func (n *round) unresponsive() map[*service]map[netip.Addr]bool {
 
 // failures counts the failed attempts at each server. A client that waits for an answer repeats its SYN, which scans
 // and half-open monitors do not. A client that was refused sends nothing more, but may try again from another port.
-func (n *round) failures() (waiting, abandoned map[*server]failures) {
+func (r *round) failures() (waiting, abandoned map[*server]failures) {
 	waiting = make(map[*server]failures)
 	abandoned = make(map[*server]failures)
 	count := func(all map[*server]failures, a attempt) {
@@ -110,30 +114,31 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 		all[a.server] = f
 	}
 	tries := make(map[netip.Addr]int)
-	for _, a := range n.attempts {
+	for _, a := range r.attempts {
 		tries[a.client]++
 	}
 	counted := make(map[netip.Addr]bool)
-	for _, a := range n.attempts {
-		outdated := a.since.Before(a.server.cleared)
-		if outdated || a.service.unresponsive[a.client] || counted[a.client] {
+	for _, a := range r.attempts {
+		if a.outdated() || a.service.unresponsive[a.client] || counted[a.client] {
 			continue
 		}
 		// The timer misses most clients that repeat their SYN only once, but the counters may show them.
-		onlySYNs := n.whole && tries[a.client] > 1 && a.server.syns.includes(a.since)
+		triedAgain := tries[a.client] > 1
+		onlySYNs := r.whole && triedAgain && a.server.syns.includes(a.since)
 		if onlySYNs && a.server.syns.repeats() {
 			a.repeated = true
 		}
 		// With NAT the repeated answers of the server also renew the timer.
 		unanswered := a.since.After(a.server.answered)
 		// The answers on open connections hide whether an attempt got one. But no ordinary scan tries so often.
-		keepsTrying := tries[a.client] >= manyTries && a.service.inUse(n.now)
+		keepsTrying := tries[a.client] >= manyTries && a.service.inUse(r.now)
 		timerShowsRepeat := a.renewed && (unanswered || keepsTrying)
 		switch {
 		case a.repeated || timerShowsRepeat:
 			count(waiting, a)
-			// A part of the table may lack the few good connections beside a flood from one address.
-			counted[a.client] = !n.whole
+			// In a partial sample each client counts only once. Such a sample may show a flood from one address, and
+			// miss the few good connections.
+			counted[a.client] = !r.whole
 		case onlySYNs && unanswered:
 			count(abandoned, a)
 		}

@@ -131,7 +131,9 @@ func testSource(
 	case healthcheck.ReasonAnswered:
 		return true, false
 	case healthcheck.ReasonTimeout:
-		return false, ask(loopback, loopback).Reason == healthcheck.ReasonAnswered
+		atLoopback := ask(loopback, loopback)
+		misanswered = atLoopback.Reason == healthcheck.ReasonAnswered
+		return false, misanswered
 	}
 	return false, false
 }

@@ -81,7 +81,8 @@ func TestUDPServerNeedNotReachLoopback(t *testing.T) {
 	c, tracker := tracking("udp", `{"send_hex":"61","expect_hex":"61"}`, vip.Port())
 	testenv.Await(t, "an open entrance", func() bool {
 		found := []doctor.Entrance{{Target: tracker.Target(), Untested: vip, Own: own}}
-		new(localServers).examine(t.Context(), c, found)
+		var s localServers
+		s.examine(t.Context(), c, found) // updates the state in found
 		return found[0].State == doctor.Open
 	})
 }
@@ -89,7 +90,8 @@ func TestUDPServerNeedNotReachLoopback(t *testing.T) {
 func TestMisdirectedTrackerGetsTheSentenceOfCheck(t *testing.T) {
 	c, tracker := tracking("tcp", "", 80)
 	found := []doctor.Entrance{{Target: tracker.Target(), Missed: netip.MustParseAddrPort("192.0.2.100:80")}}
-	got := new(localServers).examine(t.Context(), c, found)
+	var s localServers
+	got := s.examine(t.Context(), c, found)
 	if len(got) != 1 {
 		t.Fatalf("mistakes %+v, want one", got)
 	}

@@ -5,7 +5,6 @@ package evidence
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -120,11 +119,18 @@ func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) boo
 	if t.flows.pending {
 		return true
 	}
-	return slices.ContainsFunc(listeners, func(l Listener) bool {
+	for _, l := range listeners {
+		if l.Protocol != ipvsctl.TCP {
+			continue
+		}
 		live, _ := table.Find(l.Key)
-		changed := func(d ipvsctl.LiveDest) bool { return t.hasChanged(l.Key, d) }
-		return l.Protocol == ipvsctl.TCP && slices.ContainsFunc(live.Dests, changed)
-	})
+		for _, d := range live.Dests {
+			if t.hasChanged(l.Key, d) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hasChanged reports whether a real server has had traffic since the last reading, or has to be watched from now on.

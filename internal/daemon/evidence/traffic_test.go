@@ -26,14 +26,19 @@ var (
 func play(t *testing.T, name string, modes []ipvsctl.Forward, scene func(*testing.T, *kernel)) {
 	for _, forward := range modes {
 		t.Run(name+" with "+forward.String(), func(t *testing.T) {
-			for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
+			for seed := range uint64(seeds) {
 				k := newKernel(ipvsctl.TCP, forward, seed)
 				k.run(3)
 				scene(t, k)
+				if t.Failed() {
+					return
+				}
 			}
 		})
 	}
 }
+
+// These functions start clients that open connections regularly, until kernel.stop is called.
 
 func requests(k *kernel) { k.every(often, func() { k.open(alice).request() }) }
 func givingUp(k *kernel) { k.every(often, func() { k.open(alice).giveUp() }) }
@@ -41,16 +46,38 @@ func ignoring(k *kernel) { k.every(often, func() { k.open(bob).ignore() }) }
 func checks(k *kernel)   { k.every(2*second, func() { k.open(alice).check(0.05) }) }
 func refusals(k *kernel) { k.every(often, func() { k.open(alice).refuse() }) }
 
-// kept keeps one connection to each server in use.
-func kept(k *kernel) {
+// openConnections keeps one connection to each server in use.
+func openConnections(k *kernel) {
 	for server := range servers {
 		conn := k.open(alice, server).connect()
 		k.every(second/5, conn.talk)
 	}
 }
 
-// earlier lets clients act for half a minute.
-func earlier(k *kernel, clients ...func(*kernel)) {
+// waitingStrangers starts a new client each second, which waits for an answer in vain.
+func waitingStrangers(k *kernel) {
+	k.every(second, func() {
+		client := k.stranger()
+		k.open(client).wait()
+	})
+}
+
+// scanningStrangers starts regular scans, each from a new address.
+func scanningStrangers(k *kernel, period time.Duration) {
+	k.every(period, func() {
+		scanner := k.stranger()
+		k.open(scanner).scan(synSize)
+	})
+}
+
+// passTestAtVIP lets the servers pass the test at the virtual address. There is no such test with NAT.
+func passTestAtVIP(k *kernel) {
+	forward := k.dests[0].Forward
+	k.listener.Tested = forward == ipvsctl.DR
+}
+
+// runAndStop lets clients act for half a minute.
+func runAndStop(k *kernel, clients ...func(*kernel)) {
 	for _, begin := range clients {
 		begin(k)
 	}
@@ -65,32 +92,31 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 	}{
 		"from the start": {both, givingUp},
 		"after good connections": {both, func(k *kernel) {
-			earlier(k, requests, kept)
+			runAndStop(k, requests, openConnections)
 			givingUp(k)
 		}},
 		"after checks of a proxy": {both, func(k *kernel) {
-			earlier(k, checks)
+			runAndStop(k, checks)
 			k.every(3*second, func() { k.open(alice).giveUp() })
 			givingUp(k)
 		}},
 		"of the only server in use": {both, func(k *kernel) {
 			k.every(often, func() { k.open(alice, 0).giveUp() })
 		}},
-		"of various clients": {both, func(k *kernel) {
-			k.every(second, func() { k.open(k.stranger()).wait() })
-		}},
+		"of various clients": {both, waitingStrangers},
 		"beside our checks": {direct, func(k *kernel) {
 			k.every(often, func() { k.open(self).request() })
 			k.every(second, func() { k.open(alice).wait() })
 		}},
 		"beside a deaf client": {direct, func(k *kernel) {
-			earlier(k, requests, ignoring)
+			runAndStop(k, requests, ignoring)
 			ignoring(k)
 			givingUp(k)
 		}},
 		"while an open connection repeats its data": {both, func(k *kernel) {
 			e := k.open(alice).connect()
-			earlier(k, func(k *kernel) { k.every(second/5, e.talk) })
+			talking := func(k *kernel) { k.every(second/5, e.talk) }
+			runAndStop(k, talking)
 			retransmit := func() { e.in(requestSize, "ESTABLISHED") }
 			e.repeat(retransmit, 0.2, 0.6, 1.4, 3, 6.2, 12.6, 25.4, 51, 102)
 			givingUp(k)
@@ -105,11 +131,11 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 		}},
 		"in a large table": {both, func(k *kernel) {
 			k.large = true
-			earlier(k, requests)
+			runAndStop(k, requests)
 			givingUp(k)
 		}},
 		"by refusals": {translated, func(k *kernel) {
-			earlier(k, requests)
+			runAndStop(k, requests)
 			refusals(k)
 		}},
 	}
@@ -135,13 +161,13 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 
 func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 	flood := func(k *kernel) {
-		k.every(second/5, func() { k.open(k.stranger()).scan(synSize) })
+		scanningStrangers(k, second/5)
 	}
 	tests := map[string]func(*kernel){
 		"checks of a proxy": checks,
 		"checks and kept connections": func(k *kernel) {
 			checks(k)
-			kept(k)
+			openConnections(k)
 		},
 		"checks from far away": func(k *kernel) {
 			k.every(often, func() { k.open(alice).check(0.4) })
@@ -154,17 +180,17 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 			checks(k)
 		},
 		"a slow scan": func(k *kernel) {
-			k.every(4*second, func() { k.open(k.stranger()).scan(synSize) })
+			scanningStrangers(k, 4*second)
 		},
 		"a slow scan and kept connections": func(k *kernel) {
-			kept(k)
+			openConnections(k)
 			k.every(5*second, func() { k.open(bob).scan(synSize) })
 		},
 		"scans from one address": func(k *kernel) {
 			k.every(second, func() { k.open(bob).scan(scannerSYNSize) })
 		},
 		"a monitor that ignores answers": func(k *kernel) {
-			k.listener.Tested = k.dests[0].Forward == ipvsctl.DR
+			passTestAtVIP(k)
 			k.every(2*second, func() { k.open(bob).scan(synSize) })
 		},
 		"a flood": flood,
@@ -182,7 +208,10 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 		},
 		"clients that reset": func(k *kernel) {
 			ignoring(k)
-			k.every(often, func() { k.open(alice).connect().in(resetSize, "CLOSE") })
+			k.every(often, func() {
+				conn := k.open(alice).connect()
+				conn.in(resetSize, "CLOSE")
+			})
 		},
 		"a restart of the servers": func(k *kernel) {
 			for range 5 {
@@ -225,7 +254,7 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 		"a connection in use": {
 			modes: both,
 			begin: func(k *kernel) {
-				kept(k)
+				openConnections(k)
 				k.run(4)
 				givingUp(k)
 			},
@@ -287,7 +316,8 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 		play(t, name, c.modes, func(t *testing.T, k *kernel) {
 			c.begin(k)
 			got := k.run(130)
-			if got != warning || k.last.Servers[servers[1]].Symptom != c.want {
+			secondServer := k.last.Servers[servers[1]]
+			if got != warning || secondServer.Symptom != c.want {
 				t.Errorf("there was %v: %+v, want a warning with symptom %v", got, k.last, c.want)
 			}
 		})
@@ -316,8 +346,8 @@ func TestOneFailingServerIsAWarning(t *testing.T) {
 func TestResetsQuestionEarlierEvidence(t *testing.T) {
 	scene := func(clients func(*kernel)) func(*testing.T, *kernel) {
 		return func(t *testing.T, k *kernel) {
-			k.listener.Tested = k.dests[0].Forward == ipvsctl.DR
-			earlier(k, requests)
+			passTestAtVIP(k)
+			runAndStop(k, requests)
 			clients(k)
 			got := k.run(20)
 			if got != calm || k.last.Completed.After(k.last.Questioned) {
@@ -330,10 +360,14 @@ func TestResetsQuestionEarlierEvidence(t *testing.T) {
 			}
 		}
 	}
+	lateResets := func(k *kernel) {
+		k.every(second, func() {
+			conn := k.open(alice).connect()
+			conn.out(resetSize, "CLOSE")
+		})
+	}
 	play(t, "refusals", direct, scene(refusals))
-	play(t, "resets after the handshake", translated, scene(func(k *kernel) {
-		k.every(second, func() { k.open(alice).connect().out(resetSize, "CLOSE") })
-	}))
+	play(t, "resets after the handshake", translated, scene(lateResets))
 }
 
 func TestFullServers(t *testing.T) {
@@ -392,7 +426,8 @@ func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
 	if first := k.last.Servers[servers[0]]; !first.Completed.IsZero() {
 		t.Errorf("%+v, want no connection to the first server", k.last)
 	}
-	if k.last.Completed.Sub(at).Abs() > 2*readEvery {
+	deviation := k.last.Completed.Sub(at).Abs()
+	if deviation > 2*readEvery {
 		t.Errorf("%+v, want a connection to the second server at %v", k.last, at)
 	}
 	before := k.samples
@@ -427,7 +462,7 @@ func TestAlarmEnds(t *testing.T) {
 	}
 	for name, c := range tests {
 		play(t, name, direct, func(t *testing.T, k *kernel) {
-			earlier(k, givingUp)
+			runAndStop(k, givingUp)
 			if !slices.Equal(k.last.Suspects, []netip.Addr{servers[0].Address, servers[1].Address}) {
 				t.Fatalf("no alarm for both servers: %+v", k.last)
 			}
@@ -442,9 +477,7 @@ func TestAlarmEnds(t *testing.T) {
 
 func TestSampleThatEndsEarlyKeepsTheAlarm(t *testing.T) {
 	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0 /* seed */)
-	earlier(k, func(k *kernel) {
-		k.every(second, func() { k.open(k.stranger()).wait() })
-	})
+	runAndStop(k, waitingStrangers)
 	k.large = true
 	k.run(4)
 	if !k.last.Outage {
@@ -458,7 +491,9 @@ func TestSampleThatEndsEarlyKeepsTheAlarm(t *testing.T) {
 
 func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 	answered := func(k *kernel) {
-		k.every(second, func() { k.open(alice).in(datagramSize, "UDP").out(datagramSize, "UDP") })
+		k.every(second, func() {
+			k.open(alice).in(datagramSize, "UDP").out(datagramSize, "UDP")
+		})
 	}
 	lost := func(k *kernel) {
 		k.every(often, func() { k.open(alice).in(datagramSize, "UDP") })
@@ -496,7 +531,7 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 		"stray datagrams": {
 			forward: ipvsctl.NAT,
 			begin: func(k *kernel) {
-				earlier(k, answered)
+				runAndStop(k, answered)
 				k.every(40*second, func() {
 					k.open(bob).in(datagramSize, "UDP")
 					k.open(bob).in(datagramSize, "UDP")
@@ -524,7 +559,7 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 		"answers before": {
 			forward: ipvsctl.NAT,
 			begin: func(k *kernel) {
-				earlier(k, answered)
+				runAndStop(k, answered)
 				lost(k)
 			},
 			want: warning,
@@ -537,7 +572,7 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 		"after a reset of the counters": {
 			forward: ipvsctl.NAT,
 			begin: func(k *kernel) {
-				earlier(k, answered)
+				runAndStop(k, answered)
 				k.stats = [2]ipvsctl.Stats{}
 				lost(k)
 			},

@@ -74,14 +74,16 @@ func (w Watcher) Run(ctx context.Context) {
 		}
 		// One slow reading may be a stall of the machine.
 		took := min(traffic.readTook[0], traffic.readTook[1])
-		return max(readEvery, readShare*took)
+		affordablePause := readShare * took
+		return max(readEvery, affordablePause)
 	}
 
 	var entrances []Entrance
 	inspectHost := func(c *config.Config, _ []Listener) time.Duration {
 		now := time.Now()
 		before := entrances
-		entrances = withTimes(now, before, w.Inspect(ctx, now, c))
+		found := w.Inspect(ctx, now, c)
+		entrances = withTimes(now, before, found)
 		if len(before) > 0 || len(entrances) > 0 {
 			publish(func() { report.Entrances = confirmed(entrances) })
 		}
@@ -139,12 +141,12 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 
 // sample reads the beginning of the connection table.
 func (k Kernel) sample(ctx context.Context) (*Sample, error) {
-	own, err := k.Addresses(ctx)
+	present, err := k.Addresses(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &Sample{Own: slicesx.Map(own, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })}
-	s.Began = time.Now()
+	own := slicesx.Map(present, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })
+	s := &Sample{Own: own, Began: time.Now()}
 	bounded, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	err = k.Connections(bounded, func(c ipvsctl.Connection) bool {

@@ -39,7 +39,9 @@ func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
 			w.Run(ctx)
 			pauses := []time.Duration{readEvery, want}
 			for i, want := range pauses {
-				if pause := began[i+1].Sub(began[i]) - took; pause != want {
+				ended := began[i].Add(took)
+				pause := began[i+1].Sub(ended)
+				if pause != want {
 					t.Errorf("the pause after %d readings of %v is %v, want %v", i+1, took, pause, want)
 				}
 			}
