@@ -101,11 +101,13 @@ func (a Address) advance(s situation) (Address, ending) {
 // handedOver reports whether the address has gone to a node on this segment that can relay. Its announcement shows
 // that. If a busy node announces late, adverts by multicast and its own report are enough.
 func (s situation) handedOver() bool {
-	if !s.role.Release.Announced.IsZero() {
+	announced := !s.role.Release.Announced.IsZero()
+	if announced {
 		return len(s.others) > 0
 	}
 	relaysHere := func(r report) bool { return r.RelaysTo == s.Config.Node }
-	return len(s.router.Peers) == 0 && slices.ContainsFunc(s.others, relaysHere)
+	multicasts := len(s.router.Peers) == 0
+	return multicasts && slices.ContainsFunc(s.others, relaysHere)
 }
 
 // advance returns the linger if it continues, and otherwise the reason why it ends.
@@ -115,7 +117,9 @@ func (l Linger) advance(s situation) (Linger, ending) {
 			l.Expires = desired.Later(l.Expires, r.expires)
 		}
 	}
-	l.Reported = l.Reported || l.Connections > 0
+	if l.Connections > 0 {
+		l.Reported = true
+	}
 	switch {
 	case s.role.Holds():
 		return Linger{}, regained
@@ -178,5 +182,6 @@ func (s situation) relayTo(states ...peer.LingerState) Relay {
 // followsSilence reports whether this node took over because the master of the router, or of its group, fell silent.
 func (s situation) followsSilence() bool {
 	silent := func(router string) bool { return s.Roles[router].Reason == vrrp.ReasonMasterDown }
-	return silent(s.router.Name) || slices.ContainsFunc(s.ByGroup[s.router.Group], silent)
+	group := s.ByGroup[s.router.Group]
+	return silent(s.router.Name) || slices.ContainsFunc(group, silent)
 }

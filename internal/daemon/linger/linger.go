@@ -74,7 +74,8 @@ func (s State) Advance(v node.View, in Inputs) Step {
 			continue
 		}
 		role := v.Roles[router.Name]
-		gone := !role.Holds() && (s.gone[router.Name] || isElsewhere(router, role, in))
+		wasGone := s.gone[router.Name]
+		gone := !role.Holds() && (wasGone || isElsewhere(router, role, in))
 		if gone {
 			step.gone[router.Name] = true
 		}
@@ -102,14 +103,19 @@ func (s State) Advance(v node.View, in Inputs) Step {
 			}
 		}
 	}
-	step.Events = append(step.Events, events(s.Addresses, step.Addresses, endings, v.Now)...)
+	changes := events(s.Addresses, step.Addresses, endings, v.Now)
+	step.Events = append(step.Events, changes...)
 	return step
 }
 
 // isElsewhere reports whether another node has the addresses of a router that this node does not hold.
 func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
 	follows := role.State == vrrp.Backup && role.Master.IsValid()
-	return follows || role.Reason == vrrp.ReasonSuccessor || in.Announced(router).After(role.Since)
+	if follows || role.Reason == vrrp.ReasonSuccessor {
+		return true
+	}
+	announcedAt := in.Announced(router)
+	return announcedAt.After(role.Since)
 }
 
 // add adds the state of one address, and all that follows from it.

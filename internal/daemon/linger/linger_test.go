@@ -41,10 +41,10 @@ type pair struct {
 	old, successor *machine
 }
 
-func newPair(t *testing.T, ofOld, ofSuccessor time.Duration) *pair {
+func newPair(t *testing.T, oldLinger, successorLinger time.Duration) *pair {
 	p := &pair{T: t, now: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)}
-	p.old = p.newMachine("lvs1", "02:00:00:00:00:01", ofOld)
-	p.successor = p.newMachine("lvs2", "02:00:00:00:00:02", ofSuccessor)
+	p.old = p.newMachine("lvs1", "02:00:00:00:00:01", oldLinger)
+	p.successor = p.newMachine("lvs2", "02:00:00:00:00:02", successorLinger)
 	p.old.become(desired.Role{State: vrrp.Master})
 	p.successor.become(desired.Role{State: vrrp.Backup, Master: other})
 	p.exchange()
@@ -59,10 +59,12 @@ func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
 		view: node.View{Index: node.NewIndex(c)},
 		in: Inputs{
 			MACs:      map[string]string{"eth0": mac},
-			Announced: func(*config.VRRP) time.Time { return time.Time{} },
+			Announced: neverAnnounced,
 		},
 	}
 }
+
+func neverAnnounced(*config.VRRP) time.Time { return time.Time{} }
 
 func (m *machine) advance() {
 	m.view.Now = m.now
@@ -217,7 +219,11 @@ func TestNothingLingersUnlessBothNodesTakePart(t *testing.T) {
 }
 
 func TestUnannouncedAddressLingersOnlyWithMulticast(t *testing.T) {
-	for want, peers := range map[string][]netip.Addr{"hide": nil, "reset": {other}} {
+	tests := map[string][]netip.Addr{
+		"hide":  nil,     // multicast
+		"reset": {other}, // unicast
+	}
+	for want, peers := range tests {
 		p := newPair(t, longest, longest)
 		p.old.view.Routers[0].Peers = peers
 		p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
@@ -282,7 +288,7 @@ func TestConnectionsStayUntilAnotherNodeHasTheAddress(t *testing.T) {
 	p.old.advance()
 	p.old.want("after an announcement", "reset")
 	p.now = p.now.Add(time.Second)
-	p.old.in.Announced = p.successor.in.Announced
+	p.old.in.Announced = neverAnnounced
 	p.old.become(desired.EndedRole(vrrp.ReasonShutdown, p.now))
 	p.old.want("at a stop", "reset")
 }

@@ -40,9 +40,14 @@ func readReports(v node.View) map[netip.Addr][]report {
 
 // parseMAC reads the MAC address of one station.
 func parseMAC(text string) (mac [6]byte, ok bool) {
-	const multicast = 1 // the lowest bit of the first octet
-	octets, err := hex.DecodeString(strings.ReplaceAll(text, ":", ""))
-	if err != nil || len(octets) != len(mac) || octets[0]&multicast != 0 {
+	digits := strings.ReplaceAll(text, ":", "")
+	octets, err := hex.DecodeString(digits)
+	if err != nil || len(octets) != len(mac) {
+		return mac, false
+	}
+	const multicastBit = 1
+	isMulticast := octets[0]&multicastBit != 0
+	if isMulticast {
 		return mac, false
 	}
 	return [6]byte(octets), true

@@ -44,8 +44,13 @@ func (all Addresses) Uncounted() bool {
 func (all Addresses) Lingers(now time.Time) (list []api.LingerStatus) {
 	blocks := all.blocks()
 	for _, name := range slices.Sorted(maps.Keys(blocks)) {
-		left := max(0, blocks[name].Until.Sub(now))
-		list = append(list, api.LingerStatus{Router: name, Connections: blocks[name].Connections, Left: api.MillisecondsOf(left)})
+		linger := blocks[name]
+		left := max(0, linger.Until.Sub(now))
+		list = append(list, api.LingerStatus{
+			Router:      name,
+			Connections: linger.Connections,
+			Left:        api.MillisecondsOf(left),
+		})
 	}
 	return list
 }
@@ -68,14 +73,17 @@ func events(before, after Addresses, endings map[string]ending, now time.Time) (
 	previous := before.blocks()
 	current := after.blocks()
 	for _, name := range slices.Sorted(maps.Keys(current)) {
-		if l := current[name]; l.Reported && !previous[name].Reported {
+		l := current[name]
+		hasBegun := l.Reported && !previous[name].Reported
+		if hasBegun {
 			left := l.Until.Sub(now).Round(time.Second)
 			detail := fmt.Sprintf("%s may finish here within %v", phrase.Count(l.Connections, "connection"), left)
 			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "began", Detail: detail})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(previous)) {
-		if previous[name].Reported && !current[name].Reported {
+		hasEnded := previous[name].Reported && !current[name].Reported
+		if hasEnded {
 			reason := string(cmp.Or(endings[name], withdrawn))
 			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "ended", Reason: reason})
 		}
