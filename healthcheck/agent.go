@@ -26,7 +26,8 @@ type Agent struct {
 func (s Agent) checker() (Checker, error) {
 	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result {
 		const awaited = "the agent's line"
-		if _, err := conn.Write(s.Send); err != nil && len(s.Send) > 0 {
+		_, err := conn.Write(s.Send)
+		if err != nil && len(s.Send) > 0 { // an error does not matter if there was nothing to send
 			return exchangeResult(err, awaited)
 		}
 		hasNewline := contains([]byte("\n"))
@@ -92,7 +93,8 @@ func judgeAgent(line string) Result {
 	if len(unknown) > 0 {
 		r.Warning = true
 		r.Reason = ReasonUnexpected
-		r.Detail = shorten(fmt.Sprintf("%q is not understood, in %q", unknown[0], line))
+		detail := fmt.Sprintf("%q is not understood, in %q", unknown[0], line)
+		r.Detail = shorten(detail)
 	}
 	return r
 }

@@ -40,50 +40,52 @@ func TestAgentWords(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := judgeAgent(test.said)
-		want(t, got, test.outcome, test.reason, test.detail)
+		wantResult(t, got, test.outcome, test.reason, test.detail)
 		if got.Share != test.share || got.Decided != test.decided || got.Warning {
 			t.Errorf("%q: %+v, want share %+v, decided %v, no warning", test.said, got, test.share, test.decided)
 		}
 	}
 	got := judgeAgent("50% s:3\n")
-	want(t, got, Pass, ReasonUnexpected, "")
+	wantResult(t, got, Pass, ReasonUnexpected, "")
 	if !got.Warning || got.Share != Percent(50) {
 		t.Errorf("with a word that is not understood: %+v, want 50 percent and a warning", got)
 	}
 }
 
 func TestAgent(t *testing.T) {
-	wholeLine := hostile(t, says("80%\n"))
+	wholeLine := serveTCP(t, says("80%\n"))
 	expect(t, Agent{}, wholeLine, Pass, ReasonAnswered, "80%")
 	closes := func(conn *net.TCPConn) { _, _ = conn.Write([]byte("drain")) }
-	expect(t, Agent{}, hostile(t, closes), Pass, ReasonAnswered, "drain")
+	expect(t, Agent{}, serveTCP(t, closes), Pass, ReasonAnswered, "drain")
 	asked := func(conn *net.TCPConn) {
 		heard := make([]byte, 5)
-		if n, _ := conn.Read(heard); string(heard[:n]) == "name\n" {
+		n, _ := conn.Read(heard)
+		if string(heard[:n]) == "name\n" {
 			reply := says("maint\n")
 			reply(conn)
 		}
 	}
-	expect(t, Agent{Send: Hex("name\n")}, hostile(t, asked), Fail, ReasonAgent, "maint")
-	unfinishedLine := hostile(t, says("75%"))
-	want(t, probe(t, Agent{}, unfinishedLine, short), Fail, ReasonTimeout, "agent's line")
+	expect(t, Agent{Send: Hex("name\n")}, serveTCP(t, asked), Fail, ReasonAgent, "maint")
+	unfinishedLine := serveTCP(t, says("75%"))
+	got := probe(t, Agent{}, unfinishedLine, short)
+	wantResult(t, got, Fail, ReasonTimeout, "agent's line")
 }
 
-func TestAgentSurvivesHostileServers(t *testing.T) { hostility(t, Agent{}) }
+func TestAgentSurvivesHostileServers(t *testing.T) { testHostileServers(t, Agent{}) }
 
 func TestADecisionCountsAtOnce(t *testing.T) {
-	b := newTable(t, 10)
-	b.assign(target("a"))
-	b.check("a", pass)
-	got := b.checkReported("a", judgeAgent("down"))
+	sim := newSimulation(t, 10)
+	sim.assign(target("a"))
+	sim.check("a", pass)
+	got := sim.checkReported("a", judgeAgent("down"))
 	if got.Status != Down || got.Reason != ReasonAgent {
 		t.Errorf("after one down of three: %+v, want down", got)
 	}
-	got = b.checkReported("a", judgeAgent("50%"))
+	got = sim.checkReported("a", judgeAgent("50%"))
 	if got.Status != Down || got.Rising != 1 {
 		t.Errorf("after a line with only a share: %+v, want still down, after one success of two", got)
 	}
-	got = b.checkReported("a", judgeAgent("up"))
+	got = sim.checkReported("a", judgeAgent("up"))
 	if got.Status != Up {
 		t.Errorf("after up: %+v, want up", got)
 	}

@@ -104,7 +104,7 @@ func readUntil(r io.Reader, enough func([]byte) bool) ([]byte, error) {
 func contains(part []byte) func([]byte) bool {
 	searched := 0
 	return func(got []byte) bool {
-		from := max(0, searched-len(part))
+		from := max(0, searched-len(part)) // a match may begin in the old data
 		searched = len(got)
 		return bytes.Contains(got[from:], part)
 	}

@@ -14,16 +14,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// judged runs a Runner until each target has a verdict with a reason, and returns the verdicts by ID.
-func judged(t *testing.T, targets ...Target) map[string]Verdict {
+// awaitVerdicts runs a Runner until each target has a verdict with a reason, and returns the verdicts by ID.
+func awaitVerdicts(t *testing.T, targets ...Target) map[string]Verdict {
 	t.Helper()
 	given := make(chan Verdict, 1000)
-	r := NewRunner(func(v Verdict) {
+	sink := func(v Verdict) {
 		select {
 		case given <- v:
-		default:
+		default: // a sink must not block
 		}
-	}, slog.New(slog.DiscardHandler))
+	}
+	r := NewRunner(sink, slog.New(slog.DiscardHandler))
 	for _, target := range targets {
 		if !connectorCanCheck(target) {
 			t.Fatalf("%s is not for the connector", target.ID)
@@ -34,12 +35,12 @@ func judged(t *testing.T, targets ...Target) map[string]Verdict {
 	r.Set(targets, nil)
 	go func() { ended <- r.Run(ctx) }()
 	out := make(map[string]Verdict)
-	bound := time.After(testenv.Patience)
+	timeout := time.After(testenv.Patience)
 	for len(out) < len(targets) {
 		select {
 		case v := <-given:
 			out[v.ID] = v
-		case <-bound:
+		case <-timeout:
 			t.Fatalf("only these were judged: %v", out)
 		}
 	}
@@ -51,7 +52,7 @@ func judged(t *testing.T, targets ...Target) map[string]Verdict {
 }
 
 func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
-	link, far := segment(t)
+	link, far := addSilentLink(t)
 	silentNeighbour := &netlink.Neigh{
 		LinkIndex:    link.Attrs().Index,
 		State:        netlink.NUD_PERMANENT,
@@ -66,7 +67,8 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer six.Close()
-	refuses := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), 9)
+	refuses := netip.MustParseAddrPort("127.0.0.1:9")
+	answersByIPv6 := six.Addr().(*net.TCPAddr).AddrPort()
 	at := func(id string, address netip.AddrPort) Target {
 		return target(id, func(t *Target) {
 			t.Address = address
@@ -79,12 +81,12 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	answers := listen(t, discard)
 	mappedToIPv6 := netip.AddrFrom16(answers.Addr().As16())
 	before := goleak.IgnoreCurrent()
-	open := descriptors(t)
-	waiting := timeWait(t, answers, refuses)
-	got := judged(t,
+	open := countDescriptors(t)
+	waiting := countTimeWait(t, answers, refuses)
+	got := awaitVerdicts(t,
 		at("answers", answers),
 		at("answers too", netip.AddrPortFrom(mappedToIPv6, answers.Port())),
-		at("answers by IPv6", six.Addr().(*net.TCPAddr).AddrPort()),
+		at("answers by IPv6", answersByIPv6),
 		at("refuses", refuses),
 		drops,
 		at("has no route", netip.MustParseAddrPort("203.0.113.1:80")),
@@ -110,10 +112,10 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 		t.Errorf("a connection that is dropped was given up after %s, want the timeout", took)
 	}
 	goleak.VerifyNone(t, before)
-	if now := descriptors(t); now > open {
+	if now := countDescriptors(t); now > open {
 		t.Errorf("%d descriptors are open, %d were before", now, open)
 	}
-	if n := timeWait(t, answers, refuses); n > waiting {
+	if n := countTimeWait(t, answers, refuses); n > waiting {
 		t.Errorf("%d sockets are in TIME_WAIT, %d were before", n, waiting)
 	}
 }

@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -59,16 +60,16 @@ func TestFlapsAreForgottenAndBounded(t *testing.T) {
 	})
 }
 
-// falls takes the target down, and returns the number of successes until it is up again.
-func falls(b *table) (successes int) {
+// fallAndRecover takes the target down, and returns the number of successes until it is up again.
+func fallAndRecover(sim *simulation) (successes int) {
 	for range 3 {
-		b.check("a", refuse)
+		sim.check("a", refuse)
 	}
-	if got := b.verdicts()[0].Status; got != Down {
-		b.t.Fatalf("status = %s after three failures, want down", got)
+	if got := sim.verdicts()[0].Status; got != Down {
+		sim.t.Fatalf("status = %s after three failures, want down", got)
 	}
-	for b.verdicts()[0].Status == Down {
-		b.check("a", pass)
+	for sim.verdicts()[0].Status == Down {
+		sim.check("a", pass)
 		successes++
 	}
 	return successes
@@ -76,21 +77,21 @@ func falls(b *table) (successes int) {
 
 func TestSchedulerAppliesDamping(t *testing.T) {
 	for _, damping := range []bool{true, false} {
-		b := newTable(t, 10)
-		b.assign(target("a", func(t *Target) {
+		sim := newSimulation(t, 10)
+		sim.assign(target("a", func(t *Target) {
 			t.Every = time.Second
 			t.Damping = damping
 		}))
-		b.check("a", pass)
+		sim.check("a", pass)
 		var got []int
 		for range 4 {
-			got = append(got, falls(b))
+			got = append(got, fallAndRecover(sim))
 		}
-		want := [4]int{2, 2, 4, 8}
+		want := []int{2, 2, 4, 8}
 		if !damping {
-			want = [4]int{2, 2, 2, 2}
+			want = []int{2, 2, 2, 2}
 		}
-		if [4]int(got) != want {
+		if !slices.Equal(got, want) {
 			t.Errorf("damping %v: %v successes bring it back, want %v", damping, got, want)
 		}
 	}

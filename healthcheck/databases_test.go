@@ -23,10 +23,10 @@ func TestRedis(t *testing.T) {
 		{"+PONG", Fail, ReasonClosed, "PING"},
 	}
 	for _, tt := range tests {
-		server := hostile(t, saysThenCloses(tt.say))
+		server := serveTCP(t, saysThenCloses(tt.say))
 		expect(t, Redis{}, server, tt.outcome, tt.reason, tt.detail)
 	}
-	hostility(t, Redis{})
+	testHostileServers(t, Redis{})
 }
 
 // turn is one step of a server: the expected request, in hexadecimal, and the response.
@@ -42,7 +42,8 @@ func follows(t *testing.T, parts ...turn) manner {
 				t.Error(err)
 			}
 			got := make([]byte, len(want))
-			if _, err := io.ReadFull(conn, got); err != nil || !bytes.Equal(got, want) {
+			_, err = io.ReadFull(conn, got)
+			if err != nil || !bytes.Equal(got, want) {
 				t.Errorf("heard %x and error %v, want %x", got, err, want)
 				return
 			}
@@ -168,10 +169,10 @@ func TestMySQL(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			expect(t, MySQL{}, hostile(t, tt.manner), tt.outcome, tt.reason, tt.detail)
+			expect(t, MySQL{}, serveTCP(t, tt.manner), tt.outcome, tt.reason, tt.detail)
 		})
 	}
-	hostility(t, MySQL{})
+	testHostileServers(t, MySQL{})
 }
 
 // A message of the server begins with a letter for its kind, and its length in 4 bytes.
@@ -285,8 +286,8 @@ func TestPostgreSQL(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			expect(t, PostgreSQL{}, hostile(t, tt.manner), tt.outcome, tt.reason, tt.detail)
+			expect(t, PostgreSQL{}, serveTCP(t, tt.manner), tt.outcome, tt.reason, tt.detail)
 		})
 	}
-	hostility(t, PostgreSQL{})
+	testHostileServers(t, PostgreSQL{})
 }

@@ -25,8 +25,9 @@ func (d Digest) Confirm(verdicts map[string]Verdict) {
 		if !found || !complete {
 			continue
 		}
-		if at := time.UnixMilli(d.Checked[i]); at.After(v.Checked) {
-			v.Checked = at
+		checked := time.UnixMilli(d.Checked[i])
+		if checked.After(v.Checked) {
+			v.Checked = checked
 			v.Duration = time.Duration(d.Took[i]) * time.Microsecond
 			verdicts[id] = v
 		}

@@ -38,36 +38,36 @@ func TestDigestConfirmsOnlyOlderVerdicts(t *testing.T) {
 
 // A changed verdict is reported separately, as soon as it is due.
 func TestDigestContainsOnlyUnchangedVerdicts(t *testing.T) {
-	b := newTable(t, 10)
-	b.digests = true
-	b.assign(target("a"), target("b"))
-	if got := b.check("a", pass); len(got) != 1 {
+	sim := newSimulation(t, 10)
+	sim.digests = true
+	sim.assign(target("a"), target("b"))
+	if got := sim.check("a", pass); len(got) != 1 {
 		t.Fatalf("the first verdict is given out %d times, want once", len(got))
 	}
-	b.check("b", pass)
-	b.digest()
-	b.check("a", pass)
-	b.check("a", pass)
-	if got := b.check("a", pass); len(got) != 0 {
+	sim.check("b", pass)
+	sim.digest()
+	sim.check("a", pass)
+	sim.check("a", pass)
+	if got := sim.check("a", pass); len(got) != 0 {
 		t.Errorf("an unchanged verdict is given out %d times, want never", len(got))
 	}
-	confirmed := b.digest().IDs
+	confirmed := sim.digest().IDs
 	slices.Sort(confirmed)
 	if !slices.Equal(confirmed, []string{"a", "b"}) {
 		t.Errorf("the digest has %v, want each target once", confirmed)
 	}
-	if d := b.digest(); len(d.IDs) != 0 {
+	if d := sim.digest(); len(d.IDs) != 0 {
 		t.Errorf("the next digest has %v again", d.IDs)
 	}
-	b.check("a", pass)
+	sim.check("a", pass)
 	other := pass
 	other.Detail = "in other words"
-	if got := b.checkReported("a", other); got.Detail != other.Detail {
+	if got := sim.checkReported("a", other); got.Detail != other.Detail {
 		t.Errorf("another detail: given out %+v, want it", got)
 	}
-	b.check("a", refuse)
-	b.assign(target("b"))
-	for _, id := range b.digest().IDs {
+	sim.check("a", refuse)
+	sim.assign(target("b"))
+	for _, id := range sim.digest().IDs {
 		if id == "a" {
 			t.Error("the digest has a target that is gone")
 		}

@@ -45,6 +45,13 @@ var dnsRecords = map[string]dnsmessage.Type{
 // DNSRecords returns the legal values of DNS.Record, sorted.
 func DNSRecords() []string { return slices.Sorted(maps.Keys(dnsRecords)) }
 
+// dnsQuery is the query of one check. The answer repeats its ID and its question.
+type dnsQuery struct {
+	id       uint16
+	question dnsmessage.Question
+	packed   []byte // the message to send
+}
+
 func (s DNS) checker() (Checker, error) {
 	question, err := s.question()
 	if err != nil {
@@ -56,13 +63,14 @@ func (s DNS) checker() (Checker, error) {
 		if err != nil {
 			return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: err.Error()}
 		}
+		query := dnsQuery{id: id, question: question, packed: packed}
 		if s.TCP {
-			return s.queryTCP(ctx, t, id, question, packed)
+			return s.queryTCP(ctx, t, query)
 		}
 		receive := func(conn net.Conn) Result {
-			return s.receiveUDP(ctx, conn, t, id, question, packed)
+			return s.receiveUDP(ctx, conn, t, query)
 		}
-		return overUDP(ctx, t, packed, receive)
+		return overUDP(ctx, t, query.packed, receive)
 	}, nil
 }
 
@@ -91,14 +99,16 @@ func (s DNS) question() (dnsmessage.Question, error) {
 
 	const longestName = 254 // with the final dot; 255 octets in a message (RFC 1035, section 2.3.4)
 	text := strings.TrimSuffix(s.Name, ".") + "."
+	errName := fmt.Errorf("name %q: not a domain name", shorten(s.Name))
 	name, err := dnsmessage.NewName(text)
-	question := dnsmessage.Question{Name: name, Type: record, Class: dnsmessage.ClassINET}
-	if err == nil {
-		// Packing refuses names that NewName accepts, such as one with an empty label.
-		_, err = packQuery(0, question)
-	}
 	if err != nil || len(text) > longestName {
-		return dnsmessage.Question{}, fmt.Errorf("name %q: not a domain name", shorten(s.Name))
+		return dnsmessage.Question{}, errName
+	}
+
+	question := dnsmessage.Question{Name: name, Type: record, Class: dnsmessage.ClassINET}
+	// Packing refuses names that NewName accepts, such as one with an empty label.
+	if _, err := packQuery(0, question); err != nil {
+		return dnsmessage.Question{}, errName
 	}
 	return question, nil
 }
@@ -106,21 +116,19 @@ func (s DNS) question() (dnsmessage.Question, error) {
 // strayLimit is the number of unrelated datagrams after which the check fails.
 const strayLimit = 16
 
-func (s DNS) receiveUDP(
-	ctx context.Context, conn net.Conn, t Target, id uint16, q dnsmessage.Question, query []byte,
-) Result {
+func (s DNS) receiveUDP(ctx context.Context, conn net.Conn, t Target, query dnsQuery) Result {
 	reply := make([]byte, datagramLimit)
 	for range strayLimit {
 		n, err := conn.Read(reply)
 		if err != nil {
 			return datagramResult(err)
 		}
-		if isTruncated(reply[:n], id) {
-			return s.afterTruncation(ctx, t, id, q, query)
+		if isTruncated(reply[:n], query.id) {
+			return s.afterTruncation(ctx, t, query)
 		}
 		// A late answer to an earlier check cannot arrive here, because that socket is closed. But other
 		// hosts can send forged answers.
-		if r, isAnswer := s.judge(reply[:n], id, q); isAnswer {
+		if r, isAnswer := s.judge(reply[:n], query); isAnswer {
 			return r
 		}
 	}
@@ -138,8 +146,8 @@ func respondsTo(header dnsmessage.Header, id uint16) bool { return header.Respon
 
 // afterTruncation repeats the query over TCP (RFC 2181, section 9). A server that does not listen on TCP passes with a
 // warning, because it has answered, and a long answer does not make it unhealthy.
-func (s DNS) afterTruncation(ctx context.Context, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
-	r := s.queryTCP(ctx, t, id, q, query)
+func (s DNS) afterTruncation(ctx context.Context, t Target, query dnsQuery) Result {
+	r := s.queryTCP(ctx, t, query)
 	switch r.Reason {
 	case ReasonAnswered, ReasonUnexpected, ReasonMalformed:
 		return r
@@ -148,7 +156,7 @@ func (s DNS) afterTruncation(ctx context.Context, t Target, id uint16, q dnsmess
 	return Result{Outcome: Pass, Reason: ReasonAnswered, Warning: true, Detail: detail}
 }
 
-func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
+func (s DNS) queryTCP(ctx context.Context, t Target, query dnsQuery) Result {
 	conn, err := dial(ctx, t)
 	if err != nil {
 		return dialResult(err)
@@ -158,8 +166,8 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 
 	const awaited = "the answer"
 	// RFC 1035, section 4.2.2: two bytes of length go before each message.
-	framed := binary.BigEndian.AppendUint16(nil, uint16(len(query)))
-	framed = append(framed, query...)
+	framed := binary.BigEndian.AppendUint16(nil, uint16(len(query.packed)))
+	framed = append(framed, query.packed...)
 	if _, err := conn.Write(framed); err != nil {
 		return exchangeResult(err, awaited)
 	}
@@ -172,7 +180,7 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 	if _, err := io.ReadFull(conn, reply); err != nil {
 		return exchangeResult(err, awaited)
 	}
-	if r, isAnswer := s.judge(reply, id, q); isAnswer {
+	if r, isAnswer := s.judge(reply, query); isAnswer {
 		return r
 	}
 	return failure(ReasonMalformed, "the answer to another question")
@@ -180,8 +188,8 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 
 // judge compares a message with the expected records. The result isAnswer is false if the message does not answer the
 // question.
-func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, isAnswer bool) {
-	code, records, err := parseDNS(message, id, q)
+func (s DNS) judge(message []byte, query dnsQuery) (r Result, isAnswer bool) {
+	code, records, err := parseDNS(message, query)
 	switch {
 	case errors.Is(err, errStray):
 		return Result{}, false
@@ -215,10 +223,10 @@ func rcodeName(code dnsmessage.RCode) string {
 var errStray = errors.New("not an answer to this question")
 
 // parseDNS returns the response code, and the records of the requested type.
-func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage.RCode, records []string, err error) {
+func parseDNS(message []byte, query dnsQuery) (code dnsmessage.RCode, records []string, err error) {
 	var p dnsmessage.Parser
 	header, err := p.Start(message)
-	if err != nil || !respondsTo(header, id) {
+	if err != nil || !respondsTo(header, query.id) {
 		return 0, nil, errStray
 	}
 	questions, err := p.AllQuestions()
@@ -228,37 +236,39 @@ func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage
 	// A server that refuses the query may omit the question.
 	if len(questions) > 0 {
 		first := questions[0]
-		sameName := strings.EqualFold(first.Name.String(), q.Name.String())
-		if first.Type != q.Type || !sameName {
+		sameName := strings.EqualFold(first.Name.String(), query.question.Name.String())
+		if first.Type != query.question.Type || !sameName {
 			return 0, nil, errStray
 		}
 	}
 
-	records, err = readAnswers(&p, q.Type)
-	if !errors.Is(err, dnsmessage.ErrSectionDone) {
+	records, err = readAnswers(&p, query.question.Type)
+	if err != nil {
 		return 0, nil, fmt.Errorf("reading the answer: %w", err)
 	}
 	return header.RCode, records, nil
 }
 
-// readAnswers returns the records of one type, and the error that ended the reading. After the last answer, that error
-// is dnsmessage.ErrSectionDone.
+// readAnswers reads the answer section, and returns its records of one type.
 func readAnswers(p *dnsmessage.Parser, wanted dnsmessage.Type) ([]string, error) {
 	var records []string
 	for {
 		header, err := p.AnswerHeader()
+		if errors.Is(err, dnsmessage.ErrSectionDone) { // there are no more records
+			return records, nil
+		}
 		if err != nil {
-			return records, err
+			return nil, err
 		}
 		if header.Type != wanted {
 			if err := p.SkipAnswer(); err != nil {
-				return records, err
+				return nil, err
 			}
 			continue
 		}
 		answer, err := p.Answer()
 		if err != nil {
-			return records, err
+			return nil, err
 		}
 		records = append(records, recordText(answer.Body))
 	}

@@ -59,11 +59,12 @@ func zone(t testing.TB, change func(*dnsmessage.Message)) func([]byte) []byte {
 
 func TestDNSAnswers(t *testing.T) {
 	good := zone(t, nil)
-	udp := answer(t, func(b []byte) [][]byte { return [][]byte{good(b)} })
-	tcp := hostile(t, func(conn *net.TCPConn) {
+	udp := serveUDP(t, func(b []byte) [][]byte { return [][]byte{good(b)} })
+	tcp := serveTCP(t, func(conn *net.TCPConn) {
 		query := make([]byte, 512)
 		n, _ := conn.Read(query)
-		if n < 2 || int(binary.BigEndian.Uint16(query)) != n-2 {
+		announced := int(binary.BigEndian.Uint16(query)) // the length of the rest, in 2 bytes
+		if n < 2 || announced != n-2 {
 			t.Errorf("the query has %d bytes, of length %x", n, query[:2])
 			return
 		}
@@ -136,9 +137,11 @@ func TestDNSAnswers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			want(t, probe(t, tt.spec, udp, patient), tt.outcome, tt.reason, tt.detail)
+			got := probe(t, tt.spec, udp, patient)
+			wantResult(t, got, tt.outcome, tt.reason, tt.detail)
 			tt.spec.TCP = true
-			want(t, probe(t, tt.spec, tcp, patient), tt.outcome, tt.reason, tt.detail)
+			got = probe(t, tt.spec, tcp, patient)
+			wantResult(t, got, tt.outcome, tt.reason, tt.detail)
 		})
 	}
 }
@@ -231,16 +234,17 @@ func TestDNSOverUDPWithHostileServers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := probe(t, DNS{Name: "a.example", Record: "A"}, answer(t, tt.reply), within(tt.reason))
-			want(t, got, tt.outcome, tt.reason, tt.detail)
+			server := serveUDP(t, tt.reply)
+			got := probe(t, DNS{Name: "a.example", Record: "A"}, server, timeoutFor(tt.reason))
+			wantResult(t, got, tt.outcome, tt.reason, tt.detail)
 		})
 	}
 	expect(t, DNS{}, closedUDP(t), Fail, ReasonRefused, "")
 }
 
 func TestDNSOverTCPWithHostileServers(t *testing.T) {
-	hostility(t, DNS{TCP: true})
-	echo := hostile(t, func(conn *net.TCPConn) { _, _ = io.Copy(conn, conn) })
+	testHostileServers(t, DNS{TCP: true})
+	echo := serveTCP(t, func(conn *net.TCPConn) { _, _ = io.Copy(conn, conn) })
 	expect(t, DNS{TCP: true}, echo, Fail, ReasonMalformed, "another question")
 }
 
@@ -267,15 +271,16 @@ func FuzzDNS(f *testing.F) {
 		Header:    dnsmessage.Header{ID: 1, RecursionDesired: true},
 		Questions: []dnsmessage.Question{q},
 	}
-	query, err := message.Pack()
+	packed, err := message.Pack()
 	if err != nil {
 		f.Fatal(err)
 	}
 	respond := zone(f, nil)
-	f.Add(respond(query))
-	f.Add(query)
+	f.Add(respond(packed))
+	f.Add(packed)
+	query := dnsQuery{id: 1, question: q}
 	f.Fuzz(func(t *testing.T, message []byte) {
-		code, records, err := parseDNS(message, 1, q)
+		code, records, err := parseDNS(message, query)
 		hasResults := code != 0 || records != nil
 		if err != nil && hasResults {
 			t.Errorf("code %d and records %q with error %v", code, records, err)
@@ -284,6 +289,6 @@ func FuzzDNS(f *testing.F) {
 			t.Errorf("an empty record among %q", records)
 		}
 		spec := DNS{Expect: []string{"10 a.example."}}
-		spec.judge(message, 1, q) // must not panic
+		spec.judge(message, query) // must not panic
 	})
 }

@@ -20,11 +20,12 @@ func ExampleRunner() {
 	defer server.Close()
 
 	ctx, stop := context.WithCancel(context.Background())
-	runner := healthcheck.NewRunner(func(v healthcheck.Verdict) {
+	report := func(v healthcheck.Verdict) {
 		fmt.Printf("%s is %s: %s\n", v.ID, v.Status, v.Reason)
 		stop() // after the first verdict
-	}, slog.New(slog.DiscardHandler))
-	runner.Set([]healthcheck.Target{{
+	}
+	runner := healthcheck.NewRunner(report, slog.New(slog.DiscardHandler))
+	web := healthcheck.Target{
 		ID:      "web",
 		Type:    "tcp",
 		Address: server.Addr().(*net.TCPAddr).AddrPort(),
@@ -32,7 +33,8 @@ func ExampleRunner() {
 		Timeout: time.Second,
 		Rise:    2,
 		Fall:    3,
-	}}, nil)
+	}
+	runner.Set([]healthcheck.Target{web}, nil)
 	if err := runner.Run(ctx); err != nil {
 		fmt.Println(err)
 	}

@@ -49,14 +49,16 @@ func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
 		env = []string{"HALDIR_ADDRESS=" + address.String(), "HALDIR_PORT=" + port}
 	}
 	got, err := script.Run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})
-	output := string(got.Output)
-	line, _, _ := strings.Cut(strings.TrimSpace(output), "\n")
-	r := s.judge(got, err, shorten(line))
-	r.Output = safetext.Lines(output, outputLimit)
+	r := s.judge(got, err)
+	r.Output = safetext.Lines(string(got.Output), outputLimit)
 	return r
 }
 
-func (s Exec) judge(got script.Result, err error, line string) Result {
+// judge converts the return values of script.Run. The detail includes the first line of the output.
+func (s Exec) judge(got script.Result, err error) Result {
+	output := strings.TrimSpace(string(got.Output))
+	line, _, _ := strings.Cut(output, "\n")
+	line = shorten(line)
 	const exitZeroPercent = 2 // see ExitWeight
 	switch {
 	case errors.Is(err, script.ErrNotStarted):

@@ -108,7 +108,7 @@ func TestExec(t *testing.T) {
 		spec := sh("echo said; " + text)
 		spec.ExitWeight = true
 		got := probe(t, spec, address, patient)
-		want(t, got, Pass, ReasonAnswered, "said")
+		wantResult(t, got, Pass, ReasonAnswered, "said")
 		if got.Share != share {
 			t.Errorf("%s: share %+v, want %+v", text, got.Share, share)
 		}

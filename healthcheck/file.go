@@ -35,7 +35,8 @@ func (s File) checker() (Checker, error) {
 	return func(_ context.Context, _ time.Time, t Target) Result {
 		address := t.Address.Addr().String()
 		port := strconv.Itoa(int(t.Address.Port()))
-		path := strings.NewReplacer("{address}", address, "{port}", port).Replace(s.Path)
+		placeholders := strings.NewReplacer("{address}", address, "{port}", port)
+		path := placeholders.Replace(s.Path)
 
 		_, err := os.Stat(path)
 		present := err == nil

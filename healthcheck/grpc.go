@@ -140,7 +140,7 @@ func healthRequest(service string) []byte {
 // judgeHealth returns the result for the body and the status of a gRPC answer.
 func judgeHealth(body []byte, status, message string) Result {
 	switch status {
-	case grpcOK:
+	case grpcOK: // the body decides
 	case "":
 		return failure(ReasonMalformed, "no gRPC status")
 	case grpcNotFound:
@@ -189,19 +189,22 @@ func parseHealth(body []byte) (serving uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	errMalformed := errors.New("the message is malformed")
 	for len(message) > 0 {
 		// n is the number of bytes consumed, or negative after an error.
 		number, kind, n := protowire.ConsumeTag(message)
-		if n >= 0 {
-			message = message[n:]
-			if number == healthStatusField && kind == protowire.VarintType {
-				serving, n = protowire.ConsumeVarint(message)
-			} else {
-				n = protowire.ConsumeFieldValue(number, kind, message)
-			}
+		if n < 0 {
+			return 0, errMalformed
+		}
+		message = message[n:]
+
+		if number == healthStatusField && kind == protowire.VarintType {
+			serving, n = protowire.ConsumeVarint(message)
+		} else {
+			n = protowire.ConsumeFieldValue(number, kind, message)
 		}
 		if n < 0 {
-			return 0, errors.New("the message is malformed")
+			return 0, errMalformed
 		}
 		message = message[n:]
 	}

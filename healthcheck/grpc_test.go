@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// health serves the gRPC health protocol without TLS.
-func health(t testing.TB, handler http.HandlerFunc) netip.AddrPort {
+// serveGRPC serves the gRPC health protocol without TLS.
+func serveGRPC(t testing.TB, handler http.HandlerFunc) netip.AddrPort {
 	t.Helper()
 	server := httptest.NewUnstartedServer(handler)
 	var protocols http.Protocols
@@ -39,7 +39,7 @@ const serving = "\x00\x00\x00\x00\x02\x08\x01"
 func TestGRPCSendsTheRequestOfTheProtocol(t *testing.T) {
 	const head = "HTTP/2.0 POST /grpc.health.v1.Health/Check application/grpc trailers "
 	var got string
-	address := health(t, func(w http.ResponseWriter, r *http.Request) {
+	address := serveGRPC(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		got = fmt.Sprintf("%s %s %s %s %s %x",
 			r.Proto, r.Method, r.URL.Path, r.Header.Get("Content-Type"), r.Header.Get("Te"), body)
@@ -90,18 +90,18 @@ func TestGRPCAnswers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			expect(t, GRPC{}, health(t, tt.handler), Fail, tt.reason, tt.detail)
+			expect(t, GRPC{}, serveGRPC(t, tt.handler), Fail, tt.reason, tt.detail)
 		})
 	}
 }
 
 func TestGRPCSurvivesHostileServers(t *testing.T) {
-	hostility(t, GRPC{})
-	hostility(t, GRPCS{TLS: TLS{SkipVerify: true}})
+	testHostileServers(t, GRPC{})
+	testHostileServers(t, GRPCS{TLS: TLS{SkipVerify: true}})
 }
 
 func TestGRPCOverTLS(t *testing.T) {
-	address, ca := secureWeb(t, withHTTP2, replies(serving, "0"))
+	address, ca := serveHTTPS(t, withHTTP2, replies(serving, "0"))
 	expect(t, GRPCS{TLS: TLS{CA: ca}}, address, Pass, ReasonAnswered, "SERVING")
 	expect(t, GRPCS{}, address, Fail, ReasonCertificate, "")
 }

@@ -52,7 +52,8 @@ func (h history) add(now time.Time, status Status, r Result, took time.Duration)
 		Warning: r.Warning,
 		Longest: took,
 	}
-	if len(h) > 0 && h[len(h)-1].alike(next) {
+	repeatsLast := len(h) > 0 && h[len(h)-1].alike(next)
+	if repeatsLast {
 		last := &h[len(h)-1]
 		last.Last = now
 		last.Count++

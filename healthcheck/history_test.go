@@ -56,8 +56,9 @@ func TestFailuresOutliveSuccesses(t *testing.T) {
 			failures++
 		}
 	}
-	if failures != 5 || h[len(h)-1].Count != 100_000 {
-		t.Errorf("%d of 5 failures are left, the last record counts %d", failures, h[len(h)-1].Count)
+	last := h[len(h)-1]
+	if failures != 5 || last.Count != 100_000 {
+		t.Errorf("%d of 5 failures are left, the last record counts %d", failures, last.Count)
 	}
 }
 
@@ -77,7 +78,8 @@ func TestHistoryIsBounded(t *testing.T) {
 			if len(h) > historyLimit || h.passes() > passLimit {
 				t.Fatalf("%d records, %d of passes", len(h), h.passes())
 			}
-			if last := h[len(h)-1]; last.Last != now || last.Reason != r.Reason {
+			last := h[len(h)-1]
+			if last.Last != now || last.Reason != r.Reason {
 				t.Fatalf("the last record is %+v, want %+v", last, r)
 			}
 			for i := 1; i < len(h); i++ {

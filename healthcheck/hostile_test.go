@@ -31,8 +31,8 @@ func probe(t testing.TB, spec Spec, address netip.AddrPort, timeout time.Duratio
 	return result
 }
 
-// want compares the outcome, the reason and a part of the detail.
-func want(t *testing.T, got Result, outcome Outcome, reason Reason, detail string) {
+// wantResult compares the outcome, the reason and a part of the detail.
+func wantResult(t *testing.T, got Result, outcome Outcome, reason Reason, detail string) {
 	t.Helper()
 	if got.Outcome != outcome || got.Reason != reason {
 		t.Errorf("result = %+v, want outcome %d, reason %q", got, outcome, reason)
@@ -50,7 +50,7 @@ func want(t *testing.T, got Result, outcome Outcome, reason Reason, detail strin
 // machine has not sent that part in time, it is repeated with more time.
 func expect(t *testing.T, spec Spec, address netip.AddrPort, outcome Outcome, reason Reason, detail string) {
 	t.Helper()
-	timeout := within(reason)
+	timeout := timeoutFor(reason)
 	got := probe(t, spec, address, timeout)
 	for reason == ReasonTimeout && timeout < patient/4 {
 		if strings.Contains(got.Detail, detail) {
@@ -59,7 +59,7 @@ func expect(t *testing.T, spec Spec, address netip.AddrPort, outcome Outcome, re
 		timeout *= 2
 		got = probe(t, spec, address, timeout)
 	}
-	want(t, got, outcome, reason, detail)
+	wantResult(t, got, outcome, reason, detail)
 }
 
 // A manner is the behaviour of a hostile server on a connection.
@@ -117,18 +117,18 @@ func drips(text string) manner {
 // floods sends head, and then body again and again.
 func floods(head, body string) manner {
 	return func(conn *net.TCPConn) {
-		_, err := io.WriteString(conn, head)
 		const minBlockSize = 32 << 10
 		copies := minBlockSize/len(body) + 1
 		block := bytes.Repeat([]byte(body), copies)
+		_, err := io.WriteString(conn, head)
 		for err == nil {
 			_, err = conn.Write(block)
 		}
 	}
 }
 
-// hostile starts a server that handles connections in parallel, all in the given manner.
-func hostile(t testing.TB, m manner) netip.AddrPort {
+// serveTCP starts a server that handles connections in parallel, all in the given manner.
+func serveTCP(t testing.TB, m manner) netip.AddrPort {
 	t.Helper()
 	return listen(t, func(conn *net.TCPConn) {
 		go func() {
@@ -145,9 +145,9 @@ const (
 	patient = testenv.Patience
 )
 
-// within returns the timeout of a check that must end with reason. Use "" if the server sends
+// timeoutFor returns the timeout of a check that must end with reason. Use "" if the server sends
 // forever, and ReasonNotRefused if it is silent.
-func within(reason Reason) time.Duration {
+func timeoutFor(reason Reason) time.Duration {
 	switch reason {
 	case "", ReasonNotRefused:
 		return short
@@ -157,8 +157,8 @@ func within(reason Reason) time.Duration {
 	return patient
 }
 
-// hostility tests a checker against hostile TCP servers. The reasons must not depend on its protocol.
-func hostility(t *testing.T, spec Spec) {
+// testHostileServers tests a checker against hostile TCP servers. The reasons must not depend on its protocol.
+func testHostileServers(t *testing.T, spec Spec) {
 	t.Helper()
 	tests := []struct {
 		name   string
@@ -174,13 +174,14 @@ func hostility(t *testing.T, spec Spec) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			address := hostile(t, tt.manner)
+			address := serveTCP(t, tt.manner)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			got := probe(t, spec, address, within(tt.reason))
+			got := probe(t, spec, address, timeoutFor(tt.reason))
 			runtime.ReadMemStats(&after)
 			// The total includes the allocations of the test's server.
-			if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 {
+			used := after.TotalAlloc - before.TotalAlloc
+			if used > 8<<20 {
 				t.Errorf("the check took %d bytes of memory", used)
 			}
 			wrongReason := tt.reason != "" && got.Reason != tt.reason
@@ -190,7 +191,7 @@ func hostility(t *testing.T, spec Spec) {
 		})
 	}
 	t.Run("reset", func(t *testing.T) {
-		got := probe(t, spec, hostile(t, resets), short)
+		got := probe(t, spec, serveTCP(t, resets), short)
 		if got.Outcome != Fail || got.Reason == ReasonError {
 			t.Errorf("result = %+v, want a failure", got)
 		}
@@ -211,6 +212,6 @@ func refusing(t *testing.T) netip.AddrPort {
 	return netip.MustParseAddrPort(l.Addr().String())
 }
 
-func contextFor(t *testing.T, timeout time.Duration) (context.Context, context.CancelFunc) {
+func timeoutContext(t *testing.T, timeout time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(t.Context(), timeout)
 }

@@ -63,7 +63,8 @@ func (s HTTPS) checker() (Checker, error) {
 	}
 	return client.overTLS(func(ctx context.Context, t Target, conn *session) Result {
 		if s.HTTP2 {
-			return requestHTTP2(ctx, conn.secure, p.newRequest(ctx, t), p.expect.judge)
+			request := p.newRequest(ctx, t)
+			return requestHTTP2(ctx, conn.secure, request, p.expect.judge)
 		}
 		conn.letServerClose()
 		return p.exchange(ctx, conn.secure, t)
@@ -82,12 +83,13 @@ func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	p := &httpProbe{body: s.Body}
 	s.Method = cmp.Or(s.Method, http.MethodGet)
 	s.Path = cmp.Or(s.Path, "/")
-	if !httpguts.ValidHeaderFieldName(s.Method) || s.Method == http.MethodConnect {
+	wellFormed := httpguts.ValidHeaderFieldName(s.Method) // methods have the same syntax as header names
+	if !wellFormed || s.Method == http.MethodConnect {
 		return nil, fmt.Errorf("method %q: not a method for a check", s.Method)
 	}
 
-	target, err := url.ParseRequestURI(s.Path)
 	onlyPath := strings.HasPrefix(s.Path, "/") && !strings.Contains(s.Path, "#")
+	target, err := url.ParseRequestURI(s.Path)
 	if err != nil || !onlyPath {
 		return nil, errors.New("path: not a path on a server")
 	}

@@ -8,7 +8,7 @@ import (
 
 // The result must not depend on whether the client sends its request before the server closes.
 func TestAConnectionThatEndsBeforeTheRequestWasClosedByTheServer(t *testing.T) {
-	address := hostile(t, halfClosed)
+	address := serveTCP(t, halfClosed)
 	socket, err := net.Dial("tcp", address.String())
 	if err != nil {
 		t.Fatal(err)
@@ -37,5 +37,5 @@ func TestAConnectionThatEndsBeforeTheRequestWasClosedByTheServer(t *testing.T) {
 		_ = response.Body.Close()
 		t.Fatal("a response on a connection that has ended")
 	}
-	want(t, http2Result(t.Context(), err), Fail, ReasonClosed, "")
+	wantResult(t, http2Result(t.Context(), err), Fail, ReasonClosed, "")
 }

@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// web starts an HTTP server and returns its address.
-func web(t testing.TB, handler http.HandlerFunc) netip.AddrPort {
+// serveHTTP starts an HTTP server and returns its address.
+func serveHTTP(t testing.TB, handler http.HandlerFunc) netip.AddrPort {
 	t.Helper()
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
@@ -29,7 +29,7 @@ func web(t testing.TB, handler http.HandlerFunc) netip.AddrPort {
 func TestHTTPSendsTheConfiguredRequest(t *testing.T) {
 	type request struct{ line, host, header, agent, body string }
 	var got request
-	address := web(t, func(_ http.ResponseWriter, r *http.Request) {
+	address := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		line := r.Method + " " + r.RequestURI + " " + r.Proto
 		got = request{line, r.Host, r.Header.Get("X-Key"), r.UserAgent(), string(body)}
@@ -57,7 +57,7 @@ func TestHTTPSendsTheConfiguredRequest(t *testing.T) {
 
 func TestHTTPExpectations(t *testing.T) {
 	followed := false
-	address := web(t, func(w http.ResponseWriter, r *http.Request) {
+	address := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/loop":
 			http.Redirect(w, r, "/loop2", http.StatusFound)
@@ -175,7 +175,7 @@ func TestHTTPExpectations(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			want(t, probe(t, tt.spec, address, patient), tt.outcome, tt.reason, tt.detail)
+			expect(t, tt.spec, address, tt.outcome, tt.reason, tt.detail)
 		})
 	}
 	if followed {
@@ -184,8 +184,9 @@ func TestHTTPExpectations(t *testing.T) {
 }
 
 func TestHTTPSurvivesHostileServers(t *testing.T) {
-	hostility(t, HTTP{})
+	testHostileServers(t, HTTP{})
 	body := HTTP{Expect: HTTPExpect{Body: "needle"}}
+	tinyChunk := "1;" + strings.Repeat("x", 60) + "\r\na\r\n" // a long extension, and one byte of data
 	tests := []struct {
 		name   string
 		manner manner
@@ -258,7 +259,7 @@ func TestHTTPSurvivesHostileServers(t *testing.T) {
 		},
 		{
 			name:   "endless tiny chunks",
-			manner: floods("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "1;"+strings.Repeat("x", 60)+"\r\na\r\n"),
+			manner: floods("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", tinyChunk),
 			spec:   body,
 			reason: ReasonMalformed,
 			detail: "non-data",
@@ -285,19 +286,19 @@ func TestHTTPSurvivesHostileServers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			expect(t, tt.spec, hostile(t, tt.manner), Fail, tt.reason, tt.detail)
+			expect(t, tt.spec, serveTCP(t, tt.manner), Fail, tt.reason, tt.detail)
 		})
 	}
 }
 
 func TestHTTPFindsTheBodyInTheFirstPartOfAnEndlessOne(t *testing.T) {
-	address := hostile(t, floods("HTTP/1.1 200 OK\r\n\r\nneedle", "hay"))
+	address := serveTCP(t, floods("HTTP/1.1 200 OK\r\n\r\nneedle", "hay"))
 	expect(t, HTTP{Expect: HTTPExpect{Body: "needle"}}, address, Pass, ReasonAnswered, "")
 }
 
 func TestHTTPIgnoresProxiesOfTheEnvironment(t *testing.T) {
 	t.Setenv("HTTP_PROXY", "http://"+refusing(t).String())
-	address := web(t, func(http.ResponseWriter, *http.Request) {})
+	address := serveHTTP(t, func(http.ResponseWriter, *http.Request) {})
 	expect(t, HTTP{}, address, Pass, ReasonAnswered, "")
 }
 
@@ -330,24 +331,25 @@ func TestHTTPRefusesOptionsThatCannotWork(t *testing.T) {
 	}
 }
 
-// The values for the parameter http2 of secureWeb.
+// The values for the parameter http2 of serveHTTPS.
 const (
 	withHTTP2    = true
 	withoutHTTP2 = false
 )
 
-// secureWeb starts an HTTPS server, and returns its address and a file with its CA certificate.
-func secureWeb(t testing.TB, http2 bool, handler http.HandlerFunc) (netip.AddrPort, string) {
+// serveHTTPS starts an HTTPS server, and returns its address and a file with its CA certificate.
+func serveHTTPS(t testing.TB, http2 bool, handler http.HandlerFunc) (netip.AddrPort, string) {
 	t.Helper()
 	server := httptest.NewUnstartedServer(handler)
 	server.EnableHTTP2 = http2
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	return netip.MustParseAddrPort(server.Listener.Addr().String()), authority(t, server.Certificate())
+	address := netip.MustParseAddrPort(server.Listener.Addr().String())
+	return address, writeCA(t, server.Certificate())
 }
 
-func authority(t testing.TB, certificate *x509.Certificate) string {
+func writeCA(t testing.TB, certificate *x509.Certificate) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "ca.pem")
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})
@@ -359,7 +361,7 @@ func authority(t testing.TB, certificate *x509.Certificate) string {
 
 func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 	var proto, name string
-	address, ca := secureWeb(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) {
+	address, ca := serveHTTPS(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) {
 		proto = r.Proto
 		name = r.TLS.ServerName
 		fmt.Fprint(w, "well")
@@ -377,13 +379,13 @@ func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 			t.Errorf("the server saw %s for %q, want %s for example.com", proto, name, want)
 		}
 	}
-	plain, plainCA := secureWeb(t, withoutHTTP2, func(http.ResponseWriter, *http.Request) {})
+	plain, plainCA := serveHTTPS(t, withoutHTTP2, func(http.ResponseWriter, *http.Request) {})
 	expect(t, HTTPS{TLS: TLS{CA: plainCA}, HTTP2: true}, plain, Fail, ReasonTLS, "protocol")
 }
 
 func TestHTTPSMargins(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
-		address, ca := secureWeb(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(204) })
+		address, ca := serveHTTPS(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(204) })
 		ever := Span(100 * 365 * 24 * time.Hour) // httptest's certificate expires in 2084
 		warns := HTTPS{TLS: TLS{CA: ca, ExpiryWarning: ever}, HTTP2: http2}
 		expect(t, warns, address, Pass, ReasonExpires, "at 2084-")
@@ -393,13 +395,13 @@ func TestHTTPSMargins(t *testing.T) {
 }
 
 func TestHTTPSSurvivesHostileServers(t *testing.T) {
-	hostility(t, HTTPS{})
-	hostility(t, HTTPS{HTTP2: true})
+	testHostileServers(t, HTTPS{})
+	testHostileServers(t, HTTPS{HTTP2: true})
 }
 
 // The servers are hostile after the TLS handshake.
 func TestHTTP2SurvivesHostileServers(t *testing.T) {
-	server := httptest.NewUnstartedServer(nil)
+	server := httptest.NewUnstartedServer(nil) // only for its certificate
 	server.StartTLS()
 	server.Close()
 	certificate := server.TLS.Certificates[0]
@@ -418,7 +420,7 @@ func TestHTTP2SurvivesHostileServers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			address := hostile(t, func(conn *net.TCPConn) {
+			address := serveTCP(t, func(conn *net.TCPConn) {
 				config := &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2"}}
 				secure := tls.Server(conn, config)
 				go func() { _, _ = io.Copy(io.Discard, secure) }()
@@ -430,7 +432,8 @@ func TestHTTP2SurvivesHostileServers(t *testing.T) {
 					<-t.Context().Done()
 				}
 			})
-			got := probe(t, HTTPS{TLS: TLS{SkipVerify: true}, HTTP2: true}, address, within(tt.reason))
+			spec := HTTPS{TLS: TLS{SkipVerify: true}, HTTP2: true}
+			got := probe(t, spec, address, timeoutFor(tt.reason))
 			wrongReason := tt.reason != "" && got.Reason != tt.reason
 			if got.Outcome != Fail || wrongReason {
 				t.Errorf("result = %+v, want a failure with reason %q", got, tt.reason)

@@ -144,7 +144,8 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 		case len(values) == 0:
 			return failure(ReasonHeader, name+" is missing")
 		case want != "" && !slices.Contains(values, want):
-			return failure(ReasonHeader, name+": "+quoted([]byte(values[0])))
+			got := quoted([]byte(values[0]))
+			return failure(ReasonHeader, name+": "+got)
 		}
 	}
 

@@ -32,15 +32,7 @@ func validJSONValue(value any) error {
 // judgeJSON compares the fields of a document with the required values, in the order of paths. If a field differs, it
 // returns a failed result and false.
 func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) {
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.UseNumber()
-	var document any
-	err := d.Decode(&document)
-	if err == nil {
-		if _, tokenErr := d.Token(); !errors.Is(tokenErr, io.EOF) {
-			err = errors.New("something follows the document")
-		}
-	}
+	document, err := decodeDocument(body)
 	switch {
 	case err != nil && len(body) == readLimit:
 		detail := fmt.Sprintf("the document does not end in the first %d bytes", readLimit)
@@ -56,10 +48,25 @@ func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) 
 			return failure(ReasonBody, shorten(path)+" is missing"), false
 		case !equalJSON(got, want[path]):
 			text, _ := json.Marshal(got) // a decoded value can be encoded
-			return failure(ReasonBody, shorten(path)+" is "+shorten(string(text))), false
+			detail := shorten(path) + " is " + shorten(string(text))
+			return failure(ReasonBody, detail), false
 		}
 	}
 	return Result{}, true
+}
+
+// decodeDocument decodes a body that consists of exactly one JSON value.
+func decodeDocument(body []byte) (any, error) {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.UseNumber()
+	var document any
+	if err := d.Decode(&document); err != nil {
+		return nil, err
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, errors.New("something follows the document")
+	}
+	return document, nil
 }
 
 // lookUp returns the value at a path. The path consists of field names and list indices; indices start at 0.

@@ -39,11 +39,11 @@ func TestJSONExpectations(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			address := web(t, func(w http.ResponseWriter, _ *http.Request) {
+			address := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
 				_, _ = io.WriteString(w, test.body)
 			})
 			spec := HTTP{Expect: HTTPExpect{JSON: test.want}}
-			want(t, probe(t, spec, address, patient), test.outcome, test.reason, test.detail)
+			expect(t, spec, address, test.outcome, test.reason, test.detail)
 		})
 	}
 	invalid := []HTTP{

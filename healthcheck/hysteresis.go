@@ -15,13 +15,17 @@ type Hysteresis struct {
 // target down, and rise is the number of consecutive successes that bring it up again. Values of less than 1 count as
 // 1.
 func (h Hysteresis) Next(ok bool, rise, fall int) Hysteresis {
-	switch {
-	case ok && h.Status == Down && h.Rising+1 < rise:
-		return Hysteresis{Status: Down, Rising: h.Rising + 1}
-	case ok:
+	if ok {
+		successes := h.Rising + 1
+		if h.Status == Down && successes < rise {
+			return Hysteresis{Status: Down, Rising: successes}
+		}
 		return Hysteresis{Status: Up}
-	case h.Status != Down && h.Falling+1 < fall:
-		return Hysteresis{Status: h.Status.normalized(), Falling: h.Falling + 1}
+	}
+
+	failures := h.Falling + 1
+	if h.Status != Down && failures < fall {
+		return Hysteresis{Status: h.Status.normalized(), Falling: failures}
 	}
 	return Hysteresis{Status: Down}
 }

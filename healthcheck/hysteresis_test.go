@@ -52,7 +52,7 @@ func TestHysteresisEqualsItsDefinition(t *testing.T) {
 		for i, ok := range checks {
 			h = h.Next(ok, rise, fall)
 
-			streak := 0
+			streak := 0 // the number of equal results in a row, counted back from this one
 			for j := i; j >= 0 && checks[j] == ok; j-- {
 				streak++
 			}

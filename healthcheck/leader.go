@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 )
@@ -18,10 +17,12 @@ func (t Target) deniesLeadership(r Result) bool {
 	case ReasonStatus:
 		// A status 4xx means that the server has not understood the request. The other three mean that the server has
 		// failed, or that a proxy has not reached it.
-		unclear := []string{"status 4", "status 500", "status 502", "status 504"}
-		return !slices.ContainsFunc(unclear, func(s string) bool {
-			return strings.HasPrefix(r.Detail, s)
-		})
+		for _, unclear := range []string{"status 4", "status 500", "status 502", "status 504"} {
+			if strings.HasPrefix(r.Detail, unclear) {
+				return false
+			}
+		}
+		return true
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
 		return false
@@ -59,7 +60,8 @@ func (r Result) text() string {
 	if r.Reason == ReasonStatus {
 		return r.Detail
 	}
-	return strings.TrimSuffix(string(r.Reason)+": "+r.Detail, ": ")
+	text := string(r.Reason) + ": " + r.Detail
+	return strings.TrimSuffix(text, ": ") // the detail may be empty
 }
 
 // ownAddresses returns the IPv4 addresses of this host, without those of the loopback network.
@@ -70,7 +72,8 @@ func ownAddresses() (own []netip.Addr) {
 		if err != nil {
 			continue
 		}
-		if address := prefix.Addr(); address.Is4() && !address.IsLoopback() {
+		address := prefix.Addr()
+		if address.Is4() && !address.IsLoopback() {
 			own = append(own, address)
 		}
 	}
@@ -80,12 +83,14 @@ func ownAddresses() (own []netip.Addr) {
 // keepNotLeader counts the consecutive failures without an answer, and returns the result to record for a check. A
 // server that has denied being the leader keeps the reason ReasonNotLeader until Fall checks in a row got no answer.
 func (e *entry) keepNotLeader(r Result) Result {
-	if r.Outcome != Fail || r.Reason == ReasonNotLeader {
+	unanswered := r.Outcome == Fail && r.Reason != ReasonNotLeader
+	if !unanswered {
 		e.unanswered = 0
 		return r
 	}
 	e.unanswered++
-	if e.verdict.Reason == ReasonNotLeader && e.unanswered < e.target.Fall {
+	deniedBefore := e.verdict.Reason == ReasonNotLeader
+	if deniedBefore && e.unanswered < e.target.Fall {
 		r.Detail = "no answer to the last check: " + r.text()
 		r.Reason = ReasonNotLeader
 	}

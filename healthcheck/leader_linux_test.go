@@ -13,8 +13,8 @@ import (
 )
 
 func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
-	b := newTable(t, 10)
-	b.assign(target("a", func(t *Target) { t.Leader = true }))
+	sim := newSimulation(t, 10)
+	sim.assign(target("a", func(t *Target) { t.Leader = true }))
 	slow := Result{Outcome: Fail, Reason: ReasonTimeout}
 	denied := Result{Outcome: Fail, Reason: ReasonNotLeader, Decided: true}
 	steps := []struct {
@@ -31,8 +31,8 @@ func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
 		{denied, Down, ReasonNotLeader},
 	}
 	for i, step := range steps {
-		b.check("a", step.result)
-		v := b.entries["a"].verdict
+		sim.check("a", step.result)
+		v := sim.entries["a"].verdict
 		if v.Status != step.status || v.Reason != step.reason {
 			t.Errorf("step %d: %s (%s), want %s (%s)", i, v.Status, v.Reason, step.status, step.reason)
 		}
@@ -44,9 +44,9 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 	testenv.Must(t, testenv.SetUp("lo", "198.51.100.77/32"))
 	listener, err := net.Listen("tcp", "198.51.100.77:0")
 	testenv.Must(t, err)
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handle := func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
-		case "/yes":
+		case "/yes": // status 200
 		case "/no":
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case "/broken":
@@ -54,7 +54,8 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 		default:
 			w.WriteHeader(http.StatusNotFound)
 		}
-	})}
+	}
+	server := &http.Server{Handler: http.HandlerFunc(handle)}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
 	const closedPort = 1

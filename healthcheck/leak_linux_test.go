@@ -21,34 +21,34 @@ type peer struct {
 	address netip.AddrPort
 }
 
-// peers starts a server for each checker that talks over TCP.
-func peers(t *testing.T) []peer {
+// startPeers starts a server for each checker that talks over TCP.
+func startPeers(t *testing.T) []peer {
 	now := time.Now()
 	server, _ := certificate(t, now.Add(-time.Hour), now.Add(time.Hour))
-	plain := web(t, func(http.ResponseWriter, *http.Request) {})
-	secure, ca := secureWeb(t, withHTTP2, func(http.ResponseWriter, *http.Request) {})
-	grpcSecure, grpcCA := secureWeb(t, withHTTP2, replies(serving, "0"))
+	plain := serveHTTP(t, func(http.ResponseWriter, *http.Request) {})
+	secure, ca := serveHTTPS(t, withHTTP2, func(http.ResponseWriter, *http.Request) {})
+	grpcSecure, grpcCA := serveHTTPS(t, withHTTP2, replies(serving, "0"))
 	onlyTLS := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})
 	return []peer{
 		{"http", HTTP{}, plain},
 		{"https", HTTPS{TLS: TLS{CA: ca}}, secure},
 		{"https by HTTP/2", HTTPS{TLS: TLS{CA: ca}, HTTP2: true}, secure},
 		{"tls", TLSHandshake{TLS: TLS{SkipVerify: true}}, onlyTLS},
-		{"grpc", GRPC{}, health(t, replies(serving, "0"))},
+		{"grpc", GRPC{}, serveGRPC(t, replies(serving, "0"))},
 		{"grpcs", GRPCS{TLS: TLS{CA: grpcCA}}, grpcSecure},
-		{"mysql", MySQL{}, hostile(t, says(mysqlGreeting+mysqlWelcome))},
-		{"postgresql", PostgreSQL{}, hostile(t, says(postgresAskPassword))},
-		{"smtp", SMTP{}, hostile(t, says("220 mx\r\n250 mx\r\n221 bye\r\n"))},
-		{"redis", Redis{}, hostile(t, saysThenCloses("+PONG\r\n"))},
-		{"tcp", TCP{Expect: Hex("x")}, hostile(t, says("x"))},
+		{"mysql", MySQL{}, serveTCP(t, says(mysqlGreeting+mysqlWelcome))},
+		{"postgresql", PostgreSQL{}, serveTCP(t, says(postgresAskPassword))},
+		{"smtp", SMTP{}, serveTCP(t, says("220 mx\r\n250 mx\r\n221 bye\r\n"))},
+		{"redis", Redis{}, serveTCP(t, saysThenCloses("+PONG\r\n"))},
+		{"tcp", TCP{Expect: Hex("x")}, serveTCP(t, says("x"))},
 	}
 }
 
 // TestNoCheckerLeavesAnythingBehind runs checks that pass, and cancels others.
 func TestNoCheckerLeavesAnythingBehind(t *testing.T) {
 	testenv.Root(t)
-	mute := hostile(t, silent)
-	all := peers(t)
+	mute := serveTCP(t, silent)
+	all := startPeers(t)
 	for _, reset := range []bool{true, false} { // without a reset, connections remain in TIME_WAIT
 		for _, p := range all {
 			name := fmt.Sprintf("%s, reset %t", p.name, reset)
@@ -69,24 +69,26 @@ func leavesNothing(t *testing.T, p peer, mute netip.AddrPort, reset bool) {
 	}
 	first := once(p.address, 5*time.Second)
 	second := once(p.address, 5*time.Second)
-	want(t, first, Pass, second.Reason, "")
+	wantResult(t, first, Pass, second.Reason, "")
 	before := goleak.IgnoreCurrent()
-	open := descriptors(t)
-	waiting := timeWait(t, p.address, mute)
+	open := countDescriptors(t)
+	waiting := countTimeWait(t, p.address, mute)
 	for range 20 {
-		if got := once(p.address, 5*time.Second); got.Outcome != Pass {
+		got := once(p.address, 5*time.Second)
+		if got.Outcome != Pass {
 			t.Fatalf("result = %+v, want a pass", got)
 		}
-		want(t, once(mute, 3*time.Millisecond), Fail, ReasonTimeout, "")
+		got = once(mute, 3*time.Millisecond)
+		wantResult(t, got, Fail, ReasonTimeout, "")
 	}
-	if n := timeWait(t, p.address, mute); reset && n > waiting {
+	if n := countTimeWait(t, p.address, mute); reset && n > waiting {
 		t.Errorf("%d sockets are in TIME_WAIT, %d were before", n, waiting)
 	}
 	// Servers may take some seconds to close their ends.
 	deadline := time.After(time.Minute)
 	for {
 		leak := goleak.Find(before)
-		now := descriptors(t)
+		now := countDescriptors(t)
 		if leak == nil && now <= open {
 			return
 		}
@@ -99,18 +101,20 @@ func leavesNothing(t *testing.T, p peer, mute netip.AddrPort, reset bool) {
 }
 
 func TestDatagramChecksLeaveNothingBehind(t *testing.T) {
-	echo := answer(t, func(b []byte) [][]byte { return [][]byte{b} })
-	quiet := answer(t, mute)
+	echo := serveUDP(t, func(b []byte) [][]byte { return [][]byte{b} })
+	quiet := serveUDP(t, mute)
 	before := goleak.IgnoreCurrent()
-	open := descriptors(t)
+	open := countDescriptors(t)
 	udp := UDP{Send: Hex("x")}
 	for range 20 {
 		expect(t, udp, echo, Pass, ReasonAnswered, "")
-		want(t, probe(t, udp, quiet, 3*time.Millisecond), Fail, ReasonTimeout, "")
-		want(t, probe(t, DNS{}, quiet, 3*time.Millisecond), Fail, ReasonTimeout, "")
+		got := probe(t, udp, quiet, 3*time.Millisecond)
+		wantResult(t, got, Fail, ReasonTimeout, "")
+		got = probe(t, DNS{}, quiet, 3*time.Millisecond)
+		wantResult(t, got, Fail, ReasonTimeout, "")
 	}
 	goleak.VerifyNone(t, before)
-	if now := descriptors(t); now > open {
+	if now := countDescriptors(t); now > open {
 		t.Errorf("%d descriptors are open, %d were before", now, open)
 	}
 }

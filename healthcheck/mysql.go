@@ -104,7 +104,7 @@ func (l *mysqlLogin) run() Result {
 			return exchangeResult(err, awaited)
 		}
 
-		var answer []byte // stays empty: no password is sent, whatever the authentication method
+		var answer []byte // empty after the greeting: no password is sent, whatever the authentication method
 		kind := packet[0]
 		switch {
 		case kind == mysqlERR:
@@ -167,7 +167,8 @@ func mysqlRefusal(packet []byte) Result {
 	}
 	code := binary.LittleEndian.Uint16(packet[1:])
 	text := packet[headerLen:]
-	if len(text) > stateLen && text[0] == '#' {
+	hasState := len(text) > stateLen && text[0] == '#'
+	if hasState {
 		text = text[stateLen:]
 	}
 	detail := fmt.Sprintf("error %d: %s", code, shorten(string(text)))
@@ -189,9 +190,10 @@ func readMySQL(r io.Reader) (number byte, packet []byte, err error) {
 	if length == 0 || length > mysqlLengthLimit {
 		return 0, nil, errMySQL
 	}
+	number = header[3]
 	packet = make([]byte, length)
 	_, err = io.ReadFull(r, packet)
-	return header[3], packet, err
+	return number, packet, err
 }
 
 func writeMySQL(w io.Writer, number byte, packet []byte) error {

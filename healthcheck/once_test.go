@@ -27,14 +27,16 @@ func TestOnceChecksEachTargetOneTime(t *testing.T) {
 		want[good.ID] = ReasonConnected
 		want[bad.ID] = ReasonRefused
 	}
-	targets = append(targets, target("bad", func(t *Target) { t.Type = "pigeon" }))
+	invalid := target("bad", func(t *Target) { t.Type = "pigeon" })
+	targets = append(targets, invalid)
 	got := make(map[string]Reason)
-	err := Once(t.Context(), targets, slog.New(slog.DiscardHandler), func(t Target, r Result, _ time.Duration) {
+	record := func(t Target, r Result, _ time.Duration) {
 		if _, twice := got[t.ID]; twice {
 			r.Reason = "told twice"
 		}
 		got[t.ID] = r.Reason
-	})
+	}
+	err := Once(t.Context(), targets, slog.New(slog.DiscardHandler), record)
 	if err != nil || len(got) != len(want) {
 		t.Errorf("results for %d of %d targets (%v)", len(got), len(want), err)
 	}
@@ -49,7 +51,7 @@ func TestOnceEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	slow := target("slow", func(t *Target) { t.Timeout = time.Hour })
-	slow.Address = hostile(t, silent)
+	slow.Address = serveTCP(t, silent)
 	err := Once(ctx, []Target{slow}, slog.New(slog.DiscardHandler), func(Target, Result, time.Duration) {
 		t.Error("got the result of an interrupted check")
 	})

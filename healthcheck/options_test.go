@@ -84,25 +84,26 @@ func TestTargetsWithEqualOptionsShareAChecker(t *testing.T) {
 		t.Errorf("%d checkers were made, want 2", len(made))
 	}
 	made.removeUnused([]Target{b})
-	if len(made) != 1 || made[checkerKey{"http", b.Options}] == nil {
+	keyOfB := checkerKey{kind: "http", options: b.Options}
+	if len(made) != 1 || made[keyOfB] == nil {
 		t.Errorf("kept %v, want only the checker of b", made)
 	}
 }
 
 func TestChangedOptionsKeepStatus(t *testing.T) {
-	b := newTable(t, 10)
-	b.assign(target("a"))
-	b.check("a", pass)
+	sim := newSimulation(t, 10)
+	sim.assign(target("a"))
+	sim.check("a", pass)
 	changed := target("a")
 	changed.Options = Encode(TCP{Expect: Hex("x")})
-	b.assign(changed)
-	e := b.entries["a"]
+	sim.assign(changed)
+	e := sim.entries["a"]
 	if e.verdict.Status != Up {
 		t.Errorf("status = %s, want up", e.verdict.Status)
 	}
-	server := hostile(t, says("x"))
+	server := serveTCP(t, says("x"))
 	got := e.check(t.Context(), time.Now(), Target{Address: server})
-	want(t, got, Pass, ReasonAnswered, "")
+	wantResult(t, got, Pass, ReasonAnswered, "")
 }
 
 func TestShortenMakesOnePrintableLine(t *testing.T) {

@@ -33,7 +33,8 @@ func phase(id string, span time.Duration) time.Duration {
 // firstCheck returns the time of the first check of a target that is added at the time now. The parameter count is the
 // number of targets whose first checks are spread out.
 func firstCheck(now time.Time, t Target, count int) time.Time {
-	span := max(firstWithin, time.Duration(count)*firstEach)
+	neededForAll := time.Duration(count) * firstEach
+	span := max(firstWithin, neededForAll)
 	span = min(span, t.Every)
 	return now.Add(phase(t.ID, span))
 }
@@ -55,7 +56,8 @@ func nextCheck(base, now time.Time, id string, every time.Duration, random *rand
 
 	// Round up to a tick, or down if that would exceed the jitter.
 	tick := min(every/tickShare, longestTick)
-	if sinceTick := next.Sub(base) % tick; sinceTick > 0 {
+	sinceTick := next.Sub(base) % tick
+	if sinceTick > 0 {
 		next = next.Add(tick - sinceTick)
 	}
 	if next.Sub(slot) > maxJitter {
@@ -70,7 +72,8 @@ func (e *entry) doubtful() bool { return e.verdict.Rising > 0 || e.verdict.Falli
 // steady reports whether the target has been up, and has passed all checks, for steadyAfter.
 func (e *entry) steady(now time.Time) bool {
 	longUp := e.verdict.Status == Up && now.Sub(e.verdict.Since) >= steadyAfter
-	return longUp && now.Sub(e.lastTrouble) >= steadyAfter
+	longWithoutTrouble := now.Sub(e.lastTrouble) >= steadyAfter
+	return longUp && longWithoutTrouble
 }
 
 // interval returns the time to the next check, which depends on the status.

@@ -13,8 +13,9 @@ func TestPhaseSpreadsSimilarIDsEvenly(t *testing.T) {
 	const ids, slots = 10000, 100
 	var counts [slots]int
 	for i := range ids {
-		p := phase(fmt.Sprintf("tcp 10.0.0.%d:80", i), slots*time.Millisecond)
-		counts[p/time.Millisecond]++
+		id := fmt.Sprintf("tcp 10.0.0.%d:80", i)
+		offset := phase(id, slots*time.Millisecond)
+		counts[offset.Milliseconds()]++
 	}
 	// Each slot should have 100 checks, with a standard deviation of 10.
 	for slot, n := range counts {
@@ -65,7 +66,8 @@ func TestNextCheckIsTheNextSlotPlusJitter(t *testing.T) {
 		next := nextCheck(base, now, target.ID, target.Every, random)
 
 		jitter := target.Every / 20
-		if wait := next.Sub(now); wait <= 0 || wait > target.Every+jitter {
+		wait := next.Sub(now)
+		if wait <= 0 || wait > target.Every+jitter {
 			t.Fatalf("waits %s at an interval of %s", wait, target.Every)
 		}
 		firstSlot := base.Add(phase(target.ID, target.Every))
@@ -88,39 +90,41 @@ func TestIntervalsFollowTheStatus(t *testing.T) {
 		t.EverySteady = 40 * time.Second
 		t.Fall, t.Rise = 3, 2
 	}
-	b := newTable(t, 10)
-	b.assign(target("a", paced))
+	sim := newSimulation(t, 10)
+	sim.assign(target("a", paced))
 	var last time.Time
-	wait := func(r Result) time.Duration {
-		b.check("a", r)
+	check := func(r Result) (sinceLast time.Duration) {
+		sim.check("a", r)
 		before := last
-		last = b.now
-		return b.now.Sub(before)
+		last = sim.now
+		return sim.now.Sub(before)
 	}
 	expect := func(what string, r Result, low, high time.Duration) {
 		t.Helper()
-		if got := wait(r); got < low || got > high {
+		got := check(r)
+		if got < low || got > high {
 			t.Errorf("%s: checked after %s, want %s to %s", what, got, low, high)
 		}
 	}
 	const every, slack = 10 * time.Second, 500 * time.Millisecond // the jitter is at most 5 percent
-	wait(pass)
-	wait(pass)
+	check(pass)
+	check(pass)
 	expect("up", refuse, every-slack, every+slack)
 	expect("after a failure", refuse, time.Second, time.Second)
 	expect("after the second", refuse, time.Second, time.Second) // down now
-	wait(refuse)
+	check(refuse)
 	expect("down", refuse, 2*every-2*slack, 2*every+2*slack)
 	expect("down", pass, 2*every-2*slack, 2*every+2*slack)
 	expect("after a success", pass, time.Second, time.Second) // up now
-	for up := b.now; b.now.Sub(up) < steadyAfter; {
-		wait(pass)
+	steadyAt := sim.now.Add(steadyAfter)
+	for sim.now.Before(steadyAt) {
+		check(pass)
 	}
-	wait(pass)
+	check(pass)
 	expect("steady", pass, 4*every-4*slack, 4*every+4*slack)
 	expect("steady", refuse, 4*every-4*slack, 4*every+4*slack)
 	expect("after a failure", pass, time.Second, time.Second)
-	wait(pass)
+	check(pass)
 	expect("steady no more", pass, every-slack, every+slack)
 }
 
@@ -133,30 +137,30 @@ func TestTimeToVerdictIsBounded(t *testing.T) {
 		timeout := time.Duration(timeoutMillis) * time.Millisecond
 		doubt := timeout + time.Duration(moreMillis)*time.Millisecond
 		fall := rapid.IntRange(1, 6).Draw(rt, "fall")
-		b := newTable(t, 10)
-		b.assign(target("a", func(t *Target) {
+		sim := newSimulation(t, 10)
+		sim.assign(target("a", func(t *Target) {
 			t.Every = 10 * time.Second
 			t.EveryDoubt = doubt
 			t.Timeout = timeout
 			t.Fall = fall
 		}))
-		b.check("a", pass)
+		sim.check("a", pass)
 		var begun time.Time
 		for range 2 * fall {
-			for _, e := range b.step() {
+			for _, e := range sim.step() {
 				if begun.IsZero() {
-					begun = b.now
+					begun = sim.now
 				}
-				b.now = b.now.Add(timeout)
-				b.finish(b.now, e, e.run, Result{Outcome: Fail, Reason: ReasonTimeout}, timeout)
+				sim.now = sim.now.Add(timeout)
+				sim.finish(sim.now, e, e.run, Result{Outcome: Fail, Reason: ReasonTimeout}, timeout)
 			}
-			if b.verdicts()[0].Status == Down {
+			if sim.verdicts()[0].Status == Down {
 				break
 			}
 		}
 		bound := time.Duration(fall-1)*doubt + timeout
-		took := b.now.Sub(begun)
-		status := b.verdicts()[0].Status
+		took := sim.now.Sub(begun)
+		status := sim.verdicts()[0].Status
 		if status != Down || took > bound {
 			rt.Fatalf("%s after %s, want down within %s", status, took, bound)
 		}
@@ -164,16 +168,16 @@ func TestTimeToVerdictIsBounded(t *testing.T) {
 }
 
 func TestAStuckCheckInDoubtDoesNotSpin(t *testing.T) {
-	b := newTable(t, 10)
-	b.assign(target("a", func(t *Target) { t.EveryDoubt = time.Second }))
-	b.step() // starts a check that never returns
+	sim := newSimulation(t, 10)
+	sim.assign(target("a", func(t *Target) { t.EveryDoubt = time.Second }))
+	sim.step() // starts a check that never returns
 	for range 3 {
-		before := b.now
-		if start := b.step(); len(start) != 0 {
+		before := sim.now
+		if start := sim.step(); len(start) != 0 {
 			t.Fatal("a second check begins while the first one runs")
 		}
-		if b.now.Sub(before) < time.Second {
-			t.Fatalf("judged again after %s, want 1s at least", b.now.Sub(before))
+		if sim.now.Sub(before) < time.Second {
+			t.Fatalf("judged again after %s, want 1s at least", sim.now.Sub(before))
 		}
 	}
 }

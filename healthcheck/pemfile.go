@@ -63,8 +63,8 @@ func (f *pemFiles[T]) get() (T, error) {
 	return value, nil
 }
 
-// trusted returns the certificate authorities in a file.
-func trusted(path string) *pemFiles[*x509.CertPool] {
+// authorities returns the certificate authorities in a file.
+func authorities(path string) *pemFiles[*x509.CertPool] {
 	parse := func(texts [][]byte) (*x509.CertPool, error) {
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM(texts[0]) {

@@ -113,19 +113,21 @@ func openPing(isIPv6 bool) (*icmp.PacketConn, error) {
 		local = "::"
 	}
 	conn, err := icmp.ListenPacket(network, local)
+	if errors.Is(err, os.ErrPermission) {
+		return icmp.ListenPacket(fallback, local)
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	// Without a filter, a raw socket would receive all ICMP packets of the host. If the filter cannot be set, the
 	// parser drops the unwanted packets.
-	switch {
-	case errors.Is(err, os.ErrPermission):
-		return icmp.ListenPacket(fallback, local)
-	case err != nil:
-		return nil, err
-	case isIPv6:
+	if isIPv6 {
 		var filter ipv6.ICMPFilter
 		filter.SetAll(true)
 		filter.Accept(ipv6.ICMPTypeEchoReply)
 		_ = conn.IPv6PacketConn().SetICMPFilter(&filter)
-	default:
+	} else {
 		var filter ipv4.ICMPFilter
 		filter.SetAll(true)
 		filter.Accept(ipv4.ICMPTypeEchoReply)
@@ -153,22 +155,16 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, payload token, source string
 		address = &net.IPAddr{IP: to.AsSlice(), Zone: to.Zone()}
 	}
 
-	var from net.IP
-	iface := 0
-	if own, err := netip.ParseAddr(source); err == nil {
-		from = own.AsSlice()
-	} else if source != "" {
-		link, err := net.InterfaceByName(source)
-		if err != nil {
-			return fmt.Errorf("%w: its source %s: %w", errCannotCheck, source, err)
-		}
-		iface = link.Index
+	from, ifindex, err := resolveSource(source)
+	if err != nil {
+		return err
 	}
-
 	if to.Is6() {
-		_, err = conn.IPv6PacketConn().WriteTo(packet, &ipv6.ControlMessage{Src: from, IfIndex: iface}, address)
+		control := &ipv6.ControlMessage{Src: from, IfIndex: ifindex}
+		_, err = conn.IPv6PacketConn().WriteTo(packet, control, address)
 	} else {
-		_, err = conn.IPv4PacketConn().WriteTo(packet, &ipv4.ControlMessage{Src: from, IfIndex: iface}, address)
+		control := &ipv4.ControlMessage{Src: from, IfIndex: ifindex}
+		_, err = conn.IPv4PacketConn().WriteTo(packet, control, address)
 	}
 	if err != nil && from != nil {
 		// The kernel returns the same error for a missing route and for a source that this host does not have.
@@ -179,6 +175,22 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, payload token, source string
 		_ = probe.Close()
 	}
 	return err
+}
+
+// resolveSource returns either the address or the index of the interface that source names. If source is empty, it
+// returns neither.
+func resolveSource(source string) (from net.IP, ifindex int, err error) {
+	if source == "" {
+		return nil, 0, nil
+	}
+	if own, err := netip.ParseAddr(source); err == nil {
+		return own.AsSlice(), 0, nil
+	}
+	link, err := net.InterfaceByName(source)
+	if err != nil {
+		return nil, 0, fmt.Errorf("%w: its source %s: %w", errCannotCheck, source, err)
+	}
+	return nil, link.Index, nil
 }
 
 // receive passes replies to the waiting checks, until the socket is closed.

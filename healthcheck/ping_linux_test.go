@@ -21,26 +21,32 @@ func TestPing(t *testing.T) {
 		t.Fatal(err)
 	}
 	once := func(address string, timeout time.Duration) Result {
-		ctx, cancel := contextFor(t, timeout)
+		ctx, cancel := timeoutContext(t, timeout)
 		defer cancel()
 		return check(ctx, time.Now(), Target{Address: netip.MustParseAddrPort(address)})
 	}
 	once("127.0.0.1:1", time.Second)
-	open := descriptors(t)
+	open := countDescriptors(t)
 	var all sync.WaitGroup
 	for range 50 { // in parallel, on one socket for each IP family
-		all.Go(func() { want(t, once("127.0.0.2:1", 5*time.Second), Pass, ReasonAnswered, "") })
-		all.Go(func() { want(t, once("[::1]:1", 5*time.Second), Pass, ReasonAnswered, "") })
+		for _, address := range []string{"127.0.0.2:1", "[::1]:1"} {
+			all.Go(func() {
+				got := once(address, 5*time.Second)
+				wantResult(t, got, Pass, ReasonAnswered, "")
+			})
+		}
 	}
 	all.Wait()
-	if now := descriptors(t); now > open { // descriptors of earlier tests may close in the meantime
+	if now := countDescriptors(t); now > open { // descriptors of earlier tests may close in the meantime
 		t.Errorf("%d descriptors are open, %d were before", now, open)
 	}
 	goleak.VerifyNone(t, before)
 
-	want(t, once("203.0.113.1:1", time.Second), Fail, ReasonUnreachable, "network is unreachable")
-	segment(t)
-	want(t, once("198.51.100.9:1", short), Fail, ReasonTimeout, "no reply")
+	got := once("203.0.113.1:1", time.Second)
+	wantResult(t, got, Fail, ReasonUnreachable, "network is unreachable")
+	addSilentLink(t)
+	got = once("198.51.100.9:1", short)
+	wantResult(t, got, Fail, ReasonTimeout, "no reply")
 }
 
 // The numbers of the protocols.

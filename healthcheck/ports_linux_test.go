@@ -31,7 +31,7 @@ func TestLackOfPortsIsInconclusive(t *testing.T) {
 		defer udp.Close()
 		for _, network := range []string{"tcp", "udp"} {
 			for _, source := range []string{"", "127.0.0.1"} {
-				ctx, cancel := contextFor(t, time.Minute)
+				ctx, cancel := timeoutContext(t, time.Minute)
 				to := Target{Address: netip.MustParseAddrPort("127.0.0.1:53"), Source: source}
 				_, err := connect(ctx, network, to, nil)
 				cancel()

@@ -82,7 +82,8 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 			if len(message) < 4 {
 				return failure(ReasonMalformed, "a message without its content")
 			}
-			if binary.BigEndian.Uint32(message) != 0 {
+			method := binary.BigEndian.Uint32(message)
+			if method != 0 {
 				// Close without a message: the server would log one.
 				return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: "the server asks for a password"}
 			}

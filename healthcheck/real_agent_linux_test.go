@@ -19,28 +19,25 @@ import (
 // TestAgentWordsAsHAProxyReadsThem compares the results of HAProxy and this checker for the same answers
 // of an agent. Before each answer the server is up with its full weight.
 func TestAgentWordsAsHAProxyReadsThem(t *testing.T) {
-	program(t, "haproxy")
+	requireProgram(t, "haproxy")
 	words := []string{
 		"up", "ready", "75%", "up 50%",
 		"0%", "drain",
 		"down", "down # a disk", "fail", "stopped", "stopped 40%", "maint",
 	}
-	type asked struct {
-		line  atomic.Pointer[string]
-		calls atomic.Int64
-	}
 	for i, line := range words {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
-			t.Parallel() // it waits for HAProxy
-			var say asked
+			t.Parallel()                     // it waits for HAProxy
+			var reply atomic.Pointer[string] // the line that the agent sends
+			var calls atomic.Int64           // how often HAProxy has asked the agent
 			first := "ready 100% up\n"
-			say.line.Store(&first)
+			reply.Store(&first)
 			agent := listen(t, func(conn *net.TCPConn) {
-				say.calls.Add(1)
-				_, _ = io.WriteString(conn, *say.line.Load())
+				calls.Add(1)
+				_, _ = io.WriteString(conn, *reply.Load())
 				_ = conn.CloseWrite()
 			})
-			server := hostile(t, silent)
+			server := serveTCP(t, silent)
 			proxy := freePort(t)
 			socket := filepath.Join(t.TempDir(), "stats")
 			config := fmt.Sprintf(`global
@@ -54,55 +51,24 @@ listen web
   bind %s
   server one %s weight 100 check inter 100ms agent-check agent-addr %s agent-port %d agent-inter 50ms
 `, socket, proxy, server, agent.Addr(), agent.Port())
-			serve(t, proxy, "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
-			stats := func() map[string]string {
-				conn, err := net.Dial("unix", socket)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer conn.Close()
-				if _, err := io.WriteString(conn, "show stat\n"); err != nil {
-					t.Fatal(err)
-				}
-				text, err := io.ReadAll(conn)
-				if err != nil {
-					t.Fatal(err)
-				}
-				text = bytes.TrimSpace(text)
-				text = bytes.TrimPrefix(text, []byte("# ")) // the line with the names of the columns
-				rows, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
-				if err != nil {
-					t.Fatal(err)
-				}
-				for _, row := range rows[1:] {
-					if row[1] == "one" {
-						got := map[string]string{}
-						for i, name := range rows[0] {
-							got[name] = row[i]
-						}
-						return got
-					}
-				}
-				t.Fatal("HAProxy has no such server")
-				return nil
-			}
-			after := func(calls int64) {
+			serve(t, proxy, "haproxy", "-db", "-f", writeFile(t, "haproxy.cfg", config))
+			awaitCalls := func(want int64) {
 				deadline := time.After(testenv.Patience)
-				for say.calls.Load() < calls {
+				for calls.Load() < want {
 					select {
 					case <-deadline:
-						t.Fatalf("HAProxy asked %d times, want %d", say.calls.Load(), calls)
+						t.Fatalf("HAProxy asked %d times, want %d", calls.Load(), want)
 					case <-time.After(10 * time.Millisecond):
 					}
 				}
 			}
-			after(2)
+			awaitCalls(2)
 			whole := line + "\n"
-			say.line.Store(&whole)
-			after(say.calls.Load() + 4) // the first check may have read the previous line
+			reply.Store(&whole)
+			awaitCalls(calls.Load() + 4) // the first check may have read the previous line
 
 			ours := judgeAgent(line)
-			theirs := stats()
+			theirs := haproxyStats(t, socket)
 			drains := strings.HasPrefix(theirs["status"], "DRAIN")
 			serves := drains || theirs["status"] == "UP"
 			passes := ours.Outcome == Pass
@@ -121,4 +87,39 @@ listen web
 			}
 		})
 	}
+}
+
+// haproxyStats returns the statistics of the server "one", by the names of the columns.
+func haproxyStats(t *testing.T, socket string) map[string]string {
+	conn, err := net.Dial("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := io.WriteString(conn, "show stat\n"); err != nil {
+		t.Fatal(err)
+	}
+	text, err := io.ReadAll(conn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text = bytes.TrimSpace(text)
+	text = bytes.TrimPrefix(text, []byte("# ")) // the line with the names of the columns
+	rows, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const serverColumn = 1
+	columns := rows[0]
+	for _, row := range rows[1:] {
+		if row[serverColumn] == "one" {
+			got := map[string]string{}
+			for i, name := range columns {
+				got[name] = row[i]
+			}
+			return got
+		}
+	}
+	t.Fatal("HAProxy has no such server")
+	return nil
 }

@@ -1,7 +1,6 @@
 package healthcheck
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,10 +15,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// prepare runs a program that prepares or stops a server.
-func prepare(t *testing.T, name string, args ...string) {
+// runProgram runs a program that prepares or stops a server.
+func runProgram(t *testing.T, name string, args ...string) {
 	t.Helper()
-	cmd := exec.Command(program(t, name), args...)
+	cmd := exec.Command(requireProgram(t, name), args...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", name, err, out)
 	}
@@ -29,10 +28,10 @@ func prepare(t *testing.T, name string, args ...string) {
 // and blocks a host with too many.
 var lvs1 = netip.MustParseAddr("192.0.2.1")
 
-// mariadb runs a server that blocks a host after three aborted logins. query runs SQL on it.
-func mariadb(t *testing.T) (address netip.AddrPort, said *journal, query func(string) string) {
-	program(t, "mariadbd")
-	ownAddress(t, lvs1)
+// startMariaDB runs a server that blocks a host after three aborted logins. query runs SQL on it.
+func startMariaDB(t *testing.T) (address netip.AddrPort, said *journal, query func(string) string) {
+	requireProgram(t, "mariadbd")
+	addOwnAddress(t, lvs1)
 	address = netip.AddrPortFrom(lvs1, freePort(t).Port())
 	folder := filepath.Join(t.TempDir(), "data")
 	if err := os.Mkdir(folder, 0o700); err != nil {
@@ -42,9 +41,9 @@ func mariadb(t *testing.T) (address netip.AddrPort, said *journal, query func(st
 	const install = `cd /usr/share/mysql; (printf '%s;\n' "create database mysql" "use mysql" "set @auth_root_socket=NULL"
 		cat mysql_system_tables.sql mysql_system_tables_data.sql mysql_performance_tables.sql) |
 		mariadbd --no-defaults --bootstrap --user=root --datadir="$1"`
-	prepare(t, "sh", "-c", install, "sh", folder)
+	runProgram(t, "sh", "-c", install, "sh", folder)
 	const startWithHosts = `mount --bind "$0" /etc/hosts && exec mariadbd "$@"`
-	hosts := file(t, "hosts", "127.0.0.1 localhost\n192.0.2.1 lvs1\n")
+	hosts := writeFile(t, "hosts", "127.0.0.1 localhost\n192.0.2.1 lvs1\n")
 	said = serve(t, address, "unshare", "--mount", "--", "sh", "-c", startWithHosts, hosts,
 		"--no-defaults", "--user=root", "--datadir="+folder, "--port="+portOf(address), "--socket="+folder+"/socket",
 		"--max-connect-errors=3", "--innodb-buffer-pool-size=8M", "--performance-schema")
@@ -63,11 +62,11 @@ func mariadb(t *testing.T) (address netip.AddrPort, said *journal, query func(st
 
 // TestMySQLAgainstMariaDB checks with the usual kinds of accounts, and without one.
 func TestMySQLAgainstMariaDB(t *testing.T) {
-	address, said, query := mariadb(t)
+	address, said, query := startMariaDB(t)
 	check := func(reason Reason, detail string) {
 		t.Helper()
 		for range 10 {
-			want(t, probe(t, MySQL{}, address, patient), Pass, reason, detail)
+			expect(t, MySQL{}, address, Pass, reason, detail)
 		}
 	}
 	check(ReasonLogin, "error 1130: Host 'lvs1' is not allowed to connect")
@@ -76,7 +75,7 @@ func TestMySQLAgainstMariaDB(t *testing.T) {
 	query("create user haldir@'%' account lock")
 	check(ReasonLogin, "error 4151: Access denied, this account is locked")
 	query("alter user haldir@'%' account unlock")
-	logged := said.after(t, "user 'marker'", func() {
+	logged := said.during(t, "user 'marker'", func() {
 		check(ReasonAnswered, "")
 		for range 10 {
 			expect(t, TCP{}, address, Pass, ReasonConnected, "")
@@ -90,9 +89,9 @@ func TestMySQLAgainstMariaDB(t *testing.T) {
 
 // The server sends its greeting after the timeout of the check.
 func TestSlowMySQLServerDoesNotBlockThisHost(t *testing.T) {
-	address, _, query := mariadb(t)
+	address, _, query := startMariaDB(t)
 	query("create user shop@'%' identified by 'secret'")
-	slow := hostile(t, func(client *net.TCPConn) {
+	slow := serveTCP(t, func(client *net.TCPConn) {
 		server, err := net.Dial("tcp", address.String())
 		if err != nil {
 			t.Error(err)
@@ -114,7 +113,8 @@ func TestSlowMySQLServerDoesNotBlockThisHost(t *testing.T) {
 		}
 	})
 	for range 10 {
-		want(t, probe(t, MySQL{}, slow, 100*time.Millisecond), Fail, ReasonTimeout, "the greeting")
+		got := probe(t, MySQL{}, slow, 100*time.Millisecond)
+		wantResult(t, got, Fail, ReasonTimeout, "the greeting")
 	}
 	deadline := time.After(time.Minute)
 	const countLogins = "select count(*) from information_schema.processlist where user != 'root'"
@@ -136,7 +136,7 @@ func TestSlowMySQLServerDoesNotBlockThisHost(t *testing.T) {
 // only after the timeout of the check.
 func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 	logins := make(chan bool, 100)
-	address := hostile(t, func(conn *net.TCPConn) {
+	address := serveTCP(t, func(conn *net.TCPConn) {
 		_, _ = io.WriteString(conn, mysqlGreeting)
 		if _, err := conn.Read(make([]byte, 100)); err != nil {
 			return
@@ -159,10 +159,10 @@ func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 			timeout = patient
 			detail = "error 1045"
 		}
-		ctx, cancel := contextFor(t, timeout)
+		ctx, cancel := timeoutContext(t, timeout)
 		at := now.Add(time.Duration(hours) * time.Hour)
 		got := check(ctx, at, Target{Address: address})
-		want(t, got, Pass, ReasonLogin, detail)
+		wantResult(t, got, Pass, ReasonLogin, detail)
 		cancel()
 	}
 	if n := len(logins); n != 3 {
@@ -170,26 +170,26 @@ func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 	}
 }
 
-// postgres runs a server with few connections. All users except "trusted" need a password. query runs SQL
+// startPostgres runs a server with few connections. All users except "trusted" need a password. query runs SQL
 // on it.
-func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(string) string) {
+func startPostgres(t *testing.T) (address netip.AddrPort, said *journal, query func(string) string) {
 	found, err := filepath.Glob("/usr/lib/postgresql/*/bin")
 	if err != nil || len(found) == 0 {
-		program(t, "postgres") // skips the test
+		requireProgram(t, "postgres") // skips the test
 	}
 	folder := filepath.Join(t.TempDir(), "data")
 	address = freePort(t)
 	// PostgreSQL refuses to run as root.
-	as := []string{"--reuid", "postgres", "--regid", "postgres", "--clear-groups", "--"}
+	asPostgres := []string{"--reuid", "postgres", "--regid", "postgres", "--clear-groups", "--"}
 	parent := filepath.Dir(folder)
 	for _, dir := range []string{filepath.Dir(parent), parent} {
 		if err := os.Chmod(dir, 0o777); err != nil {
 			t.Fatal(err)
 		}
 	}
-	initdb := append(as, found[0]+"/initdb", "-D", folder,
+	initdb := append(asPostgres, found[0]+"/initdb", "-D", folder,
 		"--auth=scram-sha-256", "--pwfile=/etc/hostname", "--no-sync")
-	prepare(t, "setpriv", initdb...)
+	runProgram(t, "setpriv", initdb...)
 	access := "local all postgres trust\n" +
 		"host all trusted all trust\n" +
 		"host all limited 192.0.2.0/24 trust\n" +
@@ -197,7 +197,7 @@ func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(s
 	if err := os.WriteFile(filepath.Join(folder, "pg_hba.conf"), []byte(access), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	server := append(as, found[0]+"/postgres", "-D", folder,
+	server := append(asPostgres, found[0]+"/postgres", "-D", folder,
 		"-h", "127.0.0.1", "-p", portOf(address), "-k", folder,
 		"-c", "fsync=off", "-c", "max_connections=13")
 	said = serve(t, address, "setpriv", server...)
@@ -207,14 +207,14 @@ func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(s
 		if got.Outcome == Pass {
 			break
 		}
-		want(t, got, Fail, ReasonUnexpected, "57P03: the database system is starting up")
+		wantResult(t, got, Fail, ReasonUnexpected, "57P03: the database system is starting up")
 		select {
 		case <-deadline:
 			t.Fatal("the server never starts up")
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-	return address, said, func(text string) string {
+	query = func(text string) string {
 		client := exec.Command("psql", "-h", folder, "-p", portOf(address), "-U", "postgres", "-Atc", text)
 		out, err := client.CombinedOutput()
 		if err != nil {
@@ -222,17 +222,18 @@ func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(s
 		}
 		return strings.TrimSpace(string(out))
 	}
+	return address, said, query
 }
 
 func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
-	address, said, query := postgres(t)
+	address, said, query := startPostgres(t)
 	query("create user trusted")
 	check := func(spec Spec, outcome Outcome, reason Reason, detail string) {
 		t.Helper()
-		want(t, probe(t, spec, address, patient), outcome, reason, detail)
+		expect(t, spec, address, outcome, reason, detail)
 	}
 	const refusal = "no pg_hba.conf entry"
-	logged := said.after(t, refusal, func() {
+	logged := said.during(t, refusal, func() {
 		for range 10 {
 			check(PostgreSQL{User: "postgres"}, Pass, ReasonAnswered, "the server asks for a password")
 			check(PostgreSQL{}, Pass, ReasonAnswered, "the server asks for a password")
@@ -268,8 +269,9 @@ func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
 // PgBouncer refuses everything with the same error code.
 func TestPostgreSQLAgainstPgBouncer(t *testing.T) {
 	address := freePort(t)
-	users := file(t, "users", `"known" ""`+"\n")
-	settings := filepath.Join(filepath.Dir(users), "pgbouncer.ini")
+	users := writeFile(t, "users", `"known" ""`+"\n")
+	folder := filepath.Dir(users)
+	settings := filepath.Join(folder, "pgbouncer.ini")
 	text := fmt.Sprintf(`[databases]
 app = host=127.0.0.1 port=1
 [pgbouncer]
@@ -279,16 +281,14 @@ unix_socket_dir =
 auth_type = trust
 auth_file = %s
 `, portOf(address), users)
-	// PgBouncer refuses to run as root.
-	writeErr := os.WriteFile(settings, []byte(text), 0o644)
-	chmodErr := os.Chmod(filepath.Dir(filepath.Dir(users)), 0o755)
-	if err := errors.Join(writeErr, chmodErr); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, os.WriteFile(settings, []byte(text), 0o644))
+	// PgBouncer refuses to run as root, so its user must be able to reach the folder.
+	testenv.Must(t, os.Chmod(filepath.Dir(folder), 0o755))
 	serve(t, address, "pgbouncer", "--user=nobody", settings)
 	check := func(spec PostgreSQL, reason Reason, outcome Outcome, detail string) {
 		t.Helper()
-		want(t, probe(t, spec, address, 5*time.Second), outcome, reason, detail)
+		got := probe(t, spec, address, 5*time.Second)
+		wantResult(t, got, outcome, reason, detail)
 	}
 	check(PostgreSQL{}, ReasonLogin, Pass, `error 08P01: "trust" authentication failed`)
 	check(PostgreSQL{User: "known", Database: "absent"}, ReasonLogin, Pass, "error 08P01: no such database")

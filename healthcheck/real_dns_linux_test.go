@@ -8,7 +8,7 @@ import (
 )
 
 func TestDNSAgainstUnbound(t *testing.T) {
-	address := unbound(t)
+	address := startUnbound(t)
 	for _, tcp := range []bool{false, true} {
 		spec := DNS{Name: "www.haldir.example", Record: "A", Expect: []string{"192.0.2.7"}, TCP: tcp}
 		expect(t, spec, address, Pass, ReasonAnswered, "")
@@ -20,14 +20,14 @@ func TestDNSAgainstUnbound(t *testing.T) {
 
 // The answer is too long for a datagram.
 func TestDNSRepeatsTruncatedQueryOverTCP(t *testing.T) {
-	address := unbound(t)
+	address := startUnbound(t)
 	last := "7" + strings.Repeat("x", 100)
 	present := DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{last}}
 	expect(t, present, address, Pass, ReasonAnswered, "")
 	absent := DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{"8"}}
 	expect(t, absent, address, Fail, ReasonUnexpected, "8 is not among")
 	// If TCP is refused, the truncated answer still counts.
-	udp := answer(t, func(query []byte) [][]byte {
+	udp := serveUDP(t, func(query []byte) [][]byte {
 		query[2] |= 0x82 // a truncated answer
 		return [][]byte{query}
 	})
@@ -35,13 +35,13 @@ func TestDNSRepeatsTruncatedQueryOverTCP(t *testing.T) {
 	expect(t, anyText, udp, Pass, ReasonAnswered, "the query over TCP failed: connection refused")
 }
 
-func unbound(t *testing.T) netip.AddrPort {
+func startUnbound(t *testing.T) netip.AddrPort {
 	address := freePort(t)
 	long := ""
 	for i := range 8 {
 		long += fmt.Sprintf("  local-data: 'long.haldir.example. TXT \"%d%s\"'\n", i, strings.Repeat("x", 100))
 	}
-	config := file(t, "unbound.conf", `server:
+	config := writeFile(t, "unbound.conf", `server:
   interface: 127.0.0.1@`+portOf(address)+`
   do-daemonize: no
   use-syslog: no

@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// program returns the path of a server from Debian. Tests with such a server are long.
-func program(t *testing.T, name string) string {
+// requireProgram returns the path of a server from Debian. Tests with such a server are long.
+func requireProgram(t *testing.T, name string) string {
 	t.Helper()
 	testenv.Long(t)
 	return testenv.Program(t, name, name)
@@ -31,27 +31,27 @@ type journal struct {
 	text bytes.Buffer
 }
 
-func (l *journal) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
+func (j *journal) Write(b []byte) (int, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.text.Write(b)
 }
 
-func (l *journal) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
+func (j *journal) String() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.text.String()
 }
 
-// after returns the server's output while f runs, up to a line that contains marker. The end of f must
+// during returns the server's output while f runs, up to a line that contains marker. The end of f must
 // cause that line.
-func (l *journal) after(t *testing.T, marker string, f func()) string {
+func (j *journal) during(t *testing.T, marker string, f func()) string {
 	t.Helper()
-	before := len(l.String())
+	before := len(j.String())
 	f()
 	deadline := time.After(20 * time.Second)
 	for {
-		output := l.String()[before:]
+		output := j.String()[before:]
 		if said, _, found := strings.Cut(output, marker); found {
 			markerLineStart := strings.LastIndexByte(said, '\n') + 1
 			return said[:markerLineStart]
@@ -69,7 +69,7 @@ func (l *journal) after(t *testing.T, marker string, f func()) string {
 func serve(t *testing.T, address netip.AddrPort, name string, args ...string) *journal {
 	t.Helper()
 	output := &journal{}
-	cmd := exec.Command(program(t, name), args...)
+	cmd := exec.Command(requireProgram(t, name), args...)
 	cmd.Stdout = output
 	cmd.Stderr = output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -101,7 +101,7 @@ func serve(t *testing.T, address netip.AddrPort, name string, args ...string) *j
 		}
 		select {
 		case err := <-ended:
-			ended <- err
+			ended <- err // the cleanup waits for it
 			t.Fatalf("%s ended: %v", name, err)
 		case <-deadline:
 			t.Fatalf("%s does not listen at %s", name, address)
@@ -120,7 +120,7 @@ func freePort(t *testing.T) netip.AddrPort {
 
 func portOf(address netip.AddrPort) string { return strconv.Itoa(int(address.Port())) }
 
-func file(t *testing.T, name, text string) string {
+func writeFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
@@ -137,7 +137,7 @@ func TestHTTPAgainstNginx(t *testing.T) {
 	server, ca := certificate(t, now.Add(-time.Hour), now.Add(30*24*time.Hour), "www.example")
 	folder := t.TempDir()
 	writePair(t, folder, server)
-	config := file(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; error_log stderr; pid %[1]s/pid;
+	text := fmt.Sprintf(`daemon off; master_process off; error_log stderr; pid %[1]s/pid;
 events {}
 http {
   access_log off;
@@ -149,7 +149,8 @@ http {
     location / { return 503; }
   }
 }
-`, folder, plain, secure))
+`, folder, plain, secure)
+	config := writeFile(t, "nginx.conf", text)
 	serve(t, secure, "nginx", "-e", "stderr", "-p", folder, "-c", config)
 	healthz := func(proto string) HTTP {
 		return HTTP{
@@ -158,7 +159,7 @@ http {
 			Expect: HTTPExpect{Body: "well", Headers: map[string]string{"X-Proto": proto}},
 		}
 	}
-	trust := TLS{CA: authority(t, ca), ExpiryWarning: Span(time.Hour)}
+	trust := TLS{CA: writeCA(t, ca), ExpiryWarning: Span(time.Hour)}
 	expect(t, healthz("HTTP/1.1"), plain, Pass, ReasonAnswered, "status 200")
 	expect(t, HTTPS{HTTP: healthz("HTTP/1.1"), TLS: trust}, secure, Pass, ReasonAnswered, "status 200")
 	overHTTP2 := HTTPS{HTTP: healthz("HTTP/2.0"), TLS: trust, HTTP2: true}

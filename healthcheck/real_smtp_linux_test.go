@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// postfix runs a server with these services, in the format of master.cf. {address} in them is replaced by
+// startPostfix runs a server with these services, in the format of master.cf. {address} in them is replaced by
 // the server's address.
-func postfix(t *testing.T, services, settings string) (address netip.AddrPort, ca *x509.Certificate) {
-	program(t, "postfix")
+func startPostfix(t *testing.T, services, settings string) (address netip.AddrPort, ca *x509.Certificate) {
+	requireProgram(t, "postfix")
 	address = freePort(t)
 	folder := t.TempDir()
 	now := time.Now()
@@ -33,9 +33,8 @@ func postfix(t *testing.T, services, settings string) (address netip.AddrPort, c
 			t.Fatal(err)
 		}
 	}
-	prepare(t, "chown", "postfix", data)
-	files := map[string]string{
-		"main.cf": fmt.Sprintf(`compatibility_level = 3.6
+	runProgram(t, "chown", "postfix", data)
+	commonSettings := fmt.Sprintf(`compatibility_level = 3.6
 queue_directory = %s
 data_directory = %s
 myhostname = mail.example
@@ -45,15 +44,19 @@ maillog_file = /dev/stdout
 smtpd_tls_security_level = may
 smtpd_tls_cert_file = %[3]s/cert.pem
 smtpd_tls_key_file = %[3]s/key.pem
-`, queue, data, folder) + settings,
-		"master.cf": strings.ReplaceAll(services, "{address}", address.String()) + `
+`, queue, data, folder)
+	const commonServices = `
 cleanup unix n - n - 0 cleanup
 rewrite unix - - n - - trivial-rewrite
 tlsmgr unix - - n 1000? 1 tlsmgr
 anvil unix - - n - 1 anvil
 proxymap unix - - n - - proxymap
 postlog unix-dgram n - n - 1 postlogd
-`,
+`
+	services = strings.ReplaceAll(services, "{address}", address.String())
+	files := map[string]string{
+		"main.cf":   commonSettings + settings,
+		"master.cf": services + commonServices,
 	}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644); err != nil {
@@ -62,14 +65,14 @@ postlog unix-dgram n - n - 1 postlogd
 	}
 	serve(t, address, "postfix", "-c", folder, "start-fg")
 	// Postfix leaves the process group of the test, so stop it with its own command.
-	t.Cleanup(func() { prepare(t, "postfix", "-c", folder, "abort") })
+	t.Cleanup(func() { runProgram(t, "postfix", "-c", folder, "abort") })
 	return address, ca
 }
 
 func TestSMTPAgainstPostfix(t *testing.T) {
-	address, ca := postfix(t, "{address} inet n - n - - smtpd", "")
+	address, ca := startPostfix(t, "{address} inet n - n - - smtpd", "")
 	expect(t, SMTP{}, address, Pass, ReasonAnswered, "")
-	trust := TLS{CA: authority(t, ca), SNI: "mail.example", ExpiryWarning: Span(time.Hour)}
+	trust := TLS{CA: writeCA(t, ca), SNI: "mail.example", ExpiryWarning: Span(time.Hour)}
 	expect(t, SMTP{StartTLS: true, TLS: trust}, address, Pass, ReasonAnswered, "")
 	expect(t, SMTP{StartTLS: true}, address, Fail, ReasonCertificate, "")
 }
@@ -82,12 +85,13 @@ func TestAnMXBehindPostscreenPasses(t *testing.T) {
 	const settings = "postscreen_access_list =\n" +
 		"postscreen_greet_action = enforce\n" +
 		"postscreen_greet_wait = 8s\n"
-	address, _ := postfix(t, services, settings)
-	want(t, probe(t, SMTP{}, address, 5*time.Second), Pass, ReasonAnswered, "delays unknown clients")
+	address, _ := startPostfix(t, services, settings)
+	first := probe(t, SMTP{}, address, 5*time.Second)
+	wantResult(t, first, Pass, ReasonAnswered, "delays unknown clients")
 	deadline := time.After(time.Minute)
 	for {
 		r := probe(t, SMTP{}, address, 5*time.Second)
-		want(t, r, Pass, ReasonAnswered, "")
+		wantResult(t, r, Pass, ReasonAnswered, "")
 		if !r.Warning {
 			return
 		}

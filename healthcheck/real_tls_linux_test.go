@@ -15,10 +15,10 @@ import (
 
 // The server has a certificate with a negative serial number, and supports only RSA key exchange.
 func TestTLSOfAnOldServer(t *testing.T) {
-	program(t, "nginx")
+	requireProgram(t, "nginx")
 	address := freePort(t)
 	folder := t.TempDir()
-	prepare(t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=old", "-set_serial", "-5",
+	runProgram(t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=old", "-set_serial", "-5",
 		"-keyout", folder+"/key.pem", "-out", folder+"/cert.pem")
 	config := fmt.Sprintf(`daemon off; master_process off; error_log stderr; pid %[1]s/pid;
 events {}
@@ -31,13 +31,13 @@ http {
   }
 }
 `, folder, address)
-	serve(t, address, "nginx", "-e", "stderr", "-p", folder, "-c", file(t, "nginx.conf", config))
+	serve(t, address, "nginx", "-e", "stderr", "-p", folder, "-c", writeFile(t, "nginx.conf", config))
 	expect(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, address, Pass, ReasonConnected, "")
 }
 
 // HAProxy logs each connection, and how it ended.
 func TestHAProxyLogsNoErrorOfAGoodCheck(t *testing.T) {
-	program(t, "haproxy")
+	requireProgram(t, "haproxy")
 	now := time.Now()
 	pair, _ := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), "www.example")
 	folder := t.TempDir()
@@ -52,8 +52,8 @@ func TestHAProxyLogsNoErrorOfAGoodCheck(t *testing.T) {
 	}
 	secure := freePort(t)
 	plain := freePort(t)
-	pairFile := file(t, "pair.pem", string(both))
-	backend := hostile(t, silent)
+	pairFile := writeFile(t, "pair.pem", string(both))
+	backend := serveTCP(t, silent)
 	config := fmt.Sprintf(`global
   log stdout format raw local0
 defaults
@@ -74,8 +74,8 @@ frontend plain
 backend nobody
   server one %s
 `, secure, pairFile, plain, backend)
-	said := serve(t, secure, "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
-	text := said.after(t, "/marker", func() {
+	said := serve(t, secure, "haproxy", "-db", "-f", writeFile(t, "haproxy.cfg", config))
+	text := said.during(t, "/marker", func() {
 		for range 10 {
 			for _, address := range []netip.AddrPort{secure, plain} {
 				expect(t, TCP{}, address, Pass, ReasonConnected, "")

@@ -10,7 +10,8 @@ import (
 
 func TestReviewedFailureChangesNoStatus(t *testing.T) {
 	verdicts := make(chan Verdict, 1)
-	r := NewRunner(func(v Verdict) { verdicts <- v }, slog.New(slog.DiscardHandler))
+	sink := func(v Verdict) { verdicts <- v }
+	r := NewRunner(sink, slog.New(slog.DiscardHandler))
 	fails := func(context.Context, time.Time, Target) Result { return failure(ReasonTimeout, "") }
 	build := func(Options) (Checker, error) { return fails, nil }
 	r.Extend(map[string]func(Options) (Checker, error){"fails": build})
@@ -30,7 +31,8 @@ func TestReviewedFailureChangesNoStatus(t *testing.T) {
 		Rise:    1,
 		Fall:    1,
 	}
-	r.Set([]Target{target}, map[string]Verdict{"a": {ID: "a", Status: Up}})
+	known := map[string]Verdict{"a": {ID: "a", Status: Up}}
+	r.Set([]Target{target}, known)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go func() {

@@ -124,7 +124,8 @@ func (r *Runner) Set(targets []Target, known map[string]Verdict) {
 	next := &assignment{targets: slices.Clone(targets), known: maps.Clone(known)}
 	r.mu.Lock()
 	// If the loop has not taken the previous Set yet, keep its known verdicts.
-	if earlier := r.pending; earlier != nil && earlier.known != nil {
+	earlier := r.pending
+	if earlier != nil && earlier.known != nil {
 		maps.Copy(earlier.known, next.known)
 		next.known = earlier.known
 	}
@@ -201,7 +202,8 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.collectConnects(sched)
 		r.connect.wake()
 
-		if next, ok := r.flushDigest(sched, time.Now()); ok {
+		next, scheduled := r.flushDigest(sched, time.Now())
+		if scheduled {
 			timer.Reset(time.Until(next))
 		} else {
 			timer.Stop()
@@ -228,20 +230,20 @@ func (r *Runner) Run(ctx context.Context) error {
 // flushDigest sends a digest if one is due. It returns when the loop has something to do next, and false if nothing
 // is scheduled.
 func (r *Runner) flushDigest(sched *scheduler, now time.Time) (time.Time, bool) {
-	next, ok := sched.deadline()
+	next, scheduled := sched.deadline()
 	if len(sched.confirmed) == 0 {
-		return next, ok
+		return next, scheduled
 	}
 	due := r.flushed.Add(refreshEvery)
 	if due.After(now) {
-		if !ok || due.Before(next) {
+		if !scheduled || due.Before(next) {
 			next = due
 		}
 		return next, true
 	}
 	r.flushed = now
 	r.digests(sched.digest())
-	return next, ok
+	return next, scheduled
 }
 
 // applySet passes the targets of the last Set to the scheduler, and publishes the verdicts of invalid ones.
@@ -295,8 +297,9 @@ func (r *Runner) start(ctx context.Context, sched *scheduler, e *entry, stopped 
 		defer cancel()
 		begun := time.Now()
 		result := r.runCheck(ctx, begun, check, target)
+		rep := report{entry: e, run: run, result: result, took: time.Since(begun)}
 		select {
-		case r.results <- report{entry: e, run: run, result: result, took: time.Since(begun)}:
+		case r.results <- rep:
 		case <-stopped:
 		}
 	}()
@@ -304,19 +307,24 @@ func (r *Runner) start(ctx context.Context, sched *scheduler, e *entry, stopped 
 
 // startLight starts the check of e in the connector.
 func (r *Runner) startLight(sched *scheduler, e *entry) {
-	var err error
-	if r.connect == nil {
-		r.connect, err = newConnector()
-	}
-	if err == nil {
-		err = r.connect.begin(time.Now(), e)
-	}
-	if err != nil {
+	if err := r.beginConnect(e); err != nil {
 		verdicts := sched.finish(time.Now(), e, e.run, connectResult(err), 0)
 		r.publish(verdicts)
 		return
 	}
 	e.cancel = func() { r.connect.end(e) }
+}
+
+// beginConnect starts the connection of e. It creates the connector if there is none yet.
+func (r *Runner) beginConnect(e *entry) error {
+	if r.connect == nil {
+		c, err := newConnector()
+		if err != nil {
+			return err
+		}
+		r.connect = c
+	}
+	return r.connect.begin(time.Now(), e)
 }
 
 // collectConnects records the results of the connector's checks that have ended.

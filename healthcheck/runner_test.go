@@ -26,13 +26,15 @@ type harness struct {
 	given []Verdict // guarded by mu
 }
 
-func run(t *testing.T, check Checker) *harness {
+func startRunner(t *testing.T, check Checker) *harness {
 	h := &harness{}
-	h.Runner = NewRunner(func(v Verdict) {
+	sink := func(v Verdict) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.given = append(h.given, v)
-	}, slog.New(slog.NewTextHandler(&h.log, nil)))
+	}
+	log := slog.New(slog.NewTextHandler(&h.log, nil))
+	h.Runner = NewRunner(sink, log)
 	h.prepare = func(Target) (Checker, error) { return check, nil }
 	h.isLight = func(Target) bool { return false }
 	ctx, cancel := context.WithCancel(t.Context())
@@ -61,7 +63,7 @@ func (h *harness) lastVerdict() Verdict {
 	return all[len(all)-1]
 }
 
-func (h *harness) await(d time.Duration) {
+func (h *harness) advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -72,7 +74,7 @@ func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 		var mu sync.Mutex
 		var starts []time.Duration
 		begun := time.Now()
-		h := run(t, func(context.Context, time.Time, Target) Result {
+		h := startRunner(t, func(context.Context, time.Time, Target) Result {
 			mu.Lock()
 			defer mu.Unlock()
 			starts = append(starts, time.Since(begun))
@@ -80,14 +82,15 @@ func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 		})
 		var targets []Target
 		for i := range count {
-			targets = append(targets, target(fmt.Sprintf("192.0.2.1:%d", i)))
+			id := fmt.Sprintf("192.0.2.1:%d", i)
+			targets = append(targets, target(id))
 		}
 		h.Set(targets, nil)
-		h.await(every + firstWithin)
+		h.advance(every + firstWithin)
 		h.stop()
 
 		first := 0
-		var seconds [11]int
+		var seconds [11]int // the number of checks that start in each second
 		for _, s := range starts {
 			if s < firstWithin {
 				first++
@@ -110,13 +113,13 @@ func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 func TestRunnerKeepsItsPhaseThroughEqualSets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starts atomic.Int32
-		h := run(t, func(context.Context, time.Time, Target) Result {
+		h := startRunner(t, func(context.Context, time.Time, Target) Result {
 			starts.Add(1)
 			return pass
 		})
 		for range 100 {
 			h.Set([]Target{target("a")}, nil)
-			h.await(time.Second)
+			h.advance(time.Second)
 		}
 		h.stop()
 		if n := starts.Load(); n < 10 || n > 12 {
@@ -177,7 +180,7 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 		hang := make(chan struct{})
 		defer close(hang)
 		var others atomic.Int32
-		h := run(t, func(_ context.Context, _ time.Time, t Target) Result {
+		h := startRunner(t, func(_ context.Context, _ time.Time, t Target) Result {
 			if t.ID == "deaf" {
 				<-hang // ignores its context
 				return pass
@@ -187,7 +190,7 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 		})
 		deaf := target("deaf", func(t *Target) { t.Fall = 1 })
 		h.Set([]Target{deaf, target("other")}, nil)
-		h.await(firstWithin + time.Second + abandonAfter)
+		h.advance(firstWithin + time.Second + abandonAfter)
 		var got Verdict
 		for _, v := range h.verdicts() {
 			if v.ID == "deaf" {
@@ -197,11 +200,12 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 		if got.Status != Down || got.Reason != ReasonTimeout {
 			t.Errorf("verdict = %+v, want down by timeout", got)
 		}
-		h.await(100 * time.Second)
+		h.advance(100 * time.Second)
 		if n := others.Load(); n < 10 {
 			t.Errorf("the other target was checked %d times in 100 s, want 11", n)
 		}
-		if took := h.stop(); took > abandonAfter {
+		took := h.stop()
+		if took > abandonAfter {
 			t.Errorf("Run took %s to end", took)
 		}
 	})
@@ -210,14 +214,15 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 func TestRunEndsTheChecksInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Int32
-		h := run(t, func(ctx context.Context, _ time.Time, _ Target) Result {
+		h := startRunner(t, func(ctx context.Context, _ time.Time, _ Target) Result {
 			<-ctx.Done()
 			ended.Add(1)
 			return refuse
 		})
 		h.Set([]Target{target("a"), target("b")}, nil)
-		h.await(firstWithin)
-		if took := h.stop(); took != 0 {
+		h.advance(firstWithin)
+		took := h.stop()
+		if took != 0 {
 			t.Errorf("Run took %s to end", took)
 		}
 		if n := ended.Load(); n != 2 {
@@ -233,7 +238,7 @@ func TestRunDoesNotWaitForChecksThatIgnoreCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // synctest fails the test if a goroutine remains
 		hang := make(chan struct{})
 		defer close(hang)
-		h := run(t, func(context.Context, time.Time, Target) Result {
+		h := startRunner(t, func(context.Context, time.Time, Target) Result {
 			<-hang
 			return pass
 		})
@@ -242,8 +247,9 @@ func TestRunDoesNotWaitForChecksThatIgnoreCancel(t *testing.T) {
 			targets = append(targets, target(fmt.Sprint(i)))
 		}
 		h.Set(targets, nil)
-		h.await(firstWithin)
-		if took := h.stop(); took != abandonAfter {
+		h.advance(firstWithin)
+		took := h.stop()
+		if took != abandonAfter {
 			t.Errorf("Run took %s to end, want %s", took, abandonAfter)
 		}
 		if want := "did not end in time"; !strings.Contains(h.log.String(), want) {
@@ -254,14 +260,14 @@ func TestRunDoesNotWaitForChecksThatIgnoreCancel(t *testing.T) {
 
 func TestPanickingCheckerDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := run(t, func(_ context.Context, _ time.Time, t Target) Result {
+		h := startRunner(t, func(_ context.Context, _ time.Time, t Target) Result {
 			if t.ID == "bad" {
 				panic("index out of range")
 			}
 			return pass
 		})
 		h.Set([]Target{target("bad"), target("good")}, nil)
-		h.await(firstWithin)
+		h.advance(firstWithin)
 		got, err := h.Snapshot(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -317,7 +323,7 @@ func TestRunnerLogsAWarningOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		result := Result{Outcome: Pass, Reason: ReasonExpires, Detail: "in 9h", Warning: true}
-		h := run(t, func(context.Context, time.Time, Target) Result {
+		h := startRunner(t, func(context.Context, time.Time, Target) Result {
 			mu.Lock()
 			defer mu.Unlock()
 			return result
@@ -326,10 +332,10 @@ func TestRunnerLogsAWarningOnce(t *testing.T) {
 			mu.Lock()
 			result = r
 			mu.Unlock()
-			h.await(time.Minute)
+			h.advance(time.Minute)
 		}
 		h.Set([]Target{target("a")}, nil)
-		h.await(time.Minute)
+		h.advance(time.Minute)
 		become(Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: "no such file"})
 		become(pass)
 		if last := h.lastVerdict(); last.Warning || last.Status != Up {

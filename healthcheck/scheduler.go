@@ -115,21 +115,22 @@ func (s *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 		}
 
 		check, err := s.prepare(t)
-		switch {
-		case e == nil:
-			e = s.add(now, t, check, err, known[t.ID], len(targets))
-		case !sameSubject(e.target, t), e.state == refused, err != nil:
-			s.remove(e)
-			e = s.add(now, t, check, err, Verdict{}, len(targets))
-		default:
-			e.check = check
-			e.light = s.isLight(t) && !t.Leader
-			s.retime(now, e, t)
-		}
-		if e.state == refused {
-			e.published = now
+		if err != nil {
+			e = s.newEntry(now, t, known)
+			e.refuse(now, err)
 			out = append(out, e.verdict)
+			continue
 		}
+
+		keepsState := e != nil && e.state != refused && sameSubject(e.target, t)
+		if keepsState {
+			s.retime(now, e, t)
+		} else {
+			e = s.newEntry(now, t, known)
+			s.timers.Set(e, firstCheck(now, t, len(targets)))
+		}
+		e.check = check
+		e.light = s.isLight(t) && !t.Leader
 	}
 
 	for id, e := range s.entries {
@@ -145,28 +146,31 @@ func sameSubject(old, t Target) bool {
 	return old.Type == t.Type && old.Address == t.Address && old.Real == t.Real
 }
 
-// add adds a new target; count is the total number of targets. If err is not nil, it explains why the target has no
-// checker, and the target is refused.
-func (s *scheduler) add(now time.Time, t Target, check Checker, err error, known Verdict, count int) *entry {
-	light := s.isLight(t) && !t.Leader
-	e := &entry{target: t, check: check, light: light, state: idle}
+// newEntry adds an entry for t, without a checker or a schedule. If it replaces an entry with the same ID, it starts as
+// unknown. Otherwise it starts with its known verdict, if there is one.
+func (s *scheduler) newEntry(now time.Time, t Target, known map[string]Verdict) *entry {
+	e := &entry{target: t, state: idle}
 	e.verdict = Verdict{ID: t.ID, Status: Unknown, Since: now}
-	if known.Status.normalized() != Unknown {
-		e.verdict = known
+	beforeRestart := known[t.ID]
+	if old := s.entries[t.ID]; old != nil {
+		s.remove(old)
+	} else if beforeRestart.Status.normalized() != Unknown {
+		e.verdict = beforeRestart
 		e.verdict.ID = t.ID
 		e.verdict.Known = true
-		e.verdict.Rising = max(0, known.Rising)
-		e.verdict.Falling = max(0, known.Falling)
+		e.verdict.Rising = max(0, beforeRestart.Rising)
+		e.verdict.Falling = max(0, beforeRestart.Falling)
 	}
 	s.entries[t.ID] = e
-	if err != nil {
-		e.state = refused
-		e.verdict.Reason = ReasonInvalid
-		e.verdict.Detail = err.Error()
-		return e
-	}
-	s.timers.Set(e, firstCheck(now, t, count))
 	return e
+}
+
+// refuse marks the target as invalid because of err. The caller must publish the verdict.
+func (e *entry) refuse(now time.Time, err error) {
+	e.state = refused
+	e.verdict.Reason = ReasonInvalid
+	e.verdict.Detail = err.Error()
+	e.published = now
 }
 
 // retime changes the timing, thresholds or options of an entry, and keeps its verdict.
@@ -175,7 +179,8 @@ func (s *scheduler) retime(now time.Time, e *entry, t Target) {
 	e.target = t
 	every := e.interval(now)
 	if e.state == idle && every != before {
-		s.timers.Set(e, nextCheck(s.base, now, t.ID, every, s.random))
+		next := nextCheck(s.base, now, t.ID, every, s.random)
+		s.timers.Set(e, next)
 	}
 }
 
@@ -201,7 +206,7 @@ func (e *entry) end() {
 // advance handles everything that is due at now. It returns the entries whose checks have to be
 // started, and the verdicts to publish.
 func (s *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
-	for len(s.timers) > 0 && !s.timers[0].Due.After(now) {
+	for s.anyDue(now) {
 		e := s.timers[0].Item
 		s.timers.Remove(e)
 		switch {
@@ -239,6 +244,12 @@ func (s *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
 		start = append(start, e)
 	}
 	return start, out
+}
+
+// anyDue reports whether a timer has expired at now.
+func (s *scheduler) anyDue(now time.Time) bool {
+	first, scheduled := s.deadline()
+	return scheduled && !first.After(now)
 }
 
 // overdueResult returns the result of a check that did not return in time. If the check only reads this host, the delay
@@ -388,7 +399,8 @@ func (s *scheduler) schedule(now time.Time, e *entry) {
 	e.state = idle
 	every := e.interval(now)
 	if !e.doubtful() {
-		s.timers.Set(e, nextCheck(s.base, now, e.target.ID, every, s.random))
+		next := nextCheck(s.base, now, e.target.ID, every, s.random)
+		s.timers.Set(e, next)
 		return
 	}
 	// The interval counts from the start of the last check, so that the time to a new status does

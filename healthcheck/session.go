@@ -49,7 +49,7 @@ func (s *session) Close() error {
 			if s.secure != nil {
 				_ = s.secure.CloseWrite()
 			}
-			if s.CloseWrite() == nil {
+			if err := s.CloseWrite(); err == nil {
 				s.drain()
 			}
 		})

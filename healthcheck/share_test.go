@@ -35,22 +35,22 @@ func TestShareOfAWeight(t *testing.T) {
 }
 
 func TestShareIsKeptOverAFailureAndGivenOutAtOnce(t *testing.T) {
-	b := newTable(t, 10)
-	b.assign(target("a", func(t *Target) { t.Every = 100 * time.Millisecond }))
+	sim := newSimulation(t, 10)
+	sim.assign(target("a", func(t *Target) { t.Every = 100 * time.Millisecond }))
 	asks := func(percent int) Result {
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Share: Percent(percent)}
 	}
 	for _, percent := range []int{50, 0, 75} { // changes are reported even within a second
-		got := b.check("a", asks(percent))
+		got := sim.check("a", asks(percent))
 		if len(got) != 1 || got[0].Share != Percent(percent) {
 			t.Fatalf("given out: %+v, want a share of %d percent", got, percent)
 		}
 	}
-	b.check("a", refuse)
-	if got := b.verdicts()[0]; got.Share != Percent(75) || got.Status != Up {
+	sim.check("a", refuse)
+	if got := sim.verdicts()[0]; got.Share != Percent(75) || got.Status != Up {
 		t.Errorf("after one failure of three: %+v, want up with 75 percent still", got)
 	}
-	if got := b.checkReported("a", pass); got.Share.Asked {
+	if got := sim.checkReported("a", pass); got.Share.Asked {
 		t.Errorf("given out: %+v, want no share", got)
 	}
 }

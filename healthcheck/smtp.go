@@ -35,7 +35,8 @@ func (s SMTP) checker() (Checker, error) {
 	if !isHost(s.Helo) {
 		return nil, fmt.Errorf("helo %q: not a host name", shorten(s.Helo))
 	}
-	if !s.StartTLS && s.TLS != (TLS{}) {
+	hasTLSOptions := s.TLS != TLS{}
+	if hasTLSOptions && !s.StartTLS {
 		return nil, errors.New("TLS options without starttls")
 	}
 	client, err := s.TLS.client("")
@@ -47,7 +48,10 @@ func (s SMTP) checker() (Checker, error) {
 		switch {
 		case r.Outcome != Pass || r.Warning: // the dialogue does not continue, see begin
 		case s.StartTLS:
-			r = s.checkStartTLS(ctx, now, t, conn, talk, client)
+			r = s.checkStartTLS(ctx, t, conn, talk, client)
+			if r.Outcome == Pass {
+				r = client.checkExpiry(now, conn.secure.ConnectionState(), r)
+			}
 		default:
 			talk.quit()
 		}
@@ -117,10 +121,8 @@ func (s SMTP) ehlo(talk *dialogue) Result {
 	return r
 }
 
-// checkStartTLS switches the dialogue to TLS, repeats EHLO, and checks when the certificate expires.
-func (s SMTP) checkStartTLS(
-	ctx context.Context, now time.Time, t Target, conn *session, talk *dialogue, client *tlsClient,
-) Result {
+// checkStartTLS switches the dialogue to TLS, repeats EHLO, and quits.
+func (s SMTP) checkStartTLS(ctx context.Context, t Target, conn *session, talk *dialogue, client *tlsClient) Result {
 	if _, r := talk.ask("STARTTLS", smtpReady); r.Outcome != Pass {
 		return r
 	}
@@ -138,8 +140,7 @@ func (s SMTP) checkStartTLS(
 		return r
 	}
 	talk.quit()
-	answered := Result{Outcome: Pass, Reason: ReasonAnswered}
-	return client.checkExpiry(now, conn.secure.ConnectionState(), answered)
+	return Result{Outcome: Pass, Reason: ReasonAnswered}
 }
 
 // dialogue sends lines and reads replies with a code.
@@ -199,18 +200,18 @@ func (d *dialogue) send(line string) Result {
 // expect reads a reply, which must have the given code, and returns its text without the codes.
 func (d *dialogue) expect(code int, awaited string) (string, Result) {
 	_, text, err := d.reader.ReadResponse(code)
-	other, isReply := errors.AsType[*textproto.Error](err)
-	malformed, isMalformed := errors.AsType[textproto.ProtocolError](err)
-	switch {
-	case err == nil:
+	if err == nil {
 		return text, Result{Outcome: Pass, Reason: ReasonAnswered}
-	case isReply:
+	}
+	if other, ok := errors.AsType[*textproto.Error](err); ok {
 		reply := fmt.Sprintf("%03d %s", other.Code, other.Msg)
 		return "", failure(ReasonUnexpected, shorten(reply))
-	case isMalformed:
+	}
+	if malformed, ok := errors.AsType[textproto.ProtocolError](err); ok {
 		return "", failure(ReasonMalformed, shorten(malformed.Error()))
 	}
-	return "", exchangeResult(cmp.Or(d.limit.err, err), awaited)
+	cause := cmp.Or(d.limit.err, err)
+	return "", exchangeResult(cause, awaited)
 }
 
 // ask sends a command and reads the reply like expect.

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// mail sends banner, and answers each line of the client with the entry of replies for its first word.
-// After STARTTLS it uses config.
-func mail(t *testing.T, banner string, replies map[string]string, config *tls.Config) (manner, *[]string) {
+// speaksSMTP sends banner, and answers each line of the client with the entry of replies for its first word.
+// After STARTTLS it uses config. The second result points to the lines that the client has sent.
+func speaksSMTP(t *testing.T, banner string, replies map[string]string, config *tls.Config) (manner, *[]string) {
 	var heard []string
-	return func(tcp *net.TCPConn) {
+	serve := func(tcp *net.TCPConn) {
 		var conn net.Conn = tcp
 		_, _ = io.WriteString(conn, banner)
 		lines := bufio.NewReader(conn)
@@ -37,7 +37,8 @@ func mail(t *testing.T, banner string, replies map[string]string, config *tls.Co
 				lines = bufio.NewReader(secure)
 			}
 		}
-	}, &heard
+	}
+	return serve, &heard
 }
 
 func TestSMTP(t *testing.T) {
@@ -54,7 +55,7 @@ func TestSMTP(t *testing.T) {
 	now := time.Now()
 	server, ca := certificate(t, now.Add(-time.Hour), now.Add(24*time.Hour), "127.0.0.1")
 	config := &tls.Config{Certificates: []tls.Certificate{server}}
-	trust := TLS{CA: authority(t, ca)}
+	trust := TLS{CA: writeCA(t, ca)}
 	tests := []struct {
 		name    string
 		banner  string
@@ -183,22 +184,23 @@ func TestSMTP(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			m, heard := mail(t, tt.banner, tt.replies, config)
+			m, heard := speaksSMTP(t, tt.banner, tt.replies, config)
 			ended := make(chan struct{})
-			address := hostile(t, func(conn *net.TCPConn) {
+			address := serveTCP(t, func(conn *net.TCPConn) {
 				defer close(ended)
 				m(conn)
 			})
-			result := probe(t, tt.spec, address, within(tt.reason))
-			want(t, result, tt.outcome, tt.reason, tt.detail)
+			result := probe(t, tt.spec, address, timeoutFor(tt.reason))
+			wantResult(t, result, tt.outcome, tt.reason, tt.detail)
 			<-ended
-			if got := strings.Join(*heard, ","); tt.heard != "" && got != tt.heard {
+			got := strings.Join(*heard, ",")
+			if tt.heard != "" && got != tt.heard {
 				t.Errorf("the server heard %s, want %s", got, tt.heard)
 			}
 		})
 	}
-	hostility(t, SMTP{})
-	endlessBanner := hostile(t, floods("", "220-a\r\n"))
+	testHostileServers(t, SMTP{})
+	endlessBanner := serveTCP(t, floods("", "220-a\r\n"))
 	expect(t, SMTP{}, endlessBanner, Fail, ReasonTooLong, "longer than")
 	invalid := []SMTP{
 		{Helo: "a b"},

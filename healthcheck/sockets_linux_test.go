@@ -26,11 +26,15 @@ func TestASocketConnectsAgainAfterAReset(t *testing.T) {
 		if err := c.begin(time.Now(), e); err != nil {
 			return e.socket, connectResult(err)
 		}
-		for ended := false; !ended; {
+		ended := false
+		for !ended {
 			c.wake()
 			<-c.ready()
 			c.woken()
-			c.each(func(_ *entry, _ time.Time, r Result) { out, ended = r, true })
+			c.each(func(_ *entry, _ time.Time, r Result) {
+				out = r
+				ended = true
+			})
 		}
 		return e.socket, out
 	}

@@ -9,10 +9,11 @@ import (
 
 func TestChecksComeFromTheirSource(t *testing.T) {
 	own := netip.MustParseAddr("192.0.2.1")
-	ownAddress(t, own)
+	addOwnAddress(t, own)
 	from := make(chan netip.Addr, 1)
 	server := listen(t, func(conn *net.TCPConn) {
-		from <- conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr()
+		client := conn.RemoteAddr().(*net.TCPAddr).AddrPort()
+		from <- client.Addr()
 		_, _ = conn.Write([]byte("+PONG\r\n"))
 		awaitClose(conn)
 		_ = conn.Close()
@@ -33,7 +34,7 @@ func TestChecksComeFromTheirSource(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := contextFor(t, target.Timeout)
+		ctx, cancel := timeoutContext(t, target.Timeout)
 		defer cancel()
 		return check(ctx, time.Now(), target)
 	}

@@ -56,7 +56,7 @@ func readyNow(epoll int, events []unix.EpollEvent) int {
 		switch errno {
 		case 0:
 			return int(n)
-		case unix.EINTR:
+		case unix.EINTR: // try again
 		default:
 			return 0
 		}

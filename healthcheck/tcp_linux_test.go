@@ -21,8 +21,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// segment adds an interface whose peer never answers, and returns the MAC address of the peer.
-func segment(t *testing.T) (link netlink.Link, far net.HardwareAddr) {
+// addSilentLink adds an interface whose peer never answers, and returns the MAC address of the peer.
+func addSilentLink(t *testing.T) (link netlink.Link, far net.HardwareAddr) {
 	t.Helper()
 	testenv.Root(t)
 	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "near"}, PeerName: "far"}
@@ -40,7 +40,7 @@ func segment(t *testing.T) (link netlink.Link, far net.HardwareAddr) {
 }
 
 func TestTCPTimesOutAtAServerThatDropsEverything(t *testing.T) {
-	link, far := segment(t)
+	link, far := addSilentLink(t)
 	err := netlink.NeighAdd(&netlink.Neigh{
 		LinkIndex:    link.Attrs().Index,
 		State:        netlink.NUD_PERMANENT,
@@ -59,7 +59,7 @@ func TestTCPTimesOutAtAServerThatDropsEverything(t *testing.T) {
 }
 
 func TestTCPUnreachableWithoutAnswerToARP(t *testing.T) {
-	segment(t)
+	addSilentLink(t)
 	if err := os.WriteFile("/proc/sys/net/ipv4/neigh/near/retrans_time_ms", []byte("20"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestTCPUnreachableWithoutAnswerToARP(t *testing.T) {
 }
 
 func TestTCPUnreachableWithoutARoute(t *testing.T) {
-	segment(t) // it has no default route
+	addSilentLink(t) // it has no default route
 	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "network is unreachable"}
 	got, _ := checkOnce(t, netip.MustParseAddrPort("203.0.113.1:80"), 30*time.Second)
 	if got != want {
@@ -113,8 +113,8 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 	checkOnce(t, address, testenv.Patience) // opens the descriptors that the runtime keeps
 	gcPercent := debug.SetGCPercent(-1)     // garbage collection would close leaked descriptors
 	defer debug.SetGCPercent(gcPercent)
-	open := descriptors(t)
-	waiting := timeWait(t, address)
+	open := countDescriptors(t)
+	waiting := countTimeWait(t, address)
 	for range 300 {
 		if got, _ := checkOnce(t, address, testenv.Patience); got.Outcome != Pass {
 			t.Fatalf("result = %+v, want a pass", got)
@@ -124,15 +124,15 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 		checkHandshake(ctx, time.Now(), Target{Address: address})
 	}
 	// The server's end of the last connection may still be open.
-	if now := descriptors(t); now > open+1 {
+	if now := countDescriptors(t); now > open+1 {
 		t.Errorf("%d descriptors are open, %d were before", now, open)
 	}
-	if n := timeWait(t, address); n > waiting {
+	if n := countTimeWait(t, address); n > waiting {
 		t.Errorf("%d sockets are in TIME_WAIT, %d were before", n, waiting)
 	}
 }
 
-func descriptors(t *testing.T) int {
+func countDescriptors(t *testing.T) int {
 	t.Helper()
 	list, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -141,8 +141,8 @@ func descriptors(t *testing.T) int {
 	return len(list)
 }
 
-// timeWait returns the number of connections to these servers in state TIME_WAIT.
-func timeWait(t *testing.T, servers ...netip.AddrPort) (count int) {
+// countTimeWait returns the number of connections to these servers in state TIME_WAIT.
+func countTimeWait(t *testing.T, servers ...netip.AddrPort) (count int) {
 	t.Helper()
 	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
@@ -163,9 +163,10 @@ func timeWait(t *testing.T, servers ...netip.AddrPort) (count int) {
 
 // The kernel completes the handshake, but the server program must not get a connection to accept.
 func TestServerProgramDoesNotSeeConnectCheck(t *testing.T) {
-	unseen(t, func(address netip.AddrPort) {
+	wantUnseen(t, func(address netip.AddrPort) {
 		verdicts := make(chan Verdict, 100)
-		runner := NewRunner(func(v Verdict) { verdicts <- v }, slog.New(slog.DiscardHandler))
+		sink := func(v Verdict) { verdicts <- v }
+		runner := NewRunner(sink, slog.New(slog.DiscardHandler))
 		light := target("light")
 		light.Address = address
 		runner.Set([]Target{light}, nil)
@@ -179,7 +180,7 @@ func TestServerProgramDoesNotSeeConnectCheck(t *testing.T) {
 		<-ended
 	})
 	for range 20 {
-		unseen(t, func(address netip.AddrPort) {
+		wantUnseen(t, func(address netip.AddrPort) {
 			if got, _ := checkOnce(t, address, testenv.Patience); got.Outcome != Pass {
 				t.Fatalf("result = %+v, want a pass", got)
 			}
@@ -187,16 +188,18 @@ func TestServerProgramDoesNotSeeConnectCheck(t *testing.T) {
 	}
 }
 
-// unseen fails the test if a server program gets a connection of check. The kernel holds back the end of the
+// wantUnseen fails the test if a server program gets a connection of check. The kernel holds back the end of the
 // handshake for only 200 ms, so a check that a busy machine delays is repeated.
-func unseen(t *testing.T, check func(netip.AddrPort)) {
+func wantUnseen(t *testing.T, check func(netip.AddrPort)) {
 	t.Helper()
 	testenv.Await(t, "a check without a delay", func() bool {
 		from, took := firstClient(t, check)
-		if from != "" && took < 100*time.Millisecond {
+		seen := from != ""
+		delayed := took >= 100*time.Millisecond
+		if seen && !delayed {
 			t.Fatalf("the server got a connection of a check, from %s", from)
 		}
-		return from == ""
+		return !seen
 	})
 }
 
@@ -229,8 +232,8 @@ func firstClient(t *testing.T, check func(netip.AddrPort)) (from string, took ti
 	return from, took
 }
 
-// ownAddress adds an address to this host until the test ends.
-func ownAddress(t *testing.T, address netip.Addr) {
+// addOwnAddress adds an address to this host until the test ends.
+func addOwnAddress(t *testing.T, address netip.Addr) {
 	t.Helper()
 	testenv.Root(t)
 	lo, err := netlink.LinkByName("lo")

@@ -143,8 +143,8 @@ func TestTCPExpectsAReply(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			expect(t, tt.spec, hostile(t, tt.manner), tt.outcome, tt.reason, tt.detail)
+			expect(t, tt.spec, serveTCP(t, tt.manner), tt.outcome, tt.reason, tt.detail)
 		})
 	}
-	hostility(t, ping)
+	testHostileServers(t, ping)
 }

@@ -27,8 +27,9 @@ func hasNUL(text string) bool { return strings.ContainsRune(text, 0) }
 
 // isHost reports whether text is a valid value for the Host header or the :authority pseudo-header.
 func isHost(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool {
+	isForbidden := func(r rune) bool {
 		visibleASCII := '!' <= r && r <= '~'
 		return !visibleASCII || strings.ContainsRune(`/?#@\"<>`, r)
-	})
+	}
+	return !strings.ContainsFunc(text, isForbidden)
 }

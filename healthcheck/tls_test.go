@@ -52,7 +52,7 @@ func certificate(t testing.TB, from, to time.Time, names ...string) (tls.Certifi
 
 // serveTLS starts a server that only completes TLS handshakes.
 func serveTLS(t testing.TB, config *tls.Config) netip.AddrPort {
-	return hostile(t, func(conn *net.TCPConn) {
+	return serveTCP(t, func(conn *net.TCPConn) {
 		secure := tls.Server(conn, config)
 		if err := secure.Handshake(); err == nil {
 			awaitClose(conn)
@@ -78,21 +78,21 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "its address",
 			server:  good,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, goodCA)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, goodCA)}},
 			outcome: Pass,
 			reason:  ReasonConnected,
 		},
 		{
 			name:    "its name",
 			server:  named,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, namedCA), SNI: "a.example"}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, namedCA), SNI: "a.example"}},
 			outcome: Pass,
 			reason:  ReasonConnected,
 		},
 		{
 			name:    "another name",
 			server:  named,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, namedCA), SNI: "b.example"}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, namedCA), SNI: "b.example"}},
 			outcome: Fail,
 			reason:  ReasonCertificate,
 			detail:  "not b.example",
@@ -100,7 +100,7 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "not its address",
 			server:  named,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, namedCA)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, namedCA)}},
 			outcome: Fail,
 			reason:  ReasonCertificate,
 			detail:  "127.0.0.1",
@@ -108,7 +108,7 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "unknown authority",
 			server:  good,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, namedCA)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, namedCA)}},
 			outcome: Fail,
 			reason:  ReasonCertificate,
 			detail:  "unknown authority",
@@ -131,7 +131,7 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "ended",
 			server:  ended,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, endedCA)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, endedCA)}},
 			outcome: Fail,
 			reason:  ReasonCertificate,
 			detail:  "expired",
@@ -139,7 +139,7 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "not yet valid",
 			server:  early,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, earlyCA)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, earlyCA)}},
 			outcome: Fail,
 			reason:  ReasonCertificate,
 			detail:  "not yet valid",
@@ -147,7 +147,7 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "warning",
 			server:  good,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(11 * day)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, goodCA), ExpiryWarning: Span(11 * day)}},
 			outcome: Pass,
 			reason:  ReasonExpires,
 			detail:  "in 2",
@@ -155,7 +155,7 @@ func TestTLSCertificates(t *testing.T) {
 		{
 			name:    "no warning yet",
 			server:  good,
-			spec:    TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(9 * day)}},
+			spec:    TLSHandshake{TLS: TLS{CA: writeCA(t, goodCA), ExpiryWarning: Span(9 * day)}},
 			outcome: Pass,
 			reason:  ReasonConnected,
 		},
@@ -163,7 +163,7 @@ func TestTLSCertificates(t *testing.T) {
 			name:   "failure",
 			server: good,
 			spec: TLSHandshake{TLS: TLS{
-				CA:            authority(t, goodCA),
+				CA:            writeCA(t, goodCA),
 				ExpiryWarning: Span(12 * day),
 				ExpiryFailure: Span(11 * day),
 			}},
@@ -207,7 +207,7 @@ func TestTLSCertificates(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{tt.server}})
-			want(t, probe(t, tt.spec, address, patient), tt.outcome, tt.reason, tt.detail)
+			expect(t, tt.spec, address, tt.outcome, tt.reason, tt.detail)
 		})
 	}
 }
@@ -219,14 +219,15 @@ func TestTLSThroughTheVirtualAddress(t *testing.T) {
 	tests := map[string]Outcome{"127.0.0.1": Pass, "192.0.2.11": Pass, "192.0.2.12": Fail}
 	for names, outcome := range tests {
 		server, ca := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), names)
-		trust := TLS{CA: authority(t, ca)}
+		trust := TLS{CA: writeCA(t, ca)}
 		check, err := TLSHandshake{TLS: trust}.checker()
 		if err != nil {
 			t.Fatal(err)
 		}
 		address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})
-		ctx, cancel := contextFor(t, patient)
-		got := check(ctx, now, Target{Address: address, Real: netip.MustParseAddrPort("192.0.2.11:443")})
+		ctx, cancel := timeoutContext(t, patient)
+		target := Target{Address: address, Real: netip.MustParseAddrPort("192.0.2.11:443")}
+		got := check(ctx, now, target)
 		cancel()
 		if got.Outcome != outcome {
 			t.Errorf("a certificate for %s: %+v, want outcome %v", names, got, outcome)
@@ -239,14 +240,14 @@ func TestTLSReloadsChangedAuthorities(t *testing.T) {
 	server, ca := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), "127.0.0.1")
 	_, other := certificate(t, now.Add(-time.Hour), now.Add(2*time.Hour), "127.0.0.1")
 	address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})
-	path := authority(t, other)
+	path := writeCA(t, other)
 	check, err := TLSHandshake{TLS: TLS{CA: path}}.checker()
 	if err != nil {
 		t.Fatal(err)
 	}
 	once := func() Result { return check(t.Context(), time.Now(), Target{Address: address}) }
-	want(t, once(), Fail, ReasonCertificate, "unknown authority")
-	text, err := os.ReadFile(authority(t, ca))
+	wantResult(t, once(), Fail, ReasonCertificate, "unknown authority")
+	text, err := os.ReadFile(writeCA(t, ca))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +257,7 @@ func TestTLSReloadsChangedAuthorities(t *testing.T) {
 	if err := os.Chtimes(path, now, now.Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	want(t, once(), Pass, ReasonConnected, "")
+	wantResult(t, once(), Pass, ReasonConnected, "")
 }
 
 func TestTLSShowsItsOwnCertificate(t *testing.T) {
@@ -276,7 +277,7 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 	})
 	folder := t.TempDir()
 	pair := TLS{
-		CA:          authority(t, ca),
+		CA:          writeCA(t, ca),
 		Certificate: filepath.Join(folder, "cert.pem"),
 		Key:         filepath.Join(folder, "key.pem"),
 	}
@@ -285,9 +286,9 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	once := func() Result { return check(t.Context(), time.Now(), Target{Address: address}) }
-	want(t, once(), Inconclusive, ReasonCannot, "own certificate")
+	wantResult(t, once(), Inconclusive, ReasonCannot, "own certificate")
 	writePair(t, folder, own)
-	want(t, once(), Pass, ReasonConnected, "")
+	wantResult(t, once(), Pass, ReasonConnected, "")
 	writePair(t, folder, foreign)
 	later := now.Add(time.Minute)
 	for _, name := range []string{"cert.pem", "key.pem"} {
@@ -295,12 +296,12 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want(t, once(), Fail, ReasonTLS, "")
+	wantResult(t, once(), Fail, ReasonTLS, "")
 	if err := os.WriteFile(pair.Key, []byte("no key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // the second attempt must fail too
-		want(t, once(), Inconclusive, ReasonCannot, "with key")
+		wantResult(t, once(), Inconclusive, ReasonCannot, "with key")
 	}
 	expect(t, TLSHandshake{TLS: TLS{CA: pair.CA}}, address, Fail, ReasonTLS, "the server")
 
@@ -324,7 +325,8 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 		{Certificate: "/c", Key: "k"},
 	}
 	for _, bad := range invalid {
-		if err := Encode(TLSHandshake{TLS: bad}).Validate("tls"); err == nil {
+		options := Encode(TLSHandshake{TLS: bad})
+		if err := options.Validate("tls"); err == nil {
 			t.Errorf("%+v is accepted", bad)
 		}
 	}
@@ -414,10 +416,10 @@ func TestTLSVersionsAndProtocols(t *testing.T) {
 }
 
 func TestTLSSurvivesHostileServers(t *testing.T) {
-	hostility(t, TLSHandshake{})
-	mailServer := hostile(t, saysThenCloses("220 mail.example ESMTP\r\n"))
+	testHostileServers(t, TLSHandshake{})
+	mailServer := serveTCP(t, saysThenCloses("220 mail.example ESMTP\r\n"))
 	expect(t, TLSHandshake{}, mailServer, Fail, ReasonMalformed, "not TLS")
-	endlessHello := hostile(t, floods("\x16\x03\x03\x40\x00\x02\xff\xff\xff", "x"))
+	endlessHello := serveTCP(t, floods("\x16\x03\x03\x40\x00\x02\xff\xff\xff", "x"))
 	expect(t, TLSHandshake{}, endlessHello, Fail, ReasonTLS, "")
 }
 
@@ -433,7 +435,8 @@ func writePair(t *testing.T, folder string, pair tls.Certificate) {
 		"key.pem":  {Type: "PRIVATE KEY", Bytes: key},
 	}
 	for name, block := range blocks {
-		if err := os.WriteFile(filepath.Join(folder, name), pem.EncodeToMemory(block), 0o600); err != nil {
+		path := filepath.Join(folder, name)
+		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

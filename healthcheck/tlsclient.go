@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -60,10 +61,10 @@ type tlsClient struct {
 // SNI, and may include a port.
 func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	name, _, err := net.SplitHostPort(host)
-	if err != nil {
+	if err != nil { // the host has no port
 		name = host
 	}
-	c := &tlsClient{TLS: s, name: cmp.Or(s.SNI, name), roots: trusted(s.CA)}
+	c := &tlsClient{TLS: s, name: cmp.Or(s.SNI, name), roots: authorities(s.CA)}
 	version, known := tlsVersions[cmp.Or(s.MinVersion, "1.2")]
 	if !known {
 		return nil, fmt.Errorf("min_version %q: unknown (legal: %v)", s.MinVersion, TLSVersions())
@@ -72,16 +73,7 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	// VerifyConnection verifies the certificate instead, because the library cannot replace the authorities
 	// when their file changes.
 	c.config = &tls.Config{InsecureSkipVerify: true, NextProtos: protocols, MinVersion: version}
-	suites := append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
-	for _, suite := range suites {
-		// A check sends nothing that needs forward secrecy, so servers that only support RSA key exchange
-		// are accepted. Servers with older versions may support only suites that the library calls insecure.
-		rsaExchange := strings.HasPrefix(suite.Name, "TLS_RSA_WITH_AES_")
-		oldVersion := version < tls.VersionTLS12
-		if !suite.Insecure || rsaExchange || oldVersion {
-			c.config.CipherSuites = append(c.config.CipherSuites, suite.ID)
-		}
-	}
+	c.config.CipherSuites = cipherSuites(version)
 
 	switch {
 	case s.SkipVerify && s.CA != "":
@@ -107,6 +99,25 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	return c, nil
 }
 
+// cipherSuites returns the IDs of the suites that a check offers.
+func cipherSuites(minVersion uint16) []uint16 {
+	var ids []uint16
+	suites := append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
+	for _, suite := range suites {
+		// A check sends nothing that needs forward secrecy, so servers that only support RSA key exchange
+		// are accepted. Servers with older versions may support only suites that the library calls insecure.
+		rsaExchange := strings.HasPrefix(suite.Name, "TLS_RSA_WITH_AES_")
+		oldVersion := minVersion < tls.VersionTLS12
+		if !suite.Insecure || rsaExchange || oldVersion {
+			ids = append(ids, suite.ID)
+		}
+	}
+	return ids
+}
+
+// nameInCertificate returns an address without its port and its zone.
+func nameInCertificate(a netip.AddrPort) string { return a.Addr().WithZone("").String() }
+
 // handshake starts TLS on conn, and sets conn.secure. The caller has to close conn.
 func (c *tlsClient) handshake(ctx context.Context, conn *session, t Target) error {
 	config := c.config.Clone()
@@ -114,9 +125,9 @@ func (c *tlsClient) handshake(ctx context.Context, conn *session, t Target) erro
 	// address, it may be for the virtual address or for the server's own address.
 	names := []string{c.name}
 	if c.name == "" {
-		names = []string{t.Address.Addr().WithZone("").String()}
+		names = []string{nameInCertificate(t.Address)}
 		if t.Real.IsValid() {
-			names = append(names, t.Real.Addr().WithZone("").String())
+			names = append(names, nameInCertificate(t.Real))
 		}
 	}
 	config.ServerName = names[0]

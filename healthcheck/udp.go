@@ -28,7 +28,8 @@ func (s UDP) checker() (Checker, error) {
 		return nil, errors.New("send_hex is longer than a datagram can be")
 	}
 	return func(ctx context.Context, _ time.Time, t Target) Result {
-		return overUDP(ctx, t, s.Send, func(conn net.Conn) Result { return s.receive(ctx, conn) })
+		receive := func(conn net.Conn) Result { return s.receive(ctx, conn) }
+		return overUDP(ctx, t, s.Send, receive)
 	}, nil
 }
 

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// answer starts a UDP server that sends all datagrams that reply returns.
-func answer(t testing.TB, reply func([]byte) [][]byte) netip.AddrPort {
+// serveUDP starts a UDP server that sends all datagrams that reply returns.
+func serveUDP(t testing.TB, reply func([]byte) [][]byte) netip.AddrPort {
 	t.Helper()
 	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -50,12 +50,12 @@ func closedUDP(t *testing.T) netip.AddrPort {
 }
 
 func TestUDP(t *testing.T) {
-	echo := answer(t, func(b []byte) [][]byte {
+	echo := serveUDP(t, func(b []byte) [][]byte {
 		reply := append([]byte("re: "), b...)
 		return [][]byte{reply}
 	})
-	quiet := answer(t, mute)
-	huge := answer(t, func([]byte) [][]byte { return [][]byte{make([]byte, 60000)} })
+	quiet := serveUDP(t, mute)
+	huge := serveUDP(t, func([]byte) [][]byte { return [][]byte{make([]byte, 60000)} })
 	hello := UDP{Send: Hex("hello"), Expect: Hex("re: hello")}
 	tests := []struct {
 		name    string
@@ -88,7 +88,7 @@ func TestUDPThatIsCancelledHasNotPassed(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	got := check(ctx, time.Now(), Target{Address: answer(t, mute)})
+	got := check(ctx, time.Now(), Target{Address: serveUDP(t, mute)})
 	if got.Outcome == Pass {
 		t.Errorf("result = %+v, want no pass", got)
 	}

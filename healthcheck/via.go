@@ -33,9 +33,11 @@ func throughVIP(check Checker) Checker {
 		direct.Address = t.Real
 		direct.Real = t.Address
 		direct.Mark = 0
+		// The first check may have used up the time of ctx.
 		directCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), directCheckTimeout)
 		defer cancel()
-		if second := check(directCtx, now, direct); second.Outcome != Pass {
+		second := check(directCtx, now, direct)
+		if second.Outcome != Pass {
 			return r
 		}
 
@@ -55,8 +57,8 @@ func throughVIP(check Checker) Checker {
 // that address or interface.
 func connect(ctx context.Context, network string, t Target, prepare func(socket uintptr) error) (net.Conn, error) {
 	d := &net.Dialer{KeepAlive: -1} // no keep-alive probes
-	source, err := netip.ParseAddr(t.Source)
 	iface := ""
+	source, err := netip.ParseAddr(t.Source)
 	if err != nil { // the source is the name of an interface, or empty
 		iface = t.Source
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// through runs one check of address with a firewall mark, for a server whose own address is real.
-func through(t *testing.T, kind string, address, real netip.AddrPort, timeout time.Duration) Result {
+// checkThroughVIP runs one check of address with a firewall mark, for a server whose own address is real.
+func checkThroughVIP(t *testing.T, kind string, address, real netip.AddrPort, timeout time.Duration) Result {
 	t.Helper()
 	testenv.Root(t)
 	target := Target{
@@ -31,32 +31,35 @@ func through(t *testing.T, kind string, address, real netip.AddrPort, timeout ti
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := contextFor(t, target.Timeout)
+	ctx, cancel := timeoutContext(t, target.Timeout)
 	defer cancel()
 	return check(ctx, time.Now(), target)
 }
 
 func TestServerWithoutTheVirtualAddressIsNamed(t *testing.T) {
 	answers := listen(t, discard)
-	quiet := hostile(t, silent)
-	want(t, through(t, "tcp", answers, answers, patient), Pass, ReasonConnected, "")
-	bothRefuse := through(t, "tcp", refusing(t), refusing(t), patient)
-	want(t, bothRefuse, Fail, ReasonRefused, "")
-	want(t, through(t, "redis", quiet, quiet, short), Fail, ReasonTimeout, "")
+	quiet := serveTCP(t, silent)
+	bothAnswer := checkThroughVIP(t, "tcp", answers, answers, patient)
+	wantResult(t, bothAnswer, Pass, ReasonConnected, "")
+	bothRefuse := checkThroughVIP(t, "tcp", refusing(t), refusing(t), patient)
+	wantResult(t, bothRefuse, Fail, ReasonRefused, "")
+	bothQuiet := checkThroughVIP(t, "redis", quiet, quiet, short)
+	wantResult(t, bothQuiet, Fail, ReasonTimeout, "")
 	// A wrong answer proves that the server was reached.
-	loading := hostile(t, says("-LOADING\r\n"))
-	ready := hostile(t, says("+PONG\r\n"))
-	want(t, through(t, "redis", loading, ready, patient), Fail, ReasonUnexpected, "LOADING")
+	loading := serveTCP(t, says("-LOADING\r\n"))
+	ready := serveTCP(t, says("+PONG\r\n"))
+	wrongAnswer := checkThroughVIP(t, "redis", loading, ready, patient)
+	wantResult(t, wrongAnswer, Fail, ReasonUnexpected, "LOADING")
 	// The server's own address must answer within directCheckTimeout, which a busy machine may not manage at once.
-	named := func(kind string, address, real netip.AddrPort, detail string) {
+	awaitReasonVIP := func(kind string, address, real netip.AddrPort, detail string) {
 		t.Helper()
 		testenv.Await(t, "the name of the address that does not answer", func() bool {
-			got := through(t, kind, address, real, short)
+			got := checkThroughVIP(t, kind, address, real, short)
 			return got.Outcome == Fail && got.Reason == ReasonVIP && strings.Contains(got.Detail, detail)
 		})
 	}
-	named("tcp", refusing(t), answers, "connection refused for 127.0.0.1:")
-	named("redis", quiet, hostile(t, says("+PONG\r\n")), "timeout for")
+	awaitReasonVIP("tcp", refusing(t), answers, "connection refused for 127.0.0.1:")
+	awaitReasonVIP("redis", quiet, serveTCP(t, says("+PONG\r\n")), "timeout for")
 }
 
 func TestPacketsOfACheckThroughAPathAreMarked(t *testing.T) {
@@ -72,17 +75,19 @@ func TestPacketsOfACheckThroughAPathAreMarked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mark := 0
+	var mark int
+	var markErr error
 	readMark := func(s uintptr) {
-		mark, err = unix.GetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_MARK)
+		mark, markErr = unix.GetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_MARK)
 	}
 	if err := raw.Control(readMark); err != nil {
 		t.Fatal(err)
 	}
-	if err != nil || mark != 0x48410001 {
-		t.Errorf("mark %#x (%v), want 0x48410001", mark, err)
+	if markErr != nil || mark != 0x48410001 {
+		t.Errorf("mark %#x (%v), want 0x48410001", mark, markErr)
 	}
-	source := conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr()
+	local := conn.LocalAddr().(*net.TCPAddr).AddrPort()
+	source := local.Addr()
 	if source != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("the connection begins from %s, want the address on the way to %s", source, real)
 	}
