@@ -65,7 +65,8 @@ func (q *Queue) Flush(timeout time.Duration) error {
 	if idle == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout-q.writing.For())
+	remaining := timeout - q.writing.For()
+	ctx, cancel := context.WithTimeout(context.Background(), remaining)
 	defer cancel()
 	select {
 	case <-idle:
@@ -97,13 +98,15 @@ func (q *Queue) work() {
 // that number plus the number of lines that it could not write.
 func (q *Queue) deliver(lines []byte, dropped int) (unreported int) {
 	for len(lines) > 0 {
+		batch := firstLines(lines)
 		var written int
 		var err error
-		q.writing.Do(func() { written, err = q.out.Write(firstLines(lines)) })
-		lines = lines[written:]
+		q.writing.Do(func() { written, err = q.out.Write(batch) })
 		if err != nil {
-			return dropped + bytes.Count(lines, []byte("\n"))
+			unwritten := bytes.Count(lines[written:], []byte("\n"))
+			return dropped + unwritten
 		}
+		lines = lines[written:]
 	}
 	if dropped > 0 {
 		q.writing.Do(func() { q.report(dropped) })

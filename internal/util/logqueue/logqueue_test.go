@@ -29,7 +29,8 @@ func (r *reader) Write(p []byte) (int, error) {
 
 func blockedQueue() (*Queue, *reader) {
 	r := &reader{open: make(chan struct{})}
-	return New(r, func(dropped int) { fmt.Fprintln(r, "dropped", dropped) }), r
+	report := func(dropped int) { fmt.Fprintln(r, "dropped", dropped) }
+	return New(r, report), r
 }
 
 func flush(t *testing.T, q *Queue) {
@@ -54,7 +55,8 @@ func TestFullQueueDropsLinesAndReportsThemInTheirPlace(t *testing.T) {
 		fmt.Fprintln(q, "last")
 		flush(t, q)
 		got := strings.Join(r.writes, "")
-		if got != "first\n"+strings.Repeat(line, kept)+"dropped 7\nlast\n" {
+		want := "first\n" + strings.Repeat(line, kept) + "dropped 7\nlast\n"
+		if got != want {
 			t.Errorf("the log has %d bytes, and ends with %q", len(got), got[len(got)-30:])
 		}
 	})
