@@ -52,7 +52,8 @@ func worthTrimming(trimmed, before, now heap) bool {
 	needed := min(now.live, trimmed.live) + unreturnable
 	spare := excess(now.held, needed)
 	grown := spare >= max(minSpare, trimmed.live/4)
-	idle := now.allocated-before.allocated <= spare/8
+	allocatedLately := now.allocated - before.allocated
+	idle := allocatedLately <= spare/8
 	return grown && idle
 }
 
@@ -68,7 +69,10 @@ func excess(a, b uint64) uint64 {
 func Trim(ctx context.Context, timer alarm.Timer) {
 	defer timer.Stop()
 	var trimmed, before heap
-	for alarm.Sleep(ctx, timer, checkInterval) == nil {
+	for {
+		if err := alarm.Sleep(ctx, timer, checkInterval); err != nil {
+			return
+		}
 		now := readHeap()
 		if worthTrimming(trimmed, before, now) {
 			runtime.GC() // a sync.Pool keeps its buffers through one collection
@@ -84,5 +88,6 @@ func Trim(ctx context.Context, timer alarm.Timer) {
 // Debian and RHEL enable those, and they double the private memory of an idle node. Settings in the GODEBUG of this
 // process take precedence.
 func SmallPages() string {
-	return strings.TrimSuffix("GODEBUG=disablethp=1,"+os.Getenv("GODEBUG"), ",")
+	variable := "GODEBUG=disablethp=1," + os.Getenv("GODEBUG")
+	return strings.TrimSuffix(variable, ",") // GODEBUG may be empty
 }
