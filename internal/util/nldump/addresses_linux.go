@@ -21,16 +21,20 @@ const (
 func Addresses(index int) ([]Address, error) {
 	request := make([]byte, unix.SizeofIfAddrmsg)
 	binary.NativeEndian.PutUint32(request[addressIndexAt:], uint32(index))
-	all, err := List(context.Background(), unix.RTM_GETADDR, request, func(body []byte) (Address, bool) {
+	keep := func(body []byte) (Address, bool) {
 		a := decodeAddress(body)
 		wanted := index == AllInterfaces || a.Index == index
 		return a, wanted && a.Prefix.IsValid()
-	})
+	}
+	all, err := List(context.Background(), unix.RTM_GETADDR, request, keep)
 	if errors.Is(err, unix.ENODEV) {
 		return nil, nil // the interface is gone
 	}
+	if err != nil {
+		return nil, err
+	}
 	slices.SortStableFunc(all, func(a, b Address) int { return a.Index - b.Index })
-	return all, err
+	return all, nil
 }
 
 func decodeAddress(body []byte) Address {

@@ -18,17 +18,18 @@ func TestAddressesAreThoseOfPackageNet(t *testing.T) {
 		testenv.Must(t, testenv.SetUp("lan", "192.0.2.1/24", "192.0.2.2/32", "2001:db8::1/64"))
 		interfaces, err := net.Interfaces()
 		testenv.Must(t, err)
-		want := map[int][]nldump.Address{1 << 20: nil} // a missing interface
+		const missingInterface = 1 << 20
+		byIndex := map[int][]nldump.Address{missingInterface: nil}
 		for _, ifi := range interfaces {
 			addresses, err := ifi.Addrs()
 			testenv.Must(t, err)
 			for _, a := range addresses {
 				address := nldump.Address{Index: ifi.Index, Prefix: netip.MustParsePrefix(a.String())}
-				want[ifi.Index] = append(want[ifi.Index], address)
-				want[nldump.AllInterfaces] = append(want[nldump.AllInterfaces], address)
+				byIndex[ifi.Index] = append(byIndex[ifi.Index], address)
+				byIndex[nldump.AllInterfaces] = append(byIndex[nldump.AllInterfaces], address)
 			}
 		}
-		for index, want := range want {
+		for index, want := range byIndex {
 			if got, err := nldump.Addresses(index); err != nil || !slices.Equal(got, want) {
 				t.Errorf("Addresses(%d) = %v, %v; want %v", index, got, err, want)
 			}

@@ -30,7 +30,8 @@ func Whole[T any](ctx context.Context, read func() (T, error)) (T, error) {
 			return all, nil
 		}
 		// The netlink library's error for an interrupted list exists only on Linux, but it matches EINTR.
-		if !errors.Is(err, ErrInterrupted) && !errors.Is(err, syscall.EINTR) {
+		interrupted := errors.Is(err, ErrInterrupted) || errors.Is(err, syscall.EINTR)
+		if !interrupted {
 			return none, err
 		}
 	}

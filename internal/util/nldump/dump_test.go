@@ -52,7 +52,8 @@ func TestWholeEndsWithOtherErrorsAndTheContext(t *testing.T) {
 }
 
 func TestUniqueKeepsTheFirst(t *testing.T) {
-	got := Unique([]string{"a1", "b1", "a2", "c1", "b2"}, func(s string) byte { return s[0] })
+	firstLetter := func(s string) byte { return s[0] }
+	got := Unique([]string{"a1", "b1", "a2", "c1", "b2"}, firstLetter)
 	if !slices.Equal(got, []string{"a1", "b1", "c1"}) {
 		t.Errorf("got %v", got)
 	}

@@ -59,10 +59,12 @@ func dumpOnce(protocol int, kind uint16, request []byte, each func(body []byte))
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1) // makes the kernel filter; see List
 
 	header := make([]byte, unix.SizeofNlMsghdr)
-	binary.NativeEndian.PutUint32(header, uint32(len(header)+len(request)))
+	length := len(header) + len(request)
+	binary.NativeEndian.PutUint32(header, uint32(length))
 	binary.NativeEndian.PutUint16(header[kindAt:], kind)
 	binary.NativeEndian.PutUint16(header[flagsAt:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
-	if _, err := unix.Write(fd, append(header, request...)); err != nil {
+	message := append(header, request...)
+	if _, err := unix.Write(fd, message); err != nil {
 		return os.NewSyscallError("write", err)
 	}
 
@@ -96,7 +98,8 @@ func readPart(part []byte, each func(body []byte)) (done bool, err error) {
 		case flags&unix.NLM_F_DUMP_INTR != 0:
 			return false, ErrInterrupted
 		case kind == unix.NLMSG_DONE || kind == unix.NLMSG_ERROR:
-			if code := int32(Uint32(body)); code != 0 {
+			code := int32(Uint32(body)) // 0, or a negative errno
+			if code != 0 {
 				return true, unix.Errno(-code)
 			}
 			return true, nil
@@ -110,7 +113,8 @@ func readPart(part []byte, each func(body []byte)) (done bool, err error) {
 // Attributes yields the types and values of netlink attributes, up to the first malformed one.
 func Attributes(data []byte) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
-		for rest := data; len(rest) >= unix.SizeofRtAttr; {
+		rest := data
+		for len(rest) >= unix.SizeofRtAttr {
 			length := int(binary.NativeEndian.Uint16(rest))
 			kind := binary.NativeEndian.Uint16(rest[2:]) &^ unix.NLA_F_NESTED
 			if length < unix.SizeofRtAttr || length > len(rest) {
@@ -136,8 +140,10 @@ func Attribute(data []byte, wanted uint16) []byte {
 
 // After returns the data that follows an element of the given length and its padding.
 func After(data []byte, length int) []byte {
-	padded := (length + unix.NLMSG_ALIGNTO - 1) &^ (unix.NLMSG_ALIGNTO - 1)
-	return data[min(padded, len(data)):]
+	const lowBits = unix.NLMSG_ALIGNTO - 1
+	padded := (length + lowBits) &^ lowBits // rounded up to a multiple of NLMSG_ALIGNTO
+	end := min(padded, len(data))
+	return data[end:]
 }
 
 // Uint32 decodes a number. It returns zero if the value is too short.
