@@ -14,7 +14,8 @@ func Do(fn func()) {
 	go func() {
 		defer close(done)
 		runtime.LockOSThread()
-		if syscall.Gettid() != os.Getpid() {
+		onMainThread := syscall.Gettid() == os.Getpid()
+		if !onMainThread {
 			fn()
 			return // a locked thread ends with its goroutine
 		}
