@@ -53,7 +53,9 @@ func twoUnits(d time.Duration) string {
 	case d < day:
 		return exact(d.Truncate(time.Second))
 	}
-	return fmt.Sprintf("%dd%dh", d/day, (d%day)/time.Hour)
+	days := d / day
+	hours := (d % day) / time.Hour
+	return fmt.Sprintf("%dd%dh", days, hours)
 }
 
 func oneUnit(d time.Duration) string {

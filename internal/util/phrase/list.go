@@ -13,7 +13,9 @@ func Abridge(items []string, limit int) []string {
 	if len(items) <= limit {
 		return items
 	}
-	return append(slices.Clone(items[:limit]), More(len(items)-limit))
+	shown := slices.Clone(items[:limit])
+	omitted := len(items) - limit
+	return append(shown, More(omitted))
 }
 
 // List joins up to limit items, and counts the others: "a, b and 3 more".
@@ -21,5 +23,7 @@ func List(items []string, limit int) string {
 	if len(items) <= limit {
 		return strings.Join(items, ", ")
 	}
-	return strings.Join(items[:limit], ", ") + " " + More(len(items)-limit)
+	shown := strings.Join(items[:limit], ", ")
+	omitted := len(items) - limit
+	return shown + " " + More(omitted)
 }
