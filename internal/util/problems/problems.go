@@ -52,7 +52,7 @@ func (s *Set) replace(kind Kind, err error) (isNew bool) {
 	defer s.mu.Unlock()
 	i := s.index(kind)
 	switch {
-	case i < 0 && err == nil:
+	case i < 0 && err == nil: // there is still no problem
 	case i < 0:
 		s.standing = append(s.standing, problem{kind, err})
 		isNew = true
