@@ -77,7 +77,8 @@ func (p Packet) encode4() []byte {
 	b := make([]byte, source4At) // the header up to the addresses
 	b[0] = versionAndLength
 	b[class4At] = p.Class
-	binary.BigEndian.PutUint16(b[length4At:], uint16(Header4+len(p.Payload)))
+	length := Header4 + len(p.Payload)
+	binary.BigEndian.PutUint16(b[length4At:], uint16(length))
 	binary.BigEndian.PutUint16(b[id4At:], p.ID)
 	if p.ID == 0 {
 		b[fragment4At] = dontFragment
@@ -138,6 +139,7 @@ func parse4(b []byte) (Packet, bool) {
 }
 
 func parse6(b []byte) Packet {
+	payloadLength := int(binary.BigEndian.Uint16(b[length6At:]))
 	p := Packet{
 		Source:      netip.AddrFrom16([16]byte(b[source6At:])),
 		Destination: netip.AddrFrom16([16]byte(b[destination6At:])),
@@ -145,7 +147,7 @@ func parse6(b []byte) Packet {
 		TTL:         b[ttl6At],
 		Class:       b[0]<<4 | b[1]>>4, // the 8 bits after the version
 		ID:          binary.BigEndian.Uint16(b[id6At:]),
-		Length:      Header6 + int(binary.BigEndian.Uint16(b[length6At:])),
+		Length:      Header6 + payloadLength,
 	}
 	end := min(p.Length, len(b))
 	p.Payload = b[Header6:end]

@@ -76,7 +76,8 @@ func TestPacket(t *testing.T) {
 }
 
 func TestALaterFragmentHasNoPayload(t *testing.T) {
-	b := Packet{Source: netip.IPv4Unspecified(), Destination: netip.IPv4Unspecified(), Payload: []byte{1, 2}}.Encode()
+	whole := Packet{Source: netip.IPv4Unspecified(), Destination: netip.IPv4Unspecified(), Payload: []byte{1, 2}}
+	b := whole.Encode()
 	b[7] = 1 // the lower octet of the fragment's offset
 	if p, ok := Parse(b); !ok || p.Payload != nil {
 		t.Errorf("read as %+v, %v", p, ok)
