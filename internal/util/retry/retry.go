@@ -18,7 +18,8 @@ func Forever(ctx context.Context, log *slog.Logger, what string, run func(contex
 		if err == nil {
 			continue
 		}
-		if last.Record(err) {
+		isNew := last.Record(err)
+		if isNew {
 			log.Warn(what+" failed; retrying", "error", err)
 		}
 		_ = syncx.Sleep(ctx, time.Second)

@@ -34,7 +34,9 @@ func TestForeverLogsAnErrorOnce(t *testing.T) {
 			t.Errorf("%d calls within %v, want 5 within 3s: a second after each error", calls, took)
 		}
 		got := log.String()
-		if strings.Count(got, "listening failed; retrying") != 2 || strings.Count(got, "no interface") != 1 {
+		warnings := strings.Count(got, "listening failed; retrying")
+		aboutInterface := strings.Count(got, "no interface")
+		if warnings != 2 || aboutInterface != 1 {
 			t.Errorf("unexpected log, want each error once:\n%s", got)
 		}
 	})
