@@ -16,7 +16,8 @@ func Decode(text string) string {
 	case strings.HasPrefix(text, "\xfe\xff"):
 		order = binary.BigEndian
 	}
-	if order != nil && len(text)%2 == 0 {
+	isUTF16 := order != nil && len(text)%2 == 0
+	if isUTF16 {
 		units := make([]uint16, len(text)/2)
 		for i := range units {
 			pair := text[2*i : 2*i+2]

@@ -17,7 +17,7 @@ func Line(text string, maxBytes int) string {
 		return strings.Map(visible, text)
 	}
 	end := maxBytes
-	for end > 0 && !utf8.RuneStart(text[end]) {
+	for end > 0 && !utf8.RuneStart(text[end]) { // do not cut within a character
 		end--
 	}
 	return strings.Map(visible, text[:end]) + "…"
@@ -36,7 +36,8 @@ func Lines(text string, maxBytes int) string {
 
 // IsLine reports whether text is one printable line.
 func IsLine(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	return !strings.ContainsFunc(text, unprintable)
 }
 
 // visible returns r, or a dot if r is not printable.
