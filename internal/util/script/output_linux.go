@@ -38,7 +38,8 @@ func (o *output) finish() (text []byte, stillOpen bool) {
 	_ = o.writer.Close()
 	_ = o.reader.SetReadDeadline(time.Now().Add(outputTimeout))
 	err := <-o.copied
-	return o.head.kept, err != nil
+	stillOpen = err != nil // the deadline has ended the reading, not EOF
+	return o.head.kept, stillOpen
 }
 
 // discardRest passes the pipe to cat, which ends with the last writer. Without a reader, SIGPIPE would end a background
@@ -51,7 +52,7 @@ func (o *output) discardRest() {
 		Env:         []string{pathVariable},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
-	if cat.Start() == nil {
+	if err := cat.Start(); err == nil {
 		go func() { _ = cat.Wait() }()
 	}
 }

@@ -45,8 +45,10 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 	// The program must not inherit our protection from the out-of-memory killer, because the program might be the one
 	// that uses up the memory. If this fails, the program runs anyway.
 	own, err := os.ReadFile("/proc/self/oom_score_adj")
-	if err == nil && own[0] == '-' {
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
+	protected := err == nil && own[0] == '-'
+	if protected {
+		path := fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid)
+		_ = os.WriteFile(path, []byte("0"), 0)
 	}
 	return cmd, nil
 }
@@ -57,8 +59,10 @@ func canChangeUser() bool {
 	const needed = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var data [2]unix.CapUserData // for the capabilities from 0 to 31, and from 32
-	err := unix.Capget(&header, &data[0])
-	return err != nil || data[0].Effective&needed == needed
+	if err := unix.Capget(&header, &data[0]); err != nil {
+		return true
+	}
+	return data[0].Effective&needed == needed
 }
 
 // Run runs a program until it ends. If ctx ends first, Run kills the program and returns the error of
@@ -105,7 +109,8 @@ func Run(ctx context.Context, c Command) (Result, error) {
 			break
 		}
 	}
-	if !stop() { // ctx has ended, so wait for the kill
+	killPrevented := stop()
+	if !killPrevented { // ctx has ended
 		<-killed
 	}
 	if !c.KeepBackground {

@@ -123,7 +123,8 @@ func TestProgramIsNotProtectedFromOOMKiller(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.WriteFile(own, before, 0) })
 	awaitZero := "until /bin/grep -qx 0 " + own + "; do :; done"
-	if got, _, err := shell(t, testenv.Patience, awaitZero); err != nil || got.Exit != 0 {
+	got, _, err := shell(t, testenv.Patience, awaitZero)
+	if err != nil || got.Exit != 0 {
 		t.Errorf("the kernel spares the program too: %+v, %v", got, err)
 	}
 }
@@ -157,7 +158,7 @@ func alive(t *testing.T, file string) bool {
 	return exists && !zombie
 }
 
-func gone(t *testing.T, file string) {
+func awaitGone(t *testing.T, file string) {
 	t.Helper()
 	deadline := time.After(testenv.Patience)
 	for alive(t, file) {
@@ -195,7 +196,7 @@ func TestEndOfContextKillsProcessGroup(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, want the end of the context", err)
 	}
-	gone(t, child)
+	awaitGone(t, child)
 }
 
 func TestLeftoverProcessesAreKilled(t *testing.T) {
@@ -211,7 +212,7 @@ func TestLeftoverProcessesAreKilled(t *testing.T) {
 	if err != nil || got.Exit != 4 || took > testenv.Patience {
 		t.Errorf("exit %d after %s, error %v, want 4 at once", got.Exit, took, err)
 	}
-	gone(t, child)
+	awaitGone(t, child)
 }
 
 // The process writes to the output that it has inherited, after Run has returned.

@@ -59,7 +59,9 @@ func SafeCommand(args []string, user string) error {
 	if err := Safe(args[0]); err != nil {
 		return err
 	}
-	if runAs, err := lookUp(user); err != nil || runAs.uid != 0 {
+	runAs, err := lookUp(user)
+	runsAsRoot := err == nil && runAs.uid == 0
+	if !runsAsRoot {
 		return nil
 	}
 	name := strings.TrimRight(filepath.Base(args[0]), ".0123456789") // without a version, as in python3.12
@@ -74,8 +76,10 @@ func SafeCommand(args []string, user string) error {
 		if !filepath.IsAbs(arg) {
 			continue
 		}
-		if info, err := os.Stat(arg); err == nil && info.Mode().IsRegular() {
-			_, _, err := resolve(arg)
+		info, err := os.Stat(arg)
+		isScript := err == nil && info.Mode().IsRegular()
+		if isScript {
+			_, _, err := resolve(arg) // fails if the script is unsafe
 			return err
 		}
 	}
@@ -153,7 +157,7 @@ func resolve(path string) (current string, info fs.FileInfo, err error) {
 		if err := safeComponent(current, info); err != nil {
 			return "", nil, err
 		}
-		for len(rest) > 0 && rest[0] == "" {
+		for len(rest) > 0 && rest[0] == "" { // the path "/" consists of one empty name
 			rest = rest[1:]
 		}
 		if len(rest) == 0 {

@@ -11,9 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// home creates a folder that only root can modify. All users can write to the parent of the
+// safeFolder creates a folder that only root can modify. All users can write to the parent of the
 // temporary folders of tests.
-func home(t *testing.T) string {
+func safeFolder(t *testing.T) string {
 	t.Helper()
 	testenv.Root(t)
 	folder, err := os.MkdirTemp("/var/lib", "haldir-test-")
@@ -25,7 +25,7 @@ func home(t *testing.T) string {
 }
 
 func TestSafe(t *testing.T) {
-	folder := home(t)
+	folder := safeFolder(t)
 	at := func(name string) string { return filepath.Join(folder, name) }
 	must := func(err error) {
 		t.Helper()
@@ -103,7 +103,7 @@ func TestSafe(t *testing.T) {
 
 // Users who can modify a script of root's shell can run commands as root.
 func TestSafeCommand(t *testing.T) {
-	folder := home(t)
+	folder := safeFolder(t)
 	script := filepath.Join(folder, "script")
 	data := filepath.Join(folder, "data")
 	for path, owner := range map[string]int{script: 1, data: 0} {

@@ -83,7 +83,7 @@ func lookUp(name string) (account, error) {
 	if err != nil {
 		return account{}, fmt.Errorf("looking up the groups of the user %s: %w", name, err)
 	}
-	var numbers []uint32
+	var numbers []uint32 // of the user, its primary group, and all its groups
 	ids := append([]string{found.Uid, found.Gid}, groups...)
 	for _, text := range ids {
 		n, err := strconv.ParseUint(text, 10, 32)
