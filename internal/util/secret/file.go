@@ -2,7 +2,6 @@ package secret
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -44,8 +43,11 @@ func readFile(path string, private bool) (Text, error) {
 	if !info.Mode().IsRegular() {
 		return "", fmt.Errorf("%s is not a regular file", path)
 	}
-	if private && filepath.Dir(path) != credentialsFolder() {
-		if user, _ := fileowner.Of(info); user != 0 && int(user) != os.Geteuid() {
+	isCredential := filepath.Dir(path) == credentialsFolder()
+	if private && !isCredential {
+		user, _ := fileowner.Of(info)
+		trustedOwner := user == 0 || int(user) == os.Geteuid()
+		if !trustedOwner {
 			return "", fmt.Errorf("%s belongs to another user, so it is not used (remedy: chown root %s)", path, path)
 		}
 		const groupAndOthers = 0o077
@@ -54,11 +56,11 @@ func readFile(path string, private bool) (Text, error) {
 		}
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
-	if err == nil && len(text) > maxFileSize {
-		err = errors.New("the file is too large")
-	}
 	if err != nil {
 		return "", fmt.Errorf("reading %s: %w", path, err)
+	}
+	if len(text) > maxFileSize {
+		return "", fmt.Errorf("reading %s: the file is too large", path)
 	}
 	return Text(safetext.Decode(string(text))), nil
 }

@@ -54,28 +54,37 @@ func NewKey() string {
 // is no file. The first key is used for sending. All keys are accepted from a peer, so that a key can be replaced.
 func ReadKeys(dir string) ([]Key, error) {
 	keys, err := readKeys(dir)
-	return slices.DeleteFunc(keys, func(k Key) bool { return k.Advert }), err
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(keys, func(k Key) bool { return k.Advert }), nil
 }
 
 // ReadAdvertKeys returns the keys that sign VRRP adverts. If the file contains no such keys, they are derived from its
 // other keys.
 func ReadAdvertKeys(dir string) ([]Key, error) {
 	keys, err := readKeys(dir)
+	if err != nil {
+		return nil, err
+	}
 	hasAdvertKeys := slices.ContainsFunc(keys, func(k Key) bool { return k.Advert })
 	if hasAdvertKeys {
-		return slices.DeleteFunc(keys, func(k Key) bool { return !k.Advert }), err
+		return slices.DeleteFunc(keys, func(k Key) bool { return !k.Advert }), nil
 	}
 	for i, k := range keys {
 		keys[i] = Key{ID: k.ID, Secret: Text(k.Derive("vrrp hmac")), Advert: true}
 	}
-	return keys, err
+	return keys, nil
 }
 
 // KeyIsCredential reports whether systemd passes the keys to this process.
 func KeyIsCredential() bool {
 	dir := os.Getenv(credentialsVariable)
+	if dir == "" {
+		return false
+	}
 	_, err := os.Stat(filepath.Join(dir, PairKey))
-	return dir != "" && err == nil
+	return err == nil
 }
 
 // readKeys reads the keys from systemd's credential, or else from the file in dir.
@@ -113,12 +122,13 @@ func parseKeys(text string) (keys []Key, err error) {
 		if advert {
 			fields = fields[1:]
 		}
+		const badLine = "line %d is not a number from 1 to 255 and a key"
 		if len(fields) != 2 {
-			fields = []string{"", ""} // fails the next check
+			return nil, fmt.Errorf(badLine, i+1)
 		}
 		id, err := strconv.ParseUint(fields[0], 10, 8)
 		if err != nil || id == 0 {
-			return nil, fmt.Errorf("line %d is not a number from 1 to 255 and a key", i+1)
+			return nil, fmt.Errorf(badLine, i+1)
 		}
 		key, err := hex.DecodeString(fields[1])
 		if err != nil || len(key) < minKey || len(key) > maxKey {

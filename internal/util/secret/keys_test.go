@@ -111,14 +111,15 @@ func TestKeysForAdverts(t *testing.T) {
 	t.Setenv(credentialsVariable, "")
 	read := func(text string) (pairKey, advertKey Key) {
 		t.Helper()
-		var pair, adverts []Key
-		err := os.WriteFile(filepath.Join(dir, PairKey), []byte(text), 0o600)
-		if err == nil {
-			pair, err = ReadKeys(dir)
+		path := filepath.Join(dir, PairKey)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		if err == nil {
-			adverts, err = ReadAdvertKeys(dir)
+		pair, err := ReadKeys(dir)
+		if err != nil {
+			t.Fatal(err)
 		}
+		adverts, err := ReadAdvertKeys(dir)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -32,22 +32,24 @@ func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("making a certificate of the key: %w", err)
 	}
+	pair := tls.Certificate{Certificate: [][]byte{certificate}, PrivateKey: own}
+	verify := func(c tls.ConnectionState) error {
+		if len(c.PeerCertificates) == 0 {
+			return ErrOtherKey
+		}
+		presented := c.PeerCertificates[0].PublicKey
+		isPresented := func(k ed25519.PublicKey) bool { return k.Equal(presented) }
+		if slices.ContainsFunc(accepted, isPresented) {
+			return nil
+		}
+		return ErrOtherKey
+	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		Certificates:           []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: own}},
+		Certificates:           []tls.Certificate{pair},
 		ClientAuth:             tls.RequireAnyClientCert,
 		InsecureSkipVerify:     true, // VerifyConnection replaces the check of names and authorities
 		SessionTicketsDisabled: true, // each connection proves the key anew
-		VerifyConnection: func(c tls.ConnectionState) error {
-			if len(c.PeerCertificates) == 0 {
-				return ErrOtherKey
-			}
-			presented := c.PeerCertificates[0].PublicKey
-			isPresented := func(k ed25519.PublicKey) bool { return k.Equal(presented) }
-			if slices.ContainsFunc(accepted, isPresented) {
-				return nil
-			}
-			return ErrOtherKey
-		},
+		VerifyConnection:       verify,
 	}, nil
 }

@@ -62,16 +62,19 @@ func resolve(text string, private bool) (string, error) {
 	}
 	where := Where(text)
 	path := Path(where)
-	found, err := readFile(path, private)
-	line := strings.TrimSuffix(string(found), "\n")
-	line = strings.TrimSuffix(line, "\r")
 	name, credential := strings.CutPrefix(where, "credential ")
+	found, err := readFile(path, private)
 	switch {
 	case credential && errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("%w (remedy: add LoadCredential=%s:FILE to the unit, then run systemctl restart haldir)",
 			ErrNoCredential, name)
 	case err != nil:
 		return "", err
+	}
+
+	line := strings.TrimSuffix(string(found), "\n")
+	line = strings.TrimSuffix(line, "\r")
+	switch {
 	case line == "":
 		return "", fmt.Errorf("%s is empty", path)
 	case !utf8.ValidString(line):
@@ -102,8 +105,8 @@ func (v Values) Reveal(text string) string {
 // RevealJSON replaces each placeholder in JSON, also where strings are encoded in hexadecimal.
 func (v Values) RevealJSON(text string) string {
 	for placeholder, value := range v {
-		quoted, _ := json.Marshal(string(value)) // a string has no error
-		escaped := string(quoted[1 : len(quoted)-1])
+		quoted, _ := json.Marshal(string(value))     // a string has no error
+		escaped := string(quoted[1 : len(quoted)-1]) // without the quotation marks
 		text = strings.ReplaceAll(text, placeholder, escaped)
 
 		hexPlaceholder := hex.EncodeToString([]byte(placeholder))
@@ -124,13 +127,13 @@ func Save(memory *os.File, running, previous Values) error {
 		}
 	}
 	data, err := json.Marshal(plain)
-	if err == nil {
-		_, err = memory.WriteAt(data, 0)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = memory.Truncate(int64(len(data)))
+	if _, err := memory.WriteAt(data, 0); err != nil {
+		return err
 	}
-	return err
+	return memory.Truncate(int64(len(data)))
 }
 
 // Load reads what Save wrote. An empty file has no secrets.

@@ -46,8 +46,10 @@ func TestRevealSecrets(t *testing.T) {
 			t.Errorf("Reveal(%q) = %q, want %q", text, got, want)
 		}
 	}
-	json := `{"body":"` + here + `","send":"` + hex.EncodeToString([]byte(here)) + `"}`
-	want := `{"body":"say \"hi\"","send":"` + hex.EncodeToString([]byte(`say "hi"`)) + `"}`
+	hexPlaceholder := hex.EncodeToString([]byte(here))
+	hexSecret := hex.EncodeToString([]byte(`say "hi"`))
+	json := `{"body":"` + here + `","send":"` + hexPlaceholder + `"}`
+	want := `{"body":"say \"hi\"","send":"` + hexSecret + `"}`
 	if got := v.RevealJSON(json); got != want {
 		t.Errorf("RevealJSON = %s, want %s", got, want)
 	}
@@ -57,7 +59,8 @@ func TestRevealSecrets(t *testing.T) {
 	}
 	known := Values{Placeholder("file " + path): "s3cret"}
 	saved := known.Hide("s3cret")
-	if got, err := Resolve(saved); got != "s3cret" || Where(saved) != "file "+path {
+	got, err := Resolve(saved)
+	if got != "s3cret" || Where(saved) != "file "+path {
 		t.Errorf("saved as %q: %q, %v", saved, got, err)
 	}
 	if got, err := Resolve(here); err == nil {
@@ -75,7 +78,8 @@ func TestSaveSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer memory.Close()
-	if running, previous, err := Load(memory); len(running)+len(previous) != 0 || err != nil {
+	running, previous, err := Load(memory)
+	if err != nil || len(running) > 0 || len(previous) > 0 {
 		t.Errorf("before the first: %d and %d secrets, %v", len(running), len(previous), err)
 	}
 	before := Values{Placeholder("file /a"): `say "hi"`, Placeholder("file /b"): "s3cret"}
