@@ -5,7 +5,7 @@ import "slices"
 
 // Map returns the results of convert for all values. It returns nil if there are none.
 func Map[T, U any](values []T, convert func(T) U) []U {
-	results := slices.Grow([]U(nil), len(values))
+	results := slices.Grow([]U(nil), len(values)) // unlike make, this yields nil for no values
 	for _, v := range values {
 		results = append(results, convert(v))
 	}
@@ -34,7 +34,7 @@ func Find[T any](values []T, matches func(T) bool) (first T, found bool) {
 func Include[T comparable](values []T, further ...T) []T {
 	for _, v := range further {
 		if !slices.Contains(values, v) {
-			values = append(slices.Clip(values), v)
+			values = append(slices.Clip(values), v) // Clip keeps append from writing to the caller's array
 		}
 	}
 	return values
