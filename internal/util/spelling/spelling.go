@@ -54,7 +54,8 @@ func distance(a, b string) int {
 			if i > 1 && j > 1 {
 				swapped := a[i-1] == b[j-2] && a[i-2] == b[j-1]
 				if swapped {
-					d = min(d, rows[i-2][j-2]+1)
+					swap := rows[i-2][j-2] + 1
+					d = min(d, swap)
 				}
 			}
 			rows[i][j] = d
