@@ -19,8 +19,8 @@ import (
 
 var unsaved = problems.Kind{Before: "not saved: "}
 
-// watched returns a folder and the list of its writes. Each write first calls before, and fails if that does.
-func watched(
+// newWatchedFolder returns a folder and the list of its writes. Each write first calls before, and fails if that does.
+func newWatchedFolder(
 	t *testing.T, open func(string, *problems.Set) *Folder, before func() error,
 ) (f *Folder, writes *[]string) {
 	quiet := slog.New(slog.DiscardHandler)
@@ -38,7 +38,7 @@ func watched(
 }
 
 func TestFileIsWrittenOnlyIfItsValueChanges(t *testing.T) {
-	folder, writes := watched(t, RunFolder, func() error { return nil })
+	folder, writes := newWatchedFolder(t, RunFolder, func() error { return nil })
 	f := NewFile[[]int](folder, "a", unsaved)
 	f.Set([]int{1})
 	f.Set([]int{1})
@@ -59,7 +59,7 @@ func TestFileIsWrittenOnlyIfItsValueChanges(t *testing.T) {
 func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failure := errors.New("disk full")
-		folder, writes := watched(t, StateFolder, func() error { return failure })
+		folder, writes := newWatchedFolder(t, StateFolder, func() error { return failure })
 		f := NewFile[int](folder, "a", unsaved)
 		f.Set(1)
 		want := []string{"not saved: disk full"}
@@ -84,7 +84,7 @@ func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 func TestStuckDiskGetsTheLatestValuesInTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := make(chan struct{})
-		folder, writes := watched(t, StateFolder, func() error {
+		folder, writes := newWatchedFolder(t, StateFolder, func() error {
 			<-disk
 			return nil
 		})
@@ -102,14 +102,15 @@ func TestStuckDiskGetsTheLatestValuesInTheirOrder(t *testing.T) {
 		}
 		close(disk)
 		want := []string{"a 1", "a 2", "b 2"}
-		if err := folder.Wait(t.Context()); err != nil || !slices.Equal(*writes, want) {
+		err := folder.Wait(t.Context())
+		if err != nil || !slices.Equal(*writes, want) {
 			t.Errorf("writes %q, %v, want %q", *writes, err, want)
 		}
 	})
 }
 
 func TestDamagedFileIsSetAsideAndReported(t *testing.T) {
-	folder, _ := watched(t, RunFolder, nil)
+	folder, _ := newWatchedFolder(t, RunFolder, nil)
 	f := NewFile[int](folder, "a", unsaved)
 	if err := Replace(f.Path(), []byte("{")); err != nil {
 		t.Fatal(err)

@@ -84,7 +84,9 @@ func (f *Folder) Timeout() time.Duration {
 func (f *Folder) NoteRead(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.stuck = f.stuck || errors.Is(err, ErrStuck)
+	if errors.Is(err, ErrStuck) {
+		f.stuck = true
+	}
 }
 
 // SetAsideDamaged renames a damaged file, so that the process can run without it, and reports the consequence as a
@@ -98,12 +100,13 @@ func (f *Folder) SetAsideDamaged(consequence string, err error) bool {
 	if !errors.Is(err, ErrStuck) {
 		err = damaged.SetAside()
 	}
-	f.problems.Set(problems.Kind{
+	unreadable := problems.Kind{
 		Subject: damaged.Path,
 		Log:     "ignoring an unreadable state file: " + consequence,
 		Level:   slog.LevelError,
 		After:   ": " + consequence,
-	}, err)
+	}
+	f.problems.Set(unreadable, err)
 	return true
 }
 
@@ -117,8 +120,11 @@ func (f *Folder) Stuck() error {
 
 // Wait waits until all files are written. It returns ErrStuck if ctx ends first.
 func (f *Folder) Wait(ctx context.Context) error {
-	return f.await(ctx, func() bool { return f.writing == nil && len(f.queue) == 0 })
+	return f.await(ctx, f.idle)
 }
+
+// idle reports whether all files are written. The caller holds the mutex.
+func (f *Folder) idle() bool { return f.writing == nil && len(f.queue) == 0 }
 
 // await waits until done returns true, or returns ErrStuck if ctx ends first. It calls done with the mutex held.
 func (f *Folder) await(ctx context.Context, done func() bool) error {
@@ -141,13 +147,13 @@ func (f *Folder) await(ctx context.Context, done func() bool) error {
 // save queues the next value of a file. The caller must not hold the mutex.
 func (f *Folder) save(e *entry, value any) {
 	f.mu.Lock()
-	idle := f.writing == nil && len(f.queue) == 0
+	wasIdle := f.idle()
 	e.next = value
 	f.queue = slices.DeleteFunc(f.queue, func(queued *entry) bool { return queued == e })
 	f.queue = append(f.queue, e)
 	f.mu.Unlock()
 	switch {
-	case !idle: // the running call of work writes the value
+	case !wasIdle: // the running call of work writes the value
 	case f.slow:
 		go f.work()
 	default:
@@ -167,9 +173,10 @@ func (f *Folder) work() {
 		e.next = nil
 		f.mu.Unlock()
 
+		path := f.Path(e.name)
 		began := time.Now()
 		var err error
-		f.busy.Do(func() { err = f.Write(f.Path(e.name), value) })
+		f.busy.Do(func() { err = f.Write(path, value) })
 		f.problems.Set(e.unsaved, err)
 
 		f.mu.Lock()

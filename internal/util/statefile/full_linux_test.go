@@ -32,7 +32,7 @@ func TestFullFolderKeepsFile(t *testing.T) {
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("filling the folder: %v, want %v", err, syscall.ENOSPC)
 	}
-	refused := func(want error) {
+	wantSaveFails := func(want error) {
 		t.Helper()
 		if err := Save(path, "after"); !errors.Is(err, want) {
 			t.Errorf("Save = %v, want %v", err, want)
@@ -42,11 +42,11 @@ func TestFullFolderKeepsFile(t *testing.T) {
 			t.Errorf("the file has %q, %v, want the previous text", text, err)
 		}
 	}
-	refused(syscall.ENOSPC)
+	wantSaveFails(syscall.ENOSPC)
 	if err := Overwrite(path, []byte(`"a longer text"`)); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("Overwrite with a longer text = %v, want %v", err, syscall.ENOSPC)
 	}
-	refused(syscall.ENOSPC)
+	wantSaveFails(syscall.ENOSPC)
 	var text string
 	changeErr := Overwrite(path, []byte(`"change"`))
 	loadErr := Load(path, &text)
@@ -57,5 +57,5 @@ func TestFullFolderKeepsFile(t *testing.T) {
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 		t.Fatal(err)
 	}
-	refused(syscall.EROFS)
+	wantSaveFails(syscall.EROFS)
 }

@@ -127,7 +127,8 @@ func stage(next string, fn func(*os.File) error) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return errors.Join(err, os.Remove(next))
 	}
 	return nil
@@ -155,18 +156,25 @@ func Overwrite(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	info, err := f.Stat()
-	if err == nil && info.Size() < int64(len(data)) {
-		err = syscall.ENOSPC
-	}
-	if err == nil {
-		_, err = f.WriteAt(data, 0)
-	}
-	if err == nil {
-		truncateErr := f.Truncate(int64(len(data)))
-		err = errors.Join(truncateErr, f.Sync())
-	}
+	err = overwrite(f, data)
 	return errors.Join(err, f.Close())
+}
+
+// overwrite is Overwrite for an open file.
+func overwrite(f *os.File, data []byte) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	size := int64(len(data))
+	if size > info.Size() {
+		return syscall.ENOSPC
+	}
+	if _, err := f.WriteAt(data, 0); err != nil {
+		return err
+	}
+	truncateErr := f.Truncate(size)
+	return errors.Join(truncateErr, f.Sync())
 }
 
 // Remove removes a file, if it exists, and any unfinished replacement that a crash left behind.

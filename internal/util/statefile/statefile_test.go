@@ -132,7 +132,10 @@ func TestUnreadableFilesAreSetAside(t *testing.T) {
 		"a folder":   func(path string) error { return os.Mkdir(path, 0o700) },
 		"a pipe":     func(path string) error { return syscall.Mkfifo(path, 0o600) },
 		"too large": func(path string) error {
-			return errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, maxSize+1))
+			if err := os.WriteFile(path, nil, 0o600); err != nil {
+				return err
+			}
+			return os.Truncate(path, maxSize+1)
 		},
 	}
 	for name, create := range tests {
