@@ -50,7 +50,8 @@ func (q *Queue[T]) Set(item T, at time.Time) {
 		s.place = len(*q)
 	}
 	s.Due = at
-	q.fill(s.place-1, Element[T]{Item: item, Due: at, rank: s.Rank, slot: s})
+	hole := s.place - 1
+	q.fill(hole, Element[T]{Item: item, Due: at, rank: s.Rank, slot: s})
 }
 
 // Remove removes an item, if it is there.
@@ -60,10 +61,11 @@ func (q *Queue[T]) Remove(item T) {
 		return
 	}
 	hole := s.place - 1
-	last := (*q)[len(*q)-1]
-	*q = slices.Delete(*q, len(*q)-1, len(*q))
+	length := len(*q)
+	last := (*q)[length-1]
+	*q = slices.Delete(*q, length-1, length)
 	s.place = 0
-	if hole < len(*q) {
+	if hole < len(*q) { // otherwise the item was the last element
 		q.fill(hole, last)
 	}
 }
@@ -81,9 +83,15 @@ func (q Queue[T]) fill(hole int, e Element[T]) {
 		hole = parent
 	}
 	// Move down while the earlier of the two children is due before the element.
-	for child := 2*hole + 1; child < len(q); child = 2*hole + 1 {
-		if child+1 < len(q) && q[child+1].before(&q[child]) {
-			child++
+	for {
+		left := 2*hole + 1
+		right := left + 1
+		if left >= len(q) {
+			break
+		}
+		child := left
+		if right < len(q) && q[right].before(&q[left]) {
+			child = right
 		}
 		if !q[child].before(&e) {
 			break

@@ -31,7 +31,7 @@ func TestTheFirstItemIsTheNextOneDue(t *testing.T) {
 	}
 	for _, e := range want[:count/4] {
 		queue.Remove(e)
-		queue.Remove(e)
+		queue.Remove(e) // the second call must do nothing
 	}
 	want = want[count/4:]
 	slices.SortFunc(want, func(a, b *item) int {
