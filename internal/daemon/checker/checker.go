@@ -51,7 +51,7 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 			return err
 		case <-beat.C():
 			beat.Set(time.Now().Add(beatEvery))
-			if _, err := s.runner.History(loop, nil); err == nil { // send a heartbeat only if the runner responds too
+			if s.runnerResponds(loop) {
 				pulse.Beat(supervisor.Checker, beatTimeout)
 			}
 		case m, ok := <-director.Receive():
@@ -73,6 +73,12 @@ type server struct {
 	director supervisor.Link
 	log      *slog.Logger
 	overload overload
+}
+
+// runnerResponds reports whether the runner answers an empty request.
+func (s *server) runnerResponds(ctx context.Context) bool {
+	_, err := s.runner.History(ctx, nil)
+	return err == nil
 }
 
 func (s *server) handle(ctx context.Context, m supervisor.Message) error {

@@ -54,7 +54,7 @@ func (j *journal) String() string {
 	return j.text.String()
 }
 
-func start(t *testing.T) *rig {
+func startChecker(t *testing.T) *rig {
 	t.Helper()
 	director, link := supervisor.Pipe()
 	ctx, stop := context.WithCancel(context.Background())
@@ -63,7 +63,7 @@ func start(t *testing.T) *rig {
 	go func() { r.ended <- Run(ctx, link, nil /* pulse */, log) }()
 	t.Cleanup(func() {
 		stop()
-		_ = r.end()
+		_ = r.awaitEnd()
 		_ = director.Close()
 		_ = link.Close()
 	})
@@ -75,11 +75,11 @@ func start(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) end() error {
+func (r *rig) awaitEnd() error {
 	r.t.Helper()
 	select {
 	case err := <-r.ended:
-		r.ended <- err
+		r.ended <- err // for the next call
 		return err
 	case <-time.After(patience):
 		r.t.Fatal("the checker does not end")
@@ -97,7 +97,7 @@ func (r *rig) send(kind string, body any) {
 // next receives a message of this kind, and drops verdicts and digests before it.
 func (r *rig) next(kind string) supervisor.Message {
 	r.t.Helper()
-	bound := time.After(patience)
+	timeout := time.After(patience)
 	for {
 		select {
 		case m, ok := <-r.director.Receive():
@@ -110,14 +110,14 @@ func (r *rig) next(kind string) supervisor.Message {
 			if m.Kind != KindVerdict && m.Kind != KindDigest {
 				r.t.Fatalf("received %q, want %q", m.Kind, kind)
 			}
-		case <-bound:
+		case <-timeout:
 			r.t.Fatalf("no %q came", kind)
 		}
 	}
 }
 
-// verdict waits for a verdict with this status.
-func (r *rig) verdict(id string, status healthcheck.Status) healthcheck.Verdict {
+// awaitVerdict waits for a verdict with this status.
+func (r *rig) awaitVerdict(id string, status healthcheck.Status) healthcheck.Verdict {
 	r.t.Helper()
 	for {
 		var v healthcheck.Verdict
@@ -177,13 +177,13 @@ func target(id string, address netip.AddrPort) healthcheck.Target {
 
 func TestTargetsAreCheckedAndVerdictsSent(t *testing.T) {
 	answers, refuses := servers(t)
-	r := start(t)
+	r := startChecker(t)
 	if got := r.snapshot(); len(got) != 0 {
 		t.Errorf("verdicts before any target: %v", got)
 	}
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("a", answers), target("b", refuses)}})
-	r.verdict("a", healthcheck.Up)
-	down := r.verdict("b", healthcheck.Down)
+	r.awaitVerdict("a", healthcheck.Up)
+	down := r.awaitVerdict("b", healthcheck.Down)
 	if down.Reason != "connection refused" {
 		t.Errorf("verdict of a server that refuses: %+v", down)
 	}
@@ -220,7 +220,7 @@ func TestLateProcessTrackerKeepsLastResult(t *testing.T) {
 	late.Options = track.Encode(track.Process{Name: "haproxy", Root: root})
 	late.Timeout = 10 * time.Millisecond
 	late.Fall = 1
-	r := start(t)
+	r := startChecker(t)
 	r.send(KindTargets, Targets{
 		Targets: []healthcheck.Target{late},
 		Known:   map[string]healthcheck.Verdict{late.ID: {ID: late.ID, Status: healthcheck.Up}},
@@ -242,7 +242,7 @@ func TestLateProcessTrackerKeepsLastResult(t *testing.T) {
 
 func TestRestartedCheckerKeepsKnownVerdicts(t *testing.T) {
 	answers, refuses := servers(t)
-	r := start(t)
+	r := startChecker(t)
 	since := time.Now().Add(-time.Hour).UTC()
 	slow := target("up before", refuses)
 	slow.Fall = 1_000_000
@@ -276,11 +276,11 @@ func TestRestartedCheckerKeepsKnownVerdicts(t *testing.T) {
 // An unchanged target does not cause a separate message.
 func TestUnchangedVerdictsAreReportedInDigests(t *testing.T) {
 	answers, _ := servers(t)
-	r := start(t)
+	r := startChecker(t)
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("a", answers), target("b", answers)}})
-	verdicts := map[string]healthcheck.Verdict{"a": r.verdict("a", healthcheck.Up)}
-	first := verdicts["a"].Checked
-	for !verdicts["a"].Checked.After(first.Add(time.Second)) {
+	verdicts := map[string]healthcheck.Verdict{"a": r.awaitVerdict("a", healthcheck.Up)}
+	secondLater := verdicts["a"].Checked.Add(time.Second)
+	for !verdicts["a"].Checked.After(secondLater) {
 		m := r.next(KindDigest)
 		var d healthcheck.Digest
 		if err := m.Decode(&d); err != nil || len(d.IDs) == 0 {
@@ -296,9 +296,9 @@ func TestUnchangedVerdictsAreReportedInDigests(t *testing.T) {
 
 func TestHistoryAnswersRequest(t *testing.T) {
 	_, refuses := servers(t)
-	r := start(t)
+	r := startChecker(t)
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("b", refuses)}})
-	r.verdict("b", healthcheck.Down)
+	r.awaitVerdict("b", healthcheck.Down)
 	r.send(KindHistoryRequest, HistoryRequest{ID: 7, Targets: []string{"b", "nobody"}})
 	var h History
 	if err := r.next(KindHistory).Decode(&h); err != nil {
@@ -325,9 +325,9 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			r := start(t)
+			r := startChecker(t)
 			r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("a", answers)}})
-			r.verdict("a", healthcheck.Up)
+			r.awaitVerdict("a", healthcheck.Up)
 			r.send(test.kind, json.RawMessage(test.body))
 			if got := r.snapshot(); got["a"].Status != healthcheck.Up {
 				t.Errorf("afterwards the verdicts are %v, want a up", got)
@@ -341,11 +341,11 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 
 func TestInvalidTargetHasTheReasonAndAffectsNoOther(t *testing.T) {
 	answers, _ := servers(t)
-	r := start(t)
+	r := startChecker(t)
 	bad := target("bad", answers)
 	bad.Type = "pigeon"
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{bad, target("a", answers)}})
-	r.verdict("a", healthcheck.Up)
+	r.awaitVerdict("a", healthcheck.Up)
 	v := r.snapshot()["bad"]
 	if v.Status != healthcheck.Unknown || !strings.Contains(v.Detail, `"pigeon"`) {
 		t.Errorf("verdict of a target of no known type: %+v", v)
@@ -354,16 +354,16 @@ func TestInvalidTargetHasTheReasonAndAffectsNoOther(t *testing.T) {
 
 func TestEnd(t *testing.T) {
 	t.Run("asked", func(t *testing.T) {
-		r := start(t)
+		r := startChecker(t)
 		r.stop()
-		if err := r.end(); err != nil {
+		if err := r.awaitEnd(); err != nil {
 			t.Errorf("Run = %v, want nil", err)
 		}
 	})
 	t.Run("the director's end is gone", func(t *testing.T) {
-		r := start(t)
+		r := startChecker(t)
 		_ = r.director.Close()
-		if err := r.end(); !errors.Is(err, supervisor.ErrClosed) {
+		if err := r.awaitEnd(); !errors.Is(err, supervisor.ErrClosed) {
 			t.Errorf("Run = %v, want %v", err, supervisor.ErrClosed)
 		}
 	})

@@ -46,7 +46,8 @@ func (o *overload) review(now time.Time, t healthcheck.Target, failure healthche
 			o.fullAt = now
 		}
 	}
-	if o.fullErr == nil || now.Sub(o.fullAt) > fullFor {
+	recentlyFull := o.fullErr != nil && now.Sub(o.fullAt) <= fullFor
+	if !recentlyFull {
 		return failure
 	}
 	return healthcheck.Result{
