@@ -29,7 +29,8 @@ var sharedKinds = []journal.Kind{
 
 // WantEvents asks the other directors for their events since the given time, until it is called with the zero time.
 func (t *Table) WantEvents(since, now time.Time) {
-	if t.out.wants.IsZero() && !since.IsZero() {
+	newRequest := t.out.wants.IsZero() && !since.IsZero()
+	if newRequest {
 		t.due = now
 	}
 	t.out.wants = since

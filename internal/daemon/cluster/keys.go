@@ -58,21 +58,15 @@ func (k *advertKeys) signsNew() bool {
 // other directors are ready for the new one. It is accepted as long as any director is behind. The method compare
 // defines "ready" and "behind". renew reports whether the keys in use have changed.
 func (k *advertKeys) renew(ready, behind bool, now time.Time) bool {
-	// The next list has the keys of first, of which the first one signs, and then the other keys of second.
-	first, second := k.file, k.used
+	var next []vrrp.HMACKey
 	replacedLongAgo := now.Sub(k.changed) >= keepReplaced
 	switch {
-	case !k.signsNew() && !ready:
-		first, second = second, first
-	case k.signsNew() && !behind && replacedLongAgo:
-		second = nil
-	}
-	next := slices.Clone(first)
-	for _, key := range second {
-		same := func(other vrrp.HMACKey) bool { return reflect.DeepEqual(other, key) }
-		if !slices.ContainsFunc(next, same) {
-			next = append(next, key)
-		}
+	case !k.signsNew() && !ready: // the previous key still signs
+		next = mergeKeys(k.used, k.file)
+	case k.signsNew() && !behind && replacedLongAgo: // the previous key has expired
+		next = slices.Clone(k.file)
+	default: // the new key signs, and the previous one is still accepted
+		next = mergeKeys(k.file, k.used)
 	}
 	if reflect.DeepEqual(next, k.used) {
 		return false
@@ -80,6 +74,18 @@ func (k *advertKeys) renew(ready, behind bool, now time.Time) bool {
 	k.used = next
 	k.changed = now
 	return true
+}
+
+// mergeKeys returns the keys of first, followed by the other keys of second.
+func mergeKeys(first, second []vrrp.HMACKey) []vrrp.HMACKey {
+	merged := slices.Clone(first)
+	for _, key := range second {
+		same := func(other vrrp.HMACKey) bool { return reflect.DeepEqual(other, key) }
+		if !slices.ContainsFunc(merged, same) {
+			merged = append(merged, key)
+		}
+	}
+	return merged
 }
 
 // proofs returns the values with which a node proves in its messages that it has the keys. Only a node with the same
@@ -127,6 +133,11 @@ func (k *advertKeys) compare(nodes []string, peers []peer.Peer) (lacking []strin
 	return lacking, ready, behind
 }
 
+// acceptsKeyOf reports whether another director signs with one of the keys in use.
+func (k *advertKeys) acceptsKeyOf(p peer.Peer) bool {
+	return slices.Contains(proofs(k.used, p.Node), p.Signs)
+}
+
 // heardNew reports whether another router signs with the first key of the file. keepalived sends no proofs, so its
 // adverts are the only sign that it has the key.
 func (k *advertKeys) heardNew() bool {
@@ -134,7 +145,8 @@ func (k *advertKeys) heardNew() bool {
 	conflicts := func(u vrrp.HMACKey) bool {
 		return u.ID == first.ID && !reflect.DeepEqual(u, first)
 	}
-	return k.heard == first.ID && !slices.ContainsFunc(k.used, conflicts)
+	ambiguousID := slices.ContainsFunc(k.used, conflicts)
+	return k.heard == first.ID && !ambiguousID
 }
 
 // hear records which key signed the last advert from another router.

@@ -149,7 +149,11 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 		}
 		// Resources move when the other node reports them.
 		hasResources := published.Units != "" || published.Move.State != ""
-		if hasResources && routerOf(v, own, &v.Routers[i], t.out.sentAt) != *published {
+		if !hasResources {
+			continue
+		}
+		current := routerOf(v, own, &v.Routers[i], t.out.sentAt)
+		if current != *published {
 			return true
 		}
 	}
@@ -184,14 +188,7 @@ func (t *Table) message(v node.View, own *Own, at time.Time, spare peer.Message)
 	for i := range v.Routers {
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
 	}
-	if c := own.Count; c.SyncConnections != nil && at.Sub(c.At) <= countExpiry {
-		m.Connections = &peer.Connections{
-			Own:     uint32(c.Own),
-			Learned: uint32(c.Learned),
-			More:    c.More,
-			Ago:     at.Sub(c.At).Milliseconds(),
-		}
-	}
+	m.Connections = connectionsOf(own.Count, at)
 	if k := &t.keys; len(k.used) > 0 {
 		shown := min(len(k.file), peer.MaxKeys)
 		m.Keys = proofs(k.file[:shown], m.Node)
@@ -217,17 +214,39 @@ func (t *Table) message(v node.View, own *Own, at time.Time, spare peer.Message)
 	}
 	slices.SortFunc(m.Heard, func(a, b peer.Heard) int { return a.Address.Compare(b.Address) })
 
-	for id := range own.Probes.Users {
-		if h := own.Health[id]; h.Status != healthcheck.Up && !own.Probes.Reached[id] {
-			m.NotUp = append(m.NotUp, peer.NotUp{
-				ID:     id,
-				Status: string(cmp.Or(h.Status, healthcheck.Unknown)),
-				Reason: string(h.Reason),
-			})
-		}
-	}
-	slices.SortFunc(m.NotUp, func(a, b peer.NotUp) int { return cmp.Compare(a.ID, b.ID) })
+	m.NotUp = targetsNotUp(own)
 	return m
+}
+
+// connectionsOf returns a count for a message, or nil if the count is missing or has expired.
+func connectionsOf(c Count, at time.Time) *peer.Connections {
+	age := at.Sub(c.At)
+	if c.SyncConnections == nil || age > countExpiry {
+		return nil
+	}
+	return &peer.Connections{
+		Own:     uint32(c.Own),
+		Learned: uint32(c.Learned),
+		More:    c.More,
+		Ago:     age.Milliseconds(),
+	}
+}
+
+// targetsNotUp returns the targets that a message reports as not up, sorted by ID.
+func targetsNotUp(own *Own) (all []peer.NotUp) {
+	for id := range own.Probes.Users {
+		health := own.Health[id]
+		if health.Status == healthcheck.Up || own.Probes.Reached[id] {
+			continue
+		}
+		all = append(all, peer.NotUp{
+			ID:     id,
+			Status: string(cmp.Or(health.Status, healthcheck.Unknown)),
+			Reason: string(health.Reason),
+		})
+	}
+	slices.SortFunc(all, func(a, b peer.NotUp) int { return cmp.Compare(a.ID, b.ID) })
+	return all
 }
 
 // routerOf returns a virtual router for a message.
@@ -260,7 +279,8 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 		r.Move = move.Message(at)
 	}
 	bar := desired.Bar(v.Config, router.Name, v.Roles, effective)
-	return r.Hindered(bar, cmp.Or(lack.Hindrance, effective.Servers), own.Examined)
+	hindrance := cmp.Or(lack.Hindrance, effective.Servers)
+	return r.Hindered(bar, hindrance, own.Examined)
 }
 
 // servesOf returns the addresses of this host that the configuration lists as real servers.

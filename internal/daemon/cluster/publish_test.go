@@ -87,7 +87,8 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPublisher()
 			c.change(p)
-			if sent := p.publish() != nil; sent != c.urgent {
+			sent := p.publish() != nil
+			if sent != c.urgent {
 				t.Errorf("sent at once: %v, want %v", sent, c.urgent)
 			}
 			if p.publish() != nil {
@@ -106,7 +107,7 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 		return p.publish() != nil
 	}
 	for range 3 * maxUrgent {
-		if flap(time.Millisecond) {
+		if published := flap(time.Millisecond); published {
 			sent++
 		}
 	}
@@ -117,7 +118,7 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 	if m.Routers[0].For != 0 {
 		t.Errorf("the tick reports %+v, want the latest role", m.Routers[0])
 	}
-	if !flap(time.Second) {
+	if published := flap(time.Second); !published {
 		t.Error("the limit still applies in the next second")
 	}
 }
@@ -153,7 +154,8 @@ func TestMessagesAreSignedWithTheKeyOfTheAdverts(t *testing.T) {
 		datagram := p.tick()[0]
 		receiver := peer.NewSigner("run of lvs2")
 		unsigned, _, answer := receiver.Verify(p.v.Now, [][]byte{messageKey(key)}, datagram)
-		if len(unsigned) >= len(datagram) || !answer {
+		hadSignature := len(unsigned) < len(datagram)
+		if !hadSignature || !answer {
 			t.Errorf("%s: a director with the key does not recognise the signature", kind)
 		}
 	}

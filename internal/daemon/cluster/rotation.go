@@ -37,8 +37,9 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 		k.readErr = err
 		return
 	}
-	if i := slices.Index(proofs(file, ""), saved.Signs); i >= 0 {
-		k.used = file[i : i+1]
+	signing := slices.Index(proofs(file, ""), saved.Signs)
+	if signing >= 0 {
+		k.used = file[signing : signing+1]
 	} else if saved.Signs != "" {
 		t.log.Warn("the previous pair key is gone: the other nodes need the new one now")
 	}
@@ -114,12 +115,17 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 		return "", ""
 	}
 	for _, p := range t.keyHolders(now) {
+		if p.Node == t.index.Config.Node || p.Silent(now) {
+			continue
+		}
+		hasFirstKey := slices.Contains(p.Keys, proofOf(k.file[0], p.Node))
+		if len(p.Keys) == 0 || hasFirstKey {
+			continue
+		}
 		switch {
-		case p.Node == t.index.Config.Node, p.Silent(now), len(p.Keys) == 0:
-		case slices.Contains(p.Keys, proofOf(k.file[0], p.Node)): // it has the first key
 		case !k.signsNew():
 			return p.Node, "copy pair.key to " + p.Node
-		case slices.Contains(proofs(k.used, p.Node), p.Signs): // it has our key, and is replacing it
+		case k.acceptsKeyOf(p): // it has our key, and is replacing it
 			return p.Node, "copy pair.key from " + p.Node + " to this node"
 		default: // nothing shows that the sender belongs to the pair
 			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there",

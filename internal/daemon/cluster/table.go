@@ -138,12 +138,13 @@ func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Pe
 // might forward the same request back and forth. It also replies if the sender's keys have changed, because each
 // director waits for the other then.
 func needsReply(before, after []peer.Peer, now time.Time) bool {
-	return !slices.EqualFunc(before, after, func(a, b peer.Peer) bool {
+	unchanged := func(a, b peer.Peer) bool {
 		sameSender := a.Run == b.Run && a.From == b.From
 		sameState := a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves)
 		sameKeys := a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
 		return sameSender && sameState && sameKeys
-	})
+	}
+	return !slices.EqualFunc(before, after, unchanged)
 }
 
 // messageKey derives the key that signs messages from an advert key.
@@ -156,12 +157,12 @@ type rateLimiter struct {
 }
 
 // take counts one attempt, and reports whether it is within the limit for the present second.
-func (a *rateLimiter) take(limit int, now time.Time) bool {
-	if now.Sub(a.from) >= time.Second {
-		*a = rateLimiter{from: now}
+func (r *rateLimiter) take(limit int, now time.Time) bool {
+	if now.Sub(r.from) >= time.Second {
+		*r = rateLimiter{from: now}
 	}
-	a.used++
-	return a.used <= limit
+	r.used++
+	return r.used <= limit
 }
 
 // HearMaster records the source address of an advert.
@@ -202,7 +203,8 @@ func (t *Table) Peers(now time.Time) (heard, trusted []peer.Peer) {
 func (t *Table) Directors(now time.Time) (all []netip.Addr) {
 	_, trusted := t.Peers(now)
 	for _, other := range trusted {
-		if now.Sub(other.Last) < silentTimeout || pair.Proven(t.index.Config, t.masters, other.From) {
+		heardRecently := now.Sub(other.Last) < silentTimeout
+		if heardRecently || pair.Proven(t.index.Config, t.masters, other.From) {
 			all = append(all, other.From.Unmap())
 			all = append(all, other.Serves...)
 		}
@@ -225,7 +227,7 @@ func (t *Table) ignored(now time.Time) []peer.Peer {
 func (t *Table) IgnoredProblems(now time.Time) []string {
 	problems := slicesx.Map(t.ignored(now), func(p peer.Peer) string {
 		from := status.AddressText(p.From)
-		if slices.Contains(proofs(t.keys.used, p.Node), p.Signs) {
+		if t.keys.acceptsKeyOf(p) {
 			return fmt.Sprintf("%s at %s does not receive the messages of this node, "+
 				"so its own may be recordings and are ignored "+
 				"(remedy: open UDP port %d there; haldir check --director shows how)",

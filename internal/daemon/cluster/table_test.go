@@ -75,7 +75,7 @@ func TestRepliesAreLimited(t *testing.T) {
 	}
 	tick := noon.Add(peer.Every)
 	table.Tick(tick)
-	if !table.Advance(tick) {
+	if changed := table.Advance(tick); !changed {
 		t.Error("the tick does not pass on the remaining news")
 	}
 }

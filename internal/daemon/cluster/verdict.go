@@ -36,9 +36,13 @@ type VerdictWatch struct {
 func (w *VerdictWatch) Due(v node.View, generation uint64) bool {
 	if generation != w.generation {
 		w.generation = generation
-		w.watchUntil = v.Now.Add(steadyAfter(v.Config) + peer.Silence)
+		settlingTime := steadyAfter(v.Config) + peer.Silence
+		w.watchUntil = v.Now.Add(settlingTime)
 	}
-	changedOrSilent := func(p peer.Peer) bool { return !p.At.Before(w.checked) || p.Silent(v.Now) }
+	changedOrSilent := func(p peer.Peer) bool {
+		changed := !p.At.Before(w.checked)
+		return changed || p.Silent(v.Now)
+	}
 	news := slices.ContainsFunc(v.Heard, changedOrSilent)
 	mayChange := w.latest != w.reported || !v.Now.After(w.watchUntil)
 	outdated := v.Now.Sub(w.checked) >= idleInterval
@@ -52,7 +56,8 @@ func (w *VerdictWatch) Record(v node.View, present verdict.Verdict) (journal.Eve
 		w.latest = present.State
 		w.changed = v.Now
 	}
-	if present.State == w.reported || v.Now.Sub(w.changed) < steadyAfter(v.Config) {
+	lasted := v.Now.Sub(w.changed)
+	if present.State == w.reported || lasted < steadyAfter(v.Config) {
 		return journal.Event{}, false
 	}
 	e := journal.Event{

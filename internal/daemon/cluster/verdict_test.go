@@ -13,7 +13,8 @@ import (
 func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 	ok := verdict.Verdict{State: verdict.OK, Text: "fine"}
 	differs := verdict.Verdict{State: verdict.Differs, Text: "other files"}
-	steady := int(steadyAfter(newTable().index.Config) / time.Second)
+	cfg := newTable().index.Config
+	steady := int(steadyAfter(cfg) / time.Second)
 	tests := []struct {
 		name    string
 		seconds int // for which the second verdict holds
