@@ -54,7 +54,8 @@ func NewIndex(c *config.Config) *Index {
 	}
 	x.Paths = peerPaths(c, x.Routers)
 	for i := range x.Own {
-		if interval := x.Own[i].Interval; x.Interval == 0 || interval < x.Interval {
+		interval := x.Own[i].Interval
+		if x.Interval == 0 || interval < x.Interval {
 			x.Interval = interval
 		}
 	}
@@ -149,9 +150,12 @@ func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 			}
 		}
 	}
+	return appendWatchedPaths(paths, c)
+}
 
-	// The other interfaces with virtual addresses get a watched path, which shows that the directors hear each other
-	// there.
+// appendWatchedPaths adds a watched path for each other interface with virtual addresses. Such a path shows that the
+// directors hear each other there.
+func appendWatchedPaths(paths []peer.Path, c *config.Config) []peer.Path {
 	for _, ipv6 := range []bool{false, true} {
 		for _, v := range c.VRRP {
 			if len(v.Peers) > 0 {

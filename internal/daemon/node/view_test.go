@@ -100,7 +100,8 @@ func TestHeardIn(t *testing.T) {
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
-			if got := HeardIn([]peer.Peer{c.before}, heard("a", 0), now); got != c.want {
+			sender := heard("a", 0)
+			if got := HeardIn([]peer.Peer{c.before}, sender, now); got != c.want {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
