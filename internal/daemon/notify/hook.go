@@ -112,17 +112,23 @@ func (n *Notifier) post(e Event, h Hook) error {
 	if errors.Is(err, errMalformed) {
 		// Mattermost refuses our fields if it uses their names for something else. Any chat service accepts a body that
 		// contains only the text field.
-		plain := map[string]string{"text": e.body().Text}
-		if text, encodeErr := json.Marshal(plain); encodeErr == nil {
-			if retryErr := n.Post(ctx, h.URL, text); retryErr == nil {
-				return nil
-			}
+		if retryErr := n.postText(ctx, h.URL, e.body().Text); retryErr == nil {
+			return nil
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", host(h.URL), err)
 	}
 	return nil
+}
+
+// postText sends a body that has only the text field.
+func (n *Notifier) postText(ctx context.Context, to, text string) error {
+	body, err := json.Marshal(map[string]string{"text": text})
+	if err != nil {
+		return err
+	}
+	return n.Post(ctx, to, body)
 }
 
 // errMalformed means that a server did not understand a request (status 400).
@@ -170,7 +176,7 @@ func Post(ctx context.Context, to string, body []byte) error {
 		if response.StatusCode == http.StatusBadRequest {
 			err = errMalformed
 		}
-		if line := script.FirstLine(answer); line != "" && !mentions(line, request.URL) {
+		if line := script.FirstLine(answer); line != "" && !revealsSecret(line, request.URL) {
 			err = fmt.Errorf("%w: %s", err, line)
 		}
 		return err
@@ -178,10 +184,11 @@ func Post(ctx context.Context, to string, body []byte) error {
 	return nil
 }
 
-// mentions reports whether a text repeats a part of a URL that is long enough to be a secret.
-func mentions(text string, u *url.URL) bool {
+// revealsSecret reports whether a text repeats a part of a URL that is long enough to be a secret.
+func revealsSecret(text string, u *url.URL) bool {
 	isSeparator := func(r rune) bool { return strings.ContainsRune("/?&=", r) }
-	parts := strings.FieldsFunc(u.Path+"/"+u.RawPath+"/"+u.RawQuery, isSeparator)
+	pathAndQuery := u.Path + "/" + u.RawPath + "/" + u.RawQuery
+	parts := strings.FieldsFunc(pathAndQuery, isSeparator)
 	return slices.ContainsFunc(parts, func(part string) bool {
 		return len(part) >= minSecretLength && strings.Contains(text, part)
 	})

@@ -123,8 +123,9 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 		if n.hooks == nil || state == "" {
 			continue
 		}
+		previous := n.hooks[s][state]
 		for _, h := range next[state] {
-			if !slices.ContainsFunc(n.hooks[s][state], h.same) {
+			if !slices.ContainsFunc(previous, h.same) {
 				n.mustRun[s] = append(n.mustRun[s], h)
 			}
 		}
@@ -141,8 +142,9 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 
 // configured returns the hooks of an event that are still configured.
 func (n *Notifier) configured(t *task) []Hook {
+	current := n.hooks[t.Subject][t.State]
 	return slicesx.Filter(t.hooks, func(h Hook) bool {
-		return slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same)
+		return slices.ContainsFunc(current, h.same)
 	})
 }
 
@@ -378,14 +380,15 @@ func (n *Notifier) runHooks(t *task) error {
 	}
 	var errs []error
 	for _, h := range t.hooks {
-		if key := h.program(); key != "" && !t.done[key] {
+		if key := h.program(); t.needsAttempt(key) {
 			err := n.runProgram(t.Event, h)
-			t.done[key] = !errors.Is(err, script.ErrNotStarted)
+			started := !errors.Is(err, script.ErrNotStarted)
+			t.done[key] = started
 			errs = append(errs, err)
 		}
 	}
 	for _, h := range t.hooks {
-		if h.URL != "" && !t.done[h.URL] {
+		if t.needsAttempt(h.URL) {
 			err := n.post(t.Event, h)
 			t.done[h.URL] = err == nil
 			errs = append(errs, err)
@@ -396,9 +399,17 @@ func (n *Notifier) runHooks(t *task) error {
 
 // complete reports whether all hooks have finished.
 func (t *task) complete() bool {
-	pending := func(key string) bool { return key != "" && !t.done[key] }
-	unfinished := func(h Hook) bool { return pending(h.program()) || pending(h.URL) }
-	return !slices.ContainsFunc(t.hooks, unfinished)
+	for _, h := range t.hooks {
+		if t.needsAttempt(h.program()) || t.needsAttempt(h.URL) {
+			return false
+		}
+	}
+	return true
+}
+
+// needsAttempt reports whether a program or URL has yet to get the event. The key is empty if the hook has none.
+func (t *task) needsAttempt(key string) bool {
+	return key != "" && !t.done[key]
 }
 
 // recipients returns the names of the hooks for Report.To.

@@ -57,14 +57,14 @@ func newRig(t *testing.T, path string) *rig {
 	return r
 }
 
-func (r *rig) say(what string) {
+func (r *rig) record(what string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.did = append(r.did, what)
 }
 
 func (r *rig) run(ctx context.Context, c script.Command) (script.Result, error) {
-	r.say(strings.Join(c.Args, " "))
+	r.record(strings.Join(c.Args, " "))
 	r.mu.Lock()
 	r.env = c.Env
 	takes, fails := r.takes, r.fails
@@ -72,7 +72,7 @@ func (r *rig) run(ctx context.Context, c script.Command) (script.Result, error) 
 	select {
 	case <-time.After(takes):
 	case <-ctx.Done():
-		r.say("killed")
+		r.record("killed")
 		return script.Result{}, ctx.Err()
 	}
 	return script.Result{}, fails
@@ -83,10 +83,10 @@ func (r *rig) post(_ context.Context, url string, body []byte) error {
 	deaf := r.deaf
 	r.mu.Unlock()
 	if deaf {
-		r.say("unanswered")
+		r.record("unanswered")
 		return errors.New("connection refused")
 	}
-	r.say("POST " + url)
+	r.record("POST " + url)
 	var b Body
 	if err := json.Unmarshal(body, &b); err != nil {
 		r.t.Errorf("body %s: %v", body, err)
@@ -100,8 +100,9 @@ func (r *rig) tell(name string, states ...State) {
 	}
 }
 
-// want checks what the fake programs and URLs have recorded since its last call. The text when is for the message.
-func (r *rig) want(when string, want ...string) {
+// wantRecorded checks what the fake programs and URLs have recorded since its last call. The argument when begins
+// the error message.
+func (r *rig) wantRecorded(when string, want ...string) {
 	r.t.Helper()
 	synctest.Wait()
 	r.mu.Lock()
@@ -112,45 +113,46 @@ func (r *rig) want(when string, want ...string) {
 	r.did = nil
 }
 
-func (r *rig) end() {
+func (r *rig) closeNow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	r.Close(ctx)
 }
 
-// bubble runs a test with a new rig on fake time.
-func bubble(t *testing.T, test func(t *testing.T, r *rig)) {
+// withFakeTime runs a test with a new rig on fake time.
+func withFakeTime(t *testing.T, test func(t *testing.T, r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, filepath.Join(t.TempDir(), "notify.json"))
-		defer r.end()
+		defer r.closeNow()
 		test(t, r)
 	})
 }
 
 // Each subject runs one event at a time, and keeps only the latest of the others.
 func TestEventsAreSerialAndCoalesce(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Second
 		r.tell("edge", Backup)
 		synctest.Wait()
 		r.tell("edge", Master, Backup, Fault, Master)
-		r.want("while the first runs", "/backup")
+		r.wantRecorded("while the first runs", "/backup")
 		time.Sleep(time.Second)
-		r.want("then", "/master")
+		r.wantRecorded("then", "/master")
 		time.Sleep(10 * time.Second)
-		r.want("at last")
+		r.wantRecorded("at last")
 	})
 }
 
 // A repeated state keeps the reason of its first event.
 func TestReasonIsThatOfTheChange(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		settled := make(chan struct{})
+		awaitSettled := func(context.Context) { <-settled }
 		for _, reason := range []string{"master silent", "second master heard"} {
-			r.Tell(Event{Subject: edge, State: Master, Reason: reason}, func(context.Context) { <-settled })
+			r.Tell(Event{Subject: edge, State: Master, Reason: reason}, awaitSettled)
 		}
 		close(settled)
-		r.want("a takeover that was followed by news", "/master")
+		r.wantRecorded("a takeover that was followed by news", "/master")
 		if want := "HALDIR_REASON=master silent"; !slices.Contains(r.env, want) {
 			t.Errorf("the program was given %q, want %s", r.env, want)
 		}
@@ -158,28 +160,28 @@ func TestReasonIsThatOfTheChange(t *testing.T) {
 }
 
 func TestLastDeliveredStateIsNotRepeated(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Second
 		r.tell("edge", Master)
 		synctest.Wait()
 		r.tell("edge", Backup, Master)
 		time.Sleep(5 * time.Second)
-		r.want("there and back during the run", "/master")
+		r.wantRecorded("there and back during the run", "/master")
 	})
 }
 
 func TestSubjectsAreIndependent(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Hour
 		r.tell("edge", Master)
 		synctest.Wait()
 		r.tell("other", Master)
-		r.want("both", "/master", "/other")
+		r.wantRecorded("both", "/master", "/other")
 	})
 }
 
 func TestTellingNeverWaits(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Hour
 		begun := time.Now()
 		for range 1000 {
@@ -197,11 +199,11 @@ func TestTellingNeverWaits(t *testing.T) {
 }
 
 func TestProgramIsBoundedInTime(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Hour
 		r.tell("edge", Master)
 		time.Sleep(10 * time.Second)
-		r.want("after the timeout", "/master", "killed")
+		r.wantRecorded("after the timeout", "/master", "killed")
 		got := r.Reports()[edge]
 		killed := got.Took == 10*time.Second && got.Problem == "/master: killed after 10s"
 		if got.State != Master || got.Running || !killed {
@@ -209,7 +211,7 @@ func TestProgramIsBoundedInTime(t *testing.T) {
 		}
 		r.takes = 0
 		r.tell("edge", Backup)
-		r.want("then", "/backup")
+		r.wantRecorded("then", "/backup")
 		if got := r.Reports()[edge]; got.State != Backup || got.Problem != "" {
 			t.Errorf("report %+v", got)
 		}
@@ -219,21 +221,21 @@ func TestProgramIsBoundedInTime(t *testing.T) {
 // A program without a limit delays the next notification only for a while.
 func TestProgramWithoutLimit(t *testing.T) {
 	unlimited := Subject{Name: "unlimited"}
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Hour
 		r.tell("unlimited", Master)
 		synctest.Wait()
 		r.takes = 0
 		r.tell("unlimited", Backup)
 		time.Sleep(defaultTimeout - time.Second)
-		r.want("while the next state waits", "/promote")
+		r.wantRecorded("while the next state waits", "/promote")
 		time.Sleep(time.Second)
-		r.want("when it no longer waits", "/backup")
+		r.wantRecorded("when it no longer waits", "/backup")
 		if !r.Reports()[unlimited].Running {
 			t.Error("the report does not show the running program")
 		}
 		time.Sleep(time.Hour)
-		r.want("at the end")
+		r.wantRecorded("at the end")
 		if got := r.Reports()[unlimited]; got.Running || got.State != Backup {
 			t.Errorf("report %+v", got)
 		}
@@ -247,21 +249,21 @@ func TestStoppedProgramWithoutLimitIsRepeated(t *testing.T) {
 		r.takes = time.Hour
 		r.tell("unlimited", Master)
 		time.Sleep(time.Minute)
-		r.end()
-		r.want("before the restart", "/promote", "killed")
+		r.closeNow()
+		r.wantRecorded("before the restart", "/promote", "killed")
 		r = newRig(t, path)
 		r.tell("unlimited", Master)
-		r.want("after the restart", "/promote")
-		r.end()
+		r.wantRecorded("after the restart", "/promote")
+		r.closeNow()
 	})
 }
 
 func TestProgramThatFailsIsNotRepeated(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.fails = errors.New("ended badly")
 		r.tell("edge", Master)
 		time.Sleep(time.Hour)
-		r.want("in an hour", "/master")
+		r.wantRecorded("in an hour", "/master")
 		got := r.Reports()[edge]
 		if !strings.Contains(got.Problem, "ended badly") || !got.Again.IsZero() {
 			t.Errorf("report %+v", got)
@@ -271,11 +273,11 @@ func TestProgramThatFailsIsNotRepeated(t *testing.T) {
 
 // The file system of the program may not be mounted yet.
 func TestProgramThatDidNotStartIsTriedAgain(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.fails = fmt.Errorf("%w: no such file", script.ErrNotStarted)
 		r.tell("edge", Master)
 		time.Sleep(3500 * time.Millisecond)
-		r.want("after 0, 1 and 3 seconds", "/master", "/master", "/master")
+		r.wantRecorded("after 0, 1 and 3 seconds", "/master", "/master", "/master")
 		got := r.Reports()[edge]
 		if !strings.Contains(got.Problem, "no such file") || got.Again.IsZero() {
 			t.Errorf("report %+v, want another attempt", got)
@@ -284,17 +286,17 @@ func TestProgramThatDidNotStartIsTriedAgain(t *testing.T) {
 		r.fails = nil
 		r.mu.Unlock()
 		time.Sleep(time.Hour)
-		r.want("once it starts", "/master")
+		r.wantRecorded("once it starts", "/master")
 	})
 }
 
 // The URL is retried until it answers, but the program of the same hook runs only once.
 func TestURLIsTriedUntilItAnswers(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.deaf = true
 		r.tell("url", Master)
 		time.Sleep(3500 * time.Millisecond)
-		r.want("after 0, 1 and 3 seconds", "/program", "unanswered", "unanswered", "unanswered")
+		r.wantRecorded("after 0, 1 and 3 seconds", "/program", "unanswered", "unanswered", "unanswered")
 		got := r.Reports()[Subject{Name: "url"}]
 		if got.Problem != "http://host: connection refused" || got.Again.IsZero() {
 			t.Errorf("report %+v, want only the host of the URL, and another attempt", got)
@@ -304,47 +306,48 @@ func TestURLIsTriedUntilItAnswers(t *testing.T) {
 		if n := len(r.did); n < 8 || n > 16 {
 			t.Errorf("%d attempts in ten minutes", n)
 		}
-		r.did, r.deaf = nil, false
+		r.did = nil
+		r.deaf = false
 		r.mu.Unlock()
 		time.Sleep(maxPause)
-		r.want("once it answers", "POST http://host/x?secret")
+		r.wantRecorded("once it answers", "POST http://host/x?secret")
 		time.Sleep(time.Hour)
-		r.want("then")
+		r.wantRecorded("then")
 	})
 }
 
 func TestSameStateOnceMoreDoesNotRepeatTheProgram(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.deaf = true
 		r.tell("url", Master)
-		r.want("at first", "/program", "unanswered")
+		r.wantRecorded("at first", "/program", "unanswered")
 		r.tell("url", Master)
-		r.want("once more", "unanswered")
+		r.wantRecorded("once more", "unanswered")
 	})
 }
 
 func TestNewEventReplacesRetry(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.deaf = true
 		r.tell("url", Master)
 		time.Sleep(time.Millisecond)
 		r.tell("url", Backup)
 		time.Sleep(time.Hour)
-		r.want("in an hour", "/program", "unanswered", "/down")
+		r.wantRecorded("in an hour", "/program", "unanswered", "/down")
 	})
 }
 
 // An interrupted notification does not count as delivered.
 func TestReturnToStateAfterFailedAttemptIsDelivered(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.tell("url", Backup)
-		r.want("at first", "/down")
+		r.wantRecorded("at first", "/down")
 		r.deaf = true
 		r.tell("url", Master)
 		time.Sleep(time.Millisecond)
-		r.want("the program was told", "/program", "unanswered")
+		r.wantRecorded("the program was told", "/program", "unanswered")
 		r.tell("url", Backup)
-		r.want("back", "/down")
+		r.wantRecorded("back", "/down")
 	})
 }
 
@@ -355,19 +358,19 @@ func TestNextProcessContinues(t *testing.T) {
 		r := newRig(t, path)
 		r.tell("edge", Master)
 		r.tell("silent in backup", Backup)
-		r.want("at first", "/master")
-		r.end()
+		r.wantRecorded("at first", "/master")
+		r.closeNow()
 		r = newRig(t, path)
 		r.tell("edge", Master)
-		r.want("the same state")
+		r.wantRecorded("the same state")
 		r.takes = time.Hour
 		r.tell("edge", Backup)
-		r.want("another", "/backup")
-		r.end() // while it runs
+		r.wantRecorded("another", "/backup")
+		r.closeNow() // while it runs
 		r = newRig(t, path)
 		r.tell("edge", Backup)
-		r.want("what was not finished", "/backup")
-		r.end()
+		r.wantRecorded("what was not finished", "/backup")
+		r.closeNow()
 	})
 }
 
@@ -401,13 +404,13 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 }
 
 func TestReadyComesBeforeTheHooks(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.Tell(Event{Subject: edge, State: Master}, func(context.Context) {
 			time.Sleep(time.Second)
-			r.say("ready")
+			r.record("ready")
 		})
 		time.Sleep(time.Second)
-		r.want("in order", "ready", "/master")
+		r.wantRecorded("in order", "ready", "/master")
 	})
 }
 
@@ -442,7 +445,9 @@ func TestWordsAndEnvironment(t *testing.T) {
 		t.Errorf("environment %q, want %q", got, want)
 	}
 	body, err := json.Marshal(e.body())
-	wantBody := `{"version":1,"type":"group","name":"g","node":"lvs1","old_state":"backup","state":"master","priority":150,"reason":"master silent","detail":"script down: -60","time":"2020-01-02T03:04:05.0000006Z","text":"lvs1: group g is master (master silent: script down: -60)"}`
+	wantBody := `{"version":1,"type":"group","name":"g","node":"lvs1","old_state":"backup","state":"master",` +
+		`"priority":150,"reason":"master silent","detail":"script down: -60",` +
+		`"time":"2020-01-02T03:04:05.0000006Z","text":"lvs1: group g is master (master silent: script down: -60)"}`
 	if err != nil || string(body) != wantBody {
 		t.Errorf("body %s, want %s", body, wantBody)
 	}
@@ -450,45 +455,45 @@ func TestWordsAndEnvironment(t *testing.T) {
 
 // Only the new program runs. The others already know the state.
 func TestNewHookReceivesCurrentState(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.tell("edge", Master)
-		r.want("at first", "/master")
+		r.wantRecorded("at first", "/master")
 		old := Hook{Command: []string{"/master"}, Timeout: time.Second}
 		added := Hook{Command: []string{"/new"}, Timeout: time.Second}
 		r.Set(map[Subject]Hooks{edge: {Master: {old, added}}})
 		r.tell("edge", Master)
-		r.want("with another program", "/new")
+		r.wantRecorded("with another program", "/new")
 		r.tell("edge", Master)
-		r.want("once more")
+		r.wantRecorded("once more")
 	})
 }
 
 func TestAgainRepeatsState(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.takes = time.Second
 		r.tell("edge", Master)
 		synctest.Wait()
 		r.Tell(Event{Subject: edge, State: Master, Again: true}, nil) // while the first one runs
 		time.Sleep(5 * time.Second)
-		r.want("during the first run", "/master", "/master")
+		r.wantRecorded("during the first run", "/master", "/master")
 		r.Tell(Event{Subject: edge, State: Master, Again: true}, nil)
 		time.Sleep(5 * time.Second)
-		r.want("after it", "/master")
+		r.wantRecorded("after it", "/master")
 	})
 }
 
 func TestRemovedHookIsNotTriedAgain(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
+	withFakeTime(t, func(t *testing.T, r *rig) {
 		r.deaf = true
 		url := Subject{Name: "url"}
 		r.tell("url", Master)
-		r.want("at first", "/program", "unanswered")
+		r.wantRecorded("at first", "/program", "unanswered")
 		r.Set(map[Subject]Hooks{edge: {}})
 		if got, there := r.Reports()[url]; there {
 			t.Errorf("without the hook: report %+v", got)
 		}
 		time.Sleep(time.Hour)
-		r.want("in an hour")
+		r.wantRecorded("in an hour")
 		if got, there := r.Reports()[url]; there {
 			t.Errorf("an hour later: report %+v", got)
 		}

@@ -28,9 +28,10 @@ func TestPost(t *testing.T) {
 			w.WriteHeader(http.StatusAccepted)
 		case "/moved":
 			http.Redirect(w, r, "/ok", http.StatusTemporaryRedirect)
-		case "/refused", "/echo":
-			bodies := map[string]string{"/refused": "invalid_payload\nmore", "/echo": "no such hook: secret"}
-			http.Error(w, bodies[r.URL.Path], http.StatusBadRequest)
+		case "/refused":
+			http.Error(w, "invalid_payload\nmore", http.StatusBadRequest)
+		case "/echo":
+			http.Error(w, "no such hook: secret", http.StatusBadRequest)
 		case "/slow":
 			<-r.Context().Done()
 		default:

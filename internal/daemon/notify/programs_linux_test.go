@@ -15,7 +15,10 @@ import (
 
 // A process reads the variables only once, so the request comes from a second process.
 func TestPostUsesTheProxyOfTheEnvironment(t *testing.T) {
-	const hook, inside = "http://hooks.invalid/token", "HALDIR_TEST_BEHIND_PROXY"
+	const (
+		hook   = "http://hooks.invalid/token"
+		inside = "HALDIR_TEST_BEHIND_PROXY" // set in the second process
+	)
 	if os.Getenv(inside) != "" {
 		testenv.Must(t, Post(t.Context(), hook, nil))
 		got := proxyVariables()
@@ -45,8 +48,10 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 	testenv.Program(t, "postfix", "postfix")
 	m := testenv.NewMachine(t, testenv.NewNetns(t), "/var/spool/postfix", "/etc/postfix")
 	program := testenv.Commands(t, "docs/notify.md", "sendmail")
-	m.Run(t, "echo 'myhostname = web2.example.org' >/etc/postfix/main.cf; cat >/run/mail <<'END'\n"+
-		program+"END\nchmod 755 /run/mail")
+	setup := "echo 'myhostname = web2.example.org' >/etc/postfix/main.cf; " +
+		"cat >/run/mail <<'END'\n" + program + "END\n" +
+		"chmod 755 /run/mail"
+	m.Run(t, setup)
 	e := Event{Subject: Subject{Name: "edge"}, Node: "web2", State: Master, Reason: "master silent"}
 	mailAsNobody := []string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/run/mail"}
 	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), mailAsNobody)

@@ -96,13 +96,14 @@ func realEvents(
 					return string(healthcheck.ReasonVIP)
 				}
 				targets := probes.TargetsOf(at, at.Real[i], listen)
-				return string(desired.JudgeReal(&at, targets, health).Reason)
+				judged := desired.JudgeReal(&at, targets, health)
+				return string(judged.Reason)
 			}
 			e, known := events[name]
 			e.Subject = Subject{Service: true, Name: s.Name, Real: name}
 			status := entries[i].Health
 			switch {
-			case e.State == RealDown:
+			case e.State == RealDown: // at an earlier listener
 				continue
 			case status == healthcheck.Down:
 				e.State = RealDown
@@ -129,9 +130,12 @@ const (
 func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State) Hooks {
 	hooks := make(Hooks)
 	for _, state := range states {
-		for _, key := range []string{string(state), "any"} {
-			wanted := withAny || key != "any"
-			if on, exists := n.On[key]; exists && wanted {
+		keys := []string{string(state)}
+		if withAny {
+			keys = append(keys, "any")
+		}
+		for _, key := range keys {
+			if on, exists := n.On[key]; exists {
 				hooks[state] = append(hooks[state], Hook{
 					Command: on.Command,
 					Words:   key == "any",
@@ -172,7 +176,8 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 	}
 	for _, a := range c.Anycast {
 		if a.Notify != nil {
-			out[Subject{Anycast: true, Name: a.Name}] = hooksFor(c, a.Notify, includingAny, Offered, Withdrawn)
+			subject := Subject{Anycast: true, Name: a.Name}
+			out[subject] = hooksFor(c, a.Notify, includingAny, Offered, Withdrawn)
 		}
 	}
 	for _, s := range c.Services {
@@ -185,8 +190,11 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 			out[subject] = pool
 		}
 		real := hooksFor(c, s.Notify, excludingAny, RealDown, RealUp)
+		if len(real) == 0 {
+			continue
+		}
 		for _, r := range s.Real {
-			if len(real) > 0 && len(s.ChecksOf(r)) > 0 {
+			if len(s.ChecksOf(r)) > 0 {
 				subject.Real = r.String()
 				out[subject] = real
 			}

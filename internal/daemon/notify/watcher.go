@@ -59,7 +59,6 @@ func (w *Watcher) Redundancy(v verdict.Verdict) { w.redundancy = &v }
 
 // Advance returns what the hooks have to learn.
 func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
-	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	reloaded := w.config != v.Config
 	if reloaded {
 		old := cmp.Or(w.config, v.Config)
@@ -70,7 +69,26 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast })
 	}
 
-	var events []Event
+	events := w.routerEvents(v, in, reloaded)
+	if in.Probes != nil && !v.Stopping {
+		events = append(events, w.serviceEvents(v, in)...)
+	}
+	events = append(events, w.anycastEvents(v)...)
+	if w.redundancy != nil {
+		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
+	}
+
+	w.transitions = nil
+	w.toRepeat = nil
+	w.redundancy = nil
+	w.stopped = v.Stopping
+	work.Events = w.complete(v, events)
+	return work
+}
+
+// routerEvents returns the events of virtual routers and their sync groups.
+func (w *Watcher) routerEvents(v node.View, in Inputs, reloaded bool) (events []Event) {
+	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	if !v.Stopping {
 		for _, t := range w.transitions {
 			events = append(events, roles.events(t.Router, t.Reason)...)
@@ -95,10 +113,11 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 			}
 		}
 	}
+	return events
+}
 
-	if in.Probes != nil && !v.Stopping {
-		events = append(events, w.serviceEvents(v, in)...)
-	}
+// anycastEvents returns the new states of [[anycast]] blocks.
+func (w *Watcher) anycastEvents(v node.View) (events []Event) {
 	for _, a := range v.Config.Anycast {
 		offer := v.Offers[a.Name]
 		e := Event{
@@ -111,16 +130,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 			events = append(events, e)
 		}
 	}
-	if w.redundancy != nil {
-		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
-	}
-
-	w.transitions = nil
-	w.toRepeat = nil
-	w.redundancy = nil
-	w.stopped = v.Stopping
-	work.Events = w.complete(v, events)
-	return work
+	return events
 }
 
 func (w *Watcher) isNews(e Event) bool { return e.State != "" && e.State != w.latest[e.Subject] }

@@ -25,7 +25,7 @@ type watched struct {
 func newWatched(c *config.Config) *watched {
 	view := node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)}
 	w := &watched{Watcher: NewWatcher(), v: view}
-	w.events()
+	w.advance()
 	return w
 }
 
@@ -34,7 +34,8 @@ func (w *watched) enter(state vrrp.State, reason vrrp.Reason) {
 	w.Transition(vrrp.Transition{Router: "edge", To: state, Reason: reason})
 }
 
-func (w *watched) events() (all []string) {
+// advance calls Advance, and returns its events as text.
+func (w *watched) advance() (all []string) {
 	work := w.Advance(w.v, w.in)
 	for _, e := range append(work.Removed, work.Events...) {
 		text := change(e.Old, e.State, vrrp.Reason(e.Reason))
@@ -52,9 +53,9 @@ func change(from, to State, reason vrrp.Reason) string {
 
 func TestEventsOfARouter(t *testing.T) {
 	const won = vrrp.ReasonMasterDown
-	master := func(w *watched) {
+	becomeMaster := func(w *watched) {
 		w.enter(vrrp.Master, won)
-		w.events()
+		w.advance()
 	}
 	tests := []struct {
 		name    string
@@ -76,7 +77,7 @@ func TestEventsOfARouter(t *testing.T) {
 		{
 			name: "handover for a maintenance",
 			happens: func(w *watched) {
-				master(w)
+				becomeMaster(w)
 				w.v.Maintenance = &api.Maintenance{}
 				w.enter(vrrp.Init, vrrp.ReasonSuccessor)
 			},
@@ -85,7 +86,7 @@ func TestEventsOfARouter(t *testing.T) {
 		{
 			name: "a stop hides later transitions",
 			happens: func(w *watched) {
-				master(w)
+				becomeMaster(w)
 				w.v.Stopping = true
 				w.enter(vrrp.Backup, vrrp.ReasonPreempted)
 			},
@@ -94,7 +95,7 @@ func TestEventsOfARouter(t *testing.T) {
 		{
 			name: "split brain won",
 			happens: func(w *watched) {
-				master(w)
+				becomeMaster(w)
 				w.Repeat("edge")
 			},
 			want: []string{change("", Master, won) + ", again"},
@@ -103,7 +104,7 @@ func TestEventsOfARouter(t *testing.T) {
 			name: "only a master repeats",
 			happens: func(w *watched) {
 				w.enter(vrrp.Backup, vrrp.ReasonPreempted)
-				w.events()
+				w.advance()
 				w.Repeat("edge")
 			},
 			want: nil,
@@ -111,7 +112,7 @@ func TestEventsOfARouter(t *testing.T) {
 		{
 			name: "removed by a reload",
 			happens: func(w *watched) {
-				master(w)
+				becomeMaster(w)
 				w.v.Index = node.NewIndex(&config.Config{Node: "lvs1"})
 			},
 			want: []string{change(Master, Stop, vrrp.ReasonRemoved)},
@@ -121,10 +122,10 @@ func TestEventsOfARouter(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWatched(configtest.Pair("lvs1"))
 			c.happens(w)
-			if got := w.events(); !slices.Equal(got, c.want) {
+			if got := w.advance(); !slices.Equal(got, c.want) {
 				t.Errorf("events %q, want %q", got, c.want)
 			}
-			if got := w.events(); got != nil {
+			if got := w.advance(); got != nil {
 				t.Errorf("events %q without a change", got)
 			}
 		})
@@ -145,7 +146,7 @@ func TestCostOfASyncGroupIsLinear(t *testing.T) {
 		w := newWatched(c)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		w.events()
+		w.advance()
 		runtime.ReadMemStats(&after)
 		return after.TotalAlloc - before.TotalAlloc
 	}
