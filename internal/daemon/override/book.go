@@ -93,9 +93,12 @@ func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, 
 // to have, it leaves that drain out. The drain then starts again even if it has ended here, and is newer than an
 // undrain on the other node.
 func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides {
-	s, real, err := desired.FindReal(v.Config, order.Service, order.Real)
 	forPair := !order.Here && len(b.keys) > 0
-	if err != nil || order.Action != api.OverrideDrain || !forPair {
+	if order.Action != api.OverrideDrain || !forPair {
+		return b.active
+	}
+	s, real, err := desired.FindReal(v.Config, order.Service, order.Real)
+	if err != nil {
 		return b.active
 	}
 	drain := peer.Order{Service: s.Name, Real: real.String(), What: api.OverrideDrain}
@@ -103,7 +106,8 @@ func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides 
 		return b.active
 	}
 	return slicesx.Filter(b.active, func(o desired.Override) bool {
-		return peer.Order{Service: o.Service, Real: o.Real, What: o.What} != drain
+		asOrder := peer.Order{Service: o.Service, Real: o.Real, What: o.What}
+		return asOrder != drain
 	})
 }
 
@@ -185,7 +189,8 @@ func (b *Book) EndDrains(v node.View, r desired.KernelReading) {
 		return
 	}
 	for i, o := range next {
-		if justEnded := o != b.active[i]; justEnded {
+		justEnded := o != b.active[i]
+		if justEnded {
 			b.log.Info("drained",
 				"service", o.Service,
 				"real", o.Real,

@@ -19,26 +19,31 @@ var quiet = slog.New(slog.DiscardHandler)
 
 // Arguments of Reconfigure and RecordMaintenance.
 const (
-	byRollback, byReload          = true, false
-	maintenanceOn, maintenanceOff = true, false
+	byRollback = true
+	byReload   = false
+
+	maintenanceOn  = true
+	maintenanceOff = false
 )
 
 func viewAt(second int64) node.View {
-	return node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Unix(1e9+second, 0)}
+	return node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: timeAt(second)}
 }
 
-var withoutServers = node.View{Index: node.NewIndex(&config.Config{}), Now: viewAt(2).Now}
+func timeAt(second int64) time.Time { return time.Unix(1e9+second, 0) }
 
-// beside returns a view in which the other node runs, and has some overrides.
-func beside(second int64, theirs desired.Overrides) node.View {
+var withoutServers = node.View{Index: node.NewIndex(&config.Config{}), Now: timeAt(2)}
+
+// viewWithPeer returns a view in which the other node runs, and has some overrides.
+func viewWithPeer(second int64, theirs desired.Overrides) node.View {
 	v := viewAt(second)
 	m := peer.Message{Node: "lvs2", Orders: theirs.PeerOrders()}
 	v.Peers = []peer.Peer{{Message: m, Last: v.Now}}
 	return v
 }
 
-// ordered returns a new book after one order.
-func ordered(t *testing.T, action string, second int64) *Book {
+// bookAfter returns a new book after one order.
+func bookAfter(t *testing.T, action string, second int64) *Book {
 	b := NewBook(nil, nil, quiet)
 	_, err := b.Apply(viewAt(second), api.Order{Action: action, Service: "web", Real: "192.0.2.12"}, "alice")
 	testenv.Must(t, err)
@@ -49,8 +54,8 @@ func TestNewestOrderWinsEvenIfItRevokedNothing(t *testing.T) {
 	const disabledAt = 2
 	overridesLeft := map[int64]int{disabledAt - 1: 1, disabledAt + 1: 0}
 	for enabledAt, want := range overridesLeft {
-		disabled := ordered(t, "disable", disabledAt)
-		enabled := ordered(t, "enable", enabledAt)
+		disabled := bookAfter(t, "disable", disabledAt)
+		enabled := bookAfter(t, "enable", enabledAt)
 		v := viewAt(4)
 		enabled.Merge(v, api.Exchange{At: v.Now, Orders: disabled.Shared()})
 		disabled.Merge(v, api.Exchange{At: v.Now, Orders: enabled.Shared()})
@@ -66,15 +71,17 @@ func TestOrderOfAnotherNodeChangesTheRevision(t *testing.T) {
 	b := NewBook(nil, nil, quiet)
 	v := viewAt(2)
 	before := b.Revision()
-	b.Merge(v, api.Exchange{At: v.Now, Orders: ordered(t, "disable", 1).Shared()})
+	theirs := bookAfter(t, "disable", 1)
+	b.Merge(v, api.Exchange{At: v.Now, Orders: theirs.Shared()})
 	if b.Revision() == before {
 		t.Error("the revision is unchanged")
 	}
 }
 
 func TestOnlyARollbackRestoresADroppedOrder(t *testing.T) {
-	for back, want := range map[bool]int{byRollback: 1, byReload: 0} {
-		b := ordered(t, "disable", 1)
+	overridesRestored := map[bool]int{byRollback: 1, byReload: 0}
+	for back, want := range overridesRestored {
+		b := bookAfter(t, "disable", 1)
 		lines := b.Reconfigure(withoutServers, byReload)
 		if len(lines) != 1 || len(b.Active()) != 0 {
 			t.Fatalf("without the server: %q, %v", lines, b.Active())
@@ -128,13 +135,13 @@ func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 	for by, wantOff := range tests {
 		lvs1 := NewBook(nil, nil, quiet)
 		lvs2 := NewBook(nil, nil, quiet)
-		lvs1.RecordMaintenance("lvs2", maintenanceOn, api.Override{By: "alice on lvs1", At: viewAt(1).Now})
-		lvs2.Merge(viewAt(1), api.Exchange{At: viewAt(1).Now, Orders: lvs1.Shared()})
+		lvs1.RecordMaintenance("lvs2", maintenanceOn, api.Override{By: "alice on lvs1", At: timeAt(1)})
+		lvs2.Merge(viewAt(1), api.Exchange{At: timeAt(1), Orders: lvs1.Shared()})
 
-		lvs1.RecordMaintenance("lvs2", maintenanceOff, api.Override{By: "alice on lvs1", At: viewAt(2).Now})
-		lvs2.RecordMaintenance("lvs2", maintenanceOn, api.Override{By: by, At: viewAt(3).Now, Ended: viewAt(3).Now})
+		lvs1.RecordMaintenance("lvs2", maintenanceOff, api.Override{By: "alice on lvs1", At: timeAt(2)})
+		lvs2.RecordMaintenance("lvs2", maintenanceOn, api.Override{By: by, At: timeAt(3), Ended: timeAt(3)})
 
-		lvs2.Merge(viewAt(4), api.Exchange{At: viewAt(4).Now, Orders: lvs1.Shared()})
+		lvs2.Merge(viewAt(4), api.Exchange{At: timeAt(4), Orders: lvs1.Shared()})
 		if last := lvs2.MaintenanceOf("lvs2"); last.Revoked != wantOff {
 			t.Errorf("after a maintenance by %s, the last record is %+v, want off: %v", by, last, wantOff)
 		}
@@ -142,18 +149,18 @@ func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 }
 
 func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
-	kept := ordered(t, "disable", 1).Active()
+	kept := bookAfter(t, "disable", 1).Active()
 	tests := map[string]struct {
 		added node.View
 		want  int
 	}{
 		"ends for a node that is away":        {viewAt(3), 0},
-		"ends for an old state folder":        {beside(3, nil), 0},
-		"holds if a running node has kept it": {beside(3, kept), 1},
+		"ends for an old state folder":        {viewWithPeer(3, nil), 0},
+		"holds if a running node has kept it": {viewWithPeer(3, kept), 1},
 	}
 	for name, test := range tests {
-		here := ordered(t, "disable", 1)
-		there := ordered(t, "disable", 1)
+		here := bookAfter(t, "disable", 1)
+		there := bookAfter(t, "disable", 1)
 		exchange := func(v node.View) {
 			there.Merge(viewAt(4), api.Exchange{At: v.Now, Orders: here.Shared()})
 			here.Merge(v, api.Exchange{At: v.Now, Orders: there.Shared()})
@@ -174,8 +181,8 @@ func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
 }
 
 func TestRepeatedDrainIsNewerThanAnUndrainOnTheOtherNode(t *testing.T) {
-	here := ordered(t, "drain", 1)
-	there := ordered(t, "undrain", 4000)
+	here := bookAfter(t, "drain", 1)
+	there := bookAfter(t, "undrain", 4000)
 	here.SetKeys(viewAt(1), []string{"key"})
 	here.EndDrains(viewAt(3600), desired.KernelReading{})
 	repeat := func(v node.View) []journal.Event {
@@ -183,14 +190,15 @@ func TestRepeatedDrainIsNewerThanAnUndrainOnTheOtherNode(t *testing.T) {
 		testenv.Must(t, err)
 		return events
 	}
-	bothHaveIt := beside(3700, here.Active())
+	bothHaveIt := viewWithPeer(3700, here.Active())
 	if events := repeat(bothHaveIt); len(events) != 0 {
 		t.Errorf("a drain that both nodes have has begun anew: %v", events)
 	}
 	v := viewAt(5000)
 	repeat(v)
 	there.Merge(v, api.Exchange{At: v.Now, Orders: here.Shared()})
-	if len(there.Active()) != 1 || !there.Active()[0].Ended.IsZero() {
-		t.Errorf("the other node has %v, want a drain that waits for its connections", there.Active())
+	got := there.Active()
+	if len(got) != 1 || !got[0].Ended.IsZero() {
+		t.Errorf("the other node has %v, want a drain that waits for its connections", got)
 	}
 }

@@ -28,7 +28,8 @@ func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 	for _, line := range lines {
 		b.log.Info("override dropped", "what", line)
 	}
-	b.dropped = slices.Concat(stillDropped, without(b.active, kept))
+	newlyDropped := without(b.active, kept)
+	b.dropped = slices.Concat(stillDropped, newlyDropped)
 	b.active = kept
 	b.revision++
 	return lines
