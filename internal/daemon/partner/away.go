@@ -19,14 +19,18 @@ import (
 func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
 	const later = "repeat this when it is back"
 	const alone = later + ", or change each node with haldir reload"
-	altersHearing := len(desired.Deaf(running, next)) > 0 || !slices.Equal(channels(running), channels(next))
-	switch {
-	case altersHearing:
+	causesDeafness := len(desired.Deaf(running, next)) > 0
+	sameChannels := slices.Equal(channels(running), channels(next))
+	if causesDeafness || !sameChannels {
 		return "it is away, and would return as a second master, " +
 			"because this change alters how the nodes hear each other (remedy: " + later + ")"
-	case running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0:
+	}
+	digestHidesChange := running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0
+	if digestHidesChange {
 		return "it is away, and would not notice a change of only [api] or [checks] (remedy: " + alone + ")"
-	case theirs != next.Digest() && !slices.Contains(replaced, theirs):
+	}
+	wouldRunNext := theirs == next.Digest() || slices.Contains(replaced, theirs)
+	if !wouldRunNext {
 		return "it is away, and would not follow, " +
 			"because it is not known to run a configuration that this change replaces (remedy: " + alone + ")"
 	}

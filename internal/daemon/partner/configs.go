@@ -108,7 +108,8 @@ func (c *configs) handle(in input) {
 	defer c.mu.Unlock()
 	now := time.Now()
 	local := localConfigOf(c.reloader.State())
-	c.carryOut(c.sync.step(now, local, in))
+	actions := c.sync.step(now, local, in)
+	c.carryOut(actions)
 }
 
 // carryOut performs the actions of the state machine. It does not block. The caller holds the mutex.
@@ -146,9 +147,10 @@ func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchang
 	to.Confirmed = c.sync.confirmed
 	to.Waits = s.WaitsOnPair() || c.confirming.Load() > 0
 	isRequest := theirs.Digest == ""
+	lacksOurFiles := theirs.Digest != to.Digest && theirs.Known != to.Digest
 	if isRequest {
 		to.Known = c.different[theirs.Node].digest
-	} else if theirs.Digest != to.Digest && theirs.Known != to.Digest {
+	} else if lacksOurFiles {
 		to.Files = s.Config.Texts
 	}
 	return nil
@@ -188,7 +190,8 @@ func (c *configs) compare(running *config.Config, known otherConfig, theirs api.
 		known = otherConfig{digest: theirs.Digest, files: theirs.Files}
 	}
 	// If this node has reloaded since its request, the other node did not know that it had to send its files.
-	if known.digest != theirs.Digest || known.comparedWith == running.Digest() {
+	haveFiles := known.digest == theirs.Digest
+	if !haveFiles || known.comparedWith == running.Digest() {
 		return known
 	}
 	known.comparedWith = running.Digest()

@@ -34,8 +34,9 @@ func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (ap
 		return err
 	}
 	s := p.Reloader.State()
-	if s.Until.IsZero() {
-		if undone := p.endWaits(ctx, knownToWait, undo); len(undone) > 0 {
+	if s.Until.IsZero() { // no change waits here, but one may wait on a partner
+		undone := p.endWaits(ctx, knownToWait, undo)
+		if len(undone) > 0 {
 			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
 		}
 	}
@@ -58,7 +59,7 @@ func (p *Pair) endWaits(
 	reached := p.last.Load().reached
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		last := known[name]
-		answered := slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == name })
+		answered := hasPeer(reached, name)
 		mayWait := last.Waits || (includeReached && answered)
 		if !mayWait {
 			continue
@@ -89,7 +90,8 @@ func (p *Pair) endWaits(
 func (p *Pair) silentAndUnasked(asked []api.Partnership) []api.Partnership {
 	away := silentAmong(p.last.Load().results)
 	return slicesx.Filter(away, func(o api.Partnership) bool {
-		return !slices.ContainsFunc(asked, func(a api.Partnership) bool { return a.Node == o.Node })
+		_, wasAsked := findPartner(asked, o.Node)
+		return !wasAsked
 	})
 }
 
@@ -122,6 +124,8 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		return result, err
 	}
 
+	confirmedHere := err == nil // otherwise only partners can have a change to confirm
+
 	different := p.configs.others()
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	defer cancel()
@@ -132,13 +136,13 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		return err
 	})
 	p.markSilent(result.Others)
-	confirmedForPair := err == nil && shared
+	confirmedForPair := confirmedHere && shared
 	for _, o := range p.silentAndUnasked(result.Others) {
 		if confirmedForPair && p.configs.state().offersTo(o.Node) {
 			result.Others = append(result.Others, o)
 		}
 	}
-	if err == nil {
+	if confirmedHere {
 		return result, nil
 	}
 	if len(result.Others) == 0 {
@@ -152,7 +156,8 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		return result, api.Invalid("no change waits to be confirmed here, and %s cannot be asked: %s",
 			first.Node, first.Problem)
 	}
-	if different[kept.Node].digest != "" {
+	runsOtherConfig := different[kept.Node].digest != ""
+	if runsOtherConfig {
 		result.Follows = kept.Node
 	}
 	return result, nil
@@ -161,9 +166,9 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 // markSilent names the cause of a failed request to a partner that is away: it is silent.
 func (p *Pair) markSilent(others []api.Partnership) {
 	_ = p.node.Visit(p.env.Background, func(v node.View, _ *override.Book) error {
+		running := slicesx.Filter(v.Alive(), func(other peer.Peer) bool { return !pair.Stopped(other) })
 		for i, o := range others {
-			runs := func(other peer.Peer) bool { return other.Node == o.Node && !pair.Stopped(other) }
-			if o.Problem != "" && !slices.ContainsFunc(v.Alive(), runs) {
+			if o.Problem != "" && !hasPeer(running, o.Node) {
 				others[i].Problem = silent
 			}
 		}

@@ -97,13 +97,21 @@ func (o *outcome) setShown(before *outcome) {
 		}
 		since := cmp.Or(before.unreached[r.Node], began)
 		o.unreached[r.Node] = since
-		previous, known := slicesx.Find(before.shown, func(old api.Partnership) bool {
-			return old.Node == r.Node
-		})
+		previous, known := findPartner(before.shown, r.Node)
 		if known && began.Sub(since) < ExchangeInterval {
 			o.shown[i] = previous
 		}
 	}
+}
+
+// findPartner returns the result for the node with the given name.
+func findPartner(results []api.Partnership, name string) (api.Partnership, bool) {
+	return slicesx.Find(results, func(r api.Partnership) bool { return r.Node == name })
+}
+
+// hasPeer reports whether one of the peers has the given node name.
+func hasPeer(peers []peer.Peer, name string) bool {
+	return slices.ContainsFunc(peers, func(p peer.Peer) bool { return p.Node == name })
 }
 
 // exchangeWithAll exchanges records with every director that may have the same key, and records the results.
@@ -114,24 +122,11 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 	var others []peer.Peer
 	problems := make(map[string]string) // by node
 	err := p.node.Visit(ctx, func(v node.View, _ *override.Book) error {
-		unnamed := len(v.Nodes) == 0 // the configuration names no nodes
-		for _, name := range v.Nodes {
-			problems[name] = silent
-		}
-		for _, other := range v.Heard {
-			hasProvenKey := known[other.Node].Address.IsValid()
-			if unnamed && hasProvenKey && pair.Concerns(v.Config, v.Masters, other) {
-				problems[other.Node] = silent // although no priority names it
-			}
+		for _, name := range expectedNodes(v, known) {
+			problems[name] = silent // until it answers
 		}
 		delete(problems, v.Config.Node)
-		others = slicesx.Filter(v.Heard, func(other peer.Peer) bool {
-			if other.Node == v.Config.Node || other.Silent(v.Now) {
-				return false
-			}
-			nameFits := unnamed || slices.Contains(v.Nodes, other.Node)
-			return nameFits && pair.Concerns(v.Config, v.Masters, other)
-		})
+		others = peersToAsk(v)
 		return nil
 	})
 	if err != nil {
@@ -146,9 +141,7 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 	exchanges.Wait()
 
 	for i, other := range others {
-		alreadyReached := slices.ContainsFunc(o.reached, func(r peer.Peer) bool {
-			return r.Node == other.Node
-		})
+		alreadyReached := hasPeer(o.reached, other.Node)
 		switch {
 		case alreadyReached: // other senders may have used the same name, such as a previous process
 		case errs[i] != nil && pair.Stopped(other): // it counts as silent
@@ -166,6 +159,32 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 	for _, name := range slices.Sorted(maps.Keys(problems)) {
 		o.results = append(o.results, api.Partnership{Node: name, Problem: problems[name]})
 	}
+}
+
+// expectedNodes returns the nodes that the configuration names. If it names none, it returns the directors that were
+// heard and have proven the key before.
+func expectedNodes(v node.View, known map[string]partnerInfo) (names []string) {
+	if len(v.Nodes) > 0 {
+		return v.Nodes
+	}
+	for _, other := range v.Heard {
+		hasProvenKey := known[other.Node].Address.IsValid()
+		if hasProvenKey && pair.Concerns(v.Config, v.Masters, other) {
+			names = append(names, other.Node)
+		}
+	}
+	return names
+}
+
+// peersToAsk returns the other directors that are alive and may have the same key.
+func peersToAsk(v node.View) []peer.Peer {
+	return slicesx.Filter(v.Heard, func(other peer.Peer) bool {
+		if other.Node == v.Config.Node || other.Silent(v.Now) {
+			return false
+		}
+		nameFits := len(v.Nodes) == 0 || slices.Contains(v.Nodes, other.Node)
+		return nameFits && pair.Concerns(v.Config, v.Masters, other)
+	})
 }
 
 // exchangeWith sends the records of this node to another director, and merges those in its answer.
@@ -209,8 +228,9 @@ func (p *Pair) export(ctx context.Context, theirs api.Exchange) (api.Exchange, e
 
 // merge checks that a message is from the expected node, and adopts its newer records. For answered, see Shared.Merge.
 func (p *Pair) merge(ctx context.Context, from string, theirs api.Exchange, answered bool) error {
-	if name := p.name(); theirs.Node != from || from == name {
-		return api.Invalid("the node that answers is called %q, and this one %q", theirs.Node, name)
+	ownName := p.name()
+	if theirs.Node != from || from == ownName {
+		return api.Invalid("the node that answers is called %q, and this one %q", theirs.Node, ownName)
 	}
 	for _, s := range p.Shared {
 		if err := s.Merge(ctx, theirs, answered); err != nil {

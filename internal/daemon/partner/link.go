@@ -31,19 +31,20 @@ type Connector func(server api.Partner, env node.Env) Link
 // useKeys reads the key file, so that a new file takes effect by itself. If the file cannot be read, this node keeps
 // listening but refuses each connection, and the other directors report that it has no usable key.
 func (p *Pair) useKeys() error {
-	keys, err := p.Keys()
-	if err == nil {
+	keys, readErr := p.Keys()
+	if readErr == nil {
 		ids := slicesx.Map(keys, keyID)
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
-			p.record(b.SetKeys(v, ids))
+			events := b.SetKeys(v, ids)
+			p.record(events)
 			return nil
 		})
-	}
-	if err == nil && len(keys) == 0 {
-		defer p.link.Close()
+		if len(keys) == 0 {
+			defer p.link.Close()
+		}
 	}
 	linkErr := p.link.UseKeys(keys)
-	return cmp.Or(linkErr, err)
+	return cmp.Or(linkErr, readErr)
 }
 
 // keyID identifies a key in the record of the orders, without revealing it.

@@ -105,9 +105,7 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	}
 
 	partners := p.ExchangeAll(ctx)
-	there, asked := slicesx.Find(partners, func(r api.Partnership) bool {
-		return r.Node == request.Node
-	})
+	there, asked := findPartner(partners, request.Node)
 	if !asked {
 		there.Problem = notAsked
 	}
@@ -185,7 +183,8 @@ func (p *Pair) resumeMaintenance(v node.View, b *override.Book) {
 func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 	order := b.MaintenanceOf(v.Config.Node)
 	inMaintenance := v.Maintenance != nil
-	if !order.Waits() && order.Followed() == inMaintenance {
+	upToDate := !order.Waits() && order.Followed() == inMaintenance
+	if upToDate {
 		return
 	}
 	request := api.MaintenanceRequest{On: !order.Revoked, Reason: order.Reason}
@@ -231,6 +230,7 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 func (p *Pair) answer(v node.View, b *override.Book, o api.Override) {
 	o.At = v.Now
 	o.Ended = v.Now
-	b.RecordMaintenance(v.Config.Node, v.Maintenance != nil, o)
+	inMaintenance := v.Maintenance != nil
+	b.RecordMaintenance(v.Config.Node, inMaintenance, o)
 	p.Wake()
 }

@@ -40,7 +40,7 @@ func (fakeNode) RereadAdvertKeys(context.Context) {}
 func fakePair(t *testing.T) (*Pair, fakeNode) {
 	log := slog.New(slog.DiscardHandler)
 	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
-	n := fakeNode{v, override.NewBook(nil, nil, log)}
+	n := fakeNode{view: v, book: override.NewBook(nil, nil, log)}
 	env := node.Env{
 		Background: t.Context(),
 		Go:         func(f func()) { f() },
@@ -109,16 +109,19 @@ func TestChangeThatAnAbsentNodeWouldMissIsRefused(t *testing.T) {
 	}
 	running := parse(file)
 	moved := strings.Replace(file, "2.1/", "2.2/", 1)
+	otherInterface := strings.Replace(file, "eth0", "eth1", 1)
+	otherRouterID := strings.Replace(file, "51", "52", 1)
 	tests := []struct{ next, theirs, want string }{
 		{moved, running.Digest(), ""},
 		{moved, "", "not known to run"},
 		{file + "hmac = \"receive\"\n", running.Digest(), "second master"},
-		{strings.Replace(file, "eth0", "eth1", 1), running.Digest(), "second master"},
-		{strings.Replace(file, "51", "52", 1), running.Digest(), "second master"},
+		{otherInterface, running.Digest(), "second master"},
+		{otherRouterID, running.Digest(), "second master"},
 		{file + "[api]\nlisten = \"127.0.0.1:9512\"\n", running.Digest(), "would not notice"},
 	}
 	for _, test := range tests {
-		got := whyNotFollowed(running, parse(test.next), test.theirs, []string{running.Digest()})
+		replaced := []string{running.Digest()}
+		got := whyNotFollowed(running, parse(test.next), test.theirs, replaced)
 		unexpected := test.want == "" && got != ""
 		if unexpected || !strings.Contains(got, test.want) {
 			t.Errorf("%s: %q, want %q", test.next, got, test.want)
@@ -158,12 +161,12 @@ func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 	p, n := fakePair(t)
 	from := netip.MustParseAddr("192.0.2.2")
-	long := n.view.Now.Add(-time.Minute)
+	longAgo := n.view.Now.Add(-time.Minute)
 	n.view.Nodes = nil
 	n.view.Masters = []netip.Addr{from}
 	n.view.Heard = []peer.Peer{
-		{Message: peer.Message{Node: "lvs2"}, From: from, Last: long},
-		{Message: peer.Message{Node: "without a key"}, From: from, Last: long},
+		{Message: peer.Message{Node: "lvs2"}, From: from, Last: longAgo},
+		{Message: peer.Message{Node: "without a key"}, From: from, Last: longAgo},
 	}
 	p.node = n
 	p.configs.sync.partners = map[string]partnerInfo{"lvs2": {Address: from}}

@@ -38,7 +38,8 @@ func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (err
 	if err != nil {
 		s.Errors = []string{err.Error()}
 	}
-	return slicesx.Map(s.Errors, func(line string) string { return s.Node + ": " + line }), err
+	errorLines = slicesx.Map(s.Errors, func(line string) string { return s.Node + ": " + line })
+	return errorLines, err
 }
 
 // Reload applies the files of this node on all directors with the same key. First it checks the files everywhere,
@@ -179,22 +180,29 @@ func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequ
 			continue
 		}
 
-		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-		defer cancel()
 		changed := steps[:i]
 		if err != nil && !errors.Is(err, api.ErrInvalid) {
 			changed = steps[:i+1] // the failed node might have applied the change
 		}
-		for _, s := range changed {
-			_, err := s.apply(undo, api.ReconfigureRequest{Previous: true})
-			if err != nil && !errors.Is(err, api.ErrInvalid) {
-				errorLines = append(errorLines, fmt.Sprintf("%s returns to its previous configuration within %v: %v",
-					s.Node, request.Confirm.Duration(), err))
-			}
-		}
-		return errorLines
+		undoErrors := undoAll(ctx, changed, request.Confirm.Duration())
+		return append(errorLines, undoErrors...)
 	}
 	return nil
+}
+
+// undoAll returns nodes to their previous configuration, even if ctx has ended. It returns a line for each node on
+// which that fails. Such a node rolls back by itself after confirmTimeout.
+func undoAll(ctx context.Context, changed []pairStep, confirmTimeout time.Duration) (errorLines []string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	for _, s := range changed {
+		_, err := s.apply(ctx, api.ReconfigureRequest{Previous: true})
+		if err != nil && !errors.Is(err, api.ErrInvalid) {
+			line := fmt.Sprintf("%s returns to its previous configuration within %v: %v", s.Node, confirmTimeout, err)
+			errorLines = append(errorLines, line)
+		}
+	}
+	return errorLines
 }
 
 // splitBrainErrors returns an error for each [[vrrp]] block that would have two masters while only some nodes have a

@@ -223,7 +223,8 @@ func (s *configSync) adopt(intention api.Confirmed) []action {
 
 // announce adopts an intention, and tells the partners.
 func (s *configSync) announce(intention api.Confirmed) []action {
-	return append(s.adopt(intention), ask{})
+	actions := s.adopt(intention)
+	return append(actions, ask{})
 }
 
 // remember replaces what is known of a partner. It copies the map, because readers may hold the old one.

@@ -18,7 +18,7 @@ var (
 	runsOld  = localConfig{digest: "old", settled: "old"}
 )
 
-// answer returns the answer of a partner that offers "new", after a change.
+// answer returns the answer of a partner that offers "new". If change is not nil, it modifies the answer.
 func answer(change func(*heard)) heard {
 	exchange := api.Exchange{Node: "lvs2", Digest: "new", Confirmed: newOffer}
 	h := heard{Exchange: exchange, isAnswer: true, haveFiles: true}
@@ -143,7 +143,8 @@ func TestOfferOfAPartner(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			s := configSync{confirmed: oldOffer}
-			wantActions(t, s.step(noon, test.local, test.heard), test.want...)
+			actions := s.step(noon, test.local, test.heard)
+			wantActions(t, actions, test.want...)
 			if !reflect.DeepEqual(s.confirmed, test.keeps) {
 				t.Errorf("the intention is %+v, want %+v", s.confirmed, test.keeps)
 			}
@@ -160,13 +161,18 @@ func TestFailedOfferIsTriedAgainAfterAPause(t *testing.T) {
 	duringPause := noon.Add(retryFollow - time.Second)
 	afterPause := noon.Add(retryFollow)
 	retry := follow{from: "lvs2", offer: newOffer, again: true}
-	wantActions(t, s.step(noon, runsOld, request))
-	wantActions(t, s.step(duringPause, runsOld, offer))
-	wantActions(t, s.step(afterPause, runsOld, offer), retry)
+	actions := s.step(noon, runsOld, request)
+	wantActions(t, actions)
+	actions = s.step(duringPause, runsOld, offer)
+	wantActions(t, actions)
+	actions = s.step(afterPause, runsOld, offer)
+	wantActions(t, actions, retry)
 
 	muchLater := noon.Add(time.Hour)
-	wantActions(t, s.step(noon, runsOld, followed{newOffer}), saveConfirmed{}, ask{})
-	wantActions(t, s.step(muchLater, runsOld, offer))
+	actions = s.step(noon, runsOld, followed{newOffer})
+	wantActions(t, actions, saveConfirmed{}, ask{})
+	actions = s.step(muchLater, runsOld, offer)
+	wantActions(t, actions)
 }
 
 func TestConfirmedChangeIsOfferedToPartnersThatMissedIt(t *testing.T) {
@@ -177,18 +183,22 @@ func TestConfirmedChangeIsOfferedToPartnersThatMissedIt(t *testing.T) {
 	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "waiting", Digest: "new", Waits: true}})
 
 	change := installed{digest: "new", before: "old"}
-	wantActions(t, s.step(noon, runsOld, change), saveConfirmed{}, ask{})
-	wantActions(t, s.step(noon, runsOld, change))
+	actions := s.step(noon, runsOld, change)
+	wantActions(t, actions, saveConfirmed{}, ask{})
+	actions = s.step(noon, runsOld, change)
+	wantActions(t, actions)
 	if want := []string{"first", "old", "its own"}; !slices.Equal(s.confirmed.Replaced, want) {
 		t.Errorf("the offer replaces %q, want %q", s.confirmed.Replaced, want)
 	}
-	for name, want := range map[string]bool{"away": true, "waiting": true, "stranger": false} {
+	getsOffer := map[string]bool{"away": true, "waiting": true, "stranger": false}
+	for name, want := range getsOffer {
 		if s.offersTo(name) != want || s.missedBy(name) != want {
 			t.Errorf("%s: offered %v and missed %v, want %v", name, s.offersTo(name), s.missedBy(name), want)
 		}
 	}
 
-	wantActions(t, s.step(noon, runsOld, changedAlone{}), saveConfirmed{}, ask{})
+	actions = s.step(noon, runsOld, changedAlone{})
+	wantActions(t, actions, saveConfirmed{}, ask{})
 	if s.offersTo("away") {
 		t.Error("the offer has outlived a change of this node alone")
 	}

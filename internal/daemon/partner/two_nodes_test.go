@@ -75,36 +75,39 @@ func startNode(t *testing.T, name string) *testNode {
 	state := statefile.StateFolder(t.TempDir(), env.Problems)
 	t.Cleanup(synctest.Wait)
 
-	as := load.Options{Node: name}
-	reloader := reload.New(n, reload.Options{
+	loadOptions := load.Options{Node: name}
+	reloadOptions := reload.Options{
 		Path:        n.path,
 		Reloading:   func() {},
 		Ready:       func() {},
 		RunFolder:   statefile.RunFolder(t.TempDir(), env.Problems),
 		StateFolder: state,
 		LoadTexts: func(texts []config.Text, _ config.HostValues) (*config.Config, error) {
-			return load.Texts(texts, as)
+			return load.Texts(texts, loadOptions)
 		},
 		Load: func(_ *config.Config, files []config.Text) (*config.Config, error) {
 			if files == nil {
-				return load.Files(n.path, as)
+				return load.Files(n.path, loadOptions)
 			}
-			return load.Texts([]config.Text{{Name: n.path, Text: files[0].Text}}, as)
+			return load.Texts([]config.Text{{Name: n.path, Text: files[0].Text}}, loadOptions)
 		},
-	}, env)
+	}
+	reloader := reload.New(n, reloadOptions, env)
 	_, err := reloader.First(false /* restarted */)
 	testenv.Must(t, err)
-	n.Pair = New(n, Options{
+	options := Options{
 		Connect:     func(api.Partner, node.Env) Link { return n },
 		Keys:        func() ([]secret.Key, error) { return nil, nil },
 		Reloader:    reloader,
 		StateFolder: state,
-	}, env)
+	}
+	n.Pair = New(n, options, env)
 	return n
 }
 
 func (n *testNode) Visit(_ context.Context, f func(node.View, *override.Book) error) error {
-	v := node.View{Index: node.NewIndex(n.Reloader.State().Config), Now: time.Now()}
+	running := n.Reloader.State().Config
+	v := node.View{Index: node.NewIndex(running), Now: time.Now()}
 	if !n.other.away {
 		message := peer.Message{Node: n.other.name()}
 		v.Heard = []peer.Peer{{Message: message, From: netip.MustParseAddr("192.0.2.200"), Last: v.Now}}
@@ -165,10 +168,11 @@ func (n *testNode) confirm() api.ConfirmResult {
 // hosts identifies the files of a node by their arguments of fileWith.
 type hosts struct{ runs, onDisk int }
 
-// want checks which file the node runs, and which one it has on its disk.
-func (n *testNode) want(want hosts) {
+// wantFiles checks which file the node runs, and which one it has on its disk.
+func (n *testNode) wantFiles(want hosts) {
 	n.t.Helper()
-	if got := n.Reloader.State().Config.Texts[0].Text; got != fileWith(want.runs) {
+	running := n.Reloader.State().Config
+	if got := running.Texts[0].Text; got != fileWith(want.runs) {
 		n.t.Errorf("%s runs\n%swant the address 192.0.2.%d", n.name(), got, want.runs)
 	}
 	got, err := os.ReadFile(n.path)
@@ -184,9 +188,9 @@ func TestChangeIsInstalledOnThePartnerOnlyWhenConfirmed(t *testing.T) {
 		if !result.Applied || result.Until == nil {
 			t.Fatalf("the change does not wait to be confirmed: %+v", result)
 		}
-		b.want(hosts{runs: 2, onDisk: 1})
+		b.wantFiles(hosts{runs: 2, onDisk: 1})
 		a.confirm()
-		b.want(hosts{runs: 2, onDisk: 2})
+		b.wantFiles(hosts{runs: 2, onDisk: 2})
 	})
 }
 
@@ -195,8 +199,8 @@ func TestRollbackOnThePartnerUndoesBothNodes(t *testing.T) {
 		a.reloadPair(2)
 		_, err := b.RollBack(t.Context(), api.ReconfigureRequest{Previous: true})
 		testenv.Must(t, err)
-		a.want(hosts{runs: 1, onDisk: 2})
-		b.want(hosts{runs: 1, onDisk: 1})
+		a.wantFiles(hosts{runs: 1, onDisk: 2})
+		b.wantFiles(hosts{runs: 1, onDisk: 1})
 	})
 }
 
@@ -207,8 +211,8 @@ func TestEditOnThePartnerStopsTheChange(t *testing.T) {
 		if len(result.Errors) != 1 || !strings.Contains(result.Errors[0], "run haldir reload on b") {
 			t.Errorf("the errors are %q, want the edit on b", result.Errors)
 		}
-		a.want(hosts{runs: 1, onDisk: 2})
-		b.want(hosts{runs: 1, onDisk: 3})
+		a.wantFiles(hosts{runs: 1, onDisk: 2})
+		b.wantFiles(hosts{runs: 1, onDisk: 3})
 	})
 }
 
@@ -220,12 +224,12 @@ func TestNodeThatWasAwayFollowsAtItsReturn(t *testing.T) {
 		if len(others) != 1 || others[0].Problem != silent {
 			t.Errorf("the partners are %+v, want b as silent", others)
 		}
-		b.want(hosts{runs: 1, onDisk: 1})
+		b.wantFiles(hosts{runs: 1, onDisk: 1})
 
 		b.away = false
 		b.exchange()
 		b.exchange() // installs the files
-		b.want(hosts{runs: 2, onDisk: 2})
+		b.wantFiles(hosts{runs: 2, onDisk: 2})
 	})
 }
 
@@ -244,7 +248,7 @@ func TestNodeThatWasAwayDoesNotFollowAfterAChangeOfOneNode(t *testing.T) {
 
 		b.away = false
 		b.exchange()
-		b.want(hosts{runs: 1, onDisk: 1})
+		b.wantFiles(hosts{runs: 1, onDisk: 1})
 		if len(b.Report().Different["a"]) == 0 {
 			t.Error("b does not report that the configuration of a differs")
 		}
