@@ -56,15 +56,15 @@ func (l lastConfig) encode() ([]byte, error) {
 	b.Grow(size)
 
 	lines := json.NewEncoder(&b)
-	err := lines.Encode(running)
+	runningErr := lines.Encode(running)
 	for _, t := range l.running {
 		b.WriteString(t.Text)
 	}
-	err = errors.Join(err, lines.Encode(previous))
+	previousErr := lines.Encode(previous)
 	for _, t := range l.previous {
 		b.WriteString(t.Text)
 	}
-	return b.Bytes(), err
+	return b.Bytes(), errors.Join(runningErr, previousErr)
 }
 
 func headersOf(texts []config.Text) []textHeader {
@@ -84,24 +84,36 @@ func readLastConfig(path string) (l lastConfig, err error) {
 	if err != nil {
 		return l, err
 	}
-	var running []textHeader
-	rest, err := cutLine(data, &running)
-	if err == nil {
-		l.running, rest, err = cutTexts(rest, running)
-	}
-	if err == nil && len(rest) > 0 { // older versions wrote no more
-		var previous rollbackHeader
-		rest, err = cutLine(rest, &previous)
-		if err == nil {
-			l.Rollback = previous.Rollback
-			l.host = previous.Host
-			l.previous, _, err = cutTexts(rest, previous.Previous)
-		}
-	}
-	if err != nil {
+	if err := l.decode(data); err != nil {
 		return lastConfig{}, &statefile.Damaged{Path: path, Err: err}
 	}
 	return l, nil
+}
+
+// decode reads the result of encode.
+func (l *lastConfig) decode(data []byte) error {
+	var running []textHeader
+	rest, err := cutLine(data, &running)
+	if err != nil {
+		return err
+	}
+	l.running, rest, err = cutTexts(rest, running)
+	if err != nil {
+		return err
+	}
+	if len(rest) == 0 { // older versions wrote no more
+		return nil
+	}
+
+	var previous rollbackHeader
+	rest, err = cutLine(rest, &previous)
+	if err != nil {
+		return err
+	}
+	l.Rollback = previous.Rollback
+	l.host = previous.Host
+	l.previous, _, err = cutTexts(rest, previous.Previous)
+	return err
 }
 
 // cutLine decodes the first line of data as JSON into v, and returns the rest.

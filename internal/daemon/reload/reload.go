@@ -55,12 +55,11 @@ func (r *Reloader) reconfigure(
 	r.Reloading()
 	defer r.Ready()
 	next, err := r.Prepare(ctx, request)
-	wouldSplit := scope == ThisNode && len(next.splits) > 0
-	if err == nil && wouldSplit {
-		err = next.splits
-	}
 	if err != nil {
 		return r.Refuse(ctx, request, err)
+	}
+	if scope == ThisNode && len(next.splits) > 0 {
+		return r.Refuse(ctx, request, next.splits)
 	}
 	if request.DryRun {
 		return api.ReloadResult{At: time.Now(), Changes: next.changes, Losses: next.losses, First: next.first}, nil
@@ -113,6 +112,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 	s := r.State()
 	running := s.Config
+	unconfirmed := !s.Until.IsZero() // the last change waits to be confirmed
 	switch {
 	case request.Previous && s.previous == nil:
 		err = fmt.Errorf("%w: no previous configuration: "+
@@ -122,12 +122,9 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 		values := config.HostValues{Node: running.Node, Secrets: s.secrets}
 		next.Config, err = r.LoadTexts(s.previous, values)
 		if err == nil {
-			files, filesErr := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) {
-				return r.Load(running, nil)
-			})
-			next.filesDiffer = filesErr != nil || len(load.Changes(next.Config, files)) > 0
+			next.filesDiffer = r.filesDifferFrom(next.Config, running)
 		}
-	case !s.Until.IsZero() && !request.DryRun:
+	case unconfirmed && !request.DryRun:
 		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s "+
 			"(remedy: haldir confirm or haldir rollback)",
 			api.ErrInvalid, s.Until.Format(time.TimeOnly))
@@ -153,10 +150,12 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 
 	digest := next.Config.DigestAfter(running) // computed and cached here, because it is too slow for the loop
-	if digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0 {
-		digest = "" // a password has changed in its file, and no digest shows whether another node has the new one
+	passwordFileChanged := digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0
+	if passwordFileChanged {
+		digest = "" // no digest shows whether another node has the new password
 	}
-	if next.Preview, err = r.node.Preview(ctx, running, next.Config); err != nil {
+	next.Preview, err = r.node.Preview(ctx, running, next.Config)
+	if err != nil {
 		return next, err
 	}
 	if len(next.Stopped) > 0 && !request.Previous { // nothing may prevent a rollback
@@ -164,10 +163,22 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 	next.Others = othersOf(next.Pair, digest)
 	next.losses, next.first = desired.Losses(running, next.Config, next.Pair.Roles, next.Others)
-	if !request.Previous || s.Until.IsZero() { // nothing may prevent the end of an unconfirmed change
+	undoesUnconfirmed := request.Previous && unconfirmed
+	if !undoesUnconfirmed { // nothing may prevent the end of an unconfirmed change
 		next.splits = desired.Splits(running, next.Config, next.Others)
 	}
 	return next, nil
+}
+
+// filesDifferFrom reports whether the files of this node differ from the configuration c, or cannot be loaded.
+func (r *Reloader) filesDifferFrom(c, running *config.Config) bool {
+	files, err := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) {
+		return r.Load(running, nil)
+	})
+	if err != nil {
+		return true
+	}
+	return len(load.Changes(c, files)) > 0
 }
 
 // Refuse reports why nothing was changed: as an error if the request is wrong, and in the result if the configuration
@@ -209,7 +220,8 @@ func (r *Reloader) activate(
 		if next.filesDiffer {
 			s.RolledBack = at
 		}
-		if request.Change == nil && !request.Previous {
+		fromOwnFiles := request.Change == nil && !request.Previous
+		if fromOwnFiles {
 			s.fileTexts = next.Config.Texts
 		}
 		result.Until = status.OptionalTime(s.Until)
@@ -258,7 +270,7 @@ func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string)
 // summary lists the first few changes, and how many more there are.
 func summary(changes []string) string {
 	const most = 5
-	if len(changes) > most+1 {
+	if len(changes) > most+1 { // omitting a single change would save no space
 		changes = phrase.Abridge(changes, most)
 	}
 	return cmp.Or(strings.Join(changes, "; "), "no differences")
@@ -296,7 +308,8 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 				others.Rivals = append(others.Rivals, on.Node)
 			}
 		}
-		if r.Unnamed && len(r.On) < 2 {
+		othersUnknown := r.Unnamed && len(r.On) < 2
+		if othersUnknown {
 			others.Able = []string{"any other node"}
 			others.Behind = []string{"any other node"}
 		}

@@ -37,11 +37,11 @@ func fileOf(host int) []config.Text {
 	return []config.Text{{Name: "haldir.toml", Text: fmt.Sprintf(text, host)}}
 }
 
-// started returns the reloader of node b, which runs fileOf(1).
-func started(t *testing.T) *Reloader {
+// startReloader returns the reloader of node b, which runs fileOf(1).
+func startReloader(t *testing.T) *Reloader {
 	log := slog.New(slog.DiscardHandler)
 	path := filepath.Join(t.TempDir(), "haldir.toml")
-	as := load.Options{Node: "b"}
+	loadOptions := load.Options{Node: "b"}
 	env := node.Env{
 		Background: t.Context(),
 		Go:         func(f func()) { f() },
@@ -51,22 +51,23 @@ func started(t *testing.T) *Reloader {
 	}
 	state := statefile.StateFolder(t.TempDir(), env.Problems)
 	t.Cleanup(func() { testenv.Must(t, state.Wait(context.Background())) })
-	r := New(willing{}, Options{
+	options := Options{
 		Path:        path,
 		Reloading:   func() {},
 		Ready:       func() {},
 		RunFolder:   statefile.RunFolder(t.TempDir(), env.Problems),
 		StateFolder: state,
 		LoadTexts: func(texts []config.Text, _ config.HostValues) (*config.Config, error) {
-			return load.Texts(texts, as)
+			return load.Texts(texts, loadOptions)
 		},
 		Load: func(_ *config.Config, files []config.Text) (*config.Config, error) {
 			if files == nil {
-				return load.Files(path, as)
+				return load.Files(path, loadOptions)
 			}
-			return load.Texts([]config.Text{{Name: path, Text: files[0].Text}}, as)
+			return load.Texts([]config.Text{{Name: path, Text: files[0].Text}}, loadOptions)
 		},
-	}, env)
+	}
+	r := New(willing{}, options, env)
 	text := fileOf(1)[0].Text
 	testenv.Must(t, os.WriteFile(path, []byte(text), 0o600))
 	_, err := r.First(false /* restarted */)
@@ -81,8 +82,8 @@ func reconfigure(t *testing.T, r *Reloader, request api.ReconfigureRequest) api.
 	return result
 }
 
-// sent returns the request with which node a passes its files on.
-func sent(files []config.Text) api.ReconfigureRequest {
+// requestFromA returns the request with which node a passes its files on.
+func requestFromA(files []config.Text) api.ReconfigureRequest {
 	return api.ReconfigureRequest{
 		Confirm: api.MillisecondsOf(time.Minute),
 		Change:  &api.Change{From: "a", Files: files, Before: fileOf(250)},
@@ -90,51 +91,53 @@ func sent(files []config.Text) api.ReconfigureRequest {
 }
 
 func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
-	r := started(t)
-	result := reconfigure(t, r, sent(fileOf(1)))
+	r := startReloader(t)
+	result := reconfigure(t, r, requestFromA(fileOf(1)))
 	if !result.Applied || result.Until != nil || r.State().previous != nil {
 		t.Errorf("%+v, and it would return to %v", result, r.State().previous)
 	}
 }
 
 func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
-	r := started(t)
-	local := 0
+	r := startReloader(t)
+	localChanges := 0
 	r.OnLocalChange(func() []string {
-		local++
+		localChanges++
 		return nil
 	})
 	for _, host := range []int{2, 3} {
-		result := reconfigure(t, r, sent(fileOf(host)))
+		files := fileOf(host)
+		want := files[0].Text
+		result := reconfigure(t, r, requestFromA(files))
 		_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
 		text, _ := os.ReadFile(r.Path)
-		if err != nil || string(text) != fileOf(host)[0].Text {
+		if err != nil || string(text) != want {
 			t.Fatalf("%+v, %v, and the file is %s", result, err, text)
 		}
 		reconfigure(t, r, api.ReconfigureRequest{Previous: true})
 	}
-	reconfigure(t, r, sent(fileOf(4)))
+	reconfigure(t, r, requestFromA(fileOf(4)))
 	reconfigure(t, r, api.ReconfigureRequest{Previous: true})
-	if local != 2 {
-		t.Errorf("%d changes of only this node, want the two rollbacks of confirmed changes", local)
+	if localChanges != 2 {
+		t.Errorf("%d changes of only this node, want the two rollbacks of confirmed changes", localChanges)
 	}
 }
 
 func TestRefusedFilesOfAnotherNodeAreNoProblemOfTheOwnOnes(t *testing.T) {
-	r := started(t)
+	r := startReloader(t)
 	invalid := fileOf(256) // no address ends with 256
-	result := reconfigure(t, r, sent(invalid))
+	result := reconfigure(t, r, requestFromA(invalid))
 	if result.Applied || r.State().Last != nil {
 		t.Errorf("%+v, and the last reload is %+v", result, r.State().Last)
 	}
 }
 
 func TestTokenIsNotInstalledForAllUsers(t *testing.T) {
-	r := started(t)
+	r := startReloader(t)
 	files := fileOf(1)
 	testenv.Must(t, os.Chmod(r.Path, 0o644))
 	files[0].Text += "[vrrp.notify]\nfault = { url = \"http://127.0.0.1:9/hook/TOKEN\" }\n"
-	reconfigure(t, r, sent(files))
+	reconfigure(t, r, requestFromA(files))
 	_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
 	testenv.Must(t, err)
 	text, _ := os.ReadFile(r.Path)

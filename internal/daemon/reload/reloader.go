@@ -133,8 +133,10 @@ func (r *Reloader) Tick(now time.Time) {
 	if r.stopping.Load() {
 		return
 	}
-	if !s.RolledBack.IsZero() && r.rereading.TryTake() {
-		go r.rereadFiles(s.Config) // the disk may hang, even after the end of the director
+	if !s.RolledBack.IsZero() {
+		if taken := r.rereading.TryTake(); taken {
+			go r.rereadFiles(s.Config) // the disk may hang, even after the end of the director
+		}
 	}
 	if r.Forgotten() || r.env.Problems.Err(unsaved) != nil {
 		r.betweenReloads(func() { _ = r.Remember() })

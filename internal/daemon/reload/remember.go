@@ -76,7 +76,8 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 		r.RunFolder.SetAsideDamaged("an earlier configuration is lost", err)
 		return old.running
 	}
-	if earlier := read(oldEarlier); last.running == nil && earlier != nil {
+	earlier := read(oldEarlier)
+	if last.running == nil && earlier != nil {
 		last.running = earlier
 		last.Rollback = Rollback{RolledBack: time.Now()}
 		return
@@ -91,20 +92,26 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 // Remember saves the running and the previous configuration for the director that follows a crash. An error is also
 // shown as a problem, and Tick tries again. Only the holder of the turn calls it, and the director at its start.
 func (r *Reloader) Remember() error {
-	s := r.State()
+	err := r.saveState(r.State())
+	r.env.Problems.Set(unsaved, err)
+	return err
+}
+
+// saveState does the work of Remember.
+func (r *Reloader) saveState(s State) error {
 	last := lastConfig{running: s.Config.Texts, host: s.Config.HostValues, Rollback: s.Rollback}
-	err := last.save(r.RunFolder.Path(InForceFile))
+	if err := last.save(r.RunFolder.Path(InForceFile)); err != nil {
+		return err
+	}
 	if len(last.host.Secrets) == 0 {
 		last.secrets = nil // an earlier version can run this configuration, and its hooks would inherit Options.Memory
 	}
-	if err == nil && r.Memory != nil {
-		err = secret.Save(r.Memory, last.host.Secrets, last.secrets)
+	if r.Memory != nil {
+		if err := secret.Save(r.Memory, last.host.Secrets, last.secrets); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = r.removeOldFiles()
-	}
-	r.env.Problems.Set(unsaved, err)
-	return err
+	return r.removeOldFiles()
 }
 
 // Forgotten reports whether the saved configuration is gone. The director of a previous run may have removed it at
