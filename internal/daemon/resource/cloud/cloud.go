@@ -72,7 +72,8 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	case err != nil:
 		return err
 	case got.Signal != "":
-		return errors.New(cmp.Or(reason, "ended by a signal: "+got.Signal))
+		status := "ended by a signal: " + got.Signal
+		return errors.New(cmp.Or(reason, status))
 	case got.Exit == exitNotHere && j.Action == resource.Check:
 		return resource.Lost("the cloud does not send it here any more")
 	case got.Exit != 0:
