@@ -62,10 +62,13 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 		return d.Systemd.Stop(ctx, units)
 	case j.Goal == resource.Away: // check that no unit runs
 		states, err := d.Systemd.States(ctx, units)
+		if err != nil {
+			return err
+		}
 		if i := slices.Index(states, "active"); i >= 0 {
 			return resource.Lost(units[i] + " is active")
 		}
-		return err
+		return nil
 	}
 
 	// Check that all units run.
@@ -116,14 +119,22 @@ func (d *Driver) OrderShutdown(env node.Env, dir string, c *config.Config) {
 	}
 	env.Go(func() {
 		if err == nil {
-			if err = d.Systemd.Reload(env.Background); err != nil {
-				_, _ = systemd.OrderShutdown(dir, nil) // the next reload or start tries again
-			}
+			err = d.reloadOrUndoOrder(env.Background, dir)
 		}
 		if err != nil {
 			d.Log.Error("a shutdown may stop the units of virtual routers before the handover", "error", err)
 		}
 	})
+}
+
+// reloadOrUndoOrder makes systemd read the order of the shutdown. If that fails, it removes the order from dir, so that
+// the next reload or start tries again.
+func (d *Driver) reloadOrUndoOrder(ctx context.Context, dir string) error {
+	err := d.Systemd.Reload(ctx)
+	if err != nil {
+		_, _ = systemd.OrderShutdown(dir, nil)
+	}
+	return err
 }
 
 // Names returns the units of all blocks that this node takes part in.
