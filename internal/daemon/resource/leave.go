@@ -79,12 +79,8 @@ func (s *Set) updateLeaves(v node.View, b *block) {
 	role := v.RoleOf(&b.config)
 	firstRouter := v.ByBlock[b.config.Name][0]
 	together := v.MovingWith(*v.Router(firstRouter))
-	barred := func(name string) bool {
-		return slices.ContainsFunc(v.ByBlock[name], func(router string) bool {
-			return v.Barred(router) != ""
-		})
-	}
-	if role.State != vrrp.Master || !slices.ContainsFunc(together, barred) {
+	mustResign := role.State == vrrp.Master && anyBarred(v, together)
+	if !mustResign {
 		delete(b.leaves, Ineligible)
 	} else if b.leaves[Ineligible] == nil {
 		b.leaves[Ineligible] = new(NewLeave(Ineligible, v.Now))
@@ -96,9 +92,23 @@ func (s *Set) updateLeaves(v node.View, b *block) {
 		}
 		isUntaken := func(name string) bool { return s.blocks[name].untaken() }
 		untaken := causes[l.Cause].successorFirst && slices.ContainsFunc(together, isUntaken)
-		l.releases = l.releases || !untaken
+		if !untaken {
+			l.releases = true
+		}
 		s.wakeAt(l.Deadline, v.Now)
 	}
+}
+
+// anyBarred reports whether a router of one of the blocks should not be master.
+func anyBarred(v node.View, blocks []string) bool {
+	for _, name := range blocks {
+		for _, router := range v.ByBlock[name] {
+			if v.Barred(router) != "" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // KeepsRole reports whether a master that is barred must not resign yet, because exclusive resources are stopping.
@@ -128,7 +138,10 @@ func (b *block) successor() string {
 }
 
 // untaken reports whether a successor has yet to take the pulled resources. The block may be nil.
-func (b *block) untaken() bool { return b != nil && b.successor() != "" && !b.others.Has }
+func (b *block) untaken() bool {
+	hasSuccessor := b != nil && b.successor() != ""
+	return hasSuccessor && !b.others.Has
+}
 
 // releases reports whether a leave needs the exclusive resources to stop.
 func (b *block) releases() bool {
@@ -164,6 +177,7 @@ func (b *block) bestBackup(v node.View) string {
 // Masters returns the routers with resources of which this node is master.
 func (s *Set) Masters(v node.View) []config.VRRP {
 	return slicesx.Filter(v.Routers, func(r config.VRRP) bool {
-		return s.blocks[config.Block(r.Name)] != nil && v.IsMaster(r)
+		hasResources := s.blocks[config.Block(r.Name)] != nil
+		return hasResources && v.IsMaster(r)
 	})
 }

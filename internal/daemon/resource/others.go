@@ -2,7 +2,6 @@ package resource
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -71,7 +70,8 @@ func (s *Set) Hear(v node.View) {
 	for name, b := range s.blocks {
 		o := all[name]
 		if b.has(Exclusive) {
-			if !heard && v.Now.Sub(s.began) < peer.Silence { // no message could have arrived yet
+			justStarted := v.Now.Sub(s.began) < peer.Silence
+			if !heard && justStarted { // no message could have arrived yet
 				o = Others{Runs: true}
 			}
 			// If a master of last resort has not handed over within this time, it might not be receiving our messages.
@@ -91,16 +91,22 @@ func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
 		o.Runs = true
 		o.runsOn = sender
 	}
-	o.wants = o.wants || r.Units == peer.Wanted
+	if r.Units == peer.Wanted {
+		o.wants = true
+	}
 	if r.State == vrrp.Master.String() {
 		o.master = max(o.master, r.Priority)
 	}
 	if pulled {
-		o.Reports = o.Reports || r.Move.State != ""
+		if r.Move.State != "" {
+			o.Reports = true
+		}
 		keeps := r.Move.State == peer.Here && r.Move.Asks == ""
 		o.Has = o.Has || keeps
 	}
-	o.Asks = o.Asks || r.Move.Asks == self
+	if r.Move.Asks == self {
+		o.Asks = true
+	}
 	o.problem = cmp.Or(o.problem, r.Move.Problem)
 	return o
 }
@@ -116,10 +122,10 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 
 	name := b.routerName()
 	masterPriority := b.others.master
-	i := slices.IndexFunc(v.Own, func(r vrrp.RouterConfig) bool { return r.Name == name })
+	own, takesPart := slicesx.Find(v.Own, func(r vrrp.RouterConfig) bool { return r.Name == name })
 	runsOnMaster := b.others.Runs && masterPriority != 0
-	outranks := i >= 0 && runsOnMaster && v.Priorities[name].Priority > masterPriority
-	masterIsLastResort := outranks && v.Own[i].LastResort && masterPriority == vrrp.LastResort
+	outranks := takesPart && runsOnMaster && v.Priorities[name].Priority > masterPriority
+	masterIsLastResort := outranks && own.LastResort && masterPriority == vrrp.LastResort
 	relieves := masterIsLastResort && role.State != vrrp.Init
 	awaitsFailback := role.Ceded && !relieves
 	mayReplace := role.State == vrrp.Backup && !awaitsFailback
@@ -130,8 +136,8 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 		return
 	}
 
-	preemptAt := b.outranksSince.Add(v.Own[i].PreemptDelay)
-	preempts := v.Own[i].Preempt && !v.Now.Before(preemptAt)
+	preemptAt := b.outranksSince.Add(own.PreemptDelay)
+	preempts := own.Preempt && !v.Now.Before(preemptAt)
 	b.wants = relieves || preempts
 	s.wakeAt(preemptAt, v.Now)
 }
@@ -143,25 +149,34 @@ func (s *Set) Offer(v node.View) []config.VRRP {
 	if s.Empty() {
 		return nil
 	}
+	return slicesx.Filter(s.Masters(v), func(router config.VRRP) bool {
+		b := s.blocks[config.Block(router.Name)]
+		return b.offerIfDue(v)
+	})
+}
+
+// offerIfDue reports whether this master should hand over the block now. If so, it records the offer.
+func (b *block) offerIfDue(v node.View) bool {
 	overdue := func(r *resource) bool {
 		return !r.missingSince.IsZero() && v.Now.Sub(r.missingSince) >= desired.MoveTimeout
 	}
-	return slicesx.Filter(s.Masters(v), func(router config.VRRP) bool {
-		b := s.blocks[config.Block(router.Name)]
-		refused := b.first(Pulled, func(r *resource) bool { return r.Err != nil && overdue(r) })
-		broken := b.first(Exclusive, func(r *resource) bool { return !r.gaveUp && overdue(r) })
-		betterNodeWaits := b.has(Exclusive) && b.others.wants
-		offeredLately := !b.offeredAt.IsZero() && v.Now.Sub(b.offeredAt) < offerInterval
-		switch {
-		case refused != nil && b.bestBackup(v) != "":
-			refused.missingSince = v.Now // wait as long again before the next attempt
-		case betterNodeWaits && !offeredLately:
-			b.offeredAt = v.Now
-		case broken != nil && b.bestBackup(v) != "":
-			broken.gaveUp = true
-		default:
-			return false
-		}
-		return true
+	refused := b.first(Pulled, func(r *resource) bool {
+		return r.Err != nil && overdue(r)
 	})
+	broken := b.first(Exclusive, func(r *resource) bool {
+		return !r.gaveUp && overdue(r)
+	})
+	betterNodeWaits := b.has(Exclusive) && b.others.wants
+	offeredLately := !b.offeredAt.IsZero() && v.Now.Sub(b.offeredAt) < offerInterval
+	switch {
+	case refused != nil && b.bestBackup(v) != "":
+		refused.missingSince = v.Now // wait as long again before the next attempt
+	case betterNodeWaits && !offeredLately:
+		b.offeredAt = v.Now
+	case broken != nil && b.bestBackup(v) != "":
+		broken.gaveUp = true
+	default:
+		return false
+	}
+	return true
 }

@@ -102,7 +102,7 @@ func (s *Set) Units() map[string]string {
 	all := make(map[string]string)
 	for name, b := range s.blocks {
 		switch {
-		case !b.has(Exclusive):
+		case !b.has(Exclusive): // it gets no entry
 		case b.running() != nil:
 			all[name] = peer.Here
 		case b.wants:
@@ -123,7 +123,8 @@ func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
 	all := make(map[string]hindrance.Hindrance)
 	for name, b := range s.blocks {
 		if lack := b.lack(v); lack.Exists() {
-			all[name] = lack.Described(safetext.Line(lack.Detail, peer.MaxReason))
+			detail := safetext.Line(lack.Detail, peer.MaxReason)
+			all[name] = lack.Described(detail)
 		}
 	}
 	return all
@@ -138,8 +139,8 @@ func (b *block) lack(v node.View) hindrance.Hindrance {
 
 	role := v.RoleOf(&b.config)
 	waits := b.others.Runs && role.State == vrrp.Master && !b.releases()
-	heldBack := func(r *resource) bool { return waits && r.Goal() == Away }
-	if r := b.first(Exclusive, heldBack); r != nil {
+	heldBack := func(r *resource) bool { return r.Goal() == Away }
+	if r := b.first(Exclusive, heldBack); r != nil && waits {
 		other := cmp.Or(b.others.runsOn, "the other node")
 		detail := fmt.Sprintf("%s, which has not stopped on %s, cannot start", r.spec.Name, other)
 		return hindrance.Of(hindrance.UnitElsewhere, b.others.runsOn).Described(detail)
@@ -219,7 +220,8 @@ func (s *Set) Resume(v node.View, taken map[string]Taken) {
 		b := s.blocks[name]
 		for r := range b.with(Pulled) {
 			role := v.RoleOf(&b.config)
-			if role.State == vrrp.Master && role.Since.Equal(before.Master) {
+			sameTerm := role.State == vrrp.Master && role.Since.Equal(before.Master)
+			if sameTerm {
 				r.Resume(before.At, v.Now)
 				r.epoch = role.Epoch
 			}

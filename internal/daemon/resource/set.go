@@ -128,10 +128,12 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 			continue
 		}
 		r, known := slicesx.Find(before, func(r *resource) bool {
-			return r.driver == driver && r.spec.Name == spec.Name && r.spec.Settings == spec.Settings
+			sameIdentity := r.spec.Name == spec.Name && r.spec.Settings == spec.Settings
+			return r.driver == driver && sameIdentity
 		})
 		if !known {
-			r = &resource{driver: driver, task: task{Removes: spec.Mode == Exclusive}}
+			r = &resource{driver: driver}
+			r.Removes = spec.Mode == Exclusive
 		}
 		gainsChecks := spec.Checks && !r.Checks
 		if gainsChecks && r.Reached() {
@@ -275,7 +277,8 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 		r.epoch = role.Epoch
 		r.Doubt(now)
 	}
-	r.missingSince = trueSince(r.missingSince, master && !r.Reached(), now)
+	missing := master && !r.Reached()
+	r.missingSince = trueSince(r.missingSince, missing, now)
 	r.contested = contested
 }
 
@@ -345,7 +348,10 @@ func (b *block) list() []*resource {
 func (b *block) with(mode Mode) iter.Seq[*resource] {
 	return func(yield func(*resource) bool) {
 		for _, r := range b.list() {
-			if r.spec.Mode == mode && !yield(r) {
+			if r.spec.Mode != mode {
+				continue
+			}
+			if !yield(r) {
 				return
 			}
 		}

@@ -41,15 +41,15 @@ func newRig(t *testing.T) *rig {
 	c := configtest.Pair("lvs1")
 	address := &fakeDriver{Spec{Mode: Pulled, Name: "address"}}
 	unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
-	set := NewSet(address, unit)
-	r := &rig{t, set, node.View{
+	view := node.View{
 		Index: node.NewIndex(c),
 		Now:   noon,
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
-	}}
+	}
+	r := &rig{t, NewSet(address, unit), view}
 	r.Configure(c, noon)
 	r.hear(peer.Away)
-	r.run(nil, "get address", "get unit")
+	r.finishJobs(nil, "get address", "get unit")
 	return r
 }
 
@@ -64,7 +64,7 @@ func newBackup(t *testing.T, others ...Driver) *rig {
 	}
 	r := &rig{t, NewSet(drivers...), view}
 	r.Configure(c, noon)
-	r.run(nil, "free unit")
+	r.finishJobs(nil, "free unit")
 	return r
 }
 
@@ -91,8 +91,8 @@ func (r *rig) hear(move string) {
 	r.Hear(r.view)
 }
 
-// run ends all jobs that are due with err, and compares them.
-func (r *rig) run(err error, want ...string) {
+// finishJobs ends each due job with the result err, and checks that these were the wanted jobs.
+func (r *rig) finishJobs(err error, want ...string) {
 	r.Helper()
 	var got []string
 	verbs := map[Goal]string{Here: "get ", Away: "free "}
@@ -108,7 +108,7 @@ func (r *rig) run(err error, want ...string) {
 	}
 }
 
-func (r *rig) awaits(untaken, unstopped string) {
+func (r *rig) wantLeaveToAwait(untaken, unstopped string) {
 	r.Helper()
 	got := r.Report("edge")
 	if got.Untaken != untaken || got.Unstopped != unstopped {
@@ -119,20 +119,20 @@ func (r *rig) awaits(untaken, unstopped string) {
 func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
 	r := newRig(t)
 	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
-	r.run(nil)
-	r.awaits("lvs2 could not take address within 30s (no answer)", "")
+	r.finishJobs(nil)
+	r.wantLeaveToAwait("lvs2 could not take address within 30s (no answer)", "")
 	if asks := r.Moves()["edge"].Asks; asks != "lvs2" {
 		t.Errorf("the master asks %q, want lvs2", asks)
 	}
 	r.hear(peer.Here)
-	r.run(errors.New("unit hangs"), "free unit")
-	r.awaits("", "unit hangs within 30s")
+	r.finishJobs(errors.New("unit hangs"), "free unit")
+	r.wantLeaveToAwait("", "unit hangs within 30s")
 	r.view.Now = r.Next()
-	r.run(nil, "free unit")
-	r.awaits("", "")
+	r.finishJobs(nil, "free unit")
+	r.wantLeaveToAwait("", "")
 
 	r.Stay([]string{"edge"}, Planned, r.view.Now)
-	r.run(nil, "get address", "get unit")
+	r.finishJobs(nil, "get address", "get unit")
 }
 
 func TestIneligibleBackupIsNoSuccessor(t *testing.T) {
@@ -142,7 +142,7 @@ func TestIneligibleBackupIsNoSuccessor(t *testing.T) {
 	if asks := r.Moves()["edge"].Asks; asks != "" {
 		t.Errorf("the master asks %q to take the address", asks)
 	}
-	r.run(nil, "free unit")
+	r.finishJobs(nil, "free unit")
 }
 
 func TestLeavesOfDifferentCausesEndSeparately(t *testing.T) {
@@ -150,9 +150,9 @@ func TestLeavesOfDifferentCausesEndSeparately(t *testing.T) {
 	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
 	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
 	r.hear(peer.Here)
-	r.run(nil, "free unit")
+	r.finishJobs(nil, "free unit")
 	r.Stay([]string{"edge"}, Planned, noon)
-	r.run(nil)
+	r.finishJobs(nil)
 }
 
 func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
@@ -170,7 +170,7 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 			if !r.KeepsRole(r.view, "edge") {
 				t.Error("it resigns while the unit runs")
 			}
-			r.run(test.stop, "free unit") // without a wait for the successor
+			r.finishJobs(test.stop, "free unit") // without a wait for the successor
 			for r.KeepsRole(r.view, "edge") {
 				r.view.Now = r.view.Now.Add(time.Second)
 			}
@@ -179,7 +179,7 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 			}
 			r.view.Roles["edge"] = desired.Role{State: vrrp.Init}
 			r.Advance(r.view, oneMaster)
-			r.awaits("", "") // the leave ends with the role
+			r.wantLeaveToAwait("", "") // the leave ends with the role
 		})
 	}
 }
@@ -187,9 +187,9 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 func TestRemovedResourceIsStoppedUntilThatSucceeds(t *testing.T) {
 	r := newRig(t)
 	r.Configure(&config.Config{}, noon)
-	r.run(errors.New("unit hangs"), "free unit")
+	r.finishJobs(errors.New("unit hangs"), "free unit")
 	r.view.Now = r.Next()
-	r.run(nil, "free unit")
+	r.finishJobs(nil, "free unit")
 	if !r.Next().IsZero() || len(r.retired) > 0 {
 		t.Errorf("it is not forgotten: %d are retired, next at %v", len(r.retired), r.Next())
 	}
@@ -245,16 +245,17 @@ func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
 		c.VRRP[0].Preempt = preempt
 		master := peer.Router{Name: "edge", State: "master", Priority: 100, Units: peer.Here}
 		unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
-		r := &rig{t, NewSet(unit), node.View{
+		view := node.View{
 			Index:      node.NewIndex(c),
 			Now:        noon,
 			Roles:      map[string]desired.Role{"edge": {State: vrrp.Backup}},
 			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 150}},
 			Peers:      lvs2Reports(master, noon),
-		}}
+		}
+		r := &rig{t, NewSet(unit), view}
 		r.Configure(c, noon)
 		r.Hear(r.view)
-		r.run(nil, "free unit")
+		r.finishJobs(nil, "free unit")
 		if got := r.Units()["edge"]; got != want {
 			t.Errorf("preempt = %v: it reports %q, want %q", preempt, got, want)
 		}
@@ -265,14 +266,14 @@ func TestUnitWaitsForTheFirstMessageOfAnotherNode(t *testing.T) {
 	r := newBackup(t)
 	r.Hear(r.view)
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master}
-	r.run(nil)
+	r.finishJobs(nil)
 	const want = "unit, which has not stopped on the other node, cannot start"
 	if got := r.Lacks(r.view)["edge"].String(); got != want {
 		t.Errorf("it reports %q, want %q", got, want)
 	}
 	r.view.Now = noon.Add(peer.Silence)
 	r.Hear(r.view)
-	r.run(nil, "get unit")
+	r.finishJobs(nil, "get unit")
 }
 
 func TestUnitDoesNotWaitForADeadMaster(t *testing.T) {
@@ -281,14 +282,14 @@ func TestUnitDoesNotWaitForADeadMaster(t *testing.T) {
 	r.view.Peers = lvs2Reports(master, noon)
 	r.Hear(r.view)
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown}
-	r.run(nil, "get unit")
+	r.finishJobs(nil, "get unit")
 }
 
 func TestUnitWaitsForTheAddress(t *testing.T) {
 	r := newBackup(t, &fakeDriver{Spec{Mode: Pulled, Name: "address"}})
 	r.hear(peer.Away)
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master}
-	r.run(errors.New("the cloud refuses"), "get address")
+	r.finishJobs(errors.New("the cloud refuses"), "get address")
 	r.view.Now = r.Next()
-	r.run(nil, "get address", "get unit")
+	r.finishJobs(nil, "get address", "get unit")
 }

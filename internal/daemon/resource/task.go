@@ -193,9 +193,11 @@ func (t *task) Done(err error, now time.Time) {
 		t.checked = false
 		t.schedule(now)
 	default: // a Check has passed, or its result is unknown
-		t.checked = t.checked || err == nil
-		if err == nil && !t.OnProbation(now) {
-			t.probationErr = nil
+		if err == nil {
+			t.checked = true
+			if !t.OnProbation(now) {
+				t.probationErr = nil
+			}
 		}
 		t.Err = cmp.Or(err, t.probationErr)
 		t.schedule(now)
@@ -242,7 +244,8 @@ func (t *task) schedule(now time.Time) {
 		t.doubted = false
 	case t.Checks:
 		doublings := min(t.losses, maxDoublings)
-		t.Due = now.Add(min(interval<<doublings, maxCheckInterval))
+		slowedInterval := min(interval<<doublings, maxCheckInterval)
+		t.Due = now.Add(slowedInterval)
 		t.pause = firstPause
 	default:
 		t.Due = time.Time{}

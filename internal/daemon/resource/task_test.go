@@ -31,11 +31,12 @@ func play(task *task, from, until time.Duration, end func(Action) error) (applie
 	return applied, checked
 }
 
-func want(t *testing.T, what string, got []time.Duration, seconds ...float64) {
+func wantTimes(t *testing.T, what string, got []time.Duration, seconds ...float64) {
 	t.Helper()
 	var all []time.Duration
 	for _, s := range seconds {
-		all = append(all, time.Duration(s*float64(time.Second)))
+		at := time.Duration(s * float64(time.Second))
+		all = append(all, at)
 	}
 	if !slices.Equal(got, all) {
 		t.Errorf("%s: %v, want %v", what, got, all)
@@ -47,7 +48,7 @@ func TestFailedAttemptsAreRepeated(t *testing.T) {
 	task.Set(Here, noon)
 	refuse := func(Action) error { return errors.New("429") }
 	applied, _ := play(&task, 0, 4*time.Minute, refuse)
-	want(t, "attempts", applied, 0, 1, 3, 7, 15, 31, 63, 123, 183)
+	wantTimes(t, "attempts", applied, 0, 1, 3, 7, 15, 31, 63, 123, 183)
 	if task.Reached() || fmt.Sprint(task.Err) != "429" {
 		t.Errorf("after the failures: %+v", task)
 	}
@@ -55,7 +56,7 @@ func TestFailedAttemptsAreRepeated(t *testing.T) {
 		t.Errorf("the next attempt is at %v, want %v", task.Due, next)
 	}
 	applied, checked := play(&task, 4*time.Minute, time.Hour, succeed)
-	want(t, "after a success", applied, 243)
+	wantTimes(t, "after a success", applied, 243)
 	if !task.Reached() || task.Err != nil || len(checked) > 0 {
 		t.Errorf("after a success: %+v, checks %v", task, checked)
 	}
@@ -65,7 +66,8 @@ func TestBackupDoesNotAct(t *testing.T) {
 	var task task
 	task.Set(Away, noon)
 	task.Doubt(noon)
-	if action := task.Next(noon.Add(time.Hour)); action != None || task.Reached() {
+	action := task.Next(noon.Add(time.Hour))
+	if action != None || task.Reached() {
 		t.Errorf("action %v on a backup, reached %v", action, task.Reached())
 	}
 	task.Removes = true
@@ -90,13 +92,14 @@ func TestLostThingReturns(t *testing.T) {
 		}
 		return nil
 	})
-	want(t, "checks", checked, 60, 120)
-	want(t, "attempts", applied, 0, 120)
-	if !task.Due.Equal(noon.Add(4 * time.Minute)) {
+	wantTimes(t, "checks", checked, 60, 120)
+	wantTimes(t, "attempts", applied, 0, 120)
+	nextCheck := noon.Add(4 * time.Minute)
+	if !task.Due.Equal(nextCheck) {
 		t.Errorf("after a loss the next check is at %v, want twice the time", task.Due)
 	}
 	task.Next(task.Due)
-	task.Done(errors.New("no answer"), noon.Add(4*time.Minute))
+	task.Done(errors.New("no answer"), nextCheck)
 	if !task.Reached() || fmt.Sprint(task.Err) != "no answer" {
 		t.Errorf("a check without a result changed the state: %+v", task)
 	}
@@ -123,7 +126,8 @@ func TestAbandonedHandoverIsDoubted(t *testing.T) {
 		play(&task, 0, 0, succeed)
 		task.Set(Kept, noon)
 		applied, checked := play(&task, 0, time.Hour, nil)
-		if len(applied)+len(checked) > 0 || !task.Reached() {
+		acted := len(applied) > 0 || len(checked) > 0
+		if acted || !task.Reached() {
 			t.Errorf("checks %v: it acts while its successor takes over", checks)
 		}
 		task.Set(Here, noon.Add(time.Hour))
@@ -138,7 +142,7 @@ func TestOutdatedResultIsIgnored(t *testing.T) {
 	var task task
 	task.Set(Here, noon)
 	task.Next(noon)
-	if !task.Set(Away, noon) {
+	if interrupt := task.Set(Away, noon); !interrupt {
 		t.Error("the running action is not interrupted")
 	}
 	task.Set(Here, noon)
