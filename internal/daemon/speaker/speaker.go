@@ -88,7 +88,8 @@ func Run(
 				// If only the director dies, the supervisor keeps the link open.
 				log.Error("supervisor and director process are gone: handing over")
 				closed := fmt.Errorf("receiving from the director process: %w", supervisor.ErrClosed)
-				return errors.Join(closed, leave())
+				leaveErr := leave()
+				return errors.Join(closed, leaveErr)
 			}
 			s.handling.Store(new(time.Now()))
 			if err := s.handle(loop, m); err != nil {
@@ -163,7 +164,8 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		s.newDirector = s.handedOver != nil
 		return s.sendState(ctx, KindState, 0 /* id */)
 	case KindConfigure:
-		s.oneProcessor(len(m.Body) <= smallConfigure)
+		small := len(m.Body) <= smallConfigure
+		s.oneProcessor(small)
 		return supervisor.Handle(m, func(c Configure) {
 			s.openNumbers(c.Numbers)
 			for _, name := range c.Down {

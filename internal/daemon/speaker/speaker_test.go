@@ -75,13 +75,14 @@ func (j *journal) take() string {
 	return j.text.String()
 }
 
-// play runs a test with a speaker that has sent its hello.
-func play(t *testing.T, test func(r *rig)) {
-	playWith(t, func() *supervisor.Pulse { return nil }, test)
+// withSpeaker runs a test with a speaker that has sent its hello.
+func withSpeaker(t *testing.T, test func(r *rig)) {
+	noPulse := func() *supervisor.Pulse { return nil }
+	withSpeakerAndPulse(t, noPulse, test)
 }
 
-// playWith is like play, with heartbeats. It calls pulse inside the bubble.
-func playWith(t *testing.T, pulse func() *supervisor.Pulse, test func(r *rig)) {
+// withSpeakerAndPulse is like withSpeaker, with heartbeats. It calls pulse inside the bubble.
+func withSpeakerAndPulse(t *testing.T, pulse func() *supervisor.Pulse, test func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		director, link := supervisor.Pipe()
 		ctx, stop := context.WithCancel(context.Background())
@@ -106,7 +107,9 @@ func playWith(t *testing.T, pulse func() *supervisor.Pulse, test func(r *rig)) {
 		host := r.lan.Host("own", "eth0", own)
 		log := slog.New(slog.NewTextHandler(r.log, nil))
 		const booted = false
-		go func() { r.ended <- Run(ctx, link, host, booted, r.orphaned, r.pulse, r.oneProcessor.Store, log) }()
+		go func() {
+			r.ended <- Run(ctx, link, host, booted, r.orphaned, r.pulse, r.oneProcessor.Store, log)
+		}()
 		hello := receive[supervisor.Hello](r, supervisor.KindHello)
 		if hello.PID != os.Getpid() {
 			t.Errorf("the hello is of process %d, want %d", hello.PID, os.Getpid())
@@ -159,8 +162,8 @@ func (r *rig) wantTransition(to vrrp.State, reason vrrp.Reason) {
 	}
 }
 
-// master configures a router and lets it become master.
-func (r *rig) master() {
+// becomeMaster configures a router and lets it become master.
+func (r *rig) becomeMaster() {
 	r.t.Helper()
 	r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200)}})
 	r.wantTransition(vrrp.Backup, vrrp.ReasonStart)
@@ -168,8 +171,8 @@ func (r *rig) master() {
 	synctest.Wait()
 }
 
-// priorities returns the priorities of all adverts since the last call.
-func (r *rig) priorities() []byte {
+// takePriorities returns the priorities of all adverts since the last call.
+func (r *rig) takePriorities() []byte {
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -178,15 +181,15 @@ func (r *rig) priorities() []byte {
 	return all
 }
 
-// end waits for the end of the speaker.
-func (r *rig) end() error {
+// awaitEnd waits for the end of the speaker.
+func (r *rig) awaitEnd() error {
 	err := <-r.ended
-	r.ended <- err
+	r.ended <- err // for the end of the test
 	return err
 }
 
-// backup adds another speaker to the LAN, which takes over when this one resigns.
-func (r *rig) backup() {
+// startBackup adds another speaker to the LAN, which takes over when this one resigns.
+func (r *rig) startBackup() {
 	host := r.lan.Host("peer", "eth0", peer)
 	s := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
 	s.Set([]vrrp.RouterConfig{router(100)}, nil)
@@ -204,7 +207,7 @@ func (r *rig) backup() {
 }
 
 func TestHelloIsAnsweredWithTheState(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		r.send(supervisor.KindHello, supervisor.Hello{PID: 1})
 		s := receive[State](r, KindState)
 		if s.Configured || len(s.Routers) != 0 {
@@ -213,7 +216,7 @@ func TestHelloIsAnsweredWithTheState(t *testing.T) {
 		if !s.At.Equal(time.Now()) {
 			t.Errorf("the state was read at %v, want now", s.At)
 		}
-		r.master()
+		r.becomeMaster()
 		r.send(supervisor.KindHello, supervisor.Hello{PID: 2})
 		s = receive[State](r, KindState)
 		if !s.Configured || len(s.Routers) != 1 {
@@ -227,31 +230,32 @@ func TestHelloIsAnsweredWithTheState(t *testing.T) {
 }
 
 func TestStatusRequestIsAnsweredUnderItsNumber(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		r.send(KindStatusRequest, StatusRequest{ID: 7})
-		if s := receive[State](r, KindStatus); s.ID != 7 {
+		s := receive[State](r, KindStatus)
+		if s.ID != 7 {
 			t.Errorf("the answer has number %d, want 7", s.ID)
 		}
 	})
 }
 
 func TestConfiguredRouterRunsOnTheWire(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		began := time.Now()
-		r.master()
+		r.becomeMaster()
 		took := time.Since(began)
 		if want := vrrp.MasterDownInterval(200, time.Second); took != want {
 			t.Errorf("master after %v, want %v", took, want)
 		}
 		time.Sleep(2500 * time.Millisecond)
-		if got := r.priorities(); !slices.Equal(got, []byte{200, 200, 200}) {
+		if got := r.takePriorities(); !slices.Equal(got, []byte{200, 200, 200}) {
 			t.Errorf("adverts of priorities %v, want three of 200", got)
 		}
 	})
 }
 
 func TestSuccessorOfADeadSpeakerContinuesItsRoles(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		r.send(KindConfigure, Configure{
 			Routers: []vrrp.RouterConfig{router(200)},
 			Resume: map[string]vrrp.Resume{
@@ -259,15 +263,15 @@ func TestSuccessorOfADeadSpeakerContinuesItsRoles(t *testing.T) {
 			},
 		})
 		r.wantTransition(vrrp.Master, vrrp.ReasonResumed)
-		if got := r.priorities(); !slices.Equal(got, []byte{200}) {
+		if got := r.takePriorities(); !slices.Equal(got, []byte{200}) {
 			t.Errorf("adverts of priorities %v, want one of 200 at once", got)
 		}
 	})
 }
 
 func TestLinkStateMovesRouters(t *testing.T) {
-	play(t, func(r *rig) {
-		r.master()
+	withSpeaker(t, func(r *rig) {
+		r.becomeMaster()
 		r.send(KindLink, Link{Interface: "eth0"})
 		r.wantTransition(vrrp.Init, vrrp.ReasonLinkDown)
 		r.send(KindLink, Link{Interface: "eth0", Up: true})
@@ -276,26 +280,27 @@ func TestLinkStateMovesRouters(t *testing.T) {
 }
 
 func TestRouterOnAnInterfaceThatIsDownDoesNotStart(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200)}, Down: []string{"eth0"}})
 		time.Sleep(time.Minute)
-		if got := r.priorities(); len(got) != 0 {
+		if got := r.takePriorities(); len(got) != 0 {
 			t.Errorf("adverts of priorities %v on an interface that is down", got)
 		}
 		r.send(KindStatusRequest, StatusRequest{})
-		if s := receive[State](r, KindStatus); s.Routers[0].State != vrrp.Init {
+		s := receive[State](r, KindStatus)
+		if s.Routers[0].State != vrrp.Init {
 			t.Errorf("the router is %v, want init", s.Routers[0].State)
 		}
 	})
 }
 
 func TestShutdownIsAnsweredAfterTheHandOver(t *testing.T) {
-	play(t, func(r *rig) {
-		r.master()
-		r.backup()
-		r.priorities()
+	withSpeaker(t, func(r *rig) {
+		r.becomeMaster()
+		r.startBackup()
+		r.takePriorities()
 		r.send(KindShutdown, struct{}{})
-		if got := r.priorities(); !slices.Equal(got, []byte{0}) {
+		if got := r.takePriorities(); !slices.Equal(got, []byte{0}) {
 			t.Errorf("adverts of priorities %v, want one of 0 at once", got)
 		}
 		r.wantTransition(vrrp.Leaving, vrrp.ReasonShutdown)
@@ -312,7 +317,7 @@ func TestShutdownIsAnsweredAfterTheHandOver(t *testing.T) {
 }
 
 func TestShutdownWithoutRoutersIsAnsweredAtOnce(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		began := time.Now()
 		r.send(KindShutdown, struct{}{})
 		r.next(KindStopped)
@@ -323,15 +328,15 @@ func TestShutdownWithoutRoutersIsAnsweredAtOnce(t *testing.T) {
 }
 
 func TestEndOfTheContextHandsOver(t *testing.T) {
-	play(t, func(r *rig) {
-		r.master()
-		r.priorities()
+	withSpeaker(t, func(r *rig) {
+		r.becomeMaster()
+		r.takePriorities()
 		began := time.Now()
 		r.stop()
-		if err := r.end(); err != nil {
+		if err := r.awaitEnd(); err != nil {
 			t.Errorf("Run = %v", err)
 		}
-		if got := r.priorities(); !slices.Equal(got, []byte{0}) {
+		if got := r.takePriorities(); !slices.Equal(got, []byte{0}) {
 			t.Errorf("adverts of priorities %v, want one of 0", got)
 		}
 		took := time.Since(began)
@@ -342,28 +347,28 @@ func TestEndOfTheContextHandsOver(t *testing.T) {
 }
 
 func TestOrphanLeavesTheStopToTheDirector(t *testing.T) {
-	play(t, func(r *rig) {
-		r.master()
-		r.priorities()
+	withSpeaker(t, func(r *rig) {
+		r.becomeMaster()
+		r.takePriorities()
 		close(r.orphaned)
 		time.Sleep(orphanGrace - 100*time.Millisecond)
-		if got := r.priorities(); len(got) != 4 || slices.Contains(got, 0) {
+		if got := r.takePriorities(); len(got) != 4 || slices.Contains(got, 0) {
 			t.Errorf("adverts of priorities %v within the grace, want the usual ones", got)
 		}
 		r.send(KindShutdown, struct{}{})
 		r.wantTransition(vrrp.Leaving, vrrp.ReasonShutdown)
 		r.wantTransition(vrrp.Init, vrrp.ReasonHandoverTimeout)
 		r.next(KindStopped)
-		if err := r.end(); err != nil {
+		if err := r.awaitEnd(); err != nil {
 			t.Errorf("Run = %v", err)
 		}
 	})
 }
 
 func TestOrphanHandsOverItselfAfterTheGrace(t *testing.T) {
-	play(t, func(r *rig) {
-		r.master()
-		r.backup()
+	withSpeaker(t, func(r *rig) {
+		r.becomeMaster()
+		r.startBackup()
 		began := time.Now()
 		close(r.orphaned)
 		r.wantTransition(vrrp.Leaving, vrrp.ReasonShutdown)
@@ -371,22 +376,22 @@ func TestOrphanHandsOverItselfAfterTheGrace(t *testing.T) {
 			t.Errorf("resigned after %v, want %v", took, orphanGrace)
 		}
 		r.wantTransition(vrrp.Init, vrrp.ReasonSuccessor)
-		if err := r.end(); err != nil {
+		if err := r.awaitEnd(); err != nil {
 			t.Errorf("Run = %v", err)
 		}
 	})
 }
 
 func TestSpeakerWithoutSupervisorAndDirectorHandsOverAtOnce(t *testing.T) {
-	play(t, func(r *rig) {
-		r.master()
-		r.priorities()
+	withSpeaker(t, func(r *rig) {
+		r.becomeMaster()
+		r.takePriorities()
 		_ = r.director.Close()
 		synctest.Wait()
-		if got := r.priorities(); !slices.Equal(got, []byte{0}) {
+		if got := r.takePriorities(); !slices.Equal(got, []byte{0}) {
 			t.Errorf("adverts of priorities %v, want one of 0 at once", got)
 		}
-		if err := r.end(); !errors.Is(err, supervisor.ErrClosed) {
+		if err := r.awaitEnd(); !errors.Is(err, supervisor.ErrClosed) {
 			t.Errorf("Run = %v, want %v", err, supervisor.ErrClosed)
 		}
 	})
@@ -407,9 +412,9 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			play(t, func(r *rig) {
-				r.master()
-				r.priorities()
+			withSpeaker(t, func(r *rig) {
+				r.becomeMaster()
+				r.takePriorities()
 				r.log.take()
 				r.send(test.kind, json.RawMessage(test.body))
 				log := r.log.take()
@@ -418,8 +423,9 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 					t.Errorf("the log has %q, want %q", log, test.log)
 				}
 				time.Sleep(1500 * time.Millisecond)
-				got := r.priorities()
-				if !slices.Equal(got, []byte{200}) && !slices.Equal(got, []byte{200, 200}) {
+				got := r.takePriorities()
+				usual := slices.Equal(got, []byte{200}) || slices.Equal(got, []byte{200, 200})
+				if !usual {
 					t.Errorf("adverts of priorities %v, want the usual ones", got)
 				}
 			})
@@ -428,9 +434,10 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 }
 
 func TestInvalidRouterAffectsOnlyItself(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		bad := router(0)
-		bad.Name, bad.VRID = "bad", 0
+		bad.Name = "bad"
+		bad.VRID = 0
 		r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200), bad}})
 		r.wantTransition(vrrp.Backup, vrrp.ReasonStart)
 		r.send(KindStatusRequest, StatusRequest{})
@@ -457,7 +464,7 @@ func bubblePulse() *supervisor.Pulse {
 // A working speaker never misses a heartbeat, not even during its final handover. It does not take over while its
 // director hangs.
 func TestSpeakerSendsHeartbeatsAndReadsThoseOfTheDirector(t *testing.T) {
-	playWith(t, bubblePulse, func(r *rig) {
+	withSpeakerAndPulse(t, bubblePulse, func(r *rig) {
 		p := r.pulse
 		p.Beat(supervisor.Applier, time.Second)
 		r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200)}})
@@ -468,19 +475,19 @@ func TestSpeakerSendsHeartbeatsAndReadsThoseOfTheDirector(t *testing.T) {
 				t.Fatalf("it owes a sign of life for %v", late)
 			}
 		}
-		if sent := r.priorities(); len(sent) > 0 {
+		if sent := r.takePriorities(); len(sent) > 0 {
 			t.Errorf("it took over, with priorities %v, though its director hangs", sent)
 		}
 		p.Beat(supervisor.Applier, time.Minute)
 		time.Sleep(vrrp.MinInterval)
-		if sent := r.priorities(); len(sent) != 1 {
+		if sent := r.takePriorities(); len(sent) != 1 {
 			t.Errorf("its director is back, and it sent %v, want it to take over", sent)
 		}
 	})
 }
 
 func TestOnlySmallConfigurationIsLimitedToOneProcessor(t *testing.T) {
-	play(t, func(r *rig) {
+	withSpeaker(t, func(r *rig) {
 		for _, count := range []int{1, 50, 2} {
 			var routers []vrrp.RouterConfig
 			for i := range count {
