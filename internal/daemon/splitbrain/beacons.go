@@ -93,7 +93,8 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 // winClientsBack announces the addresses again, because another director may have had them.
 func (d *Detector) winClientsBack(v node.View) {
 	// Forged beacons must not cause continuous announcements.
-	d.reannounce(v, func(r desired.Role) bool { return v.Now.Sub(r.Epoch) >= urgentInterval })
+	pauseIsOver := func(r desired.Role) bool { return v.Now.Sub(r.Epoch) >= urgentInterval }
+	d.reannounce(v, pauseIsOver)
 }
 
 // watchBeacons notices the directors whose beacons have stopped, and adds this node's beacons to the work.
@@ -110,8 +111,9 @@ func (d *Detector) watchBeacons(v node.View) {
 	}
 
 	interval := max(urgentInterval, v.Interval)
+	beaconTimeout := (lostBeacons + 1) * interval
 	for name, sender := range d.beacons.from {
-		if v.Now.Sub(sender.last) > (lostBeacons+1)*interval {
+		if v.Now.Sub(sender.last) > beaconTimeout {
 			delete(d.beacons.from, name)
 			d.winClientsBack(v)
 		}
@@ -123,7 +125,7 @@ func (d *Detector) watchBeacons(v node.View) {
 		d.work.Beacons = append(d.work.Beacons, Beacon{Beacon: own, To: to})
 	}
 	d.beacons.due = time.Time{}
-	if len(d.beacons.from)+len(missed) > 0 {
+	if len(d.beacons.from) > 0 || len(missed) > 0 {
 		d.beacons.due = v.Now.Add(interval)
 	}
 }

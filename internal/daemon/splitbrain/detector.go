@@ -143,7 +143,7 @@ func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval tim
 // Ongoing reports whether a router has a second master now.
 func (d *Detector) Ongoing(router string) bool {
 	r := d.others[router]
-	return r != nil && !r.Since.IsZero()
+	return r != nil && r.ongoing()
 }
 
 // Report returns the last second master of each router that has had one.
@@ -195,14 +195,15 @@ func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
 func (d *Detector) reportBegin(router string, r *otherMaster, now time.Time) {
 	d.logLater(slog.LevelError, router, "split brain: another host has the virtual addresses too",
 		"with", r.With, "evidence", r.Evidence)
-	d.record(journal.Event{
+	e := journal.Event{
 		At:      r.Since,
 		Kind:    journal.KindSplitBrain,
 		Subject: router,
 		To:      "began",
 		Reason:  r.Evidence,
 		Detail:  "with " + r.With,
-	}, now)
+	}
+	d.record(e, now)
 }
 
 // endIfOver reports the end of a split brain if it is over. If this node stays master, it announces its addresses
@@ -210,7 +211,7 @@ func (d *Detector) reportBegin(router string, r *otherMaster, now time.Time) {
 func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, now time.Time) {
 	began := r.Since
 	ended := r.endTime(now)
-	if !r.finishIfOver(now) {
+	if over := r.finishIfOver(now); !over {
 		return
 	}
 	outcome := "this node gave way: " + string(role.Reason)
@@ -224,13 +225,14 @@ func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, n
 	}
 	d.logLater(slog.LevelInfo, router, "split brain is over", "outcome", outcome)
 	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
-	d.record(journal.Event{
+	detail := fmt.Sprintf("it lasted %v, from %s to %s", lasted, began.Format(clockFormat), ended.Format(clockFormat))
+	e := journal.Event{
 		At:      now,
 		Kind:    journal.KindSplitBrain,
 		Subject: router,
 		To:      "over",
 		Reason:  outcome,
-		Detail: fmt.Sprintf("it lasted %v, from %s to %s",
-			lasted, began.Format(clockFormat), ended.Format(clockFormat)),
-	}, now)
+		Detail:  detail,
+	}
+	d.record(e, now)
 }

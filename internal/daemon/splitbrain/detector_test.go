@@ -49,8 +49,8 @@ func newRig(c *config.Config) *rig {
 	return r
 }
 
-// after lets time pass, and returns the work. No work may remain due, because the director's loop would spin.
-func (r *rig) after(t *testing.T, d time.Duration) Work {
+// advanceBy lets time pass, and returns the work. No work may remain due, because the director's loop would spin.
+func (r *rig) advanceBy(t *testing.T, d time.Duration) Work {
 	t.Helper()
 	r.v.Now = r.v.Now.Add(d)
 	work := r.Advance(r.v)
@@ -102,7 +102,8 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
 			c.happens(r)
 			var got string
-			for _, e := range r.after(t, 0).Events {
+			work := r.advanceBy(t, 0)
+			for _, e := range work.Events {
 				got += e.Reason
 			}
 			wantOngoing := c.evidence != ""
@@ -140,7 +141,7 @@ func TestEndOfASplitBrain(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
 			won := c.role.State == vrrp.Master
 			r.hearRival()
-			work := r.after(t, forgetAfter)
+			work := r.advanceBy(t, forgetAfter)
 			if len(work.Events) != 1 || !r.Ongoing("edge") {
 				t.Fatalf("the split brain has ended too early: %+v", work.Events)
 			}
@@ -154,14 +155,15 @@ func TestEndOfASplitBrain(t *testing.T) {
 				}
 				r.Transition(left, c.role, time.Second, r.v.Now)
 			}
-			work = r.after(t, time.Second)
+			work = r.advanceBy(t, time.Second)
 			if len(work.Events) != 1 {
 				t.Fatalf("events %+v, want one", work.Events)
 			}
 			if e := work.Events[0]; e.To != "over" || e.Reason != c.outcome {
 				t.Errorf("events %+v, want the outcome %q", work.Events, c.outcome)
 			}
-			if announces(work) != won || slices.Contains(work.Won, "edge") != won {
+			reportsWin := slices.Contains(work.Won, "edge")
+			if announces(work) != won || reportsWin != won {
 				t.Errorf("role events %+v, won %v; want them only if this node stays master", work.Roles, work.Won)
 			}
 		})
@@ -193,7 +195,7 @@ func TestSilenceOfAnotherDirector(t *testing.T) {
 				Last:      r.v.Now.Add(-c.silent),
 			}}
 			r.Tick(r.v)
-			work := r.after(t, 0)
+			work := r.advanceBy(t, 0)
 			own := peer.Beacon{Node: "lvs1", Routers: 1}
 			sends := slices.Contains(work.Beacons, Beacon{Beacon: own, To: lvs2})
 			if sends != c.beacons || announces(work) != c.announces {
@@ -213,13 +215,13 @@ func TestQueriesAreLimited(t *testing.T) {
 		c.VRRP = append(c.VRRP, router)
 	}
 	r := newRig(c)
-	first := r.after(t, 0).Queries
+	first := r.advanceBy(t, 0).Queries
 	notFull := func(q Query) bool { return len(q.Addresses) != maxQueryAddresses }
 	if len(first) != maxQueries || slices.ContainsFunc(first, notFull) {
 		t.Fatalf("queries %+v, want %d full ones", first, maxQueries)
 	}
 	r.Answer(r.v, Answer{Query: first[0]})
-	rest := r.after(t, 0).Queries
+	rest := r.advanceBy(t, 0).Queries
 	if len(rest) != 1 || len(rest[0].Addresses) != 1 {
 		t.Errorf("queries %+v, want one for the remaining router", rest)
 	}
@@ -230,10 +232,11 @@ func TestLogNamesAddressAndNode(t *testing.T) {
 	r := newRig(configtest.Pair("lvs1"))
 	r.log = slog.New(slog.NewTextHandler(&text, nil))
 	r.hearRival()
-	r.after(t, 0)
+	r.advanceBy(t, 0)
 	addresses := slicesx.Map(r.v.Routers[0].VIPs(), netip.Addr.String)
-	want := fmt.Sprintf(`level=ERROR msg="split brain: another host has the virtual addresses too" address=%s router=edge node=lvs1 with=192.0.2.2 evidence=adverts`,
-		strings.Join(addresses, ","))
+	const format = `level=ERROR msg="split brain: another host has the virtual addresses too" ` +
+		`address=%s router=edge node=lvs1 with=192.0.2.2 evidence=adverts`
+	want := fmt.Sprintf(format, strings.Join(addresses, ","))
 	if !strings.Contains(text.String(), want) {
 		t.Errorf("the log is\n%s\nwant %s", &text, want)
 	}

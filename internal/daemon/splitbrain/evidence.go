@@ -1,6 +1,7 @@
 package splitbrain
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -60,204 +61,224 @@ type ownRole struct {
 	Since, MasterSince time.Time
 }
 
+// ongoing reports whether a split brain has begun, and has not ended.
+func (o *otherMaster) ongoing() bool { return !o.Since.IsZero() }
+
 // setRole updates the evidence after a change of this node's role.
-func (r *otherMaster) setRole(role desired.Role, interval time.Duration) {
-	previous := r.role
-	r.role = ownRole{State: role.State, Since: role.Since, MasterSince: role.MasterSince}
-	r.interval = interval
+func (o *otherMaster) setRole(role desired.Role, interval time.Duration) {
+	previous := o.role
+	o.role = ownRole{State: role.State, Since: role.Since, MasterSince: role.MasterSince}
+	o.interval = interval
+	newRole := !previous.State.Holds() || !previous.Since.Equal(role.Since)
 	switch {
 	case !role.State.Holds():
-		if previous.State.Holds() && r.Since.IsZero() {
-			r.ledFrom = previous.MasterSince
-			r.ledUntil = role.Release.Began
+		if previous.State.Holds() && !o.ongoing() {
+			o.ledFrom = previous.MasterSince
+			o.ledUntil = role.Release.Began
 		}
-		r.queryAt = time.Time{}
-	case !previous.State.Holds() || !previous.Since.Equal(role.Since):
-		r.graceUntil = role.Since.Add(r.grace(role.Reason))
-		r.queryAt = r.graceUntil
+		o.queryAt = time.Time{}
+	case newRole:
+		o.graceUntil = role.Since.Add(o.grace(role.Reason))
+		o.queryAt = o.graceUntil
 		if role.State == vrrp.Leaving {
-			r.queryAt = time.Time{}
+			o.queryAt = time.Time{}
 		}
 	}
 }
 
 // grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the
 // new master has announced them.
-func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
+func (o *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	if reason == vrrp.ReasonMasterResigned {
-		return max(2*r.interval, desired.ReleaseTimeout+releaseSlack)
+		return max(2*o.interval, desired.ReleaseTimeout+releaseSlack)
 	}
-	return max(2*r.interval, 2*minWait)
+	return max(2*o.interval, 2*minWait)
 }
 
 // suspect starts a query soon, because another host has claimed an address.
-func (r *otherMaster) suspect(now time.Time) {
-	delay := max(minWait, r.interval/2)
-	soon := desired.Later(now.Add(delay), r.graceUntil)
-	plannedLater := !r.queryAt.IsZero() && soon.Before(r.queryAt)
-	if r.role.State.Holds() && plannedLater {
-		r.queryAt = soon
+func (o *otherMaster) suspect(now time.Time) {
+	delay := max(minWait, o.interval/2)
+	soon := desired.Later(now.Add(delay), o.graceUntil)
+	plannedLater := !o.queryAt.IsZero() && soon.Before(o.queryAt)
+	if o.role.State.Holds() && plannedLater {
+		o.queryAt = soon
 	}
 }
 
 // queryTimeout returns how long a query waits for an answer.
-func (r *otherMaster) queryTimeout() time.Duration {
-	if !r.role.State.Holds() {
+func (o *otherMaster) queryTimeout() time.Duration {
+	if !o.role.State.Holds() {
 		return MaxQueryTimeout
 	}
-	timeout := max(r.interval/2, minWait)
+	timeout := max(o.interval/2, minWait)
 	return min(timeout, MaxQueryTimeout)
 }
 
 // queryStarted records the start of a query about a router with the given number of addresses.
-func (r *otherMaster) queryStarted(addresses int) {
-	r.queryAt = time.Time{}
-	r.queries++
-	r.addresses = addresses
+func (o *otherMaster) queryStarted(addresses int) {
+	o.queryAt = time.Time{}
+	o.queries++
+	o.addresses = addresses
 }
 
 // queryEnded records the result of a query; claimant is empty if no host answered. It reports whether a
 // split brain begins. The next query is later on a node with many routers.
-func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (begins bool) {
-	if r.role.State != vrrp.Master {
+func (o *otherMaster) queryEnded(now time.Time, claimant string, routers int) (begins bool) {
+	if o.role.State != vrrp.Master {
 		return false
 	}
 	if claimant != "" {
-		begins = r.recordEvidence(now, claimant, pair.ByARP)
+		begins = o.recordEvidence(now, claimant, pair.ByARP)
 	}
-	next := max(queryInterval, time.Duration(routers)*querySpacing)
-	if !r.Since.IsZero() {
+	timeForAllRouters := time.Duration(routers) * querySpacing
+	next := max(queryInterval, timeForAllRouters)
+	if o.ongoing() {
 		next = urgentInterval
 	}
-	r.queryAt = now.Add(next)
+	o.queryAt = now.Add(next)
 	return begins
 }
 
 // recordEvidence records evidence of a second master. It reports whether a split brain begins.
-func (r *otherMaster) recordEvidence(now time.Time, with, evidence string) (begins bool) {
-	if r.role.State != vrrp.Master || now.Before(r.graceUntil) {
+func (o *otherMaster) recordEvidence(now time.Time, with, evidence string) (begins bool) {
+	if o.role.State != vrrp.Master || now.Before(o.graceUntil) {
 		return false
 	}
-	r.Seen = now
-	r.With = with
-	r.Evidence = evidence
-	r.ended = time.Time{}
-	if !r.Since.IsZero() {
+	o.Seen = now
+	o.With = with
+	o.Evidence = evidence
+	o.ended = time.Time{}
+	if o.ongoing() {
 		return false
 	}
-	r.Since = now
-	r.Episodes++
+	o.Since = now
+	o.Episodes++
 	return true
+}
+
+// identify records which director or real server has the MAC address of a claimant. If either is unknown, the earlier
+// result for the same claimant stays, because an answer may have been lost.
+func (o *otherMaster) identify(claimant string, director, server netip.Addr) {
+	newClaimant := claimant != o.With
+	if newClaimant || director.IsValid() {
+		o.Director = director
+	}
+	if newClaimant || server.IsValid() {
+		o.Server = server
+	}
 }
 
 // recordMastership records the mastership that the second master reports after it has given way. It may
 // have begun long before this node noticed it.
-func (r *otherMaster) recordMastership(from, until time.Time) {
-	ongoing := r.role.State.Holds() && !r.Since.IsZero()
-	if !ongoing || !from.Before(until) {
+func (o *otherMaster) recordMastership(from, until time.Time) {
+	contested := o.role.State.Holds() && o.ongoing()
+	if !contested || !from.Before(until) {
 		return
 	}
-	bothMasterSince := desired.Later(from, r.role.MasterSince)
-	r.Since = desired.Earlier(r.Since, bothMasterSince)
-	r.ended = until
+	bothMasterSince := desired.Later(from, o.role.MasterSince)
+	o.Since = desired.Earlier(o.Since, bothMasterSince)
+	o.ended = until
 }
 
 // endTime returns when a split brain ended. If this node stays master, that is the time of the last sign
 // of the second master.
-func (r *otherMaster) endTime(now time.Time) time.Time {
+func (o *otherMaster) endTime(now time.Time) time.Time {
 	switch {
-	case !r.role.State.Holds():
+	case !o.role.State.Holds():
 		return now
-	case !r.ended.IsZero():
-		return r.ended
+	case !o.ended.IsZero():
+		return o.ended
 	}
-	return r.Seen
+	return o.Seen
 }
 
 // expiry returns when a second master counts as gone if it gives no further sign.
-func (r *otherMaster) expiry() time.Time {
-	last := desired.Later(r.Seen, r.graceUntil) // earlier signs do not count
-	silence := max(forgetAfter, 2*r.interval)
-	if !r.ended.IsZero() {
-		silence = max(endedForgetAfter, r.interval)
+func (o *otherMaster) expiry() time.Time {
+	last := desired.Later(o.Seen, o.graceUntil) // earlier signs do not count
+	silence := max(forgetAfter, 2*o.interval)
+	if !o.ended.IsZero() {
+		silence = max(endedForgetAfter, o.interval)
 	}
-	return last.Add(silence + r.interval)
+	return last.Add(silence + o.interval)
 }
 
 // gone reports whether a second master that was found by queries has stopped answering for all addresses.
-func (r *otherMaster) gone() bool {
-	return r.Evidence == pair.ByARP && r.unanswered >= r.addresses+spareQueries
+func (o *otherMaster) gone() bool {
+	enoughQueries := o.addresses + spareQueries
+	return o.Evidence == pair.ByARP && o.unanswered >= enoughQueries
 }
 
 // recordRelease records that the second master may have released the addresses at the given time. It reports whether
 // this node must announce them again, and does so only once for each release. The parameter led is true if the second
 // master reported that it was master until then. The result can be wrong, but a needless announcement does no harm.
-func (r *otherMaster) recordRelease(at time.Time, led bool) bool {
-	since := r.graceUntil
-	if !r.Since.IsZero() {
-		since = r.Since
+func (o *otherMaster) recordRelease(at time.Time, led bool) bool {
+	since := o.graceUntil
+	if o.ongoing() {
+		since = o.Since
 	}
-	wasMaster := !r.Since.IsZero() || led
-	isNews := at.After(since) && at.After(r.lastRelease.Add(urgentInterval))
-	if !r.role.State.Holds() || !wasMaster || !isNews {
+	wasMaster := o.ongoing() || led
+	sameReleaseUntil := o.lastRelease.Add(urgentInterval)
+	isNews := at.After(since) && at.After(sameReleaseUntil)
+	if !o.role.State.Holds() || !wasMaster || !isNews {
 		return false
 	}
-	r.lastRelease = at
+	o.lastRelease = at
 	return true
 }
 
 // stoppedAnswering records whether a query got an answer. At the first query that the second master no longer
 // answers, it returns the result of recordRelease.
-func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
-	r.unanswered++
+func (o *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
+	o.unanswered++
 	if claimant != "" {
-		r.unanswered = 0
+		o.unanswered = 0
 		return false
 	}
-	alreadyReleased := r.lastRelease.After(r.Seen)
-	if r.Evidence != pair.ByARP || alreadyReleased {
+	alreadyReleased := o.lastRelease.After(o.Seen)
+	if o.Evidence != pair.ByARP || alreadyReleased {
 		return false
 	}
 	const led = false // a query does not show that
-	return r.recordRelease(now, led)
+	return o.recordRelease(now, led)
 }
 
-// overlap returns how long this node and its successor were both master. The parameter since is when the successor
-// became master. The result is zero if the overlap was no longer than a normal takeover. Further calls for the same
-// mastership also return zero.
-func (r *otherMaster) overlap(since time.Time) time.Duration {
-	overlap := r.ledUntil.Sub(desired.Later(since, r.ledFrom))
-	unknown := r.ledUntil.IsZero()
-	r.ledFrom = time.Time{}
-	r.ledUntil = time.Time{}
-	if unknown || overlap <= r.grace(vrrp.ReasonMasterDown) {
+// takeOverlap returns how long this node and its successor were both master. The parameter since is when the
+// successor became master. The result is zero if the overlap was no longer than a normal takeover. Further calls for
+// the same mastership also return zero.
+func (o *otherMaster) takeOverlap(since time.Time) time.Duration {
+	bothMasterSince := desired.Later(since, o.ledFrom)
+	overlap := o.ledUntil.Sub(bothMasterSince)
+	unknown := o.ledUntil.IsZero()
+	o.ledFrom = time.Time{}
+	o.ledUntil = time.Time{}
+	if unknown || overlap <= o.grace(vrrp.ReasonMasterDown) {
 		return 0
 	}
-	r.Episodes++
+	o.Episodes++
 	return overlap
 }
 
 // finishIfOver ends a split brain if the second master is gone, or if this node is no longer master. It reports
 // whether the split brain has ended.
-func (r *otherMaster) finishIfOver(now time.Time) bool {
-	if r.Since.IsZero() || r.role.State == vrrp.Leaving {
+func (o *otherMaster) finishIfOver(now time.Time) bool {
+	if !o.ongoing() || o.role.State == vrrp.Leaving {
 		return false
 	}
-	stillThere := now.Before(r.expiry()) && !r.gone()
-	if r.role.State.Holds() && stillThere {
+	stillThere := now.Before(o.expiry()) && !o.gone()
+	if o.role.State.Holds() && stillThere {
 		return false
 	}
-	r.Since = time.Time{}
+	o.Since = time.Time{}
 	return true
 }
 
 // next returns when a query is due or the second master counts as gone; zero for never.
-func (r *otherMaster) next() time.Time {
+func (o *otherMaster) next() time.Time {
 	switch {
-	case r.role.State == vrrp.Leaving:
+	case o.role.State == vrrp.Leaving:
 		return time.Time{}
-	case r.Since.IsZero():
-		return r.queryAt
+	case !o.ongoing():
+		return o.queryAt
 	}
-	return desired.Earlier(r.queryAt, r.expiry())
+	return desired.Earlier(o.queryAt, o.expiry())
 }

@@ -27,57 +27,59 @@ func TestOtherMaster(t *testing.T) {
 		return r
 	}
 	r := fresh()
-	if at := r.next(); at.Sub(now) != 2*interval {
-		t.Errorf("first question after %v, want two intervals", at.Sub(now))
+	if delay := r.next().Sub(now); delay != 2*interval {
+		t.Errorf("first question after %v, want two intervals", delay)
 	}
-	if r.recordEvidence(now.Add(interval), rival, "adverts") {
+	if begins := r.recordEvidence(now.Add(interval), rival, "adverts"); begins {
 		t.Error("the last advert of the node that gave way counts as a second master")
 	}
-	if !r.recordEvidence(now.Add(2*interval), rival, "adverts") {
+	if begins := r.recordEvidence(now.Add(2*interval), rival, "adverts"); !begins {
 		t.Error("a second master begins no split brain")
 	}
-	if r.recordEvidence(now.Add(3*interval), rival, "adverts") {
+	if begins := r.recordEvidence(now.Add(3*interval), rival, "adverts"); begins {
 		t.Error("the split brain begins twice")
 	}
-	if r.finishIfOver(r.expiry().Add(-time.Nanosecond)) {
+	justBeforeExpiry := r.expiry().Add(-time.Nanosecond)
+	if ended := r.finishIfOver(justBeforeExpiry); ended {
 		t.Error("the split brain ends before its expiry")
 	}
-	if !r.finishIfOver(r.expiry()) {
+	if ended := r.finishIfOver(r.expiry()); !ended {
 		t.Error("the split brain does not end at its expiry")
 	}
-	if r.finishIfOver(r.expiry()) {
+	if ended := r.finishIfOver(r.expiry()); ended {
 		t.Error("the split brain ends twice")
 	}
 
 	r = fresh()
 	r.suspect(now)
-	if at := r.next(); at.Sub(now) != 2*interval {
-		t.Errorf("asked %v after a claim at the takeover, want when it is settled", at.Sub(now))
+	if delay := r.next().Sub(now); delay != 2*interval {
+		t.Errorf("asked %v after a claim at the takeover, want when it is settled", delay)
 	}
 	r.queryStarted(addresses)
 	r.queryEnded(now.Add(time.Second), nobody, routers)
 	later := now.Add(5 * time.Second)
 	r.suspect(later)
-	if at := r.next(); at.Sub(later) != interval/2 {
-		t.Errorf("asked %v after a claim, want half an interval", at.Sub(later))
+	if delay := r.next().Sub(later); delay != interval/2 {
+		t.Errorf("asked %v after a claim, want half an interval", delay)
 	}
 	r.queryStarted(addresses)
-	if r.queryEnded(later, nobody, routers) {
+	if begins := r.queryEnded(later, nobody, routers); begins {
 		t.Error("a query without an answer is reported as a change")
 	}
-	if at := r.next(); at.Sub(later) != queryInterval {
-		t.Errorf("next question after %v, want %v", at.Sub(later), queryInterval)
+	if delay := r.next().Sub(later); delay != queryInterval {
+		t.Errorf("next question after %v, want %v", delay, queryInterval)
 	}
 
 	r.stoppedAnswering(later, rival)
 	r.recordEvidence(later, rival, "arp")
+	secondLater := later.Add(time.Second)
 	for n := range 3 {
-		if r.finishIfOver(later.Add(time.Second)) {
+		if ended := r.finishIfOver(secondLater); ended {
 			t.Errorf("it is over after %d queries without an answer, want 3", n)
 		}
-		r.stoppedAnswering(later.Add(time.Second), nobody)
+		r.stoppedAnswering(secondLater, nobody)
 	}
-	if !r.finishIfOver(later.Add(time.Second)) {
+	if ended := r.finishIfOver(secondLater); !ended {
 		t.Error("it is not over after 3 queries without an answer")
 	}
 
@@ -89,7 +91,7 @@ func TestOtherMaster(t *testing.T) {
 		t.Errorf("it ends %v earlier if it reports that it gave way, want %v", saved, want)
 	}
 	r.setRole(desired.Role{State: vrrp.Backup, Since: later}, interval)
-	if !r.finishIfOver(later) {
+	if ended := r.finishIfOver(later); !ended {
 		t.Error("it is not over although this node gave way")
 	}
 	if at := r.next(); !at.IsZero() {
@@ -103,7 +105,7 @@ func TestOtherMaster(t *testing.T) {
 		Reason:      vrrp.ReasonMasterResigned,
 	}
 	resigned.setRole(successor, interval)
-	if at := resigned.next(); at.Sub(now) <= desired.ReleaseTimeout {
-		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
+	if delay := resigned.next().Sub(now); delay <= desired.ReleaseTimeout {
+		t.Errorf("asked %v after a handover, while the other may still have the address", delay)
 	}
 }

@@ -58,19 +58,28 @@ func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
 		return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now)
 	}
 	// A director that has just got an address did not listen for its announcement.
-	gainedAddresses := func(p peer.Peer) bool {
-		if !p.At.Equal(v.Now) || p.Config != v.Config.Digest() {
+	justGained := func(p peer.Peer) bool {
+		return p.At.Equal(v.Now) && gainedAddresses(v, p, before)
+	}
+	if slices.ContainsFunc(v.Peers, justReturned) || slices.ContainsFunc(v.Peers, justGained) {
+		// Forged messages must not cause endless announcements.
+		pauseIsOver := func(r desired.Role) bool { return v.Now.Sub(r.Epoch) > peer.Every }
+		d.reannounce(v, pauseIsOver)
+	}
+}
+
+// gainedAddresses reports whether a director has changed to our configuration from one with different addresses.
+func gainedAddresses(v node.View, p peer.Peer, before []peer.Peer) bool {
+	if p.Config != v.Config.Digest() {
+		return false
+	}
+	return slices.ContainsFunc(before, func(old peer.Peer) bool {
+		reloaded := old.Run == p.Run && old.Config != p.Config
+		if !reloaded || len(old.Addresses) == 0 {
 			return false
 		}
-		return slices.ContainsFunc(before, func(old peer.Peer) bool {
-			reloaded := old.Run == p.Run && old.Config != p.Config
-			return reloaded && len(old.Addresses) > 0 && !slices.Equal(old.Addresses, v.Config.VIPs())
-		})
-	}
-	if slices.ContainsFunc(v.Peers, justReturned) || slices.ContainsFunc(v.Peers, gainedAddresses) {
-		// Forged messages must not cause endless announcements.
-		d.reannounce(v, func(r desired.Role) bool { return v.Now.Sub(r.Epoch) > peer.Every })
-	}
+		return !slices.Equal(old.Addresses, v.Config.VIPs())
+	})
 }
 
 // compareMasterships compares the roles of this node with those that another director has just reported. If the other
@@ -82,7 +91,9 @@ func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
 // message, with outdated times. Its next message follows at once.
 func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 	for _, p := range v.Peers {
-		if !node.HeardIn(before, p, v.Now) || !p.At.Equal(v.Now) {
+		wasAlive := node.HeardIn(before, p, v.Now)
+		justArrived := p.At.Equal(v.Now)
+		if !wasAlive || !justArrived {
 			continue
 		}
 		for _, theirs := range p.Routers {
@@ -90,15 +101,17 @@ func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 			inState := time.Duration(theirs.For) * time.Millisecond
 			since := v.Now.Add(-inState)
 			switch {
-			case r == nil || theirs.State == vrrp.Leaving.String():
+			case r == nil: // this node has no role in that router
+			case theirs.State == vrrp.Leaving.String(): // its handover is not over yet
 			case theirs.State != vrrp.Master.String():
 				led := time.Duration(theirs.Led) * time.Millisecond
 				r.recordMastership(since.Add(-led), since)
-				if mustAnnounce := r.recordRelease(since, theirs.Led > 0); mustAnnounce {
+				wasMaster := theirs.Led > 0
+				if mustAnnounce := r.recordRelease(since, wasMaster); mustAnnounce {
 					d.changeRole(theirs.Name, desired.RoleEvent{Reannounce: true}, v.Now)
 				}
 			case v.Roles[theirs.Name].State == vrrp.Backup:
-				overlap := r.overlap(since)
+				overlap := r.takeOverlap(since)
 				d.reportOverlap(theirs.Name, p.Node, overlap, v.Now)
 			}
 		}
@@ -114,12 +127,13 @@ func (d *Detector) reportOverlap(router, other string, overlap time.Duration, no
 	overlap = overlap.Round(time.Millisecond)
 	d.logLater(slog.LevelWarn, router, "split brain, discovered after its end: another node was master too",
 		"with", other, "for", overlap)
-	d.record(journal.Event{
+	e := journal.Event{
 		At:      now,
 		Kind:    journal.KindSplitBrain,
 		Subject: router,
 		To:      "over",
 		Reason:  "this node gave way when it heard of it",
 		Detail:  fmt.Sprintf("with %s, it lasted %v", other, overlap),
-	}, now)
+	}
+	d.record(e, now)
 }

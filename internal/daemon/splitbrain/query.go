@@ -43,7 +43,7 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	own, found := slicesx.Find(present, func(p netif.PresentAddress) bool {
 		a := p.Prefix.Addr()
 		isVirtual := p.Ours || q.virtual[a] != nil
-		return p.Interface == q.Interface && !isVirtual && a.Is4() == q.is4()
+		return !isVirtual && q.covers(p.Interface, a)
 	})
 	isOwn := func(a netip.Addr) bool {
 		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool {
@@ -57,8 +57,10 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	return all
 }
 
-// is4 reports whether the addresses of the query are IPv4 addresses.
-func (q Query) is4() bool { return q.Addresses[0].Is4() }
+// covers reports whether the query is for the given interface, and for the family of the address.
+func (q Query) covers(ifname string, address netip.Addr) bool {
+	return q.Interface == ifname && q.Addresses[0].Is4() == address.Is4()
+}
 
 // serversOf returns the addresses of some real servers in one family.
 func serversOf(v node.View, ipv4 bool) (some []netip.Addr) {
@@ -121,7 +123,7 @@ func (d *Detector) startQueries(v node.View) {
 		ifname := router.InterfaceOf(address)
 		n := slices.IndexFunc(due, func(q Query) bool { // find a query that can take this address too
 			hasRoom := len(q.routers) < maxQueryAddresses
-			return hasRoom && q.Interface == ifname && q.is4() == address.Is4()
+			return hasRoom && q.covers(ifname, address)
 		})
 		if n < 0 {
 			if d.queries+len(due) == maxQueries {
@@ -190,13 +192,7 @@ func (d *Detector) Answer(v node.View, a Answer) {
 				}
 			}
 			if claimant != "" {
-				director := directors[claimant]
-				if director.IsValid() || claimant != r.With { // keep the known director if one answer is lost
-					r.Director = director
-				}
-				if server := servers[claimant]; server.IsValid() || claimant != r.With {
-					r.Server = server
-				}
+				r.identify(claimant, directors[claimant], servers[claimant])
 				r.Address = address
 			}
 			if begins := r.queryEnded(v.Now, claimant, len(v.Own)); begins {
