@@ -48,7 +48,7 @@ func (t *translator) address(a *statement, r *router) []string {
 		case "dev":
 			device := words.next()
 			switch device {
-			case r.ifname, r.vmacName:
+			case r.ifname, r.vmacName: // the default
 			case "lo":
 				t.notes.differs(a.Place, "dev lo",
 					"the address is on the interface of the virtual router, because haldir puts none on lo")
@@ -59,7 +59,8 @@ func (t *translator) address(a *statement, r *router) []string {
 		case "label", "scope":
 			text += " " + word + " " + words.next()
 		case "brd", "broadcast":
-			if value := words.next(); value != "+" && value != "-" {
+			value := words.next()
+			if value != "+" && value != "-" {
 				text += " broadcast " + value
 			}
 		case "peer":
@@ -67,7 +68,7 @@ func (t *translator) address(a *statement, r *router) []string {
 			t.notes.differs(a.Place, word, "haldir does not support point-to-point addresses")
 		case "preferred_lft", "track_group":
 			words.next()
-		case "-nodad", "no_track":
+		case "-nodad", "no_track": // nothing to translate
 		case "home", "mngtmpaddr", "noprefixroute", "autojoin", "use_vmac":
 			t.notes.differs(a.Place, word, "an address can have only dev, label, scope and brd")
 		default:
@@ -150,7 +151,7 @@ func (t *translator) route(s *statement, r *router) string {
 			onlink = " onlink"
 		case "weight", "scope": // the weight is that of a next hop, and the scope is derived from the next hop
 			words.next()
-		case "inet", "inet6", "no_track":
+		case "inet", "inet6", "no_track": // nothing to translate
 		default:
 			_, isPrefix := parsePrefix(word)
 			isFirstPrefix := isPrefix && to == ""
@@ -193,7 +194,7 @@ func (t *translator) rule(s *statement) string {
 		case "priority", "preference", "pref", "order":
 			text += " priority " + words.next()
 			hasPriority = true
-		case "inet", "inet6", "no_track":
+		case "inet", "inet6", "no_track": // nothing to translate
 		default:
 			value := words.next()
 			t.notes.differs(s.Place, strings.TrimSpace(word+" "+value),
@@ -202,7 +203,8 @@ func (t *translator) rule(s *statement) string {
 	}
 	if !hasPriority {
 		const firstPriority = 16384 // keepalived counts down from here
-		text += " priority " + strconv.Itoa(firstPriority-t.numberedRules)
+		priority := firstPriority - t.numberedRules
+		text += " priority " + strconv.Itoa(priority)
 		t.numberedRules++
 	}
 	return strings.TrimSpace(text)

@@ -57,21 +57,22 @@ func TestCases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			byHand := meaning(t, string(want))
-			imported := meaning(t, result.Text)
+			byHand := loadConfig(t, string(want))
+			imported := loadConfig(t, result.Text)
 			if byHand.Digest() != imported.Digest() {
-				t.Errorf("the result differs from the file written by hand:\n%s\n%s",
-					strings.Join(load.Changes(byHand, imported), "\n"), result.Text)
+				changes := strings.Join(load.Changes(byHand, imported), "\n")
+				t.Errorf("the result differs from the file written by hand:\n%s\n%s", changes, result.Text)
 			}
 			must, err := os.ReadFile(path.Join(folder, "must-say"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			report := reported(result)
+			report := reportOf(result)
 			// Each line has a part of the subject of a note, a tab, and a part of its text.
 			for l := range strings.Lines(string(must)) {
 				about, text, _ := strings.Cut(strings.TrimSpace(l), "\t")
-				pattern := `(?m)^[\w./:-]+: .*` + regexp.QuoteMeta(about) + `.*: .*` + regexp.QuoteMeta(text)
+				const note = `(?m)^[\w./:-]+: .*%s.*: .*%s` // place: subject: text
+				pattern := fmt.Sprintf(note, regexp.QuoteMeta(about), regexp.QuoteMeta(text))
 				if !regexp.MustCompile(pattern).MatchString(report) {
 					t.Errorf("the report lacks %s: %s\n%s", about, text, report)
 				}
@@ -80,8 +81,8 @@ func TestCases(t *testing.T) {
 	}
 }
 
-// meaning loads a configuration. It replaces the names of services, which do not matter.
-func meaning(t *testing.T, text string) *config.Config {
+// loadConfig loads a configuration. It replaces the names of services, which do not matter.
+func loadConfig(t *testing.T, text string) *config.Config {
 	t.Helper()
 	c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
 	if err != nil {
@@ -93,7 +94,7 @@ func meaning(t *testing.T, text string) *config.Config {
 	return c
 }
 
-func reported(result *Result) string {
+func reportOf(result *Result) string {
 	var b strings.Builder
 	for _, n := range result.Notes {
 		b.WriteString(n.String() + "\n")

@@ -26,7 +26,8 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 		}
 		at := own.item("priority").Place
 		about := fmt.Sprint("priority ", own.priority)
-		if own.priority >= takeoverPriority || own.priority+maxIncrease >= maxWeighted {
+		withWeights := own.priority + maxIncrease
+		if own.priority >= takeoverPriority || withWeights >= maxWeighted {
 			t.notes.todo(at, about, "is too high for the switch, in which the other node takes over with %d: "+
 				"first lower the priorities in keepalived, so that they stay below that with their weights, "+
 				"and import again", takeoverPriority)

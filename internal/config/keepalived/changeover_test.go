@@ -24,15 +24,17 @@ func TestStrictModeIgnoresSettings(t *testing.T) {
 		{"nopreempt with state MASTER", "vrrp_strict", "state MASTER\npriority 150\nnopreempt", "preempt", true},
 	}
 	for _, test := range tests {
-		text, _ := imported(t, globals(test.global)+instanceWith("1", test.own), nil)
-		if kept := strings.Contains(text, "\n"+test.key+" = "); kept != test.kept {
+		file := globals(test.global) + instanceWith("1", test.own)
+		text, _ := imported(t, file, nil)
+		kept := strings.Contains(text, "\n"+test.key+" = ")
+		if kept != test.kept {
 			t.Errorf("%s: the result has %s: %t, want %t", test.name, test.key, kept, test.kept)
 		}
 	}
 }
 
-// toDo imports the files of two nodes, and returns the notes that need an action.
-func toDo(t *testing.T, a, b string) string {
+// notesToDo imports the files of two nodes, and returns the notes that need an action.
+func notesToDo(t *testing.T, a, b string) string {
 	t.Helper()
 	files := fstest.MapFS{"a": {Data: []byte(a)}, "b": {Data: []byte(b)}}
 	result, err := Import(files, filesOfPair)
@@ -56,6 +58,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		service = "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n}\n}\n"
 		mail    = "smtp_server 192.0.2.25"
 	)
+	cutPassword := strings.Replace(password, "secret", "1234567ä", 1)
 	// a and b are the files of the two nodes. An empty want means that the report asks for no action.
 	tests := []struct{ name, a, b, want string }{
 		{"no addresses", empty, empty, "a:1: V: has no virtual_ipaddress, so this pair cannot switch node by node"},
@@ -66,8 +69,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		{"a weight below the limit", with("priority 150" + raised), with(raised), ""},
 		{"equal priorities with one master", with("state MASTER\npriority 100"), with(""), "a:8: priority 100: is the same"},
 		{"equal priorities without a master", with(""), with(""), ""},
-		{"a password that is cut in a letter", with(strings.Replace(password, "secret", "1234567ä", 1)), with(""),
-			"are not UTF-8"},
+		{"a password that is cut in a letter", with(cutPassword), with(""), "are not UTF-8"},
 		{"old checksums", with("version 3\nold_unicast_checksum"), with("version 3"), "old_unicast_checksum: with it"},
 		{"no_track", with("virtual_ipaddress_excluded {\n10.0.0.1 no_track dev eth1\n}"), with(""),
 			"a:8: no_track: haldir has no such"},
@@ -81,7 +83,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		{"no alerts of real servers", globals(mail+"\nsmtp_alert_checker off") + with("") + service, with(""), ""},
 	}
 	for _, test := range tests {
-		got := toDo(t, test.a, test.b)
+		got := notesToDo(t, test.a, test.b)
 		if test.want == "" && got != "" {
 			t.Errorf("%s: want no action, got\n%s", test.name, got)
 		}

@@ -63,18 +63,20 @@ func (t *translator) real(vs, s *statement, svc *service) *real {
 		r.number(weight.Place, "weight", r.weight)
 	}
 
-	threshold := func(key, keyword string) {
+	setThreshold := func(key, keyword string) {
 		line := s.get(keyword)
-		if n := t.number(line, between(0, math.MaxInt32), 0); n > 0 {
+		n := t.number(line, between(0, math.MaxInt32), 0)
+		if n > 0 {
 			r.number(line.Place, key, n)
 		}
 	}
-	threshold("upper", "uthreshold")
-	threshold("lower", "lthreshold")
+	setThreshold("upper", "uthreshold")
+	setThreshold("lower", "lthreshold")
 
 	for _, c := range s.all(checkers...) {
 		for _, one := range splitByHost(c) {
-			r.checks = append(r.checks, t.check(one, s, vs, port, svc)...)
+			checks := t.check(one, s, vs, port, svc)
+			r.checks = append(r.checks, checks...)
 		}
 	}
 	return r
@@ -134,25 +136,7 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		}
 	}
 
-	switch {
-	case c.name == "PING_CHECK": // needs no port
-	case c.name != "MISC_CHECK": // connects to a port
-		defaultPort := svc.port // the port of a real server matters only with NAT
-		if svc.forward == "nat" && port != "" {
-			defaultPort = port
-		}
-		at, want := c, port
-		if p := c.get("connect_port"); p != nil {
-			at = p
-			want = p.arg(0)
-		}
-		if want != "" && want != defaultPort {
-			b.set(at.Place, "port", want)
-		}
-	case svc.byMark || svc.port == allPorts: // a MISC_CHECK of a service that has no single port
-		it := b.set(c.Place, "port", cmp.Or(port, "1"))
-		it.comment = "only for HALDIR_PORT"
-	}
+	svc.setCheckPort(b, c, port)
 	if connectIP := c.get("connect_ip"); connectIP != nil {
 		address := bareAddress(connectIP.arg(0))
 		if address != bareAddress(rs.arg(0)) {
@@ -186,7 +170,8 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	b.duration(c.Place, "timeout", timeout)
 	b.number(c.Place, "fall", fall)
 	b.number(c.Place, "rise", 1)
-	if !strings.HasSuffix(c.name, "_GET") {
+	isHTTP := strings.HasSuffix(c.name, "_GET")
+	if !isHTTP {
 		return []*block{b}
 	}
 
@@ -203,6 +188,30 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		}
 		return one
 	})
+}
+
+// setCheckPort adds the key port to b, the translation of the checker c, unless the default is right. The parameter
+// port is the port of the real server, or "".
+func (svc *service) setCheckPort(b *block, c *statement, port string) {
+	switch {
+	case c.name == "PING_CHECK": // needs no port
+	case c.name != "MISC_CHECK": // connects to a port
+		defaultPort := svc.port // the port of a real server matters only with NAT
+		if svc.forward == "nat" && port != "" {
+			defaultPort = port
+		}
+		at, want := c, port
+		if p := c.get("connect_port"); p != nil {
+			at = p
+			want = p.arg(0)
+		}
+		if want != "" && want != defaultPort {
+			b.set(at.Place, "port", want)
+		}
+	case svc.byMark || svc.port == allPorts: // a MISC_CHECK of a service that has no single port
+		it := b.set(c.Place, "port", cmp.Or(port, "1"))
+		it.comment = "only for HALDIR_PORT"
+	}
 }
 
 // httpCheck translates u, which is one url block of the HTTP_GET or SSL_GET c. The parameter host is the virtualhost
@@ -230,7 +239,8 @@ func (t *translator) httpCheck(c, u, host *statement, b *block) {
 		}
 	}
 	if r := u.get("regex"); r != nil {
-		pattern := t.regexpFlags(u.get("regex_options")) + r.arg(0)
+		flags := t.regexpFlags(u.get("regex_options"))
+		pattern := flags + r.arg(0)
 		_, err := regexp.Compile(pattern)
 		if err != nil || u.get("regex_no_match") != nil {
 			t.notes.todo(r.Place, r.name, noRegexp)
@@ -342,7 +352,8 @@ func (svc *service) commonChecks() (common []*block) {
 		if len(r.checks) == 0 || namesAddress {
 			continue
 		}
-		if common == nil || count[text] > count[rendered(common)] {
+		mostFrequent := common == nil || count[text] > count[rendered(common)]
+		if mostFrequent {
 			common = r.checks
 		}
 	}

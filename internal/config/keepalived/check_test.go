@@ -8,11 +8,11 @@ import (
 
 // TestChecks translates the options that only some types of checkers have.
 func TestChecks(t *testing.T) {
-	text, report := imported(t, `global_defs {
+	file := `global_defs {
 	vrrp_mcast_group4 224.0.0.18
 	vrrp_mcast_group6 FF02:0::12
 }
-`+instance+`virtual_server 192.0.2.1 80 {
+` + instance + `virtual_server 192.0.2.1 80 {
 	protocol TCP
 	lvs_method DR
 	real_server 192.0.2.11 80 {
@@ -42,12 +42,18 @@ virtual_server 192.0.2.1 25 {
 		}
 	}
 }
-`, nil)
+`
+	text, report := imported(t, file, nil)
 	wanted := []string{
-		`expect = { body_regexp = "(?is)welcome" }` + "\n" +
-			`every = "60s"` + "\n" + `every_doubt = "3s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
-		`helo = "check"` + "\nport = 26\n",
-		`helo = "check"` + "\n" + `address = "192.0.2.12"` + "\n",
+		joinLines(
+			`expect = { body_regexp = "(?is)welcome" }`,
+			`every = "60s"`,
+			`every_doubt = "3s"`,
+			`timeout = "5s"`,
+			`fall = 4`,
+		),
+		joinLines(`helo = "check"`, `port = 26`),
+		joinLines(`helo = "check"`, `address = "192.0.2.12"`),
 	}
 	wantAll(t, text, wanted...)
 	wantAll(t, report, "extended: regular expressions of Go do not have this option")
@@ -58,7 +64,8 @@ virtual_server 192.0.2.1 25 {
 // the virtual router.
 func TestDevices(t *testing.T) {
 	const addresses = "192.0.2.1/24 dev eth0\n\t\t192.0.2.2/32 dev lo\n\t\t192.0.2.3/32 dev eth1 label eth1:web"
-	text, report := imported(t, strings.Replace(instance, "192.0.2.1/24", addresses, 1), nil)
+	file := strings.Replace(instance, "192.0.2.1/24", addresses, 1)
+	text, report := imported(t, file, nil)
 	wantAll(t, text, `addresses = ["192.0.2.1/24", "192.0.2.2/32", "192.0.2.3/32 dev eth1 label eth1:web"]`)
 	wantAll(t, report, "keepalived.conf:6: dev lo: the address is on the interface of the virtual router")
 }
@@ -152,7 +159,8 @@ func TestMiscCheckOfEachRealServer(t *testing.T) {
 // node ineligible.
 func TestReversedWeight(t *testing.T) {
 	asked := trackedBy("/bin/ask")
-	text, report := imported(t, strings.Replace(asked, "\t\task\n", "\t\task weight 10 reverse\n", 1), nil)
+	reversed := strings.Replace(asked, "\t\task\n", "\t\task weight 10 reverse\n", 1)
+	text, report := imported(t, reversed, nil)
 	wantNone(t, text, "track")
 	wantAll(t, report, "keepalived.conf:11: ask weight 10 reverse: haldir does not support reverse")
 }
@@ -170,7 +178,7 @@ func TestTrackedFiles(t *testing.T) {
 func TestTimesOfZero(t *testing.T) {
 	router := strings.Replace(tracked, "COMMAND\"", "/bin/ask\"\n\tinterval 0", 1)
 	router = withLines(router, "\tadvert_int 0")
-	text, report := imported(t, globals("vrrp_version 3")+router+`virtual_server 192.0.2.1 53 {
+	file := globals("vrrp_version 3") + router + `virtual_server 192.0.2.1 53 {
 	delay_loop 0
 	protocol UDP
 	lvs_method DR
@@ -182,10 +190,11 @@ func TestTimesOfZero(t *testing.T) {
 		}
 	}
 }
-`, nil)
+`
+	text, report := imported(t, file, nil)
 	wanted := []string{
 		`track = [{ script = ["/bin/ask"], every = "1s"`,
-		`every = "7s"` + "\n" + `every_doubt = "7s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
+		joinLines(`every = "7s"`, `every_doubt = "7s"`, `timeout = "5s"`, `fall = 4`),
 	}
 	wantAll(t, text, wanted...)
 	wantNone(t, text, "interval")
@@ -195,7 +204,7 @@ func TestTimesOfZero(t *testing.T) {
 // TestNetworks uses a prefix length only where keepalived does, and ignores it elsewhere.
 func TestNetworks(t *testing.T) {
 	router := withLines(instance, "\tunicast_src_ip 192.0.2.11/24\n\tunicast_peer {\n\t\t192.0.2.12/24\n\t}")
-	text, report := imported(t, router+`virtual_server_group G {
+	file := router + `virtual_server_group G {
 	192.0.2.64/30 80
 	192.0.2.69/30 80
 }
@@ -205,7 +214,8 @@ virtual_server group G {
 	real_server 192.0.2.21/24 80 {
 	}
 }
-`, nil)
+`
+	text, report := imported(t, file, nil)
 	wanted := []string{
 		`peers = ["192.0.2.11", "192.0.2.12"]`,
 		`listen = ["192.0.2.64-192.0.2.67:80"]`,
@@ -224,7 +234,8 @@ virtual_server group G {
 // TestRules gives each routing rule a different priority.
 func TestRules(t *testing.T) {
 	ruled := withLines(instance, "\tvirtual_rules {\n\t\tfrom 192.0.2.1 table 7\n\t}")
-	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1", "192.0.2.2").Replace(ruled)
+	renumber := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1", "192.0.2.2")
+	second := renumber.Replace(ruled)
 	text, _ := imported(t, ruled+second, nil)
 	wantAll(t, text, "priority 16384", "priority 16383")
 }

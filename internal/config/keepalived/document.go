@@ -101,7 +101,8 @@ func (b *block) remove(keys ...string) {
 // sort arranges the items in the order of keys.
 func (b *block) sort(keys []string) {
 	position := func(it *item) int { return slices.Index(keys, it.key) }
-	slices.SortStableFunc(b.items, func(x, y *item) int { return position(x) - position(y) })
+	byPosition := func(x, y *item) int { return position(x) - position(y) }
+	slices.SortStableFunc(b.items, byPosition)
 }
 
 // table returns the subtable of b that has the given head. It adds the table if it is missing.
@@ -113,6 +114,9 @@ func (b *block) table(at Place, head string) *block {
 	}
 	return t
 }
+
+// assignment returns the item as "key = value".
+func (it *item) assignment() string { return it.key + " = " + it.value() }
 
 // value returns the text after the equals sign.
 func (it *item) value() string {
@@ -158,8 +162,8 @@ func (w *document) plain(text string) { w.line(text, false, lineOrigin{}) }
 // comment writes a comment that belongs to no table.
 func (w *document) comment(text string) { w.line(text, true, lineOrigin{}) }
 
-// write renders the document.
-func write(head string, blocks []*block) *document {
+// render returns the document with a head line and the given tables.
+func render(head string, blocks []*block) *document {
 	w := &document{origins: map[int]lineOrigin{}}
 	w.plain(head)
 	for _, b := range blocks {
@@ -185,14 +189,15 @@ func (w *document) block(top, b *block, asComment bool) {
 	w.line(b.head, asComment, origin)
 	for _, it := range b.items {
 		origin.item = it
-		text := it.key + " = " + it.value()
+		text := it.assignment()
 		if it.comment != "" {
 			text += "  # " + it.comment
 		}
 		if it.leftOut != "" {
 			text += "  # left out: " + it.leftOut
 		}
-		w.line(text, asComment || it.leftOut != "", origin)
+		commentedOut := asComment || it.leftOut != ""
+		w.line(text, commentedOut, origin)
 	}
 	for _, t := range b.tables {
 		w.block(top, t, asComment)
@@ -211,7 +216,8 @@ func quote(s string) string {
 
 // quoteList returns a list of strings in TOML.
 func quoteList(words []string) string {
-	return "[" + strings.Join(slicesx.Map(words, quote), ", ") + "]"
+	quoted := slicesx.Map(words, quote)
+	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
 // readable returns a duration as people write it: "60s" and "5m".

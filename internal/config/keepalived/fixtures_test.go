@@ -32,6 +32,9 @@ func realServer(addressAndPort, lines string) string {
 	return "real_server " + addressAndPort + " {\n" + lines + "}\n"
 }
 
+// joinLines returns the lines as one text, each with a newline at its end.
+func joinLines(lines ...string) string { return strings.Join(lines, "\n") + "\n" }
+
 // wantAll reports each part that the text lacks.
 func wantAll(t *testing.T, text string, parts ...string) {
 	t.Helper()

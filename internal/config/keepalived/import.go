@@ -45,35 +45,11 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 			others = append(others, s)
 			continue
 		}
-		t, conditions, err := parseSource(files, s, s.Node, ns)
-		if s.Node == "" && len(conditions) > 0 {
-			// This is one file for all nodes: a line with @NAME is only for that node. Discard the
-			// result above, with its notes and its error, and read the file once for each node.
-			*ns = notes{}
-			for _, name := range conditions {
-				t, _, err := parseSource(files, s, name, ns)
-				if err != nil {
-					return nil, err
-				}
-				t.Node = validName(name)
-				nodes = append(nodes, t)
-			}
-			ns.todo(Place{File: s.Name}, strings.Join(conditions, ", "),
-				"are used as the names of the nodes, because they follow @: "+
-					"if they are not the host names, set [node] name")
-			continue
-		}
-		if len(conditions) > 0 && !slices.Contains(conditions, s.Node) {
-			const hint = "no line with @ is for %s: to use the names after @, import the file without a node name"
-			if err != nil {
-				return nil, fmt.Errorf("%w; "+hint, err, s.Node)
-			}
-			ns.todo(Place{File: s.Name}, "@"+strings.Join(conditions, ", @"), hint, s.Node)
-		}
+		parsed, err := parseNodes(files, s, ns)
 		if err != nil {
 			return nil, err
 		}
-		nodes = append(nodes, t)
+		nodes = append(nodes, parsed...)
 	}
 	if len(nodes) == 0 {
 		return nil, errors.New("no file given")
@@ -92,6 +68,45 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 	}
 	blocks := merge(nodes, others, ns)
 	return finish("keepalived", sources[0].Name, blocks, ns)
+}
+
+// parseNodes returns a translator for each node that a file is for.
+func parseNodes(files fs.FS, s Source, ns *notes) ([]*translator, error) {
+	t, conditions, err := parseSource(files, s, s.Node, ns) // the conditions decide what an error means
+	forAllNodes := s.Node == "" && len(conditions) > 0
+	if forAllNodes {
+		*ns = notes{} // discard the first reading, with its notes and its error
+		return parseForEachNode(files, s, conditions, ns)
+	}
+	namesOnlyOthers := len(conditions) > 0 && !slices.Contains(conditions, s.Node)
+	if namesOnlyOthers {
+		const hint = "no line with @ is for %s: to use the names after @, import the file without a node name"
+		if err != nil {
+			return nil, fmt.Errorf("%w; "+hint, err, s.Node)
+		}
+		ns.todo(Place{File: s.Name}, "@"+strings.Join(conditions, ", @"), hint, s.Node)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return []*translator{t}, nil
+}
+
+// parseForEachNode reads a file once for each of the named nodes. A line with @NAME is only for that node.
+func parseForEachNode(files fs.FS, s Source, names []string, ns *notes) ([]*translator, error) {
+	var nodes []*translator
+	for _, name := range names {
+		t, _, err := parseSource(files, s, name, ns)
+		if err != nil {
+			return nil, err
+		}
+		t.Node = validName(name)
+		nodes = append(nodes, t)
+	}
+	ns.todo(Place{File: s.Name}, strings.Join(names, ", "),
+		"are used as the names of the nodes, because they follow @: "+
+			"if they are not the host names, set [node] name")
+	return nodes, nil
 }
 
 // finish completes an import. The parameter program names the origin of the file: keepalived or ipvsadm.
@@ -175,8 +190,9 @@ func isSample(root *statement) bool {
 	servers := root.named("virtual_server")
 
 	otherAddress := func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }
-	for _, i := range instances {
-		if slices.ContainsFunc(i.joined("virtual_ipaddress").block, otherAddress) {
+	for _, instance := range instances {
+		addresses := instance.joined("virtual_ipaddress").block
+		if slices.ContainsFunc(addresses, otherAddress) {
 			return false
 		}
 	}

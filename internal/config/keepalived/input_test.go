@@ -28,6 +28,8 @@ func TestBadInput(t *testing.T) {
 		return withLines(instance, "\t"+text)
 	}
 	instanceAt := strings.Index(tracked, "vrrp_instance")
+	scriptBlock := strings.Replace(tracked[:instanceAt], "COMMAND", "pidof nginx", 1)
+	instanceBlock := tracked[instanceAt:]
 	tests := []struct{ name, text, want, says string }{
 		{
 			name: "truncated",
@@ -213,7 +215,7 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "script defined later",
-			text: tracked[instanceAt:] + strings.Replace(tracked[:instanceAt], "COMMAND", "pidof nginx", 1),
+			text: instanceBlock + scriptBlock,
 			want: held,
 			says: "keepalived.conf:8: ask: keepalived ignores it, because no such script is defined before it",
 		},
@@ -260,7 +262,7 @@ func utf16(text string) string {
 
 // TestProgramsOfServices translates the programs that keepalived runs for a pool and its real servers.
 func TestProgramsOfServices(t *testing.T) {
-	text, report := imported(t, instance+`virtual_server 192.0.2.1 3306 {
+	file := instance + `virtual_server 192.0.2.1 3306 {
 	protocol TCP
 	lvs_method DR
 	quorum_down "/usr/local/bin/page mail" root
@@ -277,7 +279,9 @@ func TestProgramsOfServices(t *testing.T) {
 		}
 	}
 }
-`, map[string]string{"/usr/local/bin/mysql.sh": "#!/bin/sh\npkill keepalived\n"})
+`
+	scripts := map[string]string{"/usr/local/bin/mysql.sh": "#!/bin/sh\npkill keepalived\n"}
+	text, report := imported(t, file, scripts)
 	const want = `[service.notify]
 quorum_lost = ["/usr/local/bin/page", "mail"]
 real_down = ["/usr/local/bin/mysql.sh"]
@@ -297,7 +301,8 @@ func TestOtherFiles(t *testing.T) {
 		t.Errorf("a template: %v", err)
 	}
 	variable := withLines(instance, "\tpriority ${PRIORITY}")
-	container := fstest.MapFS{"a": {Data: []byte("@lvs1 $PRIORITY=150\n@lvs2 $PRIORITY=100\n" + variable)}}
+	const valuePerNode = "@lvs1 $PRIORITY=150\n@lvs2 $PRIORITY=100\n"
+	container := fstest.MapFS{"a": {Data: []byte(valuePerNode + variable)}}
 	_, err = Import(container, []Source{{Node: "lvs3", Path: "/a", Name: "a"}})
 	if err == nil {
 		t.Fatal("a variable that is set for other nodes is accepted")
@@ -406,7 +411,8 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 	}
 	for block, file := range around {
 		parent := &statement{known: keywords[block]}
-		before, reportBefore := imported(t, strings.Replace(file, "KEY", "", 1), nil)
+		withoutKey := strings.Replace(file, "KEY", "", 1)
+		before, reportBefore := imported(t, withoutKey, nil)
 		for key, explanation := range keywords[block] {
 			if explanation == noNeed || explanation == aboutMail {
 				continue
@@ -415,9 +421,11 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 			if parent.takesBlock(key) {
 				text += " { 192.0.2.77 }"
 			}
-			after, report := imported(t, strings.Replace(file, "KEY", text, 1), nil)
+			withKey := strings.Replace(file, "KEY", text, 1)
+			after, report := imported(t, withKey, nil)
 			unchanged := after == before && report == reportBefore
-			if unchanged && !slices.Contains(silent, block+" "+key) {
+			mayBeSilent := slices.Contains(silent, block+" "+key)
+			if unchanged && !mayBeSilent {
 				t.Errorf("%s in %q has no effect, and is not reported", key, block)
 			}
 		}
@@ -486,7 +494,8 @@ func TestEscapesInQuotes(t *testing.T) {
 		`"\ä\""`:      `ä"`,
 	}
 	for text, want := range tests {
-		if got := command([]string{text}); len(got) != 1 || got[0] != want {
+		got := command([]string{text})
+		if len(got) != 1 || got[0] != want {
 			t.Errorf("%s gives %q, want %q", text, got, want)
 		}
 	}
@@ -511,7 +520,8 @@ func TestNestingIsLimited(t *testing.T) {
 
 	chain := map[string]string{}
 	for i := range 40 {
-		chain[fmt.Sprint("/etc/keepalived/", i)] = fmt.Sprint("include ", i+1)
+		name := fmt.Sprint("/etc/keepalived/", i)
+		chain[name] = fmt.Sprint("include ", i+1)
 	}
 	_, report := imported(t, instance+"include 0\n", chain)
 	if !strings.Contains(report, "includes are nested more than 32 levels deep: 31 was not read") {

@@ -141,11 +141,12 @@ func parseIPVSLine(at Place, words queue) (s *statement, service string, err err
 			method[0] = optionMethods[option]
 		case "-o":
 			add("ops")
-		case "-6":
+		case "-6": // nothing to translate
 		case "--tun-nocsum", "--tun-csum", "--tun-remcsum":
 			method = append(method, strings.TrimPrefix(option, "--tun-"))
 		case "--tun-type", "--tun-port":
-			method = append(method, strings.TrimPrefix(option, "--tun-"), words.next())
+			keyword := strings.TrimPrefix(option, "--tun-")
+			method = append(method, keyword, words.next())
 		case "-f":
 			mark := words.next()
 			service = "mark " + mark

@@ -9,7 +9,7 @@ import (
 )
 
 func TestIPVS(t *testing.T) {
-	result, err := ImportIPVS("table", strings.NewReader(`-A -t 192.0.2.100:80 -s wlc -p 300 -M 255.255.255.0
+	const table = `-A -t 192.0.2.100:80 -s wlc -p 300 -M 255.255.255.0
 -a -t 192.0.2.100:80 -r 192.0.2.11:80 -g -w 1
 -a -t 192.0.2.100:80 -r 192.0.2.12:80 -g -w 2 -x 100 -y 50
 -A -u [2001:db8::1]:53 -s rr -o
@@ -22,7 +22,8 @@ bogus
 -A -t lvs:http -s rr
 -a -t lvs:http -r web1:http -g -w 1
 -A -t 192.0.2.100:http -s rr
-`))
+`
+	result, err := ImportIPVS("table", strings.NewReader(table))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +54,7 @@ scheduler_flags = ["mh-fallback"]
 `,
 	}
 	wantAll(t, result.Text, wanted...)
-	wantAll(t, reported(result),
+	wantAll(t, reportOf(result),
 		"table:6: fwmark 7: is a comment",
 		"table:10: bogus: ",
 		"-a -t lvs:http -r web1:http -g -w 1: lvs:http: not numeric: save the table with ipvsadm-save -n (also :12)",
@@ -75,7 +76,9 @@ func TestTableWithManyAddresses(t *testing.T) {
 	var table strings.Builder
 	for i := range many {
 		const hostsPerNetwork = 200
-		four := fmt.Sprintf("10.1.%d.%d:80", i/hostsPerNetwork, i%hostsPerNetwork+1)
+		network := i / hostsPerNetwork
+		host := i%hostsPerNetwork + 1
+		four := fmt.Sprintf("10.1.%d.%d:80", network, host)
 		six := fmt.Sprintf("[2001:db8::%x]:80", i+1)
 		for _, service := range []string{four, six} {
 			fmt.Fprintf(&table, "-A -t %s -s rr\n-a -t %[1]s -r 127.0.0.1:80 -g\n", service)
@@ -85,12 +88,12 @@ func TestTableWithManyAddresses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := meaning(t, result.Text)
+	c := loadConfig(t, result.Text)
 	held := len(c.VRRP[0].Addresses) + len(c.VRRP[0].Also)
 	if len(c.Services) != 2*many || held != 2*many {
 		t.Errorf("%d services at %d addresses, want %d", len(c.Services), held, 2*many)
 	}
-	report := reported(result)
+	report := reportOf(result)
 	if !strings.Contains(report, "use [[anycast]] instead") {
 		t.Errorf("the report does not point to anycast:\n%s", report)
 	}

@@ -223,8 +223,8 @@ func reportUntranslated(s *statement, ns *notes) {
 			if known {
 				reportUntranslated(c, ns)
 			}
-		case text == noNeed, text == aboutMail:
-		case inList && s.name != "interface_up_down_delays":
+		case text == noNeed, text == aboutMail: // the report omits these
+		case inList && s.name != "interface_up_down_delays": // an entry of a list is no keyword
 		case inList:
 			ns.differs(c.Place, c.text(),
 				"only tracked interfaces can have a delay, not the interface of the virtual router")

@@ -28,7 +28,7 @@ func renderValid(head string, blocks []*block, ns *notes) (string, error) {
 	noAddresses := func() ([]load.HostAddress, error) { return nil, nil }
 	isKept := func(b *block) bool { return b.leftOut == "" }
 	for range maxCorrections {
-		w := write(head, blocks)
+		w := render(head, blocks)
 		texts := []config.Text{{Name: "haldir.toml", Text: w.String()}}
 		_, err := load.Texts(texts, load.Options{Node: "lvs1", Addresses: noAddresses})
 		diagnostics, refused := errors.AsType[config.Diagnostics](err)
@@ -81,14 +81,17 @@ func (w *document) commentOut(e config.Diagnostic, ns *notes) bool {
 		return line
 	})
 
-	if i, ok := origin.item.elementAt(e.Path); ok {
-		ns.todo(origin.item.Place, origin.item.key+" "+origin.item.values[i], onlyComment, why)
-		origin.item.values = slices.Delete(slices.Clone(origin.item.values), i, i+1)
+	it := origin.item
+	if i, ok := it.elementAt(e.Path); ok {
+		ns.todo(it.Place, it.key+" "+it.values[i], onlyComment, why)
+		it.values = slices.Clone(it.values)
+		it.values = slices.Delete(it.values, i, i+1)
 		return true
 	}
-	if origin.item != nil && !slices.Contains(requiredKeys, origin.item.key) {
-		ns.todo(origin.item.Place, origin.item.key+" = "+origin.item.value(), onlyComment, why)
-		origin.item.leftOut = why
+	isOptionalKey := it != nil && !slices.Contains(requiredKeys, it.key)
+	if isOptionalKey {
+		ns.todo(it.Place, it.assignment(), onlyComment, why)
+		it.leftOut = why
 		return true
 	}
 	ns.todo(origin.table.Place, origin.table.head, onlyComment, why)

@@ -62,31 +62,40 @@ func mergePrograms(nodes []*translator, ns *notes) {
 		for _, g := range t.groups {
 			if !seen[g.key()] {
 				seen[g.key()] = true
-				all := slicesx.Map(nodes, func(o *translator) *group {
-					if own := o.sameGroup(g); own != nil {
-						return own
-					}
-					return &group{block: &block{}}
-				})
-				tracks := slicesx.Map(all, func(o *group) []*tracker { return o.track })
+				versions := g.onEachNode(nodes)
+				tracks := slicesx.Map(versions, func(o *group) []*tracker { return o.track })
 				g.track = mergeTrackers(tracks, names, ns)
-				blocks := slicesx.Map(all, func(o *group) *block { return o.block })
+				blocks := slicesx.Map(versions, func(o *group) *block { return o.block })
 				g.mergeHooks(blocks, names, ns)
 			}
 		}
 		for _, svc := range t.services {
 			if len(nodes) > 1 && !seen[svc.key()] {
 				seen[svc.key()] = true
-				all := slicesx.Map(nodes, func(o *translator) *block {
-					if own := o.sameService(svc); own != nil {
-						return own.block
-					}
-					return &block{}
-				})
-				svc.mergeHooks(all, names, ns)
+				svc.mergeHooks(svc.onEachNode(nodes), names, ns)
 			}
 		}
 	}
+}
+
+// onEachNode returns each node's version of the group. It is empty for a node that lacks the group.
+func (g *group) onEachNode(nodes []*translator) []*group {
+	return slicesx.Map(nodes, func(t *translator) *group {
+		if own := t.sameGroup(g); own != nil {
+			return own
+		}
+		return &group{block: &block{}}
+	})
+}
+
+// onEachNode returns each node's table for the service. It is empty for a node that lacks the service.
+func (svc *service) onEachNode(nodes []*translator) []*block {
+	return slicesx.Map(nodes, func(t *translator) *block {
+		if own := t.sameService(svc); own != nil {
+			return own.block
+		}
+		return &block{}
+	})
 }
 
 // key is the same for a group on all nodes.
@@ -110,6 +119,9 @@ func (r *router) nodes() []string {
 	return slicesx.Map(r.perNode, func(r *router) string { return r.node })
 }
 
+// isOnNode reports whether a node has the virtual router.
+func (r *router) isOnNode(node string) bool { return slices.Contains(r.nodes(), node) }
+
 // priorities writes the priority of each node.
 func (t *translator) priorities(r *router, others []Source) {
 	list := slicesx.Map(r.perNode, func(r *router) string {
@@ -123,10 +135,13 @@ func (t *translator) priorities(r *router, others []Source) {
 		}
 	}
 	p := r.item("priority")
-	if len(list) == 1 && !t.reportSplitPair(r) {
-		t.notes.todo(Place{File: p.File}, "priority",
-			"is known for only one node: "+
-				"import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
+	if len(list) == 1 {
+		reported := t.reportSplitPair(r)
+		if !reported {
+			t.notes.todo(Place{File: p.File}, "priority",
+				"is known for only one node: "+
+					"import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
+		}
 	}
 	if r.node == "" {
 		p.comment = "only of this node; for all nodes: { lvs1 = 150, lvs2 = 100 }"
@@ -139,22 +154,21 @@ func (t *translator) priorities(r *router, others []Source) {
 // ID. It returns false if there is no such router.
 func (t *translator) reportSplitPair(r *router) bool {
 	for _, other := range t.routers {
-		if other.id == r.id || slices.Contains(other.nodes(), r.node) {
+		if other.id == r.id || other.isOnNode(r.node) {
 			continue
 		}
 		a, b := r, other
 		if slices.Index(t.routers, b) < slices.Index(t.routers, a) {
-			a, b = b, a
+			a, b = b, a // so that the calls for both routers yield the same note
 		}
 		what := "addresses for " + a.instance
 		if a.instance != b.instance {
-			i := slices.IndexFunc(a.addresses, func(p netip.Prefix) bool {
-				return slices.Contains(b.addresses, p)
-			})
-			if i < 0 {
+			isShared := func(p netip.Prefix) bool { return slices.Contains(b.addresses, p) }
+			shared, found := slicesx.Find(a.addresses, isShared)
+			if !found {
 				continue
 			}
-			what = "names for " + a.addresses[i].Addr().String()
+			what = "names for " + shared.Addr().String()
 		}
 		for _, one := range []*router{a, b} {
 			t.notes.todo(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id),
@@ -169,7 +183,7 @@ func (t *translator) reportSplitPair(r *router) bool {
 // isSame reports whether r and other are the same virtual router, and so can be merged. Two instances of one node are
 // never merged.
 func (r *router) isSame(other *router) bool {
-	if other.isIPv6 != r.isIPv6 || slices.Contains(other.nodes(), r.node) {
+	if other.isIPv6 != r.isIPv6 || other.isOnNode(r.node) {
 		return false
 	}
 	sameName := other.instance == r.instance
@@ -238,20 +252,7 @@ func (t *translator) trackersOf(r *router) []*tracker {
 
 // mergeRouter adds the settings of the same router on another node.
 func (r *router) mergeRouter(other *router, ns *notes) {
-	if own := r.item("interface"); own == nil {
-		r.ifname = other.ifname // adopt adds the key
-	} else if other.item("interface") != nil && other.ifname != r.ifname {
-		if n := r.network(); n.IsValid() {
-			own.values[0] = inNetwork(n)
-		} else {
-			r.ifnames = append(r.ifnames, validName(r.ifname), validName(other.ifname))
-			slices.Sort(r.ifnames)
-			r.ifnames = slices.Compact(r.ifnames)
-			const byName = `'{{ GetAllInterfaces | include "name" "^(%s)$" | attr "name" }}'`
-			own.values[0] = fmt.Sprintf(byName, strings.Join(r.ifnames, "|"))
-		}
-		other.remove("interface")
-	}
+	r.mergeInterface(other)
 
 	if peers := other.item("peers"); peers != nil {
 		r.add(peers.Place, "peers", peers.values...)
@@ -264,15 +265,39 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 
 	merged := []string{"name", "router_id", "priority", "preempt", "preempt_delay", "peers"}
 	other.remove(merged...)
-	r.adopt(other.block, other.node, ns, append(merged, "interface")...)
+	mayBeMissing := slices.Concat(merged, []string{"interface"})
+	r.adopt(other.block, other.node, ns, mayBeMissing...)
+}
+
+// mergeInterface replaces the name of the interface by a template if the name is different on another node.
+func (r *router) mergeInterface(other *router) {
+	own := r.item("interface")
+	if own == nil {
+		r.ifname = other.ifname // adopt adds the key
+		return
+	}
+	if other.item("interface") == nil || other.ifname == r.ifname {
+		return
+	}
+	if n := r.network(); n.IsValid() {
+		own.values[0] = inNetwork(n)
+	} else {
+		r.ifnames = append(r.ifnames, validName(r.ifname), validName(other.ifname))
+		slices.Sort(r.ifnames)
+		r.ifnames = slices.Compact(r.ifnames)
+		const byName = `'{{ GetAllInterfaces | include "name" "^(%s)$" | attr "name" }}'`
+		own.values[0] = fmt.Sprintf(byName, strings.Join(r.ifnames, "|"))
+	}
+	other.remove("interface")
 }
 
 // adopt adds the settings that only another node has, and reports the differences. It does not report that the other
 // node lacks a key from the list except. Nor does it report missing notifications, which mergeHooks has combined.
 func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 	for _, it := range b.items {
-		if other.item(it.key) == nil && !slices.Contains(except, it.key) {
-			ns.differs(it.Place, it.key+" = "+it.value(), "is missing on %s, and now applies to all nodes", node)
+		missing := other.item(it.key) == nil
+		if missing && !slices.Contains(except, it.key) {
+			ns.differs(it.Place, it.assignment(), "is missing on %s, and now applies to all nodes", node)
 		}
 	}
 	for _, it := range other.items {
@@ -280,13 +305,13 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 		switch {
 		case own == nil:
 			b.items = append(b.items, it)
-			ns.differs(it.Place, it.key+" = "+it.value(), "exists only on %s, and now applies to all nodes", node)
-		case own.value() == it.value():
+			ns.differs(it.Place, it.assignment(), "exists only on %s, and now applies to all nodes", node)
+		case own.value() == it.value(): // the nodes agree
 		case it.list:
 			b.add(it.Place, it.key, it.values...)
 			ns.differs(it.Place, it.key, "is different on %s, and now contains the values of all nodes", node)
 		default:
-			ns.differs(it.Place, it.key+" = "+it.value(),
+			ns.differs(it.Place, it.assignment(),
 				"is different on %s: %s now applies to all nodes", node, own.value())
 		}
 	}

@@ -55,7 +55,8 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 			continue
 		}
 
-		stops := hasStop(words, t.read(words[0]))
+		script := t.read(words[0])
+		stops := hasStop(words, script)
 		becomesTracker := h.key == "quorum_lost" || h.key == "real_down"
 		if stops && !becomesTracker {
 			t.notes.todo(h.line.Place, path.Base(words[0]),
@@ -120,7 +121,9 @@ func (b *block) mergeHooks(perNode []*block, nodes []string, ns *notes) {
 			if theirs := table.item(it.key); theirs != nil {
 				commands[i] = theirs.command
 			}
-			differ = differ || !slices.Equal(commands[i], it.command)
+			if !slices.Equal(commands[i], it.command) {
+				differ = true
+			}
 		}
 		if differ {
 			script := perNodeScript(nodes, commands)

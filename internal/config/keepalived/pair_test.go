@@ -34,10 +34,11 @@ func TestIncludesOfAnotherNode(t *testing.T) {
 // TestPeersFromFilesOfBothNodes verifies that no node needs unicast_src_ip if the files of both nodes are
 // given, because each file has the address of the other node.
 func TestPeersFromFilesOfBothNodes(t *testing.T) {
-	with := func(peer string) []byte {
-		return []byte(withLines(instance, "\tunicast_peer {\n\t\t"+peer+"\n\t}"))
+	withPeer := func(peer string) []byte {
+		file := withLines(instance, "\tunicast_peer {\n\t\t"+peer+"\n\t}")
+		return []byte(file)
 	}
-	files := fstest.MapFS{"a": {Data: with("192.0.2.12")}, "b": {Data: with("192.0.2.11")}}
+	files := fstest.MapFS{"a": {Data: withPeer("192.0.2.12")}, "b": {Data: withPeer("192.0.2.11")}}
 	const missing = "peers must contain the address of each node"
 	both, err := Import(files, filesOfPair)
 	if err != nil {
@@ -45,13 +46,13 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 	}
 	const peers = `peers = ["192.0.2.11", "192.0.2.12"]`
 	wantAll(t, both.Text, peers+"\n")
-	wantNone(t, reported(both), missing)
+	wantNone(t, reportOf(both), missing)
 	one, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Priority: 90}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(reported(one), missing) {
-		t.Errorf("of one:\n%s\n%s", one.Text, reported(one))
+	if !strings.Contains(reportOf(one), missing) {
+		t.Errorf("of one:\n%s\n%s", one.Text, reportOf(one))
 	}
 	// keepalived has the virtual address too while it is master.
 	here := func(ifname string) []netip.Prefix {
@@ -72,12 +73,12 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantAll(t, itself.Text, peers)
-	wantAll(t, reported(itself), "192.0.2.11 was added, which this machine has on eth0")
+	wantAll(t, reportOf(itself), "192.0.2.11 was added, which this machine has on eth0")
 }
 
 // Notes with the same text are merged.
 func TestSameNotes(t *testing.T) {
-	_, report := pair(t,
+	_, report := importPair(t,
 		"global_defs {\n\tenable_traps\n}\n"+instance,
 		"global_defs {\n\tenable_traps\n\tenable_dbus\n}\n"+instance)
 	const text = "haldir has no SNMP, D-Bus or dump files: use `haldir status --json`, or the metrics at [api] listen"
@@ -89,11 +90,11 @@ func TestSameNotes(t *testing.T) {
 
 // A program or script that differs between the nodes stays so.
 func TestCommandsThatDiffer(t *testing.T) {
-	on := func(address string) string {
+	fileFor := func(address string) string {
 		file := trackedBy("/bin/ask " + address)
 		return withLines(file, "\tnotify \"/bin/follow "+address+"\"")
 	}
-	text, _ := pair(t, on("192.0.2.11"), on("192.0.2.12"))
+	text, _ := importPair(t, fileFor("192.0.2.11"), fileFor("192.0.2.12"))
 	wanted := []string{
 		`script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/ask 192.0.2.11 \"$@\";; lvs2|lvs2.*) exec /bin/ask 192.0.2.12 \"$@\";; esac", "sh"], every = "1s"`,
 		`any = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/follow 192.0.2.11 \"$@\";; lvs2|lvs2.*) exec /bin/follow 192.0.2.12 \"$@\";; esac", "sh"]`,
@@ -101,8 +102,8 @@ func TestCommandsThatDiffer(t *testing.T) {
 	wantAll(t, text, wanted...)
 }
 
-// pair imports the files of two nodes.
-func pair(t *testing.T, a, b string) (string, string) {
+// importPair imports the files of two nodes.
+func importPair(t *testing.T, a, b string) (string, string) {
 	t.Helper()
 	files := fstest.MapFS{
 		"a":        {Data: []byte(a)},
@@ -113,11 +114,11 @@ func pair(t *testing.T, a, b string) (string, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return result.Text, reported(result)
+	return result.Text, reportOf(result)
 }
 
 func TestPairs(t *testing.T) {
-	without := strings.Replace(instance, "/24", "", 1)
+	noNetwork := strings.Replace(instance, "/24", "", 1)
 	weighted := withLines(instance, "\ttrack_interface {\n\t\teth1 weight -60\n\t}")
 	server := realServer("192.0.2.11 3306", "notify_down /opt/stop\nTCP_CHECK {\nconnect_timeout 3\n}\n")
 	database := instance + directService("192.0.2.1 3306", server)
@@ -131,14 +132,14 @@ func TestPairs(t *testing.T) {
 		},
 		{
 			name: "interfaces with different names, and no network",
-			a:    without,
-			b:    strings.Replace(without, "eth0", "ens3", 1),
+			a:    noNetwork,
+			b:    strings.Replace(noNetwork, "eth0", "ens3", 1),
 			want: `interface = '{{ GetAllInterfaces | include "name" "^(ens3|eth0)$" | attr "name" }}'`,
 		},
 		{
 			name: "an interface only on the second node, and no network",
-			a:    strings.Replace(without, "interface eth0", "unicast_peer {\n192.0.2.3\n}", 1),
-			b:    without,
+			a:    strings.Replace(noNetwork, "interface eth0", "unicast_peer {\n192.0.2.3\n}", 1),
+			b:    noNetwork,
 			want: `interface = "eth0"`,
 			says: `interface = "eth0": exists only on lvs2`,
 		},
@@ -219,7 +220,7 @@ func TestPairs(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			text, report := pair(t, test.a, test.b)
+			text, report := importPair(t, test.a, test.b)
 			wantAll(t, text, test.want)
 			wantAll(t, report, test.says)
 			if test.says == "" {
@@ -249,7 +250,7 @@ func TestSeparatedRouters(t *testing.T) {
 		},
 	}
 	for name, test := range tests {
-		_, report := pair(t, instance, test.b)
+		_, report := importPair(t, instance, test.b)
 		if !strings.Contains(report, test.says) || strings.Contains(report, "is known for only one node") {
 			t.Errorf("%s: the report does not have %q:\n%s", name, test.says, report)
 		}
@@ -274,8 +275,8 @@ func TestServicesThatDiffer(t *testing.T) {
 	server := realServer("192.0.2.11 80", "weight 2\nTCP_CHECK {\n}\n")
 	service := directService("192.0.2.1 80", server)
 	other := strings.Replace(service, "weight 2", "weight 3", 1)
-	other = strings.Replace(other, "real_server",
-		"lvs_sched rr\nreal_server 192.0.2.12 80 {\nTCP_CHECK {\n}\n}\nreal_server", 1)
+	const added = "lvs_sched rr\nreal_server 192.0.2.12 80 {\nTCP_CHECK {\n}\n}\n"
+	other = strings.Replace(other, "real_server", added+"real_server", 1)
 	files := fstest.MapFS{"a": {Data: []byte(instance + service)}, "b": {Data: []byte(instance + other)}}
 	tests := []struct {
 		first, second string
@@ -306,7 +307,7 @@ func TestServicesThatDiffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, says := range test.says {
-			if report := reported(result); !strings.Contains(report, says) {
+			if report := reportOf(result); !strings.Contains(report, says) {
 				t.Errorf("the report lacks %q:\n%s", says, report)
 			}
 		}
@@ -325,7 +326,7 @@ func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	routers := meaning(t, result.Text).VRRP
+	routers := loadConfig(t, result.Text).VRRP
 	if len(routers) != 2 {
 		t.Fatalf("want two virtual routers:\n%s", result.Text)
 	}

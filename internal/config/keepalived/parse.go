@@ -31,7 +31,8 @@ func parse(lines []line, ns *notes) *statement {
 	count := 0
 	var last *statement // the statement to which an opening brace belongs
 	for _, l := range lines {
-		if strings.Count(l.text, `"`)%2 != 0 {
+		quotes := strings.Count(l.text, `"`)
+		if quotes%2 != 0 {
 			ns.todo(l.Place, l.text, "has an unpaired quotation mark, so keepalived ignores the line")
 			continue
 		}

@@ -1,13 +1,13 @@
 package keepalived
 
 import (
-	"bytes"
 	"io/fs"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // stopCommand matches commands that stop keepalived.
@@ -72,17 +72,19 @@ var searchPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/us
 // runnable returns a command as keepalived runs it: without a shell, except for "</path". It returns nil
 // if keepalived ignores the command because there is no such program.
 func (t *translator) runnable(line *statement, words []string, user string) []string {
-	if text := strings.Join(line.args, " "); openTest().MatchString(text) {
+	text := strings.Join(line.args, " ")
+	if openTest().MatchString(text) {
 		return []string{"/bin/sh", "-c", text}
 	}
 	program := words[0]
 	if !path.IsAbs(program) {
 		hasProgram := func(dir string) bool { return t.isExecutable(path.Join(dir, program)) }
-		i := slices.IndexFunc(searchPath, hasProgram)
+		dir, found := slicesx.Find(searchPath, hasProgram)
+		mayBeOnOtherNode := !isOriginal(t.Path) && programName().MatchString(program)
 		switch {
-		case i >= 0:
-			program = path.Join(searchPath[i], program)
-		case !isOriginal(t.Path) && programName().MatchString(program):
+		case found:
+			program = path.Join(dir, program)
+		case mayBeOnOtherNode:
 			return append([]string{"/usr/bin/env"}, words...)
 		default:
 			program = ""
@@ -189,5 +191,6 @@ func (t *translator) user(s *statement, i int) string {
 
 func (t *translator) hasUser(name string) bool {
 	users, _ := fs.ReadFile(t.files, "etc/passwd")
-	return bytes.HasPrefix(users, []byte(name+":")) || bytes.Contains(users, []byte("\n"+name+":"))
+	lines := "\n" + string(users) // so that the first line begins like the others
+	return strings.Contains(lines, "\n"+name+":")
 }

@@ -35,7 +35,7 @@ func imported(t *testing.T, text string, scripts map[string]string) (string, str
 	if err != nil {
 		t.Fatal(err)
 	}
-	return result.Text, reported(result)
+	return result.Text, reportOf(result)
 }
 
 const tracked = `vrrp_script ask {
@@ -98,7 +98,7 @@ func TestPidofOnDebian(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := reported(result)
+	report := reportOf(result)
 	if !strings.Contains(report, "keepalived.conf:2: pidof: always fails in keepalived") {
 		t.Errorf("the report is\n%s", report)
 	}
@@ -182,7 +182,7 @@ func TestRefusedScripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := reported(result)
+	report := reportOf(result)
 	if !strings.Contains(report, "keepalived.conf:2: script: haldir does not run it: /bin/ask now as root") {
 		t.Errorf("the report is\n%s", report)
 	}

@@ -60,7 +60,8 @@ func (t *translator) virtualServer(s *statement) {
 	t.scheduling(s, svc)
 	t.persistence(s, svc)
 	for _, r := range reals {
-		if server := t.real(s, r, svc); server != nil {
+		server := t.real(s, r, svc)
+		if server != nil {
 			svc.real = append(svc.real, server)
 		}
 	}
@@ -112,10 +113,11 @@ func (t *translator) listenGroup(s *statement, svc *service) {
 	var marks []*statement
 	for _, m := range group.items() {
 		p, err := netip.ParsePrefix(m.name)
+		isNetwork := err == nil
 		switch {
 		case m.name == "fwmark":
 			marks = append(marks, m)
-		case err != nil:
+		case !isNetwork:
 			t.listener(m, m.name, m.arg(0), svc)
 		case p == p.Masked():
 			t.listener(m, rangeOf(p), m.arg(0), svc)
@@ -127,7 +129,8 @@ func (t *translator) listenGroup(s *statement, svc *service) {
 		svc.leftOut = "" // only the invalid lines were left out
 	}
 	for _, m := range marks {
-		if len(svc.addresses) == 0 && !svc.byMark {
+		listens := len(svc.addresses) > 0 || svc.byMark
+		if !listens {
 			t.listenMark(m, m.arg(0), svc)
 			continue
 		}
@@ -153,11 +156,12 @@ func (t *translator) listenMark(s *statement, mark string, svc *service) {
 func (t *translator) listener(s *statement, address, port string, svc *service) {
 	low, high, isRange := strings.Cut(bareAddress(address), "-")
 	first, err := netip.ParseAddr(low)
+	isAddress := err == nil
 	last := first
-	if isRange && err == nil {
+	if isAddress && isRange {
 		last = rangeEnd(first, high)
 	}
-	if err != nil || !last.IsValid() {
+	if !isAddress || !last.IsValid() {
 		svc.leftOut = address + " is not an address"
 		t.notes.todo(s.Place, address, "not an address, so keepalived ignores it")
 		return
@@ -248,18 +252,20 @@ func (t *translator) scheduling(s *statement, svc *service) {
 	if scheduler == nil {
 		return
 	}
-	if name := scheduler.arg(0); name != strings.ToLower(name) {
+	name := scheduler.arg(0)
+	hasCapitals := name != strings.ToLower(name)
+	if hasCapitals {
 		t.notes.todo(scheduler.Place, name, "unknown to keepalived, which uses wlc")
 		return
 	}
-	svc.text(scheduler.Place, "scheduler", scheduler.arg(0))
+	svc.text(scheduler.Place, "scheduler", name)
 	for _, f := range s.all("sh-port", "sh-fallback", "mh-port", "mh-fallback", "flag-1", "flag-2") {
 		flag := f.name
 		switch flag {
 		case "flag-1":
-			flag = scheduler.arg(0) + "-fallback"
+			flag = name + "-fallback"
 		case "flag-2":
-			flag = scheduler.arg(0) + "-port"
+			flag = name + "-port"
 		}
 		svc.add(f.Place, "scheduler_flags", quote(flag))
 	}
@@ -298,7 +304,8 @@ func (t *translator) persistence(s *statement, svc *service) {
 	}
 	if timeout != nil && len(timeout.args) > 0 {
 		const maxSeconds = 31 * 24 * 3600
-		seconds := t.number(timeout, between(1, maxSeconds), int(d/time.Second))
+		defaultSeconds := int(d / time.Second)
+		seconds := t.number(timeout, between(1, maxSeconds), defaultSeconds)
 		d = time.Duration(seconds) * time.Second
 	}
 	if d > 0 {
@@ -344,7 +351,8 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 	}
 
 	if sorry := s.get("sorry_server"); sorry != nil {
-		if a, err := netip.ParseAddr(bareAddress(sorry.arg(0))); err == nil {
+		address := bareAddress(sorry.arg(0))
+		if a, err := netip.ParseAddr(address); err == nil {
 			server := serverAddress(a, sorry.arg(1), svc.forward)
 			svc.text(sorry.Place, "sorry", server)
 		} else {
@@ -355,10 +363,12 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 	inhibited := slicesx.Map(reals, func(r *statement) bool {
 		return r.get("inhibit_on_failure").isOn()
 	})
-	allInhibited := s.get("inhibit_on_failure").isOn()
-	if allInhibited || slices.Contains(inhibited, true) {
+	forService := s.get("inhibit_on_failure").isOn()
+	someInhibited := forService || slices.Contains(inhibited, true)
+	allInhibited := forService || !slices.Contains(inhibited, false)
+	if someInhibited {
 		svc.text(s.Place, "on_failure", "quiesce")
-		if !allInhibited && slices.Contains(inhibited, false) {
+		if !allInhibited {
 			t.notes.differs(s.Place, "inhibit_on_failure", "applies to all real servers of a service")
 		}
 	}
@@ -371,7 +381,7 @@ func (t *translator) sharedProgram(reals []*statement, name string) *statement {
 	for _, r := range reals {
 		line := r.get(name)
 		switch {
-		case line == nil:
+		case line == nil: // this server names no program
 		case first == nil:
 			first = line
 		case !slices.Equal(line.args, first.args):
@@ -430,8 +440,8 @@ func (t *translator) nameServices() {
 			fallback = "service"
 		}
 		names[i] = cmp.Or(validName(svc.label), portNames[svc.port], fallback)
-		first := t.services[slices.Index(names, names[i])]
-		if !slices.Equal(first.addresses, svc.addresses) {
+		firstWithName := slices.Index(names, names[i])
+		if !slices.Equal(t.services[firstWithName].addresses, svc.addresses) {
 			ambiguous[names[i]] = true
 		}
 	}
@@ -509,7 +519,10 @@ const maxAdvertised = 64
 
 // keyForNext returns the key that takes a further address of a new virtual router.
 func (r *router) keyForNext(a netip.Addr) string {
-	sameFamily := func(text string) bool { return strings.Contains(text, ":") == a.Is6() }
+	sameFamily := func(text string) bool {
+		isIPv6 := strings.Contains(text, ":")
+		return isIPv6 == a.Is6()
+	}
 	family := slicesx.Filter(r.list("addresses"), sameFamily)
 	if len(family) < maxAdvertised {
 		return "addresses"

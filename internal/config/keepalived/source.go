@@ -153,9 +153,11 @@ func (r *reader) expand(at Place, text string, depth int) error {
 		return nil
 	}
 
-	if !strings.HasPrefix(text, "@") && !definition().MatchString(text) {
+	expandedLater := strings.HasPrefix(text, "@") || definition().MatchString(text)
+	if !expandedLater {
 		var err error
-		if text, err = r.withoutEnvironment(at, text); err != nil {
+		text, err = r.withoutEnvironment(at, text)
+		if err != nil {
 			return err
 		}
 	}
@@ -164,22 +166,11 @@ func (r *reader) expand(at Place, text string, depth int) error {
 		return r.include(at, strings.Trim(m[1], `"'`))
 	}
 	if rest, ok := strings.CutPrefix(text, "@"); ok {
-		rest = strings.ReplaceAll(rest, "\t", " ")
-		name, guarded, _ := strings.Cut(rest, " ")
-		name, negated := strings.CutPrefix(name, "^")
-		r.conditions[name] = true
-		forThisNode := name == r.node
-		if negated {
-			forThisNode = !forThisNode
-		}
-		if !forThisNode {
-			return nil
-		}
-		return r.expand(at, strings.TrimSpace(guarded), depth)
+		return r.expandConditional(at, rest, depth)
 	}
 	if m := definition().FindStringSubmatch(text); m != nil {
 		name := m[1]
-		value := text[len(m[0]):]
+		value := strings.TrimPrefix(text, m[0])
 		r.variables[name] = strings.TrimSpace(value)
 		return nil
 	}
@@ -199,11 +190,27 @@ func (r *reader) expand(at Place, text string, depth int) error {
 	return r.countBraces(at, text)
 }
 
+// expandConditional expands a line that began with @NAME or @^NAME, if it is for this node. The text lacks the @.
+func (r *reader) expandConditional(at Place, text string, depth int) error {
+	text = strings.ReplaceAll(text, "\t", " ")
+	name, guarded, _ := strings.Cut(text, " ")
+	name, negated := strings.CutPrefix(name, "^")
+	r.conditions[name] = true
+	forThisNode := name == r.node
+	if negated {
+		forThisNode = !forThisNode
+	}
+	if !forThisNode {
+		return nil
+	}
+	return r.expand(at, strings.TrimSpace(guarded), depth)
+}
+
 // countBraces returns an error if a line opens more than maxDepth blocks. No keyword of keepalived is nested that deep.
 func (r *reader) countBraces(at Place, text string) error {
 	for _, t := range split(text) {
 		switch {
-		case !t.brace:
+		case !t.brace: // an ordinary word
 		case t.text == "}":
 			r.openBraces = max(r.openBraces-1, 0)
 		case r.openBraces == maxDepth:
@@ -227,7 +234,8 @@ func (r *reader) withoutEnvironment(at Place, text string) (string, error) {
 				"%v: %s: %s: write the value into a copy of the file, and import that", at, shorten(use), unknown)
 		}
 		for _, m := range environment().FindAllStringSubmatch(text, -1) {
-			r.notes.todo(at, m[0], "%s: replace <%s> in the result by the value", unknown, shorten(m[1]))
+			use, name := m[0], m[1]
+			r.notes.todo(at, use, "%s: replace <%s> in the result by the value", unknown, shorten(name))
 		}
 	}
 	return environment().ReplaceAllString(text, "<$1>"), nil
@@ -239,8 +247,9 @@ func (r *reader) substitute(text string) string {
 		name := strings.Trim(use, "${} \t\n")
 		value, ok := r.variables[name]
 		if !ok {
+			dir := path.Dir(r.currentFile())
 			builtIn := map[string]string{
-				"_PWD":      "/" + fsPath(path.Dir(r.currentFile())),
+				"_PWD":      "/" + fsPath(dir),
 				"_INSTANCE": r.node,
 				"_HASH":     "#",
 				"_BANG":     "!",
@@ -269,10 +278,11 @@ func (r *reader) currentFile() string { return r.fileStack[len(r.fileStack)-1] }
 
 // include reads the files that match a pattern.
 func (r *reader) include(at Place, pattern string) error {
+	mainFile := r.fileStack[0]
 	from := r.currentFile()
 	located := path.Join(path.Dir(from), pattern)
 	if path.IsAbs(pattern) {
-		located = locate(r.fileStack[0], pattern)
+		located = locate(mainFile, pattern)
 	}
 
 	var names []string
@@ -288,8 +298,8 @@ func (r *reader) include(at Place, pattern string) error {
 		dir := path.Dir(located)
 		info, err := fs.Stat(r.files, fsPath(dir))
 		dirExists := err == nil && info.IsDir()
-		dirWasCopied := dirExists && dir != path.Dir(r.fileStack[0])
-		if isOriginal(r.fileStack[0]) || dirWasCopied {
+		dirWasCopied := dirExists && dir != path.Dir(mainFile)
+		if isOriginal(mainFile) || dirWasCopied {
 			r.notes.todo(at, pattern, "keepalived ignores this include, because there is no such file")
 			return nil
 		}
@@ -300,7 +310,8 @@ func (r *reader) include(at Place, pattern string) error {
 	}
 
 	slices.Sort(names)
-	fromDir := path.Dir("/"+fsPath(from)) + "/"
+	absoluteFrom := "/" + fsPath(from)
+	fromDir := path.Dir(absoluteFrom) + "/"
 	for _, name := range names {
 		name = "/" + name
 		shown := name
@@ -340,7 +351,8 @@ func alternatives(pattern string) []string {
 		if len(all) > maxAlternatives {
 			break
 		}
-		all = append(all, alternatives(pattern[:begin]+choice+rest)...)
+		withChoice := pattern[:begin] + choice + rest
+		all = append(all, alternatives(withChoice)...)
 	}
 	return all
 }
@@ -364,14 +376,14 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 			format = "%x"
 		}
 		names = []string{m[2]}
-		rest = text[len(m[0]):]
+		rest = strings.TrimPrefix(text, m[0])
 		for _, n := range progression(bounds) {
 			values = append(values, []string{fmt.Sprintf(format, n)})
 		}
 	} else if m := choices().FindStringSubmatch(text); m != nil {
 		names = fieldsOf(m[1])
 		values = listOf(m[2])
-		rest = text[len(m[0]):]
+		rest = strings.TrimPrefix(text, m[0])
 	}
 	if len(values) == 0 {
 		r.notes.todo(at, text, "has no values, so keepalived ignores the line")
@@ -442,8 +454,12 @@ func progression(s string) (all []int64) {
 	if !hasStep && last < first {
 		step = -1
 	}
+	if step == 0 {
+		return nil
+	}
 	const maxSteps = 1 << 17
-	if step == 0 || (last-first)/step > maxSteps {
+	steps := (last - first) / step
+	if steps > maxSteps {
 		return nil
 	}
 

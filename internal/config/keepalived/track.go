@@ -76,7 +76,8 @@ func (t *translator) trackers(s *statement, ownInterface string) []*tracker {
 	for _, kind := range []string{"interface", "script", "process", "file"} {
 		for _, use := range s.entries("track_" + kind) {
 			tr := t.tracker(s, kind, use, ownInterface)
-			if tr != nil && findTracker(all, tr.id) == nil {
+			isNew := tr != nil && findTracker(all, tr.id) == nil
+			if isNew {
 				all = append(all, tr)
 			}
 		}
@@ -109,8 +110,8 @@ func (t *translator) tracker(s *statement, kind string, use *statement, ownInter
 	for i := 0; i < len(use.args); i++ {
 		switch use.args[i] {
 		case "weight":
-			i++
-		case "reverse", "noreverse":
+			i++ // skip its value
+		case "reverse", "noreverse": // these have no value
 		default:
 			t.notes.todo(use.Place, use.text(), "keepalived ignores the line, because it reads only one name per line")
 			return nil
@@ -137,7 +138,8 @@ func (t *translator) tracker(s *statement, kind string, use *statement, ownInter
 	// keepalived ignores further definitions with the same name.
 	candidates := t.root.named(definitions[kind]...)
 	d := firstOf(candidates, func(d *statement) bool { return d.arg(0) == use.name })
-	if d == nil || d.order > s.order {
+	definedBefore := d != nil && d.order <= s.order
+	if !definedBefore {
 		t.notes.todo(use.Place, use.name, "keepalived ignores it, because no such %s is defined before it", kind)
 		return nil
 	}
@@ -166,10 +168,12 @@ func (t *translator) groupTracks(s *statement, ifname string) bool {
 		return false
 	}
 	return slices.ContainsFunc(t.root.named("vrrp_instance"), func(other *statement) bool {
-		if other == s || t.groupOf[other.arg(0)] != g {
+		sameGroup := t.groupOf[other.arg(0)] == g
+		if other == s || !sameGroup {
 			return false
 		}
-		return other.get("interface").arg(0) == ifname && other.get("dont_track_primary") == nil
+		hasInterface := other.get("interface").arg(0) == ifname
+		return hasInterface && other.get("dont_track_primary") == nil
 	})
 }
 
@@ -208,7 +212,7 @@ func (t *translator) withWeight(s *statement, kind string, tr *tracker, use, def
 				"so the node still serves if no better one can. With keepalived, no node would have the addresses")
 	}
 	switch {
-	case weight == 0:
+	case weight == 0: // nothing to set
 	case t.stopsKeepalived(definition.get("script")): // the node stops serving, whatever the weight is
 	case t.unweighted(s) && kind != "process":
 		t.notes.todo(at.Place, at.text(), noWeight)
@@ -263,9 +267,10 @@ func (t *translator) script(d *statement, tr *tracker) bool {
 func (t *translator) process(d *statement, tr *tracker) {
 	words := d.get("process").command()
 	// checks converts a delay to a number of checks, one per second.
-	checks := func(delay *statement) int {
+	checks := func(line *statement) int {
 		const maxChecks = 100
-		seconds := int(t.seconds(delay, 0) / time.Second)
+		delay := t.seconds(line, 0)
+		seconds := int(delay / time.Second)
 		return min(1+seconds, maxChecks)
 	}
 	tr.every = time.Second
@@ -299,7 +304,8 @@ func (t *translator) file(s, d, use *statement, tr *tracker) *tracker {
 	name := d.get("file").arg(0)
 	at, weight, reverse := t.weight(use, d, 1)
 	if t.unweighted(s) && weight != 0 {
-		if at != use {
+		weightInList := at == use
+		if !weightInList {
 			t.notes.todo(use.Place, use.text(), noWeight)
 			return nil
 		}
@@ -372,7 +378,8 @@ func perNodeScript(nodes []string, commands [][]string) []string {
 	var cases strings.Builder
 	for i, name := range nodes {
 		if commands[i] != nil {
-			command := strings.Join(slicesx.Map(commands[i], shellWord), " ")
+			quoted := slicesx.Map(commands[i], shellWord)
+			command := strings.Join(quoted, " ")
 			fmt.Fprintf(&cases, ` %s|%[1]s.*) exec %s "$@";;`, name, command)
 		}
 	}

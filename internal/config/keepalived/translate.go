@@ -63,14 +63,17 @@ func (t *translator) globals(instances []*statement) {
 		keys := map[string]string{"tcp": "tcp", "tcpfin": "tcp_fin", "udp": "udp"}
 		for i := 0; i+1 < len(s.args); i += 2 {
 			if key := keys[s.args[i]]; key != "" {
-				t.timeouts.duration(s.Place, key, t.secondsAt(s, i+1, 0))
+				timeout := t.secondsAt(s, i+1, 0)
+				t.timeouts.duration(s.Place, key, timeout)
 			}
 		}
 	}
 	standardGroups := map[string]string{"vrrp_mcast_group4": "224.0.0.18", "vrrp_mcast_group6": "ff02::12"}
 	for key, standard := range standardGroups {
 		for _, s := range t.global.all(key) {
-			if a, ok := parsePrefix(s.arg(0)); !ok || a.Addr().String() != standard {
+			group, ok := parsePrefix(s.arg(0))
+			isStandard := ok && group.Addr().String() == standard
+			if !isStandard {
 				t.notes.todo(s.Place, s.name, noGroup)
 			}
 		}
@@ -84,7 +87,8 @@ func (t *translator) connectionSync(instances []*statement) {
 	s := t.global.get("lvs_sync_daemon")
 	instance := ""
 	for _, i := range instances {
-		if d := i.get("lvs_sync_daemon_interface"); s == nil && d != nil {
+		d := i.get("lvs_sync_daemon_interface")
+		if s == nil && d != nil {
 			s = d
 			instance = i.arg(0)
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // router is a vrrp_instance as a [[vrrp]] table.
@@ -44,7 +46,8 @@ func (t *translator) instance(s *statement) {
 	case iface == nil && s.get("unicast_peer") == nil:
 		t.notes.todo(s.Place, s.text(), "has no interface, so keepalived ignores it")
 	default:
-		t.routers = append(t.routers, t.router(s, iface, int(n)))
+		r := t.router(s, iface, int(n))
+		t.routers = append(t.routers, r)
 		return
 	}
 	s.markAllUsed()
@@ -73,7 +76,8 @@ func (t *translator) router(s, iface *statement, id int) *router {
 
 	addresses, excluded := t.addresses(s, r)
 	r.advertises = len(addresses) > 0
-	r.isIPv6 = strings.Contains(s.get("unicast_src_ip").arg(0), ":")
+	source := s.get("unicast_src_ip").arg(0)
+	r.isIPv6 = strings.Contains(source, ":")
 	if r.advertises {
 		r.isIPv6 = r.addresses[0].Addr().Is6()
 	}
@@ -128,7 +132,9 @@ func (t *translator) strict(instance *statement) bool {
 func (t *translator) version(s *statement, r *router) {
 	r.version = 2
 	at := s.Place
-	for _, v := range []*statement{t.global.get("vrrp_version"), s.get("version")} {
+	global := t.global.get("vrrp_version")
+	own := s.get("version")
+	for _, v := range []*statement{global, own} {
 		if v != nil {
 			r.version = t.number(v, between(2, 3), 2)
 			at = v.Place
@@ -266,7 +272,7 @@ func (t *translator) election(s *statement, r *router) {
 		}
 	}
 	switch {
-	case master:
+	case master: // keepalived ignores both keywords
 	case noPreempt != nil:
 		r.set(noPreempt.Place, "preempt", "false")
 	case delay != nil && !r.strict:
@@ -323,7 +329,7 @@ func (t *translator) peers(s *statement, r *router) {
 func (t *translator) vmac(s *statement, r *router) {
 	v := s.get("use_vmac")
 	switch {
-	case v == nil:
+	case v == nil: // nothing to translate
 	case r.item("peers") != nil:
 		t.notes.differs(v.Place, v.name,
 			"the addresses use the MAC address of the interface, because vmac cannot be combined with peers")
@@ -332,8 +338,8 @@ func (t *translator) vmac(s *statement, r *router) {
 		t.notes.todo(v.Place, v.name,
 			"haldir chooses the name of the virtual interface: change firewall rules that use the old name. "+
 				"haldir status --all shows the new one")
-		if i := slices.IndexFunc(v.args, isMAC); i >= 0 {
-			t.notes.todo(v.Place, v.args[i],
+		if mac, found := slicesx.Find(v.args, isMAC); found {
+			t.notes.todo(v.Place, mac,
 				"haldir uses the MAC address of the standard instead (docs/vrrp.md): "+
 					"remove this one from keepalived on all nodes before you switch")
 		}
@@ -345,10 +351,12 @@ func isMAC(argument string) bool { return strings.Contains(argument, ":") }
 
 // garp translates the schedule of announcements.
 func (t *translator) garp(s *statement, r *router) {
-	pick := func(key string) *statement { return cmp.Or(s.get(key), t.global.get("vrrp_"+key)) }
-	repeat := pick("garp_master_repeat")
-	delay := pick("garp_master_delay")
-	refresh := pick("garp_master_refresh")
+	ownOrGlobal := func(key string) *statement {
+		return cmp.Or(s.get(key), t.global.get("vrrp_"+key))
+	}
+	repeat := ownOrGlobal("garp_master_repeat")
+	delay := ownOrGlobal("garp_master_delay")
+	refresh := ownOrGlobal("garp_master_refresh")
 	interval := t.global.get("vrrp_garp_interval")
 
 	const (
@@ -379,7 +387,8 @@ func (t *translator) garp(s *statement, r *router) {
 	}
 	burstLength := time.Duration(burst-1) * spacing
 	if again > 0 && burstLength >= again { // the first burst must end before the second
-		spacing = (again / time.Duration(burst)).Truncate(time.Millisecond)
+		perFrame := again / time.Duration(burst)
+		spacing = perFrame.Truncate(time.Millisecond)
 	}
 
 	if burst != defaultBurst {
@@ -452,7 +461,7 @@ func (r *router) addHooks(table *block, ns *notes) {
 		case existing == nil:
 			hooks.items = append(hooks.items, it)
 		case existing.value() != it.value():
-			ns.todo(it.Place, it.key+" = "+it.value(),
+			ns.todo(it.Place, it.assignment(),
 				"was left out, because the only member of the group has its own program, "+
 					"and haldir runs one for each state")
 		}

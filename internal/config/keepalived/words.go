@@ -36,7 +36,7 @@ func uncomment(line string) string {
 		isCommentMark := c == '#' || c == '!'
 		switch {
 		case c == '\\':
-			i++
+			i++ // skip the escaped character
 		case c == '"':
 			quoted = !quoted
 		case isCommentMark && !quoted:
@@ -109,7 +109,8 @@ func unescape(s string) (string, int) {
 			digits, base = m[2], 16
 		}
 		if n, err := strconv.ParseUint(digits, base, 8); err == nil {
-			return string(rune(n)), len(m[0])
+			character := string(rune(n))
+			return character, len(m[0])
 		}
 	}
 	return s[:1], 1
