@@ -12,14 +12,15 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Check simulates the elections of all nodes. The result errs lists the known faults of the configuration, and an
-// error for each election that ends with no master or with two. If the outcome of such an election depends on the files
-// of other nodes, the error goes into the result unsure instead. The function routers is the same as in Elections.
+// Check simulates the elections of all nodes. In errs it returns the known faults of the configuration, and an error
+// for each election that ends with no master or with two. If that outcome depends on the files of other nodes, Check
+// returns the error in unsure instead. The function routers is the same as in Elections.
 func Check(
 	cfg *config.Config, routers func(*config.Config) []vrrp.RouterConfig,
 ) (outcomes []Outcome, errs, unsure config.Diagnostics) {
 	var own []netip.Addr
-	if addresses, err := load.HostAddresses(); err == nil && cfg.Directs() {
+	addresses, err := load.HostAddresses()
+	if err == nil && cfg.Directs() {
 		own = slicesx.Map(addresses, func(a load.HostAddress) netip.Addr { return a.Prefix.Addr() })
 	}
 	errs = slices.Clone(cfg.Faults)
@@ -57,5 +58,6 @@ func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.R
 
 // RoundUp rounds up to milliseconds, so that the result is never shorter than the timers.
 func RoundUp(d time.Duration) time.Duration {
-	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+	const justUnderMillisecond = time.Millisecond - 1
+	return (d + justUnderMillisecond).Truncate(time.Millisecond)
 }

@@ -22,6 +22,7 @@ func TestReloadAllowsExistingElectionFault(t *testing.T) {
 	}
 	fault := "peers = [\"198.51.100.1\"]\n"
 	other := block("inside", 52, "priority = { lvs1 = 150, lvs2 = 100 }")
+	otherInCapitals := strings.Replace(other, "lvs2", "LVS2", 1)
 	tests := []struct {
 		name         string
 		before, next string
@@ -30,7 +31,7 @@ func TestReloadAllowsExistingElectionFault(t *testing.T) {
 		{"a new fault", router, router + fault, true},
 		{"the same fault", router + fault, router + fault + "preempt = false\n", false},
 		{"a second fault", router + fault, router + fault + other + fault, true},
-		{"a node in another case", router, router + strings.Replace(other, "lvs2", "LVS2", 1), true},
+		{"a node in another case", router, router + otherInCapitals, true},
 		{"a fault less", router + fault, router, false},
 	}
 	for _, test := range tests {

@@ -75,7 +75,7 @@ func Elections(
 			o := Outcome{VRRP: v.Name, Interval: v.Interval, Preempt: v.Preempt, Nodes: nodes[v.Name]}
 			o.Winner, o.FirstStays = p.winner(v)
 			slices.SortStableFunc(o.Nodes, func(a, b Node) int {
-				return cmp.Compare(b.Priority, a.Priority)
+				return cmp.Compare(b.Priority, a.Priority) // the highest first
 			})
 			outcomes = append(outcomes, o)
 		}
@@ -201,7 +201,7 @@ func (n *node) has(block string) bool {
 // masterOf returns the first router of a block that is master, or nil.
 func (n *node) masterOf(block string) *router {
 	for _, r := range n.routers {
-		if config.Block(r.cfg.Name) == block && r.master() {
+		if config.Block(r.cfg.Name) == block && r.isMaster() {
 			return r
 		}
 	}
@@ -250,7 +250,8 @@ func (p *plan) winner(v config.VRRP) (name string, firstStays bool) {
 		late := p.build()
 		p.elect(late, late.nodes[i])
 		p.elect(late, late.nodes...)
-		if slices.Equal(late.masters(v.Name), []int{i}) {
+		isOnlyMaster := slices.Equal(late.masters(v.Name), []int{i})
+		if isOnlyMaster {
 			firstStays = true
 		}
 	}
@@ -318,7 +319,7 @@ func (p *plan) withMaster(i int) *segment {
 		for _, r := range n.routers {
 			if j != i {
 				r.cfg.Preempt = false
-				r.cfg.Priority = min(r.cfg.Priority, vrrp.OwnerPriority-1)
+				r.cfg.Priority = min(r.cfg.Priority, vrrp.OwnerPriority-1) // an owner always preempts
 			}
 		}
 	}
@@ -369,7 +370,8 @@ func (p *plan) trackerProblems() []Problem {
 		if len(s.nodes) < 2 || len(masters) != 1 {
 			break
 		}
-		p.failTracker(s, s.nodes[masters[0]], tracker)
+		master := s.nodes[masters[0]]
+		p.failTracker(s, master, tracker)
 		if len(s.masters(v.Name)) != 1 {
 			return []Problem{{
 				VRRP:    v.Name,

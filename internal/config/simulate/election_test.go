@@ -15,9 +15,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
 
-// play runs the elections of a configuration, on lvs1 if own is given, and otherwise on a
+// runElections runs the elections of a configuration, on lvs1 if own is given, and otherwise on a
 // host that is not a director.
-func play(t testing.TB, text string, own ...netip.Addr) ([]simulate.Outcome, []simulate.Problem) {
+func runElections(t testing.TB, text string, own ...netip.Addr) ([]simulate.Outcome, []simulate.Problem) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "haldir.toml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -36,8 +36,8 @@ func block(name string, id int, keys ...string) string {
 		name, id, id, strings.Join(keys, "\n"))
 }
 
-// line returns an outcome as one line of text.
-func line(o simulate.Outcome) string {
+// formatOutcome returns an outcome as one line of text.
+func formatOutcome(o simulate.Outcome) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: winner %q, first stays %v", o.VRRP, o.Winner, o.FirstStays)
 	for _, n := range o.Nodes {
@@ -121,14 +121,14 @@ func TestElections(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			outcomes, problems := play(t, block("edge", 51, test.keys...))
+			outcomes, problems := runElections(t, block("edge", 51, test.keys...))
 			if len(problems) > 0 {
 				t.Errorf("problems: %+v", problems)
 			}
 			if len(outcomes) != 1 {
 				t.Fatalf("outcomes %+v, want one", outcomes)
 			}
-			if got := line(outcomes[0]); got != test.want {
+			if got := formatOutcome(outcomes[0]); got != test.want {
 				t.Errorf("got  %s\nwant %s", got, test.want)
 			}
 		})
@@ -143,7 +143,7 @@ func TestElectionsThatGoWrong(t *testing.T) {
 		name   string
 		keys   []string
 		own    netip.Addr
-		want   string // empty: nothing is wrong
+		want   string // empty if nothing is wrong
 		unsure bool
 	}{
 		{
@@ -195,7 +195,7 @@ func TestElectionsThatGoWrong(t *testing.T) {
 			if test.own.IsValid() {
 				own = append(own, test.own)
 			}
-			_, problems := play(t, block("edge", 51, test.keys...), own...)
+			_, problems := runElections(t, block("edge", 51, test.keys...), own...)
 			if test.want == "" {
 				if len(problems) > 0 {
 					t.Errorf("%+v, want no problem", problems)
@@ -216,14 +216,18 @@ func TestElectionsThatGoWrong(t *testing.T) {
 // tracker.
 func TestGroupsMoveTogether(t *testing.T) {
 	edge := block("edge", 51, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`)
-	text := block("inside", 52, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`) +
-		block("other", 53, `priority = { lvs1 = 100, lvs2 = 150 }`) +
-		strings.Replace(edge, `"192.0.2.51/24"`, `"192.0.2.51/24", "2001:db8::51/64"`, 1) +
-		"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\ntrack = [{ interface = \"eth1\" }]\n"
-	outcomes, problems := play(t, text)
+	dualStackEdge := strings.Replace(edge, `"192.0.2.51/24"`, `"192.0.2.51/24", "2001:db8::51/64"`, 1)
+	inside := block("inside", 52, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`)
+	other := block("other", 53, `priority = { lvs1 = 100, lvs2 = 150 }`)
+	const group = `[[sync_group]]
+name = "both"
+members = ["edge", "inside"]
+track = [{ interface = "eth1" }]
+`
+	outcomes, problems := runElections(t, inside+other+dualStackEdge+group)
 	var got []string
 	for _, o := range outcomes {
-		got = append(got, line(o))
+		got = append(got, formatOutcome(o))
 	}
 	want := []string{
 		`inside: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 360.9375ms, planned 60.9375ms; lvs2 100 to "lvs1" after 341.40625ms, planned 41.40625ms`,
@@ -265,12 +269,14 @@ func TestShippedExamplesElectOneMaster(t *testing.T) {
 func BenchmarkElections(b *testing.B) {
 	var text strings.Builder
 	for i := range 60 {
-		text.WriteString(block(fmt.Sprintf("r%d", i), i+1,
+		name := fmt.Sprintf("r%d", i)
+		router := block(name, i+1,
 			`priority = { lvs1 = 150, lvs2 = 100 }`,
-			`track = [{ interface = "eth1", weight = -60 }, { interface = "eth2" }]`))
+			`track = [{ interface = "eth1", weight = -60 }, { interface = "eth2" }]`)
+		text.WriteString(router)
 	}
 	for b.Loop() {
-		if _, problems := play(b, text.String()); len(problems) > 0 {
+		if _, problems := runElections(b, text.String()); len(problems) > 0 {
 			b.Fatal(problems)
 		}
 	}
@@ -284,10 +290,11 @@ func BenchmarkTrackers(b *testing.B) {
 			weight := -1 - i%254 // each weight from -1 to -254 in turn
 			trackers = append(trackers, fmt.Sprintf(`{ file = "/run/%d", weight = %d }`, i, weight))
 		}
-		text := block("edge", 1, `priority = { lvs1 = 150, lvs2 = 100 }`, "track = ["+strings.Join(trackers, ",\n")+"]")
+		track := "track = [" + strings.Join(trackers, ",\n") + "]"
+		text := block("edge", 1, `priority = { lvs1 = 150, lvs2 = 100 }`, track)
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			for b.Loop() {
-				play(b, text)
+				runElections(b, text)
 			}
 		})
 	}

@@ -26,9 +26,9 @@ type host struct {
 	own  map[string]netip.Addr // by interface
 }
 
-var hosts = []host{machine("lvs1", 1), machine("lvs2", 2)}
+var hosts = []host{newHost("lvs1", 1), newHost("lvs2", 2)}
 
-func machine(name string, last byte) host {
+func newHost(name string, last byte) host {
 	return host{name, map[string]netip.Addr{
 		"eth0": netip.AddrFrom4([4]byte{192, 0, 2, last}),
 		"eth1": netip.AddrFrom4([4]byte{198, 51, 100, last}),
@@ -108,7 +108,7 @@ func firstFailure(text string) string {
 		nodes = append(nodes, h.node(text))
 	}
 	s := newSegment(nodes...)
-	look := func(when string) string {
+	settleAndCheck := func(when string) string {
 		s.run(20 * time.Second)
 		for _, name := range routerNames(text) {
 			if masters := s.masters(name); len(masters) != 1 {
@@ -120,16 +120,16 @@ func firstFailure(text string) string {
 	for _, n := range nodes {
 		s.start(n)
 	}
-	if wrong := look("all alive"); wrong != "" {
+	if wrong := settleAndCheck("all alive"); wrong != "" {
 		return wrong
 	}
 	for _, n := range nodes {
 		s.kill(n)
-		if wrong := look("without " + n.name); wrong != "" {
+		if wrong := settleAndCheck("without " + n.name); wrong != "" {
 			return wrong
 		}
 		s.start(n)
-		if wrong := look("again with " + n.name); wrong != "" {
+		if wrong := settleAndCheck("again with " + n.name); wrong != "" {
 			return wrong
 		}
 	}
@@ -161,7 +161,9 @@ func (h host) check(text string) (refused bool, said []string) {
 	}
 	_, problems := Elections(cfg, own, desired.Routers)
 	for _, p := range problems {
-		refused = refused || !p.Unsure
+		if !p.Unsure {
+			refused = true
+		}
 		said = append(said, p.Message)
 	}
 	return refused, said
@@ -197,7 +199,8 @@ addresses = ["192.0.2.10%d/24"]
 		}
 		text.WriteString(pick("track", trackers...))
 	}
-	if routers == 2 && rapid.Bool().Draw(t, "group") {
+	grouped := routers == 2 && rapid.Bool().Draw(t, "group")
+	if grouped {
 		text.WriteString("[[sync_group]]\nname = \"all\"\nmembers = [\"r0\", \"r1\"]\n")
 	}
 	return text.String()
@@ -240,7 +243,8 @@ func TestNearMissesAreNotAccepted(t *testing.T) {
 		known := map[string][]string{}
 		for _, h := range hosts {
 			refused, said := h.check(text)
-			if wrong := firstFailure(text); wrong != "" || refused {
+			wrong := firstFailure(text)
+			if wrong != "" || refused {
 				t.Fatalf("a right file: %s; refused on %s: %v %q\n%s", wrong, h.name, refused, said, text)
 			}
 			known[h.name] = said

@@ -34,11 +34,15 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 	groups := map[*config.SyncGroup]*plan{}
 	for _, v := range cfg.VRRP {
 		group := cfg.GroupOf(v.Name)
-		if group == nil || groups[group] == nil {
-			groups[group] = &plan{cfg: cfg, routers: routers}
-			all = append(all, groups[group])
+		p := groups[group] // always nil for a router without a group
+		if p == nil {
+			p = &plan{cfg: cfg, routers: routers}
+			all = append(all, p)
 		}
-		groups[group].blocks = append(groups[group].blocks, v)
+		if group != nil {
+			groups[group] = p
+		}
+		p.blocks = append(p.blocks, v)
 	}
 	for _, p := range all {
 		for _, t := range cfg.Trackers(p.blocks[0]) {
@@ -58,9 +62,8 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 // same priority, findNodes assumes two unnamed nodes.
 func (p *plan) findNodes(own []netip.Addr) {
 	lacksPriority := func(name string) bool {
-		return !slices.ContainsFunc(p.blocks, func(v config.VRRP) bool {
-			return v.Priorities.For(name) != 0
-		})
+		givesPriority := func(v config.VRRP) bool { return v.Priorities.For(name) != 0 }
+		return !slices.ContainsFunc(p.blocks, givesPriority)
 	}
 	p.names = slices.DeleteFunc(p.cfg.Nodes(), lacksPriority)
 	if len(p.names) == 0 {
@@ -73,11 +76,11 @@ func (p *plan) findNodes(own []netip.Addr) {
 		sources := make([]netip.Addr, len(p.names))
 		unassigned := slices.Clone(r.Peers)
 		p.sources[r.Name] = sources
-		ownPeer := slices.IndexFunc(unassigned, func(a netip.Addr) bool {
-			return slices.Contains(own, a)
-		})
+		isOwn := func(a netip.Addr) bool { return slices.Contains(own, a) }
+		ownPeer := slices.IndexFunc(unassigned, isOwn)
 		listed := ownPeer >= 0
-		if !listed && len(unassigned) >= len(p.names) {
+		peerForEveryNode := len(unassigned) >= len(p.names)
+		if !listed && peerForEveryNode {
 			own = nil // this host is not the node that it is configured to be
 		}
 		hostIsNode := thisNode >= 0 && len(own) > 0
@@ -109,10 +112,11 @@ func (p *plan) findNodes(own []netip.Addr) {
 // inventedAddress returns an address for a node whose address is not in the file. It only matters for
 // elections with equal priorities.
 func inventedAddress(family vrrp.Family, i int) netip.Addr {
+	host := byte(i + 1)
 	if family == vrrp.IPv6 {
-		return netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 14: 0xff, 15: byte(i + 1)}) // fe80::ff01 and so on
+		return netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 14: 0xff, 15: host}) // fe80::ff01 and so on
 	}
-	return netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)})
+	return netip.AddrFrom4([4]byte{198, 51, 100, host})
 }
 
 // routersOf returns the virtual routers of a node as it reads the configuration, with every
@@ -189,7 +193,8 @@ func (p *plan) build() *segment {
 	for i, name := range p.names {
 		nodes[i] = &node{name: name}
 		for _, cfg := range p.configs[i] {
-			nodes[i].routers = append(nodes[i].routers, &router{cfg: cfg, source: p.sources[cfg.Name][i]})
+			source := p.sources[cfg.Name][i]
+			nodes[i].routers = append(nodes[i].routers, &router{cfg: cfg, source: source})
 		}
 	}
 	return newSegment(nodes...)

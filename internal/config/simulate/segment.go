@@ -50,7 +50,7 @@ type router struct {
 	lastAdvertAt time.Time     // when it sent its last advert
 }
 
-func (r *router) master() bool {
+func (r *router) isMaster() bool {
 	if r.machine == nil {
 		return false
 	}
@@ -69,7 +69,9 @@ func (s *segment) start(n *node) {
 		r.machine = vrrp.NewMachine(r.cfg, r.source, s.now)
 		if name := r.cfg.Group; name != "" {
 			members[name] = append(members[name], r.machine)
-			ineligible[name] = ineligible[name] || r.cfg.Ineligible != ""
+			if r.cfg.Ineligible != "" {
+				ineligible[name] = true
+			}
 		}
 	}
 	n.groups = map[string]*vrrp.SyncGroup{}
@@ -132,7 +134,9 @@ func (s *segment) nextDeadline(limit time.Time) time.Time {
 func (s *segment) fireTimers() {
 	for _, n := range s.nodes {
 		for _, r := range n.routers {
-			if at, ok := r.deadline(); ok && !at.After(s.now) {
+			at, ok := r.deadline()
+			due := ok && !at.After(s.now)
+			if due {
 				s.drive(n, r, func() []vrrp.Action { return r.machine.Advance(s.now) })
 			}
 		}
@@ -155,7 +159,8 @@ func (s *segment) step(n *node, r *router, ev vrrp.Event) {
 // drive performs the actions of one call of a router's machine, and makes the other members of its group follow.
 func (s *segment) drive(n *node, r *router, call func() []vrrp.Action) {
 	from, _, _ := r.machine.State()
-	s.perform(n, r, call())
+	actions := call()
+	s.perform(n, r, actions)
 	if group := n.groups[r.cfg.Group]; group != nil {
 		for _, move := range group.Moves(r.machine, from) {
 			i := slices.IndexFunc(n.routers, func(other *router) bool {
@@ -189,11 +194,11 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 // deliver delivers the adverts that were sent, and those sent in response.
 func (s *segment) deliver() {
 	for len(s.inFlight) > 0 {
-		f := s.inFlight[0]
+		a := s.inFlight[0]
 		s.inFlight = s.inFlight[1:]
 		for _, n := range s.nodes {
-			if n != f.from && n.running {
-				s.receive(n, &f)
+			if n != a.from && n.running {
+				s.receive(n, &a)
 			}
 		}
 	}
@@ -201,22 +206,23 @@ func (s *segment) deliver() {
 }
 
 // isFor reports whether the advert reaches a router, and belongs to its virtual router.
-func (f *sentAdvert) isFor(r *router) bool {
-	if r.cfg.VRID != f.Payload[vridOffset] || r.cfg.Interface != f.ifname {
+func (a *sentAdvert) isFor(r *router) bool {
+	if r.cfg.VRID != a.Payload[vridOffset] || r.cfg.Interface != a.ifname {
 		return false
 	}
-	addressed := f.multicast || f.Destination == r.source
-	return addressed && r.cfg.Family() == vrrp.FamilyOf(f.Source)
+	addressed := a.multicast || a.Destination == r.source
+	return addressed && r.cfg.Family() == vrrp.FamilyOf(a.Source)
 }
 
-func (s *segment) receive(n *node, f *sentAdvert) {
+func (s *segment) receive(n *node, a *sentAdvert) {
 	for _, r := range n.routers {
-		if !f.isFor(r) {
+		if !a.isFor(r) {
 			continue
 		}
 		var p vrrp.Packet
-		if p.ParseFor(&r.cfg, &f.Datagram) == vrrp.Accepted {
-			s.step(n, r, vrrp.Event{Kind: vrrp.EventPacket, From: f.Source, Packet: &p})
+		verdict := p.ParseFor(&r.cfg, &a.Datagram)
+		if verdict == vrrp.Accepted {
+			s.step(n, r, vrrp.Event{Kind: vrrp.EventPacket, From: a.Source, Packet: &p})
 		}
 	}
 }
