@@ -117,12 +117,14 @@ func explain(text string, at int, message string, schema Schema) *Error {
 	start := strings.LastIndexByte(text[:at], '\n') + 1
 	line, _, _ := strings.Cut(text[start:], "\n")
 	line = strings.TrimRight(line, " \t\r")
+	end := start + len(line)
 	key, valueAt, hasKey := cutKey(line)
+	valueStart := start + valueAt
 
 	commaMissing := strings.Contains(message, "after array value") || strings.Contains(message, "after inline table")
 	mayBeOpen := commaMissing || strings.Contains(message, "inline table") || strings.Contains(message, "incomplete")
 	// If the parser has read past the equals sign of this line, no earlier list is open.
-	pastEquals := hasKey && at >= start+valueAt
+	pastEquals := hasKey && at >= valueStart
 	if mayBeOpen && !pastEquals {
 		if open := unclosedList(text, start, schema); open != nil {
 			return open
@@ -131,8 +133,10 @@ func explain(text string, at int, message string, schema Schema) *Error {
 
 	err := &Error{Start: at}
 	body := strings.TrimLeft(line, " \t")
-	indent := len(line) - len(body)
+	bodyStart := end - len(body)
 	isHeader := strings.HasPrefix(body, "[")
+	continuesList := strings.IndexAny(body, `"',`) == 0
+	invisibleAt := invisibleBeforeValue(line)
 	switch {
 	case strings.HasPrefix(body, "```"):
 		err.Cause = Cause{Message: "this is Markdown, not TOML", Legal: "the text without its fences"}
@@ -143,8 +147,8 @@ func explain(text string, at int, message string, schema Schema) *Error {
 		}
 	case otherComment().MatchString(line):
 		err.Cause = Cause{Message: "not a key, and not a comment", Legal: "a comment begins with #"}
-	case !hasKey && !isHeader && invisibleBeforeValue(line) >= 0:
-		err.Start = start + invisibleBeforeValue(line)
+	case !hasKey && !isHeader && invisibleAt >= 0:
+		err.Start = start + invisibleAt
 		err.Cause = Cause{Message: "there is " + FirstInvisible(line) + invisibleHere, Legal: invisibleLegal}
 	case hasKey && strings.HasPrefix(line[valueAt:], "="):
 		err.Key = key
@@ -153,24 +157,25 @@ func explain(text string, at int, message string, schema Schema) *Error {
 		err.Cause = Cause{Message: "the value is missing", Legal: "key = value"}
 	case hasKey:
 		err.Key = key
-		err.explainValue(text, start+valueAt, start+len(line), key, schema)
+		err.explainValue(text, valueStart, end, key, schema)
 	case isHeader:
-		err.explainHeader(start+indent, body)
-	case missingEquals().MatchString(line) && !strings.ContainsAny(body[:1], `"',`):
+		err.explainHeader(bodyStart, body)
+	case missingEquals().MatchString(line) && !continuesList:
 		match := missingEquals().FindStringSubmatch(line)
 		name := match[1]
 		written := match[2]
-		err.Start = start + indent
+		err.Start = bodyStart
 		err.Cause = Cause{Message: "the equals sign is missing between a key and its value", Legal: "key = value"}
 		value, _ := mend(written, schema.Wants(name))
 		if value != "" && schema.Showable(name) {
-			err.End = start + len(line)
+			err.End = end
 			err.Suggestion = name + " = " + value
 		}
 	case strings.Contains(message, "'=' after key") && keyLike().MatchString(body):
 		err.Cause = Cause{Message: "not a key with a value, and not a comment", Legal: "key = value"}
 	case body != "":
-		err.explainValue(text, start+indent, start+len(line), keyAbove(text[:start]), schema)
+		continuedKey := keyAbove(text[:start])
+		err.explainValue(text, bodyStart, end, continuedKey, schema)
 	}
 
 	if err.Message == "" && commaMissing {
@@ -198,7 +203,8 @@ func (e *Error) explainValue(text string, from, to int, key string, schema Schem
 	}
 	e.Start, e.Cause = from, cause
 	if value != "" && schema.Showable(key) {
-		e.End = from + len(withoutComment(text[from:to]))
+		written := withoutComment(text[from:to])
+		e.End = from + len(written)
 		e.Suggestion = value
 	}
 }
@@ -209,12 +215,13 @@ func (e *Error) explainHeader(from int, line string) {
 	e.Start = from
 	e.End = from + len(line)
 	e.Cause = Cause{Message: "not the header of a table", Legal: "[name] or [[name]] on its own line"}
-	name := strings.Map(func(r rune) rune {
+	keepName := func(r rune) rune {
 		if strings.ContainsRune("[] \t", r) || invisibleName(r) != "" {
 			return -1
 		}
 		return r
-	}, line)
+	}
+	name := strings.Map(keepName, line)
 	fixed := "[" + name + "]"
 	if strings.HasPrefix(line, "[[") || strings.HasSuffix(line, "]]") {
 		fixed = "[" + fixed + "]"
@@ -278,7 +285,7 @@ func withoutComment(line string) string {
 		switch {
 		case quote != 0 && r == quote:
 			quote = 0
-		case quote != 0:
+		case quote != 0: // inside a string, nothing else is special
 		case r == '"' || r == '\'':
 			quote = r
 		case r == '#':
@@ -308,7 +315,7 @@ func invisibleName(r rune) string {
 
 // Visible removes invisible characters from a text, and replaces unusual spaces with ordinary ones.
 func Visible(text string) string {
-	return strings.Map(func(r rune) rune {
+	replace := func(r rune) rune {
 		switch invisibleName(r) {
 		case "":
 			return r
@@ -316,7 +323,8 @@ func Visible(text string) string {
 			return ' '
 		}
 		return -1
-	}, text)
+	}
+	return strings.Map(replace, text)
 }
 
 // invisibleBeforeValue returns the offset of the first invisible character before the value of a line, or -1.

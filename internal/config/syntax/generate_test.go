@@ -3,6 +3,7 @@ package syntax
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -25,8 +26,10 @@ var scalars = []string{
 }
 
 // fragments are what mutate inserts.
-var fragments = append(strings.Split("[]{}=,.#\"'\\ \t\n\r_-+:0189abeExo\x00\x7f\u00a0é", ""),
-	"\xff", "[[", "]]", `"""`, "'''", "\r\n", "e999")
+var fragments = slices.Concat(
+	strings.Split("[]{}=,.#\"'\\ \t\n\r_-+:0189abeExo\x00\x7f\u00a0é", ""), // single characters
+	[]string{"\xff", "[[", "]]", `"""`, "'''", "\r\n", "e999"},
+)
 
 func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 
@@ -74,7 +77,8 @@ func (g *generator) value(depth int) string {
 	}
 	for left := g.IntN(4); left > 0; left-- {
 		text += g.gap() + element(depth+1) + g.gap()
-		if left > 1 || g.oneIn(3) {
+		isLast := left == 1
+		if !isLast || g.oneIn(3) {
 			text += ","
 		}
 	}
@@ -122,7 +126,8 @@ func (g *generator) mutate(text string) string {
 	case 1: // replace a byte
 		return before + g.pick(fragments...) + skip(1)
 	case 2: // delete one to three bytes
-		return before + skip(1+g.IntN(3))
+		count := 1 + g.IntN(3)
+		return before + skip(count)
 	case 3: // truncate
 		return before
 	}

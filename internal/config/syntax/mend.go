@@ -23,6 +23,8 @@ type mender struct {
 	cause      Cause           // the first mistake that was found, or the zero value
 }
 
+const typographicQuotes = "“”„‟«»‘’‚‛`´"
+
 var leadingDigits = lazyregexp.New(`^\d+`)
 
 // mend returns the corrected value of a key, and what was wrong with the original text. The value is empty if mend
@@ -69,7 +71,8 @@ func (m *mender) step() bool {
 		m.out.WriteByte(' ')
 	case invisibleName(r) != "":
 		m.setCause("there is "+invisibleName(r)+invisibleHere, invisibleLegal)
-		m.out.WriteString(Visible(string(r)))
+		replacement := Visible(string(r))
+		m.out.WriteString(replacement)
 	case r == '[' || r == '{':
 		m.beginValue()
 		m.open = append(m.open, byte(r))
@@ -81,7 +84,8 @@ func (m *mender) step() bool {
 		m.out.WriteRune(r)
 		m.afterValue = true
 	case r == ',':
-		if topLevel && strings.TrimSpace(withoutComment(rest)) == "" {
+		trailingComma := topLevel && strings.TrimSpace(withoutComment(rest)) == ""
+		if trailingComma {
 			m.setCause("unexpected text after the value", "only a value, or a comment after it")
 			return false
 		}
@@ -99,10 +103,10 @@ func (m *mender) step() bool {
 	case r == '=':
 		m.out.WriteRune(r)
 		m.afterValue = false
-	case strings.ContainsRune("“”„‟«»‘’‚‛`´", r):
+	case strings.ContainsRune(typographicQuotes, r):
 		m.setCause("typographic quotes", `straight quotes: "…"`)
 		m.beginValue()
-		end := strings.IndexAny(rest, "“”„‟«»‘’‚‛`´\"'")
+		end := strings.IndexAny(rest, typographicQuotes+`"'`)
 		if end < 0 {
 			end = len(strings.TrimRight(rest, ",]} "))
 		}
@@ -152,7 +156,8 @@ func (m *mender) copyString(quote byte, rest string) {
 	m.afterValue = true
 	if end >= len(rest) {
 		m.setCause("the closing quote is missing", "the same quote at both ends")
-		m.writeQuoted(strings.TrimRight(withoutComment(rest), ",]} '\""))
+		content := strings.TrimRight(withoutComment(rest), ",]} '\"")
+		m.writeQuoted(content)
 		m.at = len(m.in)
 		return
 	}
@@ -175,13 +180,13 @@ func (m *mender) copyWord() {
 	}
 
 	inTable := len(m.open) > 0 && m.open[len(m.open)-1] == '{'
-	colon := strings.IndexByte(rest[:end], ':')
-	keyWithColon := inTable && colon > 0 && keyLike().MatchString(strings.TrimSpace(rest[:colon]))
+	key, _, hasColon := strings.Cut(rest[:end], ":")
+	keyWithColon := inTable && hasColon && keyLike().MatchString(strings.TrimSpace(key))
 	written := strings.TrimSpace(m.out.String())
 	if keyWithColon && strings.HasSuffix(written, "{") {
 		m.setCause("expected an equals sign, not a colon", "key = value")
-		m.out.WriteString(rest[:colon] + " =")
-		m.at += colon + 1
+		m.out.WriteString(key + " =")
+		m.at += len(key) + len(":")
 		return
 	}
 

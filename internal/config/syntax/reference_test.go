@@ -48,21 +48,8 @@ func compare(text string) (outcome, error) {
 	case parseErr != nil && err != nil:
 		return refused, nil
 	case parseErr == nil:
-		if mended := withoutUnchecked(text, root); mended != text {
-			rest, err := compare(mended)
-			if err != nil {
-				return rest, err
-			}
-			if rest == refused {
-				return rest, fmt.Errorf("refused as %q", mended)
-			}
-			return uncheckedValue, nil
-		}
-		if strings.Contains(err.Error(), "has already been defined") && hasLateHeader(text, root) {
-			return lateHeader, nil
-		}
-		return "", fmt.Errorf("only the reference refuses it: %w", err)
-	case strings.HasPrefix(text, "\ufeff"), strings.HasPrefix(text, "\xff\xfe"), strings.HasPrefix(text, "\xfe\xff"):
+		return classifyOnlyParsed(text, root, err)
+	case hasByteOrderMark(text):
 		return byteOrderMark, nil
 	case strings.HasPrefix(parseErr.Message, "nested more than"):
 		return tooDeep, nil
@@ -70,6 +57,30 @@ func compare(text string) (outcome, error) {
 		return redefinition, nil
 	}
 	return "", fmt.Errorf("only Parse refuses it: %s", parseErr.Message)
+}
+
+// classifyOnlyParsed is compare for a text that Parse accepts, and that the reference refuses.
+func classifyOnlyParsed(text string, root *Node, refusal error) (outcome, error) {
+	if mended := withoutUnchecked(text, root); mended != text {
+		rest, err := compare(mended)
+		if err != nil {
+			return rest, err
+		}
+		if rest == refused {
+			return rest, fmt.Errorf("refused as %q", mended)
+		}
+		return uncheckedValue, nil
+	}
+	if strings.Contains(refusal.Error(), "has already been defined") && hasLateHeader(text, root) {
+		return lateHeader, nil
+	}
+	return "", fmt.Errorf("only the reference refuses it: %w", refusal)
+}
+
+func hasByteOrderMark(text string) bool {
+	inUTF8 := strings.HasPrefix(text, "\ufeff")
+	inUTF16 := strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff")
+	return inUTF8 || inUTF16
 }
 
 // decoderRefuses reports whether the decoder of go-toml, which Parse does not use, refuses a text.
@@ -82,7 +93,7 @@ func decoderRefuses(text string) bool {
 func isGrammatical(text string) bool {
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	for p.NextExpression() {
+	for p.NextExpression() { // only the error matters
 	}
 	return p.Error() == nil
 }
@@ -103,7 +114,8 @@ func withoutUnchecked(text string, n *Node) string {
 		invalidDate := err != nil && n.Kind == DateTime
 		outOfRange := err != nil && strings.Contains(err.Error(), "out of range")
 		if invalidDate || outOfRange {
-			filler := strings.Repeat("x", len(n.Text)-len("''"))
+			width := len(n.Text) - len("''")
+			filler := strings.Repeat("x", width)
 			return text[:n.Start] + "'" + filler + "'" + text[n.End:]
 		}
 	}
@@ -138,8 +150,8 @@ func sameValue(text string, n *Node, data any) error {
 	case []any:
 		return sameElements(text, n, data)
 	default:
-		written, err := decodeValue(text[n.Start:n.End])
 		typeAndValue := func(v any) string { return fmt.Sprintf("%T %v", v, v) }
+		written, err := decodeValue(text[n.Start:n.End])
 		if err != nil || typeAndValue(written) != typeAndValue(data) {
 			return fmt.Errorf("%s: its position has %q, want %v", n.Path(), text[n.Start:n.End], data)
 		}
@@ -187,17 +199,22 @@ func sameScalar(n *Node, data any) bool {
 func repositoryFiles(tb testing.TB) (paths, texts []string) {
 	const root = "../../.."
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		hidden := path != root && strings.HasPrefix(entry.Name(), ".")
 		switch {
-		case err != nil:
-		case entry.IsDir() && path != root && strings.HasPrefix(entry.Name(), "."):
+		case entry.IsDir() && hidden:
 			return fs.SkipDir
 		case !entry.IsDir() && filepath.Ext(path) == ".toml":
-			var text []byte
-			text, err = os.ReadFile(path)
+			text, err := os.ReadFile(path)
+			if err != nil {
+				return err
+			}
 			paths = append(paths, path)
 			texts = append(texts, string(text))
 		}
-		return err
+		return nil
 	})
 	if err != nil || len(paths) < 500 {
 		tb.Fatalf("found %d files, error %v", len(paths), err)
@@ -246,7 +263,8 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 				}
 				counts[got]++
 			}
-			if name != "valid" && min(counts[accepted], counts[refused]) < rounds/10 {
+			rarer := min(counts[accepted], counts[refused])
+			if name != "valid" && rarer < rounds/10 {
 				t.Errorf("too few texts of one kind: %v", counts)
 			}
 		})

@@ -16,7 +16,8 @@ type Source struct {
 // because a file of 16 MiB can have 100,000 findings.
 func (s *Source) Line(offset int) int {
 	if s.lines == nil {
-		s.lines = make([]int, 1, 1+strings.Count(s.Text, "\n"))
+		count := 1 + strings.Count(s.Text, "\n")
+		s.lines = make([]int, 1, count) // the first line begins at 0
 		for i := range len(s.Text) {
 			if s.Text[i] == '\n' {
 				s.lines = append(s.lines, i+1)
@@ -33,7 +34,8 @@ func (s *Source) Position(offset int) (line, column int) {
 	offset = min(max(offset, 0), len(s.Text))
 	line = s.Line(offset)
 	lineStart := s.lines[line-1]
-	return line, 1 + utf8.RuneCountInString(s.Text[lineStart:offset])
+	column = 1 + utf8.RuneCountInString(s.Text[lineStart:offset])
+	return line, column
 }
 
 // Shorten returns the part of a text that fits into a message.

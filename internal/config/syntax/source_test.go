@@ -12,7 +12,8 @@ func TestPositionsInALargeFileAreFoundQuickly(t *testing.T) {
 	s := &Source{Text: strings.Repeat("weight = 1 # ä\n", lines)}
 	began := time.Now()
 	for range 20000 {
-		if line, column := s.Position(len(s.Text) - 1); line != lines || column != 15 {
+		line, column := s.Position(len(s.Text) - 1)
+		if line != lines || column != 15 {
 			t.Fatalf("line %d, column %d", line, column)
 		}
 	}

@@ -90,7 +90,8 @@ func (n *Node) Path() string {
 	before := n.Parent.Path()
 	if n.Parent.Kind == Array {
 		name := n.Child("name")
-		topLevel := n.Parent.Parent != nil && n.Parent.Parent.Parent == nil
+		listOwner := n.Parent.Parent
+		topLevel := listOwner != nil && listOwner.Parent == nil
 		named := name != nil && name.Kind == String && name.Text != ""
 		if topLevel && named {
 			return before + " " + Shorten(strconv.Quote(name.Text)) + " "
@@ -149,7 +150,8 @@ func (n *Node) Float() float64 {
 
 // Holds reports whether n, or a value inside it, has the given kind.
 func (n *Node) Holds(kind Kind) bool {
-	return n.Kind == kind || slices.ContainsFunc(n.Children, func(c *Node) bool { return c.Holds(kind) })
+	holdsKind := func(c *Node) bool { return c.Holds(kind) }
+	return n.Kind == kind || slices.ContainsFunc(n.Children, holdsKind)
 }
 
 // isImplicitTable reports whether n is a table that has had no header of its own yet.
@@ -265,7 +267,8 @@ func (b *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 		n.KeyAt = start
 		n.Start = start
 		n.End = start
-	case !list || !n.isTableArray():
+	case list && n.isTableArray(): // the list gets a further element below
+	default:
 		return nil, b.secondHeader(n, start, list)
 	}
 	if !list {
@@ -354,7 +357,8 @@ func (b *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 	}
 
 	n.End = start + 1 // after the opening bracket
-	for children := v.Children(); children.Next(); {
+	children := v.Children()
+	for children.Next() {
 		child := children.Node()
 		if child.Kind == unstable.KeyValue {
 			end, err := b.addKeyValue(n, child, depth+1)
@@ -379,9 +383,10 @@ func (b *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 func (b *treeBuilder) skipSeparators(at uint32) uint32 {
 	for ; ; at++ {
 		switch b.text[at] {
-		case ' ', '\t', '\r', '\n', ',', '=':
+		case ' ', '\t', '\r', '\n', ',', '=': // skip it
 		case '#':
-			at += uint32(strings.IndexByte(b.text[at:], '\n'))
+			commentLength := strings.IndexByte(b.text[at:], '\n')
+			at += uint32(commentLength)
 		default:
 			return at
 		}
@@ -389,7 +394,8 @@ func (b *treeBuilder) skipSeparators(at uint32) uint32 {
 }
 
 func (b *treeBuilder) tooDeep(at uint32) *Error {
-	return &Error{Start: int(at), Cause: Cause{Message: fmt.Sprintf("nested more than %d levels deep", maxDepth)}}
+	message := fmt.Sprintf("nested more than %d levels deep", maxDepth)
+	return &Error{Start: int(at), Cause: Cause{Message: message}}
 }
 
 // setTwice returns the error of a second value with the same key.

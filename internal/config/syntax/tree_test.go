@@ -86,7 +86,8 @@ func TestTree(t *testing.T) {
 		t.Errorf("tree differs (-want +got):\n%s", diff)
 	}
 	lastLine := len(text) - len("é = {}")
-	if _, parseErr := Parse(text, anyKeys{}); parseErr == nil || parseErr.Start != lastLine {
+	_, parseErr = Parse(text, anyKeys{})
+	if parseErr == nil || parseErr.Start != lastLine {
 		t.Errorf("an invalid key: %+v", parseErr)
 	}
 }
