@@ -7,7 +7,7 @@ import (
 )
 
 func TestCopyOfAFrozenConfigurationHasItsOwnBlocks(t *testing.T) {
-	want := func(c *config.Config, block, other string, services int) {
+	wantAnycast := func(c *config.Config, block, other string, services int) {
 		t.Helper()
 		blocks := c.Blocks()
 		if len(blocks) != 2 || blocks[1].Name != block {
@@ -29,8 +29,8 @@ func TestCopyOfAFrozenConfigurationHasItsOwnBlocks(t *testing.T) {
 		Services: []config.Service{{VRRP: "dns"}, {VRRP: "ntp"}, {VRRP: "dns"}},
 	}
 	frozen.Freeze()
-	want(frozen, "dns", "edge", 2)
+	wantAnycast(frozen, "dns", "edge", 2)
 	changed := *frozen
 	changed.Anycast = []config.Anycast{{Name: "ntp"}}
-	want(&changed, "ntp", "dns", 1)
+	wantAnycast(&changed, "ntp", "dns", 1)
 }

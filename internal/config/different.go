@@ -27,13 +27,14 @@ type difference struct {
 	was, now  []Service  // what Different returned for them
 }
 
-// Different returns the services that differ between two configurations. The result was lists them as they are in old,
-// and the result now lists them as they are in next, each in configuration order. Services are matched by name, so one
-// that has changed is in both lists. The caller must not change them.
+// Different returns the services that differ between two configurations: first as they are in old, then as they are in
+// next, each list in configuration order. Services are matched by name, so one that has changed is in both lists. The
+// caller must not change the lists.
 //
 // Each step of a reload asks for the same difference, so a frozen configuration remembers it.
 func Different(old, next *Config) (was, now []Service) {
-	if next.compared == nil || old.compared == nil {
+	bothFrozen := next.compared != nil && old.compared != nil
+	if !bothFrozen {
 		return compareServices(old, next)
 	}
 	d := next.compared.Load()

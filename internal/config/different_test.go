@@ -75,10 +75,12 @@ listen = ["192.0.2.150:%d"]
 		}
 		copied := *next
 		copied.Services = old.Services
-		if was, now := config.Different(old, &copied); len(was)+len(now) > 0 {
+		was, now := config.Different(old, &copied)
+		if len(was) > 0 || len(now) > 0 {
 			t.Errorf("%s: a copy with the old services differs in %q and %q", name, names(was), names(now))
 		}
-		if was, now := config.Different(read(c.after), next); len(was)+len(now) > 0 {
+		was, now = config.Different(read(c.after), next)
+		if len(was) > 0 || len(now) > 0 {
 			t.Errorf("%s: differs from itself in %q and %q", name, names(was), names(now))
 		}
 	}
@@ -97,8 +99,10 @@ func (d *countingDigester) Service(s *config.Service) config.Sum {
 func TestDifferentComparesEveryFieldOfAService(t *testing.T) {
 	old := &config.Config{}
 	next := &config.Config{}
-	leaves(reflect.ValueOf(&old.Services).Elem(), "") // gives old the same shape as next
-	fields := leaves(reflect.ValueOf(&next.Services).Elem(), "Service")
+	oldServices := reflect.ValueOf(&old.Services).Elem()
+	nextServices := reflect.ValueOf(&next.Services).Elem()
+	expandToLeaves(oldServices, "") // gives old the same shape as next
+	fields := expandToLeaves(nextServices, "Service")
 	for path, field := range fields {
 		switch v := field.Addr().Interface().(type) {
 		case *netip.Addr:
@@ -123,21 +127,22 @@ func TestDifferentComparesEveryFieldOfAService(t *testing.T) {
 	}
 }
 
-// leaves gives each list and pointer in a value one element, and returns the simple values by their paths.
-func leaves(v reflect.Value, path string) map[string]reflect.Value {
+// expandToLeaves gives each list and pointer in a value one element, and returns the simple values by their paths.
+func expandToLeaves(v reflect.Value, path string) map[string]reflect.Value {
 	switch {
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		return leaves(v.Index(0), path)
+		return expandToLeaves(v.Index(0), path)
 	case v.Kind() == reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		return leaves(v.Elem(), path)
+		pointee := v.Type().Elem()
+		v.Set(reflect.New(pointee))
+		return expandToLeaves(v.Elem(), path)
 	case v.Kind() != reflect.Struct || v.Type().PkgPath() == "net/netip":
 		return map[string]reflect.Value{path: v}
 	}
 	all := make(map[string]reflect.Value)
 	for field, value := range v.Fields() {
-		maps.Copy(all, leaves(value, path+"."+field.Name))
+		maps.Copy(all, expandToLeaves(value, path+"."+field.Name))
 	}
 	return all
 }

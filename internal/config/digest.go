@@ -76,7 +76,8 @@ func (d *digest) compute(known []serviceSum) {
 		for len(known) > 0 && known[0].Name < s.Name {
 			known = known[1:]
 		}
-		if len(known) > 0 && known[0].equal(s.Service) {
+		unchanged := len(known) > 0 && known[0].equal(s.Service)
+		if unchanged {
 			s.sum = known[0].sum
 		} else {
 			s.sum = c.Digester.Service(s.Service)

@@ -32,7 +32,8 @@ func (c *Config) Routers() []VRRP {
 		if group := c.GroupOf(v.Name); group != nil {
 			v.Group = "sync_group " + group.Name // unique, because names of blocks contain no spaces
 		}
-		all = append(all, c.WithPassword(v).Routers()...)
+		v = c.WithPassword(v)
+		all = append(all, v.Routers()...)
 	}
 	return all
 }
@@ -142,7 +143,8 @@ func (s Service) At(listen netip.AddrPort) Service {
 	}
 	mustChange := func(r Real) bool { return !serves(r) || r.Local() }
 
-	if len(s.Listen) != 1 || s.Listen[0] != listen {
+	isOnlyListener := len(s.Listen) == 1 && s.Listen[0] == listen
+	if !isOnlyListener {
 		s.Listen = []netip.AddrPort{listen}
 	}
 	if slices.ContainsFunc(s.Real, mustChange) {

@@ -86,7 +86,8 @@ func (s Service) ChecksOf(r Real) []Check {
 
 // Checked reports whether any real server of the service is checked.
 func (s *Service) Checked() bool {
-	return len(s.Checks) > 0 || slices.ContainsFunc(s.Real, func(r Real) bool { return len(r.Checks) > 0 })
+	hasOwnChecks := func(r Real) bool { return len(r.Checks) > 0 }
+	return len(s.Checks) > 0 || slices.ContainsFunc(s.Real, hasOwnChecks)
 }
 
 // MarkCount is the number of firewall marks that are reserved for checks. Config.MarkBase is the first.

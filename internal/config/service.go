@@ -57,9 +57,10 @@ func (c *Config) NATListener(server netip.Addr) (netip.AddrPort, bool) {
 		if s.Forward != "nat" || s.Protocol != "tcp" {
 			continue
 		}
-		for _, at := range s.Endpoints() {
-			if slices.ContainsFunc(s.At(at).Servers(), isServer) {
-				return at, true
+		for _, listen := range s.Endpoints() {
+			servers := s.At(listen).Servers()
+			if slices.ContainsFunc(servers, isServer) {
+				return listen, true
 			}
 		}
 	}

@@ -149,7 +149,8 @@ func (t Tracker) OnlyFindsServer() bool {
 // process tracker does not count, because a process might run without listening on the address.
 func (c *Config) KnowsServers(v VRRP) bool {
 	ofRouter := func(s Service) bool { return s.VRRP == v.Name }
-	return slices.ContainsFunc(c.Trackers(v), Tracker.checksServer) || slices.ContainsFunc(c.Services, ofRouter)
+	hasCheck := slices.ContainsFunc(c.Trackers(v), Tracker.checksServer)
+	return hasCheck || slices.ContainsFunc(c.Services, ofRouter)
 }
 
 // String describes the tracker on one line.
