@@ -15,13 +15,19 @@ import (
 func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
 	sources := testenv.Page(t, "scripts/test-install")
 	for _, f := range tree(t) {
-		if f.test && bytes.Contains(f.source, []byte(`.md"`)) {
+		namesPage := bytes.Contains(f.source, []byte(`.md"`))
+		if f.test && namesPage {
 			sources += string(f.source)
 		}
 	}
 	// A test takes one block by its page and a text in it, or follows a whole page.
 	taken := make(map[string][]string)
-	taking := regexp.MustCompile(`(?:Commands\(\w+, |\.printed\(|\(commands )"?([\w/-]+\.md)(?:",)? "([^"]+)"`)
+	const (
+		call         = `(?:Commands\(\w+, |\.printed\(|\(commands )` // the last one is in the shell script
+		pageArgument = `"?([\w/-]+\.md)(?:",)?`
+		textArgument = ` "([^"]+)"`
+	)
+	taking := regexp.MustCompile(call + pageArgument + textArgument)
 	for _, m := range taking.FindAllStringSubmatch(sources, -1) {
 		page, containing := m[1], m[2]
 		taken[page] = append(taken[page], testenv.Commands(t, page, containing))

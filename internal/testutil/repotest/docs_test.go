@@ -63,10 +63,12 @@ func TestPathsInContributingExist(t *testing.T) {
 	if len(paths) == 0 {
 		t.Fatal("found no paths")
 	}
-	for _, path := range paths {
-		found, _ := filepath.Glob(filepath.Join(root, filepath.Clean(path[1])))
+	for _, match := range paths {
+		path := match[1]
+		pattern := filepath.Join(root, filepath.Clean(path))
+		found, _ := filepath.Glob(pattern)
 		if len(found) == 0 {
-			t.Errorf("CONTRIBUTING.md names %s, which does not exist", path[1])
+			t.Errorf("CONTRIBUTING.md names %s, which does not exist", path)
 		}
 	}
 }
@@ -75,11 +77,14 @@ func TestPathsInContributingExist(t *testing.T) {
 func TestTroubleshootingQuotesTheProgram(t *testing.T) {
 	var texts strings.Builder
 	for _, f := range tree(t) {
+		if f.test {
+			continue
+		}
 		ast.Inspect(f.syntax, func(n ast.Node) bool {
 			if literal, ok := n.(*ast.BasicLit); ok {
 				texts.WriteString(literal.Value)
 			}
-			return !f.test
+			return true
 		})
 	}
 	page := readManual(t)["docs/troubleshooting.md"]
@@ -90,7 +95,8 @@ func TestTroubleshootingQuotesTheProgram(t *testing.T) {
 	}
 	for _, row := range rows {
 		for _, quote := range inlineCode.FindAllString(row[1], -1) {
-			for words := range strings.SplitSeq(strings.Trim(quote, "`"), "…") {
+			message := strings.Trim(quote, "`")
+			for words := range strings.SplitSeq(message, "…") {
 				if !strings.Contains(texts.String(), strings.TrimSpace(words)) {
 					t.Errorf("the program does not have the words %q of %s", words, quote)
 				}

@@ -25,11 +25,12 @@ var (
 // linksOf returns the targets of the links and pictures of a page, from the root of the repository and with their
 // anchors. It omits URLs.
 func linksOf(page, text string) (targets []string) {
-	prose := inlineCode.ReplaceAllString(fenced.ReplaceAllString(text, ""), "")
+	prose := fenced.ReplaceAllString(text, "")
+	prose = inlineCode.ReplaceAllString(prose, "")
 	for _, m := range linkOrPic.FindAllStringSubmatch(prose, -1) {
 		target := m[1] + m[2] // in Markdown or in HTML; the other group is empty
 		switch {
-		case strings.Contains(target, "://"):
+		case strings.Contains(target, "://"): // a URL
 		case target[0] == '#':
 			targets = append(targets, page+target)
 		default:
@@ -49,9 +50,10 @@ func anchors(text string) (names []string) {
 		name := strings.ToLower(heading[1])
 		name = punctuation.ReplaceAllString(name, "")
 		name = strings.ReplaceAll(name, " ", "-")
+		earlier := seen[name]
 		seen[name]++
-		if seen[name] > 1 {
-			name += "-" + strconv.Itoa(seen[name]-1)
+		if earlier > 0 {
+			name += "-" + strconv.Itoa(earlier)
 		}
 		names = append(names, name)
 	}
@@ -92,7 +94,10 @@ func (m manual) check(t *testing.T, from, target string) {
 	name, anchor, _ := strings.Cut(target, "#")
 	if _, err := os.Stat(filepath.Join(repository, name)); err != nil {
 		t.Errorf("%s refers to %s, which does not exist", from, name)
-	} else if anchor != "" && !slices.Contains(anchors(m[name]), anchor) {
+		return
+	}
+	headingMissing := anchor != "" && !slices.Contains(anchors(m[name]), anchor)
+	if headingMissing {
 		t.Errorf("%s refers to %s, but there is no such heading", from, target)
 	}
 }
@@ -110,7 +115,11 @@ func TestLinksOfPagesHaveTargets(t *testing.T) {
 func TestPagesThatOtherFilesNameExist(t *testing.T) {
 	pages := readManual(t)
 	found := 0
-	named := regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|/doc/haldir/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
+	const (
+		beforePath     = `(?:^|[^\w/.-]|\.\./|/doc/haldir/)`
+		pathWithAnchor = `(docs/[\w/-]+\.md(?:#[\w-]+)?)`
+	)
+	named := regexp.MustCompile(beforePath + pathWithAnchor)
 	err := fs.WalkDir(os.DirFS(repository), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -123,6 +132,9 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 			return nil
 		}
 		text, err := os.ReadFile(filepath.Join(repository, name))
+		if err != nil {
+			return err
+		}
 		for line := range strings.Lines(string(text)) {
 			if !strings.Contains(line, "docs/") {
 				continue
@@ -132,7 +144,7 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 				pages.check(t, name, m[1])
 			}
 		}
-		return err
+		return nil
 	})
 	if err != nil || found < 50 {
 		t.Fatalf("found %d names of pages, error %v", found, err)
@@ -149,7 +161,9 @@ func TestInstalledPagesNeedNoOtherFiles(t *testing.T) {
 		}
 		for _, target := range linksOf(page, text) {
 			name, _, _ := strings.Cut(target, "#")
-			if top, _ := path.Match("*.md", name); !top && !under(name, "docs") {
+			isRootPage, _ := path.Match("*.md", name)
+			installed := isRootPage || under(name, "docs")
+			if !installed {
 				t.Errorf("%s links to %s, which is not installed", page, name)
 			}
 		}

@@ -51,7 +51,8 @@ func TestDomainPackagesDoNotImportOneAnother(t *testing.T) {
 			if !ours || !under(to, domain...) {
 				continue
 			}
-			own := slices.IndexFunc(domain, func(d string) bool { return under(f.dir, d) })
+			containsFile := func(d string) bool { return under(f.dir, d) }
+			own := slices.IndexFunc(domain, containsFile)
 			if !under(to, domain[own]) {
 				t.Errorf("%s imports %s: domain packages stand alone", f.name, to)
 			}
@@ -193,7 +194,9 @@ func TestTestsDoNotSleep(t *testing.T) {
 	files := tree(t)
 	fake := make(map[string]bool) // packages whose tests run on fake time
 	for _, f := range files {
-		fake[f.dir] = fake[f.dir] || slices.Contains(f.imports(), "testing/synctest")
+		if slices.Contains(f.imports(), "testing/synctest") {
+			fake[f.dir] = true
+		}
 	}
 	for _, f := range files {
 		if !f.test || fake[f.dir] {
@@ -218,8 +221,9 @@ func TestNoPromisesOfLaterWork(t *testing.T) {
 }
 
 func TestErrorsDoNotSayFailedTo(t *testing.T) {
+	beginning := []byte(`"failed to`)
 	for _, f := range tree(t) {
-		if !f.test && bytes.Contains(f.source, []byte(`"failed`+` to`)) {
+		if !f.test && bytes.Contains(f.source, beginning) {
 			t.Errorf("%s: an error begins with what was being done, not with %q", f.name, "failed to")
 		}
 	}

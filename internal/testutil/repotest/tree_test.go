@@ -1,6 +1,7 @@
 package repotest
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -57,8 +59,10 @@ var parsed = sync.OnceValues(func() ([]*file, error) {
 		if err != nil {
 			return err
 		}
-		if _, err := os.Stat(filepath.Join(name, "go.mod")); err == nil && name != root {
-			return fs.SkipDir // a module of its own
+		_, err = os.Stat(filepath.Join(name, "go.mod"))
+		isOtherModule := err == nil && name != root
+		if isOtherModule {
+			return fs.SkipDir
 		}
 		hidden := strings.HasPrefix(entry.Name(), ".") && name != root
 		ignored := hidden || entry.Name() == "testdata" || name == filepath.Join(root, "dist")
@@ -105,7 +109,7 @@ func under(dir string, prefixes ...string) bool {
 	return false
 }
 
-// calls reports whether the file uses pkg.name for one of the names.
+// calls reports whether the file uses one of the names of a package. The text describes the last use.
 func (f *file) calls(importPath string, names ...string) (string, bool) {
 	local := path.Base(importPath)
 	imported := false
@@ -126,12 +130,12 @@ func (f *file) calls(importPath string, names ...string) (string, bool) {
 		if !ok {
 			return true
 		}
-		if x, ok := selector.X.(*ast.Ident); ok && x.Name == local {
-			for _, name := range names {
-				if selector.Sel.Name == name {
-					found = f.set.Position(selector.Pos()).String() + ": " + local + "." + name
-				}
-			}
+		qualifier, ok := selector.X.(*ast.Ident)
+		ofPackage := ok && qualifier.Name == local
+		name := selector.Sel.Name
+		if ofPackage && slices.Contains(names, name) {
+			position := f.set.Position(selector.Pos())
+			found = fmt.Sprintf("%s: %s.%s", position, local, name)
 		}
 		return true
 	})
