@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"os/exec"
 	"path"
@@ -23,9 +24,18 @@ type Machine struct {
 // discarded when the test ends.
 func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	tb.Helper()
-	const script = `mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs -o mode=755 run /run; mkdir /run/lock
-		for folder; do copy=/run/copy$((++n)); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
-		echo ready; read -r _`
+	const script = `
+		mount --make-rprivate /
+		mount -t proc proc /proc
+		mount -t tmpfs -o mode=755 run /run
+		mkdir /run/lock
+		for folder; do
+			copy=/run/copy$((++n))
+			cp -a "$folder/." "$copy"
+			mount --bind "$copy" "$folder"
+		done
+		echo ready
+		read -r _`
 	args := append([]string{"-ec", script, "init"}, folders...)
 	m := &Machine{Netns: n, init: exec.Command("bash", args...)}
 	m.init.SysProcAttr = &syscall.SysProcAttr{
@@ -44,7 +54,8 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 		_ = m.init.Wait()
 	}
 	tb.Cleanup(m.powerOff)
-	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
+	line, err := bufio.NewReader(out).ReadString('\n')
+	if line != "ready\n" {
 		tb.Fatalf("starting a machine: %q, %v", line, err)
 	}
 	return m
@@ -65,13 +76,15 @@ func (m *Machine) Write(tb testing.TB, name, text string, mode os.FileMode) {
 	root, err := os.OpenRoot("/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root")
 	Must(tb, err)
 	defer root.Close()
-	Must(tb, root.MkdirAll(path.Dir("."+name), 0o755))
-	Must(tb, root.WriteFile("."+name, []byte(text), mode))
+	relative := "." + name
+	Must(tb, root.MkdirAll(path.Dir(relative), 0o755))
+	Must(tb, root.WriteFile(relative, []byte(text), mode))
 }
 
 // Try runs a script on the machine, and returns its output. The script ends at the first error.
 func (m *Machine) Try(script string) (string, error) {
-	args := append(m.Enter(), "bash", "-ec", "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin\n"+script)
+	const setPath = "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin\n"
+	args := append(m.Enter(), "bash", "-ec", setPath+script)
 	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
@@ -89,10 +102,13 @@ func (m *Machine) Run(tb testing.TB, script string) string {
 // Start runs a command in the background. If the test fails, it logs the end of the output.
 func (m *Machine) Start(tb testing.TB, name, command string) {
 	tb.Helper()
-	m.Run(tb, command+" >>/run/"+name+".log 2>&1 </dev/null & echo $! >/run/"+name+".pid")
+	logFile := "/run/" + name + ".log"
+	pidFile := "/run/" + name + ".pid"
+	script := fmt.Sprintf("%s >>%s 2>&1 </dev/null & echo $! >%s", command, logFile, pidFile)
+	m.Run(tb, script)
 	tb.Cleanup(func() {
 		if tb.Failed() {
-			out, _ := m.Try("tail -n 40 /run/" + name + ".log")
+			out, _ := m.Try("tail -n 40 " + logFile)
 			tb.Logf("%s:\n%s", name, out)
 		}
 	})

@@ -1,7 +1,6 @@
 package testenv
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"runtime"
@@ -57,19 +56,23 @@ func Main(m *testing.M) int {
 // An address may exist already, as in the second run of -count.
 func SetUp(name string, addresses ...string) error {
 	link, err := netlink.LinkByName(name)
-	if err == nil {
-		err = netlink.LinkSetUp(link)
+	if err != nil {
+		return err
+	}
+	if err := netlink.LinkSetUp(link); err != nil {
+		return err
 	}
 	for _, text := range addresses {
-		address, parseErr := netlink.ParseAddr(text)
-		err = errors.Join(err, parseErr)
+		address, err := netlink.ParseAddr(text)
 		if err != nil {
-			break
+			return err
 		}
 		address.Flags = unix.IFA_F_NODAD
-		err = netlink.AddrReplace(link, address)
+		if err := netlink.AddrReplace(link, address); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // Running reports whether an interface of the current network namespace can send and receive.

@@ -14,10 +14,13 @@ func Path(tb testing.TB, name string) string {
 	tb.Helper()
 	dir, err := os.Getwd()
 	Must(tb, err)
-	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "etc", "examples")); err == nil { // the guest has no go.mod
+	isTop := func(dir string) bool { return dir == filepath.Dir(dir) }
+	for !isTop(dir) {
+		landmark := filepath.Join(dir, "etc", "examples") // the guest has no go.mod
+		if _, err := os.Stat(landmark); err == nil {
 			return filepath.Join(dir, name)
 		}
+		dir = filepath.Dir(dir)
 	}
 	tb.Fatalf("looking for %s: the test does not run in the repository", name)
 	return ""

@@ -29,7 +29,8 @@ func LastRelease(tb testing.TB) string {
 		return program
 	}
 	program := filepath.Join(tb.TempDir(), "haldir")
-	needRelease(tb, BuildLastRelease(tb.Context(), program))
+	err := BuildLastRelease(tb.Context(), program)
+	needRelease(tb, err)
 	return program
 }
 
@@ -44,6 +45,7 @@ func LastReleaseSource(tb testing.TB) (folder, number string) {
 	return folder, number
 }
 
+// needRelease skips the test if err means that the last release is missing. Any other error fails the test.
 func needRelease(tb testing.TB, err error) {
 	tb.Helper()
 	if errors.Is(err, ErrNoRelease) {

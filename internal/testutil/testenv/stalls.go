@@ -28,10 +28,12 @@ func (s *Stalls) Watch(tb testing.TB) {
 	running.Go(func() {
 		for {
 			due := time.Now().Add(shortestStall)
-			if syncx.Sleep(ctx, shortestStall) != nil {
+			if err := syncx.Sleep(ctx, shortestStall); err != nil {
 				return
 			}
-			if now := time.Now(); now.Sub(due) > shortestStall {
+			now := time.Now()
+			late := now.Sub(due)
+			if late > shortestStall {
 				s.Add(due, now)
 			}
 		}
@@ -54,9 +56,14 @@ func (s *Stalls) Within(from, to time.Time) (sum time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.all {
-		// The overlap of two periods runs from the later beginning to the earlier end, so it is the smallest of the four
-		// differences between an end and a beginning. It is negative if the periods are disjoint.
-		overlap := min(one.to.Sub(one.from), one.to.Sub(from), to.Sub(one.from), to.Sub(from))
+		start, end := one.from, one.to
+		if start.Before(from) {
+			start = from
+		}
+		if end.After(to) {
+			end = to
+		}
+		overlap := end.Sub(start) // negative if the periods are disjoint
 		if overlap > 0 {
 			sum += overlap
 		}

@@ -20,7 +20,8 @@ func TestStallsCountOnlyWithinATime(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := s.Within(at(test.from), at(test.to))
-		if got != time.Duration(test.want)*time.Second {
+		want := time.Duration(test.want) * time.Second
+		if got != want {
 			t.Errorf("from %d to %d: %v, want %d seconds", test.from, test.to, got, test.want)
 		}
 	}
