@@ -24,7 +24,8 @@ func (h *Handle) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 			errs[i] = fmt.Errorf("not tried: %w", err)
 		}
 	}
-	if firstErr := cmp.Or(errs...); firstErr == nil {
+	allSucceeded := cmp.Or(errs...) == nil
+	if allSucceeded {
 		return nil
 	}
 	return errs
@@ -83,12 +84,13 @@ func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 		size := firstBatchSize
 		for begin := 0; begin < len(ops); {
 			b := &buffers[free]
-			begin = b.fill(ops, errs, begin, min(size, l.maxRequests), l.maxBytes)
+			maxRequests := min(size, l.maxRequests)
+			begin = b.fill(ops, errs, begin, maxRequests, l.maxBytes)
 			size = maxBatchSize
 			if len(b.indices) == 0 {
 				continue
 			}
-			free = 1 - free
+			free = 1 - free // the other buffer
 			select {
 			case batches <- b:
 			case <-stop:
@@ -113,7 +115,8 @@ func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, maxRequests, maxByte
 	b.indices = b.indices[:0]
 	b.requests.reset()
 	for end = begin; end < len(ops); end++ {
-		full := len(b.indices) >= maxRequests || len(b.requests.bytes) >= maxBytes-maxRequestBytes
+		bytesLeft := maxBytes - len(b.requests.bytes)
+		full := len(b.indices) >= maxRequests || bytesLeft <= maxRequestBytes
 		if full {
 			break
 		}
@@ -139,5 +142,6 @@ func (l *link) familyGone(ctx context.Context, verdicts []error) (bool, error) {
 	if errors.Is(err, ipvsctl.ErrUnavailable) {
 		return true, nil
 	}
-	return l.family != before, err
+	renumbered := l.family != before
+	return renumbered, err
 }

@@ -110,7 +110,7 @@ func BenchmarkLoad(b *testing.B) {
 			table := ipvstest.Pools(size.services, size.servers)
 			ops := ipvsctl.Plan(table, nil, nil)
 			best := map[string]time.Duration{}
-			note := func(what string, took time.Duration) {
+			keepBest := func(what string, took time.Duration) {
 				if before, known := best[what]; !known || took < before {
 					best[what] = took
 				}
@@ -123,7 +123,7 @@ func BenchmarkLoad(b *testing.B) {
 				}
 				began := time.Now()
 				err = replay.Run()
-				note("replay", time.Since(began))
+				keepBest("replay", time.Since(began))
 				if err := errors.Join(err, replay.Close()); err != nil {
 					b.Fatal(err)
 				}
@@ -134,15 +134,17 @@ func BenchmarkLoad(b *testing.B) {
 					errs := h.Apply(b.Context(), ipvsctl.Plan(table, live, nil))
 					err = errors.Join(errs...)
 				}
-				note("load", time.Since(began))
+				keepBest("load", time.Since(began))
 				if err != nil {
 					b.Fatal(err)
 				}
 			}
+			replayMillis := best["replay"].Seconds() * 1000
+			loadMillis := best["load"].Seconds() * 1000
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(best["replay"].Seconds()*1000, "ms-replay")
-			b.ReportMetric(best["load"].Seconds()*1000, "ms-load")
-			b.ReportMetric(best["load"].Seconds()/best["replay"].Seconds(), "load/replay")
+			b.ReportMetric(replayMillis, "ms-replay")
+			b.ReportMetric(loadMillis, "ms-load")
+			b.ReportMetric(loadMillis/replayMillis, "load/replay")
 		})
 	}
 }

@@ -15,27 +15,30 @@ import (
 // duplicates, and if it deletes some, others may be missing.
 func TestUnchangedServicesStayWhileAContainerChangesItsOwnOnTheKernel(t *testing.T) {
 	t.Run("adds and deletes", func(t *testing.T) {
-		unchangedWhile(t, func(apply func(ipvsctl.OpKind, ipvsctl.Table)) {
-			services := many("172.16.0.0", ipvsctl.UDP, 40)
+		wantUnchangedWhile(t, func(apply applyFunc) {
+			services := servicesAfter("172.16.0.0", ipvsctl.UDP, 40)
 			apply(ipvsctl.AddService, services)
 			apply(ipvsctl.DeleteService, services)
 		})
 	})
 	t.Run("only adds", func(t *testing.T) {
-		first := netip.MustParseAddr("172.16.0.0")
-		unchangedWhile(t, func(apply func(ipvsctl.OpKind, ipvsctl.Table)) {
-			services := many(first.String(), ipvsctl.UDP, 1)
+		previous := netip.MustParseAddr("172.16.0.0")
+		wantUnchangedWhile(t, func(apply applyFunc) {
+			services := servicesAfter(previous.String(), ipvsctl.UDP, 1)
 			apply(ipvsctl.AddService, services)
-			first = services[0].Key.Address
+			previous = services[0].Key.Address
 		})
 	})
 }
 
-// unchangedWhile compares unchanged services while the function change modifies those of another namespace.
-func unchangedWhile(t *testing.T, change func(apply func(ipvsctl.OpKind, ipvsctl.Table))) {
+// applyFunc executes one kind of operation on each of the services.
+type applyFunc func(ipvsctl.OpKind, ipvsctl.Table)
+
+// wantUnchangedWhile reconciles unchanged services while the function change modifies those of another namespace.
+func wantUnchangedWhile(t *testing.T, change func(apply applyFunc)) {
 	h, _ := openKernel(t)
 	_, elsewhere := openKernel(t)
-	desired := many("10.0.0.0", ipvsctl.TCP, 400)
+	desired := servicesAfter("10.0.0.0", ipvsctl.TCP, 400)
 	reconcile(t, h, desired, nil)
 
 	other, err := ipvsnl.OpenNetNS(elsewhere.Fd())
@@ -46,14 +49,15 @@ func unchangedWhile(t *testing.T, change func(apply func(ipvsctl.OpKind, ipvsctl
 	ended := make(chan error, 1)
 	go func() {
 		var errs []error
+		apply := func(kind ipvsctl.OpKind, services ipvsctl.Table) {
+			for _, s := range services {
+				op := ipvsctl.Op{Kind: kind, Service: s}
+				failures := other.Apply(context.Background(), []ipvsctl.Op{op})
+				errs = append(errs, failures...)
+			}
+		}
 		for ctx.Err() == nil && len(errs) == 0 {
-			change(func(kind ipvsctl.OpKind, services ipvsctl.Table) {
-				for _, s := range services {
-					op := ipvsctl.Op{Kind: kind, Service: s}
-					failures := other.Apply(context.Background(), []ipvsctl.Op{op})
-					errs = append(errs, failures...)
-				}
-			})
+			change(apply)
 		}
 		errs = append(errs, other.Close())
 		ended <- errors.Join(errs...)
@@ -78,10 +82,10 @@ func unchangedWhile(t *testing.T, change func(apply func(ipvsctl.OpKind, ipvsctl
 	}
 }
 
-// many returns n services at consecutive addresses.
-func many(first string, protocol ipvsctl.Protocol, n int) ipvsctl.Table {
+// servicesAfter returns n services at the addresses that follow the given one.
+func servicesAfter(previous string, protocol ipvsctl.Protocol, n int) ipvsctl.Table {
 	table := make(ipvsctl.Table, n)
-	address := netip.MustParseAddr(first)
+	address := netip.MustParseAddr(previous)
 	for i := range n {
 		address = address.Next()
 		key := ipvsctl.ServiceKey{Protocol: protocol, Address: address, Port: 53}

@@ -18,11 +18,23 @@ import (
 
 var comparer = cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
 
-// TestRequestsByteForByte compares requests with those that a kernel has accepted on a little-endian machine.
-func TestRequestsByteForByte(t *testing.T) {
-	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
+func skipUnlessLittleEndian(t *testing.T) {
+	t.Helper()
+	littleEndian := binary.NativeEndian.Uint16([]byte{1, 0}) == 1
+	if !littleEndian {
 		t.Skip("the expected bytes are little-endian")
 	}
+}
+
+// serviceWithoutDests returns an ordinary IPv4 service.
+func serviceWithoutDests() ipvsctl.Service {
+	const services, dests = 1, 0
+	return ipvstest.Pools(services, dests)[0]
+}
+
+// TestRequestsByteForByte compares requests with those that a kernel has accepted on a little-endian machine.
+func TestRequestsByteForByte(t *testing.T) {
+	skipUnlessLittleEndian(t)
 	service := ipvsctl.Service{
 		Key:               ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.1"), Port: 80},
 		Scheduler:         "sh",
@@ -164,7 +176,7 @@ func answerOf(s ipvsctl.Service, more func(*buffer)) []byte {
 
 func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
 	v4 := ipvsctl.Service{
-		Key:         ipvstest.Pools(1, 0)[0].Key,
+		Key:         serviceWithoutDests().Key,
 		Scheduler:   "rr",
 		Persistence: time.Minute,
 	}
@@ -187,7 +199,7 @@ func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
 
 func TestTheKernelsOwnFlagsAreNotOurs(t *testing.T) {
 	s := ipvsctl.Service{
-		Key:       ipvstest.Pools(1, 0)[0].Key,
+		Key:       serviceWithoutDests().Key,
 		Scheduler: "mh",
 		Flags:     ipvsctl.SchedPort,
 	}
@@ -207,25 +219,26 @@ func TestTheKernelsOwnFlagsAreNotOurs(t *testing.T) {
 }
 
 func TestStatsPreferTheWideCounters(t *testing.T) {
+	u64 := func(n uint64) []byte { return binary.NativeEndian.AppendUint64(nil, n) }
 	narrow := func(b *buffer) {
 		start := b.open(svcStats)
 		b.u32(statConns, 5)
-		b.attr(statInBytes, binary.NativeEndian.AppendUint64(nil, 6)...)
+		b.attr(statInBytes, u64(6)...)
 		b.u32(statOutByteRate, 7)
 		b.close(start)
 	}
 	wide := func(b *buffer) {
 		start := b.open(svcStats64)
-		b.attr(statConns, binary.NativeEndian.AppendUint64(nil, 1<<40)...)
+		b.attr(statConns, u64(1<<40)...)
 		b.attr(11) // padding
-		b.attr(statOutPackets, binary.NativeEndian.AppendUint64(nil, 9)...)
+		b.attr(statOutPackets, u64(9)...)
 		b.close(start)
 	}
 	both := func(b *buffer) {
 		wide(b)
 		narrow(b)
 	}
-	s := ipvstest.Pools(1, 0)[0]
+	s := serviceWithoutDests()
 	tests := map[string]struct {
 		message []byte
 		want    ipvsctl.Stats
@@ -256,7 +269,8 @@ func TestTruncatedAnswersAreRefused(t *testing.T) {
 			t.Errorf("the first %d of %d bytes decode to %v", n, len(dest), d.Key)
 		}
 	}
-	if _, err := decodeService(whole[:len(whole)-1]); !errors.Is(err, errTruncated) {
+	oneByteShort := whole[:len(whole)-1]
+	if _, err := decodeService(oneByteShort); !errors.Is(err, errTruncated) {
 		t.Errorf("decodeService = %v, want %v", err, errTruncated)
 	}
 }
@@ -269,7 +283,7 @@ func liveDestAnswer(d ipvsctl.Dest) []byte {
 }
 
 func TestMalformedAnswersNameTheAttribute(t *testing.T) {
-	s := ipvstest.Pools(1, 0)[0]
+	s := serviceWithoutDests()
 	tests := map[string][]byte{
 		"reading a service: attribute 7: 4 bytes instead of 8": answerOf(s, func(b *buffer) { b.u32(svcFlags, 1) }),
 		"reading a service: attribute 1: 4 bytes instead of 2": answerOf(s, func(b *buffer) { b.u32(svcFamily, 2) }),
@@ -296,7 +310,7 @@ func TestMalformedAnswersNameTheAttribute(t *testing.T) {
 }
 
 func TestUnknownAttributesAndMethodsAreKeptApart(t *testing.T) {
-	s := ipvstest.Pools(1, 0)[0]
+	s := serviceWithoutDests()
 	const unknownAttribute = 200
 	message := answerOf(s, func(b *buffer) { b.u32(unknownAttribute, 1) })
 	live, err := decodeService(message)
@@ -385,8 +399,9 @@ func BenchmarkEncode(b *testing.B) {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	message := answerOf(ipvstest.Everything()[0], nil)
-	dest := liveDestAnswer(ipvstest.Everything()[0].Dests[2])
+	service := ipvstest.Everything()[0]
+	message := answerOf(service, nil)
+	dest := liveDestAnswer(service.Dests[2])
 	b.Run("service", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {

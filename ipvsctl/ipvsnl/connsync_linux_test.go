@@ -25,7 +25,9 @@ func openSync(t *testing.T) (*ipvsnl.Handle, *testenv.Netns, string) {
 	var err error
 	ns.Do(t, func() {
 		link := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: ifname}, PeerName: "sync0p"}
-		err = errors.Join(netlink.LinkAdd(link), testenv.SetUp(ifname, "192.0.2.1/24"))
+		addErr := netlink.LinkAdd(link)
+		upErr := testenv.SetUp(ifname, "192.0.2.1/24")
+		err = errors.Join(addErr, upErr)
 	})
 	if err != nil {
 		t.Fatalf("making an interface: %v", err)
@@ -81,13 +83,14 @@ func TestIpvsadmReadsTheDaemons(t *testing.T) {
 // TestADaemonRefusesMixedFamilies: the synchronisation messages have no format for such destinations.
 func TestADaemonRefusesMixedFamilies(t *testing.T) {
 	h, _, ifname := openSync(t)
-	reconcile(t, h, ipvsctl.Table{{
+	table := ipvsctl.Table{{
 		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("2001:db8::1"), Port: 80},
 		Scheduler: "rr",
 		Dests: []ipvsctl.Dest{
 			{Key: ipvsctl.DestKey{Address: addr("198.51.100.1"), Port: 80}, Forward: ipvsctl.TUN, Weight: 1},
 		},
-	}}, nil)
+	}}
+	reconcile(t, h, table, nil)
 	err := h.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname})
 	if !errors.Is(err, ipvsctl.ErrInvalid) || !strings.Contains(err.Error(), "other address family") {
 		t.Errorf("starting = %v, want the reason", err)
@@ -111,24 +114,26 @@ func TestIPVSBalancesWhileBothDaemonsRunOnTheKernel(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		const vs = "/proc/sys/net/ipv4/vs/"
-		err = os.WriteFile(vs+"backup_only", []byte("1"), 0o644) // as many users of keepalived set it
+		set := func(name, value string) {
+			path := "/proc/sys/net/ipv4/vs/" + name
+			if err := os.WriteFile(path, []byte(value), 0o644); err != nil {
+				t.Error(err)
+			}
+		}
+		set("backup_only", "1") // as many users of keepalived set it
 		const retries, defaultQueue = 1, 0
 		for _, s := range ipvsctl.SyncSettings(10*time.Second, retries, defaultQueue) {
-			writeErr := os.WriteFile(vs+s.Name, []byte(s.Value), 0o644)
-			err = errors.Join(err, writeErr)
-		}
-		if err != nil {
-			t.Error(err)
+			set(s.Name, s.Value)
 		}
 	})
-	reconcile(t, h, ipvsctl.Table{{
+	table := ipvsctl.Table{{
 		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("198.51.100.1"), Port: 80},
 		Scheduler: "rr",
 		Dests: []ipvsctl.Dest{
 			{Key: ipvsctl.DestKey{Address: addr("198.51.100.2"), Port: 8080}, Weight: 1, Forward: ipvsctl.NAT},
 		},
-	}}, nil)
+	}}
+	reconcile(t, h, table, nil)
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
 		d := ipvsctl.SyncDaemon{Role: role, Interface: ifname, ID: 1}
 		if err := h.StartSync(t.Context(), d); err != nil {

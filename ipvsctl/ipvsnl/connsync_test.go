@@ -1,7 +1,6 @@
 package ipvsnl
 
 import (
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"net/netip"
@@ -14,9 +13,7 @@ import (
 // TestDaemonsByteForByte compares requests with those that a kernel has accepted on a little-endian machine. Unlike all
 // other ports, this one is in host byte order.
 func TestDaemonsByteForByte(t *testing.T) {
-	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
-		t.Skip("the expected bytes are little-endian")
-	}
+	skipUnlessLittleEndian(t)
 	master := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 51}
 	tests := map[string]struct {
 		cmd  uint8
@@ -71,7 +68,8 @@ func TestDaemonsByteForByte(t *testing.T) {
 func TestADaemonWithoutAnInterfaceIsRefused(t *testing.T) {
 	for _, ifname := range []string{"", "sixteen-bytes-xx"} {
 		var b buffer
-		err := b.daemon(cmdNewDaemon, ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname}, withSettings)
+		d := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname}
+		err := b.daemon(cmdNewDaemon, d, withSettings)
 		if !errors.Is(err, ipvsctl.ErrInvalid) || len(b) != 0 {
 			t.Errorf("encoding a daemon on %q = %v with %d bytes, want %v and none", ifname, err, len(b), ipvsctl.ErrInvalid)
 		}

@@ -83,7 +83,8 @@ func parseConnection(line string) (ipvsctl.Connection, error) {
 	if len(words) <= expiresColumn {
 		return c, fmt.Errorf("%q has %d words instead of 10", line, len(words))
 	}
-	c.Protocol, _ = ipvsctl.ParseProtocol(strings.ToLower(words[protocolColumn]))
+	protocol := strings.ToLower(words[protocolColumn])
+	c.Protocol, _ = ipvsctl.ParseProtocol(protocol) // zero for a template by firewall mark
 	for i, to := range []*netip.AddrPort{&c.Client, &c.Virtual, &c.Dest} {
 		column := clientColumn + 2*i
 		address, addressErr := hexAddress(words[column])
@@ -110,7 +111,10 @@ func hexAddress(s string) (netip.Addr, error) {
 		return a.WithZone(""), err
 	}
 	n, err := strconv.ParseUint(s, 16, 32)
+	if err != nil {
+		return netip.Addr{}, err
+	}
 	var v4 [4]byte
 	binary.BigEndian.PutUint32(v4[:], uint32(n))
-	return netip.AddrFrom4(v4), err
+	return netip.AddrFrom4(v4), nil
 }

@@ -33,7 +33,8 @@ func (a attributes) each(what string, fn func(typ uint16, v value) error) error 
 			return fmt.Errorf("reading a %s: %w", what, errTruncated)
 		}
 		typ := binary.NativeEndian.Uint16(a[2:]) &^ flags
-		if err := fn(typ, value(a[attrHeaderLength:length])); err != nil {
+		v := value(a[attrHeaderLength:length])
+		if err := fn(typ, v); err != nil {
 			return fmt.Errorf("reading a %s: attribute %d: %w", what, typ, err)
 		}
 		next := min(padded(length), len(a)) // the last attribute may lack its padding
@@ -66,7 +67,8 @@ func decodeFixed[T any](v value, size int, read func([]byte) T, to *T) error {
 }
 
 func (v value) u8(to *uint8) error {
-	return decodeFixed(v, 1, func(b []byte) uint8 { return b[0] }, to)
+	firstByte := func(b []byte) uint8 { return b[0] }
+	return decodeFixed(v, 1, firstByte, to)
 }
 func (v value) u16(to *uint16) error  { return decodeFixed(v, 2, binary.NativeEndian.Uint16, to) }
 func (v value) be16(to *uint16) error { return decodeFixed(v, 2, binary.BigEndian.Uint16, to) }
@@ -145,7 +147,8 @@ func decodeService(message []byte) (ipvsctl.LiveService, error) {
 	}
 	live := raw.live
 	live.Key = key
-	live.Flags = ipvsctl.SchedFlags((raw.flags >> schedFlagShift) & schedFlagMask)
+	schedFlags := (raw.flags >> schedFlagShift) & schedFlagMask
+	live.Flags = ipvsctl.SchedFlags(schedFlags)
 	live.OnePacket = raw.flags&flagOnePacket != 0
 	if raw.flags&flagPersistent != 0 { // otherwise timeout and netmask have no meaning
 		live.Persistence = time.Duration(raw.timeout) * time.Second
@@ -260,9 +263,10 @@ func (r *rawDest) setAttr(typ uint16, v value) error {
 		return v.be16(&d.Key.Port)
 	case dstForward:
 		var n uint32
-		err := v.u32(&n)
+		if err := v.u32(&n); err != nil {
+			return err
+		}
 		d.Forward = forwardOf(n)
-		return err
 	case dstWeight:
 		return v.u32(&d.Weight)
 	case dstUpper:
@@ -294,10 +298,11 @@ func (r *rawDest) setAttr(typ uint16, v value) error {
 // forwardOf translates a forwarding method. An unknown method keeps the kernel's number, which is higher than every
 // Forward constant.
 func forwardOf(n uint32) ipvsctl.Forward {
-	if f := slices.Index(forwardNumbers[:], n&fwdMask); f >= 0 {
+	method := n & fwdMask
+	if f := slices.Index(forwardNumbers[:], method); f >= 0 {
 		return ipvsctl.Forward(f)
 	}
-	return ipvsctl.Forward(n & fwdMask)
+	return ipvsctl.Forward(method)
 }
 
 // decodeStats prefers the 64-bit form, because the 32-bit counters overflow. Kernels before 4.1 do not send it.
@@ -320,7 +325,8 @@ func decodeStats(stats, stats64 attributes) (ipvsctl.Stats, error) {
 		statOutByteRate:   &s.OutBytesPerSec,
 	}
 	err := encoded.each("statistic", func(typ uint16, v value) error {
-		if typ == 0 || int(typ) >= len(fields) {
+		unknown := typ == 0 || int(typ) >= len(fields)
+		if unknown {
 			return nil
 		}
 		return v.counter(fields[typ])

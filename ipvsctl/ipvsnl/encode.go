@@ -70,12 +70,13 @@ func (b *buffer) u32s(typ uint16, v, w uint32) {
 // text appends a NUL-terminated string.
 func (b *buffer) text(typ uint16, s string) {
 	var head [attrHeaderLength]byte
-	putAttrHeader(head[:], attrHeaderLength+len(s)+1, typ)
+	lengthWithNUL := len(s) + 1
+	putAttrHeader(head[:], attrHeaderLength+lengthWithNUL, typ)
 	*b = append(*b, head[:]...)
 	*b = append(*b, s...)
 
 	var zeros [attrAlignment]byte
-	nulAndPadding := padded(len(s)+1) - len(s)
+	nulAndPadding := padded(lengthWithNUL) - len(s)
 	*b = append(*b, zeros[:nulAndPadding]...)
 }
 
@@ -229,8 +230,10 @@ func (b *buffer) netmask(s *ipvsctl.Service) {
 		return
 	}
 	var mask [4]byte
-	binary.BigEndian.PutUint32(mask[:], math.MaxUint32<<(32-prefix))
-	b.u32(svcNetmask, binary.NativeEndian.Uint32(mask[:]))
+	hostBits := 32 - prefix
+	binary.BigEndian.PutUint32(mask[:], math.MaxUint32<<hostBits)
+	inNetworkOrder := binary.NativeEndian.Uint32(mask[:]) // u32 writes these bytes unchanged
+	b.u32(svcNetmask, inNetworkOrder)
 }
 
 // dest appends the key of a destination and, if full is true, its settings. The family is part of

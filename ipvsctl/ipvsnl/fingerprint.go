@@ -28,7 +28,8 @@ func fingerprint(r io.Reader) (uint64, error) {
 	lines.Scan() // skip the heading: it shows the size of the connection table, which newer kernels change at any time
 	for lines.Scan() {
 		line := bytes.TrimSpace(lines.Bytes())
-		if bytes.HasPrefix(line, []byte("->")) {
+		isDest := bytes.HasPrefix(line, []byte("->"))
+		if isDest {
 			line = withoutCounters(line)
 		}
 		_, _ = hash.Write(line)

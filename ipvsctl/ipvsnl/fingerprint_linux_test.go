@@ -36,8 +36,9 @@ func TestFingerprintOfTheKernelsTable(t *testing.T) {
 	table := ipvstest.Pools(3, 2)
 	reconcile(t, h, table, nil)
 	loaded := sum()
-	if loaded == empty || sum() != loaded {
-		t.Errorf("fingerprints: empty %x, loaded %x, again %x", empty, loaded, sum())
+	again := sum()
+	if loaded == empty || again != loaded {
+		t.Errorf("fingerprints: empty %x, loaded %x, again %x", empty, loaded, again)
 	}
 	op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: table[1], Dest: table[1].Dests[1]}
 	op.Dest.Weight++

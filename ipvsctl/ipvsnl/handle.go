@@ -169,7 +169,11 @@ func (l *link) listAndFilter(ctx context.Context, keys []ipvsctl.ServiceKey) (ip
 		wanted[key] = true
 	}
 	all, err := l.list(ctx)
-	return slices.DeleteFunc(all, func(s ipvsctl.LiveService) bool { return !wanted[s.Key] }), err
+	if err != nil {
+		return nil, err
+	}
+	unwanted := func(s ipvsctl.LiveService) bool { return !wanted[s.Key] }
+	return slices.DeleteFunc(all, unwanted), nil
 }
 
 // getEach reads the given services one by one, and skips those that do not exist.
@@ -228,6 +232,7 @@ func loadModule(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	args := []string{strings.TrimSpace(string(modprobe)), "-q", "--", "ip_vs"}
+	program := strings.TrimSpace(string(modprobe))
+	args := []string{program, "-q", "--", "ip_vs"}
 	_, _ = script.Run(ctx, script.Command{Args: args, User: "root"})
 }

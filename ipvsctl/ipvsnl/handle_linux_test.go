@@ -105,7 +105,8 @@ func TestMissingFamilyHasItsOwnError(t *testing.T) {
 		}
 		return answers, nil
 	})
-	errs := h.Apply(t.Context(), loadOps(1)[:1])
+	addService := loadOps(1)[:1]
+	errs := h.Apply(t.Context(), addService)
 	if len(errs) != 1 {
 		t.Fatalf("Apply = %v, want one error", errs)
 	}
@@ -133,15 +134,17 @@ func TestLostVerdictsAreUnknownAndTheRestIsNotTried(t *testing.T) {
 	}
 	k.tamper(nil)
 	// The next call opens a new socket, and the reconciler completes the table.
-	result, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), ipvstest.Pools(750, 1), nil)
+	reconciler := ipvsctl.NewReconciler(h)
+	result, err := reconciler.Reconcile(t.Context(), ipvstest.Pools(750, 1), nil)
 	if err != nil || result.Err() != nil || len(result.Live) != 750 {
 		t.Errorf("Reconcile = %d services, %v, %v", len(result.Live), err, result.Err())
 	}
-	if len(result.Ops) != len(ops)-firstBatchSize {
-		t.Errorf("reconciling took %d operations, want the %d that were not done", len(result.Ops), len(ops)-firstBatchSize)
+	notDone := len(ops) - firstBatchSize
+	if len(result.Ops) != notDone {
+		t.Errorf("reconciling took %d operations, want the %d that were not done", len(result.Ops), notDone)
 	}
-	if k.dials != dials+1 {
-		t.Errorf("%d sockets were opened after the loss, want 1", k.dials-dials)
+	if opened := k.dials - dials; opened != 1 {
+		t.Errorf("%d sockets were opened after the loss, want 1", opened)
 	}
 }
 
@@ -180,7 +183,7 @@ func TestBatchesKeepToTheBuffers(t *testing.T) {
 					name, n, bytes, c.requests, c.link.maxBytes)
 			}
 			begin = end
-			total = total + len(b.indices)
+			total += n
 		}
 		if total != len(ops) {
 			t.Errorf("%s: %d requests for %d operations", name, total, len(ops))

@@ -120,7 +120,8 @@ func TestTimeouts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := h.SetTimeouts(t.Context(), ipvsctl.Timeouts{TCP: 77 * time.Second, UDP: 33 * time.Second}); err != nil {
+	withoutFin := ipvsctl.Timeouts{TCP: 77 * time.Second, UDP: 33 * time.Second}
+	if err := h.SetTimeouts(t.Context(), withoutFin); err != nil {
 		t.Fatal(err)
 	}
 	want := ipvsctl.Timeouts{TCP: 77 * time.Second, TCPFin: before.TCPFin, UDP: 33 * time.Second}
@@ -258,7 +259,7 @@ func TestTheModuleIsLoadedAgain(t *testing.T) {
 	h, _ := openKernel(t)
 	reconcile(t, h, ipvstest.Pools(2, 2), nil)
 	reconcile(t, h, nil, ownsAll)
-	testenv.Await(t, "ip_vs to be unloaded", func() bool { return unload(t) })
+	testenv.Await(t, "ip_vs to be unloaded", func() bool { return tryUnload(t) })
 	// Reading makes the kernel load the module again. The family then has a new number.
 	if live, err := h.Read(t.Context()); err != nil || len(live) != 0 {
 		t.Fatalf("Read = %v, %v, want an empty table", live, err)
@@ -266,8 +267,8 @@ func TestTheModuleIsLoadedAgain(t *testing.T) {
 	reconcile(t, h, ipvstest.Pools(2, 2), nil)
 }
 
-// unload unloads ip_vs and its dependent modules, and reports whether that has succeeded.
-func unload(t *testing.T) bool {
+// tryUnload unloads ip_vs and its dependent modules, and reports whether that has succeeded.
+func tryUnload(t *testing.T) bool {
 	t.Helper()
 	loaded := func() (modules []string) {
 		b, err := os.ReadFile("/proc/modules")
@@ -275,7 +276,8 @@ func unload(t *testing.T) bool {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(b)) {
-			if name, _, _ := strings.Cut(line, " "); strings.HasPrefix(name, "ip_vs") {
+			name, _, _ := strings.Cut(line, " ")
+			if strings.HasPrefix(name, "ip_vs") {
 				modules = append(modules, name)
 			}
 		}
@@ -292,7 +294,8 @@ func TestAnotherNamespaceIsAnotherTable(t *testing.T) {
 	two, _ := openKernel(t)
 	reconcile(t, one, ipvstest.Pools(2, 1), nil)
 	reconcile(t, two, ipvstest.Pools(5, 1), nil)
-	for h, want := range map[*ipvsnl.Handle]int{one: 2, two: 5} {
+	wantServices := map[*ipvsnl.Handle]int{one: 2, two: 5}
+	for h, want := range wantServices {
 		if live, err := h.Read(context.Background()); err != nil || len(live) != want {
 			t.Errorf("Read = %d services, %v, want %d", len(live), err, want)
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -79,7 +80,8 @@ func dial(netns int) (wire, error) {
 	_ = conn.SetWriteBuffer(socketBuffer)
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return wire{}, errors.Join(fmt.Errorf("opening a generic netlink socket: %w", err), conn.Close())
+		err = fmt.Errorf("opening a generic netlink socket: %w", err)
+		return wire{}, errors.Join(err, conn.Close())
 	}
 	writeRaw := func(b []byte) error { return writeTo(raw, b) }
 	return wire{conn: conn, write: writeRaw}, nil
@@ -117,9 +119,10 @@ func newLink(w wire) *link {
 // stops it from watching ctx.
 func (l *link) setDeadline(ctx context.Context) (end func() bool, err error) {
 	longAgo := time.Unix(1, 0)
-	end = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(longAgo) })
+	abort := func() { _ = l.conn.SetDeadline(longAgo) }
+	end = context.AfterFunc(ctx, abort)
 	err = l.conn.SetDeadline(time.Now().Add(replyTimeout))
-	// If ctx has ended, this call might have overwritten the expired deadline that aborts all operations.
+	// Check ctx last: if it has ended, the line above might have overwritten the deadline that abort has set.
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		end()
 		return nil, err
@@ -199,24 +202,33 @@ func (l *link) send(ctx context.Context, requests *messages, verdicts []error) e
 	}
 
 	for {
-		replies, err := l.conn.Receive()
-		sequence := uint32(0)
-		if verdict, ok := isVerdict(err); ok {
-			sequence = verdict.Sequence
-		} else if err != nil {
+		sequence, verdict, err := l.receiveVerdict()
+		if err != nil {
 			return err
-		} else if len(replies) > 0 {
-			sequence = replies[len(replies)-1].Header.Sequence
 		}
 		i := sequence - first
 		if i >= count { // a number below first wraps around, and is caught too
 			return fmt.Errorf("receiving the verdicts of a batch: unexpected sequence number %d", sequence)
 		}
-		verdicts[i] = err
+		verdicts[i] = verdict
 		if i == count-1 {
 			return nil
 		}
 	}
+}
+
+// receiveVerdict waits for the next verdict, which is nil for a success, and returns it with the sequence number of its
+// request. The result err is a failure of the socket.
+func (l *link) receiveVerdict() (sequence uint32, verdict, err error) {
+	replies, err := l.conn.Receive()
+	if refusal, ok := isVerdict(err); ok {
+		return refusal.Sequence, err, nil
+	}
+	if err != nil || len(replies) == 0 {
+		return 0, nil, err
+	}
+	acknowledgement := replies[len(replies)-1]
+	return acknowledgement.Header.Sequence, nil, nil
 }
 
 // errNotSent is the error if no request has reached the kernel.
@@ -261,14 +273,15 @@ func (m *messages) add(write func(*buffer) error) error {
 func (m *messages) setHeaders(family uint16, first uint32) {
 	end := len(m.bytes)
 	flags := netlink.Request | netlink.Acknowledge
-	for i := len(m.starts) - 1; i >= 0; i-- {
+	// Go backward, because each request ends where the next one starts.
+	for i, start := range slices.Backward(m.starts) {
 		// struct nlmsghdr: u32 length, u16 type, u16 flags, u32 sequence number, u32 port.
-		message := m.bytes[m.starts[i]:end]
+		message := m.bytes[start:end]
 		binary.NativeEndian.PutUint32(message, uint32(len(message)))
 		binary.NativeEndian.PutUint16(message[4:], family)
 		binary.NativeEndian.PutUint16(message[6:], uint16(flags))
 		binary.NativeEndian.PutUint32(message[8:], first+uint32(i))
-		end = m.starts[i]
+		end = start
 		flags = netlink.Request
 	}
 }

@@ -26,7 +26,8 @@ func NewReplay(netns int, ops []ipvsctl.Op) (*Replay, error) {
 	}
 	for begin := 0; begin < len(ops); {
 		b := &batch{}
-		begin = b.fill(ops, make([]error, len(ops)), begin, r.link.maxRequests, r.link.maxBytes)
+		ignoredErrs := make([]error, len(ops))
+		begin = b.fill(ops, ignoredErrs, begin, r.link.maxRequests, r.link.maxBytes)
 		b.requests.setHeaders(r.link.family, 1)
 		r.batches = append(r.batches, b)
 	}

@@ -24,12 +24,12 @@ type simKernel struct {
 	table *ipvstest.Fake
 
 	mu      sync.Mutex
-	family  uint16 // 0 = ip_vs is not loaded
+	family  uint16 // zero if ip_vs is not loaded
 	dials   int
 	sends   []int // requests in each send
 	answers func(queue [][]byte) ([][]byte, error)
 
-	module    uint16 // the family after modprobe, 0 = the module does not exist
+	module    uint16 // the family after modprobe; zero if the module does not exist
 	modprobes int
 
 	onlyIPIP bool // ignores the attributes of tunnels
@@ -85,7 +85,8 @@ type simSocket struct {
 func (s *simSocket) write(datagram []byte) error {
 	var batch []netlink.Message
 	for len(datagram) > 0 {
-		length := min(binary.NativeEndian.Uint32(datagram), uint32(len(datagram)))
+		declared := binary.NativeEndian.Uint32(datagram)
+		length := min(declared, uint32(len(datagram)))
 		var m netlink.Message
 		if err := m.UnmarshalBinary(datagram[:length]); err != nil {
 			return err
@@ -107,7 +108,8 @@ func (s *simSocket) SendMessages(batch []netlink.Message) error {
 		answers = append(answers, k.handle(m)...)
 	}
 	var err error
-	if len(batch) > 0 && batch[0].Header.Type != unix.GENL_ID_CTRL {
+	forIPVS := len(batch) > 0 && batch[0].Header.Type != unix.GENL_ID_CTRL
+	if forIPVS {
 		k.sends = append(k.sends, len(batch))
 		if k.answers != nil {
 			answers, err = k.answers(answers)
@@ -221,7 +223,8 @@ func (k *simKernel) handle(m netlink.Message) [][]byte {
 		return k.get(m, cmd)
 	default:
 		errno := k.change(m, cmd)
-		if errno == 0 && m.Header.Flags&netlink.Acknowledge == 0 {
+		wantsAck := m.Header.Flags&netlink.Acknowledge != 0
+		if errno == 0 && !wantsAck {
 			return nil
 		}
 		return [][]byte{verdictTo(m, errno)}
@@ -327,8 +330,11 @@ func (k *simKernel) change(m netlink.Message, cmd uint8) unix.Errno {
 	return unix.EIO
 }
 
+// errorCode returns an error number as the kernel sends it, that is, negated.
+func errorCode(errno unix.Errno) uint32 { return uint32(-int32(errno)) }
+
 func verdictTo(m netlink.Message, errno unix.Errno) []byte {
-	data := binary.NativeEndian.AppendUint32(nil, uint32(-int32(errno)))
+	data := binary.NativeEndian.AppendUint32(nil, errorCode(errno))
 	header := m
 	header.Data = nil
 	header.Header.Length = syscall.NLMSG_HDRLEN
@@ -341,7 +347,7 @@ func turnIntoVerdict(datagram []byte, errno unix.Errno) {
 	const typeAt, flagsAt = 4, 6 // in struct nlmsghdr
 	binary.NativeEndian.PutUint16(datagram[typeAt:], uint16(netlink.Error))
 	binary.NativeEndian.PutUint16(datagram[flagsAt:], 0)
-	binary.NativeEndian.PutUint32(datagram[syscall.NLMSG_HDRLEN:], uint32(-int32(errno)))
+	binary.NativeEndian.PutUint32(datagram[syscall.NLMSG_HDRLEN:], errorCode(errno))
 }
 
 func answerTo(m netlink.Message, flags netlink.HeaderFlags, typ netlink.HeaderType, data []byte) []byte {

@@ -51,7 +51,7 @@ func keepsTunnel(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (
 	dest := ipvsctl.DestKey{Address: address, Port: 80}
 	service.Dests = []ipvsctl.Dest{{Key: dest, Forward: ipvsctl.TUN, Tunnel: tunnel}}
 	r := ipvsctl.NewReconciler(h)
-	result, err := r.Reconcile(ctx, ipvsctl.Table{service}, nil)
+	added, err := r.Reconcile(ctx, ipvsctl.Table{service}, nil)
 	if err != nil {
 		return false, err
 	}
@@ -60,7 +60,7 @@ func keepsTunnel(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (
 	if err = errors.Join(err, removed.Err()); err != nil {
 		return false, err
 	}
-	err = result.Err()
+	err = added.Err()
 	if errors.Is(err, ipvsctl.ErrNoTunnel) {
 		return false, nil
 	}

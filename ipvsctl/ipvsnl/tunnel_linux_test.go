@@ -43,7 +43,8 @@ func TestKernelSupportsTunnels(t *testing.T) {
 			t.Errorf("%+v: %t, %v, want support, which Linux has since 5.3", tunnel, has, err)
 		}
 	}
-	if after, err := New().Read(t.Context()); len(after) != len(before) || err != nil {
+	after, err := New().Read(t.Context())
+	if err != nil || len(after) != len(before) {
 		t.Errorf("this namespace has %v, %v, want the previous %v", after, err, before)
 	}
 }

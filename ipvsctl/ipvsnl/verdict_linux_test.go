@@ -130,7 +130,8 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 		},
 	}
 	for want, c := range tests {
-		err := explainOp(c.op, &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}, c.gone)
+		verdict := &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}
+		err := explainOp(c.op, verdict, c.gone)
 		wrapsBoth := errors.Is(err, c.meaning) && errors.Is(err, c.errno)
 		if err.Error() != want || !wrapsBoth {
 			t.Errorf("%v, %v:\n got %v\nwant %s", c.op, c.errno, err, want)
@@ -139,7 +140,7 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 }
 
 func TestTheKernelsOwnTextIsKept(t *testing.T) {
-	op := ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvstest.Pools(1, 0)[0]}
+	op := ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: serviceWithoutDests()}
 	refusal := &netlink.OpError{
 		Op:       "receive",
 		Err:      unix.EINVAL,
@@ -172,13 +173,13 @@ func TestReadingWithoutTheCapability(t *testing.T) {
 func TestTruncatedDumpsChangeNothing(t *testing.T) {
 	k := newSimKernel()
 	h := openSim(t, k)
-	table := ipvstest.Pools(3, 1)
-	if errs := h.Apply(t.Context(), ipvsctl.Plan(table, nil, nil)); errs != nil {
+	if errs := h.Apply(t.Context(), loadOps(3)); errs != nil {
 		t.Fatal(errors.Join(errs...))
 	}
 	k.tamper(func(answers [][]byte) ([][]byte, error) {
 		// The nested attribute of the first reply is longer than the message.
-		answers[0][unix.NLMSG_HDRLEN+genlHeaderLength]++
+		const attrLengthAt = unix.NLMSG_HDRLEN + genlHeaderLength
+		answers[0][attrLengthAt]++
 		return answers, nil
 	})
 	ownsAll := func(ipvsctl.ServiceKey) bool { return true }

@@ -60,7 +60,7 @@ func ipvsadm(t *testing.T, ns *testenv.Netns, stdin string, args ...string) stri
 	return string(out)
 }
 
-func lines(s string) []string {
+func sortedLines(s string) []string {
 	var all []string
 	for line := range strings.Lines(s) {
 		line = strings.TrimSpace(line)
@@ -69,6 +69,15 @@ func lines(s string) []string {
 		}
 	}
 	slices.Sort(all)
+	return all
+}
+
+// unalignedLines is like sortedLines, but leaves only one space between words.
+func unalignedLines(s string) (all []string) {
+	for _, line := range sortedLines(s) {
+		words := strings.Fields(line)
+		all = append(all, strings.Join(words, " "))
+	}
 	return all
 }
 
@@ -83,7 +92,7 @@ func TestIpvsadmReadsWhatWeWrite(t *testing.T) {
 	)
 	wantSaved := asSaved.Replace(rules)
 	saved := ipvsadm(t, ns, "", "-S", "-n")
-	if diff := gocmp.Diff(lines(wantSaved), lines(saved)); diff != "" {
+	if diff := gocmp.Diff(sortedLines(wantSaved), sortedLines(saved)); diff != "" {
 		t.Errorf("ipvsadm saves other rules (-want +got):\n%s", diff)
 	}
 	tests := map[string][]string{
@@ -92,12 +101,8 @@ func TestIpvsadmReadsWhatWeWrite(t *testing.T) {
 		"--exact": {"-> 127.0.0.1:80 Local 7 0 0", "-> 198.51.100.1:80 Route 1 0 0"},
 	}
 	for option, want := range tests {
-		var got []string
 		listed := ipvsadm(t, ns, "", "-L", "-n", option)
-		for _, line := range lines(listed) {
-			words := strings.Fields(line)
-			got = append(got, strings.Join(words, " "))
-		}
+		got := unalignedLines(listed)
 		for _, line := range want {
 			if !slices.Contains(got, line) {
 				t.Errorf("ipvsadm -L %s lacks %q:\n%s", option, line, strings.Join(got, "\n"))
@@ -193,19 +198,18 @@ func TestIpvsadmSeesTheSameCountersAndTimeouts(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := live[0].Stats
-		want := strings.Fields(fmt.Sprintf("TCP 127.0.0.2:8080 %d %d %d %d %d",
-			s.Conns, s.InPackets, s.OutPackets, s.InBytes, s.OutBytes))
+		want := fmt.Sprintf("TCP 127.0.0.2:8080 %d %d %d %d %d",
+			s.Conns, s.InPackets, s.OutPackets, s.InBytes, s.OutBytes)
 		got := ipvsadm(t, ns, "", "-L", "-n", "--stats", "--exact")
-		wanted := func(l string) bool { return slices.Equal(strings.Fields(l), want) }
-		return s.Conns == 2 && slices.ContainsFunc(lines(got), wanted)
+		return s.Conns == 2 && slices.Contains(unalignedLines(got), want)
 	})
 	ipvsadm(t, ns, "", "--set", "900", "120", "300")
-	timeouts, err := h.Timeouts(t.Context())
 	asSet := ipvsctl.Timeouts{
 		TCP:    900 * time.Second,
 		TCPFin: 120 * time.Second,
 		UDP:    300 * time.Second,
 	}
+	timeouts, err := h.Timeouts(t.Context())
 	if err != nil || timeouts != asSet {
 		t.Errorf("Timeouts = %+v, %v, want 900, 120 and 300 s", timeouts, err)
 	}
@@ -229,9 +233,21 @@ type mobyDest struct {
 	Upper, Lower uint32
 }
 
-func TestMobyReadsWhatWeWrite(t *testing.T) {
-	h, ns := openKernel(t)
-	reconcile(t, h, ipvstest.Everything(), nil)
+// sortMoby sorts the services and their destinations in place.
+func sortMoby(services []mobyService) {
+	slices.SortFunc(services, func(a, b mobyService) int {
+		return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
+	})
+	for _, s := range services {
+		slices.SortFunc(s.Dests, func(a, b mobyDest) int {
+			return cmp.Or(strings.Compare(a.Address, b.Address), cmp.Compare(a.Port, b.Port))
+		})
+	}
+}
+
+// readWithMoby returns the table of a namespace as moby/ipvs reads it.
+func readWithMoby(t *testing.T, ns *testenv.Netns) []mobyService {
+	t.Helper()
 	witness, err := moby.New(fmt.Sprintf("/proc/self/fd/%d", ns.Fd()))
 	if err != nil {
 		t.Fatal(err)
@@ -273,6 +289,13 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 		}
 		got = append(got, m)
 	}
+	return got
+}
+
+func TestMobyReadsWhatWeWrite(t *testing.T) {
+	h, ns := openKernel(t)
+	reconcile(t, h, ipvstest.Everything(), nil)
+	got := readWithMoby(t, ns)
 	const (
 		inet, inet6     = 2, 10
 		masq, local     = 0, 1
@@ -375,16 +398,8 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 		{Family: inet6, Mark: 7, Scheduler: "sh", Netmask: host6, Timeout: 10, Flags: persist | sched1},
 		{Family: inet, Mark: 1<<32 - 1, Scheduler: "nq", Netmask: host4, Flags: ops},
 	}
-	for _, list := range [][]mobyService{want, got} {
-		slices.SortFunc(list, func(a, b mobyService) int {
-			return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
-		})
-		for _, s := range list {
-			slices.SortFunc(s.Dests, func(a, b mobyDest) int {
-				return cmp.Or(strings.Compare(a.Address, b.Address), cmp.Compare(a.Port, b.Port))
-			})
-		}
-	}
+	sortMoby(want)
+	sortMoby(got)
 	if diff := gocmp.Diff(want, got); diff != "" {
 		t.Errorf("moby reads something else (-want +got):\n%s", diff)
 	}
