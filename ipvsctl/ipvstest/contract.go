@@ -72,7 +72,8 @@ func opsToAdd(s ipvsctl.Service) []ipvsctl.Op {
 
 func mustApply(t *testing.T, h ipvsctl.Handle, ops ...ipvsctl.Op) {
 	t.Helper()
-	for i, err := range h.Apply(callContext(t), ops) {
+	errs := h.Apply(callContext(t), ops)
+	for i, err := range errs {
 		if err != nil {
 			t.Errorf("%v: %v", ops[i], err)
 		}
@@ -239,7 +240,9 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 
 func failuresApart(t *testing.T, h ipvsctl.Handle) {
 	table := Pools(2, 1)
-	ops := slices.Concat(opsToAdd(table[0]), opsToAdd(table[0]), opsToAdd(table[1]))
+	addFirst := opsToAdd(table[0])
+	addSecond := opsToAdd(table[1])
+	ops := slices.Concat(addFirst, addFirst, addSecond)
 	errs := h.Apply(callContext(t), ops)
 	want := []error{nil, nil, ipvsctl.ErrExist, ipvsctl.ErrExist, nil, nil}
 	wantErrors(t, ops, errs, want)
@@ -292,7 +295,9 @@ func readServices(t *testing.T, h ipvsctl.Handle) {
 		mustApply(t, h, opsToAdd(s)...)
 		keys = append(keys, s.Key)
 	}
-	got, err := h.ReadServices(callContext(t), []ipvsctl.ServiceKey{keys[2], tcp("203.0.113.9:9"), keys[0]})
+	missing := tcp("203.0.113.9:9")
+	unsorted := []ipvsctl.ServiceKey{keys[2], missing, keys[0]}
+	got, err := h.ReadServices(callContext(t), unsorted)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +310,8 @@ func readServices(t *testing.T, h ipvsctl.Handle) {
 func cancelled(t *testing.T, h ipvsctl.Handle) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	ops := opsToAdd(Pools(1, 1)[0])
+	service := Pools(1, 1)[0]
+	ops := opsToAdd(service)
 	errs := h.Apply(ctx, ops)
 	if len(errs) != len(ops) {
 		t.Fatalf("Apply = %v, want an error for each of %d operations", errs, len(ops))

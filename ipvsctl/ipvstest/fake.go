@@ -38,28 +38,36 @@ var _ ipvsctl.Handle = (*Fake)(nil)
 
 var errClosed = fmt.Errorf("using the fake handle: %w", os.ErrClosed)
 
-func (f *Fake) locked(change func()) {
+// Refuse makes an operation fail if fn returns an error for it, until Refuse is called with nil.
+func (f *Fake) Refuse(fn func(ipvsctl.Op) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	change()
+	f.refuse = fn
 }
 
-// Refuse makes an operation fail if fn returns an error for it, until Refuse is called with nil.
-func (f *Fake) Refuse(fn func(ipvsctl.Op) error) { f.locked(func() { f.refuse = fn }) }
-
 // FailReads makes every read fail with err, until FailReads is called with nil.
-func (f *Fake) FailReads(err error) { f.locked(func() { f.readErr = err }) }
+func (f *Fake) FailReads(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.readErr = err
+}
 
 // Log returns the operations since the last call of Log, in order, including those that failed.
 func (f *Fake) Log() (log []ipvsctl.Op) {
-	f.locked(func() { log, f.log = f.log, nil })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	log = f.log
+	f.log = nil
 	return log
 }
 
 // Reads returns how many services were read since the last call of Reads. Reading from the kernel costs one
 // request for each service.
 func (f *Fake) Reads() (n int) {
-	f.locked(func() { n, f.reads = f.reads, 0 })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n = f.reads
+	f.reads = 0
 	return n
 }
 
@@ -93,7 +101,9 @@ func (f *Fake) Zero(service ipvsctl.ServiceKey) error {
 // Replace modifies a service without any checks, as another program might. It panics if the service does
 // not exist.
 func (f *Fake) Replace(service ipvsctl.ServiceKey, change func(*ipvsctl.LiveService)) {
-	f.locked(func() { change(f.services[service]) })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(f.services[service])
 }
 
 // Read implements ipvsctl.Handle.
@@ -146,7 +156,8 @@ func (f *Fake) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 		f.log = append(f.log, op)
 		errs[i] = f.applyOp(op)
 	}
-	if firstErr := cmp.Or(errs...); firstErr == nil {
+	allSucceeded := cmp.Or(errs...) == nil
+	if allSucceeded {
 		return nil
 	}
 	return errs
@@ -154,7 +165,9 @@ func (f *Fake) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 
 // Close implements ipvsctl.Handle.
 func (f *Fake) Close() error {
-	f.locked(func() { f.closed = true })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.closed = true
 	return nil
 }
 
@@ -260,10 +273,11 @@ func checkService(s ipvsctl.Service) error {
 
 func checkDest(service ipvsctl.ServiceKey, d ipvsctl.Dest) error {
 	a := d.Key.Address
+	mixedFamilies := ipvsctl.FamilyOf(a) != service.AddressFamily()
 	switch {
 	case !a.IsValid() || d.Forward > ipvsctl.Local:
 		return ipvsctl.ErrInvalid
-	case ipvsctl.FamilyOf(a) != service.AddressFamily() && d.Forward != ipvsctl.TUN:
+	case mixedFamilies && d.Forward != ipvsctl.TUN:
 		return ipvsctl.ErrInvalid
 	case d.Weight > math.MaxInt32 || d.Lower > d.Upper:
 		return ipvsctl.ErrRange

@@ -56,7 +56,7 @@ func (f *FakeSync) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	d.MaxLen = cmp.Or(d.MaxLen, ethernetPayload)
 	f.daemons = append(f.daemons, d)
 	slices.SortFunc(f.daemons, func(a, b ipvsctl.SyncDaemon) int {
-		return int(a.Role) - int(b.Role)
+		return cmp.Compare(a.Role, b.Role)
 	})
 	return nil
 }

@@ -2,9 +2,9 @@ package ipvstest
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -121,6 +121,7 @@ func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 		}
 	}
 	ours := func(d ipvsctl.SyncDaemon) bool { return d.ID == 1 || d.ID == 2 }
+	// step reconciles the daemons, and expects exactly the given changes.
 	step := func(desired []ipvsctl.SyncDaemon, changes ...string) ipvsctl.SyncResult {
 		t.Helper()
 		result, err := ipvsctl.ReconcileSync(callContext(t), h, desired, ours)
@@ -135,28 +136,29 @@ func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 		}
 		return result
 	}
-	name := func(word, role string, id int) string {
-		return word + " the " + role + " sync daemon on " + ifname + " with id " + strconv.Itoa(id)
+	change := func(verb, role string, id int) string {
+		return fmt.Sprintf("%s the %s sync daemon on %s with id %d", verb, role, ifname, id)
 	}
 
-	r := step(pair(1), name("starting", "master", 1), name("starting", "backup", 1))
+	r := step(pair(1), change("starting", "master", 1), change("starting", "backup", 1))
 	if len(r.Failed) > 0 {
 		t.Errorf("failures: %v", r.Failed)
 	}
 	step(pair(1)) // already as desired, so nothing changes
-	step(pair(2), name("stopping", "master", 1), name("starting", "master", 2),
-		name("stopping", "backup", 1), name("starting", "backup", 2))
-	step(nil, name("stopping", "master", 2), name("stopping", "backup", 2))
+	step(pair(2),
+		change("stopping", "master", 1), change("starting", "master", 2),
+		change("stopping", "backup", 1), change("starting", "backup", 2))
+	step(nil, change("stopping", "master", 2), change("stopping", "backup", 2))
 
 	foreign := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname, ID: 9}
 	if err := h.StartSync(callContext(t), foreign); err != nil {
 		t.Fatal(err)
 	}
-	r = step(pair(1), name("starting", "backup", 1))
+	r = step(pair(1), change("starting", "backup", 1))
 	if len(r.Failed) != 1 || !strings.Contains(r.Failed[0].Error(), "another program has started") {
 		t.Errorf("failures = %v, want that another program has started the master", r.Failed)
 	}
-	step(nil, name("stopping", "backup", 1))
+	step(nil, change("stopping", "backup", 1))
 	if got := syncDaemons(t, h); len(got) != 1 || got[0].ID != foreign.ID {
 		t.Errorf("daemons = %v, want the foreign one untouched", got)
 	}
