@@ -6,7 +6,7 @@ import "slices"
 // canonical.
 func Changed(a, b Table) []ServiceKey {
 	var keys []ServiceKey
-	for inA, inB := range pairs(a, b, (*Service).key, (*Service).key, ServiceKey.Compare) {
+	for inA, inB := range tablePairs(a, b) {
 		switch {
 		case inA == nil:
 			keys = append(keys, inB.Key)

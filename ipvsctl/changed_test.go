@@ -16,14 +16,14 @@ func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := drawTable(t, "a").Canonical()
 		b := drawTable(t, "b").Canonical()
-		fake := load(t, a)
+		fake := fakeWith(t, a)
 		fake.Reads() // resets the count
 		keys := ipvsctl.Changed(a, b)
 		if !slices.IsSortedFunc(keys, ipvsctl.ServiceKey.Compare) {
 			t.Fatalf("keys %v are not sorted", keys)
 		}
-		everything := func(ipvsctl.ServiceKey) bool { return true }
-		result, err := ipvsctl.NewReconciler(fake).ReconcileServices(t.Context(), b, keys, everything)
+		reconciler := ipvsctl.NewReconciler(fake)
+		result, err := reconciler.ReconcileServices(t.Context(), b, keys, ownsAll)
 		if err != nil || result.Err() != nil {
 			t.Fatalf("ReconcileServices: %v, failures: %v", err, result.Err())
 		}
@@ -32,7 +32,8 @@ func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 				t.Errorf("%v is of a service that does not differ", op)
 			}
 		}
-		if most := 2 * len(keys); fake.Reads() > most {
+		most := 2 * len(keys) // each one before and after its change
+		if fake.Reads() > most {
 			t.Errorf("more than %d services were read", most)
 		}
 		wantTable(t, b, read(t, fake))

@@ -133,7 +133,8 @@ func ReconcileSync(
 				}
 				continue
 			}
-			if stopped := try("stopping", running, h.StopSync); !stopped {
+			stopped := try("stopping", running, h.StopSync)
+			if !stopped {
 				continue
 			}
 		}
@@ -164,12 +165,13 @@ type SyncSetting struct{ Name, Value string }
 // after which the kernel sends an active connection again. The argument retries limits the repetitions in between. The
 // argument queue limits the number of waiting messages; zero keeps the kernel's default limit.
 func SyncSettings(refresh time.Duration, retries uint8, queue uint32) []SyncSetting {
+	refreshSeconds := int(refresh / time.Second)
 	settings := []SyncSetting{
 		{"sync_version", "1"},
 		// Synchronise by time, not by the number of packets: the kernel then sends each connection as soon as it is
 		// established, and sends quiet connections as often as busy ones.
 		{"sync_threshold", "0 0"},
-		{"sync_refresh_period", strconv.Itoa(int(refresh / time.Second))},
+		{"sync_refresh_period", strconv.Itoa(refreshSeconds)},
 		{"sync_retries", strconv.Itoa(int(retries))},
 		// Send all connections of persistent services, not only their templates.
 		{"sync_persist_mode", "0"},

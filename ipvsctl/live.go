@@ -94,7 +94,8 @@ func sorted(t LiveTable) LiveTable {
 	hasUnsortedDests := func(s LiveService) bool {
 		return !slices.IsSortedFunc(s.Dests, compareLiveDests)
 	}
-	if slices.IsSortedFunc(t, compareLiveServices) && !slices.ContainsFunc(t, hasUnsortedDests) {
+	servicesSorted := slices.IsSortedFunc(t, compareLiveServices)
+	if servicesSorted && !slices.ContainsFunc(t, hasUnsortedDests) {
 		return t
 	}
 	t = slices.Clone(t)

@@ -37,10 +37,21 @@ func servicePairs(desired Table, actual LiveTable) iter.Seq2[*Service, *LiveServ
 	return pairs(desired, actual, (*Service).key, (*LiveService).key, ServiceKey.Compare)
 }
 
+// destPairs pairs the desired destinations of a service with those of the kernel.
+func destPairs(desired []Dest, actual []LiveDest) iter.Seq2[*Dest, *LiveDest] {
+	return pairs(desired, actual, (*Dest).key, (*LiveDest).key, DestKey.Compare)
+}
+
+// tablePairs pairs the services of two desired tables.
+func tablePairs(a, b Table) iter.Seq2[*Service, *Service] {
+	return pairs(a, b, (*Service).key, (*Service).key, ServiceKey.Compare)
+}
+
 // popFirst returns the first entry, and the rest of the list without further entries of the same key.
 func popFirst[T, K any](list []T, keyOf func(*T) K, compare func(K, K) int) (first *T, rest []T) {
 	first, rest = &list[0], list[1:]
-	for len(rest) > 0 && compare(keyOf(first), keyOf(&rest[0])) == 0 {
+	isDuplicate := func(entry *T) bool { return compare(keyOf(first), keyOf(entry)) == 0 }
+	for len(rest) > 0 && isDuplicate(&rest[0]) {
 		rest = rest[1:]
 	}
 	return first, rest

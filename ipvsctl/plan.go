@@ -15,7 +15,8 @@ func Plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 // plan is Plan for a canonical table.
 func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 	actual = sorted(actual)
-	p := planner{changes: make([]Op, 0, growth(desired, actual))}
+	expectedAdditions := growth(desired, actual)
+	p := planner{changes: make([]Op, 0, expectedAdditions)}
 	for want, live := range servicePairs(desired, actual) {
 		switch {
 		case live == nil: // desired, but not in the kernel
@@ -74,7 +75,7 @@ type planner struct {
 func (p *planner) planDests(s *Service, actual []LiveDest) {
 	service := Service{Key: s.Key}
 	var updates []Op
-	for want, live := range pairs(s.Dests, actual, (*Dest).key, (*LiveDest).key, DestKey.Compare) {
+	for want, live := range destPairs(s.Dests, actual) {
 		switch {
 		case live == nil:
 			p.changes = append(p.changes, Op{Kind: AddDest, Service: service, Dest: *want})

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
@@ -20,10 +21,15 @@ func drawOneOf[T any](t *rapid.T, label string, values ...T) T {
 	return rapid.SampledFrom(values).Draw(t, label)
 }
 
+// drawInt draws a number from low to high, inclusive.
+func drawInt(t *rapid.T, label string, low, high int) int {
+	return rapid.IntRange(low, high).Draw(t, label)
+}
+
 func drawKey(t *rapid.T) ipvsctl.ServiceKey {
 	family := drawOneOf(t, "family", ipvsctl.IPv4, ipvsctl.IPv6)
 	if rapid.Bool().Draw(t, "by mark") {
-		mark := rapid.IntRange(1, 3).Draw(t, "mark")
+		mark := drawInt(t, "mark", 1, 3)
 		return ipvsctl.ServiceKey{FWMark: uint32(mark), Family: family}
 	}
 	return ipvsctl.ServiceKey{
@@ -34,7 +40,7 @@ func drawKey(t *rapid.T) ipvsctl.ServiceKey {
 }
 
 func drawAddress(t *rapid.T, family ipvsctl.Family) netip.Addr {
-	last := byte(rapid.IntRange(1, 3).Draw(t, "address"))
+	last := byte(drawInt(t, "address", 1, 3))
 	if family == ipvsctl.IPv6 {
 		return netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 15: last})
 	}
@@ -45,18 +51,18 @@ func drawService(t *rapid.T, key ipvsctl.ServiceKey) ipvsctl.Service {
 	schedulers := rapid.SampledFrom([]string{"", "wlc", "rr", "sh", "mh"})
 	s := ipvsctl.Service{Key: key, Scheduler: schedulers.Draw(t, "scheduler")}
 	if s.Scheduler == "sh" || s.Scheduler == "mh" {
-		s.Flags = ipvsctl.SchedFlags(rapid.IntRange(0, 7).Draw(t, "flags"))
+		s.Flags = ipvsctl.SchedFlags(drawInt(t, "flags", 0, 7))
 	}
 	if rapid.Bool().Draw(t, "persistent") {
-		seconds := rapid.IntRange(1, 300).Draw(t, "persistence")
+		seconds := drawInt(t, "persistence", 1, 300)
 		s.Persistence = time.Duration(seconds) * time.Second
 		s.PersistencePrefix = drawOneOf[uint8](t, "prefix", 0, 24, 32)
-		s.Engine = rapid.SampledFrom([]string{"", "sip"}).Draw(t, "engine")
+		s.Engine = drawOneOf(t, "engine", "", "sip")
 	}
 	if key.FWMark != 0 || key.Protocol == ipvsctl.UDP {
 		s.OnePacket = rapid.Bool().Draw(t, "one packet")
 	}
-	for range rapid.IntRange(0, 4).Draw(t, "destinations") {
+	for range drawInt(t, "destinations", 0, 4) {
 		d := drawDest(t, key)
 		if !hasDest(s, d.Key) {
 			s.Dests = append(s.Dests, d)
@@ -77,10 +83,10 @@ func hasDest(s ipvsctl.Service, key ipvsctl.DestKey) bool {
 func drawDest(t *rapid.T, service ipvsctl.ServiceKey) ipvsctl.Dest {
 	d := ipvsctl.Dest{
 		Forward: drawOneOf(t, "forward", ipvsctl.DR, ipvsctl.TUN, ipvsctl.NAT, ipvsctl.Local),
-		Weight:  uint32(rapid.IntRange(0, ipvsctl.MaxWeight).Draw(t, "weight")),
-		Upper:   uint32(rapid.IntRange(0, 3).Draw(t, "upper")),
+		Weight:  uint32(drawInt(t, "weight", 0, ipvsctl.MaxWeight)),
+		Upper:   uint32(drawInt(t, "upper", 0, 3)),
 	}
-	d.Lower = uint32(rapid.IntRange(0, int(d.Upper)).Draw(t, "lower"))
+	d.Lower = uint32(drawInt(t, "lower", 0, int(d.Upper)))
 	family := service.AddressFamily()
 	d.Key.Port = service.Port
 	switch d.Forward {
@@ -109,8 +115,8 @@ func drawTable(t *rapid.T, label string) ipvsctl.Table {
 	return table
 }
 
-// load returns a Fake with the table.
-func load(t *rapid.T, table ipvsctl.Table) *ipvstest.Fake {
+// fakeWith returns a Fake with the table.
+func fakeWith(t *rapid.T, table ipvsctl.Table) *ipvstest.Fake {
 	fake := ipvstest.NewFake()
 	apply(t, fake, ipvsctl.Plan(table, nil, nil))
 	return fake
@@ -118,7 +124,8 @@ func load(t *rapid.T, table ipvsctl.Table) *ipvstest.Fake {
 
 func apply(t *rapid.T, fake *ipvstest.Fake, ops []ipvsctl.Op) {
 	t.Helper()
-	for i, err := range fake.Apply(t.Context(), ops) {
+	errs := fake.Apply(t.Context(), ops)
+	for i, err := range errs {
 		if err != nil {
 			t.Fatalf("%v: %v", ops[i], err)
 		}
@@ -144,8 +151,8 @@ func wantTable(t *rapid.T, want ipvsctl.Table, live ipvsctl.LiveTable) {
 func TestPlanTurnsAnyTableIntoAnyOther(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		table := drawTable(t, "first")
-		fake := load(t, table)
-		for range rapid.IntRange(1, 4).Draw(t, "steps") {
+		fake := fakeWith(t, table)
+		for range drawInt(t, "steps", 1, 4) {
 			before := read(t, fake)
 			table = drawTable(t, "next")
 			if err := table.Validate(); err != nil {
@@ -168,7 +175,7 @@ func TestPlanTurnsAnyTableIntoAnyOther(t *testing.T) {
 // deletion.
 func wantOrder(t *rapid.T, ops []ipvsctl.Op) {
 	t.Helper()
-	var dests = map[ipvsctl.ServiceKey]bool{}
+	destsChanged := map[ipvsctl.ServiceKey]bool{}
 	// Additions and updates are phase 0.
 	phaseOf := map[ipvsctl.OpKind]int{ipvsctl.DeleteDest: 1, ipvsctl.DeleteService: 2}
 	phase := 0
@@ -180,8 +187,8 @@ func wantOrder(t *rapid.T, ops []ipvsctl.Op) {
 		phase = now
 		switch {
 		case op.Kind.OnDest():
-			dests[op.Service.Key] = true
-		case dests[op.Service.Key]:
+			destsChanged[op.Service.Key] = true
+		case destsChanged[op.Service.Key]:
 			t.Fatalf("%v comes after an operation on its destinations", op)
 		}
 	}
@@ -195,13 +202,8 @@ func wantNoReplacement(t *rapid.T, ops []ipvsctl.Op, before ipvsctl.LiveTable, a
 			continue
 		}
 		s, inBefore := before.Find(op.Service.Key)
-		inAfter := false
-		var want ipvsctl.Service
-		for _, a := range after {
-			if a.Key == op.Service.Key {
-				inAfter, want = true, a
-			}
-		}
+		sameKey := func(other ipvsctl.Service) bool { return other.Key == op.Service.Key }
+		want, inAfter := slicesx.Find(after, sameKey)
 		if op.Kind.OnDest() {
 			inBefore = inBefore && hasDest(s.Spec(), op.Dest.Key)
 			inAfter = inAfter && hasDest(want, op.Dest.Key)
@@ -215,9 +217,10 @@ func wantNoReplacement(t *rapid.T, ops []ipvsctl.Op, before ipvsctl.LiveTable, a
 func TestPlanNeverTouchesForeignServices(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		before := drawTable(t, "live")
-		fake := load(t, before)
+		fake := fakeWith(t, before)
 		desired := drawTable(t, "desired")
-		mine := rapid.SliceOfN(rapid.Custom(drawKey), 0, 6).Draw(t, "owned")
+		upToSixKeys := rapid.SliceOfN(rapid.Custom(drawKey), 0, 6)
+		mine := upToSixKeys.Draw(t, "owned")
 		ours := make(map[ipvsctl.ServiceKey]bool)
 		for _, k := range mine {
 			ours[k] = true
@@ -268,9 +271,9 @@ func TestKeyTextRoundTrips(t *testing.T) {
 // fail, the table gets its desired state.
 func TestReconcileRecoversFromAnyFailures(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		fake := load(t, drawTable(t, "live"))
+		fake := fakeWith(t, drawTable(t, "live"))
 		r := ipvsctl.NewReconciler(fake)
-		for range rapid.IntRange(1, 3).Draw(t, "cycles") {
+		for range drawInt(t, "cycles", 1, 3) {
 			desired := drawTable(t, "desired")
 			fails := rapid.SliceOfN(rapid.Bool(), 16, 16).Draw(t, "fails")
 			i := 0

@@ -77,14 +77,15 @@ func (r *Reconciler) reconcile(
 	var result Result
 	todo := plan(desired, live, owned)
 	for round := 1; len(todo) > 0; round++ {
-		errs := r.handle.Apply(ctx, todo)
+		last := attempt{ops: todo}
+		last.errs = r.handle.Apply(ctx, todo)
 		result.Ops = append(result.Ops, todo...)
-		if live, err = r.readBack(ctx, desired, live, todo, errs, read); err != nil {
+		if live, err = r.readBack(ctx, desired, live, last, read); err != nil {
 			return result, fmt.Errorf("reading the ipvs table back: %w", err)
 		}
 		remaining := plan(desired, live, owned)
-		result.Failed = failures(todo, errs, remaining, live)
-		if round == maxRounds || !needsReplan(todo, errs) {
+		result.Failed = last.failures(remaining, live)
+		if round == maxRounds || !last.needsReplan() {
 			break
 		}
 		todo = remaining
@@ -93,19 +94,24 @@ func (r *Reconciler) reconcile(
 	return result, nil
 }
 
-// readBack returns the table after the operations. It normally reads only the changed services. It reads the whole
+// attempt records one call of Handle.Apply.
+type attempt struct {
+	ops  []Op
+	errs []error // one for each operation, or nil if all have succeeded
+}
+
+// readBack returns the table after an attempt. It normally reads only the changed services. It reads the whole
 // table if most services were changed, or if another program has changed the table.
 func (r *Reconciler) readBack(
 	ctx context.Context,
 	desired Table,
 	before LiveTable,
-	ops []Op,
-	errs []error,
+	last attempt,
 	read func(context.Context) (LiveTable, error),
 ) (live LiveTable, err error) {
-	keys := changedKeys(ops)
+	keys := changedKeys(last.ops)
 	mostChanged := 2*len(keys) > len(before)
-	if needsReplan(ops, errs) || mostChanged {
+	if last.needsReplan() || mostChanged {
 		if live, err = read(ctx); err != nil {
 			return nil, err
 		}
@@ -120,9 +126,12 @@ func (r *Reconciler) readBack(
 		return live, nil
 	}
 	reread, err := r.handle.ReadServices(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
 	live = append(live, reread...)
 	slices.SortFunc(live, compareLiveServices)
-	return live, err
+	return live, nil
 }
 
 // missingKeys returns the keys of the desired services that a list lacks. These services might still exist. The kernel
@@ -146,19 +155,21 @@ func changedKeys(ops []Op) []ServiceKey {
 
 // needsReplan reports whether an error shows that the table has changed since it was read, or that an answer of
 // the kernel was lost. It ignores destinations that failed only because their service was not added.
-func needsReplan(ops []Op, errs []error) bool {
+func (a attempt) needsReplan() bool {
 	failedServices := make(map[ServiceKey]bool)
-	for i, err := range errs {
-		if err != nil && !ops[i].Kind.OnDest() {
-			failedServices[ops[i].Service.Key] = true
+	for i, err := range a.errs {
+		op := &a.ops[i]
+		if err != nil && !op.Kind.OnDest() {
+			failedServices[op.Service.Key] = true
 		}
 	}
-	for i, err := range errs {
+	for i, err := range a.errs {
 		switch {
 		case errors.Is(err, ErrExist), errors.Is(err, ErrNoDest), errors.Is(err, ErrOutcomeUnknown):
 			return true
 		case errors.Is(err, ErrNoService):
-			ofFailedService := ops[i].Kind.OnDest() && failedServices[ops[i].Service.Key]
+			op := &a.ops[i]
+			ofFailedService := op.Kind.OnDest() && failedServices[op.Service.Key]
 			if !ofFailedService {
 				return true
 			}
@@ -168,8 +179,8 @@ func needsReplan(ops []Op, errs []error) bool {
 }
 
 // failures returns an OpError for each remaining operation, that is, for each one that is still necessary. The causes
-// come from the previous attempt, in which ops returned errs. The argument live is the table after that attempt.
-func failures(ops []Op, errs []error, remaining []Op, live LiveTable) []OpError {
+// come from the attempt. The argument live is the table after the attempt.
+func (a attempt) failures(remaining []Op, live LiveTable) []OpError {
 	if len(remaining) == 0 {
 		return nil
 	}
@@ -185,9 +196,9 @@ func failures(ops []Op, errs []error, remaining []Op, live LiveTable) []OpError 
 	}
 
 	causes := make(map[object]error)
-	for i, err := range errs {
+	for i, err := range a.errs {
 		if err != nil {
-			causes[objectOf(ops[i])] = err
+			causes[objectOf(a.ops[i])] = err
 		}
 	}
 

@@ -3,6 +3,7 @@ package ipvsctl_test
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -69,7 +70,7 @@ func TestAFailingServiceDoesNotHinderOthers(t *testing.T) {
 func TestAFailingDestDoesNotHinderOthers(t *testing.T) {
 	fake := ipvstest.NewFake()
 	table := ipvstest.Pools(2, 3)
-	table[0].Dests[1].Key.Address = destKey("224.0.0.1:80").Address
+	table[0].Dests[1].Key.Address = netip.MustParseAddr("224.0.0.1")
 	result, err := ipvsctl.NewReconciler(fake).Reconcile(t.Context(), table, ownsAll)
 	if err != nil {
 		t.Fatal(err)
@@ -204,7 +205,8 @@ func TestReadingFails(t *testing.T) {
 	fake := ipvstest.NewFake()
 	cause := errors.New("no luck")
 	fake.FailReads(cause)
-	result, err := ipvsctl.NewReconciler(fake).Reconcile(t.Context(), ipvstest.Pools(1, 1), nil)
+	r := ipvsctl.NewReconciler(fake)
+	result, err := r.Reconcile(t.Context(), ipvstest.Pools(1, 1), nil)
 	if !errors.Is(err, cause) || err.Error() != "reading the ipvs table: no luck" {
 		t.Errorf("Reconcile = %v", err)
 	}
@@ -306,7 +308,8 @@ func (l *losing) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 		return l.Fake.Apply(ctx, ops)
 	}
 	l.lost = true
-	_ = l.Fake.Apply(ctx, ops[:len(ops)/2])
+	firstHalf := ops[:len(ops)/2]
+	_ = l.Fake.Apply(ctx, firstHalf)
 	errs := make([]error, len(ops))
 	for i := range errs {
 		errs[i] = ipvsctl.ErrOutcomeUnknown
@@ -327,10 +330,10 @@ func TestBusyEntryIsReportedAndRetried(t *testing.T) {
 	})
 	r := ipvsctl.NewReconciler(fake)
 	result, err := r.Reconcile(t.Context(), desired, nil)
-	want := "adding destination 198.51.100.1:80 to service tcp 10.0.0.2:80: device or resource busy"
 	if err != nil || len(result.Failed) != 1 {
 		t.Fatalf("Reconcile = %v, %v, want one failure", result.Failed, err)
 	}
+	want := "adding destination 198.51.100.1:80 to service tcp 10.0.0.2:80: device or resource busy"
 	if result.Failed[0].Error() != want || !errors.Is(result.Err(), unix.EBUSY) {
 		t.Errorf("failure = %v, want %q", result.Failed[0], want)
 	}
@@ -348,7 +351,8 @@ func TestAForeignServiceWithOurKeyIsAdopted(t *testing.T) {
 	theirs[0].Scheduler = "sh"
 	theirs[0].Dests[0].Weight = 99
 	fake := ipvstest.NewFake()
-	if errs := fake.Apply(t.Context(), ipvsctl.Plan(theirs, nil, nil)); errs != nil {
+	addTheirs := ipvsctl.Plan(theirs, nil, nil)
+	if errs := fake.Apply(t.Context(), addTheirs); errs != nil {
 		t.Fatal(errs)
 	}
 	fake.Traffic(theirs[0].Key, theirs[0].Dests[0].Key, 7)

@@ -53,7 +53,9 @@ func TestCanonicalFillsInAndSorts(t *testing.T) {
 	if diff := cmp.Diff(given, table, comparer); diff != "" {
 		t.Errorf("Canonical changed its receiver (-before +after):\n%s", diff)
 	}
-	if again := got.Canonical(); &again[0] != &got[0] {
+	again := got.Canonical()
+	copied := &again[0] != &got[0]
+	if copied {
 		t.Error("Canonical copied a table that was canonical already")
 	}
 }
@@ -181,17 +183,18 @@ func TestValidate(t *testing.T) {
 
 func TestValidateReportsEverythingInOrder(t *testing.T) {
 	d := ipvsctl.Dest{Key: destKey("198.51.100.1:80"), Weight: 70000}
-	err := ipvsctl.Table{
+	table := ipvsctl.Table{
 		{Key: tcp("192.0.2.2:80"), Dests: []ipvsctl.Dest{d, d}},
 		{Key: tcp("192.0.2.1:80")},
 		{Key: tcp("192.0.2.1:80")},
-	}.Validate()
+	}
 	want := []string{
 		"service tcp 192.0.2.2:80: destination 198.51.100.1:80: weight 70000 is above 65535",
 		"service tcp 192.0.2.2:80: destination 198.51.100.1:80: is in the service twice",
 		"service tcp 192.0.2.2:80: destination 198.51.100.1:80: weight 70000 is above 65535",
 		"service tcp 192.0.2.1:80: is in the table twice",
 	}
+	err := table.Validate()
 	if err == nil {
 		t.Fatal("Validate found nothing")
 	}

@@ -37,6 +37,7 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 		current := *f.field(&live)
 		original := f.field(&held.Earlier)
 		ours := f.field(&held.Set)
+		toSet := f.field(&set)
 		switch {
 		case want != 0:
 			if *original == 0 { // not recorded yet
@@ -44,12 +45,12 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 			}
 			*ours = want
 			if current != want {
-				*f.field(&set) = want
+				*toSet = want
 			}
 		case *original != 0: // recorded, but no longer desired
 			stillOurs := current == *ours
 			if stillOurs && current != *original {
-				*f.field(&set) = *original
+				*toSet = *original
 			}
 			*original, *ours = 0, 0
 		}
@@ -94,9 +95,11 @@ func KeepTimeouts(
 // filledFrom returns h with the entries of previous for the timeouts that h does not record.
 func (h HeldTimeouts) filledFrom(previous HeldTimeouts) HeldTimeouts {
 	for _, f := range timeoutFields {
-		if *f.field(&h.Earlier) == 0 {
-			*f.field(&h.Earlier) = *f.field(&previous.Earlier)
-			*f.field(&h.Set) = *f.field(&previous.Set)
+		original := f.field(&h.Earlier)
+		ours := f.field(&h.Set)
+		if *original == 0 { // not recorded
+			*original = *f.field(&previous.Earlier)
+			*ours = *f.field(&previous.Set)
 		}
 	}
 	return h

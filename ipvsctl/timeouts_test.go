@@ -12,7 +12,7 @@ import (
 
 const minute = time.Minute
 
-var kernels = ipvsctl.Timeouts{TCP: 15 * minute, TCPFin: 2 * minute, UDP: 5 * minute}
+var kernelDefaults = ipvsctl.Timeouts{TCP: 15 * minute, TCPFin: 2 * minute, UDP: 5 * minute}
 
 func TestTimeoutsAreSetAndRestored(t *testing.T) {
 	type held = ipvsctl.HeldTimeouts
@@ -23,10 +23,10 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 		set           ipvsctl.Timeouts
 		next          held
 	}{
-		"nothing is desired": {live: kernels},
+		"nothing is desired": {live: kernelDefaults},
 		"one is desired": {
 			desired: ipvsctl.Timeouts{TCP: minute},
-			live:    kernels,
+			live:    kernelDefaults,
 			set:     ipvsctl.Timeouts{TCP: minute},
 			next:    ours,
 		},
@@ -39,7 +39,7 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 		"somebody changed it": {
 			held:    ours,
 			desired: ipvsctl.Timeouts{TCP: minute},
-			live:    kernels,
+			live:    kernelDefaults,
 			set:     ipvsctl.Timeouts{TCP: minute},
 			next:    ours,
 		},
@@ -65,7 +65,8 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 		},
 	}
 	for name, c := range tests {
-		if set, next := c.held.Plan(c.desired, c.live); set != c.set || next != c.next {
+		set, next := c.held.Plan(c.desired, c.live)
+		if set != c.set || next != c.next {
 			t.Errorf("%s: sets %v and holds %+v, want %v and %+v", name, set, next, c.set, c.next)
 		}
 	}
@@ -73,16 +74,16 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 
 // timeoutKernel has the timeouts of a kernel, and records the order of calls.
 type timeoutKernel struct {
-	live  ipvsctl.Timeouts
-	deaf  bool
-	calls []string
+	live           ipvsctl.Timeouts
+	ignoresChanges bool
+	calls          []string
 }
 
 func (k *timeoutKernel) Timeouts(context.Context) (ipvsctl.Timeouts, error) { return k.live, nil }
 
 func (k *timeoutKernel) SetTimeouts(_ context.Context, t ipvsctl.Timeouts) error {
 	k.calls = append(k.calls, "set "+t.String())
-	if !k.deaf && t.TCP != 0 {
+	if !k.ignoresChanges && t.TCP != 0 {
 		k.live.TCP = t.TCP
 	}
 	return nil
@@ -96,7 +97,7 @@ func (k *timeoutKernel) keep(h ipvsctl.HeldTimeouts) error {
 // A timeout is recorded before it is set, and the record is deleted after the timeout is restored.
 // So it can be restored after a crash in between.
 func TestTimeoutsAreRecordedBeforeTheyAreSet(t *testing.T) {
-	k := &timeoutKernel{live: kernels}
+	k := &timeoutKernel{live: kernelDefaults}
 	desired := ipvsctl.Timeouts{TCP: minute}
 	if _, err := ipvsctl.KeepTimeouts(t.Context(), k, ipvsctl.HeldTimeouts{}, desired, k.keep); err != nil {
 		t.Fatal(err)
@@ -117,7 +118,7 @@ func TestTimeoutsAreRecordedBeforeTheyAreSet(t *testing.T) {
 }
 
 func TestIgnoredTimeoutIsAnError(t *testing.T) {
-	k := &timeoutKernel{live: kernels, deaf: true}
+	k := &timeoutKernel{live: kernelDefaults, ignoresChanges: true}
 	_, err := ipvsctl.KeepTimeouts(t.Context(), k, ipvsctl.HeldTimeouts{}, ipvsctl.Timeouts{TCP: minute}, k.keep)
 	if !errors.Is(err, ipvsctl.ErrNotTaken) {
 		t.Errorf("KeepTimeouts = %v, want %v", err, ipvsctl.ErrNotTaken)

@@ -20,7 +20,8 @@ func (t Table) Validate() error {
 	seen := make(map[ServiceKey]bool, len(t))
 	for _, s := range t {
 		s = s.canonical()
-		for _, err := range s.validate(seen[s.Key]) {
+		duplicate := seen[s.Key]
+		for _, err := range s.validate(duplicate) {
 			errs = append(errs, fmt.Errorf("service %v: %w", s.Key, err))
 		}
 		seen[s.Key] = true
