@@ -14,14 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	segment(t)
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	if err := unix.Mount("tmpfs", r.StateDir, "tmpfs", 0, "size=16k"); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +30,8 @@ func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
 		}
 	})
 	full := filepath.Join(r.StateDir, "full")
-	if err := os.WriteFile(full, make([]byte, 16<<10), 0o600); err != nil {
+	const diskSize = 16 << 10 // as mounted above
+	if err := os.WriteFile(full, make([]byte, diskSize), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	before := addresses(t)
@@ -60,9 +60,9 @@ func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
 }
 
 func TestVerifyFindsDuplicateAddress(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	far := segment(t)
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestVerifyFindsDuplicateAddress(t *testing.T) {
 
 // Linux answers ARP on each interface for the addresses of all of them.
 func TestOwnInterfaceIsNoOtherHolder(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	testenv.Root(t)
 	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
 	testenv.Must(t, netlink.LinkAdd(pair))
@@ -107,7 +107,7 @@ func TestOwnInterfaceIsNoOtherHolder(t *testing.T) {
 	testenv.Must(t, testenv.SetUp("eth0", serverAddr.String()+"/24"))
 	testenv.Must(t, testenv.SetUp("eth1"))
 	for _, name := range []string{"all", "eth1"} {
-		testenv.Must(t, netif.WriteSysctl("net/ipv4/conf/"+name+"/arp_ignore", "0"))
+		zeroSysctl(t, name, "arp_ignore")
 	}
 	testenv.Await(t, "an answer of eth1", func() bool {
 		answers, err := arp.Probe(t.Context(), "eth0", serverAddr, probeTimeout)

@@ -2,7 +2,6 @@ package realserver
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"testing"
@@ -16,11 +15,11 @@ import (
 
 // The MSS fits into the tunnel, but only for connections to the port of the VIP.
 func TestClampLowersSegmentSizeOfClients(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	testenv.Root(t)
 	far := segment(t)
-	viaReal(t, far)
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+	routeVIPViaServer(t, far)
+	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	clamp := netif.Clamp{Address: vip, Port: 80, MSS: 1440}
 	state.Clamps = []Clamp{{Clamp: clamp, Services: []string{"web"}}}
 	t.Cleanup(func() { _ = r.Remove(context.Background()) })
@@ -78,19 +77,21 @@ func segmentSize(t *testing.T, far *testenv.Netns, at string) (size int) {
 }
 
 func TestSilenceHidesVIPWithWrongSysctls(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	far := segment6(t)
 	six := service("six", "dr", "[2001:db8::100]:80", "2001:db8::11")
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"), six)
-	if able, err := new(netif.RealServer).CanSilence(); err != nil || !able {
+	web := service("web", "dr", "192.0.2.100:80", "192.0.2.11")
+	r, state := runnerOnHost(t, web, six)
+	kernel := new(netif.RealServer)
+	if able, err := kernel.CanSilence(); err != nil || !able {
 		if testenv.Required("ipvs") {
 			t.Fatalf("rules for ARP: %v, %v; a kernel of this kind has them", able, err)
 		}
 		t.Skip("this kernel has no rules for ARP")
 	}
-	asker := hammer(t, far, vip, serverAddr)
-	solicitor := solicit(t, far, vip6, server6)
-	silent := func(when string) {
+	asker := startARPAsker(t, far, vip, serverAddr)
+	solicitor := startNDAsker(t, far, vip6, server6)
+	expectSilence := func(when string) {
 		t.Helper()
 		asker.expectSilence(when)
 		solicitor.expectSilence(when)
@@ -99,54 +100,53 @@ func TestSilenceHidesVIPWithWrongSysctls(t *testing.T) {
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
 	}
-	silent("after apply")
+	expectSilence("after apply")
 	for _, name := range []string{"all", "eth0"} {
-		for _, key := range []string{"arp_ignore", "arp_announce"} {
-			if err := netif.WriteSysctl("net/ipv4/conf/"+name+"/"+key, "0"); err != nil {
-				t.Fatal(err)
-			}
-		}
+		zeroSysctl(t, name, "arp_ignore")
+		zeroSysctl(t, name, "arp_announce")
 	}
 	sendFrom(t, vip, netip.MustParseAddr("192.0.2.77")) // the kernel then sends an ARP request with the VIP as source
-	silent("with arp_ignore and arp_announce at 0")
+	expectSilence("with arp_ignore and arp_announce at 0")
 	flap(t, "eth0")
-	silent("after the interface went down and up")
+	expectSilence("after the interface went down and up")
 	t.Cleanup(func() { _ = r.Remove(context.Background()) })
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
 	}
-	silent("after the repair")
+	expectSilence("after the repair")
 	expectAllOK(t, r, state)
 	// Without the table, the host answers.
-	if err := new(netif.RealServer).SetSilences(t.Context(), nil); err != nil {
+	if err := kernel.SetSilences(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"all", "eth0"} {
-		if err := netif.WriteSysctl("net/ipv4/conf/"+name+"/arp_ignore", "0"); err != nil {
-			t.Fatal(err)
-		}
+		zeroSysctl(t, name, "arp_ignore")
 	}
-	asker.until("an answer without both locks", func() bool {
-		n, _ := asker.counts(from(vip))
-		return n > 0
+	asker.await("an answer without both locks", func() bool {
+		return asker.heardFrom(vip) > 0
 	})
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
 
+// zeroSysctl sets an IPv4 sysctl of an interface to 0.
+func zeroSysctl(t *testing.T, ifname, key string) {
+	t.Helper()
+	path := "net/ipv4/conf/" + ifname + "/" + key
+	testenv.Must(t, netif.WriteSysctl(path, "0"))
+}
+
 // flap sets an interface down and up.
 func flap(t *testing.T, name string) {
 	t.Helper()
 	link, err := netlink.LinkByName(name)
-	if err == nil {
-		err = errors.Join(netlink.LinkSetDown(link), netlink.LinkSetUp(link))
-	}
-	if err == nil { // addresses of IPv6 go with the interface
-		prefix := &net.IPNet{IP: server6.AsSlice(), Mask: net.CIDRMask(64, 128)}
-		err = netlink.AddrReplace(link, &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
+	testenv.Must(t, netlink.LinkSetDown(link))
+	testenv.Must(t, netlink.LinkSetUp(link))
+
+	// An interface loses its IPv6 addresses when it goes down.
+	prefix := &net.IPNet{IP: server6.AsSlice(), Mask: net.CIDRMask(64, 128)}
+	address := &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD}
+	testenv.Must(t, netlink.AddrReplace(link, address))
 }

@@ -111,8 +111,8 @@ func natOnly(t *testing.T) State {
 	return desired(t, service("nat", "nat", "192.0.2.100:81", "192.0.2.11"))
 }
 
-// native skips a test in the guest, which is slow and only for tests that need its kernel.
-func native(t *testing.T) {
+// skipInGuest skips a test in the guest, which is slow and only for tests that need its kernel.
+func skipInGuest(t *testing.T) {
 	t.Helper()
 	if testenv.Required("ipvs") {
 		t.Skip("needs no special kernel, so it runs only outside of the guest")
@@ -123,7 +123,7 @@ func native(t *testing.T) {
 
 func TestApplyCompletesAfterCrash(t *testing.T) {
 	testenv.Long(t)
-	native(t)
+	skipInGuest(t)
 	want := newBench(t)
 	if err := want.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestApplyCompletesAfterCrash(t *testing.T) {
 	for step := 1; ; step++ {
 		b := newBench(t)
 		before := b.String()
-		died := b.survive(step, func() { _ = b.Apply(t.Context(), everyMode(t)) })
+		died := b.crashApply(step, everyMode(t))
 		if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 			t.Fatalf("killed at step %d, then applied: %v", step, err)
 		}
@@ -150,11 +150,11 @@ func TestApplyCompletesAfterCrash(t *testing.T) {
 
 func TestRemoveCompletesAfterCrashOfApply(t *testing.T) {
 	testenv.Long(t)
-	native(t)
+	skipInGuest(t)
 	for step := 1; ; step++ {
 		b := newBench(t)
 		before := b.String()
-		died := b.survive(step, func() { _ = b.Apply(t.Context(), everyMode(t)) })
+		died := b.crashApply(step, everyMode(t))
 		b.expectUndone(before, "apply killed at step", step)
 		if !died {
 			return
@@ -163,14 +163,14 @@ func TestRemoveCompletesAfterCrashOfApply(t *testing.T) {
 }
 
 func TestRemoveCompletesAfterCrash(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	for step := 1; ; step++ {
 		b := newBench(t)
 		before := b.String()
 		if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 			t.Fatal(err)
 		}
-		died := b.survive(step, func() { _ = b.Remove(t.Context()) })
+		died := b.crashRemove(step)
 		b.expectUndone(before, "remove killed at step", step)
 		if !died {
 			if step < 15 {
@@ -183,7 +183,7 @@ func TestRemoveCompletesAfterCrash(t *testing.T) {
 
 func TestApplyCompletesAfterCrashOfRemove(t *testing.T) {
 	testenv.Long(t)
-	native(t)
+	skipInGuest(t)
 	want := newBench(t)
 	if err := want.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
@@ -194,7 +194,7 @@ func TestApplyCompletesAfterCrashOfRemove(t *testing.T) {
 		if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 			t.Fatal(err)
 		}
-		died := b.survive(step, func() { _ = b.Remove(t.Context()) })
+		died := b.crashRemove(step)
 		if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 			t.Fatalf("remove killed at step %d, then applied: %v", step, err)
 		}
@@ -210,7 +210,7 @@ func TestApplyCompletesAfterCrashOfRemove(t *testing.T) {
 
 func TestModeChangeCompletesAfterCrash(t *testing.T) {
 	testenv.Long(t)
-	native(t)
+	skipInGuest(t)
 	changes := []struct {
 		name     string
 		from, to func(*testing.T) State
@@ -231,7 +231,7 @@ func TestModeChangeCompletesAfterCrash(t *testing.T) {
 				if err := b.Apply(t.Context(), change.from(t)); err != nil {
 					t.Fatal(err)
 				}
-				died := b.survive(step, func() { _ = b.Apply(t.Context(), change.to(t)) })
+				died := b.crashApply(step, change.to(t))
 				if err := b.Apply(t.Context(), change.to(t)); err != nil {
 					t.Fatalf("killed at step %d, then applied: %v", step, err)
 				}
@@ -245,6 +245,18 @@ func TestModeChangeCompletesAfterCrash(t *testing.T) {
 			}
 		})
 	}
+}
+
+// crashApply calls Apply, and reports whether it was killed at the given step.
+func (b bench) crashApply(step int, state State) (died bool) {
+	apply := func() { _ = b.Apply(b.t.Context(), state) }
+	return b.runUntilKilled(step, apply)
+}
+
+// crashRemove calls Remove, and reports whether it was killed at the given step.
+func (b bench) crashRemove(step int) (died bool) {
+	remove := func() { _ = b.Remove(b.t.Context()) }
+	return b.runUntilKilled(step, remove)
 }
 
 // expectUndone removes everything and compares the host with its previous state.

@@ -30,8 +30,9 @@ func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 	// A director in the same segment would send ARP requests for the VIP to this host too.
 	n.hideVIPs(service, ifname)
 	addNeed(n.tunnels, device, service.Name)
-	if n.hostMTU[ifname] > 0 {
-		n.limitSize(service, device, n.hostMTU[ifname]-overhead)
+	if outerMTU := n.hostMTU[ifname]; outerMTU > 0 {
+		innerMTU := outerMTU - overhead
+		n.limitSize(service, device, innerMTU)
 	}
 	// Packets from any source arrive on the tunnel, and replies leave by another interface. The kernel uses the
 	// larger of two rp_filter values: that of conf/all and that of the interface. So 0 on the interface would not
@@ -39,7 +40,7 @@ func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 	// mode (2) overrides both 0 and 1, and drops only packets from sources without a route back. IPv6 has no such
 	// filter.
 	if !inner6 {
-		n.setSysctl(service, "ipv4", device, "rp_filter", "2")
+		n.setSysctl(service, confPath("ipv4", device, "rp_filter"), "2")
 	}
 	n.addVIPs(service, device)
 }
@@ -53,10 +54,11 @@ func (n needs) limitSize(service Service, device string, mtu int) {
 		header = ipv6Header
 		mtu = max(mtu, minIPv6MTU)
 	}
-	if n.tunnelMTU[device] == 0 || mtu < n.tunnelMTU[device] {
+	if smallest := n.tunnelMTU[device]; smallest == 0 || mtu < smallest {
 		n.tunnelMTU[device] = mtu
 	}
-	mss := min(mtu-header-tcpHeader, math.MaxUint16)
+	payload := mtu - header - tcpHeader
+	mss := min(payload, math.MaxUint16)
 	if service.Protocol == "tcp" && mss >= minMSS {
 		clamp := netif.Clamp{
 			Address: service.Listen.Addr(),

@@ -3,6 +3,7 @@ package realserver
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -83,7 +84,8 @@ func newNeeds(hostMTU map[string]int) needs {
 // add collects the items that a service needs on one real server. ifname is the interface that has the server's
 // address.
 func (n needs) add(service Service, server netip.AddrPort, ifname string) error {
-	n.own[HostAddress{Interface: ifname, Address: server.Addr()}] = true
+	own := HostAddress{Interface: ifname, Address: server.Addr()}
+	n.own[own] = true
 	port := cmp.Or(server.Port(), service.Listen.Port())
 	local := netip.AddrPortFrom(server.Addr(), port)
 	switch service.Forward {
@@ -102,14 +104,15 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 			n.addVIPs(service, Loopback)
 		}
 	case "tun":
-		n.decapsulate(service, server.Addr().Is6(), ifname)
+		outer6 := server.Addr().Is6()
+		n.decapsulate(service, outer6, ifname)
 	case "nat":
 		// With a redirected route, replies would bypass the director.
 		if server.Addr().Is6() {
-			n.setSysctl(service, "ipv6", ifname, "accept_redirects", "0")
+			n.setSysctl(service, confPath("ipv6", ifname, "accept_redirects"), "0")
 		} else {
-			n.setSysctl(service, "ipv4", "all", "accept_redirects", "0")
-			n.setSysctl(service, "ipv4", ifname, "accept_redirects", "0")
+			n.setSysctl(service, confPath("ipv4", "all", "accept_redirects"), "0")
+			n.setSysctl(service, confPath("ipv4", ifname, "accept_redirects"), "0")
 		}
 		addNeed(n.replies, server.Addr(), service.Name)
 		n.addEndpoint(service, local)
@@ -131,8 +134,8 @@ func (n needs) hideVIPs(service Service, ifname string) {
 	for _, name := range []string{"all", ifname} {
 		// The value 2 has the same effect, and also requires that the sender is in the subnet of
 		// the interface.
-		n.setSysctlOr(service, "ipv4", name, "arp_ignore", "1", "2")
-		n.setSysctl(service, "ipv4", name, "arp_announce", "2")
+		n.setSysctlOr(service, confPath("ipv4", name, "arp_ignore"), "1", "2")
+		n.setSysctl(service, confPath("ipv4", name, "arp_announce"), "2")
 	}
 }
 
@@ -154,14 +157,18 @@ func (n needs) addEndpoint(service Service, at netip.AddrPort) {
 	}
 }
 
-// setSysctl adds a sysctl of an interface. The version is "ipv4" or "ipv6".
-func (n needs) setSysctl(service Service, version, ifname, key, value string) {
-	n.setSysctlOr(service, version, ifname, key, value, "")
+// confPath returns the path of a sysctl of an interface. The version is "ipv4" or "ipv6".
+func confPath(version, ifname, key string) string {
+	return "net/" + version + "/conf/" + ifname + "/" + key
+}
+
+// setSysctl records that the service needs a sysctl.
+func (n needs) setSysctl(service Service, path, value string) {
+	n.setSysctlOr(service, path, value, "")
 }
 
 // setSysctlOr is like setSysctl, with a second acceptable value.
-func (n needs) setSysctlOr(service Service, version, ifname, key, value, also string) {
-	path := "net/" + version + "/conf/" + ifname + "/" + key
+func (n needs) setSysctlOr(service Service, path, value, also string) {
 	sysctl := netif.Sysctl{Path: path, Value: value}
 	addNeed(n.sysctls, setting{Sysctl: sysctl, also: also}, service.Name)
 }
@@ -180,33 +187,34 @@ func addNeed[K comparable](m map[K]serviceSet, key K, services ...string) {
 func (n needs) state(vips []netip.Addr) State {
 	via := slices.SortedFunc(slices.Values(vips), netip.Addr.Compare)
 	via = slices.Compact(via)
-	return State{
+	state := State{
 		Own:       slices.SortedFunc(maps.Keys(n.own), compareHostAddresses),
 		Endpoints: slices.SortedFunc(maps.Keys(n.endpoints), netip.AddrPort.Compare),
-		Sysctls: itemsOf(n.sysctls, setting.compare, func(s setting, services []string) Sysctl {
-			return Sysctl{Sysctl: s.Sysctl, Also: s.also, Services: services}
-		}),
-		Tunnels: itemsOf(n.tunnels, strings.Compare, func(name string, services []string) TunnelState {
-			return TunnelState{Name: name, MTU: n.tunnelMTU[name], Services: services}
-		}),
-		Ports: itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, services []string) Port {
-			return Port{At: at, Services: services}
-		}),
-		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, services []string) Address {
-			return Address{Address: a, Services: services}
-		}),
-		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, services []string) Redirect {
-			return Redirect{Redirect: r, Services: services}
-		}),
-		Clamps: itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, services []string) Clamp {
-			return Clamp{Clamp: c, Services: services}
-		}),
-		Replies: itemsOf(n.replies, netip.Addr.Compare, func(from netip.Addr, services []string) Reply {
-			ofOtherFamily := func(a netip.Addr) bool { return a.Is4() != from.Is4() }
-			sameFamily := slices.DeleteFunc(slices.Clone(via), ofOtherFamily)
-			return Reply{From: from, Via: sameFamily, Services: services}
-		}),
 	}
+	for s, services := range sortedNeeds(n.sysctls, setting.compare) {
+		state.Sysctls = append(state.Sysctls, Sysctl{Sysctl: s.Sysctl, Also: s.also, Services: services})
+	}
+	for name, services := range sortedNeeds(n.tunnels, strings.Compare) {
+		state.Tunnels = append(state.Tunnels, TunnelState{Name: name, MTU: n.tunnelMTU[name], Services: services})
+	}
+	for at, services := range sortedNeeds(n.ports, netip.AddrPort.Compare) {
+		state.Ports = append(state.Ports, Port{At: at, Services: services})
+	}
+	for a, services := range sortedNeeds(n.addresses, netif.Address.Compare) {
+		state.Addresses = append(state.Addresses, Address{Address: a, Services: services})
+	}
+	for r, services := range sortedNeeds(n.redirects, netif.Redirect.Compare) {
+		state.Redirects = append(state.Redirects, Redirect{Redirect: r, Services: services})
+	}
+	for c, services := range sortedNeeds(n.clamps, netif.Clamp.Compare) {
+		state.Clamps = append(state.Clamps, Clamp{Clamp: c, Services: services})
+	}
+	for from, services := range sortedNeeds(n.replies, netip.Addr.Compare) {
+		ofOtherFamily := func(a netip.Addr) bool { return a.Is4() != from.Is4() }
+		sameFamily := slices.DeleteFunc(slices.Clone(via), ofOtherFamily)
+		state.Replies = append(state.Replies, Reply{From: from, Via: sameFamily, Services: services})
+	}
+	return state
 }
 
 func compareHostAddresses(a, b HostAddress) int {
@@ -221,19 +229,21 @@ func (s *State) addSilences() {
 			addNeed(needed, vip, a.Services...)
 		}
 	}
-	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, services []string) Silence {
-		return Silence{Silence: netif.Silence{Address: vip}, Services: services}
-	})
+	for vip, services := range sortedNeeds(needed, netip.Addr.Compare) {
+		silence := netif.Silence{Address: vip}
+		s.Silences = append(s.Silences, Silence{Silence: silence, Services: services})
+	}
 }
 
-// itemsOf builds an item for each key, in the order that the function compare defines. Each item gets the sorted
-// names of the services that need it.
-func itemsOf[K comparable, T any](
-	needed map[K]serviceSet, compare func(a, b K) int, item func(key K, services []string) T,
-) (all []T) {
-	for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
-		services := slices.Sorted(maps.Keys(needed[key]))
-		all = append(all, item(key, services))
+// sortedNeeds yields the keys in the order that the function compare defines, each with the sorted names of the
+// services that need it.
+func sortedNeeds[K comparable](needed map[K]serviceSet, compare func(a, b K) int) iter.Seq2[K, []string] {
+	return func(yield func(K, []string) bool) {
+		for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
+			services := slices.Sorted(maps.Keys(needed[key]))
+			if !yield(key, services) {
+				return
+			}
+		}
 	}
-	return all
 }

@@ -203,8 +203,8 @@ func TestDesired(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			d := cmp.Diff(tt.want, got, equateNetip, cmpopts.IgnoreFields(State{}, "Own", "Endpoints", "Silences"))
-			if d != "" {
+			ignored := cmpopts.IgnoreFields(State{}, "Own", "Endpoints", "Silences")
+			if d := cmp.Diff(tt.want, got, equateNetip, ignored); d != "" {
 				t.Errorf("state (-want +got):\n%s", d)
 			}
 		})
@@ -316,7 +316,8 @@ func TestDesiredIgnoresLoopbackServers(t *testing.T) {
 
 func TestNATOverIPv6DisablesICMPRedirects(t *testing.T) {
 	c := cluster(service("web", "nat", "[2001:db8::100]:80", "2001:db8::12"))
-	c.VIPs = append(c.VIPs, netip.MustParseAddr("fe80::100"))
+	director := netip.MustParseAddr("fe80::100")
+	c.VIPs = append(c.VIPs, director)
 	state, err := Desired(c, host("eth0", "2001:db8::12"))
 	if err != nil {
 		t.Fatal(err)
@@ -325,7 +326,7 @@ func TestNATOverIPv6DisablesICMPRedirects(t *testing.T) {
 		t.Errorf("sysctls %v, want accept_redirects of eth0", state.Sysctls)
 	}
 	oneGateway := len(state.Replies) == 1 && len(state.Replies[0].Via) == 1
-	if !oneGateway || state.Replies[0].Via[0] != netip.MustParseAddr("fe80::100") {
+	if !oneGateway || state.Replies[0].Via[0] != director {
 		t.Errorf("replies %v, want a route via fe80::100", state.Replies)
 	}
 }
@@ -419,13 +420,16 @@ func TestSilencesOnlyForAddedIPv4VIPs(t *testing.T) {
 	c := cluster(services...)
 	host := host("eth0", "192.0.2.11", "eth0", "2001:db8::11")
 	got, err := Desired(c, host)
+	if err != nil {
+		t.Fatal(err)
+	}
 	want := []Silence{{
 		Silence:  netif.Silence{Address: netip.MustParseAddr("192.0.2.100")},
 		Services: []string{"also", "dr"},
 	}}
 	d := cmp.Diff(want, got.Silences, cmpopts.EquateComparable(netif.Silence{}))
-	if err != nil || d != "" {
-		t.Errorf("%v (-want +got):\n%s", err, d)
+	if d != "" {
+		t.Errorf("silences (-want +got):\n%s", d)
 	}
 	c.Directs = true
 	got, err = Desired(c, host)

@@ -39,10 +39,11 @@ func TestDocumentedCommandsMatchDesired(t *testing.T) {
 			state := desired(t, wanted)
 			var want []string
 			for _, s := range state.Sysctls {
-				want = append(want, "sysctl -w "+strings.ReplaceAll(s.Path, "/", ".")+"="+s.Value)
+				dottedName := strings.ReplaceAll(s.Path, "/", ".")
+				want = append(want, fmt.Sprintf("sysctl -w %s=%s", dottedName, s.Value))
 			}
 			for _, a := range state.Addresses {
-				want = append(want, "ip address add "+a.Prefix.String()+" dev "+a.Interface+" scope host")
+				want = append(want, fmt.Sprintf("ip address add %s dev %s scope host", a.Prefix, a.Interface))
 			}
 			for _, tunnel := range state.Tunnels {
 				want = append(want, "ip link set "+tunnel.Name+" up")

@@ -36,15 +36,16 @@ func Example() {
 	}
 	fmt.Println("needs", state.Addresses[0])
 
-	runner := realserver.Runner{
-		StateDir: "/run/example",
-		Kernel: sysctls{realserver.HostKernel(), map[string]string{
+	kernel := sysctls{
+		Kernel: realserver.HostKernel(),
+		values: map[string]string{
 			"net/ipv4/conf/all/arp_ignore":    "1",
 			"net/ipv4/conf/all/arp_announce":  "0",
 			"net/ipv4/conf/eth0/arp_ignore":   "1",
 			"net/ipv4/conf/eth0/arp_announce": "2",
-		}},
+		},
 	}
+	runner := realserver.Runner{StateDir: "/run/example", Kernel: kernel}
 	findings, err := runner.Verify(context.Background(), realserver.State{Sysctls: state.Sysctls})
 	if err != nil {
 		fmt.Println(err)

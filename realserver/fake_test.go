@@ -21,8 +21,8 @@ import (
 // fake is a host in memory. After every change it verifies that the segment cannot see a VIP, and
 // that the records on disk can undo the change. It can kill its caller at any step.
 type fake struct {
-	// turn orders the changes of a test before the reads of the Keeper for the race detector, for
-	// which fake time is not enough.
+	// turn shows the race detector that the changes of a test happen before the reads of the Keeper. Fake time
+	// does not show that.
 	turn      sync.Mutex
 	t         *testing.T
 	sysctls   map[string]string
@@ -56,6 +56,7 @@ type fake struct {
 // killed is the panic that simulates a crash.
 type killed struct{}
 
+// takeTurn only synchronises with earlier callers; see the field turn.
 func (f *fake) takeTurn() {
 	f.turn.Lock()
 	defer f.turn.Unlock()
@@ -108,6 +109,17 @@ func present(ifname, prefix string, proto uint8) netif.PresentAddress {
 	}
 }
 
+// putAddress adds an address without recording a change.
+func (f *fake) putAddress(ifname, prefix string, proto uint8) {
+	address := present(ifname, prefix, proto)
+	f.addresses = append(f.addresses, address)
+}
+
+// dropAddress removes an address without recording a change.
+func (f *fake) dropAddress(address netif.PresentAddress) {
+	f.addresses = slices.DeleteFunc(f.addresses, func(p netif.PresentAddress) bool { return p == address })
+}
+
 // setForeign changes a sysctl like another program.
 func (f *fake) setForeign(path, value string) {
 	f.sysctls[path] = value
@@ -122,8 +134,8 @@ func (f *fake) step() {
 	}
 }
 
-// survive runs fn and reports whether it was killed at step dieAt.
-func (f *fake) survive(dieAt int, fn func()) (died bool) {
+// runUntilKilled runs fn and reports whether it was killed at step dieAt.
+func (f *fake) runUntilKilled(dieAt int, fn func()) (died bool) {
 	f.steps, f.dieAt = 0, dieAt
 	defer func() {
 		f.dieAt = 0
@@ -167,15 +179,20 @@ func (f *fake) change(format string, args ...any) {
 	written := f.load()
 	for path, value := range f.sysctls {
 		before, known := f.original[path]
-		if known && value != before && written[path].Earlier != before {
+		changed := known && value != before
+		recorded := written[path].Earlier == before
+		if changed && !recorded {
 			f.t.Errorf("after %q %s is %s, and the record lacks the previous value %s", last, path, value, before)
 		}
 	}
 	f.step()
 }
 
+// effective returns the value of a sysctl that the kernel would use.
 func (f *fake) effective(ifname, key string) string {
-	return max(f.sysctls["net/ipv4/conf/all/"+key], f.sysctls["net/ipv4/conf/"+ifname+"/"+key])
+	ofAll := f.sysctls["net/ipv4/conf/all/"+key]
+	ofInterface := f.sysctls["net/ipv4/conf/"+ifname+"/"+key]
+	return max(ofAll, ofInterface)
 }
 
 func (f *fake) ReadSysctl(path string) (string, error) {
@@ -241,7 +258,7 @@ func (f *fake) ApplySysctls(record string, want []netif.Sysctl) ([]netif.SysctlC
 		}
 		wanted[s.Path] = true
 		if _, known := entries[s.Path]; !known {
-			entries[s.Path] = fakeEntry{now, s.Value}
+			entries[s.Path] = fakeEntry{Earlier: now, Ours: s.Value}
 		}
 	}
 	if err := f.save(entries); err != nil {
@@ -249,7 +266,8 @@ func (f *fake) ApplySysctls(record string, want []netif.Sysctl) ([]netif.SysctlC
 	}
 	f.step()
 	for _, path := range slices.Sorted(maps.Keys(entries)) {
-		if !wanted[path] && f.sysctls[path] == entries[path].Ours {
+		stillOurs := f.sysctls[path] == entries[path].Ours
+		if !wanted[path] && stillOurs {
 			if err := f.write(path, entries[path].Earlier); err != nil {
 				return nil, err
 			}
@@ -275,10 +293,11 @@ func (f *fake) RestoreSysctls(record string) (netif.SysctlRestore, error) {
 	var result netif.SysctlRestore
 	entries := f.load()
 	paths := slices.Sorted(maps.Keys(entries))
-	for _, path := range slices.Backward(paths) {
+	for _, path := range slices.Backward(paths) { // undo the latest change first
 		e := entries[path]
 		now := f.sysctls[path]
-		if now != e.Ours && now != e.Earlier {
+		changedByOthers := now != e.Ours && now != e.Earlier
+		if changedByOthers {
 			result.Left = append(result.Left, netif.SysctlLeft{Path: path, Earlier: e.Earlier, Ours: e.Ours, Now: now})
 			f.original[path] = now
 			continue
@@ -331,7 +350,7 @@ func (f *fake) ReconcileAddresses(ctx context.Context, desired []netif.Address) 
 			result.Failed = append(result.Failed, netif.NewAddressError(p.Address, "removing", f.delError))
 			continue
 		}
-		f.addresses = slices.DeleteFunc(f.addresses, func(q netif.PresentAddress) bool { return q == p })
+		f.dropAddress(p)
 		f.change("- %s", p.Address)
 	}
 	f.step()
@@ -401,7 +420,8 @@ func (f *fake) ReplyWays(_ context.Context, from netip.Addr) ([]netif.Route, err
 	f.step()
 	var best []netif.Route
 	for _, r := range f.routes {
-		if r.Gateway.IsValid() && r.Gateway.Is4() != from.Is4() {
+		otherFamily := r.Gateway.IsValid() && r.Gateway.Is4() != from.Is4()
+		if otherFamily {
 			continue
 		}
 		if len(best) > 0 && r.Metric < best[0].Metric {
@@ -412,7 +432,7 @@ func (f *fake) ReplyWays(_ context.Context, from netip.Addr) ([]netif.Route, err
 		}
 	}
 	if len(best) == 0 {
-		best = []netif.Route{{}}
+		best = []netif.Route{{}} // the zero Route means that there is no way
 	}
 	return best, nil
 }
@@ -448,7 +468,7 @@ func (f *fake) ReadRedirects(context.Context) (netif.Redirects, error) {
 	f.takeTurn()
 	f.step()
 	return netif.Redirects{
-		Present: len(f.redirects)+f.strange > 0,
+		Present: len(f.redirects) > 0 || f.strange > 0,
 		Rules:   slices.Clone(f.redirects),
 		Strange: f.strange,
 	}, nil

@@ -19,8 +19,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// onHost returns a Runner for this namespace, and the State for the services.
-func onHost(t *testing.T, services ...Service) (*Runner, State) {
+// runnerOnHost returns a Runner for this namespace, and the State for the services.
+func runnerOnHost(t *testing.T, services ...Service) (*Runner, State) {
 	t.Helper()
 	host, err := ReadHost()
 	if err != nil {
@@ -30,12 +30,13 @@ func onHost(t *testing.T, services ...Service) (*Runner, State) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Runner{StateDir: t.TempDir(), Kernel: HostKernel(), Log: slog.New(slog.DiscardHandler)}, state
+	runner := &Runner{StateDir: t.TempDir(), Kernel: HostKernel(), Log: slog.New(slog.DiscardHandler)}
+	return runner, state
 }
 
-// setOdd sets sysctls to values that are neither the defaults of the kernel nor ours, and returns
+// setUnusualSysctls sets sysctls to values that are neither the defaults of the kernel nor ours, and returns
 // all sysctls of conf.
-func setOdd(t *testing.T, values map[string]string) map[string]string {
+func setUnusualSysctls(t *testing.T, values map[string]string) map[string]string {
 	t.Helper()
 	for path, value := range values {
 		if err := netif.WriteSysctl("net/ipv4/conf/"+path, value); err != nil {
@@ -73,7 +74,7 @@ func confSysctls(t *testing.T) map[string]string {
 func addresses(t *testing.T) []netif.PresentAddress {
 	t.Helper()
 	isTentative := func(a netif.PresentAddress) bool { return a.Tentative }
-	bound := time.After(testenv.Patience)
+	timeout := time.After(testenv.Patience)
 	for {
 		list, err := HostKernel().ReadAddresses(t.Context())
 		if err != nil {
@@ -83,7 +84,7 @@ func addresses(t *testing.T) []netif.PresentAddress {
 			return list
 		}
 		select {
-		case <-bound:
+		case <-timeout:
 			t.Fatalf("the kernel still checks addresses: %+v", list)
 		case <-time.After(10 * time.Millisecond):
 		}
@@ -104,12 +105,12 @@ func expectAllOK(t *testing.T, r *Runner, state State) {
 }
 
 func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	far := segment(t)
-	r, state := onHost(t,
+	r, state := runnerOnHost(t,
 		service("web", "dr", "192.0.2.100:80", "192.0.2.11"),
 		service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
-	sysctls := setOdd(t, map[string]string{
+	sysctls := setUnusualSysctls(t, map[string]string{
 		"all/arp_ignore":    "0",
 		"all/arp_announce":  "1",
 		"eth0/arp_ignore":   "0",
@@ -117,7 +118,7 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 	})
 	holdAsDirector(t, "192.0.2.200/24")
 	before := addresses(t)
-	asker := hammer(t, far, vip, serverAddr)
+	asker := startARPAsker(t, far, vip, serverAddr)
 	asker.expectSilence("before")
 
 	for range 5 {
@@ -138,9 +139,8 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 		// The ARP request before the reply has the address of the real server, not the VIP.
 		sendFrom(t, vip, netip.MustParseAddr("192.0.2.77"))
 		asked := arpFrame{sender: serverAddr, target: netip.MustParseAddr("192.0.2.77")}
-		asker.until("the real server's request for its client", func() bool {
-			n, _ := asker.counts(func(f arpFrame) bool { return f == asked })
-			return n > 0
+		asker.await("the real server's request for its client", func() bool {
+			return asker.hasHeard(asked)
 		})
 		asker.expectSilence("after a reply from the VIP")
 
@@ -164,9 +164,8 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 	if _, err := HostKernel().ReconcileAddresses(t.Context(), unhidden); err != nil {
 		t.Fatal(err)
 	}
-	asker.until("an answer for a VIP that is not hidden", func() bool {
-		n, _ := asker.counts(from(vip))
-		return n > 0
+	asker.await("an answer for a VIP that is not hidden", func() bool {
+		return asker.heardFrom(vip) > 0
 	})
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
@@ -175,24 +174,23 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 
 // In a pair without other machines, each director is also a real server.
 func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	far := segment(t)
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	state.Directs = true
 	state.Silences = nil
 	sysctls := confSysctls(t)
 	before := addresses(t)
-	asker := hammer(t, far, vip, serverAddr)
+	asker := startARPAsker(t, far, vip, serverAddr)
 	asker.expectSilence("before")
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		heard, _ := asker.counts(from(vip))
+		heard := asker.heardFrom(vip)
 		holdAsDirector(t, "192.0.2.100/24")
-		asker.until("an answer of the master", func() bool {
-			n, _ := asker.counts(from(vip))
-			return n > heard
+		asker.await("an answer of the master", func() bool {
+			return asker.heardFrom(vip) > heard
 		})
 		if err := r.Apply(t.Context(), state); err != nil {
 			t.Fatal(err)
@@ -205,10 +203,10 @@ func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
 		if err != nil || len(result.Removed) != 1 {
 			t.Fatalf("losing the role: %+v, %v", result, err)
 		}
-		asker.rounds(20) // what was asked before has been answered
-		silent, _ := asker.counts(from(vip))
-		asker.rounds(20)
-		if n, _ := asker.counts(from(vip)); n != silent {
+		asker.awaitRounds(20) // what was asked before has been answered
+		silent := asker.heardFrom(vip)
+		asker.awaitRounds(20)
+		if n := asker.heardFrom(vip); n != silent {
 			t.Errorf("a backup has answered for the VIP %d times", n-silent)
 		}
 		expectAllOK(t, r, state)
@@ -257,10 +255,10 @@ func addressesOf(list []netif.PresentAddress) []string {
 }
 
 func TestKernelNAT(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	segment(t)
-	r, state := onHost(t, service("web", "nat", "192.0.2.100:80", "192.0.2.11"))
-	sysctls := setOdd(t, map[string]string{"all/accept_redirects": "1", "eth0/accept_redirects": "1"})
+	r, state := runnerOnHost(t, service("web", "nat", "192.0.2.100:80", "192.0.2.11"))
+	sysctls := setUnusualSysctls(t, map[string]string{"all/accept_redirects": "1", "eth0/accept_redirects": "1"})
 	before := addresses(t)
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
@@ -294,11 +292,13 @@ func TestKernelNAT(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		route := &netlink.Route{LinkIndex: link.Attrs().Index, Gw: netip.MustParseAddr(tt.gateway).AsSlice()}
+		gateway := netip.MustParseAddr(tt.gateway)
+		route := &netlink.Route{LinkIndex: link.Attrs().Index, Gw: gateway.AsSlice()}
 		if err := netlink.RouteReplace(route); err != nil {
 			t.Fatal(err)
 		}
-		if got := reply(); got.OK != tt.ok || got.Got != "via "+tt.gateway+" on eth0" {
+		wantWay := "via " + tt.gateway + " on eth0"
+		if got := reply(); got.OK != tt.ok || got.Got != wantWay {
 			t.Errorf("with the default route via %s: %+v, want OK = %v", tt.gateway, got, tt.ok)
 		}
 	}
@@ -345,7 +345,7 @@ func expectPolicyRoutingCounts(t *testing.T, reply func() Finding) {
 
 func TestKernelKeepsVIPOfAnotherProgram(t *testing.T) {
 	segment(t)
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		t.Fatal(err)
@@ -381,7 +381,7 @@ func TestKernelWithoutIPIPChangesNothing(t *testing.T) {
 		t.Skip("this kernel has ipip: TestTUNOnTheKernel takes it from here")
 	}
 	segment(t)
-	r, state := onHost(t, service("web", "tun", "192.0.2.100:80", "192.0.2.11"))
+	r, state := runnerOnHost(t, service("web", "tun", "192.0.2.100:80", "192.0.2.11"))
 	before := addresses(t)
 	sysctls := confSysctls(t)
 	if err := r.Apply(t.Context(), state); !errors.Is(err, errors.ErrUnsupported) {

@@ -48,8 +48,8 @@ func segment6(t *testing.T) *testenv.Netns {
 	return far
 }
 
-// answers returns how many stations answer a solicitation from far.
-func answers(t *testing.T, far *testenv.Netns, addr netip.Addr) (n int) {
+// countAnswers returns how many stations answer a solicitation from far.
+func countAnswers(t *testing.T, far *testenv.Netns, addr netip.Addr) (n int) {
 	t.Helper()
 	far.Do(t, func() {
 		all, err := arp.Probe(t.Context(), "eth0", addr, 200*time.Millisecond)
@@ -63,10 +63,10 @@ func answers(t *testing.T, far *testenv.Netns, addr netip.Addr) (n int) {
 
 // DR over IPv6 needs no sysctls to hide the VIP.
 func TestKernelDROverIPv6HidesVIPAndServes(t *testing.T) {
-	native(t)
+	skipInGuest(t)
 	testenv.Root(t)
 	far := segment6(t)
-	r, state := onHost(t, service("web", "dr", "[2001:db8::100]:80", server6.String()))
+	r, state := runnerOnHost(t, service("web", "dr", "[2001:db8::100]:80", server6.String()))
 	if len(state.Sysctls) != 0 {
 		t.Errorf("sysctls %v, want none", state.Sysctls)
 	}
@@ -77,13 +77,13 @@ func TestKernelDROverIPv6HidesVIPAndServes(t *testing.T) {
 		}
 		expectAllOK(t, r, state)
 		testenv.Await(t, "an answer for the host's own address", func() bool {
-			return answers(t, far, server6) == 1
+			return countAnswers(t, far, server6) == 1
 		})
-		if n := answers(t, far, vip6); n != 0 {
+		if n := countAnswers(t, far, vip6); n != 0 {
 			t.Errorf("%d answers for the VIP, want none", n)
 		}
 		expectServed6(t, far)
-		if n := answers(t, far, vip6); n != 0 {
+		if n := countAnswers(t, far, vip6); n != 0 {
 			t.Errorf("%d answers for the VIP after a reply from it, want none", n)
 		}
 		if err := r.Remove(t.Context()); err != nil {

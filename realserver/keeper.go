@@ -82,9 +82,10 @@ func (k Keeper) withDefaults() *Keeper {
 	if k.Tell == nil {
 		k.Tell = func(string) {}
 	}
-	for _, f := range []*func(){&k.Ready, &k.Draining, &k.Reloading, &k.Alive} {
-		if *f == nil {
-			*f = func() {}
+	hooks := []*func(){&k.Ready, &k.Draining, &k.Reloading, &k.Alive}
+	for _, hook := range hooks {
+		if *hook == nil {
+			*hook = func() {}
 		}
 	}
 	return &k
@@ -122,6 +123,7 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	}
 	run.Ready()
 
+	// The watcher outlives ctx, because draining still needs it.
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	changed := make(chan struct{}, 1)
 	onChange := func() { syncx.Wake(changed) }
@@ -245,7 +247,8 @@ func (k *keeperRun) check(ctx context.Context, now time.Time, full bool) {
 	if full {
 		k.checkedAt = now
 		read = k.Runner.hostFindings
-		if handled := k.applyChanges(ctx, now, ifChanged); handled {
+		handled := k.applyChanges(ctx, now, ifChanged)
+		if handled {
 			return
 		}
 	}
@@ -292,11 +295,14 @@ func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, force bool)
 		k.failed(err, now)
 		return true
 	}
-	if !force && k.brieflyMissing(next, now) {
-		return true
-	}
-	if !force && reflect.DeepEqual(next, k.state) {
-		return false
+	if !force {
+		brieflyMissing := k.trackAddressLoss(next, now)
+		if brieflyMissing {
+			return true
+		}
+		if reflect.DeepEqual(next, k.state) {
+			return false
+		}
 	}
 	if err := k.Runner.Apply(ctx, next); err != nil {
 		k.state = next // retry with this one
@@ -307,9 +313,9 @@ func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, force bool)
 	return true
 }
 
-// brieflyMissing reports whether an address of this host disappeared less than lossDelay
-// ago. It also updates missingSince, and logs a new loss.
-func (k *keeperRun) brieflyMissing(next State, now time.Time) bool {
+// trackAddressLoss updates missingSince, and logs a new loss. It reports whether an address of this host disappeared
+// less than lossDelay ago.
+func (k *keeperRun) trackAddressLoss(next State, now time.Time) (brieflyMissing bool) {
 	isGone := func(a HostAddress) bool { return !slices.Contains(next.Own, a) }
 	own, missing := slicesx.Find(k.state.Own, isGone)
 	if !missing {
@@ -373,7 +379,8 @@ func (k *keeperRun) end(ctx context.Context, changed <-chan struct{}) error {
 		k.drain(ctx, changed)
 	}
 	if k.Leave {
-		k.log.Info("stopped; this host is still set up as a real server", "services", strings.Join(k.state.Services(), ", "))
+		services := strings.Join(k.state.Services(), ", ")
+		k.log.Info("stopped; this host is still set up as a real server", "services", services)
 		return nil
 	}
 	if err := k.Runner.Remove(ctx); err != nil {
@@ -397,7 +404,8 @@ func (k *keeperRun) drain(ctx context.Context, changed <-chan struct{}) {
 			return
 		}
 		open := k.state.Connections(all)
-		if open == 0 || !now.Before(until) {
+		timedOut := !now.Before(until)
+		if open == 0 || timedOut {
 			k.log.Info("drained", "connections", open)
 			return
 		}

@@ -18,8 +18,8 @@ import (
 
 const ignoreAll = "net/ipv4/conf/all/arp_ignore"
 
-// kept is a running Keeper with a fake host and fake time.
-type kept struct {
+// keeperBench is a running Keeper with a fake host and fake time.
+type keeperBench struct {
 	bench
 	keeper   *Keeper
 	t        *testing.T
@@ -36,10 +36,10 @@ type kept struct {
 	stop     context.CancelFunc
 }
 
-// keep runs a story with fake time, while a Keeper manages a DR real server.
-func keep(t *testing.T, prepare func(*kept), story func(*kept)) {
+// runKeeper runs a story with fake time, while a Keeper manages a DR real server.
+func runKeeper(t *testing.T, prepare func(*keeperBench), story func(*keeperBench)) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &kept{
+		k := &keeperBench{
 			bench:   newBench(t),
 			t:       t,
 			stamp:   "1",
@@ -82,13 +82,14 @@ func keep(t *testing.T, prepare func(*kept), story func(*kept)) {
 		story(k)
 		stop()
 		err := <-k.ended
-		if err == nil && !k.keeper.Leave && before != k.String() {
+		wantUndone := err == nil && !k.keeper.Leave
+		if wantUndone && before != k.String() {
 			t.Errorf("at the end the host is\n%s\nwant\n%s", k.String(), before)
 		}
 	})
 }
 
-func asItIs(*kept) {}
+func noPreparation(*keeperBench) {}
 
 func TestKeeperNeedsRunnerAndLoad(t *testing.T) {
 	empty := &Keeper{}
@@ -128,26 +129,27 @@ func TestKeeperRunsWithoutOptionalFields(t *testing.T) {
 	})
 }
 
-// after lets time pass.
-func (k *kept) after(d time.Duration) {
+// advance lets time pass.
+func (k *keeperBench) advance(d time.Duration) {
 	k.takeTurn()
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// event reports a change of a link or an address.
-func (k *kept) event() {
+// sendEvent reports a change of a link or an address.
+func (k *keeperBench) sendEvent() {
 	k.takeTurn()
 	k.changed()
 	synctest.Wait()
 }
 
-func (k *kept) holds(vip string) bool {
+func (k *keeperBench) holds(vip string) bool {
 	isVIP := func(p netif.PresentAddress) bool { return p.Prefix.Addr().String() == vip }
 	return slices.ContainsFunc(k.addresses, isVIP)
 }
 
-func (k *kept) expect(when string, vips ...string) {
+// expectVIPs checks that the host has exactly these VIPs, and that arp_ignore is set only if it has any.
+func (k *keeperBench) expectVIPs(when string, vips ...string) {
 	k.t.Helper()
 	for _, vip := range []string{"192.0.2.100", "192.0.2.101"} {
 		want := slices.Contains(vips, vip)
@@ -156,12 +158,13 @@ func (k *kept) expect(when string, vips ...string) {
 		}
 	}
 	ignoring := k.sysctls[ignoreAll] == "1"
-	if want := len(vips) > 0; ignoring != want {
+	wantIgnoring := len(vips) > 0
+	if ignoring != wantIgnoring {
 		k.t.Errorf("%s: arp_ignore = %s with %v", when, k.sysctls[ignoreAll], vips)
 	}
 }
 
-func (k *kept) written() Record {
+func (k *keeperBench) savedRecord() Record {
 	k.t.Helper()
 	record, err := LoadRecord(k.StateDir)
 	if err != nil {
@@ -171,23 +174,23 @@ func (k *kept) written() Record {
 }
 
 func TestKeeperRepairsWithinASecond(t *testing.T) {
-	keep(t, asItIs, func(k *kept) {
+	runKeeper(t, noPreparation, func(k *keeperBench) {
 		if !k.ready || k.summary != "real server of web" {
 			t.Errorf("ready = %v, summary %q", k.ready, k.summary)
 		}
-		k.expect("after the start", "192.0.2.100")
+		k.expectVIPs("after the start", "192.0.2.100")
 
 		// The kernel sends no events for sysctls.
 		k.sysctls[ignoreAll] = "0"
 		k.onChange = nil
-		k.after(time.Second)
-		k.expect("a second after arp_ignore went", "192.0.2.100")
+		k.advance(time.Second)
+		k.expectVIPs("a second after arp_ignore went", "192.0.2.100")
 
 		k.addresses = slices.DeleteFunc(k.addresses, oursOnLoopback)
-		k.event()
-		k.expect("at the event of its loss", "192.0.2.100")
+		k.sendEvent()
+		k.expectVIPs("at the event of its loss", "192.0.2.100")
 
-		r := k.written()
+		r := k.savedRecord()
 		if r.Repairs != 2 || r.Repaired != "address 192.0.2.100/32 on lo was absent" {
 			t.Errorf("record %+v, want two repairs, the last one of the address", r)
 		}
@@ -201,7 +204,7 @@ func TestKeeperRepairsWithinASecond(t *testing.T) {
 }
 
 func TestKeeperLimitsRepairsAgainstAnotherProgram(t *testing.T) {
-	keep(t, asItIs, func(k *kept) {
+	runKeeper(t, noPreparation, func(k *keeperBench) {
 		// Another program removes every new address at once, with an event.
 		fights := 0
 		k.onChange = func() {
@@ -210,39 +213,39 @@ func TestKeeperLimitsRepairsAgainstAnotherProgram(t *testing.T) {
 			k.changed()
 		}
 		k.addresses = slices.DeleteFunc(k.addresses, oursOnLoopback)
-		k.event()
-		k.after(10 * time.Second)
+		k.sendEvent()
+		k.advance(10 * time.Second)
 		if fights < 5 || fights > 40 {
 			t.Errorf("%d attempts in ten seconds, want some each second and no storm", fights)
 		}
 		const absent = "address 192.0.2.100/32 on lo is absent instead of"
-		r := k.written()
+		r := k.savedRecord()
 		if !strings.Contains(r.Problem, absent) || !strings.Contains(k.summary, r.Problem) {
 			t.Errorf("record %+v, summary %q", r, k.summary)
 		}
 		k.onChange = nil
-		k.after(time.Second)
-		k.expect("after the other one gave up", "192.0.2.100")
-		if r := k.written(); r.Problem != "" || k.summary != "real server of web" {
+		k.advance(time.Second)
+		k.expectVIPs("after the other one gave up", "192.0.2.100")
+		if r := k.savedRecord(); r.Problem != "" || k.summary != "real server of web" {
 			t.Errorf("afterwards: record %+v, summary %q", r, k.summary)
 		}
 	})
 }
 
 func TestKeeperAppliesChangedConfiguration(t *testing.T) {
-	keep(t, asItIs, func(k *kept) {
+	runKeeper(t, noPreparation, func(k *keeperBench) {
 		other := cluster(service("dns", "dr", "192.0.2.101:53", "192.0.2.11"))
 		k.config, k.stamp = other, "2"
-		k.after(2 * time.Second)
-		k.expect("after the files changed", "192.0.2.101")
+		k.advance(2 * time.Second)
+		k.expectVIPs("after the files changed", "192.0.2.101")
 
 		k.config = Cluster{}
 		const refusal = "haldir.toml:1:1: wrong"
 		k.refusal = errors.New(refusal)
 		k.stamp = "3"
-		k.after(2 * time.Second)
-		k.expect("after a configuration that is refused", "192.0.2.101")
-		r := k.written()
+		k.advance(2 * time.Second)
+		k.expectVIPs("after a configuration that is refused", "192.0.2.101")
+		r := k.savedRecord()
 		if r.Refused != refusal || !strings.Contains(k.summary, refusal) {
 			t.Errorf("refused: record %+v, summary %q", r, k.summary)
 		}
@@ -251,16 +254,16 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 		k.refusal = nil
 		k.reloads <- syscall.SIGHUP
 		synctest.Wait()
-		k.expect("after SIGHUP", "192.0.2.100")
-		if r := k.written(); r.Refused != "" || !slices.Equal(r.Services, []string{"web"}) {
+		k.expectVIPs("after SIGHUP", "192.0.2.100")
+		if r := k.savedRecord(); r.Refused != "" || !slices.Equal(r.Services, []string{"web"}) {
 			t.Errorf("after SIGHUP: record %+v", r)
 		}
 
 		k.config = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.12"))
 		k.stamp = "4"
-		k.after(2 * time.Second)
-		k.expect("after no service names the host")
-		r = k.written()
+		k.advance(2 * time.Second)
+		k.expectVIPs("after no service names the host")
+		r = k.savedRecord()
 		if !strings.HasPrefix(r.Idle, ErrNoService.Error()) || k.summary != r.Idle {
 			t.Errorf("idle: record %+v, summary %q", r, k.summary)
 		}
@@ -268,52 +271,53 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 }
 
 func TestKeeperFollowsAddressesOfHost(t *testing.T) {
-	withoutAddress := func(k *kept) { k.host = Host{} }
-	keep(t, withoutAddress, func(k *kept) {
+	withoutAddress := func(k *keeperBench) { k.host = Host{} }
+	runKeeper(t, withoutAddress, func(k *keeperBench) {
 		if !k.ready {
 			t.Error("it is not ready on a host that no service names yet")
 		}
-		k.expect("before the host has its address")
+		k.expectVIPs("before the host has its address")
 		there := host("eth0", "192.0.2.11")
 		k.host = there
-		k.event()
-		k.expect("when it has", "192.0.2.100")
+		k.sendEvent()
+		k.expectVIPs("when it has", "192.0.2.100")
 
 		k.host = Host{}
-		k.event()
-		k.after(2 * time.Second)
-		k.expect("two seconds after it lost it", "192.0.2.100")
+		k.sendEvent()
+		k.advance(2 * time.Second)
+		k.expectVIPs("two seconds after it lost it", "192.0.2.100")
 		k.host = there
-		k.event()
-		k.after(10 * time.Second)
-		k.expect("after it came back", "192.0.2.100")
+		k.sendEvent()
+		k.advance(10 * time.Second)
+		k.expectVIPs("after it came back", "192.0.2.100")
 
 		k.host = Host{}
-		k.event()
-		k.after(5 * time.Second)
-		k.expect("five seconds after it lost it")
+		k.sendEvent()
+		k.advance(5 * time.Second)
+		k.expectVIPs("five seconds after it lost it")
 	})
 }
 
 func TestOnlyFirstFailureEndsKeeper(t *testing.T) {
-	readOnly := func(k *kept) { k.readOnly = true }
-	keep(t, readOnly, func(k *kept) {
-		if err := <-k.ended; !errors.Is(err, syscall.EROFS) || k.ready {
+	readOnly := func(k *keeperBench) { k.readOnly = true }
+	runKeeper(t, readOnly, func(k *keeperBench) {
+		err := <-k.ended
+		if !errors.Is(err, syscall.EROFS) || k.ready {
 			t.Errorf("Run = %v, ready = %v; want %v before it is ready", err, k.ready, syscall.EROFS)
 		}
-		k.ended <- errors.New("seen") // keep also waits for the end of Run
+		k.ended <- errors.New("seen") // runKeeper also waits for the end of Run
 	})
-	keep(t, asItIs, func(k *kept) {
+	runKeeper(t, noPreparation, func(k *keeperBench) {
 		k.addError = errors.New("the disk of addresses is full")
 		k.config = cluster(service("dns", "dr", "192.0.2.101:53", "192.0.2.11"))
 		k.stamp = "2"
-		k.after(2 * time.Second)
-		if r := k.written(); !strings.Contains(r.Problem, k.addError.Error()) {
+		k.advance(2 * time.Second)
+		if r := k.savedRecord(); !strings.Contains(r.Problem, k.addError.Error()) {
 			t.Errorf("record %+v", r)
 		}
 		k.addError = nil
-		k.after(time.Second)
-		k.expect("after it can be done", "192.0.2.101")
+		k.advance(time.Second)
+		k.expectVIPs("after it can be done", "192.0.2.101")
 	})
 }
 
@@ -325,46 +329,46 @@ func TestKeeperDrainsAndRemovesAtEnd(t *testing.T) {
 		Remote: netip.MustParseAddrPort("198.51.100.7:4000"),
 	}
 	t.Run("nothing", func(t *testing.T) {
-		keep(t, asItIs, func(k *kept) {
+		runKeeper(t, noPreparation, func(k *keeperBench) {
 			k.open = []netif.Connection{one} // without Drain, the keeper does not wait for its end
 			k.stop()
 			synctest.Wait()
-			k.expect("after the end")
+			k.expectVIPs("after the end")
 			if left := k.files(); len(left) != 0 || k.draining {
 				t.Errorf("left %v, draining = %v", left, k.draining)
 			}
 		})
 	})
 	t.Run("everything", func(t *testing.T) {
-		withLeave := func(k *kept) { k.keeper.Leave = true }
-		keep(t, withLeave, func(k *kept) {
+		withLeave := func(k *keeperBench) { k.keeper.Leave = true }
+		runKeeper(t, withLeave, func(k *keeperBench) {
 			k.stop()
 			synctest.Wait()
-			k.expect("after the end", "192.0.2.100")
+			k.expectVIPs("after the end", "192.0.2.100")
 		})
 	})
 	for _, ends := range []bool{true, false} {
 		t.Run(fmt.Sprintf("when connections end=%v", ends), func(t *testing.T) {
-			withDrain := func(k *kept) { k.keeper.Drain = time.Minute }
-			keep(t, withDrain, func(k *kept) {
+			withDrain := func(k *keeperBench) { k.keeper.Drain = time.Minute }
+			runKeeper(t, withDrain, func(k *keeperBench) {
 				k.open = []netif.Connection{one}
 				k.stop()
-				k.after(50 * time.Second)
-				k.expect("while there is a connection", "192.0.2.100")
+				k.advance(50 * time.Second)
+				k.expectVIPs("while there is a connection", "192.0.2.100")
 				if !k.draining || k.summary != "draining: 1 connections" {
 					t.Errorf("draining = %v, summary %q", k.draining, k.summary)
 				}
 				// The keeper still repairs changes.
 				k.sysctls[ignoreAll] = "0"
-				k.after(time.Second)
-				k.expect("after a repair", "192.0.2.100")
+				k.advance(time.Second)
+				k.expectVIPs("after a repair", "192.0.2.100")
 				if ends {
 					k.open = nil
-					k.after(time.Second)
+					k.advance(time.Second)
 				} else {
-					k.after(10 * time.Second)
+					k.advance(10 * time.Second)
 				}
-				k.expect("after the end")
+				k.expectVIPs("after the end")
 			})
 		})
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Kernel gives a Runner access to its host. Each method does all of its work or
@@ -93,6 +92,11 @@ const probeTimeout = 250 * time.Millisecond
 
 func (hostKernel) Claimants(ctx context.Context, ifname string, addr netip.Addr) ([]string, error) {
 	answers, err := arp.Probe(ctx, ifname, addr, probeTimeout)
-	others := slicesx.Filter(answers, func(a arp.Answer) bool { return !a.Own })
-	return slicesx.Map(others, func(a arp.Answer) string { return a.MAC.String() }), err
+	var others []string
+	for _, a := range answers {
+		if !a.Own {
+			others = append(others, a.MAC.String())
+		}
+	}
+	return others, err
 }

@@ -28,47 +28,47 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 	}
 	testenv.Root(t)
 	if testenv.Required("ipvs") { // others are tested outside of the guest
-		services = []Service{over6(tunnelled("wrapped", "192.0.2.100:80", "gue", 6080))}
+		gue := tunnelled("wrapped", "192.0.2.100:80", "gue", 6080)
+		services = []Service{over6(gue)}
 		loadTunnel(t, netif.DeviceIP6)
 	}
 	far := segment6(t)
-	m := victim{t: t, arp: hammer(t, far, vip, serverAddr), nd: solicit(t, far, vip6, server6)}
-	m.Runner, m.state = onHost(t, services...)
-	m.StateDir = filepath.Join(m.StateDir, "run")
-	text, err := json.Marshal(m.state)
-	if err == nil {
-		path := filepath.Join(filepath.Dir(m.StateDir), actState)
-		err = os.WriteFile(path, text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	setOdd(t, map[string]string{
+	v := victim{t: t}
+	v.arp = startARPAsker(t, far, vip, serverAddr)
+	v.nd = startNDAsker(t, far, vip6, server6)
+	v.Runner, v.state = runnerOnHost(t, services...)
+	v.StateDir = filepath.Join(v.StateDir, "run")
+	text, err := json.Marshal(v.state)
+	testenv.Must(t, err)
+	path := filepath.Join(filepath.Dir(v.StateDir), actState)
+	testenv.Must(t, os.WriteFile(path, text, 0o600))
+	setUnusualSysctls(t, map[string]string{
 		"all/arp_ignore":    "0",
 		"all/arp_announce":  "1",
 		"eth0/arp_ignore":   "0",
 		"eth0/arp_announce": "0",
 	})
-	before := m.host()
+	before := v.readHost()
 	least := map[string]int{"apply": 25, "remove": 18}
 	for _, what := range []string{"apply", "remove"} {
 		at := 1
 		for ; ; at++ {
 			story := fmt.Sprintf("%s killed at the %dth system call", what, at)
 			if what == "remove" {
-				m.must(story, m.Apply(t.Context(), m.state))
+				v.must(story, v.Apply(t.Context(), v.state))
 			}
 			cmd := exec.Command("/proc/self/exe")
-			cmd.Env = append(os.Environ(), actVariable+"="+what+" "+m.StateDir, "GORACE=atexit_sleep_ms=0")
+			order := fmt.Sprintf("%s=%s %s", actVariable, what, v.StateDir)
+			cmd.Env = append(os.Environ(), order, "GORACE=atexit_sleep_ms=0")
 			killed, err := killAt(cmd, at)
-			m.must(story, err)
-			m.arp.expectSilence(story)
-			m.nd.expectSilence(story)
+			v.must(story, err)
+			v.arp.expectSilence(story)
+			v.nd.expectSilence(story)
 			if at%2 == 0 { // every other time, complete the work before it is undone
-				m.must(story, m.Apply(t.Context(), m.state))
+				v.must(story, v.Apply(t.Context(), v.state))
 			}
-			m.must(story, m.Remove(t.Context()))
-			if d := cmp.Diff(before, m.host(), equateNetip); d != "" {
+			v.must(story, v.Remove(t.Context()))
+			if d := cmp.Diff(before, v.readHost(), equateNetip); d != "" {
 				t.Fatalf("%s, then undone (-before +after):\n%s", story, d)
 			}
 			if !killed {
@@ -90,10 +90,10 @@ type victim struct {
 	arp, nd *asker
 }
 
-func (m *victim) must(story string, err error) {
-	m.t.Helper()
+func (v *victim) must(story string, err error) {
+	v.t.Helper()
 	if err != nil {
-		m.t.Fatalf("%s: %v", story, err)
+		v.t.Fatalf("%s: %v", story, err)
 	}
 }
 
@@ -109,25 +109,25 @@ type hostState struct {
 	Files     []string
 }
 
-func (m *victim) host() hostState {
-	m.t.Helper()
-	h := hostState{Sysctls: confSysctls(m.t), Addresses: addresses(m.t)}
-	for _, tunnel := range m.state.Tunnels {
-		h.Tunnels = append(h.Tunnels, readTunnel(m.t, tunnel.Name))
+func (v *victim) readHost() hostState {
+	v.t.Helper()
+	h := hostState{Sysctls: confSysctls(v.t), Addresses: addresses(v.t)}
+	for _, tunnel := range v.state.Tunnels {
+		h.Tunnels = append(h.Tunnels, readTunnel(v.t, tunnel.Name))
 	}
-	ctx := m.t.Context()
+	ctx := v.t.Context()
 	var err error
-	if len(m.state.Ports) > 0 {
+	if len(v.state.Ports) > 0 {
 		h.Ports, err = new(netif.RealServer).GUEPorts(ctx)
-		m.must("reading the ports", err)
+		v.must("reading the ports", err)
 	}
 	h.Redirects, err = new(netif.RealServer).ReadRedirects(ctx)
-	m.must("reading the redirects", err)
+	v.must("reading the redirects", err)
 	h.Clamps, err = new(netif.RealServer).ReadClamps(ctx)
-	m.must("reading the clamps", err)
+	v.must("reading the clamps", err)
 	h.Silences, err = new(netif.RealServer).ReadSilences(ctx)
-	m.must("reading the silences", err)
-	h.Files, err = filepath.Glob(filepath.Join(m.StateDir, "*"))
-	m.must("listing the files", err)
+	v.must("reading the silences", err)
+	h.Files, err = filepath.Glob(filepath.Join(v.StateDir, "*"))
+	v.must("listing the files", err)
 	return h
 }

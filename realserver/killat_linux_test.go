@@ -17,10 +17,11 @@ var changing = []uint32{
 	unix.SYS_OPENAT, unix.SYS_RENAMEAT, unix.SYS_UNLINKAT, unix.SYS_MKDIRAT, unix.SYS_FTRUNCATE, unix.SYS_FSYNC,
 }
 
-// mortal stops this process at each system call in changing, so that killAt in its parent can
+// becomeKillable stops this process at each system call in changing, so that killAt in its parent can
 // kill it there. Without killAt these calls fail.
-func mortal() error {
-	program := []bpf.Instruction{bpf.LoadAbsolute{Off: 0, Size: 4}} // the number
+func becomeKillable() error {
+	loadCallNumber := bpf.LoadAbsolute{Off: 0, Size: 4}
+	program := []bpf.Instruction{loadCallNumber}
 	for _, number := range changing {
 		program = append(program,
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: number, SkipFalse: 1},
@@ -31,7 +32,8 @@ func mortal() error {
 	if err != nil {
 		return err
 	}
-	filter := unix.SockFprog{Len: uint16(len(raw)), Filter: (*unix.SockFilter)(unsafe.Pointer(&raw[0]))}
+	firstInstruction := (*unix.SockFilter)(unsafe.Pointer(&raw[0]))
+	filter := unix.SockFprog{Len: uint16(len(raw)), Filter: firstInstruction}
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP,
 		unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&filter)))
 	if errno != 0 {
@@ -40,7 +42,7 @@ func mortal() error {
 	return nil
 }
 
-// killAt runs cmd, which must call mortal, in the calling thread's namespace, and kills it when
+// killAt runs cmd, which must call becomeKillable, in the calling thread's namespace, and kills it when
 // it enters the nth system call that may change something. If there are fewer such calls,
 // killAt returns false, and cmd must succeed.
 //
@@ -76,7 +78,8 @@ func killAt(cmd *exec.Cmd, nth int) (killed bool, err error) {
 			return killed, nil
 		}
 		signal := 0
-		switch stop := status.StopSignal(); {
+		stop := status.StopSignal()
+		switch {
 		case !begun:
 			begun = true
 			const options = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
@@ -84,7 +87,7 @@ func killAt(cmd *exec.Cmd, nth int) (killed bool, err error) {
 				return false, fmt.Errorf("setting options: %w", err)
 			}
 		case status.TrapCause() == unix.PTRACE_EVENT_SECCOMP:
-			changes, err := changes(tid)
+			changes, err := callChangesHost(tid)
 			if err != nil && err != unix.ESRCH {
 				return false, fmt.Errorf("reading a system call: %w", err)
 			}
@@ -116,8 +119,8 @@ type callInfo struct {
 	args   [6]uint64
 }
 
-// changes reports whether the current system call of a stopped thread changes something.
-func changes(tid int) (bool, error) {
+// callChangesHost reports whether the current system call of a stopped thread changes something.
+func callChangesHost(tid int) (bool, error) {
 	const getSyscallInfo = 0x420e
 	var info callInfo
 	_, _, errno := syscall.Syscall6(syscall.SYS_PTRACE,
@@ -135,27 +138,31 @@ func changes(tid int) (bool, error) {
 		return fd > stderr, nil // output changes nothing
 	case unix.SYS_SENDTO:
 		message := uintptr(info.args[1])
-		return !dumps(tid, message), nil
+		return !isDumpRequest(tid, message), nil
 	case unix.SYS_SENDMSG:
 		// The first struct iovec begins with the address of the message.
 		header := uintptr(info.args[1])
-		vector := follow(tid, header+unsafe.Offsetof(unix.Msghdr{}.Iov))
-		message := follow(tid, vector)
-		return !dumps(tid, message), nil
+		const vectorAt = unsafe.Offsetof(unix.Msghdr{}.Iov)
+		vector := peekWord(tid, header+vectorAt)
+		message := peekWord(tid, vector)
+		return !isDumpRequest(tid, message), nil
 	}
 	return true, nil
 }
 
-// dumps reports whether the netlink message at an address of the thread only requests a list.
-func dumps(tid int, message uintptr) bool {
+// isDumpRequest reports whether the netlink message at an address of the thread only requests a list.
+func isDumpRequest(tid int, message uintptr) bool {
 	const flagsAt = 6 // in struct nlmsghdr
-	flags := uint16(follow(tid, message+flagsAt))
-	return flags&(unix.NLM_F_DUMP|unix.NLM_F_CREATE) == unix.NLM_F_DUMP
+	flags := uint16(peekWord(tid, message+flagsAt))
+	lists := flags&unix.NLM_F_DUMP == unix.NLM_F_DUMP
+	creates := flags&unix.NLM_F_CREATE != 0
+	return lists && !creates
 }
 
-// follow returns the word at an address of the thread, or 0 if it is unreadable.
-func follow(tid int, at uintptr) (word uintptr) {
-	bytes := unsafe.Slice((*byte)(unsafe.Pointer(&word)), unsafe.Sizeof(word))
+// peekWord returns the word at an address of the thread, or 0 if it is unreadable.
+func peekWord(tid int, at uintptr) (word uintptr) {
+	firstByte := (*byte)(unsafe.Pointer(&word))
+	bytes := unsafe.Slice(firstByte, unsafe.Sizeof(word))
 	if _, err := unix.PtracePeekData(tid, at, bytes); err != nil {
 		return 0
 	}

@@ -14,7 +14,8 @@ import (
 
 // TestMain runs the tests in their own network namespace.
 func TestMain(m *testing.M) {
-	if what, dir, ok := strings.Cut(os.Getenv(actVariable), " "); ok {
+	what, dir, isChild := strings.Cut(os.Getenv(actVariable), " ")
+	if isChild {
 		if err := act(what, dir); err != nil {
 			println(what+":", err.Error())
 			os.Exit(1)
@@ -32,7 +33,7 @@ const actVariable = "HALDIR_TEST_REALSERVER"
 const actState = "state.json"
 
 func act(what, dir string) error {
-	if err := mortal(); err != nil {
+	if err := becomeKillable(); err != nil {
 		return err
 	}
 	r := &Runner{StateDir: dir, Kernel: HostKernel(), Log: slog.New(slog.DiscardHandler)}

@@ -65,7 +65,8 @@ func ReadHost() (Host, error) {
 	}
 	for _, a := range addresses {
 		if name, known := names[a.Index]; known {
-			host.Addresses = append(host.Addresses, HostAddress{Interface: name, Address: a.Prefix.Addr().Unmap()})
+			address := a.Prefix.Addr().Unmap()
+			host.Addresses = append(host.Addresses, HostAddress{Interface: name, Address: address})
 		}
 	}
 	return host, nil

@@ -3,7 +3,6 @@ package realserver
 import (
 	"io"
 	"net"
-	"net/netip"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -13,9 +12,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// viaReal makes the asker send packets for the VIP to the MAC of the real server, like a director
+// routeVIPViaServer makes the asker send packets for the VIP to the MAC of the real server, like a director
 // with DR.
-func viaReal(t *testing.T, far *testenv.Netns) {
+func routeVIPViaServer(t *testing.T, far *testenv.Netns) {
 	t.Helper()
 	var err error
 	far.Do(t, func() {
@@ -68,15 +67,15 @@ func ask(t *testing.T, far *testenv.Netns, at string) (string, error) {
 
 func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 	far := segment(t)
-	r, state := onHost(t,
+	r, state := runnerOnHost(t,
 		redirected("web", "192.0.2.100:80", "192.0.2.11", 8080),
 		redirected("tls", "192.0.2.100:443", "192.0.2.11", samePort))
 	sysctls := confSysctls(t)
 	before := addresses(t)
-	viaReal(t, far)
+	routeVIPViaServer(t, far)
 	serve(t, "192.0.2.11:8080", "mapped")
 	serve(t, "0.0.0.0:443", "same port")
-	asker := hammer(t, far, vip, serverAddr)
+	asker := startARPAsker(t, far, vip, serverAddr)
 	if err := r.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
 	}
@@ -113,15 +112,15 @@ func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 
 func TestKernelSwitchesBetweenRedirectAndVIP(t *testing.T) {
 	far := segment(t)
-	r, redirect := onHost(t, redirected("web", "192.0.2.100:80", "192.0.2.11", samePort))
-	_, held := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+	r, redirect := runnerOnHost(t, redirected("web", "192.0.2.100:80", "192.0.2.11", samePort))
+	_, held := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	sysctls := confSysctls(t)
 	before := addresses(t)
-	viaReal(t, far)
+	routeVIPViaServer(t, far)
 	serve(t, "0.0.0.0:80", "web")
-	asker := hammer(t, far, vip, serverAddr)
+	asker := startARPAsker(t, far, vip, serverAddr)
 	// Another service may need the same VIP on this host.
-	_, both := onHost(t,
+	_, both := runnerOnHost(t,
 		redirected("web", "192.0.2.100:80", "192.0.2.11", samePort),
 		service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
 	for _, state := range []State{redirect, held, redirect, both, held} {
@@ -129,7 +128,7 @@ func TestKernelSwitchesBetweenRedirectAndVIP(t *testing.T) {
 			t.Fatal(err)
 		}
 		expectAllOK(t, r, state)
-		got, err := ask(t, far, netip.AddrPortFrom(vip, 80).String())
+		got, err := ask(t, far, "192.0.2.100:80")
 		if got != "web" || err != nil {
 			t.Errorf("with %+v it answers %q, %v", state, got, err)
 		}

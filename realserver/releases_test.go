@@ -10,9 +10,11 @@ import (
 // After an upgrade, this version reports the state of a running Keeper, and restores the tunnels.
 func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
 	testenv.RecordingsSince(t, "0.3.0", func(t *testing.T, folder string) {
-		testenv.ReadsWhole[Record](t, testenv.Recorded(t, folder, keeperRecord))
+		status := testenv.Recorded(t, folder, keeperRecord)
+		testenv.ReadsWhole[Record](t, status)
 		tunnels := testenv.Recorded(t, folder, tunnelRecord)
 		testenv.ReadsWhole[tunnelUndo](t, tunnels)
-		testenv.Contains(t, tunnels, fmt.Appendf(nil, `{"version": %d}`, tunnelUndoVersion))
+		currentVersion := fmt.Appendf(nil, `{"version": %d}`, tunnelUndoVersion)
+		testenv.Contains(t, tunnels, currentVersion)
 	})
 }

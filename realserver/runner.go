@@ -27,8 +27,8 @@ type Runner struct {
 	StateDir string
 	Kernel   Kernel       // nil means HostKernel()
 	Log      *slog.Logger // nil means slog.Default()
-	// SourceReplaced reports whether the director replaces the source of the requests to an address of this host, by a
-	// rule of its own. Verify calls it, unless it is nil, if replies from that address do not leave through the director.
+	// SourceReplaced reports whether a rule on the director replaces the source of requests to an address of this host.
+	// Verify calls it if replies from that address do not leave through the director. It may be nil.
 	SourceReplaced func(ctx context.Context, server netip.Addr) bool
 	// Lost lists what cannot be restored because a record was damaged. Apply and Remove
 	// add to it.
@@ -143,6 +143,7 @@ func (r *Runner) setSysctls(_ context.Context, state State) error {
 		}
 	}
 	changes, err := r.kernel().ApplySysctls(r.file(sysctlRecord), want)
+	// Log the changes even after an error, because some may have succeeded.
 	for _, c := range changes {
 		r.log().Info("sysctl set", "sysctl", c.Path, "from", c.From, "to", c.Value)
 	}
@@ -153,6 +154,7 @@ func (r *Runner) setSysctls(_ context.Context, state State) error {
 func (r *Runner) setAddresses(ctx context.Context, state State) error {
 	desired := slicesx.Map(state.Addresses, func(a Address) netif.Address { return a.Address })
 	result, err := r.kernel().ReconcileAddresses(ctx, desired)
+	// Log the changes even after an error, because some may have succeeded.
 	for _, a := range result.Added {
 		r.log().Info("address added", "address", a.Prefix, "interface", a.Interface)
 	}
@@ -214,7 +216,8 @@ func (r *Runner) readBack(ctx context.Context, state State) error {
 // what other programs created or changed, and logs that. On a host that is not a real server, it does nothing. If a
 // record is damaged, it undoes the rest and returns an error.
 func (r *Runner) Remove(ctx context.Context) error {
-	lost, err := r.setAsideDamaged(func() error { return r.remove(ctx) })
+	remove := func() error { return r.remove(ctx) }
+	lost, err := r.setAsideDamaged(remove)
 	if err = errors.Join(err, lost); err != nil {
 		return fmt.Errorf("undoing the real server: %w", err)
 	}
@@ -236,6 +239,7 @@ func (r *Runner) remove(ctx context.Context) error {
 		return err
 	}
 	result, err := r.kernel().RestoreSysctls(r.file(sysctlRecord))
+	// Log the changes even after an error, because some may have succeeded.
 	for _, c := range result.Restored {
 		r.log().Info("sysctl restored", "sysctl", c.Path, "from", c.From, "to", c.Value)
 	}

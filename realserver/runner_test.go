@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -123,7 +122,7 @@ func TestApplyRemovesUnwantedItems(t *testing.T) {
 	b.expectUndone(before)
 }
 
-// Then only the sysctls hide the VIP, which the log reports.
+// Without rules for ARP, only the sysctls hide the VIP, which the log reports.
 func TestApplyWorksWithoutARPRules(t *testing.T) {
 	b := newBench(t)
 	b.noARP = true
@@ -132,7 +131,6 @@ func TestApplyWorksWithoutARPRules(t *testing.T) {
 	if err := b.Apply(t.Context(), state); err != nil {
 		t.Fatal(err)
 	}
-	findings, err := b.Verify(t.Context(), state)
 	want := Finding{
 		Item:     "ARP silence about 192.0.2.100",
 		Want:     "in force",
@@ -140,6 +138,7 @@ func TestApplyWorksWithoutARPRules(t *testing.T) {
 		OK:       true,
 		Services: []string{"web"},
 	}
+	findings, err := b.Verify(t.Context(), state)
 	if err != nil || !hasFinding(findings, want) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
 	}
@@ -216,7 +215,7 @@ func TestApplyAcceptsVIPOfLocalDirector(t *testing.T) {
 	}
 	// The director loses the role and gets it again.
 	for range 2 {
-		b.addresses = slices.DeleteFunc(b.addresses, func(p netif.PresentAddress) bool { return p == held })
+		b.dropAddress(held)
 		if err := b.Apply(t.Context(), state); err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +250,7 @@ func TestFailedFirstApplyIsUndone(t *testing.T) {
 		},
 		{
 			name:  "the interface has vanished",
-			spoil: func(b bench) { b.vanish("eth0") },
+			spoil: func(b bench) { b.removeInterface("eth0") },
 			want:  "reading sysctl net/ipv4/conf/eth0/accept_redirects: file does not exist",
 		},
 		{
@@ -279,8 +278,8 @@ func TestFailedFirstApplyIsUndone(t *testing.T) {
 	}
 }
 
-// vanish removes an interface and its sysctls.
-func (f *fake) vanish(ifname string) {
+// removeInterface removes an interface and its sysctls.
+func (f *fake) removeInterface(ifname string) {
 	for path := range f.sysctls {
 		if strings.HasPrefix(path, "net/ipv4/conf/"+ifname+"/") {
 			delete(f.sysctls, path)
@@ -312,7 +311,7 @@ func TestFailedLaterApplyKeepsWorkingItems(t *testing.T) {
 		before  func(b bench)
 	}{
 		{"a VIP", dr, func(bench) {}},
-		{"a VIP whose records are lost", dr, func(b bench) { b.forget() }},
+		{"a VIP whose records are lost", dr, func(b bench) { b.loseRecords() }},
 		{"sysctls alone", natOnly(t), func(bench) {}},
 	}
 	for _, tt := range tests {
@@ -327,7 +326,8 @@ func TestFailedLaterApplyKeepsWorkingItems(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "no memory") {
 				t.Errorf("error = %v, want the kernel's", err)
 			}
-			findings, err := b.Verify(t.Context(), State{Sysctls: tt.earlier.Sysctls, Addresses: tt.earlier.Addresses})
+			workedBefore := State{Sysctls: tt.earlier.Sysctls, Addresses: tt.earlier.Addresses}
+			findings, err := b.Verify(t.Context(), workedBefore)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -340,8 +340,8 @@ func TestFailedLaterApplyKeepsWorkingItems(t *testing.T) {
 	}
 }
 
-// forget deletes the records and makes the current state the original one.
-func (b bench) forget() {
+// loseRecords deletes the records and makes the current state the original one.
+func (b bench) loseRecords() {
 	if err := os.RemoveAll(b.StateDir); err != nil {
 		b.t.Fatal(err)
 	}
@@ -404,7 +404,7 @@ func TestRemoveKeepsTunnelUsedByAnotherProgram(t *testing.T) {
 func TestRemoveKeepsTunnelThatWasUpBefore(t *testing.T) {
 	b := newBench(t)
 	b.links["tunl0"] = netif.Tunnel{Name: "tunl0", Exists: true, Up: true}
-	b.addresses = append(b.addresses, present("tunl0", "10.9.0.1/24", untagged))
+	b.putAddress("tunl0", "10.9.0.1/24", untagged)
 	before := b.String()
 	if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
@@ -418,7 +418,8 @@ func TestRemoveDeletesUnfinishedRecord(t *testing.T) {
 	if err := b.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(b.file(tunnelRecord+".new"), []byte(`{"ver`), 0o600); err != nil {
+	unfinished := b.file(tunnelRecord + ".new")
+	if err := os.WriteFile(unfinished, []byte(`{"ver`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	b.expectUndone(before)
@@ -441,12 +442,12 @@ func TestRemoveKeepsHidingVIPsAfterFailure(t *testing.T) {
 }
 
 func TestDamagedRecordIsSetAside(t *testing.T) {
-	text := func(text string) func(string) error {
+	writerOf := func(text string) func(string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
 	tests := map[string]func(path string) error{
-		"torn":               text(`{"version":2,"bo`),
-		"of another version": text(`{"version":9}`),
+		"torn":               writerOf(`{"version":2,"bo`),
+		"of another version": writerOf(`{"version":9}`),
 		"a folder":           func(path string) error { return os.Mkdir(path, 0o700) },
 	}
 	for name, damage := range tests {

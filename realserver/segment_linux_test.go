@@ -46,8 +46,12 @@ func segment(t *testing.T) *testenv.Netns {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
-	testenv.Must(t, testenv.SetUp("eth0", serverAddr.String()+"/24"))
-	far.Do(t, func() { testenv.Must(t, testenv.SetUp("eth0", askerAddr.String()+"/24")) })
+	setUp := func(addr netip.Addr) {
+		prefix := addr.String() + "/24"
+		testenv.Must(t, testenv.SetUp("eth0", prefix))
+	}
+	setUp(serverAddr)
+	far.Do(t, func() { setUp(askerAddr) })
 	return far
 }
 
@@ -74,13 +78,16 @@ type asker struct {
 	news  chan struct{}    // signals a received packet or a sent request
 }
 
-// hammer sends requests for the VIP and the real server's own address in turn until the test ends.
-func hammer(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
+// startARPAsker sends requests for the VIP and the real server's own address in turn until the test ends.
+func startARPAsker(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
 	t.Helper()
-	return begin(t, far, rawip.EtherARP, &asker{vip: vip, own: own, frame: arpRequest, parse: parseARP})
+	a := &asker{vip: vip, own: own, frame: arpRequest, parse: parseARP}
+	a.start(t, far, rawip.EtherARP)
+	return a
 }
 
-func begin(t *testing.T, far *testenv.Netns, protocol int, a *asker) *asker {
+// start opens a socket in the namespace far, and asks and listens until the test ends.
+func (a *asker) start(t *testing.T, far *testenv.Netns, protocol int) {
 	t.Helper()
 	a.t = t
 	a.heard = map[arpFrame]int{}
@@ -106,7 +113,6 @@ func begin(t *testing.T, far *testenv.Netns, protocol int, a *asker) *asker {
 		_ = a.conn.Close()
 		a.wait.Wait()
 	})
-	return a
 }
 
 func (a *asker) ask(ctx context.Context) {
@@ -144,7 +150,9 @@ func arpRequest(from net.HardwareAddr, about netip.Addr) (net.HardwareAddr, []by
 		0, 1, // a request
 	}
 	unknownMAC := make([]byte, 6)
-	return broadcast, slices.Concat(broadcast, from, fixed, from, askerAddr.AsSlice(), unknownMAC, about.AsSlice())
+	sender := slices.Concat(from, askerAddr.AsSlice())
+	target := slices.Concat(unknownMAC, about.AsSlice())
+	return broadcast, slices.Concat(broadcast, from, fixed, sender, target)
 }
 
 func parseARP(frame []byte) (arpFrame, bool) {
@@ -158,11 +166,10 @@ func parseARP(frame []byte) (arpFrame, bool) {
 	if len(frame) < frameLength {
 		return arpFrame{}, false
 	}
-	return arpFrame{
-		reply:  binary.BigEndian.Uint16(frame[operationAt:]) == operationReply,
-		sender: netip.AddrFrom4([4]byte(frame[senderAt:])),
-		target: netip.AddrFrom4([4]byte(frame[targetAt:])),
-	}, true
+	operation := binary.BigEndian.Uint16(frame[operationAt:])
+	sender := netip.AddrFrom4([4]byte(frame[senderAt:]))
+	target := netip.AddrFrom4([4]byte(frame[targetAt:]))
+	return arpFrame{reply: operation == operationReply, sender: sender, target: target}, true
 }
 
 func (a *asker) listen() {
@@ -191,46 +198,50 @@ func (a *asker) note(change func()) {
 	}
 }
 
-// counts returns the number of matching frames and the number of rounds.
-func (a *asker) counts(match func(arpFrame) bool) (heard, asked int) {
+// heardFrom returns the number of received packets with this sender.
+func (a *asker) heardFrom(sender netip.Addr) (heard int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for f, n := range a.heard {
-		if match(f) {
+		if f.sender == sender {
 			heard += n
 		}
 	}
-	return heard, a.asked
+	return heard
 }
 
-func from(addr netip.Addr) func(arpFrame) bool {
-	return func(f arpFrame) bool { return f.sender == addr }
+func (a *asker) hasHeard(f arpFrame) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.heard[f] > 0
 }
 
-// rounds waits until the asker has sent n more rounds and then received a reply from the real
+func (a *asker) roundsSent() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.asked
+}
+
+// awaitRounds waits until the asker has sent n more rounds and then received a reply from the real
 // server's own address. By then any reply for the VIP would have arrived.
-func (a *asker) rounds(n int) {
+func (a *asker) awaitRounds(n int) {
 	a.t.Helper()
-	_, asked := a.counts(from(a.own))
-	a.until("asking", func() bool {
-		_, now := a.counts(from(a.own))
-		return now >= asked+n
-	})
-	answered, _ := a.counts(from(a.own))
-	a.until("an answer for the real server's own address", func() bool {
-		now, _ := a.counts(from(a.own))
-		return now > answered+1
+	wantRounds := a.roundsSent() + n
+	a.await("asking", func() bool { return a.roundsSent() >= wantRounds })
+	answered := a.heardFrom(a.own)
+	a.await("an answer for the real server's own address", func() bool {
+		return a.heardFrom(a.own) > answered+1
 	})
 }
 
-func (a *asker) until(what string, ok func() bool) {
+func (a *asker) await(what string, ok func() bool) {
 	a.t.Helper()
-	bound := time.NewTimer(testenv.Patience)
-	defer bound.Stop()
+	timeout := time.NewTimer(testenv.Patience)
+	defer timeout.Stop()
 	for !ok() {
 		select {
 		case <-a.news:
-		case <-bound.C:
+		case <-timeout.C:
 			a.t.Fatalf("not within %v: %s", testenv.Patience, what)
 		}
 	}
@@ -239,9 +250,9 @@ func (a *asker) until(what string, ok func() bool) {
 // expectSilence fails if the asker received an ARP packet from the VIP.
 func (a *asker) expectSilence(when string) {
 	a.t.Helper()
-	a.rounds(20)
-	if n, asked := a.counts(from(a.vip)); n != 0 {
-		a.t.Fatalf("%s: %d packets about %s after %d requests, want none", when, n, a.vip, asked)
+	a.awaitRounds(20)
+	if n := a.heardFrom(a.vip); n != 0 {
+		a.t.Fatalf("%s: %d packets about %s after %d requests, want none", when, n, a.vip, a.roundsSent())
 	}
 }
 

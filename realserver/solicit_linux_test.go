@@ -14,10 +14,12 @@ import (
 // The types of neighbour discovery (RFC 4861, section 4).
 const icmpSolicitation, icmpAdvertisement = 135, 136
 
-// solicit is like hammer, with neighbour discovery.
-func solicit(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
+// startNDAsker is like startARPAsker, with neighbour discovery.
+func startNDAsker(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
 	t.Helper()
-	return begin(t, far, rawip.EtherIPv6, &asker{vip: vip, own: own, frame: solicitation, parse: parseDiscovery})
+	a := &asker{vip: vip, own: own, frame: solicitation, parse: parseDiscovery}
+	a.start(t, far, rawip.EtherIPv6)
+	return a
 }
 
 func solicitation(from net.HardwareAddr, about netip.Addr) (net.HardwareAddr, []byte) {
@@ -50,8 +52,9 @@ func parseDiscovery(frame []byte) (arpFrame, bool) {
 		sourceAt   = ipAt + 8
 		icmpAt     = ipAt + rawip.Header6
 		targetAt   = icmpAt + 8
+		minLength  = targetAt + net.IPv6len
 	)
-	if len(frame) < targetAt+net.IPv6len || frame[protocolAt] != rawip.ICMPv6 {
+	if len(frame) < minLength || frame[protocolAt] != rawip.ICMPv6 {
 		return arpFrame{}, false
 	}
 	about := netip.AddrFrom16([16]byte(frame[targetAt:]))

@@ -89,9 +89,9 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 			if tt.over6 {
 				wanted = over6(wanted)
 			}
-			r, state := onHost(t, wanted)
+			r, state := runnerOnHost(t, wanted)
 			loadTunnel(t, tt.device)
-			sysctls := setOdd(t, map[string]string{
+			sysctls := setUnusualSysctls(t, map[string]string{
 				"all/arp_ignore":         "0",
 				"all/arp_announce":       "1",
 				"eth0/arp_ignore":        "0",
@@ -101,7 +101,7 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 			})
 			held := addresses(t)
 			tunnel := readTunnel(t, tt.device)
-			asker := hammer(t, far, vip, serverAddr)
+			asker := startARPAsker(t, far, vip, serverAddr)
 			if err := r.Apply(t.Context(), state); err != nil {
 				t.Fatal(err)
 			}
@@ -112,7 +112,7 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 			}
 			expectTunnelled(t, far, wanted.Listen.Addr(), tt.protocol, tt.header)
 			asker.expectSilence("after a request through the tunnel")
-			if n := answers(t, far, vip6); n != 0 {
+			if n := countAnswers(t, far, vip6); n != 0 {
 				t.Errorf("%d answers to solicitations for the VIP, want none", n)
 			}
 			if err := r.Remove(t.Context()); err != nil {
@@ -140,7 +140,7 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 // sysctls.
 func loadTunnel(t *testing.T, device string) {
 	t.Helper()
-	// The kernel does not load it automatically.
+	// The kernel does not load fou automatically.
 	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
 		t.Fatalf("loading fou: %v: %s", err, out)
 	}
@@ -183,9 +183,12 @@ func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol 
 	if strings.HasPrefix(protocol, "ip6") {
 		server = server6
 	}
-	outer := slices.Concat(header, datagram(client, vip, 80, request))
-	if strings.HasSuffix(protocol, ":17") {
-		outer[5] = byte(len(outer)) // the length of UDP
+	inner := datagram(client, vip, 80, request)
+	outer := slices.Concat(header, inner)
+	overUDP := strings.HasSuffix(protocol, ":17")
+	if overUDP {
+		const lengthLowByteAt = 5 // in the header of UDP
+		outer[lengthLowByteAt] = byte(len(outer))
 	}
 	far.Do(t, func() {
 		var raw net.Conn
@@ -198,7 +201,8 @@ func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := service.SetReadDeadline(time.Now().Add(testenv.Patience)); err != nil {
+	deadline := time.Now().Add(testenv.Patience)
+	if err := service.SetReadDeadline(deadline); err != nil {
 		t.Fatal(err)
 	}
 	buffer := make([]byte, 100)
@@ -206,7 +210,9 @@ func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol 
 	if err != nil {
 		t.Fatalf("the request through the tunnel does not arrive: %v", err)
 	}
-	if got := string(buffer[:n]); got != request || from.Addr().Unmap() != client {
+	got := string(buffer[:n])
+	sender := from.Addr().Unmap()
+	if got != request || sender != client {
 		t.Errorf("arrived: %q from %s, want %q from %s", got, from, request, client)
 	}
 }

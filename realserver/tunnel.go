@@ -22,6 +22,8 @@ type tunnelUndo struct {
 	Ports []netip.AddrPort `json:"ports,omitempty"`
 }
 
+func (u tunnelUndo) isEmpty() bool { return len(u.Before) == 0 && len(u.Ports) == 0 }
+
 type changedTunnel struct {
 	netif.Tunnel       // its previous state
 	Ours         []int `json:"ours,omitempty"` // the MTUs that we set
@@ -31,7 +33,7 @@ const tunnelUndoVersion = 2
 
 // setUpTunnels saves the state of the tunnel devices and sets them up.
 func (r *Runner) setUpTunnels(ctx context.Context, state State) error {
-	if len(state.Tunnels)+len(state.Ports) == 0 {
+	if len(state.Tunnels) == 0 && len(state.Ports) == 0 {
 		return nil
 	}
 	undo, err := r.loadTunnels()
@@ -61,8 +63,8 @@ func (r *Runner) setUpTunnels(ctx context.Context, state State) error {
 	return nil
 }
 
-// recordTunnels adds to the undo record the current state of the tunnels and ports that the record lacks. It reports
-// whether the record changed. It never replaces the first recorded state.
+// recordTunnels records the current state of each tunnel and port that is not yet in undo. It reports whether undo has
+// changed. It never replaces the first recorded state.
 func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state State) (changed bool, err error) {
 	for _, t := range state.Tunnels {
 		i := slices.IndexFunc(undo.Before, func(b changedTunnel) bool { return b.Name == t.Name })
@@ -89,7 +91,9 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 		return false, err
 	}
 	for _, p := range state.Ports {
-		if !slices.Contains(undo.Ports, p.At) && !slices.Contains(open, p.At) {
+		recorded := slices.Contains(undo.Ports, p.At)
+		alreadyOpen := slices.Contains(open, p.At)
+		if !recorded && !alreadyOpen {
 			undo.Ports = append(undo.Ports, p.At)
 			changed = true
 		}
@@ -104,7 +108,7 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	if err != nil {
 		return err
 	}
-	if len(undo.Before)+len(undo.Ports) == 0 {
+	if undo.isEmpty() {
 		return statefile.Remove(r.file(tunnelRecord)) // a crash may have left an unfinished file
 	}
 	present, err := r.kernel().ReadAddresses(ctx)
@@ -113,6 +117,7 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	}
 
 	kept := tunnelUndo{Version: undo.Version, Boot: undo.Boot}
+	// Undo the latest change first.
 	for _, before := range slices.Backward(undo.Before) {
 		needed := slices.ContainsFunc(state.Tunnels, func(t TunnelState) bool {
 			return t.Name == before.Name
@@ -132,14 +137,14 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 		}
 	}
 
-	if len(kept.Before)+len(kept.Ports) == 0 {
+	if kept.isEmpty() {
 		return statefile.Remove(r.file(tunnelRecord))
 	}
 	keptAll := len(kept.Before) == len(undo.Before) && len(kept.Ports) == len(undo.Ports)
 	if keptAll {
 		return nil
 	}
-	slices.Reverse(kept.Before)
+	slices.Reverse(kept.Before) // back into the original order
 	return r.saveTunnels(kept)
 }
 
@@ -193,7 +198,8 @@ func (r *Runner) loadTunnels() (tunnelUndo, error) {
 func (r *Runner) saveTunnels(undo tunnelUndo) error {
 	data, err := json.MarshalIndent(undo, "", "\t")
 	if err == nil {
-		err = statefile.Replace(r.file(tunnelRecord), append(data, '\n'))
+		data = append(data, '\n')
+		err = statefile.Replace(r.file(tunnelRecord), data)
 	}
 	if err != nil {
 		return fmt.Errorf("writing the undo record %s failed, so nothing was changed "+

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Finding is the actual state of one item.
@@ -120,15 +121,15 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 			Remedy:   reapply,
 			Services: want.Services,
 		}
-		i := slices.IndexFunc(present, func(p netif.PresentAddress) bool {
+		actual, exists := slicesx.Find(present, func(p netif.PresentAddress) bool {
 			return p.Address == want.Address
 		})
 		switch {
-		case i >= 0 && present[i].Ours:
+		case exists && actual.Ours:
 			f.Got = byUs
 			f.OK = true
 			f.Remedy = ""
-		case i >= 0:
+		case exists:
 			f.Got = byOthers
 			f.Remedy = "stop the program that added it, then: " + deleteCommand(want.Address) + " and " + reapply
 		}
@@ -139,7 +140,8 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		isWanted := slices.ContainsFunc(state.Addresses, func(a Address) bool {
 			return a.Address == p.Address
 		})
-		unrelated := !p.Ours && !vips[p.Prefix.Addr()]
+		isVIP := vips[p.Prefix.Addr()]
+		unrelated := !p.Ours && !isVIP
 		if isWanted || unrelated {
 			continue
 		}
@@ -197,7 +199,8 @@ func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, erro
 		addNeed(needed, a.Interface, a.Services...)
 	}
 	var all []Finding
-	for _, name := range append([]string{Loopback}, netif.TunnelDevices()...) {
+	vipInterfaces := append([]string{Loopback}, netif.TunnelDevices()...)
+	for _, name := range vipInterfaces {
 		if needed[name] == nil {
 			continue
 		}
@@ -222,9 +225,9 @@ func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, erro
 		}
 		all = append(all, f)
 
-		i := slices.IndexFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == name })
-		if i >= 0 && link.Exists {
-			all = append(all, tunnelFindings(state.Tunnels[i], link)...)
+		tunnel, isTunnel := slicesx.Find(state.Tunnels, func(t TunnelState) bool { return t.Name == name })
+		if isTunnel && link.Exists {
+			all = append(all, tunnelFindings(tunnel, link)...)
 		}
 	}
 	return all, nil

@@ -66,7 +66,8 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 		}
 		var got []string
 		for _, route := range routes {
-			got = append(got, cmp.Or(route.String(), noGateway))
+			way := cmp.Or(route.String(), noGateway)
+			got = append(got, way)
 			if !slices.Contains(reply.Via, route.Gateway) {
 				f.OK = false
 			}

@@ -15,8 +15,8 @@ import (
 
 var serverIP = netip.MustParseAddr("192.0.2.11")
 
-// applied returns a host that is set up for every mode, and its State.
-func applied(t *testing.T) (bench, State) {
+// appliedBench returns a host that is set up for every mode, and its State.
+func appliedBench(t *testing.T) (bench, State) {
 	t.Helper()
 	b := newBench(t)
 	b.routes = []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.100"), Interface: "eth0"}}
@@ -32,7 +32,7 @@ func hasFinding(all []Finding, want Finding) bool {
 }
 
 func TestVerifyReadsEveryItem(t *testing.T) {
-	b, state := applied(t)
+	b, state := appliedBench(t)
 	got, err := b.Verify(t.Context(), state)
 	if err != nil {
 		t.Fatal(err)
@@ -91,6 +91,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		}
 		return r
 	}
+	const firstVIP = 2 // the index of the first address that Apply has added
 	const replies = "way of replies from 192.0.2.11 to clients"
 	const via = "via 10.0.0.1 or 192.0.2.100 or 192.0.2.101"
 	const redirect = "replies must leave through the director: " +
@@ -135,7 +136,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		},
 		{
 			name:  "an address that is gone",
-			spoil: func(b bench) { b.addresses = b.addresses[:2] },
+			spoil: func(b bench) { b.addresses = b.addresses[:firstVIP] },
 			want: Finding{
 				Item:     "address 192.0.2.100/32 on lo",
 				Want:     byUs,
@@ -146,7 +147,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		},
 		{
 			name:  "an address of another program",
-			spoil: func(b bench) { b.addresses[2].Ours = false },
+			spoil: func(b bench) { b.addresses[firstVIP].Ours = false },
 			want: Finding{
 				Item:     "address 192.0.2.100/32 on lo",
 				Want:     byUs,
@@ -158,13 +159,13 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		{
 			name: "a VIP that is not wanted",
 			spoil: func(b bench) {
-				b.addresses = append(b.addresses, present("lo", "192.0.2.150/32", netif.Protocol))
+				b.putAddress("lo", "192.0.2.150/32", netif.Protocol)
 			},
 			want: Finding{Item: "address 192.0.2.150/32 on lo", Want: "absent", Got: byUs, Remedy: repair},
 		},
 		{
 			name:  "a VIP on the interface",
-			spoil: func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", untagged)) },
+			spoil: func(b bench) { b.putAddress("eth0", "192.0.2.100/24", untagged) },
 			want: Finding{
 				Item: "address 192.0.2.100/24 on eth0",
 				Want: "absent",
@@ -175,7 +176,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		},
 		{
 			name:  "a VIP of a director that this host is not",
-			spoil: func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", netif.Protocol)) },
+			spoil: func(b bench) { b.putAddress("eth0", "192.0.2.100/24", netif.Protocol) },
 			want: Finding{
 				Item:   "address 192.0.2.100/24 on eth0",
 				Want:   "absent",
@@ -284,7 +285,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b, state := applied(t)
+			b, state := appliedBench(t)
 			tt.spoil(b)
 			findings, err := b.Verify(t.Context(), state)
 			if err != nil {
@@ -307,22 +308,22 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 }
 
 func TestVerifyAcceptsInterfaceWithoutARP(t *testing.T) {
-	b, state := applied(t)
+	b, state := appliedBench(t)
 	b.claimError = errors.New("no ARP here")
-	findings, err := b.Verify(t.Context(), state)
 	want := Finding{
 		Item: "holders of 192.0.2.11 on eth0",
 		Want: "this host alone",
 		Got:  "unknown: no ARP here",
 		OK:   true,
 	}
+	findings, err := b.Verify(t.Context(), state)
 	if err != nil || !hasFinding(findings, want) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
 	}
 }
 
 func TestVerifyIgnoresRoutesOfOtherFamily(t *testing.T) {
-	b, state := applied(t)
+	b, state := appliedBench(t)
 	ipv6Route := netif.Route{Gateway: netip.MustParseAddr("2001:db8::1"), Interface: "eth0"}
 	b.routes = slices.Insert(b.routes, 0, ipv6Route)
 	findings, err := b.Verify(t.Context(), state)
@@ -345,7 +346,7 @@ func (unreadable) ReadAddresses(context.Context) ([]netif.PresentAddress, error)
 }
 
 func TestVerifyReturnsReadError(t *testing.T) {
-	b, state := applied(t)
+	b, state := appliedBench(t)
 	b.Kernel = unreadable{b.fake}
 	findings, err := b.Verify(t.Context(), state)
 	if !errors.Is(err, errUnreadable) || findings != nil {
@@ -354,9 +355,9 @@ func TestVerifyReturnsReadError(t *testing.T) {
 }
 
 func TestVerifyAcceptsVIPOfLocalDirector(t *testing.T) {
-	b, state := applied(t)
+	b, state := appliedBench(t)
 	state.Directs = true
-	b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", netif.Protocol))
+	b.putAddress("eth0", "192.0.2.100/24", netif.Protocol)
 	findings, err := b.Verify(t.Context(), state)
 	if err != nil {
 		t.Fatal(err)
