@@ -16,7 +16,8 @@ import (
 
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
-func drilled(n int, result report.Result) report.Report {
+// drillReport returns the report of drill number n, which ran n hours after begin.
+func drillReport(n int, result report.Result) report.Report {
 	return report.Report{
 		ID:     fmt.Sprint("drill-", n),
 		From:   begin.Add(time.Duration(n) * time.Hour),
@@ -39,13 +40,14 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 		must(t, err)
 		return s
 	}
-	if h := load(); status() != nil || h.Failed() != nil {
+	h := load()
+	if status() != nil || h.Failed() != nil {
 		t.Errorf("the history of a node without drills is %+v", h)
 	}
-	must(t, Keep(dir, drilled(1, report.Passed)))
-	must(t, Keep(dir, drilled(2, report.NotMeasured))) // the preliminary report
-	must(t, Keep(dir, drilled(2, report.Failed)))
-	must(t, Keep(dir, drilled(3, report.NotMeasured)))
+	must(t, Keep(dir, drillReport(1, report.Passed)))
+	must(t, Keep(dir, drillReport(2, report.NotMeasured))) // the preliminary report
+	must(t, Keep(dir, drillReport(2, report.Failed)))
+	must(t, Keep(dir, drillReport(3, report.NotMeasured)))
 	s := status()
 	if n := len(load().Drills); n != 3 {
 		t.Errorf("%d drills, want 3", n)
@@ -72,7 +74,7 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 	if f := load().Failed(); f != nil {
 		t.Errorf("after Accept, Failed returns %+v, want nil", f)
 	}
-	must(t, Keep(dir, drilled(5, report.Failed)))
+	must(t, Keep(dir, drillReport(5, report.Failed)))
 	if f := load().Failed(); f == nil || f.ID != "drill-5" {
 		t.Errorf("after another failure %+v stands", f)
 	}
@@ -80,8 +82,8 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 
 func TestEndOfFaultUpdatesReport(t *testing.T) {
 	dir := t.TempDir()
-	must(t, Keep(dir, drilled(1, report.NotMeasured)))
-	must(t, Keep(dir, drilled(2, report.NotMeasured)))
+	must(t, Keep(dir, drillReport(1, report.NotMeasured)))
+	must(t, Keep(dir, drillReport(2, report.NotMeasured)))
 	at := begin.Add(5 * time.Hour)
 	must(t, TakenBack(dir, "drill-1", at))
 	r, err := Report(dir, "drill-1")
@@ -94,7 +96,7 @@ func TestEndOfFaultUpdatesReport(t *testing.T) {
 func TestKeepRemovesOldReports(t *testing.T) {
 	dir := t.TempDir()
 	for n := range maxDrills + 2 {
-		must(t, Keep(dir, drilled(n, report.Passed)))
+		must(t, Keep(dir, drillReport(n, report.Passed)))
 	}
 	files, err := os.ReadDir(filepath.Join(dir, "drills"))
 	must(t, err)
