@@ -36,6 +36,7 @@ type episode struct {
 
 // book adds the oldest open request to its phase.
 func (l *Ledger) book(r record) {
+	// Advance to the phase that contains the request, whose number is l.first.
 	for _, later := range l.phases[l.bookedPhase+1:] {
 		if l.first < later.first {
 			break
@@ -79,7 +80,8 @@ func (p *phase) addAnswer(r record) {
 	if r.ttl != 0 {
 		p.Servers[i].TTLs[r.ttl]++
 	}
-	p.latency = append(p.latency, r.done-r.sent)
+	latency := r.done - r.sent
+	p.latency = append(p.latency, latency)
 	if r.done < p.lastReply {
 		p.Reordered++
 	}
@@ -113,7 +115,8 @@ func (l *Ledger) addFailure(p *phase, r record) {
 
 // overAt reports whether requests have succeeded for long enough to end the episode.
 func (e *episode) overAt(sent time.Duration) bool {
-	return e.recentGood > 0 && sent-e.lastFailed > Calm
+	sinceFailure := sent - e.lastFailed
+	return e.recentGood > 0 && sinceFailure > Calm
 }
 
 // succeeded counts a successful request. The first one after a failure ends the current gap.
@@ -162,7 +165,8 @@ func (l *Ledger) endEpisode() {
 // Reports books all open requests, counting pending ones as lost, and returns the report of every phase. The ledger
 // must not be used afterwards.
 func (l *Ledger) Reports() []Report {
-	l.settle(math.MaxInt64)
+	const afterAllTimeouts = math.MaxInt64
+	l.settle(afterAllTimeouts)
 	if l.episode != nil {
 		l.endEpisode()
 	}

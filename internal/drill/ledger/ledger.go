@@ -89,7 +89,7 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 	switch {
 	case outcome == Pending, r == nil:
 		// The request counts as lost.
-	case outcome == Answered && at-r.sent > l.timeout:
+	case outcome == Answered && l.timedOut(r, at):
 		// The answer is too late, so the request counts as lost too.
 	case outcome == Answered:
 		r.outcome = Answered
@@ -108,7 +108,8 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 func (l *Ledger) Surplus(seq uint64, outcome Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	nextPhase := sort.Search(len(l.phases), func(i int) bool { return l.phases[i].first > seq })
+	startsLater := func(i int) bool { return l.phases[i].first > seq }
+	nextPhase := sort.Search(len(l.phases), startsLater)
 	p := l.phases[nextPhase-1]
 	if outcome == Answered {
 		p.Duplicates++
@@ -121,12 +122,16 @@ func (l *Ledger) Surplus(seq uint64, outcome Outcome) {
 func (l *Ledger) Mark(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.phases = append(l.phases, &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.next()})
+	p := &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.next()}
+	l.phases = append(l.phases, p)
 }
+
+// timedOut reports whether the timeout of a request has passed.
+func (l *Ledger) timedOut(r *record, now time.Duration) bool { return now-r.sent > l.timeout }
 
 // settle books the requests whose timeout has passed.
 func (l *Ledger) settle(now time.Duration) {
-	for len(l.open) > 0 && now-l.open[0].sent > l.timeout {
+	for len(l.open) > 0 && l.timedOut(&l.open[0], now) {
 		l.book(l.open[0])
 		l.open = l.open[1:]
 		l.first++
@@ -148,7 +153,7 @@ func (l *Ledger) Waiting() bool {
 
 // record returns an open request, or nil.
 func (l *Ledger) record(seq uint64) *record {
-	if seq < l.first || seq-l.first >= uint64(len(l.open)) {
+	if seq < l.first || seq >= l.next() {
 		return nil
 	}
 	return &l.open[seq-l.first]

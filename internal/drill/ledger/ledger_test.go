@@ -18,15 +18,15 @@ const (
 	noTTL       = 0
 )
 
-// story records one request each millisecond, with the outcomes in script: answered by server a or b, unanswered (.),
-// refused (r), reset (x) or not sent (u). A space is a millisecond without a request.
-func story(l *Ledger, script string) {
+// playScript records one request each millisecond, with the outcomes in script: answered by server a or b,
+// unanswered (.), refused (r), reset (x) or not sent (u). A space is a millisecond without a request.
+func playScript(l *Ledger, script string) {
 	at := time.Duration(0)
 	for _, c := range script {
 		if c != ' ' {
 			seq := l.Sent(at, onTime, noneSkipped)
 			switch c {
-			case '.':
+			case '.': // stays pending
 			case 'r':
 				l.Done(seq, at+ms, Refused, noServer, noTTL)
 			case 'x':
@@ -41,7 +41,7 @@ func story(l *Ledger, script string) {
 	}
 }
 
-func only(t *testing.T, l *Ledger) Report {
+func onlyReport(t *testing.T, l *Ledger) Report {
 	t.Helper()
 	reports := l.Reports()
 	if len(reports) != 1 {
@@ -52,8 +52,8 @@ func only(t *testing.T, l *Ledger) Report {
 
 func TestEveryRequestIsAccountedFor(t *testing.T) {
 	l := New("udp", begin, time.Second)
-	story(l, "aabb.rxu")
-	r := only(t, l)
+	playScript(l, "aabb.rxu")
+	r := onlyReport(t, l)
 	want := Report{
 		Sent:     8,
 		Answered: 4,
@@ -102,8 +102,8 @@ func TestAGapIsBetweenTheGoodRequestsAroundIt(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			l := New("udp", begin, time.Second)
-			story(l, test.script)
-			if got := only(t, l).Gap; got != test.want {
+			playScript(l, test.script)
+			if got := onlyReport(t, l).Gap; got != test.want {
 				t.Errorf("gap of %q = %+v, want %+v", test.script, got, test.want)
 			}
 		})
@@ -113,8 +113,10 @@ func TestAGapIsBetweenTheGoodRequestsAroundIt(t *testing.T) {
 func TestAnEpisodeLastsUntilCalm(t *testing.T) {
 	l := New("udp", begin, time.Second)
 	// Half of the requests fail for 20 ms. After 400 ms without failures, one more fails.
-	story(l, "aaaa"+strings.Repeat(".b", 10)+strings.Repeat("b", 400)+"."+"b")
-	r := only(t, l)
+	halfFailing := strings.Repeat(".b", 10)
+	calm := strings.Repeat("b", 400)
+	playScript(l, "aaaa"+halfFailing+calm+".b")
+	r := onlyReport(t, l)
 	if len(r.Episodes) != 2 {
 		t.Fatalf("episodes = %+v, want 2", r.Episodes)
 	}
@@ -158,9 +160,11 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 		if i == 20 {
 			l.Mark("after")
 		}
-		seq := l.Sent(time.Duration(i)*ms, onTime, noneSkipped)
-		if i < 8 || i >= 22 {
-			l.Done(seq, time.Duration(i)*ms, Answered, "a", noTTL)
+		at := time.Duration(i) * ms
+		seq := l.Sent(at, onTime, noneSkipped)
+		inOutage := i >= 8 && i < 22
+		if !inOutage {
+			l.Done(seq, at, Answered, "a", noTTL)
 		}
 	}
 	l.Mark("empty")
@@ -235,7 +239,7 @@ func TestLedgerForgetsCompletedRequests(t *testing.T) {
 			t.Fatalf("%d requests are kept, want those of the last 10 ms", len(l.open))
 		}
 	}
-	if r := only(t, l); r.Answered != 10_000 {
+	if r := onlyReport(t, l); r.Answered != 10_000 {
 		t.Errorf("answered = %d, want all", r.Answered)
 	}
 }
@@ -286,7 +290,8 @@ func TestTicksReportEachTenthOfASecondOnce(t *testing.T) {
 func TestSpreadOfDurations(t *testing.T) {
 	var all []time.Duration
 	for i := range 10_000 {
-		all = append(all, time.Duration(10_000-i)*time.Microsecond)
+		descending := time.Duration(10_000-i) * time.Microsecond
+		all = append(all, descending)
 	}
 	want := Spread{Median: 5001 * time.Microsecond, P99: 9901 * time.Microsecond, Max: 10 * ms}
 	if got := spreadOf(all); got != want {

@@ -13,7 +13,9 @@ func TestPacerKeepsToTheClockWithoutDrift(t *testing.T) {
 			t.Fatalf("request %d is due at %v, want %v", i, got, want)
 		}
 		// Delays do not add up: each request stays due at its original time.
-		if late, _ := p.Sent(want + 300*time.Microsecond); late != 300*time.Microsecond {
+		const delay = 300 * time.Microsecond
+		late, _ := p.Sent(want + delay)
+		if late != delay {
 			t.Fatalf("lateness of request %d = %v, want 300µs", i, late)
 		}
 	}

@@ -14,7 +14,8 @@ func (l *Ledger) tick(sent time.Duration) *Tick {
 	}
 	for len(l.ticks) <= i {
 		number := l.ticksReturned + len(l.ticks)
-		at := l.begin.Add(time.Duration(number) * TickLength)
+		offset := time.Duration(number) * TickLength
+		at := l.begin.Add(offset)
 		l.ticks = append(l.ticks, Tick{Stream: l.stream, At: at, Answered: map[string]int{}})
 	}
 	return &l.ticks[i]
