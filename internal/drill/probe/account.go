@@ -43,32 +43,34 @@ type requestLog struct {
 }
 
 // server returns the number under which to count the answers of a server. Numbers start at 1.
-func (b *requestLog) server(name string) uint8 {
+func (l *requestLog) server(name string) uint8 {
 	if name == "" {
 		return 0
 	}
-	if len(b.servers) >= maxServers && !slices.Contains(b.servers, name) {
+	full := len(l.servers) >= maxServers
+	if full && !slices.Contains(l.servers, name) {
 		name = "others"
 	}
-	b.servers = slicesx.Include(b.servers, name)
-	return uint8(slices.Index(b.servers, name) + 1)
+	l.servers = slicesx.Include(l.servers, name)
+	number := slices.Index(l.servers, name) + 1
+	return uint8(number)
 }
 
 // serverOf returns the name of the server that answered a request, or "" if it is unknown.
-func (b *requestLog) serverOf(r record) string {
+func (l *requestLog) serverOf(r record) string {
 	if r.server == 0 {
 		return ""
 	}
-	return b.servers[r.server-1]
+	return l.servers[r.server-1]
 }
 
 // addError stores the reason for a failure, unless it is empty or known, or the list is full.
-func (b *requestLog) addError(why string) {
-	if why == "" || len(b.errors) >= maxErrors {
+func (l *requestLog) addError(why string) {
+	if why == "" || len(l.errors) >= maxErrors {
 		return
 	}
-	if !slices.Contains(b.errors, why) {
-		b.errors = append(b.errors, why)
+	if !slices.Contains(l.errors, why) {
+		l.errors = append(l.errors, why)
 	}
 }
 
@@ -88,18 +90,23 @@ func (r record) measured(times []blindPeriod) bool {
 	case ledger.Unsent:
 		return false
 	}
-	covers := func(b blindPeriod) bool { return r.sent >= b.from-blindMargin && r.sent <= b.to }
-	return !slices.ContainsFunc(times, covers)
+	for _, t := range times {
+		from := t.from - blindMargin
+		if from <= r.sent && r.sent <= t.to {
+			return false
+		}
+	}
+	return true
 }
 
 // extendUntilRecovered extends each blind time until the network had recovered.
-func (b *requestLog) extendUntilRecovered(times []blindPeriod) []blindPeriod {
+func (l *requestLog) extendUntilRecovered(times []blindPeriod) []blindPeriod {
 	times = slices.Clone(times)
 	for i, t := range times {
 		if !t.network {
 			continue
 		}
-		for _, r := range b.records {
+		for _, r := range l.records {
 			recovered := r.sent > t.to && r.outcome == ledger.Answered
 			overdue := r.sent > t.to+recoveryTimeout
 			if recovered || overdue {
@@ -112,7 +119,7 @@ func (b *requestLog) extendUntilRecovered(times []blindPeriod) []blindPeriod {
 }
 
 // account returns the results of the requests to a target.
-func (b *requestLog) account(t Target, begin time.Time, times []blindPeriod) report.Stream {
+func (l *requestLog) account(t Target, begin time.Time, times []blindPeriod) report.Stream {
 	s := report.Stream{
 		Service:  t.Service,
 		Address:  t.Address.String(),
@@ -120,28 +127,37 @@ func (b *requestLog) account(t Target, begin time.Time, times []blindPeriod) rep
 		Rate:     t.Rate,
 		From:     begin,
 		To:       begin,
-		Errors:   b.errors,
+		Errors:   l.errors,
 	}
-	if len(b.records) == 0 {
+	if len(l.records) == 0 {
 		return s
 	}
-	times = b.extendUntilRecovered(times)
-	l := ledger.New("", begin, MaxTime)
-	for _, r := range b.records {
+	times = l.extendUntilRecovered(times)
+	totals := ledger.New("", begin, MaxTime)
+	for _, r := range l.records {
 		if !r.measured(times) {
 			s.Unmeasured++
 			continue
 		}
 		const noneSkipped, unknownTTL = 0, 0
-		seq := l.Sent(r.sent, r.late, noneSkipped)
-		l.Done(seq, r.done, r.outcome, b.serverOf(r), unknownTTL)
+		seq := totals.Sent(r.sent, r.late, noneSkipped)
+		totals.Done(seq, r.done, r.outcome, l.serverOf(r), unknownTTL)
 	}
-	s.Add(l.Reports()[0])
+	onlyPhase := totals.Reports()[0]
+	s.Add(onlyPhase)
 	s.Sent += s.Unmeasured
-	s.From = begin.Add(b.records[0].sent)
-	s.To = begin.Add(b.records[len(b.records)-1].sent)
-	s.Picture = b.picture(begin, times)
+	first, last := l.sendingPeriod()
+	s.From = begin.Add(first)
+	s.To = begin.Add(last)
+	s.Picture = l.picture(begin, times)
 	return s
+}
+
+// sendingPeriod returns when the first and the last request were sent. The log must not be empty.
+func (l *requestLog) sendingPeriod() (first, last time.Duration) {
+	first = l.records[0].sent
+	last = l.records[len(l.records)-1].sent
+	return first, last
 }
 
 // span is the period between two offsets.
@@ -154,18 +170,19 @@ const isolationTimeout = 5 * beatEvery
 // isolated returns the times in which neither a service nor the drill answered.
 func isolated(logs []*requestLog, exchanges []span) []blindPeriod {
 	var all []record
-	for _, b := range logs {
-		all = append(all, b.records...)
+	for _, l := range logs {
+		all = append(all, l.records...)
 	}
 	slices.SortFunc(all, func(a, b record) int { return cmp.Compare(a.sent, b.sent) })
 	var times []blindPeriod
 	lastGood := time.Duration(0) // when the last successful request was sent
 	failed := false              // whether a request has failed since then
-	end := func(at time.Duration) {
+	endGap := func(at time.Duration) {
 		drillAnswered := slices.ContainsFunc(exchanges, func(s span) bool {
 			return s.from >= lastGood && s.to <= at
 		})
-		if failed && !drillAnswered && at-lastGood > isolationTimeout {
+		longOutage := failed && at-lastGood > isolationTimeout
+		if longOutage && !drillAnswered {
 			times = append(times, blindPeriod{
 				from: lastGood,
 				to:   at,
@@ -179,31 +196,32 @@ func isolated(logs []*requestLog, exchanges []span) []blindPeriod {
 			failed = true
 			continue
 		}
-		end(r.sent)
+		endGap(r.sent)
 		lastGood = r.sent
 	}
 	if len(all) > 0 {
-		end(all[len(all)-1].sent)
+		last := all[len(all)-1]
+		endGap(last.sent)
 	}
 	return times
 }
 
 // picture counts the requests in each time step.
-func (b *requestLog) picture(begin time.Time, times []blindPeriod) report.Picture {
-	first := b.records[0].sent
-	last := b.records[len(b.records)-1].sent
+func (l *requestLog) picture(begin time.Time, times []blindPeriod) report.Picture {
+	first, last := l.sendingPeriod()
+	length := last - first
 	step := 10 * time.Millisecond
-	for (last-first)/step >= maxSteps {
+	for length/step >= maxSteps {
 		step *= 2
 	}
-	n := int((last-first)/step) + 1
+	n := int(length/step) + 1
 	p := report.Picture{
 		From: begin.Add(first),
 		Step: api.MillisecondsOf(step),
 		Good: make([]int, n),
 		Bad:  make([]int, n),
 	}
-	for _, r := range b.records {
+	for _, r := range l.records {
 		i := int((r.sent - first) / step)
 		switch {
 		case r.outcome == ledger.Answered:
@@ -227,13 +245,15 @@ func mergeBlindPeriods(times []blindPeriod, begin time.Time) []report.Blind {
 		times = times[1:]
 		for len(times) > 0 {
 			next := times[0]
-			if next.from > t.to || next.why != t.why {
+			overlaps := next.from <= t.to
+			if !overlaps || next.why != t.why {
 				break
 			}
 			t.to = max(t.to, next.to)
 			times = times[1:]
 		}
-		all = append(all, report.Blind{From: begin.Add(t.from), For: api.MillisecondsOf(t.to - t.from), Why: t.why})
+		length := api.MillisecondsOf(t.to - t.from)
+		all = append(all, report.Blind{From: begin.Add(t.from), For: length, Why: t.why})
 	}
 	return all
 }

@@ -13,31 +13,35 @@ const ms = time.Millisecond
 
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// story returns a record of one request each millisecond, with the outcomes in script: answered (a), unanswered (.),
-// a wrong answer (w) or not sent (u).
-func story(script string) *requestLog {
-	b := &requestLog{}
+// scriptedLog returns a log of one request each millisecond, with the outcomes in script: answered (a),
+// unanswered (.), a wrong answer (w) or not sent (u).
+func scriptedLog(script string) *requestLog {
+	l := &requestLog{}
 	for i, c := range script {
 		at := time.Duration(i) * ms
 		r := record{sent: at, done: at + ms/2}
 		switch c {
 		case 'a':
 			r.outcome = ledger.Answered
-			r.server = b.server("rs1")
+			r.server = l.server("rs1")
 		case 'w':
 			r.outcome = ledger.Wrong
 		case 'u':
 			r.outcome = ledger.Unsent
 		}
-		b.records = append(b.records, r)
+		l.records = append(l.records, r)
 	}
-	return b
+	return l
 }
 
-func times(n int, c string) string { return strings.Repeat(c, n) }
+// answered returns the script of n requests that are answered.
+func answered(n int) string { return strings.Repeat("a", n) }
+
+// unanswered returns the script of n requests that get no answer.
+func unanswered(n int) string { return strings.Repeat(".", n) }
 
 func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
-	script := times(100, "a") + times(50, ".") + times(100, "a") + "w" + times(99, "a") + "u"
+	script := answered(100) + unanswered(50) + answered(100) + "w" + answered(99) + "u"
 	tests := []struct {
 		name                    string
 		blind                   []blindPeriod
@@ -72,7 +76,7 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
-			s := story(script).account(Target{}, begin, c.blind)
+			s := scriptedLog(script).account(Target{}, begin, c.blind)
 			if s.Lost != c.lost || s.Wrong != c.wrong {
 				t.Errorf("%d are lost and %d wrong, want %d and %d", s.Lost, s.Wrong, c.lost, c.wrong)
 			}
@@ -87,8 +91,8 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 			}
 			good, bad := 0, 0
 			for i := range s.Picture.Good {
-				good = good + s.Picture.Good[i]
-				bad = bad + s.Picture.Bad[i]
+				good += s.Picture.Good[i]
+				bad += s.Picture.Bad[i]
 			}
 			if uint64(good) != s.Answered || uint64(bad) != s.Failed() {
 				t.Errorf("the picture has %d good and %d bad, the account %d and %d", good, bad, s.Answered, s.Failed())
@@ -98,10 +102,8 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 }
 
 func TestIsolated(t *testing.T) {
-	logs := []*requestLog{
-		story(times(100, "a") + times(400, ".") + times(100, "a")),
-		story(times(100, "a") + times(400, ".") + times(100, "a")),
-	}
+	longOutage := answered(100) + unanswered(400) + answered(100)
+	logs := []*requestLog{scriptedLog(longOutage), scriptedLog(longOutage)}
 	tests := []struct {
 		name      string
 		exchanges []span
@@ -117,7 +119,8 @@ func TestIsolated(t *testing.T) {
 			}
 		})
 	}
-	short := []*requestLog{story(times(100, "a") + times(100, ".") + times(100, "a"))}
+	shortOutage := answered(100) + unanswered(100) + answered(100)
+	short := []*requestLog{scriptedLog(shortOutage)}
 	if got := isolated(short, []span{{0, ms}}); len(got) != 0 {
 		t.Errorf("a time in which the drill need not have answered counts: %+v", got)
 	}
@@ -248,12 +251,12 @@ func TestAnswers(t *testing.T) {
 }
 
 func TestNumberOfServerNamesIsLimited(t *testing.T) {
-	b := &requestLog{}
+	l := &requestLog{}
 	for i := range 1000 {
-		server := b.server(strconv.Itoa(i))
-		b.records = append(b.records, record{outcome: ledger.Answered, server: server})
+		server := l.server(strconv.Itoa(i))
+		l.records = append(l.records, record{outcome: ledger.Answered, server: server})
 	}
-	s := b.account(Target{}, begin, nil)
+	s := l.account(Target{}, begin, nil)
 	if len(s.Servers) != maxServers+1 || s.Answered != 1000 {
 		t.Errorf("%d servers for %d answers, want %d for 1000", len(s.Servers), s.Answered, maxServers+1)
 	}

@@ -55,7 +55,8 @@ func (t Target) judge(answer []byte, last bool) judgement {
 	case incomplete && !last:
 		return judgement{}
 	case !found:
-		wrong := fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)
+		excerpt := safetext.Line(string(line), maxName)
+		wrong := fmt.Sprintf("the answer %q does not contain %q", excerpt, t.Expect)
 		return judgement{final: true, wrong: wrong}
 	case t.Who == "":
 		return judgement{final: true}
@@ -109,8 +110,12 @@ func statusOf(head []byte) int {
 	version, rest, _ := bytes.Cut(line, []byte(" "))
 	code, _, _ := bytes.Cut(rest, []byte(" "))
 	status, err := strconv.Atoi(string(code))
+	if err != nil {
+		return 0
+	}
 	threeDigits := status >= 100 && status <= 999
-	if err != nil || !threeDigits || !bytes.HasPrefix(version, []byte("HTTP/1.")) {
+	isHTTP1 := bytes.HasPrefix(version, []byte("HTTP/1."))
+	if !threeDigits || !isHTTP1 {
 		return 0
 	}
 	return status

@@ -45,7 +45,8 @@ func BenchmarkStream(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(b.Context(), time.Duration(b.N)*time.Second/MaxRate)
+			sendingTime := time.Duration(b.N) * time.Second / MaxRate
+			ctx, cancel := context.WithTimeout(b.Context(), sendingTime)
 			defer cancel()
 			var before, after unix.Rusage
 			osthread.Do(func() {

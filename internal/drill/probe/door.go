@@ -63,7 +63,8 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 		ErrorLog:          slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
 	api.Bound(d.server)
-	d.served.Go(func() { _ = d.server.Serve(tls.NewListener(listener, config)) }) // ends with Close
+	secured := tls.NewListener(listener, config)
+	d.served.Go(func() { _ = d.server.Serve(secured) }) // ends with Close
 	return d, nil
 }
 
@@ -77,7 +78,8 @@ func (d *Door) Close() error {
 func (d *Door) Arrived(ctx context.Context) (node string, err error) {
 	err = d.waitFor(ctx, "waiting for a probe", func() (bool, error) {
 		node = d.latest.Node
-		return d.id != "", nil
+		arrived := d.id != ""
+		return arrived, nil
 	})
 	return node, err
 }
@@ -107,7 +109,9 @@ func (d *Door) Progress() Progress {
 }
 
 // BeforeReturn implements Prober.
-func (d *Door) BeforeReturn() { d.change(func() { d.order.BeforeReturn = true }) }
+func (d *Door) BeforeReturn() {
+	d.change(func() { d.order.BeforeReturn = true })
+}
 
 // Stop implements Prober.
 func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error) {
@@ -118,10 +122,13 @@ func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error)
 	var result *account
 	err := d.waitFor(ctx, "waiting for the measurements of the probe", func() (bool, error) {
 		result = d.result
-		if result != nil && result.Problem != "" {
+		if result == nil {
+			return false, nil
+		}
+		if result.Problem != "" {
 			return false, fmt.Errorf("the probe on %s: %s", d.latest.Node, result.Problem)
 		}
-		return result != nil, nil
+		return true, nil
 	})
 	if err != nil {
 		return report.Clients{}, nil, err
@@ -155,12 +162,12 @@ func (d *Door) change(fn func()) {
 func (d *Door) waitFor(ctx context.Context, what string, met func() (bool, error)) error {
 	for {
 		d.mu.Lock()
-		done, err := met()
 		changed := d.changed
 		known := d.id != ""
 		heard := d.heard
 		node := d.latest.Node
 		deadline := d.silenceDeadline()
+		done, err := met()
 		d.mu.Unlock()
 		if err != nil {
 			return err
@@ -173,9 +180,10 @@ func (d *Door) waitFor(ctx context.Context, what string, met func() (bool, error
 			silent = time.After(time.Until(deadline))
 		}
 		select {
-		case <-changed:
+		case <-changed: // check again
 		case <-silent:
-			return fmt.Errorf("%s: the probe on %s has been silent for %v", what, node, time.Since(heard).Round(time.Second))
+			silence := time.Since(heard).Round(time.Second)
+			return fmt.Errorf("%s: the probe on %s has been silent for %v", what, node, silence)
 		case <-ctx.Done():
 			return fmt.Errorf("%s: %w", what, context.Cause(ctx))
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// opened returns a door, and a visit that knows its key.
-func opened(t *testing.T) (*Door, Visit) {
+// openDoor returns a door, and a visit that knows its key.
+func openDoor(t *testing.T) (*Door, Visit) {
 	t.Helper()
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -32,16 +32,17 @@ func opened(t *testing.T) (*Door, Visit) {
 	return door, Visit{Drill: addressOf(listener.Addr()), Key: key, Say: t.Logf}
 }
 
-type ended struct {
+type visitResult struct {
 	clients report.Clients
 	err     error
 }
 
-func run(ctx context.Context, v Visit) <-chan ended {
-	done := make(chan ended, 1)
+// startVisit runs a visit in the background.
+func startVisit(ctx context.Context, v Visit) <-chan visitResult {
+	done := make(chan visitResult, 1)
 	go func() {
 		clients, err := v.Run(ctx)
-		done <- ended{clients, err}
+		done <- visitResult{clients, err}
 	}()
 	return done
 }
@@ -49,8 +50,8 @@ func run(ctx context.Context, v Visit) <-chan ended {
 func TestDrillUsesRemoteProbe(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	door, visit := opened(t)
-	done := run(t.Context(), visit)
+	door, visit := openDoor(t)
+	done := startVisit(t.Context(), visit)
 	if node, err := door.Arrived(t.Context()); err != nil || node == "" {
 		t.Fatalf("a probe on %q arrived, %v", node, err)
 	}
@@ -77,30 +78,32 @@ func TestDrillUsesRemoteProbe(t *testing.T) {
 	if difference > tolerance {
 		t.Errorf("clocks on one machine are %+v", clocks)
 	}
-	if end := <-done; end.err != nil || end.clients.Sent() != got.Sent() {
+	end := <-done
+	if end.err != nil || end.clients.Sent() != got.Sent() {
 		t.Errorf("the probe has %d requests, %v; the drill %d", end.clients.Sent(), end.err, got.Sent())
 	}
 }
 
 func TestDoorReportsProblemOfProbe(t *testing.T) {
-	door, visit := opened(t)
-	done := run(t.Context(), visit)
+	door, visit := openDoor(t)
+	done := startVisit(t.Context(), visit)
 	nobody := netip.MustParseAddrPort("127.0.0.1:1")
 	target := Target{Address: nobody, Protocol: "tcp", Rate: 10}
 	err := door.Start(t.Context(), Options{Targets: []Target{target}})
 	if err == nil || !strings.Contains(err.Error(), "127.0.0.1:1 does not answer the probe: connection refused") {
 		t.Errorf("the drill hears %v", err)
 	}
-	if end := <-done; end.err == nil {
+	end := <-done
+	if end.err == nil {
 		t.Error("the probe ends as if all were well")
 	}
 }
 
 func TestDoorGivesUpSilentProbe(t *testing.T) {
-	door, visit := opened(t)
+	door, visit := openDoor(t)
 	door.patience = 10 * time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())
-	done := run(ctx, visit)
+	done := startVisit(ctx, visit)
 	if _, err := door.Arrived(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -118,14 +121,14 @@ func TestVisitEndsWithKilledDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	for _, begun := range []bool{false, true} {
-		door, visit := opened(t)
+		door, visit := openDoor(t)
 		met := make(chan struct{})
 		visit.Say = func(format string, _ ...any) {
 			if strings.Contains(format, "Connected to the drill") {
 				close(met)
 			}
 		}
-		done := run(t.Context(), visit)
+		done := startVisit(t.Context(), visit)
 		<-met
 		want := "before it began"
 		if begun {
@@ -153,15 +156,15 @@ func TestVisitEndsWithKilledDrill(t *testing.T) {
 func TestVisitReportsSilentDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	door, visit := opened(t)
+	door, visit := openDoor(t)
 	said := make(chan string, 10)
 	visit.Say = func(format string, args ...any) { said <- fmt.Sprintf(format, args...) }
-	done := run(t.Context(), visit)
+	done := startVisit(t.Context(), visit)
 	web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}
 	if err := door.Start(t.Context(), Options{Targets: []Target{web}}); err != nil {
 		t.Fatal(err)
 	}
-	says := func(want string) {
+	awaitLine := func(want string) {
 		t.Helper()
 		limit := time.After(testenv.Patience)
 		for {
@@ -176,19 +179,20 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 		}
 	}
 	door.mu.Lock()
-	says("The drill does not answer (no answer in time)")
+	awaitLine("The drill does not answer (no answer in time)")
 	door.mu.Unlock()
-	says("answers again")
+	awaitLine("answers again")
 	if _, _, err := door.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if end := <-done; end.err != nil {
+	end := <-done
+	if end.err != nil {
 		t.Error(end.err)
 	}
 }
 
 func TestDoorRequiresKey(t *testing.T) {
-	door, visit := opened(t)
+	door, visit := openDoor(t)
 	visit.Key = NewKey()
 	_, err := visit.Run(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "a different key") {
@@ -203,9 +207,9 @@ func TestDoorRequiresKey(t *testing.T) {
 }
 
 func TestDoorAcceptsOneProbe(t *testing.T) {
-	door, visit := opened(t)
+	door, visit := openDoor(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	first := run(ctx, visit)
+	first := startVisit(ctx, visit)
 	if _, err := door.Arrived(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +218,8 @@ func TestDoorAcceptsOneProbe(t *testing.T) {
 		t.Errorf("a second probe ends with %v", err)
 	}
 	cancel()
-	if end := <-first; !errors.Is(end.err, context.Canceled) {
+	end := <-first
+	if !errors.Is(end.err, context.Canceled) {
 		t.Errorf("the first probe ends with %v", end.err)
 	}
 }
@@ -242,13 +247,16 @@ func TestParseKey(t *testing.T) {
 func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	for _, want := range []Conclusion{{report.Passed, "Within the budget."}, {}} {
+	passed := Conclusion{Result: report.Passed, Reason: "Within the budget."}
+	var none Conclusion
+	for _, want := range []Conclusion{passed, none} {
 		var got Conclusion
-		door, visit := opened(t)
+		door, visit := openDoor(t)
 		visit.Concluded = func(c Conclusion) { got = c }
-		done := run(t.Context(), visit)
+		done := startVisit(t.Context(), visit)
 		web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 100}
-		testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{web}}))
+		options := Options{Targets: []Target{web}}
+		testenv.Must(t, door.Start(t.Context(), options))
 		_, _, err := door.Stop(t.Context())
 		testenv.Must(t, err)
 		if want.Result != "" {
@@ -257,7 +265,8 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 			testenv.Must(t, door.server.Shutdown(t.Context())) // after the answer to the account
 		}
 		testenv.Must(t, door.Close())
-		if end := <-done; end.err != nil || got != want {
+		end := <-done
+		if end.err != nil || got != want {
 			t.Errorf("the probe ends with %+v and %v, want %+v", got, end.err, want)
 		}
 	}

@@ -18,11 +18,16 @@ type Key string
 const keyLength = 16
 
 // NewKey returns a random key such as "k3v7-x2aa-m5qe-7tbn".
-func NewKey() Key { return keyOf(rand.Text()[:keyLength]) }
+func NewKey() Key {
+	bare := rand.Text()[:keyLength]
+	return keyOf(bare)
+}
 
 // keyOf formats the letters and digits of a key.
 func keyOf(bare string) Key {
-	return Key(strings.ToLower(bare[:4] + "-" + bare[4:8] + "-" + bare[8:12] + "-" + bare[12:]))
+	groups := []string{bare[:4], bare[4:8], bare[8:12], bare[12:]}
+	hyphenated := strings.Join(groups, "-")
+	return Key(strings.ToLower(hyphenated))
 }
 
 // ParseKey parses a key that was typed or copied. Case and hyphens do not matter.

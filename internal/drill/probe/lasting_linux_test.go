@@ -20,10 +20,12 @@ func deafen(t *testing.T, conn *net.TCPConn) {
 	testenv.Must(t, conn.SetKeepAlive(false))
 	raw, err := conn.SyscallConn()
 	testenv.Must(t, err)
-	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-	testenv.Must(t, raw.Control(func(fd uintptr) {
+	returnZero := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
+	dropAll := unix.SockFprog{Len: 1, Filter: &returnZero}
+	attach := func(fd uintptr) {
 		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
-	}))
+	}
+	testenv.Must(t, raw.Control(attach))
 	if err != nil {
 		testenv.Root(t) // newer kernels let only root filter TCP sockets
 		t.Fatal(err)
@@ -62,7 +64,9 @@ func TestLastingCountsConnectionsByTheirState(t *testing.T) {
 		Hanging: 1,
 		Errors:  []string{"connection reset by peer", "the other end is silent"},
 	}
-	if got := opened.Count(time.Now().Add(tick)); !reflect.DeepEqual(got, want) {
+	afterLastPacket := time.Now().Add(tick)
+	got := opened.Count(afterLastPacket)
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("connections: %+v, want %+v", got, want)
 	}
 }
@@ -70,15 +74,16 @@ func TestLastingCountsConnectionsByTheirState(t *testing.T) {
 func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	door, visit := opened(t)
-	done := run(t.Context(), visit)
+	door, visit := openDoor(t)
+	done := startVisit(t.Context(), visit)
 	target := Target{
 		Address:  addressOf(server.Listener.Addr()),
 		Protocol: "http",
 		Rate:     10,
 		Lasting:  2,
 	}
-	testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{target}, Timeout: 10 * time.Second}))
+	options := Options{Targets: []Target{target}, Timeout: 10 * time.Second}
+	testenv.Must(t, door.Start(t.Context(), options))
 	door.BeforeReturn()
 	got, _, err := door.Stop(t.Context())
 	testenv.Must(t, err)

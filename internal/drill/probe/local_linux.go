@@ -56,9 +56,10 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 	}
 	l.begin = time.Now()
 	for i, t := range l.options.Targets {
+		isLast := i == len(l.options.Targets)-1
+		othersRemain := len(l.streams) > 0 || !isLast
 		s, err := newStream(t, l.options.Timeout, l.begin)
 		// A machine without IPv6 still probes the IPv4 addresses.
-		othersRemain := len(l.streams) > 0 || i+1 < len(l.options.Targets)
 		if errors.Is(err, errNoRoute) && othersRemain {
 			l.untested = append(l.untested, fmt.Sprintf("The service at %s was not probed: %v.", t.Address, err))
 			continue
@@ -67,14 +68,15 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 			for _, s := range l.streams {
 				s.close()
 			}
-			return errors.Join(fmt.Errorf("probing %s: %w", t.Address, err), l.restore())
+			err = fmt.Errorf("probing %s: %w", t.Address, err)
+			return errors.Join(err, l.restore())
 		}
 		s.maxDelay = l.maxDelay
 		_, s.standby = l.standby[t.Address.Addr()]
 		l.streams = append(l.streams, s)
 	}
 	l.send(context.WithoutCancel(ctx))
-	if err = l.ready(ctx); err != nil {
+	if err = l.awaitReady(ctx); err != nil {
 		_, _, _ = l.Stop(ctx)
 	}
 	return err
@@ -98,13 +100,14 @@ func (l *local) send(ctx context.Context) {
 	})
 }
 
-// ready waits until every target has answered, and then opens the connections that stay open until the end.
-func (l *local) ready(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, max(firstAnswerTimeout, 2*l.options.Timeout))
+// awaitReady waits until every target has answered, and then opens the connections that stay open until the end.
+func (l *local) awaitReady(ctx context.Context) error {
+	timeout := max(firstAnswerTimeout, 2*l.options.Timeout)
+	bounded, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, s := range l.streams {
 		for s.counted.answered.Load() == 0 {
-			if syncx.Sleep(bounded, pollInterval) != nil {
+			if err := syncx.Sleep(bounded, pollInterval); err != nil {
 				why := "no answer"
 				if latest := s.counted.why.Load(); latest != nil {
 					why = *latest
@@ -142,7 +145,7 @@ func (l *local) BeforeReturn() {
 		}
 		return all, nil
 	})
-	go func() { _, _ = l.returning() }()
+	go func() { _, _ = l.returning() }() // countReturning collects the result
 }
 
 // countReturning adds the connections for the return to the measurements. The time end is when the probe stopped.
@@ -155,7 +158,8 @@ func (l *local) countReturning(c *report.Clients, end time.Time) {
 		c.Untested = append(c.Untested, fmt.Sprintf("Some open connections at the return: %v.", err))
 	}
 	if len(opened) > 0 {
-		c.Steps = append(c.Steps, report.Step{Name: report.StepReturn, Lasting: opened.Count(end)})
+		counted := opened.Count(end)
+		c.Steps = append(c.Steps, report.Step{Name: report.StepReturn, Lasting: counted})
 	}
 }
 
@@ -201,13 +205,15 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	spans := slicesx.Map(exchanges, func(e exchange) span {
 		return span{from: e.asked.Sub(l.begin), to: e.answered.Sub(l.begin)}
 	})
-	if spans != nil && !l.options.Silent {
+	drillIsRemote := spans != nil
+	if drillIsRemote && !l.options.Silent {
 		times = append(times, isolated(logs, spans)...)
 	}
 
 	for i, s := range l.streams {
 		account := s.account(s.target, l.begin, times)
-		if i < len(lasting) && s.target.Lasting > 0 {
+		opened := i < len(lasting) // false if Start failed before that
+		if opened && s.target.Lasting > 0 {
 			account.Lasting = &lasting[i]
 		}
 		c.OnDirector = c.OnDirector || s.standby

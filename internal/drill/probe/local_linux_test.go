@@ -19,9 +19,9 @@ import (
 
 func addressOf(a net.Addr) netip.AddrPort { return netip.MustParseAddrPort(a.String()) }
 
-// measured probes a target while fn runs, and returns its account. An answer that takes longer than timeout counts as
+// measure probes a target while fn runs, and returns its account. An answer that takes longer than timeout counts as
 // lost.
-func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prober)) report.Stream {
+func measure(t *testing.T, target Target, timeout time.Duration, fn func(p Prober)) report.Stream {
 	t.Helper()
 	target.Rate = 200
 	p := newLocal(nil)
@@ -35,7 +35,8 @@ func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prob
 		t.Fatal(err)
 	}
 	s := c.Streams[0]
-	if s.Sent != s.Answered+s.Failed()+s.Unmeasured {
+	accounted := s.Answered + s.Failed() + s.Unmeasured
+	if s.Sent != accounted {
 		t.Errorf("%d requests were sent, the account has %d answered, %d failed and %d unmeasured",
 			s.Sent, s.Answered, s.Failed(), s.Unmeasured)
 	}
@@ -51,10 +52,11 @@ func TestFailedStartLeavesNoDescriptorOpen(t *testing.T) {
 	testenv.Root(t)
 	testenv.Must(t, testenv.SetUp("lo", "192.0.2.1/32"))
 	before := openDescriptors(t)
-	err := newLocal(nil).Start(t.Context(), Options{Targets: []Target{
+	options := Options{Targets: []Target{
 		{Address: netip.MustParseAddrPort("127.0.0.1:80"), Protocol: "tcp", Rate: 1},
 		{Address: netip.MustParseAddrPort("192.0.2.1:80"), Protocol: "tcp", Rate: 1},
-	}})
+	}}
+	err := newLocal(nil).Start(t.Context(), options)
 	if err == nil || !strings.Contains(err.Error(), "this machine has 192.0.2.1 itself") {
 		t.Errorf("Start = %v, want an error about the second target", err)
 	}
@@ -95,7 +97,7 @@ func TestLocalMeasuresHTTP(t *testing.T) {
 		Who:      "X-Served-By",
 		Lasting:  3,
 	}
-	s := measured(t, target, testenv.Patience, func(p Prober) {
+	s := measure(t, target, testenv.Patience, func(p Prober) {
 		testenv.Await(t, "answers", func() bool { return p.Progress().Answered >= 20 })
 		broken.Store(true)
 		testenv.Await(t, "wrong answers", func() bool { return p.Progress().Failed >= 5 })
@@ -132,7 +134,7 @@ func TestChangedHTTPStatusIsWrongAnswer(t *testing.T) {
 	}))
 	defer server.Close()
 	target := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http"}
-	s := measured(t, target, testenv.Patience, func(p Prober) {
+	s := measure(t, target, testenv.Patience, func(p Prober) {
 		testenv.Await(t, "answers", func() bool { return p.Progress().Answered >= 20 })
 		missing.Store(true)
 		testenv.Await(t, "wrong answers", func() bool { return p.Progress().Failed >= 5 })
@@ -167,7 +169,7 @@ func TestLocalMeasuresUDP(t *testing.T) {
 		Send:     []byte("who?"),
 		Who:      "line",
 	}
-	s := measured(t, target, DefaultTimeout, func(p Prober) {
+	s := measure(t, target, DefaultTimeout, func(p Prober) {
 		silent.Store(true)
 		testenv.Await(t, "a trouble", func() bool { return p.Progress().Calm == 0 })
 		testenv.Await(t, "lost requests", func() bool { return p.Progress().Failed >= 5 })
@@ -209,7 +211,7 @@ func TestLocalMeasuresTCP(t *testing.T) {
 	}()
 	address := addressOf(listener.Addr())
 	target := Target{Address: address, Protocol: "tcp", Expect: []byte("220 ")}
-	s := measured(t, target, testenv.Patience, func(p Prober) {
+	s := measure(t, target, testenv.Patience, func(p Prober) {
 		mute.Store(true)
 		testenv.Await(t, "connections that end without an answer", func() bool {
 			return p.Progress().Failed >= 5
@@ -217,7 +219,8 @@ func TestLocalMeasuresTCP(t *testing.T) {
 		_ = listener.Close()
 		sent := p.Progress().Sent // some of them may still wait to be accepted
 		testenv.Await(t, "connections that are refused", func() bool {
-			return p.Progress().Answered+p.Progress().Failed >= sent+5
+			finished := p.Progress().Answered + p.Progress().Failed
+			return finished >= sent+5
 		})
 	})
 	if s.Reset < 5 || s.Refused < 5 || !s.Troubles[0].Open {

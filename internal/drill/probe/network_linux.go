@@ -23,8 +23,8 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 	}
 	links := make(map[int]bool)               // the interfaces of the source addresses
 	current := make(map[string]time.Duration) // when each problem began, by its description
-	// problem records whether a problem exists now. When it ends, its period is added to the result.
-	problem := func(what string, exists bool) {
+	// setProblem records whether a problem exists now. When it ends, its period is added to the result.
+	setProblem := func(what string, exists bool) {
 		since, existed := current[what]
 		switch {
 		case exists && !existed:
@@ -34,29 +34,32 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 			times = append(times, blindPeriod{from: since, to: time.Since(begin), why: what, network: true})
 		}
 	}
-	err := netif.Watch(ctx, func(e netif.Event) {
+	onEvent := func(e netif.Event) {
 		switch e.Kind {
 		case netif.AddressNew, netif.AddressGone:
 			address := e.Address.Prefix.Addr()
 			has := e.Kind == netif.AddressNew
-			problem(fmt.Sprintf("its machine had %s itself", address), targets[address] && has)
-			problem(fmt.Sprintf("its machine had lost its address %s", address), sources[address] && !has)
+			holdsTarget := targets[address] && has
+			lostSource := sources[address] && !has
+			setProblem(fmt.Sprintf("its machine had %s itself", address), holdsTarget)
+			setProblem(fmt.Sprintf("its machine had lost its address %s", address), lostSource)
 			if sources[address] && has {
 				links[e.Link.Index] = true
 			}
 		case netif.LinkUp, netif.LinkDown:
-			down := e.Kind == netif.LinkDown
-			problem(fmt.Sprintf("its interface %s was down", e.Link.Name), links[e.Link.Index] && down)
+			sourceLinkDown := links[e.Link.Index] && e.Kind == netif.LinkDown
+			setProblem(fmt.Sprintf("its interface %s was down", e.Link.Name), sourceLinkDown)
 		}
-	})
+	}
+	watchErr := netif.Watch(ctx, onEvent)
 	<-ctx.Done()
 	for what := range current {
-		problem(what, false)
+		setProblem(what, false)
 	}
-	if err != nil {
+	if watchErr != nil {
 		times = append(times, blindPeriod{
 			to:  time.Since(begin),
-			why: "it is unknown whether its machine had a network: " + err.Error(),
+			why: "it is unknown whether its machine had a network: " + watchErr.Error(),
 		})
 	}
 	return times

@@ -93,10 +93,11 @@ func (t Target) check() error {
 	hasHTTPOptions := t.Path != "" || t.Host != "" || t.Status != 0
 	namesHeader := t.Who != "" && t.Who != "line"
 	statusInRange := t.Status >= 100 && t.Status <= 599
+	knownProtocol := t.Protocol == "udp" || t.Protocol == "tcp" || t.Protocol == "http"
 	switch {
 	case !hasAddressAndPort || !unicast:
 		return errors.New("expected the address and port of a service")
-	case t.Protocol != "udp" && t.Protocol != "tcp" && t.Protocol != "http":
+	case !knownProtocol:
 		return fmt.Errorf("protocol %q: legal is udp, tcp and http", t.Protocol)
 	case t.Rate < 1 || t.Rate > MaxRate:
 		return fmt.Errorf("%d requests a second: legal is 1 to %d", t.Rate, MaxRate)

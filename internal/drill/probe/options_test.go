@@ -9,7 +9,7 @@ import (
 
 func TestOptionsAreChecked(t *testing.T) {
 	good := Target{Address: netip.MustParseAddrPort("192.0.2.100:80"), Protocol: "http", Rate: 500}
-	with := func(change func(*Target)) Options {
+	withTarget := func(change func(*Target)) Options {
 		target := good
 		change(&target)
 		return Options{Targets: []Target{target}}
@@ -22,32 +22,34 @@ func TestOptionsAreChecked(t *testing.T) {
 		{Options{Targets: []Target{good, good, good}}, "1500 requests a second to all services together"},
 		{Options{Targets: []Target{good}, Timeout: time.Hour}, "legal is 1ms to 1m"},
 		{Options{Targets: []Target{good}, Longest: time.Hour}, "legal is 0s to 10m"},
-		{with(func(t *Target) { t.Address = netip.AddrPort{} }), "expected the address and port"},
-		{with(func(t *Target) { t.Address = netip.MustParseAddrPort("224.0.0.18:80") }),
+		{withTarget(func(t *Target) { t.Address = netip.AddrPort{} }), "expected the address and port"},
+		{withTarget(func(t *Target) { t.Address = netip.MustParseAddrPort("224.0.0.18:80") }),
 			"expected the address and port"},
-		{with(func(t *Target) { t.Protocol = "sctp" }), "legal is udp, tcp and http"},
-		{with(func(t *Target) { t.Rate = 0 }), "legal is 1 to 1000"},
-		{with(func(t *Target) { t.Path = "up" }), "must begin with /"},
-		{with(func(t *Target) { t.Path = "/a b" }), "must not contain spaces"},
-		{with(func(t *Target) { t.Host = "a\r\nX: y" }), "spaces or control"},
-		{with(func(t *Target) { t.Status = 42 }), "legal is 100 to 599"},
-		{with(func(t *Target) { t.Lasting = -1 }), "legal is 0 to 100"},
-		{with(func(t *Target) {
+		{withTarget(func(t *Target) { t.Protocol = "sctp" }), "legal is udp, tcp and http"},
+		{withTarget(func(t *Target) { t.Rate = 0 }), "legal is 1 to 1000"},
+		{withTarget(func(t *Target) { t.Path = "up" }), "must begin with /"},
+		{withTarget(func(t *Target) { t.Path = "/a b" }), "must not contain spaces"},
+		{withTarget(func(t *Target) { t.Host = "a\r\nX: y" }), "spaces or control"},
+		{withTarget(func(t *Target) { t.Status = 42 }), "legal is 100 to 599"},
+		{withTarget(func(t *Target) { t.Lasting = -1 }), "legal is 0 to 100"},
+		{withTarget(func(t *Target) {
 			t.Protocol = "tcp"
 			t.Status = 200
 		}), "valid only for HTTP"},
-		{with(func(t *Target) {
+		{withTarget(func(t *Target) {
 			t.Protocol = "tcp"
 			t.Who = "Server"
 		}), "have no header"},
-		{with(func(t *Target) { t.Protocol = "udp" }), "say what to send"},
+		{withTarget(func(t *Target) { t.Protocol = "udp" }), "say what to send"},
 	}
 	for _, c := range tests {
-		if _, err := c.options.Checked(); err == nil || !strings.Contains(err.Error(), c.want) {
+		_, err := c.options.Checked()
+		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: the error is %v, want %q", c.options, err, c.want)
 		}
 	}
-	o, err := Options{Targets: []Target{good, good}}.Checked()
+	twoGood := Options{Targets: []Target{good, good}}
+	o, err := twoGood.Checked()
 	if err != nil || o.Timeout != DefaultTimeout || o.Longest != MaxTime {
 		t.Errorf("two good targets become %+v, %v", o, err)
 	}

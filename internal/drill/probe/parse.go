@@ -22,7 +22,8 @@ func (t Target) At(text string) (Target, error) {
 	if err != nil || u.User != nil || u.Fragment != "" {
 		return t, bad
 	}
-	if u.Scheme != "http" && u.RequestURI() != "/" { // only HTTP has paths
+	hasPath := u.RequestURI() != "/"
+	if hasPath && u.Scheme != "http" {
 		return t, bad
 	}
 	port := u.Port()

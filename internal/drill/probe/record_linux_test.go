@@ -55,11 +55,13 @@ func TestRecordUsesAllSources(t *testing.T) {
 	}
 	_ = server.Close()
 	seen := <-clients
-	if len(seen) != 2 || !seen[sources[0]] || !seen[sources[1]] {
+	usedBoth := seen[sources[0]] && seen[sources[1]]
+	if len(seen) != 2 || !usedBoth {
 		t.Errorf("requests came from %v, want %v", seen, sources)
 	}
 	r := l.Reports()[0]
-	if r.Sent < 20 || r.Server("rs1").TTLs[64] != r.Sent {
+	answeredWithTTL64 := r.Server("rs1").TTLs[64]
+	if r.Sent < 20 || answeredWithTTL64 != r.Sent {
 		t.Errorf("%d requests are answered by %+v, want all by rs1 with TTL 64", r.Sent, r.Servers)
 	}
 }
@@ -77,15 +79,19 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 	go func() {
 		buffer := make([]byte, 100)
 		_, first, err := server.ReadFrom(buffer)
+		if err != nil {
+			return
+		}
 		began := time.Now()
-		for err == nil {
-			var from net.Addr
-			if _, from, err = server.ReadFrom(buffer); err != nil {
+		for {
+			_, from, err := server.ReadFrom(buffer)
+			if err != nil {
 				return
 			}
 			_, _ = server.WriteTo([]byte("rs1\n"), from)
 			_, _ = server.WriteTo([]byte("rs1\n"), from)
-			if time.Since(began) > 3*timeout && ctx.Err() == nil {
+			firstOverdue := time.Since(began) > 3*timeout
+			if firstOverdue && ctx.Err() == nil {
 				_, _ = server.WriteTo([]byte("rs1\n"), first)
 				cancel()
 			}
@@ -137,14 +143,17 @@ func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
 	}
 	want := make([]string, len(clients))
 	for i, client := range slices.Backward(clients) {
-		if i%3 == 2 {
+		leftOut := i%3 == 2
+		if leftOut {
 			continue
 		}
 		want[i] = strconv.Itoa(i)
 		_, err := server.WriteTo([]byte(want[i]), client)
 		testenv.Must(t, err)
 		testenv.Await(t, "the answer "+want[i], func() bool {
-			s.handle(s.wait(0))
+			// The stream is not running, so each round reads for it.
+			events := s.wait(0)
+			s.handle(events)
 			return s.serverOf(s.records[i]) == want[i]
 		})
 	}
@@ -153,7 +162,7 @@ func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
 		t.Errorf("the oldest pending request is from %v, want %v", known, s.records[2].sent)
 	}
 	s.timeout = 0
-	s.handle(nil)
+	s.handle(nil) // lets the pending requests expire
 	for i, r := range s.records {
 		if r.done == 0 {
 			t.Errorf("request %d = %+v, want it ended", i, r)
@@ -177,12 +186,12 @@ func TestEndedRequestsKeepALimitedNumberOfSockets(t *testing.T) {
 	}
 	defer s.close()
 	s.ledger = ledger.New("udp", time.Now(), time.Minute)
-	open := func() int {
+	countDescriptors := func() int {
 		files, err := os.ReadDir("/proc/self/fd")
 		testenv.Must(t, err)
 		return len(files)
 	}
-	before := open()
+	before := countDescriptors()
 	const at, late, skipped = 0, 0, 0
 	for range 2 * maxEnded {
 		s.ledger.Sent(at, late, skipped)
@@ -190,7 +199,7 @@ func TestEndedRequestsKeepALimitedNumberOfSockets(t *testing.T) {
 		newest := s.open[len(s.open)-1]
 		s.end(newest, ledger.Answered, "")
 	}
-	kept := open() - before
+	kept := countDescriptors() - before
 	if len(s.ended) != maxEnded || kept > maxEnded {
 		t.Errorf("%d ended requests keep %d descriptors, want %d", len(s.ended), kept, maxEnded)
 	}

@@ -95,7 +95,8 @@ func newStream(t Target, timeout time.Duration, begin time.Time) (*stream, error
 	if err != nil {
 		return nil, err
 	}
-	if source == t.Address.Addr() && !source.IsLoopback() {
+	holdsTarget := source == t.Address.Addr()
+	if holdsTarget && !source.IsLoopback() {
 		return nil, fmt.Errorf("this machine has %s itself: run the probe on a client, or on the backup", source)
 	}
 	return newStreamFrom([]netip.Addr{source}, t, timeout, begin)
@@ -157,18 +158,20 @@ func (s *stream) pace(ctx context.Context) {
 	defer s.close()
 	pacer := ledger.NewPacer(s.elapsed(), s.target.Rate)
 	before := s.elapsed()
-	for ctx.Err() == nil || len(s.open) > 0 {
+	sending := func() bool { return ctx.Err() == nil }
+	for sending() || len(s.open) > 0 {
 		untilDue := max(pacer.Next()-before, 0)
 		expected := before + min(untilDue, longestWait)
 		remaining := max(expected-s.elapsed(), 0) // the previous request took some time too
 		events := s.wait(remaining)
 		now := s.elapsed()
-		if now-expected > s.maxDelay {
+		if delay := now - expected; delay > s.maxDelay {
 			s.delays = append(s.delays, blindPeriod{from: expected, to: now, why: report.HeldUp})
 		}
 		before = now
 		s.handle(events)
-		if ctx.Err() == nil && now >= pacer.Next() {
+		due := now >= pacer.Next()
+		if sending() && due {
 			late, skipped := pacer.Sent(now)
 			if s.ledger != nil {
 				s.ledger.Sent(now, late, skipped)
@@ -182,15 +185,16 @@ func (s *stream) pace(ctx context.Context) {
 func (s *stream) handle(events []unix.EpollEvent) {
 	for _, e := range events {
 		index := int(e.Fd)
-		s.handleEvent(*s.slot(index), e.Events)
+		a := s.open[s.slot(index)]
+		s.handleEvent(a, e.Events)
 	}
 	s.expire()
 }
 
-// slot returns the element of s.open for the request with the given index.
-func (s *stream) slot(index int) **attempt {
+// slot returns the position in s.open of the request with the given index.
+func (s *stream) slot(index int) int {
 	firstOpen := len(s.records) - len(s.open)
-	return &s.open[index-firstOpen]
+	return index - firstOpen
 }
 
 // recordsUDP reports whether the stream sends UDP requests and has a ledger.
@@ -218,19 +222,20 @@ func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 
 	if s.target.Rate >= highRate || s.recordsUDP() {
 		_ = unix.Nanosleep(&ts, nil)
-		ts = unix.Timespec{}
+		ts = unix.Timespec{} // Ppoll must not wait again
 	}
 	_, _ = unix.Ppoll(polled, &ts, nil)
 
 	events := s.events[:0]
-	epollReady := hasOld && polled[len(young)].Revents != 0
+	epollIndex := len(young)
+	epollReady := hasOld && polled[epollIndex].Revents != 0
 	if epollReady {
 		n, _ := unix.EpollWait(s.epollFD, s.events[:], 0)
-		events = s.events[:max(n, 0)]
+		events = s.events[:max(n, 0)] // n is -1 after an error
 	}
 	for i, a := range young {
-		if polled[i].Revents != 0 {
-			events = append(events, unix.EpollEvent{Fd: int32(a.index), Events: uint32(polled[i].Revents)})
+		if ready := uint32(polled[i].Revents); ready != 0 {
+			events = append(events, unix.EpollEvent{Fd: int32(a.index), Events: ready})
 		}
 	}
 	return events
@@ -249,7 +254,8 @@ func (s *stream) moveToEpoll(a *attempt) {
 	a.old = true
 	event := unix.EpollEvent{Events: a.awaited() | unix.EPOLLET, Fd: int32(a.index)}
 	if err := unix.EpollCtl(s.epollFD, unix.EPOLL_CTL_ADD, a.fd, &event); err != nil {
-		s.end(a, ledger.Unsent, os.NewSyscallError("epoll_ctl", err).Error())
+		err = os.NewSyscallError("epoll_ctl", err)
+		s.end(a, ledger.Unsent, err.Error())
 	}
 }
 
@@ -269,7 +275,7 @@ func (s *stream) send(now, late time.Duration) {
 		return
 	}
 	a := &attempt{index: index, fd: fd}
-	*s.slot(index) = a
+	s.open[s.slot(index)] = a
 	if s.target.Protocol == "udp" {
 		s.write(a)
 	}
@@ -294,7 +300,8 @@ func (s *stream) connect(index int) (fd int, err error) {
 	if s.target.Protocol != "udp" {
 		kind = unix.SOCK_STREAM
 	}
-	fd, err = unix.Socket(family(s.sources[0]), kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	kind |= unix.SOCK_NONBLOCK | unix.SOCK_CLOEXEC
+	fd, err = unix.Socket(family(s.sources[0]), kind, 0)
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
@@ -311,22 +318,35 @@ func (s *stream) connect(index int) (fd int, err error) {
 
 // bind sets the options of a request's socket, and its source address and port where the kernel must not choose them.
 func (s *stream) bind(fd, index int) error {
-	source := s.sources[index%len(s.sources)]
-	if s.target.Protocol != "udp" {
-		// Close resets the connection, so that no side keeps it in TIME_WAIT.
-		if err := unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}); err != nil {
-			return os.NewSyscallError("setsockopt", err)
-		}
-		if !s.standby && len(s.sources) == 1 {
-			return nil
-		}
-		// connect chooses the port, so that connections to different targets can share it.
-		if err := unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1); err != nil {
-			return os.NewSyscallError("setsockopt", err)
-		}
-		anyPort := socketAddress(netip.AddrPortFrom(source, 0))
-		return os.NewSyscallError("bind", unix.Bind(fd, anyPort))
+	turn := index % len(s.sources)
+	if s.target.Protocol == "udp" {
+		return s.bindUDP(fd, turn)
 	}
+	return s.bindTCP(fd, turn)
+}
+
+// bindTCP is bind for a TCP socket. The parameter turn is the index of the source address.
+func (s *stream) bindTCP(fd, turn int) error {
+	// Close resets the connection, so that no side keeps it in TIME_WAIT.
+	if err := unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}); err != nil {
+		return os.NewSyscallError("setsockopt", err)
+	}
+	kernelChoosesSource := !s.standby && len(s.sources) == 1
+	if kernelChoosesSource {
+		return nil
+	}
+	// connect chooses the port, so that connections to different targets can share it.
+	if err := unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1); err != nil {
+		return os.NewSyscallError("setsockopt", err)
+	}
+	anyPort := netip.AddrPortFrom(s.sources[turn], 0)
+	err := unix.Bind(fd, socketAddress(anyPort))
+	return os.NewSyscallError("bind", err)
+}
+
+// bindUDP is bind for a UDP socket. The parameter turn is the index of the source address.
+func (s *stream) bindUDP(fd, turn int) error {
+	source := s.sources[turn]
 
 	if s.ledger != nil {
 		level := unix.SOL_IP
@@ -339,14 +359,15 @@ func (s *stream) bind(fd, index int) error {
 			return os.NewSyscallError("setsockopt", err)
 		}
 	}
-	if index%len(s.sources) == 0 { // each source has used the current port
+	if turn == 0 { // each source has used the current port
 		s.nextPort()
 	}
 	for range bindAttempts {
 		local := netip.AddrPortFrom(source, s.port)
 		err := unix.Bind(fd, socketAddress(local))
-		if !errors.Is(err, unix.EADDRINUSE) && !errors.Is(err, unix.EACCES) {
-			return os.NewSyscallError("bind", err)
+		portUnavailable := errors.Is(err, unix.EADDRINUSE) || errors.Is(err, unix.EACCES)
+		if !portUnavailable {
+			return os.NewSyscallError("bind", err) // nil after success
 		}
 		s.nextPort()
 	}
@@ -371,13 +392,17 @@ func (s *stream) read(a *attempt) (n int, err error) {
 		return n, err
 	}
 	messages, err := unix.ParseSocketControlMessage(s.control[:length])
+	if err != nil {
+		return n, err
+	}
 	for _, m := range messages {
 		isTTL := m.Header.Type == unix.IP_TTL || m.Header.Type == unix.IPV6_HOPLIMIT
 		if isTTL && len(m.Data) >= 4 {
-			s.records[a.index].ttl = uint8(binary.NativeEndian.Uint32(m.Data))
+			ttl := binary.NativeEndian.Uint32(m.Data)
+			s.records[a.index].ttl = uint8(ttl)
 		}
 	}
-	return n, err
+	return n, nil
 }
 
 // handleEvent handles the poll events of a request: it sends the data once connected, and reads the answer.
@@ -394,9 +419,14 @@ func (s *stream) handleEvent(a *attempt, events uint32) {
 			return
 		}
 	}
-	if events&^unix.EPOLLOUT == 0 {
-		return // nothing to read yet
+	readEvents := events &^ unix.EPOLLOUT
+	if readEvents != 0 {
+		s.readAnswer(a)
 	}
+}
+
+// readAnswer reads the data that has arrived for a request. It ends the request once the outcome is known.
+func (s *stream) readAnswer(a *attempt) {
 	for {
 		n, err := s.read(a)
 		switch {
@@ -408,8 +438,9 @@ func (s *stream) handleEvent(a *attempt, events uint32) {
 		}
 		a.answer = append(a.answer, s.buffer[:n]...)
 		udp := s.target.Protocol == "udp"
-		last := n == 0 || udp
-		if !udp && last && len(a.answer) == 0 {
+		closed := !udp && n == 0
+		last := closed || udp
+		if closed && len(a.answer) == 0 {
 			s.end(a, ledger.Reset, "closed without an answer")
 			return
 		}
@@ -436,7 +467,7 @@ func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 		// A program that this process is starting may still have the socket, which would then report events.
 		_ = unix.EpollCtl(s.epollFD, unix.EPOLL_CTL_DEL, a.fd, nil)
 	}
-	*s.slot(a.index) = nil
+	s.open[s.slot(a.index)] = nil
 	s.finish(a.index, outcome, why)
 	if !s.recordsUDP() {
 		_ = unix.Close(a.fd)
@@ -469,7 +500,8 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	r.done = s.elapsed()
 	if s.ledger != nil {
 		// An answer that arrived in time counts, even if this thread read it late.
-		done := min(r.done, r.sent+s.timeout)
+		deadline := r.sent + s.timeout
+		done := min(r.done, deadline)
 		s.ledger.Done(uint64(index), done, outcome, s.serverOf(*r), r.ttl)
 	}
 	if outcome == ledger.Answered {
@@ -490,7 +522,8 @@ func (s *stream) expire() {
 	over := 0 // how many of the oldest requests have ended
 	for _, a := range s.open {
 		if a != nil {
-			if sent := s.records[a.index].sent; now-sent <= s.timeout {
+			sent := s.records[a.index].sent
+			if waited := now - sent; waited <= s.timeout {
 				pendingSince = sent
 				break
 			}
@@ -505,7 +538,8 @@ func (s *stream) expire() {
 // steadyFor returns how long all requests have succeeded. It is 0 while a request waits unusually long for its answer.
 func (s *stream) steadyFor() time.Duration {
 	pendingSince := time.Duration(s.counted.pendingSince.Load())
-	if s.elapsed()-pendingSince > s.timeout/troubleShare {
+	waited := s.elapsed() - pendingSince
+	if waited > s.timeout/troubleShare {
 		return 0
 	}
 	lastFailed := time.Duration(s.counted.lastFailed.Load())

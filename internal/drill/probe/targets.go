@@ -20,6 +20,7 @@ const maxTargets = 20
 // the total number of requests per second. lasting is the number of connections to keep open to each TCP service. The
 // result untested contains a sentence for each service that cannot be probed.
 func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested []string) {
+	limit := min(maxTargets, rate) // each target gets at least one request per second
 	for _, s := range cfg.Services {
 		t, why := targetOf(s)
 		if why != "" {
@@ -31,7 +32,7 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 		}
 		for _, address := range firstOfEachFamily(s) {
 			t.Address = address
-			if len(targets) < min(maxTargets, rate) {
+			if len(targets) < limit {
 				targets = append(targets, t)
 				continue
 			}
@@ -49,12 +50,14 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 // firstOfEachFamily returns the first address and port of each family.
 func firstOfEachFamily(s config.Service) []netip.AddrPort {
 	all := slices.Clone(s.Endpoints())
-	slices.SortStableFunc(all, func(a, b netip.AddrPort) int {
+	ipv4First := func(a, b netip.AddrPort) int {
 		return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen())
-	})
-	return slices.CompactFunc(all, func(a, b netip.AddrPort) bool {
+	}
+	sameFamily := func(a, b netip.AddrPort) bool {
 		return a.Addr().Is4() == b.Addr().Is4()
-	})
+	}
+	slices.SortStableFunc(all, ipv4First)
+	return slices.CompactFunc(all, sameFamily)
 }
 
 // targetOf returns the requests for a service, or the reason why it cannot be probed.
@@ -78,7 +81,8 @@ func targetOf(s config.Service) (t Target, why string) {
 				t.Path = http.Path
 				t.Host = http.Host
 				ranges := http.Expect.Status
-				if len(ranges) == 1 && ranges[0].Low == ranges[0].High {
+				expectsOneStatus := len(ranges) == 1 && ranges[0].Low == ranges[0].High
+				if expectsOneStatus {
 					t.Status = ranges[0].Low
 				}
 				return t, ""
@@ -88,7 +92,8 @@ func targetOf(s config.Service) (t Target, why string) {
 			if !decodeOptions(c, &tcp) {
 				return t, ""
 			}
-			if len(tcp.Expect) > 0 && !secret.Hidden(string(tcp.Send)) {
+			sendsSecret := secret.Hidden(string(tcp.Send))
+			if len(tcp.Expect) > 0 && !sendsSecret {
 				t.Send = tcp.Send
 				t.Expect = tcp.Expect
 			}
@@ -128,5 +133,9 @@ func targetOf(s config.Service) (t Target, why string) {
 
 // decodeOptions reads the options of a check, and reports whether they are valid.
 func decodeOptions(c config.Check, into any) bool {
-	return c.Options == "" || json.Unmarshal([]byte(c.Options), into) == nil
+	if c.Options == "" {
+		return true
+	}
+	err := json.Unmarshal([]byte(c.Options), into)
+	return err == nil
 }

@@ -129,7 +129,8 @@ func TestTargetsShareTheRate(t *testing.T) {
 	}
 	a, b := targets[0], targets[1]
 	oneOfEachFamily := a.Address == s.Listen[0] && b.Address == s.Listen[2]
-	if !oneOfEachFamily || a.Rate != MaxRate/maxTargets || a.Lasting != 5 {
+	const equalPart = MaxRate / maxTargets
+	if !oneOfEachFamily || a.Rate != equalPart || a.Lasting != 5 {
 		t.Errorf("%+v and %+v are asked, want one address of each family with an equal part", a, b)
 	}
 }

@@ -41,7 +41,7 @@ type Visit struct {
 // permanentError is a refusal by the drill, against which a retry cannot help.
 type permanentError string
 
-func (r permanentError) Error() string { return string(r) }
+func (e permanentError) Error() string { return string(e) }
 
 // visit is a running Visit.
 type visit struct {
@@ -50,9 +50,10 @@ type visit struct {
 	message beat // the message that the next heartbeat sends
 	// exchanges lists the answered messages, which prove that the network of this machine worked at those times.
 	exchanges []exchange
-	// ahead is how far this clock is ahead of the drill's. It was measured in the exchange with the shortest round trip
-	// so far, which took the time quickest.
-	ahead, quickest time.Duration
+	// quickest is the shortest round trip so far.
+	quickest time.Duration
+	// ahead is how far this clock is ahead of the drill's, as measured in the quickest exchange.
+	ahead time.Duration
 }
 
 // exchange is a message to the drill that got an answer.
@@ -67,12 +68,13 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	name, _ := os.Hostname() // after an error, the report shows no name
 	first := beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}
 	p := &visit{Visit: v, message: first, quickest: time.Hour}
+	dialer := net.Dialer{Timeout: beatTimeout}
 	p.http = http.Client{
 		Timeout: beatTimeout,
 		Transport: &http.Transport{
 			TLSClientConfig:     config,
 			TLSHandshakeTimeout: beatTimeout,
-			DialContext:         (&net.Dialer{Timeout: beatTimeout}).DialContext,
+			DialContext:         dialer.DialContext,
 		},
 	}
 	defer p.http.CloseIdleConnections()
@@ -98,14 +100,16 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		return report.Clients{}, err
 	}
 
-	clients, err := prober.finish(p.exchanges)
-	result := account{
-		ID:      p.message.ID,
-		Clients: clients,
-		Clock:   report.Clock{Node: p.message.Node, Ahead: api.MillisecondsOf(p.ahead), Error: api.MillisecondsOf(p.quickest / 2)},
+	uncertainty := p.quickest / 2
+	clock := report.Clock{
+		Node:  p.message.Node,
+		Ahead: api.MillisecondsOf(p.ahead),
+		Error: api.MillisecondsOf(uncertainty),
 	}
-	if err != nil {
-		result.Problem = err.Error()
+	clients, finishErr := prober.finish(p.exchanges)
+	result := account{ID: p.message.ID, Clients: clients, Clock: clock}
+	if finishErr != nil {
+		result.Problem = finishErr.Error()
 	}
 	result.Clients.Shift(-p.ahead)
 	if err := p.deliver(ctx, result); err != nil {
@@ -114,40 +118,41 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	if p.message.Waits {
 		p.awaitConclusion(ctx)
 	}
-	return clients, err
+	return clients, finishErr
 }
 
 // awaitConclusion waits for the result of the drill, and confirms that it has arrived.
-func (p *visit) awaitConclusion(ctx context.Context) {
+func (v *visit) awaitConclusion(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, goneAfter)
 	defer cancel()
 	for {
-		o, err := p.beat(ctx)
+		o, err := v.beat(ctx)
 		if err == nil && o.Conclusion != nil {
 			c := o.Conclusion
-			p.message.Waits = false
-			_, _ = p.beat(ctx) // the drill may close its port before it answers
+			v.message.Waits = false
+			_, _ = v.beat(ctx) // the drill may close its port before it answers
 			result := safetext.Line(string(c.Result), maxResult)
-			p.Concluded(Conclusion{Result: report.Result(result), Reason: safetext.Line(c.Reason, maxReason)})
+			why := safetext.Line(c.Reason, maxReason)
+			v.Concluded(Conclusion{Result: report.Result(result), Reason: why})
 			return
 		}
 		if isPermanent(err) || drillEnded(err) {
 			return
 		}
-		if syncx.Sleep(ctx, beatEvery) != nil {
+		if err := syncx.Sleep(ctx, beatEvery); err != nil {
 			return
 		}
 	}
 }
 
 // awaitOptions waits for the options of the drill.
-func (p *visit) awaitOptions(ctx context.Context) (Options, error) {
+func (v *visit) awaitOptions(ctx context.Context) (Options, error) {
 	waited := false
 	reached := false // whether the drill has ever answered
 	var lastAnswer time.Time
 	for {
 		every := beatEvery
-		o, err := p.beat(ctx)
+		o, err := v.beat(ctx)
 		stopped := err == nil && o.Stop
 		closed := drillEnded(err) && reached
 		switch {
@@ -164,7 +169,7 @@ func (p *visit) awaitOptions(ctx context.Context) (Options, error) {
 		case err != nil:
 			if !waited {
 				waited = true
-				p.Say("Waiting for a drill at %s (%v). Press Ctrl-C to stop.", p.Drill, err)
+				v.Say("Waiting for a drill at %s (%v). Press Ctrl-C to stop.", v.Drill, err)
 			}
 			every = seekEvery
 		case o.Probe != nil:
@@ -175,7 +180,7 @@ func (p *visit) awaitOptions(ctx context.Context) (Options, error) {
 			return checked, nil
 		default:
 			if !reached {
-				p.Say("Connected to the drill at %s. Waiting for it to begin.", p.Drill)
+				v.Say("Connected to the drill at %s. Waiting for it to begin.", v.Drill)
 			}
 			reached = true
 			lastAnswer = time.Now()
@@ -189,7 +194,7 @@ func (p *visit) awaitOptions(ctx context.Context) (Options, error) {
 // follow exchanges messages with the drill until the drill stops the probe. If the drill cannot be reached, the probe
 // continues for a while. If the fault itself makes the drill unreachable, the probe continues for up to
 // options.Longest.
-func (p *visit) follow(ctx context.Context, prober *local, started <-chan error, options Options) error {
+func (v *visit) follow(ctx context.Context, prober *local, started <-chan error, options Options) error {
 	heard := time.Now()
 	missed := false
 	until := time.Now().Add(options.Longest)
@@ -197,16 +202,16 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 		select {
 		case err := <-started:
 			if err != nil {
-				p.message.Problem = err.Error()
-				_, _ = p.beat(ctx)
+				v.message.Problem = err.Error()
+				_, _ = v.beat(ctx)
 				return err
 			}
-			p.message.Sending = true
+			v.message.Sending = true
 			started = nil
-		default:
+		default: // do not wait for the start
 		}
-		if p.message.Sending {
-			p.message.Progress = prober.Progress()
+		if v.message.Sending {
+			v.message.Progress = prober.Progress()
 		}
 		limit := heard.Add(goneAfter)
 		why := ""
@@ -215,21 +220,21 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			why = ", as expected for this fault"
 		}
 		asked := time.Now()
-		o, err := p.beat(ctx)
+		o, err := v.beat(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err == nil:
-			p.exchanges = append(p.exchanges, exchange{asked: asked, answered: time.Now()})
+			v.exchanges = append(v.exchanges, exchange{asked: asked, answered: time.Now()})
 			if missed {
-				p.Say("The drill answers again.")
+				v.Say("The drill answers again.")
 			}
 			heard = time.Now()
 			missed = false
-			if o.BeforeReturn && p.message.Sending {
+			if o.BeforeReturn && v.message.Sending {
 				prober.BeforeReturn()
 			}
-			if o.Stop && p.message.Sending {
+			if o.Stop && v.message.Sending {
 				return nil
 			}
 		case isPermanent(err):
@@ -240,7 +245,7 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			return fmt.Errorf("the drill no longer answers: %w", err)
 		case !missed && time.Since(heard) > missedAfter:
 			missed = true
-			p.Say("The drill does not answer (%v)%s. The probe continues until %s at the latest.",
+			v.Say("The drill does not answer (%v)%s. The probe continues until %s at the latest.",
 				err, why, limit.Format(time.TimeOnly))
 		}
 		if err := syncx.Sleep(ctx, beatEvery); err != nil {
@@ -251,15 +256,16 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 }
 
 // deliver sends the account. It retries for a while if the drill cannot be reached.
-func (p *visit) deliver(ctx context.Context, a account) error {
-	p.http.Timeout = goneAfter
+func (v *visit) deliver(ctx context.Context, a account) error {
+	v.http.Timeout = goneAfter
 	until := time.Now().Add(goneAfter)
 	for {
-		err := p.post(ctx, accountPath, a, nil)
+		err := v.post(ctx, accountPath, a, nil)
 		if err == nil {
 			return nil
 		}
-		if isPermanent(err) || drillEnded(err) || time.Now().After(until) {
+		hopeless := isPermanent(err) || drillEnded(err)
+		if hopeless || time.Now().After(until) {
 			return err
 		}
 		if err := syncx.Sleep(ctx, beatEvery); err != nil {
@@ -269,32 +275,32 @@ func (p *visit) deliver(ctx context.Context, a account) error {
 }
 
 // beat asks the drill for orders and for the time.
-func (p *visit) beat(ctx context.Context) (order, error) {
+func (v *visit) beat(ctx context.Context) (order, error) {
 	var o order
 	asked := time.Now()
-	if err := p.post(ctx, beatPath, p.message, &o); err != nil {
+	if err := v.post(ctx, beatPath, v.message, &o); err != nil {
 		return o, err
 	}
-	if took := time.Since(asked); took < p.quickest {
-		p.quickest = took
+	if took := time.Since(asked); took < v.quickest {
+		v.quickest = took
 		halfway := asked.Add(took / 2) // about when the drill read its clock
-		p.ahead = halfway.Sub(o.Now)
+		v.ahead = halfway.Sub(o.Now)
 	}
 	return o, nil
 }
 
 // post sends body as JSON, and decodes the answer into the parameter into, unless that is nil.
-func (p *visit) post(ctx context.Context, path string, body, into any) error {
+func (v *visit) post(ctx context.Context, path string, body, into any) error {
 	data, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
-	endpoint := "https://" + p.Drill.String() + path
+	endpoint := "https://" + v.Drill.String() + path
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, bytes.NewReader(data))
 	if err != nil {
 		return err
 	}
-	response, err := p.http.Do(request)
+	response, err := v.http.Do(request)
 	if err != nil {
 		return shortError(err)
 	}
