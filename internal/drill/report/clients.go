@@ -162,7 +162,9 @@ func (c Clients) sum(of func(Stream) uint64) (sum uint64) {
 func (c Clients) Lost() uint64 { return c.sum(Stream.Failed) }
 
 // Sent returns the number of requests.
-func (c Clients) Sent() uint64 { return c.sum(func(s Stream) uint64 { return s.Sent }) }
+func (c Clients) Sent() uint64 {
+	return c.sum(func(s Stream) uint64 { return s.Sent })
+}
 
 // Shift corrects all times for the difference between two clocks.
 func (c *Clients) Shift(by time.Duration) {

@@ -29,6 +29,9 @@ type shape struct {
 	IsText     bool
 }
 
+// rect is the top left corner and the size of a box.
+type rect struct{ x, y, width, height float64 }
+
 // Sizes in pixels.
 const (
 	letterWidth = 6.6 // the approximate width of a letter
@@ -51,9 +54,13 @@ type window struct {
 	y        float64 // the top of the next lane; it grows as lanes are drawn
 }
 
+// length returns the time that the window covers.
+func (w *window) length() time.Duration { return w.to.Sub(w.from) }
+
 // x returns the horizontal position of a time, limited to the drawing.
 func (w *window) x(at time.Time) float64 {
-	share := float64(at.Sub(w.from)) / float64(w.to.Sub(w.from))
+	elapsed := at.Sub(w.from)
+	share := float64(elapsed) / float64(w.length())
 	return clamp(share, 1) * w.width
 }
 
@@ -66,14 +73,16 @@ func textWidth(letters int) float64 { return letterWidth * float64(letters) }
 // duration returns the time that a number of pixels stands for.
 func (w *window) duration(pixels float64) time.Duration {
 	share := pixels / w.width
-	return time.Duration(share * float64(w.to.Sub(w.from)))
+	return time.Duration(share * float64(w.length()))
 }
 
+// shows reports whether a period overlaps the window.
 func (w *window) shows(from, to time.Time) bool { return to.After(w.from) && from.Before(w.to) }
 
-func (w *window) box(class string, x, y, width, height float64, tip string) {
-	width = max(width, minBoxWidth)
-	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: x, Y: y, W: width, H: height, Text: tip})
+// box adds a box with a tooltip, which may be empty.
+func (w *window) box(class string, r rect, tip string) {
+	width := max(r.width, minBoxWidth)
+	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: r.x, Y: r.y, W: width, H: r.height, Text: tip})
 }
 
 // text adds a text with its baseline at y. It moves a text that would not fit at x.
@@ -97,7 +106,8 @@ func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 	top := w.y
 	r.drawMoments(w)
 	if r.Clients != nil {
-		w.text("label", 0, w.y+baseline, "Requests from "+cmp.Or(r.Clients.Node, "the probe"))
+		sender := cmp.Or(r.Clients.Node, "the probe")
+		w.text("label", 0, w.y+baseline, "Requests from "+sender)
 		w.y += lineHeight + 4
 		w.requests(*r.Clients, requests)
 	}
@@ -116,27 +126,28 @@ func (r Report) drawMoments(w *window) {
 	moments := append(r.faultMoments(), Moment{At: r.Fault.Restored, Kind: Restored})
 	free := 0.0 // where the next text may begin
 	for _, m := range moments {
-		if m.At.IsZero() || !w.shows(m.At, m.At.Add(time.Nanosecond)) {
+		visible := w.shows(m.At, m.At.Add(time.Nanosecond))
+		if m.At.IsZero() || !visible {
 			continue
 		}
 		x := w.x(m.At)
 		text := cmp.Or(m.Subject, string(m.Kind))
-		w.box("moment", x, lineHeight, 1, 0, m.Text)
+		w.box("moment", rect{x: x, y: lineHeight, width: 1}, m.Text)
 		if x >= free {
 			w.text("moment-name", x-2, baseline, text)
-			free = x + textWidth(utf8.RuneCountInString(text)+2)
+			letters := utf8.RuneCountInString(text)
+			free = x + textWidth(letters+2)
 		}
 	}
 }
 
-// requests draws the numbers of good and failed requests in each time step.
-func (w *window) requests(c Clients, height float64) {
-	const column = 3 // minimum width
+// columnGrid returns when the first column of requests begins, and the time that each column covers.
+func (w *window) columnGrid(streams []Stream) (begin time.Time, step time.Duration) {
+	const minColumnWidth = 3
+	wanted := w.duration(minColumnWidth)
 	// unit is the longest time step of any stream, and begin is the start of that stream.
-	wanted := w.duration(column)
-	var begin time.Time
 	unit := time.Duration(1)
-	for _, s := range c.Streams {
+	for _, s := range streams {
 		if s.Picture.Step.Duration() >= unit {
 			unit = s.Picture.Step.Duration()
 			begin = s.Picture.From
@@ -144,60 +155,74 @@ func (w *window) requests(c Clients, height float64) {
 	}
 	// Each column consists of whole steps.
 	units := (wanted + unit - 1) / unit // rounded up
-	step := unit * max(1, units)
+	step = unit * max(1, units)
 	// Move begin by whole columns, to just before the window.
 	skipped := w.from.Sub(begin).Truncate(step)
-	begin = begin.Add(skipped - step)
+	return begin.Add(skipped - step), step
+}
 
-	n := int(w.to.Sub(begin)/step) + 1
+// requests draws the numbers of good and failed requests in each time step.
+func (w *window) requests(c Clients, height float64) {
+	begin, step := w.columnGrid(c.Streams)
+	columnOf := func(at time.Time) int { return int(at.Sub(begin) / step) }
+	n := columnOf(w.to) + 1
 	good := make([]int, n)
 	bad := make([]int, n)
 	for _, s := range c.Streams {
 		for i := range s.Picture.Good {
-			at := s.Picture.From.Add(time.Duration(i) * s.Picture.Step.Duration())
-			k := int(at.Sub(begin) / step)
-			if !at.Before(begin) && k < n {
+			elapsed := time.Duration(i) * s.Picture.Step.Duration()
+			at := s.Picture.From.Add(elapsed)
+			k := columnOf(at)
+			inGrid := !at.Before(begin) && k < n
+			if inGrid {
 				good[k] += s.Picture.Good[i]
 				bad[k] += s.Picture.Bad[i]
 			}
 		}
 	}
 
-	w.box("lane", 0, w.y, w.width, height, "")
+	w.box("lane", rect{y: w.y, width: w.width, height: height}, "")
 	for _, b := range c.Blind {
 		if end := b.end(); w.shows(b.From, end) {
 			x := w.x(b.From)
+			width := w.x(end) - x
 			tip := "Not measured for " + Duration(b.For) + ": " + b.Why
-			w.box("blind", x, w.y, w.x(end)-x, height, tip)
+			w.box("blind", rect{x: x, y: w.y, width: width, height: height}, tip)
 		}
 	}
 
 	const wideColumn = 5 // wider columns get a gap and a tooltip
 	full := fullColumnCount(good, bad)
 	gap := 0.0
-	if w.width/float64(n) > wideColumn {
+	columnWidth := w.width / float64(n)
+	if columnWidth > wideColumn {
 		gap = 1
 	}
 	for i := range n {
-		start := begin.Add(time.Duration(i) * step)
-		if good[i]+bad[i] == 0 || !w.shows(start, start.Add(step)) {
+		elapsed := time.Duration(i) * step
+		start := begin.Add(elapsed)
+		end := start.Add(step)
+		total := good[i] + bad[i]
+		if total == 0 || !w.shows(start, end) {
 			continue
 		}
 		x := w.x(start)
-		end := w.x(start.Add(step))
-		scale := height / max(full, float64(good[i]+bad[i]))
+		width := w.x(end) - x - gap
+		scale := height / max(full, float64(total))
 		goodHeight := float64(good[i]) * scale
 		badHeight := float64(bad[i]) * scale
+		goodTop := w.y + height - goodHeight
+		badTop := goodTop - badHeight
 		tip := ""
 		if gap > 0 {
 			at := offset(start.Sub(w.origin))
 			tip = fmt.Sprintf("%s ms: %d answered, %d failed", at, good[i], bad[i])
 		}
 		if good[i] > 0 {
-			w.column("good", x, w.y+height-goodHeight, end-x-gap, goodHeight, tip)
+			w.column("good", rect{x: x, y: goodTop, width: width, height: goodHeight}, tip)
 		}
 		if bad[i] > 0 {
-			w.column("bad", x, w.y+height-goodHeight-badHeight, end-x-gap, badHeight, tip)
+			w.column("bad", rect{x: x, y: badTop, width: width, height: badHeight}, tip)
 		}
 	}
 	w.y += height
@@ -207,16 +232,16 @@ func (w *window) requests(c Clients, height float64) {
 
 // column draws a box, or extends the previous one if both are adjacent and equal, so that no gap is visible between
 // them.
-func (w *window) column(class string, x, y, width, height float64, tip string) {
+func (w *window) column(class string, r rect, tip string) {
 	last := &w.out.Shapes[len(w.out.Shapes)-1]
 	const tolerance = 0.01 // for rounding errors
-	equal := last.Class == class && last.Y == y && last.H == height
-	adjacent := last.X+last.W >= x-tolerance
+	equal := last.Class == class && last.Y == r.y && last.H == r.height
+	adjacent := last.X+last.W >= r.x-tolerance
 	if equal && adjacent {
-		last.W = x + width - last.X
+		last.W = r.x + r.width - last.X
 		return
 	}
-	w.box(class, x, y, width, height, tip)
+	w.box(class, r, tip)
 }
 
 // fullColumnCount returns the number of requests in a full column. A delayed probe sends extra requests to catch up,
@@ -246,12 +271,13 @@ func (w *window) outages(c Clients) {
 		if !w.shows(t.From, t.end()) {
 			continue
 		}
-		overlaps := len(shown) > 0 && t.From.Before(shown[len(shown)-1].end())
+		previous := len(shown) - 1
+		overlaps := previous >= 0 && t.From.Before(shown[previous].end())
 		if !overlaps {
 			shown = append(shown, t)
 			continue
 		}
-		last := &shown[len(shown)-1]
+		last := &shown[previous]
 		together := t.end().Sub(last.From)
 		last.For = max(last.For, api.MillisecondsOf(together))
 		last.Outage = max(last.Outage, t.Outage)
@@ -261,10 +287,12 @@ func (w *window) outages(c Clients) {
 	for _, t := range shown {
 		x := w.x(t.From)
 		text := Duration(t.Outage)
-		width := max(w.x(t.end())-x, 2)
-		w.box("outage", x, w.y+3, width, 3, "No answer for "+text)
+		right := w.x(t.end())
+		width := max(right-x, 2)
+		w.box("outage", rect{x: x, y: w.y + 3, width: width, height: 3}, "No answer for "+text)
 		centre := x + width/2
-		at := max(centre-textWidth(len(text))/2, 0)
+		halfText := textWidth(len(text)) / 2
+		at := max(centre-halfText, 0)
 		if at >= free {
 			w.text("outage-name", at, w.y+lineHeight+4, text)
 			free = at + textWidth(len(text)+2)
@@ -296,7 +324,9 @@ func (w *window) machine(node string, timeline []Moment) {
 			routers = append(routers, m.Subject)
 		}
 	}
-	routers = routers[:min(len(routers), maxRouters)]
+	if len(routers) > maxRouters {
+		routers = routers[:maxRouters]
+	}
 	name := node
 	if len(routers) > 0 && routers[0] != "" {
 		name += ": " + strings.Join(routers, ", ")
@@ -314,7 +344,8 @@ func (w *window) machine(node string, timeline []Moment) {
 // marks draws the other events of a director. A mark that would cover the previous one is drawn below it.
 func (w *window) marks(timeline []Moment) {
 	var free [3]float64 // where the next mark of each row may begin
-	used := 0
+	lastRow := len(free) - 1
+	used := 0 // the number of rows with a mark
 	for _, m := range timeline {
 		if m.At.Before(w.from) || m.At.After(w.to) {
 			continue
@@ -323,15 +354,16 @@ func (w *window) marks(timeline []Moment) {
 		x := w.x(m.At)
 		switch m.Kind {
 		case Advert:
-			w.box("advert", x, w.y+2, 1, 6, tip)
+			w.box("advert", rect{x: x, y: w.y + 2, width: 1, height: 6}, tip)
 			used = max(used, 1)
 		case Announcement, Notification, IPVS:
 			row := 0
-			for row < len(free)-1 && free[row] > x {
+			for row < lastRow && free[row] > x {
 				row++
 			}
 			y := w.y + 2 + float64(row)*markHeight
-			w.box(string(m.Kind), x-dotSize/2, y, dotSize, dotSize, tip)
+			left := x - dotSize/2
+			w.box(string(m.Kind), rect{x: left, y: y, width: dotSize, height: dotSize}, tip)
 			if m.Kind != IPVS {
 				dot := &w.out.Shapes[len(w.out.Shapes)-1]
 				dot.Round = dotSize / 2
@@ -357,8 +389,9 @@ func (w *window) roles(router string, timeline []Moment) {
 		if role == "master" || role == "backup" {
 			class = role
 		}
-		w.box("role "+class, x, w.y, width, roleHeight, role)
-		if width > textWidth(len(role)+2) {
+		w.box("role "+class, rect{x: x, y: w.y, width: width, height: roleHeight}, role)
+		nameFits := width > textWidth(len(role)+2)
+		if nameFits {
 			w.text("role-name "+class, x+6, w.y+baseline, role)
 		}
 	}
@@ -385,19 +418,21 @@ func (w *window) axis(top float64) {
 	}
 	const labelDistance = 75 // minimum distance between two labels
 	step := roundStep(w.duration(labelDistance))
-	w.box("axis", 0, w.y, w.width, 1, "")
+	w.box("axis", rect{y: w.y, width: w.width, height: 1}, "")
 	first := w.from.Sub(w.origin).Truncate(step)
-	free := 0.0
-	for d := first; d <= w.to.Sub(w.origin); d += step {
+	last := w.to.Sub(w.origin)
+	free := 0.0 // where the next text may begin
+	for d := first; d <= last; d += step {
 		at := w.origin.Add(d)
 		if at.Before(w.from) {
 			continue
 		}
 		x := w.x(at)
-		w.box("axis", x, w.y, 1, 4, "")
+		w.box("axis", rect{x: x, y: w.y, width: 1, height: 4}, "")
 		text := tickText(d, step)
 		length := textWidth(len(text))
-		left := clamp(x-length/2, w.width-length)
+		centred := x - length/2
+		left := clamp(centred, w.width-length)
 		if left >= free {
 			w.text("tick", left, w.y+lineHeight+2, text)
 			free = left + length + letterWidth
@@ -433,7 +468,8 @@ func (r Report) span() (from, to time.Time) {
 		}
 		to = latest(to, s.To)
 	}
-	return from, latest(to, from.Add(time.Second))
+	earliestEnd := from.Add(time.Second)
+	return from, latest(to, earliestEnd)
 }
 
 // closeUp returns the period around a fault in which there were events. The period ends before the next fault. The
@@ -463,5 +499,7 @@ func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble boo
 	}
 	length := max(end.Sub(fault), least)
 	margin := length / 3
-	return fault.Add(-margin), fault.Add(length + margin), trouble
+	from = fault.Add(-margin)
+	to = fault.Add(length + margin)
+	return from, to, trouble
 }

@@ -23,7 +23,7 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 		"duration": Duration,
 		"moment":   moment,
 		"clock":    clock,
-		"px":       func(f float64) string { return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") },
+		"px":       formatPixels,
 		"class":    func(r Result) string { return strings.ReplaceAll(string(r), " ", "-") },
 		"blind":    Blindness,
 		"agreed":   mergeEqualStates,
@@ -31,6 +31,12 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 	}
 	return template.Must(template.New("page").Funcs(funcs).Parse(pageText))
 })
+
+// formatPixels formats a coordinate with at most one decimal.
+func formatPixels(f float64) string {
+	text := fmt.Sprintf("%.1f", f)
+	return strings.TrimSuffix(text, ".0")
+}
 
 // withNonBreakingUnits replaces the space between a number and its unit with a non-breaking one.
 func withNonBreakingUnits(text string) string { return strings.Join(words(text), " ") }
@@ -90,13 +96,14 @@ func HTML(w io.Writer, reports ...Report) error {
 
 func (r Report) view() view {
 	rows := r.rows()
-	first := slices.IndexFunc(rows, func(row Row) bool { return !row.At.Before(r.origin()) })
+	fromFaultOn := func(row Row) bool { return !row.At.Before(r.origin()) }
+	first := slices.IndexFunc(rows, fromFaultOn)
 	if first < 0 {
 		first = 0
 	}
 	earliest := rows[:first]
 	rows = rows[first:]
-	more := max(0, len(rows)-maxRows)
+	shown := min(len(rows), maxRows)
 	pictures := r.pictures()
 	last := len(pictures) - 1
 	return view{
@@ -105,8 +112,8 @@ func (r Report) view() view {
 		Pictures: pictures[:last],
 		Whole:    pictures[last],
 		Earliest: earliest,
-		Rows:     rows[:len(rows)-more],
-		More:     more,
+		Rows:     rows[:shown],
+		More:     len(rows) - shown,
 		Compared: r.compared(),
 		Origin:   r.origin(),
 	}

@@ -23,7 +23,8 @@ func samples() map[string]Report {
 	blind := sample()
 	s := &blind.Clients.Streams[0]
 	blind.Clients.Blind = []Blind{{From: start.Add(5200 * time.Millisecond), For: 400, Why: "its interface eth0 was down"}}
-	s.Unmeasured, s.Lost = 300, 49
+	s.Unmeasured = 300
+	s.Lost = 49
 	for i := range s.Picture.Good {
 		if i >= 520 && i < 560 { // the blind time, in steps of 10 ms
 			s.Picture.Good[i] = 0
@@ -72,7 +73,8 @@ func TestHTMLIsSelfContained(t *testing.T) {
 			if dir := os.Getenv("HALDIR_REPORT_DIR"); dir != "" {
 				files := map[string][]byte{".html": page.Bytes(), ".txt": []byte(r.Text())}
 				for ending, data := range files {
-					if err := os.WriteFile(filepath.Join(dir, name+ending), data, 0o644); err != nil {
+					path := filepath.Join(dir, name+ending)
+					if err := os.WriteFile(path, data, 0o644); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -90,7 +92,7 @@ func TestHTMLIsSelfContained(t *testing.T) {
 			if !strings.Contains(page.String(), withNonBreakingUnits(r.Reason)) {
 				t.Errorf("the page lacks the reason %q", r.Reason)
 			}
-			balanced(t, page.String())
+			checkBalanced(t, page.String())
 		})
 	}
 }
@@ -115,11 +117,11 @@ func TestPageOfALabHasAllParts(t *testing.T) {
 	if strings.Contains(text, "Drill") {
 		t.Error("the page calls a lab a drill")
 	}
-	balanced(t, text)
+	checkBalanced(t, text)
 }
 
-// balanced checks that the page closes all its elements.
-func balanced(t *testing.T, page string) {
+// checkBalanced checks that the page closes all its elements.
+func checkBalanced(t *testing.T, page string) {
 	t.Helper()
 	from := strings.Index(page, "<main>")
 	to := strings.Index(page, "</body>")

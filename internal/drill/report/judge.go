@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Result is the outcome of a drill.
@@ -77,13 +79,14 @@ func (r Report) doubts() []string {
 	if len(r.Clients.Streams) == 0 {
 		add("the probe sent no requests")
 	}
+	faultEnd := latest(r.Fault.At, r.Fault.Restored)
 	for _, s := range r.Clients.Streams {
 		switch {
 		case s.Answered == 0:
 			add("the probe never got an answer from %s", s.Address)
 		case s.From.After(r.Fault.At):
 			add("the probe started after the fault")
-		case s.To.Before(latest(r.Fault.At, r.Fault.Restored)):
+		case s.To.Before(faultEnd):
 			add("the probe ended before the drill")
 		case s.Unmeasured > 0 && len(r.Clients.Blind) == 0:
 			add("%s could not be measured", count(s.Unmeasured, "request"))
@@ -105,25 +108,26 @@ const (
 // relevantBlindTimes returns the blind times that might hide an outage that exceeds the budget. A delayed probe only
 // sends its requests later and loses none, so a delay matters only while the pair changes.
 func (r Report) relevantBlindTimes() []Blind {
-	allMeasured := !slices.ContainsFunc(r.Clients.Streams, func(s Stream) bool { return s.Unmeasured > 0 })
-	return slices.DeleteFunc(slices.Clone(r.Clients.Blind), func(b Blind) bool {
+	unmeasured := r.Clients.sum(func(s Stream) uint64 { return s.Unmeasured })
+	return slicesx.Filter(r.Clients.Blind, func(b Blind) bool {
 		beforeFault := !b.end().After(r.Fault.At)
 		if beforeFault {
-			return true
-		}
-		onlyDelayed := allMeasured && b.Why == HeldUp
-		if !onlyDelayed {
 			return false
 		}
-		withinBudget := b.For+r.Clients.Outage() <= r.Budget.MaxOutage
-		return withinBudget || !r.changedDuring(b)
+		onlyDelayed := unmeasured == 0 && b.Why == HeldUp
+		if !onlyDelayed {
+			return true
+		}
+		possibleOutage := b.For + r.Clients.Outage()
+		return possibleOutage > r.Budget.MaxOutage && r.changedDuring(b)
 	})
 }
 
 // changedDuring reports whether the pair changed during a blind time.
 func (r Report) changedDuring(b Blind) bool {
 	kinds := []Kind{Role, IPVS, Injected, Restored}
-	moments := slices.Concat(r.faultMoments(), r.Timeline, []Moment{{At: r.Fault.Restored, Kind: Restored}})
+	restored := Moment{At: r.Fault.Restored, Kind: Restored}
+	moments := slices.Concat(r.faultMoments(), r.Timeline, []Moment{restored})
 	return slices.ContainsFunc(moments, func(m Moment) bool {
 		from := m.At.Add(-clockTolerance)
 		to := m.At.Add(noticeDelay)

@@ -7,8 +7,8 @@ import (
 
 var start = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// good is the report of a drill without any failure.
-func good() Report {
+// goodReport is the report of a drill without any failure.
+func goodReport() Report {
 	return Report{
 		Fault:  Fault{Name: "handover", At: start.Add(5 * time.Second), Restored: start.Add(10 * time.Second)},
 		Budget: Budget{MaxOutage: 400, MaxLost: 10},
@@ -24,8 +24,8 @@ func good() Report {
 	}
 }
 
-// blind makes r the report of a drill that clients must not notice, whose probe was blind for 120 ms.
-func blind(r *Report, at time.Duration, why string) {
+// makeBlind makes r the report of a drill that clients must not notice, whose probe was blind for 120 ms.
+func makeBlind(r *Report, at time.Duration, why string) {
 	r.Clients.Blind = []Blind{{From: start.Add(at), For: 120, Why: why}}
 	r.Budget = Budget{}
 }
@@ -98,14 +98,14 @@ func TestJudge(t *testing.T) {
 		},
 		{
 			name:   "a probe that was held up at the fault",
-			change: func(r *Report) { blind(r, 5*time.Second, HeldUp) },
+			change: func(r *Report) { makeBlind(r, 5*time.Second, HeldUp) },
 			want:   NotMeasured,
 			reason: "The probe could not measure for 120 ms: its machine was held up. " + heldUp,
 		},
 		{
 			name: "the same within the budget",
 			change: func(r *Report) {
-				blind(r, 5*time.Second, HeldUp)
+				makeBlind(r, 5*time.Second, HeldUp)
 				r.Budget.MaxOutage = 120
 			},
 			want:   Passed,
@@ -113,14 +113,14 @@ func TestJudge(t *testing.T) {
 		},
 		{
 			name:   "the same while nothing changed",
-			change: func(r *Report) { blind(r, 8*time.Second, HeldUp) },
+			change: func(r *Report) { makeBlind(r, 8*time.Second, HeldUp) },
 			want:   Passed,
 			reason: "All 15000 requests were answered.",
 		},
 		{
 			name: "the same with a request that failed",
 			change: func(r *Report) {
-				blind(r, 8*time.Second, HeldUp)
+				makeBlind(r, 8*time.Second, HeldUp)
 				r.Clients.Streams[0].Unmeasured = 1
 			},
 			want:   NotMeasured,
@@ -129,7 +129,7 @@ func TestJudge(t *testing.T) {
 		{
 			name: "the same while a node became master",
 			change: func(r *Report) {
-				blind(r, 8*time.Second, HeldUp)
+				makeBlind(r, 8*time.Second, HeldUp)
 				r.Timeline = []Moment{{At: start.Add(8 * time.Second), Node: "lvs2", Kind: Role, To: "master"}}
 			},
 			want:   NotMeasured,
@@ -137,21 +137,21 @@ func TestJudge(t *testing.T) {
 		},
 		{
 			name:   "a probe without a network",
-			change: func(r *Report) { blind(r, 8*time.Second, "its interface eth0 was down") },
+			change: func(r *Report) { makeBlind(r, 8*time.Second, "its interface eth0 was down") },
 			want:   NotMeasured,
 			reason: "The probe could not measure for 120 ms: its interface eth0 was down. " +
 				"Repeat the drill; if this happens again, repair the network of that machine first.",
 		},
 		{
 			name:   "a probe that was blind before the fault",
-			change: func(r *Report) { blind(r, 0, HeldUp) },
+			change: func(r *Report) { makeBlind(r, 0, HeldUp) },
 			want:   Passed,
 			reason: "All 15000 requests were answered.",
 		},
 		{
 			name: "a probe that was blind twice",
 			change: func(r *Report) {
-				blind(r, 5500*time.Millisecond, HeldUp)
+				makeBlind(r, 5500*time.Millisecond, HeldUp)
 				r.Clients.Blind = append(r.Clients.Blind, r.Clients.Blind...)
 			},
 			want: NotMeasured,
@@ -224,7 +224,7 @@ func TestJudge(t *testing.T) {
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
-			r := good()
+			r := goodReport()
 			c.change(&r)
 			if got, reason := r.Judge(); got != c.want || reason != c.reason {
 				t.Errorf("it is judged %q, %q\nwant %q, %q", got, reason, c.want, c.reason)

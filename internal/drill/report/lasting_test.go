@@ -28,8 +28,9 @@ func TestReportShowsConnectionsOfEachStep(t *testing.T) {
 }
 
 func TestOnlyConnectionsThatMustSurviveFailADrill(t *testing.T) {
-	for mustSurvive, want := range map[bool]Result{false: Passed, true: Failed} {
-		r := good()
+	results := map[bool]Result{false: Passed, true: Failed}
+	for mustSurvive, want := range results {
+		r := goodReport()
 		r.Clients.Steps = []Step{{Lasting: Lasting{Opened: 1, Broken: 1, Reset: 1}, MustSurvive: mustSurvive}}
 		if got, reason := r.Judge(); got != want {
 			t.Errorf("must survive: %v: %s (%s), want %s", mustSurvive, got, reason, want)

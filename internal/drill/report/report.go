@@ -169,12 +169,13 @@ func (r Report) streams() []Stream {
 // MomentOf converts an event of a node's journal. The result news is false for events that add nothing to the timeline:
 // actions of operators, the drill itself, and changes of the pair verdict.
 func MomentOf(node string, e journal.Event) (m Moment, news bool) {
+	withoutKind := strings.TrimPrefix(e.String(), string(e.Kind)+" ")
 	m = Moment{
 		At:      e.At,
 		Node:    node,
 		Kind:    Other,
 		Subject: e.Subject,
-		Text:    strings.TrimPrefix(e.String(), string(e.Kind)+" ") + ".",
+		Text:    withoutKind + ".",
 	}
 	switch e.Kind {
 	case journal.KindOperator, journal.KindPair, journal.KindDrill:

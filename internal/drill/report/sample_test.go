@@ -10,9 +10,11 @@ import (
 // sample is the report of a drill in which the master becomes silent: requests are lost until the backup takes over.
 func sample() Report {
 	at := func(ms float64) time.Time { // counted from the fault
-		return start.Add(5*time.Second + time.Duration(ms*float64(time.Millisecond)))
+		fault := start.Add(5 * time.Second)
+		sinceFault := time.Duration(ms * float64(time.Millisecond))
+		return fault.Add(sinceFault)
 	}
-	r := good()
+	r := goodReport()
 	r.ID = "2030-01-02T120000Z-lvs2"
 	r.By = "root for alice"
 	r.Why = "before the release"
@@ -41,7 +43,8 @@ func sample() Report {
 	add(-5000, "lvs1", Role, "master", "edge is master.")
 	add(-5000, "lvs2", Role, "backup", "edge is backup.")
 	for i := range 10 {
-		add(-990+100*float64(i), "lvs1", Advert, "", "Advert sent.")
+		ms := -990 + 100*float64(i)
+		add(ms, "lvs1", Advert, "", "Advert sent.")
 	}
 	add(0, "lvs1", Injected, "", "Every process of haldir was killed.")
 	add(0, "lvs1", Role, "silent", "edge is silent.")
@@ -53,7 +56,8 @@ func sample() Report {
 	add(352, "client1", Request, "", "Requests are answered again.")
 	add(371, "lvs2", Notification, "", "/etc/haldir/notify.sh was told that edge is master.")
 	for i := range 20 {
-		add(450+100*float64(i), "lvs2", Advert, "", "Advert sent.")
+		ms := 450 + 100*float64(i)
+		add(ms, "lvs2", Advert, "", "Advert sent.")
 	}
 	add(8000, "lvs1", Restored, "", "haldir runs again.")
 	add(8390, "lvs1", Role, "master", "edge becomes master: it has the higher priority.")

@@ -23,6 +23,9 @@ const (
 	listIndent     = 4
 )
 
+// nonBreakingSpace keeps a number and its unit on one line.
+const nonBreakingSpace = "\u00a0"
+
 // page formats a text in lines.
 type page struct{ strings.Builder }
 
@@ -34,12 +37,14 @@ func (p *page) add(label string, indent int, text string) {
 		line = fmt.Sprintf("%-*s ", indent-1, label)
 	}
 	for _, word := range words(text) {
-		if gap != "" && utf8.RuneCountInString(line+gap+word) > width {
+		lineHasWord := gap != ""
+		tooLong := utf8.RuneCountInString(line+gap+word) > width
+		if lineHasWord && tooLong {
 			p.WriteString(line + "\n")
 			line = strings.Repeat(" ", indent)
 			gap = ""
 		}
-		line += gap + strings.ReplaceAll(word, "\u00a0", " ")
+		line += gap + strings.ReplaceAll(word, nonBreakingSpace, " ")
 		gap = " "
 	}
 	p.WriteString(line + "\n")
@@ -51,7 +56,7 @@ func words(text string) []string {
 	for _, word := range strings.Fields(text) {
 		isUnit := strings.HasPrefix(word, "ms") || strings.TrimRight(word, ".,;:") == "s"
 		if n := len(all); n > 0 && isUnit {
-			all[n-1] += "\u00a0" + word
+			all[n-1] += nonBreakingSpace + word
 			continue
 		}
 		all = append(all, word)
@@ -69,7 +74,8 @@ func (r Report) Text() string {
 		origin := clock(r.origin())
 		p.heading("Timeline, in milliseconds from " + r.Since() + " at " + origin)
 		for _, row := range rows {
-			p.add(fmt.Sprintf("  %10s  %-12s", row.Offset, row.Node), timelineIndent, row.Text)
+			label := fmt.Sprintf("  %10s  %-12s", row.Offset, row.Node)
+			p.add(label, timelineIndent, row.Text)
 		}
 	}
 	if r.Clients != nil {
@@ -103,7 +109,8 @@ func (r Report) Summary() string {
 }
 
 func (p *page) summary(r Report) {
-	p.add("", 0, Capital(string(r.Result))+": "+r.Reason)
+	result := Capital(string(r.Result))
+	p.add("", 0, result+": "+r.Reason)
 	if r.Interrupted != "" {
 		p.add("", 0, "Repeat the drill when haldir status shows a healthy pair.")
 	}
@@ -196,7 +203,9 @@ func (r Report) Headline() []Fact {
 	}
 	allowed := "of " + Duration(r.Budget.MaxOutage) + " allowed"
 	// A budget far above the timers says little about the pair.
-	if timers := r.Announced.Outage; timers > 0 && r.Budget.MaxOutage > 2*timers {
+	timers := r.Announced.Outage
+	farAboveTimers := timers > 0 && r.Budget.MaxOutage > 2*timers
+	if farAboveTimers {
 		allowed = fmt.Sprintf("timers allow %s, the budget is %s", Duration(timers), Duration(r.Budget.MaxOutage))
 	}
 	facts := []Fact{

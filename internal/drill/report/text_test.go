@@ -15,7 +15,8 @@ func TestTextFitsATerminal(t *testing.T) {
 			t.Errorf("%s: the text lacks the reason %q:\n%s", name, r.Reason, text)
 		}
 		for line := range strings.Lines(text) {
-			if n := utf8.RuneCountInString(strings.TrimRight(line, "\n")); n > width {
+			visible := strings.TrimRight(line, "\n")
+			if n := utf8.RuneCountInString(visible); n > width {
 				t.Errorf("%s: a line has %d columns, more than %d: %q", name, n, width, line)
 			}
 		}
@@ -25,7 +26,8 @@ func TestTextFitsATerminal(t *testing.T) {
 func TestTimelineMergesRepetitions(t *testing.T) {
 	r := Report{From: start, Fault: Fault{At: start.Add(time.Second)}}
 	for i := range 5 {
-		sent := start.Add(time.Duration(i) * 100 * time.Millisecond)
+		elapsed := time.Duration(i) * 100 * time.Millisecond
+		sent := start.Add(elapsed)
 		r.Timeline = append(r.Timeline, Moment{At: sent, Node: "lvs1", Kind: Advert, Text: "Advert sent."})
 	}
 	r.Timeline = append(r.Timeline, Moment{At: start.Add(time.Second), Node: "lvs1", Kind: Injected, Text: "Gone."})
