@@ -85,7 +85,7 @@ func newRecorder(s Segment) *recorder {
 
 // handlePacket processes a packet without its Ethernet header. mac is the address of the sender. The parameter ours is
 // true if this machine sent the packet.
-func (e *recorder) handlePacket(at time.Time, protocol uint16, mac [6]byte, ours bool, packet []byte) {
+func (r *recorder) handlePacket(at time.Time, protocol uint16, mac [6]byte, ours bool, packet []byte) {
 	p, isIP := rawip.Parse(packet)
 	payload := p.Payload
 	isAdvertisement := len(payload) >= advertisementSize && payload[0] == typeNeighbourAdvert
@@ -93,35 +93,37 @@ func (e *recorder) handlePacket(at time.Time, protocol uint16, mac [6]byte, ours
 	case protocol == rawip.EtherARP && len(packet) >= arpSize:
 		sender := netip.AddrFrom4([4]byte(packet[arpSenderAt:]))
 		target := netip.AddrFrom4([4]byte(packet[arpTargetAt:]))
-		if sender == target {
-			e.addAnnouncement(at, e.sender(mac, ours), sender, "ARP")
+		isGratuitous := sender == target
+		if isGratuitous {
+			r.addAnnouncement(at, r.sender(mac, ours), sender, "ARP")
 		}
 	case !isIP: // nothing to record
 	case p.Protocol == vrrp.Protocol && len(payload) >= vrrpHeaderSize:
-		e.advert(at, p.Source, mac, ours, payload)
+		r.handleAdvert(at, p.Source, mac, ours, payload)
 	case p.Protocol == rawip.ICMPv6 && isAdvertisement:
 		const solicited = 1 << 30
 		flags := binary.BigEndian.Uint32(payload[advertisementFlagsAt:])
 		if flags&solicited == 0 {
 			target := netip.AddrFrom16([16]byte(payload[advertisementTargetAt:]))
-			e.addAnnouncement(at, e.sender(mac, ours), target, "neighbour discovery")
+			r.addAnnouncement(at, r.sender(mac, ours), target, "neighbour discovery")
 		}
 	}
 }
 
 // sender returns the name of the director that uses a MAC address. If no advert came from that address, it returns the
 // address itself.
-func (e *recorder) sender(mac [6]byte, ours bool) string {
+func (r *recorder) sender(mac [6]byte, ours bool) string {
 	if ours {
-		return e.Node
+		return r.Node
 	}
-	return cmp.Or(e.macs[mac], net.HardwareAddr(mac[:]).String())
+	address := net.HardwareAddr(mac[:])
+	return cmp.Or(r.macs[mac], address.String())
 }
 
 // addAnnouncement records the announcement of an address, if that is a virtual address.
-func (e *recorder) addAnnouncement(at time.Time, node string, address netip.Addr, how string) {
-	if e.Addresses[address] {
-		e.add(report.Moment{
+func (r *recorder) addAnnouncement(at time.Time, node string, address netip.Addr, how string) {
+	if r.Addresses[address] {
+		r.add(report.Moment{
 			At:      at,
 			Node:    node,
 			Kind:    report.Announcement,
@@ -131,19 +133,21 @@ func (e *recorder) addAnnouncement(at time.Time, node string, address netip.Addr
 	}
 }
 
-// advert processes a VRRP packet. It does not validate the packet, which is only used for the timeline.
-func (e *recorder) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, packet []byte) {
+// handleAdvert processes a VRRP packet. It does not validate the packet, which is only used for the timeline.
+func (r *recorder) handleAdvert(at time.Time, source netip.Addr, mac [6]byte, ours bool, packet []byte) {
 	router := Router{VRID: packet[vrrpVRIDAt], IPv6: source.Is6()}
-	name := e.Routers[router]
-	if name == "" || packet[0]&vrrpTypeMask != vrrpTypeAdvert {
+	name := r.Routers[router]
+	packetType := packet[0] & vrrpTypeMask
+	if name == "" || packetType != vrrpTypeAdvert {
 		return
 	}
-	node := e.Node
+	node := r.Node
 	if !ours {
-		node = cmp.Or(e.Nodes[source], e.Other, source.String())
-		e.macs[mac] = node
+		node = cmp.Or(r.Nodes[source], r.Other, source.String())
+		r.macs[mac] = node
 	}
 	priority := packet[vrrpPriorityAt]
+	resigns := priority == 0
 	advert := report.Moment{
 		At:      at,
 		Node:    node,
@@ -151,45 +155,46 @@ func (e *recorder) advert(at time.Time, source netip.Addr, mac [6]byte, ours boo
 		Subject: name,
 		Text:    fmt.Sprintf("Advert for %s with priority %d.", name, priority),
 	}
-	if priority == 0 {
+	if resigns {
 		advert.Text = fmt.Sprintf("Advert for %s: the master resigns.", name)
 	}
-	e.add(advert)
+	r.add(advert)
 
-	before := e.masters[router]
-	resigned := e.resigned[router]
-	e.resigned[router] = priority == 0
-	if before == node || priority == 0 {
+	before := r.masters[router]
+	hadResigned := r.resigned[router]
+	r.resigned[router] = resigns
+	if before == node || resigns {
 		return
 	}
-	e.masters[router] = node
+	r.masters[router] = node
 	// The journal records the exact roles of this node, unless the fault stopped the node.
-	if !ours || e.ousted[router] {
-		e.addRole(at, node, name, "master")
+	if !ours || r.ousted[router] {
+		r.addRole(at, node, name, "master")
 	}
-	e.ousted[router] = before == e.Node && !resigned
-	inJournal := before == e.Node && !e.ousted[router]
+	replacesUs := before == r.Node
+	r.ousted[router] = replacesUs && !hadResigned
+	inJournal := replacesUs && hadResigned
 	if before != "" && !inJournal {
-		e.addRole(at, before, name, "not master")
+		r.addRole(at, before, name, "not master")
 	}
 }
 
 // addRole records that a node became master of a router, or stopped being master.
-func (e *recorder) addRole(at time.Time, node, router, to string) {
+func (r *recorder) addRole(at time.Time, node, router, to string) {
 	text := fmt.Sprintf("This node advertises itself as master of %s.", router)
 	if to != "master" {
 		text = fmt.Sprintf("Another node advertises itself as master of %s.", router)
 	}
-	e.add(report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: to, Text: text})
+	r.add(report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: to, Text: text})
 }
 
 // maxMoments is the maximum number of moments. The longest drill has fewer adverts, unless their interval is below
 // 100 ms.
 const maxMoments = 20_000
 
-func (e *recorder) add(m report.Moment) {
-	if len(e.moments) < maxMoments {
-		e.moments = append(e.moments, m)
+func (r *recorder) add(m report.Moment) {
+	if len(r.moments) < maxMoments {
+		r.moments = append(r.moments, m)
 	}
 }
 
@@ -198,7 +203,8 @@ func Segments(s api.Status) []Segment {
 	nodes := make(map[netip.Addr]string)
 	for _, d := range s.Directors {
 		if address, err := netip.ParseAddr(d.Address); err == nil {
-			nodes[address.Unmap().WithZone("")] = d.Node
+			asInPackets := address.Unmap().WithZone("")
+			nodes[asInPackets] = d.Node
 		}
 	}
 	onlyOther := ""

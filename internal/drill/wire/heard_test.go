@@ -52,11 +52,13 @@ func advert(t *testing.T, source netip.Addr, priority uint8) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := make([]byte, 20, 20+len(body))
+	const headerLength = 20
+	totalLength := headerLength + len(body)
+	b := make([]byte, headerLength, totalLength)
 	b[0] = 0x45 // version and header length
 	b[8] = 255  // TTL
 	b[9] = vrrp.Protocol
-	binary.BigEndian.PutUint16(b[2:], uint16(20+len(body))) // total length
+	binary.BigEndian.PutUint16(b[2:], uint16(totalLength))
 	copy(b[12:], source.AsSlice())
 	copy(b[16:], group.AsSlice())
 	return append(b, body...)
@@ -73,16 +75,16 @@ func gratuitous(mac [6]byte, address netip.Addr) []byte {
 }
 
 func TestEarRecordsTakeover(t *testing.T) {
-	e := newRecorder(segment("eth0"))
+	r := newRecorder(segment("eth0"))
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
-	e.handlePacket(at(0), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
-	e.handlePacket(at(100), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 0))
-	e.handlePacket(at(101), rawip.EtherIPv4, mac2, outgoing, advert(t, lvs2, 100))
-	e.handlePacket(at(102), rawip.EtherARP, mac2, outgoing, gratuitous(mac2, vip))
-	e.handlePacket(at(103), rawip.EtherARP, mac2, outgoing, gratuitous(mac2, lvs2)) // not a virtual address
-	e.handlePacket(at(500), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
-	e.handlePacket(at(501), rawip.EtherARP, mac1, incoming, gratuitous(mac1, vip))
-	e.handlePacket(at(600), rawip.EtherIPv4, mac2, outgoing, advert(t, lvs2, 200))
+	r.handlePacket(at(0), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
+	r.handlePacket(at(100), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 0))
+	r.handlePacket(at(101), rawip.EtherIPv4, mac2, outgoing, advert(t, lvs2, 100))
+	r.handlePacket(at(102), rawip.EtherARP, mac2, outgoing, gratuitous(mac2, vip))
+	r.handlePacket(at(103), rawip.EtherARP, mac2, outgoing, gratuitous(mac2, lvs2)) // not a virtual address
+	r.handlePacket(at(500), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
+	r.handlePacket(at(501), rawip.EtherARP, mac1, incoming, gratuitous(mac1, vip))
+	r.handlePacket(at(600), rawip.EtherIPv4, mac2, outgoing, advert(t, lvs2, 200))
 	want := []report.Moment{
 		{At: at(0), Node: "lvs1", Kind: report.Advert},
 		{At: at(0), Node: "lvs1", Kind: report.Role, To: "master"},
@@ -98,11 +100,11 @@ func TestEarRecordsTakeover(t *testing.T) {
 		{At: at(600), Node: "lvs2", Kind: report.Role, To: "master"},
 		{At: at(600), Node: "lvs1", Kind: report.Role, To: "not master"},
 	}
-	if len(e.moments) != len(want) {
-		t.Fatalf("heard %+v, want %d moments", e.moments, len(want))
+	if len(r.moments) != len(want) {
+		t.Fatalf("heard %+v, want %d moments", r.moments, len(want))
 	}
-	for i, m := range e.moments {
-		m.Subject, m.Text = "", ""
+	for i, m := range r.moments {
+		m.Subject, m.Text = "", "" // not compared
 		if m != want[i] {
 			t.Errorf("moment %d is %+v, want %+v", i, m, want[i])
 		}
@@ -110,7 +112,7 @@ func TestEarRecordsTakeover(t *testing.T) {
 }
 
 func TestEarRecordsIPv6Announcement(t *testing.T) {
-	e := newRecorder(segment("eth0"))
+	r := newRecorder(segment("eth0"))
 	b := make([]byte, 72)
 	b[0] = 0x60 // version
 	b[5] = 24   // payload length
@@ -118,13 +120,13 @@ func TestEarRecordsIPv6Announcement(t *testing.T) {
 	b[40] = typeNeighbourAdvert
 	b[44] = 0xa0 // router, override
 	copy(b[48:], vip6.AsSlice())
-	e.handlePacket(begin, rawip.EtherIPv6, mac1, incoming, b)
+	r.handlePacket(begin, rawip.EtherIPv6, mac1, incoming, b)
 	b[44] |= 0x40 // a solicited answer
-	e.handlePacket(begin, rawip.EtherIPv6, mac1, incoming, b)
-	if len(e.moments) != 1 {
-		t.Fatalf("heard %+v, want one moment", e.moments)
+	r.handlePacket(begin, rawip.EtherIPv6, mac1, incoming, b)
+	if len(r.moments) != 1 {
+		t.Fatalf("heard %+v, want one moment", r.moments)
 	}
-	m := e.moments[0]
+	m := r.moments[0]
 	if m.Kind != report.Announcement || m.Node != "02:00:00:00:00:01" {
 		t.Errorf("heard %+v, want an announcement by a MAC address", m)
 	}
@@ -138,6 +140,7 @@ func FuzzHear(f *testing.F) {
 	f.Add(uint16(rawip.EtherIPv4), truncated)
 	f.Add(uint16(rawip.EtherIPv6), make([]byte, 48))
 	f.Fuzz(func(_ *testing.T, protocol uint16, b []byte) {
-		newRecorder(segment("eth0")).handlePacket(begin, protocol, mac1, incoming, b)
+		r := newRecorder(segment("eth0"))
+		r.handlePacket(begin, protocol, mac1, incoming, b)
 	})
 }

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -45,8 +44,8 @@ func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err er
 		}
 		listening.Go(func() (err error) {
 			heard[i], err = listen(ctx, fd, s)
-			closeErr := os.NewSyscallError("close", unix.Close(fd))
-			return errors.Join(err, closeErr)
+			closeErr := unix.Close(fd)
+			return errors.Join(err, os.NewSyscallError("close", closeErr))
 		})
 	}
 	return stop, nil
@@ -63,19 +62,28 @@ func open(name string) (int, error) {
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
-	timeout := unix.NsecToTimeval(int64(receiveTimeout))
-	address := unix.SockaddrLinklayer{Protocol: swapNetworkOrder(unix.ETH_P_ALL), Ifindex: ifi.Index}
-	err = cmp.Or( // the first error
-		rawip.Filter(fd, filter),
-		os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)),
-		os.NewSyscallError("setsockopt", unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout)),
-		os.NewSyscallError("bind", unix.Bind(fd, &address)),
-	)
-	if err != nil {
+	if err := configure(fd, ifi.Index); err != nil {
 		_ = unix.Close(fd)
 		return -1, err
 	}
 	return fd, nil
+}
+
+// configure sets the filter and the options of a packet socket, and binds it to an interface.
+func configure(fd, ifindex int) error {
+	if err := rawip.Filter(fd, filter); err != nil {
+		return err
+	}
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1); err != nil {
+		return os.NewSyscallError("setsockopt", err)
+	}
+	timeout := unix.NsecToTimeval(int64(receiveTimeout))
+	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout); err != nil {
+		return os.NewSyscallError("setsockopt", err)
+	}
+	address := unix.SockaddrLinklayer{Protocol: swapNetworkOrder(unix.ETH_P_ALL), Ifindex: ifindex}
+	err := unix.Bind(fd, &address)
+	return os.NewSyscallError("bind", err)
 }
 
 // swapNetworkOrder converts a number from the byte order of the host to that of the network, or back.
@@ -103,29 +111,30 @@ var filter = []bpf.Instruction{
 
 // listen captures the packets of a segment until ctx ends.
 func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
-	e := newRecorder(s)
+	r := newRecorder(s)
 	packet := make([]byte, captureSize)
 	control := make([]byte, 128)
 	for {
+		stopping := ctx.Err() != nil
 		flags := 0
-		if ctx.Err() != nil {
+		if stopping {
 			flags = unix.MSG_DONTWAIT // read the packets that have already arrived
 		}
 		n, controlLength, _, from, err := unix.Recvmsg(fd, packet, control, flags)
 		switch {
-		case errors.Is(err, unix.EAGAIN) && flags != 0:
-			return e.moments, nil
+		case errors.Is(err, unix.EAGAIN) && stopping:
+			return r.moments, nil
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR), errors.Is(err, unix.ENETDOWN):
 			continue
 		case err != nil:
-			return e.moments, fmt.Errorf("listening on %s: %w", s.Interface, os.NewSyscallError("recvmsg", err))
+			return r.moments, fmt.Errorf("listening on %s: %w", s.Interface, os.NewSyscallError("recvmsg", err))
 		}
 		sender := from.(*unix.SockaddrLinklayer)
 		protocol := swapNetworkOrder(sender.Protocol)
 		outgoing := sender.Pkttype == unix.PACKET_OUTGOING
 		at := arrival(control[:controlLength])
 		mac := [6]byte(sender.Addr[:6])
-		e.handlePacket(at, protocol, mac, outgoing, packet[:n])
+		r.handlePacket(at, protocol, mac, outgoing, packet[:n])
 	}
 }
 
@@ -133,10 +142,12 @@ func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
 func arrival(control []byte) time.Time {
 	messages, _ := unix.ParseSocketControlMessage(control) // there are none after an error
 	for _, m := range messages {
-		var ts unix.Timespec
-		_, err := binary.Decode(m.Data, binary.NativeEndian, &ts)
 		isTimestamp := m.Header.Level == unix.SOL_SOCKET && m.Header.Type == unix.SCM_TIMESTAMPNS
-		if err == nil && isTimestamp {
+		if !isTimestamp {
+			continue
+		}
+		var ts unix.Timespec
+		if _, err := binary.Decode(m.Data, binary.NativeEndian, &ts); err == nil {
 			return time.Unix(ts.Unix())
 		}
 	}

@@ -78,7 +78,7 @@ func TestListenCapturesBothDirections(t *testing.T) {
 	defer func() { _ = unix.Close(witness) }()
 	stop, err := ListenAll([]Segment{segment(here)})
 	testenv.Must(t, err)
-	arrives := func(sent []byte) {
+	awaitArrival := func(sent []byte) {
 		t.Helper()
 		buffer := make([]byte, 256)
 		testenv.Await(t, "a packet to arrive", func() bool {
@@ -88,10 +88,10 @@ func TestListenCapturesBothDirections(t *testing.T) {
 	}
 	send(t, there, rawip.EtherIPv4, make([]byte, 40)) // not VRRP
 	send(t, there, rawip.EtherIPv4, advert(t, lvs1, 150))
-	arrives(advert(t, lvs1, 150))
+	awaitArrival(advert(t, lvs1, 150))
 	send(t, here, rawip.EtherIPv4, advert(t, lvs2, 100))
 	send(t, here, rawip.EtherARP, gratuitous(mac2, vip))
-	arrives(gratuitous(mac2, vip))
+	awaitArrival(gratuitous(mac2, vip))
 	moments, err := stop()
 	if err != nil {
 		t.Fatal(err)
