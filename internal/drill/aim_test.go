@@ -12,7 +12,7 @@ import (
 
 // serving returns a node with a service that has a quorum, and one real server for each health.
 func serving(quorum uint32, health ...string) api.Status {
-	s := well()
+	s := healthyStatus()
 	web := api.ServiceStatus{Name: "web", Pool: api.PoolStatus{State: "ok", Quorum: quorum}}
 	for i, h := range health {
 		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", 11+i))
@@ -51,12 +51,13 @@ func TestDrillKeepsNeededRealServers(t *testing.T) {
 }
 
 func TestDrillAcceptsOnlyInterfacesOfRouters(t *testing.T) {
-	s := well()
+	s := healthyStatus()
 	s.Routers = []api.RouterStatus{{Interface: "eth0"}, {Interface: "eth0"}}
-	if got, err := interfaceFault.aim(nil, s); !slices.Equal(got, []string{"eth0"}) {
+	got, err := interfaceFault.aim(nil, s)
+	if !slices.Equal(got, []string{"eth0"}) {
 		t.Errorf("the only one: %q, %v", got, err)
 	}
-	_, err := interfaceFault.aim([]string{"eth9"}, s)
+	_, err = interfaceFault.aim([]string{"eth9"}, s)
 	if err == nil || !strings.Contains(err.Error(), "eth0") {
 		t.Errorf("another one: %v", err)
 	}

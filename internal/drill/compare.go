@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -29,14 +30,20 @@ func directorStatus(s api.Status, name string) (found api.DirectorStatus, heard 
 	return found, heard
 }
 
+// routerStatus returns the status of the virtual router with this name.
+func routerStatus(s api.Status, name string) (api.RouterStatus, bool) {
+	return slicesx.Find(s.Routers, func(r api.RouterStatus) bool { return r.Name == name })
+}
+
 // Disturbance describes an event that is not part of the drill but invalidates the measurement. It returns an empty
 // string if there was none.
 func Disturbance(before, now api.Status) string {
 	// A new director process may not have heard the other directors yet.
 	begun := now.Process(supervisor.Director).Since
 	sameProcess := before.Process(supervisor.Director).Since.Equal(begun)
+	justStarted := now.At.Sub(begun) < hearingTimeout
 	for _, was := range before.Directors {
-		if was.Silent || now.At.Sub(begun) < hearingTimeout {
+		if was.Silent || justStarted {
 			continue
 		}
 		current, heard := directorStatus(now, was.Node)
@@ -48,13 +55,11 @@ func Disturbance(before, now api.Status) string {
 		}
 	}
 	for _, was := range before.Routers {
-		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool {
-			return r.Name == was.Name
-		})
-		if i < 0 {
+		current, exists := routerStatus(now, was.Name)
+		if !exists {
 			return "the configuration was changed"
 		}
-		for _, t := range now.Routers[i].Trackers {
+		for _, t := range current.Trackers {
 			wasNotDown := func(old api.TrackerStatus) bool {
 				return old.Name == t.Name && old.State != "down"
 			}
@@ -112,7 +117,9 @@ func (run *runState) nearStep(at time.Time) bool {
 func Left(p Plan, before, now api.Status) string {
 	unrestored := rolesNotRestored(p, before, now)
 	for _, was := range before.Directors {
-		if _, heard := directorStatus(now, was.Node); !heard && !was.Silent {
+		_, heard := directorStatus(now, was.Node)
+		fellSilent := !heard && !was.Silent
+		if fellSilent {
 			unrestored = append(unrestored, was.Node+" is silent")
 		}
 	}
@@ -125,15 +132,13 @@ func Left(p Plan, before, now api.Status) string {
 // rolesNotRestored lists the virtual routers whose role on this node differs from the one before the drill.
 func rolesNotRestored(p Plan, before, now api.Status) (unrestored []string) {
 	for _, was := range before.Routers {
-		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool {
-			return r.Name == was.Name
-		})
 		want := was.State
 		if slices.Contains(p.Stays, was.Name) {
 			want = vrrp.Backup.String()
 		}
-		if i >= 0 && now.Routers[i].State != want {
-			text := fmt.Sprintf("%s is %s on this node instead of %s", was.Name, now.Routers[i].State, want)
+		current, exists := routerStatus(now, was.Name)
+		if exists && current.State != want {
+			text := fmt.Sprintf("%s is %s on this node instead of %s", was.Name, current.State, want)
 			unrestored = append(unrestored, text)
 		}
 	}

@@ -46,7 +46,8 @@ var nodeFault = Fault{
 		if err != nil {
 			return err
 		}
-		started, err := supervisor.InvocationOf(s.Process(supervisor.Supervisor).PID)
+		pid := s.Process(supervisor.Supervisor).PID
+		started, err := supervisor.InvocationOf(pid)
 		r.Started = &started
 		return err
 	},

@@ -88,7 +88,7 @@ func (n *Node) endFault(f Fault, r Record) (Moment, error) {
 		if err == nil {
 			return n.recordUndone(f, r)
 		}
-		if syncx.Sleep(ctx, undoRetryDelay) != nil {
+		if timeoutErr := syncx.Sleep(ctx, undoRetryDelay); timeoutErr != nil {
 			err = errors.Join(fmt.Errorf("ending the fault %q", f.Name), err)
 			return momentOf(Undone, err), err
 		}

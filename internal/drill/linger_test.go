@@ -23,7 +23,7 @@ func TestPlanForeseesTheLinger(t *testing.T) {
 		{nodeFault, 30 * time.Second, "Open connections are cut"},
 	}
 	for _, c := range tests {
-		p, err := defaultPlan(c.fault, Timers{Forgets: true, Linger: c.linger}, well())
+		p, err := defaultPlan(c.fault, Timers{Forgets: true, Linger: c.linger}, healthyStatus())
 		testenv.Must(t, err)
 		got := p.Announced()
 		if !strings.HasPrefix(got.Text, c.want) {

@@ -40,12 +40,12 @@ func (d *Drill) startMeasuring(ctx context.Context) error {
 	if steady && p.Failed == 0 {
 		return nil
 	}
-	_, _, err := d.Probe.Stop(context.WithoutCancel(ctx))
+	_, _, stopErr := d.Probe.Stop(context.WithoutCancel(ctx))
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
-	if p.Failed == 0 && err != nil {
-		return err
+	if p.Failed == 0 && stopErr != nil {
+		return stopErr
 	}
 	return fmt.Errorf("%d of %d requests got no good answer before the fault: "+
 		"solve that first, or choose a different service with --ask", p.Failed, p.Sent)
@@ -61,7 +61,7 @@ func (d *Drill) awaitSteady(ctx context.Context) bool {
 		case p.Silent < steadyPeriod && p.Calm >= steadyPeriod:
 			return true
 		}
-		if syncx.Sleep(ctx, pollInterval) != nil {
+		if err := syncx.Sleep(ctx, pollInterval); err != nil {
 			return false
 		}
 	}
@@ -104,7 +104,8 @@ func (d *Drill) events(ctx context.Context, since time.Time) []api.OtherEvents {
 	if err != nil {
 		return nil
 	}
-	return append([]api.OtherEvents{{Node: d.Plan.Node, Events: r.Events}}, r.Others...)
+	own := api.OtherEvents{Node: d.Plan.Node, Events: r.Events}
+	return append([]api.OtherEvents{own}, r.Others...)
 }
 
 const (

@@ -45,7 +45,7 @@ func (n *Node) note(fault, what, detail string) {
 		if !api.Missing(err) {
 			return
 		}
-		if syncx.Sleep(ctx, pollInterval) != nil {
+		if err := syncx.Sleep(ctx, pollInterval); err != nil {
 			return
 		}
 	}

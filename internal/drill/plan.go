@@ -69,7 +69,8 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 			p.Stays = append(p.Stays, name)
 		}
 	}
-	if f.Moves && p.Master && len(p.Stays) == 0 {
+	losesRole := f.Moves && p.Master
+	if losesRole && len(p.Stays) == 0 {
 		p.What += " At the end it becomes master again."
 	}
 

@@ -10,8 +10,8 @@ import (
 
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// well returns the status of lvs1, the master of a healthy pair.
-func well() api.Status {
+// healthyStatus returns the status of lvs1, the master of a healthy pair.
+func healthyStatus() api.Status {
 	return api.Status{
 		At:        begin,
 		Node:      "lvs1",
@@ -31,7 +31,7 @@ func defaultPlan(f Fault, timers Timers, s api.Status) (Plan, error) {
 }
 
 func TestPlanRefusesUnhealthyPair(t *testing.T) {
-	if _, err := defaultPlan(failoverFault, Timers{}, well()); err != nil {
+	if _, err := defaultPlan(failoverFault, Timers{}, healthyStatus()); err != nil {
 		t.Fatalf("a pair that is well: %v", err)
 	}
 	tests := map[string]struct {
@@ -54,7 +54,7 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 		}, "on lvs2, which is master"},
 	}
 	for name, test := range tests {
-		s := well()
+		s := healthyStatus()
 		test.change(&s)
 		_, err := defaultPlan(failoverFault, Timers{}, s)
 		if err == nil || !strings.Contains(err.Error(), test.want) {
@@ -64,7 +64,7 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 }
 
 func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
-	s := well()
+	s := healthyStatus()
 	s.Routers[0].Priority = 100
 	s.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup", Priority: 150}}
 	preempting := Timers{Preempts: map[string]bool{"edge": true}}
@@ -78,16 +78,17 @@ func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 }
 
 func TestPlanWithoutPreemption(t *testing.T) {
-	p, err := defaultPlan(failoverFault, Timers{Stays: map[string]bool{"edge": true}}, well())
+	notPreempting := Timers{Stays: map[string]bool{"edge": true}}
+	p, err := defaultPlan(failoverFault, notPreempting, healthyStatus())
 	if err != nil || len(p.Stays) != 1 {
 		t.Errorf("without preemption the plan is %+v, %v", p, err)
 	}
-	after := well()
+	after := healthyStatus()
 	after.Routers[0].State = "backup"
-	if unrestored := Left(p, well(), after); unrestored != "" {
+	if unrestored := Left(p, healthyStatus(), after); unrestored != "" {
 		t.Errorf("the other node stays master as planned, but Left returns %q", unrestored)
 	}
-	unrestored := Left(Plan{}, well(), after)
+	unrestored := Left(Plan{}, healthyStatus(), after)
 	if !strings.Contains(unrestored, "edge is backup") {
 		t.Errorf("the role did not return, and Left returns %q", unrestored)
 	}
@@ -110,10 +111,10 @@ func TestDisturbance(t *testing.T) {
 		"a reload":  {func(s *api.Status) { s.Config.Digest = "2" }, "the configuration was changed"},
 	}
 	for name, test := range tests {
-		s := well()
+		s := healthyStatus()
 		s.At = begin.Add(time.Minute)
 		test.change(&s)
-		got := Disturbance(well(), s)
+		got := Disturbance(healthyStatus(), s)
 		if test.want == "" && got != "" {
 			t.Errorf("%s: %q, want no disturbance", name, got)
 		}

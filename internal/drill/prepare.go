@@ -48,10 +48,13 @@ type Prepared struct {
 
 // Prepare checks whether a drill may start, and derives its timers and requests from the configuration.
 func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
+	p := Prepared{Drill: Drill{Node: n, Fault: r.Fault, By: r.By, Reason: r.Reason}}
 	status, err := n.Client.Status(ctx)
-	p := Prepared{Status: status, Drill: Drill{Node: n, Fault: r.Fault, By: r.By, Reason: r.Reason}}
+	p.Status = status
 	if err != nil {
-		if u, _ := history.Underway(n.RunDir); u != nil && !u.Abandoned {
+		// Another drill may be the reason why the node does not answer.
+		u, _ := history.Underway(n.RunDir)
+		if u != nil && !u.Abandoned {
 			err = fmt.Errorf("%w: %s", ErrBusy, u.Fault)
 		}
 		return p, err
@@ -74,10 +77,12 @@ func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
 	}
 	elections, _, _ := simulate.Check(cfg, r.Routers)
 	p.Timers = timersOf(cfg, elections)
-	if p.Plan, err = NewPlan(r.Fault, r.Target, r.Lasts, p.Timers, status); err != nil {
+	p.Plan, err = NewPlan(r.Fault, r.Target, r.Lasts, p.Timers, status)
+	if err != nil {
 		return p, err
 	}
-	if p.Options, p.Untested, err = probeOptions(cfg, r); err != nil {
+	p.Options, p.Untested, err = probeOptions(cfg, r)
+	if err != nil {
 		return p, err
 	}
 	p.Budget = BudgetOf(p.Plan, p.Options)
@@ -118,7 +123,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 				continue
 			}
 			timers.Crash = max(timers.Crash, simulate.RoundUp(n.Crash))
-			timers.Return = max(timers.Return, n.MasterDown+cfg.VRRP[i].PreemptDelay)
+			untilPreemption := n.MasterDown + cfg.VRRP[i].PreemptDelay
+			timers.Return = max(timers.Return, untilPreemption)
 		}
 		timers.Preempts[o.VRRP] = !o.FirstStays
 		timers.Stays[o.VRRP] = o.FirstStays || o.Winner != cfg.Node
@@ -136,7 +142,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 func probeOptions(cfg *config.Config, r Request) (o probe.Options, untested []string, err error) {
 	for _, text := range r.Ask {
 		rate := max(1, r.Rate/len(r.Ask))
-		target, err := probe.Target{Rate: rate, Lasting: r.Lasting}.At(text)
+		template := probe.Target{Rate: rate, Lasting: r.Lasting}
+		target, err := template.At(text)
 		if err != nil {
 			return o, nil, fmt.Errorf("--ask: %w", err)
 		}

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // report returns the report of a drill with its result.
@@ -57,9 +55,9 @@ var untested = []string{"A power failure, and a network that drops only some pac
 // timeline returns the events of all nodes and the packets of the directors, in order.
 func timeline(node string, f Fault, run runState) []report.Moment {
 	var all []report.Moment
-	add := func(at time.Time, node, router, state string) {
+	addInitialRole := func(node, router, state string) {
 		all = append(all, report.Moment{
-			At:      at,
+			At:      run.began,
 			Node:    node,
 			Kind:    report.Role,
 			Subject: router,
@@ -68,12 +66,12 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 		})
 	}
 	for _, r := range run.before.Routers {
-		add(run.began, node, r.Name, r.State)
+		addInitialRole(node, r.Name, r.State)
 	}
 	for _, d := range run.before.Directors {
 		for _, r := range d.Routers {
 			if !d.Silent {
-				add(run.began, d.Node, r.Name, r.State)
+				addInitialRole(d.Node, r.Name, r.State)
 			}
 		}
 	}
@@ -118,8 +116,12 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 		all = append(all, run.clients.Moments()...)
 	}
 	// The events of a node are more exact than the roles that follow from its packets.
-	needed := func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] }
-	all = append(all, slicesx.Filter(run.captured, needed)...)
+	for _, m := range run.captured {
+		redundant := m.Kind == report.Role && reported[m.Node]
+		if !redundant {
+			all = append(all, m)
+		}
+	}
 	slices.SortStableFunc(all, func(a, b report.Moment) int { return a.At.Compare(b.At) })
 	return all
 }

@@ -12,7 +12,7 @@ import (
 // lvs1 is killed, and lvs2 takes over.
 func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
-	before := well()
+	before := healthyStatus()
 	before.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup"}}
 	got := timeline("lvs1", nodeFault, runState{
 		began:   at(0),
@@ -83,7 +83,8 @@ func TestDrillWaitsForServiceManager(t *testing.T) {
 	}
 	for _, test := range tests {
 		now := killed.Add(test.after)
-		if got := managerDeadline(killed, test.tried, now).Sub(now); got != test.want {
+		deadline := managerDeadline(killed, test.tried, now)
+		if got := deadline.Sub(now); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}

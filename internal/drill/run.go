@@ -107,7 +107,8 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 	d.finishMeasuring(run)
 	r := d.report(*run)
 	// The fault has ended, so a full disk only invalidates the result.
-	if err := d.Keep(r); err != nil && r.Result == report.Passed {
+	err = d.Keep(r)
+	if err != nil && r.Result == report.Passed {
 		r.Result = report.NotMeasured
 		r.Reason = fmt.Sprintf("The report could not be saved: %v.", err)
 	}
@@ -151,7 +152,8 @@ func (d *Drill) begin(ctx context.Context, run *runState, lock *os.File) error {
 		g, err = d.Guard(lock)
 	}
 	if err != nil {
-		return errors.Join(err, statefile.Remove(history.RecordPath(d.RunDir)))
+		removeErr := statefile.Remove(history.RecordPath(d.RunDir))
+		return errors.Join(err, removeErr)
 	}
 	d.Say("The drill has started. Press Ctrl-C to end the fault immediately.")
 	d.followGuard(ctx, g, run)
@@ -213,7 +215,8 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 				run.disturbed = "causing the fault failed: " + m.Problem
 				d.Say("Causing the fault failed: %s.", m.Problem)
 			}
-			if m.Step == Done && m.Problem == "" && d.measuresReturn() {
+			faultCaused := m.Step == Done && m.Problem == ""
+			if faultCaused && d.measuresReturn() {
 				handedOver = time.After(stepDistance)
 			}
 			if m.Step == Undone {
@@ -225,7 +228,8 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 				d.Probe.BeforeReturn()
 			}
 		case <-ticker.C:
-			if s, err := d.status(context.Background()); err == nil && !d.Fault.Deafens {
+			s, err := d.status(context.Background())
+			if err == nil && !d.Fault.Deafens {
 				if why := Disturbance(run.before, s); why != "" {
 					disturb(why)
 				}
@@ -256,7 +260,7 @@ func readMoments(output io.Reader, moments chan<- Moment) {
 	decoder := json.NewDecoder(output)
 	for {
 		var m Moment
-		if decoder.Decode(&m) != nil {
+		if err := decoder.Decode(&m); err != nil {
 			return
 		}
 		moments <- m
@@ -273,7 +277,8 @@ func (d *Drill) awaitRecovery(run *runState) {
 	until := begun.Add(d.Timers.Return + settleTimeout)
 	for {
 		s, err := d.status(context.Background())
-		if err == nil {
+		hasStatus := err == nil
+		if hasStatus {
 			run.after = s
 			run.unrestored = Left(d.Plan, run.before, s)
 		} else {
@@ -281,17 +286,11 @@ func (d *Drill) awaitRecovery(run *runState) {
 		}
 		// Do not wait for the end of an unrelated failure, such as the death of the other director. All effects of the fault
 		// are over after the time that this node needs to become master again.
-		why := ""
-		if err == nil && time.Since(begun) > d.Timers.Return+hearingTimeout {
-			why = Disturbance(run.before, s)
-			if why == "" {
-				events := d.events(context.Background(), run.began)
-				why = d.otherFault(run, events)
-			}
-		}
-		rolesRestored := err == nil && len(rolesNotRestored(d.Plan, run.before, s)) == 0
+		effectsOver := time.Since(begun) > d.Timers.Return+hearingTimeout
+		failedOtherwise := hasStatus && effectsOver && d.hasUnrelatedFailure(run, s)
+		rolesRestored := hasStatus && len(rolesNotRestored(d.Plan, run.before, s)) == 0
 		disturbedAndRestored := run.disturbed != "" && rolesRestored
-		invalid := why != "" || disturbedAndRestored
+		invalid := failedOtherwise || disturbedAndRestored
 		recovered := run.unrestored == ""
 		if recovered || invalid || time.Now().After(until) {
 			break
@@ -306,6 +305,15 @@ func (d *Drill) awaitRecovery(run *runState) {
 		run.disturbed = Disturbance(run.before, run.after)
 	}
 	run.ended = time.Now()
+}
+
+// hasUnrelatedFailure reports whether the status or the events show a failure that the drill did not cause.
+func (d *Drill) hasUnrelatedFailure(run *runState, s api.Status) bool {
+	if Disturbance(run.before, s) != "" {
+		return true
+	}
+	events := d.events(context.Background(), run.began)
+	return d.otherFault(run, events) != ""
 }
 
 // lock prevents other drills on this node until the returned file is closed.

@@ -120,22 +120,24 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	listener, err := api.Listen(filepath.Join(dir, api.SocketName))
+	socket := filepath.Join(dir, api.SocketName)
+	listener, err := api.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
-	go func() { served <- api.Serve(ctx, listener, r, slog.New(slog.DiscardHandler)) }()
+	quiet := slog.New(slog.DiscardHandler)
+	go func() { served <- api.Serve(ctx, listener, r, quiet) }()
 	t.Cleanup(func() {
 		stop()
 		<-served
 	})
 
-	node := func() *Node {
-		return &Node{Client: api.NewClient(filepath.Join(dir, api.SocketName)), RunDir: dir}
+	newNode := func() *Node {
+		return &Node{Client: api.NewClient(socket), RunDir: dir}
 	}
-	r.status = well()
+	r.status = healthyStatus()
 	r.status.Processes[0].Since = time.Now().Add(-time.Hour)
 	r.status.Routers[0].Interface = "no such interface"
 	plan, err := NewPlan(failoverFault, nil, time.Second, Timers{}, r.status)
@@ -143,8 +145,8 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 		t.Fatal(err)
 	}
 	said = new(strings.Builder)
-	return &Drill{
-		Node:  node(),
+	d = &Drill{
+		Node:  newNode(),
 		Fault: failoverFault,
 		Plan:  plan,
 		Probe: w,
@@ -152,7 +154,7 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 			released := make(chan struct{})
 			output, write := io.Pipe()
 			go func() {
-				err := node().Guard(released, write)
+				err := newNode().Guard(released, write)
 				_ = write.CloseWithError(err)
 			}()
 			release := sync.OnceFunc(func() { close(released) })
@@ -160,7 +162,8 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 		},
 		Keep: func(report.Report) error { return nil },
 		Say:  func(format string, args ...any) { fmt.Fprintf(said, format+"\n", args...) },
-	}, said
+	}
+	return d, said
 }
 
 type closer func()
@@ -288,16 +291,24 @@ func TestRefusedDrillDoesNothing(t *testing.T) {
 		prepare func(t *testing.T, d *Drill)
 		want    error
 	}{
-		{"another one is under way", func(t *testing.T, d *Drill) {
-			lock, err := supervisor.LockAs(d.RunDir, history.LockName)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = lock.Close() })
-		}, ErrBusy},
-		{"the disk is full", func(_ *testing.T, d *Drill) {
-			d.Keep = func(report.Report) error { return full }
-		}, full},
+		{
+			name: "another one is under way",
+			want: ErrBusy,
+			prepare: func(t *testing.T, d *Drill) {
+				lock, err := supervisor.LockAs(d.RunDir, history.LockName)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _ = lock.Close() })
+			},
+		},
+		{
+			name: "the disk is full",
+			want: full,
+			prepare: func(_ *testing.T, d *Drill) {
+				d.Keep = func(report.Report) error { return full }
+			},
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -341,7 +352,7 @@ func TestDrillThatCannotStartStopsListening(t *testing.T) {
 func TestDrillReportsSilentProbe(t *testing.T) {
 	r := &rehearsed{meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true }}
 	d, said := rehearsal(t, r, &watcher{})
-	d.Probe = silent{&watcher{gone: errors.New("nothing was heard")}}
+	d.Probe = silentProbe{&watcher{gone: errors.New("nothing was heard")}}
 	d.Plan.Lasts = api.MillisecondsOf(time.Hour)
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -366,13 +377,14 @@ func TestDrillEndsFaultIfClientsGetNoAnswer(t *testing.T) {
 	}
 }
 
-// silent is a probe that is silent from the start of the drill.
-type silent struct{ *watcher }
+// silentProbe is a probe that is silent from the start of the drill.
+type silentProbe struct{ *watcher }
 
-func (s silent) Progress() probe.Progress {
+func (s silentProbe) Progress() probe.Progress {
 	p := s.watcher.Progress()
 	if time.Since(s.from) > pollInterval {
-		p.Silent, p.Calm = time.Minute, 0
+		p.Silent = time.Minute
+		p.Calm = 0
 	}
 	return p
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 var serverFault = Fault{
@@ -19,11 +20,13 @@ var serverFault = Fault{
 	MasterOnly: true,
 	Breaks:     "connections to the real server are cut",
 	aim: func(given []string, s api.Status) ([]string, error) {
+		onlyServiceGiven := len(given) == 1
+		serverGiven := len(given) == 2
 		var spare []string // the real servers to suggest if only one argument is given
 		for _, service := range s.Services {
 			for _, real := range service.Real {
 				name := real.Address.String()
-				if len(given) == 2 {
+				if serverGiven {
 					sameServer := name == given[1] || real.Address.Addr().String() == given[1]
 					if service.Name != given[0] || !sameServer {
 						continue
@@ -32,18 +35,18 @@ var serverFault = Fault{
 				if !canSpare(service, real) {
 					continue
 				}
-				if len(given) != 1 {
+				if !onlyServiceGiven {
 					return []string{service.Name, name}, nil
 				}
 				spare = append(spare, service.Name+" "+name)
 			}
 		}
 		switch {
-		case len(given) == 2:
+		case serverGiven:
 			return nil, fmt.Errorf("cannot disable %s of %s: "+
 				"it does not exist, is not up, or too few real servers would remain (see haldir status %s)",
 				given[1], given[0], given[0])
-		case len(given) == 1:
+		case onlyServiceGiven:
 			return nil, fmt.Errorf("name the real server as well. You can disable: %s", strings.Join(spare, ", "))
 		case len(s.Services) == 0:
 			return nil, errors.New("the configuration has no service")
@@ -62,9 +65,9 @@ var serverFault = Fault{
 
 // canSpare reports whether a real server is in service, and its service has enough other real servers without it.
 func canSpare(s api.ServiceStatus, real api.RealStatus) bool {
-	up := slices.DeleteFunc(slices.Clone(s.Real), func(r api.RealStatus) bool {
+	up := slicesx.Filter(s.Real, func(r api.RealStatus) bool {
 		healthy := r.Health == "up" || r.Health == "unchecked"
-		return !healthy || r.Configured == 0
+		return healthy && r.Configured != 0
 	})
 	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool {
 		return r.Address == real.Address
