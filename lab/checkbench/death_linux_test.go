@@ -37,7 +37,7 @@ func BenchmarkDeath(b *testing.B) {
 			}
 			awaitUp := p.checkAndCount(targets)
 			awaitUp(count)
-			during(2 * time.Second)
+			letRun(2 * time.Second)
 			reportDeath(b, f, death.die, count, awaitUp)
 		})
 		b.Run("keepalived/"+death.name, func(b *testing.B) {
@@ -45,16 +45,9 @@ func BenchmarkDeath(b *testing.B) {
 			f := newFarm(b, count)
 			startKeepalived(b, f, timeout)
 			f.awaitVisits(b)
-			during(2 * time.Second)
-			reportDeath(b, f, death.die, count, func(n int) {
-				limit := time.Now().Add(testenv.Patience)
-				for destinations(b) > n {
-					if time.Now().After(limit) {
-						b.Fatal("keepalived does not remove the servers")
-					}
-					during(2 * time.Millisecond) // the pauses of Await would count
-				}
-			})
+			letRun(2 * time.Second)
+			awaitUp := func(n int) { awaitDestinations(b, n) }
+			reportDeath(b, f, death.die, count, awaitUp)
 		})
 	}
 }
@@ -67,7 +60,7 @@ func reportDeath(b *testing.B, f *farm, die func(*farm) error, count int, awaitU
 	if err := die(f); err != nil {
 		b.Fatal(err)
 	}
-	tests := []struct {
+	stages := []struct {
 		up   int
 		name string
 	}{
@@ -75,18 +68,29 @@ func reportDeath(b *testing.B, f *farm, die func(*farm) error, count int, awaitU
 		{up: count / 2, name: "s-half"},
 		{up: 0, name: "s-last"},
 	}
-	for _, c := range tests {
-		awaitUp(c.up)
-		b.ReportMetric(time.Since(begun).Seconds(), c.name)
+	for _, stage := range stages {
+		awaitUp(stage.up)
+		b.ReportMetric(time.Since(begun).Seconds(), stage.name)
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
 // drop makes the farm ignore all packets, like a host that was switched off.
 func (f *farm) drop() error {
-	nothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
-	filter := &unix.SockFprog{Len: 1, Filter: &nothing}
+	acceptNothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
+	filter := &unix.SockFprog{Len: 1, Filter: &acceptNothing}
 	return unix.SetsockoptSockFprog(f.socket, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, filter)
+}
+
+// awaitDestinations waits until the IPVS table has at most n real servers.
+func awaitDestinations(b *testing.B, n int) {
+	limit := time.Now().Add(testenv.Patience)
+	for destinations(b) > n {
+		if time.Now().After(limit) {
+			b.Fatal("keepalived does not remove the servers")
+		}
+		letRun(2 * time.Millisecond) // the longer pauses of testenv.Await would distort the measurement
+	}
 }
 
 // destinations returns the number of real servers in the IPVS table.

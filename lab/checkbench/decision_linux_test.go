@@ -27,7 +27,7 @@ func BenchmarkDecision(b *testing.B) {
 	w := startWeb(b)
 	targets := targetsAt(f, "tcp", "", 10*time.Second)
 	for i := range watched {
-		at := netipAddrPort(i, w.port)
+		at := endpointOf(i, w.port)
 		targets = append(targets, healthcheck.Target{
 			ID:         at.Addr().String(),
 			Type:       "http",
@@ -48,7 +48,7 @@ func BenchmarkDecision(b *testing.B) {
 		awaitUp(len(targets) - 1)
 		failedAt := <-w.failed
 		took = append(took, time.Since(failedAt))
-		w.fail(netip.Addr{})
+		w.fail(netip.Addr{}) // all succeed again
 		awaitUp(len(targets))
 	}
 	slices.Sort(took)

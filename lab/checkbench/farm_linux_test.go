@@ -82,7 +82,7 @@ func (f *farm) accept(socket int, ended chan<- struct{}) {
 		f.accepted.Add(1)
 		if local, err := unix.Getsockname(conn); err == nil {
 			address := local.(*unix.SockaddrInet4).Addr
-			f.visited(indexOf(address))
+			f.recordVisit(indexOf(address))
 		}
 		if f.http.Load() {
 			answerHTTP(conn)
@@ -98,7 +98,7 @@ func (f *farm) awaitVisits(b *testing.B) {
 	testenv.Await(b, "a check of every server", func() bool { return f.missing.Load() == 0 })
 }
 
-func (f *farm) visited(i int) {
+func (f *farm) recordVisit(i int) {
 	if i < 0 || i >= len(f.visits) {
 		return
 	}

@@ -25,7 +25,7 @@ func BenchmarkHTTP(b *testing.B) {
 			p := startChecker(b)
 			p.check(targetsAt(f, "http", "", every))
 			f.awaitVisits(b)
-			during(3 * time.Second)
+			letRun(3 * time.Second)
 			measure(b, p.observed, f, every, window)
 		})
 	}

@@ -25,18 +25,18 @@ func BenchmarkTCPBesideKeepalived(b *testing.B) {
 			f := newFarm(b, count)
 			p := startKeepalived(b, f, time.Second)
 			f.awaitVisits(b)
-			during(5 * time.Second)
+			letRun(5 * time.Second)
 			measure(b, p, f, time.Second, 2*window)
-			b.ReportMetric(float64(p.resident())/float64(count), "B/target")
+			reportMemoryPerTarget(b, p.resident(), count)
 		})
 		b.Run(fmt.Sprintf("haldir/targets=%d", count), func(b *testing.B) {
 			f := newFarm(b, count)
 			p := startChecker(b)
 			p.check(targetsAt(f, "tcp", "", time.Second))
 			f.awaitVisits(b)
-			during(5 * time.Second)
+			letRun(5 * time.Second)
 			measure(b, p.observed, f, time.Second, 2*window)
-			b.ReportMetric(float64(p.resident())/float64(count), "B/target")
+			reportMemoryPerTarget(b, p.resident(), count)
 		})
 	}
 }

@@ -11,7 +11,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-func netipAddrPort(i int, port uint16) netip.AddrPort { return netip.AddrPortFrom(addressOf(i), port) }
+// endpointOf returns a port at the address of the i-th real server.
+func endpointOf(i int, port uint16) netip.AddrPort { return netip.AddrPortFrom(addressOf(i), port) }
 
-// during waits for the duration of a measurement.
-func during(d time.Duration) { <-time.After(d) }
+// letRun lets the programs under test run for a time.
+func letRun(d time.Duration) { <-time.After(d) }

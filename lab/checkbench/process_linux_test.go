@@ -123,7 +123,7 @@ func (c *checkerProcess) checkAndCount(targets []healthcheck.Target) (awaitUp fu
 func targetsAt(f *farm, kind string, options healthcheck.Options, every time.Duration) []healthcheck.Target {
 	targets := make([]healthcheck.Target, len(f.visits))
 	for i := range targets {
-		at := netipAddrPort(i, f.port)
+		at := endpointOf(i, f.port)
 		targets[i] = healthcheck.Target{
 			ID:      kind + " " + at.String(),
 			Type:    kind,
@@ -151,20 +151,23 @@ func (o observed) cpu() time.Duration {
 	// Skip the name in parentheses, which may contain spaces.
 	_, rest, _ := strings.Cut(o.file("stat"), ") ")
 	fields := strings.Fields(rest)
-	if len(fields) < 13 {
+	const userField, systemField = 11, 12
+	if len(fields) <= systemField {
 		o.tb.Fatalf("/proc/%d/stat is short: %q", o.pid, rest)
 	}
-	user, _ := strconv.ParseInt(fields[11], 10, 64)
-	system, _ := strconv.ParseInt(fields[12], 10, 64)
-	return time.Duration(user+system) * (time.Second / 100) // USER_HZ is 100 on every architecture that Go supports
+	user, _ := strconv.ParseInt(fields[userField], 10, 64)
+	system, _ := strconv.ParseInt(fields[systemField], 10, 64)
+	const tick = time.Second / 100 // USER_HZ is 100 on every architecture that Go supports
+	return time.Duration(user+system) * tick
 }
 
 // resident returns the resident memory of the process, in bytes.
 func (o observed) resident() int64 {
 	o.tb.Helper()
 	_, rest, _ := strings.Cut(o.file("status"), "VmRSS:")
-	kilobytes, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-	return kilobytes << 10
+	number := strings.Fields(rest)[0]
+	kilobytes, _ := strconv.ParseInt(number, 10, 64)
+	return kilobytes * 1024
 }
 
 func (o observed) descriptors() int {

@@ -33,7 +33,7 @@ func BenchmarkSoak(b *testing.B) {
 	targets := targetsAt(f, "tcp", "", time.Second)
 	add := func(kind string, options healthcheck.Options, port uint16, every time.Duration) {
 		for i := range each {
-			at := netipAddrPort(i, port)
+			at := endpointOf(i, port)
 			targets = append(targets, healthcheck.Target{
 				ID:      kind + " " + at.String(),
 				Type:    kind,
@@ -51,20 +51,24 @@ func BenchmarkSoak(b *testing.B) {
 	add("tcp", "", 9, time.Second) // refused
 	p.check(targets)
 	f.awaitVisits(b)
-	during(min(*soakFor/4, time.Minute))
+	warmUp := min(*soakFor/4, time.Minute)
+	letRun(warmUp)
 
-	before := p.resident()
-	open := p.descriptors()
-	waits := timeWaits(b)
+	residentBefore := p.resident()
+	descriptorsBefore := p.descriptors()
+	timeWaitsBefore := timeWaits(b)
 	for left := *soakFor; left > 0; left -= time.Minute {
-		during(min(left, time.Minute))
+		letRun(min(left, time.Minute))
 		b.Logf("%s: %d kB resident, %d descriptors, %d sockets in TIME_WAIT",
-			time.Now().Format(time.TimeOnly), p.resident()>>10, p.descriptors(), timeWaits(b))
+			time.Now().Format(time.TimeOnly), p.resident()/1024, p.descriptors(), timeWaits(b))
 	}
+	moreBytes := p.resident() - residentBefore
+	moreDescriptors := p.descriptors() - descriptorsBefore
+	moreTimeWaits := timeWaits(b) - timeWaitsBefore
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(float64(p.resident()-before)/1024, "kB-grown")
-	b.ReportMetric(float64(p.descriptors()-open), "descriptors-grown")
-	b.ReportMetric(float64(timeWaits(b)-waits), "TIME_WAIT-grown")
+	b.ReportMetric(float64(moreBytes)/1024, "kB-grown")
+	b.ReportMetric(float64(moreDescriptors), "descriptors-grown")
+	b.ReportMetric(float64(moreTimeWaits), "TIME_WAIT-grown")
 	b.ReportMetric(float64(f.accepted.Load()), "tcp-checks")
 }
 
@@ -78,7 +82,10 @@ func listen(b *testing.B) net.Listener {
 	return l
 }
 
-func portOf(l net.Listener) uint16 { return l.Addr().(*net.TCPAddr).AddrPort().Port() }
+func portOf(l net.Listener) uint16 {
+	address := l.Addr().(*net.TCPAddr)
+	return address.AddrPort().Port()
+}
 
 // holdAll accepts connections, sends nothing, and closes them when the client does.
 func holdAll(l net.Listener) {

@@ -29,12 +29,14 @@ func BenchmarkTCP(b *testing.B) {
 		b.Run(fmt.Sprintf("targets=%d/every=%s", c.targets, c.every), func(b *testing.B) {
 			f := newFarm(b, c.targets)
 			p := startChecker(b)
-			empty := p.resident()
+			withoutTargets := p.resident()
 			p.check(targetsAt(f, "tcp", "", c.every))
 			f.awaitVisits(b)
-			during(max(3*time.Second, c.every))
-			measure(b, p.observed, f, c.every, max(window, 2*c.every))
-			b.ReportMetric(float64(p.resident()-empty)/float64(c.targets), "B/target")
+			letRun(max(3*time.Second, c.every))
+			duration := max(window, 2*c.every)
+			measure(b, p.observed, f, c.every, duration)
+			growth := p.resident() - withoutTargets
+			reportMemoryPerTarget(b, growth, c.targets)
 			b.ReportMetric(float64(p.descriptors()), "descriptors")
 		})
 	}
@@ -51,7 +53,12 @@ func BenchmarkColdStart(b *testing.B) {
 	awaitUp := p.checkAndCount(targetsAt(f, "tcp", "", every))
 	awaitUp(count)
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(time.Since(begun).Seconds()/every.Seconds(), "intervals")
+	took := time.Since(begun)
+	b.ReportMetric(took.Seconds()/every.Seconds(), "intervals")
+}
+
+func reportMemoryPerTarget(b *testing.B, bytes int64, targets int) {
+	b.ReportMetric(float64(bytes)/float64(targets), "B/target")
 }
 
 // measure reports the cost of the checks of f that process p makes within d.
@@ -59,12 +66,12 @@ func measure(b *testing.B, p observed, f *farm, every, d time.Duration) {
 	b.Helper()
 	f.measure.Store(true)
 	begun := time.Now()
-	used := p.cpu()
-	checks := f.accepted.Load()
-	during(d)
+	cpuBefore := p.cpu()
+	checksBefore := f.accepted.Load()
+	letRun(d)
 	took := time.Since(begun)
-	spent := p.cpu() - used
-	made := f.accepted.Load() - checks
+	spent := p.cpu() - cpuBefore
+	made := f.accepted.Load() - checksBefore
 	f.measure.Store(false)
 	if made == 0 {
 		b.Fatal("nothing was checked")
