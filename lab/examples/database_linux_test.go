@@ -25,16 +25,16 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	db1, db2 := c.db1, c.db2
 
 	t.Log("a new cluster, whose leader is not the preferred node")
-	db1.direct("database-pair.toml")
-	db2.direct("database-pair.toml")
-	c.patroni(db2, "192.0.2.3")
+	db1.startExample("database-pair.toml")
+	db2.startExample("database-pair.toml")
+	c.startPatroni(db2, "192.0.2.3")
 	db2.await("haldir status | head -n 1",
 		"Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. "+
 			"Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
-	stopWriting := c.write()
+	stopWriting := c.startWriting()
 	defer stopWriting()
-	c.patroni(db1, "192.0.2.2")
-	c.leads(db2, db1)
+	c.startPatroni(db1, "192.0.2.2")
+	c.awaitRoles(db2, db1)
 	out := db1.run("haldir check --director; haldir upgrade")
 	if strings.Contains(out, "tracker http") {
 		t.Errorf("haldir check warns of a healthy replica:\n%s", out)
@@ -56,11 +56,11 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	db1.await("haldir status | head -n 1",
 		"Nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
 	db2.run("kill -CONT $(cat /run/patroni.pid)")
-	c.leads(db2, db1)
+	c.awaitRoles(db2, db1)
 
 	t.Log("a switchover")
 	db2.await(`curl -sf -d '{"leader":"db2","candidate":"db1"}' http://192.0.2.3:8008/switchover`, "Successfully")
-	c.leads(db1, db2)
+	c.awaitRoles(db1, db2)
 	events := db2.run("haldir events")
 	if !strings.Contains(events, "not the leader") {
 		t.Errorf("the events do not name the demotion:\n%s", events)
@@ -72,16 +72,16 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 		"add rule netdev cut in ip saddr { %s } drop'"
 	db1.run(fmt.Sprintf(cut, "192.0.2.3, 192.0.2.5"))
 	db2.run(fmt.Sprintf(cut, "192.0.2.2"))
-	c.takesWrites(db2)
+	c.awaitWriteTo(db2)
 	db1.await("! ip address show eth0 | grep 192.0.2.100/", "")
 	db1.run("nft delete table netdev cut")
 	db2.run("nft delete table netdev cut")
-	c.leads(db2, db1)
+	c.awaitRoles(db2, db1)
 
 	t.Log("a crash")
 	c.switches.Run(t, "ip link set db2.eth0 down")
 	db2.Crash()
-	c.takesWrites(db1)
+	c.awaitWriteTo(db1)
 	db1.await("haldir status | head -n 1", "Not redundant: db1 serves, but db2 has been silent")
 }
 
@@ -109,9 +109,10 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// patroni starts a member with the settings that Debian generates. Only the timers are shorter, and clients may log in.
-// With the default timers, a demoted PostgreSQL may wait a minute for a client or a replica that it no longer reaches.
-func (c *cluster) patroni(h host, address string) {
+// startPatroni starts a member with the settings that Debian generates. Only the timers are shorter, and clients may
+// log in. With the default timers, a demoted PostgreSQL may wait a minute for a client or a replica that it no longer
+// reaches.
+func (c *cluster) startPatroni(h host, address string) {
 	file := "/etc/patroni/" + c.version + "-test.yml"
 	variables := fmt.Sprintf("file=%s address=%s version=%s", file, address, c.version)
 	h.run(variables + `
@@ -127,22 +128,22 @@ func (c *cluster) patroni(h host, address string) {
 		"env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
 }
 
-// statement returns a command that writes to the virtual address, and prints the member that has accepted that.
-func (c *cluster) statement() string {
+// writeCommand returns a command that writes to the virtual address, and prints the member that accepted the write.
+func (c *cluster) writeCommand() string {
 	return "PGCONNECT_TIMEOUT=2 timeout 5 /usr/lib/postgresql/" + c.version +
 		"/bin/psql -XAtq -h 192.0.2.100 -U postgres" +
 		` -c "create temporary table t(); select pg_read_file('/proc/sys/kernel/hostname')"`
 }
 
-func (c *cluster) takesWrites(leader host) {
+func (c *cluster) awaitWriteTo(leader host) {
 	c.Helper()
-	c.client.await(c.statement(), leader.name)
+	c.client.await(c.writeCommand(), leader.name)
 }
 
-// leads waits until a leader takes writes, the replica follows it, and haldir finds no problem on either.
-func (c *cluster) leads(leader, replica host) {
+// awaitRoles waits until a leader takes writes, the replica follows it, and haldir finds no problem on either.
+func (c *cluster) awaitRoles(leader, replica host) {
 	c.Helper()
-	c.takesWrites(leader)
+	c.awaitWriteTo(leader)
 	leader.await(`su postgres -c "cd /; psql -XAtc 'select state from pg_stat_replication'"`, "streaming")
 	for _, h := range []host{leader, replica} {
 		verdict := fmt.Sprintf("OK: %s is the leader and serves; %s follows if it becomes the leader.",
@@ -152,9 +153,9 @@ func (c *cluster) leads(leader, replica host) {
 	}
 }
 
-// write writes to the virtual address until the returned function is called. No write may reach a replica while there
-// is a leader.
-func (c *cluster) write() (stop func()) {
+// startWriting writes to the virtual address until the returned function is called. No write may reach a replica while
+// there is a leader.
+func (c *cluster) startWriting() (stop func()) {
 	const someLeader = "curl -sf -m 1 http://192.0.2.2:8008/primary || curl -sf -m 1 http://192.0.2.3:8008/primary"
 	var writer sync.WaitGroup
 	done := make(chan struct{})
@@ -167,7 +168,7 @@ func (c *cluster) write() (stop func()) {
 				return
 			case <-ticker.C:
 			}
-			out, err := c.client.Try(c.statement())
+			out, err := c.client.Try(c.writeCommand())
 			if err == nil {
 				writes++
 			} else if strings.Contains(out, "read-only") {

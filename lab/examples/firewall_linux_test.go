@@ -69,10 +69,11 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 		h.plug("eth0", "outside", fmt.Sprintf("192.0.2.%d/24", own))
 		h.plug("eth1", "inside", fmt.Sprintf("10.0.0.%d/24", own))
 		h.plug("eth2", "cable", fmt.Sprintf("198.51.100.%d/24", own))
-		h.run(rules + "\n" + fmt.Sprintf(conntrackd, own, peer))
+		configureConntrackd := fmt.Sprintf(conntrackd, own, peer)
+		h.run(rules + "\n" + configureConntrackd)
 		h.Start(t, "conntrackd", "conntrackd")
 		h.await("conntrackd -s", "")
-		h.direct("firewall-pair.toml")
+		h.startExample("firewall-pair.toml")
 		return h
 	}
 	master := startFirewall("fw1", 2, 3)
@@ -80,24 +81,24 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	master.await("haldir status --check", "OK: fw1")
 
 	var listener net.Listener
-	var near net.Conn
+	var clientEnd net.Conn
 	var err error
 	server.Do(t, func() { listener, err = net.Listen("tcp", ":7000") })
 	testenv.Must(t, err)
 	defer listener.Close()
 	client.Do(t, func() {
-		near, err = net.DialTimeout("tcp", "192.0.2.9:7000", testenv.Patience)
+		clientEnd, err = net.DialTimeout("tcp", "192.0.2.9:7000", testenv.Patience)
 	})
 	testenv.Must(t, err)
-	defer near.Close()
-	far, err := listener.Accept()
+	defer clientEnd.Close()
+	serverEnd, err := listener.Accept()
 	testenv.Must(t, err)
-	defer far.Close()
+	defer serverEnd.Close()
 	go func() {
 		ticker := time.NewTicker(2 * time.Millisecond)
 		defer ticker.Stop()
 		for {
-			if _, err := far.Write([]byte{0}); err != nil {
+			if _, err := serverEnd.Write([]byte{0}); err != nil {
 				return
 			}
 			<-ticker.C
@@ -108,10 +109,11 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 		master.run(command)
 		backup.await("haldir status --check", "OK: "+backup.name)
 		// The server has sent all the time, so a firewall that did not know the connection has reset it by now.
-		testenv.Must(t, far.SetReadDeadline(time.Now().Add(testenv.Patience)))
-		_, err := near.Write([]byte{1})
+		deadline := time.Now().Add(testenv.Patience)
+		testenv.Must(t, serverEnd.SetReadDeadline(deadline))
+		_, err := clientEnd.Write([]byte{1})
 		if err == nil {
-			_, err = io.ReadFull(far, make([]byte, 1))
+			_, err = io.ReadFull(serverEnd, make([]byte, 1))
 		}
 		if err != nil {
 			t.Fatalf("after %s: %v", command, err)

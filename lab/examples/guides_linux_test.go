@@ -8,8 +8,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// each runs the lines of a block without prompts. Each one must succeed.
-func (h host) each(block string) {
+// runEachLine runs the lines of a block without prompts. Each one must succeed.
+func (h host) runEachLine(block string) {
 	h.site.Helper()
 	for line := range strings.Lines(block) {
 		h.expect(strings.TrimSpace(line), nil)
@@ -35,7 +35,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		text := testenv.Page(t, "etc/examples/proxy-pair.toml")
 		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(text), 0o644)
 	}
-	lvs1.each(testenv.Commands(t, "docs/security.md", "haldir pair key"))
+	lvs1.runEachLine(testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	key := lvs1.run("cat /etc/haldir/pair.key")
 	lvs2.Write(t, "/etc/haldir/pair.key", key+"\n", 0o600)
 	for _, h := range []host{lvs1, lvs2} {
@@ -44,7 +44,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("systemctl start haproxy; systemctl start haldir")
 	}
-	healthy := func() {
+	awaitHealthy := func() {
 		t.Helper()
 		lvs1.await("haldir status --check", "OK: lvs1 serves, lvs2 can take over.")
 		lvs2.await("haldir status --check", "OK: lvs1 serves, lvs2 can take over.")
@@ -64,20 +64,21 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		testenv.Commands(t, "docs/compatibility.md", "haldir upgrade"),
 	}
 	for _, block := range blocks {
-		healthy()
-		lvs1.each(block)
+		awaitHealthy()
+		lvs1.runEachLine(block)
 	}
 
-	healthy()
+	awaitHealthy()
 	lvs1.run("cd /run\n" + testenv.Commands(t, "docs/troubleshooting.md", "haldir version"))
-	lvs1.run(testenv.InSentence(t, "docs/reference/host.md", "ip -d address") +
-		testenv.InSentence(t, "docs/reference/host.md", "ip route show"))
+	showAddresses := testenv.InSentence(t, "docs/reference/host.md", "ip -d address")
+	showRoutes := testenv.InSentence(t, "docs/reference/host.md", "ip route show")
+	lvs1.run(showAddresses + showRoutes)
 	outputs := map[string]string{
 		testenv.InSentence(t, "docs/troubleshooting.md", "tcpdump"):     "192.0.2.2 > 224.0.0.18: VRRP",
 		testenv.InSentence(t, "docs/reference/realserver.md", "arping"): "reply from 192.0.2.100",
 	}
 	for command, want := range outputs {
-		lvs2.until("timeout 2 "+command, want, func(out string, _ error) bool {
+		lvs2.repeatUntil("timeout 2 "+command, want, func(out string, _ error) bool {
 			return strings.Contains(out, want)
 		})
 	}
@@ -88,17 +89,18 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		testenv.Commands(t, "docs/configuration.md", "haldir reload --confirm"),
 	}
 	for i, block := range reloads {
-		healthy()
+		awaitHealthy()
+		newInterval := 310 + 10*i
 		for _, h := range []host{lvs2, lvs1} {
-			configure(h, 310+10*i) // a new interval for each reload
-			h.each(block)
+			configure(h, newInterval)
+			h.runEachLine(block)
 		}
 	}
-	healthy()
+	awaitHealthy()
 	configure(lvs1, 400)
-	lvs1.each(testenv.Commands(t, "docs/configuration.md", "haldir reload --pair"))
+	lvs1.runEachLine(testenv.Commands(t, "docs/configuration.md", "haldir reload --pair"))
 	lvs2.await("grep -o 400ms /etc/haldir/haldir.toml", "400ms")
-	healthy()
+	awaitHealthy()
 }
 
 // followGuidesForServices runs the commands that need IPVS on the machines of the tutorial for direct routing.
@@ -110,7 +112,7 @@ func (s *site) followGuidesForServices() {
 		testenv.Commands(s, "docs/operation.md", "haldir drain"),
 	}
 	for _, block := range blocks {
-		s.hosts["lvs1"].each(block)
+		s.hosts["lvs1"].runEachLine(block)
 	}
 }
 
@@ -127,8 +129,8 @@ func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
 `
 	h.Write(t, "/etc/keepalived/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
 	h.Write(t, "/run/lvs2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
-	h.run("cd /run\n" + testenv.Commands(t, "docs/keepalived.md", "haldir import") +
-		"grep 'lvs1 = 150, lvs2 = 100' haldir.toml")
+	translate := testenv.Commands(t, "docs/keepalived.md", "haldir import")
+	h.run("cd /run\n" + translate + "grep 'lvs1 = 150, lvs2 = 100' haldir.toml")
 }
 
 // Package realserver compares these commands with what haldir sets. Here the programs and the kernel must accept them.
@@ -136,17 +138,20 @@ func TestCommandsSetUpARealServerByHand(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t) // such a kernel also has tunnels, and nftables for ARP
 	rs1 := newSite(t).host("rs1").plug("eth0", "lan", "192.0.2.11/24")
-	rs1.run(
-		testenv.Commands(t, "docs/reference/realserver.md", "table 100") +
-			testenv.Commands(t, "docs/reference/realserver.md", "accept_redirects") +
-			testenv.Commands(t, "docs/reference/realserver.md", "ip route del") +
-			testenv.Commands(t, "docs/reference/realserver.md", "dev lo") +
-			testenv.Commands(t, "docs/reference/realserver.md", "redirect to") +
-			testenv.Commands(t, "docs/reference/realserver.md", "tunl0") +
-			testenv.Commands(t, "docs/reference/realserver.md", "maxseg") +
-			testenv.Commands(t, "docs/reference/realserver.md", "arp saddr") +
-			testenv.InSentence(t, "docs/reference/realserver.md", "ip address add 2001") + "modprobe fou\n" +
-			testenv.InSentence(t, "docs/reference/realserver.md", "ip fou add port 6080 gue") +
-			testenv.InSentence(t, "docs/reference/realserver.md", "ip fou add port 6080 gue -6") +
-			testenv.InSentence(t, "docs/reference/realserver.md", "ip -6 tunnel change"))
+	script := []string{
+		testenv.Commands(t, "docs/reference/realserver.md", "table 100"),
+		testenv.Commands(t, "docs/reference/realserver.md", "accept_redirects"),
+		testenv.Commands(t, "docs/reference/realserver.md", "ip route del"),
+		testenv.Commands(t, "docs/reference/realserver.md", "dev lo"),
+		testenv.Commands(t, "docs/reference/realserver.md", "redirect to"),
+		testenv.Commands(t, "docs/reference/realserver.md", "tunl0"),
+		testenv.Commands(t, "docs/reference/realserver.md", "maxseg"),
+		testenv.Commands(t, "docs/reference/realserver.md", "arp saddr"),
+		testenv.InSentence(t, "docs/reference/realserver.md", "ip address add 2001"),
+		"modprobe fou\n",
+		testenv.InSentence(t, "docs/reference/realserver.md", "ip fou add port 6080 gue"),
+		testenv.InSentence(t, "docs/reference/realserver.md", "ip fou add port 6080 gue -6"),
+		testenv.InSentence(t, "docs/reference/realserver.md", "ip -6 tunnel change"),
+	}
+	rs1.run(strings.Join(script, ""))
 }

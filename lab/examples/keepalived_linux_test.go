@@ -14,7 +14,7 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
 	s := newSite(t)
 	ours := s.host("lvs1").plug("eth0", "lan", "192.0.2.1/24")
 	theirs := s.host("lvs2").plug("eth0", "lan", "192.0.2.2/24")
-	theirs.Write(t, "/run/keepalived.conf", `vrrp_instance V {
+	const theirConfig = `vrrp_instance V {
   interface eth0
   virtual_router_id 51
   priority 150
@@ -26,10 +26,11 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
     auth_pass right
   }
 }
-`, 0o644)
+`
+	theirs.Write(t, "/run/keepalived.conf", theirConfig, 0o644)
 	theirs.Start(t, "rival", "keepalived --dont-fork --log-console --vrrp --use-file /run/keepalived.conf")
 	theirs.await("ip address show eth0 | grep -o 192.0.2.100", "192.0.2.100")
-	ours.Write(t, "/etc/haldir/haldir.toml", `[[vrrp]]
+	const ourConfig = `[[vrrp]]
 name = "edge"
 interface = "eth0"
 router_id = 51
@@ -37,7 +38,8 @@ version = 2
 priority = { lvs1 = 100, lvs2 = 150 }
 addresses = ["192.0.2.100/24"]
 authentication = "typo"
-`, 0o644)
+`
+	ours.Write(t, "/etc/haldir/haldir.toml", ourConfig, 0o644)
 	ours.Start(t, "haldir", "haldir run")
 	ours.await("haldir status | head -n 1", "Two masters")
 	// A dropped advert alone is a problem for only four seconds, so wait until lvs1 has been master for eight.

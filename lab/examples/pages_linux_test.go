@@ -33,15 +33,16 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "systemd", "systemd-creds")
 	h := newSite(t).host("lvs1")
-	disk, err := os.MkdirTemp("/var/tmp", "haldir-test-") // systemd keeps its own key on no temporary file system
+	disk, err := os.MkdirTemp("/var/tmp", "haldir-test-") // systemd refuses to keep its own key on a tmpfs
 	testenv.Must(t, err)
 	defer func() { _ = os.RemoveAll(disk) }()
 	h.run("mkdir /var/lib/systemd; mount --bind " + disk + " /var/lib/systemd")
 	h.run("echo 0123456789abcdef0123456789abcdef >/etc/machine-id")
 	h.run(testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	want := h.run("haldir pair key >/run/new.key; cat /run/new.key /etc/haldir/pair.key")
-	h.run("cd /run\n" + testenv.Commands(t, "docs/reference/pair.md", "systemd-creds encrypt") +
-		testenv.Commands(t, "docs/reference/pair.md", "systemd-creds decrypt"))
+	encrypt := testenv.Commands(t, "docs/reference/pair.md", "systemd-creds encrypt")
+	extend := testenv.Commands(t, "docs/reference/pair.md", "systemd-creds decrypt")
+	h.run("cd /run\n" + encrypt + extend)
 	h.run("test ! -e /etc/haldir/pair.key")
 	const decrypt = "systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"
 	if got := h.run(decrypt); got != want {
@@ -56,8 +57,8 @@ func TestREADMEMakesAPair(t *testing.T) {
 	testenv.Program(t, "haproxy", "haproxy")
 	s := newSite(t)
 	readme := testenv.Page(t, "README.md")
-	firstTOML := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(readme)
-	config := firstTOML[1]
+	tomlBlock := regexp.MustCompile("(?s)```toml\n(.*?)```")
+	config := tomlBlock.FindStringSubmatch(readme)[1]
 	// The three commands check the file, start haldir, and show the status.
 	commands := testenv.Commands(t, "README.md", "systemctl enable --now haldir")
 	check, rest, _ := strings.Cut(commands, "\n")

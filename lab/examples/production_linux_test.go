@@ -37,11 +37,13 @@ func TestGoingToProduction(t *testing.T) {
 	for _, h := range []host{web1, web2} {
 		own := "/mnt/hosts/" + h.name
 		h.run("mkdir -p " + own + "/etc/haldir; mount --bind " + own + "/etc/haldir /etc/haldir")
-		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + testenv.Path(t, "etc/monitoring/alerts.yml"))
+		alerts := testenv.Path(t, "etc/monitoring/alerts.yml")
+		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + alerts)
 		h.Write(t, "/etc/haproxy/haproxy.cfg",
 			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
-		h.run("firewall-cmd() { :; }\n" + firewall)
+		const ignoreFirewalld = "firewall-cmd() { :; }\n"
+		h.run(ignoreFirewalld + firewall)
 	}
 	s.follow("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")

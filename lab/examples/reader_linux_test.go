@@ -14,12 +14,18 @@ var (
 	prompt = regexp.MustCompile(`^([a-z][a-z0-9,]*)# +(.*)`)
 	// fileHeading matches the first line of a file, as "# /etc/haldir/haldir.toml on lvs1, lvs2 and rs1".
 	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
-	// looking matches commands that change nothing. Like a reader, the test repeats them until the output is right.
-	looking = regexp.MustCompile(`^(curl|promtool query|ip -brief|` +
+	// readOnly matches commands that change nothing. Like a reader, the test repeats them until the output is right.
+	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|` +
 		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
-	// varying matches the parts of an output that differ between runs: MAC addresses, times, ports of clients and
-	// durations.
-	varying = regexp.MustCompile(`\b(\w\w(:\w\w){5}|\d\d:\d\d:\d\d(\.\d+)?|\d{5}|(\d[\d.]* ?(µs|ms|s|m))+)\b`)
+	// varying matches the parts of an output that differ between runs.
+	varying = regexp.MustCompile(`\b(` + anyMAC + `|` + anyTime + `|` + anyClientPort + `|` + anyDuration + `)\b`)
+)
+
+const (
+	anyMAC        = `\w\w(:\w\w){5}`
+	anyTime       = `\d\d:\d\d:\d\d(\.\d+)?`
+	anyClientPort = `\d{5}`
+	anyDuration   = `(\d[\d.]* ?(µs|ms|s|m))+`
 )
 
 // follow does what a page tells its reader to do: it writes the files and runs the commands, in their order.
@@ -29,7 +35,7 @@ func (s *site) follow(page string) {
 	for _, b := range testenv.Blocks(s, page) {
 		if m := fileHeading.FindStringSubmatch(b.Text); m != nil {
 			path, machines := m[1], m[2]
-			for _, h := range s.named(machines) {
+			for _, h := range s.hostsNamed(machines) {
 				h.Write(s, path, b.Text, 0o644)
 			}
 		} else if b.Language == "console" {
@@ -40,9 +46,10 @@ func (s *site) follow(page string) {
 	}
 }
 
-// named returns the machines of a list such as "lvs1, lvs2 and rs1".
-func (s *site) named(list string) (hosts []host) {
-	for _, name := range regexp.MustCompile(`, ?| and `).Split(list, -1) {
+// hostsNamed returns the machines of a list such as "lvs1, lvs2 and rs1".
+func (s *site) hostsNamed(list string) (hosts []host) {
+	separator := regexp.MustCompile(`, ?| and `)
+	for _, name := range separator.Split(list, -1) {
 		h, found := s.hosts[name]
 		if !found {
 			s.Fatalf("there is no machine %q", name)
@@ -62,14 +69,15 @@ func (s *site) play(block string) {
 			s.Fatalf("%q has no prompt", lines[0])
 		}
 		machines, command := m[1], m[2]
-		end := 1
-		for end < len(lines) && !prompt.MatchString(lines[end]) {
-			end++
+		nextPrompt := 1
+		for nextPrompt < len(lines) && !prompt.MatchString(lines[nextPrompt]) {
+			nextPrompt++
 		}
-		for _, h := range s.named(machines) {
-			h.expect(command, lines[1:end])
+		output := lines[1:nextPrompt]
+		for _, h := range s.hostsNamed(machines) {
+			h.expect(command, output)
 		}
-		lines = lines[end:]
+		lines = lines[nextPrompt:]
 	}
 }
 
@@ -81,14 +89,14 @@ func (h host) expect(command string, want []string) {
 	h.site.Helper()
 	start := time.Now()
 	description := "success, or the lines\n" + strings.Join(want, "\n")
-	h.until(asOnTerminal+command, description, func(out string, err error) bool {
+	h.repeatUntil(asOnTerminal+command, description, func(out string, err error) bool {
 		good := err == nil
 		if len(want) > 0 {
 			good = len(missingLines(out, want)) == 0
 		}
 		if good {
 			h.site.Logf("%s# %s (%.1f s)\n%s", h.name, command, time.Since(start).Seconds(), out)
-		} else if !looking.MatchString(command) {
+		} else if !readOnly.MatchString(command) {
 			h.site.Fatalf("%s# %s: %v, want %q, got\n%s", h.name, command, err, want, out)
 		}
 		return good
@@ -108,7 +116,8 @@ func missingLines(out string, want []string) (missing []string) {
 			continue
 		}
 		quoted := regexp.QuoteMeta(essence(line))
-		pattern := regexp.MustCompile("^" + strings.ReplaceAll(quoted, "…", ".*") + "$")
+		withWildcards := strings.ReplaceAll(quoted, "…", ".*")
+		pattern := regexp.MustCompile("^" + withWildcards + "$")
 		matches := func(printed string) bool { return pattern.MatchString(essence(printed)) }
 		i := slices.IndexFunc(got, matches)
 		if i < 0 {

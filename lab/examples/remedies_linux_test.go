@@ -7,14 +7,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// mends causes a fault, and waits until a command prints a remedy that matches a pattern. It runs that remedy in the
-// shell, and waits until the command succeeds without printing it. Package doctor does the same for its findings.
-func (h host) mends(fault, command, pattern string) {
+// checkRemedy causes a fault, and waits until a command prints a remedy that matches a pattern. It runs that remedy in
+// the shell, and waits until the command succeeds without printing it. Package doctor does the same for its findings.
+func (h host) checkRemedy(fault, command, pattern string) {
 	h.site.Helper()
 	h.run(fault)
 	remedy := ""
 	printed := regexp.MustCompile(`(?is)remedy.*?(` + pattern + `)`)
-	h.until(command, "a remedy with "+pattern, func(out string, _ error) bool {
+	h.repeatUntil(command, "a remedy with "+pattern, func(out string, _ error) bool {
 		if m := printed.FindStringSubmatch(out); m != nil {
 			remedy = m[1]
 		}
@@ -22,7 +22,7 @@ func (h host) mends(fault, command, pattern string) {
 	})
 	h.site.Logf("%s# %s", h.name, remedy)
 	h.run(remedy)
-	h.until(command, "success after "+remedy, func(out string, err error) bool {
+	h.repeatUntil(command, "success after "+remedy, func(out string, err error) bool {
 		return err == nil && !printed.MatchString(out)
 	})
 }
@@ -48,36 +48,37 @@ func TestRemediesMendANode(t *testing.T) {
 		h.Write(t, "/etc/haldir/haldir.toml", remediesFile+`hmac = "enforce"`, 0o644)
 	}
 	const starts = "timeout 1 haldir run || [ $? = 124 ]" // timeout exits with 124 if haldir was still running
-	lvs1.mends("true", starts, `haldir pair key > [^)]+`)
-	lvs1.mends("chmod 644 /etc/haldir/pair.key", starts, `chmod [^)]+`)
-	lvs1.mends("chown nobody /etc/haldir/pair.key", starts, `chown [^)]+`)
+	lvs1.checkRemedy("true", starts, `haldir pair key > [^)]+`)
+	lvs1.checkRemedy("chmod 644 /etc/haldir/pair.key", starts, `chmod [^)]+`)
+	lvs1.checkRemedy("chown nobody /etc/haldir/pair.key", starts, `chown [^)]+`)
 	key := lvs1.run("cat /etc/haldir/pair.key")
 	lvs2.Write(t, "/etc/haldir/pair.key", key, 0o600)
 
 	lvs1.Start(t, "haldir", "haldir run")
 	lvs2.Start(t, "haldir", "haldir run")
 	lvs2.await("haldir status", "OK: lvs1")
-	lvs2.mends("ip address add 192.0.2.100/24 dev eth0", "haldir status", `ip address del [^)]+`)
-	lvs2.mends("ip address add 192.0.2.100/24 dev eth0", "haldir doctor --no-probe", `ip address del \S+ dev \w+`)
+	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir status", `ip address del [^)]+`)
+	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir doctor --no-probe", `ip address del \S+ dev \w+`)
 	// The processes are stopped first, so that none can react to the death of another.
 	const crash = `all="$(cat /run/haldir.pid) $(haldir status --json | jq '.processes[].pid')"
 		kill -STOP $all
 		kill -KILL $all`
-	lvs1.mends(crash, "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
+	lvs1.checkRemedy(crash, "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
 }
 
 func TestRemediesMendARealServer(t *testing.T) {
 	t.Parallel()
 	h := newSite(t).host("rs1").plug("eth0", "lan", "192.0.2.11/24")
-	h.Write(t, "/etc/haldir/haldir.toml", remediesFile+`
+	const service = `
 [[service]]
 name   = "web"
 listen = ["192.0.2.100:80"]
 check  = { type = "tcp" }
 real   = [{ address = "192.0.2.11" }]
-`, 0o644)
-	h.mends("ip address add 192.0.2.100/24 dev lo", "haldir realserver apply", `ip address del [^)]+`)
-	h.mends("ip address del 192.0.2.100/32 dev lo", "haldir realserver verify", `haldir realserver apply`)
-	h.mends("sysctl -w net.ipv4.conf.all.arp_ignore=0 net.ipv4.conf.eth0.arp_ignore=0",
+`
+	h.Write(t, "/etc/haldir/haldir.toml", remediesFile+service, 0o644)
+	h.checkRemedy("ip address add 192.0.2.100/24 dev lo", "haldir realserver apply", `ip address del [^)]+`)
+	h.checkRemedy("ip address del 192.0.2.100/32 dev lo", "haldir realserver verify", `haldir realserver apply`)
+	h.checkRemedy("sysctl -w net.ipv4.conf.all.arp_ignore=0 net.ipv4.conf.eth0.arp_ignore=0",
 		"haldir doctor --no-probe || haldir realserver verify", `sysctl -w [^\n]+`)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// site is some machines at switches.
+// site is a set of machines that are connected by switches.
 type site struct {
 	*testing.T
 	switches *testenv.Machine
@@ -75,7 +75,8 @@ func (h host) plug(ifname, lan, address string) host {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = lan
 		attrs.Flags = net.FlagUp
-		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); !errors.Is(err, os.ErrExist) {
+		err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs})
+		if !errors.Is(err, os.ErrExist) { // the first host creates the switch
 			testenv.Must(s, err)
 		}
 		bridge, err := netlink.LinkByName(lan)
@@ -94,26 +95,27 @@ func (h host) run(script string) string {
 	return h.Run(h.site, script)
 }
 
-// direct runs haldir with a packaged example.
-func (h host) direct(example string) {
-	h.run("cp '" + testenv.Path(h.site, "etc/examples/"+example) + "' /etc/haldir/haldir.toml")
+// startExample runs haldir with a packaged example.
+func (h host) startExample(example string) {
+	path := testenv.Path(h.site, "etc/examples/"+example)
+	h.run("cp '" + path + "' /etc/haldir/haldir.toml")
 	h.Start(h.site, "haldir", "haldir run")
 }
 
 // await waits until a script succeeds, and its output begins with a text.
 func (h host) await(script, beginning string) {
 	h.site.Helper()
-	h.until(script, strconv.Quote(beginning), func(out string, err error) bool {
+	h.repeatUntil(script, strconv.Quote(beginning), func(out string, err error) bool {
 		return err == nil && strings.HasPrefix(out, beginning)
 	})
 }
 
-// until repeats a script until its result is good. want describes such a result.
-func (h host) until(script, want string, good func(out string, err error) bool) {
+// repeatUntil repeats a script until its result is good. want describes such a result.
+func (h host) repeatUntil(script, want string, good func(out string, err error) bool) {
 	h.site.Helper()
 	start := time.Now()
 	for {
-		began := time.Now()
+		attemptStart := time.Now()
 		out, err := h.Try(script)
 		if good(out, err) {
 			return
@@ -122,7 +124,7 @@ func (h host) until(script, want string, good func(out string, err error) bool) 
 			h.site.Fatalf("%s# %s: %v, want %s, got\n%s", h.name, script, err, want, out)
 		}
 		// Leave the processor to the daemons half of the time.
-		pause := max(200*time.Millisecond, time.Since(began))
+		pause := max(200*time.Millisecond, time.Since(attemptStart))
 		<-time.After(pause)
 	}
 }
