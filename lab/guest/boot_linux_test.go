@@ -19,9 +19,9 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// prepared skips the test unless a guest can be booted without downloading, or
+// needGuest skips the test unless a guest can be booted without downloading, or
 // HALDIR_TEST_REQUIRE lists "guest".
-func prepared(t *testing.T) {
+func needGuest(t *testing.T) {
 	t.Helper()
 	testenv.Long(t)
 	if testenv.Required("guest") {
@@ -61,8 +61,8 @@ type outcome struct {
 	Result         guest.Result
 }
 
-// observe collects the outcome of each step.
-func observe(o *guest.Options, outcomes map[string]*outcome) {
+// collectOutcomes collects the outcome of each step.
+func collectOutcomes(o *guest.Options, outcomes map[string]*outcome) {
 	var stdout, stderr bytes.Buffer
 	o.Stdout = &stdout
 	o.Stderr = &stderr
@@ -74,7 +74,7 @@ func observe(o *guest.Options, outcomes map[string]*outcome) {
 }
 
 func TestGuestRunsPrograms(t *testing.T) {
-	prepared(t)
+	needGuest(t)
 	data := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(data, "sub"), 0o755); err != nil {
 		t.Fatal(err)
@@ -93,17 +93,26 @@ func TestGuestRunsPrograms(t *testing.T) {
 		Modules:  []string{"sch_tbf", "sch_sfq"},
 		Progress: func(step string) { t.Log(step) },
 	}
-	observe(&o, outcomes)
+	collectOutcomes(&o, outcomes)
 	bashErr := o.Files.AddProgram("bash")
 	hasBash := bashErr == nil
 	steps := []guest.Step{
-		program(t, "ipvs", nil), program(t, "three", nil), program(t, "streams", nil), program(t, "much", nil),
-		program(t, "suicide", nil), program(t, "orphan", nil), program(t, "processes", nil), program(t, "cpus", nil),
+		program(t, "ipvs", nil),
+		program(t, "three", nil),
+		program(t, "streams", nil),
+		program(t, "much", nil),
+		program(t, "suicide", nil),
+		program(t, "orphan", nil),
+		program(t, "processes", nil),
+		program(t, "cpus", nil),
 		program(t, "file", func(s *guest.Step) { s.Dir = "/package" }),
 		program(t, "variables", func(s *guest.Step) { s.Env = append(s.Env, "NO_COLOR=1") }),
 		program(t, "terminal", func(s *guest.Step) { s.Terminal = &guest.Terminal{Columns: 101, Rows: 33} }),
-		program(t, "modules", nil), program(t, "links", nil), program(t, "modprobe", nil), program(t, "cpuinfo", nil),
-		// Until its runtime is up, SIGQUIT would end it silently.
+		program(t, "modules", nil),
+		program(t, "links", nil),
+		program(t, "modprobe", nil),
+		program(t, "cpuinfo", nil),
+		// The timeout lets Go's runtime start. Before that, SIGQUIT would end the program silently.
 		program(t, "forever", func(s *guest.Step) { s.Timeout = 5 * time.Second }),
 		{Name: "absent", Args: []string{"no-such-program"}},
 	}
@@ -160,7 +169,9 @@ func TestGuestRunsPrograms(t *testing.T) {
 		t.Errorf("/proc/modules = %s, want %v", modules, o.Modules)
 	}
 	cpuinfo := outcomes["cpuinfo"].Stdout
-	if !strings.Contains(cpuinfo, " cx8 ") || strings.Contains(cpuinfo, " cx16 ") {
+	listsFeatures := strings.Contains(cpuinfo, " cx8 ")
+	usesCmpxchg16b := strings.Contains(cpuinfo, " cx16 ")
+	if !listsFeatures || usesCmpxchg16b {
 		t.Errorf("/proc/cpuinfo = %s, want a kernel that does not use cmpxchg16b", cpuinfo)
 	}
 	forever := outcomes["forever"]
@@ -179,7 +190,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 }
 
 func TestKernelPanicIsReportedWithItsLog(t *testing.T) {
-	prepared(t)
+	needGuest(t)
 	steps := []guest.Step{program(t, "three", nil), program(t, "panic", nil)}
 	results, err := guest.RunAll(t.Context(), guest.Options{Memory: 512}, steps)
 	crashed := errors.Is(err, guest.ErrPanic) && strings.Contains(err.Error(), "sysrq triggered crash")
@@ -192,16 +203,17 @@ func TestKernelPanicIsReportedWithItsLog(t *testing.T) {
 }
 
 func TestBootTimeout(t *testing.T) {
-	prepared(t)
+	needGuest(t)
 	o := guest.Options{BootTimeout: 50 * time.Millisecond}
-	_, err := guest.RunAll(t.Context(), o, []guest.Step{program(t, "true", nil)})
+	steps := []guest.Step{program(t, "true", nil)}
+	_, err := guest.RunAll(t.Context(), o, steps)
 	if !errors.Is(err, guest.ErrBoot) || !strings.HasPrefix(err.Error(), "guest did not boot within 50ms") {
 		t.Errorf("RunAll = %v, want ErrBoot and the time", err)
 	}
 }
 
 func TestCancelEndsTheGuest(t *testing.T) {
-	prepared(t)
+	needGuest(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	o := guest.Options{Memory: 512, OnStart: func(guest.Step) { cancel() }}

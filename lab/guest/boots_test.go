@@ -12,7 +12,7 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 	}
 	panicked := boot{err: ErrPanic}
 	fine := boot{ready: true}
-	ran := boot{ready: true, err: ErrPanic}
+	panickedLater := boot{ready: true, err: ErrPanic}
 	tests := map[string]struct {
 		boots []boot
 		want  error
@@ -21,7 +21,7 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 		"at once":             {boots: []boot{fine}, tried: 1},
 		"after two panics":    {boots: []boot{panicked, panicked, fine}, tried: 3},
 		"always a panic":      {boots: []boot{panicked, panicked, panicked, fine}, tried: 3, want: ErrPanic},
-		"a panic of programs": {boots: []boot{ran, fine}, tried: 1, want: ErrPanic},
+		"a panic of programs": {boots: []boot{panickedLater, fine}, tried: 1, want: ErrPanic},
 		"after it hung":       {boots: []boot{{err: ErrBoot}, fine}, tried: 2},
 		"another failure":     {boots: []boot{{err: ErrClock}, fine}, tried: 1, want: ErrClock},
 	}

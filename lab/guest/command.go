@@ -69,9 +69,10 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 			_, err = Prepare(ctx, c.options.Kernel, c.options.Progress)
 		}
 	case len(c.packages) > 0:
-		status, err = c.test(ctx, flags.Args())
+		status, err = c.runTests(ctx, flags.Args())
 	case flags.NArg() > 0:
-		status, err = c.program(ctx, flags.Arg(0), flags.Args()[1:])
+		argv := flags.Args()
+		status, err = c.runProgram(ctx, argv[0], argv[1:])
 	default:
 		flags.Usage()
 		return statusUsage
@@ -106,13 +107,14 @@ func (c *command) flags() *flag.FlagSet {
 	}
 	flags.Func("file", "`GUEST=HOST`: copy a file or directory of the host to the guest (repeatable)", addFile)
 	flags.Func("with", "`PROGRAM` of the host to copy to the guest with its libraries (repeatable)", o.Files.AddProgram)
-	flags.Func("env", "`KEY=VALUE` in the environment of the program or the tests (repeatable)", func(s string) error {
+	addVariable := func(s string) error {
 		if !strings.Contains(s, "=") {
 			return errors.New("not KEY=VALUE")
 		}
 		o.Env = append(o.Env, s)
 		return nil
-	})
+	}
+	flags.Func("env", "`KEY=VALUE` in the environment of the program or the tests (repeatable)", addVariable)
 
 	addPackage := func(s string) error {
 		looksLikePath := filepath.IsAbs(s) || strings.HasPrefix(s, ".")
@@ -138,10 +140,12 @@ func (c *command) flags() *flag.FlagSet {
 	return flags
 }
 
-// program runs one program, and returns its exit status.
-func (c *command) program(ctx context.Context, name string, args []string) (int, error) {
+// runProgram runs one program, and returns its exit status.
+func (c *command) runProgram(ctx context.Context, name string, args []string) (int, error) {
 	o := c.options
-	if path, err := lookProgram(name); err == nil && isFile(path) {
+	path, err := lookProgram(name)
+	onHost := err == nil && isFile(path)
+	if onHost {
 		if err := o.Files.AddProgram(path); err != nil {
 			return 0, err
 		}
@@ -156,9 +160,9 @@ func (c *command) program(ctx context.Context, name string, args []string) (int,
 	return result.ExitStatus(), err
 }
 
-// test builds the tests of all packages, runs them in one guest and prints each result like go test. It returns the
+// runTests builds the tests of all packages, runs them in one guest and prints each result like go test. It returns the
 // exit status.
-func (c *command) test(ctx context.Context, flags []string) (status int, err error) {
+func (c *command) runTests(ctx context.Context, flags []string) (status int, err error) {
 	o := c.options
 	dir, err := os.MkdirTemp("", "haldir-guest-")
 	if err != nil {

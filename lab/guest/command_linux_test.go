@@ -13,28 +13,34 @@ import (
 // guestrun runs a command line, and returns its exit status and its output.
 func guestrun(ctx context.Context, t *testing.T, args ...string) (status int, stdout, stderr string) {
 	t.Helper()
-	create := func() (*os.File, func() string) {
-		f, err := os.Create(filepath.Join(t.TempDir(), "output"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return f, func() string {
-			_ = f.Close()
-			text, err := os.ReadFile(f.Name())
-			if err != nil {
-				t.Fatal(err)
-			}
-			return string(text)
-		}
+	outFile := createOutputFile(t)
+	errFile := createOutputFile(t)
+	argv := append([]string{"guestrun"}, args...)
+	status = guest.Main(ctx, argv, outFile, errFile)
+	return status, closeAndRead(t, outFile), closeAndRead(t, errFile)
+}
+
+func createOutputFile(t *testing.T) *os.File {
+	t.Helper()
+	f, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	if err != nil {
+		t.Fatal(err)
 	}
-	out, readOut := create()
-	errOut, readErr := create()
-	status = guest.Main(ctx, append([]string{"guestrun"}, args...), out, errOut)
-	return status, readOut(), readErr()
+	return f
+}
+
+func closeAndRead(t *testing.T, f *os.File) string {
+	t.Helper()
+	_ = f.Close()
+	text, err := os.ReadFile(f.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 func TestCommandRunsAProgramOfTheHost(t *testing.T) {
-	prepared(t)
+	needGuest(t)
 	const script = `read cpus </sys/devices/system/cpu/online; echo "$PWD $WORD $cpus"; echo warning >&2; exit 7`
 	status, stdout, stderr := guestrun(t.Context(), t,
 		"-C", "/proc", "-cpus", "1", "-memory", "512", "-env", "WORD=hello", "--", "sh", "-c", script)

@@ -64,12 +64,13 @@ func (f Files) addProgram(name string) error {
 // for "#!/usr/bin/env python3". It returns nil for other files.
 func scriptInterpreter(contents string) []string {
 	line, _, _ := strings.Cut(contents, "\n")
-	rest, ok := strings.CutPrefix(line, "#!")
+	rest, isScript := strings.CutPrefix(line, "#!")
 	fields := strings.Fields(rest)
-	if !ok || len(fields) == 0 {
+	if !isScript || len(fields) == 0 {
 		return nil
 	}
-	if filepath.Base(fields[0]) == "env" && len(fields) > 1 {
+	throughEnv := filepath.Base(fields[0]) == "env"
+	if throughEnv && len(fields) > 1 {
 		return fields[:2]
 	}
 	return fields[:1]

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// linked returns the libraries of a program according to ldd.
-func linked(t *testing.T, program string) []string {
+// librariesOf returns the libraries of a program according to ldd.
+func librariesOf(t *testing.T, program string) []string {
 	t.Helper()
 	out, err := exec.Command("ldd", program).Output()
 	if err != nil {
@@ -51,7 +51,7 @@ func TestAddProgramFindsWhatLddFinds(t *testing.T) {
 	if err != nil {
 		t.Skip("needs bash")
 	}
-	libraries := linked(t, bash)
+	libraries := librariesOf(t, bash)
 	want := realPaths(t, append(libraries, bash))
 	files := Files{}
 	if err := files.AddProgram("bash"); err != nil {
@@ -76,7 +76,9 @@ func TestAddProgramTakesAScriptsInterpreter(t *testing.T) {
 	if err := files.AddProgram(script); err != nil {
 		t.Fatal(err)
 	}
-	if files[script] != script || files[bash] != bash || len(files) < 4 {
+	hasPrograms := files[script] == script && files[bash] == bash
+	hasLibraries := len(files) >= 4 // the two programs, the loader and the C library
+	if !hasPrograms || !hasLibraries {
 		t.Errorf("files = %v, want the script, %s and its libraries", files, bash)
 	}
 }

@@ -50,10 +50,11 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 		files[guestDir+"/testdata"] = data
 	}
 	if moduleDir != "" {
+		guestModuleDir := sourceDir + "/" + modulePath
 		for _, name := range []string{"etc/examples", "etc/systemd", "docs", "README.md"} {
 			file := filepath.Join(moduleDir, name)
 			if isDir(file) || isFile(file) {
-				files[sourceDir+"/"+modulePath+"/"+name] = file
+				files[guestModuleDir+"/"+name] = file
 			}
 		}
 	}

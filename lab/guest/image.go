@@ -57,7 +57,7 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 		img[dir] = symlink("usr" + dir)
 	}
 	for _, dir := range emptyDirs {
-		img.dir(dir)
+		img.addDir(dir)
 	}
 	img["/var/run"] = symlink("../run")
 
@@ -71,7 +71,8 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 		}
 	}
 	baseFiles[Self(executable)] = executable
-	baseFiles[path.Join("/lib/modules", kernel.Release)] = kernel.Modules
+	guestModules := path.Join("/lib/modules", kernel.Release)
+	baseFiles[guestModules] = kernel.Modules
 
 	for _, set := range []Files{baseFiles, files} {
 		for _, guestPath := range slices.Sorted(maps.Keys(set)) {
@@ -99,7 +100,8 @@ func (img image) add(guestPath, host string) error {
 	if err != nil {
 		return err
 	}
-	return img.copy(inUsr(path.Clean(guestPath)), root)
+	resolved := inUsr(path.Clean(guestPath))
+	return img.copy(resolved, root)
 }
 
 // copy adds a file of the host, or a directory with everything below it. It follows no links.
@@ -115,16 +117,22 @@ func (img image) copy(guestPath, file string) error {
 		putErr := img.put(guestPath, symlink(target))
 		return cmp.Or(readErr, putErr)
 	case info.IsDir():
-		img.dir(guestPath)
-		children, err := os.ReadDir(file)
-		for _, child := range children {
-			name := child.Name()
-			childErr := img.copy(path.Join(guestPath, name), filepath.Join(file, name))
-			err = errors.Join(err, childErr)
-		}
-		return err
+		return img.copyDir(guestPath, file)
 	}
 	return nil // omit sockets and devices
+}
+
+// copyDir adds a directory of the host with everything below it. It continues after an error, and returns all errors.
+func (img image) copyDir(guestPath, hostDir string) error {
+	img.addDir(guestPath)
+	children, err := os.ReadDir(hostDir)
+	for _, child := range children {
+		guestChild := path.Join(guestPath, child.Name())
+		hostChild := filepath.Join(hostDir, child.Name())
+		childErr := img.copy(guestChild, hostChild)
+		err = errors.Join(err, childErr)
+	}
+	return err
 }
 
 // put adds an entry and its parents. Adding the same file twice is allowed.
@@ -132,13 +140,13 @@ func (img image) put(guestPath string, e entry) error {
 	if old, exists := img[guestPath]; exists && old != e {
 		return fmt.Errorf("%s already exists, from %s%s", guestPath, old.host, old.text)
 	}
-	img.dir(path.Dir(guestPath))
+	img.addDir(path.Dir(guestPath))
 	img[guestPath] = e
 	return nil
 }
 
-// dir adds a directory and its parents, unless they exist.
-func (img image) dir(guestPath string) {
+// addDir adds a directory and its parents, unless they exist.
+func (img image) addDir(guestPath string) {
 	for ; guestPath != "/"; guestPath = path.Dir(guestPath) {
 		if _, exists := img[guestPath]; !exists {
 			img[guestPath] = entry{mode: fs.ModeDir | 0o755}

@@ -44,7 +44,8 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	kernel := fakeKernel(t)
-	img, err := newImage(executable, kernel, Files{"/bin/tool": filepath.Join(data, "link"), "/data": data})
+	files := Files{"/bin/tool": filepath.Join(data, "link"), "/data": data}
+	img, err := newImage(executable, kernel, files)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +68,9 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		t.Errorf("%s comes from %q, want %q", self, img[self].host, executable)
 	}
 	for at := range img {
-		if parent := filepath.Dir(at); parent != "/" && !img[parent].mode.IsDir() {
+		parent := filepath.Dir(at)
+		hasParent := parent == "/" || img[parent].mode.IsDir()
+		if !hasParent {
 			t.Errorf("%s has no directory", at)
 		}
 	}
@@ -109,7 +112,8 @@ func TestImageIsTheSameEveryTime(t *testing.T) {
 	if _, err := img.write(&second); err != nil {
 		t.Fatal(err)
 	}
-	if size != int64(first.Len()) || !bytes.Equal(first.Bytes(), second.Bytes()) {
+	same := bytes.Equal(first.Bytes(), second.Bytes())
+	if !same || size != int64(first.Len()) {
 		t.Errorf("archives of %d and %d bytes differ, reported size %d", first.Len(), second.Len(), size)
 	}
 	last := 0

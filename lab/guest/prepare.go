@@ -99,11 +99,12 @@ func lock(ctx context.Context, progress Progress) (unlock func()) {
 	})
 	for {
 		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
+		lockedByOther := errors.Is(err, syscall.EWOULDBLOCK)
+		if !lockedByOther {
 			break
 		}
 		announce()
-		if syncx.Sleep(ctx, 100*time.Millisecond) != nil {
+		if err := syncx.Sleep(ctx, 100*time.Millisecond); err != nil {
 			break // the caller's next step reports that ctx has ended
 		}
 	}
@@ -143,15 +144,15 @@ func openKernel(dir string) (Kernel, error) {
 }
 
 // prepareProgram installs the Debian package pkg if the program is missing. On systems without apt-get it returns an
-// error that tells the user to install the software. The argument what names the software in that error.
-func prepareProgram(ctx context.Context, progress Progress, program, pkg, what string) error {
+// error that tells the user to install the software.
+func prepareProgram(ctx context.Context, progress Progress, program, pkg, software string) error {
 	if _, err := lookProgram(program); err == nil {
 		return nil
 	}
 	installCommand := "apt-get install --no-install-recommends " + pkg
 	if _, err := exec.LookPath("apt-get"); err != nil {
 		return fmt.Errorf("%w: %s is not installed; install %s with this system's package manager",
-			ErrUnprepared, program, what)
+			ErrUnprepared, program, software)
 	}
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("%w: %s is not installed, and only root can install it: %s", ErrUnprepared, program, installCommand)
@@ -192,7 +193,8 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 	}
 
 	err = os.Rename(tree, filepath.Join(cache, name))
-	if err == nil || errors.Is(err, fs.ErrExist) { // another process may have added the same tree already
+	stored := err == nil || errors.Is(err, fs.ErrExist) // another process may have added the same tree already
+	if stored {
 		link := filepath.Join(work, "link")
 		linkErr := os.Symlink(name, link)
 		renameErr := os.Rename(link, filepath.Join(cache, series))

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
@@ -103,8 +102,8 @@ func (d *debian) pack(t *testing.T, files map[string]string) {
 	}
 }
 
-// ran returns the first two words of every command since the last call.
-func (d *debian) ran(t *testing.T) []string {
+// takeCommands returns the first two words of every command since the last call.
+func (d *debian) takeCommands(t *testing.T) []string {
 	t.Helper()
 	journal := filepath.Join(d.dir, "journal")
 	text, err := os.ReadFile(journal)
@@ -139,7 +138,8 @@ func (d *debian) needsRoot(t *testing.T) {
 func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 	d := newDebian(t)
 	var did []string
-	kernel, err := Prepare(t.Context(), "", func(step string) { did = append(did, step) })
+	progress := func(step string) { did = append(did, step) }
+	kernel, err := Prepare(t.Context(), "", progress)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 		"apt-cache show", "apt-cache show", // the machine has no lists
 		"apt-get update", "apt-cache show", "apt-cache show", "apt-get download", "dpkg-deb --extract", "depmod -b",
 	}
-	if diff := cmp.Diff(wantRan, d.ran(t)); diff != "" {
+	if diff := cmp.Diff(wantRan, d.takeCommands(t)); diff != "" {
 		t.Errorf("unexpected commands (-want +got)\n%s", diff)
 	}
 	image, err := os.ReadFile(kernel.Image)
@@ -173,10 +173,11 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 	if diff := cmp.Diff(kernel, again); diff != "" {
 		t.Errorf("unexpected kernel the second time (-want +got)\n%s", diff)
 	}
-	if ran := d.ran(t); ran != nil {
+	if ran := d.takeCommands(t); ran != nil {
 		t.Errorf("the second time ran %v, want nothing", ran)
 	}
-	left, _ := filepath.Glob(filepath.Join(d.cache, cacheVersion, workPrefix+"*"))
+	workDirs := filepath.Join(d.cache, cacheVersion, workPrefix+"*")
+	left, _ := filepath.Glob(workDirs)
 	if left != nil {
 		t.Errorf("left behind: %v", left)
 	}
@@ -186,16 +187,17 @@ func TestPrepareUsesTheListsOfTheMachine(t *testing.T) {
 	d := newDebian(t)
 	d.write(t, "updated", "")
 	for _, outdated := range []bool{false, true} {
-		want := []string{"apt-cache show", "apt-cache show", "apt-get download", "dpkg-deb --extract", "depmod -b"}
+		want := []string{"apt-cache show", "apt-cache show", "apt-get download"}
 		if outdated {
 			d.write(t, "outdated", "")
-			want = slices.Insert(want, 3, "apt-get update", "apt-cache show", "apt-cache show", "apt-get download")
+			want = append(want, "apt-get update", "apt-cache show", "apt-cache show", "apt-get download")
 		}
+		want = append(want, "dpkg-deb --extract", "depmod -b")
 		t.Setenv(CacheVariable, t.TempDir())
 		if _, err := Prepare(t.Context(), "", nil); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, d.ran(t)); diff != "" {
+		if diff := cmp.Diff(want, d.takeCommands(t)); diff != "" {
 			t.Errorf("outdated lists: %v: unexpected commands (-want +got)\n%s", outdated, diff)
 		}
 	}
@@ -245,7 +247,8 @@ func TestPrepareChoosesTheSeries(t *testing.T) {
 		"6.12": "linux-image-6.12.7-cloud-amd64",
 	}
 	for series, want := range tests {
-		if got, err := kernelPackage(t.Context(), t.TempDir(), series); got != want || err != nil {
+		got, err := kernelPackage(t.Context(), t.TempDir(), series)
+		if got != want || err != nil {
 			t.Errorf("kernelPackage(%s) = %q, %v, want %q", series, got, err, want)
 		}
 	}
@@ -266,15 +269,16 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 		if err := downloadLists(t.Context(), dir, "5.10"); err != nil {
 			t.Fatal(err)
 		}
-		source, err := os.ReadFile(filepath.Join(dir, sourcesName))
+		sourcesFile := filepath.Join(dir, sourcesName)
+		source, err := os.ReadFile(sourcesFile)
 		if err != nil || !strings.HasSuffix(string(source), mirror+" bullseye main\n") {
 			t.Errorf("source %q, %v, want mirror %d", source, err, i)
 		}
 		if _, err := apt(t.Context(), dir, "apt-get", "download"); err != nil {
 			t.Fatal(err)
 		}
+		ownSources := "Dir::Etc::SourceList=" + sourcesFile + " -o Dir::Etc::SourceParts=/dev/null\n"
 		journal, err := os.ReadFile(filepath.Join(d.dir, "journal"))
-		ownSources := "Dir::Etc::SourceList=" + filepath.Join(dir, sourcesName) + " -o Dir::Etc::SourceParts=/dev/null\n"
 		if err != nil || !strings.HasSuffix(string(journal), ownSources) {
 			t.Errorf("the download used other sources, %v:\n%s", err, journal)
 		}
@@ -356,11 +360,12 @@ func TestPrepareInstallsQEMUWhereItIsMissing(t *testing.T) {
 	if err := os.Remove(filepath.Join(d.dir, "refuse-apt-get-install")); err != nil {
 		t.Fatal(err)
 	}
-	d.ran(t)
+	d.takeCommands(t) // forget the failed attempt
 	if _, err := Prepare(t.Context(), "", nil); err != nil {
 		t.Fatal(err)
 	}
-	if ran := d.ran(t); ran[0] != "apt-get install" {
+	ran := d.takeCommands(t)
+	if ran[0] != "apt-get install" {
 		t.Errorf("ran %v, want apt-get install first", ran)
 	}
 }
@@ -375,15 +380,20 @@ func TestPrepareStopsWhenCancelled(t *testing.T) {
 }
 
 func TestWithoutSignature(t *testing.T) {
+	const (
+		shortInfo  = "\xff\xff\xff\xff" + signatureMark
+		hugeLength = "01234567\xff\xff\xff\xff" + signatureMark
+	)
 	tests := map[string]string{
-		signed("module", "sig"):                    "module",
-		"module":                                   "module",
-		signatureMark:                              signatureMark,
-		"\xff\xff\xff\xff" + signatureMark:         "\xff\xff\xff\xff" + signatureMark,
-		"01234567\xff\xff\xff\xff" + signatureMark: "01234567\xff\xff\xff\xff" + signatureMark,
+		signed("module", "sig"): "module",
+		"module":                "module",
+		signatureMark:           signatureMark,
+		shortInfo:               shortInfo,
+		hugeLength:              hugeLength,
 	}
 	for in, want := range tests {
-		if got := string(withoutSignature([]byte(in))); got != want {
+		got := withoutSignature([]byte(in))
+		if string(got) != want {
 			t.Errorf("withoutSignature(%q) = %q, want %q", in, got, want)
 		}
 	}

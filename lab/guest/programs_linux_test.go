@@ -26,7 +26,8 @@ func TestMain(m *testing.M) {
 		os.Exit(status)
 	}
 	if name := os.Getenv(programVariable); name != "" {
-		os.Exit(programs[name]())
+		run := programs[name]
+		os.Exit(run())
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -108,7 +109,7 @@ func orphan() int {
 	}
 	child := exec.Command("/proc/self/exe")
 	child.Env = []string{programVariable + "=true"}
-	if child.Start() != nil {
+	if err := child.Start(); err != nil {
 		return 1
 	}
 	fmt.Println("left", cmd.Process.Pid > 1)
@@ -128,12 +129,14 @@ func processes() int {
 		state, parent := fields[0], fields[1]
 		pid, _, _ := strings.Cut(name, " ")
 		const kthreadd = "2" // the parent of all kernel threads
-		if pid != kthreadd && parent != kthreadd {
-			if state != "Z" {
-				state = "alive"
-			}
-			fmt.Println(parent, state)
+		if pid == kthreadd || parent == kthreadd {
+			continue
 		}
+		const zombie = "Z"
+		if state != zombie {
+			state = "alive"
+		}
+		fmt.Println(parent, state)
 	}
 	return 0
 }
@@ -167,7 +170,8 @@ func links() int {
 			Handle:    netlink.MakeHandle(1, 0),
 			Parent:    netlink.HANDLE_ROOT,
 		}
-		err = netlink.QdiscAdd(netlink.NewNetem(root, netlink.NetemQdiscAttrs{Latency: 1000}))
+		netem := netlink.NewNetem(root, netlink.NetemQdiscAttrs{Latency: 1000})
+		err = netlink.QdiscAdd(netem)
 	}
 	fmt.Println("added", err)
 	lo, err := netlink.LinkByName("lo")

@@ -51,8 +51,8 @@ const (
 	initrdFD  = "/dev/fd/4"
 )
 
-// qemu returns QEMU's command line. QEMU's stdin carries the steps, and its stdout carries the frames.
-func (o Options) qemu(kernel Kernel) []string {
+// qemuCommand returns QEMU's command line. QEMU's stdin carries the steps, and its stdout carries the frames.
+func (o Options) qemuCommand(kernel Kernel) []string {
 	verbosity := "quiet loglevel=5"
 	if o.KernelLog != nil {
 		verbosity = "ignore_loglevel"
@@ -120,14 +120,14 @@ func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames
 	stdin, inErr := cmd.StdinPipe()
 	frames, outErr := cmd.StdoutPipe()
 	startErr := cmd.Start()
-	err = errors.Join(inErr, outErr, startErr)
 	consoleWriter.Close()
-	if err != nil {
+	if err := errors.Join(inErr, outErr, startErr); err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)
 	}
 	m.process = cmd.Process
 
-	logs := io.MultiWriter(&m.log, cmp.Or(m.kernelLog, io.Discard))
+	callersLog := cmp.Or(m.kernelLog, io.Discard)
+	logs := io.MultiWriter(&m.log, callersLog)
 	var logging sync.WaitGroup
 	logging.Go(func() { _, _ = io.Copy(logs, console) })
 	err = converse(stdin, frames)

@@ -71,7 +71,8 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if len(o.Args) == 0 {
 		return Result{}, errors.New("guest options: no program in Args")
 	}
-	results, err := RunAll(ctx, o, []Step{{Args: o.Args, Dir: o.Dir, Terminal: o.Terminal}})
+	step := Step{Args: o.Args, Dir: o.Dir, Terminal: o.Terminal}
+	results, err := RunAll(ctx, o, []Step{step})
 	if err != nil {
 		return Result{}, err
 	}
@@ -183,7 +184,8 @@ func (o Options) pack(initrd *os.File, kernel Kernel) error {
 	// The archive and the unpacked files are in memory at the same time.
 	const reserveMiB = 160
 	sizeMiB := int(size >> 20)
-	if need := 2*sizeMiB + reserveMiB; o.Memory < need {
+	need := 2*sizeMiB + reserveMiB
+	if o.Memory < need {
 		return fmt.Errorf("files of %d MiB need a guest of at least %d MiB of memory, not %d", sizeMiB, need, o.Memory)
 	}
 	return nil

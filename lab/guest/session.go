@@ -39,23 +39,21 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	ctx, end := context.WithCancelCause(parent)
 	s.end = end
 	defer end(nil)
-	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
+	m := &machine{argv: s.options.qemuCommand(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
 	s.ended = ctx.Done()
 	s.begin = func() { foreground(m.process.Pid) }
 
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
 	s.started = time.Now()
 	err := m.run(ctx, s.converse)
-	switch {
-	case err == nil:
+	if err == nil {
 		return s.results, nil
-	case parent.Err() != nil:
-		err = fmt.Errorf("running the guest: %w", context.Cause(parent))
-	default:
-		cause := cmp.Or(context.Cause(ctx), err)
-		err = m.explain(cause, s.ready)
 	}
-	return s.results, err
+	if parent.Err() != nil {
+		return s.results, fmt.Errorf("running the guest: %w", context.Cause(parent))
+	}
+	cause := cmp.Or(context.Cause(ctx), err)
+	return s.results, m.explain(cause, s.ready)
 }
 
 // converse waits for the guest to boot, and makes it run each step. It returns io.EOF if the guest ends too early.

@@ -16,8 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// sent returns the frames of a guest.
-func sent(t *testing.T, frames ...wire.Frame) *bytes.Buffer {
+// encodeFrames returns the bytes that a guest sends for these frames.
+func encodeFrames(t *testing.T, frames ...wire.Frame) *bytes.Buffer {
 	t.Helper()
 	var b bytes.Buffer
 	encoder := gob.NewEncoder(&b)
@@ -29,7 +29,7 @@ func sent(t *testing.T, frames ...wire.Frame) *bytes.Buffer {
 	return &b
 }
 
-func ended(clock time.Duration, r Result) wire.Frame {
+func resultFrame(clock time.Duration, r Result) wire.Frame {
 	return wire.Frame{Result: r, Clock: clock}
 }
 
@@ -47,13 +47,13 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 
 func TestConverseCollectsOutputAndResults(t *testing.T) {
 	want := []Result{{Name: "first", Status: 3}, {Name: "second", Signal: 9, TimedOut: true, Took: 2 * time.Second}}
-	frames := sent(t,
+	frames := encodeFrames(t,
 		ready,
 		wire.Frame{Stdout: []byte("\x1b[1mone\r")},
 		wire.Frame{Stderr: []byte("two\n")},
-		ended(0, want[0]),
+		resultFrame(0, want[0]),
 		wire.Frame{Stdout: []byte("three")},
-		ended(0, want[1]),
+		resultFrame(0, want[1]),
 	)
 	var steps, stdout, stderr bytes.Buffer
 	s := newSession(t, &stdout, &stderr)
@@ -66,7 +66,8 @@ func TestConverseCollectsOutputAndResults(t *testing.T) {
 	received := gob.NewDecoder(&steps)
 	for _, want := range s.steps {
 		var got Step
-		if err := received.Decode(&got); err != nil || !cmp.Equal(want, got) {
+		err := received.Decode(&got)
+		if err != nil || !cmp.Equal(want, got) {
 			t.Errorf("the guest received %+v, %v, want %+v", got, err, want)
 		}
 	}
@@ -77,14 +78,14 @@ func TestConverseCollectsOutputAndResults(t *testing.T) {
 }
 
 func TestConverseRefuses(t *testing.T) {
-	cut := sent(t, ready)
+	cut := encodeFrames(t, ready)
 	cut.Truncate(20)
-	tooFast := sent(t, wire.Frame{Clock: time.Second}, ended(11*time.Second, Result{}))
+	tooFast := encodeFrames(t, wire.Frame{Clock: time.Second}, resultFrame(11*time.Second, Result{}))
 	tests := map[string]struct {
 		frames *bytes.Buffer
 		want   error
 	}{
-		"an early end":         {sent(t, ready), io.EOF},
+		"an early end":         {encodeFrames(t, ready), io.EOF},
 		"a cut frame":          {cut, io.ErrUnexpectedEOF},
 		"a clock that is fast": {tooFast, ErrClock},
 	}
@@ -102,7 +103,11 @@ func TestConverseRefuses(t *testing.T) {
 func TestLateFirstFrameIsNoFastClock(t *testing.T) {
 	s := newSession(t, nil, nil)
 	s.started = time.Now().Add(-10 * time.Second)
-	frames := sent(t, wire.Frame{Clock: 5 * time.Second}, ended(8*time.Second, Result{}), ended(9*time.Second, Result{}))
+	frames := encodeFrames(t,
+		wire.Frame{Clock: 5 * time.Second},
+		resultFrame(8*time.Second, Result{}),
+		resultFrame(9*time.Second, Result{}),
+	)
 	if err := s.converse(io.Discard, frames); err != nil {
 		t.Errorf("converse = %v, want no error", err)
 	}
@@ -168,7 +173,6 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 			m := &machine{}
 			_, _ = m.log.Write([]byte(test.log))
 			_, _ = m.stderr.Write([]byte("qemu: a word\n"))
-			err := m.explain(test.err, test.ready)
 			want := test.text + "\n\tqemu: a word"
 			if test.log != "" {
 				want += "\nthe end of its kernel log:"
@@ -177,6 +181,7 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 					want += "\n\t" + line
 				}
 			}
+			err := m.explain(test.err, test.ready)
 			if !errors.Is(err, test.want) || err.Error() != want {
 				t.Errorf("explain = %q\nwant %q", err, want)
 			}
@@ -189,15 +194,15 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 func newSilentGuest(t *testing.T, frames ...wire.Frame) (*session, io.Reader) {
 	s := newSession(t, nil, nil)
 	ctx, end := context.WithCancelCause(t.Context())
-	silence, closed := io.Pipe()
+	silence, writeEnd := io.Pipe()
 	s.end = end
-	context.AfterFunc(ctx, func() { closed.CloseWithError(context.Cause(ctx)) })
-	return s, io.MultiReader(sent(t, frames...), silence)
+	context.AfterFunc(ctx, func() { writeEnd.CloseWithError(context.Cause(ctx)) })
+	return s, io.MultiReader(encodeFrames(t, frames...), silence)
 }
 
 func TestSilentGuestIsEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, frames := newSilentGuest(t, ready, ended(0, Result{}))
+		s, frames := newSilentGuest(t, ready, resultFrame(0, Result{}))
 		started := time.Now()
 		if err := s.converse(io.Discard, frames); !errors.Is(err, ErrHung) {
 			t.Errorf("converse = %v, want ErrHung", err)
@@ -210,14 +215,16 @@ func TestSilentGuestIsEnded(t *testing.T) {
 
 func TestBusyHostDoesNotCountAgainstTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, frames := newSilentGuest(t, ready, ended(0, Result{}))
-		s.options.OnResult = func(Result) { time.Sleep(2 * stepGrace) }
+		s, frames := newSilentGuest(t, ready, resultFrame(0, Result{}))
+		const busy = 2 * stepGrace
+		const silence = time.Second + stepGrace
+		s.options.OnResult = func(Result) { time.Sleep(busy) }
 		started := time.Now()
 		if err := s.converse(io.Discard, frames); !errors.Is(err, ErrHung) {
 			t.Errorf("converse = %v, want ErrHung", err)
 		}
-		if took := time.Since(started); took != time.Second+3*stepGrace {
-			t.Errorf("ended after %v, want the host's %v and then %v of silence", took, 2*stepGrace, time.Second+stepGrace)
+		if took := time.Since(started); took != busy+silence {
+			t.Errorf("ended after %v, want the host's %v and then %v of silence", took, busy, silence)
 		}
 	})
 }
@@ -234,7 +241,7 @@ func TestGuestWaitsForBegin(t *testing.T) {
 		result := make(chan error)
 		var steps bytes.Buffer
 		boot := func() {
-			frames := sent(t, ready, wire.Frame{}, wire.Frame{})
+			frames := encodeFrames(t, ready, wire.Frame{}, wire.Frame{})
 			result <- s.converse(&steps, frames)
 		}
 		go boot()

@@ -19,7 +19,8 @@ func withoutSignature(module []byte) []byte {
 	if !signed || len(body) < signatureInfoLen {
 		return module
 	}
-	signatureLen := binary.BigEndian.Uint32(body[len(body)-4:])
+	lengthField := body[len(body)-4:]
+	signatureLen := binary.BigEndian.Uint32(lengthField)
 	moduleLen := len(body) - signatureInfoLen - int(signatureLen)
 	if moduleLen < 0 {
 		return module

@@ -40,8 +40,14 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 	if _, err := run(ctx, "", "dpkg-deb", "--extract", deb, extracted); err != nil {
 		return err
 	}
+	patterns := []string{
+		"boot/vmlinuz-*",
+		// The modules are in one of these two places.
+		modulesDir + "/*",
+		"usr/" + modulesDir + "/*",
+	}
 	var found []string
-	for _, pattern := range []string{"boot/vmlinuz-*", modulesDir + "/*", "usr/" + modulesDir + "/*"} {
+	for _, pattern := range patterns {
 		names, _ := filepath.Glob(filepath.Join(extracted, pattern))
 		found = append(found, names...)
 	}
@@ -68,7 +74,8 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		if !wanted(strings.TrimPrefix(file, modules+"/")) {
+		relative := strings.TrimPrefix(file, modules+"/")
+		if !wanted(relative) {
 			return os.Remove(file)
 		}
 		return stripModule(ctx, file)

@@ -15,7 +15,11 @@ import (
 const Trailer = "TRAILER!!!"
 
 // typeBits maps each file type to its mode bits, as in inode(7).
-var typeBits = map[fs.FileMode]uint32{0: 0o100000, fs.ModeDir: 0o040000, fs.ModeSymlink: 0o120000}
+var typeBits = map[fs.FileMode]uint32{
+	0:              0o100000, // a regular file
+	fs.ModeDir:     0o040000,
+	fs.ModeSymlink: 0o120000,
+}
 
 // Write writes a regular file, a directory or a symbolic link, and returns the number of bytes written. For a link, the
 // argument contents is the target. The parent directory must have been written before. All files belong to root. All
@@ -44,8 +48,15 @@ func Write(w io.Writer, name string, mode fs.FileMode, contents []byte) (int, er
 		header = fmt.Appendf(header, "%08x", field)
 	}
 	header = append(header, name+"\x00"...)
-	return w.Write(slices.Concat(header, padding(header), contents, padding(contents)))
+	record := slices.Concat(header, padding(header), contents, padding(contents))
+	return w.Write(record)
 }
 
 // padding returns the zeros that extend b to a multiple of four bytes.
-func padding(b []byte) []byte { return make([]byte, (4-len(b)%4)%4) }
+func padding(b []byte) []byte {
+	remainder := len(b) % 4
+	if remainder == 0 {
+		return nil
+	}
+	return make([]byte, 4-remainder)
+}

@@ -31,7 +31,8 @@ func run() error {
 	if err := mountAll(); err != nil {
 		return err
 	}
-	modules := strings.FieldsFunc(os.Getenv(wire.ModulesVariable), func(r rune) bool { return r == ',' })
+	isComma := func(r rune) bool { return r == ',' }
+	modules := strings.FieldsFunc(os.Getenv(wire.ModulesVariable), isComma) // before configure clears the environment
 	if err := configure(); err != nil {
 		return err
 	}
@@ -65,7 +66,8 @@ func loadModules(further []string) error {
 	args := append([]string{"-a", "virtio_pci", "virtio_console", "ip_vs"}, further...)
 	files, _ := filepath.Glob("/lib/modules/*/kernel/net/netfilter/ipvs/*.ko") // fails only for an invalid pattern
 	for _, file := range files {
-		args = append(args, strings.TrimSuffix(filepath.Base(file), ".ko"))
+		module := strings.TrimSuffix(filepath.Base(file), ".ko")
+		args = append(args, module)
 	}
 	if out, err := exec.Command("/sbin/modprobe", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("loading kernel modules: %w: %s", err, out)
@@ -97,12 +99,15 @@ func configure() error {
 
 	const maxOpenFiles = 1 << 16
 	openFiles := unix.Rlimit{Cur: maxOpenFiles, Max: maxOpenFiles}
+	release := unix.ByteSliceToString(name.Release[:])
 	os.Clearenv()
+	hostnameErr := unix.Sethostname([]byte("guest"))
+	limitErr := unix.Setrlimit(unix.RLIMIT_NOFILE, &openFiles)
 	return errors.Join(
-		os.NewSyscallError("sethostname", unix.Sethostname([]byte("guest"))),
-		os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_NOFILE, &openFiles)),
+		os.NewSyscallError("sethostname", hostnameErr),
+		os.NewSyscallError("setrlimit", limitErr),
 		os.Setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
 		os.Setenv("HOME", "/root"),
-		os.Setenv(wire.MarkVariable, unix.ByteSliceToString(name.Release[:])),
+		os.Setenv(wire.MarkVariable, release),
 	)
 }

@@ -56,12 +56,12 @@ func (w writer) Write(data []byte) (int, error) { return len(data), w(data) }
 // wait waits for the leader of a process group, and ends the group after the timeout.
 func wait(pid int, timeout time.Duration) (result wire.Result) {
 	if timeout > 0 {
-		quit := time.AfterFunc(timeout, func() { _ = syscall.Kill(-pid, syscall.SIGQUIT) })
-		kill := time.AfterFunc(timeout+quitGrace, func() {
-			_ = syscall.Kill(-pid, syscall.SIGKILL)
-		})
+		group := -pid // as kill(2) names it
+		quit := time.AfterFunc(timeout, func() { _ = syscall.Kill(group, syscall.SIGQUIT) })
+		kill := time.AfterFunc(timeout+quitGrace, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
 		defer func() {
-			result.TimedOut = !quit.Stop()
+			stoppedInTime := quit.Stop()
+			result.TimedOut = !stoppedInTime
 			kill.Stop()
 		}()
 	}

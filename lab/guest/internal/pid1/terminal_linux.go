@@ -21,10 +21,13 @@ func attachTerminal(cmd *exec.Cmd, size wire.Terminal) (finish func(), err error
 	}
 	fd := int(master.Fd())
 	// The mode lacks OPOST, because the host's terminal translates the line ends.
+	mode := unix.Termios{Cflag: unix.B38400 | unix.CS8 | unix.CREAD}
+	window := unix.Winsize{Row: size.Rows, Col: size.Columns}
+	const unlocked = 0
 	err = errors.Join(
-		unix.IoctlSetTermios(fd, unix.TCSETS, &unix.Termios{Cflag: unix.B38400 | unix.CS8 | unix.CREAD}),
-		unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: size.Rows, Col: size.Columns}),
-		unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0),
+		unix.IoctlSetTermios(fd, unix.TCSETS, &mode),
+		unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &window),
+		unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, unlocked),
 	)
 	if err != nil {
 		return nil, errors.Join(err, master.Close())
@@ -43,9 +46,10 @@ func attachTerminal(cmd *exec.Cmd, size wire.Terminal) (finish func(), err error
 	cmd.SysProcAttr.Ctty = 1 // the program's standard output
 	var copying sync.WaitGroup
 	copying.Go(func() { _, _ = io.Copy(out, master) }) // ends when no process has the terminal open
-	return func() {
+	finish = func() {
 		_ = terminal.Close()
 		copying.Wait()
 		_ = master.Close()
-	}, nil
+	}
+	return finish, nil
 }
