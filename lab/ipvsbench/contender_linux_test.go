@@ -41,7 +41,8 @@ func launch(b *testing.B, ns *testenv.Netns, program string, args ...string) (pi
 	end = sync.OnceFunc(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
-		if text, err := os.ReadFile(log.Name()); err == nil && b.Failed() {
+		text, err := os.ReadFile(log.Name())
+		if err == nil && b.Failed() {
 			tailStart := max(len(text)-4000, 0)
 			b.Logf("the end of the log of %s:\n%s", program, text[tailStart:])
 		}
@@ -52,10 +53,10 @@ func launch(b *testing.B, ns *testenv.Netns, program string, args ...string) (pi
 }
 
 func startHaldir(b *testing.B, ns *testenv.Netns, size bulk) contender {
-	return haldirWith(b, ns, func(special int) string { return size.haldir(special, "always") })
+	return startHaldirWith(b, ns, func(special int) string { return size.haldirConfig(special, "always") })
 }
 
-func haldirWith(b *testing.B, ns *testenv.Netns, text func(special int) string) contender {
+func startHaldirWith(b *testing.B, ns *testenv.Netns, text func(special int) string) contender {
 	b.Helper()
 	binary := os.Getenv("HALDIR_BINARY")
 	if binary == "" {
@@ -82,16 +83,33 @@ func startKeepalived(b *testing.B, ns *testenv.Netns, size bulk) contender {
 		b.Fatal(err)
 	}
 	dir := b.TempDir()
-	c := contender{config: filepath.Join(dir, "keepalived.conf"), text: size.keepalived}
-	if err := os.WriteFile(c.config, []byte(size.keepalived(10)), 0o600); err != nil {
+	c := contender{config: filepath.Join(dir, "keepalived.conf"), text: size.keepalivedConfig}
+	if err := os.WriteFile(c.config, []byte(size.keepalivedConfig(10)), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	c.pid, c.end = launch(b, ns, program, testenv.KeepalivedArguments(testenv.KeepalivedChecker, c.config)...)
+	args := testenv.KeepalivedArguments(testenv.KeepalivedChecker, c.config)
+	c.pid, c.end = launch(b, ns, program, args...)
 	return c
 }
 
 // memory returns the proportional set size of the daemon and its child processes, in KiB.
 func (c contender) memory(b *testing.B) int {
+	b.Helper()
+	parents := readParents(b)
+	sum := 0
+	for pid := range parents {
+		for ancestor := pid; ancestor > 1; ancestor = parents[ancestor] {
+			if ancestor == c.pid {
+				sum += pss(pid)
+				break
+			}
+		}
+	}
+	return sum
+}
+
+// readParents returns the parent of each process.
+func readParents(b *testing.B) map[int]int {
 	b.Helper()
 	parents := map[int]int{}
 	entries, err := os.ReadDir("/proc")
@@ -112,25 +130,18 @@ func (c contender) memory(b *testing.B) int {
 		fields := strings.Fields(string(stat[afterName:]))
 		parents[pid], _ = strconv.Atoi(fields[1])
 	}
-	sum := 0
-	for pid := range parents {
-		for p := pid; p > 1; p = parents[p] {
-			if p == c.pid {
-				sum += pss(pid)
-				break
-			}
-		}
-	}
-	return sum
+	return parents
 }
 
+// pss returns the proportional set size of a process in KiB, or zero if the process has ended.
 func pss(pid int) int {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
 		return 0
 	}
 	for line := range strings.Lines(string(text)) {
-		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == "Pss:" {
+		fields := strings.Fields(line)
+		if len(fields) > 1 && fields[0] == "Pss:" {
 			kib, _ := strconv.Atoi(fields[1])
 			return kib
 		}

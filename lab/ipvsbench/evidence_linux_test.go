@@ -32,7 +32,8 @@ func BenchmarkTrafficReading(b *testing.B) {
 					return err
 				})
 			}
-			b.ReportMetric(float64(time.Since(begin).Milliseconds())/readings, "ms/reading")
+			milliseconds := time.Since(begin).Milliseconds()
+			b.ReportMetric(float64(milliseconds)/readings, "ms/reading")
 		})
 	}
 }

@@ -59,64 +59,9 @@ func newWay(b *testing.B, replaceSource bool) *way {
 	real := testenv.NewNetns(b)
 	w.director.Connect(b, "front", w.client)
 	w.director.Connect(b, "back", real)
-	w.in(w.director, func() (err error) {
-		if w.ipvs, err = ipvsnl.Open(); err != nil {
-			return err
-		}
-		var table ipvsctl.Table
-		var rules []snat.Rule
-		for _, protocol := range []ipvsctl.Protocol{ipvsctl.TCP, ipvsctl.UDP} {
-			table = append(table, ipvsctl.Service{
-				Key:       ipvsctl.ServiceKey{Protocol: protocol, Address: virtual.Addr(), Port: virtual.Port()},
-				Scheduler: "rr",
-				Dests: []ipvsctl.Dest{{
-					Key:     ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()},
-					Forward: ipvsctl.NAT,
-					Weight:  1,
-				}},
-			})
-			rules = append(rules, snat.Rule{
-				Protocol:    uint8(protocol),
-				From:        virtual.Addr(),
-				To:          virtual.Addr(),
-				Ports:       snat.Ports{From: 80, To: 80},
-				Source:      inside,
-				ServerPorts: []snat.Ports{{From: 8080, To: 8080}},
-			})
-		}
-		if replaceSource {
-			w.source = inside
-			_, err = snat.Set(b.Context(), rules)
-			err = errors.Join(err, netif.WriteSysctl(netif.IPVSConntrack, "1"))
-		}
-		return errors.Join(
-			err,
-			w.load(table),
-			netif.WriteSysctl("net/ipv4/ip_forward", "1"),
-			testenv.SetUp("front", "198.51.100.1/24"),
-			testenv.SetUp("back", "10.0.0.1/24"),
-		)
-	})
-	w.in(real, func() (err error) {
-		err = testenv.SetUp("back", "10.0.0.11/24")
-		if err == nil {
-			err = netlink.RouteAdd(&netlink.Route{Gw: inside.AsSlice()})
-		}
-		if err == nil {
-			w.listener, err = net.Listen("tcp", server.String())
-		}
-		if err == nil {
-			w.echo, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(server))
-		}
-		return err
-	})
-	w.in(w.client, func() (err error) {
-		err = testenv.SetUp("front", "198.51.100.2/24")
-		if err == nil {
-			w.flow, err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(virtual))
-		}
-		return err
-	})
+	w.in(w.director, func() error { return w.setUpDirector(replaceSource) })
+	w.in(real, w.setUpServer)
+	w.in(w.client, w.setUpClient)
 	b.Cleanup(func() {
 		_ = errors.Join(w.listener.Close(), w.echo.Close(), w.flow.Close(), w.ipvs.Close())
 	})
@@ -124,6 +69,72 @@ func newWay(b *testing.B, replaceSource bool) *way {
 	return w
 }
 
+func (w *way) setUpDirector(replaceSource bool) (err error) {
+	w.ipvs, err = ipvsnl.Open()
+	if err != nil {
+		return err
+	}
+	var table ipvsctl.Table
+	var rules []snat.Rule
+	for _, protocol := range []ipvsctl.Protocol{ipvsctl.TCP, ipvsctl.UDP} {
+		table = append(table, ipvsctl.Service{
+			Key:       ipvsctl.ServiceKey{Protocol: protocol, Address: virtual.Addr(), Port: virtual.Port()},
+			Scheduler: "rr",
+			Dests: []ipvsctl.Dest{{
+				Key:     ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()},
+				Forward: ipvsctl.NAT,
+				Weight:  1,
+			}},
+		})
+		rules = append(rules, snat.Rule{
+			Protocol:    uint8(protocol),
+			From:        virtual.Addr(),
+			To:          virtual.Addr(),
+			Ports:       snat.Ports{From: 80, To: 80},
+			Source:      inside,
+			ServerPorts: []snat.Ports{{From: 8080, To: 8080}},
+		})
+	}
+	if replaceSource {
+		w.source = inside
+		_, rulesErr := snat.Set(w.Context(), rules)
+		sysctlErr := netif.WriteSysctl(netif.IPVSConntrack, "1")
+		err = errors.Join(rulesErr, sysctlErr)
+	}
+	return errors.Join(
+		err,
+		w.load(table),
+		netif.WriteSysctl("net/ipv4/ip_forward", "1"),
+		testenv.SetUp("front", "198.51.100.1/24"),
+		testenv.SetUp("back", "10.0.0.1/24"),
+	)
+}
+
+func (w *way) setUpServer() (err error) {
+	if err := testenv.SetUp("back", "10.0.0.11/24"); err != nil {
+		return err
+	}
+	defaultRoute := &netlink.Route{Gw: inside.AsSlice()}
+	if err := netlink.RouteAdd(defaultRoute); err != nil {
+		return err
+	}
+	w.listener, err = net.Listen("tcp", server.String())
+	if err != nil {
+		return err
+	}
+	w.echo, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(server))
+	return err
+}
+
+func (w *way) setUpClient() (err error) {
+	if err := testenv.SetUp("front", "198.51.100.2/24"); err != nil {
+		return err
+	}
+	w.flow, err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(virtual))
+	return err
+}
+
+// in calls do in a namespace. An error ends the benchmark.
 func (w *way) in(ns *testenv.Netns, do func() error) {
 	w.Helper()
 	var err error
@@ -152,17 +163,18 @@ func (w *way) connect() error {
 	if from != w.source {
 		err = fmt.Errorf("the server sees %s, want %s", from, w.source)
 	}
-	return errors.Join(err, conn.(*net.TCPConn).SetLinger(0), conn.Close(), accepted.Close())
+	lingerErr := conn.(*net.TCPConn).SetLinger(0) // Close then sends a reset
+	return errors.Join(err, lingerErr, conn.Close(), accepted.Close())
 }
 
 // exchange sends a datagram of an open flow, and its answer.
 func (w *way) exchange() error {
 	var data [64]byte
-	_, sent := w.flow.Write(data[:])
-	_, from, received := w.echo.ReadFromUDPAddrPort(data[:])
-	_, answered := w.echo.WriteToUDPAddrPort(data[:], from)
-	_, err := w.flow.Read(data[:])
-	return errors.Join(sent, received, answered, err)
+	_, sendErr := w.flow.Write(data[:])
+	_, from, receiveErr := w.echo.ReadFromUDPAddrPort(data[:])
+	_, answerErr := w.echo.WriteToUDPAddrPort(data[:], from)
+	_, readErr := w.flow.Read(data[:])
+	return errors.Join(sendErr, receiveErr, answerErr, readErr)
 }
 
 // costs holds the durations of single connections and exchanges.
@@ -173,13 +185,15 @@ const rounds = 20
 // round adds to a measurement.
 func (w *way) round(c *costs) {
 	measure := func(all *[]time.Duration, times int, do func() error) {
-		w.in(w.client, func() (err error) {
-			for i := 0; i < times && err == nil; i++ {
+		w.in(w.client, func() error {
+			for range times {
 				began := time.Now()
-				err = do()
+				if err := do(); err != nil {
+					return err
+				}
 				*all = append(*all, time.Since(began))
 			}
-			return err
+			return nil
 		})
 	}
 	measure(&c.connections, 20, w.connect)
@@ -217,8 +231,9 @@ func BenchmarkConnectionTable(b *testing.B) {
 		b.Skip("reloads ip_vs, which only the guest may do")
 	}
 	for _, bits := range []int{20, 12} {
-		b.Run(fmt.Sprint("conn_tab_bits=", bits), func(b *testing.B) {
-			reloadIPVS(b, release, fmt.Sprint("conn_tab_bits=", bits))
+		parameter := fmt.Sprint("conn_tab_bits=", bits)
+		b.Run(parameter, func(b *testing.B) {
+			reloadIPVS(b, release, parameter)
 			w := newWay(b, plainNAT)
 			info, err := w.ipvs.Info(b.Context())
 			if err != nil || info.ConnTableSize != 1<<bits {
@@ -241,14 +256,15 @@ func BenchmarkConnectionTable(b *testing.B) {
 
 // reloadIPVS unloads ip_vs with its schedulers, and loads it with a parameter.
 func reloadIPVS(b *testing.B, release, parameter string) {
-	testenv.Await(b, "ip_vs to be unloaded", func() bool {
+	tryUnloading := func() (done bool) {
 		loaded, err := filepath.Glob("/sys/module/ip_vs*")
 		testenv.Must(b, err)
-		for _, module := range slices.Backward(loaded) {
+		for _, module := range slices.Backward(loaded) { // the schedulers first, because they use ip_vs
 			_ = unix.DeleteModule(filepath.Base(module), unix.O_NONBLOCK) // fails until the namespaces of its users are gone
 		}
 		return len(loaded) == 0
-	})
+	}
+	testenv.Await(b, "ip_vs to be unloaded", tryUnloading)
 	files, _ := filepath.Glob("/lib/modules/" + release + "/kernel/net/netfilter/ipvs/ip_vs.ko*")
 	if len(files) == 0 {
 		b.Fatal("the guest has no file of ip_vs")
@@ -267,18 +283,19 @@ func reloadIPVS(b *testing.B, release, parameter string) {
 // which is much faster than opening them.
 func (w *way) fill(count uint32) {
 	daemon := ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: "front", ID: 1}.Canonical()
-	run := func(daemons ...ipvsctl.SyncDaemon) {
+	setDaemons := func(daemons ...ipvsctl.SyncDaemon) {
 		ownsAll := func(ipvsctl.SyncDaemon) bool { return true }
 		result, err := ipvsctl.ReconcileSync(w.Context(), w.ipvs, daemons, ownsAll)
 		testenv.Must(w, err)
 		testenv.Must(w, errors.Join(result.Failed...))
 	}
-	run(daemon)
-	defer run() // stops the daemon
+	setDaemons(daemon)
+	defer setDaemons() // stops the daemon
 	var conn *net.UDPConn
 	w.in(w.client, func() (err error) {
 		group := net.UDPAddrFromAddrPort(netip.AddrPortFrom(daemon.Group, daemon.Port))
-		conn, err = net.DialUDP("udp", &net.UDPAddr{IP: w.source.AsSlice()}, group)
+		local := &net.UDPAddr{IP: w.source.AsSlice()}
+		conn, err = net.DialUDP("udp", local, group)
 		return err
 	})
 	defer func() { _ = conn.Close() }()
@@ -293,7 +310,7 @@ func (w *way) fill(count uint32) {
 		_, err := conn.Write(message)
 		testenv.Must(w, err)
 		if n%burst == 0 { // more would overflow the daemon's socket
-			await(w.B, w.ipvs, webKey, func(s ipvsctl.LiveService) bool {
+			awaitService(w.B, w.ipvs, webKey, func(s ipvsctl.LiveService) bool {
 				return s.Dests[0].ActiveConns >= n
 			})
 		}

@@ -29,11 +29,11 @@ func BenchmarkIPVS(b *testing.B) {
 				}
 				theirs := measure(b, size, startKeepalived)
 				theirs.report(b, "keepalived")
-				b.ReportMetric(ours.loaded.Seconds()/theirs.loaded.Seconds(), "load-ratio")
+				reportRatio(b, ours.loaded, theirs.loaded, "load-ratio")
 				ourTotal := ours.started + ours.loaded
 				theirTotal := theirs.started + theirs.loaded
-				b.ReportMetric(ourTotal.Seconds()/theirTotal.Seconds(), "start-to-last-ratio")
-				b.ReportMetric(ours.weight.Seconds()/theirs.weight.Seconds(), "weight-ratio")
+				reportRatio(b, ourTotal, theirTotal, "start-to-last-ratio")
+				reportRatio(b, ours.weight, theirs.weight, "weight-ratio")
 			}
 		})
 	}
@@ -48,11 +48,12 @@ type figures struct {
 }
 
 func (f figures) report(b *testing.B, who string) {
-	b.ReportMetric(f.started.Seconds()*1000, who+"-ms-start")
-	b.ReportMetric(f.loaded.Seconds()*1000, who+"-ms-load")
-	b.ReportMetric(f.weight.Seconds()*1000, who+"-ms-weight")
+	reportMilliseconds(b, f.started, who+"-ms-start")
+	reportMilliseconds(b, f.loaded, who+"-ms-load")
+	reportMilliseconds(b, f.weight, who+"-ms-weight")
 	b.ReportMetric(float64(f.memory)/1024, who+"-MB")
-	b.ReportMetric(float64(f.after)/1024, fmt.Sprintf("%s-MB-after-%d-reloads", who, f.reloads))
+	afterReloads := fmt.Sprintf("%s-MB-after-%d-reloads", who, f.reloads)
+	b.ReportMetric(float64(f.after)/1024, afterReloads)
 }
 
 // measure starts a daemon, changes a weight a few times, and reads its memory.
@@ -67,33 +68,37 @@ func measure(b *testing.B, size bulk, start func(*testing.B, *testenv.Netns, bul
 	began := time.Now()
 	c := start(b, ns, size)
 	defer c.end()
-	await(b, h, size.key(0), func(ipvsctl.LiveService) bool { return true })
+	awaitService(b, h, size.key(0), inAnyState)
 	f := figures{started: time.Since(began), reloads: bulkReloads()}
 	began = time.Now()
-	await(b, h, size.key(size.services-1), size.complete)
+	awaitService(b, h, size.key(size.services-1), size.complete)
 	f.loaded = time.Since(began)
 	settle := bulkSettle()
-	during(settle)
+	letRun(settle)
 	f.memory = c.memory(b)
 	middle := size.key(size.services / 2)
 	for i := range f.reloads {
 		special := 20 + i%2 // differs from the previous weight
-		if err := os.WriteFile(c.config, []byte(c.text(special)), 0o600); err != nil {
+		changed := c.text(special)
+		if err := os.WriteFile(c.config, []byte(changed), 0o600); err != nil {
 			b.Fatal(err)
 		}
 		began = time.Now()
 		if err := syscall.Kill(c.pid, syscall.SIGHUP); err != nil {
 			b.Fatal(err)
 		}
-		await(b, h, middle, func(s ipvsctl.LiveService) bool {
-			return size.complete(s) && s.Dests[size.servers-1].Weight == uint32(special)
+		awaitService(b, h, middle, func(s ipvsctl.LiveService) bool {
+			last := size.servers - 1
+			return size.complete(s) && s.Dests[last].Weight == uint32(special)
 		})
-		if took := time.Since(began); f.weight == 0 || took < f.weight {
+		took := time.Since(began)
+		fastest := f.weight == 0 || took < f.weight
+		if fastest {
 			f.weight = took
 		}
-		during(300 * time.Millisecond) // let the daemon finish the reload
+		letRun(300 * time.Millisecond) // let the daemon finish the reload
 	}
-	during(settle)
+	letRun(settle)
 	f.after = c.memory(b)
 	return f
 }

@@ -15,8 +15,17 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
-// during waits for the duration of a measurement.
-func during(d time.Duration) { <-time.After(d) }
+func reportMilliseconds(b *testing.B, d time.Duration, unit string) {
+	b.ReportMetric(d.Seconds()*1000, unit)
+}
+
+// reportRatio reports d as a multiple of base.
+func reportRatio(b *testing.B, d, base time.Duration, unit string) {
+	b.ReportMetric(d.Seconds()/base.Seconds(), unit)
+}
+
+// letRun lets the programs under test run for a time.
+func letRun(d time.Duration) { <-time.After(d) }
 
 // bulkNetns creates a namespace with an interface "lan" that has an address.
 func bulkNetns(b *testing.B) *testenv.Netns {
@@ -25,8 +34,12 @@ func bulkNetns(b *testing.B) *testenv.Netns {
 	ns := testenv.NewNetns(b)
 	var err error
 	ns.Do(b, func() {
-		err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"})
-		err = errors.Join(err, testenv.SetUp("lan", "192.0.2.1/24"), testenv.SetUp("peer"))
+		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}
+		err = errors.Join(
+			netlink.LinkAdd(veth),
+			testenv.SetUp("lan", "192.0.2.1/24"),
+			testenv.SetUp("peer"),
+		)
 	})
 	if err != nil {
 		b.Fatal(err)
@@ -34,10 +47,13 @@ func bulkNetns(b *testing.B) *testenv.Netns {
 	return ns
 }
 
-// await polls a service in the kernel until ready returns true for it.
-func await(b *testing.B, h *ipvsnl.Handle, key ipvsctl.ServiceKey, ready func(ipvsctl.LiveService) bool) {
+// inAnyState makes awaitService wait only until the service exists.
+func inAnyState(ipvsctl.LiveService) bool { return true }
+
+// awaitService polls a service in the kernel until ready returns true for it.
+func awaitService(b *testing.B, h *ipvsnl.Handle, key ipvsctl.ServiceKey, ready func(ipvsctl.LiveService) bool) {
 	b.Helper()
-	bound := time.Now().Add(3 * time.Minute)
+	deadline := time.Now().Add(3 * time.Minute)
 	for {
 		live, err := h.ReadServices(b.Context(), []ipvsctl.ServiceKey{key})
 		if err != nil {
@@ -46,9 +62,9 @@ func await(b *testing.B, h *ipvsnl.Handle, key ipvsctl.ServiceKey, ready func(ip
 		if len(live) == 1 && ready(live[0]) {
 			return
 		}
-		if time.Now().After(bound) {
+		if time.Now().After(deadline) {
 			b.Fatalf("%v is not in the kernel: %+v", key, live)
 		}
-		during(5 * time.Millisecond)
+		letRun(5 * time.Millisecond)
 	}
 }
