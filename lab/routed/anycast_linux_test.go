@@ -33,7 +33,7 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			lvs2.serve()
 			for _, h := range []*host{lvs1, lvs2, lvs3} {
 				config := s.example("proxy-anycast.toml", `process = "bird"`, d.tracker(h))
-				h.run(config)
+				h.startHaldir(config)
 			}
 			s.awaitRoutes(lvs1, lvs2)
 			client := s.startRequests("udp", 5*time.Millisecond, 20)
@@ -46,7 +46,7 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 
 			lvs3.serve()
 			s.awaitRoutes(lvs1, lvs2, lvs3)
-			client.loseNone("an addition")
+			client.wantNoLoss("an addition")
 
 			lvs1.command("maintenance on", 0,
 				"cannot know whether other nodes serve", "offers no address until haldir maintenance off")
@@ -55,11 +55,11 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			lvs1.command("status --check", 1, "because it is in maintenance. Remedy: haldir maintenance off")
 			lvs1.command("maintenance off", 0)
 			s.awaitRoutes(lvs1, lvs2, lvs3)
-			client.loseNone("a maintenance")
+			client.wantNoLoss("a maintenance")
 
 			changes = lvs2.watchAddresses()
 			lvs2.upgrade()
-			client.loseNone("an upgrade")
+			client.wantNoLoss("an upgrade")
 			if len(changes()) > 0 {
 				t.Error("an upgrade has changed the addresses")
 			}
@@ -68,7 +68,7 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			lvs3.awaitEnd("haldir")
 			lvs3.wantNoTraces("a stop")
 			s.awaitRoutes(lvs1, lvs2)
-			client.loseNone("a stop")
+			client.wantNoLoss("a stop")
 
 			client.stop()
 			died := time.Now()
@@ -76,7 +76,7 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			s.awaitRoutes(lvs2)
 			t.Logf("the router avoided the dead server after %v", time.Since(died))
 			client = s.startRequests("udp", 5*time.Millisecond, 20)
-			client.loseNone("the time after the withdrawal")
+			client.wantNoLoss("the time after the withdrawal")
 			client.stop()
 
 			s.switchSessions("disable", 3, 4) // those of lvs2
@@ -106,9 +106,10 @@ func loneNode(t *testing.T, linger, more string) *host {
 	h.addIsland("any0")
 	s.router.ip("route add 203.0.113.10 via 192.0.2.2", "route add 2001:db8:a::10 via 2001:db8::2")
 	h.serve()
-	h.write("well", "")
-	h.run(fmt.Sprintf(loneConfig, linger, h.dir) + more)
-	h.awaitWell("OK")
+	h.writeFile("well", "")
+	config := fmt.Sprintf(loneConfig, linger, h.dir)
+	h.startHaldir(config + more)
+	h.awaitHealthy("OK")
 	return h
 }
 
@@ -132,7 +133,8 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 	t.Parallel()
 	tests := map[string]func(*host){
 		"tracker": func(h *host) {
-			testenv.Must(h.T, os.Remove(filepath.Join(h.dir, "well")))
+			trackedFile := filepath.Join(h.dir, "well")
+			testenv.Must(h.T, os.Remove(trackedFile))
 			h.awaitVerdict("Withdrawn")
 		},
 		"maintenance": func(h *host) {
@@ -169,7 +171,7 @@ func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 	tests := map[string]func(*host){
 		"supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
 		"director after a reload": func(h *host) {
-			h.write("haldir.toml", otherBlock)
+			h.writeFile("haldir.toml", otherBlock)
 			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 10s more")
 			h.kill(supervisor.Director)
 		},
@@ -195,14 +197,15 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 		h.awaitVerdict("OK: lvs1 offers")
 	}
 	original := fmt.Sprintf(loneConfig, "1m", h.dir)
-	h.write("haldir.toml", strings.Replace(original, `addresses = [`, `addresses = ["203.0.113.11", `, 1))
+	withNewAddress := strings.Replace(original, `addresses = [`, `addresses = ["203.0.113.11", `, 1)
+	h.writeFile("haldir.toml", withNewAddress)
 	h.command("reload", 0)
 	if has := h.ip("address show any0"); !strings.Contains(has, "203.0.113.11") {
 		t.Errorf("the reload has returned before the new address was offered:\n%s", has)
 	}
 	h.command("failover", 1, "haldir maintenance on withdraws them")
 	slower := strings.Replace(original, "100ms", "200ms", 1)
-	h.write("haldir.toml", slower) // a new tracker has no result yet
+	h.writeFile("haldir.toml", slower) // a new tracker has no result yet
 	h.command("reload", 0)
 	h.awaitVerdict("OK: lvs1 offers")
 	h.command("doctor", 0, "director of edge", "whether the routers have the anycast routes")
@@ -231,7 +234,7 @@ addresses = ['192.0.2.100/24']
 		"Problem: Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because any0 is down")
 	h.command("events", 0, "anycast", "any0 is down")
 	h.ip("link set any0 up")
-	h.awaitWell("OK")
+	h.awaitHealthy("OK")
 	h.command("maintenance on", 1, "no other node can take over") // the virtual router still needs --force
 	h.command("status", 0, "OK: lvs1 offers 203.0.113.10")
 }
@@ -254,35 +257,36 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 			own = "10.0.2.2"
 			gateway = "10.0.2.1"
 		}
-		h.bird(s.example("anycast-bird.conf",
+		h.startBIRDWith(s.example("anycast-bird.conf",
 			"haldir0", "routed0",
 			"192.0.2.2", own,
 			"192.0.2.1", gateway,
 		))
-		h.run(s.example("routed-pair.toml"))
+		h.startHaldir(s.example("routed-pair.toml"))
 	}
-	serves := func(master *host, gateway string) {
+	awaitServedBy := func(master *host, gateway string) {
 		t.Helper()
 		s.router.await("the route to "+master.name, func() (string, bool) {
 			routes := s.routes()
 			hops := fmt.Sprint(routes[vips[0]])
 			return hops, hops == "["+gateway+"]"
 		})
-		if answer, err := s.ask("tcp", vips[0]); !strings.Contains(answer, master.name) {
+		answer, err := s.ask("tcp", vips[0])
+		if !strings.Contains(answer, master.name) {
 			t.Errorf("got %q, %v, want an answer of %s", answer, err, master.name)
 		}
 	}
 	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")
-	serves(lvs1, "192.0.2.2")
+	awaitServedBy(lvs1, "192.0.2.2")
 	lvs1.command("failover", 0, "handed over to lvs2")
-	serves(lvs2, "10.0.2.2")
-	lvs2.awaitWell("OK: lvs2 serves, lvs1 can take over")
+	awaitServedBy(lvs2, "10.0.2.2")
+	lvs2.awaitHealthy("OK: lvs2 serves, lvs1 can take over")
 	lvs2.command("status --check", 0)
 	lvs2.command("maintenance on", 0, "handed over to lvs1")
-	serves(lvs1, "192.0.2.2")
+	awaitServedBy(lvs1, "192.0.2.2")
 	lvs2.command("maintenance off", 0)
 	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")
 	s.switchSessions("disable", 1) // that of lvs1
-	serves(lvs2, "10.0.2.2")
+	awaitServedBy(lvs2, "10.0.2.2")
 	lvs2.awaitVerdict("Not redundant: lvs2 serves")
 }

@@ -56,7 +56,7 @@ func (s *site) startRouter(neighbours ...netip.Addr) {
 		config += fmt.Sprintf("protocol bgp from node { neighbor %s as 64513; %s { import all; export none; }; }\n",
 			a, channel)
 	}
-	s.router.bird(config)
+	s.router.startBIRDWith(config)
 }
 
 // addresses returns the addresses of a member, in the order of vips.
@@ -67,9 +67,9 @@ func (h *host) addresses() []netip.Addr {
 	}
 }
 
-func (h *host) bird(config string) {
+func (h *host) startBIRDWith(config string) {
 	bird := testenv.Program(h.T, "bird", "bird")
-	file := h.write("bird.conf", config)
+	file := h.writeFile("bird.conf", config)
 	h.start("bird", bird, "-f", "-c", file, "-s", filepath.Join(h.dir, "bird.ctl"))
 }
 
@@ -85,14 +85,16 @@ func (h *host) birdc(words ...string) string {
 
 func (h *host) startBIRD() {
 	routerID := h.addresses()[0].String()
-	h.bird(h.example("anycast-bird.conf", "router id 192.0.2.2", "router id "+routerID))
+	config := h.example("anycast-bird.conf", "router id 192.0.2.2", "router id "+routerID)
+	h.startBIRDWith(config)
 }
 
-// startFRR starts the daemons. Each takes its part of the one file, as vtysh would give it to them. The longer hold
-// time tolerates a busy machine.
+// startFRR starts the daemons of FRR. Only bgpd reads the example. The longer hold time tolerates a busy machine.
 func (h *host) startFRR() {
-	settings := "router-id " + h.addresses()[0].String() + "\n timers bgp 60 180"
-	config := h.write("frr.conf", h.example("anycast-frr.conf", "router-id 192.0.2.2", settings))
+	routerID := h.addresses()[0].String()
+	settings := "router-id " + routerID + "\n timers bgp 60 180"
+	text := h.example("anycast-frr.conf", "router-id 192.0.2.2", settings)
+	config := h.writeFile("frr.conf", text)
 	programs := slicesx.Map([]string{"zebra", "bfdd", "bgpd"}, func(name string) string {
 		return testenv.Program(h.T, "frr", "/usr/lib/frr/"+name)
 	})
@@ -135,7 +137,8 @@ func (d daemon) tracker(h *host) string {
 
 // trackersOf returns the key track of a packaged example, with its value.
 func (s *site) trackersOf(name string) string {
-	return regexp.MustCompile(`(?ms)^track .*?^\]`).FindString(s.example(name))
+	trackList := regexp.MustCompile(`(?ms)^track .*?^\]`)
+	return trackList.FindString(s.example(name))
 }
 
 // switchSessions makes the router "disable" or "enable" some sessions. They are counted from 1, in the order of
@@ -170,7 +173,8 @@ func (s *site) routes() map[netip.Addr][]netip.Addr {
 		to, _ := netip.AddrFromSlice(r.Dst.IP)
 		to = to.Unmap()
 		gateways := slicesx.Map(r.MultiPath, func(hop *netlink.NexthopInfo) net.IP { return hop.Gw })
-		for _, gateway := range append(gateways, r.Gw) {
+		gateways = append(gateways, r.Gw) // set if the route has only one hop
+		for _, gateway := range gateways {
 			if a, ok := netip.AddrFromSlice(gateway); ok {
 				all[to] = append(all[to], a.Unmap())
 			}
@@ -235,11 +239,13 @@ func (h *host) watchAddresses() (changes func() []string) {
 		h.ip("address add 127.0.0.2/32 dev lo", "address del 127.0.0.2/32 dev lo") // marks the end
 		for u := range updates {
 			a, _ := netip.AddrFromSlice(u.LinkAddress.IP)
-			if a.Unmap().IsLoopback() && !u.NewAddr {
+			a = a.Unmap()
+			isEndMark := a.IsLoopback() && !u.NewAddr
+			if isEndMark {
 				break
 			}
-			if slices.Contains(vips, a.Unmap()) {
-				all = append(all, fmt.Sprintf("%s present: %t", a.Unmap(), u.NewAddr))
+			if slices.Contains(vips, a) {
+				all = append(all, fmt.Sprintf("%s present: %t", a, u.NewAddr))
 			}
 		}
 		return all
@@ -248,11 +254,13 @@ func (h *host) watchAddresses() (changes func() []string) {
 
 // traces returns the lines of ip that show an anycast address, as an address or as a route.
 func (h *host) traces() []string {
-	lines := strings.Split(h.ip("address show", "route show table all"), "\n")
-	return slicesx.Filter(lines, func(line string) bool {
-		return slices.ContainsFunc(vips, func(vip netip.Addr) bool {
-			return strings.Contains(line, vip.String())
-		})
+	out := h.ip("address show", "route show table all")
+	return slicesx.Filter(strings.Split(out, "\n"), mentionsVIP)
+}
+
+func mentionsVIP(line string) bool {
+	return slices.ContainsFunc(vips, func(vip netip.Addr) bool {
+		return strings.Contains(line, vip.String())
 	})
 }
 
@@ -261,7 +269,8 @@ func (h *host) awaitWithdrawal() {
 	h.Helper()
 	h.await("the withdrawal", func() (string, bool) {
 		traces := strings.Join(h.traces(), "\n")
-		return traces, !strings.Contains(traces, "inet")
+		hasAddress := strings.Contains(traces, "inet")
+		return traces, !hasAddress
 	})
 }
 
@@ -281,8 +290,10 @@ func TestNodesWithDifferentKernelsShareTheLoad(t *testing.T) {
 			s := newSite(t)
 			older := s.member("lvs1", 2)
 			newer := s.member("lvs2", 3)
-			s.startRouter(slices.Concat(older.addresses(), newer.addresses())...)
-			for h, metric := range map[*host]int{older: 18504, newer: 0} {
+			neighbours := slices.Concat(older.addresses(), newer.addresses())
+			s.startRouter(neighbours...)
+			metrics := map[*host]int{older: 18504, newer: 0}
+			for h, metric := range metrics {
 				h.addIsland("haldir0")
 				for _, vip := range vips {
 					h.ip(fmt.Sprintf("address add %s dev haldir0 metric %d", vip, metric))
@@ -300,7 +311,8 @@ func TestPageShowsTheExamplesThatTheTestsRun(t *testing.T) {
 		"dr-anycast.toml", "proxy-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml",
 	}
 	for _, name := range names {
-		if !strings.Contains(page, testenv.Page(t, "etc/examples/"+name)) {
+		example := testenv.Page(t, "etc/examples/"+name)
+		if !strings.Contains(page, example) {
 			t.Errorf("docs/anycast.md does not contain etc/examples/%s as it is", name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -31,25 +32,26 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	rs1 := s.member("rs1", 11)
 	rs2 := s.member("rs2", 12)
 	for _, h := range []*host{rs1, rs2} {
-		h.write("haldir.toml", config)
+		h.writeFile("haldir.toml", config)
 		h.command("realserver apply", 0)
 		h.serve()
-		h.echo()
+		h.startEcho()
 	}
 	lvs1, lvs2, lvs3 := s.threeNodes()
 	withoutSync, _, _ := strings.Cut(config, "[connection_sync]")
 	for _, h := range []*host{lvs1, lvs2} {
-		h.run(withoutSync)
+		h.startHaldir(withoutSync)
 		h.awaitVerdict("OK: " + h.name + " offers")
 	}
 	s.wantErrorsThroughAnyDirector()
 	for _, h := range []*host{lvs1, lvs2} {
-		h.write("haldir.toml", config)
+		h.writeFile("haldir.toml", config)
 		h.command("reload", 0)
 	}
 
 	changes := lvs3.watchAddresses()
-	lvs3.run(strings.Replace(config, "port = 80,", "port = 82, fall = 1,", 1))
+	withFailingCheck := strings.Replace(config, "port = 80,", "port = 82, fall = 1,", 1)
+	lvs3.startHaldir(withFailingCheck)
 	lvs3.awaitWithdrawnBecause("all real servers are down")
 	if seen := changes(); len(seen) > 0 {
 		t.Errorf("the node without real servers had addresses: %q", seen)
@@ -64,14 +66,14 @@ func TestRouterFollowsDirectors(t *testing.T) {
 		survives := func(what string, nodes ...*host) {
 			t.Helper()
 			s.awaitRoutes(nodes...)
-			client.loseNone(what + " with " + d.name)
+			client.wantNoLoss(what + " with " + d.name)
 			if err := exchange(long, 1); err != nil {
 				t.Fatalf("%s with %s broke a connection: %v", what, d.name, err)
 			}
 			t.Logf("survived %s with %s", what, d.name)
 		}
 
-		lvs3.run(config)
+		lvs3.startHaldir(config)
 		survives("an addition", lvs1, lvs2, lvs3)
 
 		// The router learns of the withdrawal only later, so the node has to forward without the addresses.
@@ -108,7 +110,8 @@ func TestRouterFollowsDirectors(t *testing.T) {
 		s.awaitRoutes()
 	}
 
-	lvs2.write("haldir.toml", strings.Replace(withoutSync, "'1m'", "'0s'", 1))
+	withoutLinger := strings.Replace(withoutSync, "'1m'", "'0s'", 1)
+	lvs2.writeFile("haldir.toml", withoutLinger)
 	lvs2.command("reload", 0)
 	lvs2.signal("haldir", syscall.SIGTERM)
 	lvs2.awaitEnd("haldir")
@@ -123,8 +126,8 @@ func (h *host) wantNoDummy(after string) {
 	}
 }
 
-// echo starts a server at port 81 that returns what it receives.
-func (h *host) echo() {
+// startEcho starts a server at port 81 that returns what it receives.
+func (h *host) startEcho() {
 	var listener net.Listener
 	var err error
 	h.Do(h.T, func() { listener, err = net.Listen("tcp", ":81") })
@@ -146,8 +149,7 @@ func (h *host) echo() {
 
 // connect opens so many connections to the echo servers at each address.
 func (s *site) connect(each int) (conns []net.Conn) {
-	for i := range each * len(vips) {
-		vip := vips[i%len(vips)]
+	for _, vip := range slices.Repeat(vips, each) {
 		conn, err := s.dial("tcp", netip.AddrPortFrom(vip, 81))
 		testenv.Must(s.T, err)
 		s.Cleanup(func() { _ = conn.Close() })
@@ -185,8 +187,8 @@ func (s *site) wantErrorsThroughAnyDirector() {
 	}
 	routes("add")
 	s.router.ip("rule add from 198.51.100.7 lookup 7")
-	addRule := exec.Command(testenv.Program(s.T, "root", "ip"),
-		"-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")
+	ip := testenv.Program(s.T, "root", "ip")
+	addRule := exec.Command(ip, "-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")
 	if out, status := s.router.try(addRule); status != 0 {
 		s.Fatal(out)
 	}

@@ -24,7 +24,8 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 	testenv.Long(t)
 	testenv.Root(t)
 	testenv.Program(t, "root", "nft")
-	t.Setenv("HALDIR_BINARY", newSite(t).haldir)
+	builtOnce := newSite(t).haldir
+	t.Setenv("HALDIR_BINARY", builtOnce)
 	var running sync.WaitGroup
 	tests := map[string]func(*lingerPair){
 		"failback within the linger":      (*lingerPair).failsBack,
@@ -55,7 +56,7 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 	recent := p.clientsOf(serverTwo)
 	p.forgetNeighbours(func() {
 		old.survive("the loss of all neighbour entries")
-		closeAll(p.open(talkPort, serverTwo))
+		p.wantNewConnectionsAt(serverTwo)
 	})
 	p.two.command("status", 0, "OK: two ", "relays older connections to one")
 
@@ -63,7 +64,7 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 	p.two.command("failback", 0, "may finish on this node")
 	old.survive("the failback")
 	recent.survive("the failback")
-	closeAll(p.open(talkPort, serverOne))
+	p.wantNewConnectionsAt(serverOne)
 	finishConnecting()
 	p.two.awaitLingering(lingering)
 	recent.finish()
@@ -73,8 +74,8 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 	p.two.command("events", 0, "linger edge: began", "linger edge: ended (no connection is left)")
 }
 
-// forgetNeighbours makes the router and the node one ask for their neighbours again, when the function use sends
-// packets. That node must not answer for the addresses, nor name them as the sender of its questions.
+// forgetNeighbours flushes the neighbour entries of the router and of p.one, and then calls use, which sends packets.
+// p.one must not answer for the virtual addresses, nor name them as the sender of its requests.
 func (p *lingerPair) forgetNeighbours(use func()) {
 	// @th,64,128 is the target address of a neighbour advertisement.
 	p.router.nft(`table bridge watch { counter claims {}; chain in { type filter hook prerouting priority 0;
@@ -90,15 +91,15 @@ func (p *lingerPair) forgetNeighbours(use func()) {
 }
 
 func (p *lingerPair) failsBack() {
-	p.one.talk(anyAddress)
-	p.two.talk(anyAddress)
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
 	p.start(longLinger, longLinger)
 	p.thereAndBack("one", "two")
 }
 
 func (p *lingerPair) hasVirtualMAC() {
-	p.one.talk(anyAddress)
-	p.two.talk(anyAddress)
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
 	p.start(longLinger+"vmac = true", longLinger+"vmac = true")
 	p.thereAndBack("one", "two")
 }
@@ -111,11 +112,11 @@ func (p *lingerPair) publishesPort() {
 		h.ip("link set inner up", "address add 172.17.0.1/16 dev inner", "address add fd00::1/64 dev inner")
 		container.ip("link set inner up", "address add 172.17.0.2/16 dev inner", "address add fd00::2/64 dev inner",
 			"route add default via 172.17.0.1", "route add default via fd00::1")
-		h.sysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding")
+		h.enableSysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding")
 		h.nft(`table inet docker { chain published { type nat hook prerouting priority dstnat;
 			fib daddr type local tcp dport 81 dnat ip to 172.17.0.2:8080;
 			fib daddr type local tcp dport 81 dnat ip6 to [fd00::2]:8080; }; }`)
-		container.talk(":8080")
+		container.startTalker(":8080")
 	}
 	p.start(longLinger, longLinger)
 	p.thereAndBack("container of one", "container of two")
@@ -128,7 +129,7 @@ func (p *lingerPair) stopsBehindFirewall() {
 		return netip.AddrPortFrom(a, talkPort).String()
 	})
 	for _, h := range []*host{p.one, p.two} {
-		h.talk(bound...)
+		h.startTalker(bound...)
 		h.nft(`table inet strict {
 			chain in { type filter hook input priority 0; policy drop; ct state established,related accept;
 				meta l4proto != tcp accept; tcp dport 81 tcp flags syn ct state new accept; reject with tcp reset; };
@@ -147,7 +148,7 @@ func (p *lingerPair) stopsBehindFirewall() {
 	p.two.awaitNoTraces()
 
 	recent := p.clientsOf("two")
-	p.one.run(lingerConfig(longLinger))
+	p.one.startHaldir(lingerConfig(longLinger))
 	p.one.awaitRole("master")
 	p.two.awaitLingering(lingering)
 	recent.finish()
@@ -155,8 +156,8 @@ func (p *lingerPair) stopsBehindFirewall() {
 }
 
 func (p *lingerPair) losesProcesses() {
-	p.one.talk(anyAddress)
-	p.two.talk(anyAddress)
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
 	p.start(longLinger, longLinger)
 	old := p.clientsOf("one")
 	p.one.command("failover", 0)
@@ -198,8 +199,8 @@ func (h *host) kill(role supervisor.Role) {
 }
 
 func (p *lingerPair) entersMaintenance() {
-	p.one.talk(anyAddress)
-	p.two.talk(anyAddress)
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
 	p.start(longLinger, longLinger)
 	old := p.clientsOf("one")
 	returned := make(chan struct{})
@@ -223,7 +224,7 @@ func (p *lingerPair) entersMaintenance() {
 
 // endsBothSides hands over, and checks that the clients and the server learn that their connections have ended.
 func (p *lingerPair) endsBothSides(keysOfOne, keysOfTwo string) {
-	server := p.one.talk(anyAddress)
+	server := p.one.startTalker(anyAddress)
 	p.start(keysOfOne, keysOfTwo)
 	idle := p.open(talkPort, "one")
 	p.one.command("failover --wait", 0)
@@ -244,10 +245,10 @@ func (p *lingerPair) hasUnableSuccessor() { p.endsBothSides(longLinger, "") }
 
 // hasNoLinger also checks that the sockets stay if the host has the addresses for another reason.
 func (p *lingerPair) hasNoLinger() {
-	server := p.two.talk(anyAddress)
+	server := p.two.startTalker(anyAddress)
 	p.endsBothSides("", "")
 	kept := p.open(talkPort, "two")
-	p.two.sysctl("ipv4/conf/all/arp_ignore")
+	p.two.enableSysctl("ipv4/conf/all/arp_ignore")
 	p.two.ip(fmt.Sprintf("address add %s/32 dev lo", vips[0]))
 	p.two.command("failback", 0)
 	p.wantReset(kept[1:]) // all but the connection to the address on lo
@@ -265,12 +266,15 @@ func TestLingerBesideIPVS(t *testing.T) {
 	testenv.IPVS(t)
 	p := buildSite(t).lingerPair()
 	real := p.member("real", 11)
-	real.sysctl("ipv4/conf/all/arp_ignore")
-	real.ip(fmt.Sprintf("address add %s/32 dev lo", vips[0]), fmt.Sprintf("address add %s/128 dev lo", vips[1]),
-		"neighbour add 192.0.2.1 lladdr 02:00:00:00:00:01 dev eth0")
-	real.talk(":82")
-	p.one.talk(anyAddress)
-	p.two.talk(anyAddress)
+	real.enableSysctl("ipv4/conf/all/arp_ignore")
+	real.ip(
+		fmt.Sprintf("address add %s/32 dev lo", vips[0]),
+		fmt.Sprintf("address add %s/128 dev lo", vips[1]),
+		"neighbour add 192.0.2.1 lladdr 02:00:00:00:00:01 dev eth0",
+	)
+	real.startTalker(":82")
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
 	const service = `[[service]]
 name = 'web%d'
 listen = ['%s']
@@ -280,14 +284,15 @@ real = [{ address = '%s' }]
 `
 	keys := longLinger
 	for i, server := range []string{"192.0.2.11", "2001:db8::11"} {
-		keys += fmt.Sprintf(service, i, netip.AddrPortFrom(vips[i], 82), server)
+		listen := netip.AddrPortFrom(vips[i], 82)
+		keys += fmt.Sprintf(service, i, listen, server)
 	}
 	p.start(keys, keys)
 	old := p.clientsOf("one")
 	balanced := p.open(82, "real")
 	p.one.command("failover", 0, "may finish on this node")
 	old.survive("the failover")
-	closeAll(p.open(talkPort, "two"))
+	p.wantNewConnectionsAt("two")
 	recent := p.open(82, "real")
 	testenv.Must(t, askAll(balanced))
 	testenv.Must(t, askAll(recent))

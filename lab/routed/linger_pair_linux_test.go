@@ -38,7 +38,7 @@ func (s *site) lingerPair() *lingerPair {
 		s.router.ip(fmt.Sprintf("route add %s dev lan", vip))
 	}
 	for _, h := range []*host{p.one, p.two} {
-		h.sysctl("ipv4/conf/all/rp_filter")
+		h.enableSysctl("ipv4/conf/all/rp_filter")
 	}
 	return p
 }
@@ -58,9 +58,9 @@ addresses = ["%s/32", "%s/128"]
 // start starts both nodes, and waits until they know each other.
 func (p *lingerPair) start(keysOfOne, keysOfTwo string) {
 	p.Helper()
-	p.one.run(lingerConfig(keysOfOne))
+	p.one.startHaldir(lingerConfig(keysOfOne))
 	p.one.awaitStatus("an answer", func(api.Status) bool { return true })
-	p.two.run(lingerConfig(keysOfTwo))
+	p.two.startHaldir(lingerConfig(keysOfTwo))
 	p.one.awaitRole("master")
 	p.two.awaitRole("backup")
 }
@@ -86,7 +86,8 @@ func (h *host) awaitRole(state string) {
 				return false
 			}
 		}
-		return len(s.Routers) > 0 && len(s.Directors) > 0
+		heardPeer := len(s.Directors) > 0
+		return len(s.Routers) > 0 && heardPeer
 	})
 }
 
@@ -114,7 +115,9 @@ func (h *host) awaitNoTraces() {
 	h.Helper()
 	h.await("the removal of the rules and routes", func() (string, bool) {
 		found := h.nft("list tables") + h.ip("route show table all proto 72")
-		return found, !strings.Contains(found, "haldir-") && !strings.Contains(found, "local")
+		hasRules := strings.Contains(found, "haldir-")
+		hasRoutes := strings.Contains(found, "local")
+		return found, !hasRules && !hasRoutes
 	})
 }
 
@@ -124,14 +127,18 @@ type talker struct {
 	aborted atomic.Int32 // connections that ended with an error
 }
 
-// talk starts a talker at some addresses, which the host need not have.
-func (h *host) talk(addresses ...string) *talker {
-	free := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
-		controlErr := c.Control(func(fd uintptr) {
-			err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1)
-		})
-		return errors.Join(controlErr, err)
-	}}
+// setFreeBind lets a socket bind an address that its host does not have.
+func setFreeBind(_, _ string, c syscall.RawConn) error {
+	var optionErr error
+	controlErr := c.Control(func(fd uintptr) {
+		optionErr = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1)
+	})
+	return errors.Join(controlErr, optionErr)
+}
+
+// startTalker starts a talker at some addresses, which the host need not have.
+func (h *host) startTalker(addresses ...string) *talker {
+	free := net.ListenConfig{Control: setFreeBind}
 	free.SetMultipathTCP(false)
 	t := &talker{}
 	for _, address := range addresses {
@@ -174,7 +181,8 @@ type conversation struct {
 
 // converse connects to a talker, and asks for its name.
 func (s *site) converse(to netip.AddrPort) (c conversation, err error) {
-	if c.Conn, err = s.dial("tcp", to); err != nil {
+	c.Conn, err = s.dial("tcp", to)
+	if err != nil {
 		return c, err
 	}
 	c.server, err = c.ask()
@@ -185,7 +193,8 @@ func (s *site) converse(to netip.AddrPort) (c conversation, err error) {
 }
 
 func (c conversation) ask() (string, error) {
-	errDeadline := c.SetDeadline(time.Now().Add(testenv.Patience / 2))
+	deadline := time.Now().Add(testenv.Patience / 2)
+	errDeadline := c.SetDeadline(deadline)
 	_, errWrite := io.WriteString(c, "who?\n")
 	name, errRead := bufio.NewReader(c).ReadString('\n')
 	return strings.TrimSpace(name), errors.Join(errDeadline, errWrite, errRead)
@@ -203,6 +212,13 @@ func (s *site) open(port uint16, server string) (all []conversation) {
 		all = append(all, c)
 	}
 	return all
+}
+
+// wantNewConnectionsAt checks which talker answers new connections.
+func (s *site) wantNewConnectionsAt(server string) {
+	s.Helper()
+	conversations := s.open(talkPort, server)
+	closeAll(conversations)
 }
 
 // clients are the connections to one server: for each family, one that is idle and one that never pauses for long.
@@ -227,11 +243,13 @@ func (s *site) repeat(do func() error) (stop func() error) {
 	ctx, cancel := context.WithCancel(s.Context())
 	ended := make(chan error, 1)
 	go func() {
-		var err error
-		for err == nil && syncx.Sleep(ctx, requestPause()) == nil {
-			err = do()
+		for syncx.Sleep(ctx, requestPause()) == nil {
+			if err := do(); err != nil {
+				ended <- err
+				return
+			}
 		}
-		ended <- err
+		ended <- nil
 	}()
 	stop = sync.OnceValue(func() error {
 		cancel()
@@ -251,7 +269,8 @@ func requestPause() time.Duration {
 
 func askAll(all []conversation) error {
 	for _, c := range all {
-		if name, err := c.ask(); err != nil || name != c.server {
+		name, err := c.ask()
+		if err != nil || name != c.server {
 			return fmt.Errorf("the connection to %s at %s: answer %q, error %w", c.server, c.RemoteAddr(), name, err)
 		}
 	}

@@ -71,7 +71,7 @@ func buildSite(t *testing.T) *site {
 	}
 	s.router = s.host("router", 1)
 	s.client = s.host("client", 7)
-	s.router.sysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding",
+	s.router.enableSysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding",
 		"ipv4/fib_multipath_hash_policy", "ipv6/fib_multipath_hash_policy")
 	s.router.ip("link add lan up type bridge mcast_snooping 0", "link set lan address 02:00:00:00:00:01",
 		"address add 192.0.2.1/24 dev lan", "address add 2001:db8::1/64 dev lan")
@@ -121,8 +121,8 @@ func (h *host) addIsland(name string) {
 	h.ip("link add "+name+" arp off type veth peer name island-end", "link set island-end up", "link set "+name+" up")
 }
 
-// sysctl sets parameters below net to 1.
-func (h *host) sysctl(paths ...string) {
+// enableSysctl sets parameters below net to 1.
+func (h *host) enableSysctl(paths ...string) {
 	for _, path := range paths {
 		var err error
 		h.Do(h.T, func() { err = os.WriteFile("/proc/sys/net/"+path, []byte("1"), 0) })
@@ -133,8 +133,10 @@ func (h *host) sysctl(paths ...string) {
 // ip runs commands of the program ip, and returns their output.
 func (h *host) ip(commands ...string) string {
 	h.Helper()
-	cmd := exec.Command(testenv.Program(h.T, "root", "ip"), "-batch", "-")
-	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
+	ip := testenv.Program(h.T, "root", "ip")
+	batch := strings.Join(commands, "\n") + "\n"
+	cmd := exec.Command(ip, "-batch", "-")
+	cmd.Stdin = strings.NewReader(batch)
 	out, status := h.try(cmd)
 	if status != 0 {
 		h.Fatalf("%s: ip %q: %s", h.name, commands, out)
@@ -148,13 +150,14 @@ func (h *host) try(cmd *exec.Cmd) (string, int) {
 	var out []byte
 	var err error
 	h.Do(h.T, func() { out, err = cmd.CombinedOutput() })
-	if cmd.ProcessState == nil {
+	started := cmd.ProcessState != nil
+	if !started {
 		h.Fatal(err)
 	}
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-func (h *host) write(name, text string) string {
+func (h *host) writeFile(name, text string) string {
 	path := filepath.Join(h.dir, name)
 	testenv.Must(h.T, os.WriteFile(path, []byte(text), 0o644))
 	return path
@@ -188,8 +191,8 @@ func (h *host) start(name string, argv ...string) {
 
 // killAll kills a program with its children, so that none of them can react.
 func (p *program) killAll() {
-	if p.Signal(syscall.SIGSTOP) != nil {
-		return
+	if err := p.Signal(syscall.SIGSTOP); err != nil {
+		return // it has already ended
 	}
 	var children []int
 	parentLine := fmt.Sprintf("\nPPid:\t%d\n", p.Pid)
@@ -249,17 +252,18 @@ func (s *site) example(name string, replacements ...string) string {
 	testenv.Must(s.T, err)
 	text := string(data)
 	for pair := range slices.Chunk(replacements, 2) {
-		if !strings.Contains(text, pair[0]) {
-			s.Fatalf("%s does not contain %q", name, pair[0])
+		old, replacement := pair[0], pair[1]
+		if !strings.Contains(text, old) {
+			s.Fatalf("%s does not contain %q", name, old)
 		}
-		text = strings.ReplaceAll(text, pair[0], pair[1])
+		text = strings.ReplaceAll(text, old, replacement)
 	}
 	return text
 }
 
-// run starts haldir with a configuration.
-func (h *host) run(config string) {
-	file := h.write("haldir.toml", config)
+// startHaldir starts haldir with a configuration.
+func (h *host) startHaldir(config string) {
+	file := h.writeFile("haldir.toml", config)
 	h.start("haldir", h.haldir, "run", "--uptime", "1h", "--node", h.name, "-c", file,
 		"--run-dir", h.dir, "--state-dir", filepath.Join(h.dir, "state"))
 }
@@ -268,7 +272,8 @@ func (h *host) run(config string) {
 func (h *host) command(line string, wantStatus int, wants ...string) {
 	h.Helper()
 	args := append(strings.Fields(line), "--run-dir", h.dir)
-	if slices.Contains([]string{"check", "doctor", "realserver"}, args[0]) {
+	readsConfig := slices.Contains([]string{"check", "doctor", "realserver"}, args[0])
+	if readsConfig {
 		args = append(args, "-c", filepath.Join(h.dir, "haldir.toml"))
 	}
 	out, status := h.try(exec.Command(h.haldir, args...))
@@ -305,8 +310,8 @@ func (h *host) awaitWithdrawnBecause(reason string) {
 	h.awaitVerdict("Withdrawn: " + h.name + " does not offer 203.0.113.10 and 2001:db8:a::10, because " + reason)
 }
 
-// awaitWell waits for a verdict without problems.
-func (h *host) awaitWell(beginning string) {
+// awaitHealthy waits for a verdict without problems.
+func (h *host) awaitHealthy(beginning string) {
 	h.Helper()
 	h.await("the end of all problems", func() (string, bool) {
 		s := h.awaitVerdict(beginning)
@@ -320,12 +325,14 @@ func (h *host) upgrade() {
 	before := h.status()
 	h.command("upgrade", 0)
 	after := h.status()
-	if after.Process(supervisor.Director).PID == before.Process(supervisor.Director).PID {
+	oldPID := before.Process(supervisor.Director).PID
+	newPID := after.Process(supervisor.Director).PID
+	if newPID == oldPID {
 		h.Errorf("the upgrade of %s has not replaced the director process", h.name)
 	}
 }
 
-// serve starts a server that answers with the name of the host: at port 80.
+// serve starts a server at port 80 that answers with the name of the host.
 func (h *host) serve() (stop func()) {
 	r, err := traffic.Serve(traffic.ServerConfig{
 		Name:      h.name,
@@ -354,12 +361,14 @@ func (s *site) ask(protocol string, vip netip.Addr) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
-	err = conn.SetDeadline(time.Now().Add(testenv.Patience / 2))
-	if protocol == "udp" && err == nil {
-		_, err = conn.Write([]byte("haldir lab: who are you?"))
-	}
-	if err != nil {
+	deadline := time.Now().Add(testenv.Patience / 2)
+	if err := conn.SetDeadline(deadline); err != nil {
 		return "", err
+	}
+	if protocol == "udp" {
+		if _, err := conn.Write([]byte("haldir lab: who are you?")); err != nil {
+			return "", err
+		}
 	}
 	answer := make([]byte, 100)
 	n, err := conn.Read(answer)
@@ -369,7 +378,7 @@ func (s *site) ask(protocol string, vip netip.Addr) (string, error) {
 // requests is a client that asks both addresses again and again.
 type requests struct {
 	*site
-	enough int    // requests to each address in one call of loseNone
+	enough int    // requests to each address in one call of wantNoLoss
 	stop   func() // returns after the last request
 	mu     sync.Mutex
 	ended  map[netip.Addr]int
@@ -401,9 +410,9 @@ func (s *site) startRequests(protocol string, every time.Duration, enough int) *
 	return r
 }
 
-// loseNone waits until each address has had enough further requests. All since the previous call must have been
+// wantNoLoss waits until each address has had enough further requests. All since the previous call must have been
 // answered.
-func (r *requests) loseNone(what string) {
+func (r *requests) wantNoLoss(what string) {
 	r.Helper()
 	r.mu.Lock()
 	clear(r.ended)
