@@ -26,8 +26,10 @@ func (n name) String() string {
 // toRepeat returns the tests to repeat for n: the test itself, or all tests of a package. If the list tests is not
 // empty, a package's tests are limited to that list.
 func (n name) toRepeat(tests []name) []name {
-	if n.test == "" && len(tests) > 0 {
-		return slices.DeleteFunc(slices.Clone(tests), func(t name) bool { return t.pkg != n.pkg })
+	wholePackage := n.test == ""
+	if wholePackage && len(tests) > 0 {
+		inOtherPackage := func(t name) bool { return t.pkg != n.pkg }
+		return slices.DeleteFunc(slices.Clone(tests), inOtherPackage)
 	}
 	return []name{n}
 }
@@ -86,7 +88,8 @@ func skips(e *testjson.Execution) outcomes {
 		if t.Attributes[testenv.LongAttribute] != "" {
 			how = leftToTestAll
 		}
-		found[nameOf(t)] = max(found[nameOf(t)], how)
+		n := nameOf(t)
+		found[n] = max(found[n], how)
 	}
 	return found
 }
@@ -127,6 +130,9 @@ func (o outcomes) of(want outcome) []name {
 	return list
 }
 
+// count returns the number of tests with this result.
+func (o outcomes) count(want outcome) int { return len(o.of(want)) }
+
 // merge adds the results of another run.
 func (o outcomes) merge(other outcomes) {
 	for n, got := range other {
@@ -137,7 +143,7 @@ func (o outcomes) merge(other outcomes) {
 // mergeRepetition replaces the failure of n by the results of its repetition, which can include tests that
 // did not run the first time. It changes nothing if the repetition failed too, or ran no test.
 func (o outcomes) mergeRepetition(n name, again outcomes) {
-	if len(again.of(failed)) > 0 || len(again) == 0 {
+	if again.count(failed) > 0 || len(again) == 0 {
 		return
 	}
 	o[n] = flaky
@@ -152,10 +158,10 @@ func (o outcomes) mergeRepetition(n name, again outcomes) {
 	}
 }
 
-// summary prints the results. Other programs also read the last line of this output.
-func (o outcomes) summary(w io.Writer) {
+// printSummary prints the results. Other programs also read the last line of this output.
+func (o outcomes) printSummary(w io.Writer) {
 	fmt.Fprintln(w)
-	if n := len(o.of(leftToTestAll)); n > 0 {
+	if n := o.count(leftToTestAll); n > 0 {
 		fmt.Fprintf(w, "make test-all runs %d tests more.\n", n)
 	}
 	for _, n := range o.of(skipped) {
@@ -167,6 +173,6 @@ func (o outcomes) summary(w io.Writer) {
 	for _, n := range o.of(failed) {
 		fmt.Fprintf(w, "FAILED %s\n", n)
 	}
-	count := func(want outcome) int { return len(o.of(want)) }
-	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", count(passed)+count(flaky), count(failed), count(skipped))
+	passedInTheEnd := o.count(passed) + o.count(flaky)
+	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", passedInTheEnd, o.count(failed), o.count(skipped))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// said is the output of go test -json for a package with a test of each kind.
-const said = `
+// mixedOutput is the output of go test -json for a package with a test of each kind.
+const mixedOutput = `
 {"Action":"run","Package":"p","Test":"TestLong"}
 {"Action":"attr","Package":"p","Test":"TestLong","Key":"haldir.long","Value":"true"}
 {"Action":"skip","Package":"p","Test":"TestLong"}
@@ -40,7 +40,7 @@ func scan(t *testing.T, text string) *testjson.Execution {
 }
 
 func TestOutcomesIgnoreSubtests(t *testing.T) {
-	e := scan(t, said+`{"Action":"output","Package":"p","Output":"FAIL\n"}
+	e := scan(t, mixedOutput+`{"Action":"output","Package":"p","Output":"FAIL\n"}
 {"Action":"fail","Package":"p"}`)
 	want := outcomes{
 		{"p", "TestLong"}:       leftToTestAll,
@@ -61,7 +61,8 @@ func TestAPackageThatCrashesHasFailed(t *testing.T) {
 	for _, status := range []string{"exit status 2", "signal: killed", "FAIL p [build failed]"} {
 		e := scan(t, `{"Action":"output","Package":"p","Output":"`+status+`\n"}
 {"Action":"fail","Package":"p"}`)
-		if diff := cmp.Diff(outcomes{{pkg: "p"}: failed}, outcomesOf(e)); diff != "" {
+		want := outcomes{{pkg: "p"}: failed}
+		if diff := cmp.Diff(want, outcomesOf(e)); diff != "" {
 			t.Errorf("%s: unexpected outcomes (-want +got)\n%s", status, diff)
 		}
 	}
@@ -78,7 +79,7 @@ func TestTheLastLineCountsEachTestOnce(t *testing.T) {
 	}
 	here.merge(outcomes{{"p", "B"}: passed, {"p", "A"}: skipped})
 	var out bytes.Buffer
-	here.summary(&out)
+	here.printSummary(&out)
 	const want = `
 make test-all runs 1 tests more.
 skipped p C
@@ -119,7 +120,8 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 	t.Setenv("STORY_MARK", filepath.Join(t.TempDir(), "mark"))
 	var out bytes.Buffer
 	r := runner{all: true, out: &out, found: make(outcomes)}
-	if _, err := r.runAndRecord(t.Context(), here{}, []name{{pkg: "./testdata/story"}}); err != nil {
+	story := []name{{pkg: "./testdata/story"}}
+	if _, err := r.runAndRecord(t.Context(), here{}, story); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	const pkg = "github.com/haldir-lb/haldir/lab/testrun/testdata/story"

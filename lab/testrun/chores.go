@@ -23,13 +23,14 @@ type chores struct {
 // beginChores starts the chores, if all packages are tested with all their tests. Chores mostly compute, so they run
 // beside tests that mostly wait, and get only the processor time that those leave.
 func (r *runner) beginChores(ctx context.Context) {
-	if !r.all || len(r.packages) > 0 {
+	testsEverything := r.all && len(r.packages) == 0
+	if !testsEverything {
 		return
 	}
 	run := func(chores ...chore) {
 		for _, c := range chores {
 			result := passed
-			if r.tool(ctx, "nice", "-n", "19", "make", string(c)) != nil {
+			if err := r.runTool(ctx, "nice", "-n", "19", "make", string(c)); err != nil {
 				result = failed
 			}
 			r.chores.results.Store(c, result)
@@ -50,7 +51,7 @@ func (r *runner) finishChores(ctx context.Context) {
 		repeat := c == testPackages && result == failed
 		if repeat && ctx.Err() == nil {
 			r.heading("Once more, alone: " + string(c))
-			if r.tool(ctx, "make", string(c)) == nil {
+			if err := r.runTool(ctx, "make", string(c)); err == nil {
 				result = flaky
 			}
 		}

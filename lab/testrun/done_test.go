@@ -9,7 +9,7 @@ import (
 )
 
 func TestOnlyTestsThatPassedInFullAreDone(t *testing.T) {
-	e := scan(t, said+`{"Action":"run","Package":"p","Test":"TestWhole"}
+	e := scan(t, mixedOutput+`{"Action":"run","Package":"p","Test":"TestWhole"}
 {"Action":"pass","Package":"p","Test":"TestWhole"}
 {"Action":"run","Package":"p","Test":"TestAbridged"}
 {"Action":"run","Package":"p","Test":"TestAbridged/one"}

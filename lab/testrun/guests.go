@@ -13,15 +13,14 @@ import (
 // longGuests is the number of guests that share the long tests.
 const longGuests = 2
 
-// guests runs the tests of features that this machine's kernel lacks, in guests with these kernels. On the first
+// runInGuests runs the tests of features that this machine's kernel lacks, in guests with these kernels. On the first
 // kernel it leaves out those that are done.
-func (r *runner) guests(ctx context.Context, kernels []string, lacking, done []name) error {
+func (r *runner) runInGuests(ctx context.Context, kernels []string, lacking, done []name) error {
 	for _, t := range done {
 		r.found.merge(outcomes{t: passed})
 	}
-	long := slices.DeleteFunc(slices.Clone(lacking), func(t name) bool {
-		return slices.Contains(done, t)
-	})
+	isDone := func(t name) bool { return slices.Contains(done, t) }
+	long := slices.DeleteFunc(slices.Clone(lacking), isDone)
 	var jobs []guestJob
 	for i, share := range deal(long, longGuests) {
 		jobs = append(jobs, guestJob{
@@ -49,7 +48,8 @@ func (r *runner) guests(ctx context.Context, kernels []string, lacking, done []n
 func deal(tests []name, n int) [][]name {
 	shares := make([][]name, min(n, len(tests)))
 	for i, t := range tests {
-		shares[i%n] = append(shares[i%n], t)
+		turn := i % n
+		shares[turn] = append(shares[turn], t)
 	}
 	return shares
 }

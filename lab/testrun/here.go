@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,7 +44,7 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 		mode = "-short"
 		cgo = "CGO_ENABLED=0"
 	}
-	cmd := exec.CommandContext(ctx, "go", r.goTest(mode, tests)...)
+	cmd := exec.CommandContext(ctx, "go", r.goTestArgs(mode, tests)...)
 	cmd.Env = append(os.Environ(), cgo, required, "HALDIR_BINARY="+haldir)
 	return r.scan(cmd)
 }
@@ -54,19 +53,21 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 type withoutRoot struct{}
 
 func (withoutRoot) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
-	args := append([]string{"go"}, r.goTest("-short", tests)...)
-	return r.scan(exec.CommandContext(ctx, "scripts/without-root", args...))
+	args := append([]string{"go"}, r.goTestArgs("-short", tests)...)
+	cmd := exec.CommandContext(ctx, "scripts/without-root", args...)
+	return r.scan(cmd)
 }
 
-// goTest returns the arguments of the go command that runs the tests, or all if the list is empty.
-func (r *runner) goTest(mode string, tests []name) []string {
+// goTestArgs returns the arguments of the go command that runs the tests, or all if the list is empty.
+func (r *runner) goTestArgs(mode string, tests []name) []string {
 	args := []string{"test", "-json", "-vet=off", "-p=" + parallelism, "-timeout=" + packageTimeout.String(), mode}
 	if len(tests) == 0 {
 		packages := r.packages
 		if len(packages) == 0 {
 			packages = longestFirst
 		}
-		return slices.Concat(args, []string{"-run=" + everyTest}, packages)
+		args = append(args, "-run="+everyTest)
+		return append(args, packages...)
 	}
 	for _, t := range tests { // a failure to repeat
 		args = append(args, "-count=1", "-run="+pattern(t), t.pkg)
@@ -97,14 +98,14 @@ func (r *runner) scan(cmd *exec.Cmd) (*testjson.Execution, error) {
 	if err := errors.Join(stdoutErr, stderrErr, startErr); err != nil {
 		return nil, fmt.Errorf("running go test: %w", err)
 	}
-	e, err := testjson.ScanTestOutput(testjson.ScanConfig{Stdout: stdout, Stderr: stderr, Handler: r.show()})
+	e, scanErr := testjson.ScanTestOutput(testjson.ScanConfig{Stdout: stdout, Stderr: stderr, Handler: r.show()})
 	waitErr := cmd.Wait()
 	if waitErr == nil {
-		return e, err
+		return e, scanErr
 	}
 	_, exited := errors.AsType[*exec.ExitError](waitErr)
 	if exited && len(e.Failed()) > 0 {
-		return e, err // the failed tests explain the exit status
+		return e, scanErr // the failed tests explain the exit status
 	}
-	return e, errors.Join(err, fmt.Errorf("running go test: %w", waitErr))
+	return e, errors.Join(scanErr, fmt.Errorf("running go test: %w", waitErr))
 }

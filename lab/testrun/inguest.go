@@ -57,19 +57,9 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	}
 	defer os.RemoveAll(dir)
 
-	files := guest.Files{"/data/haldir": binary}
-	programs := guestPrograms
-	if !g.short {
-		programs = slices.Concat(programs, routingDaemons, machinePrograms, firewallPrograms)
-		folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
-		for _, folder := range folders {
-			files[folder] = folder
-		}
-	}
-	for _, program := range programs {
-		if err := files.AddProgram(program); err != nil {
-			return nil, err
-		}
+	files, err := g.programFiles()
+	if err != nil {
+		return nil, err
 	}
 	env := append(guest.Environment(), guestEnv...)
 	if !g.short { // the short tests do not run the last release
@@ -85,29 +75,11 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		}
 	}
 
-	packages := byPackage(tests)
-	steps := make([]guest.Step, len(packages))
-	packageFiles := make([]guest.Files, len(packages)) // one map for each package, because they are built concurrently
-	building, buildCtx := errgroup.WithContext(ctx)
-	building.SetLimit(2 * runtime.NumCPU()) // linkers need much memory
-	for i, list := range packages {
-		flags := []string{"-test.v=test2json", "-test.run=" + pattern(list...)}
-		if g.short {
-			flags = append(flags, "-test.short")
-		}
-		packageFiles[i] = make(guest.Files)
-		building.Go(func() (err error) {
-			buildDir := filepath.Join(dir, strconv.Itoa(i))
-			steps[i], err = guest.TestStep(buildCtx, r.progress, packageFiles[i], list[0].pkg, buildDir, flags)
-			return err
-		})
-	}
-	if err := building.Wait(); err != nil {
+	steps, testFiles, err := g.buildTests(ctx, r.progress, tests, dir)
+	if err != nil {
 		return nil, err
 	}
-	for _, more := range packageFiles {
-		maps.Copy(files, more)
-	}
+	maps.Copy(files, testFiles)
 
 	// Go compiles this tool at its first use. Do that before the guest starts.
 	test2json, err := exec.CommandContext(ctx, "go", "tool", "-n", "test2json").Output()
@@ -115,7 +87,11 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		return nil, fmt.Errorf("building test2json: %w", err)
 	}
 	events, output := io.Pipe()
-	c := &converter{ctx: ctx, program: strings.TrimSpace(string(test2json)), events: output}
+	c := &converter{
+		ctx:     ctx,
+		program: strings.TrimSpace(string(test2json)),
+		events:  output,
+	}
 	options := guest.Options{
 		Kernel:       g.kernel,
 		CPUs:         guestCPUs,
@@ -138,19 +114,73 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		ended <- c.follow(steps, runGuest, r.printf)
 		output.Close()
 	}()
-	e, err := testjson.ScanTestOutput(testjson.ScanConfig{
+	e, scanErr := testjson.ScanTestOutput(testjson.ScanConfig{
 		Stdout:  events,
 		Handler: r.show(),
 		Stop:    func() { _ = events.Close() },
 	})
-	return e, errors.Join(err, <-ended)
+	guestErr := <-ended
+	return e, errors.Join(scanErr, guestErr)
+}
+
+// programFiles returns the files of haldir and of the other programs that the tests run.
+func (g inGuest) programFiles() (guest.Files, error) {
+	files := guest.Files{"/data/haldir": binary}
+	programs := guestPrograms
+	if !g.short {
+		programs = slices.Concat(programs, routingDaemons, machinePrograms, firewallPrograms)
+		folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
+		for _, folder := range folders {
+			files[folder] = folder
+		}
+	}
+	for _, program := range programs {
+		if err := files.AddProgram(program); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// buildTests builds the test binaries in dir. It returns a step for each package, and the files that the steps need.
+func (g inGuest) buildTests(
+	ctx context.Context, progress guest.Progress, tests []name, dir string,
+) ([]guest.Step, guest.Files, error) {
+	packages := byPackage(tests)
+	steps := make([]guest.Step, len(packages))
+	packageFiles := make([]guest.Files, len(packages)) // one map for each package, because they are built concurrently
+	building, buildCtx := errgroup.WithContext(ctx)
+	building.SetLimit(2 * runtime.NumCPU()) // linkers need much memory
+	for i, list := range packages {
+		pkg := list[0].pkg
+		flags := []string{"-test.v=test2json", "-test.run=" + pattern(list...)}
+		if g.short {
+			flags = append(flags, "-test.short")
+		}
+		packageFiles[i] = make(guest.Files)
+		building.Go(func() (err error) {
+			buildDir := filepath.Join(dir, strconv.Itoa(i))
+			steps[i], err = guest.TestStep(buildCtx, progress, packageFiles[i], pkg, buildDir, flags)
+			return err
+		})
+	}
+	if err := building.Wait(); err != nil {
+		return nil, nil, err
+	}
+
+	files := make(guest.Files)
+	for _, more := range packageFiles {
+		maps.Copy(files, more)
+	}
+	return steps, files, nil
 }
 
 // byPackage groups tests by their package. The tests must be sorted.
 func byPackage(tests []name) [][]name {
 	var groups [][]name
 	for i, t := range tests {
-		if i == 0 || tests[i-1].pkg != t.pkg {
+		firstOfPackage := i == 0 || tests[i-1].pkg != t.pkg
+		if firstOfPackage {
 			groups = append(groups, nil)
 		}
 		last := len(groups) - 1
@@ -169,11 +199,12 @@ type converter struct {
 	stdin   io.WriteCloser // the standard input of cmd
 }
 
+// guestFunc runs steps in a new guest.
+type guestFunc func([]guest.Step) ([]guest.Result, error)
+
 // follow runs all steps. If the guest ends early, the current package has failed, and the remaining
 // packages run in a new guest.
-func (c *converter) follow(
-	steps []guest.Step, run func([]guest.Step) ([]guest.Result, error), printf func(string, ...any),
-) error {
+func (c *converter) follow(steps []guest.Step, run guestFunc, printf func(string, ...any)) error {
 	for {
 		c.begun = 0
 		_, err := run(steps)
@@ -224,7 +255,8 @@ func (c *converter) end(result guest.Result) {
 	if result.ExitStatus() > 1 { // status 1 only means that tests failed
 		why = result.String()
 	}
-	c.finish(result.ExitStatus() != 0, why)
+	packageFailed := result.ExitStatus() != 0
+	c.finish(packageFailed, why)
 }
 
 // finish ends the events of the current package, if any. If the test binary did not end by itself, the parameter why
@@ -242,7 +274,9 @@ func (c *converter) finish(failed bool, why string) {
 		fmt.Fprint(c, "\x16FAIL\n")
 	}
 	_ = c.stdin.Close()
-	if err := c.cmd.Wait(); err != nil && c.ctx.Err() == nil {
+	err := c.cmd.Wait()
+	interrupted := c.ctx.Err() != nil
+	if err != nil && !interrupted {
 		fmt.Fprintln(os.Stderr, "testrun: converting the output of the tests:", err)
 	}
 	c.cmd = nil

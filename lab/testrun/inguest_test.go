@@ -47,7 +47,8 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([][]string{{"a", "b", "c", "d"}, {"c", "d"}}, guests); diff != "" {
+	wantGuests := [][]string{{"a", "b", "c", "d"}, {"c", "d"}}
+	if diff := cmp.Diff(wantGuests, guests); diff != "" {
 		t.Errorf("unexpected packages in the guests (-want +got)\n%s", diff)
 	}
 	want := outcomes{

@@ -41,8 +41,9 @@ func main() {
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "testrun:", err)
+		os.Exit(1)
 	}
-	if err != nil || len(r.found.of(failed)) > 0 {
+	if r.found.count(failed) > 0 {
 		os.Exit(1)
 	}
 }
@@ -62,7 +63,7 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	if err := stage(ctx, kernels); err != nil {
 		return err
 	}
-	r.found.summary(r.out)
+	r.found.printSummary(r.out)
 	return nil
 }
 
@@ -97,7 +98,7 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 	r.beginChores(ctx)
 	lacking, err := r.onThisKernel(ctx, kernels)
 	if err == nil && len(lacking) > 0 {
-		err = r.guests(ctx, kernels, lacking, done)
+		err = r.runInGuests(ctx, kernels, lacking, done)
 	}
 	r.finishChores(ctx)
 	if err != nil {
@@ -112,13 +113,14 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 // tests that skipped because something is missing.
 func (r *runner) onThisKernel(ctx context.Context, kernels []string) (lacking []name, err error) {
 	var fetching sync.WaitGroup
-	fetching.Go(func() { r.fetch(ctx, kernels) })
+	fetching.Go(func() { r.fetchKernels(ctx, kernels) })
 	e, err := r.runAndRecord(ctx, here{short: !r.all}, nil)
 	if err != nil {
 		return nil, err
 	}
 	lacking = skippedTests(e)
-	if len(lacking) > 0 {
+	needsGuest := len(lacking) > 0
+	if needsGuest {
 		fetching.Wait()
 	}
 	return lacking, nil

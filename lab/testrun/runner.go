@@ -40,8 +40,8 @@ func (r *runner) Write(p []byte) (int, error) {
 
 func (r *runner) heading(text string) { r.printf("\n%s\n", text) }
 
-// line prints a result.
-func (r *runner) line(verdict, what string, took time.Duration) {
+// printResult prints a result.
+func (r *runner) printResult(verdict, what string, took time.Duration) {
 	r.printf("%-5s %-76s %7.1f s\n", verdict, what, took.Seconds())
 }
 
@@ -53,16 +53,16 @@ func (r *runner) prepare(ctx context.Context) error {
 	}
 	var installErr, buildErr error
 	var both sync.WaitGroup
-	both.Go(func() { installErr = r.tool(ctx, "make", tools) })
+	both.Go(func() { installErr = r.runTool(ctx, "make", tools) })
 	both.Go(func() {
-		buildErr = r.tool(ctx, "go", "build", "-p="+parallelism, "-o", binary, "./cmd/haldir")
+		buildErr = r.runTool(ctx, "go", "build", "-p="+parallelism, "-o", binary, "./cmd/haldir")
 	})
 	both.Wait()
 	return errors.Join(installErr, buildErr)
 }
 
-// fetch downloads the kernels of the guests. It ignores errors, because starting a guest reports them.
-func (r *runner) fetch(ctx context.Context, kernels []string) {
+// fetchKernels downloads the kernels of the guests. It ignores errors, because starting a guest reports them.
+func (r *runner) fetchKernels(ctx context.Context, kernels []string) {
 	for _, kernel := range kernels {
 		_, _ = guest.Prepare(ctx, kernel, r.progress)
 	}
@@ -71,9 +71,9 @@ func (r *runner) fetch(ctx context.Context, kernels []string) {
 // progress prints the steps of preparing the guest.
 func (r *runner) progress(step string) { r.printf("      guest: %s\n", step) }
 
-// tool runs a program without cgo. It prints the program's stderr immediately, and its stdout only if
+// runTool runs a program without cgo. It prints the program's stderr immediately, and its stdout only if
 // the program fails.
-func (r *runner) tool(ctx context.Context, program string, args ...string) error {
+func (r *runner) runTool(ctx context.Context, program string, args ...string) error {
 	what := program + " " + strings.Join(args, " ")
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -82,10 +82,10 @@ func (r *runner) tool(ctx context.Context, program string, args ...string) error
 	cmd.Stderr = r // shows installations and downloads
 	started := time.Now()
 	if err := cmd.Run(); err != nil {
-		r.line("FAIL", what, time.Since(started))
+		r.printResult("FAIL", what, time.Since(started))
 		r.printf("%s", &output)
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	r.line("ok", what, time.Since(started))
+	r.printResult("ok", what, time.Since(started))
 	return nil
 }

@@ -34,8 +34,10 @@ func (s show) Event(event testjson.TestEvent, e *testjson.Execution) error {
 	if !packageFailed {
 		return s.Format(event, e)
 	}
-	if endedEarly(pkg) || len(pkg.Failed) == 0 {
-		s.printf("%s", strings.Join(packageLog(pkg), ""))
+	noTestFailed := len(pkg.Failed) == 0
+	if endedEarly(pkg) || noTestFailed {
+		log := strings.Join(packageLog(pkg), "")
+		s.printf("%s", log)
 	}
 	return s.Format(event, e)
 }
