@@ -82,14 +82,19 @@ func (c *Client) report(begin time.Time, watch func(Tick)) {
 				if watch != nil {
 					watch(t)
 				}
-				c.mu.Lock()
-				c.latest[t.Stream] = t
-				close(c.ticked)
-				c.ticked = make(chan struct{})
-				c.mu.Unlock()
+				c.publish(t)
 			}
 		}
 	}
+}
+
+// publish records a tick, and wakes the callers of Until.
+func (c *Client) publish(t Tick) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.latest[t.Stream] = t
+	close(c.ticked)
+	c.ticked = make(chan struct{})
 }
 
 // Until waits until a tick of the stream ("udp" or "tcp") meets the condition. It ignores ticks from before the call.
@@ -108,7 +113,7 @@ func (c *Client) Until(ctx context.Context, stream, what string, condition func(
 			}
 		}
 		select {
-		case <-ticked:
+		case <-ticked: // look at the new tick
 		case <-c.sending.Done():
 			return fmt.Errorf("waiting for the client to see %s: %w", what, context.Cause(c.sending))
 		case <-ctx.Done():

@@ -39,7 +39,8 @@ func TestMarkWaitsForPendingRequests(t *testing.T) {
 					t.Error(err)
 				}
 				got := time.Since(now)
-				if got < test.want || got > test.want+ledger.TickLength/10 {
+				latest := test.want + ledger.TickLength/10 // Mark polls
+				if got < test.want || got > latest {
 					t.Errorf("Mark returns after %v, want %v", got, test.want)
 				}
 			})

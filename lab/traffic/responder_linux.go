@@ -26,41 +26,44 @@ type Responder struct {
 
 // Serve starts a responder.
 func Serve(cfg ServerConfig) (*Responder, error) {
-	s := &Responder{}
-	s.ctx, s.end = context.WithCancel(context.Background())
+	r := &Responder{}
+	r.ctx, r.end = context.WithCancel(context.Background())
 	err := inNamespace(cfg.Namespace, func() (err error) {
 		for _, port := range cfg.Ports {
-			err = errors.Join(err, s.answerUDP(cfg, port), s.answerTCP(cfg, port, greet))
+			udpErr := r.answerUDP(cfg, port)
+			tcpErr := r.answerTCP(cfg, port, greet)
+			err = errors.Join(err, udpErr, tcpErr)
 		}
 		for _, port := range cfg.Streams {
-			err = errors.Join(err, s.answerTCP(cfg, port, trickle))
+			streamErr := r.answerTCP(cfg, port, trickle)
+			err = errors.Join(err, streamErr)
 		}
 		return err
 	})
 	if err != nil {
-		s.Close()
+		r.Close()
 		return nil, fmt.Errorf("starting %s: %w", cfg.Name, err)
 	}
-	return s, nil
+	return r, nil
 }
 
 // Close closes all ports and connections of the server before it returns.
-func (s *Responder) Close() {
-	s.end()
-	s.work.Wait()
+func (r *Responder) Close() {
+	r.end()
+	r.work.Wait()
 }
 
 // answerUDP answers requests to a port.
-func (s *Responder) answerUDP(cfg ServerConfig, port uint16) error {
+func (r *Responder) answerUDP(cfg ServerConfig, port uint16) error {
 	file, err := listenUDP(cfg, port)
 	if err != nil {
 		return fmt.Errorf("opening UDP port %d: %w", port, err)
 	}
-	s.work.Go(func() {
+	r.work.Go(func() {
 		defer file.Close()
 		fd := int(file.Fd())
 		// Shutdown wakes the blocked thread, although it returns ENOTCONN for a datagram socket.
-		stop := context.AfterFunc(s.ctx, func() { _ = unix.Shutdown(fd, unix.SHUT_RDWR) })
+		stop := context.AfterFunc(r.ctx, func() { _ = unix.Shutdown(fd, unix.SHUT_RDWR) })
 		defer stop()
 		echo(fd, cfg.Name)
 	})
@@ -95,26 +98,26 @@ func listenUDP(cfg ServerConfig, port uint16) (*os.File, error) {
 }
 
 // answerTCP calls answer for each connection to a port.
-func (s *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Conn, string)) error {
+func (r *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Conn, string)) error {
 	var options net.ListenConfig
 	options.SetMultipathTCP(false)
 	network := "tcp4"
 	if cfg.IPv6 {
 		network = "tcp"
 	}
-	listener, err := options.Listen(s.ctx, network, fmt.Sprintf(":%d", port))
+	listener, err := options.Listen(r.ctx, network, fmt.Sprintf(":%d", port))
 	if err != nil {
 		return err
 	}
-	context.AfterFunc(s.ctx, func() { _ = listener.Close() })
-	s.work.Go(func() {
+	context.AfterFunc(r.ctx, func() { _ = listener.Close() })
+	r.work.Go(func() {
 		for {
 			conn, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			s.work.Go(func() {
-				stop := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
+			r.work.Go(func() {
+				stop := context.AfterFunc(r.ctx, func() { _ = conn.Close() })
 				defer stop()
 				answer(conn, cfg.Name)
 				_ = conn.Close()
@@ -128,10 +131,12 @@ func (s *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Con
 func inNamespace(namespace string, fn func() error) (err error) {
 	osthread.Do(func() {
 		var ns netns.NsHandle
-		if ns, err = netns.GetFromPath(namespace); err != nil {
+		ns, err = netns.GetFromPath(namespace)
+		if err != nil {
 			return
 		}
-		err = errors.Join(netns.Set(ns), ns.Close())
+		enterErr := netns.Set(ns)
+		err = errors.Join(enterErr, ns.Close())
 		if err == nil {
 			err = fn()
 		}
@@ -149,11 +154,13 @@ func echo(fd int, name string) {
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
-		if err != nil || from == nil {
+		shutDown := from == nil
+		if err != nil || shutDown {
 			return
 		}
 		local := replySource(control[:controlLength])
-		if string(buffer[:n]) != request || local == nil {
+		isRequest := string(buffer[:n]) == request
+		if !isRequest || local == nil {
 			continue
 		}
 		// The client counts an answer that cannot be sent as lost.
