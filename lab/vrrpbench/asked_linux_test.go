@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// forgetEvery is how often the client's router deletes its ARP entry of the virtual address.
+// forgetEvery is how often the client's router invalidates its ARP entry of the virtual address.
 const forgetEvery = 4 * time.Millisecond
 
 // BenchmarkAsked measures the failback to the preferred node while a neighbour keeps sending ARP
@@ -20,20 +20,20 @@ func BenchmarkAsked(b *testing.B) {
 		clean := map[string]int{}
 		lost := map[string]uint64{}
 		n := drills(50)
-		both(b, func(haldir, keepalived string) {
+		withEachProgram(b, func(haldir, keepalived string) {
 			p := newPair(b, 100*time.Millisecond, withPreemption, haldir, keepalived)
-			end := p.forgetful()
+			end := p.keepForgettingVIP()
 			for i := range n {
 				p.handOverAndBack(i)
 			}
 			end()
-			for _, r := range p.account() {
+			for _, r := range p.stopClient() {
 				if !strings.HasPrefix(r.Phase, "return") {
 					continue
 				}
-				lost[p.of()] += r.Failed()
+				lost[p.programName()] += r.Failed()
 				if r.Failed() == 0 {
-					clean[p.of()]++
+					clean[p.programName()]++
 				}
 			}
 		})
@@ -45,28 +45,32 @@ func BenchmarkAsked(b *testing.B) {
 	}
 }
 
-// forgetful makes the client's router resolve the virtual address again and again, until end is
+// keepForgettingVIP makes the client's router resolve the virtual address again and again, until end is
 // called.
-func (p *pair) forgetful() (end func()) {
+func (p *pair) keepForgettingVIP() (end func()) {
 	p.Helper()
 	stop := make(chan struct{})
 	ended := make(chan error)
 	vip := p.Spec.VIP().AsSlice()
-	go func() {
-		ended <- p.Node("router").Do(func() error {
-			routes, err := netlink.RouteGet(vip)
-			for err == nil {
-				select {
-				case <-stop:
-					return nil
-				case <-time.After(forgetEvery):
-				}
-				// Invalidate the entry. Deleting it would lose requests that are using it.
-				err = netlink.NeighSet(&netlink.Neigh{LinkIndex: routes[0].LinkIndex, IP: vip, State: netlink.NUD_NONE})
-			}
+	forgetUntilStopped := func() error {
+		routes, err := netlink.RouteGet(vip)
+		if err != nil {
 			return err
-		})
-	}()
+		}
+		for {
+			select {
+			case <-stop:
+				return nil
+			case <-time.After(forgetEvery):
+			}
+			// Deleting the entry would lose requests that are using it.
+			invalid := &netlink.Neigh{LinkIndex: routes[0].LinkIndex, IP: vip, State: netlink.NUD_NONE}
+			if err := netlink.NeighSet(invalid); err != nil {
+				return err
+			}
+		}
+	}
+	go func() { ended <- p.Node("router").Do(forgetUntilStopped) }()
 	return func() {
 		close(stop)
 		p.must(<-ended)

@@ -18,10 +18,12 @@ func BenchmarkManyAnycastBlocks(b *testing.B) {
 		var text strings.Builder
 		for i := range count {
 			fmt.Fprintf(&text, "[[anycast]]\nname = \"a%d\"\ninterface = %q\n", i, linkName(0))
-			fmt.Fprintf(&text, "addresses = [\"10.50.%d.%d\"]\nlinger = \"0s\"\n", i/250, i%250+1)
+			address := fmt.Sprintf("10.50.%d.%d", i/250, i%250+1)
+			fmt.Fprintf(&text, "addresses = [%q]\nlinger = \"0s\"\n", address)
 			text.WriteString("track = [{ file = \"/nonexistent\", up_when = \"absent\" }]\n")
 		}
-		return strings.Replace(text.String(), `"0s"`, fmt.Sprintf(`"%ds"`, variant), 1)
+		firstLinger := fmt.Sprintf(`"%ds"`, variant)
+		return strings.Replace(text.String(), `"0s"`, firstLinger, 1)
 	})
 }
 
@@ -45,11 +47,13 @@ func BenchmarkManySNATServices(b *testing.B) {
 // one value.
 func compareSizes(b *testing.B, what string, count int, text func(count, variant int) string) {
 	haldir := needsHaldir(b)
+	const original, changed = 0, 1
+	tenfold := 10 * count
 	for b.Loop() {
-		few := measureJobs(b, haldir, text(count, 0), text(count, 1))
-		more := measureJobs(b, haldir, text(10*count, 0), text(10*count, 1))
+		few := measureJobs(b, haldir, text(count, original), text(count, changed))
+		more := measureJobs(b, haldir, text(tenfold, original), text(tenfold, changed))
 		for _, job := range []string{"check", "start", "reload"} {
-			name := fmt.Sprintf("%s, %d / %d %s: CPU", job, count, 10*count, what)
+			name := fmt.Sprintf("%s, %d / %d %s: CPU", job, count, tenfold, what)
 			result := fmt.Sprintf("%.0f / %.0f", ms(few[job]), ms(more[job]))
 			record(name, "ms", result, "-", "at most 15 times")
 		}
@@ -70,21 +74,22 @@ func measureJobs(b *testing.B, haldir, text, changed string) map[string]time.Dur
 		}
 		return command.ProcessState.UserTime() + command.ProcessState.SystemTime(), nil
 	}
-	m.write(conf, text)
+	m.writeFile(conf, text)
 	check, err := run("check", "--node", "a", conf)
 	testenv.Must(b, err)
 
-	node := m.haldirWith(haldir, "a", text)
+	node := m.startHaldirWith(haldir, "a", text)
 	defer node.stop()
 	testenv.Await(b, "the start", func() bool {
 		log, _ := os.ReadFile(m.logPath("a"))
 		return strings.Contains(string(log), "director process started")
 	})
-	during(5 * time.Second) // let the start finish
+	letRun(5 * time.Second) // let the start finish
 	start := node.cpu()
 
-	m.write(conf, changed)
+	m.writeFile(conf, changed)
 	_, err = run("reload", "--run-dir", runDir)
 	testenv.Must(b, err)
-	return map[string]time.Duration{"check": check, "start": start, "reload": node.cpu() - start}
+	reload := node.cpu() - start
+	return map[string]time.Duration{"check": check, "start": start, "reload": reload}
 }

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// busy starts two busy processes for each processor, with normal priority.
-func busy(b *testing.B) (stop func()) {
+// startHogs starts two busy processes for each processor, with normal priority.
+func startHogs(b *testing.B) (stop func()) {
 	b.Helper()
 	var hogs []*exec.Cmd
 	for range 2 * runtime.NumCPU() {
@@ -32,8 +32,7 @@ func busy(b *testing.B) (stop func()) {
 
 // lateness formats the delays of adverts: p50, p99.9 and maximum, in milliseconds.
 func lateness(late []time.Duration) string {
-	at := quantile(late)
-	return fmt.Sprintf("%.2f / %.2f / %.2f", ms(at(0.5)), ms(at(0.999)), ms(at(1)))
+	return fmt.Sprintf("%.2f / %.2f / %.2f", quantileMs(late, 0.5), quantileMs(late, 0.999), quantileMs(late, 1))
 }
 
 // BenchmarkBusyMachine measures how late the adverts arrive while other processes compete for every processor. The
@@ -45,26 +44,26 @@ func BenchmarkBusyMachine(b *testing.B) {
 }
 
 func busyMachine(b *testing.B, routers int) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	const interval = 100 * time.Millisecond
 	for b.Loop() {
 		measure := func(start func(m *many) *program) string {
 			m := newMany(b, routers, 1, interval)
-			w := listen(b, m.b, m.links, interval)
+			w := watchAdverts(b, m.b, m.links, interval)
 			p := start(m)
-			w.all(routers)
-			during(8 * time.Second)
-			rest := busy(b)
-			defer rest()
-			during(time.Second)
+			w.awaitAll(routers)
+			letRun(8 * time.Second)
+			stopHogs := startHogs(b)
+			defer stopHogs()
+			letRun(time.Second)
 			w.reset()
-			during(span(60 * time.Second))
+			letRun(span(60 * time.Second))
 			late := w.late()
 			p.kill()
 			return lateness(late)
 		}
-		h := measure(func(m *many) *program { return m.haldir(haldir, "a") })
-		k := measure(func(m *many) *program { return m.keepalived(keepalived, "a") })
+		h := measure(func(m *many) *program { return m.startHaldir(haldir, "a") })
+		k := measure(func(m *many) *program { return m.startKeepalived(keepalived, "a") })
 		title := fmt.Sprintf("busy machine: lateness of the adverts of %d routers at %v, p50/p99.9/max",
 			routers, interval)
 		record(title, "ms", h, k, "p99.9 at most 5")

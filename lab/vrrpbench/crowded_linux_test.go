@@ -36,18 +36,18 @@ func BenchmarkKubernetesNode(b *testing.B) {
 
 // compareAmong measures both programs. It calls fill in the network namespace of each node.
 func compareAmong(b *testing.B, crowd string, fill func(*testing.B)) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	m := newSingle(b, 100*time.Millisecond)
 	m.a.Do(b, func() { fill(b) })
 	m.b.Do(b, func() { fill(b) })
 	m.extra = `routes = ["198.51.100.0/24 via 10.0.0.9 dev link0"]`
-	h := m.beside(func(node string) *program { return m.haldir(haldir, node) })
+	h := m.measureBurden(func(node string) *program { return m.startHaldir(haldir, node) })
 
 	m = newSingle(b, 100*time.Millisecond)
 	m.a.Do(b, func() { fill(b) })
 	m.b.Do(b, func() { fill(b) })
 	m.extra = "virtual_routes {\n 198.51.100.0/24 via 10.0.0.9 dev link0\n }"
-	k := m.beside(func(node string) *program { return m.keepalived(keepalived, node) })
+	k := m.measureBurden(func(node string) *program { return m.startKeepalived(keepalived, node) })
 
 	row := func(what, unit string, h, k float64) {
 		record(crowd+": "+what, unit, fmt.Sprintf("%.2f", h), fmt.Sprintf("%.2f", k), "-")
@@ -62,6 +62,7 @@ func compareAmong(b *testing.B, crowd string, fill func(*testing.B)) {
 func addRoutes(b *testing.B) {
 	var batch strings.Builder
 	for i := range 200_000 {
+		// The i-th network of 256 addresses after 11.0.0.0.
 		network := netip.AddrFrom4([4]byte{11 + byte(i>>16), byte(i >> 8), byte(i), 0})
 		fmt.Fprintf(&batch, "route add %s/24 via 10.0.0.9 proto bird\n", network)
 	}
@@ -77,8 +78,9 @@ func addPods(b *testing.B) {
 		fmt.Fprintf(&batch, "rule add to 10.244.0.%d table 100\n", i)
 	}
 	for i := range 5000 {
-		fmt.Fprintf(&batch, "address add 10.96.%d.%d/32 dev inner0\n", i/250, i%250)
-		fmt.Fprintf(&batch, "neighbour add 10.0.%d.%d lladdr 02:00:00:00:00:01 dev link0\n", 100+i/250, i%250)
+		network, host := i/250, i%250
+		fmt.Fprintf(&batch, "address add 10.96.%d.%d/32 dev inner0\n", network, host)
+		fmt.Fprintf(&batch, "neighbour add 10.0.%d.%d lladdr 02:00:00:00:00:01 dev link0\n", 100+network, host)
 	}
 	feed(b, batch.String(), "ip", "-batch", "-")
 }
@@ -128,21 +130,21 @@ type burden struct {
 	peak     float64       // MB, the sum of all processes
 }
 
-func (m *many) beside(start func(node string) *program) (f burden) {
+func (m *many) measureBurden(start func(node string) *program) (f burden) {
 	m.Helper()
-	adverts := listen(m.B, m.b, m.links, m.interval)
+	adverts := watchAdverts(m.B, m.b, m.links, m.interval)
 	a := start("a")
-	adverts.all(m.count)
+	adverts.awaitAll(m.count)
 	b := start("b")
-	during(span(15 * time.Second)) // let the start and the announcements finish
+	letRun(span(15 * time.Second)) // let the start and the announcements finish
 	f.idle = a.load(span(30 * time.Second))
 	got := watchAddresses(m.B, m.b)
 	a.kill()
-	_, last := got.all(m.count)
+	_, last := got.awaitAll(m.count)
 	f.takeover = last.Sub(adverts.latest())
 	// A dead machine would not answer for the address.
 	m.a.Do(m.B, func() { feed(m.B, "address flush dev link0\n", "ip", "-batch", "-") })
-	during(span(15 * time.Second)) // let the announcements finish
+	letRun(span(15 * time.Second)) // let the announcements finish
 	f.alone = b.load(span(10 * time.Second))
 	f.peak = b.memoryIn("status", "VmHWM")
 	b.stop()
@@ -163,18 +165,19 @@ func BenchmarkProxyExample(b *testing.B) {
 		for _, others := range []int{300, 3000} {
 			m := newSingle(b, 100*time.Millisecond)
 			m.a.Do(b, func() { testenv.Must(b, testenv.SetUp("lo")) })
-			crowd := begin(b, m.inside("a"), m.logPath("crowd"), "sh", "-c",
-				`for i in $(seq $0); do sleep 3600 & done; wait`, fmt.Sprint(others))
+			const startSleepers = `for i in $(seq $0); do sleep 3600 & done; wait`
+			argv := []string{"sh", "-c", startSleepers, fmt.Sprint(others)}
+			crowd := startProgram(b, m.inside("a"), m.logPath("crowd"), argv...)
 			testenv.Await(b, "the other processes", func() bool { return len(crowd.tree()) > others })
 			proxyFile := filepath.Join(m.dir, "haproxy.cfg")
-			m.write(proxyFile, proxy)
-			server := begin(b, m.inside("a"), m.logPath("haproxy"), haproxy, "-f", proxyFile)
-			adverts := listen(b, m.b, m.links, m.interval)
+			m.writeFile(proxyFile, proxy)
+			server := startProgram(b, m.inside("a"), m.logPath("haproxy"), haproxy, "-f", proxyFile)
+			adverts := watchAdverts(b, m.b, m.links, m.interval)
 			names := strings.NewReplacer("eth0", linkName(0), "web1", "a")
 			config := names.Replace(string(example))
-			node := m.haldirWith(haldir, "a", config)
-			adverts.all(m.count)
-			during(span(15 * time.Second)) // let the start and the announcements finish
+			node := m.startHaldirWith(haldir, "a", config)
+			adverts.awaitAll(m.count)
+			letRun(span(15 * time.Second)) // let the start and the announcements finish
 			idle := node.load(span(30 * time.Second))
 			title := fmt.Sprintf("the proxy example among %d processes: CPU", others)
 			record(title, "% of a core", fmt.Sprintf("%.2f", idle), "-", "at most 1.5")

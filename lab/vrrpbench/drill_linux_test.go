@@ -19,17 +19,17 @@ import (
 
 var intervals = []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second}
 
-// both runs a drill with haldir and with keepalived.
-func both(b *testing.B, drill func(haldir, keepalived string)) {
+// withEachProgram runs a drill with haldir and with keepalived.
+func withEachProgram(b *testing.B, drill func(haldir, keepalived string)) {
 	b.Helper()
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	drill(haldir, noKeepalived)
 	drill(haldir, keepalived)
 }
 
-// count returns the number of drills at an interval. Intervals of a second or more get a fifth,
+// drillsAt returns the number of drills at an interval. Intervals of a second or more get a fifth,
 // because they are slow.
-func count(interval time.Duration, most int) int {
+func drillsAt(interval time.Duration, most int) int {
 	if interval >= time.Second {
 		most /= 5
 	}
@@ -44,13 +44,14 @@ func BenchmarkHostDeath(b *testing.B) {
 		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
 				outages := map[string][]time.Duration{}
-				both(b, func(haldir, keepalived string) {
+				withEachProgram(b, func(haldir, keepalived string) {
 					p := newPair(b, interval, withoutPreemption, haldir, keepalived)
-					outages[p.of()] = p.deaths(count(interval, 50))
+					n := drillsAt(interval, 50)
+					outages[p.programName()] = p.playDeaths(n)
 				})
 				required := "no longer than keepalived"
 				if interval == 100*time.Millisecond {
-					required += fmt.Sprintf(", at most %.0f", ms(byTimers(interval)))
+					required += fmt.Sprintf(", at most %.0f", ms(allowedOutage(interval)))
 				}
 				h := outages["haldir"]
 				k := outages["keepalived"]
@@ -61,21 +62,21 @@ func BenchmarkHostDeath(b *testing.B) {
 	}
 }
 
-// byTimers returns the longest outage that the VRRP timers allow after the death of the master,
+// allowedOutage returns the longest outage that the VRRP timers allow after the death of the master,
 // plus 5 ms for everything else.
-func byTimers(interval time.Duration) time.Duration {
+func allowedOutage(interval time.Duration) time.Duration {
 	const backupPriority = 250
 	skew := (256 - backupPriority) * interval / 256
 	return 3*interval + skew + 5*time.Millisecond
 }
 
-// deaths lets the master die n times, on alternate nodes, and returns the outages.
-func (p *pair) deaths(n int) (outages []time.Duration) {
+// playDeaths lets the master die n times, on alternate nodes, and returns the outages.
+func (p *pair) playDeaths(n int) (outages []time.Duration) {
 	p.Helper()
 	for i := range n {
-		p.death(i)
+		p.playDeath(i)
 	}
-	for _, r := range p.account() {
+	for _, r := range p.stopClient() {
 		if strings.HasPrefix(r.Phase, "death") {
 			outages = append(outages, r.Gap.Duration)
 		}
@@ -83,57 +84,57 @@ func (p *pair) deaths(n int) (outages []time.Duration) {
 	return outages
 }
 
-// death lets the master die for the i-th time, and returns when the other node served.
-func (p *pair) death(i int) (served time.Time) {
+// playDeath lets the master die for the i-th time, and returns the time at which the other node served.
+func (p *pair) playDeath(i int) (served time.Time) {
 	p.Helper()
 	master := i % 2
 	backup := 1 - master
 	p.mark(fmt.Sprint("death ", i))
-	p.advert(backup)
-	during(phase(i, p.Spec.Lab.Interval))
+	p.awaitAdvert(backup)
+	letRun(deathOffset(i, p.Spec.Lab.Interval))
 	p.crash(master)
-	p.servedBy(backup)
+	p.awaitServedBy(backup)
 	served = time.Now()
 	p.mark(fmt.Sprint("return ", i))
 	p.reboot(master)
-	p.joined(master)
-	p.servedBy(backup)
+	p.awaitBackup(master)
+	p.awaitServedBy(backup)
 	return served
 }
 
-// phase returns the time from an advert to the i-th death. The golden ratio spreads any number of
+// deathOffset returns the time from an advert to the i-th death. The golden ratio spreads any number of
 // deaths evenly over the interval.
-func phase(i int, interval time.Duration) time.Duration {
-	_, part := math.Modf(float64(i) * math.Phi)
-	return time.Duration(part * float64(interval))
+func deathOffset(i int, interval time.Duration) time.Duration {
+	_, fraction := math.Modf(float64(i) * math.Phi)
+	return time.Duration(fraction * float64(interval))
 }
 
-// advert waits until a node receives an advert.
-func (p *pair) advert(i int) {
+// awaitAdvert waits until a node receives an advert.
+func (p *pair) awaitAdvert(i int) {
 	p.Helper()
-	p.must(p.nodes[i].Do(func() error {
+	p.mustIn(p.nodes[i], func() error {
 		port, err := vrrpsock.Network{}.Open(lab.Interface)
 		if err != nil {
 			return err
 		}
 		defer port.Close()
-		bound := time.AfterFunc(testenv.Patience, func() { _ = port.Close() })
-		defer bound.Stop()
+		timeout := time.AfterFunc(testenv.Patience, func() { _ = port.Close() })
+		defer timeout.Stop()
 		return port.Wait()
-	}))
+	})
 }
 
-// joined waits until a restarted node is a backup that can take over.
-func (p *pair) joined(i int) {
+// awaitBackup waits until a restarted node is a backup that can take over.
+func (p *pair) awaitBackup(i int) {
 	p.Helper()
 	if p.keepalived != "" {
 		// keepalived becomes backup as soon as it has a carrier, but does not report when.
-		during(max(500*time.Millisecond, 3*p.Spec.Lab.Interval))
+		letRun(max(500*time.Millisecond, 3*p.Spec.Lab.Interval))
 		return
 	}
 	_, err := p.nodes[i].AwaitState(p.ctx, "backup")
 	p.must(err)
-	during(p.Spec.Lab.Interval)
+	letRun(p.Spec.Lab.Interval)
 }
 
 // BenchmarkProcessDeath kills one process of the master at a time: each child process of haldir, and that of
@@ -141,7 +142,7 @@ func (p *pair) joined(i int) {
 func BenchmarkProcessDeath(b *testing.B) {
 	for _, interval := range intervals {
 		b.Run(interval.String(), func(b *testing.B) {
-			haldir, keepalived := needs(b)
+			haldir, keepalived := needsBoth(b)
 			for b.Loop() {
 				for _, role := range []supervisor.Role{supervisor.Speaker, supervisor.Director, supervisor.Checker} {
 					killOne(b, interval, haldir, role)
@@ -157,25 +158,26 @@ func killOne(b *testing.B, interval time.Duration, haldir string, role superviso
 	conflicts := p.watchOwners()
 	before, err := p.nodes[0].AwaitState(p.ctx, "master")
 	p.must(err)
-	n := count(interval, 50)
+	n := drillsAt(interval, 50)
 	pauses := watchPauses(b)
 	p.mark("kills")
 	for i := range n {
 		p.kill(role, i)
 	}
-	p.servedBy(0)
+	p.awaitServedBy(0)
 	after, err := p.nodes[0].AwaitState(p.ctx, "master")
 	p.must(err)
 	other, err := p.nodes[1].AwaitState(p.ctx, "backup")
 	p.must(err)
 	changes := "0"
-	if !after.Routers[0].Since.Equal(before.Routers[0].Since) {
+	stayedMaster := after.Routers[0].Since.Equal(before.Routers[0].Since)
+	if !stayedMaster {
 		changes = "some: " + string(other.Routers[0].Reason)
 	}
 	shared := len(conflicts())
 	paused := pauses.stop()
 	lost := uint64(0)
-	for _, r := range p.account() {
+	for _, r := range p.stopClient() {
 		if r.Phase == "kills" {
 			lost += r.Failed()
 		}
@@ -187,24 +189,28 @@ func killOne(b *testing.B, interval time.Duration, haldir string, role superviso
 	title := fmt.Sprintf(
 		"%d x SIGKILL of the %s at %v: requests lost, role changes, probes with two owners; pauses of the machine",
 		n, role, interval)
-	record(title, "", fmt.Sprintf("%d, %s, %d; %s", lost, changes, shared, paused), "-", required)
+	result := fmt.Sprintf("%d, %s, %d; %s", lost, changes, shared, paused)
+	record(title, "", result, "-", required)
 }
 
 // kill kills a process of the master for the i-th time.
 func (p *pair) kill(role supervisor.Role, i int) {
 	p.Helper()
-	testenv.Await(p.B, fmt.Sprintf("the %s to run, and to be killed", role), func() bool {
+	tryKilling := func() bool {
 		_, err := p.nodes[0].Kill(role)
-		if !errors.Is(err, lab.ErrNotRunning) {
-			p.must(err)
+		if errors.Is(err, lab.ErrNotRunning) {
+			return false
 		}
-		return err == nil
-	})
+		p.must(err)
+		return true
+	}
+	testenv.Await(p.B, fmt.Sprintf("the %s to run, and to be killed", role), tryKilling)
 	// Let the new process live for a while. The supervisor delays restarts if a process repeatedly dies within
 	// 200 ms of its start. It reports a crash loop if a process dies within a second 100 times in a row.
-	during(500 * time.Millisecond)
-	if i%50 == 49 {
-		during(time.Second)
+	letRun(500 * time.Millisecond)
+	kills := i + 1
+	if kills%50 == 0 {
+		letRun(time.Second)
 	}
 }
 
@@ -215,21 +221,20 @@ func (p *pair) watchOwners() (conflicts func() []time.Time) {
 	ctx, stop := context.WithCancel(p.ctx)
 	var found []time.Time
 	ended := make(chan error)
-	go func() {
-		ended <- p.Node(lab.Router).Do(func() error {
-			for ctx.Err() == nil {
-				at := time.Now()
-				answers, err := arp.Probe(p.ctx, lab.Interface, p.Spec.VIP(), 10*time.Millisecond)
-				if err != nil {
-					return err
-				}
-				if len(answers) > 1 {
-					found = append(found, at)
-				}
+	probeUntilStopped := func() error {
+		for ctx.Err() == nil {
+			at := time.Now()
+			answers, err := arp.Probe(p.ctx, lab.Interface, p.Spec.VIP(), 10*time.Millisecond)
+			if err != nil {
+				return err
 			}
-			return nil
-		})
-	}()
+			if len(answers) > 1 {
+				found = append(found, at)
+			}
+		}
+		return nil
+	}
+	go func() { ended <- p.Node(lab.Router).Do(probeUntilStopped) }()
 	return func() []time.Time {
 		stop()
 		p.must(<-ended)
@@ -242,19 +247,20 @@ func (p *pair) watchOwners() (conflicts func() []time.Time) {
 func killKeepalived(b *testing.B, interval time.Duration, haldir, keepalived string) {
 	var total cost
 	shared := 0
-	n := count(interval, 10)
+	n := drillsAt(interval, 10)
 	for i := range n {
 		p := newPair(b, interval, withPreemption, haldir, keepalived)
 		conflicts := p.watchOwners()
 		p.mark("kill")
-		p.advert(1)
-		during(phase(i, interval))
+		p.awaitAdvert(1)
+		letRun(deathOffset(i, interval))
 		child := keepalivedChild(b, p.keepalivedConf(0))
 		p.must(syscall.Kill(child, syscall.SIGKILL))
-		during(5 * interval) // longer than a backup waits
-		p.servedBy(0)
+		letRun(5 * interval) // longer than a backup waits
+		p.awaitServedBy(0)
 		shared += len(conflicts())
-		report, _ := lab.Find(p.account(), "udp", "kill")
+		reports := p.stopClient()
+		report, _ := lab.Find(reports, "udp", "kill")
 		total.add(report)
 		p.stop(1)
 		p.stop(0)

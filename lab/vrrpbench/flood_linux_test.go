@@ -24,15 +24,16 @@ const floodRate = 100_000
 // BenchmarkFlood floods a master of 20 virtual routers with adverts of unknown VRIDs, with
 // malformed adverts of its own VRID, and with both.
 func BenchmarkFlood(b *testing.B) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	const routers = 20
 	const interval = 100 * time.Millisecond
 	for b.Loop() {
 		for _, kind := range []string{"foreign", "malformed", "mixed"} {
 			m := newMany(b, routers, 1, interval)
-			h := m.flood(kind, func() *program { return m.haldir(haldir, "a") }, "a/haldir.sock")
+			h := m.flood(kind, "a/haldir.sock", func() *program { return m.startHaldir(haldir, "a") })
 			m = newMany(b, routers, 1, interval)
-			k := m.flood(kind, func() *program { return m.keepalived(keepalived, "a") }, "")
+			const noSocket = ""
+			k := m.flood(kind, noSocket, func() *program { return m.startKeepalived(keepalived, "a") })
 			name := fmt.Sprintf("flood, %s packets, %.0f a second", kind, h.rate)
 			record(name+": lateness of adverts p50/p99.9/max", "ms", h.late, k.late, "on time")
 			record(name+": CPU", "% of a core", fmt.Sprintf("%.1f", h.cpu), fmt.Sprintf("%.1f", k.cpu), "-")
@@ -52,26 +53,27 @@ type flooded struct {
 }
 
 // flood measures one program. socket is the path of its API, or empty.
-func (m *many) flood(kind string, start func() *program, socket string) (f flooded) {
+func (m *many) flood(kind, socket string, start func() *program) (f flooded) {
 	m.Helper()
-	w := listen(m.B, m.b, m.links, m.interval)
+	w := watchAdverts(m.B, m.b, m.links, m.interval)
 	p := start()
-	w.all(m.count)
-	during(8 * time.Second)
-	before := p.pss()
-	lines := m.lines()
-	cpu := p.cpu()
+	w.awaitAll(m.count)
+	letRun(8 * time.Second)
+	memoryBefore := p.pss()
+	linesBefore := m.logLines()
+	cpuBefore := p.cpu()
 	since := time.Now()
 	w.reset()
 	stop := m.send(m.packets(kind))
-	during(span(10 * time.Second))
-	took := time.Since(since).Seconds()
+	letRun(span(10 * time.Second))
+	took := time.Since(since)
 	sent := stop()
-	f.rate = float64(sent) / took
-	f.cpu = 100 * (p.cpu() - cpu).Seconds() / took
+	f.rate = float64(sent) / took.Seconds()
+	used := p.cpu() - cpuBefore
+	f.cpu = percentOfCore(used, took)
 	f.late = lateness(w.late())
-	f.memory = fmt.Sprintf("%.1f, %.1f", before, p.pss())
-	f.lines = m.lines() - lines
+	f.memory = fmt.Sprintf("%.1f, %.1f", memoryBefore, p.pss())
+	f.lines = m.logLines() - linesBefore
 	if socket != "" {
 		f.dropped = m.dropped(filepath.Join(m.dir, socket))
 	}
@@ -79,7 +81,7 @@ func (m *many) flood(kind string, start func() *program, socket string) (f flood
 	return f
 }
 
-func (m *many) lines() int {
+func (m *many) logLines() int {
 	text, err := os.ReadFile(m.logPath("a"))
 	if err != nil {
 		m.Fatal(err)
@@ -120,25 +122,20 @@ func (m *many) packets(kind string) [][]byte {
 		}
 		return b
 	}
-	spoilt := func(change func([]byte) []byte) []byte { return change(advert(1)) }
 	foreign := [][]byte{advert(101), advert(102), advert(255)}
-	malformed := [][]byte{
-		spoilt(func(b []byte) []byte { // checksum
-			b[6] ^= 0xff
-			return b
-		}),
-		spoilt(func(b []byte) []byte { return b[:len(b)-1] }), // short
-		spoilt(func(b []byte) []byte { return append(b, 0) }), // long
-		spoilt(func(b []byte) []byte { // version
-			b[0] = 0x41
-			return b
-		}),
-		spoilt(func(b []byte) []byte { // type
-			b[0] = 0x3f
-			return b
-		}),
-		spoilt(func(b []byte) []byte { return b[:4] }), // incomplete header
-	}
+
+	const ownVRID = 1
+	wrongChecksum := advert(ownVRID)
+	wrongChecksum[6] ^= 0xff
+	tooShort := advert(ownVRID)
+	tooShort = tooShort[:len(tooShort)-1]
+	tooLong := append(advert(ownVRID), 0)
+	wrongVersion := advert(ownVRID)
+	wrongVersion[0] = 0x41
+	wrongType := advert(ownVRID)
+	wrongType[0] = 0x3f
+	halfHeader := advert(ownVRID)[:4]
+	malformed := [][]byte{wrongChecksum, tooShort, tooLong, wrongVersion, wrongType, halfHeader}
 	switch kind {
 	case "foreign":
 		return foreign
@@ -197,7 +194,7 @@ func (m *many) send(packets [][]byte) (stop func() uint64) {
 				}
 				sent.Add(uint64(n))
 			}
-			during(500 * time.Microsecond)
+			letRun(500 * time.Microsecond)
 		}
 	}()
 	return func() uint64 {

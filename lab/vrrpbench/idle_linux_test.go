@@ -9,46 +9,48 @@ import (
 // BenchmarkIdle measures what a pair with one address costs while nothing happens. The pairs of both programs run at
 // the same time, so that they meet the same conditions.
 func BenchmarkIdle(b *testing.B) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
 		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
 				h := newSingle(b, interval)
 				k := newSingle(b, interval)
-				atH := listen(b, h.b, h.links, interval)
-				atK := listen(b, k.b, k.links, interval)
-				masters := [2]*program{h.haldir(haldir, "a"), k.keepalived(keepalived, "a")}
-				atH.all(1)
-				atK.all(1)
-				backups := [2]*program{h.haldir(haldir, "b"), k.keepalived(keepalived, "b")}
-				during(15 * time.Second) // let the start and the announcements finish
-				ofMasters := meter(masters)
-				ofBackups := meter(backups)
-				during(span(20 * time.Second))
-				ofMasters(fmt.Sprintf("idle master at %v", interval))
-				ofBackups(fmt.Sprintf("idle backup at %v", interval))
+				atH := watchAdverts(b, h.b, h.links, interval)
+				atK := watchAdverts(b, k.b, k.links, interval)
+				masters := [2]*program{h.startHaldir(haldir, "a"), k.startKeepalived(keepalived, "a")}
+				atH.awaitAll(1)
+				atK.awaitAll(1)
+				backups := [2]*program{h.startHaldir(haldir, "b"), k.startKeepalived(keepalived, "b")}
+				letRun(15 * time.Second) // let the start and the announcements finish
+				recordMasters := startMeter(masters)
+				recordBackups := startMeter(backups)
+				letRun(span(20 * time.Second))
+				recordMasters(fmt.Sprintf("idle master at %v", interval))
+				recordBackups(fmt.Sprintf("idle backup at %v", interval))
 			}
 		})
 	}
 }
 
-// meter starts to measure a node of haldir and one of keepalived. The function that it returns records the results.
-func meter(nodes [2]*program) func(name string) {
+// startMeter starts to measure a node of haldir and one of keepalived. The returned function records the results.
+func startMeter(nodes [2]*program) func(name string) {
 	since := time.Now()
 	cpu := [2]time.Duration{nodes[0].cpu(), nodes[1].cpu()}
 	wakeUps := [2]int64{nodes[0].wakeUps(), nodes[1].wakeUps()}
 	return func(name string) {
-		seconds := time.Since(since).Seconds()
+		elapsed := time.Since(since)
 		row := func(what, unit, format string, value func(i int) float64) {
-			record(name+": "+what, unit, fmt.Sprintf(format, value(0)), fmt.Sprintf(format, value(1)), "-")
+			ofHaldir := fmt.Sprintf(format, value(0))
+			ofKeepalived := fmt.Sprintf(format, value(1))
+			record(name+": "+what, unit, ofHaldir, ofKeepalived, "-")
 		}
 		row("wake-ups", "a second", "%.0f", func(i int) float64 {
 			count := nodes[i].wakeUps() - wakeUps[i]
-			return float64(count) / seconds
+			return float64(count) / elapsed.Seconds()
 		})
 		row("CPU", "% of a core", "%.2f", func(i int) float64 {
 			used := nodes[i].cpu() - cpu[i]
-			return 100 * used.Seconds() / seconds
+			return percentOfCore(used, elapsed)
 		})
 		row("memory (PSS)", "MB", "%.1f", func(i int) float64 { return nodes[i].pss() })
 		row("of that, not backed by files", "MB", "%.1f", func(i int) float64 {

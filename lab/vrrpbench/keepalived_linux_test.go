@@ -26,12 +26,12 @@ func keepalivedGlobals(node string, more ...string) string {
 `, node, strings.Join(more, "\n  "))
 }
 
-// beginKeepalived starts keepalived for VRRP only, with the configuration in the file conf.
-func beginKeepalived(b *testing.B, inside func(func()), log, binary, conf string) *program {
+// launchKeepalived starts keepalived for VRRP only, with the configuration in the file conf.
+func launchKeepalived(b *testing.B, inside func(func()), log, binary, conf string) *program {
 	b.Helper()
 	arguments := testenv.KeepalivedArguments(testenv.KeepalivedVRRP, conf)
 	argv := append([]string{binary}, arguments...)
-	return begin(b, inside, log, argv...)
+	return startProgram(b, inside, log, argv...)
 }
 
 // keepalivedChild returns the ID of the VRRP process of the keepalived with the configuration in the file conf.

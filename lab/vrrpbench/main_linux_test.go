@@ -52,8 +52,8 @@ func needsHaldir(b *testing.B) string {
 	return haldir
 }
 
-// needs returns the paths of both programs, or skips the benchmark.
-func needs(b *testing.B) (haldir, keepalived string) {
+// needsBoth returns the paths of both programs, or skips the benchmark.
+func needsBoth(b *testing.B) (haldir, keepalived string) {
 	b.Helper()
 	haldir = needsHaldir(b)
 	keepalived, err := exec.LookPath("keepalived")
@@ -79,26 +79,28 @@ func span(d time.Duration) time.Duration {
 	return d
 }
 
-// quantile returns a function that returns quantiles, such as 0.99 for p99.
-func quantile(all []time.Duration) func(float64) time.Duration {
-	sorted := slices.Sorted(slices.Values(all))
-	return func(q float64) time.Duration {
-		if len(sorted) == 0 {
-			return 0
-		}
-		rank := int(q * float64(len(sorted)))
-		last := len(sorted) - 1
-		return sorted[min(rank, last)]
+// quantileMs returns a quantile in milliseconds. For p99, q is 0.99.
+func quantileMs(all []time.Duration, q float64) float64 {
+	if len(all) == 0 {
+		return 0
 	}
+	sorted := slices.Sorted(slices.Values(all))
+	rank := int(q * float64(len(sorted)))
+	rank = min(rank, len(sorted)-1)
+	return ms(sorted[rank])
 }
 
 // quantiles formats p50, p99 and the maximum, in milliseconds.
 func quantiles(all []time.Duration) string {
-	at := quantile(all)
-	return fmt.Sprintf("%.1f / %.1f / %.1f", ms(at(0.5)), ms(at(0.99)), ms(at(1)))
+	return fmt.Sprintf("%.1f / %.1f / %.1f", quantileMs(all, 0.5), quantileMs(all, 0.99), quantileMs(all, 1))
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// during waits for the duration of a measurement.
-func during(d time.Duration) { <-time.After(d) }
+// percentOfCore returns the load of processes that used some CPU time within an elapsed time.
+func percentOfCore(used, elapsed time.Duration) float64 {
+	return 100 * used.Seconds() / elapsed.Seconds()
+}
+
+// letRun lets the programs under test run for a time.
+func letRun(d time.Duration) { <-time.After(d) }

@@ -17,7 +17,7 @@ type figures struct {
 // BenchmarkManyRouters runs 255 virtual routers on one link and 1,000 over four,
 // with one address each, on a master and a backup.
 func BenchmarkManyRouters(b *testing.B) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	sizes := []struct{ count, links int }{
 		{count: 255, links: 1},
 		{count: 1000, links: 4},
@@ -28,9 +28,9 @@ func BenchmarkManyRouters(b *testing.B) {
 			b.Run(name, func(b *testing.B) {
 				for b.Loop() {
 					m := newMany(b, size.count, size.links, interval)
-					h := m.measure(func(node string) *program { return m.haldir(haldir, node) })
+					h := m.measure(func(node string) *program { return m.startHaldir(haldir, node) })
 					m = newMany(b, size.count, size.links, interval)
-					k := m.measure(func(node string) *program { return m.keepalived(keepalived, node) })
+					k := m.measure(func(node string) *program { return m.startKeepalived(keepalived, node) })
 					m.report(name, h, k)
 				}
 			})
@@ -40,47 +40,48 @@ func BenchmarkManyRouters(b *testing.B) {
 
 func (m *many) measure(start func(node string) *program) (f figures) {
 	m.Helper()
-	atB := listen(m.B, m.b, m.links, m.interval)
-	atA := listen(m.B, m.a, m.links, m.interval)
+	atB := watchAdverts(m.B, m.b, m.links, m.interval)
+	atA := watchAdverts(m.B, m.a, m.links, m.interval)
 	began := time.Now()
 	a := start("a")
-	allOnA := atB.all(m.count)
+	allOnA := atB.awaitAll(m.count)
 	f.start = allOnA.Sub(began)
 	b := start("b")
-	during(20 * time.Second) // let the start and the announcements finish
+	letRun(20 * time.Second) // let the start and the announcements finish
 	f.sockets = m.rawSockets()
 	over := span(20 * time.Second)
 	before := b.cpu()
 	since := time.Now()
 	f.cpuMaster = a.load(over)
-	f.cpuBackup = 100 * (b.cpu() - before).Seconds() / time.Since(since).Seconds()
+	usedByBackup := b.cpu() - before
+	f.cpuBackup = percentOfCore(usedByBackup, time.Since(since))
 	f.pss = a.pss()
 	atA.reset()
 	a.kill()
-	allOnB := atA.all(m.count)
+	allOnB := atA.awaitAll(m.count)
 	f.death = allOnB.Sub(atB.latest())
 	b.stop()
 	return f
 }
 
 func (m *many) report(name string, h, k figures) {
-	percent := func(v float64) string { return fmt.Sprintf("%.1f", v) }
-	whole := func(d time.Duration) string { return fmt.Sprintf("%.0f", ms(d)) }
+	oneDecimal := func(v float64) string { return fmt.Sprintf("%.1f", v) }
+	wholeMs := func(d time.Duration) string { return fmt.Sprintf("%.0f", ms(d)) }
 	record(name+": CPU of the master", "% of a core",
-		percent(h.cpuMaster), percent(k.cpuMaster), "no more than keepalived")
+		oneDecimal(h.cpuMaster), oneDecimal(k.cpuMaster), "no more than keepalived")
 	record(name+": CPU of the backup", "% of a core",
-		percent(h.cpuBackup), percent(k.cpuBackup), "no more than keepalived")
+		oneDecimal(h.cpuBackup), oneDecimal(k.cpuBackup), "no more than keepalived")
 	limit := "-"
 	if m.count == 1000 {
 		limit = "at most 30"
 	}
-	record(name+": memory (PSS) of the master", "MB", percent(h.pss), percent(k.pss), limit)
+	record(name+": memory (PSS) of the master", "MB", oneDecimal(h.pss), oneDecimal(k.pss), limit)
 	bound := func(priority int) string {
-		floor := ms(m.floor(priority))
+		floor := ms(m.masterDownTime(priority))
 		return fmt.Sprintf("at most %.0f, 1.1 x %.0f", 1.1*floor, floor)
 	}
-	record(name+": all master after the start", "ms", whole(h.start), whole(k.start), bound(priorityA))
-	record(name+": all master after the death", "ms", whole(h.death), whole(k.death), bound(priorityB))
+	record(name+": all master after the start", "ms", wholeMs(h.start), wholeMs(k.start), bound(priorityA))
+	record(name+": all master after the death", "ms", wholeMs(h.death), wholeMs(k.death), bound(priorityB))
 	record(name+": sockets for adverts", "",
 		fmt.Sprint(h.sockets), fmt.Sprint(k.sockets), fmt.Sprintf("one for each of %d links", m.links))
 	m.ReportMetric(h.cpuMaster/k.cpuMaster, "cpu-ratio")

@@ -73,16 +73,16 @@ func newPairOf(b *testing.B, spec lab.Spec, haldir, keepalived string) *pair {
 	}
 	p.must(cluster.StartServers(p.ctx))
 	p.start(0)
-	p.master(0)
+	p.awaitMaster(0)
 	p.start(1)
 	p.client, err = cluster.StartClient(p.ctx, nil)
 	p.must(err)
-	p.servedBy(0)
+	p.awaitServedBy(0)
 	return p
 }
 
-// of returns the name of the program that the pair runs.
-func (p *pair) of() string {
+// programName returns the name of the program that the pair runs.
+func (p *pair) programName() string {
 	if p.keepalived != "" {
 		return "keepalived"
 	}
@@ -94,6 +94,12 @@ func (p *pair) must(err error) {
 	if err != nil {
 		p.Fatal(err)
 	}
+}
+
+// mustIn calls f in the network namespace of n. An error ends the benchmark.
+func (p *pair) mustIn(n *lab.Node, f func() error) {
+	p.Helper()
+	p.must(n.Do(f))
 }
 
 func (p *pair) start(i int) {
@@ -108,7 +114,7 @@ func (p *pair) start(i int) {
 	if !p.Spec.Lab.Preempt {
 		mode = "  nopreempt\n"
 	}
-	text := keepalivedGlobals(n.Name) + fmt.Sprintf(`track_file yield {
+	const format = `track_file yield {
   file %s
   init_file 0 overwrite
 }
@@ -126,18 +132,22 @@ vrrp_instance lab {
     %s/24 dev %s
   }
 }
-`, p.yieldFile(i), lab.Interface, priority, p.Spec.Lab.Interval.Seconds(), mode, p.Spec.VIP(), lab.Interface)
-	p.must(os.WriteFile(p.keepalivedConf(i), []byte(text), 0o644))
-	p.programs[i] = beginKeepalived(p.B, p.inside(n), n.LogPath("keepalived"), p.keepalived, p.keepalivedConf(i))
+`
+	seconds := p.Spec.Lab.Interval.Seconds()
+	instance := fmt.Sprintf(format, p.yieldFile(i), lab.Interface, priority, seconds, mode, p.Spec.VIP(), lab.Interface)
+	text := keepalivedGlobals(n.Name) + instance
+	conf := p.keepalivedConf(i)
+	p.must(os.WriteFile(conf, []byte(text), 0o644))
+	p.programs[i] = launchKeepalived(p.B, p.inside(n), n.LogPath("keepalived"), p.keepalived, conf)
 }
 
 // inside returns a function that runs its argument in the network namespace of n.
 func (p *pair) inside(n *lab.Node) func(func()) {
 	return func(f func()) {
-		p.must(n.Do(func() error {
+		p.mustIn(n, func() error {
 			f()
 			return nil
-		}))
+		})
 	}
 }
 
@@ -178,11 +188,11 @@ func (p *pair) api(i int) *api.Client {
 	return api.NewClient(filepath.Join(p.nodes[i].RunDir(), api.SocketName))
 }
 
-// ready waits until the second node can take over.
-func (p *pair) ready() {
+// awaitReady waits until the second node can take over.
+func (p *pair) awaitReady() {
 	p.Helper()
 	if p.keepalived != "" {
-		p.joined(1)
+		p.awaitBackup(1)
 		return
 	}
 	p.must(p.AwaitWell(p.ctx))
@@ -217,32 +227,32 @@ func (p *pair) reboot(i int) {
 		p.must(n.Reboot(p.ctx))
 		return
 	}
-	p.must(n.Do(func() error {
+	p.mustIn(n, func() error {
 		link, err := netlink.LinkByName(lab.Interface)
 		if err != nil {
 			return err
 		}
 		address := net.IPNet{IP: p.Spec.VIP().AsSlice(), Mask: net.CIDRMask(24, 32)}
-		// The address is missing if keepalived noticed the lost carrier before it was killed.
-		if err := netlink.AddrDel(link, &netlink.Addr{IPNet: &address}); !errors.Is(err, unix.EADDRNOTAVAIL) {
-			return err
+		err = netlink.AddrDel(link, &netlink.Addr{IPNet: &address})
+		if errors.Is(err, unix.EADDRNOTAVAIL) {
+			return nil // keepalived noticed the lost carrier before it was killed
 		}
-		return nil
-	}))
+		return err
+	})
 	p.start(i)
 	p.must(n.Restore())
 	p.must(n.ForgetNeighbours())
 }
 
-// master waits until a node has the virtual address.
-func (p *pair) master(i int) {
+// awaitMaster waits until a node has the virtual address.
+func (p *pair) awaitMaster(i int) {
 	p.Helper()
-	p.has(i, p.Spec.VIP(), true)
+	p.awaitPresence(i, p.Spec.VIP(), true)
 }
 
-func (p *pair) has(i int, address netip.Addr, want bool) {
+func (p *pair) awaitPresence(i int, address netip.Addr, want bool) {
 	p.Helper()
-	what := fmt.Sprintf("%s of %s to have the address: %v", p.nodes[i].Name, p.of(), want)
+	what := fmt.Sprintf("%s of %s to have the address: %v", p.nodes[i].Name, p.programName(), want)
 	testenv.Await(p.B, what, func() bool {
 		has, err := p.nodes[i].Has(address)
 		p.must(err)
@@ -250,26 +260,27 @@ func (p *pair) has(i int, address netip.Addr, want bool) {
 	})
 }
 
-// servedBy waits until only one node has answered all requests for a while. The next outage then
+// awaitServedBy waits until only one node has answered all requests for a while. The next outage then
 // belongs to the next event.
-func (p *pair) servedBy(i int) {
+func (p *pair) awaitServedBy(i int) {
 	p.Helper()
 	name := p.nodes[i].Name
-	good := 0
+	goodTicks := 0
 	ctx, cancel := context.WithTimeout(p.ctx, testenv.Patience)
 	defer cancel()
 	var last traffic.Tick
 	err := p.client.Until(ctx, "udp", "answers by "+name+" alone", func(t traffic.Tick) bool {
 		last = t
-		if t.Sent == 0 || t.Answered[name] != t.Sent {
-			good = 0
+		answeredAll := t.Sent != 0 && t.Answered[name] == t.Sent
+		if !answeredAll {
+			goodTicks = 0
 			return false
 		}
-		good++
-		return good == 3
+		goodTicks++
+		return goodTicks == 3
 	})
 	if err != nil {
-		p.Fatalf("%s: %v: of %d requests, answered: %v", p.of(), err, last.Sent, last.Answered)
+		p.Fatalf("%s: %v: of %d requests, answered: %v", p.programName(), err, last.Sent, last.Answered)
 	}
 }
 
@@ -278,8 +289,8 @@ func (p *pair) mark(phase string) {
 	p.must(p.client.Mark(p.ctx, phase))
 }
 
-// account stops the client and returns the results of its requests, by phase.
-func (p *pair) account() []traffic.Report {
+// stopClient stops the client and returns the results of its requests, by phase.
+func (p *pair) stopClient() []traffic.Report {
 	p.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, testenv.Patience)
 	defer cancel()

@@ -44,23 +44,7 @@ func watchPauses(b *testing.B) *pauses {
 		ready := make(chan error)
 		watch := func() {
 			ready <- pinFirst(cpu)
-			last := time.Now()
-			for {
-				select {
-				case <-p.done:
-					return
-				default:
-				}
-				wait := unix.NsecToTimespec(int64(pauseProbe))
-				_ = unix.Nanosleep(&wait, nil)
-				now := time.Now()
-				if now.Sub(last) > pauseLeast {
-					p.mu.Lock()
-					p.found = append(p.found, pause{last, now})
-					p.mu.Unlock()
-				}
-				last = now
-			}
+			p.recordUntilDone()
 		}
 		p.all.Go(func() { osthread.Do(watch) })
 		if err := <-ready; err != nil {
@@ -70,13 +54,35 @@ func watchPauses(b *testing.B) *pauses {
 	return p
 }
 
-// within reports whether there was a pause between two times.
-func (p *pauses) within(from, to time.Time) bool {
+// recordUntilDone sleeps in short steps, and records each step that took too long.
+func (p *pauses) recordUntilDone() {
+	last := time.Now()
+	for {
+		select {
+		case <-p.done:
+			return
+		default:
+		}
+		wait := unix.NsecToTimespec(int64(pauseProbe))
+		_ = unix.Nanosleep(&wait, nil)
+		now := time.Now()
+		if now.Sub(last) > pauseLeast {
+			p.mu.Lock()
+			p.found = append(p.found, pause{last, now})
+			p.mu.Unlock()
+		}
+		last = now
+	}
+}
+
+// pausedBetween reports whether there was a pause between two times.
+func (p *pauses) pausedBetween(from, to time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.found, func(q pause) bool {
+	overlaps := func(q pause) bool {
 		return q.from.Before(to) && q.to.After(from)
-	})
+	}
+	return slices.ContainsFunc(p.found, overlaps)
 }
 
 // stop ends the recording and lists the long pauses.

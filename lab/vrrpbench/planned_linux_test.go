@@ -37,34 +37,34 @@ func (p *pair) handOverAndBack(i int) {
 	p.Helper()
 	p.mark(fmt.Sprint("stop ", i))
 	p.stop(0)
-	p.servedBy(1)
+	p.awaitServedBy(1)
 	p.mark(fmt.Sprint("return ", i))
 	p.start(0)
-	p.master(0)
-	p.servedBy(0)
+	p.awaitMaster(0)
+	p.awaitServedBy(0)
 }
 
 // failoverAndBack moves the address to the second node and back, while both nodes run. Each is a phase of the client.
 func (p *pair) failoverAndBack(i int) {
 	p.Helper()
-	p.ready()
+	p.awaitReady()
 	p.mark(fmt.Sprint("failover ", i))
 	p.failover()
-	p.servedBy(1)
+	p.awaitServedBy(1)
 	p.mark(fmt.Sprint("failback ", i))
 	p.failback()
-	p.servedBy(0)
+	p.awaitServedBy(0)
 }
 
-// planned plays each kind of planned handover n times, and returns the costs by kind of phase.
-func (p *pair) planned(n int) map[string]cost {
+// playPlanned plays each kind of planned handover n times, and returns the costs by kind of phase.
+func (p *pair) playPlanned(n int) map[string]cost {
 	p.Helper()
 	for i := range n {
 		p.handOverAndBack(i)
 		p.failoverAndBack(i)
 	}
 	costs := map[string]cost{}
-	for _, r := range p.account() {
+	for _, r := range p.stopClient() {
 		kind, _, _ := strings.Cut(r.Phase, " ")
 		c := costs[kind]
 		c.add(r)
@@ -87,9 +87,10 @@ func BenchmarkPlanned(b *testing.B) {
 		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
 				costs := map[string]map[string]cost{}
-				both(b, func(haldir, keepalived string) {
+				withEachProgram(b, func(haldir, keepalived string) {
 					p := newPair(b, interval, withPreemption, haldir, keepalived)
-					costs[p.of()] = p.planned(count(interval, 100))
+					n := drillsAt(interval, 100)
+					costs[p.programName()] = p.playPlanned(n)
 				})
 				recordPlanned(fmt.Sprintf("at %v", interval), costs["haldir"], costs["keepalived"])
 			}
@@ -102,12 +103,12 @@ func BenchmarkPlanned(b *testing.B) {
 func BenchmarkPlannedVirtualMAC(b *testing.B) {
 	for _, interval := range []time.Duration{10 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond} {
 		b.Run(interval.String(), func(b *testing.B) {
-			haldir, _ := needs(b)
+			haldir, _ := needsBoth(b)
 			for b.Loop() {
 				spec := pairSpec(interval, withPreemption)
 				spec.Lab.VMAC = true
 				p := newPairOf(b, spec, haldir, noKeepalived)
-				costs := p.planned(drills(50))
+				costs := p.playPlanned(drills(50))
 				recordPlanned(fmt.Sprintf("with vmac at %v", interval), costs, nil)
 			}
 		})

@@ -23,8 +23,8 @@ type program struct {
 	ended chan struct{}
 }
 
-// begin starts the program argv. inside calls its argument in the program's namespace.
-func begin(b *testing.B, inside func(func()), log string, argv ...string) *program {
+// startProgram starts the program argv. inside calls its argument in the program's namespace.
+func startProgram(b *testing.B, inside func(func()), log string, argv ...string) *program {
 	b.Helper()
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -50,7 +50,7 @@ func begin(b *testing.B, inside func(func()), log string, argv ...string) *progr
 // tree returns the process IDs, parents before their children.
 func (p *program) tree() []int {
 	all := []int{p.cmd.Process.Pid}
-	for i := 0; i < len(all); i++ {
+	for i := 0; i < len(all); i++ { // the list grows in the loop
 		tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", all[i]))
 		for _, name := range tasks {
 			text, _ := os.ReadFile(name)
@@ -73,15 +73,20 @@ func (p *program) kill() {
 	default:
 	}
 	all := p.tree()
-	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
-		for _, pid := range all {
-			if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-				p.b.Error(err)
-			}
-		}
-		slices.Reverse(all)
-	}
+	p.signalEach(all, syscall.SIGSTOP)
+	slices.Reverse(all) // children first
+	p.signalEach(all, syscall.SIGKILL)
 	<-p.ended
+}
+
+// signalEach sends a signal to the processes that still exist.
+func (p *program) signalEach(pids []int, sig syscall.Signal) {
+	for _, pid := range pids {
+		err := syscall.Kill(pid, sig)
+		if err != nil && !errors.Is(err, syscall.ESRCH) {
+			p.b.Error(err)
+		}
+	}
 }
 
 // stop ends the program cleanly.
@@ -101,8 +106,10 @@ func (p *program) threadSum(file, label string) (sum int64) {
 		names, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/%s", pid, file))
 		for _, name := range names {
 			text, _ := os.ReadFile(name)
-			if _, rest, found := strings.Cut(string(text), label); found && rest != "" {
-				n, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
+			_, rest, found := strings.Cut(string(text), label)
+			if found && rest != "" {
+				number := strings.Fields(rest)[0]
+				n, _ := strconv.ParseInt(number, 10, 64)
 				sum += n
 			}
 		}
@@ -111,7 +118,10 @@ func (p *program) threadSum(file, label string) (sum int64) {
 }
 
 // cpu returns the CPU time of all processes, in user and kernel mode.
-func (p *program) cpu() time.Duration { return time.Duration(p.threadSum("schedstat", "")) }
+func (p *program) cpu() time.Duration {
+	nanoseconds := p.threadSum("schedstat", "") // the first number, which has no label
+	return time.Duration(nanoseconds)
+}
 
 // wakeUps returns how often the threads of all processes have gone to sleep.
 func (p *program) wakeUps() int64 { return p.threadSum("status", "\nvoluntary_ctxt_switches:") }
@@ -120,8 +130,9 @@ func (p *program) wakeUps() int64 { return p.threadSum("status", "\nvoluntary_ct
 func (p *program) load(over time.Duration) float64 {
 	before := p.cpu()
 	since := time.Now()
-	during(over)
-	return 100 * (p.cpu() - before).Seconds() / time.Since(since).Seconds()
+	letRun(over)
+	used := p.cpu() - before
+	return percentOfCore(used, time.Since(since))
 }
 
 // pss returns the memory of all processes in megabytes, and counts shared pages once.
@@ -132,11 +143,13 @@ func (p *program) memory(line string) float64 { return p.memoryIn("smaps_rollup"
 
 // memoryIn is like memory for another file of the processes.
 func (p *program) memoryIn(file, line string) float64 {
+	label := "\n" + line + ":"
 	kilobytes := 0
 	for _, pid := range p.tree() {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-		if _, rest, found := strings.Cut(string(text), "\n"+line+":"); found {
-			n, _ := strconv.Atoi(strings.Fields(rest)[0])
+		if _, rest, found := strings.Cut(string(text), label); found {
+			number := strings.Fields(rest)[0]
+			n, _ := strconv.Atoi(number)
 			kilobytes += n
 		}
 	}

@@ -36,7 +36,7 @@ frontend web
 // BenchmarkProxy counts the HTTP requests that fail in handovers between two nodes with HAProxy. It also measures how
 // much the rules of a linger slow down new connections.
 func BenchmarkProxy(b *testing.B) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	for b.Loop() {
 		n := drills(20)
 		p := newProxyPair(b, haldir, noKeepalived)
@@ -85,7 +85,7 @@ func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
 	config := filepath.Join(p.Dir(), "haproxy.cfg")
 	p.must(os.WriteFile(config, []byte(haproxyConfig), 0o644))
 	for _, n := range p.nodes {
-		begin(b, p.inside(n), n.LogPath("haproxy"), haproxy, "-db", "-f", config)
+		startProgram(b, p.inside(n), n.LogPath("haproxy"), haproxy, "-db", "-f", config)
 		testenv.Await(b, "HAProxy on "+n.Name, func() bool {
 			conn, err := p.dial(n.Address.String())
 			if err == nil {
@@ -95,16 +95,16 @@ func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
 		})
 	}
 	// Otherwise the client would run out of ports.
-	p.must(p.Node(lab.Client).Do(func() error {
+	p.mustIn(p.Node(lab.Client), func() error {
 		return os.WriteFile("/proc/sys/net/ipv4/tcp_tw_reuse", []byte("1"), 0)
-	}))
+	})
 	return p
 }
 
 // end stops both nodes, so that they take no processor time from the next pair.
 func (p *pair) end() {
 	p.Helper()
-	p.account()
+	p.stopClient()
 	p.stop(1)
 	p.stop(0)
 }
@@ -121,15 +121,16 @@ func (p *pair) dial(address string) (conn net.Conn, err error) {
 // moveAddress moves the address to the other node, and returns when only that node serves.
 func (p *pair) moveAddress() {
 	p.Helper()
-	first, err := p.nodes[0].Has(p.Spec.VIP())
+	firstHasVIP, err := p.nodes[0].Has(p.Spec.VIP())
 	p.must(err)
-	if first && !p.lingers(0) {
+	firstIsMaster := firstHasVIP && !p.lingers(0)
+	if firstIsMaster {
 		p.failover()
-		p.servedBy(1)
+		p.awaitServedBy(1)
 		return
 	}
 	p.failback()
-	p.servedBy(0)
+	p.awaitServedBy(0)
 }
 
 // lingers reports whether connections linger on a node.
@@ -143,13 +144,13 @@ func (p *pair) lingers(i int) bool {
 	return len(status.Lingers) > 0
 }
 
-// rest waits until no connection lingers, and the backup can take over.
-func (p *pair) rest() {
+// awaitRest waits until no connection lingers, and the backup can take over.
+func (p *pair) awaitRest() {
 	p.Helper()
 	testenv.Await(p.B, "the end of the linger", func() bool {
 		return !p.lingers(0) && !p.lingers(1)
 	})
-	p.ready()
+	p.awaitReady()
 }
 
 // handoversUnderLoad moves the address n times. Each handover gets new clients, so that it always meets open
@@ -158,16 +159,17 @@ func (p *pair) handoversUnderLoad(n int) map[connectionKind]requests {
 	p.Helper()
 	sums := make(map[connectionKind]requests)
 	for range n {
-		p.rest()
+		p.awaitRest()
 		began := time.Now()
 		results := make(map[connectionKind]func() requests)
 		for _, kind := range connectionKinds {
 			results[kind] = p.startLoad(kind)
 		}
-		during(handoverAfter)
+		letRun(handoverAfter)
 		p.moveAddress()
 		if took := time.Since(began); took > loadTime {
-			p.Errorf("%s: the handover ended after %v, when wrk no longer ran: use an idle machine", p.of(), took)
+			p.Errorf("%s: the handover ended after %v, when wrk no longer ran: use an idle machine",
+				p.programName(), took)
 		}
 		for kind, result := range results {
 			r := result()
@@ -185,7 +187,7 @@ func (p *pair) handoversUnderLoad(n int) map[connectionKind]requests {
 func (p *pair) lingerRatios(n int) (ratios []float64) {
 	p.Helper()
 	for range n {
-		p.rest()
+		p.awaitRest()
 		usual := p.runLoad(newConnections)
 		open, err := p.dial(p.Spec.VIP().String())
 		p.must(err)
@@ -195,7 +197,8 @@ func (p *pair) lingerRatios(n int) (ratios []float64) {
 			p.Fatal("the linger ended during the measurement")
 		}
 		p.must(open.Close())
-		ratios = append(ratios, float64(lingering.answered)/float64(usual.answered))
+		ratio := float64(lingering.answered) / float64(usual.answered)
+		ratios = append(ratios, ratio)
 	}
 	return ratios
 }
@@ -209,11 +212,18 @@ var (
 func (p *pair) startLoad(kind connectionKind) (result func() requests) {
 	p.Helper()
 	var out bytes.Buffer
-	wrk := exec.CommandContext(p.ctx, testenv.Program(p.B, "wrk", "wrk"), "--threads", "1", "--connections", "20",
-		"--duration", loadTime.String(), "--header", "Connection: "+string(kind), "http://"+p.Spec.VIP().String()+"/")
+	path := testenv.Program(p.B, "wrk", "wrk")
+	url := fmt.Sprintf("http://%s/", p.Spec.VIP())
+	wrk := exec.CommandContext(p.ctx, path,
+		"--threads", "1",
+		"--connections", "20",
+		"--duration", loadTime.String(),
+		"--header", "Connection: "+string(kind),
+		url,
+	)
 	wrk.Stdout = &out
 	wrk.Stderr = &out
-	p.must(p.Node(lab.Client).Do(wrk.Start))
+	p.mustIn(p.Node(lab.Client), wrk.Start)
 	return func() requests {
 		p.Helper()
 		err := wrk.Wait()

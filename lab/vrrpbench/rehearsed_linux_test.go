@@ -18,52 +18,58 @@ func BenchmarkRehearsed(b *testing.B) {
 	faults := []struct {
 		name    string
 		preempt bool
-		do      func(p *pair, i int) time.Time
+		do      drillFunc
 	}{
 		{"failover", withPreemption, (*pair).handOverOnRequest},
 		{"speaker", withPreemption, killing(supervisor.Speaker)},
 		{"director", withPreemption, killing(supervisor.Director)},
 		{"checker", withPreemption, killing(supervisor.Checker)},
-		{"node", withoutPreemption, (*pair).death},
+		{"node", withoutPreemption, (*pair).playDeath},
 	}
 	for _, drill := range faults {
 		b.Run(drill.name, func(b *testing.B) {
 			for b.Loop() {
 				p := newPair(b, interval, drill.preempt, haldir, noKeepalived)
-				reports, tries := p.undisturbed(drills(100), func(i int) time.Time { return drill.do(p, i) })
+				reports, tries := p.undisturbed(drills(100), drill.do)
 				var outages []time.Duration
 				lost := uint64(0)
 				for _, r := range reports {
 					outages = append(outages, r.Gap.Duration)
-					lost = lost + r.Failed()
+					lost += r.Failed()
 				}
 				required := "0 lost"
 				if drill.name == "node" {
-					required = fmt.Sprintf("at most %.1f", ms(byTimers(interval)))
+					required = fmt.Sprintf("at most %.1f", ms(allowedOutage(interval)))
 				}
 				title := fmt.Sprintf("%s at %v, %d of %d times: requests lost; outage p50/p99/max",
 					drill.name, interval, len(reports), tries)
-				record(title, "ms", fmt.Sprintf("%d; %s", lost, quantiles(outages)), "-", required)
+				result := fmt.Sprintf("%d; %s", lost, quantiles(outages))
+				record(title, "ms", result, "-", required)
 			}
 		})
 	}
 }
 
+// drillFunc plays the i-th run of a drill, in a phase with that number. It returns the time at which the run ended.
+type drillFunc func(p *pair, i int) time.Time
+
 // undisturbed repeats a drill until it ran n times without a pause of the machine, and returns the
-// reports of these runs. drill starts a phase with its number, and returns when the drill ended.
-func (p *pair) undisturbed(n int, drill func(i int) time.Time) (reports []traffic.Report, tries int) {
+// reports of these runs.
+func (p *pair) undisturbed(n int, drill drillFunc) (reports []traffic.Report, tries int) {
 	p.Helper()
 	machine := watchPauses(p.B)
 	calm := make(map[string]bool) // the numbers of the runs without a pause
-	for ; len(calm) < n && tries < 10*n; tries++ {
+	maxTries := 10 * n
+	for len(calm) < n && tries < maxTries {
 		begun := time.Now()
-		ended := drill(tries)
-		if !machine.within(begun, ended) {
+		ended := drill(p, tries)
+		if !machine.pausedBetween(begun, ended) {
 			calm[fmt.Sprint(tries)] = true
 		}
+		tries++
 	}
 	machine.stop()
-	for _, r := range p.account() {
+	for _, r := range p.stopClient() {
 		kind, number, _ := strings.Cut(r.Phase, " ")
 		if kind != "return" && calm[number] {
 			reports = append(reports, r)
@@ -72,7 +78,7 @@ func (p *pair) undisturbed(n int, drill func(i int) time.Time) (reports []traffi
 	return reports, tries
 }
 
-func killing(role supervisor.Role) func(*pair, int) time.Time {
+func killing(role supervisor.Role) drillFunc {
 	return func(p *pair, i int) time.Time {
 		p.mark(fmt.Sprint("kill ", i))
 		p.kill(role, i)
@@ -83,11 +89,11 @@ func killing(role supervisor.Role) func(*pair, int) time.Time {
 // handOverOnRequest moves the master role to the other node and back, like an operator.
 func (p *pair) handOverOnRequest(i int) time.Time {
 	p.Helper()
-	p.ready()
+	p.awaitReady()
 	p.mark(fmt.Sprint("failover ", i))
 	p.failover()
-	p.servedBy(1)
+	p.awaitServedBy(1)
 	p.failback()
-	p.servedBy(0)
+	p.awaitServedBy(0)
 	return time.Now()
 }

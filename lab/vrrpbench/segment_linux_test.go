@@ -41,7 +41,10 @@ func newMany(b *testing.B, count, links int, interval time.Duration) *many {
 		m.a.Connect(b, linkName(i), m.b)
 		for host, ns := range []*testenv.Netns{m.a, m.b} {
 			address := fmt.Sprintf("10.%d.0.%d/16", i, host+1)
-			ns.Do(b, func() { testenv.Must(b, testenv.SetUp(linkName(i), address)) })
+			ns.Do(b, func() {
+				err := testenv.SetUp(linkName(i), address)
+				testenv.Must(b, err)
+			})
 		}
 	}
 	m.awaitLinks()
@@ -72,8 +75,8 @@ func (m *many) awaitLinks() {
 	}
 }
 
-// each calls f for each virtual router.
-func (m *many) each(f func(link, vrid int, address netip.Prefix)) {
+// eachRouter calls f for each virtual router.
+func (m *many) eachRouter(f func(link, vrid int, address netip.Prefix)) {
 	perLink := (m.count + m.links - 1) / m.links // rounded up
 	for n := range m.count {
 		link := n / perLink
@@ -85,8 +88,8 @@ func (m *many) each(f func(link, vrid int, address netip.Prefix)) {
 
 const priorityA, priorityB = 200, 100
 
-// floor returns the time after which the VRRP timers let a backup become master.
-func (m *many) floor(priority int) time.Duration {
+// masterDownTime returns the time after which the VRRP timers let a backup become master.
+func (m *many) masterDownTime(priority int) time.Duration {
 	skew := time.Duration(256-priority) * m.interval / 256
 	return 3*m.interval + skew
 }
@@ -101,11 +104,11 @@ func (m *many) inside(node string) func(func()) {
 
 func (m *many) logPath(node string) string { return filepath.Join(m.dir, node+".log") }
 
-// haldir starts haldir on node "a" or "b".
-func (m *many) haldir(binary, node string) *program {
+// startHaldir starts haldir on node "a" or "b".
+func (m *many) startHaldir(binary, node string) *program {
 	m.Helper()
 	var text strings.Builder
-	m.each(func(link, vrid int, address netip.Prefix) {
+	m.eachRouter(func(link, vrid int, address netip.Prefix) {
 		fmt.Fprintf(&text, `[[vrrp]]
 name = "r%d-%d"
 interface = %q
@@ -116,21 +119,22 @@ addresses = [%q]
 %s
 `, link, vrid, linkName(link), vrid, priorityA, priorityB, m.interval, address, m.extra)
 	})
-	return m.haldirWith(binary, node, text.String())
+	return m.startHaldirWith(binary, node, text.String())
 }
 
-// haldirWith starts haldir with the text of a configuration.
-func (m *many) haldirWith(binary, node, text string) *program {
+// startHaldirWith starts haldir with the text of a configuration.
+func (m *many) startHaldirWith(binary, node, text string) *program {
 	m.Helper()
 	conf := filepath.Join(m.dir, "haldir.toml")
-	run := filepath.Join(m.dir, node)
-	m.write(conf, text)
-	return begin(m.B, m.inside(node), m.logPath(node), binary,
-		"run", "-c", conf, "--node", node, "--run-dir", run, "--state-dir", filepath.Join(run, "state"))
+	runDir := filepath.Join(m.dir, node)
+	stateDir := filepath.Join(runDir, "state")
+	m.writeFile(conf, text)
+	argv := []string{binary, "run", "-c", conf, "--node", node, "--run-dir", runDir, "--state-dir", stateDir}
+	return startProgram(m.B, m.inside(node), m.logPath(node), argv...)
 }
 
-// keepalived starts keepalived on node "a" or "b".
-func (m *many) keepalived(binary, node string) *program {
+// startKeepalived starts keepalived on node "a" or "b".
+func (m *many) startKeepalived(binary, node string) *program {
 	m.Helper()
 	priority := priorityA
 	if node == "b" {
@@ -139,7 +143,7 @@ func (m *many) keepalived(binary, node string) *program {
 	var text strings.Builder
 	// By default it sends five announcements of an address before it turns to the next one. haldir spreads its own.
 	text.WriteString(keepalivedGlobals(node, "vrrp_garp_master_repeat 1"))
-	m.each(func(link, vrid int, address netip.Prefix) {
+	m.eachRouter(func(link, vrid int, address netip.Prefix) {
 		fmt.Fprintf(&text, `vrrp_instance r%d_%d {
   version 3
   state BACKUP
@@ -155,11 +159,11 @@ func (m *many) keepalived(binary, node string) *program {
 `, link, vrid, linkName(link), vrid, priority, m.interval.Seconds(), address, linkName(link), m.extra)
 	})
 	conf := filepath.Join(m.dir, node+".conf")
-	m.write(conf, text.String())
-	return beginKeepalived(m.B, m.inside(node), m.logPath(node), binary, conf)
+	m.writeFile(conf, text.String())
+	return launchKeepalived(m.B, m.inside(node), m.logPath(node), binary, conf)
 }
 
-func (m *many) write(name, text string) {
+func (m *many) writeFile(name, text string) {
 	m.Helper()
 	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 		m.Fatal(err)

@@ -14,7 +14,7 @@ import (
 // BenchmarkManyTakeovers kills the master of 1,000 virtual routers, and measures when the other node
 // gets the first and the last of their addresses.
 func BenchmarkManyTakeovers(b *testing.B) {
-	haldir, keepalived := needs(b)
+	haldir, keepalived := needsBoth(b)
 	const (
 		count    = 1000
 		links    = 4
@@ -24,10 +24,10 @@ func BenchmarkManyTakeovers(b *testing.B) {
 		var h, k takeovers
 		for range drills(4) {
 			m := newMany(b, count, links, interval)
-			startHaldir := func(node string) *program { return m.haldir(haldir, node) }
+			startHaldir := func(node string) *program { return m.startHaldir(haldir, node) }
 			h.add(m.takeOver(startHaldir))
 			m = newMany(b, count, links, interval)
-			startKeepalived := func(node string) *program { return m.keepalived(keepalived, node) }
+			startKeepalived := func(node string) *program { return m.startKeepalived(keepalived, node) }
 			k.add(m.takeOver(startKeepalived))
 		}
 		name := fmt.Sprintf("takeover of %d routers at %v: ", count, interval)
@@ -52,14 +52,14 @@ func (t *takeovers) add(died, first, last time.Time) {
 // program that happens to be killed late in its interval.
 func (m *many) takeOver(start func(node string) *program) (died, first, last time.Time) {
 	m.Helper()
-	adverts := listen(m.B, m.b, m.links, m.interval)
+	adverts := watchAdverts(m.B, m.b, m.links, m.interval)
 	a := start("a")
-	adverts.all(m.count)
+	adverts.awaitAll(m.count)
 	b := start("b")
-	during(span(10 * time.Second)) // let the start and the announcements finish
+	letRun(span(10 * time.Second)) // let the start and the announcements finish
 	got := watchAddresses(m.B, m.b)
 	a.kill()
-	first, last = got.all(m.count)
+	first, last = got.awaitAll(m.count)
 	b.stop()
 	return adverts.latest(), first, last
 }
@@ -97,13 +97,14 @@ func (a *addresses) note(n netlink.AddrUpdate, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	name := n.LinkAddress.String()
-	if _, known := a.at[name]; n.NewAddr && !known {
+	_, known := a.at[name]
+	if n.NewAddr && !known {
 		a.at[name] = now
 	}
 }
 
-// all waits until the host has got count addresses, and returns when it got the first and the last.
-func (a *addresses) all(count int) (first, last time.Time) {
+// awaitAll waits until the host has got count addresses, and returns when it got the first and the last.
+func (a *addresses) awaitAll(count int) (first, last time.Time) {
 	a.b.Helper()
 	testenv.Await(a.b, "all virtual addresses", func() bool {
 		a.mu.Lock()

@@ -32,7 +32,7 @@ type wire struct {
 	off         []time.Duration    // time between two adverts minus the interval
 }
 
-func listen(b *testing.B, at *testenv.Netns, links int, interval time.Duration) *wire {
+func watchAdverts(b *testing.B, at *testenv.Netns, links int, interval time.Duration) *wire {
 	b.Helper()
 	w := &wire{b: b, interval: interval}
 	w.reset()
@@ -106,7 +106,8 @@ func (w *wire) read(fd, link int) {
 		if !incoming || !isVRRP {
 			continue
 		}
-		ipHeader := int(packet[0]&0x0f) * 4
+		headerWords := int(packet[0] & 0x0f)
+		ipHeader := 4 * headerWords
 		if n < ipHeader+vrrpHeader {
 			continue
 		}
@@ -115,20 +116,23 @@ func (w *wire) read(fd, link int) {
 		if priority == 0 {
 			continue // ignore priority 0, which a resigning master sends
 		}
-		w.note(flow{link: link, vrid: vrid}, arrival(control[:oobn]))
+		at := arrival(control[:oobn])
+		w.note(flow{link: link, vrid: vrid}, at)
 	}
 }
 
 // arrival returns the kernel's timestamp of a packet.
 func arrival(control []byte) time.Time {
 	messages, err := unix.ParseSocketControlMessage(control)
-	if err == nil {
-		for _, m := range messages {
-			if m.Header.Type == unix.SO_TIMESTAMPNS && len(m.Data) >= 16 {
-				seconds := binary.NativeEndian.Uint64(m.Data)
-				nanoseconds := binary.NativeEndian.Uint64(m.Data[8:])
-				return time.Unix(int64(seconds), int64(nanoseconds))
-			}
+	if err != nil {
+		return time.Now()
+	}
+	const timespecSize = 16
+	for _, m := range messages {
+		if m.Header.Type == unix.SO_TIMESTAMPNS && len(m.Data) >= timespecSize {
+			seconds := binary.NativeEndian.Uint64(m.Data)
+			nanoseconds := binary.NativeEndian.Uint64(m.Data[8:])
+			return time.Unix(int64(seconds), int64(nanoseconds))
 		}
 	}
 	return time.Now()
@@ -140,7 +144,8 @@ func (w *wire) note(f flow, at time.Time) {
 	if _, known := w.first[f]; !known {
 		w.first[f] = at
 	} else {
-		w.off = append(w.off, at.Sub(w.last[f])-w.interval)
+		gap := at.Sub(w.last[f])
+		w.off = append(w.off, gap-w.interval)
 	}
 	w.last[f] = at
 }
@@ -153,9 +158,9 @@ func (w *wire) reset() {
 	w.off = nil
 }
 
-// all waits until adverts of count virtual routers have arrived, and returns when the last router
+// awaitAll waits until adverts of count virtual routers have arrived, and returns when the last router
 // sent its first.
-func (w *wire) all(count int) time.Time {
+func (w *wire) awaitAll(count int) time.Time {
 	w.b.Helper()
 	testenv.Await(w.b, "an advert of every virtual router", func() bool {
 		w.mu.Lock()
