@@ -147,18 +147,18 @@ func resolve(path string) (current string, info fs.FileInfo, err error) {
 				return "", nil, fmt.Errorf("%s: %w", current, errors.Unwrap(err))
 			}
 			if !filepath.IsAbs(to) {
-				to = filepath.Join(filepath.Dir(current), to)
+				to = filepath.Dir(current) + "/" + to // filepath.Join would remove ".."
 			}
 			current = "/"
 			rest = append(components(to), rest...)
 			continue
 		}
 
-		if err := safeComponent(current, info); err != nil {
-			return "", nil, err
-		}
-		for len(rest) > 0 && rest[0] == "" { // the path "/" consists of one empty name
-			rest = rest[1:]
+		goesUp := len(rest) > 0 && rest[0] == ".." // the only entry of a folder that its writers cannot replace
+		if !goesUp {
+			if err := safeComponent(current, info); err != nil {
+				return "", nil, err
+			}
 		}
 		if len(rest) == 0 {
 			return current, info, nil
@@ -171,10 +171,10 @@ func resolve(path string) (current string, info fs.FileInfo, err error) {
 	}
 }
 
-// components returns the names in an absolute path.
+// components returns the names in a path. It keeps "..", whose meaning depends on the links before it.
 func components(path string) []string {
-	names := strings.Split(filepath.Clean(path), "/")
-	return names[1:] // the first one is empty
+	names := strings.Split(path, "/")
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" || name == "." })
 }
 
 // safeComponent returns an error if users other than root can modify one file or folder of a path.

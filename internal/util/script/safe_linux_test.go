@@ -135,3 +135,23 @@ func TestSafeCommand(t *testing.T) {
 		}
 	}
 }
+
+// The kernel resolves ".." after the link before it, so a user who can replace that link chooses the program.
+func TestSafeFollowsLinksBeforeDots(t *testing.T) {
+	folder := safeFolder(t)
+	testenv.Must(t, os.WriteFile(folder+"/good", []byte("#!/bin/sh\n"), 0o755))
+	testenv.Must(t, os.MkdirAll(folder+"/open/replaceable", 0o755))
+	testenv.Must(t, os.Chmod(folder+"/open", 0o777))
+	testenv.Must(t, os.Symlink("open/replaceable/../../good", folder+"/link"))
+
+	tests := map[string]error{
+		"/open/replaceable/../../good": ErrUnsafe,
+		"/link":                        ErrUnsafe,
+		"/open/./../good":              nil, // nobody can replace ".."
+	}
+	for path, want := range tests {
+		if err := Safe(folder + path); !errors.Is(err, want) {
+			t.Errorf("Safe(%s) = %v, want %v", path, err, want)
+		}
+	}
+}
