@@ -117,9 +117,9 @@ func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
 // requestSeen reports that another station has requested the address of t. The target need not be one of those passed
 // to Set. requestSeen never blocks.
 func (a *Announcer) requestSeen(t Target) {
-	call := func(now time.Time) { a.agenda.requestSeen(now, t) }
 	a.post(func() {
 		if len(a.calls) < batchLen { // a flood of requests must not fill the memory
+			call := func(now time.Time) { a.agenda.requestSeen(now, t) }
 			a.calls = append(a.calls, call)
 		}
 	})

@@ -34,6 +34,9 @@ func TestCanonicalFillsInAndSorts(t *testing.T) {
 		},
 	}
 	given := slices.Clone(table)
+	for i := range given {
+		given[i].Dests = slices.Clone(given[i].Dests)
+	}
 	want := ipvsctl.Table{
 		{
 			Key:       tcp("192.0.2.1:80"),

@@ -169,13 +169,16 @@ func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err e
 	defer cancel()
 	host := apply.NewKernel(c.runDir, slog.New(slog.DiscardHandler))
 	defer host.Close()
-	present, err := host.Addresses(bounded) // an error is returned together with any addresses that were read
+	present, err := host.Addresses(bounded)
+	if err != nil {
+		return nil, err
+	}
 	for _, a := range present {
 		if a.Ours && a.Interface != "lo" { // lo has the addresses of a real server
 			ours = append(ours, fmt.Sprintf("%s on %s", a.Prefix, a.Interface))
 		}
 	}
-	return ours, err
+	return ours, nil
 }
 
 func (c *statusCommand) status(ctx context.Context) error {
