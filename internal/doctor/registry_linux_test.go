@@ -72,7 +72,7 @@ var commandInRemedy = regexp.MustCompile(beforeCommand + `(` + commandName + ` [
 
 const (
 	beforeCommand = `(?:^|, or |pass: )`
-	commandName   = `(?:sysctl -w|nft insert|ip6?iptablesRule(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
+	commandName   = `(?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
 	afterCommand  = `(?:$|;|, | #| &&)`
 )
 
