@@ -228,9 +228,11 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
 		state := pools[ServiceKey(*s, listen)].State
-		role := roles[s.Router(listen)]
-		unreachedOnMaster := state == PoolUnreached && role.Holds()
-		tooFew := state == PoolBelow || state == PoolSorry || unreachedOnMaster
+		tooFew := state == PoolBelow || state == PoolSorry
+		if state == PoolUnreached {
+			role := roles[s.Router(listen)]
+			tooFew = role.Holds()
+		}
 		if tooFew && !slices.Contains(out, s.Name) {
 			out = append(out, s.Name)
 		}

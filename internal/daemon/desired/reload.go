@@ -325,11 +325,13 @@ func SameRouters(a, b *config.Config) bool {
 
 // RemovedUnits returns the units of a block that no block of this node has in the next configuration.
 func RemovedUnits(old config.VRRP, next *config.Config) []string {
-	var kept []string
-	for _, v := range next.VRRP {
-		if v.Priority != 0 { // this node runs the block
-			kept = append(kept, v.Units...)
-		}
-	}
-	return slicesx.Filter(old.Units, func(unit string) bool { return !slices.Contains(kept, unit) })
+	return slicesx.Filter(old.Units, func(unit string) bool { return !hasUnit(next, unit) })
+}
+
+// hasUnit reports whether a block of this node has a unit.
+func hasUnit(c *config.Config, unit string) bool {
+	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
+		runsHere := v.Priority != 0
+		return runsHere && slices.Contains(v.Units, unit)
+	})
 }

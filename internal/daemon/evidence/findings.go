@@ -281,8 +281,10 @@ func (in Inputs) replies(s config.Service, listen netip.AddrPort) bool {
 			checked := cmp.Or(t.Real, t.Address)
 			samePort := port == 0 || checked.Port() == port
 			sendsDatagrams := t.Type == "udp" || t.Type == "dns"
-			answered := in.Health[t.ID].Reason == healthcheck.ReasonAnswered
-			if samePort && sendsDatagrams && answered {
+			if !samePort || !sendsDatagrams {
+				continue
+			}
+			if in.Health[t.ID].Reason == healthcheck.ReasonAnswered {
 				return true
 			}
 		}
