@@ -104,7 +104,7 @@ func (l *mysqlLogin) run() Result {
 			return exchangeResult(err, awaited)
 		}
 
-		var answer []byte // empty after the greeting: no password is sent, whatever the authentication method
+		var answer []byte // empty except in reply to the greeting, because no password is ever sent
 		kind := packet[0]
 		switch {
 		case kind == mysqlERR:

@@ -11,18 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// changing lists the system calls with which this package can change the host.
-var changing = []uint32{
+// changingSyscalls lists the system calls with which this package can change the host.
+var changingSyscalls = []uint32{
 	unix.SYS_WRITE, unix.SYS_WRITEV, unix.SYS_PWRITE64, unix.SYS_SENDTO, unix.SYS_SENDMSG, unix.SYS_SENDMMSG,
 	unix.SYS_OPENAT, unix.SYS_RENAMEAT, unix.SYS_UNLINKAT, unix.SYS_MKDIRAT, unix.SYS_FTRUNCATE, unix.SYS_FSYNC,
 }
 
-// becomeKillable stops this process at each system call in changing, so that killAt in its parent can
+// becomeKillable stops this process at each system call in changingSyscalls, so that killAt in its parent can
 // kill it there. Without killAt these calls fail.
 func becomeKillable() error {
 	loadCallNumber := bpf.LoadAbsolute{Off: 0, Size: 4}
 	program := []bpf.Instruction{loadCallNumber}
-	for _, number := range changing {
+	for _, number := range changingSyscalls {
 		program = append(program,
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: number, SkipFalse: 1},
 			bpf.RetConstant{Val: unix.SECCOMP_RET_TRACE})
@@ -80,7 +80,7 @@ func killAt(cmd *exec.Cmd, nth int) (killed bool, err error) {
 		signal := 0
 		stop := status.StopSignal()
 		switch {
-		case !begun:
+		case !begun: // the first stop, after exec
 			begun = true
 			const options = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
 			if err := unix.PtraceSetOptions(pid, options); err != nil {
@@ -103,7 +103,8 @@ func killAt(cmd *exec.Cmd, nth int) (killed bool, err error) {
 		case stop != unix.SIGTRAP && stop != unix.SIGSTOP:
 			signal = int(stop) // deliver it: the Go runtime sends itself signals
 		}
-		if err := unix.PtraceCont(tid, signal); err != nil && err != unix.ESRCH {
+		err = unix.PtraceCont(tid, signal)
+		if err != nil && err != unix.ESRCH { // ESRCH means that the thread has died
 			return false, fmt.Errorf("continuing: %w", err)
 		}
 	}
@@ -153,7 +154,9 @@ func callChangesHost(tid int) (bool, error) {
 // isDumpRequest reports whether the netlink message at an address of the thread only requests a list.
 func isDumpRequest(tid int, message uintptr) bool {
 	const flagsAt = 6 // in struct nlmsghdr
-	flags := uint16(peekWord(tid, message+flagsAt))
+	word := peekWord(tid, message+flagsAt)
+	flags := uint16(word) // the first two bytes, on a little-endian machine
+	// NLM_F_DUMP has the same bits as NLM_F_REPLACE|NLM_F_EXCL.
 	lists := flags&unix.NLM_F_DUMP == unix.NLM_F_DUMP
 	creates := flags&unix.NLM_F_CREATE != 0
 	return lists && !creates

@@ -11,13 +11,17 @@ import (
 // report returns the report of a drill with its result.
 func (d *Drill) report(run runState) report.Report {
 	r := report.Report{
-		ID:          run.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name,
-		By:          d.By,
-		Why:         d.Reason,
-		From:        run.began,
-		To:          run.ended,
-		Node:        d.Plan.Node,
-		Fault:       report.Fault{Name: d.Fault.Name, Target: strings.Join(d.Plan.Target, " "), Text: d.Plan.What},
+		ID:   run.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name,
+		By:   d.By,
+		Why:  d.Reason,
+		From: run.began,
+		To:   run.ended,
+		Node: d.Plan.Node,
+		Fault: report.Fault{
+			Name:   d.Fault.Name,
+			Target: strings.Join(d.Plan.Target, " "),
+			Text:   d.Plan.What,
+		},
 		Announced:   d.Plan.Announced(),
 		Budget:      d.Budget,
 		Interrupted: run.disturbed,
@@ -30,7 +34,8 @@ func (d *Drill) report(run runState) report.Report {
 	}
 	switch {
 	case run.unrestored != "":
-		r.After = []report.State{{Node: d.Plan.Node, Verdict: run.unrestored, Problems: run.after.Problems}}
+		state := report.State{Node: d.Plan.Node, Verdict: run.unrestored, Problems: run.after.Problems}
+		r.After = []report.State{state}
 	case !run.after.At.IsZero():
 		r.After = []report.State{report.StateOf(run.after)}
 	}
@@ -69,10 +74,11 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 		addInitialRole(node, r.Name, r.State)
 	}
 	for _, d := range run.before.Directors {
+		if d.Silent {
+			continue
+		}
 		for _, r := range d.Routers {
-			if !d.Silent {
-				addInitialRole(d.Node, r.Name, r.State)
-			}
+			addInitialRole(d.Node, r.Name, r.State)
 		}
 	}
 
@@ -82,7 +88,7 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: "The fault begins."})
 		case m.Step == Undone:
 			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: report.TakenBack})
-		case m.Problem != "":
+		case m.Problem != "": // here and below, the step is Done
 			all = append(all, report.Moment{
 				At:   m.At,
 				Node: node,
@@ -107,7 +113,7 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 	for _, other := range run.events {
 		reported[other.Node] = true
 		for _, e := range other.Events {
-			if m, news := report.MomentOf(other.Node, e); news {
+			if m, ok := report.MomentOf(other.Node, e); ok {
 				all = append(all, m)
 			}
 		}

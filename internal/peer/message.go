@@ -1,6 +1,7 @@
 // Package peer implements the messages between directors, which are sent once a second in addition to VRRP. They
 // report the running configuration, the state of virtual routers and real servers, and the announcements that a
-// director heard. While nothing changes, only the first datagram is repeated as a sign of life.
+// director heard. A message may fill several datagrams. While nothing changes, only the first one is repeated as a sign
+// of life.
 //
 // Any host on the network can forge a message, unless a Signer verifies it. The messages appear in the status, with
 // their age, but never affect an election. Package director decides which of them it acts on.
@@ -33,7 +34,7 @@ type Message struct {
 	Alike []Alike `json:"alike,omitempty"`
 	// Heard lists the announcements of virtual addresses that the sender received from other hosts.
 	Heard []Heard `json:"heard,omitempty"`
-	// Lingers has an entry for each virtual address that has a linger on the sender.
+	// Lingers has an entry for each virtual address whose open connections may outlast a handover.
 	Lingers []Linger `json:"lingers,omitempty"`
 	// Serves lists those of the sender's own addresses that are configured as real servers, at most MaxServes.
 	Serves []netip.Addr `json:"serves,omitempty"`
@@ -115,7 +116,7 @@ type Router struct {
 	// Priority is the effective priority.
 	Priority uint8 `json:"priority"`
 	// Bar is what keeps the sender from becoming master, or makes it the last resort. Lack is what its host lacks to serve
-	// the router. Hindered sets these fields and their texts.
+	// the router. The method Hindered sets these fields and their texts.
 	Bar  hindrance.Hindrance `json:"bar,omitzero"`
 	Lack hindrance.Hindrance `json:"lack,omitzero"`
 	// BarText and LackText carry the details of Bar and Lack. Releases up to 0.4.0 send and read only these.
@@ -157,7 +158,7 @@ type Move struct {
 	Again   int64  `json:"again_ms,omitempty"`
 }
 
-// The values of Move.State.
+// The values of Move.State and Router.Units.
 const (
 	Here = "here" // as far as the sender knows, the cloud routes the addresses to it
 	Away = "away"

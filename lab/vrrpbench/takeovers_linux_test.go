@@ -25,10 +25,12 @@ func BenchmarkManyTakeovers(b *testing.B) {
 		for range drills(4) {
 			m := newMany(b, count, links, interval)
 			startHaldir := func(node string) *program { return m.startHaldir(haldir, node) }
-			h.add(m.takeOver(startHaldir))
+			died, first, last := m.takeOver(startHaldir)
+			h.add(died, first, last)
 			m = newMany(b, count, links, interval)
 			startKeepalived := func(node string) *program { return m.startKeepalived(keepalived, node) }
-			k.add(m.takeOver(startKeepalived))
+			died, first, last = m.takeOver(startKeepalived)
+			k.add(died, first, last)
 		}
 		name := fmt.Sprintf("takeover of %d routers at %v: ", count, interval)
 		record(name+"last address after the first", "ms", quantiles(h.spread), quantiles(k.spread), "less than keepalived")
@@ -48,19 +50,19 @@ func (t *takeovers) add(died, first, last time.Time) {
 }
 
 // takeOver starts a program on both nodes and kills it on the master. It returns the time of the master's last
-// advert, and when the other node got its first and its last virtual address. The time of the kill would favour a
-// program that happens to be killed late in its interval.
+// advert, and when the other node got its first and its last virtual address. The last advert counts as the death,
+// because the time of the kill would favour a program that happens to be killed late in its interval.
 func (m *many) takeOver(start func(node string) *program) (died, first, last time.Time) {
 	m.Helper()
 	adverts := watchAdverts(m.B, m.b, m.links, m.interval)
-	a := start("a")
+	master := start("a")
 	adverts.awaitAll(m.count)
-	b := start("b")
+	backup := start("b")
 	letRun(span(10 * time.Second)) // let the start and the announcements finish
 	got := watchAddresses(m.B, m.b)
-	a.kill()
+	master.kill()
 	first, last = got.awaitAll(m.count)
-	b.stop()
+	backup.stop()
 	return adverts.latest(), first, last
 }
 

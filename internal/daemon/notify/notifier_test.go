@@ -24,12 +24,12 @@ type rig struct {
 	*Notifier
 	t *testing.T
 
-	mu    sync.Mutex
-	did   []string
-	env   []string      // of the last program
-	takes time.Duration // each program
-	deaf  bool          // no URL answers
-	fails error         // of each program
+	mu      sync.Mutex
+	calls   []string
+	env     []string      // of the last program
+	runTime time.Duration // of each program
+	deaf    bool          // no URL answers
+	runErr  error         // of each program
 }
 
 func newRig(t *testing.T, path string) *rig {
@@ -38,6 +38,9 @@ func newRig(t *testing.T, path string) *rig {
 	hook := func(state string) []Hook {
 		return []Hook{{Command: []string{"/" + state}, Timeout: 10 * time.Second}}
 	}
+	withURL := Hook{Command: []string{"/program"}, URL: "http://host/x?secret", Timeout: time.Second}
+	withKeepalivedArgs := Hook{Command: []string{"/any"}, Words: true, Timeout: time.Second}
+	withoutTimeout := Hook{Command: []string{"/promote"}}
 	r.Set(map[Subject]Hooks{
 		edge: {
 			Master: hook("master"),
@@ -45,14 +48,11 @@ func newRig(t *testing.T, path string) *rig {
 			Fault:  hook("fault"),
 			Stop:   hook("stop"),
 		},
-		{Name: "other"}: {Master: hook("other")},
-		{Name: "url"}: {
-			Master: {{Command: []string{"/program"}, URL: "http://host/x?secret", Timeout: time.Second}},
-			Backup: hook("down"),
-		},
-		{Name: "g", Group: true}:   {Master: {{Command: []string{"/any"}, Words: true, Timeout: time.Second}}},
+		{Name: "other"}:            {Master: hook("other")},
+		{Name: "url"}:              {Master: {withURL}, Backup: hook("down")},
+		{Name: "g", Group: true}:   {Master: {withKeepalivedArgs}},
 		{Name: "silent in backup"}: {Master: hook("loud")},
-		{Name: "unlimited"}:        {Master: {{Command: []string{"/promote"}}}, Backup: hook("backup")},
+		{Name: "unlimited"}:        {Master: {withoutTimeout}, Backup: hook("backup")},
 	})
 	return r
 }
@@ -60,14 +60,14 @@ func newRig(t *testing.T, path string) *rig {
 func (r *rig) record(what string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.did = append(r.did, what)
+	r.calls = append(r.calls, what)
 }
 
 func (r *rig) run(ctx context.Context, c script.Command) (script.Result, error) {
 	r.record(strings.Join(c.Args, " "))
 	r.mu.Lock()
 	r.env = c.Env
-	takes, fails := r.takes, r.fails
+	takes, fails := r.runTime, r.runErr
 	r.mu.Unlock()
 	select {
 	case <-time.After(takes):
@@ -100,17 +100,22 @@ func (r *rig) tell(name string, states ...State) {
 	}
 }
 
-// wantRecorded checks what the fake programs and URLs have recorded since its last call. The argument when begins
-// the error message.
-func (r *rig) wantRecorded(when string, want ...string) {
+// wantNothing checks that no program or URL was called since the last check.
+func (r *rig) wantNothing(label string) {
+	r.t.Helper()
+	r.wantRecorded(label)
+}
+
+// wantRecorded checks what the fake programs and URLs have recorded since the last check.
+func (r *rig) wantRecorded(label string, want ...string) {
 	r.t.Helper()
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !slices.Equal(r.did, want) {
-		r.t.Errorf("%s: %q, want %q", when, r.did, want)
+	if !slices.Equal(r.calls, want) {
+		r.t.Errorf("%s: %q, want %q", label, r.calls, want)
 	}
-	r.did = nil
+	r.calls = nil
 }
 
 func (r *rig) closeNow() {
@@ -131,7 +136,7 @@ func withFakeTime(t *testing.T, test func(t *testing.T, r *rig)) {
 // Each subject runs one event at a time, and keeps only the latest of the others.
 func TestEventsAreSerialAndCoalesce(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Second
+		r.runTime = time.Second
 		r.tell("edge", Backup)
 		synctest.Wait()
 		r.tell("edge", Master, Backup, Fault, Master)
@@ -139,7 +144,7 @@ func TestEventsAreSerialAndCoalesce(t *testing.T) {
 		time.Sleep(time.Second)
 		r.wantRecorded("then", "/master")
 		time.Sleep(10 * time.Second)
-		r.wantRecorded("at last")
+		r.wantNothing("at last")
 	})
 }
 
@@ -161,7 +166,7 @@ func TestReasonIsThatOfTheChange(t *testing.T) {
 
 func TestLastDeliveredStateIsNotRepeated(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Second
+		r.runTime = time.Second
 		r.tell("edge", Master)
 		synctest.Wait()
 		r.tell("edge", Backup, Master)
@@ -172,7 +177,7 @@ func TestLastDeliveredStateIsNotRepeated(t *testing.T) {
 
 func TestSubjectsAreIndependent(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Hour
+		r.runTime = time.Hour
 		r.tell("edge", Master)
 		synctest.Wait()
 		r.tell("other", Master)
@@ -182,7 +187,7 @@ func TestSubjectsAreIndependent(t *testing.T) {
 
 func TestTellingNeverWaits(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Hour
+		r.runTime = time.Hour
 		begun := time.Now()
 		for range 1000 {
 			r.tell("edge", Master, Backup)
@@ -200,7 +205,7 @@ func TestTellingNeverWaits(t *testing.T) {
 
 func TestProgramIsBoundedInTime(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Hour
+		r.runTime = time.Hour
 		r.tell("edge", Master)
 		time.Sleep(10 * time.Second)
 		r.wantRecorded("after the timeout", "/master", "killed")
@@ -209,7 +214,7 @@ func TestProgramIsBoundedInTime(t *testing.T) {
 		if got.State != Master || got.Running || !killed {
 			t.Errorf("report %+v", got)
 		}
-		r.takes = 0
+		r.runTime = 0
 		r.tell("edge", Backup)
 		r.wantRecorded("then", "/backup")
 		if got := r.Reports()[edge]; got.State != Backup || got.Problem != "" {
@@ -222,10 +227,10 @@ func TestProgramIsBoundedInTime(t *testing.T) {
 func TestProgramWithoutLimit(t *testing.T) {
 	unlimited := Subject{Name: "unlimited"}
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Hour
+		r.runTime = time.Hour
 		r.tell("unlimited", Master)
 		synctest.Wait()
-		r.takes = 0
+		r.runTime = 0
 		r.tell("unlimited", Backup)
 		time.Sleep(defaultTimeout - time.Second)
 		r.wantRecorded("while the next state waits", "/promote")
@@ -235,7 +240,7 @@ func TestProgramWithoutLimit(t *testing.T) {
 			t.Error("the report does not show the running program")
 		}
 		time.Sleep(time.Hour)
-		r.wantRecorded("at the end")
+		r.wantNothing("at the end")
 		if got := r.Reports()[unlimited]; got.Running || got.State != Backup {
 			t.Errorf("report %+v", got)
 		}
@@ -246,7 +251,7 @@ func TestStoppedProgramWithoutLimitIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "notify.json")
 		r := newRig(t, path)
-		r.takes = time.Hour
+		r.runTime = time.Hour
 		r.tell("unlimited", Master)
 		time.Sleep(time.Minute)
 		r.closeNow()
@@ -260,7 +265,7 @@ func TestStoppedProgramWithoutLimitIsRepeated(t *testing.T) {
 
 func TestProgramThatFailsIsNotRepeated(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.fails = errors.New("ended badly")
+		r.runErr = errors.New("ended badly")
 		r.tell("edge", Master)
 		time.Sleep(time.Hour)
 		r.wantRecorded("in an hour", "/master")
@@ -274,7 +279,7 @@ func TestProgramThatFailsIsNotRepeated(t *testing.T) {
 // The file system of the program may not be mounted yet.
 func TestProgramThatDidNotStartIsTriedAgain(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.fails = fmt.Errorf("%w: no such file", script.ErrNotStarted)
+		r.runErr = fmt.Errorf("%w: no such file", script.ErrNotStarted)
 		r.tell("edge", Master)
 		time.Sleep(3500 * time.Millisecond)
 		r.wantRecorded("after 0, 1 and 3 seconds", "/master", "/master", "/master")
@@ -283,7 +288,7 @@ func TestProgramThatDidNotStartIsTriedAgain(t *testing.T) {
 			t.Errorf("report %+v, want another attempt", got)
 		}
 		r.mu.Lock()
-		r.fails = nil
+		r.runErr = nil
 		r.mu.Unlock()
 		time.Sleep(time.Hour)
 		r.wantRecorded("once it starts", "/master")
@@ -297,22 +302,23 @@ func TestURLIsTriedUntilItAnswers(t *testing.T) {
 		r.tell("url", Master)
 		time.Sleep(3500 * time.Millisecond)
 		r.wantRecorded("after 0, 1 and 3 seconds", "/program", "unanswered", "unanswered", "unanswered")
-		got := r.Reports()[Subject{Name: "url"}]
+		url := Subject{Name: "url"}
+		got := r.Reports()[url]
 		if got.Problem != "http://host: connection refused" || got.Again.IsZero() {
 			t.Errorf("report %+v, want only the host of the URL, and another attempt", got)
 		}
 		time.Sleep(10 * time.Minute)
 		r.mu.Lock()
-		if n := len(r.did); n < 8 || n > 16 {
+		if n := len(r.calls); n < 8 || n > 16 {
 			t.Errorf("%d attempts in ten minutes", n)
 		}
-		r.did = nil
+		r.calls = nil
 		r.deaf = false
 		r.mu.Unlock()
 		time.Sleep(maxPause)
 		r.wantRecorded("once it answers", "POST http://host/x?secret")
 		time.Sleep(time.Hour)
-		r.wantRecorded("then")
+		r.wantNothing("then")
 	})
 }
 
@@ -362,8 +368,8 @@ func TestNextProcessContinues(t *testing.T) {
 		r.closeNow()
 		r = newRig(t, path)
 		r.tell("edge", Master)
-		r.wantRecorded("the same state")
-		r.takes = time.Hour
+		r.wantNothing("the same state")
+		r.runTime = time.Hour
 		r.tell("edge", Backup)
 		r.wantRecorded("another", "/backup")
 		r.closeNow() // while it runs
@@ -382,7 +388,7 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 		}
 		for takes, want := range waits {
 			r := newRig(t, filepath.Join(t.TempDir(), "notify.json"))
-			r.takes = takes
+			r.runTime = takes
 			r.tell("edge", Stop)
 			synctest.Wait()
 			begun := time.Now()
@@ -393,11 +399,11 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 				t.Errorf("with a program of %v Close took %v, want %v", takes, took, want)
 			}
 			synctest.Wait()
-			before := len(r.did)
+			before := len(r.calls)
 			r.tell("edge", Master)
 			synctest.Wait()
-			if len(r.did) > before {
-				t.Errorf("after Close: %q", r.did)
+			if len(r.calls) > before {
+				t.Errorf("after Close: %q", r.calls)
 			}
 		}
 	})
@@ -460,17 +466,18 @@ func TestNewHookReceivesCurrentState(t *testing.T) {
 		r.wantRecorded("at first", "/master")
 		old := Hook{Command: []string{"/master"}, Timeout: time.Second}
 		added := Hook{Command: []string{"/new"}, Timeout: time.Second}
-		r.Set(map[Subject]Hooks{edge: {Master: {old, added}}})
+		both := Hooks{Master: {old, added}}
+		r.Set(map[Subject]Hooks{edge: both})
 		r.tell("edge", Master)
 		r.wantRecorded("with another program", "/new")
 		r.tell("edge", Master)
-		r.wantRecorded("once more")
+		r.wantNothing("once more")
 	})
 }
 
 func TestAgainRepeatsState(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.takes = time.Second
+		r.runTime = time.Second
 		r.tell("edge", Master)
 		synctest.Wait()
 		r.Tell(Event{Subject: edge, State: Master, Again: true}, nil) // while the first one runs
@@ -493,7 +500,7 @@ func TestRemovedHookIsNotTriedAgain(t *testing.T) {
 			t.Errorf("without the hook: report %+v", got)
 		}
 		time.Sleep(time.Hour)
-		r.wantRecorded("in an hour")
+		r.wantNothing("in an hour")
 		if got, there := r.Reports()[url]; there {
 			t.Errorf("an hour later: report %+v", got)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// openDoor returns a door, and a visit that knows its key.
+// openDoor returns the server of a drill, and the client of a probe that knows its key.
 func openDoor(t *testing.T) (*Door, Visit) {
 	t.Helper()
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
@@ -134,7 +134,8 @@ func TestVisitEndsWithKilledDrill(t *testing.T) {
 		if begun {
 			want = "without the measurements of this probe: connection refused"
 			web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}
-			if err := door.Start(t.Context(), Options{Targets: []Target{web}}); err != nil {
+			options := Options{Targets: []Target{web}}
+			if err := door.Start(t.Context(), options); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -161,7 +162,8 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 	visit.Say = func(format string, args ...any) { said <- fmt.Sprintf(format, args...) }
 	done := startVisit(t.Context(), visit)
 	web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}
-	if err := door.Start(t.Context(), Options{Targets: []Target{web}}); err != nil {
+	options := Options{Targets: []Target{web}}
+	if err := door.Start(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
 	awaitLine := func(want string) {
@@ -178,7 +180,7 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 			}
 		}
 	}
-	door.mu.Lock()
+	door.mu.Lock() // blocks its handlers
 	awaitLine("The drill does not answer (no answer in time)")
 	door.mu.Unlock()
 	awaitLine("answers again")
@@ -236,19 +238,24 @@ func TestParseKey(t *testing.T) {
 			t.Errorf("%q is read as %q, %v", typed, got, err)
 		}
 	}
-	for _, wrong := range []string{"", "k3v7", string(key) + "a", strings.Repeat("1", keyLength)} {
+	notKeys := []string{
+		"",
+		"k3v7",                         // too short
+		string(key) + "a",              // too long
+		strings.Repeat("1", keyLength), // not in the alphabet
+	}
+	for _, wrong := range notKeys {
 		if _, err := ParseKey(wrong); err == nil {
 			t.Errorf("%q is taken for a key", wrong)
 		}
 	}
 }
 
-// A drill of an earlier release closes its door without a result.
 func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	passed := Conclusion{Result: report.Passed, Reason: "Within the budget."}
-	var none Conclusion
+	var none Conclusion // a drill of an earlier release closes its door without a result
 	for _, want := range []Conclusion{passed, none} {
 		var got Conclusion
 		door, visit := openDoor(t)
@@ -262,7 +269,7 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 		if want.Result != "" {
 			door.Conclude(t.Context(), want)
 		} else {
-			testenv.Must(t, door.server.Shutdown(t.Context())) // after the answer to the account
+			testenv.Must(t, door.server.Shutdown(t.Context())) // it first answers the pending request
 		}
 		testenv.Must(t, door.Close())
 		end := <-done

@@ -32,12 +32,12 @@ func setRouting(t *testing.T, desired Routing) {
 	must(t, result.Err())
 }
 
-// queuedTypes returns the types of the notifications in the queue.
-func queuedTypes(t *testing.T, socket *nl.NetlinkSocket) (types []uint16) {
+// drainTypes returns the types of the notifications in the queue.
+func drainTypes(t *testing.T, socket *nl.NetlinkSocket) (types []uint16) {
 	t.Helper()
 	buffer := make([]byte, nl.RECEIVE_BUFFER_SIZE)
 	for {
-		// A short timeout would not do: on a busy machine it ends before Receive has looked at the queue.
+		// socket.Receive with a short timeout would not do: on a busy machine it gives up before it reads the queue.
 		n, _, err := unix.Recvfrom(socket.GetFd(), buffer, unix.MSG_DONTWAIT)
 		if errors.Is(err, unix.EAGAIN) {
 			return types
@@ -56,8 +56,9 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 	socket, err := subscribeRouting()
 	must(t, err)
 	defer socket.Close()
-	queuedTypes(t, socket)      // discard the notifications from before the filter was set
-	newVeth(t, "eth0", "eth0p") // later, because the kernel adds its routes in the background
+	drainTypes(t, socket) // discard the notifications from before the filter was set
+	// Create the link only now that the filter is set, because the kernel adds its routes in the background.
+	newVeth(t, "eth0", "eth0p")
 	setRouting(t, virtualRouting)
 	other := &netlink.Route{
 		Dst:      ipNet("203.0.113.0/24"),
@@ -71,7 +72,7 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 	var got []uint16
 	want := []uint16{unix.RTM_DELRULE, unix.RTM_DELROUTE, unix.RTM_DELROUTE}
 	testenv.Await(t, "notifications", func() bool {
-		got = append(got, queuedTypes(t, socket)...)
+		got = append(got, drainTypes(t, socket)...)
 		return len(got) >= len(want)
 	})
 	if !slices.Equal(got, want) {
