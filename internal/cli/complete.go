@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // completionTimeout limits how long a shell waits for the daemon.
@@ -92,6 +93,22 @@ func completions(cmd *cobra.Command, list lister, args []string, typed string) (
 	})
 	slices.Sort(names)
 	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeNode completes the flag --node from the configuration, because its commands also work without a daemon.
+func (f *configFlags) completeNode(
+	cmd *cobra.Command, args []string, typed string,
+) ([]string, cobra.ShellCompDirective) {
+	file := f.config
+	if len(args) > 0 && strings.HasSuffix(cmd.Use, "[FILE]") {
+		file.Path = args[0]
+	}
+	cfg, err := file.Load()
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	matches := func(name string) bool { return strings.HasPrefix(name, typed) }
+	return slicesx.Filter(cfg.Nodes(), matches), cobra.ShellCompDirectiveNoFileComp
 }
 
 func routerNames(status api.Status, _ []string) []string {

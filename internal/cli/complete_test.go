@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"encoding/json"
@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -56,14 +57,19 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 		"drain DIR web ":               "192.0.2.11 192.0.2.12",
 		"drill server DIR dns ":        "192.0.2.53",
 		"drill interface DIR ":         "",
+		"run -c FILE --node ":          "lvs1 lvs2",
+		"check FILE --node lvs2":       "lvs2",
+		"check /no/file --node ":       "",
 		"zero DIR w":                   "web",
 		"status --run-dir=/no/daemon ": "",
 	}
+	file := writeConfig(t, router)
 	for line, want := range tests {
 		typed := strings.Replace(line, "DIR", "--run-dir="+runDir, 1)
+		typed = strings.Replace(typed, "FILE", file, 1)
 		args := strings.Split("__complete "+typed, " ")
 		var out strings.Builder
-		Run(t.Context(), "1.2.3", args, &out, io.Discard)
+		cli.Run(t.Context(), "1.2.3", args, &out, io.Discard)
 		words := strings.Fields(out.String())
 		got := words[:len(words)-1] // the last line is for the shell
 		if !slices.Equal(got, strings.Fields(want)) {

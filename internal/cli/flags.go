@@ -33,6 +33,7 @@ func (f *configFlags) addConfig(cmd *cobra.Command) {
 		f.takesFile(cmd)
 	}
 	cmd.Flags().StringVar(&f.config.Node, "node", "", "name of this node (default: [node] name, or the short host name)")
+	_ = cmd.RegisterFlagCompletionFunc("node", f.completeNode) // it fails only for an unknown flag
 }
 
 // takesFile lets a command without other arguments accept the configuration file as its argument.

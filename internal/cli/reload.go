@@ -118,8 +118,8 @@ func newConfirm(out output) *cobra.Command {
 	c := &reloadCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "confirm",
-		Short: "Keep the change that haldir reload --confirm applied",
-		Long: `Keep the configuration that haldir reload --confirm applied.
+		Short: "Keep the change of haldir reload --pair or --confirm",
+		Long: `Keep the configuration that haldir reload --pair or --confirm applied.
 
 Exit status 0: confirmed; a node that is silent follows when it returns. 1: confirmed,
 but a running node that has the change was not reached, or cannot store it. It tries
