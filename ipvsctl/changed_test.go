@@ -32,7 +32,7 @@ func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 				t.Errorf("%v is of a service that does not differ", op)
 			}
 		}
-		most := 2 * len(keys) // each one before and after its change
+		most := 2 * len(keys) // each changed service is read, and then read back
 		if fake.Reads() > most {
 			t.Errorf("more than %d services were read", most)
 		}

@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"testing"
 
@@ -26,4 +28,10 @@ func TestRecordOfSyncDaemonsExistsWhileItIsReplaced(t *testing.T) {
 	}
 	testenv.Must(t, <-replaced)
 	testenv.Must(t, statErr)
+
+	testenv.Must(t, a.recordSyncs(nil))
+	_, err := os.Stat(syncsPath(a.runDir))
+	if !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the record without daemons: %v, want it removed", err)
+	}
 }

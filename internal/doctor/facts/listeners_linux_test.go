@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -40,7 +41,10 @@ func TestListenersStayUnknownAfterAnError(t *testing.T) {
 	const unreadable = "stat" // a folder in /proc/net, and no table of sockets
 	var h Host
 	err := h.readListeners("tcp", unreadable)
-	if err == nil || h.Listeners != nil {
-		t.Errorf("listeners %v and error %v, want only an error", h.Listeners, err)
+	if !errors.Is(err, syscall.EISDIR) {
+		t.Errorf("error %v, want that of reading a folder", err)
+	}
+	if h.Listeners != nil {
+		t.Errorf("listeners %v, want nil for unknown", h.Listeners)
 	}
 }
