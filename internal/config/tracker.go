@@ -105,6 +105,7 @@ func (t Tracker) Factor() track.Factor {
 		Weight: t.Weight,
 		Reads:  t.Kind == TrackNumber,
 		Server: t.OfServer(),
+		Switch: t.Kind == TrackFile || t.Kind == TrackNumber,
 	}
 }
 

@@ -18,7 +18,7 @@ type LingerState string
 
 // The values of LingerState.
 const (
-	LingerReady   LingerState = "ready"   // the sender would relay if it took over
+	LingerReady   LingerState = "ready"   // the sender needs no relay, and would relay if it took over
 	LingerHolds   LingerState = "holds"   // the sender is master, and would linger if it handed over
 	LingerLingers LingerState = "lingers" // the sender hands over or has done so, and its connections continue
 )

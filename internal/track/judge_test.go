@@ -276,8 +276,28 @@ func TestJudge(t *testing.T) {
 	for _, test := range tests {
 		got := Judge(test.base, test.factors, test.before, test.late)
 		got.Bar = hindrance.Hindrance{} // see TestBarNamesKindAndTrackers
+		got.Faulty = false              // see TestOnlyABrokenPartIsAFault
 		if got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestOnlyABrokenPartIsAFault(t *testing.T) {
+	tests := map[Factor]bool{
+		{Status: Up}:                     false,
+		{Status: Unknown}:                false,
+		{Status: Down}:                   true,
+		{Status: Down, Weight: -1}:       true,
+		{Status: Down, Weight: 1}:        true,
+		{Status: Down, LastResort: true}: true,
+		{Status: Down, Switch: true}:     false,
+		{Status: Down, Follows: true}:    false,
+	}
+	for f, want := range tests {
+		p := Judge(100, []Factor{f}, EffectivePriority{}, stillWaiting)
+		if p.Faulty != want {
+			t.Errorf("%+v: faulty is %t, want %t", f, p.Faulty, want)
 		}
 	}
 }

@@ -52,6 +52,7 @@ func TestPriorityWithALack(t *testing.T) {
 			Priority:   LastResort,
 			Eligible:   true,
 			LastResort: true,
+			Faulty:     true,
 			Why:        "script down: -1, eth1 does not exist",
 		}
 		want.Bar = hindrance.Of(hindrance.LastResort).Described(want.Why)

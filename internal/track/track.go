@@ -71,7 +71,12 @@ type Factor struct {
 	Misdirected bool
 	// Follows is true if the tracker is down only because another node is the leader, or none is. That is no fault.
 	Follows bool
+	// Switch is true if an operator sets the state of the tracker, by a file. If it is down, that is no fault.
+	Switch bool
 }
+
+// faulty reports whether the tracker shows that something is broken.
+func (f Factor) faulty() bool { return f.Status == Down && !f.Follows && !f.Switch }
 
 // required reports whether the tracker affects only the eligibility.
 func (f Factor) required() bool { return f.Weight == 0 && !f.Reads }
@@ -130,6 +135,8 @@ type EffectivePriority struct {
 	Follows bool
 	// LastResort is true if the router serves only if no better node can. Priority then equals the constant LastResort.
 	LastResort bool
+	// Faulty is true if a tracker shows that something is broken, whatever its weight, or if the host has a Lack.
+	Faulty bool
 	// Why lists the trackers that affect the result, for people; empty if there are none.
 	Why string
 	// Bar is what makes the router ineligible or a last resort, if anything does.
@@ -220,6 +227,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 	}
 
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
+	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
 	p.Why = strings.Join(why, ", ")
 	p.Bar = p.bar(factors, late)
 	p.Servers = serversDown(factors)
@@ -250,10 +258,7 @@ func (p EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance 
 
 // serversDown returns the value of EffectivePriority.Servers.
 func serversDown(factors []Factor) hindrance.Hindrance {
-	down := func(f Factor) bool {
-		faulty := f.Status == Down && !f.Follows
-		return f.Server && faulty
-	}
+	down := func(f Factor) bool { return f.Server && f.faulty() }
 	wasUp := func(f Factor) bool { return down(f) && !f.NeverUp }
 	names := namesOf(factors, down)
 	switch {

@@ -41,8 +41,8 @@ type lingers struct {
 // inProgress reports whether this node still lets connections finish at addresses that it has handed over.
 func (l *lingers) inProgress() bool { return len(l.Host.Hidden) > 0 }
 
-// notePeerMessage makes the state machine due, so that it reads a new message of another node.
-func (l *lingers) notePeerMessage(now time.Time) {
+// makeDue lets the state machine read a new fact, such as a message of another node.
+func (l *lingers) makeDue(now time.Time) {
 	if len(l.Addresses) > 0 {
 		l.Next = now
 	}

@@ -54,7 +54,7 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 	v := d.view(now)
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)
-	d.lingers.notePeerMessage(now)
+	d.lingers.makeDue(now)
 	logPending := !d.logbook.Next().IsZero()
 	if logPending {
 		d.logbook.Advance(v) // the message may have the cause of a takeover

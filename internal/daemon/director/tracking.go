@@ -61,6 +61,9 @@ func (d *Director) derivePriorities(now time.Time) {
 			next = desired.Earlier(next, waitEnds)
 		}
 		last, known := before[name]
+		if p.Faulty != last.Faulty {
+			d.lingers.makeDue(now)
+		}
 		worthLogging := known || p.Why != ""
 		if p != last && worthLogging {
 			d.Log.Debug("effective priority",

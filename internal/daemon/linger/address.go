@@ -73,6 +73,7 @@ type situation struct {
 	*node.View
 	router *config.VRRP
 	role   desired.Role
+	cause  cause
 	others []report // what the other living nodes report about the address
 }
 
@@ -88,7 +89,7 @@ func (a Address) advance(s situation) (Address, ending) {
 		linger, ended := a.Linger.advance(s)
 		next.Linger = linger
 		return next, ended
-	case released && s.handedOver():
+	case released && s.cause == planned && s.handedOver():
 		next.Linger = Linger{
 			Since:   s.Now,
 			Until:   s.Now.Add(s.router.Linger),
@@ -96,6 +97,20 @@ func (a Address) advance(s situation) (Address, ending) {
 		}
 	}
 	return next, ""
+}
+
+// part returns the state that this node reports for an address. A faulty master asks for no relay, so that its
+// successor sets no rules.
+func (a Address) part(s situation) peer.LingerState {
+	handsOver := a.Held && s.cause == planned
+	healthyMaster := s.role.State == vrrp.Master && !s.Priorities[s.router.Name].Faulty
+	switch {
+	case handsOver || a.lingers():
+		return peer.LingerLingers
+	case healthyMaster:
+		return peer.LingerHolds
+	}
+	return peer.LingerReady
 }
 
 // handedOver reports whether the address has gone to a node on this segment that can relay. Its announcement shows

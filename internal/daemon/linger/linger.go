@@ -1,6 +1,6 @@
 // Package linger decides what becomes of open TCP connections when a virtual address changes its master. After a
-// handover they finish on the old master, to which the new master relays their segments. Connections that cannot
-// continue are reset.
+// planned handover they finish on the old master, to which the new master relays their segments. After a fault they
+// wait a few seconds for the address to return. Connections that cannot continue are reset.
 //
 // Each node acts only while the messages of the other one confirm its part. So both return to their usual state if the
 // other node dies, fails to set its rules, or runs a program without this feature. No election waits for a message.
@@ -16,7 +16,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 const (
@@ -31,7 +30,7 @@ type State struct {
 	// Addresses has the addresses of the blocks with a linger. The director that follows a crash resumes them.
 	Addresses Addresses
 
-	gone        map[string]bool // the routers that another node has taken since this node last held them
+	losses      map[string]loss // by the name of the router
 	pausedUntil time.Time       // until then this node neither lingers nor relays; see failurePause
 }
 
@@ -57,7 +56,7 @@ type Step struct {
 func (s State) Advance(v node.View, in Inputs) Step {
 	step := Step{State: State{
 		Addresses:   Addresses{},
-		gone:        make(map[string]bool),
+		losses:      make(map[string]loss, len(v.Routers)),
 		pausedUntil: s.pausedUntil,
 	}}
 	if in.Failed != nil && s.Addresses.active() {
@@ -73,12 +72,13 @@ func (s State) Advance(v node.View, in Inputs) Step {
 		if router.Priority == 0 {
 			continue
 		}
-		role := v.Roles[router.Name]
-		wasGone := s.gone[router.Name]
-		gone := !role.Holds() && (wasGone || isElsewhere(router, role, in))
-		if gone {
-			step.gone[router.Name] = true
+		loss := s.losses[router.Name].advance(&v, router, in)
+		step.losses[router.Name] = loss
+		gone := node.Reached(loss.resetAt, v.Now)
+		if !gone {
+			step.Next = desired.Earlier(step.Next, loss.resetAt)
 		}
+		here := situation{View: &v, router: router, role: v.Roles[router.Name], cause: loss.cause}
 		for _, ip := range router.VIPs() {
 			if ip.Is6() && ip.IsLinkLocalUnicast() {
 				continue // a local route cannot stand in for it
@@ -86,19 +86,15 @@ func (s State) Advance(v node.View, in Inputs) Step {
 			var next Address
 			if router.Linger > 0 && !paused {
 				var ended ending
-				next, ended = s.Addresses[ip].advance(situation{
-					View:   &v,
-					router: router,
-					role:   role,
-					others: others[ip],
-				})
+				here.others = others[ip]
+				next, ended = s.Addresses[ip].advance(here)
 				if ended != "" {
 					endings[next.Block] = ended
 				}
 				mac := in.MACs[router.InterfaceOf(ip)]
-				step.add(v, router, ip, next, mac)
+				step.add(here, ip, next, mac)
 			}
-			if step.gone[router.Name] && !next.lingers() {
+			if gone && !next.lingers() {
 				step.Host.Gone = append(step.Host.Gone, ip)
 			}
 		}
@@ -108,32 +104,21 @@ func (s State) Advance(v node.View, in Inputs) Step {
 	return step
 }
 
-// isElsewhere reports whether another node has the addresses of a router that this node does not hold.
-func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
-	follows := role.State == vrrp.Backup && role.Master.IsValid()
-	if follows || role.Reason == vrrp.ReasonSuccessor {
-		return true
-	}
-	announcedAt := in.Announced(router)
-	return announcedAt.After(role.Since)
-}
-
 // add adds the state of one address, and all that follows from it.
-func (step *Step) add(v node.View, router *config.VRRP, ip netip.Addr, a Address, mac string) {
+func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
+	router := s.router
 	step.Addresses[ip] = a
-	report := peer.Linger{Address: ip, State: peer.LingerReady, MAC: mac, RelaysTo: a.Relay.Node}
-	switch {
-	case a.Held && v.IsMaster(*router):
-		report.State = peer.LingerHolds
-	case a.Held || a.lingers():
-		report.State = peer.LingerLingers
-	}
-	step.Report = append(step.Report, report)
+	step.Report = append(step.Report, peer.Linger{
+		Address:  ip,
+		State:    a.part(s),
+		MAC:      mac,
+		RelaysTo: a.Relay.Node,
+	})
 	if a.lingers() {
 		step.Host.Hidden = append(step.Host.Hidden, relay.Hidden{
 			Address:   ip,
 			Interface: desired.InterfaceOf(*router, ip),
-			Services:  desired.ServicePorts(v.Config, ip),
+			Services:  desired.ServicePorts(s.Config, ip),
 		})
 		end := desired.Earlier(a.Linger.Until, a.Linger.Expires)
 		step.Next = desired.Earlier(step.Next, end)
@@ -144,7 +129,7 @@ func (step *Step) add(v node.View, router *config.VRRP, ip netip.Addr, a Address
 			In:       desired.InterfaceOf(*router, ip),
 			Out:      router.InterfaceOf(ip),
 			To:       a.Relay.MAC,
-			Services: desired.ServicePorts(v.Config, ip),
+			Services: desired.ServicePorts(s.Config, ip),
 		})
 		step.Next = desired.Earlier(step.Next, a.Relay.Expires)
 	}
@@ -152,10 +137,12 @@ func (step *Step) add(v node.View, router *config.VRRP, ip netip.Addr, a Address
 
 // Resume returns the state of a director that replaces another. The other nodes get time to be heard again.
 func Resume(saved Addresses, now time.Time) State {
-	s := State{Addresses: Addresses{}}
+	s := State{Addresses: Addresses{}, losses: make(map[string]loss)}
 	for ip, a := range saved {
 		if a.lingers() {
 			a.Linger.Expires = now.Add(peer.Silence)
+			router := config.RouterName(a.Block, ip.Is6())
+			s.losses[router] = loss{cause: planned}
 		}
 		if a.relays() {
 			a.Relay.Expires = now.Add(peer.Silence)

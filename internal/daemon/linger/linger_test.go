@@ -56,7 +56,7 @@ func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
 	c.VRRP[0].Linger = linger
 	return &machine{
 		pair: p,
-		view: node.View{Index: node.NewIndex(c)},
+		view: node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)},
 		in: Inputs{
 			MACs:      map[string]string{"eth0": mac},
 			Announced: neverAnnounced,
@@ -76,7 +76,7 @@ func (m *machine) advance() {
 
 func (m *machine) become(role desired.Role) {
 	role.Since = m.now
-	m.view.Roles = map[string]desired.Role{"edge": role}
+	m.view.Roles["edge"] = role
 	m.advance()
 }
 
@@ -88,6 +88,17 @@ func (m *machine) hear(from *machine) {
 
 func (m *machine) count(connections int) {
 	m.State = m.Counted(map[netip.Addr]int{vip: connections}, m.now)
+	m.advance()
+}
+
+// restart replaces the director process.
+func (m *machine) restart() {
+	file, err := json.Marshal(m.Addresses)
+	testenv.Must(m.T, err)
+	var saved Addresses
+	testenv.Must(m.T, json.Unmarshal(file, &saved))
+	m.State = Resume(saved, m.now)
+	m.view.Peers = nil
 	m.advance()
 }
 
@@ -132,7 +143,12 @@ func (p *pair) pass(d time.Duration) {
 }
 
 func (m *machine) release() {
-	m.become(desired.Role{State: vrrp.Backup, Master: other, Release: desired.Release{Announced: m.now}})
+	m.giveWay(vrrp.ReasonSuccessor)
+}
+
+// giveWay makes the node a backup that has heard the announcements of the new master.
+func (m *machine) giveWay(reason vrrp.Reason) {
+	m.become(desired.Role{State: vrrp.Backup, Master: other, Reason: reason, Release: desired.Release{Announced: m.now}})
 }
 
 // handOver moves the address, and counts three connections.
@@ -228,7 +244,7 @@ func TestUnannouncedAddressLingersOnlyWithMulticast(t *testing.T) {
 		p.old.view.Routers[0].Peers = peers
 		p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
 		p.exchange()
-		p.old.become(desired.Role{State: vrrp.Backup, Master: other})
+		p.old.become(desired.Role{State: vrrp.Backup, Master: other, Reason: vrrp.ReasonSuccessor})
 		p.old.want("after the handover", want)
 	}
 }
@@ -250,15 +266,8 @@ func TestNewDirectorsResume(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
 	p.pass(longest / 2)
-	for _, m := range []*machine{p.old, p.successor} {
-		file, err := json.Marshal(m.Addresses)
-		testenv.Must(t, err)
-		var saved Addresses
-		testenv.Must(t, json.Unmarshal(file, &saved))
-		m.State = Resume(saved, p.now)
-		m.view.Peers = nil
-		m.advance()
-	}
+	p.old.restart()
+	p.successor.restart()
 	p.old.want("before any message", "hide")
 	p.successor.want("before any message", "relay")
 	p.pass(longest / 2)
@@ -282,7 +291,7 @@ func TestRefusedRulesEndTheLingerOnBothNodes(t *testing.T) {
 
 func TestConnectionsStayUntilAnotherNodeHasTheAddress(t *testing.T) {
 	p := newPair(t, 0, 0)
-	p.old.become(desired.Role{State: vrrp.Init, Reason: vrrp.ReasonNotLeader})
+	p.old.become(desired.Role{State: vrrp.Init, Reason: vrrp.ReasonMaintenance})
 	p.old.want("without a master")
 	p.old.in.Announced = func(*config.VRRP) time.Time { return p.now.Add(time.Millisecond) }
 	p.old.advance()

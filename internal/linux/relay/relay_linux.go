@@ -9,6 +9,7 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 func relayTable() *nftables.Table {
@@ -57,27 +58,18 @@ func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, 
 	return true, conn.Flush()
 }
 
-// recordOpen records the connections that this host has already, as after a failback within a linger. A host that does
-// not accept packets for an address has none, which saves the time to list them.
+// recordOpen records the connections that this host has already, as after a failback within a linger, or after a short
+// fault.
 func recordOpen(conn *nftables.Conn, chains []relayChain) error {
 	const perMessage = 500 // the length of a netlink attribute is limited
-	var accepted []netip.Addr
-	for _, chain := range chains {
-		local, err := tcpconn.IsLocal(chain.Address)
-		if err != nil {
-			return err
-		}
-		if local {
-			accepted = append(accepted, chain.Address)
-		}
-	}
-	if len(accepted) == 0 {
+	if len(chains) == 0 {
 		return nil
 	}
 	if err := conn.Flush(); err != nil { // from now on, the kernel records new connections
 		return err
 	}
-	open, err := tcpconn.List(accepted)
+	addresses := slicesx.Map(chains, func(c relayChain) netip.Addr { return c.Address })
+	open, err := tcpconn.List(addresses)
 	if err != nil {
 		return err
 	}

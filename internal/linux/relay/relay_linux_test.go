@@ -165,6 +165,16 @@ func TestEachServerKeepsItsOwnConnections(t *testing.T) {
 	}
 }
 
+func TestServerKeepsTheConnectionsOfAnAddressThatReturns(t *testing.T) {
+	s := newSegment(t)
+	s.sendTo(2)
+	idle := s.connect()
+	s.run(s.servers[2], "ip", fmt.Sprintf("route del local %s dev lo", vip))
+	s.relay(2, 1)
+	s.run(s.servers[2], "ip", fmt.Sprintf("route add local %s dev lo", vip))
+	testenv.Must(t, roundTrip(idle))
+}
+
 func TestSegmentOfNoServerIsRefusedInsteadOfCircling(t *testing.T) {
 	s := newSegment(t)
 	s.sendTo(2)

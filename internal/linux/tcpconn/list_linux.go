@@ -44,7 +44,7 @@ func Stranded(addresses []netip.Addr) ([]Socket, error) {
 		if _, known := local[address]; known {
 			continue
 		}
-		local[address], err = IsLocal(address)
+		local[address], err = isLocal(address)
 		if err != nil {
 			return nil, err
 		}
@@ -53,8 +53,8 @@ func Stranded(addresses []netip.Addr) ([]Socket, error) {
 	return slicesx.Filter(sockets, stranded), nil
 }
 
-// IsLocal reports whether this host accepts packets for an address, because an interface has it or by a local route.
-func IsLocal(address netip.Addr) (bool, error) {
+// isLocal reports whether this host accepts packets for an address, because an interface has it or by a local route.
+func isLocal(address netip.Addr) (bool, error) {
 	routes, _ := netlink.RouteGet(address.AsSlice()) // it fails if there is no route
 	if len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
 		return true, nil
