@@ -11,6 +11,11 @@ type Linger struct {
 	MAC string `json:"mac,omitempty"`
 	// RelaysTo is the node to which the sender relays the segments of connections that it does not have, if any.
 	RelaysTo string `json:"relays_to,omitempty"`
+	// Lull identifies the present period in which no segment has arrived for the linger of the sender. It is zero while
+	// segments arrive, and if the sender does not count them.
+	Lull uint64 `json:"lull,omitempty"`
+	// RelayedIn repeats the Lull of the node RelaysTo, once the sender has relayed segments after hearing of it.
+	RelayedIn uint64 `json:"relayed_in,omitempty"`
 }
 
 // LingerState is the part that a node has in a linger.

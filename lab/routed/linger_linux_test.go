@@ -19,15 +19,8 @@ const longLinger = "linger = '1m'\n"
 
 var anyAddress = fmt.Sprint(":", talkPort)
 
-// The setups run side by side, because they mostly wait.
 func TestLingerInOrdinarySetups(t *testing.T) {
-	testenv.Long(t)
-	testenv.Root(t)
-	testenv.Program(t, "root", "nft")
-	builtOnce := newSite(t).haldir
-	t.Setenv("HALDIR_BINARY", builtOnce)
-	var running sync.WaitGroup
-	tests := map[string]func(*lingerPair){
+	runLingerPairs(t, map[string]func(*lingerPair){
 		"failback within the linger":      (*lingerPair).failsBack,
 		"virtual MAC address":             (*lingerPair).hasVirtualMAC,
 		"port of a container":             (*lingerPair).publishesPort,
@@ -37,7 +30,17 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"time is over":                    (*lingerPair).runsOutOfTime,
 		"successor without linger":        (*lingerPair).hasUnableSuccessor,
 		"without the key":                 (*lingerPair).hasNoLinger,
-	}
+	})
+}
+
+// runLingerPairs runs each test on a pair of its own. They run side by side, because they mostly wait.
+func runLingerPairs(t *testing.T, tests map[string]func(*lingerPair)) {
+	testenv.Long(t)
+	testenv.Root(t)
+	testenv.Program(t, "root", "nft")
+	builtOnce := newSite(t).haldir
+	t.Setenv("HALDIR_BINARY", builtOnce)
+	var running sync.WaitGroup
 	for name, setup := range tests {
 		subtest := func(t *testing.T) {
 			p := newSite(t).lingerPair()

@@ -18,6 +18,12 @@ type LingerHost interface {
 	TryLinger() error
 	// OpenConnections reads the TCP connections at some addresses.
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
+	// LacksRoute reports whether the host has no route to the peer of a connection.
+	LacksRoute(tcpconn.Connection) bool
+	// ReceivedSegments reads how many segments have arrived for a hidden address.
+	ReceivedSegments(relay.Hidden) (uint64, error)
+	// RelayedSegments reads how many segments a relay has passed on.
+	RelayedSegments(relay.Relay) (uint64, error)
 	// StrandedSockets reads the TCP sockets at those of the addresses that the host does not have.
 	StrandedSockets([]netip.Addr) ([]tcpconn.Socket, error)
 	// ResetSockets closes sockets, and sends their peers a reset.
@@ -37,6 +43,12 @@ func (*Kernel) TryLinger() error { return relay.Try() }
 func (*Kernel) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
 	return tcpconn.List(at)
 }
+
+func (*Kernel) LacksRoute(c tcpconn.Connection) bool { return tcpconn.LacksRoute(c) }
+
+func (*Kernel) ReceivedSegments(h relay.Hidden) (uint64, error) { return relay.Received(h) }
+
+func (*Kernel) RelayedSegments(r relay.Relay) (uint64, error) { return relay.Relayed(r) }
 
 func (*Kernel) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	return tcpconn.Stranded(at)

@@ -54,7 +54,7 @@ func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 // setLingerRules makes the rules exactly the desired ones.
 func (a *Applier) setLingerRules(w Work) error {
 	ctx := context.Background()
-	none := len(w.Lingering.Relays) == 0 && len(w.Lingering.Hidden) == 0
+	none := !w.Lingering.HasRules()
 	if none && a.linger.clean {
 		return nil
 	}

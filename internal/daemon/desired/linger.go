@@ -20,6 +20,9 @@ type Lingering struct {
 	Gone []netip.Addr
 }
 
+// HasRules reports whether any address is relayed or hidden.
+func (l Lingering) HasRules() bool { return len(l.Relays) > 0 || len(l.Hidden) > 0 }
+
 // Equal reports whether two states are equal.
 func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&

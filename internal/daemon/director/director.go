@@ -161,7 +161,7 @@ func New(o Options) *Director {
 	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
 	d.resources.init(o, d.env)
 	d.speaker.blocked = make(map[string]vrrp.Blocked)
-	d.lingers.wakeCounter = make(chan struct{}, 1)
+	d.lingers.counters = newLingerCounters()
 	d.roles = newRoles(d.resources.Set)
 	d.handover = handover.New(handoverNode{d}, o.Host, d.files.state, d.env)
 	d.reloader = reload.New(reloadNode{d}, reload.Options{

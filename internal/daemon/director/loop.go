@@ -116,7 +116,9 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(l, d.cluster.received, handleDatagram, nil)
 
 	d.goroutines.Go(func() { d.countDraining(d.env.Background) })
-	d.goroutines.Go(func() { d.countLingering(d.env.Background) })
+	for _, c := range d.lingers.counters {
+		d.goroutines.Go(func() { d.runLingerCounter(d.env.Background, c) })
+	}
 	d.goroutines.Go(func() { d.countConnections(d.env.Background) })
 	d.goroutines.Go(func() { watchClients(d.env.Background, d) })
 	if d.Streams != nil {

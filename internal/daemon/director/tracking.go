@@ -61,8 +61,8 @@ func (d *Director) derivePriorities(now time.Time) {
 			next = desired.Earlier(next, waitEnds)
 		}
 		last, known := before[name]
-		if p.Faulty != last.Faulty {
-			d.lingers.makeDue(now)
+		if p != last {
+			d.lingers.Next = now // it has seen only the previous priority
 		}
 		worthLogging := known || p.Why != ""
 		if p != last && worthLogging {

@@ -33,6 +33,9 @@ type Linger struct {
 	Counted     bool      `json:"counted,omitempty"` // Connections is the result of a count
 	Connections int       `json:"connections,omitempty"`
 	Reported    bool      `json:"reported,omitempty"` // an event has reported its connections
+
+	receiver   receiver
+	unroutable netip.Addr // see Count.Unroutable
 }
 
 // Relay is the state of the new master, which passes the segments of these connections on to the old master.
@@ -41,6 +44,8 @@ type Relay struct {
 	MAC  [6]byte `json:"mac"`
 	// Expires is when the relay ends unless the old master confirms that it lingers.
 	Expires time.Time `json:"-"`
+
+	sender sender
 }
 
 func (a Address) lingers() bool { return !a.Linger.Until.IsZero() }
@@ -61,11 +66,13 @@ func (all Addresses) active() bool {
 type ending string
 
 const (
-	finished  ending = "no connection is left"
-	overdue   ending = "its time is over"
-	regained  ending = "this node is master again"
-	unrelayed ending = "no master relays the connections"
-	withdrawn ending = "it is switched off"
+	finished     ending = "no connection is left"
+	overdue      ending = "its time is over"
+	regained     ending = "this node is master again"
+	unrelayed    ending = "no master relays the connections"
+	undelivered  ending = "the relayed segments do not arrive"
+	unanswerable ending = "this node has no route to a client"
+	withdrawn    ending = "it is switched off"
 )
 
 // situation is what the state of one address depends on.
@@ -130,6 +137,7 @@ func (l Linger) advance(s situation) (Linger, ending) {
 	for _, r := range s.others {
 		if r.RelaysTo == s.Config.Node {
 			l.Expires = desired.Later(l.Expires, r.expires)
+			l.receiver = l.receiver.hear(r.RelayedIn, s.Now)
 		}
 	}
 	if l.Connections > 0 {
@@ -140,6 +148,10 @@ func (l Linger) advance(s situation) (Linger, ending) {
 		return Linger{}, regained
 	case l.Counted && l.Connections == 0:
 		return Linger{}, finished
+	case l.receiver.lost:
+		return Linger{}, undelivered
+	case l.unroutable.IsValid():
+		return Linger{}, unanswerable
 	case node.Reached(l.Until, s.Now):
 		return Linger{}, overdue
 	case node.Reached(l.Expires, s.Now):
@@ -177,6 +189,7 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 		return Relay{}, false
 	case heard && old.State == peer.LingerLingers:
 		r.Expires = desired.Later(r.Expires, old.expires)
+		r.sender = r.sender.hear(old.Lull, s.Now)
 	}
 	return r, s.Now.Before(r.Expires)
 }

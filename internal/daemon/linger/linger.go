@@ -74,7 +74,7 @@ func (s State) Advance(v node.View, in Inputs) Step {
 		}
 		loss := s.losses[router.Name].advance(&v, router, in)
 		step.losses[router.Name] = loss
-		gone := node.Reached(loss.resetAt, v.Now)
+		gone := loss.isFinal(v.Now)
 		if !gone {
 			step.Next = desired.Earlier(step.Next, loss.resetAt)
 		}
@@ -90,6 +90,9 @@ func (s State) Advance(v node.View, in Inputs) Step {
 				next, ended = s.Addresses[ip].advance(here)
 				if ended != "" {
 					endings[next.Block] = ended
+				}
+				if warning, failed := networkFailure(ip, s.Addresses[ip], ended); failed {
+					step.Events = append(step.Events, warning)
 				}
 				mac := in.MACs[router.InterfaceOf(ip)]
 				step.add(here, ip, next, mac)
@@ -109,15 +112,18 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 	router := s.router
 	step.Addresses[ip] = a
 	step.Report = append(step.Report, peer.Linger{
-		Address:  ip,
-		State:    a.part(s),
-		MAC:      mac,
-		RelaysTo: a.Relay.Node,
+		Address:   ip,
+		State:     a.part(s),
+		MAC:       mac,
+		RelaysTo:  a.Relay.Node,
+		Lull:      a.Linger.receiver.lull,
+		RelayedIn: a.Relay.sender.relayedIn,
 	})
 	if a.lingers() {
 		step.Host.Hidden = append(step.Host.Hidden, relay.Hidden{
 			Address:   ip,
 			Interface: desired.InterfaceOf(*router, ip),
+			In:        router.InterfaceOf(ip),
 			Services:  desired.ServicePorts(s.Config, ip),
 		})
 		end := desired.Earlier(a.Linger.Until, a.Linger.Expires)
@@ -158,15 +164,22 @@ func (s State) Ended() State {
 	return s
 }
 
+// Count is the result of a count of the open connections at one address.
+type Count struct {
+	Connections int
+	Unroutable  netip.Addr // a client to which this host has no route, if the count has found one
+}
+
 // Counted returns the state after a count of the open connections at some addresses, which began at the given time.
-func (s State) Counted(counts map[netip.Addr]int, began time.Time) State {
+func (s State) Counted(counts map[netip.Addr]Count, began time.Time) State {
 	counted := make(Addresses, len(s.Addresses))
 	for ip, a := range s.Addresses {
-		n, known := counts[ip]
+		count, known := counts[ip]
 		outdated := began.Before(a.Linger.Since)
 		if known && a.lingers() && !outdated {
 			a.Linger.Counted = true
-			a.Linger.Connections = n
+			a.Linger.Connections = count.Connections
+			a.Linger.unroutable = count.Unroutable
 		}
 		counted[ip] = a
 	}

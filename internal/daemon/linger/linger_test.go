@@ -87,7 +87,7 @@ func (m *machine) hear(from *machine) {
 }
 
 func (m *machine) count(connections int) {
-	m.State = m.Counted(map[netip.Addr]int{vip: connections}, m.now)
+	m.State = m.Counted(map[netip.Addr]Count{vip: {Connections: connections}}, m.now)
 	m.advance()
 }
 

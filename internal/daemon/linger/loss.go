@@ -10,9 +10,11 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// After a fault, the sockets stay for the time to recover and to win one election.
 const (
-	recoveryTime      = 3 * time.Second
+	// recoveryTime is how long the sockets wait for the end of a fault, once another node has the addresses. It is short,
+	// because a client that waits for an answer learns of the failure only from the reset.
+	recoveryTime = 3 * time.Second
+	// electionIntervals is how many advert intervals more they wait if this node could win the election.
 	electionIntervals = 4
 )
 
@@ -33,9 +35,9 @@ const (
 // loss is how this node has lost the role of a router.
 type loss struct {
 	// cause is decided once, when the mastership ends. So a proxy that stops after a handover does not make it a fault.
-	cause cause
-	// resetAt is when the connections that do not linger are reset. It is zero until another node has the addresses.
-	resetAt time.Time
+	cause   cause
+	takenAt time.Time // when this node learned that another one has the addresses; zero until then
+	resetAt time.Time // when the connections that do not linger are reset; zero until takenAt
 }
 
 // advance returns the next state of a router.
@@ -51,16 +53,30 @@ func (l loss) advance(v *node.View, router *config.VRRP, in Inputs) loss {
 	if role.Holds() {
 		return loss{cause: l.cause}
 	}
-	if l.resetAt.IsZero() && !isElsewhere(router, role, in) {
-		return l
+	if l.takenAt.IsZero() && isElsewhere(router, role, in) {
+		l.takenAt = v.Now
 	}
-
-	var grace time.Duration
-	if l.cause != planned && mayReturn(v, router) {
-		grace = recoveryTime + electionIntervals*router.Interval
+	if !l.takenAt.IsZero() && !l.isFinal(v.Now) {
+		l.resetAt = l.takenAt.Add(l.grace(v, router))
 	}
-	l.resetAt = desired.Earlier(l.resetAt, v.Now.Add(grace))
 	return l
+}
+
+// isFinal reports whether the connections no longer wait for the addresses to return.
+func (l loss) isFinal(now time.Time) bool { return node.Reached(l.resetAt, now) }
+
+// grace returns how long the connections wait for the addresses to return.
+func (l loss) grace(v *node.View, router *config.VRRP) time.Duration {
+	role := v.Roles[router.Name]
+	priority := v.Priorities[router.Name]
+	byOperator := v.Stopping || v.Maintenance != nil || role.Ceded
+	switch {
+	case l.cause == planned, byOperator, priority.Follows:
+		return 0
+	case role.State == vrrp.Init, priority.LastResort: // the fault lasts
+		return recoveryTime
+	}
+	return recoveryTime + electionIntervals*router.Interval
 }
 
 // isElsewhere reports whether another node has the addresses of a router that this node does not hold.
@@ -71,13 +87,6 @@ func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
 	}
 	announcedAt := in.Announced(router)
 	return announcedAt.After(role.Since)
-}
-
-// mayReturn reports whether the end of a fault could make this node master again. It could not if an operator has
-// moved the addresses, or if another node is the leader.
-func mayReturn(v *node.View, router *config.VRRP) bool {
-	byOperator := v.Stopping || v.Maintenance != nil || v.Roles[router.Name].Ceded
-	return !byOperator && !v.Priorities[router.Name].Follows
 }
 
 // causeOf returns why a router has just ceased to be master. Routers that move together share their faults.

@@ -13,8 +13,11 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// grace is how long the sockets stay after a fault, at an interval of 1 s.
-const grace = 7 * time.Second
+// How long the sockets stay after a fault, at an interval of 1 s.
+const (
+	shortGrace = 3 * time.Second // if the node cannot win the election
+	grace      = 7 * time.Second
+)
 
 // fate is what becomes of the connections of the old master.
 type fate string
@@ -22,6 +25,7 @@ type fate string
 const (
 	finish     fate = "finish" // with a linger; without one they are reset at once
 	resetNow   fate = "reset at once"
+	resetSoon  fate = "reset after the short grace"
 	resetLater fate = "reset after the grace"
 )
 
@@ -42,6 +46,18 @@ func (m *machine) track(p track.EffectivePriority) {
 	m.advance()
 }
 
+// lose lets the master enter a state, and release its addresses to a node that has announced them.
+func (m *machine) lose(state vrrp.State, reason vrrp.Reason) {
+	role := desired.Role{State: state, Reason: reason}
+	if state == vrrp.Leaving {
+		m.become(role)
+		role = desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor}
+	}
+	role.Release.Announced = m.now.Add(time.Millisecond)
+	m.in.Announced = func(*config.VRRP) time.Time { return role.Release.Announced }
+	m.become(role)
+}
+
 // wantFate checks what the old master does from now on.
 func (p *pair) wantFate(want fate) {
 	p.Helper()
@@ -54,7 +70,8 @@ func (p *pair) wantFate(want fate) {
 		return
 	}
 	p.successor.want("without a linger")
-	if want == resetLater {
+	graces := map[fate]time.Duration{resetSoon: shortGrace, resetLater: grace}
+	if grace, waits := graces[want]; waits {
 		if due := p.now.Add(grace); !p.old.Next.Equal(due) {
 			p.Errorf("the next step is due at %v, want %v", p.old.Next, due)
 		}
@@ -94,19 +111,19 @@ func TestFateOfConnectionsFollowsFromWhyTheRoleWasLost(t *testing.T) {
 		{"file with a weight", vrrp.Backup, vrrp.ReasonHigherPriority, down(config.TrackFile, -60), finish},
 		{"number in a file", vrrp.Leaving, vrrp.ReasonTracker, lowNumber, finish},
 
-		{"check", vrrp.Leaving, vrrp.ReasonTracker, down(config.TrackCheck, 0), resetLater},
-		{"interface", vrrp.Leaving, vrrp.ReasonTracker, down(config.TrackInterface, 0), resetLater},
-		{"tracker, seen late", vrrp.Init, vrrp.ReasonSuccessor, down(config.TrackProcess, 0), resetLater},
+		{"check", vrrp.Leaving, vrrp.ReasonTracker, down(config.TrackCheck, 0), resetSoon},
+		{"interface", vrrp.Leaving, vrrp.ReasonTracker, down(config.TrackInterface, 0), resetSoon},
+		{"tracker, seen late", vrrp.Init, vrrp.ReasonSuccessor, down(config.TrackProcess, 0), resetSoon},
 		{"negative weight", vrrp.Backup, vrrp.ReasonHigherPriority, down(config.TrackScript, -60), resetLater},
 		{"positive weight", vrrp.Backup, vrrp.ReasonHigherPriority, down(config.TrackPing, 60), resetLater},
 		{"weight in a group", vrrp.Backup, vrrp.ReasonGroupYielded, down(config.TrackService, -60), resetLater},
-		{"keep_if_all_down", vrrp.Backup, vrrp.ReasonHigherPriority, lastResort, resetLater},
-		{"host lacks something", vrrp.Backup, vrrp.ReasonHigherPriority, lacking, resetLater},
-		{"tracker not checked", vrrp.Leaving, vrrp.ReasonWaiting, healthy, resetLater},
+		{"keep_if_all_down", vrrp.Backup, vrrp.ReasonHigherPriority, lastResort, resetSoon},
+		{"host lacks something", vrrp.Backup, vrrp.ReasonHigherPriority, lacking, resetSoon},
+		{"tracker not checked", vrrp.Leaving, vrrp.ReasonWaiting, healthy, resetSoon},
 		{"stall", vrrp.Backup, vrrp.ReasonStalled, healthy, resetLater},
-		{"link down", vrrp.Init, vrrp.ReasonLinkDown, healthy, resetLater},
-		{"no source address", vrrp.Init, vrrp.ReasonNoSource, healthy, resetLater},
-		{"fault of the group", vrrp.Leaving, vrrp.ReasonGroupFault, healthy, resetLater},
+		{"link down", vrrp.Init, vrrp.ReasonLinkDown, healthy, resetSoon},
+		{"no source address", vrrp.Init, vrrp.ReasonNoSource, healthy, resetSoon},
+		{"fault of the group", vrrp.Leaving, vrrp.ReasonGroupFault, healthy, resetSoon},
 		{"link is back already", vrrp.Backup, vrrp.ReasonLinkUp, healthy, resetLater},
 		{"tracker is back already", vrrp.Backup, vrrp.ReasonEligible, healthy, resetLater},
 		{"group is back already", vrrp.Backup, vrrp.ReasonGroupFit, healthy, resetLater},
@@ -120,8 +137,7 @@ func TestFateOfConnectionsFollowsFromWhyTheRoleWasLost(t *testing.T) {
 				p := newPair(t, linger, linger)
 				p.old.track(test.priority)
 				p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
-				p.old.become(desired.Role{State: test.state, Reason: test.reason, Release: desired.Release{Pending: true}})
-				p.old.release()
+				p.old.lose(test.state, test.reason)
 				p.wantFate(test.want)
 			})
 		}
@@ -172,6 +188,19 @@ func TestProxyMayStopOnceAHandoverHasBegun(t *testing.T) {
 	p.old.track(down(config.TrackCheck, 0))
 	p.handOver()
 	p.wantFate(finish)
+}
+
+func TestNodeThatRecoversGetsTheTimeForAnElection(t *testing.T) {
+	p := newPair(t, 0, 0)
+	p.old.track(down(config.TrackCheck, 0))
+	p.old.lose(vrrp.Leaving, vrrp.ReasonTracker)
+	p.pass(shortGrace - time.Second)
+	p.old.track(priorityWith())
+	p.old.become(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonEligible})
+	p.pass(grace - shortGrace)
+	p.old.want("during the election")
+	p.pass(time.Second)
+	p.old.want("after the election", "reset")
 }
 
 func TestEachFaultHasItsOwnGrace(t *testing.T) {

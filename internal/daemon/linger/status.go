@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -91,11 +92,31 @@ func events(before, after Addresses, endings map[string]ending, now time.Time) (
 	return list
 }
 
+// Failed is the field To of the events that are warnings.
+const Failed = "failed"
+
+// networkFailure returns a warning if the linger of an address has ended because it cannot work on this network.
+func networkFailure(ip netip.Addr, a Address, ended ending) (warning journal.Event, failed bool) {
+	warning = journal.Event{Kind: journal.KindLinger, Subject: a.Block, To: Failed}
+	switch ended {
+	case undelivered:
+		warning.Reason = fmt.Sprintf("the segments that the master relays for %s do not arrive here. "+
+			"Probably its switch port or hypervisor filters source addresses, or rp_filter drops them on this node", ip)
+		warning.Detail = "remedy: let both nodes send from any address, or remove linger"
+	case unanswerable:
+		warning.Reason = fmt.Sprintf("without %s, this node has no route to the client %s", ip, a.Linger.unroutable)
+		warning.Detail = "remedy: give each node an address or a route of its own for that network, or remove linger"
+	default:
+		return journal.Event{}, false
+	}
+	return warning, true
+}
+
 func failureEvent(v node.View, err error) journal.Event {
 	return journal.Event{
 		Kind:    journal.KindLinger,
 		Subject: v.Config.Node,
-		To:      "failed",
+		To:      Failed,
 		Reason:  err.Error(),
 		Detail:  "the handover continues, and open connections are reset",
 	}

@@ -181,7 +181,7 @@ func (c relayChain) record(conn *nftables.Conn) error {
 // caused it.
 //
 //	icmp type destination-unreachable icmp code frag-needed COPY
-//	ip saddr . tcp sport . ip daddr . tcp dport != @own4 meta l4proto != @full COPY drop
+//	ip saddr . tcp sport . ip daddr . tcp dport != @own4 meta l4proto != @full counter COPY drop
 //
 // COPY is: ether daddr set TO ether saddr set OWN dup to OUT. With the client's MAC address as the source, switches
 // would learn that the client is here.
@@ -199,7 +199,7 @@ func (c relayChain) forward(conn *nftables.Conn) {
 	drop := verdict(expr.VerdictDrop)
 	addRules(conn, c.chain,
 		slices.Concat(isEthernet(), c.isProtocol(c.family.icmp), tooBig, sendCopy),
-		slices.Concat(isEthernet(), c.isProtocol(tcp), notRecorded, recordComplete, sendCopy, drop))
+		slices.Concat(isEthernet(), c.isProtocol(tcp), notRecorded, recordComplete, counter(), sendCopy, drop))
 }
 
 // isFamily matches the version of IP. Each rule repeats that, so that the program nft can name the fields.

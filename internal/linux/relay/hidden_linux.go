@@ -10,14 +10,13 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 func arpTable() *nftables.Table {
 	return &nftables.Table{Family: nftables.TableFamilyARP, Name: HiddenTable}
 }
 
-func servicesTable() *nftables.Table {
+func inetTable() *nftables.Table {
 	return &nftables.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}
 }
 
@@ -33,36 +32,50 @@ func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 }
 
 func hide(ctx context.Context, conn *nftables.Conn, want []Hidden) (changed bool, err error) {
-	withARP := slicesx.Filter(want, func(h Hidden) bool { return h.Address.Is4() })
-	silences, err := compare(ctx, conn, arpTable(), withARP)
-	if err != nil {
-		return false, err
-	}
-	withServices := slicesx.Filter(want, func(h Hidden) bool { return len(h.Services) > 0 })
-	drops, err := compare(ctx, conn, servicesTable(), withServices)
-	if err != nil {
-		return false, err
-	}
-	for _, h := range silences.missing {
-		addSilence(conn, silences.table, h)
-	}
-	for _, h := range drops.missing {
-		ports, err := portsToDrop(h)
+	for table, chains := range hiddenChains(want) {
+		diff, err := compare(ctx, conn, table, chains)
 		if err != nil {
 			return false, err
 		}
-		addDrops(conn, drops.table, h, ports)
+		for _, chain := range diff.missing {
+			if err := chain.add(conn, table); err != nil {
+				return false, err
+			}
+		}
+		diff.removeSurplus(conn)
+		changed = changed || diff.hasChanges()
 	}
-	silences.removeSurplus(conn)
-	drops.removeSurplus(conn)
-	changed = silences.hasChanges() || drops.hasChanges()
 	return changed, conn.Flush()
 }
 
-// addSilence adds a chain that drops the kernel's ARP replies for an address. A request that has the address as its
-// sender becomes a probe (RFC 5227), from which neighbours learn nothing. The request is not dropped, because the host
-// needs the answer to reach the client.
-func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
+// hiddenChain is one of the chains of a hidden address.
+type hiddenChain interface {
+	add(*nftables.Conn, *nftables.Table) error
+}
+
+// hiddenChains returns the chains that some hidden addresses need in each table.
+func hiddenChains(all []Hidden) map[*nftables.Table][]hiddenChain {
+	var arp, inet []hiddenChain
+	for _, h := range all {
+		if h.Address.Is4() {
+			arp = append(arp, silenceChain(h))
+		}
+		if len(h.Services) > 0 {
+			inet = append(inet, dropChain(h))
+		}
+		if h.In != "" {
+			inet = append(inet, h.counterAt(beforeDNAT), h.counterAt(afterDNAT), h.counterAt(atInput))
+		}
+	}
+	return map[*nftables.Table][]hiddenChain{arpTable(): arp, inetTable(): inet}
+}
+
+// silenceChain drops the kernel's ARP replies for an address. A request that has the address as its sender becomes a
+// probe (RFC 5227), from which neighbours learn nothing. The request is not dropped, because the host needs the answer
+// to reach the client.
+type silenceChain Hidden
+
+func (h silenceChain) add(conn *nftables.Conn, table *nftables.Table) error {
 	const (
 		arpOutput = 1 // NF_ARP_OUT
 		header    = expr.PayloadBaseNetworkHeader
@@ -89,11 +102,15 @@ func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
 	addRules(conn, chain,
 		slices.Concat(fromAddress, isRequest, clearSender),
 		slices.Concat(fromAddress, verdict(expr.VerdictDrop)))
+	return nil
 }
+
+// dropChain drops packets for the ports of an address's services, unless IPVS or NAT has taken them.
+type dropChain Hidden
 
 // portsToDrop returns the ports of the services of a hidden address. It returns none if another interface has the
 // address, because this host is then also a real server.
-func portsToDrop(h Hidden) (Ports, error) {
+func (h dropChain) portsToDrop() (Ports, error) {
 	assigned, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("reading the addresses of the host: %w", err)
@@ -110,9 +127,12 @@ func portsToDrop(h Hidden) (Ports, error) {
 	return h.Services, nil
 }
 
-// addDrops adds a chain that drops packets for some ports of an address, unless IPVS or NAT has taken them.
-func addDrops(conn *nftables.Conn, table *nftables.Table, h Hidden, ports Ports) {
+func (h dropChain) add(conn *nftables.Conn, table *nftables.Table) error {
 	const afterIPVS = 200
+	ports, err := h.portsToDrop()
+	if err != nil {
+		return err
+	}
 	chain := conn.AddChain(&nftables.Chain{
 		Table:    conn.AddTable(table),
 		Name:     chainName(h),
@@ -125,4 +145,5 @@ func addDrops(conn *nftables.Conn, table *nftables.Table, h Hidden, ports Ports)
 		rule := slices.Concat(toAddress, toPorts(r), verdict(expr.VerdictDrop))
 		addRules(conn, chain, rule)
 	}
+	return nil
 }

@@ -10,6 +10,8 @@ func be16(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
 
 func verdict(kind expr.VerdictKind) []expr.Any { return []expr.Any{&expr.Verdict{Kind: kind}} }
 
+func counter() []expr.Any { return []expr.Any{&expr.Counter{}} }
+
 // meta compares a property of the packet.
 func meta(key expr.MetaKey, op expr.CmpOp, value ...byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: value}}

@@ -18,3 +18,9 @@ func Hide(context.Context, []Hidden) (changed bool, err error) { return false, e
 
 // Try requires Linux.
 func Try() error { return errLinux }
+
+// Received requires Linux.
+func Received(Hidden) (uint64, error) { return 0, errLinux }
+
+// Relayed requires Linux.
+func Relayed(Relay) (uint64, error) { return 0, errLinux }

@@ -6,6 +6,7 @@
 package relay
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 )
@@ -39,7 +40,12 @@ type Hidden struct {
 	// as on any backup. The kernel would refuse them, which would end connections that the new master can continue.
 	Interface string
 	Services  Ports
+	// In is the interface on which the relayed segments arrive. If it is empty, they are not counted.
+	In string
 }
+
+// ErrNoCounter means that the kernel does not have the rules yet, or has those of 0.5.0, which count nothing.
+var ErrNoCounter = errors.New("no rule counts the segments")
 
 // PortRange is a range of ports of one IP protocol, including both ends.
 type PortRange struct {

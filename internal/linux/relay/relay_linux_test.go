@@ -99,12 +99,14 @@ func (s *segment) sendTo(server byte) {
 	s.run(s.client, "ip", fmt.Sprintf("neighbour replace %s lladdr 02:00:00:00:00:0%d dev lan", vip, server))
 }
 
+func relayTo(server byte) Relay {
+	return Relay{Address: vip, In: "eth0", Out: "eth0", To: [6]byte{2, 0, 0, 0, 0, server}}
+}
+
 func (s *segment) relay(from, to byte) (changed bool) {
 	s.Helper()
 	s.mustIn(s.servers[from], func() (err error) {
-		mac := [6]byte{2, 0, 0, 0, 0, to}
-		relay := Relay{Address: vip, In: "eth0", Out: "eth0", To: mac}
-		changed, err = Set(s.Context(), []Relay{relay})
+		changed, err = Set(s.Context(), []Relay{relayTo(to)})
 		return err
 	})
 	return changed

@@ -136,16 +136,11 @@ func Try() error {
 
 // tryRules adds and removes all rules for an example address, in one transaction.
 func tryRules(conn *nftables.Conn) error {
+	const suffix = "-trial"
 	example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
 	services := Ports{{Protocol: tcp, From: 1, To: 2}}
-	hidden := Hidden{Address: example, Services: services}
 	relays := relayTable()
-	silences := arpTable()
-	drops := servicesTable()
-	tables := []*nftables.Table{relays, silences, drops}
-	for _, table := range tables {
-		table.Name += "-trial"
-	}
+	relays.Name += suffix
 	r, err := newRelayChain(relays, Relay{Address: example, In: "lo", Out: "lo", Services: services})
 	if err != nil {
 		return err
@@ -154,9 +149,16 @@ func tryRules(conn *nftables.Conn) error {
 		return err
 	}
 	r.forward(conn)
-	addSilence(conn, silences, hidden)
-	addDrops(conn, drops, hidden, hidden.Services)
-	for _, table := range tables {
+	conn.DelTable(relays)
+
+	hidden := Hidden{Address: example, Services: services, In: "lo"}
+	for table, chains := range hiddenChains([]Hidden{hidden}) {
+		table.Name += suffix
+		for _, chain := range chains {
+			if err := chain.add(conn, table); err != nil {
+				return err
+			}
+		}
 		conn.DelTable(table)
 	}
 	return conn.Flush()
@@ -169,8 +171,9 @@ func explain(err error) error {
 		return err
 	}
 	if nft.Unsupported(err) || number == unix.ENOENT {
-		return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, or the expression dup "+
-			"(remedy: modprobe nft_dup_netdev; for a container, on its host): %w", number)
+		return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, the expression dup, "+
+			"or the lookup in dynamic sets of Linux 5.4 "+
+			"(remedy: modprobe nft_dup_netdev, for a container on its host; on an older kernel, remove linger): %w", number)
 	}
 	return err
 }

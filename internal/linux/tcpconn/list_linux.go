@@ -5,9 +5,6 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -55,8 +52,7 @@ func Stranded(addresses []netip.Addr) ([]Socket, error) {
 
 // isLocal reports whether this host accepts packets for an address, because an interface has it or by a local route.
 func isLocal(address netip.Addr) (bool, error) {
-	routes, _ := netlink.RouteGet(address.AsSlice()) // it fails if there is no route
-	if len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
+	if hasLocalRoute(address) {
 		return true, nil
 	}
 	assigned, err := net.InterfaceAddrs() // the route does not show an address in a VRF

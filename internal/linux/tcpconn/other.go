@@ -18,3 +18,6 @@ func Stranded([]netip.Addr) ([]Socket, error) { return nil, errLinux }
 
 // Reset requires Linux.
 func Reset([]Socket) error { return errLinux }
+
+// LacksRoute requires Linux.
+func LacksRoute(Connection) bool { return false }

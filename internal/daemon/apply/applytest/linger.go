@@ -56,6 +56,14 @@ func (h *Host) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
 	return slicesx.Map(open, func(s tcpconn.Socket) tcpconn.Connection { return s.Connection }), nil
 }
 
+// The clients of a Host are reachable, and idle.
+
+func (*Host) LacksRoute(tcpconn.Connection) bool { return false }
+
+func (*Host) ReceivedSegments(relay.Hidden) (uint64, error) { return 0, nil }
+
+func (*Host) RelayedSegments(relay.Relay) (uint64, error) { return 0, nil }
+
 func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()

@@ -1,0 +1,149 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// lingerCountShare lengthens the pause after a slow count: it lasts this many times as long as the count.
+	lingerCountShare = 10
+	// routeSample is for how many connections of an address each count looks up the route to the client.
+	routeSample = 50
+)
+
+// lingerCounter counts something in the kernel again and again, while an address lingers or is relayed.
+type lingerCounter struct {
+	interval time.Duration // the shortest pause between two counts
+	failed   problems.Kind
+	wake     chan struct{}
+	// count runs outside the loop. It returns the function that adds its result to the state, or nil if it has none.
+	count func(host apply.LingerHost, l desired.Lingering, began time.Time) (lingerUpdate, error)
+}
+
+type lingerUpdate func(linger.State) linger.State
+
+// newLingerCounters returns the counters. They run side by side, because it may take seconds to list all connections.
+func newLingerCounters() []lingerCounter {
+	return []lingerCounter{{
+		count:    countOpen,
+		interval: 200 * time.Millisecond,
+		wake:     make(chan struct{}, 1),
+		failed: problems.Kind{
+			Log:   "cannot count the connections that linger",
+			Level: slog.LevelWarn,
+			After: ": a linger lasts its whole time",
+		},
+	}, {
+		count:    countSegments,
+		interval: 100 * time.Millisecond,
+		wake:     make(chan struct{}, 1),
+		failed: problems.Kind{
+			Log:   "cannot count the relayed segments",
+			Level: slog.LevelWarn,
+			After: ": a linger continues even if the network drops them",
+		},
+	}}
+}
+
+// runLingerCounter runs a counter until ctx ends.
+func (d *Director) runLingerCounter(ctx context.Context, c lingerCounter) {
+	for {
+		var lingering desired.Lingering
+		if err := d.do(ctx, func() { lingering = d.lingers.Host }); err != nil {
+			return
+		}
+		began := time.Now()
+		update, err := c.count(d.Host, lingering, began)
+		d.env.Problems.Set(c.failed, err)
+
+		var again <-chan time.Time // nil, and so never ready, while there is nothing to count
+		if lingering.HasRules() {
+			affordablePause := lingerCountShare * time.Since(began)
+			again = time.After(max(c.interval, affordablePause))
+		}
+		if update != nil {
+			_ = d.do(ctx, func() {
+				d.lingers.State = update(d.lingers.State)
+				d.lingers.makeDue(began)
+			})
+		}
+		select {
+		case <-again:
+		case <-c.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// countOpen counts the connections at each hidden address. Those of IPVS do not count, because they are not relayed.
+func countOpen(host apply.LingerHost, l desired.Lingering, began time.Time) (lingerUpdate, error) {
+	if len(l.Hidden) == 0 {
+		return nil, nil
+	}
+	addresses := slicesx.Map(l.Hidden, func(h relay.Hidden) netip.Addr { return h.Address })
+	open, err := host.OpenConnections(addresses)
+	if err != nil {
+		return nil, err
+	}
+	counts := make(map[netip.Addr]linger.Count)
+	services := make(map[netip.Addr]relay.Ports)
+	for _, h := range l.Hidden {
+		counts[h.Address] = linger.Count{}
+		services[h.Address] = h.Services
+	}
+	for _, c := range open {
+		address := c.Local.Addr()
+		if ofIPVS := services[address].HasTCP(c.Local.Port()); ofIPVS {
+			continue
+		}
+		count := counts[address]
+		count.Connections++
+		if count.Connections <= routeSample && host.LacksRoute(c) {
+			count.Unroutable = c.Remote.Addr()
+		}
+		counts[address] = count
+	}
+	return func(s linger.State) linger.State { return s.Counted(counts, began) }, nil
+}
+
+// countSegments reads how many segments this host has received at its hidden addresses, and how many it has relayed.
+func countSegments(host apply.LingerHost, l desired.Lingering, began time.Time) (lingerUpdate, error) {
+	if !l.HasRules() {
+		return nil, nil
+	}
+	counters := linger.Counters{
+		Began:    began,
+		Received: make(map[netip.Addr]uint64),
+		Relayed:  make(map[netip.Addr]uint64),
+	}
+	var firstErr error
+	record := func(into map[netip.Addr]uint64, address netip.Addr, n uint64, err error) {
+		if err == nil {
+			into[address] = n
+		} else if !errors.Is(err, relay.ErrNoCounter) {
+			firstErr = cmp.Or(firstErr, err)
+		}
+	}
+	for _, h := range l.Hidden {
+		n, err := host.ReceivedSegments(h)
+		record(counters.Received, h.Address, n, err)
+	}
+	for _, r := range l.Relays {
+		n, err := host.RelayedSegments(r)
+		record(counters.Relayed, r.Address, n, err)
+	}
+	return func(s linger.State) linger.State { return s.WithCounters(counters) }, firstErr
+}

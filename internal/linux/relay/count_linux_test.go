@@ -1,0 +1,73 @@
+package relay
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
+	nothing := func(*segment) {}
+	translate := func(s *segment) {
+		s.run(s.servers[1], "nft", `table ip docker { chain c { type nat hook prerouting priority dstnat;
+			tcp dport 80 dnat to 192.0.2.1; }; }`)
+	}
+	filterPort := func(s *segment) {
+		s.run(s.client, "nft", `table netdev port { chain c { type filter hook ingress device port2 priority 0;
+			ip saddr 192.0.2.9 drop; }; }`)
+	}
+	filterPath := func(s *segment) {
+		s.run(s.servers[1], "ip", "address flush dev eth0")
+		s.mustIn(s.servers[1], func() error {
+			return os.WriteFile("/proc/sys/net/ipv4/conf/all/rp_filter", []byte("1"), 0)
+		})
+	}
+	tests := map[string]struct {
+		setUp, obstruct func(*segment)
+		arrive          bool
+	}{
+		"socket":          {nothing, nothing, true},
+		"destination NAT": {translate, nothing, true},
+		"filtered port":   {nothing, filterPort, false},
+		"rp_filter":       {nothing, filterPath, false},
+	}
+	hidden := Hidden{Address: vip, In: "eth0"}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newSegment(t)
+			test.setUp(s)
+			s.sendTo(1)
+			conn := s.connect()
+			s.relay(2, 1)
+			s.sendTo(2)
+			test.obstruct(s)
+			s.mustIn(s.servers[1], func() error {
+				if _, err := Received(hidden); !errors.Is(err, ErrNoCounter) {
+					t.Errorf("before the rules: error %v, want %v", err, ErrNoCounter)
+				}
+				_, err := Hide(t.Context(), []Hidden{hidden})
+				return err
+			})
+
+			var relayed, received uint64
+			testenv.Await(t, "relayed segments", func() bool {
+				_, err := conn.Write([]byte{1})
+				testenv.Must(t, err)
+				s.mustIn(s.servers[2], func() (err error) {
+					relayed, err = Relayed(relayTo(1))
+					return err
+				})
+				return relayed >= 3
+			})
+			s.mustIn(s.servers[1], func() (err error) {
+				received, err = Received(hidden)
+				return err
+			})
+			if arrived := received > 0; arrived != test.arrive {
+				t.Errorf("%d of %d relayed segments were received", received, relayed)
+			}
+		})
+	}
+}

@@ -1,0 +1,144 @@
+package routed
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestLingerWithFaults(t *testing.T) {
+	runLingerPairs(t, map[string]func(*lingerPair){
+		"failed tracker":               func(p *lingerPair) { p.losesUplink("") },
+		"failed tracker with a weight": func(p *lingerPair) { p.losesUplink(", weight = -100") },
+		"file, then a failed tracker":  (*lingerPair).isSwitchedOff,
+		"link that returns":            (*lingerPair).losesLinkForAMoment,
+		"port that filters sources":    (*lingerPair).hasFilteredPort,
+		"no route to the clients":      (*lingerPair).hasNoRouteBack,
+		"route on another interface":   (*lingerPair).answersOnAnotherInterface,
+	})
+}
+
+// startServing starts a talker and haldir on both nodes, with a linger and further keys. Both have an interface uplink.
+func (p *lingerPair) startServing(keys string) {
+	for _, h := range []*host{p.one, p.two} {
+		h.addIsland("uplink")
+		h.startTalker(anyAddress)
+	}
+	p.start(longLinger+keys, longLinger+keys)
+}
+
+// awaitLog waits for a line of haldir's log with a level and a text.
+func (h *host) awaitLog(level, text string) {
+	h.Helper()
+	h.await(level+" "+text, func() (string, bool) {
+		log, err := os.ReadFile(filepath.Join(h.dir, "haldir.log"))
+		testenv.Must(h.T, err)
+		for line := range strings.Lines(string(log)) {
+			if strings.Contains(line, level) && strings.Contains(line, text) {
+				return line, true
+			}
+		}
+		return string(log), false
+	})
+}
+
+// wantEachBroken checks that the next request of each client fails, without a timeout.
+func (s *site) wantEachBroken(all []conversation) {
+	s.Helper()
+	for _, c := range all {
+		if name, err := c.ask(); !errors.Is(err, syscall.ECONNRESET) {
+			s.Errorf("the connection to %s: answer %q, error %v, want a reset", c.RemoteAddr(), name, err)
+		}
+	}
+}
+
+func (p *lingerPair) losesUplink(weight string) {
+	p.startServing(fmt.Sprintf("track = [{ interface = 'uplink'%s }]", weight))
+	idle := p.open(talkPort, "one")
+	p.one.ip("link set uplink down")
+	p.wantReset(idle)
+	p.wantNewConnectionsAt("two")
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+}
+
+// isSwitchedOff hands over by a file. The tracker that fails later stands for a proxy that stops gracefully.
+func (p *lingerPair) isSwitchedOff() {
+	keysOf := func(h *host) string {
+		h.addIsland("uplink")
+		h.startTalker(anyAddress)
+		const track = "track = [{ interface = 'uplink' }, { file = '%s/off', up_when = 'absent' }]"
+		return longLinger + fmt.Sprintf(track, h.dir)
+	}
+	p.start(keysOf(p.one), keysOf(p.two))
+	old := p.clientsOf("one")
+	p.one.writeFile("off", "")
+	p.one.awaitLingering(lingering)
+	p.one.ip("link set uplink down")
+	p.one.awaitStatus("the failed tracker", func(s api.Status) bool {
+		return s.Routers[0].Trackers[0].State == "down"
+	})
+	p.one.awaitLingering(lingering)
+	old.finish()
+}
+
+// losesLinkForAMoment lets the old master return while it relays, so it has to recognise its own connections.
+func (p *lingerPair) losesLinkForAMoment() {
+	p.startServing("")
+	idle := p.open(talkPort, "one")
+	p.router.ip("link set one down")
+	p.two.awaitRole("master")
+	recent := p.clientsOf("two")
+	p.router.ip("link set one up")
+	p.one.awaitRole("master")
+	p.two.awaitLingering(lingering)
+	testenv.Must(p.T, askAll(idle))
+	recent.finish()
+}
+
+func (p *lingerPair) hasFilteredPort() {
+	p.router.nft(`table netdev port { chain c { type filter hook ingress device two priority 0;
+		ip saddr 198.51.100.7 drop; ip6 saddr 2001:db8:c::7 drop; }; }`)
+	p.startServing("")
+	old := p.open(talkPort, "one")
+	p.one.command("failover", 0, "may finish on this node")
+	p.wantEachBroken(old)
+	p.one.awaitLog("WARN", "filters source addresses")
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+}
+
+func (p *lingerPair) hasNoRouteBack() {
+	p.startServing("")
+	old := p.open(talkPort, "one")
+	p.one.ip("route del default via 192.0.2.1", "route del default via 2001:db8::1")
+	p.one.command("failover", 0)
+	p.one.awaitLog("WARN", "no route to the client 198.51.100.7")
+	p.one.awaitLog("WARN", "no route to the client 2001:db8:c::7")
+	p.wantEachBroken(old)
+}
+
+func (p *lingerPair) answersOnAnotherInterface() {
+	p.router.Connect(p.T, "back", p.one.Netns)
+	p.router.ip("link set back up", "address add 10.9.0.1/24 dev back", "address add fd09::1/64 dev back")
+	p.one.ip("link set back up", "address add 10.9.0.2/24 dev back", "address add fd09::2/64 dev back",
+		"route replace default via 10.9.0.1", "route replace default via fd09::1")
+	var err error
+	p.one.Do(p.T, func() { err = os.WriteFile("/proc/sys/net/ipv4/conf/all/rp_filter", []byte("2"), 0) })
+	testenv.Must(p.T, err)
+	p.startServing("")
+	old := p.clientsOf("one")
+	p.one.command("failover", 0)
+	p.one.awaitStatus("three seconds of the linger", func(s api.Status) bool {
+		return len(s.Lingers) == 1 && s.Lingers[0].Left.Duration() < 57*time.Second
+	})
+	old.finish()
+}
