@@ -123,6 +123,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		TestFirewall:    ownFirewall.Stopped,
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
+		NextIsOlder:     func(ctx context.Context) bool { return d.nextIsOlder(ctx, next) },
 		Peers:           peer.NewUDP(log),
 		Streams:         partner.OverTLS(peer.TCP{}),
 		Keys:            func() ([]secret.Key, error) { return secret.ReadKeys(d.Config.Folder()) },

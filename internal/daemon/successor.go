@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,6 +36,31 @@ func (d Daemon) examineNext(ctx context.Context, path string) error {
 		return fmt.Errorf("checking whether %s can take over: %w", path, err)
 	}
 	return nil
+}
+
+// nextIsOlder reports whether the new program may be of an older version than this one.
+func (d Daemon) nextIsOlder(ctx context.Context, path string) bool {
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.WaitDelay = outputWait
+	output, _ := cmd.Output() // the first versions lack the flag
+	next := strings.TrimPrefix(strings.TrimSpace(string(output)), "haldir ")
+	return mayBeOlder(next, d.Release)
+}
+
+// mayBeOlder compares two releases, such as "0.5.0 d1c5c7bdb5cd". If one has no number, the order is unknown.
+func mayBeOlder(release, than string) bool {
+	number, errRelease := numberOf(release)
+	thanNumber, errThan := numberOf(than)
+	if errRelease != nil || errThan != nil {
+		return release != than
+	}
+	return slices.Compare(number, thanNumber) < 0
+}
+
+func numberOf(release string) ([]int, error) {
+	var major, minor, patch int
+	_, err := fmt.Sscanf(strings.TrimPrefix(release, "v"), "%d.%d.%d", &major, &minor, &patch)
+	return []int{major, minor, patch}, err
 }
 
 // CanTakeOver returns an error unless this program can replace a running one whose processes speak the given protocol.

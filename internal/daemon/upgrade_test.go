@@ -131,3 +131,28 @@ func TestNextProgramThatLeavesAProcessBehindIsNotWaitedFor(t *testing.T) {
 		t.Errorf("examining it = %v, want %v", err, exec.ErrWaitDelay)
 	}
 }
+
+func TestVersionOfTheNextProgram(t *testing.T) {
+	tests := []struct {
+		running, next string // the second is a shell script
+		older         bool
+	}{
+		{"0.6.0", "echo haldir 0.5.0 d1c5c7bdb5cd", true},
+		{"0.6.0 ffffffffffff", "echo haldir 0.6.0 000000000000", false},
+		{"0.6.0", "echo haldir v0.10.0-rc1", false},
+		{"0.6.1", "echo haldir 0.6.0", true},
+		{"0.6.0", "echo haldir development", true},
+		{"0.6.0", "exit 2", true},
+		{"nightly", "echo haldir nightly", false},
+	}
+	for _, test := range tests {
+		program := filepath.Join(t.TempDir(), "haldir")
+		if err := os.WriteFile(program, []byte("#!/bin/sh\n"+test.next), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		d := Daemon{Release: test.running}
+		if got := d.nextIsOlder(t.Context(), program); got != test.older {
+			t.Errorf("%q is older than %s: %t, want %t", test.next, test.running, got, test.older)
+		}
+	}
+}

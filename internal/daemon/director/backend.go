@@ -103,6 +103,15 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 			"run haldir reload first"
 		return result, nil
 	}
+	lingers, err := b.hostLingers(ctx)
+	if err != nil {
+		return result, err
+	}
+	if lingers && d.NextIsOlder(ctx) {
+		result.Refused = "an address lingers, and an older version could leave its rules and routes behind " +
+			"(remedy: wait until haldir status shows no linger or relay, then run haldir upgrade)"
+		return result, nil
+	}
 	// Messages to the speaker must not be lost with this director. When the speaker answers a request, it has received
 	// all earlier messages.
 	if _, err := d.speakerState(ctx, speakerTimeout); err != nil {

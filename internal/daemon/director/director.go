@@ -95,6 +95,8 @@ type Options struct {
 	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 	// Examine checks whether the installed program can replace the running one.
 	Examine func(context.Context) error
+	// NextIsOlder reports whether the installed program may be of an older version than the running one.
+	NextIsOlder func(context.Context) bool
 	// Ready is called after the start and after each reload. Reloading is called before each reload.
 	Ready, Reloading func()
 	Release          string // the version of the binary, for the status

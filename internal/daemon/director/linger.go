@@ -101,6 +101,22 @@ func (b backend) countedLingers(ctx context.Context) (list []api.LingerStatus) {
 	}
 }
 
+// hostLingers reports whether the host has the rules or routes of a linger, of a virtual router or of an anycast
+// address. If the last linger has just ended, it waits for their removal.
+func (b backend) hostLingers(ctx context.Context) (lingers bool, err error) {
+	d := b.d
+	var generation uint64
+	err = d.do(ctx, func() {
+		lingers = d.lingers.Host.HasRules() || !d.offers.LingerEnd().IsZero()
+		generation = d.host.generation
+	})
+	if err != nil || lingers {
+		return lingers, err
+	}
+	_, err = d.host.applier.Wait(ctx, generation)
+	return false, err
+}
+
 // longestRouterLinger returns how long the connections of virtual routers can delay a stop.
 func longestRouterLinger(c *config.Config) (longest time.Duration) {
 	for i := range c.VRRP {

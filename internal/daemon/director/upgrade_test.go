@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 // supervisorMessages returns the kinds of the messages to the supervisor since the last call, without repetitions.
@@ -78,4 +82,47 @@ func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 				result, err, got)
 		}
 	})
+}
+
+func TestOnlyAnOlderVersionHasToWaitForALinger(t *testing.T) {
+	vip := configtest.VIP.Prefix.Addr()
+	nothing := func(*Director) {}
+	relays := func(d *Director) {
+		saved := linger.Addresses{vip: {Block: "edge", Held: true, Relay: linger.Relay{Node: "lvs2"}}}
+		d.index.Routers[0].Linger = time.Minute
+		d.lingers.State = linger.Resume(saved, time.Now())
+	}
+	withdraws := func(d *Director) {
+		d.offers.Addresses = []desired.AnycastAddress{{Address: vip.Next(), Until: time.Now().Add(time.Minute)}}
+	}
+	tests := map[string]struct {
+		change         func(*Director)
+		older, refused bool
+	}{
+		"older":                          {nothing, true, false},
+		"older, with a relay":            {relays, true, true},
+		"older, with an anycast address": {withdraws, true, true},
+		"newer, with a relay":            {relays, false, false},
+	}
+	for name, test := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			n := startMaster(t)
+			defer n.end()
+			d := n.director
+			d.Examine = func(context.Context) error { return nil }
+			d.NextIsOlder = func(context.Context) bool { return test.older }
+			d.doUnlessEnded(func() {
+				test.change(d)
+				d.markStale()
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			result, err := d.backend.Upgrade(ctx)
+			refused := strings.Contains(result.Refused, "an address lingers")
+			requested := slices.Contains(n.supervisorMessages(), supervisor.KindUpgrade)
+			if refused != test.refused || requested == test.refused {
+				t.Errorf("%s: result %+v, %v; upgrade requested: %t", name, result, err, requested)
+			}
+		})
+	}
 }
