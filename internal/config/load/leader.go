@@ -36,7 +36,7 @@ func (doc *document) warnPreemptedLeader(b *vrrpBlock) {
 	case b.Preempt:
 		doc.report.warn(b.at("preempt"), problem{
 			message: harm,
-			legal:   "no preempt with a tracker that has leader = true",
+			legal:   "preempt = false", // without the key, the digest would not show a node that lacks the change
 		})
 	case slices.ContainsFunc(b.Priorities.Nodes(), owner):
 		doc.report.warn(b.at("priority"), problem{

@@ -60,6 +60,13 @@ members = ['a', 'b']
 	if unset.Digest() != set.Digest() {
 		t.Error("the digest differs from that of 0.4.0, whose default is preempt = true")
 	}
+	const advice = "preempt = false"
+	if got := set.Warnings.Error(); !matchesMessage(got, advice) {
+		t.Errorf("warnings %q, want the advice %q", got, advice)
+	}
+	if read(tracker+advice).Digest() == set.Digest() {
+		t.Error("the digest does not show that only one node has followed the advice")
+	}
 	got := Changes(unset, set)
 	if !slices.Equal(got, []string{`virtual router "a": preempt: false -> true`}) {
 		t.Errorf("a reload reports %q", got)
