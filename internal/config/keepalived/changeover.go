@@ -14,6 +14,9 @@ const maxWeighted = 254
 // checkChangeover reports the properties of a virtual router that hinder the steps of docs/keepalived.md, or that
 // change which node is elected. The parameter others lists the nodes of which only the priority is known.
 func (t *translator) checkChangeover(r *router, others []Source) {
+	if r.instance == "" {
+		return // the router is new, so keepalived has no election to take over
+	}
 	maxIncrease := 0
 	for _, k := range t.trackersOf(r) {
 		maxIncrease += max(k.weight, 0)

@@ -133,3 +133,10 @@ func TestProgramsOfGroupsAndServicesStayOnTheirNode(t *testing.T) {
 		}
 	}
 }
+
+func TestFileWithoutAnInstanceGetsNoAdviceOnTheSwitch(t *testing.T) {
+	const service = "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n}\n}\n"
+	if got := notesToDo(t, service, service); strings.Contains(got, "cannot switch node by node") {
+		t.Errorf("the report has advice for a VRRP instance:\n%s", got)
+	}
+}
