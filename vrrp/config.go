@@ -163,7 +163,7 @@ func (c *RouterConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Warnings describes settings that are valid but may surprise the user.
+// Warnings describes settings that are valid but may surprise the user. A Speaker does not log them.
 func (c *RouterConfig) Warnings() []string {
 	var warnings []string
 	hasLinkLocal := slices.ContainsFunc(c.Addresses, netip.Addr.IsLinkLocalUnicast)

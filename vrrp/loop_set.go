@@ -100,11 +100,7 @@ func (l *loop) reconcile(now time.Time) {
 		}
 	}
 	for _, r := range kept {
-		cfg := want[r.cfg.Name]
-		if !cfg.equal(r.cfg) {
-			l.logWarnings(cfg)
-		}
-		l.reconfigure(now, r, cfg)
+		l.reconfigure(now, r, want[r.cfg.Name])
 	}
 
 	var added []*router
@@ -142,13 +138,6 @@ func (r *router) canReconfigure(cfg *RouterConfig) bool {
 	return r.configProblem == "" && cfg.Validate() == nil
 }
 
-// logWarnings logs the warnings about a new or changed configuration.
-func (l *loop) logWarnings(cfg *RouterConfig) {
-	for _, w := range cfg.Warnings() {
-		l.log.Warn("configuration warning", "router", cfg.Name, "warning", w)
-	}
-}
-
 // add creates a router. It returns nil if the router cannot run, or has to wait because
 // another one with its VRID is still handing over.
 func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
@@ -182,7 +171,6 @@ func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
 	lnk.routers[cfg.VRID] = r
 	delete(lnk.strangers, cfg.VRID)
 	l.routers[cfg.Name] = r
-	l.logWarnings(cfg)
 	return r
 }
 

@@ -3,6 +3,7 @@ package vrrp_test
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -126,6 +127,23 @@ func TestIPv6LongestAdvertIsReceived(t *testing.T) {
 		got := b.status()
 		if got.Received == 0 || len(got.Dropped) != 0 || got.Problem != "" {
 			w.Errorf("received %d, dropped %v, problem %q", got.Received, got.Dropped, got.Problem)
+		}
+	})
+}
+
+// Most pairs are no default router, and need no link-local virtual address.
+func TestRouterWithoutLinkLocalAddressLogsNoWarning(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha, alpha6)
+		for _, priority := range []uint8{100, 200} {
+			cfg := config6(priority)
+			cfg.Addresses = []netip.Addr{vip6}
+			a.setRouters(cfg)
+			time.Sleep(10 * time.Second)
+		}
+		a.crash()
+		if log := a.log.String(); strings.Contains(log, "link-local") {
+			w.Errorf("the log has a warning:\n%s", log)
 		}
 	})
 }
