@@ -2,7 +2,7 @@
 # version, after a change of the configuration, or after an error.
 # All three files are in one folder.
 #
-#   ansible-playbook -i web1,web2 playbook.yml -e package=haldir_0.5.0_amd64.deb -e config=proxy-pair.toml
+#   ansible-playbook -i web1,web2 playbook.yml -e package=haldir_0.6.0_amd64.deb -e config=proxy-pair.toml
 #
 # config is one file for both machines. Its priorities have their host names.
 - name: Install haldir
