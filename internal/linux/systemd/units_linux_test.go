@@ -36,7 +36,9 @@ printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/sleep 0.3\nRe
 printf '[Unit]\nConditionPathExists=/missing\n[Service]\nExecStart=/bin/sleep 1000\n' >skipped.service
 printf '[Service]\nType=oneshot\nExecStart=/bin/true\n' >once.service
 printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' >remains.service
-printf '[Service]\nType=forking\nGuessMainPID=no\nRemainAfterExit=yes\nExecStart=/bin/sh -c "sleep 1000 & echo $$! >/run/init.pid"\n' >init.service
+printf '[Service]\nType=forking\nGuessMainPID=no\nRemainAfterExit=yes\nExecStart=/bin/sh -c "test -e /run/broken && exit; sleep 1000 & echo $$! >/run/init.pid"\n' >init.service
+printf '[Service]\nType=forking\nGuessMainPID=no\nRemainAfterExit=yes\nExecStart=/bin/true\nExecReload=/bin/true\n' >setup.service
+printf '[Service]\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\n' >simple-setup.service
 cd -
 /lib/systemd/systemd --user >/run/systemd.log 2>&1 & systemd=$!
 until [ -S /run/user/0/systemd/private ]; do kill -0 $systemd; done
@@ -129,6 +131,7 @@ func TestSystemd(t *testing.T) {
 	}
 	watchUnits(t, &Watch{Systemd: s})
 	watchInitScript(t, &Watch{Systemd: s})
+	watchSetupScripts(t, &Watch{Systemd: s})
 	s.env = []string{"XDG_RUNTIME_DIR=/run/none"}
 	if states, err := s.States(ctx, []string{"good.service"}); err == nil {
 		t.Errorf("without a service manager: %q, want an error", states)
@@ -175,24 +178,66 @@ func watchUnits(t *testing.T, w *Watch) {
 	}
 }
 
+// awaitExited waits until a unit is active without a process.
+func awaitExited(t *testing.T, s Systemd, unit string) {
+	t.Helper()
+	testenv.Await(t, "the end of the processes of "+unit, func() bool {
+		text, err := s.show(t.Context(), "--property=SubState", unit)
+		testenv.Must(t, err)
+		return properties(text)["SubState"] == "exited"
+	})
+}
+
 // watchInitScript kills the daemon of a unit like those that systemd makes of init scripts.
 func watchInitScript(t *testing.T, w *Watch) {
 	ctx := t.Context()
 	units := []string{"init.service"}
+	killDaemon := func() {
+		t.Helper()
+		testenv.Must(t, exec.Command("sh", "-c", "kill $(cat /run/init.pid)").Run())
+		awaitExited(t, w.Systemd, "init.service")
+	}
+	expectFailure := func(when string, err error) {
+		t.Helper()
+		failure, _ := errors.AsType[UnitError](err)
+		if failure.Stopped || !strings.HasPrefix(failure.What, "ended, although") {
+			t.Errorf("a daemon that dies %s: %v, want a failure", when, err)
+		}
+	}
 	testenv.Must(t, w.Start(ctx, units))
-	testenv.Must(t, w.Check(ctx, units, justStarted))
-	testenv.Must(t, exec.Command("sh", "-c", "kill $(cat /run/init.pid)").Run())
-	var err error
-	for err == nil { // the outer test limits the time
-		err = w.Check(ctx, units, startedEarlier)
-	}
-	failure, _ := errors.AsType[UnitError](err)
-	if failure.Stopped || !strings.HasPrefix(failure.What, "ended, although") {
-		t.Errorf("a unit without a process: %v", err)
-	}
+	killDaemon()
+	expectFailure("before the first check", w.Check(ctx, units, justStarted))
+
+	testenv.Must(t, os.WriteFile("/run/broken", nil, 0o644))
+	testenv.Must(t, w.Start(ctx, units))
+	expectFailure("again, before its script ends", w.Check(ctx, units, justStarted))
+
 	// The next start brings the daemon back.
+	testenv.Must(t, os.Remove("/run/broken"))
 	testenv.Must(t, w.Start(ctx, units))
 	testenv.Must(t, w.Check(ctx, units, justStarted))
+
+	successor := &Watch{Systemd: w.Systemd}
+	testenv.Must(t, successor.Check(ctx, units, startedEarlier))
+	killDaemon()
+	expectFailure("after an upgrade", successor.Check(ctx, units, startedEarlier))
+	testenv.Must(t, w.Stop(ctx, units))
+}
+
+// watchSetupScripts starts units that only configure something. They count as running, also after their reload and
+// for the next director process.
+func watchSetupScripts(t *testing.T, w *Watch) {
+	ctx := t.Context()
+	units := []string{"setup.service", "simple-setup.service"}
+	testenv.Must(t, w.Start(ctx, units))
+	awaitExited(t, w.Systemd, "simple-setup.service")
+	testenv.Must(t, w.Check(ctx, units, justStarted))
+
+	testenv.Must(t, failure(w.systemctl(ctx, onlyErrors, "reload", "setup.service")))
+	testenv.Must(t, w.Check(ctx, units, startedEarlier))
+
+	successor := &Watch{Systemd: w.Systemd}
+	testenv.Must(t, successor.Check(ctx, units, startedEarlier))
 	testenv.Must(t, w.Stop(ctx, units))
 }
 

@@ -28,7 +28,8 @@ type Watch struct {
 
 	mu       sync.Mutex
 	restarts map[string]int // how often systemd had restarted each unit at the last check
-	exited   []string       // the units that were found active without a process
+	daemons  []string       // the forking units that were ever found with a process
+	exited   []string       // the daemons that Check has found active without a process
 }
 
 // Start is like Systemd.Start, but first stops the units that Check has found active without a process. systemd would
@@ -44,7 +45,38 @@ func (w *Watch) Start(ctx context.Context, units []string) error {
 			return err
 		}
 	}
-	return w.Systemd.Start(ctx, units)
+	for _, unit := range units {
+		if err := w.Systemd.Start(ctx, []string{unit}); err != nil {
+			return err
+		}
+		// A daemon may die before the first check. If systemd does not answer, that check reports it.
+		_, _ = w.observe(ctx, unit)
+	}
+	return nil
+}
+
+// observe returns the properties of a unit, and records whether it has a daemon.
+func (w *Watch) observe(ctx context.Context, unit string) (map[string]string, error) {
+	text, err := w.show(ctx, "--property=SubState,NRestarts,Type,RemainAfterExit", unit)
+	if err != nil {
+		return nil, err
+	}
+	props := properties(text)
+	if props["Type"] == "forking" && props["SubState"] == "running" {
+		w.mu.Lock()
+		w.daemons = slicesx.Include(w.daemons, unit)
+		w.mu.Unlock()
+	}
+	return props, nil
+}
+
+// lostDaemon reports whether a unit is active without the process that it once had. systemd shows the same state for
+// an init script whose daemon has died, and for one that only configures something.
+func (w *Watch) lostDaemon(unit string, props map[string]string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	exited := props["Type"] == "forking" && props["SubState"] == "exited"
+	return exited && slices.Contains(w.daemons, unit)
 }
 
 // Check returns a UnitError if a unit does not run, or if systemd has restarted it since the last check or is about
@@ -55,11 +87,10 @@ func (w *Watch) Check(ctx context.Context, units []string, justStarted bool) err
 		return err
 	}
 	for i, unit := range units {
-		text, err := w.show(ctx, "--property=SubState,NRestarts,Type,RemainAfterExit", unit)
+		props, err := w.observe(ctx, unit)
 		if err != nil {
 			return err
 		}
-		props := properties(text)
 		restarted := w.recordRestarts(unit, props["NRestarts"])
 		oneshot := props["Type"] == "oneshot"
 		meantToEnd := oneshot && props["RemainAfterExit"] != "yes"
@@ -69,7 +100,7 @@ func (w *Watch) Check(ctx context.Context, units []string, justStarted bool) err
 			return w.failure(ctx, unit, "has failed")
 		case restarted, props["SubState"] == "auto-restart":
 			return w.failure(ctx, unit, "ended and was restarted by systemd")
-		case props["SubState"] == "exited" && !oneshot: // the unit of an init script stays active
+		case w.lostDaemon(unit, props):
 			w.mu.Lock()
 			w.exited = slicesx.Include(w.exited, unit)
 			w.mu.Unlock()
