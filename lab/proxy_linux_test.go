@@ -13,7 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// The ports of a proxy. On closingPort it closes keep-alive connections as the manual advises.
+// The ports of a proxy. On closingPort, nginx closes keep-alive connections as the manual advises. The advice for
+// HAProxy needs systemd, so its test is in cmd/haldir.
 const (
 	keepingPort = 80
 	closingPort = 81
@@ -22,7 +23,7 @@ const (
 // proxyProgram is a real proxy.
 type proxyProgram struct {
 	name string
-	// config has the placeholders ADVICE and FOLDER.
+	// config may have the placeholders ADVICE and FOLDER.
 	config string
 	// flags precede the path of the configuration.
 	flags []string
@@ -43,10 +44,6 @@ defaults
 frontend keeping
   bind *:80
   default_backend app
-frontend closing
-  bind *:81
-  default_backend app
-ADVICE
 backend app
   server app 127.0.0.1:8080
 `,
@@ -78,15 +75,15 @@ ADVICE
 	},
 }
 
-// advice returns the lines of the manual for the program, with 3 s in place of 10 s.
-func (p proxyProgram) advice(t *testing.T) string {
+// nginxAdvice returns the lines of the manual for nginx, with 3 s in place of 10 s.
+func nginxAdvice(t *testing.T) string {
 	t.Helper()
 	for _, b := range testenv.Blocks(t, "docs/connections.md") {
-		if b.Language == p.name {
+		if b.Language == "nginx" {
 			return strings.ReplaceAll(b.Text, " 10", " 3")
 		}
 	}
-	t.Fatalf("the manual has no advice for %s", p.name)
+	t.Fatal("the manual has no advice for nginx")
 	return ""
 }
 
@@ -124,7 +121,7 @@ func (p *proxyPair) startProxy(n *Node) {
 	p.t.Helper()
 	name := p.program.name
 	path := filepath.Join(n.RunDir(), name+".conf")
-	placeholders := strings.NewReplacer("ADVICE", p.program.advice(p.t), "FOLDER", n.RunDir())
+	placeholders := strings.NewReplacer("ADVICE", nginxAdvice(p.t), "FOLDER", n.RunDir())
 	config := placeholders.Replace(p.program.config)
 	p.must(os.WriteFile(path, []byte(config), 0o644))
 	argv := []string{testenv.Program(p.t, name, name)}
@@ -254,8 +251,10 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 			p.startProxy(d1)
 			p.handOver("return after the reboot", d2, d1, startAgain)
 
-			p.awaitHealthy()
-			p.followAdvice()
+			if proxy.name == "nginx" {
+				p.awaitHealthy()
+				p.followAdvice()
+			}
 		})
 	}
 }
