@@ -32,7 +32,8 @@ func newUpgrade(out output) *cobra.Command {
 after the other and keep the VRRP states, the addresses and the IPVS table: a master
 stays master, and connections continue. If the new program refuses the
 configuration, nothing is changed. If it does not work, the old one returns. If the
-program on disk is still the same, this is a restart.
+program on disk is still the same, this is a restart. An older version is refused
+while an address lingers.
 
 Exit status:
   0  the new program runs, and nothing else changed
