@@ -142,9 +142,24 @@ func needsReply(before, after []peer.Peer, now time.Time) bool {
 		sameSender := a.Run == b.Run && a.From == b.From
 		sameState := a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves)
 		sameKeys := a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
-		return sameSender && sameState && sameKeys
+		return sameSender && sameState && sameKeys && !mayRelaySoon(a, b)
 	}
 	return !slices.EqualFunc(before, after, unchanged)
+}
+
+// mayRelaySoon reports whether a director with a linger has become a backup. After a short link fault, it has missed
+// the message that this node is master. It needs that before it preempts, or it would not relay.
+func mayRelaySoon(before, after peer.Peer) bool {
+	return len(after.Lingers) > 0 && countBackups(after) > countBackups(before)
+}
+
+func countBackups(p peer.Peer) (n int) {
+	for _, r := range p.Routers {
+		if r.State == vrrp.Backup.String() {
+			n++
+		}
+	}
+	return n
 }
 
 // messageKey derives the key that signs messages from an advert key.

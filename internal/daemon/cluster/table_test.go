@@ -59,6 +59,34 @@ func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
 	}
 }
 
+func TestDirectorWithALingerGetsAReplyWhenItBecomesABackup(t *testing.T) {
+	lingers := []peer.Linger{{Address: configtest.VIP.Prefix.Addr(), State: peer.LingerReady}}
+	tests := []struct {
+		from    vrrp.State
+		lingers []peer.Linger
+		reply   bool
+	}{
+		{vrrp.Master, lingers, true},
+		{vrrp.Init, lingers, true},
+		{vrrp.Backup, lingers, false},
+		{vrrp.Master, nil, false},
+	}
+	for _, test := range tests {
+		p := newPublisher()
+		replies := func(seq uint64, state vrrp.State) bool {
+			routers := []peer.Router{{Name: "edge", State: state.String()}}
+			m := peer.Message{Node: "lvs2", Run: "x", Seq: seq, Routers: routers, Lingers: test.lingers}
+			hear(t, p.Table, m, p.v.Now)
+			p.Advance(p.v.Now)
+			return p.publish() != nil
+		}
+		replies(1, test.from)
+		if got := replies(2, vrrp.Backup); got != test.reply {
+			t.Errorf("from %v with %d lingers: reply is %t, want %t", test.from, len(test.lingers), got, test.reply)
+		}
+	}
+}
+
 // Each new process of another director gets a reply at once, but a flood of them waits for the tick.
 func TestRepliesAreLimited(t *testing.T) {
 	table := newTable()
