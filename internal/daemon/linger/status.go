@@ -105,7 +105,7 @@ func networkFailure(ip netip.Addr, a Address, ended ending) (warning journal.Eve
 		warning.Detail = "remedy: let both nodes send from any address, or remove linger"
 	case unanswerable:
 		warning.Reason = fmt.Sprintf("without %s, this node has no route to the client %s", ip, a.Linger.unroutable)
-		warning.Detail = "remedy: give each node an address or a route of its own for that network, or remove linger"
+		warning.Detail = "remedy: give each node an address or a route of its own for that network"
 	default:
 		return journal.Event{}, false
 	}
