@@ -22,6 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
@@ -63,6 +64,11 @@ import (
 //	many         one message about 101 virtual routers, in several datagrams
 //	anycast      one address that is offered, and one that is withdrawn
 //
+// Since 0.5.0, two stories end during a linger of IPv4 and IPv6:
+//
+//	linger       lvs1 is the old master, and has open connections
+//	relay        lvs1 is the new master, and relays to lvs2
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
@@ -100,6 +106,7 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		"directors.json":       testenv.ReadsWhole[map[string]splitbrain.Location],
 		"drills.json":          testenv.ReadsWhole[history.History],
 		"lacks.json":           testenv.ReadsWhole[map[string]track.Lack],
+		"linger.json":          testenv.ReadsWhole[linger.Addresses],
 		"orders.json":          testenv.ReadsWhole[desired.Overrides],
 		"taken.json":           testenv.ReadsWhole[map[string]resource.Taken],
 	}
@@ -193,8 +200,10 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 				// The decoder has turned the recorded texts into hindrances. These must yield the same texts again.
 				examined := r.LackText != ""
 				r = r.Hindered(r.Bar, r.Lack, examined)
-				r.Bar = hindrance.Hindrance{}
-				r.Lack = hindrance.Hindrance{}
+				if recorded.hasOnlyTexts() {
+					r.Bar = hindrance.Hindrance{}
+					r.Lack = hindrance.Hindrance{}
+				}
 				recorded.Routers[i] = r
 			}
 			ours, err := peer.Encode(recorded.Message)
@@ -225,6 +234,11 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 type recordedMessage struct {
 	peer.Message
 	datagrams [][]byte
+}
+
+// hasOnlyTexts reports whether the release of the sender omits the kinds of hindrances.
+func (m recordedMessage) hasOnlyTexts() bool {
+	return slices.Contains([]string{"0.1.0", "0.2.0", "0.3.0", "0.4.0"}, m.Release)
 }
 
 func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
