@@ -172,8 +172,8 @@ func explain(err error) error {
 	}
 	if nft.Unsupported(err) || number == unix.ENOENT {
 		return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, the expression dup, "+
-			"or the lookup in dynamic sets of Linux 5.4 "+
-			"(remedy: modprobe nft_dup_netdev, for a container on its host; on an older kernel, remove linger): %w", number)
+			"or the lookup in dynamic sets of Linux 5.4 (remedy: modprobe nft_dup_netdev, "+
+			"for a container on its host; on an older kernel, remove linger): %w", number)
 	}
 	return err
 }
