@@ -163,7 +163,10 @@ func (c *RouterConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Warnings describes settings that are valid but may surprise the user. A Speaker does not log them.
+const passwordWarning = "simple-text authentication does not stop attackers: " +
+	"everyone on the link can read the password"
+
+// Warnings describes settings that are valid but may surprise the user. A Speaker logs only the one about a password.
 func (c *RouterConfig) Warnings() []string {
 	var warnings []string
 	hasLinkLocal := slices.ContainsFunc(c.Addresses, netip.Addr.IsLinkLocalUnicast)
@@ -172,8 +175,7 @@ func (c *RouterConfig) Warnings() []string {
 			"default router, and peers that implement erratum 8300 of RFC 9568 drop its adverts")
 	}
 	if c.Authentication != "" {
-		warnings = append(warnings, "simple-text authentication does not stop attackers: "+
-			"everyone on the link can read the password")
+		warnings = append(warnings, passwordWarning)
 	}
 	return warnings
 }

@@ -100,7 +100,11 @@ func (l *loop) reconcile(now time.Time) {
 		}
 	}
 	for _, r := range kept {
-		l.reconfigure(now, r, want[r.cfg.Name])
+		cfg := want[r.cfg.Name]
+		if cfg.Authentication != r.cfg.Authentication {
+			l.warnOfPassword(cfg)
+		}
+		l.reconfigure(now, r, cfg)
 	}
 
 	var added []*router
@@ -138,6 +142,13 @@ func (r *router) canReconfigure(cfg *RouterConfig) bool {
 	return r.configProblem == "" && cfg.Validate() == nil
 }
 
+// warnOfPassword logs a warning if a configuration has a password.
+func (l *loop) warnOfPassword(cfg *RouterConfig) {
+	if cfg.Authentication != "" {
+		l.log.Warn("configuration warning", "router", cfg.Name, "warning", passwordWarning)
+	}
+}
+
 // add creates a router. It returns nil if the router cannot run, or has to wait because
 // another one with its VRID is still handing over.
 func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
@@ -171,6 +182,7 @@ func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
 	lnk.routers[cfg.VRID] = r
 	delete(lnk.strangers, cfg.VRID)
 	l.routers[cfg.Name] = r
+	l.warnOfPassword(cfg)
 	return r
 }
 
