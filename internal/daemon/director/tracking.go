@@ -61,7 +61,7 @@ func (d *Director) derivePriorities(now time.Time) {
 			next = desired.Earlier(next, waitEnds)
 		}
 		last, known := before[name]
-		if p != last {
+		if p.Faulty != last.Faulty || p.LastResort != last.LastResort {
 			d.lingers.Next = now // it has seen only the previous priority
 		}
 		worthLogging := known || p.Why != ""
