@@ -93,7 +93,7 @@ func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
 func causeOf(v *node.View, router *config.VRRP) cause {
 	failed := func(name string) bool {
 		role := v.Roles[name]
-		return role.State != vrrp.Master && !givesWayInOrder(role.Reason)
+		return role.State != vrrp.Master && !isOrderly(role.Reason)
 	}
 	trackerDown := v.Priorities[router.Name].Faulty // this includes the trackers of the group
 	group := v.ByGroup[router.Group]
@@ -103,9 +103,9 @@ func causeOf(v *node.View, router *config.VRRP) cause {
 	return planned
 }
 
-// givesWayInOrder reports whether a healthy master can lose its role for a reason. The speaker may report only the last
+// isOrderly reports whether a healthy master can lose its role for a reason. The speaker may report only the last
 // of several transitions, so the end of a fault, such as ReasonLinkUp, also stands for the fault.
-func givesWayInOrder(reason vrrp.Reason) bool {
+func isOrderly(reason vrrp.Reason) bool {
 	switch reason {
 	case vrrp.ReasonHandover, vrrp.ReasonMaintenance, vrrp.ReasonShutdown, vrrp.ReasonRemoved:
 		return true // an operator's command
