@@ -203,6 +203,15 @@ func TestNodeThatRecoversGetsTheTimeForAnElection(t *testing.T) {
 	p.old.want("after the election", "reset")
 }
 
+func TestNothingIsResetWhileTheNodeStillHasTheAddress(t *testing.T) {
+	p := newPair(t, 0, 0)
+	pending := desired.Release{Pending: true}
+	p.old.become(desired.Role{State: vrrp.Backup, Master: other, Reason: vrrp.ReasonSuccessor, Release: pending})
+	p.old.want("before the announcement")
+	p.old.release()
+	p.wantFate(resetNow)
+}
+
 func TestEachFaultHasItsOwnGrace(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.old.giveWay(vrrp.ReasonStalled)

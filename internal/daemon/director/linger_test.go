@@ -1,0 +1,38 @@
+package director
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// A tracker with a weight causes no transition before the takeover, so nothing else would make the loop turn.
+func TestMasterWithAFailedTrackerAsksForNoRelayAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := configtest.Pair("lvs1")
+		c.VRRP[0].Linger = time.Minute
+		c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackInterface, Subject: "eth1", Weight: -60}}
+		d := newIdleDirector(t, c, Options{})
+		d.roles.byName["edge"] = desired.Role{State: vrrp.Master}
+		reportWith := func(linkUp bool) peer.LingerState {
+			now := time.Now()
+			d.links.up["eth1"] = linkUp
+			d.markStale()
+			d.reconcile(now)
+			d.reconcile(now) // does nothing unless the first turn has made something due
+			return d.lingers.Report[0].State
+		}
+		if got := reportWith(true /* linkUp */); got != peer.LingerHolds {
+			t.Errorf("the healthy master reports %q, want %q", got, peer.LingerHolds)
+		}
+		if got := reportWith(false /* linkUp */); got != peer.LingerReady {
+			t.Errorf("the faulty master reports %q, want %q", got, peer.LingerReady)
+		}
+	})
+}
