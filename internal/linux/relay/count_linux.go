@@ -58,18 +58,19 @@ func (c counterChain) add(conn *nftables.Conn, table *nftables.Table) error {
 }
 
 // Received returns how many segments for a hidden address this host has accepted on the interface Hidden.In: for
-// itself, or for destination NAT. The number is exact only while no segments arrive.
+// itself, or for destination NAT. Segments that arrive during the call can make the number too low.
 func Received(h Hidden) (uint64, error) {
 	read := func(at place) (uint64, error) {
 		return readCounter(inetTable(), chainName(h.counterAt(at)))
 	}
-	local, errLocal := read(atInput)
-	untranslated, errUntranslated := read(afterDNAT)
+	// Read in the order of the hooks. Otherwise a segment that arrives in between would count as translated.
 	all, errAll := read(beforeDNAT)
-	if err := errors.Join(errLocal, errUntranslated, errAll); err != nil {
+	untranslated, errUntranslated := read(afterDNAT)
+	local, errLocal := read(atInput)
+	if err := errors.Join(errAll, errUntranslated, errLocal); err != nil {
 		return 0, err
 	}
-	translated := all - untranslated
+	translated := all - min(all, untranslated)
 	return local + translated, nil
 }
 

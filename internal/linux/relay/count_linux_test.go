@@ -2,11 +2,23 @@ package relay
 
 import (
 	"errors"
+	"fmt"
+	"net"
 	"os"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
+
+// filterPath makes rp_filter drop the client's packets on the first server.
+func filterPath(s *segment) {
+	s.run(s.servers[1], "ip", "address flush dev eth0")
+	s.mustIn(s.servers[1], func() error {
+		return os.WriteFile("/proc/sys/net/ipv4/conf/all/rp_filter", []byte("1"), 0)
+	})
+}
 
 func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
 	nothing := func(*segment) {}
@@ -17,12 +29,6 @@ func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
 	filterPort := func(s *segment) {
 		s.run(s.client, "nft", `table netdev port { chain c { type filter hook ingress device port2 priority 0;
 			ip saddr 192.0.2.9 drop; }; }`)
-	}
-	filterPath := func(s *segment) {
-		s.run(s.servers[1], "ip", "address flush dev eth0")
-		s.mustIn(s.servers[1], func() error {
-			return os.WriteFile("/proc/sys/net/ipv4/conf/all/rp_filter", []byte("1"), 0)
-		})
 	}
 	tests := map[string]struct {
 		setUp, obstruct func(*segment)
@@ -70,4 +76,57 @@ func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSegmentThatIsDroppedDuringAReadingDoesNotCount(t *testing.T) {
+	s := newSegment(t)
+	filterPath(s)
+	s.sendTo(1)
+	hidden := Hidden{Address: vip, In: "eth0"}
+	s.mustIn(s.servers[1], func() error {
+		_, err := Hide(t.Context(), []Hidden{hidden})
+		return err
+	})
+	s.keepSending()
+
+	const segments = 200
+	deadline := time.Now().Add(testenv.Patience)
+	s.mustIn(s.servers[1], func() error {
+		for time.Now().Before(deadline) {
+			received, errReceived := Received(hidden)
+			arrived, errArrived := readCounter(inetTable(), chainName(hidden.counterAt(beforeDNAT)))
+			if err := errors.Join(errReceived, errArrived); err != nil {
+				return err
+			}
+			if received > 0 {
+				return fmt.Errorf("%d of %d dropped segments count as received", received, arrived)
+			}
+			if arrived >= segments {
+				return nil
+			}
+		}
+		return errors.New("too few segments have arrived")
+	})
+}
+
+// keepSending makes the client send a TCP segment every millisecond, until the test ends.
+func (s *segment) keepSending() {
+	var raw net.Conn
+	s.mustIn(s.client, func() (err error) {
+		raw, err = net.Dial("ip4:tcp", vip.String())
+		return err
+	})
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		header := make([]byte, 20)
+		for range time.Tick(time.Millisecond) {
+			if _, err := raw.Write(header); err != nil {
+				return
+			}
+		}
+	})
+	s.Cleanup(func() {
+		_ = raw.Close()
+		sending.Wait()
+	})
 }
