@@ -237,6 +237,7 @@ func TestOptionsThatNoGuestCanHave(t *testing.T) {
 		"little memory":     {Memory: 255},
 		"negative CPUs":     {CPUs: -1},
 		"negative time-out": {Timeout: -1},
+		"one clock for two": {InstructionClock: true, CPUs: 2},
 	}
 	for name, o := range tests {
 		_, err := guest.RunAll(t.Context(), o, nil)

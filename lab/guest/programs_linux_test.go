@@ -51,6 +51,7 @@ var programs = map[string]func() int{
 	"links":     links,
 	"modprobe":  modprobe,
 	"panic":     panicKernel,
+	"metronome": metronome,
 }
 
 func show(file string) int {

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/haldir-lb/haldir/lab/guest/internal/tsc"
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
@@ -57,21 +56,22 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 	if o.KernelLog != nil {
 		verbosity = "ignore_loglevel"
 	}
+	clock := o.clock()
 	kernelParameters := []string{
 		// A panic resets the machine, and -no-reboot then ends QEMU. The console stays on during a
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
-		verbosity, quickBoot, noHardening, fixedAddresses, noCmpxchg16b, panicIfStuck, tscParameter(),
+		verbosity, quickBoot, noHardening, fixedAddresses, noCmpxchg16b, panicIfStuck, clock.tscParameter(),
 		wire.MarkVariable + "=" + kernel.Release,
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 	}
 	if o.CoarseTimers {
 		kernelParameters = append(kernelParameters, "highres=off")
 	}
-	return []string{
+	command := []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
-		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", processor,
+		"-machine", "q35", "-cpu", processor,
 		"-smp", strconv.Itoa(o.CPUs), "-m", strconv.Itoa(o.Memory),
 		"-chardev", "stdio,id=frames,signal=off",
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",
@@ -79,16 +79,7 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 		"-kernel", kernel.Image, "-initrd", initrdFD,
 		"-append", strings.Join(kernelParameters, " "),
 	}
-}
-
-// tscParameter returns the kernel parameter with the frequency of the time stamp counter, which the
-// guest cannot measure reliably.
-func tscParameter() string {
-	khz, ok := tsc.KHz()
-	if !ok {
-		return ""
-	}
-	return fmt.Sprintf("tsc_early_khz=%d", khz)
+	return append(command, clock.qemuFlags...)
 }
 
 // machine is one run of QEMU.

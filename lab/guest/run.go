@@ -32,6 +32,9 @@ type Options struct {
 	// CoarseTimers lets timers expire only at a tick of the kernel, every 4 ms. That saves many interrupts and context
 	// switches, which are slow under emulation.
 	CoarseTimers bool
+	// InstructionClock advances the guest's time by the instructions that it executes, and skips the time in which it is
+	// idle. Its programs then cannot notice that the host is slow, busy or paused. It needs CPUs to be 1.
+	InstructionClock bool
 
 	BootTimeout time.Duration // until the first program can start; default 5 minutes
 	// Begin delays the first program until the channel is closed. Until then the guest is prepared and booted with the
@@ -156,6 +159,9 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Memory < minMemory || anyNegative {
 		return o, fmt.Errorf("guest options: memory %d MiB (at least 256), %d CPUs, timeouts %v and %v (not negative)",
 			o.Memory, o.CPUs, o.Timeout, o.BootTimeout)
+	}
+	if o.InstructionClock && o.CPUs != 1 {
+		return o, fmt.Errorf("guest options: InstructionClock needs 1 CPU, not %d", o.CPUs)
 	}
 	return o, nil
 }

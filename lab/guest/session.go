@@ -88,8 +88,10 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 		}
 
 		s.results = append(s.results, last.Result)
-		if err := checkClock(time.Since(s.started), last.Clock); err != nil {
-			return err
+		if !s.options.InstructionClock {
+			if err := checkClock(time.Since(s.started), last.Clock); err != nil {
+				return err
+			}
 		}
 		s.options.OnResult(last.Result)
 	}

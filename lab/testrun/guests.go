@@ -68,8 +68,8 @@ type guestResult struct {
 	err       error
 }
 
-// sideBySide runs guests at the same time, because their tests wait a lot. It prints their output afterwards, one guest
-// at a time.
+// sideBySide runs guests at the same time, because each uses only one processor. It prints their output afterwards, one
+// guest at a time.
 func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 	results := make([]guestResult, len(jobs))
 	var running sync.WaitGroup

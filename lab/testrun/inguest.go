@@ -93,17 +93,18 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		events:  output,
 	}
 	options := guest.Options{
-		Kernel:       g.kernel,
-		CPUs:         guestCPUs,
-		CoarseTimers: true,
-		Files:        files,
-		Env:          env,
-		Timeout:      packageTimeout,
-		Stdout:       c,
-		Stderr:       c,
-		Progress:     r.progress,
-		OnStart:      c.begin,
-		OnResult:     c.end,
+		Kernel:           g.kernel,
+		CPUs:             guestCPUs,
+		CoarseTimers:     true,
+		InstructionClock: true,
+		Files:            files,
+		Env:              env,
+		Timeout:          packageTimeout,
+		Stdout:           c,
+		Stderr:           c,
+		Progress:         r.progress,
+		OnStart:          c.begin,
+		OnResult:         c.end,
 	}
 	runGuest := func(steps []guest.Step) ([]guest.Result, error) {
 		return guest.RunAll(ctx, options, steps)

@@ -1,0 +1,84 @@
+package guest_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/lab/guest"
+)
+
+const (
+	beats     = 3000
+	beatEvery = 100 * time.Millisecond
+	hostPause = 3 * time.Second
+)
+
+// metronome prints a line, and then wakes up regularly. It fails if it wakes up much too late.
+func metronome() int {
+	fmt.Println("begun")
+	last := time.Now()
+	for range beats {
+		time.Sleep(beatEvery)
+		now := time.Now()
+		if gap := now.Sub(last); gap > hostPause/2 {
+			fmt.Fprintln(os.Stderr, "a beat took", gap)
+			return 1
+		}
+		last = now
+	}
+	return 0
+}
+
+func TestInstructionClockHidesAPauseOfTheHost(t *testing.T) {
+	needGuest(t)
+	var stdout pauser
+	var stderr strings.Builder
+	o := guest.Options{InstructionClock: true, CPUs: 1, Memory: 512, Stdout: &stdout, Stderr: &stderr}
+	steps := []guest.Step{program(t, "metronome", nil)}
+	results, err := guest.RunAll(t.Context(), o, steps)
+	testenv.Must(t, err)
+
+	if stdout.pauses == 0 {
+		t.Error("QEMU was not paused")
+	}
+	if results[0].ExitStatus() != 0 {
+		t.Errorf("the metronome noticed the pause: %s: %s", results[0], &stderr)
+	}
+}
+
+// pauser stops QEMU for a while whenever the guest prints something.
+type pauser struct{ pauses int }
+
+func (p *pauser) Write(output []byte) (int, error) {
+	qemu, found := childProcess()
+	if !found {
+		return 0, errors.New("QEMU is not running")
+	}
+	stopErr := syscall.Kill(qemu, syscall.SIGSTOP)
+	time.Sleep(hostPause)
+	continueErr := syscall.Kill(qemu, syscall.SIGCONT)
+	p.pauses++
+	return len(output), errors.Join(stopErr, continueErr)
+}
+
+// childProcess returns the id of a child of this process.
+func childProcess() (pid int, found bool) {
+	ourChild := fmt.Sprintf("\nPPid:\t%d\n", os.Getpid())
+	files, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
+	for _, file := range files {
+		status, _ := os.ReadFile(file) // empty if the process has ended
+		if strings.Contains(string(status), ourChild) {
+			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			return pid, err == nil
+		}
+	}
+	return 0, false
+}
