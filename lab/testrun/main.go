@@ -97,12 +97,14 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 	r.heading("Lint, and the tests on this machine's kernel with the race detector")
 	r.beginChores(ctx)
 	lacking, err := r.onThisKernel(ctx, kernels)
-	if err == nil && len(lacking) > 0 {
-		err = r.runInGuests(ctx, kernels, lacking, done)
-	}
-	r.finishChores(ctx)
+	r.finishChores(ctx) // the guests would leave them no processor time
 	if err != nil {
 		return err
+	}
+	if len(lacking) > 0 {
+		if err := r.runInGuests(ctx, kernels, lacking, done); err != nil {
+			return err
+		}
 	}
 	r.heading("The short tests without root")
 	_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
