@@ -61,6 +61,7 @@ func TestLingerEndsOnlyIfRelayedSegmentsGetLost(t *testing.T) {
 			p.old.want("after 2 s", "reset")
 			p.successor.want("after 2 s")
 			p.old.wantWarning("filters source addresses")
+			p.old.wantWarning("set rp_filter to 2")
 		})
 	}
 }
