@@ -176,7 +176,9 @@ func (p *pair) event(text string) {
 			if h.daemon != nil {
 				_ = h.daemon.Wait()
 			}
-			h.daemon = h.shell("echo $$ >/run/daemon.pid; exec " + h.command + " >>/etc/keepalived/log 2>&1")
+			// The shell stays between nsenter and the daemon. If its own child is stopped, nsenter stops too, and
+			// nothing continues it.
+			h.daemon = h.shell(h.command + " >>/etc/keepalived/log 2>&1 & echo $! >/run/daemon.pid; wait")
 			testenv.Must(p.T, h.daemon.Start())
 		case "down", "up":
 			p.middle.Do(p.T, func() {
