@@ -176,8 +176,8 @@ func (p *pair) event(text string) {
 			if h.daemon != nil {
 				_ = h.daemon.Wait()
 			}
-			// The shell stays between nsenter and the daemon. If its own child is stopped, nsenter stops too, and
-			// nothing continues it.
+			// nsenter stops when its child stops, and nothing would continue it. A crash stops the daemon, so
+			// the shell stays between the two.
 			h.daemon = h.shell(h.command + " >>/etc/keepalived/log 2>&1 & echo $! >/run/daemon.pid; wait")
 			testenv.Must(p.T, h.daemon.Start())
 		case "down", "up":
