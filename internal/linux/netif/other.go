@@ -67,7 +67,7 @@ func (hostRouting) readRoutes(context.Context, map[routeKey]bool) ([]heldRoute, 
 	return nil, errOtherSystem
 }
 
-func lockDirectory(string) (unlock func(), err error) { return nil, errOtherSystem }
+func lockRecord(string) (unlock func(), err error) { return nil, errOtherSystem }
 
 // ruleTable has no rules on other systems.
 type ruleTable[T Rule[T]] struct{}

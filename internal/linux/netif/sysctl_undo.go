@@ -48,7 +48,7 @@ type SysctlRestore struct {
 // ApplySysctls changes nothing if a wanted sysctl cannot be read, or if the record is damaged or cannot be written. If
 // one sysctl cannot be set, the others are still set.
 func ApplySysctls(record string, want []Sysctl) ([]SysctlChange, error) {
-	unlock, err := lockDirectory(path.Dir(record))
+	unlock, err := lockRecord(record)
 	if err != nil {
 		return nil, fmt.Errorf("applying sysctls: %w", err)
 	}
@@ -65,7 +65,7 @@ func ApplySysctls(record string, want []Sysctl) ([]SysctlChange, error) {
 // Without a record it does nothing. It leaves values alone that another program changed, and lists them in the result.
 // If it cannot restore a value, it keeps the record, so that the call can be repeated.
 func RestoreSysctls(record string) (SysctlRestore, error) {
-	unlock, err := lockDirectory(path.Dir(record))
+	unlock, err := lockRecord(record)
 	if errors.Is(err, fs.ErrNotExist) {
 		return SysctlRestore{}, nil
 	}

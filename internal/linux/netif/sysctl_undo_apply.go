@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// apply does the work of ApplySysctls. The caller holds the lock of the record's directory.
+// apply does the work of ApplySysctls. The caller holds the lock of the record.
 func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	record, err := u.load()
 	if err != nil {

@@ -34,7 +34,8 @@ const lockName = "@haldir-doctor"
 // lockTimeout is how long a session waits for another one. A session of the daemon is much shorter.
 const lockTimeout = 2 * time.Second
 
-// takeLock prevents a second session, which would replace the rules of the first one.
+// takeLock prevents a second session, which would replace the rules of the first one. Any user can take the name, but
+// only a session has rules. So the lock does not count if its holder has none.
 func (s *Session) takeLock() (err error) {
 	if s.lock, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
 		return err
@@ -46,10 +47,24 @@ func (s *Session) takeLock() (err error) {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")
+			break
 		}
 		time.Sleep(lockTimeout / 100)
 	}
+	if tableExists() {
+		return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")
+	}
+	return nil
+}
+
+// tableExists reports whether a session has loaded its rules.
+func tableExists() bool {
+	conn, err := nft.New()
+	if err != nil {
+		return false // the session fails for the same reason
+	}
+	_, err = conn.ListTableOfFamily(tableName, nftables.TableFamilyINet)
+	return err == nil
 }
 
 // Start begins to trace packets between directors. It works in the network namespace of this thread, like Send.

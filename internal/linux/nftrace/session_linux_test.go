@@ -2,6 +2,7 @@ package nftrace
 
 import (
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -319,6 +320,29 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 		}
 		if n := leftovers(t); n > 0 {
 			t.Errorf("%d tables and interfaces are left", n)
+		}
+	})
+}
+
+// Any user can bind an abstract socket.
+func TestHolderOfTheNameWithoutRulesStopsNoSession(t *testing.T) {
+	newHost(t).Do(t, func() {
+		squatter, err := net.Listen("unix", lockName)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer squatter.Close()
+		session, err := Start()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		if _, err := Start(); err == nil || !strings.Contains(err.Error(), "another haldir doctor") {
+			t.Errorf("a second session: %v", err)
+		}
+		if _, err := session.Stop(); err != nil {
+			t.Error(err)
 		}
 	})
 }
