@@ -7,12 +7,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/util/capability"
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // realtimePriority is low among the real-time priorities: it is above all ordinary processes, and
 // below the kernel's threads.
 const realtimePriority = 10
+
+// speakerCapabilities are all that the speaker keeps, because it parses packets from anyone on the network. It needs
+// them to open raw sockets, to join multicast groups and to use real-time scheduling.
+var speakerCapabilities = capability.Of(unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_SYS_NICE)
 
 // socketPair returns two connected SOCK_SEQPACKET sockets.
 func socketPair() (a, b descriptor, err error) {
@@ -35,7 +40,8 @@ func startSpeaker(cmd *exec.Cmd) (realtimeErr, err error) {
 			Priority: realtimePriority,
 		}
 		realtimeErr = unix.SchedSetAttr(thisThread, &realtime, 0)
-		confine()
+		// If a sandbox forbids this call, the speaker still has to run.
+		_ = capability.Confine(speakerCapabilities)
 		err = cmd.Start()
 	})
 	return realtimeErr, err
@@ -53,21 +59,6 @@ func scheduling(pid int) string {
 		return fmt.Sprintf("fifo, real-time priority %d", attr.Priority)
 	}
 	return fmt.Sprintf("ordinary, nice %d", attr.Nice)
-}
-
-// confine restricts this thread and the processes that it starts, because the speaker parses packets from anyone on the
-// network. It keeps the capabilities to open raw sockets, to join multicast groups and to use real-time scheduling. No
-// program that these processes execute can regain the dropped capabilities. Errors are ignored, because dropping
-// capabilities fails only in a process that has no privileges.
-func confine() {
-	for capability := uintptr(0); capability <= unix.CAP_LAST_CAP; capability++ {
-		switch capability {
-		case unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_SYS_NICE: // the speaker keeps these
-		default:
-			_ = unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
-		}
-	}
-	_ = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 }
 
 // newMemory returns the descriptor of an empty file that exists only in memory. The name appears in /proc.

@@ -130,7 +130,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	}
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
-		"internal/util/script", "internal/peer", "internal/doctor/facts",
+		"internal/util/script", "internal/util/capability", "internal/peer", "internal/doctor/facts",
 		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
 		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",

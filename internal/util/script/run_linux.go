@@ -9,6 +9,9 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/capability"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // start starts a program with the environment and the user of c.
@@ -34,7 +37,11 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 			Groups: runAs.groups,
 		}
 	}
-	if err := cmd.Start(); err != nil {
+	startProgram := (*exec.Cmd).Start
+	if otherUser {
+		startProgram = startWithoutCapabilities
+	}
+	if err := startProgram(cmd); err != nil {
 		userRefused := errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil
 		if userRefused && !canChangeUser() {
 			// The capability names come first, because a status shows only the beginning of an error.
@@ -53,16 +60,31 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 	return cmd, nil
 }
 
+// startWithoutCapabilities starts a program that inherits no capability. The kernel ensures that by itself only if
+// the user changes from root to another one.
+func startWithoutCapabilities(cmd *exec.Cmd) error {
+	own, err := capability.Read()
+	if err != nil {
+		return err
+	}
+	if own.Inheritable == 0 {
+		return cmd.Start()
+	}
+	own.Inheritable = 0
+	osthread.Do(func() {
+		err = capability.Write(own)
+		if err == nil {
+			err = cmd.Start()
+		}
+	})
+	return err
+}
+
 // canChangeUser reports whether this process may start a program as another user. Even root needs
 // the capabilities for that. If they cannot be read, it returns true.
 func canChangeUser() bool {
-	const needed = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var data [2]unix.CapUserData // for the capabilities from 0 to 31, and from 32
-	if err := unix.Capget(&header, &data[0]); err != nil {
-		return true
-	}
-	return data[0].Effective&needed == needed
+	own, err := capability.Read()
+	return err != nil || own.Effective.Has(unix.CAP_SETUID, unix.CAP_SETGID)
 }
 
 // Run runs a program until it ends. If ctx ends first, Run kills the program and returns the error of

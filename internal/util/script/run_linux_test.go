@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/capability"
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
@@ -282,5 +283,32 @@ func TestProgramsThatCannotBeStarted(t *testing.T) {
 	_, err := Run(ctx, Command{Args: []string{"/bin/true"}, User: "nobody"})
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, want that of the context", err)
+	}
+}
+
+// A daemon without root has its capabilities as ambient ones, which a change of the user does not clear.
+func TestProgramOfAnotherUserInheritsNoCapability(t *testing.T) {
+	testenv.Root(t)
+	const keepOnSetuid = 1 << 2 // SECBIT_NO_SETUID_FIXUP treats root like such a daemon
+	var got Result
+	var err error
+	osthread.Do(func() {
+		own, errRead := capability.Read()
+		own.Inheritable = capability.Of(unix.CAP_SETUID)
+		err = errors.Join(
+			errRead,
+			capability.Write(own),
+			unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, unix.CAP_SETUID, 0, 0),
+			unix.Prctl(unix.PR_SET_SECUREBITS, keepOnSetuid, 0, 0, 0),
+		)
+		if err == nil {
+			got, err = Run(t.Context(), Command{Args: []string{"/bin/cat", "/proc/self/status"}, User: "nobody"})
+		}
+	})
+	testenv.Must(t, err)
+	for _, set := range []string{"CapInh", "CapPrm", "CapAmb"} {
+		if !strings.Contains(string(got.Output), set+":\t0000000000000000\n") {
+			t.Errorf("%s is not empty:\n%s", set, got.Output)
+		}
 	}
 }

@@ -59,9 +59,7 @@ func SafeCommand(args []string, user string) error {
 	if err := Safe(args[0]); err != nil {
 		return err
 	}
-	runAs, err := lookUp(user)
-	runsAsRoot := err == nil && runAs.uid == 0
-	if !runsAsRoot {
+	if !IsRoot(user) {
 		return nil
 	}
 	name := strings.TrimRight(filepath.Base(args[0]), ".0123456789") // without a version, as in python3.12

@@ -74,6 +74,12 @@ type account struct {
 	env      []string // the login environment
 }
 
+// IsRoot reports whether a user exists and has the ID 0.
+func IsRoot(name string) bool {
+	found, err := user.Lookup(name)
+	return err == nil && found.Uid == "0"
+}
+
 func lookUp(name string) (account, error) {
 	found, err := user.Lookup(name)
 	if err != nil {

@@ -1,0 +1,47 @@
+package capability
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
+)
+
+func TestConfinedProgramHasOnlyTheKeptCapabilities(t *testing.T) {
+	testenv.Root(t)
+	tests := map[string]func(*Thread){
+		"root":                     func(*Thread) {},
+		"root without CAP_SETPCAP": func(own *Thread) { own.Effective &^= Of(unix.CAP_SETPCAP) },
+		"inheritable capabilities": func(own *Thread) { own.Inheritable = Of(unix.CAP_SETUID) },
+	}
+	keep := Of(unix.CAP_NET_ADMIN, unix.CAP_NET_RAW)
+	for name, prepare := range tests {
+		var status []byte
+		var err error
+		osthread.Do(func() {
+			var own Thread
+			if own, err = Read(); err != nil {
+				return
+			}
+			prepare(&own)
+			if err = Write(own); err != nil {
+				return
+			}
+			if err = Confine(keep); err != nil {
+				return
+			}
+			status, err = exec.Command("cat", "/proc/self/status").Output()
+		})
+		testenv.Must(t, err)
+		for _, want := range []string{fmt.Sprintf("CapPrm:\t%016x\n", keep), "NoNewPrivs:\t1\n"} {
+			if !strings.Contains(string(status), want) {
+				t.Errorf("%s: no %q in\n%s", name, want, status)
+			}
+		}
+	}
+}
