@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -112,6 +113,24 @@ func inDropInFolder(main string) (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+// warnWorldWritable warns of files that all users can change, because a configuration can run programs as root.
+func warnWorldWritable(sources []*source) (warnings config.Diagnostics) {
+	for _, src := range sources {
+		mode := src.mode.Perm()
+		if !src.mode.IsRegular() || mode&othersWrite == 0 {
+			continue
+		}
+		warnings = append(warnings, config.Diagnostic{
+			File: src.name,
+			Rank: src.rank,
+			Message: fmt.Sprintf("all users of this host can change this file, and so run programs as root: "+
+				"its mode is %04o", mode),
+			Legal: fmt.Sprintf("mode %04o", mode&^(groupWrite|othersWrite)),
+		})
+	}
+	return warnings
 }
 
 // read sets the text and the mode of s from the file at the path from.

@@ -88,9 +88,12 @@ func Install(path string, files []config.Text, made Backups) (err error) {
 
 // The permission bits of users who are neither the owner of a file nor in its group.
 const (
-	othersRead fs.FileMode = 0o004
-	othersAll  fs.FileMode = 0o007
+	othersRead  fs.FileMode = 0o004
+	othersWrite fs.FileMode = 0o002
+	othersAll   fs.FileMode = 0o007
 )
+
+const groupWrite fs.FileMode = 0o020
 
 // protectCredential removes the access of other users to a file, if its next text has a password or token.
 func protectCredential(path, text string) error {

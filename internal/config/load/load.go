@@ -34,7 +34,8 @@ func Files(path string, opt Options) (*config.Config, error) {
 	}
 	ignored := warnIgnoredFiles(path, len(c.Files))
 	worldReadable := warnWorldReadable(sources)
-	c.Warnings = slices.Concat(c.Warnings, ignored, worldReadable)
+	worldWritable := warnWorldWritable(sources)
+	c.Warnings = slices.Concat(c.Warnings, ignored, worldReadable, worldWritable)
 	sortDiagnostics(c.Warnings)
 	return c, nil
 }

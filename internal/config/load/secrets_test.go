@@ -114,6 +114,23 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 	}
 }
 
+func TestFileThatAllUsersCanChangeCausesWarning(t *testing.T) {
+	const warning = "all users of this host can change this file"
+	for mode, want := range map[os.FileMode]int{0o666: 1, 0o602: 1, 0o664: 0} {
+		path := writeTempFile(t, "a.toml", minimal)
+		if err := os.Chmod(path, mode); err != nil {
+			t.Fatal(err)
+		}
+		loaded, err := Files(path, testHost())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Count(fmt.Sprint(loaded.Warnings), warning); got != want {
+			t.Errorf("mode %04o: %d warnings in %v, want %d", mode, got, loaded.Warnings, want)
+		}
+	}
+}
+
 // Secrets from files reach the processes that need them. A digest, a saved configuration and messages only have
 // placeholders.
 func TestSecretsFromFiles(t *testing.T) {
