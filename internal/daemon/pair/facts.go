@@ -84,6 +84,8 @@ type On struct {
 	Node string
 	// Master is set while the node is master, according to its messages or adverts.
 	Master bool
+	// Stranger is set if the master is known to be none of the nodes. Node is then the source of its adverts.
+	Stranger bool
 	// Leaving is set if another node has last reported that it gives the role up. It may have stopped since.
 	Leaving bool
 	// Lack is what the node's host is missing to serve the router. It is zero if nothing is missing.

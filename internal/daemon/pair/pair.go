@@ -189,7 +189,7 @@ func (p *Pair) routerFacts(block config.VRRP) Router {
 	out.Incompatible = cmp.Or(p.Incompatible[name], p.Incompatible[ipv6Name])
 
 	role := p.Roles[name]
-	master := p.masterHeard(block, role, p.Heard[name])
+	master, stranger := p.masterHeard(block, role, p.Heard[name])
 	remoteMaster := false
 	for _, node := range p.nodes {
 		switch {
@@ -216,7 +216,7 @@ func (p *Pair) routerFacts(block config.VRRP) Router {
 	}
 	masterUnlisted := master != "" && out.indexOf(master) < 0
 	if masterUnlisted {
-		out.On = append(out.On, On{Node: master, Master: true}) // not a configured director
+		out.On = append(out.On, On{Node: master, Master: true, Stranger: stranger}) // not a configured director
 	}
 
 	p.compareAddresses(block, out.On)
@@ -263,10 +263,10 @@ func (p *Pair) others(block config.VRRP) []string {
 	})
 }
 
-// masterHeard returns the name of the master that this backup hears, and an empty string if there is none. The argument
-// "from" is the sender of recent adverts, if any. If a backup has waited longer than its timer allows and has not taken
-// over, it must be hearing a master, even if the speaker has not reported which one.
-func (p *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) string {
+// masterHeard returns the name of the master that this backup hears, and an empty string if there is none. A stranger's
+// name is its address. The argument "from" is the sender of recent adverts, if any. If a backup has waited longer than
+// its timer allows and has not taken over, it must be hearing a master, even if the speaker has not reported which one.
+func (p *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) (name string, stranger bool) {
 	if from.IsValid() && !role.Holds() {
 		// A router that is not eligible hears the master, too.
 		role.State = vrrp.Backup
@@ -275,16 +275,18 @@ func (p *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 	steady := SteadyIntervals * max(block.Interval, role.Interval)
 	electing := !role.Master.IsValid() && p.Now.Sub(role.Since) < steady
 	if role.State != vrrp.Backup || electing {
-		return ""
+		return "", false
 	}
-	if role.Master.IsValid() {
-		fromMaster := func(sender *peer.Peer) bool {
-			source := sender.From.Unmap().WithZone("")
-			return sender.Node != p.Config.Node && source == role.Master.WithZone("")
-		}
-		if sender := p.newest(fromMaster); sender != nil {
-			return sender.Node // perhaps a node that only other configurations name
-		}
+	if address := p.stranger(block, role); address.IsValid() {
+		return address.String(), true
+	}
+	return p.nameOfMaster(block, role.Master), false
+}
+
+// nameOfMaster returns the best name for the other master of a block. The source of its adverts may be unknown.
+func (p *Pair) nameOfMaster(block config.VRRP, source netip.Addr) string {
+	if sender := p.senderAt(source); sender != nil {
+		return sender.Node // perhaps a node that only other configurations name
 	}
 	others := p.others(block)
 	if len(others) == 1 {
@@ -295,10 +297,21 @@ func (p *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 			return name
 		}
 	}
-	if role.Master.IsValid() {
-		return role.Master.String()
+	if source.IsValid() {
+		return source.String()
 	}
 	return "another node"
+}
+
+// senderAt returns the newest message of another node from an address, or nil.
+func (p *Pair) senderAt(address netip.Addr) *peer.Peer {
+	if !address.IsValid() {
+		return nil
+	}
+	return p.newest(func(sender *peer.Peer) bool {
+		source := sender.From.Unmap().WithZone("")
+		return sender.Node != p.Config.Node && source == address.WithZone("")
+	})
 }
 
 // reportsMaster reports whether another director claims to be master of a block's router.

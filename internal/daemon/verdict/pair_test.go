@@ -54,6 +54,22 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	}
 }
 
+func TestVerdictNamesAStrangerThatHasWonTheElection(t *testing.T) {
+	now := time.Now()
+	backup := peer.Message{Node: "lvs2", Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}}}
+	known := pair.Pair{
+		Now:    now,
+		Config: configtest.Pair("lvs1"),
+		Roles:  map[string]desired.Role{"edge": {State: vrrp.Backup, Master: netip.MustParseAddr("192.0.2.9")}},
+		Peers:  []peer.Peer{{Message: backup, From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Last: now}},
+	}
+	got := Judge(known.Facts())
+	const want = "Another host has 192.0.2.100: 192.0.2.9 has won the election, but is not a node of this pair."
+	if got.State != TwoMasters || got.Text != want || !strings.HasPrefix(got.Remedy, "stop VRRP on 192.0.2.9") {
+		t.Errorf("%s: %q; remedy %q", got.State, got.Text, got.Remedy)
+	}
+}
+
 // A printer has an address of the master. While all directors report their roles, it cannot be one of them.
 func TestVerdictNamesAForeignDevice(t *testing.T) {
 	now := time.Now()

@@ -21,7 +21,11 @@ func (f facts) remedy(state State, r pair.Router) string {
 		return on.Deaf && len(on.Interfaces) > 0
 	})
 	firewallMatters := state == TwoMasters || state == Differs
+	master, _ := r.Master()
 	switch {
+	case state == TwoMasters && master.Stranger:
+		return fmt.Sprintf("stop VRRP on %s, or give it or this pair another router_id; "+
+			"hmac keeps other hosts out of the election", master.Node)
 	case state == CutOff && misnamed >= 0:
 		const here = true // only this node can be known to be deaf
 		step, _ := repairOf(r, r.On[misnamed], here)

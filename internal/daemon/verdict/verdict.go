@@ -169,6 +169,10 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node)
 		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
 	}
+	if oneMaster && masters[0].Stranger {
+		text := masters[0].Node + " has won the election, but is not a node of this pair"
+		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
+	}
 	holdsAddresses := oneMaster && !masters[0].Without.IsValid()
 	if holdsAddresses && masters[0].Lack.Exists() {
 		return finding{state: NotServed, text: masters[0].Lack.String(), holder: masters[0].Node}
