@@ -79,6 +79,9 @@ func (c checkerCache) prepare(t Target) (Checker, error) {
 		}
 		c[key] = checker
 	}
+	if t.Secret {
+		checker = withoutReplies(checker)
+	}
 	if t.Mark != 0 {
 		return throughVIP(checker), nil
 	}

@@ -48,7 +48,11 @@ func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
 		port := strconv.Itoa(int(t.Address.Port()))
 		env = []string{"HALDIR_ADDRESS=" + address.String(), "HALDIR_PORT=" + port}
 	}
-	got, err := script.Run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})
+	run := script.Run
+	if t.OnlyIfSafe {
+		run = script.RunSafe
+	}
+	got, err := run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})
 	r := s.judge(got, err)
 	r.Output = safetext.Lines(string(got.Output), outputLimit)
 	return r

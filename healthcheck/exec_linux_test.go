@@ -2,7 +2,10 @@ package healthcheck
 
 import (
 	"net/netip"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -127,4 +130,17 @@ func TestExec(t *testing.T) {
 			t.Errorf("%+v is accepted", spec)
 		}
 	}
+}
+
+func TestOnlyIfSafeRunsNoProgramThatOthersCanChange(t *testing.T) {
+	testenv.Root(t)
+	program := filepath.Join(t.TempDir(), "check")
+	testenv.Must(t, os.WriteFile(program, []byte("#!/bin/sh\n"), 0o755))
+	testenv.Must(t, os.Chown(program, 1, 1))
+	check, err := Exec{Command: []string{program}, User: "root"}.checker()
+	testenv.Must(t, err)
+
+	wantResult(t, check(t.Context(), time.Now(), Target{}), Pass, ReasonAnswered, "")
+	got := check(t.Context(), time.Now(), Target{OnlyIfSafe: true})
+	wantResult(t, got, Inconclusive, ReasonCannot, "users other than root can modify it")
 }

@@ -40,6 +40,10 @@ type Target struct {
 	// ReasonNotLeader, and takes effect at once. Fall counts only checks without an answer. If 127.0.0.1 refuses the
 	// connection, the check tries the other IPv4 addresses of this host.
 	Leader bool `json:"leader,omitempty"`
+	// Secret marks a check whose Options contain a secret. Its results do not quote the server, which might repeat it.
+	Secret bool `json:"secret,omitempty"`
+	// OnlyIfSafe makes a check of the type exec inconclusive while a user other than root can change its program.
+	OnlyIfSafe bool `json:"only_if_safe,omitempty"`
 	// Every is the time from the start of one check to the start of the next; at
 	// least MinEvery.
 	Every time.Duration `json:"every"`

@@ -64,7 +64,8 @@ func (s HTTPS) checker() (Checker, error) {
 	return client.overTLS(func(ctx context.Context, t Target, conn *session) Result {
 		if s.HTTP2 {
 			request := p.newRequest(ctx, t)
-			return requestHTTP2(ctx, conn.secure, request, p.expect.judge)
+			judge := func(response *http.Response) Result { return p.expect.judge(response, t) }
+			return requestHTTP2(ctx, conn.secure, request, judge)
 		}
 		conn.letServerClose()
 		return p.exchange(ctx, conn.secure, t)
@@ -185,7 +186,7 @@ func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) 
 		final := response.StatusCode == http.StatusSwitchingProtocols || response.StatusCode >= http.StatusOK
 		if final {
 			limit.left = bodyFraming * readLimit
-			return p.expect.judge(response)
+			return p.expect.judge(response, t)
 		}
 	}
 	return failure(ReasonTooLong, fmt.Sprintf("%d interim answers and no final one", interimLimit))

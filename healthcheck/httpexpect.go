@@ -124,14 +124,15 @@ func (e HTTPExpect) matcher(method string) (*httpMatcher, error) {
 func (e HTTPExpect) needsBody() bool { return e.Body != "" || e.BodyRegexp != "" || len(e.JSON) > 0 }
 
 // judge compares the response with the conditions. It reads the body only if there are conditions for it.
-func (m *httpMatcher) judge(response *http.Response) Result {
+func (m *httpMatcher) judge(response *http.Response, t Target) Result {
 	status := "status " + strconv.Itoa(response.StatusCode)
 	accepts := func(r StatusRange) bool {
 		return r.Low <= response.StatusCode && response.StatusCode <= r.High
 	}
 	if !slices.ContainsFunc(m.Status, accepts) {
 		detail := status
-		if location := response.Header.Get("Location"); location != "" {
+		location := response.Header.Get("Location")
+		if location != "" && !t.Secret {
 			detail += " to " + shorten(location)
 		}
 		return failure(ReasonStatus, detail)

@@ -78,7 +78,7 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 
 	p.addTrackers(cfg)
 	for i, t := range p.Targets {
-		p.Targets[i].Options = revealed(t.Options, cfg.Secrets)
+		p.Targets[i] = revealed(t, cfg.Secrets)
 	}
 	for _, r := range removed {
 		p.addRemoved(r, nameUses)
@@ -86,10 +86,12 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	return p
 }
 
-// revealed returns the options of a check with the secrets in place of their placeholders.
-func revealed(options healthcheck.Options, secrets secret.Values) healthcheck.Options {
-	withSecrets := secrets.RevealJSON(string(options))
-	return healthcheck.Options(withSecrets)
+// revealed returns a target with the secrets in place of their placeholders.
+func revealed(t healthcheck.Target, secrets secret.Values) healthcheck.Target {
+	withSecrets := healthcheck.Options(secrets.RevealJSON(string(t.Options)))
+	t.Secret = withSecrets != t.Options
+	t.Options = withSecrets
+	return t
 }
 
 // add adds a target unless it exists, and returns it with its ID. The ID consists of the type and the address. If

@@ -40,8 +40,7 @@ func (p *Probes) checksOfRemoved(
 	for _, t := range p.TargetsOf(s, real, listen) {
 		t.ID = ""
 		c.Targets = append(c.Targets, t)
-		hasPlaceholders := revealed(t.Options, old.Secrets) != t.Options
-		if hasPlaceholders {
+		if revealed(t, old.Secrets).Secret {
 			c.Secret = true
 		}
 		ofTarget := func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark }
@@ -66,7 +65,7 @@ func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 		next := len(p.Targets) // where add puts the target if it is new
 		p.add(r.Name, t, nameUses)
 		if len(p.Targets) > next {
-			p.Targets[next].Options = revealed(t.Options, r.Checks.secrets)
+			p.Targets[next] = revealed(p.Targets[next], r.Checks.secrets)
 		}
 	}
 	for _, path := range r.Checks.Paths {

@@ -88,7 +88,7 @@ func TestSecretOfRemovedServerIsUsedButNotSaved(t *testing.T) {
 		c.Services[0].Checks[0].Options = `{"send":"PLACEHOLDER"}`
 	})
 	withSecret := func(t healthcheck.Target) bool {
-		return t.ID == configtest.Web2 && t.Options == `{"send":"s3cret"}`
+		return t.ID == configtest.Web2 && t.Options == `{"send":"s3cret"}` && t.Secret
 	}
 	if !slices.ContainsFunc(in.Probes.Targets, withSecret) {
 		t.Error("the removed server is not checked with its secret")

@@ -180,6 +180,8 @@ func (p *Probes) addTrackers(c *config.Config) {
 				Timeout: t.Check.Timeout,
 				Rise:    t.Check.Rise,
 				Fall:    t.Check.Fall,
+
+				OnlyIfSafe: t.Kind == config.TrackScript,
 			})
 		}
 	}

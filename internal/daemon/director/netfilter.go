@@ -17,6 +17,13 @@ var (
 	fullConntrack       = problems.Kind{Log: "the kernel drops new connections", Level: slog.LevelWarn}
 )
 
+var unsafeCheck = problems.Kind{
+	Log:    "a check runs a program as root that another user can change",
+	Level:  slog.LevelWarn,
+	Before: "a check runs an unsafe program as root: ",
+	After:  " (remedy: let only root change it, or set another user in the check)",
+}
+
 // inspectHost returns the function that inspects this host for an evidence.Watcher. It passes the findings about
 // netfilter to the loop.
 func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.Entrance {
@@ -27,6 +34,7 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 		found := d.Inspect(ctx, now, c)
 		d.env.Problems.Set(unclosedConnections, found.Unclosed)
 		d.env.Problems.Set(fullConntrack, found.Full)
+		d.env.Problems.Set(unsafeCheck, found.Unsafe)
 		if !reflect.DeepEqual(found.Firewall, lastFirewall) {
 			lastFirewall = found.Firewall
 			_ = d.do(ctx, func() { // it fails only if the director ends

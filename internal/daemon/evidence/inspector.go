@@ -58,6 +58,7 @@ const (
 // Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
 type Inspector struct {
 	servers    localServers
+	programs   programs
 	packets    []nftrace.Packet        // of the last test of the firewall
 	result     *facts.Segment          // of that test; nil before the first one
 	generation uint32                  // of the rules after that test
@@ -74,15 +75,18 @@ type Inspection struct {
 	Firewall  desired.Firewall // its map is never changed
 	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
 	Unclosed, Full error
+	// Unsafe names a program that a check runs as root, although another user can change it.
+	Unsafe error
 }
 
 // Inspect returns what clients find on this host. It sends test packets through the firewall only if its rules or the
 // ports have changed.
 func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) Inspection {
+	unsafe := i.programs.unsafe(c)
 	protocols, needed := doctor.EntranceProtocols(c)
 	if !needed {
 		i.addExemptions(nil) // creates the map, because nil would mean that the firewall is still to be tested
-		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}}
+		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}, Unsafe: unsafe}
 	}
 	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
 	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, protocols, servers)}
@@ -112,6 +116,7 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	result := Inspection{
 		Entrances: found.Entrances,
 		Unclosed:  found.Unclosed,
+		Unsafe:    unsafe,
 		Firewall:  desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
 	}
 	result.Mistakes = i.servers.examine(ctx, c, result.Entrances)
