@@ -60,6 +60,12 @@ func (b pendingBeacon) send() error {
 	return unix.Sendto(fd, packet.Encode(), 0, nextHop)
 }
 
+// onLink reports whether this host reaches the sender of a datagram without a router.
+func onLink(d Datagram) bool {
+	routes, err := netlink.RouteGetWithOptions(d.From.AsSlice(), &netlink.RouteGetOptions{Oif: d.Interface})
+	return err == nil && len(routes) > 0 && routes[0].Gw == nil && routes[0].Via == nil
+}
+
 // The offsets of fields in struct ndmsg, in rtnetlink(7).
 const (
 	ndmFamilyAt  = 0

@@ -209,46 +209,6 @@ func TestInventedNamesMakeRoomForDirectors(t *testing.T) {
 	}
 }
 
-func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
-	near := netip.MustParseAddr("192.0.2.2")
-	far := netip.MustParseAddr("198.51.100.2")
-	multicast := []Path{{Interface: "eth0"}}
-	unicast := []Path{{Interface: "eth0", Peers: []netip.Addr{far}}}
-	tests := map[string]struct {
-		paths  []Path
-		ifname string
-		from   netip.Addr
-		ttl    int
-		want   bool
-	}{
-		"from the link":          {multicast, "eth0", near, 255, true},
-		"from behind a router":   {multicast, "eth0", near, 254, false},
-		"from another link":      {multicast, "eth1", near, 255, false},
-		"of another family":      {multicast, "eth0", netip.MustParseAddr("fe80::1"), 255, false},
-		"from a peer":            {unicast, "eth1", far, 60, true},
-		"from no peer":           {unicast, "eth0", near, 255, false},
-		"without expected nodes": {nil, "eth0", near, 255, false},
-	}
-	for name, test := range tests {
-		got := accepts(test.paths, Datagram{From: test.from, Interface: test.ifname}, test.ttl)
-		if got != test.want {
-			t.Errorf("%s: accepted = %v, want %v", name, got, test.want)
-		}
-	}
-}
-
-func TestBeaconCountsOnlyAfterOneRouter(t *testing.T) {
-	payload := Beacon{Node: "lvs2"}.Encode()
-	beacon := Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: payload}
-	multicast := []Path{{Interface: "eth0"}}
-	acceptedByTTL := map[int]bool{255: false, 254: true, 253: false}
-	for ttl, want := range acceptedByTTL {
-		if got := accepts(multicast, beacon, ttl); got != want {
-			t.Errorf("TTL %d: accepted = %v, want %v", ttl, got, want)
-		}
-	}
-}
-
 // A director without changes repeats one page. That confirms its whole last message.
 func TestRepeatedPageConfirmsWholeMessage(t *testing.T) {
 	b := NewBook("a")

@@ -3,8 +3,8 @@
 // director heard. A message may fill several datagrams. While nothing changes, only the first one is repeated as a sign
 // of life.
 //
-// Any host on the network can forge a message, unless a Signer verifies it. The messages appear in the status, with
-// their age, but never affect an election. Package director decides which of them it acts on.
+// Any host on the network can forge a message, unless a Signer verifies it. SECURITY.md lists what messages decide.
+// Package director chooses the senders that it believes.
 package peer
 
 import (

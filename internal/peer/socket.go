@@ -40,8 +40,10 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 	if isIPv6 {
 		network = "udp6"
 	}
-	bindToInterface := func(_, _ string, c syscall.RawConn) error { return bindTo(c, ifi.Name) }
-	config := net.ListenConfig{Control: bindToInterface}
+	prepare := func(_, _ string, c syscall.RawConn) error {
+		return errors.Join(bindTo(c, ifi.Name), sharePort(c, true))
+	}
+	config := net.ListenConfig{Control: prepare}
 	conn, err := config.ListenPacket(ctx, network, ":"+strconv.Itoa(Port))
 	if err != nil {
 		return nil, fmt.Errorf("opening the socket for messages between nodes on %s: %w", ifi.Name, err)
@@ -157,7 +159,7 @@ func (s *socket) writeAll(datagrams [][]byte, source netip.Addr, index int, host
 }
 
 // read receives one datagram. Without a control message, ttl is 0.
-func (s *socket) read(buffer []byte) (n, ttl int, from netip.Addr, err error) {
+func (s *socket) read(buffer []byte) (n, ttl int, from netip.AddrPort, err error) {
 	if s.v6 != nil {
 		n, control, sender, err := s.v6.ReadFrom(buffer)
 		if control != nil {
@@ -185,6 +187,20 @@ type sockets struct {
 	open      map[link]*socket
 	receive   func(*socket) // returns when the socket is closed
 	receivers sync.WaitGroup
+	port      reservation
+}
+
+// reserve keeps the port from other users while there are paths.
+func (socks *sockets) reserve(ctx context.Context, paths []Path) error {
+	if len(paths) == 0 {
+		socks.port.release()
+		return nil
+	}
+	if socks.port.held() {
+		return nil
+	}
+	socks.closeStale(nil)
+	return socks.port.take(ctx)
 }
 
 // of returns the socket of a path, and opens it if necessary.
@@ -202,7 +218,9 @@ func (socks *sockets) of(ctx context.Context, p Path) (*socket, error) {
 	if i < 0 {
 		return nil, fmt.Errorf("sending to other nodes on %s: there is no such interface", p.Interface)
 	}
+	socks.port.share(true)
 	s, err := open(ctx, interfaces[i], p.IPv6)
+	socks.port.share(false)
 	if err != nil {
 		return nil, err
 	}

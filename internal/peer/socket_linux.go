@@ -8,9 +8,32 @@ import (
 
 // bindTo binds a socket to an interface.
 func bindTo(c syscall.RawConn, ifname string) error {
+	return control(c, func(fd int) error { return unix.BindToDevice(fd, ifname) })
+}
+
+// sharePort sets whether a socket shares its port with other sockets that do so. The kernel allows that only among the
+// sockets of one user.
+func sharePort(c syscall.RawConn, on bool) error {
+	value := 0
+	if on {
+		value = 1
+	}
+	return control(c, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, value) })
+}
+
+// ignoreMulticast spares a socket the groups that others have joined. Linux before 4.20 cannot do that for IPv6, which
+// only counts as dropped datagrams.
+func ignoreMulticast(c syscall.RawConn) {
+	_ = c.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_MULTICAST_ALL, 0)
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_IPV6, unix.IPV6_MULTICAST_ALL, 0)
+	})
+}
+
+// control calls a function with the descriptor of a socket.
+func control(c syscall.RawConn, do func(fd int) error) error {
 	var err error
-	bind := func(fd uintptr) { err = unix.BindToDevice(int(fd), ifname) }
-	if controlErr := c.Control(bind); controlErr != nil {
+	if controlErr := c.Control(func(fd uintptr) { err = do(int(fd)) }); controlErr != nil {
 		return controlErr
 	}
 	return err

@@ -13,3 +13,9 @@ func bindTo(syscall.RawConn, string) error { return errors.ErrUnsupported }
 func (pendingBeacon) send() error { return errors.ErrUnsupported }
 
 func (*socket) interfaceUnchanged() bool { return false }
+
+func sharePort(syscall.RawConn, bool) error { return errors.ErrUnsupported }
+
+func ignoreMulticast(syscall.RawConn) {}
+
+func onLink(Datagram) bool { return false }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -20,6 +21,7 @@ type UDP struct {
 	last atomic.Pointer[outgoing] // the arguments of the last Send; nil before the first one
 	// beacons holds the beacons that wait to be sent.
 	beacons chan pendingBeacon
+	taken   atomic.Bool // see PortTaken
 }
 
 // outgoing is a message that waits to be sent on all paths.
@@ -44,6 +46,9 @@ func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
 	syncx.Offer(u.beacons, pendingBeacon{Beacon: b, ifname: ifname, to: to})
 }
 
+// PortTaken implements Link.
+func (u *UDP) PortTaken() bool { return u.taken.Load() }
+
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
 func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 	socks := sockets{
@@ -51,6 +56,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 		receive: func(s *socket) { u.receive(s, sink) },
 	}
 	defer socks.receivers.Wait()
+	defer socks.port.release()
 	defer socks.closeStale(nil) // closes all sockets
 	var lastErr retry.LastError
 	var out *outgoing
@@ -70,7 +76,9 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 			continue
 		}
 		socks.closeStale(out.paths)
-		var errs []error
+		err := socks.reserve(ctx, out.paths)
+		u.taken.Store(errors.Is(err, syscall.EADDRINUSE))
+		errs := []error{err}
 		for _, p := range out.paths {
 			s, err := socks.of(ctx, p)
 			if err == nil {
@@ -80,7 +88,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 				errs = append(errs, err)
 			}
 		}
-		err := errors.Join(errs...)
+		err = errors.Join(errs...)
 		isNew := lastErr.Record(err)
 		if isNew {
 			u.log.Warn("sending to the other nodes failed; retrying", "error", err)
@@ -100,9 +108,9 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 		if err != nil || tooLong {
 			continue
 		}
-		d := Datagram{From: from, Interface: s.ifi.Name, Payload: buffer[:n]}
+		d := Datagram{From: from.Addr().Unmap(), Interface: s.ifi.Name, Payload: buffer[:n]}
 		paths := u.last.Load().paths
-		if accepts(paths, d, ttl) {
+		if accepts(paths, arrival{Datagram: d, port: from.Port(), ttl: ttl}, onLink) {
 			d.Watched = slices.ContainsFunc(paths, func(p Path) bool {
 				return p.Watched && p.Interface == d.Interface
 			})
@@ -113,11 +121,11 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 }
 
 // addrOf returns the address of a UDP sender.
-func addrOf(a net.Addr) netip.Addr {
+func addrOf(a net.Addr) netip.AddrPort {
 	if u, ok := a.(*net.UDPAddr); ok {
-		return u.AddrPort().Addr().Unmap()
+		return u.AddrPort()
 	}
-	return netip.Addr{}
+	return netip.AddrPort{}
 }
 
 // Port is the UDP port of the messages.
@@ -137,13 +145,14 @@ type Path struct {
 	Interface string
 	IPv6      bool
 	Peers     []netip.Addr // empty for multicast
+	MinTTL    uint8        // the lowest TTL that is accepted from Peers
 	// Watched is true for an interface that has virtual addresses, but no adverts. Its datagrams only show that the
 	// directors hear each other there. They are sent only if the interface has another address than those in Virtual.
 	Watched bool
 	Virtual []netip.Addr
 }
 
-// Equal reports whether two paths are the same.
+// Equal reports whether two paths lead to the same receivers.
 func (p Path) Equal(q Path) bool {
 	return p.link() == q.link() && p.Watched == q.Watched && slices.Equal(p.Peers, q.Peers)
 }
@@ -155,23 +164,8 @@ type Link interface {
 	Send(paths []Path, datagrams [][]byte)
 	// SendBeacon sends a beacon to an IPv4 address, through the default gateway of an interface. It does not block.
 	SendBeacon(b Beacon, ifname string, to netip.Addr)
+	// PortTaken reports whether another program had the port of the messages at the last attempt to send.
+	PortTaken() bool
 	// Run sends and receives until ctx ends. It receives on the paths of the last Send call. The sink must not block.
 	Run(ctx context.Context, sink func(Datagram)) error
-}
-
-// accepts reports whether a datagram could be from another director. A beacon must have passed exactly one router. A
-// message must come from a unicast peer or, for multicast, from the same link, which a TTL of 255 proves.
-func accepts(paths []Path, d Datagram, ttl int) bool {
-	if _, ok := ParseBeacon(d.Payload); ok {
-		return ttl == beaconTTL
-	}
-	return slices.ContainsFunc(paths, func(p Path) bool {
-		if p.IPv6 != d.From.Is6() {
-			return false
-		}
-		if len(p.Peers) > 0 {
-			return slices.Contains(p.Peers, d.From.WithZone(""))
-		}
-		return p.Interface == d.Interface && ttl == messageTTL
-	})
 }

@@ -51,6 +51,8 @@ type wireEnd struct {
 }
 
 // SendBeacon does nothing, because a wire has no gateway.
+func (wireEnd) PortTaken() bool { return false }
+
 func (wireEnd) SendBeacon(peer.Beacon, string, netip.Addr) {}
 
 func (e wireEnd) Send(_ []peer.Path, datagrams [][]byte) {

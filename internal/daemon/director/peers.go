@@ -2,6 +2,7 @@ package director
 
 import (
 	"crypto/rand"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -15,11 +16,20 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
+
+// portTaken has no message for the log, because the link reports its own errors.
+var portTaken = problems.Kind{
+	After: ": it can cut off the messages between the nodes, or forge unsigned ones " +
+		"(remedy: end that program, which ss -ulpn names)",
+}
+
+var errPortTaken = fmt.Errorf("another program has UDP port %d", peer.Port)
 
 // peers connects the table of the other directors to the network.
 type peers struct {
@@ -67,6 +77,12 @@ func (d *Director) syncPeers(v node.View) {
 	if d.Peers == nil {
 		return
 	}
+	var taken error
+	if d.Peers.PortTaken() {
+		taken = errPortTaken
+	}
+	d.env.Problems.Set(portTaken, taken)
+
 	facts := d.hostFacts(v)
 	datagrams := d.cluster.Publish(v, &cluster.Own{
 		Release:  d.Release,

@@ -31,6 +31,8 @@ type memoryLink struct {
 	beacons []string
 }
 
+func (*memoryLink) PortTaken() bool { return false }
+
 func (l *memoryLink) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -144,8 +144,10 @@ func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 			if ipv6 && slices.ContainsFunc(paths, overIPv4) {
 				continue
 			}
-			path := peer.Path{Interface: v.Interface, IPv6: ipv6, Peers: v.Peers}
-			if !slices.ContainsFunc(paths, path.Equal) {
+			path := peer.Path{Interface: v.Interface, IPv6: ipv6, Peers: v.Peers, MinTTL: v.MinTTL}
+			if i := slices.IndexFunc(paths, path.Equal); i >= 0 {
+				paths[i].MinTTL = min(paths[i].MinTTL, path.MinTTL)
+			} else {
 				paths = append(paths, path)
 			}
 		}
