@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -167,16 +169,21 @@ func Post(ctx context.Context, to string, body []byte) error {
 		if u, ok := errors.AsType[*url.Error](err); ok {
 			err = u.Err
 		}
+		_, ofNetwork := errors.AsType[*net.OpError](err) // it does not quote the server
+		if !ofNetwork && revealsSecret(err.Error(), request.URL) {
+			return errors.New("the error is hidden, because it repeats a part of the URL")
+		}
 		return errors.New(safetext.Line(err.Error(), script.LineLimit))
 	}
 	defer func() { _ = response.Body.Close() }()
 	answer, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if response.StatusCode < 200 || response.StatusCode > 299 {
-		err := fmt.Errorf("answered %s", safetext.Line(response.Status, script.LineLimit))
+		status := fmt.Sprint(response.StatusCode, " ", http.StatusText(response.StatusCode))
+		err := fmt.Errorf("answered %s", strings.TrimSpace(status))
 		if response.StatusCode == http.StatusBadRequest {
 			err = errMalformed
 		}
-		if line := script.FirstLine(answer); line != "" && !revealsSecret(line, request.URL) {
+		if line := script.FirstLine(answer); line != "" && !revealsSecret(string(answer), request.URL) {
 			err = fmt.Errorf("%w: %s", err, line)
 		}
 		return err
@@ -189,6 +196,11 @@ func revealsSecret(text string, u *url.URL) bool {
 	isSeparator := func(r rune) bool { return strings.ContainsRune("/?&=", r) }
 	pathAndQuery := u.Path + "/" + u.RawPath + "/" + u.RawQuery
 	parts := strings.FieldsFunc(pathAndQuery, isSeparator)
+	if u.User != nil {
+		password, _ := u.User.Password()
+		login := u.User.Username() + ":" + password
+		parts = append(parts, u.User.Username(), password, base64.StdEncoding.EncodeToString([]byte(login)))
+	}
 	return slices.ContainsFunc(parts, func(part string) bool {
 		return len(part) >= minSecretLength && strings.Contains(text, part)
 	})

@@ -153,3 +153,31 @@ func TestResponsesAreCleanedAndBounded(t *testing.T) {
 		<-answered
 	}
 }
+
+func TestErrorOfPostRepeatsNoSecret(t *testing.T) {
+	const token, password = "T0K3N-T0K3N", "PASSW0RD"
+	const refusal = "HTTP/1.1 403 Forbidden\r\n\r\n"
+	replies := map[string]string{
+		"no HTTP":       "POST /" + token + " HTTP/1.1\r\n\r\n",
+		"status line":   "HTTP/1.1 404 no " + token + "\r\n\r\n",
+		"password":      refusal + "wrong: " + password,
+		"cut in a line": refusal + strings.Repeat("x", script.LineLimit-10) + token + strings.Repeat("x", 10),
+	}
+	for name, reply := range replies {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			conn, _, err := http.NewResponseController(w).Hijack()
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			_, _ = io.WriteString(conn, reply)
+			_ = conn.Close()
+		}))
+		err := Post(t.Context(), "http://user:"+password+"@"+server.Listener.Addr().String()+"/"+token, nil)
+		server.Close()
+		if err == nil || strings.Contains(err.Error(), token[:5]) || strings.Contains(err.Error(), password) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
