@@ -102,6 +102,7 @@ install: build
 	install -D -m 644 etc/systemd/haldir-probe.service $(DESTDIR)/lib/systemd/system/haldir-probe.service
 	install -D -m 755 -t $(DESTDIR)/usr/lib/haldir etc/cloud/aws-address etc/cloud/hetzner-address
 	install -D -m 644 -t $(DESTDIR)/usr/lib/haldir etc/cloud/address.sh
+	install -D -m 644 -t $(DESTDIR)/usr/share/haldir/haldir.service.d etc/systemd/hardening.conf
 	install -D -m 644 -t $(DESTDIR)/usr/share/haldir/monitoring etc/monitoring/*
 	test -e $(DESTDIR)/etc/haldir/haldir.toml || install -D -m 644 etc/haldir.toml $(DESTDIR)/etc/haldir/haldir.toml
 

@@ -13,11 +13,7 @@ import (
 // The program is safe when haldir loads the configuration. Later its folder becomes writable for everyone.
 func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
 	m := newMachine(t)
-	folder, err := os.MkdirTemp("/var/lib", "haldir-test-") // only root can write there, unlike in the folders of tests
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(folder) })
+	folder := safeFolder(t)
 	program := filepath.Join(folder, "told")
 	ran := filepath.Join(folder, "ran")
 	script := "#!/bin/sh\n: >" + ran + "\n" // creates the file

@@ -22,7 +22,9 @@ spec:
         - {name: configuration, mountPath: /etc/haldir, readOnly: true}
         - {name: run, mountPath: /run/haldir}
         - {name: state, mountPath: /var/lib/haldir}
+        - {name: tun, mountPath: /dev/net/tun} # for the test of the firewall
   volumes:
     - {name: configuration, hostPath: {path: /etc/haldir, type: Directory}}
     - {name: run, hostPath: {path: /run/haldir, type: DirectoryOrCreate}}
     - {name: state, hostPath: {path: /var/lib/haldir, type: DirectoryOrCreate}}
+    - {name: tun, hostPath: {path: /dev/net/tun, type: CharDevice}}

@@ -14,7 +14,7 @@ homepage: ${PLACE}
 license: Apache-2.0
 suggests: [ipvsadm, curl]
 changelog: dist/stage/changelog.yaml
-rpm: {group: System Environment/Daemons}
+rpm: {group: System Environment/Daemons, buildhost: localhost}
 scripts:
   postinstall: etc/package/postinstall
   preremove: etc/package/preremove
@@ -28,7 +28,9 @@ contents:
   - {src: etc/cloud/aws-address, dst: /usr/lib/haldir/aws-address, file_info: {mode: 0755}}
   - {src: etc/cloud/hetzner-address, dst: /usr/lib/haldir/hetzner-address, file_info: {mode: 0755}}
   - {src: etc/cloud/address.sh, dst: /usr/lib/haldir/address.sh, file_info: {mode: 0644}}
-  - {src: etc/monitoring, dst: /usr/share/haldir/monitoring, type: tree}
+  - {src: etc/monitoring/alerts.yml, dst: /usr/share/haldir/monitoring/alerts.yml, file_info: {mode: 0644}}
+  - {src: etc/monitoring/dashboard.json, dst: /usr/share/haldir/monitoring/dashboard.json, file_info: {mode: 0644}}
+  - {src: etc/systemd/hardening.conf, dst: /usr/share/haldir/haldir.service.d/hardening.conf, file_info: {mode: 0644}}
   - {src: etc/systemd/haldir.service, dst: /usr/lib/systemd/system/haldir.service, file_info: {mode: 0644}}
   - {src: etc/systemd/haldir-handover.service, dst: /usr/lib/systemd/system/haldir-handover.service, file_info: {mode: 0644}}
   - {src: etc/systemd/haldir-realserver.service, dst: /usr/lib/systemd/system/haldir-realserver.service, file_info: {mode: 0644}}

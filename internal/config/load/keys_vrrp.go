@@ -202,7 +202,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: "255",
 		ptr:    ptrOf(func(v *config.VRRP) *uint8 { return &v.MinTTL }),
 		with:   `peers = ["192.0.2.1", "192.0.2.2"]`,
-		help: "The lowest TTL or hop limit accepted from a peer. Peers send 255, " +
+		help: "The lowest TTL or hop limit of adverts and messages that is accepted from a peer. Peers send 255, " +
 			"and each router on the way subtracts one, so 255 accepts only peers on this network. Only with `peers`.",
 	},
 	key{

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"net"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +39,9 @@ func (s site) run(script string) {
 type flow struct{ network, address string }
 
 var (
-	directors = []flow{{"ip4:112", "192.0.2.2"}, {"udp", "192.0.2.2:9513"}, {"tcp", "192.0.2.2:9513"}}
+	adverts   = []flow{{"ip4:112", "192.0.2.2"}}
+	messages  = []flow{{"udp", "192.0.2.2:9513"}, {"tcp", "192.0.2.2:9513"}}
+	directors = slices.Concat(adverts, messages)
 	metrics   = []flow{{"tcp", "192.0.2.2:9512"}}
 )
 
@@ -138,7 +141,26 @@ func (s site) checkPrintedCommands(program, reset string) {
 	}
 	s.run(reset)
 	production := s.printed("docs/production.md", "9512", program)
-	s.checkOpens(production, slices.Concat(directors, metrics))
+	s.checkOpens(production, slices.Concat(adverts, metrics))
+	for _, f := range messages {
+		if s.passes(f) {
+			s.Errorf("%v passes from the monitor", f)
+		}
+	}
+	s.renumberNeighbour("192.0.2.3/24")
+	for _, f := range messages {
+		testenv.Await(s, f.network+" to pass from the other node", func() bool { return s.passes(f) })
+	}
+	if s.passes(metrics[0]) {
+		s.Errorf("the metrics are open to others than the monitor")
+	}
+}
+
+func (s site) renumberNeighbour(address string) {
+	s.neighbour.Do(s.T, func() {
+		testenv.Must(s, exec.Command("ip", "-4", "address", "flush", "dev", "eth0").Run())
+		testenv.Must(s, testenv.SetUp("eth0", address))
+	})
 }
 
 func TestCommandsOpenFirewalld(t *testing.T) {
@@ -166,9 +188,9 @@ func TestCommandsOpenUFW(t *testing.T) {
 	s := newSite(t, "/etc/ufw")
 	const reset = "ufw --force reset; ufw logging off; ufw --force enable"
 	s.run(reset)
-	s.checkPrintedCommands("ufw", reset)
-	s.run(reset)
 	s.checkOpens(testenv.Commands(t, "docs/vrrp.md", "ufw allow in on eth0 from"), directors)
+	s.run(reset)
+	s.checkPrintedCommands("ufw", reset)
 }
 
 func TestRemedyOpensOwnRules(t *testing.T) {
