@@ -207,6 +207,7 @@ func (d *Director) handleEarlySpeakerMessage(m supervisor.Message) {
 	case supervisor.KindHello:
 		var hello supervisor.Hello
 		if err := m.Decode(&hello); err == nil {
+			d.speaker.pid = hello.PID
 			d.speaker.resume = d.roles.resume(hello, time.Now())
 		}
 	}

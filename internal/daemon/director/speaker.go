@@ -27,6 +27,7 @@ const (
 
 // speakerLink holds the settings that were sent to the speaker, and its reports about itself.
 type speakerLink struct {
+	pid      int // of the speaker that has last introduced itself; zero before that
 	requests requests[speaker.State]
 	numbers  advertNumbers
 	blocked  map[string]vrrp.Blocked // which adverts this host's firewall drops, by router
@@ -186,7 +187,7 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 		}
 	}
 	numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
-	message := speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
+	message := speaker.Configure{For: s.pid, Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
 	send(d.Speaker, d.Log, speaker.KindConfigure, "", message)
 	s.resume = nil
 	s.configAckID = s.requestState(d.Speaker, d.Log)

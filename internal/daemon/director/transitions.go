@@ -34,6 +34,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(hello supervisor.Hello) {
 			// A new speaker continues with the roles of the one that died, and tests the firewall again.
 			clear(s.blocked)
+			s.pid = hello.PID
 			s.sent = nil
 			s.resume = d.roles.resume(hello, time.Now())
 			d.markStale()
@@ -70,6 +71,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 
 // adopt takes the roles and priorities from a speaker that was running before this director.
 func (d *Director) adopt(s speaker.State) {
+	d.speaker.pid = s.PID
 	if !s.Configured {
 		return
 	}

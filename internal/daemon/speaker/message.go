@@ -40,6 +40,9 @@ const (
 
 // Configure is the complete set of routers for the speaker to run.
 type Configure struct {
+	// For is the process ID of the speaker that the director knows, or zero. A successor of that speaker ignores the
+	// message, because it lacks the roles to resume. The answer to its hello has them.
+	For     int                 `json:"for,omitempty"`
 	Routers []vrrp.RouterConfig `json:"routers"`
 	// Resume holds the last states of a speaker that died, by router name.
 	Resume map[string]vrrp.Resume `json:"resume,omitempty"`

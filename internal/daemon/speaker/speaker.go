@@ -167,6 +167,10 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		small := len(m.Body) <= smallConfigure
 		s.oneProcessor(small)
 		return supervisor.Handle(m, func(c Configure) {
+			forPredecessor := c.For != 0 && c.For != os.Getpid()
+			if forPredecessor {
+				return
+			}
 			s.openNumbers(c.Numbers)
 			for _, name := range c.Down {
 				s.speaker.Link(name, false /* up */)

@@ -504,3 +504,18 @@ func TestOnlySmallConfigurationIsLimitedToOneProcessor(t *testing.T) {
 		}
 	})
 }
+
+// The director may send a configuration just before the speaker is replaced.
+func TestConfigurationOfThePredecessorDoesNotEndTheRole(t *testing.T) {
+	withSpeaker(t, func(r *rig) {
+		routers := []vrrp.RouterConfig{router(200)}
+		r.send(KindConfigure, Configure{For: os.Getpid() + 1, Routers: routers})
+		master := vrrp.Resume{State: vrrp.Master, Silent: time.Millisecond, Replaced: true}
+		r.send(KindConfigure, Configure{
+			For:     os.Getpid(),
+			Routers: routers,
+			Resume:  map[string]vrrp.Resume{"edge": master},
+		})
+		r.wantTransition(vrrp.Master, vrrp.ReasonReplaced)
+	})
+}
