@@ -141,6 +141,14 @@ func (f Facts) Router(name string) Router {
 	return r
 }
 
+// FollowsStranger reports whether the master of any router is none of the nodes.
+func (f Facts) FollowsStranger() bool {
+	return slices.ContainsFunc(f.Routers, func(r Router) bool {
+		master, _ := r.Master()
+		return master.Stranger
+	})
+}
+
 // At returns the state of the router on a node. It has only the name if the node takes no part in the election.
 func (r Router) At(node string) On {
 	on, _ := slicesx.Find(r.On, func(on On) bool { return on.Node == node })

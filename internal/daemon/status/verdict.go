@@ -50,11 +50,15 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	facts.CopyKey = v.CopyKey
 	v.addNodes(routers, facts)
 	judged := verdict.Judge(facts)
+	remedy := judged.Remedy
+	if !facts.FollowsStranger() { // the firewall is right to drop the adverts of a stranger
+		remedy = cmp.Or(v.openFirewall(judged.State), remedy)
+	}
 	return api.PairStatus{
 		State:    string(judged.State),
 		Text:     judged.Text,
 		Lines:    judged.Lines,
-		Remedy:   cmp.Or(v.openFirewall(judged.State), judged.Remedy),
+		Remedy:   remedy,
 		Evidence: v.evidence(judged, facts),
 		Served:   judged.Served,
 		By:       append([]string{}, judged.By...), // never null in JSON
