@@ -1,17 +1,10 @@
 package examples
 
 import (
-	"errors"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -34,59 +27,26 @@ type host struct {
 // newSite returns a site without machines. It builds haldir, unless HALDIR_BINARY names it.
 func newSite(t *testing.T) *site {
 	testenv.Long(t)
-	s := &site{
+	return &site{
 		T:        t,
 		switches: testenv.NewMachine(t, testenv.NewNetns(t)),
-		haldir:   os.Getenv("HALDIR_BINARY"),
+		haldir:   testenv.Haldir(t),
 		hosts:    make(map[string]host),
 	}
-	if s.haldir == "" {
-		s.haldir = filepath.Join(t.TempDir(), "haldir")
-		build := exec.Command("go", "build", "-o", s.haldir, testenv.Path(t, "cmd/haldir"))
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("building haldir: %v\n%s", err, out)
-		}
-	}
-	return s
 }
 
 // host adds a machine with its own /etc, an empty /var/lib, and haldir.
 func (s *site) host(name string) host {
-	machine := testenv.NewMachine(s, testenv.NewNetns(s), "/etc")
+	machine := testenv.NewHost(s, testenv.NewNetns(s), name, s.haldir)
 	h := host{Machine: machine, site: s, name: name}
-	// Each further process would slow down the tests in the guest.
-	script := []string{
-		"echo " + name + " >/proc/sys/kernel/hostname",
-		"echo 127.0.1.1 " + name + " >>/etc/hosts",
-		`printf 'empty %s tmpfs mode=755,X-mount.mkdir\n' /etc/haldir /var/lib /var/log /usr/local/sbin >/run/fstab`,
-		"mount -a -T /run/fstab",
-		"ln -s '" + s.haldir + "' /usr/local/sbin/haldir",
-	}
-	h.run(strings.Join(script, "\n"))
 	s.hosts[name] = h
 	return h
 }
 
 // plug connects a new interface to a switch. The port of the switch is called HOST.INTERFACE.
 func (h host) plug(ifname, lan, address string) host {
-	s := h.site
-	port := h.name + "." + ifname
-	s.switches.Do(s, func() {
-		attrs := netlink.NewLinkAttrs()
-		attrs.Name = lan
-		attrs.Flags = net.FlagUp
-		err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs})
-		if !errors.Is(err, os.ErrExist) { // the first host creates the switch
-			testenv.Must(s, err)
-		}
-		bridge, err := netlink.LinkByName(lan)
-		testenv.Must(s, err)
-		attrs.Name = port
-		attrs.MasterIndex = bridge.Attrs().Index
-		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: ifname, PeerNamespace: netlink.NsFd(h.Fd())}
-		testenv.Must(s, netlink.LinkAdd(veth))
-	})
-	h.Do(s, func() { testenv.Must(s, testenv.SetUp(ifname, address)) })
+	cable := testenv.Cable{Switch: lan, Port: h.name + "." + ifname, Interface: ifname, Address: address}
+	h.site.switches.Plug(h.site, h.Netns, cable)
 	return h
 }
 
