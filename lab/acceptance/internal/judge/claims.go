@@ -1,0 +1,61 @@
+package judge
+
+import (
+	"slices"
+	"time"
+)
+
+// Lag is how long haldir may take to report what clients see.
+const Lag = 15 * time.Second
+
+// falseClaims finds the readings that contradict what the clients have seen for all of the Lag before.
+func (r Record) falseClaims() (found []Breach) {
+	for _, reading := range r.Readings {
+		opened, failed := r.count(reading.At-Lag, reading.At)
+		outage := opened == 0 && failed > 0
+		calm := opened > 0 && failed == 0
+		claims := reading.claims()
+		green := slices.Contains(claims, Redundant) || slices.Contains(claims, Served)
+		switch {
+		case reading.At-reading.Started < Lag: // the node has not seen all of that
+		case outage && green:
+			found = append(found, breach(Truthful, reading.At, "no client can connect, but %v", reading))
+		case calm && slices.Contains(claims, NotServed):
+			found = append(found, breach(Truthful, reading.At, "all clients are served, but %v", reading))
+		}
+	}
+	return found
+}
+
+// count returns how many connections were opened in a period, and how many exchanges failed.
+func (r Record) count(from, to Moment) (opened, failed int) {
+	for _, e := range r.Exchanges {
+		switch {
+		case e.Ended < from || e.Ended > to:
+		case e.failed():
+			failed++
+		case e.Opens:
+			opened++
+		}
+	}
+	return opened, failed
+}
+
+// lastingDisagreements finds the nodes whose metrics or log differ from an unchanged status for longer than the Lag.
+func (r Record) lastingDisagreements() (found []Breach) {
+	first := make(map[string]Reading) // of the present disagreement of each node
+	for _, reading := range r.Readings {
+		agree := reading.Status == reading.Metrics && reading.Status == reading.Log
+		earlier, differed := first[reading.Node]
+		continues := differed && earlier.Status == reading.Status && earlier.Started == reading.Started
+		switch {
+		case agree:
+			delete(first, reading.Node)
+		case !continues:
+			first[reading.Node] = reading
+		case reading.At-earlier.At > Lag:
+			found = append(found, breach(Truthful, reading.At, "for more than %v, %v", Lag, reading))
+		}
+	}
+	return found
+}
