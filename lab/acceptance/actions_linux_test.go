@@ -1,0 +1,52 @@
+package acceptance
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// victim returns the host whose server fails: a real server, or else the master with its proxy.
+func (s *site) victim() *host {
+	if s.balances() {
+		return s.reals[0]
+	}
+	return s.master
+}
+
+func (c *cell) reload(h *host, text string) {
+	h.write("haldir.toml", text)
+	c.run(h, "haldir reload")
+}
+
+func (c *cell) closePort(h *host) {
+	c.run(h, cmp.Or(c.firewall, &byHand).close)
+	// A firewall also reports success if the page has opened the port with another rule.
+	port := netip.AddrPortFrom(h.addresses[0], c.service.Port())
+	if conn, err := c.dial(c.outside, net.Dialer{Timeout: 200 * time.Millisecond}, port); err == nil {
+		_ = conn.Close()
+		c.Fatalf("%v is still open", port)
+	}
+}
+
+func (c *cell) openPort(h *host) { c.run(h, cmp.Or(c.firewall, &byHand).open) }
+
+// drill runs a drill on the master, with the probe on the machine of the clients.
+func (c *cell) drill() {
+	prober := &host{site: c.site, name: "client", Machine: testenv.NewHost(c, c.outside, "client", c.current)}
+	key := c.master.disk + "/state/drill.key"
+	probe := fmt.Sprintf("until [ -s %[1]s ]; do sleep 0.5; done; haldir drill probe %s --key-file %[1]s",
+		key, c.master.addresses[0])
+	prober.Start(c, "probe", "("+probe+")")
+	defer prober.Crash()
+
+	drill := fmt.Sprintf("haldir drill failover --yes --rate 20 --ask http://%s/", c.service.Addr())
+	err := c.attempt(c.master, drill)
+	const notMeasured = 3
+	c.unmeasured = exitStatus(err) == notMeasured
+	c.check(err)
+}

@@ -1,0 +1,207 @@
+package acceptance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
+)
+
+const (
+	// dialTimeout lets a client repeat its SYN once.
+	dialTimeout = 2500 * time.Millisecond
+	// answerTimeout is longer than any wait that the rules allow, so that a client hides none by giving up.
+	answerTimeout = 30 * time.Second
+)
+
+// habit is how a client uses its connections. It opens one after the other, and never repeats a request.
+type habit struct {
+	name     string
+	life     time.Duration // of a connection; if zero, it has one request
+	idle     bool          // it has a request at its beginning and one at its end, and sends nothing in between
+	download bool
+	http2    bool
+}
+
+func (r recipe) habits() []habit {
+	all := []habit{
+		{name: "new"},
+		{name: "young", life: time.Second},
+		{name: "busy", life: r.life},
+		{name: "idle", life: r.life, idle: true},
+		{name: "download", life: r.life, download: true},
+	}
+	if r.proxies() {
+		all = append(all, habit{name: "HTTP/2", life: r.life, http2: true})
+	}
+	return all
+}
+
+// pace returns the pause of a client between two requests. The guest cannot afford more of them.
+func (r recipe) pace() time.Duration {
+	if r.balances() {
+		return 500 * time.Millisecond
+	}
+	return 100 * time.Millisecond
+}
+
+// startClients starts two clients with each habit, whose connections overlap. stop lets them finish their requests.
+func (s *site) startClients() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for _, h := range s.habits() {
+		for i, firstLife := range []time.Duration{h.life, h.life / 2} {
+			c := client{site: s, habit: h, id: fmt.Sprint(h.name, " ", i+1)}
+			running.Go(func() { c.run(ctx, firstLife) })
+		}
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+type client struct {
+	site  *site
+	habit habit
+	id    string
+}
+
+func (c client) run(ctx context.Context, life time.Duration) {
+	for ctx.Err() == nil {
+		c.useConnection(ctx, life)
+		life = c.habit.life
+		_ = syncx.Sleep(ctx, c.site.pace())
+	}
+}
+
+// useConnection opens a connection, and uses it until it fails, its life is over, or the context ends.
+func (c client) useConnection(ctx context.Context, life time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, life)
+	defer cancel()
+	conn := &connection{client: c}
+	defer conn.close()
+	pause, next := c.site.pace(), conn.request
+	switch {
+	case c.habit.idle:
+		pause = life
+	case c.habit.download:
+		pause, next = 0, conn.receive
+	}
+	works := conn.exchange(conn.open)
+	for works && ctx.Err() == nil {
+		_ = syncx.Sleep(ctx, pause)
+		works = conn.exchange(next)
+	}
+}
+
+// connection is one HTTP connection of a client.
+type connection struct {
+	client
+	http   *http.ClientConn
+	body   io.Reader    // of the last answer
+	worked judge.Moment // when the last exchange ended
+	// abort ends the exchange that is in progress, and with it the connection.
+	ctx   context.Context
+	abort context.CancelCauseFunc
+}
+
+// exchange records an action, and reports whether it succeeded.
+func (c *connection) exchange(action func() error) bool {
+	r := c.site.recorder
+	e := judge.Exchange{Client: c.id, Opens: c.ctx == nil, Since: c.worked, Began: r.now()}
+	if e.Opens {
+		e.Since = e.Began
+		c.ctx, c.abort = context.WithCancelCause(context.Background())
+	}
+	timeout := time.AfterFunc(answerTimeout, func() { c.abort(os.ErrDeadlineExceeded) })
+	defer timeout.Stop()
+	if err := action(); err != nil {
+		e.Err = essence(err)
+	}
+	e.Ended = r.now()
+	c.worked = e.Ended
+	r.with(func(record *judge.Record) { record.Exchanges = append(record.Exchanges, e) })
+	return e.Err == ""
+}
+
+// essence describes an error without the ports, so that equal errors have equal texts.
+func essence(err error) string {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	if failure, ok := errors.AsType[*net.OpError](err); ok {
+		return failure.Op + ": " + failure.Err.Error()
+	}
+	return err.Error()
+}
+
+// open connects, and sends the first request.
+func (c *connection) open() (err error) {
+	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: -1}
+	if !c.habit.idle { // a client that only waits would never learn that its server is gone
+		dialer.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second}
+	}
+	transport := http.Transport{
+		Protocols: new(http.Protocols),
+		DialContext: func(context.Context, string, string) (net.Conn, error) {
+			return c.site.dial(c.site.outside, dialer, c.site.service)
+		},
+	}
+	transport.Protocols.SetHTTP1(!c.habit.http2)
+	transport.Protocols.SetUnencryptedHTTP2(c.habit.http2)
+	c.http, err = transport.NewClientConn(c.ctx, "http", c.site.service.String())
+	if err != nil {
+		return err
+	}
+	if c.habit.download {
+		return c.get("/download")
+	}
+	return c.request()
+}
+
+func (c *connection) get(path string) error {
+	request, err := http.NewRequestWithContext(c.ctx, http.MethodGet, "http://"+c.site.service.String()+path, nil)
+	if err != nil {
+		return err
+	}
+	response, err := c.http.RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	c.body = response.Body
+	if response.StatusCode != http.StatusOK {
+		return errors.New(response.Status)
+	}
+	return nil
+}
+
+func (c *connection) request() error {
+	if err := c.get("/"); err != nil {
+		return err
+	}
+	_, err := io.Copy(io.Discard, c.body)
+	return err
+}
+
+// receive waits for the next part of a download.
+func (c *connection) receive() error {
+	_, err := c.body.Read(make([]byte, 4096))
+	return err
+}
+
+func (c *connection) close() {
+	if c.http != nil {
+		_ = c.http.Close()
+	}
+	c.abort(nil)
+}

@@ -1,0 +1,64 @@
+package acceptance
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
+)
+
+// fault is a known reason for which cells break a rule.
+type fault struct {
+	rows, columns string // names, separated by spaces
+	rule          judge.Rule
+	reason        string
+}
+
+// faults lists the cells that fail today. Each must break exactly the rules for which it is listed.
+var faults = []fault{
+	{
+		rows: "balancing dr nat tun snat sync", columns: "failover maintenance restart drill",
+		rule: judge.Harmless, reason: "A handover cuts connections through IPVS.",
+	},
+	{
+		rows: "balancing dr nat tun snat sync", columns: "crash cable",
+		rule: judge.Prompt, reason: "So does the return of the preferred node.",
+	},
+	{
+		rows: "balancing dr nat tun snat sync", columns: "drain",
+		rule: judge.Harmless, reason: "A drain waits for closed connections, and reports them as cut.",
+	},
+	{
+		rows: "quick-start ufw firewalld balancing dr nat tun snat sync", columns: "backup-closed",
+		rule: judge.Harmless, reason: "A failover hands over to a node whose port is closed.",
+	},
+	{
+		rows: "ufw firewalld", columns: "master-closed backup-closed",
+		rule: judge.Truthful, reason: "A firewall rule with a source hides the closed port from the status.",
+	},
+	{
+		rows: "ufw firewalld", columns: "drill",
+		rule: judge.Harmless, reason: "The firewall of the production page blocks the probe of a drill.",
+	},
+	{
+		rows: "quick-start ufw firewalld", columns: "proxy-loop",
+		rule: judge.Prompt, reason: "Without preempt_delay, the address returns to a proxy that keeps dying.",
+	},
+}
+
+func (f fault) affects(p place) bool {
+	inRow := slices.Contains(strings.Fields(f.rows), p.row.name)
+	inColumn := slices.Contains(strings.Fields(f.columns), p.column.name)
+	return inRow && inColumn
+}
+
+// listed returns the rules that a cell is known to break, in their order.
+func listed(p place) (rules []judge.Rule) {
+	for _, f := range faults {
+		if f.affects(p) {
+			rules = append(rules, f.rule)
+		}
+	}
+	slices.Sort(rules)
+	return slices.Compact(rules)
+}

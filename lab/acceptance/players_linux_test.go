@@ -1,0 +1,155 @@
+package acceptance
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/lab/guest"
+)
+
+// Each cell is played by a process of its own, on this kernel or in a guest. It prints the outcome, and the table
+// judges that.
+
+var playFlag = flag.Bool("play", false, "play one cell, and print its outcome for the process that judges it")
+
+const (
+	outcomeMark = "outcome: "
+	// cellTimeout ends a player that hangs.
+	cellTimeout = 10 * time.Minute
+	// sideBySide is how many cells run at the same time on this kernel. They mostly wait.
+	sideBySide = 6
+	// attempts is how often a cell is played on a machine that is too busy for it.
+	attempts = 3
+)
+
+// programs has the paths of the program under test, and of the last release.
+type programs struct{ current, lastRelease string }
+
+func (p programs) environment() []string {
+	return []string{"HALDIR_BINARY=" + p.current, testenv.ReleaseVariable + "=" + p.lastRelease}
+}
+
+// playerFlags makes these tests a player.
+func playerFlags(p place) []string {
+	return []string{"-test.run=^TestTable$", "-test.v", "-play", "-rows=" + p.row.name, "-columns=" + p.column.name}
+}
+
+func runPlayer(t *testing.T, p place) {
+	versions := programs{current: testenv.Haldir(t), lastRelease: os.Getenv(testenv.ReleaseVariable)}
+	text, err := json.Marshal(play(t, p, versions))
+	testenv.Must(t, err)
+	fmt.Printf("%s%s\n", outcomeMark, text)
+}
+
+// parseOutcome finds the outcome in the output of a player that has ended with this error.
+func parseOutcome(output string, ended error) (o outcome, err error) {
+	before, rest, found := strings.Cut(output, outcomeMark)
+	text, after, _ := strings.Cut(rest, "\n")
+	if ended != nil || !found {
+		return o, fmt.Errorf("the cell was not played to its end: %v\n%s%s", ended, before, after)
+	}
+	return o, json.Unmarshal([]byte(text), &o)
+}
+
+// playHere plays cells on this kernel.
+func (tb *table) playHere(places []place) {
+	var running errgroup.Group
+	running.SetLimit(sideBySide)
+	for _, p := range places {
+		running.Go(func() error {
+			o, err := tb.playOnce(p)
+			for range attempts - 1 {
+				if o.inconclusive(p) {
+					o, err = tb.playOnce(p)
+				}
+			}
+			tb.enter(p, o, err)
+			return nil
+		})
+	}
+	_ = running.Wait()
+}
+
+// playOnce gives the player priority, because an interval of 100 ms does not suit a busy machine.
+func (tb *table) playOnce(p place) (outcome, error) {
+	ctx, cancel := context.WithTimeout(tb.Context(), cellTimeout)
+	defer cancel()
+	self, err := os.Executable()
+	if err != nil {
+		return outcome{}, err
+	}
+	player := exec.CommandContext(ctx, "nice", append([]string{"-n", "-10", self}, playerFlags(p)...)...)
+	player.Env = append(os.Environ(), tb.versions.environment()...)
+	player.WaitDelay = testenv.Patience
+	output, err := player.CombinedOutput()
+	return parseOutcome(string(output), err)
+}
+
+var (
+	guestPrograms = []string{
+		"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "ip", "nft", "nginx",
+	}
+	guestVersions = programs{current: "/data/haldir", lastRelease: "/data/last-release"}
+)
+
+// guestFiles returns all that a guest needs, and the step that runs these tests there.
+func (tb *table) guestFiles() (guest.Files, guest.Step) {
+	files := guest.Files{guestVersions.current: tb.versions.current}
+	if tb.versions.lastRelease != "" {
+		files[guestVersions.lastRelease] = tb.versions.lastRelease
+	}
+	for _, program := range guestPrograms {
+		testenv.Must(tb, files.AddProgram(program))
+	}
+	tests, err := guest.TestStep(tb.Context(), nil, files, ".", tb.TempDir(), nil)
+	testenv.Must(tb, err)
+	return files, tests
+}
+
+// playInGuest plays cells in one guest, one after the other.
+func (tb *table) playInGuest(places []place, files guest.Files, tests guest.Step) {
+	var steps []guest.Step
+	for _, p := range places {
+		step := tests
+		step.Args = slices.Concat(tests.Args, playerFlags(p))
+		steps = append(steps, step)
+	}
+	var output bytes.Buffer
+	enterNext := func(result guest.Result) {
+		var ended error
+		if result.ExitStatus() != 0 {
+			ended = fmt.Errorf("%v", result)
+		}
+		o, err := parseOutcome(output.String(), ended)
+		tb.enter(places[0], o, err)
+		places = places[1:]
+		output.Reset()
+	}
+	options := guest.Options{
+		Kernel:           *kernelFlag,
+		CPUs:             1,
+		CoarseTimers:     true,
+		InstructionClock: true,
+		Files:            files,
+		Env:              guestVersions.environment(),
+		Timeout:          cellTimeout,
+		Stdout:           &output,
+		Stderr:           &output,
+		OnResult:         enterNext,
+	}
+	if _, err := guest.RunAll(tb.Context(), options, steps); err != nil {
+		tb.Errorf("the guest has not played %v: %v\n%s", places, err, &output)
+	}
+}

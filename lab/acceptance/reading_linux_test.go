@@ -1,0 +1,102 @@
+package acceptance
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os/exec"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
+)
+
+// read asks each node that runs haldir, as a monitoring system would, and records the answers.
+func (s *site) read() (readings []judge.Reading) {
+	for _, h := range s.nodes() {
+		if !h.haldir.running() {
+			continue
+		}
+		r := judge.Reading{At: s.recorder.now(), Node: h.name, Started: h.haldir.started}
+		r.Status, r.Verdict = h.checkStatus()
+		r.Metrics = claimOfMetrics(h.scrape())
+		r.Log = claimOfLog(s.recorder.lastVerdict(h.name))
+		readings = append(readings, r)
+	}
+	s.recorder.with(func(record *judge.Record) { record.Readings = append(record.Readings, readings...) })
+	return readings
+}
+
+func (h *host) checkStatus() (claim judge.Claim, verdict string) {
+	out, err := h.try("haldir status --check")
+	verdict, _, _ = strings.Cut(out, "\n")
+	verdict, _, _ = strings.Cut(verdict, " | ") // the performance data follow
+	const warning, critical = 1, 2
+	withProblem := strings.HasPrefix(verdict, "Warning") || strings.HasPrefix(verdict, "Redundant")
+	switch status := exitStatus(err); {
+	case status == 0, status == warning && withProblem:
+		return judge.Redundant, verdict
+	case status == warning:
+		return judge.Served, verdict
+	case status == critical:
+		return judge.NotServed, verdict
+	}
+	return judge.Unknown, verdict
+}
+
+// exitStatus returns the exit status of a command, or -1 if it has none.
+func exitStatus(err error) int {
+	if err == nil {
+		return 0
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode()
+	}
+	return -1
+}
+
+// scrape returns the metrics, or nothing if haldir does not answer.
+func (h *host) scrape() string {
+	address := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), h.site.config.API.Listen.Port())
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return h.site.dial(h.Netns, net.Dialer{Timeout: dialTimeout}, address)
+	}
+	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true, DisableCompression: true}
+	scraper := http.Client{Transport: transport, Timeout: testenv.Patience}
+	response, err := scraper.Get("http://" + address.String() + "/metrics")
+	if err != nil {
+		return ""
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body) // a part of the metrics may lack the claim
+	return string(text)
+}
+
+func claimOfMetrics(text string) judge.Claim {
+	has := func(sample string) bool { return strings.Contains(text, "\n"+sample+"\n") }
+	switch {
+	case has("haldir_served 0"):
+		return judge.NotServed
+	case !has("haldir_served 1"):
+		return judge.Unknown
+	case has("haldir_redundant 1"):
+		return judge.Redundant
+	}
+	return judge.Served
+}
+
+func claimOfLog(line string) judge.Claim {
+	has := func(state string) bool { return strings.Contains(line, " state="+state+" ") }
+	switch {
+	case line == "", has(`"cut off"`):
+		return judge.Unknown
+	case has(`"not served"`):
+		return judge.NotServed
+	case has("ok"), has("differs"):
+		return judge.Redundant
+	}
+	return judge.Served
+}

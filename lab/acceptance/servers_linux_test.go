@@ -1,0 +1,73 @@
+package acceptance
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// The pages leave the servers to the reader, or give them a file that closes each connection at once.
+
+// backlog is how many connections wait for a server that hangs.
+const backlog = 32
+
+const nginxFile = `daemon off;
+master_process off;
+user root;
+pid /run/nginx.pid;
+events {}
+http {
+	access_log off;
+	server {
+		listen %d backlog=%d;
+		location / { return 200 "served\n"; }
+		location /download { root /etc/haldir; limit_rate 1k; output_buffers 1 1k; }
+	}
+}
+`
+
+const haproxyFile = `global
+	nbthread 1
+	maxconn 200
+listen web
+	mode http
+	timeout client 2m
+	timeout server 2m
+	timeout connect 5s
+	bind *:80 backlog %d
+	server application %s
+`
+
+// addNginx gives the host a web server, whose download lasts longer than any cell.
+func (h *host) addNginx(port uint16) {
+	h.write("nginx.conf", fmt.Sprintf(nginxFile, port, backlog))
+	h.write("download", "")
+	testenv.Must(h.site, os.Truncate(h.disk+"/etc/download", 1<<20))
+	h.setup += "mkdir /var/lib/nginx\n"
+	h.server = &daemon{host: h, command: "nginx -e stderr -c /etc/haldir/nginx.conf"}
+	h.port = port
+}
+
+func (h *host) addHAProxy(application netip.AddrPort) {
+	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, backlog, application))
+	h.server = &daemon{host: h, command: "haproxy -db -f /etc/haldir/haproxy.cfg"}
+	h.port = h.site.service.Port()
+}
+
+// hang suspends the server, and fills its backlog, as the clients of a busy site would within a moment. Until then, a
+// check of its port still passes.
+func (h *host) hang() {
+	h.server.signal("STOP")
+	listener := netip.AddrPortFrom(h.addresses[0], h.port)
+	for range backlog + 1 {
+		conn, err := h.site.dial(h.Netns, net.Dialer{Timeout: 200 * time.Millisecond}, listener)
+		if err != nil {
+			return
+		}
+		_ = conn.Close()
+	}
+}

@@ -1,0 +1,154 @@
+package acceptance
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
+	"github.com/haldir-lb/haldir/lab/guest"
+)
+
+var (
+	kernelFlag    = flag.String("kernel", guest.DefaultKernel, "`series` of the kernel for the rows with IPVS")
+	guestsFlag    = flag.Int("guests", runtime.NumCPU(), "`number` of guests that share the rows with IPVS")
+	timelinesFlag = flag.Bool("timelines", false, "also print the timelines of the cells that end as expected")
+)
+
+func TestMain(m *testing.M) {
+	if status, ok := guest.Dispatch(); ok {
+		os.Exit(status)
+	}
+	os.Exit(m.Run())
+}
+
+// TestTable plays the selected cells, and prints the table. Rows with a proxy run on this kernel, the others in guests.
+func TestTable(t *testing.T) {
+	testenv.Long(t)
+	testenv.Root(t)
+	places := selected(t)
+	if *playFlag {
+		runPlayer(t, places[0])
+		return
+	}
+	if _, inside := guest.Inside(); inside {
+		t.Skip("it starts its own guests")
+	}
+	tb := newTable(t, places)
+	var here, inGuests []place
+	for _, p := range tb.places {
+		if p.row.read(t).balances() {
+			inGuests = append(inGuests, p)
+		} else {
+			here = append(here, p)
+		}
+	}
+
+	var running sync.WaitGroup
+	if len(inGuests) > 0 {
+		files, tests := tb.guestFiles()
+		for _, share := range deal(inGuests, *guestsFlag) {
+			running.Go(func() { tb.playInGuest(share, files, tests) })
+		}
+	}
+	tb.playHere(here)
+	running.Wait()
+	fmt.Print("\n", render(tb.places, func(p place) string {
+		return cmp.Or(tb.marks[p.String()], "FAIL") // its guest has ended
+	}))
+}
+
+// deal distributes cells among at most n shares, in turn.
+func deal(places []place, n int) [][]place {
+	shares := make([][]place, min(n, len(places)))
+	for i, p := range places {
+		shares[i%n] = append(shares[i%n], p)
+	}
+	return shares
+}
+
+// table collects the results of the cells.
+type table struct {
+	*testing.T
+	places   []place
+	versions programs
+	mu       sync.Mutex
+	marks    map[string]string // by the names of the places
+}
+
+// newTable finds or builds the programs. In a clone that lacks the last release, it leaves out the cells that need it.
+func newTable(t *testing.T, places []place) *table {
+	for _, p := range places {
+		p.row.read(t).needPrograms(t)
+	}
+	tb := &table{T: t, places: places, marks: make(map[string]string)}
+	tb.versions.current = testenv.Haldir(t)
+	tb.versions.lastRelease = os.Getenv(testenv.ReleaseVariable)
+	old := func(p place) bool { return p.column.old }
+	if tb.versions.lastRelease == "" && slices.ContainsFunc(places, old) {
+		program := t.TempDir() + "/haldir"
+		err := testenv.BuildLastRelease(t.Context(), program)
+		if errors.Is(err, testenv.ErrNoRelease) {
+			t.Run("upgrade", func(t *testing.T) { t.Skip(err) })
+			tb.places = slices.DeleteFunc(places, old)
+			return tb
+		}
+		testenv.Must(t, err)
+		tb.versions.lastRelease = program
+	}
+	return tb
+}
+
+func (o outcome) asListed(p place) bool { return slices.Equal(judge.Broken(o.Breaches()), listed(p)) }
+
+// inconclusive reports whether a busy machine may explain a surprise.
+func (o outcome) inconclusive(p place) bool { return o.Disturbed && !o.asListed(p) }
+
+// enter judges a cell, as a subtest.
+func (tb *table) enter(p place, o outcome, err error) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	tb.marks[p.String()] = "FAIL" // unless it can be judged
+	defer func() { fmt.Printf("%-26s %s\n", p, tb.marks[p.String()]) }()
+	tb.Run(p.String(), func(t *testing.T) {
+		testenv.Must(t, err)
+		breaches := o.Breaches()
+		broken := judge.Broken(breaches)
+		mark := markOf(broken)
+		if *timelinesFlag || !o.asListed(p) {
+			t.Logf("%s\n%s", firstOfEachRule(breaches), o.Timeline())
+		}
+		switch {
+		case o.inconclusive(p):
+			tb.marks[p.String()] = "busy"
+			t.Skip("the machine was too busy for the timers of the recipe")
+		case !o.asListed(p):
+			tb.marks[p.String()] = "FAIL " + mark
+			t.Errorf("the cell breaks the rules %v, but is listed for %v", broken, listed(p))
+		default:
+			tb.marks[p.String()] = mark
+		}
+	})
+}
+
+// firstOfEachRule lists the first few breaches of each rule.
+func firstOfEachRule(breaches []judge.Breach) string {
+	const few = 5
+	var text strings.Builder
+	seen := make(map[judge.Rule]int)
+	for _, b := range breaches {
+		seen[b.Rule]++
+		if seen[b.Rule] <= few {
+			fmt.Fprint(&text, "\n", b)
+		}
+	}
+	return text.String()
+}
