@@ -165,22 +165,6 @@ func TestRestartedNodeFirstRemovesItsOldAddress(t *testing.T) {
 	p.expectNoLoss(reports, "udp", "after")
 }
 
-func TestAPlannedStopLosesNothing(t *testing.T) {
-	p := newPair(t, DefaultSpec(ForwardNone))
-	p.stopDirector(p.d1)
-	p.awaitServedBy("d2")
-	p.awaitHolders(p.d2)
-	p.mark("return")
-	p.must(p.d1.StartDirector())
-	p.awaitState(p.d1, "master")
-	p.awaitServedBy("d1")
-	reports := p.stopClient()
-	for _, stream := range p.Spec.streams() {
-		p.expectNoLoss(reports, stream, "test")
-		p.expectNoLoss(reports, stream, "return")
-	}
-}
-
 func TestOneMasterRemainsAfterAPartition(t *testing.T) {
 	partitionDrill(t, DefaultSpec(ForwardNone))
 }

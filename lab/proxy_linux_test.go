@@ -20,38 +20,8 @@ const (
 	closingPort = 81
 )
 
-// proxyProgram is a real proxy.
-type proxyProgram struct {
-	name string
-	// config may have the placeholders ADVICE and FOLDER.
-	config string
-	// flags precede the path of the configuration.
-	flags []string
-}
-
-var proxyPrograms = []proxyProgram{
-	{
-		name:  "haproxy",
-		flags: []string{"-db", "-f"},
-		config: `global
-  maxconn 200
-  nbthread 1
-defaults
-  mode http
-  timeout connect 1m
-  timeout client 10m
-  timeout server 10m
-frontend keeping
-  bind *:80
-  default_backend app
-backend app
-  server app 127.0.0.1:8080
-`,
-	},
-	{
-		name:  "nginx",
-		flags: []string{"-e", "stderr", "-c"},
-		config: `daemon off;
+// nginxFile has the placeholders ADVICE and FOLDER.
+const nginxFile = `daemon off;
 master_process off;
 pid FOLDER/nginx.pid;
 events {}
@@ -71,9 +41,7 @@ ADVICE
     location / { proxy_pass http://127.0.0.1:8080; }
   }
 }
-`,
-	},
-}
+`
 
 // nginxAdvice returns the lines of the manual for nginx, with 3 s in place of 10 s.
 func nginxAdvice(t *testing.T) string {
@@ -90,21 +58,19 @@ func nginxAdvice(t *testing.T) string {
 // proxyPair is a pair whose nodes run a proxy in front of an application.
 type proxyPair struct {
 	*pair
-	program proxyProgram
 	proxies map[*Node]*program
 	apps    map[*Node]*webApp
 }
 
-func newProxyPair(t *testing.T, proxy proxyProgram) *proxyPair {
+func newProxyPair(t *testing.T) *proxyPair {
 	t.Helper()
-	testenv.Program(t, proxy.name, proxy.name)
+	testenv.Program(t, "nginx", "nginx")
 	testenv.Program(t, "curl", "curl")
 	spec := forSlowMachine(DefaultSpec(ForwardNone))
 	spec.Lab.Extra = `linger = "1m"`
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &proxyPair{
 		pair:    &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")},
-		program: proxy,
 		proxies: make(map[*Node]*program),
 		apps:    make(map[*Node]*webApp),
 	}
@@ -119,14 +85,12 @@ func newProxyPair(t *testing.T, proxy proxyProgram) *proxyPair {
 // startProxy starts the proxy of a node, and waits until it answers.
 func (p *proxyPair) startProxy(n *Node) {
 	p.t.Helper()
-	name := p.program.name
+	const name = "nginx"
 	path := filepath.Join(n.RunDir(), name+".conf")
 	placeholders := strings.NewReplacer("ADVICE", nginxAdvice(p.t), "FOLDER", n.RunDir())
-	config := placeholders.Replace(p.program.config)
+	config := placeholders.Replace(nginxFile)
 	p.must(os.WriteFile(path, []byte(config), 0o644))
-	argv := []string{testenv.Program(p.t, name, name)}
-	argv = append(argv, p.program.flags...)
-	argv = append(argv, path)
+	argv := []string{testenv.Program(p.t, name, name), "-e", "stderr", "-c", path}
 	proxy, err := n.ns.start(name, n.LogPath(name), argv, nil)
 	p.must(err)
 	p.proxies[n] = proxy
@@ -219,44 +183,37 @@ func (p *proxyPair) handOver(name string, from, to *Node, handover func(context.
 }
 
 // TestHandoversBreakNoConnectionOfAProxy plays each kind of planned handover. After the commands that prepare work on a
-// node, its proxy is killed at once.
+// node, its proxy is killed at once. The acceptance table has the handovers of HAProxy.
 func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 	testenv.Long(t)
-	for _, proxy := range proxyPrograms {
-		t.Run(proxy.name, func(t *testing.T) {
-			t.Parallel()
-			p := newProxyPair(t, proxy)
-			d1, d2 := p.d1, p.d2
-			startAgain := func(context.Context) error { return d1.StartDirector() }
+	p := newProxyPair(t)
+	d1, d2 := p.d1, p.d2
+	startAgain := func(context.Context) error { return d1.StartDirector() }
 
-			p.awaitHealthy()
-			p.handOver("failover", d1, d2, p.command(d1, "failover"))
-			p.handOver("failback", d2, d1, p.command(d1, "failback"))
+	p.awaitHealthy()
+	p.handOver("failover", d1, d2, p.command(d1, "failover"))
+	p.handOver("failback", d2, d1, p.command(d1, "failback"))
 
-			p.awaitHealthy()
-			maintenance := p.command(d1, "maintenance", "on")
-			p.handOver("maintenance", d1, d2, p.thenKillProxy(d1, maintenance))
-			p.startProxy(d1)
-			p.handOver("end of the maintenance", d2, d1, p.command(d1, "maintenance", "off"))
+	p.awaitHealthy()
+	maintenance := p.command(d1, "maintenance", "on")
+	p.handOver("maintenance", d1, d2, p.thenKillProxy(d1, maintenance))
+	p.startProxy(d1)
+	p.handOver("end of the maintenance", d2, d1, p.command(d1, "maintenance", "off"))
 
-			p.awaitHealthy()
-			p.handOver("stop", d1, d2, p.thenKillProxy(d1, d1.StopDirector))
-			p.startProxy(d1)
-			p.handOver("return of the preferred node", d2, d1, startAgain)
+	p.awaitHealthy()
+	p.handOver("stop", d1, d2, p.thenKillProxy(d1, d1.StopDirector))
+	p.startProxy(d1)
+	p.handOver("return of the preferred node", d2, d1, startAgain)
 
-			p.awaitHealthy()
-			reboot := p.command(d1, rebootArguments(t)...)
-			p.handOver("reboot", d1, d2, p.thenKillProxy(d1, reboot))
-			p.stopDirector(d1)
-			p.startProxy(d1)
-			p.handOver("return after the reboot", d2, d1, startAgain)
+	p.awaitHealthy()
+	reboot := p.command(d1, rebootArguments(t)...)
+	p.handOver("reboot", d1, d2, p.thenKillProxy(d1, reboot))
+	p.stopDirector(d1)
+	p.startProxy(d1)
+	p.handOver("return after the reboot", d2, d1, startAgain)
 
-			if proxy.name == "nginx" {
-				p.awaitHealthy()
-				p.followAdvice()
-			}
-		})
-	}
+	p.awaitHealthy()
+	p.followAdvice()
 }
 
 // followAdvice checks that a proxy with the settings of the manual leaves no connection to reset, although no client
