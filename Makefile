@@ -1,6 +1,7 @@
 # make demo       see a pair at work
 # make test       the whole product, in some minutes
 # make test-all   every test, on four kernels, and the linters
+# make acceptance every recipe of the manual through every event, in half an hour
 # make            build bin/haldir
 # make dist       build the packages
 
@@ -15,7 +16,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all test-packages test-sequences tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
+.PHONY: build demo test test-all test-packages test-sequences test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -37,9 +38,20 @@ test-all: test
 test-packages:
 	GO=$(GO) scripts/test-packages
 
-# The random sequences of commands and faults, without the race detector. make test has the first 200 of 1,000.
+# The random sequences of commands and faults, without the race detector. make test has the first 50 of 1,000.
 test-sequences:
-	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 200 -sequences 800
+	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 50 -sequences 950
+
+# ROWS and EVENTS select cells, as ROWS=dr,nat EVENTS=crash. docs/development/reliability.md has the table.
+ROWS   ?= all
+EVENTS ?= all
+ACCEPTANCE = HALDIR_TEST_REQUIRE=root,nginx,haproxy,firewall $(GO) test -C lab/acceptance -timeout 3h -run '^TestTable$$'
+acceptance: tools-all
+	$(ACCEPTANCE) -rows $(ROWS) -columns $(EVENTS) $(FLAGS)
+
+# The clock of its guest does not mind a busy machine, so make test-all runs this row beside the other tests.
+test-dr-row:
+	$(ACCEPTANCE) -rows dr -guests 1
 
 lint:
 	@echo gofmt -l . && files="$$("$$($(GO) env GOROOT)/bin/gofmt" -l .)" && \

@@ -12,6 +12,7 @@ const (
 	lint          chore = "lint-all"
 	testSequences chore = "test-sequences"
 	testPackages  chore = "test-packages"
+	testDRRow     chore = "test-dr-row"
 )
 
 // chores are the chores that run beside the tests.
@@ -39,6 +40,7 @@ func (r *runner) beginChores(ctx context.Context) {
 	// testPackages runs haldir, so it comes after lint: it must not starve while the tests compile.
 	r.chores.running.Go(func() { run(lint, testPackages) })
 	r.chores.running.Go(func() { run(testSequences) })
+	r.chores.running.Go(func() { run(testDRRow) })
 }
 
 // finishChores waits for the chores, and records their results. The test of the packages runs haldir, so it is

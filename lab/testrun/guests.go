@@ -29,7 +29,7 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, lacking, don
 			tests:   share,
 		})
 	}
-	if err := r.sideBySide(ctx, jobs); err != nil {
+	if _, err := r.sideBySide(ctx, jobs); err != nil {
 		return err
 	}
 
@@ -41,7 +41,31 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, lacking, don
 			tests:   r.onEveryKernel(lacking),
 		})
 	}
-	return r.sideBySide(ctx, jobs)
+	_, err := r.sideBySide(ctx, jobs)
+	return err
+}
+
+// shortJobs shares the short tests between two guests. The stories of the lab take as long as all the others.
+func shortJobs(kernel string, tests []name) (jobs []guestJob) {
+	var stories, others []name
+	for _, t := range tests {
+		if t.pkg == module+"lab" {
+			stories = append(stories, t)
+		} else {
+			others = append(others, t)
+		}
+	}
+	for _, share := range [][]name{others, stories} {
+		if len(share) == 0 { // an empty list would mean all tests
+			continue
+		}
+		jobs = append(jobs, guestJob{
+			heading: fmt.Sprintf("Tests of features that this kernel lacks, on Linux %s, part %d", kernel, len(jobs)+1),
+			guest:   inGuest{kernel: kernel, short: true},
+			tests:   share,
+		})
+	}
+	return jobs
 }
 
 // deal distributes tests among at most n shares, in turn. No share is empty, because an empty list means all tests.
@@ -69,8 +93,8 @@ type guestResult struct {
 }
 
 // sideBySide runs guests at the same time, because each uses only one processor. It prints their output afterwards, one
-// guest at a time.
-func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
+// guest at a time, and returns the first run of each job.
+func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) (executions []*testjson.Execution, err error) {
 	results := make([]guestResult, len(jobs))
 	var running sync.WaitGroup
 	for i, job := range jobs {
@@ -87,13 +111,14 @@ func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 		r.heading(job.heading)
 		r.printf("%s", &result.output)
 		if result.err != nil {
-			return result.err
+			return nil, result.err
 		}
 		if err := r.record(ctx, job.guest, job.tests, result.execution); err != nil {
-			return err
+			return nil, err
 		}
+		executions = append(executions, result.execution)
 	}
-	return nil
+	return executions, nil
 }
 
 // aboutAddresses lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be

@@ -27,7 +27,9 @@ const packageTimeout = 30 * time.Minute
 var parallelism = strconv.Itoa(2 * runtime.NumCPU())
 
 // longestFirst selects all packages, in the order that ends soonest.
-var longestFirst = []string{"./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./..."}
+var longestFirst = []string{
+	"./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./lab/acceptance", "./...",
+}
 
 // here runs tests on this machine's kernel.
 type here struct{ short bool }

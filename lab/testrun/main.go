@@ -80,12 +80,15 @@ func (r *runner) runShort(ctx context.Context, kernels []string) error {
 	if len(lacking) == 0 {
 		return nil
 	}
-	r.heading("Tests of features that this kernel lacks, on Linux " + kernels[0])
-	e, err := r.runAndRecord(ctx, inGuest{kernel: kernels[0], short: true}, lacking)
+	executions, err := r.sideBySide(ctx, shortJobs(kernels[0], lacking))
 	if err != nil {
 		return err
 	}
-	return writeDone(doneFile, passedInFull(e))
+	var done []name
+	for _, e := range executions {
+		done = append(done, passedInFull(e)...)
+	}
+	return writeDone(doneFile, done)
 }
 
 // runRest runs what make test-all adds to make test.

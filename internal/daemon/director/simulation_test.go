@@ -27,7 +27,7 @@ import (
 
 // make test-sequences continues after the default seeds.
 var (
-	sequences = flag.Int("sequences", 200, "how many sequences TestSimulatedPairs draws")
+	sequences = flag.Int("sequences", 50, "how many sequences TestSimulatedPairs draws")
 	firstSeed = flag.Int("seed", 0, "the seed of the first sequence of TestSimulatedPairs")
 )
 
