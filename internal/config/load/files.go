@@ -115,20 +115,36 @@ func inDropInFolder(main string) (names []string, err error) {
 	return names, err
 }
 
-// warnWorldWritable warns of files that all users can change, because a configuration can run programs as root.
+// warnWorldWritable warns of files and their folders that all users can change, because a configuration can run
+// programs as root.
 func warnWorldWritable(sources []*source) (warnings config.Diagnostics) {
-	for _, src := range sources {
-		mode := src.mode.Perm()
-		if !src.mode.IsRegular() || mode&othersWrite == 0 {
-			continue
+	warn := func(name string, rank int, mode fs.FileMode) {
+		if mode&othersWrite == 0 {
+			return
 		}
 		warnings = append(warnings, config.Diagnostic{
-			File: src.name,
-			Rank: src.rank,
-			Message: fmt.Sprintf("all users of this host can change this file, and so run programs as root: "+
-				"its mode is %04o", mode),
-			Legal: fmt.Sprintf("mode %04o", mode&^(groupWrite|othersWrite)),
+			File:    name,
+			Rank:    rank,
+			Message: fmt.Sprintf("all users of this host can change it, and so run programs as root: its mode is %04o", mode),
+			Legal:   fmt.Sprintf("mode %04o", mode&^(groupWrite|othersWrite)),
 		})
+	}
+	seen := make(map[string]bool)
+	for _, src := range sources {
+		if !src.mode.IsRegular() {
+			continue
+		}
+		warn(src.name, src.rank, src.mode.Perm())
+
+		folder := filepath.Dir(src.name)
+		if seen[folder] {
+			continue
+		}
+		seen[folder] = true
+		info, err := os.Stat(folder)
+		if err == nil && info.Mode()&fs.ModeSticky == 0 { // in a sticky folder, only its owner can replace a file
+			warn(folder, src.rank, info.Mode().Perm())
+		}
 	}
 	return warnings
 }

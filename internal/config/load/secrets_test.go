@@ -2,6 +2,7 @@ package load
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -115,18 +116,27 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 }
 
 func TestFileThatAllUsersCanChangeCausesWarning(t *testing.T) {
-	const warning = "all users of this host can change this file"
-	for mode, want := range map[os.FileMode]int{0o666: 1, 0o602: 1, 0o664: 0} {
+	const warning = "all users of this host can change"
+	tests := []struct {
+		file, folder os.FileMode
+		warnings     int
+	}{
+		{file: 0o664, folder: 0o775},
+		{file: 0o666, folder: 0o755, warnings: 1},
+		{file: 0o644, folder: 0o777, warnings: 1},
+		{file: 0o644, folder: 0o777 | os.ModeSticky},
+	}
+	for _, test := range tests {
 		path := writeTempFile(t, "a.toml", minimal)
-		if err := os.Chmod(path, mode); err != nil {
+		if err := errors.Join(os.Chmod(path, test.file), os.Chmod(filepath.Dir(path), test.folder)); err != nil {
 			t.Fatal(err)
 		}
 		loaded, err := Files(path, testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Count(fmt.Sprint(loaded.Warnings), warning); got != want {
-			t.Errorf("mode %04o: %d warnings in %v, want %d", mode, got, loaded.Warnings, want)
+		if got := strings.Count(fmt.Sprint(loaded.Warnings), warning); got != test.warnings {
+			t.Errorf("%v in %v: warnings %v, want %d", test.file, test.folder, loaded.Warnings, test.warnings)
 		}
 	}
 }

@@ -343,3 +343,12 @@ func TestARouterWithoutAddressesCanAdvertise(t *testing.T) {
 		t.Errorf("the master holds %v and announces %v", state.Addresses, state.Announce)
 	}
 }
+
+func TestRoutersGetTheKeysThatProtectTheElection(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].ObeyFirewall = true
+	c.VRRP[0].MinTTL = 255
+	if got := Routers(c)[0]; !got.ObeyFirewall || got.MinTTL != 255 {
+		t.Errorf("the router is %+v, want obey_firewall and min_ttl", got)
+	}
+}
