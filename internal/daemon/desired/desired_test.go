@@ -347,6 +347,7 @@ func TestARouterWithoutAddressesCanAdvertise(t *testing.T) {
 func TestRoutersGetTheKeysThatProtectTheElection(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].ObeyFirewall = true
+	c.VRRP[0].Peers = []netip.Addr{netip.MustParseAddr("192.0.2.2")}
 	c.VRRP[0].MinTTL = 255
 	if got := Routers(c)[0]; !got.ObeyFirewall || got.MinTTL != 255 {
 		t.Errorf("the router is %+v, want obey_firewall and min_ttl", got)
