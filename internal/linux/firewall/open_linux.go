@@ -49,7 +49,7 @@ func toDirectors(protocol string) Match {
 
 // ReadRules reads the rules of nftables in the network namespace of this thread.
 func ReadRules(ctx context.Context) (Rules, error) {
-	if !nftablesLoaded() {
+	if !netif.NftablesLoaded() {
 		return Rules{}, nil
 	}
 	rules, err := nft.Read(ctx, readRules)
@@ -59,23 +59,14 @@ func ReadRules(ctx context.Context) (Rules, error) {
 	return rules, nil
 }
 
-// nftablesLoaded reports whether the kernel has nftables already. Reading the rules would load its module.
-func nftablesLoaded() bool {
-	state, err := netif.Module("nf_tables")
-	if err != nil {
-		return true
-	}
-	return state != netif.ModuleAbsent && state != netif.ModuleAvailable
-}
-
 // Rules holds the nftables rules, which include the rules of iptables-nft.
 type Rules struct {
 	chains []*nftables.Chain
-	rules  map[nft.Chain][][]expr.Any
+	rules  map[nft.ChainID][][]expr.Any
 }
 
-func keyOf(table *nftables.Table, chain string) nft.Chain {
-	return nft.Chain{Family: table.Family, Table: table.Name, Name: chain}
+func keyOf(table *nftables.Table, chain string) nft.ChainID {
+	return nft.ChainID{Family: table.Family, Table: table.Name, Name: chain}
 }
 
 var families = map[nftables.TableFamily]string{
@@ -85,7 +76,7 @@ var families = map[nftables.TableFamily]string{
 }
 
 func readRules(conn *nftables.Conn) (Rules, error) {
-	r := Rules{rules: make(map[nft.Chain][][]expr.Any)}
+	r := Rules{rules: make(map[nft.ChainID][][]expr.Any)}
 	all, err := conn.ListChains()
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
 		return r, nil // this kernel has no nftables
@@ -182,7 +173,7 @@ func (r Rules) manager(c *nftables.Chain) string {
 
 // drops returns what the rules of a chain drop. The parameter visited lists the chains that led to this one, so that a
 // loop of jumps ends the recursion.
-func (r Rules) drops(chain nft.Chain, visited []nft.Chain) dropLevel {
+func (r Rules) drops(chain nft.ChainID, visited []nft.ChainID) dropLevel {
 	if slices.Contains(visited, chain) {
 		return dropsNothing
 	}
@@ -204,7 +195,7 @@ func (r Rules) drops(chain nft.Chain, visited []nft.Chain) dropLevel {
 				case expr.VerdictDrop:
 					dropped = dropsAll
 				case expr.VerdictJump, expr.VerdictGoto:
-					target := nft.Chain{Family: chain.Family, Table: chain.Table, Name: e.Chain}
+					target := nft.ChainID{Family: chain.Family, Table: chain.Table, Name: e.Chain}
 					dropped = r.drops(target, append(visited, chain))
 				}
 			default: // a condition, so the rule applies to only some packets

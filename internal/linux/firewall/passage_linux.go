@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 )
@@ -35,7 +36,7 @@ func ReadTables() (t Tables, err error) {
 			t.Legacy = append(t.Legacy, family+" "+name)
 		}
 	}
-	if !nftablesLoaded() {
+	if !netif.NftablesLoaded() {
 		return t, nil
 	}
 	conn, err := nft.New()

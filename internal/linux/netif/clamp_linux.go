@@ -15,16 +15,18 @@ import (
 func clampTable() ruleTable[Clamp] {
 	afterSourceNAT := *nftables.ChainPriorityNATSource + 10
 	return ruleTable[Clamp]{
-		family:   nftables.TableFamilyINet,
-		name:     ClampTable,
-		chain:    "postrouting",
-		kind:     nftables.ChainTypeFilter,
-		hook:     nftables.ChainHookPostrouting,
-		priority: nftables.ChainPriorityRef(afterSourceNAT),
-		exprs:    clampExprs,
-		parse:    clampOf,
-		feature:  "lowering the segment size of TCP by nftables",
-		modules:  "nf_tables",
+		family: nftables.TableFamilyINet,
+		name:   ClampTable,
+		chain: nft.Chain{
+			Name:     "postrouting",
+			Type:     nftables.ChainTypeFilter,
+			Hook:     *nftables.ChainHookPostrouting,
+			Priority: afterSourceNAT,
+		},
+		exprs:   clampExprs,
+		parse:   clampOf,
+		feature: "lowering the segment size of TCP by nftables",
+		modules: "nf_tables",
 	}
 }
 

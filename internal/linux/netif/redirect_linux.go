@@ -27,16 +27,18 @@ func allRedirects() redirectTables {
 
 func redirectTable(family nftables.TableFamily) ruleTable[Redirect] {
 	return ruleTable[Redirect]{
-		family:   family,
-		name:     RedirectTable,
-		chain:    redirectChain,
-		kind:     nftables.ChainTypeNAT,
-		hook:     nftables.ChainHookPrerouting,
-		priority: nftables.ChainPriorityNATDest,
-		exprs:    redirectExprs,
-		parse:    redirectOf,
-		feature:  "redirects by nftables",
-		modules:  "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
+		family: family,
+		name:   RedirectTable,
+		chain: nft.Chain{
+			Name:     redirectChain,
+			Type:     nftables.ChainTypeNAT,
+			Hook:     *nftables.ChainHookPrerouting,
+			Priority: *nftables.ChainPriorityNATDest,
+		},
+		exprs:   redirectExprs,
+		parse:   redirectOf,
+		feature: "redirects by nftables",
+		modules: "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
 	}
 }
 

@@ -64,7 +64,7 @@ func TestKernelRedirects(t *testing.T) {
 func TestRedirectsWithoutNATInFamilyInet(t *testing.T) {
 	testenv.Root(t)
 	tables := allRedirects()
-	tables.inet.kind = "haldir"
+	tables.inet.chain.Type = "haldir"
 	t.Cleanup(func() { _ = tables.set(context.Background(), nil) })
 	both := []Redirect{redirect("tcp", "192.0.2.100:80", 8080), redirect("tcp", "[2001:db8::100]:80", 8080)}
 	for _, want := range [][]Redirect{both, both[1:], nil} {

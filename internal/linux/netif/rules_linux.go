@@ -5,11 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/netip"
-	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 )
@@ -28,12 +26,9 @@ const (
 
 // ruleTable describes one of our nftables tables, and how to encode and decode its rules. The table has one chain.
 type ruleTable[T Rule[T]] struct {
-	family   nftables.TableFamily
-	name     string
-	chain    string
-	kind     nftables.ChainType
-	hook     *nftables.ChainHook
-	priority *nftables.ChainPriority
+	family nftables.TableFamily
+	name   string
+	chain  nft.Chain // without rules
 	// exprs encodes a rule.
 	exprs func(T) ([]expr.Any, error)
 	// parse reads the values from the positions at which the function exprs puts them. It accepts any rule; decode
@@ -49,49 +44,22 @@ func (t ruleTable[T]) read(ctx context.Context) (Rules[T], error) {
 }
 
 func (t ruleTable[T]) load(ctx context.Context) (Rules[T], error) {
-	// Without the module there are no rules, and a request would load it.
-	state, err := Module("nf_tables")
-	notLoaded := state == ModuleAvailable || state == ModuleAbsent
-	if err == nil && notLoaded {
+	if !NftablesLoaded() {
 		return Rules[T]{}, nil
 	}
-	return nft.Read(ctx, t.dump)
-}
-
-func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
-	tables, err := conn.ListTablesOfFamily(t.family)
-	if nft.Unsupported(err) || errors.Is(err, unix.EINVAL) {
-		return Rules[T]{}, nil // no nf_tables
-	}
+	live, err := nft.ReadTable(ctx, nft.Table{Family: t.family, Name: t.name})
 	if err != nil {
 		return Rules[T]{}, err
 	}
-	i := slices.IndexFunc(tables, func(other *nftables.Table) bool {
-		return other.Name == t.name
-	})
-	if i < 0 {
-		return Rules[T]{}, nil
-	}
-
-	found := Rules[T]{Present: true}
-	chains, err := conn.ListChainsOfTableFamily(t.family)
-	if err != nil {
-		return Rules[T]{}, err
-	}
-	for _, chain := range chains {
-		if chain.Table.Name != t.name {
+	found := Rules[T]{Present: live.Exists}
+	for _, chain := range live.Chains {
+		active := !live.Dormant && chain.Name == t.chain.Name && chain.SameHook(t.chain)
+		if !active {
+			found.Strange += 1 + len(chain.Rules) // the chain itself counts too
 			continue
 		}
-		rules, err := conn.GetRules(tables[i], chain)
-		if err != nil {
-			return Rules[T]{}, err
-		}
-		if !t.active(chain) {
-			found.Strange += 1 + len(rules) // the chain itself counts too
-			continue
-		}
-		for _, rule := range rules {
-			if r, ok := t.decode(rule.Exprs); ok {
+		for _, rule := range chain.Rules {
+			if r, ok := t.decode(rule); ok {
 				found.Rules = append(found.Rules, r)
 			} else {
 				found.Strange++
@@ -102,14 +70,11 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 	return found, nil
 }
 
-// active reports whether a chain has the same name, type, hook and priority as our chain.
-func (t ruleTable[T]) active(c *nftables.Chain) bool {
-	if c.Name != t.chain || c.Type != t.kind {
-		return false
-	}
-	sameHook := c.Hooknum != nil && *c.Hooknum == *t.hook
-	samePriority := c.Priority != nil && *c.Priority == *t.priority
-	return sameHook && samePriority
+// NftablesLoaded reports whether the kernel may have rules. If it has none, any request would load the module.
+func NftablesLoaded() bool {
+	state, err := Module("nf_tables")
+	notLoaded := state == ModuleAvailable || state == ModuleAbsent
+	return err != nil || !notLoaded
 }
 
 // decode decodes a rule. It returns false unless encoding the result gives the same expressions again.
@@ -128,42 +93,26 @@ func (t ruleTable[T]) set(ctx context.Context, want []T) error {
 }
 
 func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
-	current, err := t.load(ctx)
-	if err != nil {
-		return err
-	}
-	if current.Are(want) {
+	if len(want) == 0 && !NftablesLoaded() {
 		return nil
 	}
-
-	conn, err := nft.New()
-	if err != nil {
-		return err
-	}
-	table := &nftables.Table{Family: t.family, Name: t.name}
-	nft.Remove(conn, table)
-	if len(want) > 0 {
-		conn.AddTable(table)
-		chain := conn.AddChain(&nftables.Chain{
-			Name:     t.chain,
-			Table:    table,
-			Type:     t.kind,
-			Hooknum:  t.hook,
-			Priority: t.priority,
-		})
-		for _, r := range sortedSet(want) {
-			exprs, err := t.exprs(r)
-			if err != nil {
-				return err
-			}
-			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs})
+	table := nft.Table{Family: t.family, Name: t.name}
+	chain := t.chain
+	for _, r := range sortedSet(want) {
+		rule, err := t.exprs(r)
+		if err != nil {
+			return err
 		}
+		chain.Rules = append(chain.Rules, rule)
 	}
-	if err := t.commit(conn); err != nil {
-		return err
+	if len(want) > 0 {
+		table.Chains = []nft.Chain{chain}
+	}
+	if _, err := nft.Sync(ctx, table); err != nil {
+		return t.explain(err)
 	}
 
-	current, err = t.load(ctx)
+	current, err := t.load(ctx)
 	if err != nil {
 		return err
 	}
@@ -173,9 +122,9 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	return nil
 }
 
-func (t ruleTable[T]) commit(conn *nftables.Conn) error {
-	err := conn.Flush()
-	if nft.Unsupported(err) || errors.Is(err, unix.ENOENT) {
+// explain returns an *UnsupportedError if the kernel lacks a feature.
+func (t ruleTable[T]) explain(err error) error {
+	if nft.LacksFeature(err) {
 		return &UnsupportedError{
 			Feature: t.feature,
 			Remedy:  "load the kernel modules " + t.modules + ", or use a kernel that has them",

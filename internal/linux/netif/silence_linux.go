@@ -13,34 +13,30 @@ import (
 
 func silenceTable() ruleTable[Silence] {
 	return ruleTable[Silence]{
-		family:   nftables.TableFamilyARP,
-		name:     SilenceTable,
-		chain:    "output",
-		kind:     nftables.ChainTypeFilter,
-		hook:     arpOutput,
-		priority: nftables.ChainPriorityFilter,
-		exprs:    silenceExprs,
-		parse:    silenceOf,
-		feature:  "rules for ARP by nftables",
-		modules:  "nf_tables with the family arp",
+		family: nftables.TableFamilyARP,
+		name:   SilenceTable,
+		chain: nft.Chain{
+			Name:     "output",
+			Type:     nftables.ChainTypeFilter,
+			Hook:     arpOutput,
+			Priority: *nftables.ChainPriorityFilter,
+		},
+		exprs:   silenceExprs,
+		parse:   silenceOf,
+		feature: "rules for ARP by nftables",
+		modules: "nf_tables with the family arp",
 	}
 }
 
 // arpOutput is NF_ARP_OUT.
-var arpOutput = nftables.ChainHookRef(1)
+const arpOutput = 1
 
 // CanSilence reports whether the kernel supports ARP rules. It tests that with a transaction that adds and deletes a
 // table.
 func (RealServer) CanSilence() (bool, error) {
-	conn, err := nft.New()
-	if err != nil {
-		return false, err
-	}
 	t := silenceTable()
-	table := conn.AddTable(&nftables.Table{Family: t.family, Name: SilenceTable + "_probe"})
-	conn.AddChain(&nftables.Chain{Name: t.chain, Table: table, Type: t.kind, Hooknum: t.hook, Priority: t.priority})
-	conn.DelTable(table)
-	err = t.commit(conn)
+	table := nft.Table{Family: t.family, Name: t.name, Chains: []nft.Chain{t.chain}}
+	err := t.explain(nft.Try(table))
 	if errors.Is(err, errors.ErrUnsupported) {
 		return false, nil
 	}

@@ -1,3 +1,3 @@
-// Package nft reads consistent nftables rules, replaces our tables, and reports changes to the rules. It also manages
-// the table that makes clients wait for systemd units.
+// Package nft owns our nftables tables: a Table is a value, and Sync brings it into the kernel. The package also reads
+// consistent rules, reports changes to them, and has the table that makes clients wait for systemd units.
 package nft

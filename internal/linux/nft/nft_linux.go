@@ -30,10 +30,11 @@ func New(options ...nftables.ConnOption) (*nftables.Conn, error) {
 func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, error) {
 	return nldump.Whole(ctx, func() (T, error) {
 		var none T
-		conn, err := New()
+		conn, err := New(nftables.AsLasting())
 		if err != nil {
 			return none, err
 		}
+		defer closeLater(conn.CloseLasting)
 		before, errBefore := generation()
 		all, err := read(conn)
 		after, errAfter := generation()
@@ -50,14 +51,16 @@ func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, 
 	})
 }
 
-// Chain identifies a chain.
-type Chain struct {
+// ChainID identifies a chain.
+type ChainID struct {
 	Family      nftables.TableFamily
 	Table, Name string
 }
 
 // The types of netlink messages. The upper byte selects the subsystem.
 const (
+	typeGetTable      = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETTABLE
+	typeGetSet        = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETSET
 	typeGetRule       = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE
 	typeGetGeneration = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN
 	typeNewGeneration = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWGEN
@@ -80,7 +83,7 @@ func generation() (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = conn.Close() }()
+	defer closeLater(conn.Close)
 	replies, err := conn.Execute(netlink.Message{
 		Header: netlink.Header{Type: typeGetGeneration, Flags: netlink.Request},
 		Data:   make([]byte, headerSize),
@@ -116,7 +119,7 @@ func Unsupported(err error) bool {
 
 // Same reports whether a rule from the kernel has the wanted expressions. It ignores counters and
 // values that the kernel adds.
-func Same(want, read []expr.Any) bool {
+func Same(want, read Rule) bool {
 	return slices.EqualFunc(want, read, func(w, r expr.Any) bool {
 		switch r := r.(type) {
 		case nil:

@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -8,47 +9,28 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // DropRefusals makes the kernel drop its own resets that refuse TCP connections to the given addresses. The list
 // replaces the one from the previous call. A client that gets no answer tries again after a second, so it does not fail
 // while its server moves to another node.
 func DropRefusals(addresses []netip.Addr) error {
-	conn, err := New()
-	if err == nil {
-		err = replaceRefusals(conn, addresses)
-	}
-	nothingToRemove := len(addresses) == 0 && Unsupported(err)
-	if err == nil || nothingToRemove {
-		return nil
-	}
-	return fmt.Errorf("changing the nftables table haldir-units: %w", err)
-}
-
-func replaceRefusals(conn *nftables.Conn, addresses []netip.Addr) error {
-	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "haldir-units"}
-	chain := &nftables.Chain{
-		Table:    table,
-		Name:     "refusals",
-		Type:     nftables.ChainTypeFilter,
-		Hooknum:  nftables.ChainHookOutput,
-		Priority: nftables.ChainPriorityFilter,
-	}
-	same := func(a netip.Addr, r *nftables.Rule) bool { return Same(dropRefusal(a), r.Exprs) }
-	rules, readErr := conn.GetRules(table, chain)
-	unchanged := readErr == nil && slices.EqualFunc(addresses, rules, same)
-	if unchanged && len(addresses) > 0 {
-		return nil
-	}
-	Remove(conn, table)
+	table := Table{Family: nftables.TableFamilyINet, Name: "haldir-units"}
 	if len(addresses) > 0 {
-		conn.AddTable(table)
-		conn.AddChain(chain)
-		for _, a := range addresses {
-			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: dropRefusal(a)})
-		}
+		table.Chains = []Chain{{
+			Name:     "refusals",
+			Type:     nftables.ChainTypeFilter,
+			Hook:     unix.NF_INET_LOCAL_OUT,
+			Priority: *nftables.ChainPriorityFilter,
+			Rules:    slicesx.Map(addresses, dropRefusal),
+		}}
 	}
-	return conn.Flush()
+	if _, err := Sync(context.Background(), table); err != nil {
+		return fmt.Errorf("changing the nftables table %s: %w", table.Name, err)
+	}
+	return nil
 }
 
 // dropRefusal returns the rule: saddr A, tcp flags == rst|ack, tcp sequence 0, drop. Only the answer to a SYN for a

@@ -12,30 +12,15 @@ import (
 // Rules reads the expressions of each rule of a chain. A missing chain has no rules. An expression that cannot be
 // decoded is nil. Rules replaces Conn.GetRules of the library, which fails on such an expression, and on each
 // expression that has a direction, as in "ct original".
-func Rules(chain Chain) ([][]expr.Any, error) {
-	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+func Rules(chain ChainID) ([]Rule, error) {
+	filter := map[uint16]string{unix.NFTA_RULE_TABLE: chain.Table, unix.NFTA_RULE_CHAIN: chain.Name}
+	all, err := dump(typeGetRule, chain.Family, filter)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }()
-	request := netlink.NewAttributeEncoder()
-	request.String(unix.NFTA_RULE_TABLE, chain.Table)
-	request.String(unix.NFTA_RULE_CHAIN, chain.Name)
-	attributes, err := request.Encode()
-	if err != nil {
-		return nil, err
-	}
-	nftablesHeader := []byte{byte(chain.Family), unix.NFNETLINK_V0, 0, 0}
-	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: typeGetRule, Flags: netlink.Request | netlink.Dump},
-		Data:   append(nftablesHeader, attributes...),
-	})
-	if err != nil {
-		return nil, err
-	}
-	rules := make([][]expr.Any, len(replies))
-	for i, m := range replies {
-		list := attribute(attributesOf(m), unix.NFTA_RULE_EXPRESSIONS)
+	rules := make([]Rule, len(all))
+	for i, attributes := range all {
+		list := attribute(attributes, unix.NFTA_RULE_EXPRESSIONS)
 		elements, err := netlink.NewAttributeDecoder(list)
 		if err != nil {
 			continue
@@ -64,9 +49,8 @@ func attribute(attributes []byte, typ uint16) []byte {
 // decode returns an expression of a kind that haldir writes or examines, or nil.
 func decode(family nftables.TableFamily, element []byte) expr.Any {
 	data := attribute(element, unix.NFTA_EXPR_DATA)
-	name := unix.ByteSliceToString(attribute(element, unix.NFTA_EXPR_NAME))
 	var e expr.Any
-	switch name {
+	switch text(element, unix.NFTA_EXPR_NAME) {
 	case "ct":
 		return decodeCt(data)
 	case "notrack":
@@ -83,8 +67,18 @@ func decode(family nftables.TableFamily, element []byte) expr.Any {
 		e = &expr.Cmp{}
 	case "counter":
 		e = &expr.Counter{}
+	case "dup":
+		e = &expr.Dup{IsRegDevSet: attribute(data, unix.NFTA_DUP_SREG_DEV) != nil}
+	case "dynset":
+		e = &expr.Dynset{}
+	case "exthdr":
+		e = &expr.Exthdr{}
+	case "fib":
+		e = &expr.Fib{}
 	case "log":
 		e = &expr.Log{}
+	case "lookup":
+		e = &expr.Lookup{}
 	case "match":
 		e = &expr.Match{}
 	case "meta":
@@ -95,6 +89,8 @@ func decode(family nftables.TableFamily, element []byte) expr.Any {
 		e = &expr.Payload{}
 	case "range":
 		e = &expr.Range{}
+	case "redir":
+		e = &expr.Redir{}
 	case "reject":
 		e = &expr.Reject{}
 	case "target":

@@ -3,6 +3,7 @@ package relay
 import (
 	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
@@ -48,6 +49,23 @@ var (
 	}
 )
 
+func familyOf(address netip.Addr) family {
+	if address.Is6() {
+		return ipv6
+	}
+	return ipv4
+}
+
+// ownSet returns the set with the connections of this host.
+func (f family) ownSet() nft.Set {
+	port := nftables.TypeInetService
+	key := nftables.MustConcatSetType(f.address, port, f.address, port)
+	return nft.Set{Name: f.set, Key: key, Capacity: maxRecorded}
+}
+
+// fullSet has an element once a connection could not be recorded.
+var fullSet = nft.Set{Name: "full", Key: nftables.TypeInetProto, Capacity: 1}
+
 // The offsets in an Ethernet header.
 const (
 	destinationMACAt = 0
@@ -58,51 +76,21 @@ const (
 type relayChain struct {
 	Relay
 	family family
-	chain  *nftables.Chain
-	own    *nftables.Set // the connections of this host
-	full   *nftables.Set // has an element once a connection could not be recorded
-	index  uint32        // the index of the interface Relay.Out
-	mac    [6]byte       // the MAC address of the interface Relay.Out
+	index  uint32  // the index of the interface Relay.Out
+	mac    [6]byte // the MAC address of the interface Relay.Out
 }
 
-func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
+func newRelayChain(r Relay) (relayChain, error) {
 	out, err := netlink.LinkByName(r.Out)
 	if err != nil {
 		return relayChain{}, fmt.Errorf("reading the interface %s: %w", r.Out, err)
 	}
-	c := relayChain{Relay: r, family: ipv4, index: uint32(out.Attrs().Index)}
+	c := relayChain{Relay: r, family: familyOf(r.Address), index: uint32(out.Attrs().Index)}
 	copy(c.mac[:], out.Attrs().HardwareAddr)
-	if r.Address.Is6() {
-		c.family = ipv6
-	}
-	c.chain = &nftables.Chain{
-		Table:    table,
-		Name:     chainName(r),
-		Type:     nftables.ChainTypeFilter,
-		Hooknum:  nftables.ChainHookIngress,
-		Priority: nftables.ChainPriorityFilter,
-		Device:   r.In,
-	}
-	address := c.family.address
-	port := nftables.TypeInetService
-	c.own = &nftables.Set{
-		Table:   table,
-		Name:    c.family.set,
-		Dynamic: true,
-		Size:    maxRecorded,
-		KeyType: nftables.MustConcatSetType(address, port, address, port),
-	}
-	c.full = &nftables.Set{
-		Table:   table,
-		Name:    "full",
-		Dynamic: true,
-		Size:    1,
-		KeyType: nftables.TypeInetProto,
-	}
 	return c, nil
 }
 
-// keyOf returns the key of a connection in the set relayChain.own. Each part is padded to a multiple of four bytes.
+// keyOf returns the key of a connection in family.ownSet. Each part is padded to a multiple of four bytes.
 func keyOf(c tcpconn.Connection) []byte {
 	padding := []byte{0, 0}
 	return slices.Concat(
@@ -115,19 +103,25 @@ func keyOf(c tcpconn.Connection) []byte {
 func (c relayChain) loadKey() []expr.Any {
 	size := c.family.address.Bytes
 	words := size / 4 // the registers that an address fills; a port fills one
-	sourceRegister := uint32(unix.NFT_REG32_00)
-	sourcePortRegister := sourceRegister + words
-	destinationRegister := sourcePortRegister + 1
-	destinationPortRegister := destinationRegister + words
 	return []expr.Any{
-		load(sourceRegister, expr.PayloadBaseNetworkHeader, c.family.sourceAt, size),
-		load(sourcePortRegister, expr.PayloadBaseTransportHeader, sourcePortAt, 2),
-		load(destinationRegister, expr.PayloadBaseNetworkHeader, c.family.destinationAt, size),
-		load(destinationPortRegister, expr.PayloadBaseTransportHeader, destinationPortAt, 2),
+		load(register(0), expr.PayloadBaseNetworkHeader, c.family.sourceAt, size),
+		load(register(words), expr.PayloadBaseTransportHeader, sourcePortAt, 2),
+		load(register(words+1), expr.PayloadBaseNetworkHeader, c.family.destinationAt, size),
+		load(register(2*words+1), expr.PayloadBaseTransportHeader, destinationPortAt, 2),
 	}
 }
 
-// record adds the chain with the rules that accept all packets except those that may have to be relayed:
+// register returns the number by which the kernel lists the register at an offset, in words of four bytes.
+func register(word uint32) uint32 {
+	if word%4 == 0 {
+		return unix.NFT_REG_1 + word/4
+	}
+	return unix.NFT_REG32_00 + word
+}
+
+func (c relayChain) allRules() []nft.Rule { return slices.Concat(c.recordRules(), c.forwardRules()) }
+
+// recordRules returns the rules that accept all packets except those that may have to be relayed:
 //
 //	meta pkttype != host accept
 //	meta protocol != ip accept
@@ -136,15 +130,8 @@ func (c relayChain) loadKey() []expr.Any {
 //	tcp flags & syn != 0 add @own4 { ip saddr . tcp sport . ip daddr . tcp dport } accept
 //	tcp flags & syn != 0 add @full { meta l4proto } accept
 //	ether saddr TO accept
-func (c relayChain) record(conn *nftables.Conn) error {
+func (c relayChain) recordRules() []nft.Rule {
 	const syn = 0x02
-	conn.AddTable(c.chain.Table)
-	for _, set := range []*nftables.Set{c.own, c.full} {
-		if err := conn.AddSet(set, nil); err != nil {
-			return err
-		}
-	}
-
 	accept := verdict(expr.VerdictAccept)
 	notForThisHost := meta(expr.MetaKeyPKTTYPE, expr.CmpOpNeq, unix.PACKET_HOST)
 	otherFamily := meta(expr.MetaKeyPROTOCOL, expr.CmpOpNeq, be16(c.family.etherType)...)
@@ -152,15 +139,14 @@ func (c relayChain) record(conn *nftables.Conn) error {
 		load(1, expr.PayloadBaseNetworkHeader, c.family.destinationAt, c.family.address.Bytes),
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: c.Address.AsSlice()},
 	}
-	conn.AddChain(c.chain)
-	addRules(conn, c.chain,
+	rules := []nft.Rule{
 		slices.Concat(notForThisHost, accept),
 		slices.Concat(otherFamily, accept),
-		slices.Concat(c.isFamily(), otherAddress, accept))
+		slices.Concat(c.isFamily(), otherAddress, accept),
+	}
 	for _, r := range c.Services {
 		if r.Protocol == tcp {
-			rule := slices.Concat(c.isProtocol(tcp), toPorts(r), accept)
-			addRules(conn, c.chain, rule)
+			rules = append(rules, slices.Concat(c.isProtocol(tcp), toPorts(r), accept))
 		}
 	}
 
@@ -170,14 +156,13 @@ func (c relayChain) record(conn *nftables.Conn) error {
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{0}},
 	})
-	addRules(conn, c.chain,
-		slices.Concat(isSYN, c.loadKey(), addTo(c.own), accept),
-		slices.Concat(isSYN, loadProtocol(), addTo(c.full), accept),
+	return append(rules,
+		slices.Concat(isSYN, c.loadKey(), addTo(c.family.set), accept),
+		slices.Concat(isSYN, loadProtocol(), addTo(fullSet.Name), accept),
 		slices.Concat(isEthernet(), fromOtherHost, accept))
-	return nil
 }
 
-// forward adds the rules that relay. Both hosts get an ICMP error about the size of packets, because either may have
+// forwardRules returns the rules that relay. Both hosts get an ICMP error about the size of packets, because either may have
 // caused it.
 //
 //	icmp type destination-unreachable icmp code frag-needed COPY
@@ -185,7 +170,7 @@ func (c relayChain) record(conn *nftables.Conn) error {
 //
 // COPY is: ether daddr set TO ether saddr set OWN dup to OUT. With the client's MAC address as the source, switches
 // would learn that the client is here.
-func (c relayChain) forward(conn *nftables.Conn) {
+func (c relayChain) forwardRules() []nft.Rule {
 	sendCopy := slices.Concat(
 		store(expr.PayloadBaseLLHeader, destinationMACAt, c.To[:]),
 		store(expr.PayloadBaseLLHeader, sourceMACAt, c.mac[:]),
@@ -194,12 +179,13 @@ func (c relayChain) forward(conn *nftables.Conn) {
 			&expr.Dup{RegDev: 1, IsRegDevSet: true},
 		})
 	tooBig := nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, c.family.tooBig)
-	notRecorded := slices.Concat(c.loadKey(), notIn(c.own))
-	recordComplete := slices.Concat(loadProtocol(), notIn(c.full))
+	notRecorded := slices.Concat(c.loadKey(), notIn(c.family.set))
+	recordComplete := slices.Concat(loadProtocol(), notIn(fullSet.Name))
 	drop := verdict(expr.VerdictDrop)
-	addRules(conn, c.chain,
+	return []nft.Rule{
 		slices.Concat(isEthernet(), c.isProtocol(c.family.icmp), tooBig, sendCopy),
-		slices.Concat(isEthernet(), c.isProtocol(tcp), notRecorded, recordComplete, counter(), sendCopy, drop))
+		slices.Concat(isEthernet(), c.isProtocol(tcp), notRecorded, recordComplete, counter(), sendCopy, drop),
+	}
 }
 
 // isFamily matches the version of IP. Each rule repeats that, so that the program nft can name the fields.
@@ -218,19 +204,18 @@ func isEthernet() []expr.Any {
 }
 
 func loadProtocol() []expr.Any {
-	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: unix.NFT_REG32_00}}
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register(0)}}
 }
 
 // addTo adds the loaded element to a set. If that fails, the rule does not match.
-func addTo(set *nftables.Set) []expr.Any {
+func addTo(set string) []expr.Any {
 	return []expr.Any{&expr.Dynset{
-		SrcRegKey: unix.NFT_REG32_00,
-		SetName:   set.Name,
-		SetID:     set.ID,
+		SrcRegKey: register(0),
+		SetName:   set,
 		Operation: unix.NFT_DYNSET_OP_ADD,
 	}}
 }
 
-func notIn(set *nftables.Set) []expr.Any {
-	return []expr.Any{&expr.Lookup{SourceRegister: unix.NFT_REG32_00, SetName: set.Name, SetID: set.ID, Invert: true}}
+func notIn(set string) []expr.Any {
+	return []expr.Any{&expr.Lookup{SourceRegister: register(0), SetName: set, Invert: true}}
 }

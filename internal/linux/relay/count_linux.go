@@ -41,32 +41,31 @@ func (h Hidden) counterAt(at place) counterChain {
 	return counterChain{Address: h.Address, In: h.In, At: at}
 }
 
-func (c counterChain) add(conn *nftables.Conn, table *nftables.Table) error {
-	chain := conn.AddChain(&nftables.Chain{
-		Table:    conn.AddTable(table),
-		Name:     chainName(c),
-		Type:     nftables.ChainTypeFilter,
-		Hooknum:  &c.At.hook,
-		Priority: &c.At.priority,
-	})
+func (c counterChain) chain() nft.Chain {
 	name := make([]byte, unix.IFNAMSIZ)
 	copy(name, c.In)
 	onInterface := meta(expr.MetaKeyIIFNAME, expr.CmpOpEq, name...)
 	toAddress := nft.MatchIP(c.Address, ipv4.destinationAt, ipv6.destinationAt, tcp)
-	addRules(conn, chain, slices.Concat(onInterface, toAddress, counter()))
-	return nil
+	return nft.Chain{
+		Name:     chainName(c),
+		Type:     nftables.ChainTypeFilter,
+		Hook:     c.At.hook,
+		Priority: c.At.priority,
+		Rules:    []nft.Rule{slices.Concat(onInterface, toAddress, counter())},
+	}
+}
+
+func (c counterChain) read() (uint64, error) {
+	return readCounter(nft.ChainID{Family: nftables.TableFamilyINet, Table: HiddenTable, Name: chainName(c)})
 }
 
 // Received returns how many segments for a hidden address this host has accepted on the interface Hidden.In: for
 // itself, or for destination NAT. Segments that arrive during the call can make the number too low.
 func Received(h Hidden) (uint64, error) {
-	read := func(at place) (uint64, error) {
-		return readCounter(inetTable(), chainName(h.counterAt(at)))
-	}
 	// Read in the order of the hooks. Otherwise a segment that arrives in between would count as translated.
-	all, errAll := read(beforeDNAT)
-	untranslated, errUntranslated := read(afterDNAT)
-	local, errLocal := read(atInput)
+	all, errAll := h.counterAt(beforeDNAT).read()
+	untranslated, errUntranslated := h.counterAt(afterDNAT).read()
+	local, errLocal := h.counterAt(atInput).read()
 	if err := errors.Join(errAll, errUntranslated, errLocal); err != nil {
 		return 0, err
 	}
@@ -75,13 +74,15 @@ func Received(h Hidden) (uint64, error) {
 }
 
 // Relayed returns how many segments a relay has passed on.
-func Relayed(r Relay) (uint64, error) { return readCounter(relayTable(), chainName(r)) }
+func Relayed(r Relay) (uint64, error) {
+	return readCounter(nft.ChainID{Family: nftables.TableFamilyNetdev, Table: RelayTable, Name: chainName(r)})
+}
 
 // readCounter returns the packets of the only counter in a chain.
-func readCounter(table *nftables.Table, chain string) (uint64, error) {
-	rules, err := nft.Rules(nft.Chain{Family: table.Family, Table: table.Name, Name: chain})
+func readCounter(chain nft.ChainID) (uint64, error) {
+	rules, err := nft.Rules(chain)
 	if err != nil {
-		return 0, fmt.Errorf("reading the nftables table %s: %w", table.Name, err)
+		return 0, fmt.Errorf("reading the nftables table %s: %w", chain.Table, err)
 	}
 	for _, e := range slices.Concat(rules...) {
 		if c, ok := e.(*expr.Counter); ok {

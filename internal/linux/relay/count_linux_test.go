@@ -94,7 +94,7 @@ func TestSegmentThatIsDroppedDuringAReadingDoesNotCount(t *testing.T) {
 	s.mustIn(s.servers[1], func() error {
 		for time.Now().Before(deadline) {
 			received, errReceived := Received(hidden)
-			arrived, errArrived := readCounter(inetTable(), chainName(hidden.counterAt(beforeDNAT)))
+			arrived, errArrived := hidden.counterAt(beforeDNAT).read()
 			if err := errors.Join(errReceived, errArrived); err != nil {
 				return err
 			}

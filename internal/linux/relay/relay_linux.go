@@ -8,64 +8,64 @@ import (
 
 	"github.com/google/nftables"
 
+	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-func relayTable() *nftables.Table {
-	return &nftables.Table{Family: nftables.TableFamilyNetdev, Name: RelayTable}
-}
-
 // Set replaces the relays, and reports whether that changed anything.
 func Set(ctx context.Context, want []Relay) (changed bool, err error) {
-	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) {
-		return set(ctx, conn, want)
-	})
+	changed, err = set(ctx, want)
 	if err != nil {
-		return false, fmt.Errorf("setting the nftables table %s: %w", RelayTable, err)
+		return false, fmt.Errorf("setting the nftables table %s: %w", RelayTable, explain(err))
 	}
 	return changed, nil
 }
 
 // set begins to record connections, adds those that the host has already, and only then relays the others.
-func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, err error) {
-	diff, err := compare(ctx, conn, relayTable(), want)
-	if err != nil {
-		return false, err
-	}
-	if !diff.hasChanges() {
-		return false, nil
-	}
-
+func set(ctx context.Context, want []Relay) (changed bool, err error) {
 	var chains []relayChain
-	for _, r := range diff.missing {
-		chain, err := newRelayChain(diff.table, r)
+	for _, r := range want {
+		chain, err := newRelayChain(r)
 		if err != nil {
-			return false, err
-		}
-		if err := chain.record(conn); err != nil {
 			return false, err
 		}
 		chains = append(chains, chain)
 	}
-	if err := recordOpen(conn, chains); err != nil {
-		return true, err
+	if len(chains) > 0 {
+		if err := record(ctx, chains); err != nil {
+			return false, err
+		}
 	}
-	for _, chain := range chains {
-		chain.forward(conn)
-	}
-	diff.removeSurplus(conn)
-	return true, conn.Flush()
+	return syncTables(ctx, relayTable(chains, relayChain.allRules))
 }
 
-// recordOpen records the connections that this host has already, as after a failback within a linger, or after a short
-// fault.
-func recordOpen(conn *nftables.Conn, chains []relayChain) error {
-	const perMessage = 500 // the length of a netlink attribute is limited
-	if len(chains) == 0 {
-		return nil
+// relayTable returns the table with some of the rules of each chain.
+func relayTable(chains []relayChain, rulesOf func(relayChain) []nft.Rule) nft.Table {
+	table := nft.Table{Family: nftables.TableFamilyNetdev, Name: RelayTable, Sets: []nft.Set{fullSet}}
+	for _, c := range chains {
+		own := c.family.ownSet()
+		if !slices.ContainsFunc(table.Sets, func(s nft.Set) bool { return s.Name == own.Name }) {
+			table.Sets = append(table.Sets, own)
+		}
+		table.Chains = append(table.Chains, nft.Chain{
+			Name:     chainName(c.Relay),
+			Type:     nftables.ChainTypeFilter,
+			Hook:     *nftables.ChainHookIngress,
+			Priority: *nftables.ChainPriorityFilter,
+			Device:   c.In,
+			Rules:    rulesOf(c),
+		})
 	}
-	if err := conn.Flush(); err != nil { // from now on, the kernel records new connections
+	return table
+}
+
+// record makes the kernel record new connections. If it has not done so before, record adds those that this host has
+// already, as after a failback within a linger, or after a short fault.
+func record(ctx context.Context, chains []relayChain) error {
+	table := relayTable(chains, relayChain.recordRules)
+	begins, err := nft.Extend(ctx, table)
+	if err != nil || !begins {
 		return err
 	}
 	addresses := slicesx.Map(chains, func(c relayChain) netip.Addr { return c.Address })
@@ -73,19 +73,14 @@ func recordOpen(conn *nftables.Conn, chains []relayChain) error {
 	if err != nil {
 		return err
 	}
-	elements := make(map[netip.Addr][]nftables.SetElement)
+	keys := make(map[string][][]byte) // by set
 	for _, c := range open {
-		address := c.Local.Addr()
-		elements[address] = append(elements[address], nftables.SetElement{Key: keyOf(c)})
+		set := familyOf(c.Local.Addr()).set
+		keys[set] = append(keys[set], keyOf(c))
 	}
-	for _, chain := range chains {
-		for batch := range slices.Chunk(elements[chain.Address], perMessage) {
-			if err := conn.SetAddElements(chain.own, batch); err != nil {
-				return err
-			}
-			if err := conn.Flush(); err != nil {
-				return err
-			}
+	for set := range keys {
+		if err := nft.AddElements(table, set, keys[set]); err != nil {
+			return err
 		}
 	}
 	return nil

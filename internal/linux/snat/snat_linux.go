@@ -2,7 +2,6 @@ package snat
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -27,129 +26,55 @@ var families = []family{
 	{table: nftables.TableFamilyIPv6, destinationAt: 24, addressLength: 16},
 }
 
-// chain is one of our chains with its rules.
-type chain struct {
-	nftables.Chain
-	rules [][]expr.Any
-}
-
 // Set replaces all our rules in one transaction, or removes the tables if there are no rules. It reports whether it
 // changed anything. Open connections keep their source as long as their family has any rule.
 func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
-	conn, err := nft.New()
+	changed, err = nft.Sync(ctx, tables(rules)...)
 	if err != nil {
-		return false, explain(err)
-	}
-	for _, f := range families {
-		chains := f.chains(rules)
-		same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) {
-			return f.has(conn, chains)
-		})
-		switch {
-		case err == nil && same:
-			continue
-		case nft.Unsupported(err) && len(chains) == 0: // nothing to remove
-			continue
-		case err != nil:
-			return false, fmt.Errorf("reading the rules for source NAT: %w", explain(err))
-		}
-		table := &nftables.Table{Family: f.table, Name: TableName}
-		nft.Remove(conn, table)
-		add(conn, table, chains)
-		changed = true
-	}
-	if !changed {
-		return false, nil
-	}
-	if err := conn.Flush(); err != nil {
 		return false, fmt.Errorf("setting the rules for source NAT: %w", explain(err))
 	}
-	return true, nil
+	return changed, nil
 }
 
-// Try returns an error if the kernel refuses the rules. It adds and removes them in one transaction, so they never take
-// effect. The kernel may load modules.
-func Try(rules []Rule) error {
-	conn, err := nft.New()
-	if err != nil {
-		return explain(err)
-	}
-	for _, f := range families {
-		if chains := f.chains(rules); len(chains) > 0 {
-			table := &nftables.Table{Family: f.table, Name: TableName + "-trial"}
-			add(conn, table, chains)
-			conn.DelTable(table)
-		}
-	}
-	return explain(conn.Flush())
-}
+// Try returns an error if the kernel refuses the rules. They never take effect. The kernel may load modules.
+func Try(rules []Rule) error { return explain(nft.Try(tables(rules)...)) }
 
-// explain adds the cause if the kernel lacks a feature. The kernel reports a missing expression or type of chain as
-// ENOENT.
+// explain adds the cause if the kernel lacks a feature.
 func explain(err error) error {
-	if number, ok := errors.AsType[unix.Errno](err); ok {
-		err = number // the kernel repeats it for each rule
-	}
-	if !nft.Unsupported(err) && !errors.Is(err, unix.ENOENT) {
+	if !nft.LacksFeature(err) {
 		return err
 	}
 	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking "+
 		"(remedy: modprobe -a nft_ct nft_nat nft_chain_nat; for a container, on its host): %w", err)
 }
 
-func add(conn *nftables.Conn, table *nftables.Table, chains []chain) {
-	for _, c := range chains {
-		c.Table = conn.AddTable(table)
-		conn.AddChain(&c.Chain)
-		for _, rule := range c.rules {
-			conn.AddRule(&nftables.Rule{Table: table, Chain: &c.Chain, Exprs: rule})
-		}
+// tables returns our table of each family.
+func tables(rules []Rule) (all []nft.Table) {
+	for _, f := range families {
+		all = append(all, nft.Table{Family: f.table, Name: TableName, Chains: f.chains(rules)})
 	}
-}
-
-// has reports whether our table contains exactly the rules of these chains. Without chains, the table must not exist.
-func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
-	if len(chains) == 0 {
-		tables, err := conn.ListTablesOfFamily(f.table)
-		if err != nil {
-			return false, err
-		}
-		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool {
-			return t.Name == TableName
-		})
-		return !exists, nil
-	}
-	for _, c := range chains {
-		live, err := nft.Rules(nft.Chain{Family: f.table, Table: TableName, Name: c.Name})
-		if err != nil {
-			return false, err
-		}
-		if !slices.EqualFunc(c.rules, live, nft.Same) {
-			return false, nil
-		}
-	}
-	return true, nil
+	return all
 }
 
 // chains returns the chains for the rules of this family, or nil if there are no such rules.
-func (f family) chains(rules []Rule) []chain {
+func (f family) chains(rules []Rule) []nft.Chain {
 	beforeSourceNAT := *nftables.ChainPriorityNATSource - 1
 	afterSourceNAT := *nftables.ChainPriorityNATSource + 1
 	// The first chain that translates a connection decides, so this one precedes the usual masquerading.
-	sources := chain{Chain: nftables.Chain{
+	sources := nft.Chain{
 		Name:     "sources",
 		Type:     nftables.ChainTypeNAT,
-		Hooknum:  nftables.ChainHookPostrouting,
-		Priority: nftables.ChainPriorityRef(beforeSourceNAT),
-	}}
+		Hook:     *nftables.ChainHookPostrouting,
+		Priority: beforeSourceNAT,
+	}
 	// This chain drops replies of real servers that belong to no known connection; see dropStrays. IPVS takes the
 	// packets of clients before this chain.
-	strays := chain{Chain: nftables.Chain{
+	strays := nft.Chain{
 		Name:     "strays",
 		Type:     nftables.ChainTypeFilter,
-		Hooknum:  nftables.ChainHookInput,
-		Priority: nftables.ChainPriorityRef(afterSourceNAT),
-	}}
+		Hook:     *nftables.ChainHookInput,
+		Priority: afterSourceNAT,
+	}
 
 	type server struct {
 		source netip.Addr
@@ -161,19 +86,19 @@ func (f family) chains(rules []Rule) []chain {
 		if !ofFamily {
 			continue
 		}
-		sources.rules = append(sources.rules, f.translate(r))
+		sources.Rules = append(sources.Rules, f.translate(r))
 		for _, ports := range r.ServerPorts {
 			s := server{source: r.Source, ports: ports}
 			if r.Protocol == unix.IPPROTO_TCP && !guarded[s] {
 				guarded[s] = true
-				strays.rules = append(strays.rules, f.dropStrays(r, ports))
+				strays.Rules = append(strays.Rules, f.dropStrays(r, ports))
 			}
 		}
 	}
-	if len(sources.rules) == 0 {
+	if len(sources.Rules) == 0 {
 		return nil
 	}
-	return []chain{sources, strays}
+	return []nft.Chain{sources, strays}
 }
 
 // translate returns the rule: l4proto P, ct original daddr FROM-TO, ct original proto-dst PORTS, daddr != FROM-TO,

@@ -41,8 +41,8 @@ func TestSourcesAreReplacedBeforeTheHostMasquerades(t *testing.T) {
 	masquerading := *nftables.ChainPriorityNATSource
 	for _, f := range families {
 		sources := f.chains(both)[0]
-		if *sources.Priority >= masquerading {
-			t.Errorf("family %d: the priority is %d, want less than %d", f.table, *sources.Priority, masquerading)
+		if sources.Priority >= masquerading {
+			t.Errorf("family %d: the priority is %d, want less than %d", f.table, sources.Priority, masquerading)
 		}
 	}
 }
@@ -54,8 +54,8 @@ func TestOnlyTCPHasRulesAgainstStrays(t *testing.T) {
 		ipv4 := families[0]
 		chains := ipv4.chains([]Rule{rule})
 		strays := chains[1]
-		if len(strays.rules) != want {
-			t.Errorf("protocol %d: chain %s has %d rules, want %d", protocol, strays.Name, len(strays.rules), want)
+		if len(strays.Rules) != want {
+			t.Errorf("protocol %d: chain %s has %d rules, want %d", protocol, strays.Name, len(strays.Rules), want)
 		}
 	}
 }

@@ -1,0 +1,139 @@
+package nft
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Live is what the kernel has under the name of a Table.
+type Live struct {
+	Exists  bool
+	Dormant bool // its chains get no packets
+	Sets    []Set
+	// Chains lists all chains. One that a Chain cannot express, because it has no hook or drops by default, has no Type.
+	Chains []Chain
+}
+
+// ReadTable reads the table with the family and name of the given one. It reads the elements of only those constant sets
+// that the given table has. A kernel without nftables, or without that family, has no tables.
+func ReadTable(ctx context.Context, table Table) (Live, error) {
+	live, err := Read(ctx, func(conn *nftables.Conn) (Live, error) { return readTable(conn, table) })
+	if Unsupported(err) || errors.Is(err, unix.EINVAL) {
+		return Live{}, nil
+	}
+	return live, err
+}
+
+func readTable(conn *nftables.Conn, table Table) (Live, error) {
+	tables, err := dump(typeGetTable, table.Family, nil)
+	if err != nil {
+		return Live{}, err
+	}
+	i := slices.IndexFunc(tables, func(t []byte) bool { return text(t, unix.NFTA_TABLE_NAME) == table.Name })
+	if i < 0 {
+		return Live{}, nil
+	}
+	dormant := number(tables[i], unix.NFTA_TABLE_FLAGS)&unix.NFT_TABLE_F_DORMANT != 0
+	sets, errSets := readSets(conn, table)
+	chains, errChains := readChains(conn, table)
+	return Live{Exists: true, Dormant: dormant, Sets: sets, Chains: chains}, errors.Join(errSets, errChains)
+}
+
+// readSets reads the named sets. It replaces Conn.GetSets of the library, which fails on a type that it does not know.
+func readSets(conn *nftables.Conn, table Table) (sets []Set, err error) {
+	all, err := dump(typeGetSet, table.Family, map[uint16]string{unix.NFTA_SET_TABLE: table.Name})
+	if err != nil {
+		return nil, err
+	}
+	for _, attributes := range all {
+		partOfRule := number(attributes, unix.NFTA_SET_FLAGS)&unix.NFT_SET_ANONYMOUS != 0
+		if partOfRule {
+			continue
+		}
+		set := Set{Name: text(attributes, unix.NFTA_SET_NAME)}
+		if want, _ := findSet(table.Sets, set.Name); len(want.Intervals) > 0 {
+			set.Intervals, err = conn.GetSetElements(&nftables.Set{Table: table.id(), Name: set.Name})
+			if err != nil {
+				return nil, err
+			}
+			slices.SortFunc(set.Intervals, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
+		}
+		sets = append(sets, set)
+	}
+	return sets, nil
+}
+
+func readChains(conn *nftables.Conn, table Table) (chains []Chain, err error) {
+	all, err := conn.ListChainsOfTableFamily(table.Family)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		if c.Table.Name != table.Name {
+			continue
+		}
+		chain := Chain{Name: c.Name}
+		accepts := c.Policy != nil && *c.Policy == nftables.ChainPolicyAccept
+		if c.Hooknum != nil && accepts {
+			chain.Type = c.Type
+			chain.Hook = *c.Hooknum
+			chain.Priority = *c.Priority
+		}
+		chain.Rules, err = Rules(ChainID{Family: table.Family, Table: table.Name, Name: c.Name})
+		if err != nil {
+			return nil, err
+		}
+		chains = append(chains, chain)
+	}
+	return chains, nil
+}
+
+// dump returns the attributes of each object of one kind. The filter has the names that the objects must have.
+func dump(kind netlink.HeaderType, family nftables.TableFamily, filter map[uint16]string) ([][]byte, error) {
+	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer closeLater(conn.Close)
+	request := netlink.NewAttributeEncoder()
+	for typ, name := range filter {
+		request.String(typ, name)
+	}
+	attributes, err := request.Encode()
+	if err != nil {
+		return nil, err
+	}
+	nftablesHeader := []byte{byte(family), unix.NFNETLINK_V0, 0, 0}
+	replies, err := conn.Execute(netlink.Message{
+		Header: netlink.Header{Type: kind, Flags: netlink.Request | netlink.Dump},
+		Data:   append(nftablesHeader, attributes...),
+	})
+	if err != nil {
+		return nil, err
+	}
+	objects := make([][]byte, len(replies))
+	for i, m := range replies {
+		objects[i] = attributesOf(m)
+	}
+	return objects, nil
+}
+
+// text returns an attribute that is a string.
+func text(attributes []byte, typ uint16) string {
+	return unix.ByteSliceToString(attribute(attributes, typ))
+}
+
+// number returns an attribute of 32 bits, or zero if it is missing.
+func number(attributes []byte, typ uint16) uint32 {
+	if value := attribute(attributes, typ); len(value) == 4 {
+		return binary.BigEndian.Uint32(value)
+	}
+	return 0
+}
