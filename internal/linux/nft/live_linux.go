@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -24,15 +23,27 @@ type Live struct {
 // ReadTable reads the table with the family and name of the given one. It reads the elements of only those constant sets
 // that the given table has. A kernel without nftables, or without that family, has no tables.
 func ReadTable(ctx context.Context, table Table) (Live, error) {
-	live, err := Read(ctx, func(conn *nftables.Conn) (Live, error) { return readTable(conn, table) })
+	s, err := dial()
+	if Unsupported(err) {
+		return Live{}, nil
+	}
+	if err != nil {
+		return Live{}, err
+	}
+	defer s.close()
+	return s.live(ctx, table)
+}
+
+func (s socket) live(ctx context.Context, table Table) (Live, error) {
+	live, err := consistently(ctx, s, func() (Live, error) { return s.readTable(table) })
 	if Unsupported(err) || errors.Is(err, unix.EINVAL) {
 		return Live{}, nil
 	}
 	return live, err
 }
 
-func readTable(conn *nftables.Conn, table Table) (Live, error) {
-	tables, err := dump(typeGetTable, table.Family, nil)
+func (s socket) readTable(table Table) (Live, error) {
+	tables, err := s.dump(typeGetTable, table.Family, nil)
 	if err != nil {
 		return Live{}, err
 	}
@@ -41,14 +52,14 @@ func readTable(conn *nftables.Conn, table Table) (Live, error) {
 		return Live{}, nil
 	}
 	dormant := number(tables[i], unix.NFTA_TABLE_FLAGS)&unix.NFT_TABLE_F_DORMANT != 0
-	sets, errSets := readSets(conn, table)
-	chains, errChains := readChains(conn, table)
+	sets, errSets := s.readSets(table)
+	chains, errChains := s.readChains(table)
 	return Live{Exists: true, Dormant: dormant, Sets: sets, Chains: chains}, errors.Join(errSets, errChains)
 }
 
 // readSets reads the named sets. It replaces Conn.GetSets of the library, which fails on a type that it does not know.
-func readSets(conn *nftables.Conn, table Table) (sets []Set, err error) {
-	all, err := dump(typeGetSet, table.Family, map[uint16]string{unix.NFTA_SET_TABLE: table.Name})
+func (s socket) readSets(table Table) (sets []Set, err error) {
+	all, err := s.dump(typeGetSet, table.Family, map[uint16]string{unix.NFTA_SET_TABLE: table.Name})
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +70,7 @@ func readSets(conn *nftables.Conn, table Table) (sets []Set, err error) {
 		}
 		set := Set{Name: text(attributes, unix.NFTA_SET_NAME)}
 		if want, _ := findSet(table.Sets, set.Name); len(want.Intervals) > 0 {
-			set.Intervals, err = conn.GetSetElements(&nftables.Set{Table: table.id(), Name: set.Name})
+			set.Intervals, err = s.conn.GetSetElements(&nftables.Set{Table: table.id(), Name: set.Name})
 			if err != nil {
 				return nil, err
 			}
@@ -70,8 +81,8 @@ func readSets(conn *nftables.Conn, table Table) (sets []Set, err error) {
 	return sets, nil
 }
 
-func readChains(conn *nftables.Conn, table Table) (chains []Chain, err error) {
-	all, err := conn.ListChainsOfTableFamily(table.Family)
+func (s socket) readChains(table Table) (chains []Chain, err error) {
+	all, err := s.conn.ListChainsOfTableFamily(table.Family)
 	if err != nil {
 		return nil, err
 	}
@@ -86,43 +97,13 @@ func readChains(conn *nftables.Conn, table Table) (chains []Chain, err error) {
 			chain.Hook = *c.Hooknum
 			chain.Priority = *c.Priority
 		}
-		chain.Rules, err = Rules(ChainID{Family: table.Family, Table: table.Name, Name: c.Name})
+		chain.Rules, err = s.rules(ChainID{Family: table.Family, Table: table.Name, Name: c.Name})
 		if err != nil {
 			return nil, err
 		}
 		chains = append(chains, chain)
 	}
 	return chains, nil
-}
-
-// dump returns the attributes of each object of one kind. The filter has the names that the objects must have.
-func dump(kind netlink.HeaderType, family nftables.TableFamily, filter map[uint16]string) ([][]byte, error) {
-	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer closeLater(conn.Close)
-	request := netlink.NewAttributeEncoder()
-	for typ, name := range filter {
-		request.String(typ, name)
-	}
-	attributes, err := request.Encode()
-	if err != nil {
-		return nil, err
-	}
-	nftablesHeader := []byte{byte(family), unix.NFNETLINK_V0, 0, 0}
-	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: kind, Flags: netlink.Request | netlink.Dump},
-		Data:   append(nftablesHeader, attributes...),
-	})
-	if err != nil {
-		return nil, err
-	}
-	objects := make([][]byte, len(replies))
-	for i, m := range replies {
-		objects[i] = attributesOf(m)
-	}
-	return objects, nil
 }
 
 // text returns an attribute that is a string.

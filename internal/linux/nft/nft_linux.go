@@ -3,7 +3,6 @@ package nft
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 
@@ -11,8 +10,6 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
-
-	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // New returns a connection with buffers for the replies to thousands of rules.
@@ -28,27 +25,13 @@ func New(options ...nftables.ConnOption) (*nftables.Conn, error) {
 // Read uses the given function to read the rules in the network namespace of this thread. It calls the function again
 // if the rules changed in the meantime, so that the result is consistent.
 func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, error) {
-	return nldump.Whole(ctx, func() (T, error) {
+	s, err := dial()
+	if err != nil {
 		var none T
-		conn, err := New(nftables.AsLasting())
-		if err != nil {
-			return none, err
-		}
-		defer closeLater(conn.CloseLasting)
-		before, errBefore := generation()
-		all, err := read(conn)
-		after, errAfter := generation()
-		errGeneration := errors.Join(errBefore, errAfter)
-		rulesChanged := errGeneration == nil && before != after
-		switch {
-		case rulesChanged: // this may have caused err, so it comes first
-			return none, nldump.ErrInterrupted
-		case err != nil:
-			return none, err
-		default:
-			return all, errGeneration
-		}
-	})
+		return none, err
+	}
+	defer s.close()
+	return consistently(ctx, s, func() (T, error) { return read(s.conn) })
 }
 
 // ChainID identifies a chain.
@@ -79,31 +62,12 @@ func attributesOf(m netlink.Message) []byte {
 
 // generation returns the number of the last transaction.
 func generation() (uint32, error) {
-	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	s, err := dial()
 	if err != nil {
 		return 0, err
 	}
-	defer closeLater(conn.Close)
-	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: typeGetGeneration, Flags: netlink.Request},
-		Data:   make([]byte, headerSize),
-	})
-	if err != nil {
-		return 0, err
-	}
-	for _, m := range replies {
-		attributes, err := netlink.NewAttributeDecoder(attributesOf(m))
-		if err != nil {
-			continue
-		}
-		for attributes.Next() {
-			if attributes.Type() == unix.NFTA_GEN_ID {
-				attributes.ByteOrder = binary.BigEndian
-				return attributes.Uint32(), attributes.Err()
-			}
-		}
-	}
-	return 0, errors.New("the kernel does not report the generation of the rules")
+	defer s.close()
+	return s.generation()
 }
 
 // Remove adds the removal of a table to the next transaction of conn. To replace the table, add it again afterwards.

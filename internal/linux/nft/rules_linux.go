@@ -13,8 +13,17 @@ import (
 // decoded is nil. Rules replaces Conn.GetRules of the library, which fails on such an expression, and on each
 // expression that has a direction, as in "ct original".
 func Rules(chain ChainID) ([]Rule, error) {
+	s, err := dial()
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	return s.rules(chain)
+}
+
+func (s socket) rules(chain ChainID) ([]Rule, error) {
 	filter := map[uint16]string{unix.NFTA_RULE_TABLE: chain.Table, unix.NFTA_RULE_CHAIN: chain.Name}
-	all, err := dump(typeGetRule, chain.Family, filter)
+	all, err := s.dump(typeGetRule, chain.Family, filter)
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func change(ctx context.Context, tables []Table, plan func(*transaction, Table, 
 	}
 	defer tx.close()
 	for _, table := range tables {
-		live, err := ReadTable(ctx, table)
+		live, err := tx.live(ctx, table)
 		if err != nil {
 			return false, err
 		}

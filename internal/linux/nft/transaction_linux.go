@@ -13,23 +13,15 @@ import (
 
 // transaction collects changes, which the kernel makes all at once or not at all.
 type transaction struct {
-	conn    *nftables.Conn
+	socket
 	changes bool   // it is not empty
 	sets    uint32 // how many it creates
 	err     error  // of the changes that could not be encoded
 }
 
 func begin() (*transaction, error) {
-	conn, err := New(nftables.AsLasting())
-	return &transaction{conn: conn}, err
-}
-
-func (tx *transaction) close() { closeLater(tx.conn.CloseLasting) }
-
-// closeLater closes a socket in the background. The kernel closes it only when it has freed all rules that any program
-// has removed, and a takeover cannot wait for that.
-func closeLater(closeSocket func() error) {
-	go func() { _ = closeSocket() }()
+	s, err := dial()
+	return &transaction{socket: s}, err
 }
 
 func (tx *transaction) commit() error {
