@@ -33,6 +33,8 @@ type FailoverResult struct {
 	Handovers []Handover `json:"handovers"` // one for each virtual router
 	// Lingers lists the blocks whose open connections finish on this node.
 	Lingers []LingerStatus `json:"lingers,omitempty"`
+	// Relays lists, after a failback, the blocks whose open connections finish on another node.
+	Relays []RelayStatus `json:"relays,omitempty"`
 	// Refused is the reason if nothing was attempted.
 	Refused string `json:"refused,omitempty"`
 }
@@ -56,6 +58,18 @@ type Handover struct {
 	Problem string `json:"problem,omitempty"`
 	// NeedsForce is set if the only problem is that clients would be worse off.
 	NeedsForce bool `json:"needs_force,omitempty"`
+	// Connections is absent if no open connection is known to suffer.
+	Connections HandedConnections `json:"connections,omitzero"`
+}
+
+// HandedConnections is what a handover has done to the open TCP connections.
+type HandedConnections struct {
+	Cut       int    `json:"cut,omitempty"`       // how many cannot continue
+	Uncounted string `json:"uncounted,omitempty"` // why that number is unknown
+	KeptBy    string `json:"kept_by,omitempty"`   // the key that would keep them, if there is one
+	NoLinger  string `json:"no_linger,omitempty"` // why the configured linger has not begun
+	// Uncopied is why the connection sync had not sent the whole table when the handover began.
+	Uncopied string `json:"uncopied,omitempty"`
 }
 
 // Maintenance keeps a node from becoming master.

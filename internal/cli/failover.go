@@ -96,7 +96,7 @@ there was nothing to do; the message has the reason.`,
 // printFailover prints the result of a request that moves virtual routers. The parameter force says how an operator
 // overrides a refusal.
 func (c *failoverCommand) printFailover(result api.FailoverResult, force string) error {
-	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers)
+	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers) + render.Relays(result.Relays)
 	failure := cmp.Or(result.Refused, "the handover failed")
 	if needsForce(result.Handovers) {
 		failure = "refused, because clients would be worse off (" + force + " ignores that)"

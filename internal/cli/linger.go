@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -55,7 +56,7 @@ func (o *output) printLingerEnd(ctx context.Context, client *api.Client, since t
 	}
 	for _, e := range result.Events {
 		if e.Kind == journal.KindLinger && e.Reason != "" {
-			o.progressf("linger of %s: %s (%s)", e.Subject, e.To, e.Reason)
+			o.progressf("linger of %s: %s (%s)", e.Subject, e.To, phrase.Join(e.Reason, e.Detail))
 		}
 	}
 }

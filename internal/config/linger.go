@@ -16,3 +16,56 @@ func (c *Config) LingerObstacle(v VRRP) string {
 	}
 	return ""
 }
+
+// WantsLinger reports whether a service has TCP connections at an address with a linger, and depends on their state.
+func (c *Config) WantsLinger(s *Service) bool {
+	lingers := func(v VRRP) bool { return v.Name == s.VRRP && v.Linger > 0 }
+	return s.Protocol == "tcp" && !s.Stateless && slices.ContainsFunc(c.VRRP, lingers)
+}
+
+// ServiceLingerObstacle returns why the connections of a service cannot finish on the old master. The result is empty
+// if they can, unless a node is also a real server.
+func (c *Config) ServiceLingerObstacle(s *Service) string {
+	switch {
+	case slices.ContainsFunc(s.Servers(), Real.Local):
+		return "it has a local server"
+	case c.schedulesAnySegment():
+		return "a stateless service makes the new master schedule the segments of all services"
+	case s.NAT() && !c.groupLingers(s.VRRP):
+		return "another block of its sync group has no linger, and may get the replies of the real servers"
+	}
+	return ""
+}
+
+func (c *Config) schedulesAnySegment() bool {
+	for i := range c.Services {
+		if s := &c.Services[i]; s.Stateless && s.Protocol == "tcp" {
+			return true
+		}
+	}
+	return false
+}
+
+// groupLingers reports whether all blocks that move with a block have a linger.
+func (c *Config) groupLingers(block string) bool {
+	group := c.GroupOf(block)
+	return group == nil || !slices.ContainsFunc(c.VRRP, func(v VRRP) bool {
+		return v.Linger == 0 && slices.Contains(group.Members, v.Name)
+	})
+}
+
+// LingeringServices returns the services whose connections can finish on the old master, and the others.
+func (c *Config) LingeringServices() (lingering, others []Service) {
+	if !slices.ContainsFunc(c.VRRP, func(v VRRP) bool { return v.Linger > 0 }) {
+		return nil, c.Services
+	}
+	for i := range c.Services {
+		s := &c.Services[i]
+		if c.WantsLinger(s) && c.ServiceLingerObstacle(s) == "" {
+			lingering = append(lingering, *s)
+		} else {
+			others = append(others, *s)
+		}
+	}
+	return lingering, others
+}

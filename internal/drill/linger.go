@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -18,9 +19,11 @@ const (
 )
 
 // lingerOf returns how long all connections of the probe may finish on a master that has handed over. It is zero if
-// there are services, whose connections do not linger.
+// there is a TCP service whose connections break.
 func lingerOf(cfg *config.Config) time.Duration {
-	if len(cfg.Services) > 0 || len(cfg.VRRP) == 0 {
+	_, others := cfg.LingeringServices()
+	breaks := func(s config.Service) bool { return s.Protocol == "tcp" && !s.Stateless }
+	if slices.ContainsFunc(others, breaks) || len(cfg.VRRP) == 0 {
 		return 0
 	}
 	lingers := slicesx.Map(cfg.VRRP, func(v config.VRRP) time.Duration {
@@ -30,6 +33,20 @@ func lingerOf(cfg *config.Config) time.Duration {
 		return v.Linger
 	})
 	return slices.Min(lingers)
+}
+
+// servicesMayNotLinger reports whether the other node may keep the services from lingering: it is a real server, or
+// runs a different release.
+func servicesMayNotLinger(cfg *config.Config, status api.Status) bool {
+	for _, other := range status.Directors {
+		isOther := func(r config.Real) bool { return r.Address.String() == other.Address }
+		for _, s := range cfg.Services {
+			if other.Release != status.Release || slices.ContainsFunc(s.Servers(), isOther) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // predictConnections records what happens to open connections during a fault of the given duration.

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -40,9 +41,30 @@ func TestShortestLingerCounts(t *testing.T) {
 	if got := lingerOf(cfg); got != time.Second {
 		t.Errorf("linger = %v, want 1s", got)
 	}
-	cfg.Services = []config.Service{{}}
+	cfg.Services = []config.Service{{Protocol: "tcp"}}
+	if got := lingerOf(cfg); got != time.Second {
+		t.Errorf("with a service: linger = %v, want 1s", got)
+	}
+	cfg.Services[0].Real = []config.Real{{Address: config.Loopback(false)}}
 	if got := lingerOf(cfg); got != 0 {
-		t.Errorf("with a service: linger = %v, want none", got)
+		t.Errorf("with a local server: linger = %v, want none", got)
+	}
+}
+
+func TestOtherNodeCanKeepServicesFromLingering(t *testing.T) {
+	tests := []struct {
+		other api.DirectorStatus
+		want  bool
+	}{
+		{api.DirectorStatus{Address: "192.0.2.2", Release: "0.6.0"}, false},
+		{api.DirectorStatus{Address: "192.0.2.2", Release: "0.5.0"}, true},
+		{api.DirectorStatus{Address: "192.0.2.11", Release: "0.6.0"}, true},
+	}
+	for _, test := range tests {
+		status := api.Status{Release: "0.6.0", Directors: []api.DirectorStatus{test.other}}
+		if got := servicesMayNotLinger(configtest.Pair("lvs1"), status); got != test.want {
+			t.Errorf("with %+v: %v", test.other, got)
+		}
 	}
 }
 

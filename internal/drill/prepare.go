@@ -77,6 +77,9 @@ func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
 	}
 	elections, _, _ := simulate.Check(cfg, r.Routers)
 	p.Timers = timersOf(cfg, elections)
+	if servicesMayNotLinger(cfg, status) {
+		p.Timers.Linger = 0
+	}
 	p.Plan, err = NewPlan(r.Fault, r.Target, r.Lasts, p.Timers, status)
 	if err != nil {
 		return p, err

@@ -9,6 +9,9 @@ type Linger struct {
 	State   LingerState `json:"state"`
 	// MAC is where the sender accepts relayed segments. It is empty if that is unknown.
 	MAC string `json:"mac,omitempty"`
+	// Via is an address of the sender on the same interface, where it accepts the segments of IPVS services. If it is
+	// missing, as from releases up to 0.5.0, the sender neither keeps its services nor relays their segments.
+	Via netip.Addr `json:"via,omitzero"`
 	// RelaysTo is the node to which the sender relays the segments of connections that it does not have, if any.
 	RelaysTo string `json:"relays_to,omitempty"`
 	// Lull identifies the present period in which no segment has arrived for the linger of the sender. It is zero while

@@ -21,12 +21,12 @@ const (
 	KindStop       Kind = "stop"        // the node was stopped
 	KindTransition Kind = "transition"  // a virtual router changed its state
 	KindAnycast    Kind = "anycast"     // this node offered or withdrew the addresses of an [[anycast]] block
-	KindLinger     Kind = "linger"      // connections began or ceased to finish on the old master, or were reset
+	KindLinger     Kind = "linger"      // connections began or ceased to finish on the old master, or were reset after that
 	KindHealth     Kind = "health"      // a real server changed its health
 	KindReload     Kind = "reload"      // a configuration was applied, refused or confirmed
 	KindProcess    Kind = "process"     // a process died and was restarted
 	KindSplitBrain Kind = "split-brain" // a second master appeared or disappeared
-	KindAddress    Kind = "address"     // another program removed one of our addresses, or a cloud moved one
+	KindAddress    Kind = "address"     // an address was removed by another program, moved by a cloud, or lost with its sockets
 	KindRouting    Kind = "routing"     // another program removed one of our routes or rules
 	KindDrift      Kind = "drift"       // another program changed the IPVS table, and haldir undid it
 	KindIPVS       Kind = "ipvs"        // haldir changed the IPVS table

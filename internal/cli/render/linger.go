@@ -28,13 +28,35 @@ func LingerProgress(all []api.LingerStatus) string {
 	return fmt.Sprintf("waiting for %s, %s left", lingering(sum.Connections), timeLeft(sum.Left))
 }
 
-// lingerNotes returns the lines of the status about connections that finish on the old master.
-func lingerNotes(s api.Status) string {
-	text := Lingers(s.Lingers)
-	for _, r := range s.Relays {
-		text += fmt.Sprintf("%s: this node relays older connections to %s, where they finish\n", r.Router, r.To)
+// Relays returns a line for each block whose connections finish on another node.
+func Relays(all []api.RelayStatus) string {
+	var b strings.Builder
+	for _, r := range all {
+		fmt.Fprintf(&b, "%s: this node relays older connections to %s, where they finish\n", r.Router, r.To)
 	}
-	return text
+	return b.String()
+}
+
+// lingerNotes returns the lines of the status about connections that finish on the old master.
+func lingerNotes(s api.Status) string { return Lingers(s.Lingers) + Relays(s.Relays) }
+
+// connectionNotes returns what a handover has done to open connections.
+func connectionNotes(c api.HandedConnections) (notes []string) {
+	if c.NoLinger != "" {
+		notes = append(notes, "no linger: "+c.NoLinger)
+	}
+	remedy := phrase.IfSet("; %s would keep them", c.KeptBy)
+	switch {
+	case c.Uncounted != "":
+		notes = append(notes, "unknown how many connections were cut ("+c.Uncounted+")"+remedy)
+	case c.Cut > 0:
+		notes = append(notes, phrase.Count(c.Cut, "connection")+" cut"+remedy)
+	}
+	if c.Uncopied != "" {
+		notes = append(notes, "the successor may lack idle connections and persistence, "+
+			"because the copy of the table was not complete: "+c.Uncopied)
+	}
+	return notes
 }
 
 // lingering names a number of connections. Zero means that they have not been counted.

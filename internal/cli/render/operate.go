@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// Handovers returns a line about each virtual router.
+// Handovers returns a line about each virtual router, and further ones about connections that suffer.
 func Handovers(all []api.Handover) string {
 	var b strings.Builder
 	for _, h := range all {
@@ -24,6 +24,9 @@ func Handovers(all []api.Handover) string {
 			fmt.Fprintf(&b, "%s: handed over to %s in %s; it stays there until haldir failback\n", h.Router, successor, took)
 		default:
 			fmt.Fprintf(&b, "%s: handed over to %s in %s\n", h.Router, successor, took)
+		}
+		for _, note := range connectionNotes(h.Connections) {
+			fmt.Fprintf(&b, "%s: %s\n", h.Router, note)
 		}
 	}
 	return b.String()

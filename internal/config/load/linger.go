@@ -1,5 +1,11 @@
 package load
 
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
 // checkLinger refuses a linger that cannot work, and warns of one that might not.
 func (doc *document) checkLinger(b *vrrpBlock) {
 	if b.Linger == 0 {
@@ -24,4 +30,34 @@ func (doc *document) checkLinger(b *vrrpBlock) {
 				"both nodes are on one Ethernet segment, and both may send from the virtual addresses",
 		})
 	}
+}
+
+// warnServiceLinger warns of a service that a linger does not cover, unless the connection sync keeps its connections.
+func (doc *document) warnServiceLinger(b *serviceBlock) {
+	if doc.sync != nil || !doc.config.WantsLinger(&b.Service) {
+		return
+	}
+	why := doc.config.ServiceLingerObstacle(&b.Service)
+	if why == "" && doc.directsAndServes() {
+		why = "this node is also a real server"
+	}
+	if why != "" {
+		doc.report.warn(b.place, problem{
+			message: "a handover cuts the connections of this service despite linger: " + why,
+			legal:   "[connection_sync]",
+		})
+	}
+}
+
+// directsAndServes reports whether this host is both a director and a real server.
+func (doc *document) directsAndServes() bool {
+	if !slices.ContainsFunc(doc.vrrp, doc.takesPart) {
+		return false
+	}
+	isOwn := func(r config.Real) bool {
+		return slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool { return a.Prefix.Addr() == r.Address })
+	}
+	return slices.ContainsFunc(doc.services, func(b *serviceBlock) bool {
+		return slices.ContainsFunc(b.Service.RemoteServers(), isOwn)
+	})
 }

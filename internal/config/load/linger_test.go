@@ -43,3 +43,24 @@ func TestLingerThatMightNotWorkCausesWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceThatCannotLingerCausesWarning(t *testing.T) {
+	const service = "linger = \"10s\"\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"dr\"\n"
+	const remote = "real = [{ address = \"192.0.2.11\" }]\n"
+	const stateless = "[[service]]\nname = \"other\"\nlisten = [\"192.0.2.100:81\"]\nforward = \"dr\"\nstateless = true\n"
+	tests := map[string]string{
+		remote:                               "",
+		remote + `sorry = "local"`:           "it has a local server",
+		remote + stateless + remote:          "a stateless service",
+		`real = [{ address = "192.0.2.1" }]`: "this node is also a real server",
+	}
+	for keys, want := range tests {
+		opt := twoNetworks()
+		opt.RequireDirector = true
+		warnings := fmt.Sprint(loadText(t, lingerBlock+service+keys, opt).Warnings)
+		warns := strings.Contains(warnings, "despite linger: "+want)
+		if warns != (want != "") {
+			t.Errorf("%s: the warnings are %q, want %q", keys, warnings, want)
+		}
+	}
+}

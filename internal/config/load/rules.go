@@ -67,6 +67,7 @@ func rules() []rule {
 		forEachService((*document).checkPool),
 		forEachService((*document).checkContinuity),
 		forEachService((*document).checkStateless),
+		forEachService((*document).warnServiceLinger),
 		forEachService((*document).checkFamilies),
 		forEachService((*document).warnPersistence),
 		forEachService((*document).warnUnreachableReals),

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/linux/connsync"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
@@ -50,6 +51,8 @@ type Host interface {
 	SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error)
 	// Connections calls fn with each entry of the connection table, until fn returns false or ctx ends.
 	Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error
+	// CopyConnections sends entries of the connection table as sync messages. It is safe for concurrent use.
+	CopyConnections(ctx context.Context, c connsync.Copy) (sent int, err error)
 	// SetMarks replaces our rules that mark packets, and reports whether that changed anything.
 	SetMarks(ctx context.Context, rules []fwmark.Rule) (changed bool, err error)
 	// SetSNAT replaces our rules for source NAT, and reports whether that changed anything.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/linux/connsync"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -90,6 +91,10 @@ func (k *Kernel) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 
 func (k *Kernel) Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
 	return ipvsnl.Connections(ctx, fn)
+}
+
+func (k *Kernel) CopyConnections(ctx context.Context, c connsync.Copy) (int, error) {
+	return c.Send(ctx)
 }
 
 func (k *Kernel) SetMarks(ctx context.Context, rules []fwmark.Rule) (bool, error) {

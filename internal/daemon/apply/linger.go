@@ -158,6 +158,10 @@ func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) e
 	hidden := slicesx.Map(addresses, func(address netip.Addr) relay.Hidden {
 		return relay.Hidden{Address: address}
 	})
+	kind := journal.KindAddress
+	if endsLinger := slices.ContainsFunc(hidden, a.linger.hides); endsLinger {
+		kind = journal.KindLinger
+	}
 	if err := a.acceptHidden(ctx, w.State.Routing, hidden); err != nil {
 		a.log.Warn("clients learn of closed connections only when they send next", "error", err)
 	}
@@ -180,7 +184,7 @@ func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) e
 
 	a.log.Info("reset connections to addresses that another node has", "connections", closed, "addresses", addresses)
 	a.record(journal.Event{
-		Kind:    journal.KindLinger,
+		Kind:    kind,
 		Subject: joinAddresses(addresses),
 		To:      phrase.Count(closed, "connection") + " reset",
 		Reason:  "another node has the address",

@@ -50,7 +50,7 @@ func marks(s config.Service, listen netip.AddrPort) []fwmark.Rule {
 	return slicesx.Map(s.MarkedAt(listen), func(r config.Range) fwmark.Rule {
 		return fwmark.Rule{
 			Mark:      s.FWMark,
-			Protocol:  uint8(protocolOf(s)),
+			Protocol:  uint8(ProtocolOf(&s)),
 			FromPort:  r.FromPort,
 			ToPort:    r.ToPort,
 			Addresses: []fwmark.Span{{From: r.From, To: r.To}},

@@ -35,6 +35,7 @@ type Inputs struct {
 	Completed map[ipvsctl.ServiceKey]time.Time
 	Overrides Overrides
 	Removed   []RemovedDest
+	Lingering map[ipvsctl.ServiceKey]KeptService
 	Anycast   []AnycastAddress
 	Firewall  Firewall
 	Now       time.Time
@@ -128,7 +129,7 @@ func Compute(in Inputs) State {
 		shutDown := role.Reason == vrrp.ReasonShutdown
 		preloaded := s.LoadAlways && runsHere && !shutDown
 		switch {
-		case role.Holds() || preloaded:
+		case in.serves(router, key) || preloaded:
 			loaded := service(&s, listen, pool)
 			if handovers[router] || s.LoadAlways {
 				pauseDirectors(loaded.Dests, in.Directors)
@@ -142,7 +143,7 @@ func Compute(in Inputs) State {
 	}
 
 	d.addAnycast(&in)
-	d.Table = addRemoved(d.Table, in.Removed, in.Roles)
+	d.Table = in.addRemoved(d.Table)
 	for i := range d.Table {
 		skipDrained(&d.Table[i])
 		fitWeights(&d.Table[i])
@@ -201,7 +202,7 @@ func ServiceKey(s config.Service, listen netip.AddrPort) ipvsctl.ServiceKey {
 	if s.FWMark != 0 {
 		return ipvsctl.ServiceKey{FWMark: s.FWMark, Family: ipvsctl.FamilyOf(listen.Addr())}
 	}
-	return ipvsctl.ServiceKey{Protocol: protocolOf(s), Address: listen.Addr(), Port: listen.Port()}
+	return ipvsctl.ServiceKey{Protocol: ProtocolOf(&s), Address: listen.Addr(), Port: listen.Port()}
 }
 
 // service returns the IPVS service of a listener, with the servers of its pool as destinations.
@@ -277,11 +278,14 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 	return out
 }
 
-// protocolOf returns the protocol of a service. The configuration has validated its name.
-func protocolOf(s config.Service) ipvsctl.Protocol {
+// ProtocolOf returns the protocol of a service. The configuration has validated its name.
+func ProtocolOf(s *config.Service) ipvsctl.Protocol {
 	protocol, _ := ipvsctl.ParseProtocol(s.Protocol)
 	return protocol
 }
+
+// ForwardOf returns the method by which IPVS forwards the packets of a service to other hosts.
+func ForwardOf(s *config.Service) ipvsctl.Forward { return forwardOf(forwardBy(s, &config.Real{})) }
 
 // forwardBy returns the name of the method by which IPVS forwards packets to a real server.
 func forwardBy(s *config.Service, real *config.Real) string {

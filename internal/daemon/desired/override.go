@@ -204,7 +204,7 @@ func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped
 }
 
 // EndDrains returns a copy of the overrides in which each complete drain has its end time. A drain is complete if all
-// entries of the real server have weight 0 and no connections, or after its timeout. Only the node that holds the
+// entries of the real server have weight 0 and no open connections, or after its timeout. Only the node that holds the
 // address knows the connections. On other nodes a drain ends with its timeout.
 func (all Overrides) EndDrains(
 	c *config.Config, r KernelReading, roles map[string]Role, now time.Time,
@@ -226,12 +226,18 @@ func (all Overrides) EndDrains(
 		countIsComplete := r.OK && holdsAll(s, real, roles) && allLoaded
 		hasTimeout := !o.Until.IsZero()
 		timedOut := hasTimeout && !now.Before(o.Until)
-		drained := countIsComplete && count.Weight == 0 && count.connections() == 0
+		open := count.Active + count.Inactive
+		idle := open == 0
+		if ProtocolOf(&s) == ipvsctl.TCP { // only TCP shows which connections are open
+			open = count.Active
+			idle = idle || r.Activities.ended(s, real)
+		}
+		drained := countIsComplete && count.Weight == 0 && idle
 		if drained || timedOut {
 			o.Ended = now.Round(0)
 			changed = true
 			if countIsComplete {
-				o.Left = count.connections()
+				o.Left = open
 			}
 		}
 	}
@@ -240,8 +246,9 @@ func (all Overrides) EndDrains(
 
 // KernelReading is the result of reading the services with draining real servers from the kernel.
 type KernelReading struct {
-	Live ipvsctl.LiveTable
-	OK   bool // Live was read without an error
+	Live       ipvsctl.LiveTable
+	OK         bool       // Live was read without an error
+	Activities Activities // after this reading
 }
 
 // RealCount sums up the entries of one real server at all listeners.
@@ -251,8 +258,6 @@ type RealCount struct {
 	Weight           uint32 // the highest weight of these entries
 	Active, Inactive uint32 // connections
 }
-
-func (c RealCount) connections() uint32 { return c.Active + c.Inactive }
 
 // CountReal counts the entries and connections of a real server in the kernel's table.
 func CountReal(s config.Service, real config.Real, live ipvsctl.LiveTable) RealCount {

@@ -180,7 +180,7 @@ func TestDrainEnds(t *testing.T) {
 		"no service":                {reading: KernelReading{OK: true}, roles: master(), after: time.Second},
 		"nothing was read":          {roles: master(), after: time.Second},
 		"no role":                   {reading: idle, after: time.Second},
-		"deadline":                  {reading: busy, roles: master(), after: time.Minute, ended: true, left: 5},
+		"deadline":                  {reading: busy, roles: master(), after: time.Minute, ended: true, left: 2},
 		"deadline without a role":   {reading: busy, after: time.Minute, ended: true},
 		"deadline without reading":  {roles: master(), after: time.Minute, ended: true},
 	}

@@ -83,14 +83,15 @@ func (p *Probes) addPaths(cfg *config.Config) {
 	}
 }
 
-// stopped reports whether this node has shut down. Then none of our IPVS services may stay.
+// stopped reports whether this node has shut down, and no connection passes through it. Then none of our IPVS
+// services may stay.
 func (in Inputs) stopped() bool {
 	for _, role := range in.Roles {
-		if role.Reason != vrrp.ReasonShutdown {
+		if role.Reason != vrrp.ReasonShutdown || role.Holds() {
 			return false
 		}
 	}
-	return len(in.Roles) > 0
+	return len(in.Roles) > 0 && len(in.Lingering) == 0
 }
 
 // ownedElsewhere reports whether another node owns the addresses of a router. The owner might send its adverts from one

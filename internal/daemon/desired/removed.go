@@ -153,10 +153,10 @@ func entriesOf(services []config.Service, withSorry func(ipvsctl.ServiceKey) boo
 	return all
 }
 
-// addRemoved adds removed servers to a table if their router holds the address.
-func addRemoved(table ipvsctl.Table, removed []RemovedDest, roles map[string]Role) ipvsctl.Table {
-	for _, r := range removed {
-		if !roles[r.Router].Holds() {
+// addRemoved adds removed servers to a table if their connections pass through this node.
+func (in *Inputs) addRemoved(table ipvsctl.Table) ipvsctl.Table {
+	for _, r := range in.Removed {
+		if !in.serves(r.Router, r.Service.Key) {
 			continue
 		}
 		i := slices.IndexFunc(table, func(s ipvsctl.Service) bool { return s.Key == r.Service.Key })
@@ -183,7 +183,7 @@ func (in *Inputs) stillDraining(pools map[ipvsctl.ServiceKey]Pool) []RemovedDest
 	return slices.DeleteFunc(slices.Clone(in.Removed), func(r RemovedDest) bool {
 		configuredAgain := configured[tableEntry{r.Service.Key, r.Dest.Key}]
 		expired := !in.Now.Before(r.Until)
-		addressLost := !in.Roles[r.Router].Holds()
+		addressLost := !in.serves(r.Router, r.Service.Key)
 		return configuredAgain || expired || addressLost
 	})
 }

@@ -24,7 +24,7 @@ func snatRules(s *config.Service, listen netip.AddrPort) (rules []snat.Rule) {
 	}
 	for _, r := range s.RangesAt(listen) {
 		rule := snat.Rule{
-			Protocol: uint8(protocolOf(*s)),
+			Protocol: uint8(ProtocolOf(s)),
 			From:     r.From,
 			To:       r.To,
 			Ports:    snat.Ports{From: r.FromPort, To: r.ToPort},

@@ -134,6 +134,7 @@ type Director struct {
 	hooks      hooks
 	offers     offers
 	lingers    lingers
+	copies     tableCopies
 
 	// The procedures, and the requests that start them.
 	handover *handover.Procedures
@@ -157,6 +158,7 @@ func New(o Options) *Director {
 		links:    newLinks(),
 		tracking: newTracking(),
 		drains:   newDrains(),
+		copies:   newTableCopies(),
 	}
 	d.logbook = logbook.New(o.Log)
 	d.eventLoop.init(d.record, o.Log)

@@ -18,8 +18,9 @@ type drains struct {
 	removed []desired.RemovedDest // draining servers that are no longer in the configuration
 	// services are the services whose connections countDraining counts. A value on the channel wake starts the next
 	// count.
-	services []ipvsctl.ServiceKey
-	wake     chan struct{}
+	services   []ipvsctl.ServiceKey
+	wake       chan struct{}
+	activities desired.Activities // of the servers in these services
 }
 
 func newDrains() drains {
@@ -46,7 +47,11 @@ func (d *Director) countDraining(ctx context.Context) {
 		}
 		_ = syncx.Sleep(ctx, drainInterval)
 		var keys []ipvsctl.ServiceKey
-		err := d.do(ctx, func() { keys = d.drains.services })
+		var incomplete bool
+		err := d.do(ctx, func() {
+			keys = d.drains.services
+			incomplete = d.connectionsInTransit()
+		})
 		if err != nil || len(keys) == 0 {
 			continue
 		}
@@ -54,14 +59,25 @@ func (d *Director) countDraining(ctx context.Context) {
 		live, err := readServices(ctx, d.Host, keys)
 		d.env.Problems.Set(drainCountFailed, err)
 		_ = d.do(ctx, func() { // even after an error, because a drain also ends at its deadline
-			reading := desired.KernelReading{Live: live, OK: err == nil}
 			v := d.view(time.Now())
+			if incomplete || d.connectionsInTransit() {
+				d.drains.activities = nil
+				return
+			}
+			d.drains.activities = d.drains.activities.After(live, v.Now)
+			reading := desired.KernelReading{Live: live, OK: err == nil, Activities: d.drains.activities}
 			d.orders.EndDrains(v, reading)
 			if changed := d.drains.dropDrained(reading, v.Now); changed {
 				d.markStale()
 			}
 		})
 	}
+}
+
+// connectionsInTransit reports whether a takeover keeps the counters of this node from showing all connections of a
+// real server. No drain ends in that time.
+func (d *Director) connectionsInTransit() bool {
+	return d.lingers.Addresses.SharesServices() || d.copies.bind.busy()
 }
 
 // watch starts to count the connections on which the desired state depends. The argument ordered lists the services
@@ -73,6 +89,8 @@ func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
 	s.services = slices.Compact(s.services)
 	if len(s.services) > 0 {
 		syncx.Wake(s.wake)
+	} else {
+		s.activities = nil
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/bulksync"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -35,7 +36,7 @@ const stopRequested = "requested"
 // stop records the progress of a planned end of the node. It is zero while the node runs.
 type stop struct {
 	begun        bool      // beginStop has been called
-	mayResign    bool      // the resources have moved, so the speaker has to hand over
+	mayResign    bool      // the resources and the connection table have moved, so the speaker has to hand over
 	shutdownSent bool      // the speaker has been asked to hand over
 	deadline     time.Time // when the node ends even without that handover; zero until shutdownSent
 	syncFlushed  bool      // the kernel has had time to send its connections, so the sync daemons may stop
@@ -66,7 +67,8 @@ func (d *Director) beginStop(reason string) {
 	d.cluster.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())
 	d.stop.begun = true
-	d.stop.mayResign = len(masters) == 0
+	copies := v.Config.Sync != nil && !bulksync.Select(v, d.lingers.Host).Empty()
+	d.stop.mayResign = len(masters) == 0 && !copies
 	d.markStale()
 	if d.stop.mayResign {
 		return
@@ -77,7 +79,10 @@ func (d *Director) beginStop(reason string) {
 	d.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(d.env.Background, timeout)
 		defer cancel()
-		d.handover.PrepareStop(ctx, masters)
+		_ = d.copyBeforeHandover(ctx) // the log has the failure, and the node stops anyway
+		if len(masters) > 0 {
+			d.handover.PrepareStop(ctx, masters)
+		}
 		d.doUnlessEnded(func() {
 			d.stop.mayResign = true
 			d.markStale()

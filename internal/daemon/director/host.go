@@ -50,6 +50,7 @@ func (d *Director) deriveState(now time.Time) {
 		Completed: d.clients.report.Completed(),
 		Overrides: d.orders.Active(),
 		Removed:   d.drains.removed,
+		Lingering: d.lingers.Host.Services,
 		Directors: d.cluster.Directors(now),
 		Now:       now,
 		Anycast:   d.offers.Addresses,

@@ -35,10 +35,13 @@ func (l *lingers) makeDue(now time.Time) {
 func (d *Director) deriveLingers(now time.Time) (changed bool) {
 	l := &d.lingers
 	before := l.Host
+	applied := d.host.applier.Outcome()
 	l.Step = l.Advance(d.view(now), linger.Inputs{
 		MACs:      d.links.macs,
 		Announced: func(router *config.VRRP) time.Time { return d.roles.announced(router, now) },
-		Failed:    d.host.applier.Outcome().LingerErr,
+		Copied:    d.copies.complete(),
+		Failed:    applied.LingerErr,
+		Present:   applied.Addresses.Present,
 	})
 	for _, e := range l.Events {
 		d.record(e)
@@ -71,6 +74,7 @@ func (b backend) Failover(ctx context.Context, request api.FailoverRequest) (api
 // Failback implements api.Backend.
 func (b backend) Failback(ctx context.Context) (api.FailoverResult, error) {
 	result, err := b.Procedures.Failback(ctx)
+	_ = b.d.do(ctx, func() { result.Relays = b.d.lingers.Addresses.Relays() }) // it fails only if the request has ended
 	result.Lingers = b.countedLingers(ctx)
 	return result, err
 }

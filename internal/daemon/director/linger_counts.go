@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
@@ -13,7 +15,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/util/problems"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 const (
@@ -29,7 +30,7 @@ type lingerCounter struct {
 	failed   problems.Kind
 	wake     chan struct{}
 	// count runs outside the loop. It returns the function that adds its result to the state, or nil if it has none.
-	count func(host apply.LingerHost, l desired.Lingering, began time.Time) (lingerUpdate, error)
+	count func(ctx context.Context, host apply.Host, l desired.Lingering, began time.Time) (lingerUpdate, error)
 }
 
 type lingerUpdate func(linger.State) linger.State
@@ -65,7 +66,7 @@ func (d *Director) runLingerCounter(ctx context.Context, c lingerCounter) {
 			return
 		}
 		began := time.Now()
-		update, err := c.count(d.Host, lingering, began)
+		update, err := c.count(ctx, d.Host, lingering, began)
 		d.env.Problems.Set(c.failed, err)
 
 		var again <-chan time.Time // nil, and so never ready, while there is nothing to count
@@ -88,27 +89,24 @@ func (d *Director) runLingerCounter(ctx context.Context, c lingerCounter) {
 	}
 }
 
-// countOpen counts the connections at each hidden address. Those of IPVS do not count, because they are not relayed.
-func countOpen(host apply.LingerHost, l desired.Lingering, began time.Time) (lingerUpdate, error) {
+// countOpen counts the connections at each hidden address.
+func countOpen(ctx context.Context, host apply.Host, l desired.Lingering, began time.Time) (lingerUpdate, error) {
 	if len(l.Hidden) == 0 {
 		return nil, nil
-	}
-	addresses := slicesx.Map(l.Hidden, func(h relay.Hidden) netip.Addr { return h.Address })
-	open, err := host.OpenConnections(addresses)
-	if err != nil {
-		return nil, err
 	}
 	counts := make(map[netip.Addr]linger.Count)
 	services := make(map[netip.Addr]relay.Ports)
 	for _, h := range l.Hidden {
 		counts[h.Address] = linger.Count{}
-		services[h.Address] = h.Services
+		services[h.Address] = slices.Concat(h.Services, h.Kept)
 	}
-	for _, c := range open {
+	local, errLocal := localConnections(host, services)
+	live, errLive := readCounters(ctx, host, slices.Collect(maps.Keys(l.Services)))
+	if err := errors.Join(errLocal, errLive); err != nil {
+		return nil, err
+	}
+	for _, c := range local {
 		address := c.Local.Addr()
-		if ofIPVS := services[address].HasTCP(c.Local.Port()); ofIPVS {
-			continue
-		}
 		count := counts[address]
 		count.Connections++
 		if count.Connections <= routeSample && host.LacksRoute(c) {
@@ -116,11 +114,21 @@ func countOpen(host apply.LingerHost, l desired.Lingering, began time.Time) (lin
 		}
 		counts[address] = count
 	}
+	for _, service := range live {
+		kept := l.Services[service.Key]
+		count := counts[kept.Address]
+		if kept.SNAT {
+			count.SNAT = count.SNAT.Plus(desired.TCPTraffic(service))
+		} else {
+			count.Balanced = count.Balanced.Plus(desired.TCPTraffic(service))
+		}
+		counts[kept.Address] = count
+	}
 	return func(s linger.State) linger.State { return s.Counted(counts, began) }, nil
 }
 
 // countSegments reads how many segments this host has received at its hidden addresses, and how many it has relayed.
-func countSegments(host apply.LingerHost, l desired.Lingering, began time.Time) (lingerUpdate, error) {
+func countSegments(_ context.Context, host apply.Host, l desired.Lingering, began time.Time) (lingerUpdate, error) {
 	if !l.HasRules() {
 		return nil, nil
 	}

@@ -79,6 +79,7 @@ func (d *Director) nextDeadline(now time.Time) (next time.Time) {
 		d.roles.due,
 		d.offers.due,
 		d.lingers.Next,
+		d.copies.Due,
 		d.stop.deadline,
 		d.resources.Next(),
 		d.cluster.Next(),
@@ -119,6 +120,8 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	for _, c := range d.lingers.counters {
 		d.goroutines.Go(func() { d.runLingerCounter(d.env.Background, c) })
 	}
+	d.goroutines.Go(func() { d.runCopier(d.env.Background, &d.copies.send) })
+	d.goroutines.Go(func() { d.runCopier(d.env.Background, &d.copies.bind) })
 	d.goroutines.Go(func() { d.countConnections(d.env.Background) })
 	d.goroutines.Go(func() { watchClients(d.env.Background, d) })
 	if d.Streams != nil {

@@ -7,8 +7,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 )
@@ -24,6 +26,7 @@ func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err er
 			View:      v,
 			Pair:      d.pairOf(v).Believing(),
 			Resources: d.resources.Reports(),
+			Lingers:   d.lingers.State,
 			Announced: make(map[string]time.Time),
 		}
 		for i := range v.Routers {
@@ -44,6 +47,12 @@ func (n handoverNode) Leave(ctx context.Context, blocks []string, l resource.Lea
 		d.resources.Leave(v, blocks, l)
 	})
 	return stay, err
+}
+
+func (n handoverNode) CopyConnections(ctx context.Context) error { return n.d.copyBeforeHandover(ctx) }
+
+func (n handoverNode) CountConnections(ctx context.Context, routers []config.VRRP) (map[string]linger.Open, error) {
+	return countByRouter(ctx, n.d.Host, n.d.reloader.State().Config, routers)
 }
 
 func (n handoverNode) Resign(ctx context.Context, routers []string) error {

@@ -33,6 +33,7 @@ func (d *Director) reconcile(now time.Time) {
 		return
 	}
 
+	d.deriveCopies(now)
 	if changed := d.deriveLingers(now); changed {
 		derived = true
 	}
@@ -76,6 +77,7 @@ func (d *Director) outputsDue(now time.Time) bool {
 	return node.Reached(d.cluster.Next(), now) ||
 		node.Reached(d.offers.due, now) ||
 		node.Reached(d.logbook.Next(), now) ||
+		node.Reached(d.copies.Due, now) ||
 		node.Reached(d.lingers.Next, now)
 }
 

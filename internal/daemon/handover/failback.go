@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -152,10 +153,11 @@ func (p *Procedures) reclaim(
 	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
 		if at, ok := taken[v.Name]; ok {
 			return api.Handover{
-				Router:  v.Name,
-				Taken:   true,
-				Took:    api.MillisecondsOf(at.Sub(began)),
-				Problem: s.missingResource(v),
+				Router:      v.Name,
+				Taken:       true,
+				Took:        api.MillisecondsOf(at.Sub(began)),
+				Problem:     s.missingResource(v),
+				Connections: linger.CutElsewhere(s.Config, v),
 			}
 		}
 		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
@@ -34,6 +35,8 @@ type fakeMaster struct {
 	present  []netif.PresentAddress
 	links    []netif.Link
 	claimant string
+	open     linger.Open
+	copyErr  error
 
 	resigned, leaving, insisting bool
 }
@@ -60,6 +63,12 @@ func (f *fakeMaster) Snapshot(context.Context) (Snapshot, error) {
 func (f *fakeMaster) Leave(context.Context, []string, resource.Leave) (func(), error) {
 	f.leaving = true
 	return func() { f.leaving = false }, nil
+}
+
+func (f *fakeMaster) CopyConnections(context.Context) error { return f.copyErr }
+
+func (f *fakeMaster) CountConnections(context.Context, []config.VRRP) (map[string]linger.Open, error) {
+	return map[string]linger.Open{"edge": f.open}, nil
 }
 
 func (f *fakeMaster) Resign(context.Context, []string) error {
@@ -269,5 +278,16 @@ func TestHandoverHasNotEndedWhileTheSameMastershipLasts(t *testing.T) {
 	later := desired.Role{State: vrrp.Master, Since: began.Add(time.Second)}
 	if !hasEnded(later, began) {
 		t.Error("a later mastership does not count as the end of the handover")
+	}
+}
+
+func TestHandoverReportsWhatBecameOfTheConnections(t *testing.T) {
+	f := newFakeMaster()
+	f.open = linger.Open{Local: 2, Balanced: map[string]int{"web": 3}}
+	f.copyErr = errors.New("it takes too long")
+	results, _, err := New(f, f, nil, node.Env{}).resign(t.Context(), f.state.Routers)
+	want := api.HandedConnections{Cut: 5, KeptBy: "linger", Uncopied: "it takes too long"}
+	if err != nil || len(results) != 1 || results[0].Connections != want {
+		t.Errorf("the results are %+v, %v, want %+v", results, err, want)
 	}
 }

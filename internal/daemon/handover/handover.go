@@ -61,6 +61,7 @@ func (p *Procedures) resign(
 	if err := p.awaitSettled(ctx, routers); err != nil {
 		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
 	}
+	copyErr := p.node.CopyConnections(ctx) // before the units stop, because clients wait from then on
 	routers, problems, endLeave, err := p.leave(ctx, routers, resource.Planned)
 	defer endLeave()
 	if err != nil {
@@ -70,6 +71,7 @@ func (p *Procedures) resign(
 		return problems, nil, nil
 	}
 
+	open, countErr := p.node.CountConnections(ctx, routers)
 	began := time.Now()
 	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
@@ -88,8 +90,20 @@ func (p *Procedures) resign(
 	for i := range results {
 		end := ended[results[i].Router]
 		results[i].Took = api.MillisecondsOf(end.Sub(began))
+		if results[i].Problem == "" {
+			results[i].Connections = last.Lingers.Cut(last.View, &routers[i], open[routers[i].Name])
+			results[i].Connections.Uncounted = textOf(countErr)
+			results[i].Connections.Uncopied = textOf(copyErr)
+		}
 	}
 	return append(problems, results...), lost, nil
+}
+
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }
 
 // leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the

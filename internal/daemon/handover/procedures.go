@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
@@ -36,6 +37,11 @@ type Node interface {
 	// Leave begins to move the resources of some blocks to a successor, also while the node stops. The function
 	// endLeave ends that.
 	Leave(ctx context.Context, blocks []string, l resource.Leave) (endLeave func(), err error)
+	// CopyConnections sends the table of IPVS to the other nodes, if the connection sync is configured. It waits for a
+	// limited time, and returns why the copy is not complete.
+	CopyConnections(ctx context.Context) error
+	// CountConnections counts the open connections of routers, by name.
+	CountConnections(ctx context.Context, routers []config.VRRP) (map[string]linger.Open, error)
 	// Resign makes the speaker hand routers over.
 	Resign(ctx context.Context, routers []string) error
 	// Reclaim makes the speaker preempt the master of routers that it has handed over.
@@ -66,6 +72,7 @@ type Snapshot struct {
 	node.View
 	Pair      pair.Pair                  // with only the directors that this node trusts
 	Resources map[string]resource.Report // by block name
+	Lingers   linger.State
 	// Announced is, by router, the time since which another station has announced all its addresses.
 	Announced map[string]time.Time
 }

@@ -22,6 +22,8 @@ type Address struct {
 	Held   bool   `json:"held,omitempty"`  // this node has the address
 	Linger Linger `json:"linger,omitzero"` // zero unless this node is the old master
 	Relay  Relay  `json:"relay,omitzero"`  // zero unless this node is the new master
+
+	covered coverage
 }
 
 // Linger is the state of the old master, which lets its connections at an address finish until the time Until.
@@ -33,15 +35,19 @@ type Linger struct {
 	Counted     bool      `json:"counted,omitempty"` // Connections is the result of a count
 	Connections int       `json:"connections,omitempty"`
 	Reported    bool      `json:"reported,omitempty"` // an event has reported its connections
+	Services    bool      `json:"services,omitempty"` // the IPVS services linger too
+	Balanced    int       `json:"balanced,omitempty"` // how many of the Connections pass through IPVS
 
+	activity   desired.Activity // of the IPVS services
 	receiver   receiver
 	unroutable netip.Addr // see Count.Unroutable
 }
 
 // Relay is the state of the new master, which passes the segments of these connections on to the old master.
 type Relay struct {
-	Node string  `json:"node"` // the old master
-	MAC  [6]byte `json:"mac"`
+	Node string     `json:"node"` // the old master
+	MAC  [6]byte    `json:"mac"`
+	Via  netip.Addr `json:"via,omitzero"` // zero unless the IPVS services linger too; see peer.Linger
 	// Expires is when the relay ends unless the old master confirms that it lingers.
 	Expires time.Time `json:"-"`
 
@@ -78,10 +84,12 @@ const (
 // situation is what the state of one address depends on.
 type situation struct {
 	*node.View
-	router *config.VRRP
-	role   desired.Role
-	cause  cause
-	others []report // what the other living nodes report about the address
+	router    *config.VRRP
+	role      desired.Role
+	cause     cause
+	others    []report   // what the other living nodes report about the address
+	via       netip.Addr // see peer.Linger
+	balancing bool       // see Addresses.balancing
 }
 
 // advance returns the next state of an address. If a linger ends, it also returns the reason.
@@ -89,6 +97,8 @@ func (a Address) advance(s situation) (Address, ending) {
 	next := Address{Block: config.Block(s.router.Name), Held: s.role.Holds()}
 	if next.Held {
 		next.Relay = a.nextRelay(s)
+	} else {
+		next.covered = a.covered
 	}
 	released := a.Held && !next.Held
 	switch {
@@ -98,9 +108,14 @@ func (a Address) advance(s situation) (Address, ending) {
 		return next, ended
 	case released && s.cause == planned && s.handedOver():
 		next.Linger = Linger{
-			Since:   s.Now,
-			Until:   s.Now.Add(s.router.Linger),
-			Expires: s.Now.Add(confirmTimeout),
+			Since:    s.Now,
+			Until:    s.Now.Add(s.router.Linger),
+			Expires:  s.Now.Add(confirmTimeout),
+			Services: s.relaysServices(),
+		}
+		next.covered = localOnly
+		if next.Linger.Services {
+			next.covered = servicesToo
 		}
 	}
 	return next, ""
@@ -146,7 +161,7 @@ func (l Linger) advance(s situation) (Linger, ending) {
 	switch {
 	case s.role.Holds():
 		return Linger{}, regained
-	case l.Counted && l.Connections == 0:
+	case l.Counted && l.Connections == l.Balanced && !s.balancing:
 		return Linger{}, finished
 	case l.receiver.lost:
 		return Linger{}, undelivered
@@ -200,7 +215,11 @@ func (s situation) relayTo(states ...peer.LingerState) Relay {
 	for _, state := range states {
 		for _, r := range s.others {
 			if mac, known := parseMAC(r.MAC); known && r.State == state {
-				return Relay{Node: r.node, MAC: mac, Expires: s.Now.Add(confirmTimeout)}
+				relay := Relay{Node: r.node, MAC: mac, Expires: s.Now.Add(confirmTimeout)}
+				if s.relaysServices() {
+					relay.Via = r.Via
+				}
+				return relay
 			}
 		}
 	}

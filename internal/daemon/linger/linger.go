@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/peer"
 )
@@ -32,13 +33,17 @@ type State struct {
 
 	losses      map[string]loss // by the name of the router
 	pausedUntil time.Time       // until then this node neither lingers nor relays; see failurePause
+	copied      bool            // see Inputs.Copied
 }
 
 // Inputs are the facts that the view lacks.
 type Inputs struct {
-	MACs map[string]string // of the interfaces of this host
+	MACs    map[string]string      // of the interfaces of this host
+	Present []netif.PresentAddress // the addresses of this host
 	// Announced returns the time since which another station has announced all addresses of a router, or zero.
 	Announced func(*config.VRRP) time.Time
+	// Copied is true if the connection sync has sent the whole table of IPVS to the other nodes.
+	Copied bool
 	// Failed is the error with which the kernel has refused the rules, if it has.
 	Failed error
 }
@@ -58,6 +63,7 @@ func (s State) Advance(v node.View, in Inputs) Step {
 		Addresses:   Addresses{},
 		losses:      make(map[string]loss, len(v.Routers)),
 		pausedUntil: s.pausedUntil,
+		copied:      in.Copied,
 	}}
 	if in.Failed != nil && s.Addresses.active() {
 		step.pausedUntil = v.Now.Add(failurePause)
@@ -66,6 +72,8 @@ func (s State) Advance(v node.View, in Inputs) Step {
 	paused := v.Now.Before(step.pausedUntil)
 
 	others := readReports(v)
+	own := ownAddresses(&v, in.Present)
+	balancing := s.Addresses.balancing()
 	endings := make(map[string]ending) // by block
 	for i := range v.Routers {
 		router := &v.Routers[i]
@@ -78,15 +86,16 @@ func (s State) Advance(v node.View, in Inputs) Step {
 		if !gone {
 			step.Next = desired.Earlier(step.Next, loss.resetAt)
 		}
-		here := situation{View: &v, router: router, role: v.Roles[router.Name], cause: loss.cause}
+		here := situation{View: &v, router: router, role: v.Roles[router.Name], cause: loss.cause, balancing: balancing}
 		for _, ip := range router.VIPs() {
-			if ip.Is6() && ip.IsLinkLocalUnicast() {
-				continue // a local route cannot stand in for it
+			if !canLinger(ip) {
+				continue
 			}
 			var next Address
 			if router.Linger > 0 && !paused {
 				var ended ending
 				here.others = others[ip]
+				here.via = own[segment{ifname: router.InterfaceOf(ip), ipv6: ip.Is6()}]
 				next, ended = s.Addresses[ip].advance(here)
 				if ended != "" {
 					endings[next.Block] = ended
@@ -102,7 +111,9 @@ func (s State) Advance(v node.View, in Inputs) Step {
 			}
 		}
 	}
-	changes := events(s.Addresses, step.Addresses, endings, v.Now)
+	step.keepServices(&v)
+	step.relayReplies(&v)
+	changes := events(s.Addresses, step.Addresses, endings, &v)
 	step.Events = append(step.Events, changes...)
 	return step
 }
@@ -115,28 +126,38 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 		Address:   ip,
 		State:     a.part(s),
 		MAC:       mac,
+		Via:       s.via,
 		RelaysTo:  a.Relay.Node,
 		Lull:      a.Linger.receiver.lull,
 		RelayedIn: a.Relay.sender.relayedIn,
 	})
 	if a.lingers() {
-		step.Host.Hidden = append(step.Host.Hidden, relay.Hidden{
+		hidden := relay.Hidden{
 			Address:   ip,
 			Interface: desired.InterfaceOf(*router, ip),
 			In:        router.InterfaceOf(ip),
-			Services:  desired.ServicePorts(s.Config, ip),
-		})
+			Services:  desired.ServicePorts(s.Config.Services, ip),
+		}
+		if a.Linger.Services {
+			hidden.Services = desired.ServicePorts(s.NotLingering, ip)
+			hidden.Kept = desired.ServicePorts(s.Lingering, ip)
+		}
+		step.Host.Hidden = append(step.Host.Hidden, hidden)
 		end := desired.Earlier(a.Linger.Until, a.Linger.Expires)
 		step.Next = desired.Earlier(step.Next, end)
 	}
 	if a.relays() {
-		step.Host.Relays = append(step.Host.Relays, relay.Relay{
+		r := relay.Relay{
 			Address:  ip,
 			In:       desired.InterfaceOf(*router, ip),
 			Out:      router.InterfaceOf(ip),
 			To:       a.Relay.MAC,
-			Services: desired.ServicePorts(s.Config, ip),
-		})
+			Services: desired.ServicePorts(s.Config.Services, ip),
+		}
+		if a.Relay.Via.IsValid() {
+			r.IPVS = relay.Unknown{Via: a.Relay.Via, Ports: desired.ServicePorts(s.Lingering, ip)}
+		}
+		step.Host.Relays = append(step.Host.Relays, r)
 		step.Next = desired.Earlier(step.Next, a.Relay.Expires)
 	}
 }
@@ -166,8 +187,10 @@ func (s State) Ended() State {
 
 // Count is the result of a count of the open connections at one address.
 type Count struct {
-	Connections int
-	Unroutable  netip.Addr // a client to which this host has no route, if the count has found one
+	Connections int // that do not pass through IPVS
+	// The traffic of the IPVS services that linger, without and with source NAT.
+	Balanced, SNAT desired.Traffic
+	Unroutable     netip.Addr // a client to which this host has no route, if the count has found one
 }
 
 // Counted returns the state after a count of the open connections at some addresses, which began at the given time.
@@ -178,7 +201,9 @@ func (s State) Counted(counts map[netip.Addr]Count, began time.Time) State {
 		outdated := began.Before(a.Linger.Since)
 		if known && a.lingers() && !outdated {
 			a.Linger.Counted = true
-			a.Linger.Connections = count.Connections
+			a.Linger.Balanced = int(count.Balanced.Open + count.SNAT.Open)
+			a.Linger.Connections = count.Connections + a.Linger.Balanced
+			a.Linger.activity = a.Linger.activity.After(count.awaited(s.copied), began)
 			a.Linger.unroutable = count.Unroutable
 		}
 		counted[ip] = a

@@ -24,6 +24,7 @@ func (all Addresses) blocks() map[string]Linger {
 			sum := sums[a.Block]
 			sum.Until = desired.Later(sum.Until, a.Linger.Until)
 			sum.Connections += a.Linger.Connections
+			sum.Balanced += a.Linger.Balanced
 			sum.Reported = sum.Reported || a.Linger.Reported
 			sums[a.Block] = sum
 		}
@@ -70,14 +71,14 @@ func (all Addresses) Relays() (list []api.RelayStatus) {
 }
 
 // events reports the blocks whose connections have begun or ceased to linger. A linger without connections is no event.
-func events(before, after Addresses, endings map[string]ending, now time.Time) (list []journal.Event) {
+func events(before, after Addresses, endings map[string]ending, v *node.View) (list []journal.Event) {
 	previous := before.blocks()
 	current := after.blocks()
 	for _, name := range slices.Sorted(maps.Keys(current)) {
 		l := current[name]
 		hasBegun := l.Reported && !previous[name].Reported
 		if hasBegun {
-			left := l.Until.Sub(now).Round(time.Second)
+			left := l.Until.Sub(v.Now).Round(time.Second)
 			detail := fmt.Sprintf("%s may finish here within %v", phrase.Count(l.Connections, "connection"), left)
 			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "began", Detail: detail})
 		}
@@ -85,8 +86,13 @@ func events(before, after Addresses, endings map[string]ending, now time.Time) (
 	for _, name := range slices.Sorted(maps.Keys(previous)) {
 		hasEnded := previous[name].Reported && !current[name].Reported
 		if hasEnded {
-			reason := string(cmp.Or(endings[name], withdrawn))
-			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "ended", Reason: reason})
+			why := cmp.Or(endings[name], withdrawn)
+			e := journal.Event{Kind: journal.KindLinger, Subject: name, To: "ended", Reason: string(why)}
+			left := previous[name].Balanced
+			if left > 0 && why != regained && v.Config.Sync == nil {
+				e.Detail = phrase.Count(left, "connection") + " through IPVS cut; [connection_sync] would keep them"
+			}
+			list = append(list, e)
 		}
 	}
 	return list

@@ -31,6 +31,8 @@ type Index struct {
 	Schedulers []string      // of all services, sorted
 	Enforces   bool          // a router accepts only signed adverts
 	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
+	// Lingering has the services whose connections can finish on the old master, and NotLingering the others.
+	Lingering, NotLingering []config.Service
 	// Reals returns the sorted addresses of the real servers, except for the director itself. They are sorted on
 	// first use, so that a reload reaches the kernel sooner.
 	Reals func() []netip.Addr
@@ -52,6 +54,7 @@ func NewIndex(c *config.Config) *Index {
 		ByGroup:   map[string][]string{},
 		Elsewhere: map[string][]netif.Address{},
 	}
+	x.Lingering, x.NotLingering = c.LingeringServices()
 	x.Paths = peerPaths(c, x.Routers)
 	for i := range x.Own {
 		interval := x.Own[i].Interval

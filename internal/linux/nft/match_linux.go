@@ -37,3 +37,13 @@ func MatchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.
 		matchMeta(expr.MetaKeyL4PROTO, protocol),
 	)
 }
+
+// HasAnyBit loads a value into register 1, and matches if it has at least one of the bits.
+func HasAnyBit(load expr.Any, bits []byte) []expr.Any {
+	none := make([]byte, len(bits))
+	return []expr.Any{
+		load,
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(bits)), Mask: bits, Xor: none},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: none},
+	}
+}

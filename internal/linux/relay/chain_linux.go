@@ -21,6 +21,7 @@ const maxRecorded = 1<<20 - 1
 // family is what the rules need to know of a version of IP.
 type family struct {
 	set                     string // the name of the set with the connections of this host
+	table                   nftables.TableFamily
 	etherType               uint16
 	address                 nftables.SetDatatype
 	sourceAt, destinationAt uint32 // the offsets of the addresses in the IP header
@@ -31,6 +32,7 @@ type family struct {
 var (
 	ipv4 = family{
 		set:           "own4",
+		table:         nftables.TableFamilyIPv4,
 		etherType:     unix.ETH_P_IP,
 		address:       nftables.TypeIPAddr,
 		sourceAt:      12,
@@ -40,6 +42,7 @@ var (
 	}
 	ipv6 = family{
 		set:           "own6",
+		table:         nftables.TableFamilyIPv6,
 		etherType:     unix.ETH_P_IPV6,
 		address:       nftables.TypeIP6Addr,
 		sourceAt:      8,
@@ -150,16 +153,12 @@ func (c relayChain) recordRules() []nft.Rule {
 		}
 	}
 
-	fromOtherHost := nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:])
-	isSYN := slices.Concat(c.isProtocol(tcp), []expr.Any{
-		load(1, expr.PayloadBaseTransportHeader, flagsAt, 1),
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{0}},
-	})
+	flags := load(1, expr.PayloadBaseTransportHeader, flagsAt, 1)
+	isSYN := slices.Concat(c.isProtocol(tcp), nft.HasAnyBit(flags, []byte{syn}))
 	return append(rules,
 		slices.Concat(isSYN, c.loadKey(), addTo(c.family.set), accept),
 		slices.Concat(isSYN, loadProtocol(), addTo(fullSet.Name), accept),
-		slices.Concat(isEthernet(), fromOtherHost, accept))
+		slices.Concat(c.fromOtherHost(), accept))
 }
 
 // forwardRules returns the rules that relay. Both hosts get an ICMP error about the size of packets, because either may have
@@ -197,6 +196,13 @@ func (c relayChain) isFamily() []expr.Any {
 func (c relayChain) isProtocol(protocol byte) []expr.Any {
 	return slices.Concat(c.isFamily(), meta(expr.MetaKeyL4PROTO, expr.CmpOpEq, protocol))
 }
+
+func (c relayChain) fromOtherHost() []expr.Any {
+	return slices.Concat(isEthernet(), nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:]))
+}
+
+// ingressChainName returns a name that differs for each interface, as nft.Chain.Device demands.
+func ingressChainName(r Relay) string { return chainName([]any{r.Address, r.In}) }
 
 func isEthernet() []expr.Any {
 	ethernet := binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)

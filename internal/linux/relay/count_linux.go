@@ -42,9 +42,7 @@ func (h Hidden) counterAt(at place) counterChain {
 }
 
 func (c counterChain) chain() nft.Chain {
-	name := make([]byte, unix.IFNAMSIZ)
-	copy(name, c.In)
-	onInterface := meta(expr.MetaKeyIIFNAME, expr.CmpOpEq, name...)
+	onInterface := meta(expr.MetaKeyIIFNAME, expr.CmpOpEq, interfaceName(c.In)...)
 	toAddress := nft.MatchIP(c.Address, ipv4.destinationAt, ipv6.destinationAt, tcp)
 	return nft.Chain{
 		Name:     chainName(c),
@@ -73,21 +71,30 @@ func Received(h Hidden) (uint64, error) {
 	return local + translated, nil
 }
 
-// Relayed returns how many segments a relay has passed on.
+// Relayed returns how many segments for its address a relay has passed on.
 func Relayed(r Relay) (uint64, error) {
-	return readCounter(nft.ChainID{Family: nftables.TableFamilyNetdev, Table: RelayTable, Name: chainName(r)})
+	ingress := nft.ChainID{Family: nftables.TableFamilyNetdev, Table: RelayTable, Name: ingressChainName(r)}
+	unrecorded, err := readCounter(ingress)
+	if err != nil || len(r.IPVS.Ports) == 0 {
+		return unrecorded, err
+	}
+	clients := nft.ChainID{Family: familyOf(r.Address).table, Table: RelayTable, Name: clientsChainName(r.Address)}
+	unknown, err := readCounter(clients)
+	return unrecorded + unknown, err
 }
 
-// readCounter returns the packets of the only counter in a chain.
-func readCounter(chain nft.ChainID) (uint64, error) {
+// readCounter returns the sum of the packets of all counters in a chain.
+func readCounter(chain nft.ChainID) (packets uint64, err error) {
 	rules, err := nft.Rules(chain)
 	if err != nil {
 		return 0, fmt.Errorf("reading the nftables table %s: %w", chain.Table, err)
 	}
+	err = ErrNoCounter
 	for _, e := range slices.Concat(rules...) {
 		if c, ok := e.(*expr.Counter); ok {
-			return c.Packets, nil
+			packets += c.Packets
+			err = nil
 		}
 	}
-	return 0, ErrNoCounter
+	return packets, err
 }

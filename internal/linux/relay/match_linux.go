@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 )
 
 func be16(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
@@ -43,10 +44,20 @@ const (
 	flagsAt           = 13
 )
 
-// toPorts matches the destination port.
-func toPorts(r PortRange) []expr.Any {
+func toPorts(r PortRange) []expr.Any { return ports(destinationPortAt, r) }
+
+func fromPorts(r PortRange) []expr.Any { return ports(sourcePortAt, r) }
+
+func ports(offset uint32, r PortRange) []expr.Any {
 	return []expr.Any{
-		load(1, expr.PayloadBaseTransportHeader, destinationPortAt, 2),
+		load(1, expr.PayloadBaseTransportHeader, offset, 2),
 		&expr.Range{Op: expr.CmpOpEq, Register: 1, FromData: be16(r.From), ToData: be16(r.To)},
 	}
+}
+
+// interfaceName returns a name in the form in which the kernel compares it.
+func interfaceName(name string) []byte {
+	padded := make([]byte, unix.IFNAMSIZ)
+	copy(padded, name)
+	return padded
 }

@@ -13,7 +13,7 @@ import (
 
 // The names of our nftables tables.
 const (
-	RelayTable  = "haldir-relay"  // of the family netdev
+	RelayTable  = "haldir-relay"  // of the families netdev, ip and ip6
 	HiddenTable = "haldir-linger" // of the families arp and inet
 )
 
@@ -28,8 +28,23 @@ type Relay struct {
 	// has a virtual MAC address.
 	In, Out string
 	To      [6]byte // the MAC address of the other host
-	// Services are the ports of IPVS, which has its own means to keep connections. They are not relayed.
+	// Services are the ports of IPVS. Their segments are not recorded, and only relayed as the field IPVS describes.
 	Services Ports
+	IPVS     Unknown
+}
+
+// Unknown relays the TCP segments that IPVS does not know. That needs no record, because IPVS has its own table.
+// The kernel routes these segments.
+type Unknown struct {
+	Via     netip.Addr // an address of the other host on the interface Relay.Out; zero if nothing is relayed
+	Ports   Ports      // of the services at the address
+	Servers []Server   // whose replies arrive on the interface Relay.In
+}
+
+// Server is a real server whose replies IPVS translates.
+type Server struct {
+	Address netip.Addr
+	Ports   PortRange
 }
 
 // Hidden keeps the kernel from naming an address in ARP, although a local route makes it accept packets for the
@@ -39,7 +54,8 @@ type Hidden struct {
 	// Interface is where the address was. If no other interface has it, packets for the ports in Services are dropped,
 	// as on any backup. The kernel would refuse them, which would end connections that the new master can continue.
 	Interface string
-	Services  Ports
+	Services  Ports // of the IPVS services that do not linger
+	Kept      Ports // of those that do
 	// In is the interface on which the relayed segments arrive. If it is empty, they are not counted.
 	In string
 }

@@ -37,7 +37,7 @@ func set(ctx context.Context, want []Relay) (changed bool, err error) {
 			return false, err
 		}
 	}
-	return syncTables(ctx, relayTable(chains, relayChain.allRules))
+	return syncTables(ctx, relayTable(chains, relayChain.allRules), ipvsTable(ipv4, chains), ipvsTable(ipv6, chains))
 }
 
 // relayTable returns the table with some of the rules of each chain.
@@ -49,7 +49,7 @@ func relayTable(chains []relayChain, rulesOf func(relayChain) []nft.Rule) nft.Ta
 			table.Sets = append(table.Sets, own)
 		}
 		table.Chains = append(table.Chains, nft.Chain{
-			Name:     chainName(c.Relay),
+			Name:     ingressChainName(c.Relay),
 			Type:     nftables.ChainTypeFilter,
 			Hook:     *nftables.ChainHookIngress,
 			Priority: *nftables.ChainPriorityFilter,
@@ -73,8 +73,12 @@ func record(ctx context.Context, chains []relayChain) error {
 	if err != nil {
 		return err
 	}
+	outgoing, err := tcpconn.ListSourceNAT(addresses)
+	if err != nil {
+		return err
+	}
 	keys := make(map[string][][]byte) // by set
-	for _, c := range open {
+	for _, c := range slices.Concat(open, outgoing) {
 		set := familyOf(c.Local.Addr()).set
 		keys[set] = append(keys[set], keyOf(c))
 	}

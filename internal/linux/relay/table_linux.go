@@ -50,6 +50,6 @@ func explain(err error) error {
 		return err
 	}
 	return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, the expression dup, "+
-		"or the lookup in dynamic sets of Linux 5.4 (remedy: modprobe nft_dup_netdev, "+
-		"for a container on its host; on an older kernel, remove linger): %w", err)
+		"or the lookup in dynamic sets of Linux 5.4 (remedy: modprobe -a nft_dup_netdev "+
+		"nft_dup_ipv4 nft_dup_ipv6, for a container on its host; on an older kernel, remove linger): %w", err)
 }

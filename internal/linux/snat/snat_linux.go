@@ -137,16 +137,6 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		flagsAt      = 13
 		ack          = 0x10
 	)
-	// hasAnyBit loads a value, and matches if it has at least one of the bits.
-	hasAnyBit := func(load expr.Any, bits []byte) []expr.Any {
-		none := make([]byte, len(bits))
-		return []expr.Any{
-			load,
-			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(bits)), Mask: bits, Xor: none},
-			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: none},
-		}
-	}
-
 	toSource := nft.MatchBytes(expr.PayloadBaseNetworkHeader, f.destinationAt, r.Source.AsSlice())
 	isTCP := []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{unix.IPPROTO_TCP})}
 	fromPorts := []expr.Any{
@@ -159,10 +149,10 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		Offset:       flagsAt,
 		Len:          1,
 	}
-	hasAck := hasAnyBit(loadFlags, []byte{ack})
+	hasAck := nft.HasAnyBit(loadFlags, []byte{ack})
 	loadState := &expr.Ct{Key: expr.CtKeySTATE, Register: 1}
 	states := binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW | expr.CtStateBitINVALID)
-	newOrInvalid := hasAnyBit(loadState, states)
+	newOrInvalid := nft.HasAnyBit(loadState, states)
 	drop := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
 	return slices.Concat(toSource, isTCP, fromPorts, hasAck, newOrInvalid, drop)
 }

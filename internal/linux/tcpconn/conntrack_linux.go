@@ -16,7 +16,19 @@ import (
 // Numbers of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h that package nl lacks.
 const (
 	ctaStatusMask  = 26
+	sourceNAT      = 1 << 4 // IPS_SRC_NAT
 	destinationNAT = 1 << 5 // IPS_DST_NAT
+)
+
+// translation is a kind of NAT.
+type translation struct {
+	status  uint32 // the bit of its entries
+	arrives uint16 // the direction in which packets arrive for the address of this host
+}
+
+var (
+	incoming = translation{status: destinationNAT, arrives: nl.CTA_TUPLE_ORIG}
+	outgoing = translation{status: sourceNAT, arrives: nl.CTA_TUPLE_REPLY}
 )
 
 // tracksConnections reports whether the kernel tracks any connection. It reads a sysctl, because a netlink request
@@ -26,13 +38,13 @@ func tracksConnections() bool {
 	return err == nil && strings.TrimSpace(string(count)) != "0"
 }
 
-// readTranslated returns the open connections to some addresses whose destination was changed by NAT. It keeps no other
-// entries in memory, because the table may have millions.
-func readTranslated(wanted map[netip.Addr]bool) (all []Connection, err error) {
+// read returns the open connections at some addresses that have this translation. It keeps no other entries in memory,
+// because the table may have millions.
+func (t translation) read(wanted map[netip.Addr]bool) (all []Connection, err error) {
 	if !tracksConnections() {
 		return nil, nil
 	}
-	status := binary.BigEndian.AppendUint32(nil, destinationNAT)
+	status := binary.BigEndian.AppendUint32(nil, t.status)
 	const getEntries = unix.NFNL_SUBSYS_CTNETLINK<<8 | nl.IPCTNL_MSG_CT_GET
 	request := nl.NewNetlinkRequest(getEntries, unix.NLM_F_DUMP)
 	request.AddData(&nl.Nfgenmsg{NfgenFamily: unix.AF_UNSPEC, Version: unix.NFNETLINK_V0})
@@ -42,7 +54,7 @@ func readTranslated(wanted map[netip.Addr]bool) (all []Connection, err error) {
 		if len(message) < nl.SizeofNfgenmsg {
 			return true
 		}
-		c, ok := parseTranslated(message[nl.SizeofNfgenmsg:])
+		c, ok := t.parse(message[nl.SizeofNfgenmsg:])
 		if ok && wanted[c.Local.Addr()] {
 			all = append(all, c)
 		}
@@ -54,14 +66,14 @@ func readTranslated(wanted map[netip.Addr]bool) (all []Connection, err error) {
 	return all, nil
 }
 
-// parseTranslated reads an entry of connection tracking. It returns false unless that is an open TCP connection with
-// destination NAT.
-func parseTranslated(entry []byte) (Connection, bool) {
+// parse reads an entry of connection tracking. It returns false unless that is an open TCP connection with this
+// translation.
+func (t translation) parse(entry []byte) (Connection, bool) {
 	status := attribute(entry, nl.CTA_STATUS)
 	if len(status) != 4 {
 		return Connection{}, false
 	}
-	translated := binary.BigEndian.Uint32(status)&destinationNAT != 0
+	translated := binary.BigEndian.Uint32(status)&t.status != 0
 	if !translated {
 		return Connection{}, false
 	}
@@ -69,7 +81,7 @@ func parseTranslated(entry []byte) (Connection, bool) {
 	if len(state) != 1 || !isOpen(state[0]) {
 		return Connection{}, false
 	}
-	tuple := attribute(entry, nl.CTA_TUPLE_ORIG)
+	tuple := attribute(entry, t.arrives)
 	c := Connection{
 		Local:  tupleEnd(tuple, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT),
 		Remote: tupleEnd(tuple, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT),

@@ -16,7 +16,7 @@ func List(addresses []netip.Addr) ([]Connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := readTranslated(wanted)
+	all, err := incoming.read(wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -27,6 +27,11 @@ func List(addresses []netip.Addr) ([]Connection, error) {
 		}
 	}
 	return all, nil
+}
+
+// ListSourceNAT returns the open connections to which source NAT has given one of the addresses.
+func ListSourceNAT(addresses []netip.Addr) ([]Connection, error) {
+	return outgoing.read(setOf(addresses))
 }
 
 // Stranded returns the sockets at those of the addresses that this host does not have.

@@ -1,0 +1,111 @@
+package relay
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+var (
+	// The places just after IPVS see only the packets that it has not taken or translated.
+	afterIPVSInput   = place{unix.NF_INET_LOCAL_IN, *nftables.ChainPriorityNATSource}
+	afterIPVSForward = place{unix.NF_INET_FORWARD, *nftables.ChainPriorityNATSource + 1}
+
+	beforeForwardFilter = place{unix.NF_INET_FORWARD, *nftables.ChainPriorityRaw}
+)
+
+// tracksIPVS reports whether connection tracking knows the connections of IPVS.
+func tracksIPVS() bool {
+	value, err := os.ReadFile("/proc/sys/" + netif.IPVSConntrack)
+	return err == nil && strings.TrimSpace(string(value)) != "0"
+}
+
+// ipvsTable returns the table of one family that relays the segments which IPVS does not know.
+func ipvsTable(f family, chains []relayChain) nft.Table {
+	table := nft.Table{Family: f.table, Name: RelayTable}
+	for _, c := range chains {
+		if c.family.table != f.table {
+			continue
+		}
+		if len(c.IPVS.Ports) > 0 {
+			table.Chains = append(table.Chains, c.clientsChain())
+		}
+		if len(c.IPVS.Servers) > 0 {
+			table.Chains = append(table.Chains, c.repliesChain())
+		}
+	}
+	return table
+}
+
+// clientsChain relays the segments of clients:
+//
+//	ip daddr ADDRESS tcp dport PORTS RELAY
+func (c relayChain) clientsChain() nft.Chain {
+	var rules []nft.Rule
+	for _, r := range c.IPVS.Ports {
+		rules = append(rules, slices.Concat(c.segmentWith(c.family.destinationAt, c.Address), toPorts(r)))
+	}
+	return c.ipvsChain(clientsChainName(c.Address), afterIPVSInput, rules)
+}
+
+func clientsChainName(address netip.Addr) string { return "clients-" + chainName(address) }
+
+// repliesChain relays the replies of NAT real servers, for which the address is the gateway:
+//
+//	ip saddr SERVER tcp sport PORTS RELAY
+//
+// If the connections of IPVS are tracked, a firewall may accept only the replies of known ones. The chain then
+// precedes the firewall, and selects the others by "ct state new,invalid".
+func (c relayChain) repliesChain() nft.Chain {
+	at := afterIPVSForward
+	var unknown []expr.Any
+	if tracksIPVS() {
+		at = beforeForwardFilter
+		states := binary.NativeEndian.AppendUint32(nil, expr.CtStateBitNEW|expr.CtStateBitINVALID)
+		unknown = nft.HasAnyBit(&expr.Ct{Key: expr.CtKeySTATE, Register: 1}, states)
+	}
+	var rules []nft.Rule
+	for _, server := range c.IPVS.Servers {
+		fromServer := c.segmentWith(c.family.sourceAt, server.Address)
+		rules = append(rules, slices.Concat(fromServer, fromPorts(server.Ports), unknown))
+	}
+	return c.ipvsChain("replies-"+chainName(c.Address), at, rules)
+}
+
+// segmentWith matches TCP segments that have an address at an offset in their IP header.
+func (c relayChain) segmentWith(offset uint32, address netip.Addr) []expr.Any {
+	hasAddress := nft.MatchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice())
+	return slices.Concat(hasAddress, meta(expr.MetaKeyL4PROTO, expr.CmpOpEq, tcp))
+}
+
+// ipvsChain returns a chain that relays the packets which meet any of the conditions:
+//
+//	iifname != IN accept
+//	ether saddr TO accept
+//	CONDITION counter dup to VIA device OUT drop
+func (c relayChain) ipvsChain(name string, at place, conditions []nft.Rule) nft.Chain {
+	accept := verdict(expr.VerdictAccept)
+	otherInterface := meta(expr.MetaKeyIIFNAME, expr.CmpOpNeq, interfaceName(c.In)...)
+	rules := []nft.Rule{
+		slices.Concat(otherInterface, accept),
+		slices.Concat(c.fromOtherHost(), accept),
+	}
+	sendCopy := []expr.Any{
+		&expr.Immediate{Register: unix.NFT_REG_1, Data: c.IPVS.Via.AsSlice()},
+		&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.NativeEndian.AppendUint32(nil, c.index)},
+		&expr.Dup{RegAddr: unix.NFT_REG_1, RegDev: unix.NFT_REG_2, IsRegDevSet: true},
+	}
+	for _, condition := range conditions {
+		rules = append(rules, slices.Concat(condition, counter(), sendCopy, verdict(expr.VerdictDrop)))
+	}
+	return nft.Chain{Name: name, Type: nftables.ChainTypeFilter, Hook: at.hook, Priority: at.priority, Rules: rules}
+}
