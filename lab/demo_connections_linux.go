@@ -20,20 +20,16 @@ const (
 	connectTimeout = 10 * time.Second
 )
 
-// withDownloads returns a pair without real servers that also offers downloads, and lets them linger.
+// withDownloads returns a cluster that also offers downloads, and lets them linger.
 func (s Spec) withDownloads() Spec {
 	download := Service{Name: "download", Protocol: "tcp", Port: downloadPort, Stream: true}
 	s.Services = append(slices.Clone(s.Services), download)
-	// The [[vrrp]] block is the last one of such a configuration.
-	s.Lab.Extra = fmt.Sprintf("linger    = %q\n%s", demoLinger, s.Lab.Extra)
+	s.Lab.Linger = demoLinger
 	return s
 }
 
-// startDownloads opens connections, to show what a step does to them. It opens none if the cluster balances load.
+// startDownloads opens connections, to show what a step does to them.
 func (d *demo) startDownloads(ctx context.Context) (open probe.Lasting, err error) {
-	if d.spec.balances() {
-		return nil, nil
-	}
 	target := netip.AddrPortFrom(d.spec.VIP(), downloadPort)
 	err = d.cluster.Node(Client).Do(func() error {
 		open, err = probe.OpenLasting(ctx, target, demoDownloads, connectTimeout)
@@ -70,5 +66,8 @@ func (d *demo) downloadsTable() string {
 	}
 	note := fmt.Sprintf("After a handover, they finish on the old master (linger = %q). After a crash they cannot.",
 		demoLinger)
+	if d.spec.balances() {
+		note += "\n  With [connection_sync], they would survive a crash too."
+	}
 	return fmt.Sprintf("\n%s\n  %s\n", table(rows), note)
 }

@@ -35,8 +35,8 @@ type DemoOptions struct {
 	HTML io.Writer
 }
 
-// Demo demonstrates a cluster: the election, and the crash and the return of the master. A pair without real servers
-// also shows a killed process, a planned stop, and what each step does to open connections. At the end Demo prints a
+// Demo demonstrates a cluster: the election, the crash and the return of the master, and what each step does to open
+// connections. A pair without real servers also shows a killed process and a planned stop. At the end Demo prints a
 // table of the client's outages. It always removes the cluster, and returns an error if the cluster did not behave as
 // expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
@@ -45,9 +45,7 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if tooFewDirectors || tooFewServers || o.Spec.Client.UDP == 0 {
 		return errors.New("a demonstration needs two nodes, two real servers and UDP requests")
 	}
-	if !o.Spec.balances() {
-		o.Spec = o.Spec.withDownloads()
-	}
+	o.Spec = o.Spec.withDownloads()
 	playCtx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done within %v", demoTimeout))
 	defer cancel()
 

@@ -21,11 +21,14 @@ func TestDemonstrationOfBalancing(t *testing.T) {
 	testenv.IPVS(t)
 	var page report.Report
 	spec := forSlowMachine(DefaultSpec(ForwardDR))
-	runDemo(t, DemoOptions{Spec: spec, Report: &page},
+	terminal := runDemo(t, DemoOptions{Spec: spec, Report: &page},
 		"Election. d1 becomes master", "All real servers answer",
 		"The master crashes.", "d2 is master, and all requests are answered again", "d1 is master again",
 		"what happened", "d1 crashes", "a backup waits 3 x 500ms and a skew of 12ms",
 	)
+	if !regexp.MustCompile(`d1 comes back +5 +0 +0 *\n`).MatchString(terminal) {
+		t.Error("the table of open connections does not show that the return keeps them")
+	}
 	isCrash := func(m report.Moment) bool { return m.Text == "Step: crash d1." }
 	if !slices.ContainsFunc(page.Timeline, isCrash) {
 		t.Error("the report does not mention the crash")

@@ -56,6 +56,9 @@ func (s Spec) Configuration() string {
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
 	fmt.Fprintf(&b, "interval  = %q\n", s.Lab.Interval)
 	fmt.Fprintf(&b, "preempt   = %v\n", s.Lab.Preempt)
+	if s.Lab.Linger > 0 {
+		fmt.Fprintf(&b, "linger    = %q\n", s.Lab.Linger)
+	}
 
 	var addresses []string
 	for _, f := range s.families() {
