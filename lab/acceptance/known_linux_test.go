@@ -17,18 +17,6 @@ type fault struct {
 // faults lists the cells that fail today. Each must break exactly the rules for which it is listed.
 var faults = []fault{
 	{
-		rows: "balancing dr nat tun snat sync", columns: "failover maintenance restart drill",
-		rule: judge.Harmless, reason: "A handover cuts connections through IPVS.",
-	},
-	{
-		rows: "balancing dr nat tun snat sync", columns: "crash cable",
-		rule: judge.Prompt, reason: "So does the return of the preferred node.",
-	},
-	{
-		rows: "balancing dr nat tun snat sync", columns: "drain",
-		rule: judge.Harmless, reason: "A drain waits for closed connections, and reports them as cut.",
-	},
-	{
 		rows: "quick-start ufw firewalld balancing dr nat tun snat sync", columns: "backup-closed",
 		rule: judge.Harmless, reason: "A failover hands over to a node whose port is closed.",
 	},
