@@ -2,6 +2,7 @@ package ipvsnl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -74,22 +75,27 @@ const (
 	expiresColumn  = 9
 )
 
+var protocolNames = map[string]ipvsctl.Protocol{"TCP": ipvsctl.TCP, "UDP": ipvsctl.UDP, "SCTP": ipvsctl.SCTP}
+
 // parseConnection reads a line such as
 //
 //	TCP C6336402 9C40 C0000264 0050 C000020B 0050 ESTABLISHED LOCAL      899
 func parseConnection(line string) (ipvsctl.Connection, error) {
 	var c ipvsctl.Connection
-	words := strings.Fields(line)
-	if len(words) <= expiresColumn {
-		return c, fmt.Errorf("%q has %d words instead of 10", line, len(words))
+	var words [expiresColumn + 1]string // a large table has too many lines to allocate for each
+	rest := line
+	for i := range words {
+		words[i], rest, _ = strings.Cut(strings.TrimLeft(rest, " "), " ")
+		if words[i] == "" {
+			return c, fmt.Errorf("%q has %d words instead of 10", line, i)
+		}
 	}
-	protocol := strings.ToLower(words[protocolColumn])
-	c.Protocol, _ = ipvsctl.ParseProtocol(protocol) // zero for a template by firewall mark
+	c.Protocol = protocolNames[words[protocolColumn]] // zero for a template by firewall mark
 	for i, to := range []*netip.AddrPort{&c.Client, &c.Virtual, &c.Dest} {
 		column := clientColumn + 2*i
 		address, addressErr := hexAddress(words[column])
 		port, portErr := strconv.ParseUint(words[column+1], 16, 16)
-		if err := errors.Join(addressErr, portErr); err != nil {
+		if err := cmp.Or(addressErr, portErr); err != nil {
 			return c, fmt.Errorf("%q: %w", line, err)
 		}
 		*to = netip.AddrPortFrom(address, uint16(port))

@@ -111,6 +111,18 @@ func (d *director) awaitEntries(n int) {
 	testenv.Await(d.TB, fmt.Sprint(n, " entries"), func() bool { return len(d.table()) == n })
 }
 
+// awaitRead waits until the backup daemon has read all messages.
+func (d *director) awaitRead() {
+	testenv.Await(d.TB, "the daemon to read its messages", func() bool {
+		var backlog ipvsctl.SyncBacklog
+		d.do(func() (err error) {
+			backlog, err = ipvsnl.ReadSyncBacklog(ipvsctl.DefaultSyncPort)
+			return err
+		})
+		return backlog.Unread == 0
+	})
+}
+
 // idle returns established connections of different clients.
 func idle(n int) (entries []ipvsctl.Connection) {
 	client := netip.MustParseAddr("198.18.0.0")
@@ -217,6 +229,7 @@ func BenchmarkCopy(b *testing.B) {
 			master, backup := newDirectors(b, netip.Addr{})
 			for entries := idle(size); len(entries) > 0; entries = entries[1000:] {
 				master.learn(entries[:1000]...)
+				master.awaitRead()
 			}
 			testenv.Must(b, backup.ipvs.StopSync(context.Background(), backup.daemon))
 			var listing, copying time.Duration
@@ -240,6 +253,7 @@ func BenchmarkCopy(b *testing.B) {
 
 			testenv.Must(b, backup.ipvs.StartSync(context.Background(), backup.daemon))
 			master.send(Copy{Select: all})
+			backup.awaitRead()
 			b.ReportMetric(float64(len(backup.table())), "arrived")
 		})
 	}
