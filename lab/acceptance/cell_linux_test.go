@@ -160,6 +160,9 @@ func (c *cell) stopAll() (leftovers []string) {
 		if err := h.haldir.stop(); err != nil {
 			leftovers = append(leftovers, h.name+" reports "+err.Error())
 		}
+		if slices.Contains(c.reals, h) {
+			h.Run(c.site, "haldir realserver remove") // as its unit does at systemctl disable --now
+		}
 		leftovers = append(leftovers, h.leftovers()...)
 	}
 	return leftovers
