@@ -89,7 +89,7 @@ func (o *otherMaster) setRole(role desired.Role, interval time.Duration) {
 // grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the
 // new master has announced them.
 func (o *otherMaster) grace(reason vrrp.Reason) time.Duration {
-	if reason == vrrp.ReasonMasterResigned {
+	if reason == vrrp.ReasonMasterResigned || reason == vrrp.ReasonPreempted {
 		return max(2*o.interval, desired.ReleaseTimeout+releaseSlack)
 	}
 	return max(2*o.interval, 2*minWait)

@@ -109,3 +109,18 @@ func TestOtherMaster(t *testing.T) {
 		t.Errorf("asked %v after a handover, while the other may still have the address", delay)
 	}
 }
+
+// A master that gives way keeps the addresses until its successor has announced them, which a slow host does late.
+func TestPreviousMasterMayAnswerWhileItReleases(t *testing.T) {
+	takeover := time.Unix(1000, 0)
+	for _, reason := range []vrrp.Reason{vrrp.ReasonMasterResigned, vrrp.ReasonPreempted} {
+		var o otherMaster
+		o.setRole(desired.Role{State: vrrp.Master, Since: takeover, Reason: reason}, 100*time.Millisecond)
+		if o.queryEnded(takeover.Add(desired.ReleaseTimeout), "02:00:00:00:00:02", 1) {
+			t.Errorf("%s: an answer during the release begins a split brain", reason)
+		}
+		if !o.queryEnded(takeover.Add(desired.ReleaseTimeout+releaseSlack), "02:00:00:00:00:02", 1) {
+			t.Errorf("%s: an answer after the release begins no split brain", reason)
+		}
+	}
+}
