@@ -1,7 +1,7 @@
 # make demo       see a pair at work
 # make test       the whole product, in some minutes
 # make test-all   every test, on four kernels, and the linters
-# make acceptance every recipe of the manual through every event, in half an hour
+# make acceptance every recipe of the manual through every event, with real clients
 # make            build bin/haldir
 # make dist       build the packages
 

@@ -54,13 +54,7 @@ func balancingFile(tb testing.TB) string {
 
 func snatFile(tb testing.TB) string { return testenv.Page(tb, "etc/examples/snat-pair.toml") }
 
-// syncFile adds connection sync to the balancing pair, and the delay if the page advises one.
+// syncFile adds connection sync to the balancing pair.
 func syncFile(tb testing.TB) string {
-	const page = "docs/connections.md"
-	file := balancingFile(tb) + tomlBlock(tb, page, "[connection_sync]")
-	advised := strings.Contains(testenv.Page(tb, page), "set `preempt_delay`")
-	if advised && !strings.Contains(file, "preempt_delay") {
-		file = strings.Replace(file, "[[vrrp]]\n", "[[vrrp]]\npreempt_delay = \"15s\"\n", 1)
-	}
-	return file
+	return balancingFile(tb) + tomlBlock(tb, "docs/connections.md", "[connection_sync]")
 }

@@ -124,7 +124,7 @@ func (tb *table) enter(p place, o outcome, err error) {
 		broken := judge.Broken(breaches)
 		mark := markOf(broken)
 		if *timelinesFlag || !o.asListed(p) {
-			t.Logf("%s\n%s", firstOfEachRule(breaches), o.Timeline())
+			fmt.Printf("\n%s%s\n%s\n", p, firstOfEachRule(breaches), o.Timeline()) // at once, unlike the log of a test
 		}
 		switch {
 		case o.inconclusive(p):
