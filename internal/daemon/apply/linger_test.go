@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -84,4 +85,26 @@ func TestSocketsAreResetWhileTheAddressCanSend(t *testing.T) {
 	f.wantChanges(withoutAddress, gone,
 		"remove", "1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
 	f.wantChanges(withoutAddress, gone)
+}
+
+func TestResetIsAnEventOfALingerOnlyAfterOne(t *testing.T) {
+	address := moving.Prefix.Addr()
+	before := map[journal.Kind]desired.Lingering{
+		journal.KindAddress: {},
+		journal.KindLinger:  {Hidden: []relay.Hidden{{Address: address}}},
+	}
+	for want, lingering := range before {
+		host := applytest.NewHost()
+		host.Sockets = []tcpconn.Socket{{Connection: tcpconn.Connection{Local: netip.AddrPortFrom(address, 80)}}}
+		a := applierOf(t, host)
+		var kinds []journal.Kind
+		a.record = func(e journal.Event) { kinds = append(kinds, e.Kind) }
+		for i, l := range []desired.Lingering{lingering, {Gone: []netip.Addr{address}}} {
+			a.Set(Work{Lingering: l, Generation: uint64(i + 1)})
+			a.applyLatest(t.Context())
+		}
+		if !slices.Equal(kinds, []journal.Kind{want}) {
+			t.Errorf("the events have the kinds %v, want %v", kinds, want)
+		}
+	}
 }

@@ -213,3 +213,26 @@ func TestNewConnectionsWorkWhenTheRecordIsFull(t *testing.T) {
 		t.Errorf("the record is not full:\n%s", full)
 	}
 }
+
+// Without services, IPVS knows no segment.
+func TestSegmentsThatIPVSDoesNotKnowAreRelayedAndCounted(t *testing.T) {
+	s := newSegment(t)
+	s.sendTo(1)
+	conn := s.connect()
+	r := relayTo(1)
+	r.Services = Ports{{Protocol: tcp, From: 80, To: 80}}
+	r.IPVS = Unknown{Via: netip.MustParseAddr("192.0.2.1"), Ports: r.Services}
+	s.mustIn(s.servers[2], func() error {
+		_, err := Set(t.Context(), []Relay{r})
+		return err
+	})
+	s.sendTo(2)
+	testenv.Must(t, roundTrip(conn))
+	s.mustIn(s.servers[2], func() error {
+		relayed, err := Relayed(r)
+		if err == nil && relayed == 0 {
+			t.Error("no segment is counted")
+		}
+		return err
+	})
+}

@@ -33,6 +33,7 @@ type Host struct {
 	Segment   *Segment
 
 	ConnTable []ipvsctl.Connection // the entries that Connections reports
+	CopyTakes time.Duration        // how long CopyConnections takes; set it before the Host is used
 
 	Mu sync.Mutex // guards the state of the host
 	Lingering

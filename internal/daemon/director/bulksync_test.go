@@ -1,0 +1,68 @@
+package director
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// startCopyingPair returns a pair with connection sync, whose master has one connection.
+func startCopyingPair(t *testing.T, copyTakes time.Duration) (master, backup *testNode) {
+	_, master, backup = newTwoNodes(t)
+	for _, n := range []*testNode{master, backup} {
+		n.config.Sync = configtest.ConnectionSync("lvs1").Sync
+		n.host.ConnTable = []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Virtual: n.config.Services[0].Listen[0]}}
+		n.host.CopyTakes = copyTakes
+		n.start()
+	}
+	settle(3 * election)
+	return master, backup
+}
+
+func TestMasterCopiesItsTableAroundAHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const copied = "copy 1 connections"
+		master, backup := startCopyingPair(t, 0)
+		defer master.end()
+		defer backup.end()
+		if calls := backup.host.Did(); slices.Contains(calls, copied) {
+			t.Errorf("the backup has copied its table: %q", calls)
+		}
+		master.host.Did()
+		result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+		testenv.Must(t, err)
+		if calls := master.host.Did(); !result.Done || slices.Index(calls, copied) != 0 {
+			t.Errorf("the result is %+v after the calls %q, want the copy first", result, calls)
+		}
+		backup.host.Did()
+		settle(5 * time.Second)
+		if calls := backup.host.Did(); !slices.Contains(calls, copied) {
+			t.Errorf("the new master has not copied its table to the old one: %q", calls)
+		}
+	})
+}
+
+func TestHandoverWaitsForASlowCopyOnlyForSomeTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := startCopyingPair(t, time.Hour)
+		defer master.end()
+		defer backup.end()
+		if !master.holdsVIP() {
+			t.Fatal("the takeover waits for the copy")
+		}
+		began := time.Now()
+		result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+		testenv.Must(t, err)
+		waited := time.Since(began)
+		h := only(t, "handovers", result.Handovers)
+		if !result.Done || h.Connections.Uncopied != "it takes longer than 5s" || waited > 2*handoverCopyTimeout {
+			t.Errorf("after %v, the result is %+v", waited, result)
+		}
+	})
+}
