@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -192,7 +193,13 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 
 	p.awaitHealthy()
 	p.handOver("failover", d1, d2, p.command(d1, "failover"))
-	p.handOver("failback", d2, d1, p.command(d1, "failback"))
+	p.handOver("failback", d2, d1, func(ctx context.Context) error {
+		out, err := d1.runCommand(ctx, "failback")
+		if err == nil && !strings.Contains(out, "relays older connections to d2") {
+			return fmt.Errorf("the output does not mention the linger on d2:\n%s", out)
+		}
+		return err
+	})
 
 	p.awaitHealthy()
 	maintenance := p.command(d1, "maintenance", "on")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -14,15 +15,14 @@ import (
 
 // startCopyingPair returns a pair with connection sync, whose master has one connection.
 func startCopyingPair(t *testing.T, copyTakes time.Duration) (master, backup *testNode) {
-	_, master, backup = newTwoNodes(t)
-	for _, n := range []*testNode{master, backup} {
+	segment := &applytest.Segment{}
+	p := startPairWith(t, func(n *testNode) {
+		n.host.Segment = segment
 		n.config.Sync = configtest.ConnectionSync("lvs1").Sync
 		n.host.ConnTable = []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Virtual: n.config.Services[0].Listen[0]}}
 		n.host.CopyTakes = copyTakes
-		n.start()
-	}
-	settle(3 * election)
-	return master, backup
+	})
+	return p.nodes["lvs1"], p.nodes["lvs2"]
 }
 
 func TestMasterCopiesItsTableAroundAHandover(t *testing.T) {
