@@ -314,6 +314,7 @@ func (k keeping) awaitSyncFlush() {
 }
 
 func TestDrainEndsWithTheLastConnection(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	k := newKeeping(t, keepingSetup{forward: ForwardDR, linger: "0s", sync: true})
 	talks := k.open()
@@ -353,6 +354,7 @@ func (k keeping) awaitLearnedBy(n *Node, count int) {
 }
 
 func TestFailoverToTheLastReleaseReportsWhatItCuts(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	released := testenv.LastRelease(t)
 	k := newKeeping(t, keepingSetup{forward: ForwardDR, linger: "1m"})
@@ -412,6 +414,7 @@ func (k keeping) expectResets(talks []talk) {
 }
 
 func TestDrainWaitsForTheConnectionsThatLinger(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	k := newKeeping(t, keepingSetup{forward: ForwardDR, linger: "10s"})
 	k.startBackup()
