@@ -12,7 +12,8 @@ const Lag = 15 * time.Second
 func (r Record) falseClaims() (found []Breach) {
 	for _, reading := range r.Readings {
 		opened, failed := r.count(reading.At-Lag, reading.At)
-		outage := opened == 0 && failed > 0
+		justRepaired := reading.At-r.stepAt(reading.At).Ended < Notice // the clients have yet to try again
+		outage := opened == 0 && failed > 0 && !justRepaired
 		calm := opened > 0 && failed == 0
 		claims := reading.claims()
 		green := slices.Contains(claims, Redundant) || slices.Contains(claims, Served)

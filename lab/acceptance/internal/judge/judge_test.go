@@ -119,6 +119,13 @@ func TestNoGreenDuringAnOutage(t *testing.T) {
 	expect(t, withOutage(onlyMetrics), Truthful, "metrics: served")
 }
 
+func TestGreenMayPrecedeTheClientsAfterARepair(t *testing.T) {
+	r := withOutage(agreed(59*s, Redundant))
+	expect(t, r, Truthful, "no client can connect")
+	r.Steps[1] = step("open", Recovery, 58*s)
+	expectNone(t, r)
+}
+
 func TestNoAlarmWithoutAnOutage(t *testing.T) {
 	expectNone(t, withOutage(agreed(74*s, NotServed), agreed(75*s, Served)))
 	expect(t, withOutage(agreed(75*s, NotServed)), Truthful, "all clients are served")
