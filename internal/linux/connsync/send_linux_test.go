@@ -222,7 +222,7 @@ func TestCopyToSelfAssignsEntriesToTheirServer(t *testing.T) {
 }
 
 // BenchmarkCopy compares a copy with the kernel's listing of the same table. No daemon receives the timed copy, because
-// all namespaces share one table. A further copy shows how many entries arrive.
+// all namespaces share one table. A further copy shows the memory, and how many entries arrive.
 func BenchmarkCopy(b *testing.B) {
 	for _, size := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -234,9 +234,6 @@ func BenchmarkCopy(b *testing.B) {
 			testenv.Must(b, backup.ipvs.StopSync(context.Background(), backup.daemon))
 			var listing, copying time.Duration
 			var sent int
-			var before, after runtime.MemStats
-			runtime.GC()
-			runtime.ReadMemStats(&before)
 			for b.Loop() {
 				began := time.Now()
 				master.do(list)
@@ -245,18 +242,34 @@ func BenchmarkCopy(b *testing.B) {
 				sent = master.send(Copy{Select: all})
 				copying += time.Since(began)
 			}
-			runtime.ReadMemStats(&after)
 			b.ReportMetric(listing.Seconds()/float64(b.N), "s/listing")
 			b.ReportMetric(copying.Seconds()/listing.Seconds(), "copy/listing")
-			b.ReportMetric(float64(after.Sys-before.Sys)/1e6, "MB-more")
 			b.ReportMetric(float64(sent), "sent")
 
 			testenv.Must(b, backup.ipvs.StartSync(context.Background(), backup.daemon))
-			master.send(Copy{Select: all})
+			b.ReportMetric(float64(master.sendAndMeasure())/1e6, "MB-more")
 			backup.awaitRead()
 			b.ReportMetric(float64(len(backup.table())), "arrived")
 		})
 	}
+}
+
+// sendAndMeasure sends the table, and returns the largest growth of the heap in that time, in bytes.
+func (d *director) sendAndMeasure() (growth uint64) {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	before := stats.HeapAlloc
+	entries := 0
+	d.send(Copy{Select: func(c ipvsctl.Connection) (Service, bool) {
+		entries++
+		if entries%1000 == 0 {
+			runtime.ReadMemStats(&stats)
+			growth = max(growth, stats.HeapAlloc-min(before, stats.HeapAlloc))
+		}
+		return all(c)
+	}})
+	return growth
 }
 
 func list() error {
