@@ -23,6 +23,8 @@ type outcomes struct {
 	real []outcome
 	// hypotheticals lists, in the same form, the tests whose packets do not occur with the present settings.
 	hypotheticals []outcome
+	// opening has the test with the first packet of each request.
+	opening map[request]outcome
 	// exempt is described at Inspection.Exempt.
 	exempt map[netip.AddrPort]bool
 }
@@ -33,18 +35,17 @@ func (e *examination) outcomes() *outcomes {
 		return e.cachedOutcomes
 	}
 	all := e.traced()
-	result := &outcomes{exempt: exemptions(all)}
-	opens := make(map[request]bool) // whether the first packet of a client arrives
+	result := &outcomes{opening: make(map[request]outcome), exempt: exemptions(all)}
 	for _, o := range all {
 		if o.stage == stageOpening {
-			opens[o.request] = o.passage.Arrived()
+			result.opening[o.request] = o
 		}
 		untracked := o.trackingFlaw == foundInvalid && result.exempt[o.request.to]
 		if untracked {
 			o.passage = o.secondPassage
 		}
 		switch {
-		case o.continues() && !opens[o.request]: // the client never sends this packet
+		case o.continues() && !result.opening[o.request].passage.Arrived(): // the client never sends this packet
 		case o.hypothetical:
 			result.hypotheticals = append(result.hypotheticals, o)
 		default:

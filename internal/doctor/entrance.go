@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -39,7 +40,7 @@ type EntranceState uint8
 // The states of an entrance.
 const (
 	Doubtful EntranceState = iota // the sockets and the firewall do not show whether clients get through
-	Open                          // a socket listens, and the firewall is not known to drop the requests
+	Open                          // a socket listens, and the firewall lets the requests pass
 	Closed                        // no socket listens, or the firewall drops the packets
 )
 
@@ -117,6 +118,8 @@ func EntrancePackets(in Input) []nftrace.Packet {
 type Inspection struct {
 	// Entrances has an entry for each tracked server, and for each listener whose clients the firewall stops.
 	Entrances []Entrance
+	// Ports is keyed by block name.
+	Ports map[string]Ports
 	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be nil.
 	Unclosed error
 	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A
@@ -129,7 +132,7 @@ type Inspection struct {
 // Inspect examines the entrances of this host.
 func Inspect(in Input) Inspection {
 	e := entranceExamination(in)
-	found := Inspection{Exempt: e.outcomes().exempt, TracksIPVS: e.tracksIPVS()}
+	found := Inspection{Exempt: e.outcomes().exempt, TracksIPVS: e.tracksIPVS(), Ports: e.portsByBlock()}
 	var unclosed []Blocked
 	for _, b := range e.obstructed() {
 		router, _ := e.blockOf(b.Listen.Addr())
@@ -168,10 +171,9 @@ func describeUnclosed(all []Blocked) error {
 
 // serverEntrances returns an entry for each tracked server.
 func (e *examination) serverEntrances() (all []Entrance) {
-	refusals := e.refusals()
 	for _, v := range e.blocks() {
 		for _, s := range trackedServers(e.Config, v) {
-			result := e.entrance(v, s, refusals).Entrance
+			result := e.entrance(v, s).Entrance
 			if result.State == Doubtful {
 				result.What = "whether clients reach " + s.name + ": " + result.What
 			}
@@ -231,21 +233,6 @@ type request struct {
 	to       netip.AddrPort
 }
 
-// refusal describes requests that the firewall drops.
-type refusal struct{ what, evidence, remedy string }
-
-// refusals returns the requests that the firewall drops, whoever sends them.
-func (e *examination) refusals() map[request]refusal {
-	all := make(map[request]refusal)
-	for _, o := range e.outcomes().real {
-		if o.stage == stageOpening && o.stops() {
-			by, _ := o.passage.Dropped()
-			all[o.request] = refusal{what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
-		}
-	}
-	return all
-}
-
 // maxRequests limits the requests that are tested for one tracked server.
 const maxRequests = 32
 
@@ -254,6 +241,12 @@ const (
 	sshPort = 22
 	bgpPort = 179
 )
+
+// isForClients reports whether a TCP port may be one of clients. Those of haldir and of administrators are not.
+func (e *examination) isForClients(port uint16) bool {
+	others := []uint16{sshPort, bgpPort, peer.Port, probe.Port, e.Config.API.Listen.Port()}
+	return !slices.Contains(others, port)
+}
 
 // clientAddresses returns the addresses at which clients may look for the tracked servers of a block. The members of a
 // sync group share their trackers.
@@ -269,17 +262,20 @@ func (e *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 }
 
 // clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for
-// monitoring, while clients use another one.
-func (e *examination) clientPorts(s trackedServer) []uint16 {
+// monitoring, while clients use another one. A UDP tracker may check a server behind another tracked one.
+func (e *examination) clientPorts(v config.VRRP, s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
 	if s.protocol != "tcp" {
+		for _, other := range trackedServers(e.Config, v) {
+			if other.protocol == s.protocol {
+				ports = slicesx.Include(ports, other.at.Port())
+			}
+		}
 		return ports
 	}
 	for _, l := range e.Host.Listeners {
-		port := l.At.Port()
-		administrative := port == sshPort || port == bgpPort || port == e.Config.API.Listen.Port()
-		if l.Protocol == "tcp" && !administrative {
-			ports = slicesx.Include(ports, port)
+		if l.Protocol == "tcp" && e.isForClients(l.At.Port()) {
+			ports = slicesx.Include(ports, l.At.Port())
 		}
 	}
 	return ports
@@ -288,7 +284,7 @@ func (e *examination) clientPorts(s trackedServer) []uint16 {
 // listenedRequests returns the requests for virtual addresses that find a socket: those for the tracked port, and
 // those for other ports.
 func (e *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked, others []request) {
-	for _, port := range e.clientPorts(s) {
+	for _, port := range e.clientPorts(v, s) {
 		for _, vip := range e.clientAddresses(v) {
 			r := request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)}
 			full := len(tracked)+len(others) == maxRequests
@@ -339,22 +335,27 @@ type examined struct {
 }
 
 // entrance judges a tracked server.
-func (e *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
+func (e *examination) entrance(v config.VRRP, s trackedServer) examined {
 	tracked, others := e.listenedRequests(v, s)
-	passes := func(r request) bool {
-		_, refused := refusals[r]
-		return !refused
+	is := func(states ...EntranceState) func(request) bool {
+		return func(r request) bool { return slices.Contains(states, e.admissionOf(r).state) }
 	}
-	firstOpen, open := slicesx.Find(tracked, passes)
-	otherPortOpen := slices.ContainsFunc(others, passes)
+	firstOpen, open := slicesx.Find(tracked, is(Open))
+	firstDoubtful, doubtful := slicesx.Find(tracked, is(Doubtful))
+	otherPortOpen := slices.ContainsFunc(others, is(Open, Doubtful)) // or it may be
 	listensForClients := len(tracked) > 0
 
 	var result examined
 	switch {
 	case open:
 		result = e.judgeOpenPort(v, s, firstOpen.to)
+	case doubtful:
+		result = e.judgeOpenPort(v, s, firstDoubtful.to)
+		if result.State != Closed {
+			result.Entrance = Entrance{State: Doubtful, What: e.admissionOf(firstDoubtful).what}
+		}
 	case listensForClients:
-		result = judgeFirewalledPort(refusals[tracked[0]], otherPortOpen)
+		result = judgeFirewalledPort(e.admissionOf(tracked[0]), otherPortOpen)
 	default:
 		result = e.judgePortWithoutSocket(v, s, otherPortOpen)
 	}
@@ -394,7 +395,7 @@ func (e *examination) judgeOpenPort(v config.VRRP, s trackedServer, at netip.Add
 }
 
 // judgeFirewalledPort judges a tracked server whose port the firewall closes.
-func judgeFirewalledPort(r refusal, otherPortOpen bool) (result examined) {
+func judgeFirewalledPort(r admission, otherPortOpen bool) (result examined) {
 	result.evidence = r.evidence
 	result.What = "the firewall drops " + r.what
 	result.Remedy = r.remedy
@@ -451,10 +452,9 @@ func (e *examination) boundInNetwork(s trackedServer) bool {
 
 // reportTrackedServers adds a finding for each tracked server that clients do not reach.
 func (e *examination) reportTrackedServers() {
-	refusals := sync.OnceValue(e.refusals) // not needed without a tracked server
 	for _, v := range e.blocks() {
 		for _, s := range trackedServers(e.Config, v) {
-			result := e.entrance(v, s, refusals())
+			result := e.entrance(v, s)
 			if result.id != "" && e.firstTime(result.id, result.What) {
 				title := fmt.Sprintf("%s, but tracker %s checks that port", result.What, s.name)
 				e.found(result.id, title, result.evidence, result.Remedy)

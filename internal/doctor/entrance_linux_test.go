@@ -5,6 +5,13 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // trackerText is a pair without services, whose tracker checks port 80.
@@ -131,6 +138,18 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 			proxy(letNoClient, "0.0.0.0:80"),
 			Closed, "the firewall drops requests for 192.0.2.100:80",
 		},
+		"a rule with a source for another port": {
+			proxy("ip saddr 192.0.2.50 tcp dport 9512 accept\n", "0.0.0.0:80"),
+			Closed, "the firewall drops requests for 192.0.2.100:80",
+		},
+		"only the ports of haldir are open": {
+			proxy("tcp dport { 9513, 9514 } accept\n", "0.0.0.0:80", "0.0.0.0:9513", "0.0.0.0:9514"),
+			Closed, "the firewall drops requests for 192.0.2.100:80",
+		},
+		"only some clients": {
+			proxy("ip saddr 198.51.100.0/24 accept\n", "0.0.0.0:80"),
+			Doubtful, "whether clients reach tcp 127.0.0.1:80: the firewall accepts port 80 only for certain addresses",
+		},
 		"service behind firewall": {
 			rules(dropInputExcept("ip6 daddr 2001:db8::100 accept\n")),
 			Closed, "the firewall drops requests for 192.0.2.100:80 (service web)",
@@ -182,5 +201,87 @@ func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
 	}
 	if own := got[0].Own; !own.IsGlobalUnicast() || own == vip.Addr() {
 		t.Errorf("the permanent address is %v", own)
+	}
+}
+
+func TestBackupKnowsItsPorts(t *testing.T) {
+	skipInGuest(t)
+	tests := map[string]struct {
+		make func(*ward)
+		want Ports
+	}{
+		"no firewall": {proxy("", "0.0.0.0:80"), Ports{Open: []string{"80/tcp"}}},
+		"one of two": {
+			proxy(letWeb, "0.0.0.0:80", "0.0.0.0:443"),
+			Ports{Open: []string{"80/tcp"}, Closed: []string{"443/tcp"}},
+		},
+		"a rule for the virtual address": {
+			proxy("ip daddr 192.0.2.100 accept\nip6 daddr 2001:db8::100 accept\n", "0.0.0.0:80"),
+			Ports{},
+		},
+		"a service": {rules(dropInputExcept(letDirectors)), Ports{Closed: []string{"80/tcp"}}},
+		"a service for some clients": {
+			rules(dropInputExcept("ip saddr 198.51.100.1 accept\nip6 saddr 2001:db8:1::1 accept\n")),
+			Ports{Doubt: "the firewall accepts port 80 only for certain addresses"},
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := director(t, "dr")
+			test.make(w)
+			if diff := cmp.Diff(test.want, w.inspect().Ports["edge"], cmpopts.EquateEmpty()); diff != "" {
+				t.Errorf("the ports differ (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestFirewallThatWasNotTestedIsNoEvidence(t *testing.T) {
+	vip := netip.MustParsePrefix("192.0.2.100/24")
+	tests := map[string]struct {
+		tables  firewall.Tables
+		segment *facts.Segment
+		want    string
+	}{
+		"the old iptables": {tables: firewall.Tables{Legacy: []string{"ip filter"}}, want: "the old iptables"},
+		"unread":           {tables: firewall.Tables{Unread: true}, want: "cannot be read"},
+		"no device": {
+			tables:  firewall.Tables{NFT: []string{"filter"}},
+			segment: &facts.Segment{Untraced: "open /dev/net/tun: no such file"},
+			want:    "the firewall cannot be tested: open /dev/net/tun",
+		},
+	}
+	for name, test := range tests {
+		host := &facts.Host{
+			Links:     []netif.Link{{Name: "eth0"}},
+			Firewall:  test.tables,
+			Addresses: []netif.PresentAddress{{Address: netif.Address{Interface: "eth0", Prefix: vip}}},
+			Listeners: []facts.Listener{{Protocol: "tcp", At: netip.MustParseAddrPort("[::]:80")}},
+		}
+		got := Inspect(Input{Config: loadConfig(t, "d1", trackerText), Host: host, Segment: test.segment}).Entrances
+		if len(got) != 1 || got[0].State != Doubtful || !strings.Contains(got[0].What, test.want) {
+			t.Errorf("%s: %+v, want a doubt with %q", name, got, test.want)
+		}
+	}
+}
+
+// A DNS filter serves the clients, and asks a resolver on loopback.
+func TestTrackedResolverBehindAnotherServerIsNoOutage(t *testing.T) {
+	const trackers = `type = "dns", port = 53, name = "a.org" } }, { check = { type = "dns", port = 5335, name = "a.org"`
+	host := &facts.Host{
+		Links: []netif.Link{{Name: "eth0"}},
+		Addresses: []netif.PresentAddress{
+			{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}},
+		},
+		Listeners: []facts.Listener{
+			{Protocol: "udp", At: netip.MustParseAddrPort("[::]:53")},
+			{Protocol: "udp", At: netip.MustParseAddrPort("127.0.0.1:5335")},
+		},
+	}
+	c := loadConfig(t, "d1", strings.Replace(trackerText, "port = 80", trackers, 1))
+	got := Inspect(Input{Config: c, Host: host}).Entrances
+	if len(got) != 2 || got[0].State == Closed || got[1].State == Closed {
+		t.Errorf("got %+v, want two entrances that are not closed", got)
 	}
 }

@@ -58,10 +58,7 @@ func (e *examination) tests() []test {
 	b := &testBuilder{examination: e}
 	if e.onlyEntrances {
 		b.addEntrances()
-		return slices.DeleteFunc(b.list, func(t test) bool {
-			trackedOnBackup := t.toOwnAddress && t.ofTrackedServer()
-			return !t.ofClient() || trackedOnBackup
-		})
+		return slices.DeleteFunc(b.list, func(t test) bool { return !t.ofClient() })
 	}
 	for _, s := range e.served {
 		if e.active() && s.FWMark != 0 {

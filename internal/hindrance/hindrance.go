@@ -44,6 +44,7 @@ const (
 	Address      Kind = "address"       // the subject is a virtual address that it does not hold, or would not
 	Pools        Kind = "pools"         // the subjects are the services of which it reaches too few real servers
 	Unchecked    Kind = "unchecked"     // the subjects are the services whose real servers it has yet to check
+	Firewall     Kind = "firewall"      // the subjects are the ports that are closed on it, and open on the master
 	OtherConfig  Kind = "other-config"  // its configuration differs from that of this node
 	ClaimsToLead Kind = "claims-leader" // its leader tracker is up, although another node is master
 )
@@ -83,7 +84,7 @@ func (h Hindrance) Bars() bool {
 // Harms reports whether clients fail, or might, while a node with the hindrance is master.
 func (h Hindrance) Harms() bool {
 	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore,
-		Address, Pools, Unchecked)
+		Address, Pools, Unchecked, Firewall)
 }
 
 // String describes the hindrance for people, without the name of its node. It is empty for the zero value.
@@ -99,6 +100,8 @@ func (h Hindrance) String() string {
 			return "tracker not checked"
 		}
 		return strings.Join(names, " not checked yet, ") + " not checked yet"
+	case Firewall:
+		return "the firewall closes " + strings.Join(names, " and ")
 	case ServerDown:
 		return withPredicate(names, "is down", "are down")
 	case ServerNeverUp:

@@ -19,6 +19,8 @@ type Alike struct {
 	LackText string              `json:"lacks,omitempty"`
 	Serves   bool                `json:"serves,omitempty"`
 	Outage   string              `json:"outage,omitempty"`
+	Open     hindrance.Names     `json:"open,omitzero"`
+	Closed   hindrance.Names     `json:"closed,omitzero"`
 	Ceded    bool                `json:"ceded,omitempty"`
 	Of       []byte              `json:"of"` // a bit for each virtual router, in the order of their names
 }
@@ -34,6 +36,8 @@ func alikeOf(r Router) Alike {
 		LackText: r.LackText,
 		Serves:   r.Serves,
 		Outage:   r.Outage,
+		Open:     r.Open,
+		Closed:   r.Closed,
 		Ceded:    r.Ceded,
 	}
 }
@@ -50,6 +54,8 @@ func (a Alike) router(name string) Router {
 		LackText: a.LackText,
 		Serves:   a.Serves,
 		Outage:   a.Outage,
+		Open:     a.Open,
+		Closed:   a.Closed,
 		Ceded:    a.Ceded,
 	}
 }

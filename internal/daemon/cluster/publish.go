@@ -15,6 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/retry"
@@ -72,6 +74,7 @@ type Own struct {
 	Moves    map[string]pair.Moved
 	Units    map[string]string // see peer.Router
 	Clients  map[string]evidence.Finding
+	Ports    map[string]doctor.Ports
 	Lingers  []peer.Linger // never changed, only replaced
 	// Events returns the events of the journal since a time.
 	Events func(since time.Time) []journal.Event
@@ -262,6 +265,7 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 		For:      at.Sub(role.Since).Milliseconds(),
 		Without:  lack.Address,
 		Units:    own.Units[block],
+		Closed:   hindrance.NamesOf(own.Ports[block].Closed...),
 		Ceded:    role.Ceded && role.State == vrrp.Backup,
 	}
 	if at.Sub(role.Since) < ledTime {
@@ -272,6 +276,7 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 	}
 	if role.Holds() {
 		found := own.Clients[block]
+		r.Open = hindrance.NamesOf(own.Ports[block].Open...)
 		r.Serves = found.Serves()
 		r.Outage = safetext.Line(found.Outage, peer.MaxReason)
 	}
@@ -279,8 +284,7 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 		r.Move = move.Message(at)
 	}
 	bar := desired.Bar(v.Config, router.Name, v.Roles, effective)
-	hindrance := cmp.Or(lack.Hindrance, effective.Servers)
-	return r.Hindered(bar, hindrance, own.Examined)
+	return r.Hindered(bar, cmp.Or(lack.Hindrance, effective.Servers), own.Examined)
 }
 
 // servesOf returns the addresses of this host that the configuration lists as real servers.

@@ -7,11 +7,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/doctor"
 )
 
 // clients holds what the kernel shows about the clients of this node.
 type clients struct {
 	report evidence.Report
+	ports  map[string]doctor.Ports // by block name; replaced as a whole
 	// findings caches the conclusions from the report, because each turn of the loop may need them. The method derive
 	// renews them, at least once per tick.
 	findings map[string]evidence.Finding
@@ -26,6 +28,7 @@ func (c *clients) inputs(v node.View, h *health) evidence.Inputs {
 		Probes: h.probes,
 		Health: h.verdicts,
 		Report: c.report,
+		Ports:  c.ports,
 	}
 }
 

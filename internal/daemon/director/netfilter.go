@@ -29,6 +29,7 @@ var unsafeCheck = problems.Kind{
 func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.Entrance {
 	// These are the results of the previous inspection.
 	var lastFirewall desired.Firewall
+	var lastPorts map[string]doctor.Ports
 	var hadMistakes bool
 	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
 		found := d.Inspect(ctx, now, c)
@@ -41,6 +42,10 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 				d.host.firewall = found.Firewall
 				d.markStale()
 			})
+		}
+		if !reflect.DeepEqual(found.Ports, lastPorts) {
+			lastPorts = found.Ports
+			_ = d.do(ctx, func() { d.clients.ports = found.Ports })
 		}
 		hasMistakes := len(found.Mistakes) > 0
 		if hadMistakes || hasMistakes {

@@ -98,6 +98,7 @@ func (d *Director) syncPeers(v node.View) {
 		Moves:    d.resources.Moves(),
 		Units:    d.resources.Units(),
 		Clients:  d.clients.findings,
+		Ports:    d.clients.ports,
 		Lingers:  d.lingers.Report,
 		Events: func(since time.Time) []journal.Event {
 			events, _ := d.journal.After(0, since)
@@ -126,6 +127,7 @@ func (d *Director) pairOf(v node.View) pair.Pair {
 		Firewall:     d.speaker.firewallDrops(),
 		Lacking:      d.currentLacks(v),
 		Moves:        d.resources.Moves(),
+		Ports:        d.clients.ports,
 		Clients:      d.clients.derive(v, &d.health),
 	}
 	lacksLink := func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }

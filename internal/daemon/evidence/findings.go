@@ -77,6 +77,7 @@ type Inputs struct {
 	Probes *desired.Probes
 	Health map[string]healthcheck.Verdict
 	Report Report
+	Ports  map[string]doctor.Ports // by block name
 }
 
 // Findings returns the findings for the blocks whose addresses this node holds, by their names.
@@ -175,6 +176,10 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 			f.Proof = "a client of " + name() + " got an answer"
 			f.At = traffic.Completed
 		}
+		return f
+	}
+	if doubt := in.Ports[s.VRRP].Doubt; doubt != "" { // a test of a real server does not pass the rules for clients
+		f.Doubt = cmp.Or(f.Doubt, "whether clients of "+name()+" get answers: "+doubt)
 		return f
 	}
 	if tested := in.lastTested(&s, listen, pool); recent(tested) {

@@ -47,6 +47,18 @@ func confirmed(all []Entrance) []Entrance {
 	})
 }
 
+// confirmedPorts omits the ports that were found closed only just now, because a firewall may be loading its rules.
+func confirmedPorts(before, now map[string]doctor.Ports) map[string]doctor.Ports {
+	all := make(map[string]doctor.Ports, len(now))
+	for block, p := range now {
+		p.Closed = slicesx.Filter(p.Closed, func(port string) bool {
+			return slices.Contains(before[block].Closed, port)
+		})
+		all[block] = p
+	}
+	return all
+}
+
 // The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the
 // rules keep changing. A firewall that drops requests is also tested again after maxRetest, because a rule may depend
 // on a rate.
@@ -65,6 +77,7 @@ type Inspector struct {
 	at         time.Time               // when that test ran
 	pause      time.Duration           // the least time from that test to the next one with the same packets
 	closed     bool                    // the last inspection found an entrance closed
+	ports      map[string]doctor.Ports // of the last inspection
 	exempt     map[netip.AddrPort]bool // see desired.Firewall
 }
 
@@ -72,7 +85,8 @@ type Inspector struct {
 type Inspection struct {
 	Entrances []doctor.Entrance
 	Mistakes  []Mistake
-	Firewall  desired.Firewall // its map is never changed
+	Ports     map[string]doctor.Ports // by block name
+	Firewall  desired.Firewall        // its map is never changed
 	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
 	Unclosed, Full error
 	// Unsafe names a program that a check runs as root, although another user can change it.
@@ -104,6 +118,8 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	found := doctor.Inspect(in)
 	isClosed := func(e doctor.Entrance) bool { return e.State == doctor.Closed }
 	i.closed = found.Unclosed != nil || slices.ContainsFunc(found.Entrances, isClosed)
+	ports := confirmedPorts(i.ports, found.Ports)
+	i.ports = found.Ports
 	noFirewall := len(in.Host.Firewall.NFT) == 0 && len(in.Host.Unknown) == 0
 	traced := in.Segment != nil && in.Segment.Untraced == ""
 	switch {
@@ -115,6 +131,7 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 
 	result := Inspection{
 		Entrances: found.Entrances,
+		Ports:     ports,
 		Unclosed:  found.Unclosed,
 		Unsafe:    unsafe,
 		Firewall:  desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},

@@ -80,6 +80,9 @@ func (p *Procedures) carryOut(
 	var given, taken []api.Handover
 	if len(plan.give) > 0 {
 		given, err = p.give(ctx, plan)
+		if !force {
+			p.watchSuccessor(&s, plan.give)
+		}
 	}
 	if len(plan.take) > 0 && err == nil {
 		taken, err = p.reclaim(ctx, plan.take, s.Resources)

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -70,6 +71,8 @@ type Pair struct {
 	Lacking map[string]Lack
 	// Clients maps block names to what this node knows about their clients, while it is master.
 	Clients map[string]evidence.Finding
+	// Ports maps block names to what the firewall of this node does with their clients.
+	Ports map[string]doctor.Ports
 	// Offers has the states of the [[anycast]] blocks by their names.
 	Offers map[string]node.Offer
 }
@@ -335,6 +338,8 @@ func (p *Pair) localState(block config.VRRP, name string, role desired.Role) On 
 		Bar:      orStarting(bar, role.State.String()),
 		Priority: priority.Priority,
 		Servers:  priority.Servers,
+		Open:     hindrance.NamesOf(p.Ports[block.Name].Open...),
+		Closed:   hindrance.NamesOf(p.Ports[block.Name].Closed...),
 		Deaf:     role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
 	lacksInterface := len(p.Interfaces) > 0 && !slices.Contains(p.Interfaces, block.Interface)
@@ -379,6 +384,8 @@ func (p *Pair) remoteState(node, name string, role desired.Role, master string) 
 	on.Priority = r.Priority
 	on.Lack = r.Lack
 	on.Without = r.Without
+	on.Open = r.Open
+	on.Closed = r.Closed
 	on.Untaken = untaken(r.Move, p.Now.Sub(sender.At))
 	on.Leaving = r.State == vrrp.Leaving.String()
 	claimsRole := r.State == vrrp.Master.String() || on.Leaving

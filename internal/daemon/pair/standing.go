@@ -81,7 +81,9 @@ func (f Facts) Standing(r Router, on On) Standing {
 	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
-	takesPart := on.Master || on.Can // in the election
+	master, _ := r.Master()
+	closed := slicesx.Filter(on.Closed.All(), master.Open.Has) // what both nodes lack proves nothing
+	takesPart := on.Master || on.Can                           // in the election
 	absenceExplained := on.Untold || on.Bar.Bars()
 	claimsToLead := on.Leader && !on.Master && !replica
 
@@ -92,6 +94,7 @@ func (f Facts) Standing(r Router, on On) Standing {
 	add(on.Untold, hindrance.Of(hindrance.Untold))
 	add(!takesPart && !absenceExplained, hindrance.Of(hindrance.Absent))
 	add(len(unserved) > 0, hindrance.Of(hindrance.Pools, unserved...))
+	add(len(closed) > 0, hindrance.Of(hindrance.Firewall, closed...))
 	add(len(unchecked) > 0, hindrance.Of(hindrance.Unchecked, unchecked...))
 	add(n.OtherConfig, hindrance.Of(hindrance.OtherConfig))
 	add(replica, on.Bar)

@@ -22,6 +22,19 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		"healthy": {
 			change: func(_, _ side) {},
 		},
+		"a port that only the master has open": {
+			change: func(master, backup side) {
+				master.Open = hindrance.NamesOf("80/tcp", "443/tcp")
+				backup.Closed = hindrance.NamesOf("443/tcp", "9100/tcp")
+			},
+			want: Standing{of(hindrance.Firewall, "443/tcp")},
+		},
+		"a port that both have closed": {
+			change: func(master, backup side) {
+				master.Closed = hindrance.NamesOf("80/tcp")
+				backup.Closed = hindrance.NamesOf("80/tcp")
+			},
+		},
 		"other configuration": {
 			change: func(_, backup side) { backup.OtherConfig = true },
 		},

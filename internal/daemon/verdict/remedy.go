@@ -110,6 +110,9 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 		case n.Maintenance && !wouldNotServe:
 			step := fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name)
 			endMaintenance = append(endMaintenance, step)
+		case intact && f.Standing(r, on).Has(hindrance.Firewall):
+			repair = append(repair, fmt.Sprintf("accept the same ports on %s as on the master; "+
+				"haldir check --director there prints the command", n.Name))
 		case intact && follows:
 			if state == NotServed {
 				findLeader = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}

@@ -74,6 +74,7 @@ func ReadEntrances(ctx context.Context, protocols []string, servers func() []net
 	h := &Host{}
 	h.try("the firewall", func() (err error) {
 		h.Firewall, err = firewall.ReadTables()
+		h.Firewall.Unread = err != nil
 		return err
 	})
 	hasFirewall := len(h.Firewall.NFT) > 0

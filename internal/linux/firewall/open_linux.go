@@ -63,6 +63,8 @@ func ReadRules(ctx context.Context) (Rules, error) {
 type Rules struct {
 	chains []*nftables.Chain
 	rules  map[nft.ChainID][][]expr.Any
+	// portSets has the name of a set in place of that of a chain.
+	portSets map[nft.ChainID]portSet
 }
 
 func keyOf(table *nftables.Table, chain string) nft.ChainID {
@@ -76,7 +78,7 @@ var families = map[nftables.TableFamily]string{
 }
 
 func readRules(conn *nftables.Conn) (Rules, error) {
-	r := Rules{rules: make(map[nft.ChainID][][]expr.Any)}
+	r := Rules{rules: make(map[nft.ChainID][][]expr.Any), portSets: make(map[nft.ChainID]portSet)}
 	all, err := conn.ListChains()
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
 		return r, nil // this kernel has no nftables
@@ -94,6 +96,7 @@ func readRules(conn *nftables.Conn) (Rules, error) {
 		}
 		r.chains = append(r.chains, c)
 		r.rules[keyOf(c.Table, c.Name)] = rules
+		r.readPortSets(conn, c.Table, rules)
 	}
 	return r, nil
 }

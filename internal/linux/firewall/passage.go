@@ -7,13 +7,15 @@ type Tables struct {
 	NFT []string // the nftables tables, including those of iptables-nft
 	// Legacy lists the tables of the old iptables, as in "ip filter". The kernel does not report their decisions.
 	Legacy []string
+	// Unread is true if the tables could not be listed.
+	Unread bool
 }
 
 // Passage is the path that a packet took through the firewall.
 type Passage struct {
 	nftrace.Trace
 	// Blocker is the chain that dropped the packet. BySource and ByDestination are true if rules in the chains that the
-	// packet passed depend on its source or destination address, respectively.
+	// packet passed depend on its source or destination address, respectively. Rules for other ports do not count.
 	Blocker                 Blocker
 	BySource, ByDestination bool
 }

@@ -78,10 +78,14 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 	if ifi, err := net.InterfaceByIndex(index); err == nil {
 		p.Blocker.Zone = r.zone(table, ifi.Name)
 	}
+	service := serviceOf(t)
 	for _, step := range t.Steps {
 		inChain := r.rules[keyOf(table, step.Chain)]
 		afterJump := r.rules[keyOf(table, step.Jump)]
 		for _, rule := range slices.Concat(inChain, afterJump) {
+			if r.forOthers(table, rule, service) {
+				continue
+			}
 			p.BySource = p.BySource || dependsOn(rule, source4At, source6At)
 			p.ByDestination = p.ByDestination || dependsOn(rule, destination4At, destination6At)
 		}

@@ -1,0 +1,79 @@
+package handover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// probation is how long after a handover the successor may find that its firewall stops the clients. That takes it two
+// inspections. A backup cannot know it if the rules are new, or depend on the virtual address.
+const probation = 15 * time.Second
+
+// watchSuccessor takes routers back in the background if their successor reports that a port is closed, which was open
+// on this node before the handover.
+func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
+	open := before.Pair.Ports
+	routers = slicesx.Filter(routers, func(v config.VRRP) bool { return len(open[config.Block(v.Name)].Open) > 0 })
+	if len(routers) == 0 {
+		return
+	}
+	// shutOut returns the routers to take back.
+	shutOut := func(s Snapshot) []config.VRRP {
+		return slicesx.Filter(routers, func(v config.VRRP) bool {
+			return s.Roles[v.Name].State == vrrp.Backup && s.closedOnMaster(v, open[config.Block(v.Name)].Open)
+		})
+	}
+	p.env.Go(func() {
+		watching, cancel := context.WithTimeout(p.env.Background, probation)
+		defer cancel()
+		if _, err := p.await(watching, func(s Snapshot) bool { return len(shutOut(s)) > 0 }); err != nil {
+			return
+		}
+		release, err := p.TakeTurn(p.env.Background)
+		if err != nil {
+			return
+		}
+		defer release()
+		if s, err := p.node.Snapshot(p.env.Background); err == nil {
+			p.takeBackFromClosed(shutOut(s))
+		}
+	})
+}
+
+// closedOnMaster reports whether the master of a router has one of some ports closed, and this node can replace it.
+func (s *Snapshot) closedOnMaster(v config.VRRP, ports []string) bool {
+	for _, sender := range s.Alive() {
+		r := s.Pair.RoutersOf(&sender)[v.Name]
+		closed := slices.ContainsFunc(ports, r.Closed.Has)
+		if closed && r.State == vrrp.Master.String() && s.canTakeBack(v, r.Priority) {
+			return true
+		}
+	}
+	return false
+}
+
+// takeBackFromClosed takes routers back, and reports that.
+func (p *Procedures) takeBackFromClosed(routers []config.VRRP) {
+	if len(routers) == 0 {
+		return
+	}
+	const cause = "the firewall of the successor stops the clients"
+	results := slicesx.Map(routers, func(v config.VRRP) api.Handover { return api.Handover{Router: v.Name} })
+	err := p.takeBack(p.env.Background, routers, results)
+	for _, h := range results {
+		event := journal.Event{Kind: journal.KindOperator, Subject: "failover", To: "taken back", Detail: h.Router}
+		if !h.Taken {
+			event.To = "not taken back"
+		}
+		event.Reason = cause
+		p.env.Record(event)
+		p.env.Log.Warn("handover undone", "router", h.Router, "done", h.Taken, "cause", cause, "error", err)
+	}
+}

@@ -1,0 +1,54 @@
+package handover
+
+import (
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestRoleReturnsFromASuccessorWhosePortIsClosed(t *testing.T) {
+	tests := map[string]struct {
+		closed string // on the successor
+		force  bool
+		want   vrrp.State
+	}{
+		"the open port": {closed: "80/tcp", want: vrrp.Master},
+		"another port":  {closed: "81/tcp", want: vrrp.Backup},
+		"with --force":  {closed: "80/tcp", force: true, want: vrrp.Backup},
+	}
+	for name, test := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeMaster()
+			f.state.Pair.Ports = map[string]doctor.Ports{"edge": {Open: []string{"80/tcp"}}}
+			edge := peer.Router{Name: "edge", State: "master", Priority: 100, Closed: hindrance.NamesOf(test.closed)}
+			f.state.Peers = []peer.Peer{{
+				Message: peer.Message{Node: "lvs2", Routers: []peer.Router{edge}},
+				Last:    time.Now().Add(time.Hour),
+			}}
+			var background sync.WaitGroup
+			env := node.Env{
+				Background: t.Context(),
+				Go:         background.Go,
+				Record:     func(journal.Event) {},
+				Log:        slog.New(slog.DiscardHandler),
+			}
+			result, err := New(f, f, nil, env).Failover(t.Context(), api.FailoverRequest{Force: test.force})
+			testenv.Must(t, err)
+			background.Wait()
+			if got := f.state.Roles["edge"].State; !result.Done || got != test.want {
+				t.Errorf("%s: the failover is %+v, and the role %v, want %v", name, result, got, test.want)
+			}
+		})
+	}
+}

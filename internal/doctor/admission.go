@@ -1,0 +1,102 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// admission is what the firewall of this host does with the requests of clients for one address and port.
+type admission struct {
+	state EntranceState
+	// what names the dropped requests if the state is Closed, and says why the test has no result if it is Doubtful.
+	what             string
+	evidence, remedy string // only if it is Closed
+}
+
+// admissionOf returns the result of the firewall's test for a request. Only a packet that has passed, or a host without
+// a firewall, shows that a port is open.
+func (e *examination) admissionOf(r request) admission {
+	doubt := func(why string) admission { return admission{state: Doubtful, what: why} }
+	o, traced := e.outcomes().opening[r]
+	switch {
+	case len(e.Host.Firewall.Legacy) > 0:
+		return doubt("the old iptables does not report its decisions")
+	case e.Host.Firewall.Unread:
+		return doubt("the rules of the firewall cannot be read")
+	case len(e.Host.Firewall.NFT) == 0, traced && o.passage.Arrived():
+		return admission{state: Open}
+	case traced && o.stops():
+		by, _ := o.passage.Dropped()
+		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
+	case traced && o.dropped():
+		return doubt(fmt.Sprintf("the firewall accepts port %d only for certain addresses", r.to.Port()))
+	case e.Segment != nil && e.Segment.Untraced != "":
+		return doubt("the firewall cannot be tested: " + e.Segment.Untraced)
+	}
+	return doubt("no test packet has passed the firewall")
+}
+
+// Ports is what the firewall of this host does with the clients of a block, or would do if this host were master.
+type Ports struct {
+	// Open and Closed list ports in the form "80/tcp". A port whose test has no result is in neither.
+	Open, Closed []string
+	// Doubt says why the test of a service has no result. It is empty if all have one.
+	Doubt string
+}
+
+// maxPorts limits the lists of Ports, which the nodes send each other.
+const maxPorts = 16
+
+// add records the state of a request's port. The port is closed if it is closed at any address.
+func (p *Ports) add(r request, state EntranceState) {
+	if state == Doubtful {
+		return
+	}
+	port := fmt.Sprintf("%d/%s", r.to.Port(), r.protocol)
+	if state == Closed && len(p.Closed) < maxPorts {
+		p.Closed = slicesx.Include(p.Closed, port)
+		p.Open = slices.DeleteFunc(p.Open, func(open string) bool { return open == port })
+	}
+	if state == Open && len(p.Open) < maxPorts && !slices.Contains(p.Closed, port) {
+		p.Open = slicesx.Include(p.Open, port)
+	}
+}
+
+// portsByBlock returns the Ports of the blocks that have tracked servers or services, by their names.
+func (e *examination) portsByBlock() map[string]Ports {
+	all := make(map[string]Ports)
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			p := all[v.Name]
+			tracked, others := e.listenedRequests(v, s)
+			for _, r := range slices.Concat(tracked, others) {
+				p.add(r, e.admissionOf(r).state)
+			}
+			all[v.Name] = p
+		}
+	}
+	obstacles := e.outcomes().obstacles()
+	for _, s := range e.served {
+		all[s.VRRP] = e.addServicePorts(all[s.VRRP], s, obstacles)
+	}
+	return all
+}
+
+// addServicePorts adds the ports of a service. One is closed if the firewall stops any part of its connections.
+func (e *examination) addServicePorts(p Ports, s config.Service, obstacles map[request]Obstacle) Ports {
+	for _, listen := range s.Endpoints() {
+		r := request{protocol: s.Protocol, to: listen}
+		a := e.admissionOf(r)
+		if obstacle, found := obstacles[r]; found && !obstacle.OnlyEnds {
+			a.state = Closed
+		}
+		if a.state == Doubtful && p.Doubt == "" {
+			p.Doubt = a.what
+		}
+		p.add(r, a.state)
+	}
+	return p
+}

@@ -1,0 +1,77 @@
+package firewall
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+// Each rule accepts one source. The real programs write it, and the kernel drops a request for TCP port 80.
+func TestOnlyRulesForThePortMakeADropDependOnTheSource(t *testing.T) {
+	const (
+		nft = "nft add table inet f; nft add chain inet f in '{ type filter hook input priority 0; policy drop; }'; " +
+			"nft add rule inet f in ip saddr 198.51.100.1 "
+		iptables = "iptables-nft -P INPUT DROP; iptables-nft -A INPUT -s 198.51.100.1 -j ACCEPT "
+	)
+	tests := map[string]bool{
+		nft + "accept":                                          true,
+		nft + "tcp dport 80 accept":                             true,
+		nft + "tcp dport 9512 accept":                           false,
+		nft + "udp dport 80 accept":                             false,
+		nft + "ip protocol vrrp accept":                         false,
+		nft + "tcp dport != 22 accept":                          true,
+		nft + "tcp dport 70-90 accept":                          true,
+		nft + "tcp dport 81-90 accept":                          false,
+		nft + "tcp dport 70-79 accept":                          false,
+		nft + "tcp dport '{ 22, 80 }' accept":                   true,
+		nft + "tcp dport '{ 22, 9512 }' accept":                 false,
+		nft + "tcp dport != '{ 22, 9512 }' accept":              true,
+		nft + "tcp dport '{ 22, 70-80 }' accept":                true,
+		nft + "tcp dport '{ 70-79, 81-90 }' accept":             false,
+		nft + "tcp sport 22 accept":                             true,
+		iptables + "-p tcp --dport 80":                          true,
+		iptables + "-p tcp --dport 22":                          false,
+		iptables + "-p tcp --syn --dport 22":                    false,
+		iptables + "-p udp":                                     false,
+		iptables + "-p tcp -m multiport --dports 22,80":         true,
+		iptables + "-p tcp -m multiport --dports 22,70:90":      true,
+		iptables + "-p tcp -m multiport --dports 22,70:79,9512": false,
+		iptables + "-p tcp -m multiport --sports 22,23":         true,
+	}
+	for script, want := range tests {
+		s := newSite(t)
+		s.run(script)
+		s.Do(t, func() {
+			if got := passageOfRequest(t); got.BySource != want {
+				t.Errorf("%s: BySource = %v, want %v", script, got.BySource, want)
+			}
+		})
+	}
+}
+
+// passageOfRequest traces a request for TCP port 80, which the firewall has to drop.
+func passageOfRequest(t *testing.T) Passage {
+	session, err := nftrace.Start()
+	testenv.Must(t, err)
+	errSend := session.Send(0, nftrace.Packet{
+		In:          "eth0",
+		Protocol:    rawip.TCP,
+		Source:      netip.MustParseAddrPort("192.0.2.165:61000"),
+		Destination: netip.MustParseAddrPort("192.0.2.2:80"),
+	})
+	traces, errStop := session.Stop()
+	testenv.Must(t, errSend)
+	testenv.Must(t, errStop)
+	rules, err := ReadRules(t.Context())
+	testenv.Must(t, err)
+	if len(traces) != 1 {
+		t.Fatalf("%d traces, want one", len(traces))
+	}
+	if _, dropped := traces[0].Dropped(); !dropped {
+		t.Errorf("the request was not dropped: %v", traces[0].Steps)
+	}
+	return rules.Passage(traces[0])
+}
