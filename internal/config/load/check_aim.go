@@ -48,6 +48,29 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 	}
 }
 
+// warnSilentChecks warns if all checks of a real server pass while its host is off.
+func (doc *document) warnSilentChecks(b *serviceBlock) {
+	needsAnswer := func(c config.Check) bool {
+		var udp healthcheck.UDP
+		return c.Type != "udp" || c.Options.Decode(&udp) != nil || !udp.SilencePasses
+	}
+	for _, r := range b.real {
+		checks := b.Service.ChecksOf(*r.Real)
+		if len(checks) == 0 || slices.ContainsFunc(checks, needsAnswer) {
+			continue
+		}
+		at := b.at("check")
+		if len(r.Checks) > 0 {
+			at.node = r.node.Parent.Child("check")
+		}
+		doc.report.warn(at.as(theBlock), problem{
+			message: "with silence_passes, a server whose machine is off stays in the pool",
+			legal:   `a second check: { type = "ping" }`,
+		})
+		return
+	}
+}
+
 // whyCheckFails returns why a check cannot pass at a port.
 func whyCheckFails(c config.Check, port uint16, protocol string) problem {
 	onlyUDP := protocol == "udp" && slices.Contains(datagramPorts, port)

@@ -72,6 +72,7 @@ func rules() []rule {
 		forEachService((*document).warnPersistence),
 		forEachService((*document).warnUnreachableReals),
 		forEachService((*document).warnCheckPorts),
+		forEachService((*document).warnSilentChecks),
 		forEachService((*document).checkSNAT),
 		forEachService((*document).warnWeights),
 	}
