@@ -67,7 +67,7 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 			s.servers[d.Key] = srv
 		}
 		growth := countersOf(d).since(srv.counters)
-		if growth.outPackets > 0 {
+		if growth.outPackets > 0 && d.Forward == ipvsctl.NAT { // in other modes the kernel counts ICMP errors there
 			srv.answered = now
 		}
 		switch {
