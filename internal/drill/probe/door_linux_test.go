@@ -278,3 +278,19 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeThatCannotConnectNamesThePortAndTheFirewall(t *testing.T) {
+	door, visit := openDoor(t)
+	testenv.Must(t, door.Close())
+	want := fmt.Sprintf("the firewall of that node has to accept TCP port %d", visit.Drill.Port())
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
+	defer cancel()
+	visit.Say = func(format string, args ...any) {
+		if strings.Contains(fmt.Sprintf(format, args...), want) {
+			cancel()
+		}
+	}
+	if _, err := visit.Run(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("the probe has not said %q: %v", want, err)
+	}
+}

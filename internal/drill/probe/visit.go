@@ -170,6 +170,7 @@ func (v *visit) awaitOptions(ctx context.Context) (Options, error) {
 			if !waited {
 				waited = true
 				v.Say("Waiting for a drill at %s (%v). Press Ctrl-C to stop.", v.Drill, err)
+				v.Say("If it has begun, the firewall of that node has to accept TCP port %d from here.", v.Drill.Port())
 			}
 			every = seekEvery
 		case o.Probe != nil:
