@@ -75,9 +75,9 @@ func newFailback(out output) *cobra.Command {
 		Short: "Return each virtual router to its preferred node",
 		Long: `Undo all failovers. The preferred node of a virtual router is the one with the
 highest priority. This node hands over the virtual routers that prefer another
-node, and takes back those that it handed over on request. You can run it on
-either node. A virtual router stays where it is if its preferred node cannot take
-over.
+node, and takes back those that prefer it, also during preempt_delay. You can
+run it on either node. A virtual router stays where it is if its preferred node
+cannot take over.
 
 Exit status 0: each virtual router is on its preferred node. 1: some are not, or
 there was nothing to do; the message has the reason.`,

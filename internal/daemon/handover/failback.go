@@ -20,7 +20,7 @@ import (
 )
 
 // Failback implements api.Backend. This node hands over the routers that prefer another node. It takes
-// back the routers that prefer this node, if it has handed them over on request.
+// back the routers that prefer this node.
 func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
 	const force = false
 	success := journal.Event{Subject: "failback", To: "done"}
@@ -59,7 +59,7 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 		case s.resourceFailure(v) != "":
 			h.Problem = "this node cannot take it now: " + s.resourceFailure(v) +
 				" (remedy: mend the cause, then run haldir reload)"
-		case role.Ceded:
+		case role.Ceded, s.canPreempt(v):
 			h = j.checkTaking(v)
 			if h.Problem == "" {
 				p.take = append(p.take, v)
@@ -78,6 +78,17 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 		p.refused = "nothing to do: as far as this node can tell, each virtual router is on its preferred node"
 	}
 	return p
+}
+
+// canPreempt reports whether this backup would win the election now, if it did not wait for preempt_delay or for a
+// failback. A router with resources needs a handover of its master instead.
+func (s *Snapshot) canPreempt(v config.VRRP) bool {
+	hasResources := func(block string) bool {
+		_, has := s.Resources[block]
+		return has
+	}
+	isBackup := s.Roles[v.Name].State == vrrp.Backup
+	return isBackup && s.whyNotMaster(v) == "" && !slices.ContainsFunc(s.MovingWith(v), hasResources)
 }
 
 // resourceFailure returns why this node would probably not get the resources of a router; empty if nothing is known.

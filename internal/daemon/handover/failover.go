@@ -85,7 +85,7 @@ func (p *Procedures) carryOut(
 		}
 	}
 	if len(plan.take) > 0 && err == nil {
-		taken, err = p.reclaim(ctx, plan.take, s.Resources)
+		taken, err = p.preempt(ctx, plan.take, s.Resources)
 	}
 	result.Handovers = append(result.Handovers, slices.Concat(plan.problems, given, taken)...)
 	result.Done = err == nil && allDone(result.Handovers)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -84,21 +85,7 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 	routers := slicesx.Filter(s.Routers, func(v config.VRRP) bool {
 		return slices.Contains(blocks, config.Block(v.Name))
 	})
-	var untilYielded time.Duration
-	for i := range routers {
-		routers[i].PreemptDelay = 0
-		if !routers[i].Preempt {
-			yieldsAfter := yieldIntervals * routers[i].Interval
-			untilYielded = max(untilYielded, yieldsAfter)
-		}
-	}
-
-	undo, err := p.node.Insist(ctx, namesOf(routers))
-	if err != nil {
-		return fmt.Errorf("taking the addresses back: %w", err)
-	}
-	defer undo()
-	taken, err := p.reclaim(ctx, routers, s.Resources)
+	taken, err := p.preempt(ctx, routers, s.Resources)
 	if err != nil {
 		return err
 	}
@@ -121,5 +108,31 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 			"(remedy: run haldir doctor on %s, and allow the address in its switch or hypervisor)",
 			successorOf(*h))
 	}
-	return syncx.Sleep(ctx, untilYielded)
+	return nil
+}
+
+// preempt makes this node master of routers now, whatever preempt and preempt_delay say.
+func (p *Procedures) preempt(
+	ctx context.Context, routers []config.VRRP, resources map[string]resource.Report,
+) ([]api.Handover, error) {
+	routers = slices.Clone(routers)
+	var untilYielded time.Duration
+	for i := range routers {
+		routers[i].PreemptDelay = 0
+		if !routers[i].Preempt {
+			yieldsAfter := yieldIntervals * routers[i].Interval
+			untilYielded = max(untilYielded, yieldsAfter)
+		}
+	}
+
+	undo, err := p.node.Insist(ctx, namesOf(routers))
+	if err != nil {
+		return nil, fmt.Errorf("taking the addresses back: %w", err)
+	}
+	defer undo()
+	taken, err := p.reclaim(ctx, routers, resources)
+	if err != nil {
+		return nil, err
+	}
+	return taken, syncx.Sleep(ctx, untilYielded)
 }
