@@ -41,10 +41,8 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.Reload = history.Last
 	v.Partners = partners.Partners
 	v.Different = partners.Different
-	v.OtherWaits = partners.OtherWaits
 	keyProblem := cmp.Or(v.KeyProblem, partners.KeyProblem)
 	v.KeyProblem = b.withCredentialNote(keyProblem)
-	v.CopyKey = b.withCredentialNote(v.CopyKey)
 	v.Standing = d.env.Problems.List()
 	if err := d.files.state.Stuck(); err != nil {
 		v.Standing = append(v.Standing, err.Error())
@@ -137,7 +135,6 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	_, saveErr := d.files.keys.LastWrite()
 	v.KeyProblem = d.cluster.KeyProblem(saveErr, now)
 	v.Ignored = d.cluster.IgnoredProblems(now)
-	_, v.CopyKey = d.cluster.OtherKey(now)
 	return d.index.Paths
 }
 

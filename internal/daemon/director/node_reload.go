@@ -38,6 +38,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 		return p, errs
 	}
 	p.Stopped = d.TestFirewall(ctx, running, next)
+	p.Taken = reload.FindTaken(ctx, d.Host, running, next)
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
 	// reload that adds the first service is refused.
 	if _, changed := config.Different(running, next); len(changed) > 0 {

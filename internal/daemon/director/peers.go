@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/cluster"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
@@ -110,7 +111,18 @@ func (d *Director) syncPeers(v node.View) {
 	}
 }
 
-// pairOf returns what this director knows of all directors. The result shares the maps of the view.
+// speakerStateLifetime is how long a report of the speaker counts for the verdict.
+const speakerStateLifetime = 5 * peer.Every / 2
+
+// onlyAdvertsShowMaster reports whether this node has to ask the speaker who is master: a router is out of the
+// election, so its role names no master, and no other node sends messages.
+func onlyAdvertsShowMaster(v node.View) bool {
+	isOut := func(r desired.Role) bool { return r.State == vrrp.Init }
+	return len(v.Alive()) == 0 && anyRole(v.Roles, isOut)
+}
+
+// pairOf returns what this director knows of all directors. It is the only source of the facts for the status, the log,
+// the events, the metrics, the hooks and the planned steps. The result shares the maps of the view.
 func (d *Director) pairOf(v node.View) pair.Pair {
 	p := pair.Pair{
 		Now:          v.Now,
@@ -130,6 +142,15 @@ func (d *Director) pairOf(v node.View) pair.Pair {
 		Ports:        d.clients.ports,
 		Clients:      d.clients.derive(v, &d.health),
 	}
+	partners := d.pair.Report()
+	p.Keyed = len(partners.Partners) > 0
+	p.Unconfirmed = partners.OtherWaits || !d.reloader.State().Until.IsZero()
+	_, copyKey := d.cluster.OtherKey(v.Now)
+	p.CopyKey = d.backend.withCredentialNote(copyKey)
+	if last := d.speaker.last; onlyAdvertsShowMaster(v) && v.Now.Sub(last.At) < speakerStateLifetime {
+		p.Hear(last.Routers, 0) // as of that report, which is renewed every second
+	}
+
 	lacksLink := func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }
 	if d.links.synced && slices.ContainsFunc(v.Config.VRRP, lacksLink) {
 		names := slices.Sorted(maps.Keys(d.links.exist))

@@ -84,7 +84,7 @@ func (d *Director) outputsDue(now time.Time) bool {
 // runTick is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
 func (d *Director) runTick(now time.Time) {
 	v := d.view(now)
-	if d.roles.masterUnknown() {
+	if d.roles.masterUnknown() || onlyAdvertsShowMaster(v) {
 		d.speaker.requestState(d.Speaker, d.Log)
 	}
 	d.clients.derive(v, &d.health)

@@ -229,6 +229,10 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		wantRefusal("signed adverts at once", `reload all nodes with hmac = "receive", then`)
 		one.writeConfig(configText(52, 7))
 		wantRefusal("another router_id", `virtual router "edge" would have two masters`)
+		status, err := one.director.backend.Status(t.Context())
+		if err != nil || !mentions(status.Problems, "the last reload was refused") {
+			t.Errorf("the problems after a refusal are %q, %v", status.Problems, err)
+		}
 		errs := one.reconfigure(api.ReconfigureRequest{}).Errors
 		const placeAndCause = `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`
 		if len(errs) != 1 || !strings.Contains(errs[0], placeAndCause) {

@@ -18,8 +18,10 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -306,6 +308,17 @@ func (s *simulation) overridesOn(n *simulatedNode) map[string]string {
 	return all
 }
 
+// lastVerdict returns the state of the pair in the latest event about it.
+func (n *simulatedNode) lastVerdict() (state string) {
+	events, _ := n.director.journal.After(0, time.Time{})
+	for _, e := range events {
+		if e.Kind == journal.KindPair {
+			state = e.To
+		}
+	}
+	return state
+}
+
 // heal ends all faults, and checks what has to hold in the end.
 func (s *simulation) heal() {
 	one, two := s.both[0], s.both[1]
@@ -355,6 +368,19 @@ func (s *simulation) heal() {
 			s.fail("both nodes or none have the address")
 		case status.Pair.Well() != wantWell:
 			s.fail("%s runs %v, the other node %v, and it reports %q", n.name, n.runs, n.other.runs, status.Pair.Text)
+		}
+	}
+	s.checkEventsAgree()
+}
+
+// checkEventsAgree waits until the verdict has lasted long enough for an event, and compares that with the status.
+func (s *simulation) checkEventsAgree() {
+	s.pass((pair.SteadyIntervals + 2) * time.Second)
+	for _, n := range s.both {
+		status, err := n.director.backend.Status(s.Context())
+		testenv.Must(s, err)
+		if logged := n.lastVerdict(); logged != status.Pair.State {
+			s.fail("the last event of %s has the verdict %q, but its status %q", n.name, logged, status.Pair.Text)
 		}
 	}
 }

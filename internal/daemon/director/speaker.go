@@ -29,6 +29,7 @@ const (
 type speakerLink struct {
 	pid      int // of the speaker that has last introduced itself; zero before that
 	requests requests[speaker.State]
+	last     speaker.State // the answer to the last request
 	numbers  advertNumbers
 	blocked  map[string]vrrp.Blocked // which adverts this host's firewall drops, by router
 
@@ -52,6 +53,7 @@ type speakerSettings struct {
 	keys          []vrrp.HMACKey
 	maintenance   bool     // all routers leave the election at once
 	nonPreempting []string // the routers that wait for a handover instead; see resource.Others.Awaited
+	unready       []string // the routers that do not preempt yet; see the function unready
 	insisting     []string // the routers that preempt at once, unless they are in nonPreempting
 }
 
@@ -61,6 +63,7 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 		config:      v.Config,
 		keys:        d.cluster.Keys(),
 		maintenance: v.Maintenance != nil,
+		unready:     unready(v),
 		insisting:   d.speaker.insisting,
 	}
 	if !d.resources.Empty() {
@@ -85,6 +88,7 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 		}
 	}
 	samePreemption := slices.Equal(sent.nonPreempting, next.nonPreempting) &&
+		slices.Equal(sent.unready, next.unready) &&
 		slices.Equal(sent.insisting, next.insisting)
 	if sent.maintenance != next.maintenance || !samePreemption {
 		return next, true
@@ -171,6 +175,9 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 	routers := routersFor(v, d.resources.Set)
 	s.standings = make(map[string]speaker.Standing, len(routers))
 	for i, r := range routers {
+		if slices.Contains(settings.unready, r.Name) {
+			routers[i].Preempt = false
+		}
 		insists := slices.Contains(settings.insisting, r.Name)
 		mayPreempt := !slices.Contains(settings.nonPreempting, r.Name)
 		if insists && mayPreempt {

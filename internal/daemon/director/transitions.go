@@ -60,6 +60,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 			}
 			d.cluster.HearAdverts(state.Routers, state.At)
 			d.roles.recordMasters(state.Routers)
+			s.last = state
 			s.requests.answer(state.ID, state)
 		})
 	case speaker.KindStopped:

@@ -44,13 +44,15 @@ type Pair struct {
 	Masters      []netip.Addr // senders of adverts
 	Pools        map[ipvsctl.ServiceKey]desired.Pool
 	OtherMasters map[string]OtherMaster
-	// Heard maps each router to the sender of its recent adverts. It is nil for the periodic verdict, which does not
-	// query the speaker.
+	// Keyed, Unconfirmed and CopyKey are those of Facts.
+	Keyed, Unconfirmed bool
+	CopyKey            string
+	// Heard maps each router to the sender of its recent adverts. The method Hear sets it, and the next two fields.
 	Heard map[string]netip.Addr
 	// Advertised maps each router to the addresses in these adverts, if they differ from the addresses that the router
 	// has on this node.
 	Advertised map[string][]netip.Addr
-	// Incompatible maps each router to the sender whose adverts it drops. Like Heard, it comes from the speaker.
+	// Incompatible maps each router to the sender whose adverts it drops.
 	Incompatible map[string]*vrrp.Incompatible
 	// nodes are the directors that the configuration names. If it names none, the flag unnamed is set, and the list
 	// contains this node and the directors that were heard. The method Facts computes both fields once, not for each of
@@ -106,6 +108,9 @@ func (p *Pair) Facts() Facts {
 	}
 
 	f := Facts{Now: p.Now, Since: p.Since, Silence: peer.Silence}
+	f.Keyed = p.Keyed
+	f.Unconfirmed = p.Unconfirmed
+	f.CopyKey = p.CopyKey
 	unserved := desired.Unserved(p.Config, p.Pools, p.Roles)
 	for _, name := range p.nodes {
 		n := Node{Name: name, Here: name == p.Config.Node}

@@ -94,6 +94,9 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 		request.Change = change
 		p.applyChange(ctx, steps, request, &result)
 	}
+	if len(result.Errors) > 0 && !request.DryRun && next.Differs() {
+		p.Reloader.RecordRefusal(ctx, request, result)
+	}
 
 	for _, s := range steps {
 		result.Nodes = append(result.Nodes, s.NodeReload)

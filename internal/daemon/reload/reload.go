@@ -163,6 +163,14 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 	next.Others = othersOf(next.Pair, digest)
 	next.losses, next.first = desired.Losses(running, next.Config, next.Pair.Roles, next.Others)
+	checkedBefore := request.Change != nil && !request.DryRun // by a dry run, before any node had the addresses
+	if !request.Previous && !checkedBefore {
+		errs, warnings := judgeTaken(next.Taken, next.Pair, next.Config)
+		if len(errs) > 0 {
+			return next, errs
+		}
+		next.losses = append(next.losses, warnings...)
+	}
 	undoesUnconfirmed := request.Previous && unconfirmed
 	if !undoesUnconfirmed { // nothing may prevent the end of an unconfirmed change
 		next.splits = desired.Splits(running, next.Config, next.Others)
@@ -189,17 +197,23 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 	}
 	result := api.ReloadResult{At: time.Now(), Errors: ErrorLines(cause)}
 	if !request.DryRun {
-		r.env.Log.Error("configuration refused; nothing was changed",
-			"errors", len(result.Errors), "first", result.Errors[0])
-		e := eventOf(result, request, api.CallerOf(ctx).String())
-		if isFromOtherNode(request, r.State().Config) { // the status must not blame the files of this node
-			e.Detail = "the files of " + request.Change.From + ": " + e.Detail
-		} else {
-			r.change(func(s *State) { s.Last = new(result) })
-		}
-		r.env.Record(e)
+		r.RecordRefusal(ctx, request, result)
 	}
 	return result, nil
+}
+
+// RecordRefusal reports a result with errors in the log and the events. If the files are those of this node, the status
+// shows it until the next reload, because a start would read them.
+func (r *Reloader) RecordRefusal(ctx context.Context, request api.ReconfigureRequest, result api.ReloadResult) {
+	r.env.Log.Error("configuration refused; nothing was changed",
+		"errors", len(result.Errors), "first", result.Errors[0])
+	e := eventOf(result, request, api.CallerOf(ctx).String())
+	if isFromOtherNode(request, r.State().Config) { // the status must not blame the files of this node
+		e.Detail = "the files of " + request.Change.From + ": " + e.Detail
+	} else {
+		r.change(func(s *State) { s.Last = new(result) })
+	}
+	r.env.Record(e)
 }
 
 // activate replaces the running configuration, and keeps the previous one for a rollback.

@@ -42,6 +42,7 @@ type Preview struct {
 	Pair pair.Pair         // with only the directors that this node trusts
 	// Stopped lists the working services that the firewall of this host would stop.
 	Stopped config.Diagnostics
+	Taken   []Taken
 }
 
 // Options configures a Reloader. director.Options describes the fields.

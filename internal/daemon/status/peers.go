@@ -135,7 +135,7 @@ func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
 }
 
 // otherOrders lists the overrides that only one of the two directors has. An override that was just
-// set here may still be on its way to the peer.
+// set or ended here may still be on its way to the peer, or the peer's next message may.
 func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
 	ours := v.Overrides.PeerOrders()
 	var out []api.OtherOrder
@@ -147,7 +147,10 @@ func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
 		}
 	}
 	for _, o := range p.Orders {
-		if !slices.Contains(ours, o) {
+		justChanged := func(r desired.Override) bool {
+			return r.Service == o.Service && r.Real == o.Real && v.Now.Sub(r.At) <= convergeTime
+		}
+		if !slices.Contains(ours, o) && !slices.ContainsFunc(v.Records, justChanged) {
 			out = append(out, api.OtherOrder{Service: o.Service, Real: o.Real, What: o.What})
 		}
 	}
@@ -202,6 +205,23 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		for _, address := range v.unheard(d) {
 			addf("%s has not heard the announcements of %s: check whether the network between the nodes filters them",
 				d.Node, address)
+		}
+	}
+}
+
+// silentNodeProblems adds the nodes that send no messages, if there are more than two. The verdict names such a node
+// only if no other one can take over.
+func (v *View) silentNodeProblems(addf func(string, ...any)) {
+	nodes := v.Config.Nodes()
+	if len(v.Config.VRRP) == 0 || len(nodes) <= 2 || v.Now.Sub(v.Since) <= peer.Silence {
+		return
+	}
+	for _, name := range nodes {
+		last := v.Latest(name)
+		heard := last != nil && !last.Silent(v.Now)
+		announced := last != nil && last.Maintenance
+		if name != v.Config.Node && !heard && !announced {
+			addf("%s sends no messages (remedy: make sure that it is on, connected and runs haldir)", name)
 		}
 	}
 }

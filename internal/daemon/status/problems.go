@@ -66,6 +66,7 @@ func (v *View) problems(s *api.Status) []string {
 	}
 	syncProblems(addf, s.Sync)
 	v.peerProblems(addf, s.Directors)
+	v.silentNodeProblems(addf)
 	v.waitingOrders(addf)
 	v.reloadProblems(addf)
 	v.hostProblems(addf)

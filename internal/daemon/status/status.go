@@ -65,10 +65,8 @@ type View struct {
 	Removed        []desired.RemovedDest
 	KeyProblem     string              // why the pair key is not used
 	Ignored        []string            // problems with senders whose messages do not count
-	CopyKey        string              // the remedy if the pair keys differ; see pair.Facts
 	Partners       []api.Partnership   // empty without a pair key
 	Different      map[string][]string // how the configurations of partners differ, by node
-	OtherWaits     bool                // a change waits to be confirmed on a partner
 	JournalProblem string
 	EventsLost     uint64
 

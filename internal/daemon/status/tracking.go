@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Tracking holds the states of trackers and notifications.
@@ -106,6 +108,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 					what, result(t))
 			case t.Effect == effectLast:
 				addf("%s is down: this node serves only if no better one can", what)
+			case t.State == track.Down.String() && v.onlyPrefers(r.Name, t.Name) && !t.Stale:
 			case t.State == track.Down.String() && !t.Follows:
 				addf("%s is down (priority %d instead of %d)", what, r.Priority, r.BasePriority)
 			case t.State == track.Unknown.String() && t.Reason != "":
@@ -126,6 +129,21 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 	for _, g := range s.Groups {
 		notifyProblem(addf, fmt.Sprintf("sync group %q", g.Name), g.Notified)
 	}
+}
+
+// onlyPrefers reports whether a tracker with a weight asks a server which another tracker of the router requires. It
+// then tells healthy nodes apart, such as a primary and a replica, so it is normal for it to be down.
+func (v *View) onlyPrefers(router, tracker string) bool {
+	block, _ := slicesx.Find(v.Config.VRRP, func(b config.VRRP) bool { return b.Name == config.Block(router) })
+	all := v.Config.Trackers(block)
+	t, _ := slicesx.Find(all, func(t config.Tracker) bool { return t.Name() == tracker })
+	if t.Kind != config.TrackCheck || t.Weight == 0 {
+		return false
+	}
+	return slices.ContainsFunc(all, func(other config.Tracker) bool {
+		required := other.Kind == config.TrackCheck && other.Weight == 0
+		return required && other.Address == t.Address && other.Check.Port == t.Check.Port
+	})
 }
 
 // result describes a tracker's last check. For a tracker without a check, it describes the state.

@@ -21,21 +21,7 @@ const silentIntervals = 3
 
 // pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
 func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
-	v.Heard = make(map[string]netip.Addr)
-	v.Advertised = make(map[string][]netip.Addr)
-	v.Incompatible = make(map[string]*vrrp.Incompatible)
-	for _, r := range v.Speaker.Value.Routers {
-		v.Incompatible[r.Name] = r.Incompatible
-		h := r.Heard
-		if h == nil || h.Priority == 0 { // a master resigns with priority 0
-			continue
-		}
-		if v.ageNow(h.Age) < silentIntervals*h.Interval {
-			v.Heard[r.Name] = h.From
-			v.Advertised[r.Name] = r.HeardAddresses
-		}
-	}
-
+	v.Hear(v.Speaker.Value.Routers, v.ageNow(0))
 	if v.Addresses.Err == nil {
 		present := make(map[netif.Address]bool, len(v.Addresses.Value))
 		for _, p := range v.Addresses.Value {
@@ -45,9 +31,6 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	}
 
 	facts := v.Facts()
-	facts.Keyed = len(v.Partners) > 0
-	facts.Unconfirmed = v.OtherWaits || !v.UndoneAt.IsZero()
-	facts.CopyKey = v.CopyKey
 	v.addNodes(routers, facts)
 	judged := verdict.Judge(facts)
 	remedy := judged.Remedy

@@ -239,7 +239,8 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 		}
 		unserved := f.unserved([]string{master.Node})
 		state, reason := f.standby(r, on, unserved)
-		if best.Worse(state) {
+		outranks := state == best && on.Priority > r.At(bestBackup).Priority
+		if best.Worse(state) || outranks {
 			best = state
 			bestBackup = on.Node
 		}

@@ -1,0 +1,121 @@
+package reload
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Network finds the hosts that have addresses. apply.Host describes the methods.
+type Network interface {
+	Addresses(context.Context) ([]netif.PresentAddress, error)
+	Claimants(context.Context, string, []netip.Addr, time.Duration) (map[netip.Addr]string, error)
+}
+
+// Taken is a new virtual address for which another host answers.
+type Taken struct {
+	Block   string
+	Address netip.Addr
+	MAC     string
+}
+
+// FindTaken asks the network for the virtual addresses that a configuration adds. It finds none where it cannot ask.
+func FindTaken(ctx context.Context, network Network, running, next *config.Config) (all []Taken) {
+	old := make(map[netip.Addr]bool)
+	for _, vip := range running.VIPs() {
+		old[vip] = true
+	}
+	added := make(map[string][]Taken) // by interface
+	for _, block := range next.VRRP {
+		for _, vip := range block.VIPs() {
+			if !old[vip] && block.Priority != 0 && block.Move == nil {
+				ifname := block.InterfaceOf(vip)
+				added[ifname] = append(added[ifname], Taken{Block: block.Name, Address: vip})
+			}
+		}
+	}
+	for ifname, candidates := range added {
+		all = append(all, answered(ctx, network, ifname, candidates)...)
+	}
+	slices.SortFunc(all, func(a, b Taken) int { return a.Address.Compare(b.Address) })
+	return all
+}
+
+// answered returns the candidates for which a host on an interface answers. It ignores a station that also answers for
+// an address of this host, as the networks of some clouds do for every address.
+func answered(ctx context.Context, network Network, ifname string, candidates []Taken) (all []Taken) {
+	addresses := slicesx.Map(candidates, func(t Taken) netip.Addr { return t.Address })
+	macs, _ := network.Claimants(ctx, ifname, addresses, splitbrain.MaxQueryTimeout)
+	if len(macs) == 0 {
+		return nil
+	}
+	present, _ := network.Addresses(ctx)
+	var own []netip.Addr
+	for _, p := range present {
+		if p.Interface == ifname && !slices.Contains(addresses, p.Prefix.Addr()) {
+			own = append(own, p.Prefix.Addr())
+		}
+	}
+	proxies, _ := network.Claimants(ctx, ifname, own, splitbrain.MaxQueryTimeout)
+	isProxy := make(map[string]bool)
+	for _, mac := range proxies {
+		isProxy[mac] = true
+	}
+	for _, t := range candidates {
+		t.MAC = macs[t.Address]
+		if t.MAC != "" && !isProxy[t.MAC] {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// judgeTaken returns an error for each address whose holder is sure to be no node, and a warning for each one whose
+// holder might be a node that sends no messages.
+func judgeTaken(all []Taken, p pair.Pair, next *config.Config) (errs config.Diagnostics, warnings []string) {
+	if len(all) == 0 {
+		return nil, nil
+	}
+	facts := p.Facts()
+	allHeard := len(facts.Nodes) > 1 && !slices.ContainsFunc(facts.Nodes, facts.Silent)
+	for _, t := range all {
+		switch {
+		case otherNodeMayHave(p, next, t.Address):
+		case allHeard:
+			found := config.Diagnostic{
+				Path:    fmt.Sprintf("vrrp %q addresses", t.Block),
+				Message: fmt.Sprintf("the host %s has %s, and would lose its clients", t.MAC, t.Address),
+				Legal:   "a free address; or first remove it from that host",
+			}
+			if len(next.Files) > 0 {
+				found.File = next.Files[0]
+			}
+			errs = append(errs, found)
+		default:
+			warnings = append(warnings,
+				fmt.Sprintf("the host %s has %s: unless it is a node, it loses its clients", t.MAC, t.Address))
+		}
+	}
+	return errs, warnings
+}
+
+// otherNodeMayHave reports whether another node has an address in its configuration, or has too many to list them.
+func otherNodeMayHave(p pair.Pair, next *config.Config, address netip.Addr) bool {
+	for _, other := range p.Peers {
+		differs := other.Config != p.Config.Digest()
+		unlisted := len(other.Addresses) == 0 || other.Partial
+		mayHave := other.Config == next.Digest() || unlisted || slices.Contains(other.Addresses, address)
+		if !other.Silent(p.Now) && differs && mayHave {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,61 @@
+package reload
+
+import (
+	"context"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+// stations maps addresses to the MAC addresses that answer for them. This host has 192.0.2.1.
+type stations map[string]string
+
+func (stations) Addresses(context.Context) ([]netif.PresentAddress, error) {
+	own := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}
+	return []netif.PresentAddress{{Address: own}}, nil
+}
+
+func (s stations) Claimants(
+	_ context.Context, _ string, asked []netip.Addr, _ time.Duration,
+) (map[netip.Addr]string, error) {
+	answers := make(map[netip.Addr]string)
+	for _, a := range asked {
+		if mac, answered := s[a.String()]; answered {
+			answers[a] = mac
+		}
+	}
+	return answers, nil
+}
+
+func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
+	const added, mac = "192.0.2.10", "02:00:00:00:00:0a"
+	running := configtest.Pair("lvs1")
+	next := configtest.Pair("lvs1")
+	next.VRRP[0].Addresses = append(next.VRRP[0].Addresses, netip.MustParsePrefix(added+"/24"))
+	tests := map[string]struct {
+		network        stations
+		other          string // the digest of the other node; empty if it sends no messages
+		errs, warnings int
+	}{
+		"a free address":           {network: stations{"192.0.2.100": mac}, other: running.Digest()},
+		"another host":             {network: stations{added: mac}, other: running.Digest(), errs: 1},
+		"the other node was first": {network: stations{added: mac}, other: next.Digest()},
+		"perhaps keepalived":       {network: stations{added: mac}, warnings: 1},
+		"a cloud":                  {network: stations{added: mac, "192.0.2.1": mac}, other: running.Digest()},
+	}
+	for name, test := range tests {
+		p := pair.Pair{Now: time.Now(), Config: running}
+		if test.other != "" {
+			p.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Config: test.other}, Last: p.Now}}
+		}
+		errs, warnings := judgeTaken(FindTaken(t.Context(), test.network, running, next), p, next)
+		if len(errs) != test.errs || len(warnings) != test.warnings {
+			t.Errorf("%s: errors %v and warnings %q, want %d and %d", name, errs, warnings, test.errs, test.warnings)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package status
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+func TestOverrideThatHasJustEndedMayStillBeInTheLastMessage(t *testing.T) {
+	for ago, want := range map[time.Duration]int{time.Second / 2: 0, time.Minute: 1} {
+		v := healthyView()
+		other := theBackup(v)
+		other.Orders = []peer.Order{{Service: "web", Real: "192.0.2.11", What: "drain"}}
+		ended := desired.Override{Service: "web", Real: "192.0.2.11", Override: api.Override{At: noon.Add(-ago)}}
+		v.Records = desired.Overrides{ended}
+		if got := v.otherOrders(other); len(got) != want {
+			t.Errorf("%v after its end: %+v, want %d differences", ago, got, want)
+		}
+	}
+}
+
+func TestSilentThirdNodeIsAProblem(t *testing.T) {
+	tests := map[string]struct {
+		silent      time.Duration
+		maintenance bool
+		want        bool
+	}{
+		"heard":          {},
+		"silent":         {silent: time.Minute, want: true},
+		"in maintenance": {silent: time.Minute, maintenance: true},
+	}
+	for name, test := range tests {
+		v := healthyView()
+		v.Config.VRRP[0].Priorities.ByNode["lvs3"] = 50
+		third := theBackup(v)
+		third.Node = "lvs3"
+		third.From = netip.MustParseAddr("192.0.2.3")
+		third.Last = noon.Add(-test.silent)
+		third.Maintenance = test.maintenance
+		v.Peers = []peer.Peer{theBackup(v), third}
+		problems := v.Status().Problems
+		got := slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "lvs3 sends no messages") })
+		if got != test.want {
+			t.Errorf("%s: the problems are %q", name, problems)
+		}
+	}
+}
+
+func TestWeightedCheckOfARequiredServerOnlyPrefersANode(t *testing.T) {
+	check := func(path string, port uint16, weight int) config.Tracker {
+		return config.Tracker{
+			Kind:    config.TrackCheck,
+			Subject: path,
+			Address: netip.MustParseAddr("127.0.0.1"),
+			Check:   &config.Check{Type: "http", Port: port},
+			Weight:  weight,
+		}
+	}
+	required := check("/read-only", 8008, 0)
+	replica := check("/replica", 8008, -60)
+	otherServer := check("/health", 80, -60)
+	v := healthyView()
+	v.Config.VRRP[0].Track = []config.Tracker{required, replica, otherServer}
+	for _, tracker := range v.Config.VRRP[0].Track {
+		want := tracker.Subject == replica.Subject
+		if got := v.onlyPrefers("edge", tracker.Name()); got != want {
+			t.Errorf("%s only prefers a node: %v, want %v", tracker.Name(), got, want)
+		}
+	}
+}
