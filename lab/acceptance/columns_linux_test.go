@@ -118,10 +118,13 @@ var columns = []column{
 	}},
 	{name: "backup-closed", play: func(c *cell) {
 		c.slip("the port is closed on the backup", func() { c.closePort(c.backup) })
-		c.slip("failover", func() { _ = c.attempt(c.master, "haldir failover") }) // it may refuse
-		c.recovery("the port is opened, and failback", func() {
+		var refusal error
+		c.slip("failover", func() { refusal = c.attempt(c.master, "haldir failover") })
+		c.recovery("the port is opened", func() {
 			c.openPort(c.backup)
-			c.run(c.master, "haldir failback")
+			if refusal == nil {
+				c.run(c.master, "haldir failback")
+			}
 		})
 	}},
 	{name: "backup-blind", fits: recipe.balances, play: func(c *cell) {

@@ -17,14 +17,6 @@ type fault struct {
 // faults lists the cells that fail today. Each must break exactly the rules for which it is listed.
 var faults = []fault{
 	{
-		rows: "quick-start ufw firewalld balancing dr nat tun snat sync", columns: "backup-closed",
-		rule: judge.Harmless, reason: "A failover hands over to a node whose port is closed.",
-	},
-	{
-		rows: "ufw firewalld", columns: "master-closed backup-closed",
-		rule: judge.Truthful, reason: "A firewall rule with a source hides the closed port from the status.",
-	},
-	{
 		rows: "ufw firewalld", columns: "drill",
 		rule: judge.Harmless, reason: "The firewall of the production page blocks the probe of a drill.",
 	},
