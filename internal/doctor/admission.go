@@ -79,7 +79,7 @@ func (e *examination) portsByBlock() map[string]Ports {
 		}
 	}
 	obstacles := e.outcomes().obstacles()
-	for _, s := range e.served {
+	for _, s := range e.Config.Services { // e.served needs the interfaces, which are read only with a firewall
 		all[s.VRRP] = e.addServicePorts(all[s.VRRP], s, obstacles)
 	}
 	return all
