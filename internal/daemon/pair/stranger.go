@@ -27,9 +27,9 @@ func (p *Pair) stranger(block config.VRRP, role desired.Role) netip.Addr {
 	return role.Master
 }
 
-// mightBeMaster reports whether a node could be the master of this backup, although its messages come from another
-// address than the adverts. That is usual with IPv6, and with several interfaces. A node that was never heard could be
-// anywhere.
+// mightBeMaster reports whether a node could be the master of this backup, although the source of its messages
+// differs from that of the adverts. That is usual with IPv6, and with several interfaces. A node that was never heard
+// could be anywhere.
 func (p *Pair) mightBeMaster(node string, block config.VRRP, role desired.Role) bool {
 	sender := p.Latest(node)
 	if sender == nil {
