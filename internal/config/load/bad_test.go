@@ -2,38 +2,15 @@ package load
 
 import (
 	"errors"
-	"flag"
 	"maps"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configcases"
 )
-
-var update = flag.Bool("update", false, "rewrite the golden files")
-
-// checkGolden compares got with the file at path.
-func checkGolden(t *testing.T, path, got string) {
-	t.Helper()
-	if *update {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s differs (-want +got):\n%s", path, diff)
-	}
-}
 
 // testHost returns the director lvs1, which has the virtual address 192.0.2.100 and a private network on
 // eth10.
@@ -60,7 +37,7 @@ func testHost() Options {
 	}
 }
 
-// otherHosts lists files of testdata/bad that are valid on testHost, and the hosts on which they are invalid.
+// otherHosts lists cases of testdata/bad that are valid on testHost, and the hosts on which they are invalid.
 var otherHosts = map[string]func(*Options){
 	"node-unknown-host": func(o *Options) {
 		o.Hostname = func() (string, error) { return "lvs.example.org", nil }
@@ -71,34 +48,34 @@ var otherHosts = map[string]func(*Options){
 	"template-not-allowed": func(o *Options) { o.Addresses = nil },
 }
 
-// TestBad loads each file of testdata/bad and compares the errors with its .txt file. Each mistake must
-// cause only one message.
+// TestBad loads each case of testdata/bad and compares the errors with its message. Each mistake must cause only one
+// message.
 func TestBad(t *testing.T) {
+	checkMessages(t, badArchives, func(t *testing.T, name, file string) string {
+		opt := testHost()
+		if change := otherHosts[name]; change != nil {
+			change(&opt)
+		}
+		c, err := Files(file, opt)
+		found, ok := errors.AsType[config.Diagnostics](err)
+		if !ok {
+			t.Fatalf("Load gave %v and error %v, want Diagnostics", c, err)
+		}
+		severalMistakes := strings.HasPrefix(name, "several")
+		severalMessages := len(found) > 1
+		if severalMessages != severalMistakes {
+			t.Errorf("one mistake gave %d messages", len(found))
+		}
+		return found.Error()
+	})
+}
+
+func TestOtherHostsBelongToCases(t *testing.T) {
 	variants := maps.Clone(otherHosts)
-	files, err := filepath.Glob("testdata/bad/*.toml")
-	if err != nil || len(files) < 100 {
-		t.Fatalf("found %d files, error %v", len(files), err)
-	}
-	for _, file := range files {
-		name := strings.TrimSuffix(filepath.Base(file), ".toml")
-		t.Run(name, func(t *testing.T) {
-			opt := testHost()
-			if change := variants[name]; change != nil {
-				change(&opt)
-			}
-			delete(variants, name)
-			c, err := Files(file, opt)
-			found, ok := errors.AsType[config.Diagnostics](err)
-			if !ok {
-				t.Fatalf("Load gave %v and error %v, want Diagnostics", c, err)
-			}
-			severalMistakes := strings.HasPrefix(name, "several")
-			severalMessages := len(found) > 1
-			if severalMessages != severalMistakes {
-				t.Errorf("one mistake gave %d messages", len(found))
-			}
-			checkGolden(t, goldenFile(file), found.Error()+"\n")
-		})
+	for _, path := range glob(t, badArchives) {
+		for _, c := range configcases.Read(t, path).Cases {
+			delete(variants, c.Name)
+		}
 	}
 	for name := range variants {
 		t.Errorf("options for %s, which does not exist", name)

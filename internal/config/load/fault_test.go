@@ -10,38 +10,31 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// TestFaultsStart loads each file of testdata/fault like a node that starts, and compares the reported fault with
-// its .txt file. A released version accepted these files.
+// TestFaultsStart loads each case of testdata/faults.txtar like a node that starts, and compares the reported fault
+// with its message. A released version accepted these files.
 func TestFaultsStart(t *testing.T) {
-	files, err := filepath.Glob("testdata/fault/*.toml")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("found %d files, error %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(filepath.Base(file), func(t *testing.T) {
-			opt := testHost()
-			opt.Begins = true
-			c := load(t, file, opt)
-			checkGolden(t, goldenFile(file), c.Faults.Error()+"\n")
-			if len(c.Faults) != 1 {
-				t.Errorf("found %d faults, want 1", len(c.Faults))
-			}
-		})
-	}
+	checkMessages(t, faultArchive, func(t *testing.T, _, file string) string {
+		opt := testHost()
+		opt.Begins = true
+		c := load(t, file, opt)
+		if len(c.Faults) != 1 {
+			t.Errorf("found %d faults, want 1", len(c.Faults))
+		}
+		return c.Faults.Error()
+	})
 }
 
 // inRelease is the source of a test that runs in the last release. It prints each file that a node starts with.
 const inRelease = `package load
 
 import (
+	"flag"
 	"os"
-	"path/filepath"
 	"testing"
 )
 
 func TestStarts(t *testing.T) {
-	files, _ := filepath.Glob(os.Getenv("FILES"))
-	for _, file := range files {
+	for _, file := range flag.Args() {
 		opt := testHost()
 		opt.Begins = true
 		func() {
@@ -55,20 +48,19 @@ func TestStarts(t *testing.T) {
 `
 
 // If the last release starts with a file of testdata, this version must start with it too. If this test fails, let the
-// rule report a fault instead of an error, and move the file to testdata/fault.
+// rule report a fault instead of an error, and move the case to testdata/faults.txtar.
 func TestFilesOfLastReleaseStillStart(t *testing.T) {
 	source, number := testenv.LastReleaseSource(t)
-	files, err := filepath.Abs("testdata/*/*.toml")
-	testenv.Must(t, err)
 	const loader = "internal/config/load"
 	testFile := filepath.Join(source, loader, "starts_test.go")
 	testenv.Must(t, os.WriteFile(testFile, []byte(inRelease), 0o644))
-	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./"+loader)
+	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./"+loader, "-args")
+	cmd.Args = append(cmd.Args, testdataFiles(t)...)
 	cmd.Dir = source
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "starts with ") {
-		t.Fatalf("%v: %v: %s", cmd, err, out)
+		t.Fatalf("testing haldir %s: %v: %s", number, err, out)
 	}
 	for line := range strings.Lines(string(out)) {
 		file, starts := strings.CutPrefix(strings.TrimSpace(line), "starts with ")

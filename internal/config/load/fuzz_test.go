@@ -76,17 +76,14 @@ func standsBefore(a, b config.Diagnostic) bool {
 
 // addCorpus seeds a fuzz target with the files of testdata and etc.
 func addCorpus(f *testing.F) {
-	for _, pattern := range []string{"testdata/*/*.toml", "../../../etc/*.toml", "../../../etc/examples/*.toml"} {
-		files, err := filepath.Glob(pattern)
+	files := testdataFiles(f)
+	files = append(files, glob(f, "../../../etc/*.toml")...)
+	files = append(files, glob(f, "../../../etc/examples/*.toml")...)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
 		if err != nil {
 			f.Fatal(err)
 		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				f.Fatal(err)
-			}
-			f.Add(string(text))
-		}
+		f.Add(string(text))
 	}
 }

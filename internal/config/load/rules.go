@@ -26,8 +26,8 @@ type rule func(*document)
 //     Otherwise an upgrade and a reboot would take a working pair down.
 //   - warn: legal, but probably a mistake.
 //
-// So a new rule about existing keys reports faults, not errors. Test files for errors are in testdata/bad, and test
-// files for faults are in testdata/fault. TestFilesOfLastReleaseStillStart finds an error that has to be a fault.
+// So a new rule about existing keys reports faults, not errors. The cases for errors are in testdata/bad, and those
+// for faults in testdata/faults.txtar. TestFilesOfLastReleaseStillStart finds an error that has to be a fault.
 func rules() []rule {
 	return []rule{
 		(*document).checkNames,

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -10,11 +9,7 @@ import (
 
 // TestOrderOfRulesHasNoEffect applies the rules to every test file in both directions.
 func TestOrderOfRulesHasNoEffect(t *testing.T) {
-	files, err := filepath.Glob("testdata/*/*.toml")
-	if err != nil || len(files) < 100 {
-		t.Fatalf("found %d files, error %v", len(files), err)
-	}
-	for _, file := range files {
+	for _, file := range testdataFiles(t) {
 		sources, err := readSources(file, Options{})
 		if err != nil {
 			t.Fatal(err)

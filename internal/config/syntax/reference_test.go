@@ -15,6 +15,8 @@ import (
 	"github.com/BurntSushi/toml"
 	gotoml "github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"github.com/haldir-lb/haldir/internal/testutil/configcases"
 )
 
 // outcome is how Parse and the reference, BurntSushi/toml, agree about a text, or the known way in which they differ.
@@ -195,7 +197,7 @@ func sameScalar(n *Node, data any) bool {
 	return false
 }
 
-// repositoryFiles returns all TOML files of the repository.
+// repositoryFiles returns all TOML files of the repository, including those in archives.
 func repositoryFiles(tb testing.TB) (paths, texts []string) {
 	const root = "../../.."
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -213,6 +215,11 @@ func repositoryFiles(tb testing.TB) (paths, texts []string) {
 			}
 			paths = append(paths, path)
 			texts = append(texts, string(text))
+		case filepath.Ext(path) == ".txtar":
+			for _, c := range configcases.Read(tb, path).Cases {
+				paths = append(paths, path+":"+c.Name)
+				texts = append(texts, c.Text())
+			}
 		}
 		return nil
 	})
