@@ -57,7 +57,8 @@ type RouterConfig struct {
 	// priority permanently.
 	LastResort bool `json:"last_resort,omitempty"`
 	// PreemptDelay is how long to wait before taking over from a running master of lower
-	// priority, counted from that master's first advert. The delay has no effect without Preempt.
+	// priority, counted from that master's first advert. The delay has no effect without Preempt, and does not
+	// apply to a master that has only stalled.
 	PreemptDelay time.Duration `json:"preempt_delay"`
 	// WithoutCarrier keeps the router running while its interface has no carrier. Use it for a
 	// direct cable between two nodes, which loses the carrier when either node is switched off.

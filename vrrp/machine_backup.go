@@ -19,7 +19,11 @@ type backupMemory struct {
 // enterBackup starts to listen to the master, which might not be known yet.
 func (m *Machine) enterBackup(now time.Time, reason Reason) {
 	m.deadline = now.Add(m.cfg.MasterDownInterval(m.masterInterval))
-	m.enter(now, Backup, reason, memory{})
+	var fresh backupMemory
+	if reason == ReasonStalled { // its connections survive only if it returns at once
+		fresh.preemptAt = now
+	}
+	m.enter(now, Backup, reason, memory{asBackup: fresh})
 }
 
 // awaitsMaster reports whether the router is a backup whose Active_Down_Timer is running.

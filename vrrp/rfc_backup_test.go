@@ -163,6 +163,20 @@ func TestPreemptDelay(t *testing.T) {
 	b.want(b.sleep(time.Second+skew200), "send 200", "backup to master: took over from a lower priority")
 }
 
+func TestStalledMasterReturnsWithoutThePreemptDelay(t *testing.T) {
+	cfg := config(200)
+	cfg.PreemptDelay = time.Minute
+	b := masterBench(t, cfg)
+	b.now = b.now.Add(5 * time.Second)
+	b.hear(alpha, 100)
+	b.wantState(Backup)
+	for range 3 {
+		b.sleep(time.Second)
+		b.hear(alpha, 100)
+	}
+	b.want(b.sleep(skew200), "send 200", "backup to master: took over from a lower priority")
+}
+
 // The delay applies only while the master is running, and starts again with the next one.
 func TestPreemptDelayDoesNotProlongAnOutage(t *testing.T) {
 	cfg := config(200)

@@ -116,6 +116,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Whether a node with a higher priority takes over from a working master. " +
+			"A master that has only stalled does not wait. " +
 			"With a tracker that has leader = true, the default is false.",
 	},
 	key{
