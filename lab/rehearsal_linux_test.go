@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
 )
@@ -202,6 +203,25 @@ func TestADrillIsMeasuredFromTheClientsSide(t *testing.T) {
 	}
 }
 
+// The router ignores announcements, and d1 forwards packets, so that it could pass them on to the new master.
+func TestDrillOfACrashFailsIfClientsDoNotFollowTheAddress(t *testing.T) {
+	p := newPair(t, forSlowMachine(DefaultSpec(ForwardNone)))
+	p.awaitHealthy()
+	vip := p.Spec.VIP().String()
+	p.mustRun(p.d1, "sysctl", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0",
+		"net.ipv4.conf."+Interface+".send_redirects=0")
+	p.mustRun(p.Node(Router), "ip", "neighbour", "replace", vip, "lladdr", p.d1.MAC.String(), "dev", Interface)
+
+	const lasts = 5 * time.Second
+	r := p.drillMeasured("node", "--for", lasts.String(), "--rate", "20")
+	if outage := r.Clients.Outage().Duration(); r.Result != report.Failed || outage < lasts-time.Second {
+		t.Errorf("the result is %q after an outage of %v: %s", r.Result, outage, r.Reason)
+	}
+	if routes := p.mustRun(p.d1, "ip", "route", "show", "type", "blackhole"); routes != "" {
+		t.Errorf("after the drill, d1 has the routes %s", routes)
+	}
+}
+
 // probeResult is the result of haldir drill probe.
 type probeResult struct {
 	output string
@@ -223,14 +243,14 @@ func (p *pair) runProbe(ctx context.Context) probeResult {
 	return probeResult{output: output, err: err}
 }
 
-// drillMeasured runs a drill with a probe on the client, and checks its report.
-func (p *pair) drillMeasured(fault string) {
+// drillMeasured runs a drill with a probe on the client, and checks and returns its report.
+func (p *pair) drillMeasured(fault string, flags ...string) report.Report {
 	p.t.Helper()
 	ctx := timeoutContext(p.t, patience)
 	probed := make(chan probeResult, 1)
 	go func() { probed <- p.runProbe(ctx) }()
 	service := fmt.Sprintf("%s:%d", p.Spec.VIP(), servicePort)
-	drillOutput := p.drill(fault, "--ask", service)
+	drillOutput := p.drill(append([]string{fault, "--ask", service}, flags...)...)
 	probe := <-probed
 	p.t.Log(drillOutput, probe.output, probe.err)
 	text, err := p.d1.Haldir(ctx, "drill", "report", "--json", "--state-dir", p.d1.StateDir())
@@ -259,4 +279,5 @@ func (p *pair) drillMeasured(fault string) {
 		_, err := p.d1.Haldir(ctx, "drill", "accept", "--state-dir", p.d1.StateDir())
 		p.must(err)
 	}
+	return r
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/source"
+	"github.com/haldir-lb/haldir/internal/daemon"
 	"github.com/haldir-lb/haldir/internal/drill"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -75,7 +76,7 @@ func (f *daemonFlags) socketPath() string {
 }
 
 func (f *daemonFlags) drillNode() *drill.Node {
-	return &drill.Node{Client: f.client(), RunDir: f.runDir, StateDir: f.stateDir}
+	return &drill.Node{Client: f.client(), RunDir: f.runDir, StateDir: f.stateDir, Vanish: daemon.Vanish}
 }
 
 // sameFile reports whether two paths name the same configuration, after resolving symbolic links.

@@ -66,3 +66,10 @@ func (d Daemon) cleanHost(ctx context.Context, log *slog.Logger) error {
 	units := systemd.Systemd{Run: script.RunSafe}
 	return apply.Cleanup(ctx, d.RunDir, host, vrrpsock.Network{}, units.Cleanup, log)
 }
+
+// Vanish silently takes the virtual addresses from the host of a node that a drill has killed.
+func Vanish(ctx context.Context, runDir string) error {
+	host := apply.NewKernel(runDir, slog.New(slog.DiscardHandler))
+	defer host.Close()
+	return apply.Vanish(ctx, host)
+}

@@ -10,10 +10,12 @@ import (
 )
 
 var failoverFault = Fault{
-	Name:       "failover",
-	Short:      "Hand over to the other node, then take the role back",
-	What:       "This node hands over to the other node, as haldir failover does.",
-	Moves:      true,
+	Name:  "failover",
+	Short: "Hand over to the other node, then take the role back",
+	What:  "This node hands over to the other node, as haldir failover does.",
+	Moves: true,
+	Untested: "Whether all clients follow the address, because a node that lingers or forwards serves those that " +
+		"do not. haldir drill node tests that.",
 	HandsOver:  true,
 	MasterOnly: true,
 	do: func(ctx context.Context, n *Node, _ Record) error {

@@ -34,10 +34,11 @@ func killFault(role supervisor.Role, effect string) Fault {
 
 var nodeFault = Fault{
 	Name:  "node",
-	Short: "Kill all processes of this node and leave its addresses in place, like a crash",
+	Short: "Kill all processes of this node and silently remove its addresses, like a crash",
 	What: "All processes of haldir on this node are killed at the same time. " +
-		"There is no handover, and the node keeps its addresses, as after a crash. " +
+		"There is no handover, and the node stops answering at the virtual addresses, as after a crash. " +
 		"At the end haldir is restarted the way it was started before.",
+	Untested: "The death of other programs on this node, such as a real server that it runs.",
 	Silences: true,
 	Moves:    true,
 	Kills:    true,
@@ -64,7 +65,10 @@ var nodeFault = Fault{
 		}
 		n.startLock, err = supervisor.Silence(n.RunDir, all)
 		n.killed = time.Now()
-		return err
+		if err != nil {
+			return err
+		}
+		return n.Vanish(ctx, n.RunDir)
 	},
 	undo: revive,
 }

@@ -30,6 +30,8 @@ type Fault struct {
 	Deafens bool
 	// Breaks describes the connections that the fault always cuts, if any.
 	Breaks string
+	// Untested is a sentence on what a passed drill does not show, although one might expect it to.
+	Untested string
 	// MasterOnly is set if the fault has no effect on a backup.
 	MasterOnly bool
 

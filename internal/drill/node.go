@@ -17,6 +17,8 @@ type Node struct {
 	RunDir string
 	// StateDir contains the reports.
 	StateDir string
+	// Vanish stops the host of a killed node from answering at the virtual addresses, and tells no other node.
+	Vanish func(ctx context.Context, runDir string) error
 
 	// startLock prevents a killed node from starting. It is nil if this process did not kill the node.
 	startLock *os.File

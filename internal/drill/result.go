@@ -32,6 +32,9 @@ func (d *Drill) report(run runState) report.Report {
 		Untested:    slices.Concat(untested, d.Untested),
 		Earlier:     d.Earlier,
 	}
+	if d.Fault.Untested != "" {
+		r.Untested = append(r.Untested, d.Fault.Untested)
+	}
 	switch {
 	case run.unrestored != "":
 		state := report.State{Node: d.Plan.Node, Verdict: run.unrestored, Problems: run.after.Problems}

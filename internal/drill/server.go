@@ -17,6 +17,7 @@ var serverFault = Fault{
 	Short: "Disable a real server, then enable it again",
 	What: "The real server is disabled, as haldir disable does, and enabled again at the end. " +
 		"Its connections are cut, and new ones go to the other real servers.",
+	Untested:   "Whether the health checks notice a real server that dies.",
 	MasterOnly: true,
 	Breaks:     "connections to the real server are cut",
 	aim: func(given []string, s api.Status) ([]string, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -108,6 +109,30 @@ func RemoveLeftovers(
 		log.Error("the addresses of a crashed node are removed, but its units may still run", "error", err)
 	}
 	return removeLeftovers(ctx, host, log)
+}
+
+// Vanish makes the host of a killed node as mute as a crashed one: it removes the addresses without resigning. A host
+// that forwards would pass packets for them on to the new master, so a route drops those. The next start removes these
+// routes with the other leftovers.
+func Vanish(ctx context.Context, host Host) error {
+	present, err := host.Addresses(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the addresses of the host: %w", err)
+	}
+	if err := removeLeftovers(ctx, host, slog.New(slog.DiscardHandler)); err != nil {
+		return err
+	}
+	var dropping netif.Routing
+	for _, p := range present {
+		address := p.Prefix.Addr()
+		if p.Ours && address.IsGlobalUnicast() {
+			alone := netip.PrefixFrom(address, address.BitLen())
+			route := netif.VirtualRoute{Kind: netif.Blackhole, Destination: alone}
+			dropping.Routes = slicesx.Include(dropping.Routes, route)
+		}
+	}
+	result, err := host.SetRouting(ctx, dropping)
+	return errors.Join(err, result.Err())
 }
 
 // removeLeftovers removes our links, addresses, routes and the rules of a linger after a crash. It starts with the
