@@ -135,7 +135,7 @@ func (m *httpMatcher) judge(response *http.Response, t Target) Result {
 		if location != "" && !t.Secret {
 			detail += " to " + shorten(location)
 		}
-		return failure(ReasonStatus, detail)
+		return Result{Outcome: Fail, Reason: ReasonStatus, Detail: detail, StatusCode: response.StatusCode}
 	}
 
 	for _, name := range m.names {

@@ -3,6 +3,10 @@
 groups:
   - name: haldir
     rules:
+      # A node in a maintenance that is not overdue, also while it is switched off. Warnings that follow from it wait.
+      - record: haldir:maintenance_planned
+        expr: last_over_time(haldir_maintenance[1w]) == 1 and last_over_time(haldir_maintenance_due_timestamp_seconds[1w]) > time()
+
       - alert: HaldirNotServed
         expr: haldir_served == 0
         for: 30s
@@ -40,7 +44,7 @@ groups:
 
       # Replace 2 by the number of nodes that your load needs, and one more.
       - alert: HaldirAnycastTooFew
-        expr: 0 < sum by (job, pair, address) (haldir_anycast_offered) < 2
+        expr: 0 < sum by (job, pair, address) (haldir_anycast_offered) < 2 unless on (job, pair) haldir:maintenance_planned
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -48,7 +52,7 @@ groups:
           description: The first line of haldir status on each node has the reason.
 
       - alert: HaldirNodeDown
-        expr: up{job=~".*haldir.*"} == 0
+        expr: up{job=~".*haldir.*"} == 0 unless on (job, instance) haldir:maintenance_planned
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -56,12 +60,27 @@ groups:
           description: Start the machine, or haldir on it.
 
       - alert: HaldirNotRedundant
-        expr: haldir_redundant == 0 and haldir_served == 1
+        expr: haldir_redundant == 0 and haldir_served == 1 unless on (job, pair) haldir:maintenance_planned
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }}: no other node can take over, according to {{ $labels.instance }}"
           description: The first line of haldir status has the reason and the first step.
+
+      - alert: HaldirTakeover
+        expr: max by (job, pair, router) (increase(haldir_vrrp_unplanned_moves_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pair }}: a failure has moved {{ $labels.router }} to another node"
+          description: haldir events and the log have the cause.
+
+      # That is three moves, because increase() estimates a little more than it has seen.
+      - alert: HaldirFlapping
+        expr: max by (job, pair, router) (increase(haldir_vrrp_unplanned_moves_total[1h])) > 2.5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pair }}: failures have moved {{ $labels.router }} three times or more within an hour"
+          description: haldir events shows each cause. A longer preempt_delay damps the moves.
 
       - alert: HaldirRedundancyUnknown
         expr: haldir_info unless on (job, instance) haldir_redundant unless on (job, instance) (haldir_anycast_offered unless on (job, instance) haldir_vrrp_state)
@@ -73,8 +92,10 @@ groups:
 
       - alert: HaldirProblem
         expr: |
-          haldir_problems > 0 and haldir_served == 1 and haldir_redundant == 1
-            or haldir_problems > 0 and on (job, instance) haldir_anycast_offered unless haldir_served
+          (
+            haldir_problems > 0 and haldir_served == 1 and haldir_redundant == 1
+              or haldir_problems > 0 and on (job, instance) haldir_anycast_offered unless haldir_served
+          ) unless on (job, instance) haldir:maintenance_planned
         for: 10m
         labels: {severity: warning}
         annotations:

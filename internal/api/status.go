@@ -178,6 +178,9 @@ type RouterStatus struct {
 	SplitBrains uint64      `json:"split_brains"`
 	// Transitions counts the state changes, by new state.
 	Transitions map[string]uint64 `json:"transitions,omitempty"`
+	// UnplannedMoves counts how often a failure made this node take over or give up the role, since the director
+	// process started.
+	UnplannedMoves uint64 `json:"unplanned_moves,omitempty"`
 
 	// Priority is the effective priority that the speaker uses. BasePriority is the configured one, and
 	// PriorityReason explains the difference.

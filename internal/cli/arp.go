@@ -166,7 +166,7 @@ func (q *ownerQuery) findMachines(ctx context.Context) {
 	var wait sync.WaitGroup
 	var mu sync.Mutex
 	asked := 0
-	for addr, name := range q.directory.Ask() {
+	for addr, machine := range q.directory.Ask() {
 		if addr == q.question.Address || asked == maxMachines {
 			continue
 		}
@@ -178,7 +178,7 @@ func (q *ownerQuery) findMachines(ctx context.Context) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			q.directory.Learn(answers[0].MAC, name)
+			q.directory.Learn(answers[0].MAC, machine)
 		})
 	}
 	wait.Wait()

@@ -80,7 +80,8 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 		}},
 	}
 	dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
-	want := "one\nno process \"changed\" runs here\nno process \"no-such-program\" runs here\n" +
+	want := "one\ntracker process changed fails here now: process not running, 0 of 2\n" +
+		"no process \"no-such-program\" runs here\n" +
 		"this node is master of edge: its addresses move to another node if one is ready and does not have this problem\n" +
 		"warning: " + path +
 		`:3:13: vrrp "edge" interface = "lo": directors cannot have a virtual address on lo, which is for real servers ` +

@@ -118,7 +118,7 @@ func (c *statusCommand) format(s api.Status) (string, error) {
 		return render.Status(s, p), nil
 	}
 	if isTerminal(c.stdout) {
-		s.Problems = render.FoldProblems(s.Problems)
+		s.Problems = render.FoldProblems(s)
 	}
 	return render.Overview(s, p), nil
 }

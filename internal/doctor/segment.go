@@ -149,7 +149,7 @@ func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory
 			text += " (" + name + ")"
 		}
 		holders = append(holders, text)
-		if strings.HasPrefix(name, "real server ") && !e.alsoDirector(name) {
+		if e.onlyRealServers(directory.machines[s.MAC.String()]) {
 			title := fmt.Sprintf("%s answers for %s", name, vip)
 			evidence := fmt.Sprintf("on %s, %s answers for %s", ifname, text, vip)
 			remedy := "run haldir doctor and haldir realserver apply on that real server"
@@ -181,17 +181,14 @@ func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	}
 }
 
-// alsoDirector reports whether a real server is also a director, as in a cluster of two machines. Such a server is
-// allowed to have virtual addresses.
-func (e *examination) alsoDirector(name string) bool {
-	if strings.Contains(name, "director ") {
-		return true
+// onlyRealServers reports whether the machines with one MAC are real servers and nothing else. In a cluster of two
+// machines, a real server is also a director, which is allowed to have virtual addresses.
+func (e *examination) onlyRealServers(machines []Machine) bool {
+	hasOtherRole := func(m Machine) bool {
+		advertises := slices.ContainsFunc(e.Segment.Adverts, func(a facts.Advert) bool { return a.Source == m.Address })
+		return m.Role != RealServer || advertises
 	}
-	// The name is a list such as "real server 192.0.2.1, real server 192.0.2.2".
-	return slices.ContainsFunc(e.Segment.Adverts, func(a facts.Advert) bool {
-		entryEnd := " " + a.Source.String() + ","
-		return strings.Contains(name+",", entryEnd)
-	})
+	return len(machines) > 0 && !slices.ContainsFunc(machines, hasOtherRole)
 }
 
 // adverts examines the adverts that were received with the VRID of a router.

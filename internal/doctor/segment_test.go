@@ -528,7 +528,7 @@ func TestDirectoryNamesMachines(t *testing.T) {
 			t.Errorf("Name(%s) = %q, want %q", mac, got, want)
 		}
 	}
-	toAsk := map[netip.Addr]string{netip.MustParseAddr("192.0.2.12"): "real server 192.0.2.12"}
+	toAsk := map[netip.Addr]Machine{withoutMAC.Address: {Role: RealServer, Address: withoutMAC.Address}}
 	if diff := cmp.Diff(toAsk, d.Ask(), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Errorf("to be asked for (-want +got):\n%s", diff)
 	}

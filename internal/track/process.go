@@ -115,11 +115,16 @@ func (p *processCheck) search(ctx context.Context) healthcheck.Result {
 		}
 	}
 	detail := fmt.Sprintf("%d of %d", len(found), p.AtLeast)
-	initName, _ := os.ReadFile(filepath.Join(p.Root, "1", "comm"))
-	if string(initName) == "haldir\n" {
+	if p.SeesOnlyContainer() {
 		detail += "; " + OnlyContainer
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: ReasonNotRunning, Detail: detail}
+}
+
+// SeesOnlyContainer reports whether haldir is the first process of a container.
+func (p Process) SeesOnlyContainer() bool {
+	initName, _ := os.ReadFile(filepath.Join(cmp.Or(p.Root, "/proc"), "1", "comm"))
+	return string(initName) == "haldir\n"
 }
 
 // matches reports whether the process in this directory of /proc matches and is alive.

@@ -29,7 +29,7 @@ func fullStatus() *api.Status {
 		Pair:        api.PairStatus{State: "ok", Served: true},
 		Release:     `1.0 "beta" \n`,
 		EventsLost:  3,
-		Maintenance: &api.Maintenance{},
+		Maintenance: &api.Maintenance{Since: time.Unix(1_900_000_000, 0)},
 		Config: api.ConfigStatus{
 			Digest:     "abc",
 			Loaded:     time.UnixMilli(1893456000500),
@@ -64,6 +64,8 @@ func fullStatus() *api.Status {
 				Peer:        &api.PeerStatus{Address: "192.0.2.2", Age: api.MillisecondsOf(30 * time.Millisecond)},
 				SplitBrain:  &api.SplitBrain{},
 				SplitBrains: 6,
+
+				UnplannedMoves: 2,
 				Trackers: []api.TrackerStatus{
 					{Name: "script /up ***", State: "up"},
 					{Name: "script /up ***", State: "down"},

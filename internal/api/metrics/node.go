@@ -3,6 +3,7 @@ package metrics
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 )
@@ -20,6 +21,7 @@ var (
 	})
 	redundancyKnown = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
 	drills          = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
+	maintenance     = optional(node, func(s *api.Status) *api.Maintenance { return s.Maintenance })
 	connectionTable = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
 	passedDrills    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
@@ -56,6 +58,10 @@ var nodeFamilies = []family{
 	node.gauge("haldir_maintenance",
 		"1 while an operator keeps this node from becoming master.",
 		func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),
+	maintenance.gauge("haldir_maintenance_due_timestamp_seconds",
+		"When the maintenance should be over: its end, or an hour after its start if it has none; "+
+			"absent outside a maintenance.",
+		maintenanceDue),
 	passedDrills.gauge("haldir_drill_last_passed_timestamp_seconds",
 		"When a drill last passed on this node; absent if none did.",
 		func(d *api.DrillStatus) float64 { return timestamp(d.Passed) }),
@@ -109,4 +115,11 @@ func newestDirectors(s *api.Status) []api.DirectorStatus {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Age, b.Age))
 	})
 	return slices.CompactFunc(list, func(a, b api.DirectorStatus) bool { return a.Node == b.Node })
+}
+
+func maintenanceDue(m *api.Maintenance) float64 {
+	if m.Until.IsZero() {
+		return timestamp(m.Since.Add(time.Hour))
+	}
+	return timestamp(m.Until)
 }

@@ -102,14 +102,15 @@ func TestOverviewLayouts(t *testing.T) {
 				markDown(s, i)
 				r := &s.Services[0].Real[i]
 				r.Reason = string(healthcheck.ReasonVIP)
-				const problem = `service "web" at 192.0.2.100:80: real server %s is down: %s: ` +
-					`%s does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)`
-				s.Problems = append(s.Problems, fmt.Sprintf(problem, r.Address, r.Reason, r.Address.Addr()))
+				r.Detail = r.Address.Addr().String() +
+					" does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)"
+				s.Problems = append(s.Problems, s.Services[0].DownProblem(*r))
 			}
-			s.Problems = FoldProblems(s.Problems)
+			s.Problems = FoldProblems(*s)
 		},
 		"many-problems": func(s *api.Status) {
-			s.Problems = FoldProblems(slices.Repeat([]string{"the disk is full"}, 20))
+			s.Problems = slices.Repeat([]string{"the disk is full"}, 20)
+			s.Problems = FoldProblems(*s)
 		},
 		"large-pool": func(s *api.Status) {
 			*s = healthyPair(200)

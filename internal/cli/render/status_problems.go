@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // problemsShown is how many problems a terminal gets. More would push the verdict off the screen.
@@ -21,7 +21,7 @@ func whyWarning(s api.Status) string {
 	for _, service := range s.Services {
 		for _, r := range service.Real {
 			all[r.Address] = true
-			if isUnexpectedlyDown(r) {
+			if r.UnexpectedlyDown() {
 				down[r.Address] = true
 			}
 		}
@@ -38,38 +38,50 @@ func whyWarning(s api.Status) string {
 	return "there is a problem"
 }
 
-// isUnexpectedlyDown reports whether a real server is down, although no operator has drained or disabled it.
-func isUnexpectedlyDown(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }
+// downServer is a real server that is down.
+type downServer struct {
+	address string
+	cause   downCause
+}
 
-// serverDown matches the problem of a real server that is down: its service, its address with and without the port,
-// and the reason.
-var serverDown = lazyregexp.New(`^(service .*?): real server (\[?([^\s\]]+)\]?:\d+) is down: (.*)$`)
+// downCause is what the real servers of a service have in common if they are down for the same reason.
+type downCause struct{ service, reason string }
 
-// FoldProblems shortens a list of problems for a terminal. Real servers of a service that are down for the same
+// downServers returns the real servers that are down, by their entries in the list of problems.
+func downServers(s api.Status) map[string]downServer {
+	down := make(map[string]downServer)
+	for _, service := range s.Services {
+		for _, r := range slicesx.Filter(service.Real, api.RealStatus.UnexpectedlyDown) {
+			reason := strings.ReplaceAll(r.WhyDown(), " "+r.Address.Addr().String()+" ", " the server ")
+			cause := downCause{service: service.Title(), reason: reason}
+			down[service.DownProblem(r)] = downServer{address: r.Address.String(), cause: cause}
+		}
+	}
+	return down
+}
+
+// FoldProblems shortens the list of problems for a terminal. Real servers of a service that are down for the same
 // reason become one problem, and of many problems only the first ones stay.
-func FoldProblems(problems []string) []string {
-	type cause struct{ service, reason string }
+func FoldProblems(s api.Status) []string {
+	down := downServers(s)
 	var folded []string
-	indexes := make(map[cause]int) // the index in folded
-	servers := make(map[cause][]string)
-	for _, text := range problems {
-		m := serverDown().FindStringSubmatch(text)
-		if m == nil {
+	indexes := make(map[downCause]int) // the index in folded
+	servers := make(map[downCause][]string)
+	for _, text := range s.Problems {
+		server, isDown := down[text]
+		if !isDown {
 			folded = append(folded, text)
 			continue
 		}
-		service, server, address := m[1], m[2], m[3]
-		reason := " " + m[4] // with this space, an address at the start of the reason is replaced too
-		reason = strings.ReplaceAll(reason, " "+address+" ", " the server ")
-		key := cause{service: service, reason: reason}
-		servers[key] = append(servers[key], server)
+		key := server.cause
+		servers[key] = append(servers[key], server.address)
 		if len(servers[key]) == 1 {
 			indexes[key] = len(folded)
 			folded = append(folded, text)
 			continue
 		}
 		list := safetext.List(servers[key])
-		folded[indexes[key]] = fmt.Sprintf("%s: real servers %s are down:%s", service, list, reason)
+		folded[indexes[key]] = fmt.Sprintf("%s: real servers %s are down: %s", key.service, list, key.reason)
 	}
 	if more := len(folded) - problemsShown; more > 1 {
 		shown := slices.Clip(folded[:problemsShown])

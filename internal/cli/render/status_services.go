@@ -230,7 +230,7 @@ func serviceHints(s api.Status) string {
 	}
 
 	for _, service := range s.Services {
-		if r, found := slicesx.Find(service.Real, isUnexpectedlyDown); found {
+		if r, found := slicesx.Find(service.Real, api.RealStatus.UnexpectedlyDown); found {
 			if r.Reason != string(healthcheck.ReasonVIP) { // that problem has its own remedy
 				fmt.Fprintf(&b, "For the cause: haldir status --real %s, or haldir doctor on that server\n", r.Address.Addr())
 			}

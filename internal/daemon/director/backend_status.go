@@ -116,6 +116,7 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	v.Removed = d.drains.removed
 	v.Health = maps.Clone(d.health.verdicts)
 	v.Claims = maps.Clone(d.roles.claims)
+	v.Unplanned = d.logbook.Moves()
 	v.Probes = d.health.probes
 
 	v.Traffic = d.clients.report.Services

@@ -120,7 +120,7 @@ func (h *hostFacts) findAddressLack(v *config.VRRP) track.Lack {
 		}
 	}
 	for _, f := range h.outcome.Addresses.Failed {
-		if f.Op != "adding" || !h.Holds(v.Name, f.Address) {
+		if f.Op != netif.Adding || !h.Holds(v.Name, f.Address) {
 			continue
 		}
 		what := fmt.Sprintf("cannot add %s: %v", f.Address.Prefix, f.Err)
@@ -141,7 +141,7 @@ func (h *hostFacts) findRoutingLack(v *config.VRRP) track.Lack {
 		return track.Lack{}
 	}
 	for _, f := range h.outcome.Routing.Failed {
-		if f.Op == "adding" && routing.Has(f.What) {
+		if f.Op == netif.Adding && routing.Has(f.What) {
 			return track.Lack{
 				What:  fmt.Sprintf("cannot add %s: %v", f.What, f.Err),
 				Tried: true,

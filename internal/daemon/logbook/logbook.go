@@ -45,6 +45,8 @@ type Book struct {
 	leaving map[string]vrrp.Reason
 	// failures maps a router to a text that lists its failed trackers and the fault of the host, if it has any.
 	failures map[string]string
+	// moves counts the unplanned moves of each router.
+	moves map[string]Moves
 
 	// factors, offers and verdict hold the states that Book has seen last, so that it logs only changes.
 	factors map[factorKey]factor
@@ -60,6 +62,7 @@ func New(log *slog.Logger) *Book {
 	return &Book{
 		log:     log,
 		leaving: make(map[string]vrrp.Reason),
+		moves:   make(map[string]Moves),
 		offers:  make(map[string]loggedOffer),
 	}
 }
@@ -84,6 +87,7 @@ type sentence struct {
 	level   slog.Level
 	message string
 	attrs   [3]attr
+	failure string // the cause of an unplanned move, if the sentence reports one
 }
 
 // attr is an attribute of a line. It is left out if its value is empty.

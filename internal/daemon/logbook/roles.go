@@ -66,6 +66,9 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 				continue
 			}
 		}
+		if s.failure != "" {
+			b.moves[t.Router] = b.moves[t.Router].After(s.failure, t.seen)
+		}
 		lines = append(lines, s.about(v, t.Router))
 	}
 	return lines
@@ -97,7 +100,7 @@ func (b *Book) explainResignation(pv *peerView, t transition) sentence {
 	case t.To == vrrp.Master:
 		return newSentence(slog.LevelInfo, "handover cancelled; staying master", attr{"cause", string(t.Reason)})
 	case failed:
-		return newSentence(slog.LevelWarn, "gave up the master role", successor, attr{"cause", cause})
+		return unplannedMove("gave up the master role", successor, cause)
 	case !t.Master.IsValid():
 		return newSentence(slog.LevelInfo, "resigned; no successor was heard", attr{"cause", cause})
 	}
@@ -268,7 +271,7 @@ func (pv *peerView) explainTakeover(t transition) (s sentence, known bool) {
 		cause, failed = pv.reportedCause(p, router, reason)
 	}
 	if failed {
-		return newSentence(slog.LevelWarn, "took over", attr{"from", from}, attr{"cause", cause}), known
+		return unplannedMove("took over", attr{"from", from}, cause), known
 	}
 	return newSentence(slog.LevelInfo, "became master", attr{"from", from}, attr{"cause", cause}), known
 }

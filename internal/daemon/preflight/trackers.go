@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -101,24 +102,33 @@ func Misdirected(t config.Tracker, server facts.Server) string {
 func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) string {
 	reason, remedy := explainFailure(t, r, servers)
 	text := "tracker " + t.Name() + " fails here now: " + reason
-	noProcess := t.Kind == config.TrackProcess && strings.HasPrefix(r.Detail, "0 of ")
-	// If the tracker has arguments, the program may be running with different ones.
-	hasArguments := strings.Contains(t.Subject, " ")
-	if noProcess && !hasArguments {
+	// If the tracker asks for more, the program may be running, but too few times or with different arguments.
+	process, isProcess := processOf(t)
+	if isProcess && process.AtLeast <= 1 && process.Arguments == "" {
 		text = fmt.Sprintf("no process %q runs here", t.Subject)
 	}
 	return text + phrase.IfSet(": %s", remedy)
 }
 
+// processOf returns what a tracker of a process looks for.
+func processOf(t config.Tracker) (p track.Process, isProcess bool) {
+	if t.Kind != config.TrackProcess {
+		return p, false
+	}
+	err := t.Check.Options.Decode(&p)
+	return p, err == nil
+}
+
 // explainFailure returns why a tracker failed, and the remedy. It looks for clues in the list of servers on this host.
 func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) (reason, remedy string) {
 	reason = phrase.Join(string(r.Reason), r.Detail)
-	redirect := r.Reason == healthcheck.ReasonStatus && strings.HasPrefix(r.Detail, "status 3")
-	badRequest := r.Reason == healthcheck.ReasonStatus && r.Detail == "status 400"
+	redirect := r.StatusCode/100 == 3
+	badRequest := r.StatusCode == http.StatusBadRequest
+	process, isProcess := processOf(t)
 	switch {
-	case t.Kind == config.TrackProcess && strings.Contains(r.Detail, track.OnlyContainer):
+	case isProcess && process.SeesOnlyContainer():
 		remedy = track.OnlyContainer
-	case t.Kind == config.TrackProcess:
+	case isProcess:
 		programs := slicesx.Map(servers, func(s facts.Server) string { return s.Program })
 		names := slicesx.Filter(programs, func(name string) bool { return name != "" })
 		slices.Sort(names)

@@ -2,12 +2,14 @@ package preflight
 
 import (
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
@@ -31,9 +33,16 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 		}
 	}
 	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused, Detail: "from 127.0.0.1"}
-	status := func(text string) healthcheck.Result {
-		return healthcheck.Result{Reason: healthcheck.ReasonStatus, Detail: text}
+	status := func(code int, text string) healthcheck.Result {
+		return healthcheck.Result{Reason: healthcheck.ReasonStatus, StatusCode: code, Detail: text}
 	}
+	processTracker := func(p track.Process) config.Tracker {
+		subject := strings.TrimSpace(p.Name + " " + p.Arguments)
+		return config.Tracker{Kind: config.TrackProcess, Subject: subject, Check: &config.Check{Options: track.Encode(p)}}
+	}
+	container := t.TempDir()
+	testenv.Must(t, os.Mkdir(container+"/1", 0o755))
+	testenv.Must(t, os.WriteFile(container+"/1/comm", []byte("haldir\n"), 0o644))
 	host := parseServers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22")
 	tests := []struct {
 		name    string
@@ -56,13 +65,13 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 		{
 			name:    "a redirect",
 			tracker: check("http", 80),
-			result:  status("status 302 to https://x/"),
+			result:  status(302, "status 302 to https://x/"),
 			want:    `tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`,
 		},
 		{
 			name:    "TLS",
 			tracker: check("http", 6443),
-			result:  status("status 400"),
+			result:  status(400, "status 400"),
 			want:    `tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`,
 		},
 		{
@@ -74,25 +83,25 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 		},
 		{
 			name:    "a misspelt process",
-			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "haprox"},
+			tracker: processTracker(track.Process{Name: "haprox"}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
 			want:    `no process "haprox" runs here: did you mean "haproxy"?`,
 		},
 		{
 			name:    "a process outside the container",
-			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "haproxy"},
+			tracker: processTracker(track.Process{Name: "haproxy", Root: container}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
 			want:    `no process "haproxy" runs here: ` + track.OnlyContainer,
 		},
 		{
 			name:    "too few processes",
-			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "named"},
+			tracker: processTracker(track.Process{Name: "named", AtLeast: 2}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
 			want:    "tracker process named fails here now: process not running, 1 of 2",
 		},
 		{
 			name:    "a process with arguments",
-			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "named -u bind"},
+			tracker: processTracker(track.Process{Name: "named", Arguments: "-u bind"}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
 			want:    "tracker process named -u bind fails here now: process not running, 0 of 1",
 		},

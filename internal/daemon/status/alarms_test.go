@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/peer"
 )
 
@@ -73,5 +74,23 @@ func TestWeightedCheckOfARequiredServerOnlyPrefersANode(t *testing.T) {
 		if got := v.onlyPrefers("edge", tracker.Name()); got != want {
 			t.Errorf("%s only prefers a node: %v, want %v", tracker.Name(), got, want)
 		}
+	}
+}
+
+func TestFlappingIsAProblemOfAHealthyPair(t *testing.T) {
+	var moves logbook.Moves
+	for range logbook.FlappingMoves {
+		moves = moves.After("eth0 is down", noon)
+	}
+	v := healthyView()
+	v.Unplanned = map[string]logbook.Moves{"edge": moves}
+	s := v.Status()
+	const want = `virtual router "edge" is flapping: failures have moved it at least 3 times in 10 minutes; ` +
+		"the last: eth0 is down"
+	if len(s.Problems) != 1 || !strings.HasPrefix(s.Problems[0], want) {
+		t.Errorf("the problems are %q", s.Problems)
+	}
+	if got := s.Routers[0].UnplannedMoves; got != logbook.FlappingMoves {
+		t.Errorf("%d unplanned moves", got)
 	}
 }

@@ -84,12 +84,3 @@ func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	out.Health = string(healthcheck.Down)
 	out.HealthSince = reach.Since
 }
-
-// whyDown returns the reason why a real server is down. If the server does not answer at the virtual address, the
-// result includes the detail, which contains the remedy.
-func whyDown(r api.RealStatus) string {
-	if r.Reason == string(healthcheck.ReasonVIP) && r.Detail != "" {
-		return r.Reason + ": " + r.Detail
-	}
-	return r.Reason
-}

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -76,7 +77,7 @@ func (v *View) problems(s *api.Status) []string {
 func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceStatus) {
 	holds := v.Roles[service.Router].Holds()
 	missing := service.Loaded != nil && !*service.Loaded
-	what := fmt.Sprintf("service %q at %s", service.Name, service.Listen)
+	what := service.Title()
 	if service.Error != "" {
 		addf("%s: %s", what, service.Error)
 	} else if missing && holds {
@@ -92,8 +93,8 @@ func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceSta
 		if healthy && real.TakenOut() == "" {
 			usable++
 		}
-		if real.Health == "down" && real.TakenOut() == "" {
-			addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
+		if real.UnexpectedlyDown() {
+			addf("%s", service.DownProblem(real))
 		}
 		if real.Warning {
 			addf("%s: real server %s: %s", what, real.Address, withDetail(real.Reason, real.Detail))
@@ -196,6 +197,11 @@ func poolProblem(addf func(string, ...any), what string, s api.ServiceStatus) {
 func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	if r.Problem != "" {
 		addf("virtual router %q: %s", r.Name, r.Problem)
+	}
+	if moves := v.Unplanned[r.Name]; moves.Flapping(v.Now) {
+		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s "+
+			"(remedy: haldir events shows each cause; a longer preempt_delay damps the moves)",
+			r.Name, logbook.FlappingMoves, logbook.FlappingPeriod.Minutes(), moves.Cause)
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
@@ -56,6 +57,7 @@ type View struct {
 	Applied    apply.Outcome
 	Ours       func(ipvsctl.ServiceKey) bool // reports whether an IPVS service belongs to haldir; may be nil
 	Claims     map[netip.Addr]Claim
+	Unplanned  map[string]logbook.Moves // by router
 	Tracking   Tracking
 	Traffic    map[ipvsctl.ServiceKey]evidence.Service
 
@@ -196,6 +198,8 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		Priority:  r.Priority,
 		Interval:  api.MillisecondsOf(r.Interval),
 		State:     "unknown",
+
+		UnplannedMoves: v.Unplanned[r.Name].Count,
 	}
 	sameName := func(s vrrp.RouterStatus) bool { return s.Name == r.Name }
 	if live, found := slicesx.Find(v.Speaker.Value.Routers, sameName); found {

@@ -399,7 +399,7 @@ func TestOtherHostCannotKnowRealServer(t *testing.T) {
 	in := master(t, ipvsctl.DR, 80)
 	removeVIP(&in)
 	in.Host.Table = nil
-	in.Directory.Learn(mac(t, "02:00:00:00:00:03"), "director 192.0.2.3")
+	in.Directory.Learn(mac(t, "02:00:00:00:00:03"), doctor.Machine{Role: doctor.Director, Address: addr("192.0.2.3")})
 	question := facts.Question{Interface: "eth0", Address: addr("192.0.2.100")}
 	answers := []arp.Answer{{MAC: mac(t, "02:00:00:00:00:03")}, {MAC: mac(t, realMAC)}}
 	in.Segment = &facts.Segment{Owners: map[facts.Question][]arp.Answer{question: answers}}

@@ -44,11 +44,11 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 		link, linkExists := actual.links[want.Interface]
 		switch {
 		case !want.Prefix.IsValid() || !isUnicast(want.Prefix.Addr()):
-			plan.failed = append(plan.failed, NewAddressError(want, "adding", errNotUnicast))
+			plan.failed = append(plan.failed, NewAddressError(want, Adding, errNotUnicast))
 		case !linkExists:
-			plan.failed = append(plan.failed, NewAddressError(want, "adding", ErrNoInterface))
+			plan.failed = append(plan.failed, NewAddressError(want, Adding, ErrNoInterface))
 		case actual.excludes(want.Interface):
-			plan.failed = append(plan.failed, NewAddressError(want, "adding", errExcluded))
+			plan.failed = append(plan.failed, NewAddressError(want, Adding, errExcluded))
 		case !exists:
 			plan.add = append(plan.add, want)
 		case actual.held[i].needsReplacing(actual.attributes[want], link):

@@ -11,9 +11,18 @@ import (
 // ErrNoInterface is wrapped by errors about an interface that does not exist.
 var ErrNoInterface = errors.New("no such interface")
 
+// Op is a kind of change, with the word for it in an error.
+type Op string
+
+// The changes that every object has. A virtual interface has more.
+const (
+	Adding   Op = "adding"
+	Removing Op = "removing"
+)
+
 // ChangeError is a failure to change one address, virtual interface, route or rule.
 type ChangeError struct {
-	Op   string // such as "adding" or "removing"
+	Op   Op
 	What string // the object with its kind, such as "route default via 192.0.2.1"
 	// Address is set if the object is an address. For a virtual interface, only Address.Interface is set.
 	Address Address
@@ -21,7 +30,7 @@ type ChangeError struct {
 }
 
 // NewAddressError returns the ChangeError of an address.
-func NewAddressError(address Address, op string, err error) *ChangeError {
+func NewAddressError(address Address, op Op, err error) *ChangeError {
 	return &ChangeError{
 		Op:      op,
 		What:    "address " + address.String(),

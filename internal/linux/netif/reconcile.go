@@ -139,7 +139,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 	return c.result(), nil
 }
 
-func (c *Change) fail(op string, addr Address, err error) {
+func (c *Change) fail(op Op, addr Address, err error) {
 	c.failed[addr] = NewAddressError(addr, op, err)
 }
 
@@ -176,7 +176,7 @@ func (c *Change) add(ctx context.Context, addrs []Address) error {
 		case errors.Is(err, fs.ErrExist) && addr.Prefix.Addr().Is4():
 			// Another program was faster. The next reading shows it.
 		default:
-			c.fail("adding", addr, err)
+			c.fail(Adding, addr, err)
 		}
 	}
 	return nil
@@ -199,7 +199,7 @@ func (c *Change) Remove(ctx context.Context) error {
 		}
 		kept := c.plan.secondariesToKeep(held, c.table)
 		if err := c.removeOne(held, kept); err != nil {
-			c.fail("removing", held.Address, err)
+			c.fail(Removing, held.Address, err)
 			continue
 		}
 		c.removed = append(c.removed, held.Address)
@@ -247,7 +247,7 @@ func (c *Change) checkTags() {
 		if removeErr := c.addresses.kernel.remove(held); removeErr != nil {
 			err = fmt.Errorf("%w; removing it again failed too: %w", err, removeErr)
 		}
-		c.fail("adding", held.Address, err)
+		c.fail(Adding, held.Address, err)
 	}
 }
 
@@ -255,11 +255,11 @@ func (c *Change) checkTags() {
 func (c *Change) giveUp() {
 	for _, addr := range c.plan.add {
 		err := fmt.Errorf("added %d times, but another program removes it (remedy: stop that program)", reconcileRounds)
-		c.fail("adding", addr, err)
+		c.fail(Adding, addr, err)
 	}
 	for _, held := range c.plan.remove {
 		err := fmt.Errorf("removed %d times, but another program adds it (remedy: stop that program)", reconcileRounds)
-		c.fail("removing", held.Address, err)
+		c.fail(Removing, held.Address, err)
 	}
 }
 

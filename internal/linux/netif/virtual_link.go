@@ -78,9 +78,8 @@ type VirtualLinkResult struct {
 // Err returns all failures as one error, nil if there are none.
 func (r VirtualLinkResult) Err() error { return joinFailures(r.Failed) }
 
-// record records the result of a change. A failure is described by op, such as "adding", and a success by past, such as
-// "added".
-func (r *VirtualLinkResult) record(op, past string, l VirtualLink, err error) {
+// record records the result of a change. A failure is described by op, and a success by past, such as "added".
+func (r *VirtualLinkResult) record(op Op, past string, l VirtualLink, err error) {
 	if err != nil {
 		r.recordFailure(op, l, err)
 		return
@@ -88,7 +87,7 @@ func (r *VirtualLinkResult) record(op, past string, l VirtualLink, err error) {
 	r.recordSuccess(past, l)
 }
 
-func (r *VirtualLinkResult) recordFailure(op string, l VirtualLink, err error) {
+func (r *VirtualLinkResult) recordFailure(op Op, l VirtualLink, err error) {
 	r.Failed = append(r.Failed, &ChangeError{
 		Op:      op,
 		What:    "virtual interface " + l.Name,
@@ -143,7 +142,7 @@ func (d Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (Virt
 		surplus := l.Virtual && !slices.ContainsFunc(desired, describesLink)
 		if surplus {
 			err := d.remove(l.Index)
-			result.record("removing", "removed", virtualOf(l, links), err)
+			result.record(Removing, "removed", virtualOf(l, links), err)
 		}
 	}
 
@@ -173,7 +172,7 @@ func (d Director) prepareLink(want VirtualLink, links []Link, result *VirtualLin
 	if want.dummy() {
 		if !matches && !foreign { // a dummy serves even if another program has added it
 			err := d.addDummy(want.Name)
-			result.record("adding", "added", want, err)
+			result.record(Adding, "added", want, err)
 		}
 		return
 	}
@@ -184,11 +183,11 @@ func (d Director) prepareLink(want VirtualLink, links []Link, result *VirtualLin
 			d.setMuted(want, l, result)
 		}
 	case foreign:
-		result.recordFailure("adding", want, errNameTaken)
+		result.recordFailure(Adding, want, errNameTaken)
 		return
 	default:
 		err := d.addToParent(want, links)
-		result.record("adding", "added", want, err)
+		result.record(Adding, "added", want, err)
 	}
 	if err := d.setParameters(want); err != nil {
 		result.recordFailure("setting up", want, err)

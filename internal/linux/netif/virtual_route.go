@@ -210,7 +210,7 @@ var errRouteConflict = errors.New("another program's route has the same destinat
 // routingChange adds, replaces or removes one route or rule.
 type routingChange struct {
 	what string // the route or the rule
-	op   string // "adding" or "removing"
+	op   Op
 	do   func(routingKernel) error
 	// key identifies the route that the change adds. It is zero for a rule and for a removal.
 	key routeKey
@@ -251,12 +251,12 @@ func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals [
 			continue
 		}
 		if exists && !current.ours {
-			failed = append(failed, &ChangeError{Op: "adding", What: route.label(), Err: errRouteConflict})
+			failed = append(failed, &ChangeError{Op: Adding, What: route.label(), Err: errRouteConflict})
 			continue
 		}
 		additions = append(additions, routingChange{
 			what:     route.label(),
-			op:       "adding",
+			op:       Adding,
 			key:      key,
 			replaces: exists,
 			do:       func(k routingKernel) error { return k.setRoute(route, exists) },
@@ -267,7 +267,7 @@ func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals [
 		if h.ours && !wanted[h.key()] {
 			removals = append(removals, routingChange{
 				what: h.label(),
-				op:   "removing",
+				op:   Removing,
 				do:   func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) },
 			})
 		}
@@ -283,7 +283,7 @@ func planRules(desired []VirtualRule, held []heldRule) (additions, removals []ro
 		if !exists && !duplicate {
 			additions = append(additions, routingChange{
 				what: rule.label(),
-				op:   "adding",
+				op:   Adding,
 				do:   func(k routingKernel) error { return k.addRule(rule) },
 			})
 		}
@@ -294,7 +294,7 @@ func planRules(desired []VirtualRule, held []heldRule) (additions, removals []ro
 		if surplus {
 			removals = append(removals, routingChange{
 				what: h.label(),
-				op:   "removing",
+				op:   Removing,
 				do:   func(k routingKernel) error { return k.removeRule(h.VirtualRule) },
 			})
 		}
@@ -325,7 +325,7 @@ func (d Director) AddRouting(ctx context.Context, fresh Routing) (added []string
 	}
 	changes, _ := planRouting(fresh, nil, rules)
 	for _, c := range changes {
-		if c.op != "adding" {
+		if c.op != Adding {
 			continue
 		}
 		if err := c.do(d); err != nil {
@@ -369,7 +369,7 @@ func (d Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 			taken[c.key] = true // the next reading shows whether that route is the desired one
 		case err != nil:
 			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: explain(err)})
-		case c.op == "removing":
+		case c.op == Removing:
 			result.Removed = append(result.Removed, c.what)
 		default:
 			result.Added = append(result.Added, c.what)

@@ -99,3 +99,50 @@ tests:
           - {labels: '{alertname="HaldirProblem", pair="well"}', value: 1}
           - {labels: '{alertname="HaldirAnycastTooFew", pair="few"}', value: 1}
           - {labels: '{alertname="HaldirAnycastNotOffered", pair="none"}', value: 1}
+
+  - name: the address of once moves after one failure, that of twice after two, and that of often after three
+    interval: 15s
+    input_series:
+      - {series: 'haldir_vrrp_unplanned_moves_total{job="haldir", pair="never", instance="n1", router="edge"}', values: '5x120'}
+      - {series: 'haldir_vrrp_unplanned_moves_total{job="haldir", pair="once", instance="o1", router="edge"}', values: '0x20 1x99'}
+      - {series: 'haldir_vrrp_unplanned_moves_total{job="haldir", pair="once", instance="o2", router="edge"}', values: '0x20 1x99'}
+      - {series: 'haldir_vrrp_unplanned_moves_total{job="haldir", pair="twice", instance="t1", router="edge"}', values: '0x20 1x9 2x89'}
+      - {series: 'haldir_vrrp_unplanned_moves_total{job="haldir", pair="twice", instance="t2", router="edge"}', values: '0x20 1x9 2x89'}
+      - {series: 'haldir_vrrp_unplanned_moves_total{job="haldir", pair="often", instance="f2", router="edge"}', values: '0x20 1x4 2x4 3x89'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HaldirTakeover", pair="once"}', value: 1}
+          - {labels: '{alertname="HaldirTakeover", pair="twice"}', value: 1}
+          - {labels: '{alertname="HaldirTakeover", pair="often"}', value: 1}
+          - {labels: '{alertname="HaldirFlapping", pair="often"}', value: 1}
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="HaldirFlapping", pair="often"}', value: 1}
+
+  - name: web1 is switched off during a maintenance that is due after 30 minutes; db1 dies after it has ended its own early
+    interval: 15s
+    input_series:
+      - {series: 'up{job="haldir", pair="web", instance="web1"}', values: '1x20 0x139'}
+      - {series: 'up{job="haldir", pair="web", instance="web2"}', values: '1x160'}
+      - {series: 'haldir_maintenance{job="haldir", pair="web", instance="web1"}', values: '1x20 stale'}
+      - {series: 'haldir_maintenance_due_timestamp_seconds{job="haldir", pair="web", instance="web1"}', values: '1800x20 stale'}
+      - {series: 'haldir_served{job="haldir", pair="web", instance="web2"}', values: '1x160'}
+      - {series: 'haldir_redundant{job="haldir", pair="web", instance="web2"}', values: '0x160'}
+      - {series: 'up{job="haldir", pair="db", instance="db1"}', values: '1x20 0x139'}
+      - {series: 'up{job="haldir", pair="db", instance="db2"}', values: '1x160'}
+      - {series: 'haldir_maintenance{job="haldir", pair="db", instance="db1"}', values: '1x10 0x9 stale'}
+      - {series: 'haldir_maintenance_due_timestamp_seconds{job="haldir", pair="db", instance="db1"}', values: '1800x10 stale'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 29m
+        exp_samples:
+          - {labels: '{alertname="HaldirNodeDown", pair="db"}', value: 1}
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 36m
+        exp_samples:
+          - {labels: '{alertname="HaldirNodeDown", pair="db"}', value: 1}
+          - {labels: '{alertname="HaldirNodeDown", pair="web"}', value: 1}
+          - {labels: '{alertname="HaldirNotRedundant", pair="web"}', value: 1}

@@ -202,7 +202,7 @@ func (c *addressChange) Add(context.Context) ([]netif.Address, error) {
 	for _, a := range c.desired {
 		if h.NoAddress != nil {
 			if err := h.NoAddress(a); err != nil {
-				c.result.Failed = append(c.result.Failed, netif.NewAddressError(a, "adding", err))
+				c.result.Failed = append(c.result.Failed, netif.NewAddressError(a, netif.Adding, err))
 				continue
 			}
 		}
@@ -309,7 +309,7 @@ func (h *Host) SetRouting(_ context.Context, desired netif.Routing) (netif.Routi
 		for _, r := range desired.Routes {
 			result.Failed = append(result.Failed, &netif.ChangeError{
 				What: "route " + r.String(),
-				Op:   "adding",
+				Op:   netif.Adding,
 				Err:  h.NoRoutes,
 			})
 		}
