@@ -118,6 +118,10 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	awaitStatus("Not redundant: lvs2 serves, but tcp 127.0.0.1:80 is down on lvs1.")
 	end()
 	lan.startHAProxy("lvs1")
+	awaitStatus("OK: lvs2 serves, lvs1 can take over.") // during preempt_delay
+	if status, out, errors := haldir("failback", "--run-dir", filepath.Join(lan.dir, "lvs2")); status != 0 {
+		t.Fatalf("failback exits with %d: %s%s", status, out, errors)
+	}
 	lan.awaitHolder("lvs1", "lvs2")
 	awaitStatus("OK: lvs1 serves, lvs2 can take over.")
 }

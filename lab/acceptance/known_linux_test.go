@@ -15,16 +15,7 @@ type fault struct {
 }
 
 // faults lists the cells that fail today. Each must break exactly the rules for which it is listed.
-var faults = []fault{
-	{
-		rows: "ufw firewalld", columns: "drill",
-		rule: judge.Harmless, reason: "The firewall of the production page blocks the probe of a drill.",
-	},
-	{
-		rows: "quick-start ufw firewalld", columns: "proxy-loop",
-		rule: judge.Prompt, reason: "Without preempt_delay, the address returns to a proxy that keeps dying.",
-	},
-}
+var faults []fault
 
 func (f fault) affects(p place) bool {
 	inRow := slices.Contains(strings.Fields(f.rows), p.row.name)
