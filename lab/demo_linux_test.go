@@ -77,8 +77,8 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	budget := figures[5]
 	withoutTags := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")
 	text := strings.Join(strings.Fields(withoutTags), " ")
-	want := fmt.Sprintf("Outage %s timers allow %s, the budget is %s Lost %s of %s requests",
-		gap, timers, budget, lost, sent)
+	want := fmt.Sprintf("Outage %s of %s allowed, %s of them for the timers Lost %s of %s requests",
+		gap, budget, timers, lost, sent)
 	if !strings.Contains(text, want) {
 		got := regexp.MustCompile(`Outage .{0,120}`).FindString(text)
 		t.Errorf("the page lacks the figures of the terminal, %q: %s", want, got)

@@ -39,8 +39,8 @@ func (r Report) Judge() (Result, string) {
 	if c.Lost() == 0 {
 		return Passed, fmt.Sprintf("All %d requests were answered.", c.Sent())
 	}
-	return Passed, fmt.Sprintf("Clients got no answer for %s, within the budget of %s and %s.",
-		Duration(c.Outage()), Duration(r.Budget.MaxOutage), count(r.Budget.MaxLost, "lost request"))
+	return Passed, fmt.Sprintf("Clients got no answer for %s, and lost %d of %s. Both are within the budget.",
+		Duration(c.Outage()), c.Lost(), count(c.Sent(), "request"))
 }
 
 // failureReasons returns the reasons why the pair failed.

@@ -51,7 +51,7 @@ func TestJudge(t *testing.T) {
 				r.Clients.Streams[0].Troubles = []Trouble{{Outage: 12}}
 			},
 			want:   Passed,
-			reason: "Clients got no answer for 12 ms, within the budget of 400 ms and 10 lost requests.",
+			reason: "Clients got no answer for 12 ms, and lost 10 of 15000 requests. Both are within the budget.",
 		},
 		{
 			name: "an outage that is too long",

@@ -206,7 +206,7 @@ func (r Report) Headline() []Fact {
 	timers := r.Announced.Outage
 	farAboveTimers := timers > 0 && r.Budget.MaxOutage > 2*timers
 	if farAboveTimers {
-		allowed = fmt.Sprintf("timers allow %s, the budget is %s", Duration(timers), Duration(r.Budget.MaxOutage))
+		allowed += ", " + Duration(timers) + " of them for the timers"
 	}
 	facts := []Fact{
 		{
