@@ -101,7 +101,7 @@ func (c checkerCache) removeUnused(targets []Target) {
 func newChecker(name string, o Options) (Checker, error) {
 	build := kinds[name]
 	if build == nil {
-		return nil, fmt.Errorf("type %q: unknown (legal: %v)", name, Types())
+		return nil, fmt.Errorf("type %q: unknown (allowed: %v)", name, Types())
 	}
 	checker, err := build(o)
 	if err != nil {

@@ -94,7 +94,7 @@ func packQuery(id uint16, question dnsmessage.Question) ([]byte, error) {
 func (s DNS) question() (dnsmessage.Question, error) {
 	record, ok := dnsRecords[cmp.Or(s.Record, "SOA")]
 	if !ok {
-		return dnsmessage.Question{}, fmt.Errorf("record %q: unknown (legal: %v)", s.Record, DNSRecords())
+		return dnsmessage.Question{}, fmt.Errorf("record %q: unknown (allowed: %v)", s.Record, DNSRecords())
 	}
 
 	const longestName = 254 // with the final dot; 255 octets in a message (RFC 1035, section 2.3.4)

@@ -29,7 +29,7 @@ func (s File) checker() (Checker, error) {
 		return nil, fmt.Errorf("path %q: not an absolute path", shorten(s.Path))
 	}
 	if s.UpWhen != "" && !slices.Contains(FileStates(), s.UpWhen) {
-		return nil, fmt.Errorf("up_when %q: unknown (legal: %v)", s.UpWhen, FileStates())
+		return nil, fmt.Errorf("up_when %q: unknown (allowed: %v)", s.UpWhen, FileStates())
 	}
 	wantPresent := s.UpWhen == "present"
 	return func(_ context.Context, _ time.Time, t Target) Result {

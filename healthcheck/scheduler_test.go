@@ -453,7 +453,7 @@ func TestInvalidTargetIsNotCheckedAndHasTheReason(t *testing.T) {
 		detail string
 	}{
 		{func(t *Target) { t.ID = "" }, "target without an id"},
-		{func(t *Target) { t.Type = "smoke" }, fmt.Sprintf(`type "smoke": unknown (legal: %v)`, Types())},
+		{func(t *Target) { t.Type = "smoke" }, fmt.Sprintf(`type "smoke": unknown (allowed: %v)`, Types())},
 		{func(t *Target) { t.Options = `{"sned_hex":"00"}` },
 			`options of type "tcp": reading the options: json: unknown field "sned_hex"`},
 		{func(t *Target) { t.Options = Encode(TCP{Send: Hex("x")}) },

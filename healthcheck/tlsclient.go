@@ -67,7 +67,7 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	c := &tlsClient{TLS: s, name: cmp.Or(s.SNI, name), roots: authorities(s.CA)}
 	version, known := tlsVersions[cmp.Or(s.MinVersion, "1.2")]
 	if !known {
-		return nil, fmt.Errorf("min_version %q: unknown (legal: %v)", s.MinVersion, TLSVersions())
+		return nil, fmt.Errorf("min_version %q: unknown (allowed: %v)", s.MinVersion, TLSVersions())
 	}
 
 	// VerifyConnection verifies the certificate instead, because the library cannot replace the authorities

@@ -43,7 +43,7 @@ func takeLease() (*lease, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("making the folder of the lab: %w", err)
+			return nil, fmt.Errorf("making the directory of the lab: %w", err)
 		}
 		err = l.acquire()
 		if err == nil {
@@ -52,7 +52,7 @@ func takeLease() (*lease, error) {
 		// Sweep in another process can lock and remove the new folder before this process locks it.
 		swept := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, os.ErrNotExist)
 		if !swept {
-			return nil, fmt.Errorf("locking the folder of the lab: %w", err)
+			return nil, fmt.Errorf("locking the directory of the lab: %w", err)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func removeLab(id string) error {
 		return err
 	}
 	if err := os.RemoveAll(filepath.Join(leaseRoot, id)); err != nil {
-		return fmt.Errorf("removing the folder of a lab: %w", err)
+		return fmt.Errorf("removing the directory of a lab: %w", err)
 	}
 	return nil
 }

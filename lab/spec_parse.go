@@ -53,7 +53,7 @@ func ParseSpec(text string) (Spec, error) {
 	for _, key := range meta.Undecoded() {
 		tableName := key[0]
 		legal := cmp.Or(legalKeys[tableName], "[lab], [client], [[service]], [[step]]")
-		errs = append(errs, fmt.Errorf("%s: unknown key (legal: %s)", key, legal))
+		errs = append(errs, fmt.Errorf("%s: unknown key (allowed: %s)", key, legal))
 	}
 	if len(spec.Services) == 0 {
 		spec.Services = defaults
@@ -110,7 +110,7 @@ var legalKeys = map[string]string{
 func (s Spec) Validate() error {
 	var errs []error
 	bad := func(key string, value any, legal string) {
-		errs = append(errs, fmt.Errorf("%s = %v: legal is %s", key, value, legal))
+		errs = append(errs, fmt.Errorf("%s = %v: must be %s", key, value, legal))
 	}
 	between := func(key string, n, low, high int) {
 		if n < low || n > high {
@@ -126,7 +126,7 @@ func (s Spec) Validate() error {
 	between("lab.directors", s.Lab.Directors, 1, 8)
 	modes := []string{ForwardDR, ForwardTUN, ForwardNAT, ForwardSNAT, ForwardNone}
 	if !slices.Contains(modes, s.Lab.Forward) {
-		bad("lab.forward", fmt.Sprintf("%q", s.Lab.Forward), strings.Join(modes, ", "))
+		bad("lab.forward", fmt.Sprintf("%q", s.Lab.Forward), "one of "+strings.Join(modes, ", "))
 	}
 	directorsCanServe := s.Lab.Forward == ForwardDR || s.Lab.Forward == ForwardTUN
 	if s.Lab.DirectorsServe && !directorsCanServe {
@@ -177,7 +177,7 @@ func (s Spec) validateServices() []error {
 		}
 		where := fmt.Sprintf("service %q", label)
 		bad := func(key string, value any, legal string) {
-			errs = append(errs, fmt.Errorf("%s: %s = %v: legal is %s", where, key, value, legal))
+			errs = append(errs, fmt.Errorf("%s: %s = %v: must be %s", where, key, value, legal))
 		}
 
 		needsEscaping := strings.ContainsAny(service.Name, "\"\\\n")
@@ -185,7 +185,7 @@ func (s Spec) validateServices() []error {
 			bad("name", fmt.Sprintf("%q", service.Name), "a name")
 		}
 		if service.Protocol != "udp" && service.Protocol != "tcp" {
-			bad("protocol", fmt.Sprintf("%q", service.Protocol), "udp, tcp")
+			bad("protocol", fmt.Sprintf("%q", service.Protocol), "udp or tcp")
 		}
 		if lower := strings.ToLower(service.Scheduler); service.Scheduler != lower {
 			bad("scheduler", fmt.Sprintf("%q", service.Scheduler), strconv.Quote(lower))

@@ -127,12 +127,12 @@ func (s Step) validate(spec Spec, number int) []error {
 		errs = append(errs, fmt.Errorf("step %d (%s): %s", number, s, problem))
 	}
 	if s.span() < 0 || s.span() > maxStepTime {
-		bad("for = %v: legal is 0s to %v", s.span(), maxStepTime)
+		bad("for = %v: must be 0s to %v", s.span(), maxStepTime)
 	}
 	scope, known := verbs[s.Do]
 	if !known {
 		allVerbs := slices.Sorted(maps.Keys(verbs))
-		bad("do = %q: legal is %s", s.Do, strings.Join(allVerbs, ", "))
+		bad("do = %q: must be one of %s", s.Do, strings.Join(allVerbs, ", "))
 		return errs
 	}
 
@@ -141,11 +141,11 @@ func (s Step) validate(spec Spec, number int) []error {
 	case scope == onCluster && s.Node != "":
 		bad("node = %q: %s concerns the whole cluster", s.Node, s.Do)
 	case scope != onCluster && !slices.Contains(legal, s.Node):
-		bad("node = %q: legal is %s", s.Node, strings.Join(legal, ", "))
+		bad("node = %q: must be one of %s", s.Node, strings.Join(legal, ", "))
 	}
 	switch {
 	case scope == onProcess && !slices.Contains(roles, s.Process):
-		bad("process = %q: legal is %s", s.Process, strings.Join(roles, ", "))
+		bad("process = %q: must be one of %s", s.Process, strings.Join(roles, ", "))
 	case scope != onProcess && s.Process != "":
 		bad("process = %q: %s does not affect single processes", s.Process, s.Do)
 	}

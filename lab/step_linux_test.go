@@ -34,16 +34,16 @@ func TestStepsOfTheExampleAreLegal(t *testing.T) {
 
 func TestStepErrorsNameLegalValues(t *testing.T) {
 	tests := []struct{ do, extraLine, want string }{
-		{"explode", "", `step 1 (explode): do = "explode": legal is close, crash, cut, failback, failover, heal,`},
-		{"stop", "", `node = "": legal is d1, d2`},
-		{"stop", `node = "rs1"`, `node = "rs1": legal is d1, d2`},
-		{"close", `node = "d1"`, `node = "d1": legal is rs1, rs2`},
-		{"cut", `node = "router"`, `node = "router": legal is d1, d2, rs1, rs2`},
-		{"kill", `node = "d1"`, `process = "": legal is supervisor, speaker, director, checker`},
+		{"explode", "", `step 1 (explode): do = "explode": must be one of close, crash, cut, failback, failover, heal,`},
+		{"stop", "", `node = "": must be one of d1, d2`},
+		{"stop", `node = "rs1"`, `node = "rs1": must be one of d1, d2`},
+		{"close", `node = "d1"`, `node = "d1": must be one of rs1, rs2`},
+		{"cut", `node = "router"`, `node = "router": must be one of d1, d2, rs1, rs2`},
+		{"kill", `node = "d1"`, `process = "": must be one of supervisor, speaker, director, checker`},
 		{"heal", `node = "d1"`, `node = "d1": heal concerns the whole cluster`},
 		{"heal", `process = "speaker"`, `process = "speaker": heal does not affect single processes`},
-		{"wait", `for = "11m"`, `for = 11m0s: legal is 0s to 10m0s`},
-		{"wait", `until = "tomorrow"`, `step.until: unknown key (legal: do, node, process, for)`},
+		{"wait", `for = "11m"`, `for = 11m0s: must be 0s to 10m0s`},
+		{"wait", `until = "tomorrow"`, `step.until: unknown key (allowed: do, node, process, for)`},
 	}
 	for _, test := range tests {
 		text := fmt.Sprintf("[[step]]\ndo = %q\n%s", test.do, test.extraLine)

@@ -41,7 +41,7 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 func TestCheckDirectorWarnsOfAMissingKey(t *testing.T) {
 	path := writeConfig(t, router+"hmac = \"enforce\"\n")
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1", "--director")
-	const want = "hmac needs the key of the pair"
+	const want = "hmac needs the pair key"
 	if status != exitDone || !strings.Contains(out+errs, want) {
 		t.Errorf("exit status %d, %q, %q; want %d and %q", status, out, errs, exitDone, want)
 	}

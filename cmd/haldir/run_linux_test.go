@@ -81,7 +81,7 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 			name:   "signed adverts without a key",
 			config: configWith("router_id", "hmac = \"enforce\"\nrouter_id"),
 			want: []string{
-				"haldir: hmac needs the key of the pair, and ",
+				"haldir: hmac needs the pair key, and ",
 				"pair.key does not exist (remedy: copy it from another node; on the first node, run haldir pair key > ",
 			},
 		},

@@ -1,4 +1,4 @@
-# Read by the programs in this folder, which move addresses by the API of a cloud. See docs/clouds.md.
+# Read by the programs in this directory, which move addresses by the API of a cloud. See docs/clouds.md.
 #
 # Each program defines two functions for the addresses in HALDIR_ADDRESSES: here succeeds if the cloud sends them all to
 # this node, and take makes the cloud do that. Its variables code and message are the patterns of an error's parts.

@@ -8,7 +8,7 @@ services:
     cap_drop: [ALL]
     cap_add: [NET_ADMIN, NET_RAW]
     devices: [/dev/net/tun] # for the test of the firewall
-    security_opt: [label=disable] # SELinux would deny access to the folders of the host
+    security_opt: [label=disable] # SELinux would deny access to the directories of the host
     volumes:
       - /etc/haldir:/etc/haldir:ro
       - /run/haldir:/run/haldir

@@ -14,7 +14,7 @@ spec:
     - name: haldir
       image: localhost/haldir:0.6.0
       securityContext:
-        seLinuxOptions: {type: spc_t} # SELinux would deny access to the folders of the host
+        seLinuxOptions: {type: spc_t} # SELinux would deny access to the directories of the host
         capabilities:
           drop: [ALL]
           add: [NET_ADMIN, NET_RAW]

@@ -85,7 +85,7 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 		"this node is master of edge: its addresses move to another node if one is ready and does not have this problem\n" +
 		"warning: " + path +
 		`:3:13: vrrp "edge" interface = "lo": directors cannot have a virtual address on lo, which is for real servers ` +
-		"(legal: an interface of a network, or a dummy interface (ip link add vip0 type dummy))\n"
+		"(allowed: an interface of a network, or a dummy interface (ip link add vip0 type dummy))\n"
 	status, out, errs := haldir("reload", "--run-dir", dir)
 	if status != exitDone || out != want {
 		t.Errorf("exit status %d, %q, %q; want %q", status, out, errs, want)

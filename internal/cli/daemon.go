@@ -73,9 +73,9 @@ func newRun(out output) *cobra.Command {
 		Short: "Run the daemon: VRRP, addresses, IPVS, health checks, API",
 		Long: `Run the daemon in the foreground: VRRP, addresses, IPVS, health checks, API.
 
-On SIGTERM it hands over first, then undoes its changes to the host and ends.
+On SIGTERM it hands over first, then undoes its changes to the host and exits.
 On SIGHUP it reads the configuration again. If the configuration is invalid, or
-the host lacks something that it needs, the command ends with status 2 and
+the host lacks something that it needs, the command exits with status 2 and
 changes nothing.
 
 The log goes to the standard error. Failures are warnings, outages are errors,

@@ -63,7 +63,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 	withFlags(cmd, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.Flags().BoolVar(&wait, "wait", false,
-		"return only when no connection lingers on this node; a backup waits too, and ends with 1")
+		"return only when no connection lingers on this node; a backup waits too, and exits with 1")
 	cmd.Flags().BoolVar(&request.Shutdown, "shutdown", false, "the host is shutting down (for haldir-handover.service)")
 	return cmd
 }

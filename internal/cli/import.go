@@ -36,7 +36,7 @@ files have the same effect as in keepalived, and are listed too.
 Give the files of all nodes at once, each with the host name of its node, because each
 file has only the priority of its own node. If you do not have the file of a node,
 give its priority instead. A single file is enough if it has @conditions for all nodes.
-Copy the whole folder /etc/keepalived of another node, because it may have included
+Copy the whole directory /etc/keepalived of another node, because it may have included
 files and scripts.
 
 Exit status 0: a configuration was printed. 1: there is nothing to translate. 2: a

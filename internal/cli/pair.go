@@ -14,14 +14,14 @@ func newPairing(out output) *cobra.Command {
 	cmd := &cobra.Command{Use: "pair", Short: "Make a key that both nodes share"}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "key",
-		Short: "Print a new key for both nodes",
+		Short: "Print a new pair key for both nodes",
 		Long: `Print a new key. If both nodes have it in ` + defaultKey + `, an override such
 as haldir drain on one of them holds on both. haldir reload --pair and signed VRRP
 adverts (hmac) need the key too. A node uses the file a few seconds after you create
 or change it. The key gives control of both nodes, so only root may read the file:
 this command sets its mode.
 
-To replace the key, make and copy a new one in the same way. Signed adverts continue
+For a key rotation, make and copy a new one in the same way. Signed adverts continue
 with the old one until both nodes have the new one. If the key is a credential of
 systemd, put the new line above the old one, and restart haldir on each node. After
 that, remove the old line, and restart them again.`,

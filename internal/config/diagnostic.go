@@ -23,7 +23,7 @@ type Diagnostic struct {
 }
 
 // Error formats d on one line:
-// "file:line:column: path = value: message (legal: …; did you mean …?)".
+// "file:line:column: path = value: message (allowed: …; did you mean …?)".
 func (d Diagnostic) Error() string {
 	text := d.File
 	if d.Line > 0 {
@@ -35,7 +35,7 @@ func (d Diagnostic) Error() string {
 	text += ": " + d.Message
 	var hints []string
 	if d.Legal != "" {
-		hints = append(hints, "legal: "+d.Legal)
+		hints = append(hints, "allowed: "+d.Legal)
 	}
 	if d.Suggestion != "" {
 		hints = append(hints, "did you mean "+d.Suggestion+"?")

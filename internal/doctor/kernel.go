@@ -31,7 +31,7 @@ var kernelKinds = []Kind{
 		"the director does not replace the source of requests, so the replies do not return to it",
 	},
 	{"conntrack-full", Warning, "when the table of tracked connections is full, the kernel drops new ones"},
-	{"conn-table-small", Warning, "the kernel searches a long list for each packet, which costs processor time"},
+	{"conn-table-small", Warning, "the kernel searches a long list for each packet, which costs CPU time"},
 }
 
 // Modules returns the kernel modules that the configuration needs on this host.

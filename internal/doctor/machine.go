@@ -56,7 +56,7 @@ func (e machineRules) time() {
 		title := "this machine delays processes by more than an advert interval"
 		evidence := fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
 			e.Segment.Listened, late.Round(100*time.Microsecond), shortest)
-		remedy := "find out what uses the processors (top, or the steal time in vmstat 1), " +
+		remedy := "find out what uses the CPUs (top, or the steal time in vmstat 1), " +
 			"give haldir real-time priority, or raise interval"
 		e.found("scheduler-late", title, evidence, remedy)
 	}

@@ -70,7 +70,7 @@ func (w *document) commentOut(e config.Diagnostic, ns *notes) bool {
 
 	why := e.Message
 	if e.Legal != "" {
-		why += " (legal: " + e.Legal + ")"
+		why += " (allowed: " + e.Legal + ")"
 	}
 	why = strings.ReplaceAll(why, "\n", " ")
 	why = resultLine().ReplaceAllStringFunc(why, func(line string) string {

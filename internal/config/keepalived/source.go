@@ -305,7 +305,7 @@ func (r *reader) include(at Place, pattern string) error {
 		}
 		return fmt.Errorf(
 			"%v: the included files are missing here (%s): "+
-				"copy the whole folder %s of the node, and import the keepalived.conf in the copy",
+				"copy the whole directory %s of the node, and import the keepalived.conf in the copy",
 			at, shorten(pattern), configDir)
 	}
 

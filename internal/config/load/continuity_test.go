@@ -113,8 +113,8 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 		t.Errorf("a host that is none: %v", other.Warnings)
 	}
 	wanted := []string{
-		`vrrp "edge" interface = "eth1": this host has no interface "eth1" now: haldir waits for it (legal: lo, eth0, eth10; did you mean "eth0"?)`,
-		`connection_sync.interface = "eth11": this host has no interface "eth11" now: haldir waits for it (legal: lo, eth0, eth10; did you mean "eth10"?)`,
+		`vrrp "edge" interface = "eth1": this host has no interface "eth1" now: haldir waits for it (allowed: lo, eth0, eth10; did you mean "eth0"?)`,
+		`connection_sync.interface = "eth11": this host has no interface "eth11" now: haldir waits for it (allowed: lo, eth0, eth10; did you mean "eth10"?)`,
 	}
 	for i, want := range wanted {
 		if len(c.Warnings) != 2 || !strings.HasSuffix(c.Warnings[i].Error(), want) {

@@ -49,7 +49,7 @@ func CandidatePath(path, name string) (string, error) {
 	hidden := strings.HasPrefix(filepath.Base(at), ".")
 	isDropIn := inFolder && strings.HasSuffix(at, ".toml") && !hidden
 	if at != main && !isDropIn {
-		return "", fmt.Errorf("%s is not read with %s (legal: %s, %s/NAME.toml)",
+		return "", fmt.Errorf("%s is not read with %s (allowed: %s, %s/NAME.toml)",
 			name, main, filepath.Base(main), dropInFolder)
 	}
 	return at, nil

@@ -44,7 +44,7 @@ func TestDropInFolderIsRead(t *testing.T) {
 		if len(c.Files) != 2 || len(c.Texts) != 2 {
 			t.Errorf("%s: %d texts of %v, want two files", path, len(c.Texts), c.Files)
 		}
-		const want = "old.conf: this file is not read (legal: a name that ends in .toml)"
+		const want = "old.conf: this file is not read (allowed: a name that ends in .toml)"
 		if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Error(), want) {
 			t.Errorf("%s: %v", path, c.Warnings)
 		}

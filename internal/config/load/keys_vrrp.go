@@ -75,7 +75,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | addedLater,
 		sample: `"enforce"`,
 		ptr:    ptrOf(func(v *config.VRRP) *string { return &v.HMAC }),
-		help: `Whether adverts are signed with the key of the pair (docs/security.md), so that a host without the ` +
+		help: `Whether adverts are signed with the pair key (docs/security.md), so that a host without the ` +
 			`key cannot become master. Set it to "receive" on all nodes, then to "permissive", then to "enforce".`,
 	},
 	key{

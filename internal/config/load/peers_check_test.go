@@ -38,14 +38,14 @@ func TestPeersWithoutThisNodeAreAFault(t *testing.T) {
 			priority: "{ lvs1 = 150, lvs2 = 100 }",
 			peers:    `"192.0.2.3", "192.0.2.2"`,
 			want: `:6:10: vrrp "edge" peers[0] = "192.0.2.3": there is a peer for each node, but none of them is this node: ` +
-				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`,
+				`the other nodes drop its adverts, so there are several masters (allowed: this node's address on eth0: 192.0.2.1)`,
 		},
 		{
 			name:     "on another interface",
 			priority: "100",
 			peers:    `"10.1.0.1", "10.1.0.2"`,
 			want: `:6:22: vrrp "edge" peers[1] = "10.1.0.2": this node has this address on eth10, but sends adverts on eth0: ` +
-				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`,
+				`the other nodes drop its adverts, so there are several masters (allowed: this node's address on eth0: 192.0.2.1)`,
 		},
 	}
 	for _, test := range tests {

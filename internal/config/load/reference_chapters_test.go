@@ -151,7 +151,7 @@ func trackerKeys() []key {
 			name:   "script",
 			kind:   custom(commandForm),
 			sample: `["/usr/local/bin/uplink"]`,
-			help: "Up if this program ends with status 0. After the timeout it is killed with its children. " +
+			help: "Up if this program exits with status 0. After the timeout it is killed with its children. " +
 				"haldir refuses a program that anybody but root can change.",
 		},
 		{

@@ -477,4 +477,4 @@ func (doc *document) checkProgram(at place, command []string, user string, ifUns
 	}
 }
 
-const programLegal = "a program that only root can change, in folders that only root can change"
+const programLegal = "a program that only root can change, in directories that only root can change"

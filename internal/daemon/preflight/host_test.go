@@ -92,8 +92,8 @@ func TestCheckNamesWhatTheKernelLacks(t *testing.T) {
 		return ipvs, nil
 	}
 	const (
-		twos    = `haldir.toml: service "mail" scheduler = "twos": this kernel has no module ip_vs_twos (legal: a scheduler that it has, such as "wlc")`
-		gre     = `haldir.toml: service "gre" tunnel.type = "gre": this kernel does not support these tunnels or their checksum (legal: "ipip", without checksum)`
+		twos    = `haldir.toml: service "mail" scheduler = "twos": this kernel has no module ip_vs_twos (allowed: a scheduler that it has, such as "wlc")`
+		gre     = `haldir.toml: service "gre" tunnel.type = "gre": this kernel does not support these tunnels or their checksum (allowed: "ipip", without checksum)`
 		unknown = `haldir.toml: service "gre" tunnel.type = "gre": cannot tell whether this kernel supports these tunnels: ip_vs is not loaded (remedy: modprobe ip_vs)`
 	)
 	noTunnels := func(ipvsctl.Tunnel) (bool, error) { return false, nil }

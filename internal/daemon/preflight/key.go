@@ -13,7 +13,7 @@ func AdvertKeys(folder string) ([]secret.Key, error) {
 	keys, err := secret.ReadAdvertKeys(folder)
 	if err == nil && len(keys) == 0 {
 		path := filepath.Join(folder, secret.PairKey)
-		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist "+
+		err = fmt.Errorf("hmac needs the pair key, and %s does not exist "+
 			"(remedy: copy it from another node; on the first node, run haldir pair key > %s)", path, path)
 	}
 	return keys, err

@@ -63,10 +63,10 @@ func (o Options) Checked() (Options, error) {
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Longest = cmp.Or(o.Longest, MaxTime)
 	if o.Timeout < time.Millisecond || o.Timeout > time.Minute {
-		return o, fmt.Errorf("timeout %v: legal is 1ms to 1m", o.Timeout)
+		return o, fmt.Errorf("timeout %v: must be 1ms to 1m", o.Timeout)
 	}
 	if o.Longest < 0 || o.Longest > MaxTime {
-		return o, fmt.Errorf("duration %v: legal is 0s to %v", o.Longest, MaxTime)
+		return o, fmt.Errorf("duration %v: must be 0s to %v", o.Longest, MaxTime)
 	}
 	rate := 0
 	for _, t := range o.Targets {
@@ -98,11 +98,11 @@ func (t Target) check() error {
 	case !hasAddressAndPort || !unicast:
 		return errors.New("expected the address and port of a service")
 	case !knownProtocol:
-		return fmt.Errorf("protocol %q: legal is udp, tcp and http", t.Protocol)
+		return fmt.Errorf("protocol %q: must be udp, tcp or http", t.Protocol)
 	case t.Rate < 1 || t.Rate > MaxRate:
-		return fmt.Errorf("%d requests a second: legal is 1 to %d", t.Rate, MaxRate)
+		return fmt.Errorf("%d requests a second: must be 1 to %d", t.Rate, MaxRate)
 	case t.Lasting < 0 || t.Lasting > MaxLasting:
-		return fmt.Errorf("%d connections to keep open: legal is 0 to %d", t.Lasting, MaxLasting)
+		return fmt.Errorf("%d connections to keep open: must be 0 to %d", t.Lasting, MaxLasting)
 	case t.Protocol == "udp" && t.Lasting > 0:
 		return errors.New("UDP has no connections to keep open")
 	case t.Protocol == "udp" && len(t.Send) == 0:
@@ -118,7 +118,7 @@ func (t Target) check() error {
 	case strings.ContainsFunc(t.Path+t.Host+t.Who, isSpaceOrControl):
 		return errors.New("path, host and header must not contain spaces or control characters")
 	case t.Status != 0 && !statusInRange:
-		return fmt.Errorf("HTTP status %d: legal is 100 to 599", t.Status)
+		return fmt.Errorf("HTTP status %d: must be 100 to 599", t.Status)
 	}
 	return nil
 }

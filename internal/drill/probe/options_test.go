@@ -20,18 +20,18 @@ func TestOptionsAreChecked(t *testing.T) {
 	}{
 		{Options{}, "no service to probe"},
 		{Options{Targets: []Target{good, good, good}}, "1500 requests a second to all services together"},
-		{Options{Targets: []Target{good}, Timeout: time.Hour}, "legal is 1ms to 1m"},
-		{Options{Targets: []Target{good}, Longest: time.Hour}, "legal is 0s to 10m"},
+		{Options{Targets: []Target{good}, Timeout: time.Hour}, "must be 1ms to 1m"},
+		{Options{Targets: []Target{good}, Longest: time.Hour}, "must be 0s to 10m"},
 		{withTarget(func(t *Target) { t.Address = netip.AddrPort{} }), "expected the address and port"},
 		{withTarget(func(t *Target) { t.Address = netip.MustParseAddrPort("224.0.0.18:80") }),
 			"expected the address and port"},
-		{withTarget(func(t *Target) { t.Protocol = "sctp" }), "legal is udp, tcp and http"},
-		{withTarget(func(t *Target) { t.Rate = 0 }), "legal is 1 to 1000"},
+		{withTarget(func(t *Target) { t.Protocol = "sctp" }), "must be udp, tcp or http"},
+		{withTarget(func(t *Target) { t.Rate = 0 }), "must be 1 to 1000"},
 		{withTarget(func(t *Target) { t.Path = "up" }), "must begin with /"},
 		{withTarget(func(t *Target) { t.Path = "/a b" }), "must not contain spaces"},
 		{withTarget(func(t *Target) { t.Host = "a\r\nX: y" }), "spaces or control"},
-		{withTarget(func(t *Target) { t.Status = 42 }), "legal is 100 to 599"},
-		{withTarget(func(t *Target) { t.Lasting = -1 }), "legal is 0 to 100"},
+		{withTarget(func(t *Target) { t.Status = 42 }), "must be 100 to 599"},
+		{withTarget(func(t *Target) { t.Lasting = -1 }), "must be 0 to 100"},
 		{withTarget(func(t *Target) {
 			t.Protocol = "tcp"
 			t.Status = 200

@@ -162,7 +162,7 @@ func resolve(path string) (current string, info fs.FileInfo, err error) {
 			return current, info, nil
 		}
 		if !info.IsDir() {
-			return "", nil, fmt.Errorf("%s: not a folder", current)
+			return "", nil, fmt.Errorf("%s: not a directory", current)
 		}
 		current = filepath.Join(current, rest[0])
 		rest = rest[1:]

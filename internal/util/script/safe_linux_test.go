@@ -82,7 +82,7 @@ func TestSafe(t *testing.T) {
 		{at("loop"), fmt.Sprintf("%s: more than %d symbolic links", at("loop"), maxLinks), false},
 		{at("none"), at("none") + ": no such file", false},
 		{at("none/below"), at("none") + ": no such file", false},
-		{at("good/below"), at("good") + ": not a folder", false},
+		{at("good/below"), at("good") + ": not a directory", false},
 		{folder, folder + ": not a regular file", false},
 		{"/dev/null", "/dev/null: ", true},
 		{"good", "good: not an absolute path", false},
