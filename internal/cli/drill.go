@@ -275,7 +275,8 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 
 	if unattended {
 		var cancel context.CancelFunc
-		noProbe := fmt.Errorf("no probe connected within %v", arrivalTimeout)
+		noProbe := fmt.Errorf("no probe connected within %v (remedy: start it, and let the firewall accept TCP port %d)",
+			arrivalTimeout, probe.Port)
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, noProbe)
 		defer cancel()
 	}

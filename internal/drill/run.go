@@ -59,6 +59,9 @@ type runState struct {
 	events        []api.OtherEvents               // of all directors
 	stopCapture   func() ([]report.Moment, error) // stops the packet listener; may be nil
 	captured      []report.Moment                 // packets of the directors
+	// answered counts the good answers that the probe had got by the time lastGood.
+	answered uint64
+	lastGood time.Time
 	// disturbed describes an unrelated event that invalidates the measurement, if any.
 	disturbed string
 	// unrestored describes what differs from the state before the drill, if anything.
@@ -197,8 +200,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 		release(why)
 	}
 
-	lastGood := time.Now()
-	answered := uint64(0)
+	run.lastGood = time.Now()
 	defer g.Hold.Close()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -228,22 +230,10 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 				d.Probe.BeforeReturn()
 			}
 		case <-ticker.C:
-			s, err := d.status(context.Background())
-			if err == nil && !d.Fault.Deafens {
-				if why := Disturbance(run.before, s); why != "" {
-					disturb(why)
-				}
+			if why := d.disturbance(run); why != "" {
+				disturb(why)
 			}
-			if d.Probe == nil {
-				continue
-			}
-			// A silent probe does not show that clients get no answer.
-			p := d.Probe.Progress()
-			if p.Answered != answered || p.Silent > steadyPeriod {
-				lastGood = time.Now()
-				answered = p.Answered
-			}
-			if gap := time.Since(lastGood); gap > d.Timers.Crash+unservedMargin {
+			if gap := d.outage(run); gap > d.Timers.Crash+unservedMargin {
 				why := fmt.Sprintf("clients have got no good answer for %v", gap.Round(time.Second))
 				release(why)
 			}
@@ -251,6 +241,45 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 			interrupted = nil // handle it only once
 			disturb("the drill was interrupted")
 		}
+	}
+}
+
+// disturbance returns an unrelated event that this node has noticed during the fault, if any.
+func (d *Drill) disturbance(run *runState) string {
+	if d.Fault.Kills || d.Fault.Deafens {
+		return ""
+	}
+	s, err := d.status(context.Background())
+	if err != nil {
+		return ""
+	}
+	return Disturbance(run.before, s)
+}
+
+// outage returns how long clients have got no good answer. A silent probe does not show that.
+func (d *Drill) outage(run *runState) time.Duration {
+	if d.Probe == nil {
+		return 0
+	}
+	p := d.Probe.Progress()
+	if p.Answered != run.answered || p.Silent > steadyPeriod {
+		run.lastGood = time.Now()
+		run.answered = p.Answered
+	}
+	return time.Since(run.lastGood)
+}
+
+// rescueClients takes the addresses back if clients have not followed them, whatever preempt and preempt_delay say.
+func (d *Drill) rescueClients(run *runState) {
+	lostRole := d.Fault.Silences && d.Plan.Master
+	if !lostRole || d.outage(run) <= d.Timers.Crash+time.Second {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), d.Timers.Return+answerTimeout)
+	defer cancel()
+	if result, err := d.Client.Failback(ctx); err == nil && result.Done {
+		d.Say("The addresses were taken back, because clients got no answer. Perhaps a router ignores announcements.")
+		d.Plan.Stays = nil
 	}
 }
 
@@ -276,6 +305,7 @@ func (d *Drill) awaitRecovery(run *runState) {
 	begun := time.Now()
 	until := begun.Add(d.Timers.Return + settleTimeout)
 	for {
+		d.rescueClients(run)
 		s, err := d.status(context.Background())
 		hasStatus := err == nil
 		if hasStatus {
