@@ -22,6 +22,11 @@ import (
 // Failback implements api.Backend. This node hands over the routers that prefer another node. It takes
 // back the routers that prefer this node.
 func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
+	// A problem may end with the next message of the other node, as it does just after its maintenance.
+	nextMessage, cancel := context.WithTimeout(ctx, peer.Every*3/2)
+	defer cancel()
+	_, _ = p.await(nextMessage, func(s Snapshot) bool { return len(s.misplacedRouters().problems) == 0 })
+
 	const force = false
 	success := journal.Event{Subject: "failback", To: "done"}
 	return p.carryOut(ctx, success, force, func(s *Snapshot) (plan, error) {
@@ -168,7 +173,7 @@ func (p *Procedures) reclaim(
 				Taken:       true,
 				Took:        api.MillisecondsOf(at.Sub(began)),
 				Problem:     s.missingResource(v),
-				Connections: linger.CutElsewhere(s.Config, v),
+				Connections: linger.CutElsewhere(s.View, v),
 			}
 		}
 		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)

@@ -92,7 +92,7 @@ func (p *Procedures) resign(
 		results[i].Took = api.MillisecondsOf(end.Sub(began))
 		if results[i].Problem == "" {
 			results[i].Connections = last.Lingers.Cut(last.View, &routers[i], open[routers[i].Name])
-			results[i].Connections.Uncounted = textOf(countErr)
+			results[i].Connections.Uncounted = cmp.Or(textOf(countErr), results[i].Connections.Uncounted)
 			results[i].Connections.Uncopied = textOf(copyErr)
 		}
 	}

@@ -15,6 +15,9 @@ const (
 	syncKey   = "[connection_sync]"
 )
 
+// unheard is why the fate of connections is unknown beside a node such as keepalived.
+const unheard = "the other node sends no messages, so it may not synchronise them"
+
 // Open counts the open TCP connections of a virtual router.
 type Open struct {
 	Local    int            // those that do not pass through IPVS
@@ -35,7 +38,7 @@ func (s State) Cut(v node.View, router *config.VRRP, open Open) (result api.Hand
 	covered := nothing
 	if i := slices.IndexFunc(router.VIPs(), canLinger); i >= 0 {
 		covered = s.Addresses[router.VIPs()[i]].covered
-		result.NoLinger = s.whyNoLinger(router, covered)
+		result.NoLinger = s.whyNoLinger(v, router, covered)
 	}
 	if covered == nothing {
 		result.Cut = open.Local
@@ -46,7 +49,13 @@ func (s State) Cut(v node.View, router *config.VRRP, open Open) (result api.Hand
 	for i := range v.Config.Services {
 		service := &v.Config.Services[i]
 		n := open.Balanced[service.Name]
-		if n == 0 || service.Stateless || v.Config.Sync != nil {
+		if n == 0 || service.Stateless {
+			continue
+		}
+		if v.Config.Sync != nil {
+			if len(v.Alive()) == 0 {
+				result.Uncounted = unheard
+			}
 			continue
 		}
 		lingers := v.Config.ServiceLingerObstacle(service) == ""
@@ -67,7 +76,11 @@ func (s State) Cut(v node.View, router *config.VRRP, open Open) (result api.Hand
 }
 
 // CutElsewhere returns what a node that has taken a router back knows of the connections on the other node.
-func CutElsewhere(c *config.Config, router config.VRRP) api.HandedConnections {
+func CutElsewhere(v node.View, router config.VRRP) api.HandedConnections {
+	if len(v.Alive()) == 0 { // it neither lingers nor copies its table
+		return api.HandedConnections{Uncounted: "they were on the other node, which sends no messages"}
+	}
+	c := v.Config
 	breaks := func(s config.Service) bool { return s.Protocol == "tcp" && !s.Stateless && c.Sync == nil }
 	mayCut := len(c.Services) == 0 || slices.ContainsFunc(c.Services, breaks)
 	if router.Linger > 0 || !mayCut || c.LingerObstacle(router) != "" {
@@ -77,7 +90,7 @@ func CutElsewhere(c *config.Config, router config.VRRP) api.HandedConnections {
 }
 
 // whyNoLinger returns why the linger of a router has not begun. It is empty if it has, or if there is none.
-func (s State) whyNoLinger(router *config.VRRP, covered coverage) string {
+func (s State) whyNoLinger(v node.View, router *config.VRRP, covered coverage) string {
 	switch {
 	case router.Linger == 0 || covered != nothing:
 		return ""
@@ -85,6 +98,8 @@ func (s State) whyNoLinger(router *config.VRRP, covered coverage) string {
 		return "this node has a fault, such as a tracker that is down"
 	case !s.pausedUntil.IsZero() && len(s.Addresses) == 0:
 		return "the kernel has refused the rules"
+	case len(v.Alive()) == 0:
+		return "the successor sends no messages, and only haldir relays"
 	}
 	return "the successor does not relay; it needs the key linger too"
 }

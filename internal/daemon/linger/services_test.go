@@ -148,6 +148,18 @@ func TestEndOfALingerReportsTheConnectionsThatItCuts(t *testing.T) {
 		"linger edge: ended (its time is over, 3 connections through IPVS cut; [connection_sync] would keep them)")
 }
 
+func TestCutIsUnknownBesideANodeWithoutMessages(t *testing.T) {
+	p := newDirectors(t, func(c *config.Config) { c.Sync = new(config.ConnectionSync) })
+	p.move()
+	v := p.old.view
+	v.Peers = nil
+	given := p.old.Cut(v, &v.Routers[0], Open{Balanced: map[string]int{"web": 3}})
+	taken := CutElsewhere(v, v.Routers[0])
+	if given.Uncounted == "" || taken.Uncounted == "" {
+		t.Errorf("a failover reports %+v, and a failback %+v", given, taken)
+	}
+}
+
 func TestCutCountsWhatDoesNotContinue(t *testing.T) {
 	noLinger := func(c *config.Config) { c.VRRP[0].Linger = 0 }
 	tests := map[string]struct {
