@@ -48,6 +48,9 @@ type Message struct {
 	// gave.
 	Maintenance bool   `json:"maintenance,omitempty"`
 	Reason      string `json:"reason,omitempty"`
+	// Insists is true while the sender takes routers back on purpose. A master without preemption then yields at once,
+	// instead of waiting as after a partition.
+	Insists bool `json:"insists,omitempty"`
 	// DropsReceived and DropsSent are set if the firewall of the sender drops the adverts that it receives or
 	// sends.
 	DropsReceived bool `json:"drops_received,omitempty"`

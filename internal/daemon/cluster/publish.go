@@ -68,6 +68,7 @@ type Own struct {
 	Present  []netif.PresentAddress // the addresses of the host
 	Firewall vrrp.Blocked
 	Count    Count
+	Insists  bool // see peer.Message
 	// Examined is true once Lacking is complete. The maps are keyed by block name.
 	Examined bool
 	Lacking  map[string]pair.Lack
@@ -136,7 +137,7 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 	if reloaded || wantsUnsent {
 		return true
 	}
-	if !slices.Equal(sent.Lingers, own.Lingers) {
+	if sent.Insists != own.Insists || !slices.Equal(sent.Lingers, own.Lingers) {
 		return true
 	}
 	for i := range sent.Routers {
@@ -187,6 +188,7 @@ func (t *Table) message(v node.View, own *Own, at time.Time, spare peer.Message)
 		DropsReceived: own.Firewall.In,
 		DropsSent:     own.Firewall.Out,
 		Lingers:       own.Lingers,
+		Insists:       own.Insists,
 	}
 	for i := range v.Routers {
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))

@@ -153,3 +153,27 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestFailbackOnTheMasterWorksJustAfterTheMaintenanceOfTheOtherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		segment := new(applytest.Segment)
+		p := startPairWith(t, func(n *testNode) {
+			n.host.Segment = segment
+			n.config.VRRP[0].PreemptDelay = time.Hour
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		for _, on := range []bool{true, false} {
+			settle(2*election + 100*time.Millisecond) // between two regular messages
+			result, err := one.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: on})
+			if err != nil || !result.Done {
+				t.Fatalf("the maintenance is %+v, %v", result, err)
+			}
+		}
+		result, err := two.director.backend.Failback(t.Context())
+		testenv.Must(t, err)
+		if !result.Done || !one.holdsVIP() {
+			t.Errorf("the failback is %+v", result)
+		}
+	})
+}

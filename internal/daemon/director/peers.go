@@ -94,6 +94,7 @@ func (d *Director) syncPeers(v node.View) {
 		Present:  facts.outcome.Addresses.Present,
 		Firewall: d.speaker.firewallDrops(),
 		Count:    d.cluster.count,
+		Insists:  len(d.speaker.insisting) > 0,
 		Examined: facts.examined(),
 		Lacking:  d.currentLacks(v),
 		Moves:    d.resources.Moves(),

@@ -81,6 +81,13 @@ func TestFailbackOnThePreferredNodeDoesNotWaitForPreemption(t *testing.T) {
 			result, err := one.director.backend.Failback(t.Context())
 			testenv.Must(t, err)
 			settle(2 * election)
+			for _, n := range []*testNode{one, two} {
+				s, err := n.director.backend.Status(t.Context())
+				testenv.Must(t, err)
+				if s.Routers[0].SplitBrains > 0 {
+					t.Errorf("%s: %s has seen two masters", name, s.Node)
+				}
+			}
 			if !result.Done || !one.holdsVIP() || two.holdsVIP() {
 				t.Errorf("%s: %+v; lvs1 has the address: %v, lvs2: %v", name, result, one.holdsVIP(), two.holdsVIP())
 			}

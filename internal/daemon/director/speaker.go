@@ -54,7 +54,7 @@ type speakerSettings struct {
 	maintenance   bool     // all routers leave the election at once
 	nonPreempting []string // the routers that wait for a handover instead; see resource.Others.Awaited
 	unready       []string // the routers that do not preempt yet; see the function unready
-	insisting     []string // the routers that preempt at once, unless they are in nonPreempting
+	insisting     []string // the routers that preempt or yield at once, unless they are in nonPreempting
 }
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
@@ -64,7 +64,7 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 		keys:        d.cluster.Keys(),
 		maintenance: v.Maintenance != nil,
 		unready:     unready(v),
-		insisting:   d.speaker.insisting,
+		insisting:   slices.Concat(d.speaker.insisting, yielding(v)),
 	}
 	if !d.resources.Empty() {
 		for i := range v.Own {

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -16,18 +17,20 @@ import (
 // inspections. A backup cannot know it if the rules are new, or depend on the virtual address.
 const probation = 15 * time.Second
 
-// watchSuccessor takes routers back in the background if their successor reports that a port is closed, which was open
-// on this node before the handover.
+// watchSuccessor takes routers back in the background if their successor reports that it serves nobody: a server
+// is down, or a port is closed that was open on this node before the handover.
 func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 	open := before.Pair.Ports
-	routers = slicesx.Filter(routers, func(v config.VRRP) bool { return len(open[config.Block(v.Name)].Open) > 0 })
+	routers = slicesx.Filter(routers, func(v config.VRRP) bool {
+		return len(open[config.Block(v.Name)].Open) > 0 || len(v.Track) > 0
+	})
 	if len(routers) == 0 {
 		return
 	}
 	// shutOut returns the routers to take back.
 	shutOut := func(s Snapshot) []config.VRRP {
 		return slicesx.Filter(routers, func(v config.VRRP) bool {
-			return s.Roles[v.Name].State == vrrp.Backup && s.closedOnMaster(v, open[config.Block(v.Name)].Open)
+			return s.Roles[v.Name].State == vrrp.Backup && s.masterServesNobody(v, open[config.Block(v.Name)].Open)
 		})
 	}
 	p.env.Go(func() {
@@ -42,29 +45,32 @@ func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 		}
 		defer release()
 		if s, err := p.node.Snapshot(p.env.Background); err == nil {
-			p.takeBackFromClosed(shutOut(s))
+			p.undoHandover(shutOut(s))
 		}
 	})
 }
 
-// closedOnMaster reports whether the master of a router has one of some ports closed, and this node can replace it.
-func (s *Snapshot) closedOnMaster(v config.VRRP, ports []string) bool {
+// masterServesNobody reports whether the master of a router has one of some ports closed, or a server down that is up on
+// this node, and whether this node can replace it. A last resort needs no help: the election replaces it.
+func (s *Snapshot) masterServesNobody(v config.VRRP, ports []string) bool {
+	intact := !s.Priorities[v.Name].Servers.Exists() && !s.Pair.Lacking[config.Block(v.Name)].Exists()
 	for _, sender := range s.Alive() {
 		r := s.Pair.RoutersOf(&sender)[v.Name]
 		closed := slices.ContainsFunc(ports, r.Closed.Has)
-		if closed && r.State == vrrp.Master.String() && s.canTakeBack(v, r.Priority) {
+		lacks := intact && r.Lack.Is(hindrance.ServerDown) && r.Priority != vrrp.LastResort
+		if (closed || lacks) && r.State == vrrp.Master.String() && s.canTakeBack(v, r.Priority) {
 			return true
 		}
 	}
 	return false
 }
 
-// takeBackFromClosed takes routers back, and reports that.
-func (p *Procedures) takeBackFromClosed(routers []config.VRRP) {
+// undoHandover takes routers back, and reports that.
+func (p *Procedures) undoHandover(routers []config.VRRP) {
 	if len(routers) == 0 {
 		return
 	}
-	const cause = "the firewall of the successor stops the clients"
+	const cause = "the successor does not serve the clients"
 	results := slicesx.Map(routers, func(v config.VRRP) api.Handover { return api.Handover{Router: v.Name} })
 	err := p.takeBack(p.env.Background, routers, results)
 	for _, h := range results {

@@ -17,21 +17,24 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-func TestRoleReturnsFromASuccessorWhosePortIsClosed(t *testing.T) {
+func TestRoleReturnsFromASuccessorThatServesNobody(t *testing.T) {
 	tests := map[string]struct {
 		closed string // on the successor
+		lack   hindrance.Hindrance
 		force  bool
 		want   vrrp.State
 	}{
-		"the open port": {closed: "80/tcp", want: vrrp.Master},
-		"another port":  {closed: "81/tcp", want: vrrp.Backup},
-		"with --force":  {closed: "80/tcp", force: true, want: vrrp.Backup},
+		"the open port":         {closed: "80/tcp", want: vrrp.Master},
+		"another port":          {closed: "81/tcp", want: vrrp.Backup},
+		"a server that is down": {lack: hindrance.Of(hindrance.ServerDown, "haproxy"), want: vrrp.Master},
+		"with --force":          {closed: "80/tcp", force: true, want: vrrp.Backup},
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeMaster()
 			f.state.Pair.Ports = map[string]doctor.Ports{"edge": {Open: []string{"80/tcp"}}}
 			edge := peer.Router{Name: "edge", State: "master", Priority: 100, Closed: hindrance.NamesOf(test.closed)}
+			edge.Lack = test.lack
 			f.state.Peers = []peer.Peer{{
 				Message: peer.Message{Node: "lvs2", Routers: []peer.Router{edge}},
 				Last:    time.Now().Add(time.Hour),

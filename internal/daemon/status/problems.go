@@ -128,7 +128,8 @@ func (v *View) reloadProblems(addf func(string, ...any)) {
 			since.Format(time.DateTime), v.Path, applies, reload)
 	}
 	if v.Reload != nil && !v.Reload.Applied {
-		addf("the last reload was refused, and the next start will read the files as they are now: %s",
+		addf("the last reload was refused, and the next start will read the files as they are now: %s "+
+			"(remedy: correct them, and reload again)",
 			v.Reload.Errors[0])
 	}
 }
@@ -200,7 +201,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	}
 	if moves := v.Unplanned[r.Name]; moves.Flapping(v.Now) {
 		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s "+
-			"(remedy: haldir events shows each cause; a longer preempt_delay damps the moves)",
+			"(remedy: haldir events shows each cause; preempt_delay or preempt = false damps the moves)",
 			r.Name, logbook.FlappingMoves, logbook.FlappingPeriod.Minutes(), moves.Cause)
 	}
 	if p := r.Peer; p != nil && heardLately(p) {

@@ -133,6 +133,9 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 			}
 		}
 	}
+	if state == NotServed && len(startServer) > 0 && len(endMaintenance) > 0 {
+		return startServer[0] + ", or " + endMaintenance[0]
+	}
 	steps := slices.Concat(startServer, endMaintenance, startNode, repair, findLeader)
 	if state != OK && len(steps) > 0 {
 		return steps[0]
