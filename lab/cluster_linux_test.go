@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/lab/guest"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -29,7 +28,7 @@ func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 		testenv.Long(t)
 	}
 	if spec.Lab.Forward == ForwardNone {
-		skipInGuest(t)
+		testenv.HostOnly(t)
 	} else {
 		testenv.IPVS(t)
 	}
@@ -133,14 +132,5 @@ func TestTheClientReachesANodeThroughTheRouter(t *testing.T) {
 	// Linux sends packets with TTL 64, and the router subtracts 1.
 	if got := udp.Server("d1").TTLs[63]; got != udp.Answered {
 		t.Errorf("answers with TTL 63 = %d of %d (%v)", got, udp.Answered, udp.Server("d1").TTLs)
-	}
-}
-
-// skipInGuest skips the test in a guest. The test needs no ip_vs, so it runs on the host's kernel, where
-// time is exact.
-func skipInGuest(t *testing.T) {
-	t.Helper()
-	if release, inside := guest.Inside(); inside {
-		t.Skipf("runs on the host's kernel, not in the guest's %s", release)
 	}
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
-	"github.com/haldir-lb/haldir/lab/guest"
 )
 
 // examination is the JSON output of haldir doctor.
@@ -88,9 +88,7 @@ func (p *pair) expectFindings(n *Node, want ...string) {
 }
 
 func TestDoctorUsesTheReportsOfTheOtherDirector(t *testing.T) {
-	if _, inside := guest.Inside(); inside {
-		t.Skip("needs no special kernel: runs outside the guest")
-	}
+	testenv.HostOnly(t)
 	spec := DefaultSpec(ForwardNone)
 	const refresh = `refresh = "8s"`
 	spec.Lab.Extra = "[vrrp.garp]\n" + refresh + "\n"

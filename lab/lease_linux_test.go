@@ -28,7 +28,7 @@ func waitToBeKilled() int {
 }
 
 func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	testenv.Root(t)
 	cmd := exec.Command("/proc/self/exe", killedLab)
 	stdin, err := cmd.StdinPipe()

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -60,9 +59,7 @@ func (s Spec) everyWayConfig() string {
 func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
-		t.Fatalf("loading fou: %v: %s", err, out)
-	}
+	testenv.GUE(t)
 	spec := dualStackSpec(ForwardDR)
 	spec.Lab.Extra = spec.everyWayConfig()
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})

@@ -12,7 +12,7 @@ import (
 
 func TestPlayAccountsForEachStep(t *testing.T) {
 	testenv.Long(t)
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	testenv.Root(t)
 	spec, err := ParseSpec(`
 [lab]
@@ -68,7 +68,7 @@ for = "3s"
 // The report combines what the client, the network and the directors recorded.
 func TestPlayWritesTheReportOfADrill(t *testing.T) {
 	testenv.Long(t)
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	testenv.Root(t)
 	spec, err := ParseSpec(`
 [lab]

@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/supervisor"
-	"github.com/haldir-lb/haldir/lab/guest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // awaitRouter waits until want returns true for the virtual router of a node.
@@ -60,9 +60,7 @@ func TestTwoDeafMastersWithOneMACAddressNoticeEachOther(t *testing.T) {
 }
 
 func deafDrill(t *testing.T, spec Spec) {
-	if _, inside := guest.Inside(); inside {
-		t.Skip("the kernel outside the guest has nf_tables")
-	}
+	testenv.HostOnly(t)
 	spec.Lab.Extra = "obey_firewall = true" // it stands for a switch that loses the adverts
 	p := newPair(t, spec)
 	p.must(p.Deafen())

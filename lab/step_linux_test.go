@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestStepsOfTheExampleAreLegal(t *testing.T) {
-	skipInGuest(t) // the guest has no such file
+	testenv.HostOnly(t) // the guest has no such file
 	text, err := os.ReadFile("../etc/lab/failover.toml")
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 )
 
 func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	segment(t)
 	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	if err := unix.Mount("tmpfs", r.StateDir, "tmpfs", 0, "size=16k"); err != nil {
@@ -60,7 +60,7 @@ func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
 }
 
 func TestVerifyFindsDuplicateAddress(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	far := segment(t)
 	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	if err := r.Apply(t.Context(), state); err != nil {
@@ -99,7 +99,7 @@ func TestVerifyFindsDuplicateAddress(t *testing.T) {
 
 // Linux answers ARP on each interface for the addresses of all of them.
 func TestOwnInterfaceIsNoOtherHolder(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	testenv.Root(t)
 	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
 	testenv.Must(t, netlink.LinkAdd(pair))

@@ -15,7 +15,7 @@ import (
 
 // The MSS fits into the tunnel, but only for connections to the port of the VIP.
 func TestClampLowersSegmentSizeOfClients(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	testenv.Root(t)
 	far := segment(t)
 	routeVIPViaServer(t, far)
@@ -77,7 +77,7 @@ func segmentSize(t *testing.T, far *testenv.Netns, at string) (size int) {
 }
 
 func TestSilenceHidesVIPWithWrongSysctls(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	far := segment6(t)
 	six := service("six", "dr", "[2001:db8::100]:80", "2001:db8::11")
 	web := service("web", "dr", "192.0.2.100:80", "192.0.2.11")

@@ -111,19 +111,11 @@ func natOnly(t *testing.T) State {
 	return desired(t, service("nat", "nat", "192.0.2.100:81", "192.0.2.11"))
 }
 
-// skipInGuest skips a test in the guest, which is slow and only for tests that need its kernel.
-func skipInGuest(t *testing.T) {
-	t.Helper()
-	if testenv.Required("ipvs") {
-		t.Skip("needs no special kernel, so it runs only outside of the guest")
-	}
-}
-
 // In the following tests the fake kernel checks its rules after every change.
 
 func TestApplyCompletesAfterCrash(t *testing.T) {
 	testenv.Long(t)
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	want := newBench(t)
 	if err := want.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
@@ -150,7 +142,7 @@ func TestApplyCompletesAfterCrash(t *testing.T) {
 
 func TestRemoveCompletesAfterCrashOfApply(t *testing.T) {
 	testenv.Long(t)
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	for step := 1; ; step++ {
 		b := newBench(t)
 		before := b.String()
@@ -163,7 +155,7 @@ func TestRemoveCompletesAfterCrashOfApply(t *testing.T) {
 }
 
 func TestRemoveCompletesAfterCrash(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	for step := 1; ; step++ {
 		b := newBench(t)
 		before := b.String()
@@ -183,7 +175,7 @@ func TestRemoveCompletesAfterCrash(t *testing.T) {
 
 func TestApplyCompletesAfterCrashOfRemove(t *testing.T) {
 	testenv.Long(t)
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	want := newBench(t)
 	if err := want.Apply(t.Context(), everyMode(t)); err != nil {
 		t.Fatal(err)
@@ -210,7 +202,7 @@ func TestApplyCompletesAfterCrashOfRemove(t *testing.T) {
 
 func TestModeChangeCompletesAfterCrash(t *testing.T) {
 	testenv.Long(t)
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	changes := []struct {
 		name     string
 		from, to func(*testing.T) State

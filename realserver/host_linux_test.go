@@ -105,7 +105,7 @@ func expectAllOK(t *testing.T, r *Runner, state State) {
 }
 
 func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	far := segment(t)
 	r, state := runnerOnHost(t,
 		service("web", "dr", "192.0.2.100:80", "192.0.2.11"),
@@ -174,7 +174,7 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 
 // In a pair without other machines, each director is also a real server.
 func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	far := segment(t)
 	r, state := runnerOnHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
 	state.Directs = true
@@ -255,7 +255,7 @@ func addressesOf(list []netif.PresentAddress) []string {
 }
 
 func TestKernelNAT(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	segment(t)
 	r, state := runnerOnHost(t, service("web", "nat", "192.0.2.100:80", "192.0.2.11"))
 	sysctls := setUnusualSysctls(t, map[string]string{"all/accept_redirects": "1", "eth0/accept_redirects": "1"})

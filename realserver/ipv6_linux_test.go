@@ -63,7 +63,7 @@ func countAnswers(t *testing.T, far *testenv.Netns, addr netip.Addr) (n int) {
 
 // DR over IPv6 needs no sysctls to hide the VIP.
 func TestKernelDROverIPv6HidesVIPAndServes(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	testenv.Root(t)
 	far := segment6(t)
 	r, state := runnerOnHost(t, service("web", "dr", "[2001:db8::100]:80", server6.String()))

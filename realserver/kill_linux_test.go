@@ -27,7 +27,7 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 		service("translated", "nat", "192.0.2.100:82", "192.0.2.11"),
 	}
 	testenv.Root(t)
-	if testenv.Required("ipvs") { // others are tested outside of the guest
+	if testenv.InGuest() { // others are tested outside of the guest
 		gue := tunnelled("wrapped", "192.0.2.100:80", "gue", 6080)
 		services = []Service{over6(gue)}
 		loadTunnel(t, netif.DeviceIP6)

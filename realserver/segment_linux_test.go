@@ -117,7 +117,7 @@ func (a *asker) start(t *testing.T, far *testenv.Netns, protocol int) {
 
 func (a *asker) ask(ctx context.Context) {
 	every := 100 * time.Microsecond
-	if testenv.Required("ipvs") {
+	if testenv.InGuest() {
 		every *= 20 // the guest's processors are emulated, and others need them too
 	}
 	pace := time.NewTicker(every)

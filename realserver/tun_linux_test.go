@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
-// hasIPIP reports whether this kernel has the tunnel, and fails the test if it is required.
+// hasIPIP reports whether this kernel has the tunnel.
 func hasIPIP(t *testing.T) bool {
 	t.Helper()
 	const device = netif.DeviceIPIP
@@ -28,9 +27,6 @@ func hasIPIP(t *testing.T) bool {
 	}
 	err = new(netif.RealServer).EnsureTunnel(t.Context(), device, 0)
 	if errors.Is(err, errors.ErrUnsupported) {
-		if testenv.Required("ipvs") { // the guest's kernel must have ip_vs and ipip
-			t.Fatal(err)
-		}
 		return false
 	}
 	if err == nil {
@@ -44,9 +40,7 @@ func hasIPIP(t *testing.T) bool {
 
 func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 	testenv.Root(t)
-	if !hasIPIP(t) {
-		t.Skip("needs ipip: this kernel does not have it")
-	}
+	testenv.Kernel(t, "ipvs", "ipip", hasIPIP(t))
 	// GUE is in UDP without a checksum. GUE and GRE have the protocol of the inner packet.
 	gue := func(inside byte) []byte {
 		return []byte{
@@ -140,10 +134,7 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 // sysctls.
 func loadTunnel(t *testing.T, device string) {
 	t.Helper()
-	// The kernel does not load fou automatically.
-	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
-		t.Fatalf("loading fou: %v: %s", err, out)
-	}
+	testenv.GUE(t)
 	before := readTunnel(t, device)
 	if err := new(netif.RealServer).EnsureTunnel(t.Context(), device, 0); err != nil {
 		t.Fatal(err)

@@ -8,17 +8,55 @@ on:
 permissions:
   contents: read
 
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
 jobs:
   test:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      # Together these jobs do the work of .ci/run. With PACKAGES, testrun leaves out the targets of chores.go.
+      matrix:
+        include:
+          - name: short
+            run: make test
+          - name: lint
+            run: make lint-all
+          - name: sequences
+            run: make test-sequences
+          - name: packages
+            run: make tools-all test-packages
+          - name: acceptance
+            run: make tools-all test-dr-row
+          - name: long-cmd
+            run: make --assume-old=test test-all PACKAGES=./cmd/...
+          - name: long-stories
+            run: make --assume-old=test test-all PACKAGES=./lab
+          - name: long-lab
+            run: make --assume-old=test test-all PACKAGES="$(go list ./lab/... | grep /lab/ | xargs)"
+          - name: long-others
+            run: make --assume-old=test test-all PACKAGES="$(go list ./... | grep -Ev '/haldir/(cmd|lab)(/|$)' | xargs)"
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    # The tests install Debian's packages, and need root for network namespaces.
+    timeout-minutes: 40
+    # The tests install Debian's packages, need root for network namespaces, and load modules of the runner's kernel.
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
+      volumes:
+        - /lib/modules:/lib/modules:ro
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # Compatibility is tested against the commit of the last release.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            /var/cache/haldir/guest
+          key: ${{ matrix.name }}-${{ hashFiles('go.sum', 'Makefile') }}
+          restore-keys: ${{ matrix.name }}-
+      - run: ${{ matrix.run }}

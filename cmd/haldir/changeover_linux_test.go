@@ -287,9 +287,7 @@ func (lan *network) longestGap(sent []time.Time, answered []bool) time.Duration 
 func TestChangingOver(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	if _, err := exec.LookPath("keepalived"); err != nil {
-		testenv.Lacks(t, "keepalived", err)
-	}
+	testenv.Program(t, "keepalived", "keepalived")
 	const file = `vrrp_instance VI_1 {
 	state STATE
 	interface eth0

@@ -124,9 +124,7 @@ func (lan *network) writeProxyNode(node, config, advice string) (home string) {
 	proxyText := fmt.Sprintf(tlsProxyText, advice, lan.writeCertificate(node))
 	proxyFile := lan.write(node+".cfg", proxyText)
 	packaged, err := os.ReadFile("/lib/systemd/system/haproxy.service")
-	if err != nil {
-		testenv.Lacks(lan, "haproxy", err)
-	}
+	testenv.Must(lan, err)
 	adapt := strings.NewReplacer(
 		"/etc/haproxy/haproxy.cfg", proxyFile,
 		"BindReadOnlyPaths=", "#", // the node has no /dev/log

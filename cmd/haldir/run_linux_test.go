@@ -132,9 +132,7 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 }
 
 func TestRunNeedsIPVSForServicesOnly(t *testing.T) {
-	if _, err := os.Stat("/proc/net/ip_vs"); err == nil {
-		t.Skip("this kernel has ip_vs")
-	}
+	testenv.NoIPVS(t)
 	m := newMachine(t)
 	text, err := os.ReadFile(m.config)
 	if err != nil {

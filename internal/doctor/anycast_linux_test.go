@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // anycastNode returns a healthy node with an [[anycast]] block on an interface, and a running daemon.
@@ -106,6 +108,6 @@ var anycastFaults = []fault{
 }
 
 func TestFaultsOfAnycastAreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, anycastFaults)
 }

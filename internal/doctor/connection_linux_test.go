@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/testutil/firewalls"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // installed returns a function that loads the whole rules of a firewall, with the port of the service opened.
@@ -179,12 +180,12 @@ var connectionFaults = []fault{
 }
 
 func TestWholeConnectionsAreFollowed(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, connectionFaults)
 }
 
 func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	web := netip.MustParseAddrPort("192.0.2.100:80")
 	const letSomeClients = "ip saddr 198.51.100.0/24 ct state { new, invalid } accept\n"
 	const undecided = "undecided"
@@ -272,7 +273,7 @@ COMMIT
 }
 
 func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	const inChain = "nft insert rule inet filter "
 	tests := map[string]struct {
 		mode                   string
@@ -331,7 +332,7 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 
 // Tracking would stop a DR service whose firewall accepts only new and established packets.
 func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	w := master(t, "nat")
 	const drService = `[[service]]
 name = "direct"

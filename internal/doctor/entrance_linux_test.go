@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // trackerText is a pair without services, whose tracker checks port 80.
@@ -116,13 +117,13 @@ var entranceFaults = []fault{
 }
 
 func TestTrackedServerThatClientsDoNotReach(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, entranceFaults)
 }
 
 // The daemon finds what the doctor finds, from fewer facts.
 func TestEntrancesForTheDaemon(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	tests := map[string]struct {
 		make func(*ward)
 		want EntranceState
@@ -175,7 +176,7 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 }
 
 func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	vip := netip.MustParseAddrPort("192.0.2.100:80")
 
 	w := master(t, "dr")
@@ -205,7 +206,7 @@ func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
 }
 
 func TestBackupKnowsItsPorts(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	tests := map[string]struct {
 		make func(*ward)
 		want Ports

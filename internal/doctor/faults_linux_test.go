@@ -15,7 +15,7 @@ import (
 )
 
 func TestHealthyHostsHaveNoFindings(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	tests := []struct {
 		name  string
 		host  hostMaker
@@ -40,7 +40,7 @@ func TestHealthyHostsHaveNoFindings(t *testing.T) {
 }
 
 func TestFaultsOfHostsAreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, hostFaults)
 }
 

@@ -102,7 +102,7 @@ func blind(host hostMaker) hostMaker {
 }
 
 func TestFirewallsThatDropAreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, firewallFaults)
 }
 

@@ -2,10 +2,12 @@ package doctor
 
 import (
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestFaultsOfIPv6AreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, ipv6Faults)
 }
 

@@ -406,10 +406,8 @@ var ipvsFaults = []fault{
 
 // The cases cannot run in parallel, because they change the clock and limits of the whole machine.
 func TestFaultsOfIPVSAreFound(t *testing.T) {
+	testenv.GuestOnly(t, "sets the clock and limits of the machine")
 	testenv.IPVS(t)
-	if !testenv.Required("ipvs") {
-		t.Skip("it sets the clock and limits of the machine: tested in the guest")
-	}
 	for _, f := range ipvsFaults {
 		t.Run(f.name, f.play)
 	}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // keepOnlyModules hides all kernel modules on the disk except these, as if a package were not installed.
@@ -110,6 +111,6 @@ var kernelFaults = []fault{
 }
 
 func TestFaultsOfTheKernelAreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, kernelFaults)
 }

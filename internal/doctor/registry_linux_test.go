@@ -16,7 +16,6 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // fault is a fault on an otherwise healthy host, caused on a real kernel.
@@ -29,14 +28,6 @@ type fault struct {
 	want []string
 	// title is the title of the first finding, evidence a part of its evidence.
 	title, evidence string
-}
-
-// skipInGuest skips a test in the guest, which is only for tests that need its kernel.
-func skipInGuest(t *testing.T) {
-	t.Helper()
-	if testenv.Required("ipvs") {
-		t.Skip("any kernel will do: tested outside of the guest")
-	}
 }
 
 func playAll(t *testing.T, faults []fault) {

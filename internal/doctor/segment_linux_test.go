@@ -133,7 +133,7 @@ func otherMaster(w *ward) {
 }
 
 func TestFaultsOfTheSegmentAreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, segmentFaults)
 }
 
@@ -310,7 +310,7 @@ var segmentFaults = []fault{
 }
 
 func TestFaultsOfTheMachineAreFound(t *testing.T) {
-	skipInGuest(t)
+	testenv.HostOnly(t)
 	playAll(t, machineFaults)
 }
 

@@ -85,14 +85,8 @@ func TestHandleKeepsTheContractOnTheKernel(t *testing.T) {
 }
 
 func TestOpenWithoutIPVS(t *testing.T) {
-	if _, err := os.Stat("/proc/net/ip_vs"); err == nil {
-		t.Skip("this kernel has ip_vs")
-	}
-	h, err := ipvsnl.Open()
-	if err == nil {
-		_ = h.Close()
-		t.Skip("opening made this kernel load ip_vs")
-	}
+	testenv.NoIPVS(t)
+	_, err := ipvsnl.Open()
 	if !errors.Is(err, ipvsctl.ErrUnavailable) || !strings.Contains(err.Error(), "modprobe ip_vs") {
 		t.Errorf("Open = %v, want %v and the remedy", err, ipvsctl.ErrUnavailable)
 	}
@@ -251,11 +245,18 @@ func serve(t *testing.T, ns *testenv.Netns, address string) (connect func()) {
 	}
 }
 
-// TestTheModuleIsLoadedAgain unloads ip_vs, so it runs only in the guest.
+// An ordinary machine has ip_vs as a module that nothing has loaded yet.
+func TestLoadableModuleDoesNotCountAsMissing(t *testing.T) {
+	testenv.GuestOnly(t, "unloads ip_vs")
+	testenv.Await(t, "ip_vs to be unloaded", func() bool { return tryUnload(t) })
+	t.Run("without ip_vs", func(t *testing.T) {
+		testenv.NoIPVS(t)
+		t.Error("this test runs, although the kernel can load ip_vs")
+	})
+}
+
 func TestTheModuleIsLoadedAgain(t *testing.T) {
-	if !testenv.Required("ipvs") {
-		t.Skip("unloads ip_vs: runs only where HALDIR_TEST_REQUIRE lists ipvs")
-	}
+	testenv.GuestOnly(t, "unloads ip_vs")
 	h, _ := openKernel(t)
 	reconcile(t, h, ipvstest.Pools(2, 2), nil)
 	reconcile(t, h, nil, ownsAll)

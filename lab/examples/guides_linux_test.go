@@ -137,6 +137,7 @@ func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
 func TestCommandsSetUpARealServerByHand(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t) // such a kernel also has tunnels, and nftables for ARP
+	testenv.GUE(t)
 	rs1 := newSite(t).host("rs1").plug("eth0", "lan", "192.0.2.11/24")
 	script := []string{
 		testenv.Commands(t, "docs/reference/realserver.md", "table 100"),

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -261,7 +260,7 @@ func (s *site) repeat(do func() error) (stop func() error) {
 
 // requestPause leaves the emulated guest time for haldir.
 func requestPause() time.Duration {
-	if os.Getenv("HALDIR_GUEST") != "" {
+	if testenv.InGuest() {
 		return 100 * time.Millisecond
 	}
 	return 10 * time.Millisecond

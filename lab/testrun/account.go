@@ -114,9 +114,21 @@ const crashMark = "the tests ended early: "
 // packageLog returns the output of a package outside its tests.
 func packageLog(p *testjson.Package) []string { return p.OutputLines(testjson.TestCase{}) }
 
-// skippedTests returns the tests that skipped, or some of whose subtests skipped, because something
-// is missing. The guest might provide what is missing.
-func skippedTests(e *testjson.Execution) []name { return skips(e).of(skipped) }
+// guestTests returns the tests to run in guests: those that need a feature of the kernel, even if this kernel has it,
+// and those that skipped because something is missing, which a guest might provide. A subtest counts for its test.
+func guestTests(e *testjson.Execution) []name {
+	tests := skips(e).of(skipped)
+	for _, pkg := range e.Packages() {
+		p := e.Package(pkg)
+		for _, t := range slices.Concat(p.Passed, p.Failed) {
+			if t.Attributes[testenv.KernelAttribute] != "" {
+				tests = append(tests, nameOf(t))
+			}
+		}
+	}
+	slices.SortFunc(tests, compare)
+	return slices.Compact(tests)
+}
 
 // of returns the tests with this result.
 func (o outcomes) of(want outcome) []name {

@@ -52,8 +52,33 @@ func TestOutcomesIgnoreSubtests(t *testing.T) {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)
 	}
 	wantSkipped := []name{{"p", "TestLacks"}, {"p", "TestLacksAPart"}}
-	if diff := cmp.Diff(wantSkipped, skippedTests(e), cmp.AllowUnexported(name{})); diff != "" {
+	if diff := cmp.Diff(wantSkipped, guestTests(e), cmp.AllowUnexported(name{})); diff != "" {
 		t.Errorf("unexpected tests for the guest (-want +got)\n%s", diff)
+	}
+}
+
+func TestGuestsGetTheSameTestsWhateverThisKernelHas(t *testing.T) {
+	const output = `
+{"Action":"run","Package":"p","Test":"TestAnyKernel"}
+{"Action":"pass","Package":"p","Test":"TestAnyKernel"}
+{"Action":"run","Package":"p","Test":"TestIPVS"}
+{"Action":"attr","Package":"p","Test":"TestIPVS","Key":"haldir.kernel","Value":"ipvs"}
+{"Action":"RESULT","Package":"p","Test":"TestIPVS"}
+{"Action":"run","Package":"p","Test":"TestModes"}
+{"Action":"run","Package":"p","Test":"TestModes/dr"}
+{"Action":"attr","Package":"p","Test":"TestModes/dr","Key":"haldir.kernel","Value":"ipvs"}
+{"Action":"RESULT","Package":"p","Test":"TestModes/dr"}
+{"Action":"run","Package":"p","Test":"TestModes/nat"}
+{"Action":"attr","Package":"p","Test":"TestModes/nat","Key":"haldir.kernel","Value":"ipvs"}
+{"Action":"RESULT","Package":"p","Test":"TestModes/nat"}
+{"Action":"pass","Package":"p","Test":"TestModes"}
+{"Action":"pass","Package":"p"}`
+	want := []name{{"p", "TestIPVS"}, {"p", "TestModes"}}
+	for _, result := range []string{"skip", "pass", "fail"} {
+		e := scan(t, strings.ReplaceAll(output, "RESULT", result))
+		if diff := cmp.Diff(want, guestTests(e), cmp.AllowUnexported(name{})); diff != "" {
+			t.Errorf("after %s: unexpected tests for the guest (-want +got)\n%s", result, diff)
+		}
 	}
 }
 

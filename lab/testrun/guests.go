@@ -13,18 +13,17 @@ import (
 // longGuests is the number of guests that share the long tests.
 const longGuests = 2
 
-// runInGuests runs the tests of features that this machine's kernel lacks, in guests with these kernels. On the first
-// kernel it leaves out those that are done.
-func (r *runner) runInGuests(ctx context.Context, kernels []string, lacking, done []name) error {
+// runInGuests runs tests in guests with these kernels. On the first kernel it leaves out those that are done.
+func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done []name) error {
 	for _, t := range done {
 		r.found.merge(outcomes{t: passed})
 	}
 	isDone := func(t name) bool { return slices.Contains(done, t) }
-	long := slices.DeleteFunc(slices.Clone(lacking), isDone)
+	long := slices.DeleteFunc(slices.Clone(tests), isDone)
 	var jobs []guestJob
 	for i, share := range deal(long, longGuests) {
 		jobs = append(jobs, guestJob{
-			heading: fmt.Sprintf("Long tests of features that this kernel lacks, on Linux %s, part %d", kernels[0], i+1),
+			heading: fmt.Sprintf("Long tests of kernel features, on Linux %s, part %d", kernels[0], i+1),
 			guest:   inGuest{kernel: kernels[0]},
 			tests:   share,
 		})
@@ -38,7 +37,7 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, lacking, don
 		jobs = append(jobs, guestJob{
 			heading: "The short ones of these tests, and the tests of addresses, on Linux " + kernel,
 			guest:   inGuest{kernel: kernel, short: true},
-			tests:   r.onEveryKernel(lacking),
+			tests:   r.onEveryKernel(tests),
 		})
 	}
 	_, err := r.sideBySide(ctx, jobs)
@@ -60,7 +59,7 @@ func shortJobs(kernel string, tests []name) (jobs []guestJob) {
 			continue
 		}
 		jobs = append(jobs, guestJob{
-			heading: fmt.Sprintf("Tests of features that this kernel lacks, on Linux %s, part %d", kernel, len(jobs)+1),
+			heading: fmt.Sprintf("Tests of kernel features, on Linux %s, part %d", kernel, len(jobs)+1),
 			guest:   inGuest{kernel: kernel, short: true},
 			tests:   share,
 		})
@@ -128,13 +127,19 @@ var aboutAddresses = []name{
 	{module + "internal/linux/netif", "TestKernel.*"},
 }
 
-// onEveryKernel returns the tests for the other kernels: tests of features that this machine's
-// kernel lacks, and tests of addresses.
-func (r *runner) onEveryKernel(lacking []name) []name {
-	if len(r.packages) > 0 {
-		return lacking
+// onEveryKernel returns the tests for the other kernels: the tests of kernel features, and the tests of addresses in
+// the packages that have run.
+func (r *runner) onEveryKernel(ofFeatures []name) []name {
+	hasRun := make(map[string]bool)
+	for t := range r.found {
+		hasRun[t.pkg] = true
 	}
-	tests := slices.Concat(lacking, aboutAddresses)
+	tests := slices.Clone(ofFeatures)
+	for _, t := range aboutAddresses {
+		if hasRun[t.pkg] {
+			tests = append(tests, t)
+		}
+	}
 	slices.SortFunc(tests, compare)
 	return tests
 }

@@ -45,3 +45,13 @@ func TestStoriesGetAGuestOfTheirOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherKernelsGetTheAddressTestsOfTheSelectedPackages(t *testing.T) {
+	const netif = module + "internal/linux/netif"
+	tunnel := name{netif, "TestTunnel"}
+	r := runner{packages: []string{"./internal/..."}, found: outcomes{tunnel: passed}}
+	want := []name{{netif, "TestKernel.*"}, tunnel}
+	if got := r.onEveryKernel([]name{tunnel}); !reflect.DeepEqual(got, want) {
+		t.Errorf("the other kernels run %v, want %v", got, want)
+	}
+}

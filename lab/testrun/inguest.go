@@ -26,7 +26,7 @@ var (
 	guestPrograms = []string{"ipvsadm", "ip", "nft"}
 	// routingDaemons are only for long tests.
 	routingDaemons = []string{"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"}
-	guestEnv       = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension"}
+	guestEnv       = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan"}
 )
 
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.

@@ -1,5 +1,5 @@
 // Command testrun implements make test and, with -all, the rest of make test-all. It installs the tools and tests
-// every package on this kernel. Tests that skip because this kernel lacks something run again in a guest.
+// every package on this kernel. Tests that need a feature of the kernel, or that skip, run again in a guest.
 // make test-all also lints, tests the .deb and the .rpm, and tests without root. See CONTRIBUTING.md.
 package main
 
@@ -73,14 +73,11 @@ func (r *runner) runShort(ctx context.Context, kernels []string) error {
 		return err
 	}
 	r.heading("Tests on this machine's kernel")
-	lacking, err := r.onThisKernel(ctx, kernels)
+	forGuests, err := r.onThisKernel(ctx, kernels)
 	if err != nil {
 		return err
 	}
-	if len(lacking) == 0 {
-		return nil
-	}
-	executions, err := r.sideBySide(ctx, shortJobs(kernels[0], lacking))
+	executions, err := r.sideBySide(ctx, shortJobs(kernels[0], forGuests))
 	if err != nil {
 		return err
 	}
@@ -115,20 +112,19 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 }
 
 // onThisKernel runs the tests on this machine's kernel, while it fetches the kernels for the guests. It returns the
-// tests that skipped because something is missing.
-func (r *runner) onThisKernel(ctx context.Context, kernels []string) (lacking []name, err error) {
+// tests for the guests.
+func (r *runner) onThisKernel(ctx context.Context, kernels []string) (forGuests []name, err error) {
 	var fetching sync.WaitGroup
 	fetching.Go(func() { r.fetchKernels(ctx, kernels) })
 	e, err := r.runAndRecord(ctx, here{short: !r.all}, nil)
 	if err != nil {
 		return nil, err
 	}
-	lacking = skippedTests(e)
-	needsGuest := len(lacking) > 0
-	if needsGuest {
+	forGuests = guestTests(e)
+	if len(forGuests) > 0 {
 		fetching.Wait()
 	}
-	return lacking, nil
+	return forGuests, nil
 }
 
 // place runs tests on a kernel.

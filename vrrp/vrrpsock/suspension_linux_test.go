@@ -12,7 +12,7 @@ import (
 // The machine is suspended to RAM until its own clock wakes it. The time counts as silence
 // of the master.
 func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
-	testenv.Suspension(t)
+	testenv.GuestOnly(t, "suspends the machine")
 	h := newSegment(t).addHost("a", alpha)
 	a := h.startDirector(config(200, 100*time.Millisecond))
 	a.await(vrrp.Master, vrrp.ReasonMasterDown)

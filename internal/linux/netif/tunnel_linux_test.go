@@ -3,7 +3,6 @@ package netif
 import (
 	"errors"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -122,9 +121,7 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 
 func TestKernelReceivesGUE(t *testing.T) {
 	needIPIP(t)
-	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
-		t.Fatalf("loading fou: %v: %s", err, out)
-	}
+	testenv.GUE(t)
 	for _, port := range []netip.AddrPort{GUEPort(6080, forIPv4), GUEPort(6080, forIPv6)} {
 		must(t, realServer.AddGUEPort(t.Context(), port))
 		got, err := realServer.GUEPorts(t.Context())
@@ -155,13 +152,7 @@ func TestKernelDeviceOfWrongTypeIsRejected(t *testing.T) {
 func needIPIP(t *testing.T) {
 	t.Helper()
 	testenv.Root(t)
-	if hasIPIP(t) {
-		return
-	}
-	if testenv.Required("ipvs") {
-		t.Fatal("a kernel with ip_vs is required here, and it has no ipip")
-	}
-	t.Skip("this kernel has no ipip")
+	testenv.Kernel(t, "ipvs", "ipip", hasIPIP(t))
 }
 
 func hasIPIP(t *testing.T) bool {

@@ -8,12 +8,10 @@ package testenv
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -79,35 +77,6 @@ func Root(tb testing.TB) {
 	tb.Helper()
 	if os.Geteuid() != 0 {
 		skipOrFail(tb, "root", "the effective user id is not 0")
-	}
-}
-
-// Lacks skips the test if err means that this kernel does not support an operation. The argument need names the
-// requirement, as in HALDIR_TEST_REQUIRE.
-func Lacks(tb testing.TB, need string, err error) {
-	tb.Helper()
-	if errors.Is(err, syscall.EOPNOTSUPP) {
-		skipOrFail(tb, need, "this kernel does not support it")
-	}
-}
-
-// IPVS skips the test unless it runs as root on a kernel with ip_vs, built in or loaded. The
-// guest kernel of the lab always has it.
-func IPVS(tb testing.TB) {
-	tb.Helper()
-	Root(tb)
-	if _, err := os.Stat("/proc/net/ip_vs"); err != nil {
-		skipOrFail(tb, "ipvs", "this kernel has no ip_vs (no /proc/net/ip_vs)")
-	}
-}
-
-// Suspension skips the test unless it runs in the lab's guest, the only machine that tests may
-// suspend.
-func Suspension(tb testing.TB) {
-	tb.Helper()
-	Root(tb)
-	if os.Getenv("HALDIR_GUEST") == "" {
-		skipOrFail(tb, "suspension", "this is not a guest of the lab")
 	}
 }
 
