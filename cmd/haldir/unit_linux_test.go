@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -118,20 +119,8 @@ mv REPORT.new REPORT
 // checkSpeakerConfined checks that the speaker below a supervisor has only the capabilities that it needs.
 func checkSpeakerConfined(t *testing.T, supervisor int) {
 	t.Helper()
-	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", supervisor))
-	if err != nil {
-		t.Fatal(err)
-	}
-	others, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", supervisor))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range others {
-		if more, err := os.ReadFile(file); err == nil {
-			children = fmt.Appendf(children, " %s", more)
-		}
-	}
-	for _, pid := range strings.Fields(string(children)) {
+	for _, child := range testenv.Children(supervisor) {
+		pid := strconv.Itoa(child)
 		line, err := os.ReadFile("/proc/" + pid + "/cmdline")
 		if err != nil || !strings.Contains(string(line), "internal-speaker") {
 			continue
@@ -153,5 +142,5 @@ func checkSpeakerConfined(t *testing.T, supervisor int) {
 		}
 		return
 	}
-	t.Errorf("no speaker among the processes %s", children)
+	t.Errorf("no speaker among the children of process %d", supervisor)
 }

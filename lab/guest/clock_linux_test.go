@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -58,27 +56,14 @@ func TestInstructionClockHidesAPauseOfTheHost(t *testing.T) {
 type pauser struct{ pauses int }
 
 func (p *pauser) Write(output []byte) (int, error) {
-	qemu, found := childProcess()
-	if !found {
+	children := testenv.Children(os.Getpid())
+	if len(children) == 0 {
 		return 0, errors.New("QEMU is not running")
 	}
+	qemu := children[0]
 	stopErr := syscall.Kill(qemu, syscall.SIGSTOP)
 	time.Sleep(hostPause)
 	continueErr := syscall.Kill(qemu, syscall.SIGCONT)
 	p.pauses++
 	return len(output), errors.Join(stopErr, continueErr)
-}
-
-// childProcess returns the id of a child of this process.
-func childProcess() (pid int, found bool) {
-	ourChild := fmt.Sprintf("\nPPid:\t%d\n", os.Getpid())
-	files, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
-	for _, file := range files {
-		status, _ := os.ReadFile(file) // empty if the process has ended
-		if strings.Contains(string(status), ourChild) {
-			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-			return pid, err == nil
-		}
-	}
-	return 0, false
 }

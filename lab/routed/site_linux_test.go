@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -194,17 +193,7 @@ func (p *program) killAll() {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return // it has already ended
 	}
-	var children []int
-	parentLine := fmt.Sprintf("\nPPid:\t%d\n", p.Pid)
-	others, _ := filepath.Glob("/proc/[0-9]*/status")
-	for _, path := range others {
-		text, _ := os.ReadFile(path)
-		if strings.Contains(string(text), parentLine) {
-			folder := filepath.Dir(path)
-			pid, _ := strconv.Atoi(filepath.Base(folder))
-			children = append(children, pid)
-		}
-	}
+	children := testenv.Children(p.Pid)
 	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
 		for _, pid := range children {
 			_ = syscall.Kill(pid, signal)

@@ -51,15 +51,7 @@ func startProgram(b *testing.B, inside func(func()), log string, argv ...string)
 func (p *program) tree() []int {
 	all := []int{p.cmd.Process.Pid}
 	for i := 0; i < len(all); i++ { // the list grows in the loop
-		tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", all[i]))
-		for _, name := range tasks {
-			text, _ := os.ReadFile(name)
-			for _, field := range strings.Fields(string(text)) {
-				if pid, err := strconv.Atoi(field); err == nil {
-					all = append(all, pid)
-				}
-			}
-		}
+		all = append(all, testenv.Children(all[i])...)
 	}
 	return all
 }
