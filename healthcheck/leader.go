@@ -2,10 +2,11 @@ package healthcheck
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // deniesLeadership reports whether a result means that the server is not the leader. That is so if the server has
@@ -66,13 +67,9 @@ func (r Result) text() string {
 
 // ownAddresses returns the IPv4 addresses of this host, without those of the loopback network.
 func ownAddresses() (own []netip.Addr) {
-	all, _ := net.InterfaceAddrs() // without them, the refusal is the result
+	all, _ := nldump.Addresses(nldump.AllInterfaces) // without them, the refusal is the result
 	for _, a := range all {
-		prefix, err := netip.ParsePrefix(a.String())
-		if err != nil {
-			continue
-		}
-		address := prefix.Addr()
+		address := a.Prefix.Addr()
 		if address.Is4() && !address.IsLoopback() {
 			own = append(own, address)
 		}

@@ -1,13 +1,11 @@
 package vrrpsock
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
@@ -81,36 +79,27 @@ func (p *port) has(a netip.Addr) bool {
 // addresses that are still being checked for duplicates. Both lists omit global IPv6 addresses that are temporary or
 // deprecated; virtual addresses are deprecated.
 func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
-	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: p.index}}
-	family := netlink.FAMILY_V4
-	if p.family == vrrp.IPv6 {
-		family = netlink.FAMILY_V6
-	}
-	// Package net would not retry a dump that a concurrent change has interrupted.
-	all, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
-		return netlink.AddrList(link, family)
-	})
+	all, err := nldump.Addresses(p.index)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	for _, entry := range all {
-		a, ok := netip.AddrFromSlice(entry.IP)
-		if !ok {
+		a := entry.Prefix.Addr()
+		if a.Is6() != (p.family == vrrp.IPv6) {
 			continue
 		}
-		bits, _ := entry.Mask.Size()
 		transient := entry.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) != 0
 		permanent := a.IsLinkLocalUnicast() || !transient
 		duplicate := entry.Flags&unix.IFA_F_DADFAILED != 0
 		switch {
 		case p.family == vrrp.IPv4:
-			addresses = append(addresses, netip.PrefixFrom(a.Unmap(), bits))
+			addresses = append(addresses, entry.Prefix)
 		case !permanent || duplicate: // omitted from both lists
 		case usableFlags(uint32(entry.Flags)):
-			addresses = append(addresses, netip.PrefixFrom(a, bits))
+			addresses = append(addresses, entry.Prefix)
 		default:
-			pending = append(pending, netip.PrefixFrom(a, bits))
+			pending = append(pending, entry.Prefix)
 		}
 	}
 	return addresses, pending, nil

@@ -50,8 +50,7 @@ func (host) read(ctx context.Context) (addressTable, error) {
 }
 
 func heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
-	emptyHeader := make([]byte, unix.SizeofIfAddrmsg)
-	held, err := nldump.List(ctx, unix.RTM_GETADDR, emptyHeader, decodeAddress)
+	held, err := nldump.AddressMessages(ctx, nldump.AllInterfaces, decodeAddress)
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses: %w", explain(err))
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 const (
@@ -28,13 +30,11 @@ func (host) await(ctx context.Context, link Link, address netip.Addr) {
 
 // await waits for the local routes of all IPv6 addresses on links that came up.
 func (kernelLinks) await(ctx context.Context, raised []int) {
-	list, _ := listWhole(ctx, func() ([]netlink.Addr, error) {
-		return netlink.AddrList(nil, netlink.FAMILY_V6)
-	})
+	list, _ := nldump.Addresses(nldump.AllInterfaces)
 	var addresses []netip.Addr
 	for _, a := range list {
-		address, ok := netip.AddrFromSlice(a.IP)
-		if ok && slices.Contains(raised, a.LinkIndex) {
+		address := a.Prefix.Addr()
+		if address.Is6() && slices.Contains(raised, a.Index) {
 			addresses = append(addresses, address)
 		}
 	}

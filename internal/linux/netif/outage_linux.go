@@ -11,6 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // maxSavedRoutes limits the number of saved routes. If an interface has more routes, a routing daemon manages and
@@ -60,21 +62,19 @@ func affectedIndexes(links []Link, ifname string) map[uint32]bool {
 
 // saveAddresses saves the IPv6 addresses of the affected interfaces that neither the kernel nor haldir would add again.
 func (o *Outage) saveAddresses(ctx context.Context, affected map[uint32]bool) error {
-	messages, err := host{}.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_INET6, unix.SizeofIfAddrmsg)
-	if err != nil {
-		return fmt.Errorf("listing addresses: %w", err)
-	}
-	for _, m := range messages {
-		a, ok := decodeAddress(m)
-		if !ok || !affected[uint32(a.index)] {
-			continue
+	messages, err := nldump.AddressMessages(ctx, nldump.AllInterfaces, func(body []byte) ([]byte, bool) {
+		a, ok := decodeAddress(body)
+		if !ok || !a.Prefix.Addr().Is6() || !affected[uint32(a.index)] {
+			return nil, false
 		}
-		permanent := m[addressFlagsAt]&unix.IFA_F_PERMANENT != 0
+		permanent := body[addressFlagsAt]&unix.IFA_F_PERMANENT != 0
 		linkLocal := a.attributes.Scope == "link"
-		if permanent && !linkLocal && !a.Ours {
-			o.Addresses = append(o.Addresses, m)
-		}
+		return slices.Clone(body), permanent && !linkLocal && !a.Ours
+	})
+	if err != nil {
+		return fmt.Errorf("listing addresses: %w", explain(err))
 	}
+	o.Addresses = messages
 	return nil
 }
 

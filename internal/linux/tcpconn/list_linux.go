@@ -2,9 +2,10 @@ package tcpconn
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
+	"slices"
 
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -60,17 +61,12 @@ func isLocal(address netip.Addr) (bool, error) {
 	if hasLocalRoute(address) {
 		return true, nil
 	}
-	assigned, err := net.InterfaceAddrs() // the route does not show an address in a VRF
+	assigned, err := nldump.Addresses(nldump.AllInterfaces) // the route does not show an address in a VRF
 	if err != nil {
 		return false, fmt.Errorf("reading the addresses of the host: %w", err)
 	}
-	for _, a := range assigned {
-		prefix, ok := a.(*net.IPNet)
-		if ok && prefix.IP.Equal(address.AsSlice()) {
-			return true, nil
-		}
-	}
-	return false, nil
+	isAddress := func(a nldump.Address) bool { return a.Prefix.Addr() == address }
+	return slices.ContainsFunc(assigned, isAddress), nil
 }
 
 func setOf[T comparable](list []T) map[T]bool {

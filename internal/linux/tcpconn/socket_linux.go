@@ -1,86 +1,34 @@
 package tcpconn
 
 import (
-	"encoding/binary"
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 
 	"github.com/mdlayher/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
-// The layout of struct inet_diag_msg, and of struct inet_diag_sockid in it; see sock_diag(7).
-const (
-	stateAt = 1
-	idAt    = 4
-	idSize  = 48
-	inodeAt = 68
-	msgSize = 72
-
-	localPortAt  = 0
-	remotePortAt = 2
-	localAt      = 4
-	remoteAt     = 20
-)
-
-// openStates are the states of a socket that has a peer.
-const openStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV |
-	1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_CLOSE_WAIT |
-	1<<unix.BPF_TCP_LAST_ACK | 1<<unix.BPF_TCP_CLOSING
-
-// diagRequest returns a struct inet_diag_req_v2.
-func diagRequest(family byte, id []byte) []byte {
-	request := []byte{family, unix.IPPROTO_TCP, 0, 0} // no extensions, and padding
-	request = binary.NativeEndian.AppendUint32(request, openStates)
-	return append(request, id...)
-}
-
-// readSockets returns the open sockets at some addresses. An IPv6 socket may have an IPv4 connection.
-func readSockets(wanted map[netip.Addr]bool) (all []Socket, err error) {
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		request := nl.NewNetlinkRequest(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
-		anySocket := make([]byte, idSize)
-		request.AddRawData(diagRequest(family, anySocket))
-		err := request.ExecuteIter(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, func(message []byte) bool {
-			if len(message) < msgSize || finished(message) {
-				return true
-			}
-			id := message[idAt : idAt+idSize]
-			c := Connection{
-				Local:  endpoint(family, id[localAt:], id[localPortAt:]),
-				Remote: endpoint(family, id[remoteAt:], id[remotePortAt:]),
-			}
-			if wanted[c.Local.Addr()] {
-				all = append(all, Socket{Connection: c, Request: diagRequest(family, id)})
-			}
-			return true
-		})
-		if err != nil {
-			return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
+// readSockets returns the open sockets at some addresses.
+func readSockets(wanted map[netip.Addr]bool) ([]Socket, error) {
+	all, err := nldump.TCPSockets(context.Background(), nldump.Connected, func(s nldump.Socket) (Socket, bool) {
+		if !wanted[s.Local.Addr()] || finished(s) {
+			return Socket{}, false
 		}
+		c := Connection{Local: s.Local, Remote: s.Remote}
+		return Socket{Connection: c, Request: s.Request()}, true
+	})
+	if err != nil {
+		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
 	}
 	return all, nil
 }
 
 // finished reports whether the server has closed a socket, and the client has received everything.
-func finished(message []byte) bool {
-	if message[stateAt] != unix.BPF_TCP_FIN_WAIT2 {
-		return false
-	}
-	inode := binary.NativeEndian.Uint32(message[inodeAt:])
-	return inode == 0 // no program has the socket open
-}
-
-// endpoint decodes the address and the port with which the two slices begin.
-func endpoint(family byte, address, port []byte) netip.AddrPort {
-	ip := netip.AddrFrom4([4]byte(address))
-	if family == unix.AF_INET6 {
-		ip = netip.AddrFrom16([16]byte(address)).Unmap()
-	}
-	return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port))
-}
+func finished(s nldump.Socket) bool { return s.State == unix.BPF_TCP_FIN_WAIT2 && s.Inode == 0 }
 
 // Reset closes sockets, as ss --kill does. Their programs get an error. Their peers get a reset, if this host can
 // send from the address. Sockets that no longer exist are skipped.

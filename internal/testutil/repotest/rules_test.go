@@ -149,6 +149,21 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	}
 }
 
+// Other ways to list addresses do not retry a list that a concurrent change has interrupted, or read too much.
+func TestOnlyNldumpListsAddressesAndSockets(t *testing.T) {
+	for _, f := range tree(t) {
+		if f.test || f.dir == "internal/util/nldump" {
+			continue
+		}
+		if where, lists := f.calls("net", "InterfaceAddrs"); lists {
+			t.Errorf("%s: use package nldump", where)
+		}
+		if where, lists := f.calls("github.com/vishvananda/netlink", "AddrList", "SocketDiagTCP"); lists {
+			t.Errorf("%s: use package nldump", where)
+		}
+	}
+}
+
 func TestOnlyCommandsEndTheProcess(t *testing.T) {
 	for _, f := range tree(t) {
 		mayExit := f.syntax.Name.Name == "main" || f.test

@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
@@ -121,11 +122,11 @@ func (n *Netns) Connect(tb testing.TB, name string, other *Netns) {
 func (n *Netns) Settle(tb testing.TB) {
 	tb.Helper()
 	const pending = unix.IFA_F_NODAD | unix.IFA_F_TENTATIVE
-	isPending := func(a netlink.Addr) bool { return a.Flags&pending == pending }
+	isPending := func(a nldump.Address) bool { return a.Flags&pending == pending }
 	Await(tb, "the kernel to use the IPv6 addresses", func() bool {
-		var addresses []netlink.Addr
+		var addresses []nldump.Address
 		var err error
-		n.Do(tb, func() { addresses, err = netlink.AddrList(nil, netlink.FAMILY_V6) })
+		n.Do(tb, func() { addresses, err = nldump.Addresses(nldump.AllInterfaces) })
 		return err == nil && !slices.ContainsFunc(addresses, isPending)
 	})
 }

@@ -29,8 +29,9 @@ func TestAddressesAreThoseOfPackageNet(t *testing.T) {
 				byIndex[nldump.AllInterfaces] = append(byIndex[nldump.AllInterfaces], address)
 			}
 		}
+		same := func(a, b nldump.Address) bool { return a.Index == b.Index && a.Prefix == b.Prefix }
 		for index, want := range byIndex {
-			if got, err := nldump.Addresses(index); err != nil || !slices.Equal(got, want) {
+			if got, err := nldump.Addresses(index); err != nil || !slices.EqualFunc(got, want, same) {
 				t.Errorf("Addresses(%d) = %v, %v; want %v", index, got, err, want)
 			}
 		}

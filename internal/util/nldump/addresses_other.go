@@ -24,7 +24,7 @@ func Addresses(index int) ([]Address, error) {
 		}
 		for _, a := range addresses {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				all = append(all, Address{ifi.Index, prefix})
+				all = append(all, Address{Index: ifi.Index, Prefix: prefix})
 			}
 		}
 	}

@@ -31,11 +31,6 @@ func List[T any](ctx context.Context, kind uint16, request []byte, keep func(bod
 	return list(ctx, unix.NETLINK_ROUTE, kind, request, keep)
 }
 
-// Sockets is like List for a request of sock_diag(7).
-func Sockets[T any](ctx context.Context, request []byte, keep func(body []byte) (T, bool)) ([]T, error) {
-	return list(ctx, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, keep)
-}
-
 func list[T any](
 	ctx context.Context, protocol int, kind uint16, request []byte, keep func([]byte) (T, bool),
 ) ([]T, error) {

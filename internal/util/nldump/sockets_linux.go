@@ -1,0 +1,100 @@
+package nldump
+
+import (
+	"context"
+	"encoding/binary"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// The layout of struct inet_diag_msg, and of struct inet_diag_sockid in it; see sock_diag(7).
+const (
+	socketFamilyAt = 0
+	socketStateAt  = 1
+	socketIDAt     = 4
+	socketInodeAt  = 68
+	socketSize     = 72
+
+	localPortAt  = 0
+	remotePortAt = 2
+	localAt      = 4
+	remoteAt     = 20
+	idSize       = 48
+)
+
+// TCPStates is a set of states of TCP sockets, with one bit for each.
+type TCPStates uint32
+
+const (
+	// Listening selects the sockets that wait for connections.
+	Listening TCPStates = 1 << unix.BPF_TCP_LISTEN
+	// Connected selects the sockets that have a peer, apart from those in TIME_WAIT.
+	Connected TCPStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV |
+		1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_CLOSE_WAIT |
+		1<<unix.BPF_TCP_LAST_ACK | 1<<unix.BPF_TCP_CLOSING
+)
+
+// Socket is a TCP socket. An IPv6 socket with an IPv4 connection has IPv4 addresses.
+type Socket struct {
+	Local, Remote netip.AddrPort
+	State         uint8  // such as unix.BPF_TCP_ESTABLISHED
+	Inode         uint32 // zero if no program has the socket open
+
+	family byte
+	id     [idSize]byte
+}
+
+// Request returns the message by which the kernel finds exactly this socket, as for SOCK_DESTROY.
+func (s Socket) Request() []byte { return socketRequest(s.family, 1<<s.State, s.id) }
+
+// TCPSockets lists the TCP sockets in some states, and returns what the function keep makes of those that it accepts.
+// The kernel needs the module tcp_diag.
+func TCPSockets[T any](ctx context.Context, states TCPStates, keep func(Socket) (T, bool)) ([]T, error) {
+	decode := func(body []byte) (none T, ok bool) {
+		if len(body) < socketSize {
+			return none, false
+		}
+		return keep(decodeSocket(body))
+	}
+	var all []T
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		var anySocket [idSize]byte
+		request := socketRequest(family, states, anySocket)
+		found, err := list(ctx, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, decode)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
+// socketRequest returns a struct inet_diag_req_v2.
+func socketRequest(family byte, states TCPStates, id [idSize]byte) []byte {
+	request := []byte{family, unix.IPPROTO_TCP, 0, 0} // no extensions, and padding
+	request = binary.NativeEndian.AppendUint32(request, uint32(states))
+	return append(request, id[:]...)
+}
+
+func decodeSocket(body []byte) Socket {
+	family := body[socketFamilyAt]
+	id := body[socketIDAt:]
+	return Socket{
+		Local:  decodeEndpoint(family, id[localAt:], id[localPortAt:]),
+		Remote: decodeEndpoint(family, id[remoteAt:], id[remotePortAt:]),
+		State:  body[socketStateAt],
+		Inode:  Uint32(body[socketInodeAt:]),
+		family: family,
+		id:     [idSize]byte(id),
+	}
+}
+
+// decodeEndpoint decodes the address and the port with which the two slices begin.
+func decodeEndpoint(family byte, address, port []byte) netip.AddrPort {
+	ip := netip.AddrFrom4([4]byte(address))
+	if family == unix.AF_INET6 {
+		ip = netip.AddrFrom16([16]byte(address)).Unmap()
+	}
+	return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port))
+}
