@@ -1,10 +1,12 @@
-# Installs haldir on a pair, one machine after the other. Run it again for the next
-# version, after a change of the configuration, or after an error.
-# All three files are in one folder.
+# Installs haldir and the pair key on a pair, one machine after the other. Run it again for
+# the next version, after a change of the configuration, or after an error.
+# The playbook, the package and the configuration are in one directory.
 #
-#   ansible-playbook -i web1,web2 playbook.yml -e package=haldir_0.6.0_amd64.deb -e config=proxy-pair.toml
+#   ansible-playbook -u root -i web1,web2 playbook.yml -e package=haldir_0.6.0_amd64.deb -e config=production-pair.toml -e sandbox=yes
 #
 # config is one file for both machines. Its priorities have their host names.
+# sandbox=yes restricts haldir from its next start on; see docs/security.md#least-privilege.
+# The proxy and the firewall are yours to set up, as in docs/production.md.
 - name: Install haldir
   hosts: all
   become: true
@@ -28,6 +30,38 @@
         disable_gpg_check: true
       when: ansible_facts.os_family == "RedHat"
 
+    - name: Look for the pair key, plain or encrypted
+      ansible.builtin.find:
+        paths: /etc/haldir
+        patterns: [pair.key, pair.key.cred]
+        file_type: any
+      register: own_keys
+
+    # If a machine is unreachable, this fails: a second key would make two masters.
+    - name: Give this machine the pair key
+      when: own_keys.matched == 0
+      block:
+        - name: Read the pair key from the other machines
+          ansible.builtin.shell: test ! -e /etc/haldir/pair.key || cat /etc/haldir/pair.key
+          delegate_to: "{{ item }}"
+          loop: "{{ groups.all | difference([inventory_hostname]) }}"
+          register: other_keys
+          changed_when: false
+          no_log: true
+
+        - name: Make a key, in case no machine has one
+          ansible.builtin.command: /usr/sbin/haldir pair key
+          register: new_key
+          changed_when: false
+          no_log: true
+
+        - name: Write the pair key
+          ansible.builtin.copy:
+            content: "{{ (other_keys.results + [new_key]) | map(attribute='stdout') | select | first }}\n"
+            dest: /etc/haldir/pair.key
+            mode: "0600"
+          no_log: true
+
     - name: Check the configuration on this machine
       ansible.builtin.command: /usr/sbin/haldir check --director --as haldir.toml /var/cache/{{ config | basename }}
       register: check
@@ -37,6 +71,7 @@
     - name: Stop if this machine cannot run with it
       ansible.builtin.assert:
         that: check.rc == 0
+        success_msg: "{{ check.stderr_lines or 'no warnings' }}"
         fail_msg: "{{ check.stderr_lines }}"
 
     - name: Write the configuration
@@ -46,9 +81,16 @@
         dest: /etc/haldir/haldir.toml
         mode: preserve
 
+    - name: Put haldir into its sandbox
+      ansible.builtin.command:
+        cmd: cp -rs /usr/share/haldir/haldir.service.d /etc/systemd/system/
+        creates: /etc/systemd/system/haldir.service.d/hardening.conf
+      when: sandbox | default(false) | bool
+
     - name: Start haldir, now and at each boot
-      ansible.builtin.service:
+      ansible.builtin.systemd:
         name: haldir
+        daemon_reload: true
         state: started
         enabled: true
 
