@@ -188,7 +188,9 @@ func TestCommandsOpenUFW(t *testing.T) {
 	s := newSite(t, "/etc/ufw")
 	const reset = "ufw --force reset; ufw logging off; ufw --force enable"
 	s.run(reset)
+	s.renumberNeighbour("192.0.2.3/24") // the other node
 	s.checkOpens(testenv.Commands(t, "docs/vrrp.md", "ufw allow in on eth0 from"), directors)
+	s.renumberNeighbour("192.0.2.50/24")
 	s.run(reset)
 	s.checkPrintedCommands("ufw", reset)
 }
