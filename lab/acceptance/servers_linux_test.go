@@ -39,6 +39,8 @@ listen web
 	timeout server 2m
 	timeout connect 5s
 	bind *:80 backlog %d
+	bind *:443
+	monitor-uri /health
 	server application %s
 `
 

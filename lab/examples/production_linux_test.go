@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -14,6 +15,23 @@ for name; do
 done
 exec cp "${names[@]}"
 `
+
+const productionProxy = `frontend web
+	mode http
+	bind *:80
+	bind *:443
+	monitor-uri /health
+	http-request return status 200
+`
+
+// The playbook installs the example, so that must be the file of the page.
+func TestExampleForProductionIsTheFileOfThePage(t *testing.T) {
+	example := testenv.Page(t, "etc/examples/production-pair.toml")
+	_, settings, _ := strings.Cut(example, "\n\n") // without the comment at the top
+	if !strings.Contains(testenv.Page(t, "docs/production.md"), " on web1\n"+settings+"```") {
+		t.Errorf("docs/production.md does not have this file:\n%s", settings)
+	}
+}
 
 // TestGoingToProduction follows the page behind ufw, with HAProxy and Prometheus.
 func TestGoingToProduction(t *testing.T) {
@@ -39,8 +57,7 @@ func TestGoingToProduction(t *testing.T) {
 		h.run("mkdir -p " + own + "/etc/haldir; mount --bind " + own + "/etc/haldir /etc/haldir")
 		alerts := testenv.Path(t, "etc/monitoring/alerts.yml")
 		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + alerts)
-		h.Write(t, "/etc/haproxy/haproxy.cfg",
-			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.Write(t, "/etc/haproxy/haproxy.cfg", productionProxy, 0o644)
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
 		const ignoreFirewalld = "firewall-cmd() { :; }\n"
 		h.run(ignoreFirewalld + firewall)
@@ -48,4 +65,5 @@ func TestGoingToProduction(t *testing.T) {
 	s.follow("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")
 	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' 192.0.2.100", "200")
+	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' http://192.0.2.100:443", "200")
 }
