@@ -355,7 +355,8 @@ func (e *examination) entrance(v config.VRRP, s trackedServer) examined {
 			result.Entrance = Entrance{State: Doubtful, What: e.admissionOf(firstDoubtful).what}
 		}
 	case listensForClients:
-		result = judgeFirewalledPort(e.admissionOf(tracked[0]), otherPortOpen)
+		mayBeForMonitoring := otherPortOpen && !e.isPartOfWebsite(v, s)
+		result = judgeFirewalledPort(e.admissionOf(tracked[0]), mayBeForMonitoring)
 	default:
 		result = e.judgePortWithoutSocket(v, s, otherPortOpen)
 	}
@@ -394,12 +395,27 @@ func (e *examination) judgeOpenPort(v config.VRRP, s trackedServer, at netip.Add
 	return result
 }
 
+// isPartOfWebsite reports whether a block tracks both the ports of HTTP and HTTPS, and the server has one of them.
+// Clients then use both.
+func (e *examination) isPartOfWebsite(v config.VRRP, s trackedServer) bool {
+	const httpPort, httpsPort = 80, 443
+	var tracked []uint16
+	for _, other := range trackedServers(e.Config, v) {
+		if other.protocol == "tcp" {
+			tracked = append(tracked, other.at.Port())
+		}
+	}
+	tracksBoth := slices.Contains(tracked, httpPort) && slices.Contains(tracked, httpsPort)
+	hasWebPort := s.at.Port() == httpPort || s.at.Port() == httpsPort
+	return tracksBoth && hasWebPort && s.protocol == "tcp"
+}
+
 // judgeFirewalledPort judges a tracked server whose port the firewall closes.
-func judgeFirewalledPort(r admission, otherPortOpen bool) (result examined) {
+func judgeFirewalledPort(r admission, mayBeForMonitoring bool) (result examined) {
 	result.evidence = r.evidence
 	result.What = "the firewall drops " + r.what
 	result.Remedy = r.remedy
-	if otherPortOpen { // clients may use that port
+	if mayBeForMonitoring { // clients may use another port
 		result.State = Doubtful
 		result.id = "tracked-port-closed"
 	} else {

@@ -108,6 +108,18 @@ var entranceFaults = []fault{
 		title: notAccepted,
 	},
 	{
+		name: "one of the two tracked ports of a website behind a firewall",
+		host: master,
+		mode: "dr",
+		make: func(w *ward) {
+			proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443")(w)
+			both := strings.Replace(trackerText, "[{ check", "[{ check = { port = 443 } }, { check", 1)
+			w.cfg = loadConfig(w.t, "d1", both)
+		},
+		want:  []string{"firewall-service"},
+		title: notAccepted,
+	},
+	{
 		name: "a server for some clients",
 		host: master,
 		mode: "dr",
