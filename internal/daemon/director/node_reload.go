@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -31,8 +32,11 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	if err != nil {
 		return p, err
 	}
-	if errs, _ := preflight.LacksSNAT(next, d.Host.TrySNAT); len(errs) > 0 {
-		return p, errs
+	sameSNAT := reflect.DeepEqual(desired.SNATRules(running), desired.SNATRules(next))
+	if !sameSNAT { // the kernel needs seconds to try thousands of rules
+		if errs, _ := preflight.LacksSNAT(next, d.Host.TrySNAT); len(errs) > 0 {
+			return p, errs
+		}
 	}
 	if errs, _ := preflight.LacksLinger(next, d.Host.TryLinger); len(errs) > 0 {
 		return p, errs
