@@ -16,6 +16,7 @@ import (
 	"github.com/mdlayher/netlink"
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/util/progress"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -116,8 +117,9 @@ func newLink(w wire) *link {
 }
 
 // setDeadline makes all socket operations fail when ctx ends, or after replyTimeout. Calling the returned function
-// stops it from watching ctx.
+// stops it from watching ctx. Each request begins with this call, which shows that the previous one has ended.
 func (l *link) setDeadline(ctx context.Context) (end func() bool, err error) {
+	progress.Made(ctx)
 	longAgo := time.Unix(1, 0)
 	abort := func() { _ = l.conn.SetDeadline(longAgo) }
 	end = context.AfterFunc(ctx, abort)

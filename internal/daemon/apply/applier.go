@@ -3,7 +3,8 @@
 // crash of the node it removes what the node left behind.
 //
 // All changes are made by one goroutine, so a slow kernel delays nothing else. One run of these changes is called an
-// application. A sweep is an application that compares everything with the kernel, even what has not changed.
+// application. A sweep is an application that compares everything with the kernel, even what has not changed. A
+// large IPVS table is swept in slices between the applications, so that a takeover does not wait for it.
 package apply
 
 import (
@@ -18,14 +19,15 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/progress"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 const (
-	// Timeout is the time limit of one application. A kernel that hangs must not block the
-	// Applier forever.
+	// Timeout is how long an application may go on without progress. A kernel that hangs must not block the Applier
+	// forever, but a large table may take longer than this.
 	Timeout = 30 * time.Second
 	// retryAfter is the pause after a failed application.
 	retryAfter = time.Second
@@ -44,11 +46,11 @@ type Applier struct {
 	log    *slog.Logger
 	record func(journal.Event) // adds an event to the journal
 
-	wake         chan struct{}             // starts an application
-	rulesChanged chan struct{}             // nftables has changed
-	staleSysctls atomic.Bool               // the kernel parameters have to be compared
-	staleSync    atomic.Bool               // the synchronisation daemons have to be restarted
-	began        atomic.Pointer[time.Time] // when the current application began; nil if there is none
+	wake         chan struct{}                  // starts an application
+	rulesChanged chan struct{}                  // nftables has changed
+	staleSysctls atomic.Bool                    // the kernel parameters have to be compared
+	staleSync    atomic.Bool                    // the synchronisation daemons have to be restarted
+	busy         atomic.Pointer[progress.Watch] // of the current work with the kernel; nil if there is none
 
 	mu      sync.Mutex                    // guards the fields of this block
 	work    Work                          // the latest desired state
@@ -183,12 +185,12 @@ func (a *Applier) Wait(ctx context.Context, generation uint64) (Outcome, error) 
 	}
 }
 
-// BusyFor returns how long the current application has been running.
-func (a *Applier) BusyFor(now time.Time) time.Duration {
-	if began := a.began.Load(); began != nil {
-		return now.Sub(*began)
+// BusyFor returns how long the current application has been running, and for how long it has made no progress.
+func (a *Applier) BusyFor(now time.Time) (busy, still time.Duration) {
+	if watch := a.busy.Load(); watch != nil {
+		return watch.Age(now), watch.Still(now)
 	}
-	return 0
+	return 0, 0
 }
 
 // Run applies the latest work until ctx ends.
@@ -206,6 +208,10 @@ func (a *Applier) Run(ctx context.Context) error {
 		case <-a.wake:
 			a.routingDue = time.Time{}
 		case <-timer.C: // a sweep or a retry is due
+		case <-a.table.sweep.due(): // select is fair, so neither the sweep nor new work can starve the other
+			if differs := a.sweepSlice(ctx); !differs {
+				continue
+			}
 		case <-driftTimer.C:
 			watching = a.table.asDesired
 			if !watching { // there are no services, or the next application compares everything anyway
@@ -257,11 +263,9 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 		a.swept = now
 	}
 
-	bounded, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
-	a.began.Store(&now)
-	outcome := a.apply(bounded, w, sweep)
-	a.began.Store(nil)
+	watch, stop := a.beginBusy(ctx)
+	outcome := a.apply(watch, w, sweep)
+	stop()
 	if ctx.Err() != nil {
 		return 0 // the application was interrupted, so its outcome is meaningless
 	}

@@ -40,7 +40,10 @@ type tableState struct {
 	// suspect is true if another program may have changed the table since it was last
 	// read. It stays true after a repair, until a comparison finds nothing to repair,
 	// because that program may still be at work.
-	suspect     bool
+	suspect bool
+	// differs is true if a slice of a sweep was not as desired, or could not be read.
+	differs     bool
+	sweep       tableSweep
 	fingerprint uint64        // as last read; zero if haldir has changed the table since
 	readTook    time.Duration // duration of the last comparison of the whole table
 	drift       Drift
@@ -56,6 +59,7 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 	if len(w.Configured) == 0 && len(recorded) == 0 {
 		t.suspect = false
 		t.fingerprint = 0
+		t.sweep = tableSweep{}
 		return ipvsctl.Result{}, nil // without services, the kernel need not have ip_vs
 	}
 	// If this fails, continue: the record is for a later process, and clients need the table.
@@ -64,8 +68,16 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 	a.owned = func(key ipvsctl.ServiceKey) bool { return w.Configured[key] || recorded[key] }
 	a.mu.Unlock()
 
-	inDoubt := t.suspect || !wasAsDesired
-	whole := sweep || inDoubt || !managesSameServices(a.last, w)
+	sweep = sweep || t.suspect
+	sweepsAtOnce := sweep && len(w.State.Table) < largeTable
+	inDoubt := t.differs || !wasAsDesired
+	whole := sweepsAtOnce || inDoubt || !managesSameServices(a.last, w)
+	if whole {
+		t.differs = false
+		t.sweep = tableSweep{}
+	} else if sweep {
+		t.beginSweep(w)
+	}
 	result, err := a.reconcileTable(ctx, w, whole) // the operations in the result count even after an error
 	newWork := w.Generation != a.last.Generation
 	switch {
@@ -99,9 +111,7 @@ func managesSameServices(a, b Work) bool {
 // reconcileTable compares either the whole table or only the changed services with the kernel, and fixes what differs.
 func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsctl.Result, error) {
 	kernel := ipvsctl.NewReconciler(a.host.IPVS())
-	deletable := func(key ipvsctl.ServiceKey) bool {
-		return a.owned(key) && !w.State.Untouched[key]
-	}
+	deletable := a.deletable(w)
 	if whole {
 		began := time.Now()
 		defer func() { a.table.readTook = time.Since(began) }()
@@ -112,6 +122,11 @@ func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsc
 		return ipvsctl.Result{}, nil
 	}
 	return kernel.ReconcileServices(ctx, w.State.Table, keys, deletable)
+}
+
+// deletable returns a function that reports whether a service may be deleted if it is not desired.
+func (a *Applier) deletable(w Work) func(ipvsctl.ServiceKey) bool {
+	return func(key ipvsctl.ServiceKey) bool { return a.owned(key) && !w.State.Untouched[key] }
 }
 
 // missingSchedulers returns the configured schedulers that the kernel cannot load, so that a backup can report them

@@ -14,7 +14,7 @@ const (
 	// a half such intervals.
 	maxHeartbeat = 250 * time.Millisecond
 	minHeartbeat = 40 * time.Millisecond
-	// stuckAfter is how long the applier may take for one application. The applier abandons a kernel call after
+	// stuckAfter is how long the applier may work without progress. The applier abandons a kernel call after
 	// apply.Timeout.
 	stuckAfter = apply.Timeout + 5*time.Second
 	// maxDelay is how late an announcement may be before Sure has to verify the role of this node.
@@ -27,8 +27,8 @@ const (
 func (d *Director) heartbeat(now time.Time) time.Duration {
 	interval := heartbeatInterval(d.index.Interval)
 	timeout := interval * 5 / 2
-	busy := d.host.applier.BusyFor(now)
-	if busy < stuckAfter {
+	busy, still := d.host.applier.BusyFor(now)
+	if still < stuckAfter {
 		d.Pulse.Beat(supervisor.Director, timeout)
 	}
 	if busy < desired.ReleaseTimeout {

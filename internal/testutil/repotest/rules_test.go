@@ -83,6 +83,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/linux/netif", "internal/api/journal", "internal/util/statefile",
 		"ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
 		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/util/memory",
+		"internal/util/progress",
 		"internal/testutil/testenv",
 		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
 	}
