@@ -29,7 +29,7 @@ func newReceiver(ifname string) (*receiver, error) {
 		NonPersist: true,
 	}
 	if err := netlink.LinkAdd(tap); err != nil {
-		return nil, fmt.Errorf("creating a TAP interface: %w", err)
+		return nil, fmt.Errorf("creating a TAP interface through /dev/net/tun: %w", err)
 	}
 	r := &receiver{File: tap.Fds[0]}
 	if err := r.redirect(tap.Name, ifname); err != nil {
