@@ -96,19 +96,16 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 	}
 	r.heading("Lint, and the tests on this machine's kernel with the race detector")
 	r.beginChores(ctx)
-	lacking, err := r.onThisKernel(ctx, kernels)
+	forGuests, err := r.onThisKernel(ctx, kernels)
+	if err == nil {
+		r.heading("The short tests without root")
+		_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
+	}
 	r.finishChores(ctx) // the guests would leave them no processor time
-	if err != nil {
+	if err != nil || len(forGuests) == 0 {
 		return err
 	}
-	if len(lacking) > 0 {
-		if err := r.runInGuests(ctx, kernels, lacking, done); err != nil {
-			return err
-		}
-	}
-	r.heading("The short tests without root")
-	_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
-	return err
+	return r.runInGuests(ctx, kernels, forGuests, done)
 }
 
 // onThisKernel runs the tests on this machine's kernel, while it fetches the kernels for the guests. It returns the
