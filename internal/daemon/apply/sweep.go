@@ -59,6 +59,9 @@ func (a *Applier) sweepSlice(ctx context.Context) (differs bool) {
 	watch, stop := a.beginBusy(ctx)
 	defer stop()
 	live, err := a.host.IPVS().ReadServices(watch, keys)
+	if ctx.Err() != nil {
+		return false // the Applier ends
+	}
 	ops := ipvsctl.Plan(a.last.State.Table.Of(keys), live, a.deletable(a.last))
 	t.sweep.took += watch.Age(time.Now())
 

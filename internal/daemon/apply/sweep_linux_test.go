@@ -45,14 +45,12 @@ func BenchmarkChangeDuringASweep(b *testing.B) {
 		stop()
 		running.Wait()
 		testenv.Must(b, outcome.Err())
-		sweeping = a.table.differs || len(a.table.sweep.unread) > 0
-		a.table.differs = false // the stop has interrupted a slice
-		return took, sweeping
+		return took, len(a.table.sweep.unread) > 0
 	}
 	change(false /* sweep */) // loads the table
 	var idle, during []time.Duration
 	for b.Loop() {
-		for range 50 {
+		for range 25 {
 			took, _ := change(false /* sweep */)
 			idle = append(idle, took)
 			took, sweeping := change(true /* sweep */)
