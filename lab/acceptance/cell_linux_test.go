@@ -62,18 +62,19 @@ func play(t *testing.T, p place, versions programs) outcome {
 	return outcome{Record: record, Disturbed: c.unmeasured || stalled()}
 }
 
-// watchMachine returns a function that reports whether the machine has since stood still for two of three advert
-// intervals. That can cause a takeover.
+// watchMachine returns a function that reports whether a processor has since stood still for an advert interval, out of
+// two. The supervisor then takes a speaker for hung, and soon after that the backup takes over.
 func (c *cell) watchMachine() (stalled func() bool) {
-	var stalls testenv.Stalls
+	var processors []*testenv.Stalls
 	if _, inside := guest.Inside(); !inside { // the clock of the guest stands still with it
-		stalls.Watch(c)
+		processors = testenv.WatchProcessors(c)
 	}
 	interval := c.router().Interval
 	began := time.Now()
 	return func() bool {
-		for at := began; at.Before(time.Now()); at = at.Add(interval) {
-			if stalls.Within(at, at.Add(3*interval)) > 2*interval {
+		for at := began; at.Before(time.Now()); at = at.Add(interval / 2) {
+			stoodStill := func(s *testenv.Stalls) bool { return s.Within(at, at.Add(2*interval)) > interval }
+			if slices.ContainsFunc(processors, stoodStill) {
 				return true
 			}
 		}
