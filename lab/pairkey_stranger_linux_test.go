@@ -17,7 +17,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -147,7 +147,7 @@ func (s *stranger) disturb() {
 	s.forgeRequests()
 	var sent time.Time
 	s.await("both nodes to name the machine, and to find the pair well", func(ctx context.Context) error {
-		if time.Since(sent) >= peer.Every {
+		if time.Since(sent) >= peermsg.Every {
 			sent = time.Now()
 			s.forgeMessages(s.own)
 		}
@@ -171,22 +171,22 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 	s.t.Helper()
 	rs2 := host(ipv4.segment, hostReal+1)
 	for _, n := range []*Node{s.d1, s.d2} {
-		datagrams, err := peer.Encode(peer.Message{
+		datagrams, err := peermsg.Encode(peermsg.Message{
 			Node:        n.Name,
 			Run:         "made up by " + from.String() + " for " + n.Name,
 			Seq:         1 << 40,
 			Config:      "another",
 			Maintenance: true,
 			Reason:      "made up",
-			Routers:     []peer.Router{{Name: routerName, State: "master", Priority: 254}},
-			Orders:      []peer.Order{{Service: "udp", Real: rs2.String(), What: "disable"}},
+			Routers:     []peermsg.Router{{Name: routerName, State: "master", Priority: 254}},
+			Overrides:   []peermsg.Override{{Service: "udp", Real: rs2.String(), What: "disable"}},
 		})
 		s.must(err)
 		for _, d := range datagrams {
 			const headerLength = 8
 			length := headerLength + len(d)
-			header := binary.BigEndian.AppendUint16(nil, peer.Port)   // source
-			header = binary.BigEndian.AppendUint16(header, peer.Port) // destination
+			header := binary.BigEndian.AppendUint16(nil, peermsg.Port)   // source
+			header = binary.BigEndian.AppendUint16(header, peermsg.Port) // destination
 			header = binary.BigEndian.AppendUint16(header, uint16(length))
 			header = binary.BigEndian.AppendUint16(header, 0) // no checksum
 			s.send(from, rawip.UDP, append(header, d...))
@@ -196,7 +196,7 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 
 // dial connects to the port at which a director answers the other one.
 func (s *stranger) dial(ctx context.Context, n *Node) (conn net.Conn, err error) {
-	director := netip.AddrPortFrom(n.Address, peer.Port)
+	director := netip.AddrPortFrom(n.Address, peermsg.Port)
 	err = s.ns.do(func() error {
 		var dialer net.Dialer
 		conn, err = dialer.DialContext(ctx, "tcp4", director.String())
@@ -209,7 +209,7 @@ func (s *stranger) dial(ctx context.Context, n *Node) (conn net.Conn, err error)
 func (s *stranger) forgeRequests() {
 	s.t.Helper()
 	key := secret.Key{ID: 1, Secret: secret.Text(strings.Repeat("a", 32))}
-	guessed, err := peer.TLS([]secret.Key{key})
+	guessed, err := peermsg.TLS([]secret.Key{key})
 	s.must(err)
 	guessed.VerifyConnection = nil
 	rs2 := host(ipv4.segment, hostReal+1)
@@ -228,13 +228,13 @@ func (s *stranger) forgeRequests() {
 				return secure(conn), nil
 			})
 			ctx := timeoutContext(s.t, patience)
-			order := api.StandingOrder{
+			order := api.OverrideRecord{
 				Service:  "udp",
 				Real:     rs2.String(),
 				Override: api.Override{What: "disable"},
 				Stamp:    1 << 60,
 			}
-			exchange := api.Exchange{Node: "d1", At: time.Now(), Orders: []api.StandingOrder{order}}
+			exchange := api.Exchange{Node: "d1", At: time.Now(), Overrides: []api.OverrideRecord{order}}
 			_, exchangeErr := client.Exchange(ctx, exchange)
 			change := &api.Change{From: "d1", Files: []config.Text{{Text: "x"}}}
 			_, applyErr := client.Apply(ctx, api.ReconfigureRequest{Change: change})

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -98,7 +98,7 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	rule := netlink.NewRule()
 	rule.Type = unix.RTN_BLACKHOLE
 	rule.IPProto = unix.IPPROTO_UDP
-	rule.Dport = netlink.NewRulePortRange(peer.Port, peer.Port)
+	rule.Dport = netlink.NewRulePortRange(peermsg.Port, peermsg.Port)
 	router := p.Node(Router)
 	p.must(router.ns.links.RuleAdd(rule))
 	p.makeTwoMasters()

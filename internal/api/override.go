@@ -44,13 +44,13 @@ const (
 	OverrideDisable = "disable" // removed at once
 	OverrideWeight  = "weight"  // different weight
 
-	// OverrideMaintenance puts a node into maintenance. It occurs only in a StandingOrder. That order's Service is
+	// OverrideMaintenance puts a node into maintenance. It occurs only in a OverrideRecord. That order's Service is
 	// empty, and its Ended is the time when the node carried it out.
 	OverrideMaintenance = "maintenance"
 )
 
-// StandingOrder is an override with its subject, as directors save it and send it to each other.
-type StandingOrder struct {
+// OverrideRecord is an override with its subject, as directors save it and send it to each other.
+type OverrideRecord struct {
 	Service string `json:"service"`
 	Real    string `json:"real"` // the real server's name in the configuration; for a maintenance, the node name
 	Override
@@ -75,7 +75,7 @@ var revokingActions = map[string]string{
 }
 
 // Action returns the Order.Action that produced this standing order.
-func (o StandingOrder) Action() string {
+func (o OverrideRecord) Action() string {
 	if o.Revoked {
 		return revokingActions[o.What]
 	}
@@ -83,12 +83,12 @@ func (o StandingOrder) Action() string {
 }
 
 // Followed reports whether this order has put a node into maintenance.
-func (o StandingOrder) Followed() bool {
+func (o OverrideRecord) Followed() bool {
 	return o.What == OverrideMaintenance && !o.Revoked && !o.Ended.IsZero()
 }
 
 // Waits reports whether this order concerns the maintenance of a node that has not followed it yet.
-func (o StandingOrder) Waits() bool { return o.What == OverrideMaintenance && o.Ended.IsZero() }
+func (o OverrideRecord) Waits() bool { return o.What == OverrideMaintenance && o.Ended.IsZero() }
 
 // Order sets or revokes an override.
 type Order struct {
@@ -105,7 +105,7 @@ type Order struct {
 	Reason  string       `json:"reason,omitempty"` // shown in the status
 	// Here limits the override to this node, even if a pair key would otherwise share it.
 	Here bool `json:"here,omitempty"`
-	// Stamp becomes the stamp of the StandingOrder. The director sets it.
+	// Stamp becomes the stamp of the OverrideRecord. The director sets it.
 	Stamp int64 `json:"-"`
 }
 

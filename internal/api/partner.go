@@ -38,8 +38,8 @@ type Change struct {
 type Exchange struct {
 	Node string `json:"node"`
 	// At is the current time on the sender's clock. All other times refer to that clock.
-	At     time.Time       `json:"at"`
-	Orders []StandingOrder `json:"orders,omitempty"`
+	At        time.Time        `json:"at"`
+	Overrides []OverrideRecord `json:"orders,omitempty"`
 	// Digest identifies the sender's running configuration.
 	Digest string `json:"digest"`
 	// Known is the digest of the receiver's configuration, if the sender has the files of that configuration.

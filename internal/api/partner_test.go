@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -17,7 +17,7 @@ func (echo) Exchange(_ context.Context, theirs Exchange) (Exchange, error) { ret
 
 // Machines without the key can connect, but they neither keep the other director out nor accumulate.
 func TestStrangersDoNotBlockThePartner(t *testing.T) {
-	config, err := peer.TLS([]secret.Key{{ID: 1, Secret: "the key of this pair"}})
+	config, err := peermsg.TLS([]secret.Key{{ID: 1, Secret: "the key of this pair"}})
 	if err != nil {
 		t.Fatal(err)
 	}

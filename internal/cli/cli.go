@@ -57,7 +57,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 
 	addGroup(root, "Daily work",
 		newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
-	serverCommands := append(newOrders(out), newRealserver(out))
+	serverCommands := append(newOverrides(out), newRealserver(out))
 	addGroup(root, "Real servers", serverCommands...)
 	addGroup(root, "Configuration",
 		newCheck(out), newReload(out), newConfirm(out), newRollback(out), newImport(rawStdout), newPairing(raw))

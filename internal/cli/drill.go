@@ -156,12 +156,12 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 		return refusedDrill(errors.New("no terminal to ask for confirmation: use --yes, or --dry-run to see only the plan"))
 	}
 	if measured {
-		door, err := c.awaitProbe(ctx, planned.Status, c.yes)
+		server, err := c.awaitProbe(ctx, planned.Status, c.yes)
 		if err != nil {
 			return refusedDrill(err)
 		}
-		defer func() { _ = door.Close() }()
-		planned.Probe = door
+		defer func() { _ = server.Close() }()
+		planned.Probe = server
 	}
 	if !c.yes {
 		if err := c.confirm(ctx, "Start?"); err != nil {
@@ -196,8 +196,8 @@ func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	if err != nil {
 		return refusedDrill(err)
 	}
-	if door, remote := d.Probe.(*probe.Door); remote {
-		door.Conclude(context.WithoutCancel(ctx), probe.Conclusion{Result: r.Result, Reason: r.Reason})
+	if server, remote := d.Probe.(*probe.Server); remote {
+		server.Conclude(context.WithoutCancel(ctx), probe.Conclusion{Result: r.Result, Reason: r.Reason})
 	}
 
 	text := r.Summary() + "\nFor the timeline and the measurements, run haldir drill report.\n"
@@ -244,7 +244,7 @@ const arrivalTimeout = time.Minute
 
 // awaitProbe waits until a probe on another machine connects. The result is the drill's end of that connection. An
 // unattended drill waits at most arrivalTimeout.
-func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unattended bool) (*probe.Door, error) {
+func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unattended bool) (*probe.Server, error) {
 	key, err := c.drillKey()
 	if err != nil {
 		return nil, err
@@ -257,7 +257,7 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 	if err != nil {
 		return nil, fmt.Errorf("waiting for a probe: %w", err)
 	}
-	door, err := probe.Open(listener, key)
+	server, err := probe.Open(listener, key)
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
@@ -280,12 +280,12 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, noProbe)
 		defer cancel()
 	}
-	node, err := door.Arrived(ctx)
+	node, err := server.Arrived(ctx)
 	if err != nil {
-		return nil, errors.Join(err, door.Close())
+		return nil, errors.Join(err, server.Close())
 	}
 	fmt.Fprintf(c.stderr, "The probe on %s has connected.\n", node)
-	return door, nil
+	return server, nil
 }
 
 // drillKey returns the key of this node's drills. The first drill creates the key. It never changes, so

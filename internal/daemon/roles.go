@@ -17,17 +17,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/director"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/internal/util/memory"
@@ -100,7 +100,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		return load.Texts(texts, options)
 	}
 
-	var inspector evidence.Inspector
+	var inspector clientwatch.Inspector
 	ownFirewall := preflight.Firewall{OriginalSysctl: host.OriginalSysctl}
 	process := director.New(director.Options{
 		Path:            d.Config.Path,
@@ -124,8 +124,8 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
 		NextIsOlder:     func(ctx context.Context) bool { return d.nextIsOlder(ctx, next) },
-		Peers:           peer.NewUDP(log),
-		Streams:         partner.OverTLS(peer.TCP{}),
+		Peers:           peermsg.NewUDP(log),
+		Streams:         pairsync.OverTLS(peermsg.TCP{}),
 		Keys:            func() ([]secret.Key, error) { return secret.ReadKeys(d.Config.Folder()) },
 		AdvertKeys:      d.readAdvertKeys,
 		KeyIsCredential: secret.KeyIsCredential(),

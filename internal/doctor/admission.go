@@ -10,7 +10,7 @@ import (
 
 // admission is what the firewall of this host does with the requests of clients for one address and port.
 type admission struct {
-	state EntranceState
+	state ClientPortState
 	// what names the dropped requests if the state is Closed, and says why the test has no result if it is Doubtful.
 	what             string
 	evidence, remedy string // only if it is Closed
@@ -26,10 +26,10 @@ func (e *examination) admissionOf(r request) admission {
 		return doubt("the old iptables does not report its decisions")
 	case e.Host.Firewall.Unread:
 		return doubt("the rules of the firewall cannot be read")
-	case len(e.Host.Firewall.NFT) == 0, traced && o.passage.Arrived():
+	case len(e.Host.Firewall.NFT) == 0, traced && o.packetTrace.Arrived():
 		return admission{state: Open}
 	case traced && o.stops():
-		by, _ := o.passage.Dropped()
+		by, _ := o.packetTrace.Dropped()
 		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
 	case traced && o.dropped():
 		return doubt(fmt.Sprintf("the firewall accepts port %d only for certain addresses", r.to.Port()))
@@ -51,7 +51,7 @@ type Ports struct {
 const maxPorts = 16
 
 // add records the state of a request's port. The port is closed if it is closed at any address.
-func (p *Ports) add(r request, state EntranceState) {
+func (p *Ports) add(r request, state ClientPortState) {
 	if state == Doubtful {
 		return
 	}

@@ -12,8 +12,8 @@ import (
 // outcome is a test with the paths of its two packets.
 type outcome struct {
 	test
-	passage       firewall.Passage // of test.packet
-	secondPassage firewall.Passage // of the packet that test.second returns; zero if there is none
+	packetTrace firewall.PacketTrace // of test.packet
+	secondTrace firewall.PacketTrace // of the packet that test.second returns; zero if there is none
 }
 
 // outcomes holds what the test packets have shown.
@@ -42,10 +42,10 @@ func (e *examination) outcomes() *outcomes {
 		}
 		untracked := o.trackingFlaw == foundInvalid && result.exempt[o.request.to]
 		if untracked {
-			o.passage = o.secondPassage
+			o.packetTrace = o.secondTrace
 		}
 		switch {
-		case o.continues() && !result.opening[o.request].passage.Arrived(): // the client never sends this packet
+		case o.continues() && !result.opening[o.request].packetTrace.Arrived(): // the client never sends this packet
 		case o.hypothetical:
 			result.hypotheticals = append(result.hypotheticals, o)
 		default:
@@ -61,9 +61,9 @@ func (e *examination) traced() (all []outcome) {
 	if e.Segment == nil {
 		return nil
 	}
-	numbered := make(map[int]firewall.Passage)
-	var between []firewall.Passage // real packets between directors
-	for _, w := range e.Segment.Passages {
+	numbered := make(map[int]firewall.PacketTrace)
+	var between []firewall.PacketTrace // real packets between directors
+	for _, w := range e.Segment.PacketTraces {
 		if w.Test < 0 {
 			between = append(between, w)
 		} else {
@@ -72,12 +72,12 @@ func (e *examination) traced() (all []outcome) {
 	}
 	for number, t := range e.tests() {
 		firstPacket := 2 * number // each test has two packets
-		passage, seen := e.realPassage(t, between)
+		packetTrace, seen := e.realTrace(t, between)
 		if !seen {
-			passage, seen = numbered[firstPacket]
+			packetTrace, seen = numbered[firstPacket]
 		}
 		if seen {
-			all = append(all, outcome{test: t, passage: passage, secondPassage: numbered[firstPacket+1]})
+			all = append(all, outcome{test: t, packetTrace: packetTrace, secondTrace: numbered[firstPacket+1]})
 		}
 	}
 	return all
@@ -109,44 +109,44 @@ func exemptions(all []outcome) map[netip.AddrPort]bool {
 
 // exemptionMayHarm reports whether the firewall drops an untracked packet, and may accept an invalid one.
 func (o outcome) exemptionMayHarm() bool {
-	_, dropped := o.secondPassage.Dropped()
-	invalidMayPass := o.passage.Arrived() || o.passage.BySource
+	_, dropped := o.secondTrace.Dropped()
+	invalidMayPass := o.packetTrace.Arrived() || o.packetTrace.BySource
 	return dropped && invalidMayPass
 }
 
 // exemptionHelps reports whether a rule drops the packet because it is invalid. The untracked packet then arrives, or
 // reaches the rules that decide about the port.
 func (o outcome) exemptionHelps() bool {
-	by, dropped := o.passage.Dropped()
+	by, dropped := o.packetTrace.Dropped()
 	if !dropped || o.dependsOnVIP() {
 		return false
 	}
-	later, droppedLater := o.secondPassage.Dropped()
+	later, droppedLater := o.secondTrace.Dropped()
 	reachesOtherRule := droppedLater && later != by
-	return o.secondPassage.Arrived() || reachesOtherRule
+	return o.secondTrace.Arrived() || reachesOtherRule
 }
 
 // dropped reports whether a rule drops the packet.
 func (o outcome) dropped() bool {
-	_, dropped := o.passage.Dropped()
+	_, dropped := o.packetTrace.Dropped()
 	return dropped
 }
 
 // unclear reports whether real packets might fare better than the test packet, because they have other addresses. A
 // client whose first packet arrives is a real one.
 func (o outcome) unclear() bool {
-	isTestPacket := o.passage.Test >= 0
+	isTestPacket := o.packetTrace.Test >= 0
 	inventedSource := isTestPacket && o.anySource && !o.continues()
-	dependsOnSource := inventedSource && o.passage.BySource
+	dependsOnSource := inventedSource && o.packetTrace.BySource
 	return dependsOnSource || o.dependsOnVIP()
 }
 
 // dependsOnVIP reports whether rules look at the destination of a packet that could not go to the virtual address.
-func (o outcome) dependsOnVIP() bool { return o.toOwnAddress && o.passage.ByDestination }
+func (o outcome) dependsOnVIP() bool { return o.toOwnAddress && o.packetTrace.ByDestination }
 
 // needsTracking reports whether the packet would pass with net.ipv4.vs.conntrack = 1.
 func (o outcome) needsTracking() bool {
-	return o.trackingFlaw == hiddenByIPVS && o.secondPassage.Arrived()
+	return o.trackingFlaw == hiddenByIPVS && o.secondTrace.Arrived()
 }
 
 // natNeedsTracking reports whether the packet belongs to a service with NAT, and needs tracking.
@@ -161,9 +161,9 @@ func (o outcome) stops() bool {
 	case o.needsTracking():
 		return true
 	case o.stage == stageForwarding:
-		return !o.passage.BySource && !o.passage.ByDestination
+		return !o.packetTrace.BySource && !o.packetTrace.ByDestination
 	case o.stage == stageReplying:
-		return !o.passage.ByDestination
+		return !o.packetTrace.ByDestination
 	}
 	return true
 }
@@ -178,7 +178,7 @@ func (t test) path() firewall.Path {
 
 // acceptCommand returns the command that makes the firewall accept packets like this one.
 func (o outcome) acceptCommand() string {
-	return o.passage.Blocker.Command(o.path(), matchOf(o.packet))
+	return o.packetTrace.Blocker.Command(o.path(), matchOf(o.packet))
 }
 
 // trackIPVS makes connection tracking know the connections of IPVS.
@@ -241,9 +241,9 @@ type Blocked struct {
 }
 
 // BlockedListeners returns the listeners whose clients the firewall stops, or will stop when this host is master. It
-// needs the passages of EntrancePackets.
+// needs the passages of ClientPortPackets.
 func BlockedListeners(in Input) []Blocked {
-	obstructed := entranceExamination(in).obstructed()
+	obstructed := clientPortExamination(in).obstructed()
 	return slicesx.Filter(obstructed, func(b Blocked) bool { return !b.OnlyEnds })
 }
 

@@ -43,15 +43,15 @@ func (w *ward) inspect() (found Inspection) {
 	w.ns.Settle(w.t)
 	in := Input{Config: w.cfg}
 	w.do(func() error {
-		protocols, _ := EntranceProtocols(w.cfg)
-		servers := func() []netip.Addr { return EntranceServers(w.cfg) }
-		in.Host = facts.ReadEntrances(w.t.Context(), protocols, servers)
+		protocols, _ := ClientPortProtocols(w.cfg)
+		servers := func() []netip.Addr { return ClientPortServers(w.cfg) }
+		in.Host = facts.ReadClientPorts(w.t.Context(), protocols, servers)
 		return nil
 	})
 	if value, set := w.ipvs["conntrack"]; set {
 		in.Host.Sysctls[netif.IPVSConntrack] = value
 	}
-	want := facts.Look{Packets: EntrancePackets(in)}
+	want := facts.Look{Packets: ClientPortPackets(in)}
 	w.awaitRoutes(want)
 	in.Segment = w.lookThrough(want)
 	if in.Segment.Untraced != "" {
@@ -310,9 +310,9 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 			w := master(t, c.mode)
 			installed(c.firewall)(w)
 			got := w.inspect()
-			var e Entrance
-			if len(got.Entrances) > 0 {
-				e = got.Entrances[0]
+			var e ClientPort
+			if len(got.ClientPorts) > 0 {
+				e = got.ClientPorts[0]
 			}
 			isClosed := e.State == Closed
 			wantClosed := c.what != ""
@@ -341,7 +341,7 @@ real = [{ address = "192.0.2.11" }]
 `
 	w.cfg = loadConfig(t, "d1", configText("nat")+drService)
 	installed(firewalls.Strict)(w)
-	remedy := w.inspect().Entrances[0].Remedy
+	remedy := w.inspect().ClientPorts[0].Remedy
 	opens := strings.Index(remedy, "input tcp dport 81 accept")
 	tracks := strings.Index(remedy, "sysctl")
 	if opens < 0 || tracks < opens {

@@ -129,7 +129,7 @@ func (b *testBuilder) addBalanced() {
 			b.addLaterPackets(l, tracked)
 		}
 		servers := l.service.At(l.at).RemoteServers()
-		if b.onlyEntrances && len(servers) > 1 {
+		if b.onlyClientPorts && len(servers) > 1 {
 			servers = servers[:1]
 		}
 		for _, real := range servers {

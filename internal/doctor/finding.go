@@ -41,7 +41,7 @@ type Kind struct {
 // Kinds returns all kinds of findings, in the order of the examination.
 func Kinds() []Kind {
 	return slices.Concat(
-		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, entranceKinds, kernelKinds,
+		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, clientPortKinds, kernelKinds,
 		firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds,
 	)
 }

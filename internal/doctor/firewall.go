@@ -95,19 +95,19 @@ func (e *examination) drops() {
 	drops := make(map[string]*drop)
 	var order []string // the keys of drops, in the order in which they were added
 	for _, o := range all.real {
-		by, dropped := o.passage.Dropped()
+		by, dropped := o.packetTrace.Dropped()
 		d := drop{
 			id:       o.id,
 			evidence: by.String(),
 			title:    "the firewall drops " + o.what,
 			remedy:   "%s",
-			blocker:  o.passage.Blocker,
+			blocker:  o.packetTrace.Blocker,
 		}
 		switch {
 		case o.mark != 0:
-			e.unmarked(o.test, o.passage)
+			e.unmarked(o.test, o.packetTrace)
 			continue
-		case o.ofTrackedServer(), o.passage.Arrived():
+		case o.ofTrackedServer(), o.packetTrace.Arrived():
 			continue
 		case !dropped && o.stage == stageReplying:
 			e.unforwarded(o.test)
@@ -161,8 +161,8 @@ func (e *examination) unforwarded(t test) {
 	}
 }
 
-// realPassage returns the path of a real packet between directors that the test stands for, preferably a dropped one.
-func (e *examination) realPassage(t test, between []firewall.Passage) (passage firewall.Passage, seen bool) {
+// realTrace returns the path of a real packet between directors that the test stands for, preferably a dropped one.
+func (e *examination) realTrace(t test, between []firewall.PacketTrace) (packetTrace firewall.PacketTrace, seen bool) {
 	in, _ := e.Host.Link(t.packet.In)
 	out, _ := e.Host.Link(t.packet.Out)
 	for _, w := range between {
@@ -174,14 +174,14 @@ func (e *examination) realPassage(t test, between []firewall.Passage) (passage f
 			return w, true
 		}
 		if w.Arrived() { // adverts can also disappear because no program listens for them yet
-			passage, seen = w, true
+			packetTrace, seen = w, true
 		}
 	}
-	return passage, seen
+	return packetTrace, seen
 }
 
 // standsFor reports whether a test packet stands for a packet between directors.
-func (e *examination) standsFor(t test, w firewall.Passage) bool {
+func (e *examination) standsFor(t test, w firewall.PacketTrace) bool {
 	protocol, source, destination := w.Ends()
 	betweenDirectors := t.id == "firewall-vrrp" || t.id == "firewall-peers"
 	sameFamily := source.Is4() == t.packet.Source.Addr().Is4()
@@ -226,8 +226,8 @@ func matchOf(p nftrace.Packet) firewall.Match {
 }
 
 // unmarked adds a finding if packets of a firewall-mark service lack the mark when they reach IPVS.
-func (e *examination) unmarked(t test, passage firewall.Passage) {
-	mark, by := passage.Mark()
+func (e *examination) unmarked(t test, packetTrace firewall.PacketTrace) {
+	mark, by := packetTrace.Mark()
 	if mark == t.mark || !e.firstTime(t.id, t.what) {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -56,8 +56,8 @@ const maxTests = 2000
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
 func (e *examination) tests() []test {
 	b := &testBuilder{examination: e}
-	if e.onlyEntrances {
-		b.addEntrances()
+	if e.onlyClientPorts {
+		b.addClientPorts()
 		return slices.DeleteFunc(b.list, func(t test) bool { return !t.ofClient() })
 	}
 	for _, s := range e.served {
@@ -80,12 +80,12 @@ func (e *examination) tests() []test {
 		b.addResolution(d.ifname, d.real.Address)
 		b.addDelivered(d)
 	}
-	b.addEntrances()
+	b.addClientPorts()
 	return b.list
 }
 
-// addEntrances adds tests with the packets of services and of tracked servers on their director.
-func (b *testBuilder) addEntrances() {
+// addClientPorts adds tests with the packets of services and of tracked servers on their director.
+func (b *testBuilder) addClientPorts() {
 	for _, v := range b.blocks() {
 		b.addTrackedServers(v)
 	}
@@ -142,7 +142,7 @@ func (b *testBuilder) addDirectorTraffic(v config.VRRP) {
 		t := test{packet: packet, anySource: multicast && incoming}
 		t.id = "firewall-peers"
 		t.what = "messages between nodes" + suffix
-		b.add(t, rawip.UDP, from, netip.AddrPortFrom(to, peer.Port))
+		b.add(t, rawip.UDP, from, netip.AddrPortFrom(to, peermsg.Port))
 		t.id = "firewall-vrrp"
 		t.what = "VRRP adverts" + suffix
 		t.router = v.RouterID

@@ -41,9 +41,9 @@ type examination struct {
 	// to the first service that needs it.
 	hidden map[netip.Addr]config.Service
 
-	// onlyEntrances limits the test packets to those of clients, and to one real server of each listener.
-	onlyEntrances  bool
-	cachedOutcomes *outcomes // the result of the method outcomes; nil before its first call
+	// onlyClientPorts limits the test packets to those of clients, and to one real server of each listener.
+	onlyClientPorts bool
+	cachedOutcomes  *outcomes // the result of the method outcomes; nil before its first call
 
 	findings []Finding
 	seen     map[any]bool // used by the method firstTime

@@ -150,7 +150,7 @@ func TestEveryKindHasATestThatMakesTheFault(t *testing.T) {
 	}
 	made := literals(t, clusterFaults)
 	allFaults := slices.Concat(
-		hostFaults, ipv6Faults, anycastFaults, entranceFaults, firewallFaults, connectionFaults,
+		hostFaults, ipv6Faults, anycastFaults, clientPortFaults, firewallFaults, connectionFaults,
 		segmentFaults, machineFaults, kernelFaults, markFaults, ipvsFaults,
 	)
 	for _, f := range allFaults {

@@ -17,10 +17,10 @@ import (
 const (
 	// steadyPeriod is how long all requests must succeed before the fault, and again after it.
 	steadyPeriod = time.Second
-	// steadyTimeout limits the wait for that period. accountTimeout is how long the probe may take to deliver its
+	// steadyTimeout limits the wait for that period. resultsTimeout is how long the probe may take to deliver its
 	// measurements.
 	steadyTimeout  = 15 * time.Second
-	accountTimeout = time.Minute
+	resultsTimeout = time.Minute
 )
 
 // startMeasuring starts the probe and waits until all requests succeed. A service that fails before the fault cannot be
@@ -69,7 +69,7 @@ func (d *Drill) awaitSteady(ctx context.Context) bool {
 
 // finishMeasuring ends the measurement once all requests succeed again.
 func (d *Drill) finishMeasuring(run *runState) {
-	ctx, cancel := context.WithTimeout(context.Background(), accountTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), resultsTimeout)
 	defer cancel()
 	if d.Probe != nil {
 		bounded, cancel := context.WithTimeout(ctx, steadyTimeout)

@@ -40,7 +40,7 @@ const (
 	Silent       Kind = "silent"        // its messages have ended
 	Vanished     Kind = "vanished"      // it was master, and its adverts have ended
 	Outdated     Kind = "outdated"      // its last message still claims the role that another node has now
-	Untold       Kind = "untold"        // its messages have no room for the router
+	Truncated    Kind = "untold"        // its messages have no room for the router
 	Address      Kind = "address"       // the subject is a virtual address that it does not hold, or would not
 	Pools        Kind = "pools"         // the subjects are the services of which it reaches too few real servers
 	Unchecked    Kind = "unchecked"     // the subjects are the services whose real servers it has yet to check
@@ -74,15 +74,15 @@ func (h Hindrance) Exists() bool { return h.Kind != "" }
 // Is reports whether the hindrance has one of the given kinds.
 func (h Hindrance) Is(kinds ...Kind) bool { return slices.Contains(kinds, h.Kind) }
 
-// Bars reports whether the hindrance keeps the node out of the election, or leaves it unknown whether the node takes
+// MakesIneligible reports whether the hindrance keeps the node out of the election, or leaves it unknown whether the node takes
 // part. A node with any other hindrance can become master, although its clients may then be served badly.
-func (h Hindrance) Bars() bool {
+func (h Hindrance) MakesIneligible() bool {
 	return h.Is(Stopped, Maintenance, Starting, NotLeader, Tracker, Removed, Absent,
-		Unheard, Silent, Vanished, Outdated, Untold)
+		Unheard, Silent, Vanished, Outdated, Truncated)
 }
 
-// Harms reports whether clients fail, or might, while a node with the hindrance is master.
-func (h Hindrance) Harms() bool {
+// IsLack reports whether clients fail, or might, while a node with the hindrance is master.
+func (h Hindrance) IsLack() bool {
 	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore,
 		Address, Pools, Unchecked, Firewall)
 }

@@ -275,8 +275,8 @@ func TestJudge(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := Judge(test.base, test.factors, test.before, test.late)
-		got.Bar = hindrance.Hindrance{} // see TestBarNamesKindAndTrackers
-		got.Faulty = false              // see TestOnlyABrokenPartIsAFault
+		got.Ineligible = hindrance.Hindrance{} // see TestWhyIneligibleNamesKindAndTrackers
+		got.Faulty = false                     // see TestOnlyABrokenPartIsAFault
 		if got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, got, test.want)
 		}
@@ -392,7 +392,7 @@ func TestChangesStayWithinTheirBounds(t *testing.T) {
 	})
 }
 
-func TestBarNamesKindAndTrackers(t *testing.T) {
+func TestWhyIneligibleNamesKindAndTrackers(t *testing.T) {
 	var (
 		failed   = Factor{Name: "uplink", Status: Down}
 		awaited  = Factor{Name: "script"}
@@ -411,7 +411,7 @@ func TestBarNamesKindAndTrackers(t *testing.T) {
 		{[]Factor{excused, replica}, hindrance.Of(hindrance.NotLeader)},
 	}
 	for _, test := range tests {
-		got := Judge(100, test.factors, EffectivePriority{}, stillWaiting).Bar
+		got := Judge(100, test.factors, EffectivePriority{}, stillWaiting).Ineligible
 		got.Detail = ""
 		if got != test.want {
 			t.Errorf("%+v: %#v, want %#v", test.factors, got, test.want)

@@ -107,10 +107,10 @@ func (p EffectivePriority) WithLack(what string) EffectivePriority {
 	p.Why = what
 	switch {
 	case p.Eligible:
-		p.Bar.Kind = hindrance.LastResort
-	case !p.Bar.Is(hindrance.Tracker): // NotLeader or Starting would suggest that the node is healthy
-		p.Bar = hindrance.Of(hindrance.Absent)
+		p.Ineligible.Kind = hindrance.LastResort
+	case !p.Ineligible.Is(hindrance.Tracker): // NotLeader or Starting would suggest that the node is healthy
+		p.Ineligible = hindrance.Of(hindrance.Absent)
 	}
-	p.Bar.Detail = what
+	p.Ineligible.Detail = what
 	return p
 }

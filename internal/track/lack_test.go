@@ -55,7 +55,7 @@ func TestPriorityWithALack(t *testing.T) {
 			Faulty:     true,
 			Why:        "script down: -1, eth1 does not exist",
 		}
-		want.Bar = hindrance.Of(hindrance.LastResort).Described(want.Why)
+		want.Ineligible = hindrance.Of(hindrance.LastResort).Described(want.Why)
 		if got != want {
 			t.Errorf("base %d: %+v, want %+v", base, got, want)
 		}

@@ -37,8 +37,8 @@ func TestReplicaIsOutWithoutAFault(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := Judge(100, []Factor{replica, test.other}, EffectivePriority{Eligible: true}, waitIsOver)
-		barred := got.Ineligible() == vrrp.ReasonNotLeader && !got.LastResort
-		if !barred || got.Why != test.why || got.Servers.String() != test.servers {
+		ineligible := got.IneligibleReason() == vrrp.ReasonNotLeader && !got.LastResort
+		if !ineligible || got.Why != test.why || got.Servers.String() != test.servers {
 			t.Errorf("%s: %+v", test.name, got)
 		}
 	}

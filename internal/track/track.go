@@ -139,14 +139,14 @@ type EffectivePriority struct {
 	Faulty bool
 	// Why lists the trackers that affect the result, for people; empty if there are none.
 	Why string
-	// Bar is what makes the router ineligible or a last resort, if anything does.
-	Bar hindrance.Hindrance
+	// Ineligible is what makes the router ineligible or a last resort, if anything does.
+	Ineligible hindrance.Hindrance
 	// Servers names the servers of this host that do not answer, if trackers watch them.
 	Servers hindrance.Hindrance
 }
 
-// Ineligible returns why the router must not be master, or "" if it may.
-func (p EffectivePriority) Ineligible() vrrp.Reason {
+// IneligibleReason returns why the router must not be master, or "" if it may.
+func (p EffectivePriority) IneligibleReason() vrrp.Reason {
 	switch {
 	case p.Eligible:
 		return ""
@@ -229,13 +229,13 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
 	p.Why = strings.Join(why, ", ")
-	p.Bar = p.bar(factors, late)
+	p.Ineligible = p.whyIneligible(factors, late)
 	p.Servers = serversDown(factors)
 	return p
 }
 
-// bar returns the value of the field Bar.
-func (p EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance {
+// bar returns the value of the field Ineligible.
+func (p EffectivePriority) whyIneligible(factors []Factor, late bool) hindrance.Hindrance {
 	failing := func(f Factor) bool { return f.Fails() && !f.Follows }
 	awaited := func(f Factor) bool {
 		worthWaiting := f.required() || !late

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
@@ -17,7 +17,7 @@ func BenchmarkTrafficReading(b *testing.B) {
 		b.Run(fmt.Sprint(entries), func(b *testing.B) {
 			w := newWay(b, plainNAT)
 			w.fill(entries)
-			kernel := evidence.Kernel{
+			kernel := clientwatch.Kernel{
 				Services:    w.ipvs.ReadServices,
 				Connections: ipvsnl.Connections,
 				Addresses:   netif.NewAddresses().Read,
@@ -26,9 +26,9 @@ func BenchmarkTrafficReading(b *testing.B) {
 			begin := time.Now()
 			for range readings {
 				w.in(w.director, func() error {
-					listeners := []evidence.Listener{{Key: webKey, Protocol: ipvsctl.TCP}}
+					listeners := []clientwatch.Listener{{Key: webKey, Protocol: ipvsctl.TCP}}
 					// Without earlier readings there is always a sample.
-					_, err := kernel.Read(b.Context(), new(evidence.Traffic), listeners)
+					_, err := kernel.Read(b.Context(), new(clientwatch.Traffic), listeners)
 					return err
 				})
 			}

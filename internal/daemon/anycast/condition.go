@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -37,7 +37,7 @@ type condition struct {
 func (c condition) offers() bool { return c.why == "" || c.lastResort }
 
 // judge returns the condition of a block.
-func (in Inputs) judge(v node.View, block config.Anycast) condition {
+func (in Inputs) judge(v nodeview.View, block config.Anycast) condition {
 	services := v.Config.ServicesOf(block.Name)
 	down, unknown := in.trackers(v.Config, block)
 	if len(down) == 0 && len(services) > 0 && allDown(services, v.Pools) {

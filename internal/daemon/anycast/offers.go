@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -20,8 +20,8 @@ const recheckInterval = 50 * time.Millisecond
 // Offers is the state of all blocks. The zero value offers nothing. A director that replaces another one continues with
 // its value. The map and the slice are replaced, never changed.
 type Offers struct {
-	Blocks    map[string]node.Offer    `json:"blocks,omitempty"`
-	Addresses []desired.AnycastAddress `json:"addresses,omitempty"` // those for which this node accepts packets
+	Blocks    map[string]nodeview.Offer `json:"blocks,omitempty"`
+	Addresses []desired.AnycastAddress  `json:"addresses,omitempty"` // those for which this node accepts packets
 }
 
 // Step is the result of Advance.
@@ -33,7 +33,7 @@ type Step struct {
 
 // Advance returns the next state. While a block waits for facts, its addresses stay as they are: so a reload or a new
 // director process withdraws nothing, and nothing is offered before it was checked.
-func (o Offers) Advance(v node.View, in Inputs) (s Step) {
+func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 	if len(v.Config.Anycast) == 0 && len(o.Addresses) == 0 {
 		return s
 	}
@@ -77,33 +77,33 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 	}
 
 	// Record and report the state of each block.
-	s.Blocks = make(map[string]node.Offer)
+	s.Blocks = make(map[string]nodeview.Offer)
 	for i, block := range v.Config.Anycast {
 		s.record(block, o.Blocks[block.Name], conditions[i], v.Now)
 	}
 	for name, before := range o.Blocks {
-		if _, stays := s.Blocks[name]; !stays && before.State == node.Offered {
-			s.report(name, before, node.Offer{State: node.Withdrawn, Why: "removed from the configuration"})
+		if _, stays := s.Blocks[name]; !stays && before.State == nodeview.Offered {
+			s.report(name, before, nodeview.Offer{State: nodeview.Withdrawn, Why: "removed from the configuration"})
 		}
 	}
 	return s
 }
 
 // record derives the state of a block from its addresses.
-func (s *Step) record(block config.Anycast, before node.Offer, c condition, now time.Time) {
-	next := node.Offer{State: node.Withdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
-	undecided := before.State == "" || before.State == node.Starting
+func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, now time.Time) {
+	next := nodeview.Offer{State: nodeview.Withdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
+	undecided := before.State == "" || before.State == nodeview.Starting
 	if c.pending && undecided {
-		next.State = node.Starting
+		next.State = nodeview.Starting
 	}
 	for _, address := range block.Addresses {
 		a, accepted := s.find(address)
 		next.Until = desired.Later(next.Until, a.Until)
 		if accepted && a.Offered() {
-			next.State = node.Offered
+			next.State = nodeview.Offered
 		}
 	}
-	if c.pending && next.State == node.Offered {
+	if c.pending && next.State == nodeview.Offered {
 		next.Why = before.Why
 		next.Failed = before.Failed
 	}
@@ -113,14 +113,14 @@ func (s *Step) record(block config.Anycast, before node.Offer, c condition, now 
 	if newState {
 		next.Since = now
 	}
-	if next.State != node.Starting && (newState || newReason) {
+	if next.State != nodeview.Starting && (newState || newReason) {
 		s.report(block.Name, before, next)
 	}
 	s.Blocks[block.Name] = next
 }
 
 // report adds an event about the state of a block.
-func (s *Step) report(name string, before, next node.Offer) {
+func (s *Step) report(name string, before, next nodeview.Offer) {
 	e := journal.Event{
 		Kind:    journal.KindAnycast,
 		Subject: name,
@@ -152,7 +152,7 @@ func (o Offers) LingerEnd() (end time.Time) {
 func (o Offers) Role(block string, stopping bool) desired.Role {
 	state := o.Blocks[block]
 	lingers := !state.Until.IsZero()
-	role := desired.Role{Decided: true, Anycast: state.State == node.Offered || lingers}
+	role := desired.Role{Decided: true, Anycast: state.State == nodeview.Offered || lingers}
 	if stopping && !role.Anycast {
 		role.Reason = vrrp.ReasonShutdown
 	}

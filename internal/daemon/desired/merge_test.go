@@ -87,7 +87,7 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 			}
 		}
 		// ordersOf returns the orders of a node in a form that does not depend on its clock.
-		ordersOf := func(n node) (all []api.StandingOrder) {
+		ordersOf := func(n node) (all []api.OverrideRecord) {
 			for _, o := range n.all {
 				o.At = o.At.Add(-n.ahead).UTC()
 				o.Until = time.Time{}

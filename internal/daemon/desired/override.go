@@ -9,14 +9,14 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // Override is an operator's override of one real server of a service.
-type Override = api.StandingOrder
+type Override = api.OverrideRecord
 
 // Overrides is a list of overrides, with at most one of each kind per real server.
 type Overrides []Override
@@ -33,13 +33,13 @@ func (all Overrides) Of(service string, real config.Real) []api.Override {
 	return list
 }
 
-// PeerOrders returns the overrides in the form in which the other directors receive them.
-func (all Overrides) PeerOrders() []peer.Order {
-	return slicesx.Map(all, func(o Override) peer.Order {
+// ForPeers returns the overrides in the form in which the other directors receive them.
+func (all Overrides) ForPeers() []peermsg.Override {
+	return slicesx.Map(all, func(o Override) peermsg.Override {
 		if o.What == api.OverrideWeight {
 			o.What = o.String()
 		}
-		return peer.Order{Service: o.Service, Real: o.Real, What: o.What}
+		return peermsg.Override{Service: o.Service, Real: o.Real, What: o.What}
 	})
 }
 

@@ -15,15 +15,15 @@ const (
 	// MoveTimeout replaces ReleaseTimeout if a cloud moves the addresses and the new master will report their arrival.
 	// It is also how long the host keeps the addresses while units are stopping.
 	MoveTimeout = 30 * time.Second
-	// Linger is the shortest time for which a router that has lost its role keeps the addresses after the new master
+	// ReleaseDelay is the shortest time for which a router that has lost its role keeps the addresses after the new master
 	// has announced them. Some packets are then still on their way here, or are waiting for an answer. Until the
-	// addresses are removed, this host may still answer ARP requests. So the router waits up to longestLinger for the
+	// addresses are removed, this host may still answer ARP requests. So the router waits up to longestReleaseDelay for the
 	// next announcement, which corrects the neighbours again.
-	Linger        = 10 * time.Millisecond
-	longestLinger = 50 * time.Millisecond
-	// mutedLinger replaces Linger and longestLinger if the MAC address moves with the role. This host stops sending
+	ReleaseDelay        = 10 * time.Millisecond
+	longestReleaseDelay = 50 * time.Millisecond
+	// mutedReleaseDelay replaces ReleaseDelay and longestReleaseDelay if the MAC address moves with the role. This host stops sending
 	// from that address at the announcement, but its last packets may have misled the switches.
-	mutedLinger = 200 * time.Millisecond
+	mutedReleaseDelay = 200 * time.Millisecond
 	// reorderWindow is how much earlier than its first advert the announcements of a new master may be handled.
 	// keepalived sends them all at once, directly after that advert.
 	reorderWindow = 50 * time.Millisecond
@@ -171,11 +171,11 @@ func (r Role) releaseAfter(v *config.VRRP, announced, now time.Time) Release {
 	}
 	if release.Announced.IsZero() {
 		release.Announced = now
-		lingerEnd := now.Add(r.linger(v))
+		lingerEnd := now.Add(r.releaseDelay(v))
 		release.Ends = Earlier(release.Ends, lingerEnd)
 		return release
 	}
-	earliestRepetition := release.Announced.Add(Linger)
+	earliestRepetition := release.Announced.Add(ReleaseDelay)
 	announcedAgain := !announced.Before(earliestRepetition)
 	if announcedAgain && !v.VMAC {
 		release.Ends = now
@@ -274,14 +274,14 @@ func (r Role) keepsAddresses(v *config.VRRP, e RoleEvent) bool {
 }
 
 // linger returns how long the addresses stay after the first announcement of the new master.
-func (r Role) linger(v *config.VRRP) time.Duration {
+func (r Role) releaseDelay(v *config.VRRP) time.Duration {
 	switch {
 	case v.VMAC:
-		return mutedLinger
+		return mutedReleaseDelay
 	case r.Reason == vrrp.ReasonStalled:
-		return Linger
+		return ReleaseDelay
 	}
-	return longestLinger
+	return longestReleaseDelay
 }
 
 // decides reports whether a state shows which node is master.

@@ -101,7 +101,7 @@ func TestRoleNext(t *testing.T) {
 			step{time.Second, returned, vrrp.Backup, holdsNothing, decided})},
 		"units stop, a new master announces": {steps: cutOff(vrrp.ReasonNoSource, holdsAddresses,
 			step{time.Second, RoleEvent{Units: true, Announced: start}, vrrp.Init, holdsAddresses, decided},
-			step{longestLinger, stopping, vrrp.Init, holdsNothing, decided})},
+			step{longestReleaseDelay, stopping, vrrp.Init, holdsNothing, decided})},
 		"units stop while the link returns, without a source": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
 			step{time.Second, RoleEvent{Units: true, LinkUp: true}, vrrp.Init, holdsNothing, decided})},
 		"units stop, moved MAC": {vmac: true, steps: cutOff(vrrp.ReasonLinkDown, holdsNothing)},
@@ -111,22 +111,22 @@ func TestRoleNext(t *testing.T) {
 			step{tick, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
 		"announced once": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
 			step{100 * time.Millisecond, announced, vrrp.Backup, holdsAddresses, decided},
-			step{longestLinger - tick, RoleEvent{}, vrrp.Backup, holdsAddresses, decided},
+			step{longestReleaseDelay - tick, RoleEvent{}, vrrp.Backup, holdsAddresses, decided},
 			step{tick, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
 		"announced twice": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
 			step{0, announced, vrrp.Backup, holdsAddresses, decided},
-			step{Linger - tick, announced, vrrp.Backup, holdsAddresses, decided},
+			step{ReleaseDelay - tick, announced, vrrp.Backup, holdsAddresses, decided},
 			step{tick, announced, vrrp.Backup, holdsNothing, decided})},
 		"announced after a stall": {steps: lost(vrrp.ReasonStalled, holdsAddresses,
 			step{0, announced, vrrp.Backup, holdsAddresses, decided},
-			step{Linger, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
+			step{ReleaseDelay, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
 		"announced during the handover": {
 			vmac: true,
 			steps: []step{
 				master,
 				{0, handover, vrrp.Leaving, holdsAddresses, decided},
 				{0, announced, vrrp.Leaving, holdsAddresses, decided},
-				{mutedLinger - tick, successor, vrrp.Backup, holdsAddresses, decided},
+				{mutedReleaseDelay - tick, successor, vrrp.Backup, holdsAddresses, decided},
 				{tick, announced, vrrp.Backup, holdsNothing, decided},
 			},
 		},
@@ -134,7 +134,7 @@ func TestRoleNext(t *testing.T) {
 			master,
 			{0, handover, vrrp.Leaving, holdsAddresses, decided},
 			{0, announced, vrrp.Leaving, holdsAddresses, decided},
-			{longestLinger, successor, vrrp.Backup, holdsNothing, decided},
+			{longestReleaseDelay, successor, vrrp.Backup, holdsNothing, decided},
 		}},
 	}
 	for name, test := range tests {
@@ -254,7 +254,7 @@ func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	v := &config.VRRP{Interval: time.Second}
 	tests := map[time.Duration]time.Duration{
-		5 * time.Millisecond: longestLinger,
+		5 * time.Millisecond: longestReleaseDelay,
 		time.Second:          ReleaseTimeout,
 	}
 	for before, want := range tests {

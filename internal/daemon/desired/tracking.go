@@ -187,8 +187,8 @@ func (p *Probes) addTrackers(c *config.Config) {
 	}
 }
 
-// Bar returns what keeps this node from becoming master of a router, or makes it the last resort.
-func Bar(
+// WhyIneligible returns what keeps this node from becoming master of a router, or makes it the last resort.
+func WhyIneligible(
 	c *config.Config, router string, roles map[string]Role, effective track.EffectivePriority,
 ) hindrance.Hindrance {
 	role := roles[router]
@@ -196,12 +196,12 @@ func Bar(
 	switch {
 	case role.State.Holds(), role.Arriving:
 		return hindrance.Hindrance{}
-	case effective.Bar.Is(hindrance.NotLeader) && cannotAdvertise(role.Reason):
+	case effective.Ineligible.Is(hindrance.NotLeader) && cannotAdvertise(role.Reason):
 		return absent
-	case effective.Bar.Is(hindrance.LastResort) && role.State == vrrp.Init:
-		return absent.Described(effective.Bar.Detail)
-	case effective.Bar.Exists():
-		return effective.Bar
+	case effective.Ineligible.Is(hindrance.LastResort) && role.State == vrrp.Init:
+		return absent.Described(effective.Ineligible.Detail)
+	case effective.Ineligible.Exists():
+		return effective.Ineligible
 	case role.State != vrrp.Init, role.Reason == "": // the router runs, or no reason against it is known
 		return hindrance.Hindrance{}
 	}

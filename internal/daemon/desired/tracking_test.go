@@ -64,7 +64,7 @@ func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
 	for _, test := range tests {
 		roles := map[string]Role{"edge": test.role, configtest.DualName: test.dual}
 		priority := track.EffectivePriority{Priority: 150, Eligible: true}
-		got := Bar(configtest.DualStack("lvs1"), "edge", roles, priority).String()
+		got := WhyIneligible(configtest.DualStack("lvs1"), "edge", roles, priority).String()
 		if got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
@@ -127,13 +127,13 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 			}
 		}
 	}
-	const eligible, barred = true, false
+	const eligible, ineligible = true, false
 	down := "http 127.0.0.1:" + port + "/healthz down"
-	awaitPriority(barred, 100, down)
+	awaitPriority(ineligible, 100, down)
 	broken.Store(false)
 	awaitPriority(eligible, 100, "")
 	broken.Store(true)
-	awaitPriority(barred, 100, down)
+	awaitPriority(ineligible, 100, down)
 	broken.Store(false)
 	awaitPriority(eligible, 100, "")
 }
@@ -180,7 +180,7 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 }
 
 // A replica must not get the addresses, even if its tracker only looks for a server and has never been up.
-func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
+func TestLeaderTrackerThatIsDownMakesTheNodeIneligible(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	tcp := &config.Check{Type: "tcp"}
 	leader := config.Tracker{Kind: config.TrackCheck, Subject: "primary", Check: tcp, Leader: true}
@@ -199,7 +199,7 @@ func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 		test.last.Status = healthcheck.Down
 		r := TrackerStates{Health: map[string]healthcheck.Verdict{leader.Target(): test.last}}
 		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
-		if got.Ineligible() != test.want {
+		if got.IneligibleReason() != test.want {
 			t.Errorf("%s: %+v, want not eligible because of %q", name, got, test.want)
 		}
 	}

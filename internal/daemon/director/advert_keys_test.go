@@ -17,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -156,7 +156,7 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 			t.Errorf("adverts have %d octets, and %d before", signed, unsigned)
 		}
 		p.lines.setKeys("192.0.2.1")
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		p.wantUndisturbed("without the file")
 		s, err := p.nodes["lvs1"].director.backend.Status(t.Context())
 		if err != nil || !mentions(s.Problems, "there is no key") {
@@ -165,7 +165,7 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 		p.lines.mu.Lock()
 		p.lines.wrong = errors.New("other users can read it")
 		p.lines.mu.Unlock()
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		got := p.nodes["lvs1"].problems()
 		if !strings.Contains(got, "the next start of haldir will be refused: other users can read it") {
 			t.Errorf("the problems of a node whose file is readable: %q", got)
@@ -204,7 +204,7 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 				p.enforce()
 				for _, s := range steps {
 					p.lines.setKeys(addressOf[s.node], s.keys...)
-					settle(4 * partner.ExchangeInterval)
+					settle(4 * pairsync.ExchangeInterval)
 					p.wantUndisturbed(fmt.Sprintf("%s, closed: %v: %s", name, closed, s.node))
 				}
 			})
@@ -217,7 +217,7 @@ func (p *signingPair) signingSecret(node string) (key secret.Text) {
 	p.Helper()
 	n := p.nodes[node]
 	n.onLoop(func() {
-		keys := n.director.cluster.Keys()
+		keys := n.director.peerTable.Keys()
 		key = secret.Text(keys[0].Secret)
 	})
 	return key
@@ -239,7 +239,7 @@ func TestKeyOnlyForAdvertsIsReplacedWithoutAnInterruption(t *testing.T) {
 				p.lines.setKeys(address, oldFile...)
 			}
 			p.enforce()
-			settle(2 * partner.ExchangeInterval)
+			settle(2 * pairsync.ExchangeInterval)
 			for _, node := range []string{"lvs1", "lvs2"} {
 				p.lines.setKeys(addressOf[node], newFile...)
 				settle(time.Minute)
@@ -262,7 +262,7 @@ func TestKeyIsReplacedWhileTheOtherNodeIsAway(t *testing.T) {
 			p.lines.setKeys(address, oldKey)
 		}
 		p.enforce()
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		p.kill("lvs2")
 		settle(time.Minute)
 		p.lines.setKeys("192.0.2.1", newKey)
@@ -337,7 +337,7 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 			<-ended
 		}()
 		keepalived.Set([]vrrp.RouterConfig{router}, nil)
-		settle(election + 2*partner.ExchangeInterval)
+		settle(election + 2*pairsync.ExchangeInterval)
 		if p.signingSecret("lvs1") != next.Secret {
 			t.Error("lvs1 signs with the previous key, although keepalived uses the new one")
 		}
@@ -370,7 +370,7 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 				settle(2 * time.Minute)
 				p.lines.setKeys("192.0.2.1", newKey)
 				if noticed {
-					settle(2 * partner.ExchangeInterval)
+					settle(2 * pairsync.ExchangeInterval)
 				}
 				one := p.nodes["lvs1"]
 				two := p.nodes["lvs2"]
@@ -384,7 +384,7 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 						t.Fatalf("%s: two masters", when)
 					}
 				}
-				settle(2 * partner.ExchangeInterval)
+				settle(2 * pairsync.ExchangeInterval)
 				if got := one.problems(); !strings.Contains(got, "copy pair.key to lvs2") {
 					t.Errorf("%s: problems %q", when, got)
 				}
@@ -392,7 +392,7 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 					t.Errorf("%s: problems of the other node: %q", when, got)
 				}
 				p.lines.setKeys("192.0.2.2", newKey)
-				settle(3 * partner.ExchangeInterval)
+				settle(3 * pairsync.ExchangeInterval)
 				if got := one.problems(); strings.Contains(got, "pair.key") {
 					t.Errorf("%s: problems with the same key: %q", when, got)
 				}
@@ -432,7 +432,7 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 			p.lines.setKeys(addressOf[step.node], step.keys...)
 			settle(2 * election)
 			p.start(step.node)
-			settle(3 * partner.ExchangeInterval)
+			settle(3 * pairsync.ExchangeInterval)
 			for name, n := range p.nodes {
 				dropped := p.status(name).Routers[0].Dropped
 				if len(dropped) > 0 {
@@ -475,11 +475,11 @@ func TestKeyIsCopiedLate(t *testing.T) {
 			}
 		}
 		p.lines.setKeys("192.0.2.2", newKey)
-		settle(2*keepReplaced + partner.ExchangeInterval)
+		settle(2*keepReplaced + pairsync.ExchangeInterval)
 		p.wantUndisturbed("with the same key")
 		for name, n := range p.nodes {
 			accepted := 0
-			n.onLoop(func() { accepted = len(n.director.cluster.Keys()) })
+			n.onLoop(func() { accepted = len(n.director.peerTable.Keys()) })
 			if accepted != 1 {
 				t.Errorf("%s accepts %d keys, want 1", name, accepted)
 			}
@@ -512,7 +512,7 @@ func TestDifferentKeysAreNamed(t *testing.T) {
 			}
 		}
 		p.lines.setKeys("192.0.2.2", oldKey)
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		one := p.nodes["lvs1"].stateOf("edge")
 		two := p.nodes["lvs2"].stateOf("edge")
 		if one != vrrp.Master || two != vrrp.Backup {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -38,7 +38,7 @@ func TestNewNodeLearnsTheNumbersOfOtherDirectors(t *testing.T) {
 		two.runDir = t.TempDir()
 		two.restarted = false
 		p.start("lvs2")
-		settle(election + 2*partner.ExchangeInterval)
+		settle(election + 2*pairsync.ExchangeInterval)
 		p.kill("lvs1")
 		p.kill("lvs2")
 		two.restarted = false

@@ -48,24 +48,24 @@ func (b backend) Reconfigure(ctx context.Context, request api.ReconfigureRequest
 		}
 	}
 	if request.Pair {
-		return b.d.pair.Reload(ctx, request)
+		return b.d.pairSync.Reload(ctx, request)
 	}
 	if request.Previous && !request.DryRun {
-		return b.d.pair.RollBack(ctx, request)
+		return b.d.pairSync.RollBack(ctx, request)
 	}
 	return b.d.reloader.Reconfigure(ctx, request, reload.ThisNode)
 }
 
 // Confirm implements api.Backend.
 func (b backend) Confirm(ctx context.Context) (api.ConfirmResult, error) {
-	return b.d.pair.Confirm(ctx)
+	return b.d.pairSync.Confirm(ctx)
 }
 
 // Maintenance implements api.Backend.
 func (b backend) Maintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
 	forOtherNode := request.Node != "" && request.Node != b.d.reloader.State().Config.Node
 	if forOtherNode {
-		return b.d.pair.OrderMaintenance(ctx, request)
+		return b.d.pairSync.RequestMaintenance(ctx, request)
 	}
 	return b.Procedures.Maintenance(ctx, request)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/cluster"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -58,14 +58,14 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 	asked := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
-	stopAsking := func() { d.cluster.WantEvents(time.Time{}, time.Now()) }
+	stopAsking := func() { d.peerTable.WantEvents(time.Time{}, time.Now()) }
 	defer d.doUnlessEnded(stopAsking)
 	for {
 		complete := false
 		err := d.do(ctx, func() {
 			now := time.Now()
-			d.cluster.WantEvents(since, now) // again, because another request may have ended
-			all, complete = cluster.EventsOfOthers(d.view(now), asked)
+			d.peerTable.WantEvents(since, now) // again, because another request may have ended
+			all, complete = peertable.EventsOfOthers(d.view(now), asked)
 		})
 		if err != nil {
 			return all // the events that have arrived in time

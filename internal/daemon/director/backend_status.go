@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // Status implements api.Backend. It requests the roles and peers from the speaker, and reads the
@@ -24,7 +24,7 @@ import (
 func (b backend) Status(ctx context.Context) (api.Status, error) {
 	d := b.d
 	v := status.View{Path: d.Path, Release: d.Release}
-	var paths []peer.Path
+	var paths []peermsg.Path
 	var lingering linger.Addresses
 	err := d.do(ctx, func() {
 		paths = b.viewLoop(&v)
@@ -35,7 +35,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	}
 
 	history := d.reloader.State()
-	partners := d.pair.Report()
+	partners := d.pairSync.Report()
 	v.UndoneAt = history.Until
 	v.RolledBack = history.RolledBack
 	v.Reload = history.Last
@@ -73,7 +73,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 }
 
 // viewHost reads the state of the kernel and of systemd into a view. It must not run on the loop.
-func (b backend) viewHost(kernel context.Context, v *status.View, paths []peer.Path) {
+func (b backend) viewHost(kernel context.Context, v *status.View, paths []peermsg.Path) {
 	d := b.d
 	v.Addresses = status.ResultOf(d.Host.Addresses(kernel))
 	usesMoreLinks := func(r config.VRRP) bool { return r.VMAC || len(r.Interfaces()) > 1 }
@@ -103,20 +103,20 @@ func (b backend) viewHost(kernel context.Context, v *status.View, paths []peer.P
 }
 
 // viewLoop copies what the loop owns into a view. It runs on the loop, and returns the paths to the other directors.
-func (b backend) viewLoop(v *status.View) []peer.Path {
+func (b backend) viewLoop(v *status.View) []peermsg.Path {
 	d := b.d
 	now := time.Now()
 	snapshot := d.view(now).Clone()
-	v.Pair = d.pairOf(snapshot)
+	v.Inputs = d.eligibilityInputs(snapshot)
 	v.Loaded = d.tracking.loadedAt
 	v.Children = d.children
 	// These three are never changed, only replaced.
-	v.Overrides = d.orders.Active()
-	v.Records = d.orders.Records()
+	v.Overrides = d.overrides.Active()
+	v.Records = d.overrides.Records()
 	v.Removed = d.drains.removed
 	v.Health = maps.Clone(d.health.verdicts)
 	v.Claims = maps.Clone(d.roles.claims)
-	v.Unplanned = d.logbook.Moves()
+	v.Unplanned = d.alertLog.Moves()
 	v.Probes = d.health.probes
 
 	v.Traffic = d.clients.report.Services
@@ -134,8 +134,8 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	}
 
 	_, saveErr := d.files.keys.LastWrite()
-	v.KeyProblem = d.cluster.KeyProblem(saveErr, now)
-	v.Ignored = d.cluster.IgnoredProblems(now)
+	v.KeyProblem = d.peerTable.KeyProblem(saveErr, now)
+	v.Ignored = d.peerTable.IgnoredProblems(now)
 	return d.index.Paths
 }
 

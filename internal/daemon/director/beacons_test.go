@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
@@ -29,8 +29,8 @@ func allEqual(beacons []string, want string) bool {
 	return len(distinct) == 1 && distinct[0] == want
 }
 
-func (l *memoryLink) hearBeacon(from string, b peer.Beacon) {
-	l.sink(peer.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: b.Encode()})
+func (l *memoryLink) hearBeacon(from string, b peermsg.Beacon) {
+	l.sink(peermsg.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: b.Encode()})
 }
 
 // loneMaster returns lvs1 as master. It has not heard another director.
@@ -47,17 +47,17 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		message := peer.Message{
+		message := peermsg.Message{
 			Node:    "lvs2",
 			Run:     "x",
-			Routers: []peer.Router{{Name: "edge", State: "backup"}},
+			Routers: []peermsg.Router{{Name: "edge", State: "backup"}},
 		}
 		wantNoBeacons := func(when string) {
 			t.Helper()
 			for range 5 {
 				message.Seq++
 				link.hear(t, message)
-				settle(peer.Every)
+				settle(peermsg.Every)
 			}
 			if sent := link.takeBeacons(); len(sent) > 0 {
 				t.Errorf("%s: beacons %q, want none", when, sent)
@@ -66,7 +66,7 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 		wantNoBeacons("while lvs2 is heard")
 		wantBeacons := func(when string) {
 			t.Helper()
-			settle(peer.Silence)
+			settle(peermsg.Silence)
 			sent := link.takeBeacons()
 			want := "{lvs1 1} on eth0 to 192.0.2.2"
 			if !allEqual(sent, want) {
@@ -90,7 +90,7 @@ func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 		every := max(urgentInterval, n.config.VRRP[0].Interval)
 		beacons := func(count, routers int) {
 			for range count {
-				link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: routers})
+				link.hearBeacon("192.0.2.2", peermsg.Beacon{Node: "lvs2", Routers: routers})
 				settle(every)
 			}
 		}
@@ -127,8 +127,8 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		edge := peer.Router{Name: "edge", State: "backup"}
-		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{edge}})
+		edge := peermsg.Router{Name: "edge", State: "backup"}
+		link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peermsg.Router{edge}})
 		settle(time.Minute)
 		tests := []struct {
 			from    string
@@ -140,7 +140,7 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 			{from: "192.0.2.2", routers: 1, want: true},
 		}
 		for _, test := range tests {
-			link.hearBeacon(test.from, peer.Beacon{Node: "lvs2", Routers: test.routers})
+			link.hearBeacon(test.from, peermsg.Beacon{Node: "lvs2", Routers: test.routers})
 			settle(time.Millisecond)
 			status, err := n.director.backend.Status(t.Context())
 			if err != nil {
@@ -160,14 +160,14 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		edge := peer.Router{Name: "edge", State: "backup"}
-		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{edge}})
+		edge := peermsg.Router{Name: "edge", State: "backup"}
+		link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peermsg.Router{edge}})
 		settle(time.Minute)
 		for i := range 3 * maxSenders {
 			forger := fmt.Sprint("198.51.100.", i+1)
-			link.hearBeacon(forger, peer.Beacon{Node: fmt.Sprint("forged", i)})
+			link.hearBeacon(forger, peermsg.Beacon{Node: fmt.Sprint("forged", i)})
 		}
-		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
+		link.hearBeacon("192.0.2.2", peermsg.Beacon{Node: "lvs2", Routers: 1})
 		settle(time.Millisecond)
 		sent := link.takeBeacons()
 		slices.Sort(sent)

@@ -67,7 +67,7 @@ func (d *Director) begin(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d.health.adopt(c, live, d.orders.Active(), time.Now())
+		d.health.adopt(c, live, d.overrides.Active(), time.Now())
 	}
 
 	if err := d.setFirstSysctls(); err != nil {
@@ -92,15 +92,15 @@ func (d *Director) begin(ctx context.Context) error {
 	})
 
 	_ = d.reloader.Remember() // the status shows the error
-	d.orders.Reconfigure(d.view(time.Now()), true /* back */)
+	d.overrides.Reconfigure(d.view(time.Now()), true /* back */)
 	if c.UsesHMAC() {
 		saved := d.files.keys.Load("if the pair key is being replaced, the previous key is lost")
 		keys, err := readAdvertKeys(c, d.AdvertKeys)
-		d.cluster.ResumeKeys(saved, keys, err, time.Now())
+		d.peerTable.ResumeKeys(saved, keys, err, time.Now())
 	}
 
 	now := time.Now()
-	d.cluster.since = now
+	d.peerTable.since = now
 	d.files.healthSaved.startedAt = now
 	d.resources.Hear(d.view(now))
 	if replacement { // otherwise syncFiles removes these files

@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -64,14 +64,14 @@ addresses = ["10.0.%d.%d/16"]
 	d := directors["lvs1"]
 	other := directors["lvs2"]
 	now := time.Now()
-	d.cluster.since = now.Add(-time.Hour)
+	d.peerTable.since = now.Add(-time.Hour)
 	// The other director repeats its message each second.
 	passSecond := func() {
 		now = now.Add(time.Second)
 		sendPeriodicMessage(other, now)
 		sent := other.Peers.(*memoryLink).sent
 		for _, page := range sent {
-			datagram := peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}
+			datagram := peermsg.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}
 			d.handleDatagram(datagram, now)
 		}
 		d.nextTick = now

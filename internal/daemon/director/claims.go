@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -18,7 +18,7 @@ import (
 // claimListener receives the ARP packets in which other stations claim our addresses.
 type claimListener struct {
 	host      apply.Host
-	env       node.Env
+	env       nodeview.Env
 	received  chan arp.Claim                      // the claims that the loop has not handled yet
 	listening map[string]bool                     // the interfaces on which it listens
 	vips      atomic.Pointer[map[netip.Addr]bool] // the addresses whose claims matter

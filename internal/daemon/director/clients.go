@@ -5,22 +5,22 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/doctor"
 )
 
 // clients holds what the kernel shows about the clients of this node.
 type clients struct {
-	report evidence.Report
+	report clientwatch.Report
 	ports  map[string]doctor.Ports // by block name; replaced as a whole
 	// findings caches the conclusions from the report, because each turn of the loop may need them. The method derive
 	// renews them, at least once per tick.
-	findings map[string]evidence.Finding
+	findings map[string]clientwatch.Finding
 }
 
-func (c *clients) inputs(v node.View, h *health) evidence.Inputs {
-	return evidence.Inputs{
+func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
+	return clientwatch.Inputs{
 		Now:    v.Now,
 		Config: v.Config,
 		Roles:  v.Roles,
@@ -33,7 +33,7 @@ func (c *clients) inputs(v node.View, h *health) evidence.Inputs {
 }
 
 // derive renews the findings, and returns them.
-func (c *clients) derive(v node.View, h *health) map[string]evidence.Finding {
+func (c *clients) derive(v nodeview.View, h *health) map[string]clientwatch.Finding {
 	if h.probes != nil {
 		c.findings = c.inputs(v, h).Findings()
 	}
@@ -42,7 +42,7 @@ func (c *clients) derive(v node.View, h *health) map[string]evidence.Finding {
 
 // watchClients reads the kernel for the loop until ctx ends.
 func watchClients(ctx context.Context, d *Director) {
-	work := func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
+	work := func(ctx context.Context) (c *config.Config, listeners []clientwatch.Listener, err error) {
 		err = d.do(ctx, func() {
 			c = d.index.Config
 			if d.health.probes != nil {
@@ -52,7 +52,7 @@ func watchClients(ctx context.Context, d *Director) {
 		})
 		return c, listeners, err
 	}
-	sink := func(r evidence.Report) {
+	sink := func(r clientwatch.Report) {
 		_ = d.do(ctx, func() {
 			d.clients.report = r
 			for _, pool := range d.host.desired.Pools {
@@ -62,8 +62,8 @@ func watchClients(ctx context.Context, d *Director) {
 			}
 		})
 	}
-	watcher := evidence.Watcher{
-		Kernel: evidence.Kernel{
+	watcher := clientwatch.Watcher{
+		Kernel: clientwatch.Kernel{
 			Services:    d.Host.Counters,
 			Connections: d.Host.Connections,
 			Addresses:   d.Host.Addresses,

@@ -6,8 +6,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -24,14 +24,14 @@ const (
 func (d *Director) countConnections(ctx context.Context) {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
-	for alarm.Sleep(ctx, timer, cluster.CountInterval) == nil {
+	for alarm.Sleep(ctx, timer, peertable.CountInterval) == nil {
 		var counted *api.SyncConnections
 		running := d.reloader.State().Config
 		if len(desired.SyncDaemons(running)) > 0 {
 			counted, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
 		}
 		_ = d.do(ctx, func() {
-			d.cluster.count = cluster.Count{At: time.Now(), SyncConnections: counted}
+			d.peerTable.count = peertable.Count{At: time.Now(), SyncConnections: counted}
 		})
 	}
 }

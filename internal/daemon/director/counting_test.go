@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/haldir-lb/haldir/internal/daemon/cluster"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -20,19 +20,19 @@ func TestMessageHasConnectionCounts(t *testing.T) {
 		n.host.Mu.Lock()
 		n.host.ConnTable = []ipvsctl.Connection{{}, {Learned: true}, {Learned: true}}
 		n.host.Mu.Unlock()
-		settle(2 * cluster.CountInterval)
+		settle(2 * peertable.CountInterval)
 		got := link.message().Connections
 		if got == nil {
 			t.Fatal("the message to the others has no count")
 		}
-		if got.Ago < 0 || got.Ago > cluster.CountInterval.Milliseconds() {
-			t.Errorf("the count is %d ms old, want 0 to %v", got.Ago, cluster.CountInterval)
+		if got.Ago < 0 || got.Ago > peertable.CountInterval.Milliseconds() {
+			t.Errorf("the count is %d ms old, want 0 to %v", got.Ago, peertable.CountInterval)
 		}
 		if got.Own != 1 || got.Learned != 2 || got.More {
 			t.Errorf("the message to the others has %+v, want 1 own and 2 learned connections", got)
 		}
 		n.reload(configtest.Pair("lvs1"))
-		settle(2 * cluster.CountInterval)
+		settle(2 * peertable.CountInterval)
 		if got := link.message().Connections; got != nil {
 			t.Errorf("without synchronisation the message to the others has %+v, want no count", got)
 		}

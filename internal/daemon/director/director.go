@@ -21,18 +21,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
-	"github.com/haldir-lb/haldir/internal/daemon/logbook"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -66,10 +66,10 @@ type Options struct {
 	Memory *os.File
 	Host   apply.Host
 	// Peers carries the messages between directors; nil if there are no others.
-	Peers peer.Link
+	Peers peermsg.Link
 	// Streams connects directors that have the same pair keys; nil if there are no other directors. Keys reads these
 	// keys.
-	Streams partner.Connector
+	Streams pairsync.Connector
 	Keys    func() ([]secret.Key, error)
 	// AdvertKeys reads the keys that sign VRRP adverts. It is called only if a virtual router needs them, and fails
 	// if there are none.
@@ -89,8 +89,8 @@ type Options struct {
 	Post func(ctx context.Context, url string, body []byte) error
 	// HowToOpen returns a command that opens the firewall; firewall.HowToOpen outside tests.
 	HowToOpen func(context.Context, ...firewall.Path) (string, error)
-	// Inspect finds what stops clients on this host; evidence.Inspector.Inspect outside tests.
-	Inspect func(context.Context, time.Time, *config.Config) evidence.Inspection
+	// Inspect finds what stops clients on this host; clientwatch.Inspector.Inspect outside tests.
+	Inspect func(context.Context, time.Time, *config.Config) clientwatch.Inspection
 	// TestFirewall returns the services that a reload would stop; preflight.Firewall.Stopped outside tests.
 	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 	// Examine checks whether the installed program can replace the running one.
@@ -110,12 +110,12 @@ const flushTimeout = 2 * time.Second
 type Director struct {
 	Options
 	eventLoop
-	journal *journal.Journal
-	logbook *logbook.Book
-	files   files
+	journal  *journal.Journal
+	alertLog *alertlog.Logger
+	files    files
 
 	// The inputs of the desired state and of the priorities.
-	index       *node.Index      // the running configuration, and values derived from it
+	index       *nodeview.Index  // the running configuration, and values derived from it
 	maintenance *api.Maintenance // nil if this node may be master
 	roles       roles
 	health      health
@@ -127,10 +127,10 @@ type Director struct {
 	children    supervisor.Children
 
 	// The state machines.
-	cluster    peers
+	peerTable  peers
 	splitBrain *splitbrain.Detector
 	resources  resources
-	orders     *override.Book
+	overrides  *override.Store
 	hooks      hooks
 	offers     offers
 	lingers    lingers
@@ -139,7 +139,7 @@ type Director struct {
 	// The procedures, and the requests that start them.
 	handover *handover.Procedures
 	reloader *reload.Reloader
-	pair     *partner.Pair
+	pairSync *pairsync.Syncer
 	backend  backend
 
 	// The outputs, besides those of the state machines.
@@ -160,7 +160,7 @@ func New(o Options) *Director {
 		drains:   newDrains(),
 		copies:   newTableCopies(),
 	}
-	d.logbook = logbook.New(o.Log)
+	d.alertLog = alertlog.New(o.Log)
 	d.eventLoop.init(d.record, o.Log)
 	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
 	d.resources.init(o, d.env)
@@ -210,7 +210,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 		func() error { return d.host.applier.Run(background) },
 	}
 	if d.Peers != nil {
-		parts = append(parts, func() error { return d.Peers.Run(background, d.cluster.enqueue) })
+		parts = append(parts, func() error { return d.Peers.Run(background, d.peerTable.enqueue) })
 	}
 	ended := make(chan error, len(parts))
 	for _, part := range parts {
@@ -247,21 +247,21 @@ func (d *Director) prepare(c *config.Config) {
 	f := &d.files
 	setAside := func(consequence string, err error) { f.run.SetAsideDamaged(consequence, err) }
 	d.host.applier = apply.New(d.Host, d.RunDir, d.Log, d.record, setAside)
-	index := node.NewIndex(c)
-	d.cluster.init(index, d.Log)
+	index := nodeview.NewIndex(c)
+	d.peerTable.init(index, d.Log)
 	d.configure(index, time.Now())
 
 	d.maintenance = d.handover.LoadMaintenance()
 	overrides := f.overrides.Load("the overrides of real servers are forgotten")
 	records := f.records.Load("a node that was away may bring back revoked overrides")
-	d.orders = override.NewBook(overrides, records, d.Log)
+	d.overrides = override.NewStore(overrides, records, d.Log)
 
-	d.pair = partner.New(partnerNode{d}, partner.Options{
+	d.pairSync = pairsync.New(pairSyncNode{d}, pairsync.Options{
 		Connect:     d.Streams,
 		Keys:        d.Keys,
 		Reloader:    d.reloader,
 		Maintenance: d.handover.Maintenance,
-		Shared:      []partner.Shared{sharedNumbers{d}},
+		Shared:      []pairsync.Shared{sharedNumbers{d}},
 		StateFolder: f.state,
 	}, d.env)
 	directors := f.directors.Load("other nodes are not looked for through the gateway until they were heard")
@@ -270,18 +270,18 @@ func (d *Director) prepare(c *config.Config) {
 }
 
 // configure records a new configuration.
-func (d *Director) configure(index *node.Index, now time.Time) {
+func (d *Director) configure(index *nodeview.Index, now time.Time) {
 	d.index = index
 	d.roles.index = index
 	d.tracking.loadedAt = now
-	d.cluster.Configure(index)
+	d.peerTable.Configure(index)
 	d.resources.Configure(index.Config, now)
 	d.tracking.lacks.forgetAttempts(index.Config)
 	d.markStale()
 }
 
 // view returns the state of this node for the state machines and the procedures.
-func (d *Director) view(now time.Time) node.View {
+func (d *Director) view(now time.Time) nodeview.View {
 	v := d.roles.view()
 	v.Now = now
 	v.Changed = d.changed
@@ -289,8 +289,8 @@ func (d *Director) view(now time.Time) node.View {
 	v.Maintenance = d.maintenance
 	v.Priorities = d.tracking.priorities
 	v.Pools = d.host.desired.Pools
-	v.Heard, v.Peers = d.cluster.Peers(now)
-	v.Masters = d.cluster.Masters()
+	v.Heard, v.Peers = d.peerTable.Peers(now)
+	v.Masters = d.peerTable.Masters()
 	v.Offers = d.offers.Blocks
 	return v
 }

@@ -66,7 +66,7 @@ func (d *Director) countDraining(ctx context.Context) {
 			}
 			d.drains.activities = d.drains.activities.After(live, v.Now)
 			reading := desired.KernelReading{Live: live, OK: err == nil, Activities: d.drains.activities}
-			d.orders.EndDrains(v, reading)
+			d.overrides.EndDrains(v, reading)
 			if changed := d.drains.dropDrained(reading, v.Now); changed {
 				d.markStale()
 			}
@@ -82,9 +82,9 @@ func (d *Director) connectionsInTransit() bool {
 
 // watch starts to count the connections on which the desired state depends. The argument ordered lists the services
 // in which an operator drains a server.
-func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
+func (s *drains) watch(drained []ipvsctl.ServiceKey) {
 	removed := slicesx.Map(s.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
-	s.services = slices.Concat(ordered, removed)
+	s.services = slices.Concat(drained, removed)
 	slices.SortFunc(s.services, ipvsctl.ServiceKey.Compare)
 	s.services = slices.Compact(s.services)
 	if len(s.services) > 0 {

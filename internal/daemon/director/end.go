@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/bulksync"
+	"github.com/haldir-lb/haldir/internal/daemon/connresync"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -60,14 +60,14 @@ func (d *Director) beginStop(reason string) {
 	d.Log.Log(d.env.Background, level, "stopping", "node", d.index.Config.Node, "cause", reason)
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
 	v := d.view(time.Now())
-	snapshot := handover.Snapshot{View: v, Pair: d.pairOf(v).Believing()}
+	snapshot := handover.Snapshot{View: v, Inputs: d.eligibilityInputs(v).Believing()}
 	d.handover.WarnOfLosses(snapshot, v.Routers)
 
 	d.reloader.Stop()
-	d.cluster.FreezeKeys()
+	d.peerTable.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())
 	d.stop.begun = true
-	copies := v.Config.Sync != nil && !bulksync.Select(v, d.lingers.Host).Empty()
+	copies := v.Config.Sync != nil && !connresync.Select(v, d.lingers.Host).Empty()
 	d.stop.mayResign = len(masters) == 0 && !copies
 	d.markStale()
 	if d.stop.mayResign {
@@ -95,7 +95,7 @@ func (d *Director) finish() error {
 	d.offers.ending = true
 	d.lingers.State = d.lingers.Ended()
 	d.roles.stop(time.Now())
-	d.cluster.Tick(time.Now()) // otherwise the peers might notice the stop only from the silence
+	d.peerTable.Tick(time.Now()) // otherwise the peers might notice the stop only from the silence
 
 	applyAndWait := func() (apply.Outcome, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 )
 
@@ -17,11 +17,11 @@ const batchLimit = 1024
 // eventLoop is how other goroutines reach the director's state. Only the fields changed and nextTick belong to the
 // loop; the rest is safe for concurrent use.
 type eventLoop struct {
-	env        node.Env
+	env        nodeview.Env
 	end        context.CancelFunc // ends env.Background
 	goroutines sync.WaitGroup     // the goroutines of env.Go
 	commands   chan command
-	changed    chan struct{} // closed and replaced by wakeWaiters; see node.View.Changed
+	changed    chan struct{} // closed and replaced by wakeWaiters; see nodeview.View.Changed
 	nextTick   time.Time     // when the periodic steps of reconcile are due; zero until the loop runs
 }
 
@@ -32,7 +32,7 @@ type command struct {
 }
 
 func (l *eventLoop) init(record func(journal.Event), log *slog.Logger) {
-	l.env = node.Env{Go: l.goroutines.Go, Record: record, Problems: problems.NewSet(log), Log: log}
+	l.env = nodeview.Env{Go: l.goroutines.Go, Record: record, Problems: problems.NewSet(log), Log: log}
 	l.env.Background, l.end = context.WithCancel(context.Background())
 	l.commands = make(chan command)
 	l.changed = make(chan struct{})

@@ -6,10 +6,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/resource/units"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
@@ -19,7 +19,7 @@ import (
 )
 
 // files holds the state files of the loop. Package reload has the running configuration, package handover the
-// maintenance, and package partner the confirmed change.
+// maintenance, and package pairsync the confirmed change.
 type files struct {
 	run, state *statefile.Folder // Options.RunDir and Options.StateDir
 	drills     *drills
@@ -35,7 +35,7 @@ type files struct {
 	// These outlive a reboot.
 	records, overrides *statefile.File[desired.Overrides]
 	directors          *statefile.File[map[string]splitbrain.Location]
-	keys               *statefile.File[cluster.SavedKeys]
+	keys               *statefile.File[peertable.SavedKeys]
 	health             *statefile.File[healthCache]
 	healthSaved        cacheSchedule
 }
@@ -76,7 +76,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 			unsaved(slog.LevelError, "the overrides")),
 		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json",
 			unsaved(slog.LevelWarn, "the addresses of the other nodes")),
-		keys: statefile.NewFile[cluster.SavedKeys](state, "advert-keys.json",
+		keys: statefile.NewFile[peertable.SavedKeys](state, "advert-keys.json",
 			unsaved(slog.LevelError, "the keys for adverts")),
 		health: statefile.NewFile[healthCache](state, "health.json",
 			unsaved(slog.LevelWarn, "the health of the real servers")),
@@ -84,7 +84,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 }
 
 // syncFiles saves what has changed. It waits only for the run directory.
-func (d *Director) syncFiles(v node.View) {
+func (d *Director) syncFiles(v nodeview.View) {
 	f := &d.files
 	// The loop handles no new role before the plan is saved, so the plan covers every address on the host.
 	if _, changed := d.speakerSettings(v); changed || f.planStale {
@@ -103,10 +103,10 @@ func (d *Director) syncFiles(v node.View) {
 		f.taken.Set(d.resources.Taken(v))
 	}
 
-	f.records.Set(d.orders.Records()) // first, so that a crash cannot bring a revoked order back
-	f.overrides.Set(d.orders.Active())
+	f.records.Set(d.overrides.Records()) // first, so that a crash cannot bring a revoked order back
+	f.overrides.Set(d.overrides.Active())
 	f.directors.Set(d.splitBrain.Directors())
-	f.keys.Set(d.cluster.SavedKeys(d.KeyIsCredential))
+	f.keys.Set(d.peerTable.SavedKeys(d.KeyIsCredential))
 	writeTook, writeErr := f.health.LastWrite()
 	changes := d.health.changes + d.tracking.provenChanges
 	if f.healthSaved.due(v.Now, changes, writeTook, writeErr) {

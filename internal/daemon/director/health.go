@@ -10,10 +10,10 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/logbook"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -29,7 +29,7 @@ type health struct {
 
 	// These are the inputs from which probes was derived: the configuration, and the numbers of removed routers and
 	// removed servers. The method configure derives probes again only if one of them differs.
-	index                          *node.Index
+	index                          *nodeview.Index
 	removedRouters, removedServers int
 }
 
@@ -44,7 +44,7 @@ func newHealth() health {
 // configure derives the targets from the effective configuration and the removed servers if these have changed, and
 // forgets all other targets.
 func (h *health) configure(
-	effective *config.Config, index *node.Index, removedRouters int, removedServers []desired.RemovedDest,
+	effective *config.Config, index *nodeview.Index, removedRouters int, removedServers []desired.RemovedDest,
 ) {
 	unchanged := h.index == index && h.removedRouters == removedRouters && h.removedServers == len(removedServers)
 	if unchanged {
@@ -105,7 +105,7 @@ func (h *health) recordNumber(v healthcheck.Verdict) bool {
 
 // record records a verdict of the checker, and reports a change of its status. It returns whether the desired state
 // depends on the change.
-func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) bool {
+func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.Logger) bool {
 	if !h.probes.Has(v.ID) {
 		return false // sent before the configuration changed
 	}
@@ -178,7 +178,7 @@ func (d *Director) handleCheckerMessages(first supervisor.Message) {
 // remain valid until its successor has checked.
 func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	record := func(v healthcheck.Verdict) {
-		if matters := d.health.record(v, d.env, d.logbook); matters {
+		if matters := d.health.record(v, d.env, d.alertLog); matters {
 			d.markStale()
 		}
 	}

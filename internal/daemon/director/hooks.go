@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -48,7 +48,7 @@ func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event
 }
 
 // syncHooks queues the events for the hooks. The argument derived is true if the desired state is new.
-func (d *Director) syncHooks(v node.View, derived bool) {
+func (d *Director) syncHooks(v nodeview.View, derived bool) {
 	notifier := d.hooks.notifier
 	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Told: notifier.Told}
 	if derived {
@@ -83,7 +83,7 @@ func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 	}
 	isArriving := func(block string) bool { return d.resources.Report(block).Arriving }
 	for {
-		var seen node.View
+		var seen nodeview.View
 		var arriving bool
 		err := d.do(ctx, func() {
 			seen.Changed = d.changed

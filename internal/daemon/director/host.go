@@ -9,10 +9,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/logbook"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -30,9 +30,9 @@ type host struct {
 
 	firewall desired.Firewall // the result of the last inspection of the firewall
 
-	stale          bool      // an input has changed since desired was derived; see Director.markStale
-	ordersRevision uint64    // the revision of the operators' orders from which desired was derived
-	due            time.Time // when desired changes by itself, as in a slow start
+	stale             bool      // an input has changed since desired was derived; see Director.markStale
+	overridesRevision uint64    // the revision of the operators' orders from which desired was derived
+	due               time.Time // when desired changes by itself, as in a slow start
 }
 
 // deriveState computes the desired state of the host.
@@ -48,10 +48,10 @@ func (d *Director) deriveState(now time.Time) {
 		Pools:     h.desired.Pools,
 		Probes:    d.health.probes,
 		Completed: d.clients.report.Completed(),
-		Overrides: d.orders.Active(),
+		Overrides: d.overrides.Active(),
 		Removed:   d.drains.removed,
 		Lingering: d.lingers.Host.Services,
-		Directors: d.cluster.Directors(now),
+		Directors: d.peerTable.Directors(now),
 		Now:       now,
 		Anycast:   d.offers.Addresses,
 		Firewall:  h.firewall,
@@ -63,13 +63,13 @@ func (d *Director) deriveState(now time.Time) {
 	if drainingChanged {
 		d.drains.removed = draining
 	}
-	d.drains.watch(d.orders.Draining(d.index.Config))
-	reportPools(d.env, d.logbook, c.Services, h.desired.Pools, state.Pools)
+	d.drains.watch(d.overrides.Draining(d.index.Config))
+	reportPools(d.env, d.alertLog, c.Services, h.desired.Pools, state.Pools)
 
 	h.generation++
 	h.desired = state
 	h.due = state.Next
-	h.ordersRevision = d.orders.Revision()
+	h.overridesRevision = d.overrides.Revision()
 	h.stale = false
 	d.roles.stale = false
 	if drainingChanged {
@@ -173,8 +173,8 @@ func ownServices(
 
 // reportPools logs each pool whose state has changed, and adds the change to the journal.
 func reportPools(
-	env node.Env,
-	log *logbook.Book,
+	env nodeview.Env,
+	log *alertlog.Logger,
 	services []config.Service,
 	old, next map[ipvsctl.ServiceKey]desired.Pool,
 ) {

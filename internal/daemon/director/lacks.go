@@ -11,12 +11,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -39,13 +39,13 @@ type lackRecords map[string]*track.LackRecord
 
 // hostFacts holds the inputs from which the lacks of this host are found.
 type hostFacts struct {
-	node.View
+	nodeview.View
 	links   *links
 	outcome apply.Outcome // the applier's latest result; zero before its first one
 }
 
 // hostFacts adds the interfaces and the last outcome of the applier to a view.
-func (d *Director) hostFacts(v node.View) hostFacts {
+func (d *Director) hostFacts(v nodeview.View) hostFacts {
 	return hostFacts{View: v, links: &d.links, outcome: d.host.applier.Outcome()}
 }
 
@@ -66,7 +66,7 @@ func (l lackRecords) update(h hostFacts, now time.Time) (next time.Time) {
 			record = new(track.LackRecord)
 			l[v.Name] = record
 		}
-		found.What = safetext.Line(found.What, peer.MaxReason)
+		found.What = safetext.Line(found.What, peermsg.MaxReason)
 		vanished := found.What == "" && record.Counts()
 		if vanished && !h.hasEnded(v, record.Lack) {
 			found = record.Lack
@@ -286,14 +286,14 @@ func (l lackRecords) resume(saved map[string]track.Lack, now time.Time) {
 // currentLacks returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only
 // its hooks do something for clients, such as moving an address. So a failed hook of such a block also counts as a
 // lack.
-func (d *Director) currentLacks(v node.View) map[string]pair.Lack {
-	all := make(map[string]pair.Lack)
+func (d *Director) currentLacks(v nodeview.View) map[string]eligibility.Lack {
+	all := make(map[string]eligibility.Lack)
 	for name, lack := range d.resources.Lacks(v) {
-		all[name] = pair.Lack{Hindrance: lack}
+		all[name] = eligibility.Lack{Hindrance: lack}
 	}
 	for name, record := range d.tracking.lacks {
 		if record.What != "" && !record.Minor {
-			all[name] = pair.Lack{Hindrance: record.Hindrance(), Address: record.Address}
+			all[name] = eligibility.Lack{Hindrance: record.Hindrance(), Address: record.Address}
 		}
 	}
 	for i := range v.Config.VRRP {
@@ -305,9 +305,9 @@ func (d *Director) currentLacks(v node.View) map[string]pair.Lack {
 		report := reports[notify.Subject{Name: block.Name}]
 		if report.State == notify.Master && report.Problem != "" {
 			detail := "the notification of its master failed (" + report.Problem + ")"
-			detail = safetext.Line(detail, peer.MaxReason)
+			detail = safetext.Line(detail, peermsg.MaxReason)
 			failedHook := hindrance.Of(hindrance.Host).Described(detail)
-			all[block.Name] = pair.Lack{Hindrance: failedHook}
+			all[block.Name] = eligibility.Lack{Hindrance: failedHook}
 		}
 	}
 	return all

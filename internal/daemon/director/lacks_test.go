@@ -419,7 +419,7 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 			one.setUplinkExists(exists)
 			settle(2 * time.Second)
 			told := only(t, "reported routers", two.lastMessage().Routers)
-			if told.Priority != track.LastResort || told.BarText != "eth1 does not exist" {
+			if told.Priority != track.LastResort || told.IneligibleText != "eth1 does not exist" {
 				t.Errorf("after change %d, lvs1 reports %+v, want a last resort without eth1", i+1, told)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -20,7 +20,7 @@ func TestMasterWithAFailedTrackerAsksForNoRelayAtOnce(t *testing.T) {
 		c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackInterface, Subject: "eth1", Weight: -60}}
 		d := newIdleDirector(t, c, Options{})
 		d.roles.byName["edge"] = desired.Role{State: vrrp.Master}
-		reportWith := func(linkUp bool) peer.LingerState {
+		reportWith := func(linkUp bool) peermsg.LingerState {
 			now := time.Now()
 			d.links.up["eth1"] = linkUp
 			d.markStale()
@@ -28,11 +28,11 @@ func TestMasterWithAFailedTrackerAsksForNoRelayAtOnce(t *testing.T) {
 			d.reconcile(now) // does nothing unless the first turn has made something due
 			return d.lingers.Report[0].State
 		}
-		if got := reportWith(true /* linkUp */); got != peer.LingerHolds {
-			t.Errorf("the healthy master reports %q, want %q", got, peer.LingerHolds)
+		if got := reportWith(true /* linkUp */); got != peermsg.LingerHolds {
+			t.Errorf("the healthy master reports %q, want %q", got, peermsg.LingerHolds)
 		}
-		if got := reportWith(false /* linkUp */); got != peer.LingerReady {
-			t.Errorf("the faulty master reports %q, want %q", got, peer.LingerReady)
+		if got := reportWith(false /* linkUp */); got != peermsg.LingerReady {
+			t.Errorf("the faulty master reports %q, want %q", got, peermsg.LingerReady)
 		}
 	})
 }

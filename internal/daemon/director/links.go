@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -225,7 +225,7 @@ func hasRouter(c *config.Config, name string) bool {
 }
 
 // hasForeignAddress reports whether a virtual router on a different interface has addresses on this one.
-func hasForeignAddress(x *node.Index, name string) bool {
+func hasForeignAddress(x *nodeview.Index, name string) bool {
 	onInterface := func(a netif.Address) bool { return a.Interface == name }
 	for _, all := range x.Elsewhere {
 		if slices.ContainsFunc(all, onInterface) {

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -69,7 +69,7 @@ var (
 
 // apiSocket is the socket of the API.
 type apiSocket struct {
-	env     node.Env
+	env     nodeview.Env
 	listen  func(path string) (net.Listener, error)
 	run     *statefile.Folder
 	backend api.Backend

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
@@ -18,7 +18,7 @@ import (
 func (d *Director) loop(ended <-chan error) error {
 	defer func() { d.Pulse.Beat(supervisor.Director, endTimeout) }()
 	now := time.Now()
-	d.nextTick = now.Add(peer.Every)
+	d.nextTick = now.Add(peermsg.Every)
 	var nextHeartbeat time.Time // stays zero, which means never, without a pulse
 	if d.Pulse != nil {
 		nextHeartbeat = now
@@ -53,7 +53,7 @@ func (d *Director) loop(ended <-chan error) error {
 		case d.speaker.linkErr != nil || d.handedOver():
 			finishErr := d.finish()
 			return errors.Join(d.speaker.linkErr, finishErr)
-		case node.Reached(d.stop.deadline, now):
+		case nodeview.Reached(d.stop.deadline, now):
 			d.Log.Error("the speaker did not hand over in time")
 			return d.finish()
 		}
@@ -82,9 +82,9 @@ func (d *Director) nextDeadline(now time.Time) (next time.Time) {
 		d.copies.Due,
 		d.stop.deadline,
 		d.resources.Next(),
-		d.cluster.Next(),
+		d.peerTable.Next(),
 		d.splitBrain.Next(),
-		d.logbook.Next(),
+		d.alertLog.Next(),
 	}
 	for _, at := range deadlines {
 		next = desired.Earlier(next, at)
@@ -103,7 +103,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	}
 	handleSIGHUP := func(os.Signal) { go d.backend.reloadBySignal(ctx) }
 	handleTrouble := func(struct{}) { d.tracking.stale = true }
-	handleDatagram := func(datagram peer.Datagram) { d.handleDatagram(datagram, time.Now()) }
+	handleDatagram := func(datagram peermsg.Datagram) { d.handleDatagram(datagram, time.Now()) }
 
 	forward(l, ctx.Done(), nil, stopOnRequest)
 	forward(l, orphaned, nil, abandoned)
@@ -114,7 +114,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(l, d.links.events, d.handleLinkEvents, nil)
 	forward(l, d.host.applier.Troubles(), handleTrouble, nil)
 	forward(l, d.listeners.claims.received, d.handleClaims, nil)
-	forward(l, d.cluster.received, handleDatagram, nil)
+	forward(l, d.peerTable.received, handleDatagram, nil)
 
 	d.goroutines.Go(func() { d.countDraining(d.env.Background) })
 	for _, c := range d.lingers.counters {
@@ -125,16 +125,16 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	d.goroutines.Go(func() { d.countConnections(d.env.Background) })
 	d.goroutines.Go(func() { watchClients(d.env.Background, d) })
 	if d.Streams != nil {
-		d.goroutines.Go(func() { d.pair.Run(d.env.Background) })
+		d.goroutines.Go(func() { d.pairSync.Run(d.env.Background) })
 	}
 }
 
-// doUnlessStopping is doErr for a function that changes the node. Once a stop has begun, it returns node.ErrStopping
+// doUnlessStopping is doErr for a function that changes the node. Once a stop has begun, it returns nodeview.ErrStopping
 // instead of calling the function.
 func (d *Director) doUnlessStopping(ctx context.Context, f func() error) error {
 	return d.doErr(ctx, func() error {
 		if d.stop.begun {
-			return node.ErrStopping
+			return nodeview.ErrStopping
 		}
 		return f()
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -69,9 +69,9 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		one.killDirector()
 		_ = one.endDirector()
 		one.startDirector()
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		p.start("lvs2")
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		if two.director.maintenance == nil || !one.holdsVIP() {
 			t.Errorf("after its return the maintenance is %+v, and lvs1 holds the address: %v",
 				two.director.maintenance, one.holdsVIP())
@@ -96,7 +96,7 @@ func TestWaitingMaintenance(t *testing.T) {
 		"both have a new key after none": func(p *pairOfNodes) {
 			p.lines.setKeys("192.0.2.1")
 			p.lines.setKeys("192.0.2.2")
-			settle(2 * partner.ExchangeInterval)
+			settle(2 * pairsync.ExchangeInterval)
 			p.lines.setKeys("192.0.2.1", third)
 			p.lines.setKeys("192.0.2.2", third)
 		},
@@ -111,7 +111,7 @@ func TestWaitingMaintenance(t *testing.T) {
 				two := p.nodes["lvs2"]
 				two.order("disable", "192.0.2.12")
 				p.lines.setKeys("192.0.2.2", other)
-				settle(2 * partner.ExchangeInterval)
+				settle(2 * pairsync.ExchangeInterval)
 				r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1"})
 				if !strings.Contains(r.Later, "it has a different pair key") {
 					t.Errorf("with different keys: %+v, want it to wait", r)
@@ -131,7 +131,7 @@ func TestWaitingMaintenance(t *testing.T) {
 					t.Errorf("events %q do not show the order", events)
 				}
 				end(p)
-				settle(3*partner.ExchangeInterval + election)
+				settle(3*pairsync.ExchangeInterval + election)
 				got := two.problems()
 				if strings.Contains(got, "as soon as") || strings.Contains(got, "does not share") {
 					t.Errorf("in the end, the problems are %q", got)

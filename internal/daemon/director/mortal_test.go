@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
@@ -124,11 +124,11 @@ func (h *mortalHost) RestoreSysctls() error {
 
 // mortalPeers is one director's link to the others. A dead director sends nothing.
 type mortalPeers struct {
-	peer.Link
+	peermsg.Link
 	dead <-chan struct{}
 }
 
-func (l mortalPeers) Send(paths []peer.Path, datagrams [][]byte) {
+func (l mortalPeers) Send(paths []peermsg.Path, datagrams [][]byte) {
 	select {
 	case <-l.dead:
 	default:
@@ -136,7 +136,7 @@ func (l mortalPeers) Send(paths []peer.Path, datagrams [][]byte) {
 	}
 }
 
-func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
+func (l mortalPeers) SendBeacon(b peermsg.Beacon, ifname string, to netip.Addr) {
 	select {
 	case <-l.dead:
 	default:

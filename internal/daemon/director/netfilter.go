@@ -24,14 +24,14 @@ var unsafeCheck = problems.Kind{
 	After:  " (remedy: let only root change it, or set another user in the check)",
 }
 
-// inspectHost returns the function that inspects this host for an evidence.Watcher. It passes the findings about
+// inspectHost returns the function that inspects this host for an clientwatch.Watcher. It passes the findings about
 // netfilter to the loop.
-func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.Entrance {
+func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.ClientPort {
 	// These are the results of the previous inspection.
 	var lastFirewall desired.Firewall
 	var lastPorts map[string]doctor.Ports
 	var hadMistakes bool
-	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
+	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
 		found := d.Inspect(ctx, now, c)
 		d.env.Problems.Set(unclosedConnections, found.Unclosed)
 		d.env.Problems.Set(fullConntrack, found.Full)
@@ -52,6 +52,6 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 			hadMistakes = hasMistakes
 			_ = d.do(ctx, func() { d.recordMistakes(found.Mistakes) })
 		}
-		return found.Entrances
+		return found.ClientPorts
 	}
 }

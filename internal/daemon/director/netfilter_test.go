@@ -11,8 +11,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
@@ -21,7 +21,7 @@ func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 		n := startAlone(t, func(n *testNode) {
 			listen := n.config.Services[0].Listen[0]
 			exempt := map[netip.AddrPort]bool{listen: true}
-			n.inspection = evidence.Inspection{
+			n.inspection = clientwatch.Inspection{
 				Firewall: desired.Firewall{Exempt: exempt},
 				Unclosed: errors.New("unclosed"),
 				Full:     errors.New("full"),

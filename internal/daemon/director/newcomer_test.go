@@ -10,23 +10,23 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
-func (l *memoryLink) hear(t *testing.T, m peer.Message) {
+func (l *memoryLink) hear(t *testing.T, m peermsg.Message) {
 	t.Helper()
 	l.hearFrom(t, "192.0.2.2", m)
 }
 
-func (l *memoryLink) hearFrom(t *testing.T, from string, m peer.Message) {
+func (l *memoryLink) hearFrom(t *testing.T, from string, m peermsg.Message) {
 	t.Helper()
-	datagrams, err := peer.Encode(m)
+	datagrams, err := peermsg.Encode(m)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, payload := range datagrams {
-		l.sink(peer.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: payload})
+		l.sink(peermsg.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: payload})
 	}
 	settle(time.Millisecond)
 }
@@ -56,7 +56,7 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		if got := link.sendCount(); got != 1 {
 			t.Fatalf("it sent its state %d times at its start, want once", got)
 		}
-		other := peer.Message{Node: "lvs2", Run: "first", Seq: 1}
+		other := peermsg.Message{Node: "lvs2", Run: "first", Seq: 1}
 		steps := []struct {
 			what          string
 			changeMessage func()
@@ -90,11 +90,11 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		}
 
 		// The messages must have the serving addresses of both IP families.
-		book := peer.NewBook("another")
+		inbox := peermsg.NewInbox("another")
 		for _, payload := range link.sent {
-			book.Hear(time.Now(), peer.Datagram{Payload: payload})
+			inbox.Hear(time.Now(), peermsg.Datagram{Payload: payload})
 		}
-		got := book.Peers(time.Now())
+		got := inbox.Peers(time.Now())
 		if len(got) != 1 || !slices.Equal(got[0].Serves, []netip.Addr{six}) {
 			t.Errorf("it sent %+v, want the server address %s", got, six)
 		}

@@ -24,7 +24,7 @@ func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err er
 		v := d.view(time.Now()).Clone()
 		s = handover.Snapshot{
 			View:      v,
-			Pair:      d.pairOf(v).Believing(),
+			Inputs:    d.eligibilityInputs(v).Believing(),
 			Resources: d.resources.Reports(),
 			Lingers:   d.lingers.State,
 			Announced: make(map[string]time.Time),
@@ -105,8 +105,8 @@ func (n handoverNode) Exclude(ctx context.Context, m *api.Maintenance) error {
 			e.Detail = m.Reason
 		}
 		d.maintenance = m
-		d.orders.RecordMaintenance(d.index.Config.Node, on, record)
-		d.pair.Wake()
+		d.overrides.RecordMaintenance(d.index.Config.Node, on, record)
+		d.pairSync.Wake()
 		d.record(e)
 		d.Log.Info("maintenance "+e.To, "node", d.index.Config.Node, "by", by)
 		return nil

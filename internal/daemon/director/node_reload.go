@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -53,7 +53,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	}
 	err = d.doUnlessStopping(ctx, func() error {
 		v := d.view(time.Now()).Clone()
-		p.Pair = d.pairOf(v).Believing()
+		p.Inputs = d.eligibilityInputs(v).Believing()
 		return nil
 	})
 	return p, err
@@ -61,7 +61,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 
 func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (dropped []string, err error) {
 	d := n.d
-	index := node.NewIndex(next.Config)
+	index := nodeview.NewIndex(next.Config)
 	err = d.doUnlessStopping(ctx, func() error {
 		sysctls := desired.WithLinger(index.Sysctls, d.offers.Addresses)
 		if err := changeSysctls(d.Host, d.index.Sysctls, sysctls); err != nil {
@@ -73,13 +73,13 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		effectiveBefore := d.roles.effective()
 		d.roles.keepRemoved(before, index.Config)
 		d.configure(index, now)
-		d.cluster.ReadKeys(next.Keys, nil, now)
+		d.peerTable.ReadKeys(next.Keys, nil, now)
 
 		effectiveAfter := d.roles.effective()
 		removed := d.health.probes.Removed(d.host.desired.Table, effectiveBefore, effectiveAfter, d.roles.byName, now)
 		d.drains.removed = slices.Concat(d.drains.removed, removed)
 		if next.Differs() {
-			dropped = d.orders.Reconfigure(d.view(now), next.Back)
+			dropped = d.overrides.Reconfigure(d.view(now), next.Back)
 		}
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, index.Config)

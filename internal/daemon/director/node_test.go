@@ -21,13 +21,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -40,13 +40,13 @@ import (
 
 // testNode runs the processes of one node in a synctest bubble.
 type testNode struct {
-	inspection   evidence.Inspection // of the firewall
+	inspection   clientwatch.Inspection // of the firewall
 	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 
 	t          testing.TB
 	host       *applytest.Host
-	peers      peer.Link         // nil is none
-	streams    partner.Connector // nil is none
+	peers      peermsg.Link       // nil is none
+	streams    pairsync.Connector // nil is none
 	keys       func() ([]secret.Key, error)
 	adverts    func() ([]secret.Key, error) // the keys that sign adverts
 	pulse      *supervisor.Pulse            // nil without heartbeats
@@ -294,12 +294,12 @@ func (n *testNode) startDirector() {
 }
 
 // inspect returns n.inspection. On a node without services, it adds that the known servers listen.
-func (n *testNode) inspect(_ context.Context, _ time.Time, c *config.Config) evidence.Inspection {
+func (n *testNode) inspect(_ context.Context, _ time.Time, c *config.Config) clientwatch.Inspection {
 	found := n.inspection
 	for _, v := range c.VRRP {
 		if len(c.Services) == 0 && c.KnowsServers(v) {
-			entrance := doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"}
-			found.Entrances = append(found.Entrances, entrance)
+			clientPort := doctor.ClientPort{Router: v.Name, State: doctor.Open, What: "a server listened"}
+			found.ClientPorts = append(found.ClientPorts, clientPort)
 		}
 	}
 	return found
@@ -336,7 +336,7 @@ func newIdleDirector(t testing.TB, c *config.Config, o Options) *Director {
 
 // sendPeriodicMessage makes a director that does not run send its periodic message.
 func sendPeriodicMessage(d *Director, now time.Time) {
-	d.cluster.Tick(now)
+	d.peerTable.Tick(now)
 	d.syncPeers(d.view(now))
 }
 
@@ -348,7 +348,7 @@ func (n *testNode) onLoop(f func()) {
 }
 
 // lastMessage returns what a node has last heard from the other one.
-func (n *testNode) lastMessage() (m peer.Message) {
+func (n *testNode) lastMessage() (m peermsg.Message) {
 	n.t.Helper()
 	n.onLoop(func() {
 		heard := n.director.view(time.Now()).Heard

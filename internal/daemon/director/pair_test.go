@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -25,12 +25,12 @@ type wire struct {
 	mu    sync.Mutex
 	cut   bool
 	mute  netip.Addr // the messages of this director are lost
-	sinks map[netip.Addr]func(peer.Datagram)
+	sinks map[netip.Addr]func(peermsg.Datagram)
 	// recorded has all datagrams, if it is not nil.
-	recorded *[]peer.Datagram
+	recorded *[]peermsg.Datagram
 }
 
-func newWire() *wire { return &wire{sinks: make(map[netip.Addr]func(peer.Datagram))} }
+func newWire() *wire { return &wire{sinks: make(map[netip.Addr]func(peermsg.Datagram))} }
 
 func (w *wire) setCut(cut bool) {
 	w.mu.Lock()
@@ -53,14 +53,14 @@ type wireEnd struct {
 // SendBeacon does nothing, because a wire has no gateway.
 func (wireEnd) PortTaken() bool { return false }
 
-func (wireEnd) SendBeacon(peer.Beacon, string, netip.Addr) {}
+func (wireEnd) SendBeacon(peermsg.Beacon, string, netip.Addr) {}
 
-func (e wireEnd) Send(_ []peer.Path, datagrams [][]byte) {
+func (e wireEnd) Send(_ []peermsg.Path, datagrams [][]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, payload := range datagrams {
 		if e.recorded != nil {
-			*e.recorded = append(*e.recorded, peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
+			*e.recorded = append(*e.recorded, peermsg.Datagram{From: e.own, Interface: "eth0", Payload: payload})
 		}
 	}
 	lost := e.cut || e.own == e.mute
@@ -70,13 +70,13 @@ func (e wireEnd) Send(_ []peer.Path, datagrams [][]byte) {
 	for to, sink := range e.sinks {
 		for _, payload := range datagrams {
 			if to != e.own {
-				sink(peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
+				sink(peermsg.Datagram{From: e.own, Interface: "eth0", Payload: payload})
 			}
 		}
 	}
 }
 
-func (e wireEnd) Run(ctx context.Context, sink func(peer.Datagram)) error {
+func (e wireEnd) Run(ctx context.Context, sink func(peermsg.Datagram)) error {
 	e.mu.Lock()
 	e.sinks[e.own] = sink
 	e.mu.Unlock()
@@ -131,7 +131,7 @@ func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 		network := p.lan.Host(name, "eth0", own)
 		n := newNode(t, configtest.Pair(name), network, applytest.NewHost())
 		n.peers = wireEnd{p.wire, own}
-		n.streams = partner.OverTLS(line{p.lines, own})
+		n.streams = pairsync.OverTLS(line{p.lines, own})
 		n.keys = func() ([]secret.Key, error) { return p.lines.keysOf(own) }
 		if prepare != nil {
 			prepare(n)
@@ -456,7 +456,7 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 		p.wire.mu.Unlock()
 		payloads := []string{"", "\x00", "{}", `{"version":99,"node":"lvs2"}`, strings.Repeat("[", 1400)}
 		for _, payload := range payloads {
-			sink(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: []byte(payload)})
+			sink(peermsg.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: []byte(payload)})
 		}
 		settle(time.Second)
 		p.wantVerdicts("with messages that no node understands", unheard)

@@ -11,12 +11,12 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -30,35 +30,35 @@ var portTaken = problems.Kind{
 		"(remedy: end that program, which ss -ulpn names)",
 }
 
-var errPortTaken = fmt.Errorf("another program has UDP port %d", peer.Port)
+var errPortTaken = fmt.Errorf("another program has UDP port %d", peermsg.Port)
 
 // peers connects the table of the other directors to the network.
 type peers struct {
-	*cluster.Table
-	verdict  cluster.VerdictWatch // detects lasting changes of the verdict on the pair
-	since    time.Time            // when this director began to listen to the others
-	count    cluster.Count        // the last result of countConnections
-	received chan peer.Datagram   // the datagrams that the loop has not handled yet
+	*peertable.Table
+	verdict  peertable.VerdictWatch // detects lasting changes of the verdict on the pair
+	since    time.Time              // when this director began to listen to the others
+	count    peertable.Count        // the last result of countConnections
+	received chan peermsg.Datagram  // the datagrams that the loop has not handled yet
 }
 
-func (p *peers) init(x *node.Index, log *slog.Logger) {
-	p.Table = cluster.New(rand.Text(), x, log)
-	p.received = make(chan peer.Datagram, 64)
+func (p *peers) init(x *nodeview.Index, log *slog.Logger) {
+	p.Table = peertable.New(rand.Text(), x, log)
+	p.received = make(chan peermsg.Datagram, 64)
 }
 
 // enqueue queues a datagram for the loop. If the queue is full, the datagram is lost, as on any network.
-func (p *peers) enqueue(d peer.Datagram) { syncx.Offer(p.received, d) }
+func (p *peers) enqueue(d peermsg.Datagram) { syncx.Offer(p.received, d) }
 
 // handleDatagram handles a beacon, or a part of the message of another director.
-func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
-	if beacon, ok := peer.ParseBeacon(datagram.Payload); ok {
+func (d *Director) handleDatagram(datagram peermsg.Datagram, now time.Time) {
+	if beacon, ok := peermsg.ParseBeacon(datagram.Payload); ok {
 		d.splitBrain.Beacon(d.view(now), beacon, splitbrain.Location{
 			Interface: datagram.Interface,
 			Address:   datagram.From,
 		})
 		return
 	}
-	before, complete := d.cluster.Receive(datagram, now)
+	before, complete := d.peerTable.Receive(datagram, now)
 	if !complete {
 		return
 	}
@@ -66,15 +66,15 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)
 	d.lingers.makeDue(now)
-	logPending := !d.logbook.Next().IsZero()
+	logPending := !d.alertLog.Next().IsZero()
 	if logPending {
-		d.logbook.Advance(v) // the message may have the cause of a takeover
+		d.alertLog.Advance(v) // the message may have the cause of a takeover
 	}
 	d.wakeWaiters() // the view has the message, even if nothing follows from it here
 }
 
 // syncPeers sends the state of this director to the others, if they need it.
-func (d *Director) syncPeers(v node.View) {
+func (d *Director) syncPeers(v nodeview.View) {
 	if d.Peers == nil {
 		return
 	}
@@ -85,23 +85,23 @@ func (d *Director) syncPeers(v node.View) {
 	d.env.Problems.Set(portTaken, taken)
 
 	facts := d.hostFacts(v)
-	datagrams := d.cluster.Publish(v, &cluster.Own{
-		Release:  d.Release,
-		Probes:   d.health.probes,
-		Health:   d.health.verdicts,
-		Claims:   d.roles.claims,
-		Orders:   d.orders.Active(),
-		Present:  facts.outcome.Addresses.Present,
-		Firewall: d.speaker.firewallDrops(),
-		Count:    d.cluster.count,
-		Insists:  len(d.speaker.insisting) > 0,
-		Examined: facts.examined(),
-		Lacking:  d.currentLacks(v),
-		Moves:    d.resources.Moves(),
-		Units:    d.resources.Units(),
-		Clients:  d.clients.findings,
-		Ports:    d.clients.ports,
-		Lingers:  d.lingers.Report,
+	datagrams := d.peerTable.Publish(v, &peertable.Own{
+		Release:   d.Release,
+		Probes:    d.health.probes,
+		Health:    d.health.verdicts,
+		Claims:    d.roles.claims,
+		Overrides: d.overrides.Active(),
+		Present:   facts.outcome.Addresses.Present,
+		Firewall:  d.speaker.firewallDrops(),
+		Count:     d.peerTable.count,
+		Insists:   len(d.speaker.insisting) > 0,
+		Examined:  facts.examined(),
+		Lacking:   d.currentLacks(v),
+		Moves:     d.resources.Moves(),
+		Units:     d.resources.Units(),
+		Clients:   d.clients.findings,
+		Ports:     d.clients.ports,
+		Lingers:   d.lingers.Report,
 		Events: func(since time.Time) []journal.Event {
 			events, _ := d.journal.After(0, since)
 			return events
@@ -113,21 +113,21 @@ func (d *Director) syncPeers(v node.View) {
 }
 
 // speakerStateLifetime is how long a report of the speaker counts for the verdict.
-const speakerStateLifetime = 5 * peer.Every / 2
+const speakerStateLifetime = 5 * peermsg.Every / 2
 
 // onlyAdvertsShowMaster reports whether this node has to ask the speaker who is master: a router is out of the
 // election, so its role names no master, and no other node sends messages.
-func onlyAdvertsShowMaster(v node.View) bool {
+func onlyAdvertsShowMaster(v nodeview.View) bool {
 	isOut := func(r desired.Role) bool { return r.State == vrrp.Init }
 	return len(v.Alive()) == 0 && anyRole(v.Roles, isOut)
 }
 
-// pairOf returns what this director knows of all directors. It is the only source of the facts for the status, the log,
+// eligibilityInputs returns what this director knows of all directors. It is the only source of the facts for the status, the log,
 // the events, the metrics, the hooks and the planned steps. The result shares the maps of the view.
-func (d *Director) pairOf(v node.View) pair.Pair {
-	p := pair.Pair{
+func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
+	p := eligibility.Inputs{
 		Now:          v.Now,
-		Since:        d.cluster.since,
+		Since:        d.peerTable.since,
 		Config:       v.Config,
 		Roles:        v.Roles,
 		Priorities:   v.Priorities,
@@ -143,10 +143,10 @@ func (d *Director) pairOf(v node.View) pair.Pair {
 		Ports:        d.clients.ports,
 		Clients:      d.clients.derive(v, &d.health),
 	}
-	partners := d.pair.Report()
+	partners := d.pairSync.Report()
 	p.Keyed = len(partners.Partners) > 0
 	p.Unconfirmed = partners.OtherWaits || !d.reloader.State().Until.IsZero()
-	_, copyKey := d.cluster.OtherKey(v.Now)
+	_, copyKey := d.peerTable.OtherKey(v.Now)
 	p.CopyKey = d.backend.withCredentialNote(copyKey)
 	if last := d.speaker.last; onlyAdvertsShowMaster(v) && v.Now.Sub(last.At) < speakerStateLifetime {
 		p.Hear(last.Routers, 0) // as of that report, which is renewed every second

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // startEnforcing starts a pair that accepts only signed adverts. Its master runs a unit.
@@ -27,7 +27,7 @@ func startEnforcing(t *testing.T) (*signingPair, *fakeSystemd) {
 }
 
 // inject delivers a datagram to all directors.
-func (w *wire) inject(d peer.Datagram) {
+func (w *wire) inject(d peermsg.Datagram) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, sink := range w.sinks {
@@ -52,21 +52,21 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 		defer p.end()
 		forgeMessages := func() {
 			for i := range 20 { // more runs than a book keeps
-				datagrams, err := peer.Encode(peer.Message{
+				datagrams, err := peermsg.Encode(peermsg.Message{
 					Node:    "lvs2",
 					Run:     string(rune('a' + i)),
 					Seq:     1,
-					Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 254, Units: peer.Wanted}},
+					Routers: []peermsg.Router{{Name: "edge", State: "backup", Priority: 254, Units: peermsg.Wanted}},
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
-				p.wire.inject(peer.Datagram{
+				p.wire.inject(peermsg.Datagram{
 					From:      netip.MustParseAddr("192.0.2.2"),
 					Interface: "eth0",
 					Payload:   datagrams[0],
 				})
-				settle(peer.Every / 2)
+				settle(peermsg.Every / 2)
 			}
 		}
 		p.nodes["lvs1"].programs()
@@ -97,20 +97,20 @@ func TestRecordedMessagesDoNotReviveADeadBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := startEnforcing(t)
 		defer p.end()
-		var recorded []peer.Datagram
-		record := func(to *[]peer.Datagram) {
+		var recorded []peermsg.Datagram
+		record := func(to *[]peermsg.Datagram) {
 			p.wire.mu.Lock()
 			defer p.wire.mu.Unlock()
 			p.wire.recorded = to
 		}
 		record(&recorded)
-		settle(10 * peer.Every)
+		settle(10 * peermsg.Every)
 		record(nil)
 		p.kill("lvs2")
 		replay := func(when, want string) {
 			for _, d := range recorded {
 				p.wire.inject(d)
-				settle(peer.Every / 2)
+				settle(peermsg.Every / 2)
 			}
 			if got := p.status("lvs1").Pair.Text; !strings.Contains(got, want) {
 				t.Errorf("%s: %s, want %q", when, got, want)

@@ -13,10 +13,10 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -25,28 +25,28 @@ import (
 type memoryLink struct {
 	mu      sync.Mutex
 	times   int
-	paths   []peer.Path
+	paths   []peermsg.Path
 	sent    [][]byte
-	sink    func(peer.Datagram)
+	sink    func(peermsg.Datagram)
 	beacons []string
 }
 
 func (*memoryLink) PortTaken() bool { return false }
 
-func (l *memoryLink) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
+func (l *memoryLink) SendBeacon(b peermsg.Beacon, ifname string, to netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.beacons = append(l.beacons, fmt.Sprint(b, " on ", ifname, " to ", to))
 }
 
-func (l *memoryLink) Send(paths []peer.Path, datagrams [][]byte) {
+func (l *memoryLink) Send(paths []peermsg.Path, datagrams [][]byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.paths, l.sent = paths, datagrams
 	l.times++
 }
 
-func (l *memoryLink) Run(ctx context.Context, sink func(peer.Datagram)) error {
+func (l *memoryLink) Run(ctx context.Context, sink func(peermsg.Datagram)) error {
 	l.mu.Lock()
 	l.sink = sink
 	l.mu.Unlock()
@@ -55,12 +55,12 @@ func (l *memoryLink) Run(ctx context.Context, sink func(peer.Datagram)) error {
 }
 
 // message returns the last message that was sent. It must fit into one datagram.
-func (l *memoryLink) message() peer.Message {
+func (l *memoryLink) message() peermsg.Message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	book := peer.NewBook("another")
-	book.Hear(time.Now(), peer.Datagram{Payload: l.sent[0]})
-	heard := book.Peers(time.Now())
+	inbox := peermsg.NewInbox("another")
+	inbox.Hear(time.Now(), peermsg.Datagram{Payload: l.sent[0]})
+	heard := inbox.Peers(time.Now())
 	return heard[0].Message
 }
 
@@ -74,11 +74,11 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	d.roles.claims[vip] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
 	sendPeriodicMessage(d, noon)
 
-	book := peer.NewBook("another")
+	inbox := peermsg.NewInbox("another")
 	for _, datagram := range link.sent {
-		book.Hear(noon, peer.Datagram{Payload: datagram})
+		inbox.Hear(noon, peermsg.Datagram{Payload: datagram})
 	}
-	heard := book.Peers(noon)
+	heard := inbox.Peers(noon)
 	if len(heard) != 1 {
 		t.Fatalf("heard %+v", heard)
 	}
@@ -92,11 +92,11 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	if len(m.Routers) != 1 || m.Routers[0].State != "master" {
 		t.Errorf("routers %+v, want edge as master", m.Routers)
 	}
-	notUp := peer.NotUp{ID: configtest.Web2, Status: "down", Reason: "timeout"}
+	notUp := peermsg.NotUp{ID: configtest.Web2, Status: "down", Reason: "timeout"}
 	if len(m.NotUp) != 1 || m.NotUp[0] != notUp {
 		t.Errorf("not up %+v, want only %+v", m.NotUp, notUp)
 	}
-	announced := peer.Heard{Address: vip, MAC: "02:00:00:00:00:09", Ago: 5000}
+	announced := peermsg.Heard{Address: vip, MAC: "02:00:00:00:00:09", Ago: 5000}
 	if len(m.Heard) != 1 || m.Heard[0] != announced {
 		t.Errorf("heard %+v, want only %+v", m.Heard, announced)
 	}
@@ -150,10 +150,10 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 func TestAFloodOfMessagesIsLostNotQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p peers
-		index := node.NewIndex(configtest.Pair("lvs1"))
+		index := nodeview.NewIndex(configtest.Pair("lvs1"))
 		p.init(index, discardLog())
 		for range 10 * cap(p.received) {
-			p.enqueue(peer.Datagram{})
+			p.enqueue(peermsg.Datagram{})
 		}
 		if len(p.received) != cap(p.received) {
 			t.Errorf("%d wait, want %d", len(p.received), cap(p.received))

@@ -5,14 +5,14 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // unready returns the routers that prefer this node, but must not preempt yet: this node does not reach enough real
 // servers of a service, and another node last reported that it does. Without a master they still take over.
-func unready(v node.View) (routers []string) {
+func unready(v nodeview.View) (routers []string) {
 	waits := func(r config.VRRP) bool {
 		return !v.Roles[r.Name].Holds() && desired.Favourite(r.Priorities) == v.Config.Node
 	}
@@ -23,7 +23,7 @@ func unready(v node.View) (routers []string) {
 	blocks := make(map[string]bool)
 	for i := range v.Config.Services {
 		s := &v.Config.Services[i]
-		serves := func(p peer.Peer) bool {
+		serves := func(p peermsg.Peer) bool {
 			return !slices.Contains(p.Unserved, s.Name) && !slices.Contains(p.Unchecked, s.Name)
 		}
 		if slices.Contains(lacking, s.Name) && slices.ContainsFunc(v.Peers, serves) {
@@ -41,8 +41,8 @@ func unready(v node.View) (routers []string) {
 
 // yielding returns the routers without preemption of which this node is master while another node insists. They would
 // stay master for three more intervals. With preemption, they give way to a better master at once.
-func yielding(v node.View) (routers []string) {
-	insists := func(p peer.Peer) bool { return p.Insists && !p.Silent(v.Now) }
+func yielding(v nodeview.View) (routers []string) {
+	insists := func(p peermsg.Peer) bool { return p.Insists && !p.Silent(v.Now) }
 	if !slices.ContainsFunc(v.Peers, insists) {
 		return nil
 	}

@@ -3,9 +3,9 @@ package director
 import (
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // reconcile ends each turn of the loop. It derives what follows from the recorded facts, and then makes each output
@@ -13,20 +13,20 @@ import (
 // turn again.
 func (d *Director) reconcile(now time.Time) {
 	// First advance the inputs that depend on the time.
-	periodic := node.Reached(d.nextTick, now)
+	periodic := nodeview.Reached(d.nextTick, now)
 	if periodic {
-		d.nextTick = now.Add(peer.Every)
+		d.nextTick = now.Add(peermsg.Every)
 		d.runTick(now)
 	}
 	d.watchSplitBrain(now)
-	resourcesDue := node.Reached(d.resources.Next(), now)
-	if resourcesDue || node.Reached(d.roles.due, now) {
+	resourcesDue := nodeview.Reached(d.resources.Next(), now)
+	if resourcesDue || nodeview.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
 	due := resourcesDue || d.outputsDue(now)
-	if changed := d.cluster.Advance(now); changed {
+	if changed := d.peerTable.Advance(now); changed {
 		d.markStale()
-		d.pair.Wake()
+		d.pairSync.Wake()
 	}
 	derived := d.stale(now) // true if this turn derives a new desired state
 	if !derived && !due && !periodic {
@@ -65,7 +65,7 @@ func (d *Director) reconcile(now time.Time) {
 		d.listeners.socket.restore() // another program may have emptied the run directory
 	}
 	d.syncHooks(v, derived)
-	d.logbook.Advance(v) // after the outputs, because the log may be slow
+	d.alertLog.Advance(v) // after the outputs, because the log may be slow
 	d.wakeWaiters()
 }
 
@@ -74,11 +74,11 @@ func (d *Director) outputsDue(now time.Time) bool {
 	if len(d.links.unsent) > 0 || d.tracking.stale {
 		return true
 	}
-	return node.Reached(d.cluster.Next(), now) ||
-		node.Reached(d.offers.due, now) ||
-		node.Reached(d.logbook.Next(), now) ||
-		node.Reached(d.copies.Due, now) ||
-		node.Reached(d.lingers.Next, now)
+	return nodeview.Reached(d.peerTable.Next(), now) ||
+		nodeview.Reached(d.offers.due, now) ||
+		nodeview.Reached(d.alertLog.Next(), now) ||
+		nodeview.Reached(d.copies.Due, now) ||
+		nodeview.Reached(d.lingers.Next, now)
 }
 
 // runTick is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
@@ -89,7 +89,7 @@ func (d *Director) runTick(now time.Time) {
 	}
 	d.clients.derive(v, &d.health)
 	d.resources.Hear(v)
-	d.cluster.Tick(now)
+	d.peerTable.Tick(now)
 	d.splitBrain.Tick(v)
 	d.handover.EndOverdue(d.maintenance, now)
 	// If the saved configuration is gone, the plan is gone too. Test this before the reloader saves it again.
@@ -103,18 +103,18 @@ func (d *Director) runTick(now time.Time) {
 }
 
 // judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
-func (d *Director) judgePair(v node.View) {
+func (d *Director) judgePair(v nodeview.View) {
 	if d.Peers == nil || len(v.Config.VRRP) == 0 {
 		return
 	}
-	if !d.cluster.verdict.Due(v, d.host.generation) {
+	if !d.peerTable.verdict.Due(v, d.host.generation) {
 		return
 	}
-	pair := d.pairOf(v)
+	pair := d.eligibilityInputs(v)
 	facts := pair.Facts()
 	present := verdict.Judge(facts)
-	e, changed := d.cluster.verdict.Record(v, present)
-	d.logbook.Verdict(v, facts, present, changed)
+	e, changed := d.peerTable.verdict.Record(v, present)
+	d.alertLog.Verdict(v, facts, present, changed)
 	if changed {
 		d.record(e)
 		d.hooks.Redundancy(present)
@@ -126,6 +126,6 @@ func (d *Director) markStale() { d.host.stale = true }
 
 // stale reports whether the desired state has to be derived again.
 func (d *Director) stale(now time.Time) bool {
-	changed := d.host.stale || d.roles.stale || d.orders.Revision() != d.host.ordersRevision
-	return changed || node.Reached(d.host.due, now) || node.Reached(d.tracking.due, now)
+	changed := d.host.stale || d.roles.stale || d.overrides.Revision() != d.host.overridesRevision
+	return changed || nodeview.Reached(d.host.due, now) || nodeview.Reached(d.tracking.due, now)
 }

@@ -61,7 +61,7 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 		within time.Duration
 	}{
 		"heard the announcement": {deaf: false, within: 0},
-		"slept through it":       {deaf: true, within: desired.Linger},
+		"slept through it":       {deaf: true, within: desired.ReleaseDelay},
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {

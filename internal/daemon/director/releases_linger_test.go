@@ -15,7 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -74,10 +74,10 @@ func TestRelayOfEarlierReleasesIsResumed(t *testing.T) {
 			}
 			wantRelays("before the first message", want)
 
-			r.repeatMessageUntil(t, time.Now().Add(3*peer.Silence))
+			r.repeatMessageUntil(t, time.Now().Add(3*peermsg.Silence))
 			wantRelays("while the old master lingers", want)
 
-			settle(2 * peer.Silence)
+			settle(2 * peermsg.Silence)
 			wantRelays("after the old master fell silent", nil)
 		})
 	})
@@ -87,8 +87,8 @@ func TestRelayOfEarlierReleasesIsResumed(t *testing.T) {
 type resumedStory struct {
 	node    *testNode
 	link    *memoryLink
-	status  api.Status   // the recorded status of lvs1
-	message peer.Message // the last recorded message of lvs2
+	status  api.Status      // the recorded status of lvs1
+	message peermsg.Message // the last recorded message of lvs2
 }
 
 // resumeStory starts a pair with the given master. At the time of the recording, it replaces the director of lvs1. The
@@ -162,7 +162,7 @@ func (r *resumedStory) repeatMessageUntil(t *testing.T, end time.Time) {
 	for time.Now().Before(end) {
 		r.message.Seq++
 		r.link.hear(t, r.message)
-		settle(min(peer.Every, time.Until(end)))
+		settle(min(peermsg.Every, time.Until(end)))
 	}
 }
 

@@ -20,10 +20,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
-	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
@@ -31,7 +31,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/hindrance"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -99,7 +99,7 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		"health.json":          testenv.ReadsWhole[healthCache],
 		"maintenance.json":     testenv.ReadsWhole[api.Maintenance],
 		"overrides.json":       testenv.ReadsWhole[desired.Overrides],
-		"advert-keys.json":     testenv.ReadsWhole[cluster.SavedKeys],
+		"advert-keys.json":     testenv.ReadsWhole[peertable.SavedKeys],
 		"anycast.json":         testenv.ReadsWhole[anycast.Offers],
 		"backups.json":         testenv.ReadsWhole[load.Backups],
 		"confirmed.json":       testenv.ReadsWhole[api.Confirmed],
@@ -199,14 +199,14 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 			for i, r := range recorded.Routers {
 				// The decoder has turned the recorded texts into hindrances. These must yield the same texts again.
 				examined := r.LackText != ""
-				r = r.Hindered(r.Bar, r.Lack, examined)
+				r = r.Hindered(r.Ineligible, r.Lack, examined)
 				if recorded.hasOnlyTexts() {
-					r.Bar = hindrance.Hindrance{}
+					r.Ineligible = hindrance.Hindrance{}
 					r.Lack = hindrance.Hindrance{}
 				}
 				recorded.Routers[i] = r
 			}
-			ours, err := peer.Encode(recorded.Message)
+			ours, err := peermsg.Encode(recorded.Message)
 			testenv.Must(t, err)
 			if len(ours) != len(recorded.datagrams) {
 				t.Fatalf("the message has %d datagrams, want %d", len(ours), len(recorded.datagrams))
@@ -232,7 +232,7 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 
 // recordedMessage is a message of an earlier release as this version reads it, and its datagrams without signatures.
 type recordedMessage struct {
-	peer.Message
+	peermsg.Message
 	datagrams [][]byte
 }
 
@@ -246,18 +246,18 @@ func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
 	const self = "this run"
 	now := time.Now()
 	from := netip.MustParseAddr("192.0.2.2")
-	book := peer.NewBook(self)
+	inbox := peermsg.NewInbox(self)
 	var pending [][]byte
 	recording := testenv.Recorded(t, folder, "directors.jsonl")
 	for line := range bytes.Lines(recording) {
-		signer := peer.NewSigner(self)
-		datagram, _, _ := signer.Verify(now, nil, line) // package cluster tests the signature
+		signer := peermsg.NewSigner(self)
+		datagram, _, _ := signer.Verify(now, nil, line) // package peertable tests the signature
 		pending = append(pending, datagram)
-		complete := book.Hear(now, peer.Datagram{From: from, Interface: "eth0", Payload: datagram})
+		complete := inbox.Hear(now, peermsg.Datagram{From: from, Interface: "eth0", Payload: datagram})
 		if complete {
-			sender := book.Peers(now)[0]
+			sender := inbox.Peers(now)[0]
 			all = append(all, recordedMessage{Message: sender.Message, datagrams: pending})
-			book = peer.NewBook(self)
+			inbox = peermsg.NewInbox(self)
 			pending = nil
 		}
 	}

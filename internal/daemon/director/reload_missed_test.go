@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 )
 
 // A node that crashed after its half of a reload starts with its old files, and gets the new ones once they are
@@ -53,7 +53,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 					t.Fatal(err)
 				}
 				p.start("lvs2")
-				settle(2 * partner.ExchangeInterval)
+				settle(2 * pairsync.ExchangeInterval)
 				p.wantWeights("after its return", "7 7", "7 1")
 				got := two.problems()
 				if !strings.Contains(got, "a restart returns to the previous configuration") {
@@ -62,7 +62,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if err := os.RemoveAll(filepath.Dir(obstacle)); err != nil {
 					t.Fatal(err)
 				}
-				settle(2 * partner.ExchangeInterval)
+				settle(2 * pairsync.ExchangeInterval)
 				p.wantWeights("with room on the disk", "7 7", "7 7")
 			})
 		})
@@ -84,7 +84,7 @@ func TestNodeThatReturnsKeepsItsOwnConfiguration(t *testing.T) {
 		p.confirm("lvs1")
 		two.writeConfig(configText(51, 9))
 		p.start("lvs2")
-		settle(retryFollow + 2*partner.ExchangeInterval)
+		settle(retryFollow + 2*pairsync.ExchangeInterval)
 		p.wantWeights("after its return", "7 7", "9 9")
 		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 9") {
 			t.Errorf("problems %q do not show the difference", got)
@@ -105,7 +105,7 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.start("lvs2")
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		for name, n := range p.nodes {
 			status, err := n.director.backend.Status(t.Context())
 			if err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
@@ -135,10 +135,10 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.start("lvs2")
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		two.setFile(two.config, errors.New("the kernel does not answer"))
 		p.confirm("lvs1")
-		settle(2*retryFollow + partner.ExchangeInterval)
+		settle(2*retryFollow + pairsync.ExchangeInterval)
 		p.wantWeights("while it cannot apply the change", "7 7", "1 1")
 		refused := 0
 		events, _ := two.events(0)
@@ -151,7 +151,7 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 			t.Errorf("%d of the events %q are refusals, want one", refused, events)
 		}
 		two.setFile(two.config, nil)
-		settle(retryFollow + 2*partner.ExchangeInterval)
+		settle(retryFollow + 2*pairsync.ExchangeInterval)
 		p.wantWeights("later", "7 7", "7 7")
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -60,7 +60,7 @@ func startWithFiles(t *testing.T) *pairOfNodes {
 		n.sendVerdict(configtest.Web1, healthcheck.Up)
 		n.sendVerdict(configtest.Web2, healthcheck.Up)
 	}
-	settle(2 * partner.ExchangeInterval)
+	settle(2 * pairsync.ExchangeInterval)
 	return p
 }
 
@@ -150,7 +150,7 @@ func TestReloadOfBothNodes(t *testing.T) {
 			t.Errorf("a second change was applied before the first was confirmed: %+v", again)
 		}
 		p.wantWeights("after a refused change of the other node", "7 7", "7 1")
-		settle(partner.DefaultConfirm + time.Second)
+		settle(pairsync.DefaultConfirm + time.Second)
 		p.wantWeights("without a confirmation", "1 7", "1 1")
 		got := two.problems()
 		if strings.Contains(got, "different configuration") || strings.Contains(got, fileDiffers) {
@@ -166,13 +166,13 @@ func TestReloadOfBothNodes(t *testing.T) {
 
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.confirm("lvs2")
-		settle(partner.DefaultConfirm + time.Second)
+		settle(pairsync.DefaultConfirm + time.Second)
 		p.wantWeights("confirmed on the other node", "7 7", "7 7")
 
 		// A change of one node stays there, and both show what is different.
 		two.writeConfig(configText(51, 9))
 		two.reconfigure(api.ReconfigureRequest{})
-		settle(3 * partner.ExchangeInterval)
+		settle(3 * pairsync.ExchangeInterval)
 		p.wantWeights("after a change of one node", "7 7", "9 9")
 		const difference = `lvs2 differs from this node: service "web": real server 192.0.2.11: weight: 7 -> 9`
 		if got := one.problems(); !strings.Contains(got, difference) {
@@ -191,14 +191,14 @@ func TestReloadDuringAnExchange(t *testing.T) {
 		two := p.nodes["lvs2"]
 		running := one.director.reloader.State().Config
 		exchange := api.Exchange{Node: "lvs1", Digest: running.Digest()}
-		answer, err := two.director.pair.Exchange(t.Context(), exchange)
+		answer, err := two.director.pairSync.Exchange(t.Context(), exchange)
 		testenv.Must(t, err)
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{})
-		for _, shared := range one.director.pair.Shared {
+		for _, shared := range one.director.pairSync.Shared {
 			testenv.Must(t, shared.Merge(t.Context(), answer, true))
 		}
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 1") {
 			t.Errorf("problems %q do not show the difference", got)
 		}
@@ -283,7 +283,7 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 			t.Errorf("problems %q do not say why the files are not installed", got)
 		}
 		two.writeConfig(configText(51, 7)) // as on the other node
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		if got := two.problems(); strings.Contains(got, "not loaded") {
 			t.Errorf("problems %q, but the file is that of the other node", got)
 		}
@@ -322,7 +322,7 @@ func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 			if got := runningWeights(); got[0] != got[1] {
 				t.Errorf("after %v, the weights are %v, want the same on both", delay, got)
 			}
-			settle(partner.DefaultConfirm + time.Second)
+			settle(pairsync.DefaultConfirm + time.Second)
 			if got := runningWeights(); !slices.Equal(got, []uint32{1, 1}) {
 				t.Errorf("after %v, without a confirmation, the weights are %v, want the previous ones", delay, got)
 			}
@@ -338,8 +338,8 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		two := p.nodes["lvs2"]
 		file := config.Text{Name: "haldir.toml", Text: configText(51, 7)}
 		change := &api.Change{From: "lvs1", Files: []config.Text{file}}
-		request := api.ReconfigureRequest{Confirm: api.MillisecondsOf(partner.DefaultConfirm), Change: change}
-		result, err := two.director.pair.Apply(asUser(t.Context(), "alice on lvs1"), request)
+		request := api.ReconfigureRequest{Confirm: api.MillisecondsOf(pairsync.DefaultConfirm), Change: change}
+		result, err := two.director.pairSync.Apply(asUser(t.Context(), "alice on lvs1"), request)
 		if err != nil || !result.Applied {
 			t.Fatalf("the half of lvs2: %+v, %v", result, err)
 		}
@@ -348,7 +348,7 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		if got := two.weights(); got != "7 1" || !two.holdsVIP() {
 			t.Errorf("running and in the file is %s, and it holds the address: %v", got, two.holdsVIP())
 		}
-		settle(partner.DefaultConfirm)
+		settle(pairsync.DefaultConfirm)
 		if got := two.weights(); got != "1 1" || !two.holdsVIP() {
 			t.Errorf("later, running and in the file is %s, and it holds the address: %v", got, two.holdsVIP())
 		}
@@ -383,7 +383,7 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 			if err := os.Rename(filepath.Dir(obstacle), away); err != nil {
 				t.Fatal(err)
 			}
-			settle(2 * partner.ExchangeInterval)
+			settle(2 * pairsync.ExchangeInterval)
 			p.wantWeights("with room on the disk", "7 7", "7 7")
 		})
 	}
@@ -421,7 +421,7 @@ func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
 		two.maintain(api.MaintenanceRequest{On: true})
-		settle(partner.ExchangeInterval)
+		settle(pairsync.ExchangeInterval)
 		one.writeConfig(configText(52, 1))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.confirm("lvs1")

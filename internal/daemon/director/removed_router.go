@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -28,7 +28,7 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 		if stays || !holdsAddresses || r.isRemoved(v.Name) {
 			continue
 		}
-		removed := node.RemovedRouter{Router: v}
+		removed := nodeview.RemovedRouter{Router: v}
 		if !configured {
 			removed.Services = servicesOf(old, v.Name)
 		}
@@ -55,14 +55,14 @@ func servicesOf(c *config.Config, router string) (services []config.Service) {
 }
 
 func (r *roles) isRemoved(router string) bool {
-	return slices.ContainsFunc(r.removed, func(l node.RemovedRouter) bool {
+	return slices.ContainsFunc(r.removed, func(l nodeview.RemovedRouter) bool {
 		return l.Router.Name == router
 	})
 }
 
 // dropRemoved forgets a removed router.
 func (r *roles) dropRemoved(router string) {
-	r.removed = slices.DeleteFunc(r.removed, func(l node.RemovedRouter) bool {
+	r.removed = slices.DeleteFunc(r.removed, func(l nodeview.RemovedRouter) bool {
 		return l.Router.Name == router
 	})
 }
@@ -79,7 +79,7 @@ func (r *roles) dropAllRemoved(now time.Time) {
 // forgets the removed routers that have handed over.
 func (r *roles) effective() *config.Config {
 	running := r.index.Config
-	handedOver := func(removed node.RemovedRouter) bool {
+	handedOver := func(removed nodeview.RemovedRouter) bool {
 		return !r.byName[removed.Router.Name].Holds()
 	}
 	r.removed = slices.DeleteFunc(r.removed, handedOver)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/resource/cloud"
 	"github.com/haldir-lb/haldir/internal/daemon/resource/units"
@@ -32,7 +32,7 @@ type resources struct {
 	refusals         refusals
 }
 
-func (r *resources) init(o Options, env node.Env) {
+func (r *resources) init(o Options, env nodeview.Env) {
 	manager := systemd.Systemd{Run: o.RunProgram}
 	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: manager}, Log: o.Log}
 	cloudDriver := &cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}
@@ -45,7 +45,7 @@ func (r *resources) init(o Options, env node.Env) {
 }
 
 // syncResources starts the jobs that are due, and interrupts those whose result is no longer wanted.
-func (d *Director) syncResources(v node.View) {
+func (d *Director) syncResources(v nodeview.View) {
 	r := &d.resources
 	if r.shutdownOrderFor != v.Config {
 		r.shutdownOrderFor = v.Config

@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -15,10 +15,10 @@ import (
 
 // roles owns the roles of all virtual routers of this node, including those that a reload has removed.
 type roles struct {
-	index     *node.Index
+	index     *nodeview.Index
 	resources *resource.Set               // the methods of roles never change it
 	byName    map[string]desired.Role     // the role of each virtual router and [[anycast]] block
-	removed   []node.RemovedRouter        // the removed routers that have not handed over yet
+	removed   []nodeview.RemovedRouter    // the removed routers that have not handed over yet
 	claims    map[netip.Addr]status.Claim // the last announcement of each of our addresses by another station
 
 	stale bool      // the host has to follow a change
@@ -138,8 +138,8 @@ func anyRole(roles map[string]desired.Role, matches func(desired.Role) bool) boo
 func (r *roles) router(name string) *config.VRRP { return r.view().InForce(name) }
 
 // view returns a view with only the configuration and the roles.
-func (r *roles) view() node.View {
-	return node.View{Index: r.index, Roles: r.byName, Removed: r.removed}
+func (r *roles) view() nodeview.View {
+	return nodeview.View{Index: r.index, Roles: r.byName, Removed: r.removed}
 }
 
 // adopt takes a role from a speaker that was running before this director.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -35,7 +35,7 @@ func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 						t.Errorf("reload: %+v, want it to wait for a confirmation on the node that changes", result)
 					}
 					if by == "the clock" {
-						settle(partner.DefaultConfirm + time.Second)
+						settle(pairsync.DefaultConfirm + time.Second)
 					} else {
 						back := p.nodes[by].reconfigure(api.ReconfigureRequest{Previous: true})
 						onOtherNode := len(back.Others) == 1
@@ -80,7 +80,7 @@ func TestCommentsAreCopied(t *testing.T) {
 				t.Errorf("weight %d: the file of lvs2 is %q, %v", weight, text, err)
 			}
 		}
-		settle(partner.DefaultConfirm + time.Second)
+		settle(pairsync.DefaultConfirm + time.Second)
 		p.wantWeights("in the end", "8 8", "8 8")
 	})
 }
@@ -97,7 +97,7 @@ func TestRollbackAfterARestart(t *testing.T) {
 		p.kill("lvs1")
 		one.restarted = false
 		p.start("lvs1")
-		settle(election + 2*partner.ExchangeInterval)
+		settle(election + 2*pairsync.ExchangeInterval)
 		back := one.reconfigure(api.ReconfigureRequest{Previous: true})
 		undoneThere := slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}})
 		undoneHere := len(back.Changes) > 0
@@ -118,7 +118,7 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one := p.nodes["lvs1"]
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
-		settle(partner.DefaultConfirm + 3*time.Second)
+		settle(pairsync.DefaultConfirm + 3*time.Second)
 		const remedy = "haldir reload --pair applies the file on both nodes"
 		got := one.problems()
 		if !strings.Contains(got, fileDiffers) || !strings.Contains(got, remedy) {
@@ -157,7 +157,7 @@ func TestRollbackReachesANodeThatIsNotHeard(t *testing.T) {
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.wire.setCut(true)
-		settle(3 * partner.ExchangeInterval)
+		settle(3 * pairsync.ExchangeInterval)
 		one.reconfigure(api.ReconfigureRequest{Previous: true})
 		p.wantWeights("after the rollback", "1 7", "1 1")
 	})
@@ -171,14 +171,14 @@ func TestMissedConfirmationArrivesBeforeTheDeadline(t *testing.T) {
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.lines.setCut(true)
-		settle(3 * partner.ExchangeInterval)
+		settle(3 * pairsync.ExchangeInterval)
 		alice := asUser(t.Context(), "alice")
 		result, err := one.director.backend.Confirm(alice)
 		if err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" {
 			t.Errorf("%+v, %v, want it to name lvs2", result, err)
 		}
 		p.lines.setCut(false)
-		settle(3 * partner.ExchangeInterval)
+		settle(3 * pairsync.ExchangeInterval)
 		p.wantWeights("once the nodes talk again", "7 7", "7 7")
 	})
 }
@@ -211,10 +211,10 @@ func TestNodeThatDiesBeforeTheConfirmationFollows(t *testing.T) {
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.kill("lvs2")
 		two.restarted = false
-		settle(3 * partner.ExchangeInterval)
+		settle(3 * pairsync.ExchangeInterval)
 		p.confirm("lvs1")
 		p.start("lvs2")
-		settle(3 * partner.ExchangeInterval)
+		settle(3 * pairsync.ExchangeInterval)
 		p.wantWeights("after its return", "7 7", "7 7")
 	})
 }

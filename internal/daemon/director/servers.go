@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -15,7 +15,7 @@ import (
 var misconfiguredServer = problems.Kind{Log: "a server on this node is set up wrongly", Level: slog.LevelWarn}
 
 // recordMistakes records what is wrong with the tracked servers of this host.
-func (d *Director) recordMistakes(all []evidence.Mistake) {
+func (d *Director) recordMistakes(all []clientwatch.Mistake) {
 	misdirected := make(map[string]bool)
 	var texts []string
 	for _, m := range all {

@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
@@ -173,7 +173,7 @@ func startKeyed(t *testing.T) *pairOfNodes {
 		n.sendVerdict(configtest.Web1, healthcheck.Up)
 		n.sendVerdict(configtest.Web2, healthcheck.Up)
 	}
-	settle(2 * partner.ExchangeInterval)
+	settle(2 * pairsync.ExchangeInterval)
 	return p
 }
 
@@ -230,7 +230,7 @@ func TestOrdersHoldForThePair(t *testing.T) {
 		if _, err := one.director.backend.Order(ctx, onlyHere); err != nil {
 			t.Fatal(err)
 		}
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		here := one.overrides()
 		there := two.overrides()
 		if here != "weight 3 by bob on lvs1: " || there != "" {
@@ -267,9 +267,9 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		for _, step := range steps {
 			p.lines.setKeys("192.0.2.1", pairKey)
 			p.lines.setKeys("192.0.2.2", step.keys...)
-			settle(2 * partner.ExchangeInterval)
+			settle(2 * pairsync.ExchangeInterval)
 			one.order("disable", "192.0.2.12")
-			settle(2 * partner.ExchangeInterval)
+			settle(2 * pairsync.ExchangeInterval)
 			if got := two.overrides(); got != "" {
 				t.Errorf("%s: it has followed an order: %s", step.when, got)
 			}
@@ -280,7 +280,7 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		}
 		p.lines.setKeys("192.0.2.2", pairKey)
 		one.order("disable", "192.0.2.12")
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		if got := two.overrides(); got == "" {
 			t.Error("with the right key it does not follow")
 		}
@@ -288,7 +288,7 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		p.lines.wrong = errors.New("other users can read it")
 		p.lines.mu.Unlock()
 		p.lines.setKeys("192.0.2.1")
-		settle(2*partner.ExchangeInterval + time.Second)
+		settle(2*pairsync.ExchangeInterval + time.Second)
 		if got := one.problems(); !strings.Contains(got, "other users can read it") {
 			t.Errorf("problems %q, want why the key is not used", got)
 		}
@@ -314,7 +314,7 @@ func TestPortIsOpenOnlyWithAKey(t *testing.T) {
 		defer p.end()
 		for _, keys := range [][]secret.Key{{pairKey}, nil, {pairKey}} {
 			p.lines.setKeys("192.0.2.1", keys...)
-			settle(2 * partner.ExchangeInterval)
+			settle(2 * pairsync.ExchangeInterval)
 			stranger := line{p.lines, netip.MustParseAddr("192.0.2.66")}
 			conn, err := stranger.Dial(t.Context(), "eth0", netip.MustParseAddr("192.0.2.1"))
 			open := err == nil
@@ -339,7 +339,7 @@ func TestOrderIsNotReportedAsSharedBefore(t *testing.T) {
 		p.lines.mu.Lock()
 		p.lines.disk = disk
 		p.lines.mu.Unlock()
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others
 		if len(others) != 1 || others[0].Problem == "" {
 			t.Errorf("the order was shared with %+v, want the reason why it was not", others)
@@ -358,17 +358,17 @@ func TestStrangerChangesNothing(t *testing.T) {
 		p := startKeyed(t)
 		defer p.end()
 		stranger := netip.MustParseAddr("192.0.2.66")
-		forged, err := peer.Encode(peer.Message{
-			Node:   "lvs2",
-			Run:    "x",
-			Seq:    1,
-			Config: "another",
-			Orders: []peer.Order{{Service: "web", Real: "192.0.2.12", What: "disable"}},
+		forged, err := peermsg.Encode(peermsg.Message{
+			Node:      "lvs2",
+			Run:       "x",
+			Seq:       1,
+			Config:    "another",
+			Overrides: []peermsg.Override{{Service: "web", Real: "192.0.2.12", What: "disable"}},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		wrong, err := peer.TLS([]secret.Key{{ID: 1, Secret: "guessed"}})
+		wrong, err := peermsg.TLS([]secret.Key{{ID: 1, Secret: "guessed"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -390,13 +390,13 @@ func TestStrangerChangesNothing(t *testing.T) {
 				}
 				return secure(conn), nil
 			})
-			order := api.StandingOrder{
+			record := api.OverrideRecord{
 				Service:  "web",
 				Real:     "192.0.2.12",
 				Override: api.Override{What: "disable"},
 				Stamp:    1 << 60,
 			}
-			exchange := api.Exchange{Node: "lvs2", At: time.Now(), Orders: []api.StandingOrder{order}}
+			exchange := api.Exchange{Node: "lvs2", At: time.Now(), Overrides: []api.OverrideRecord{record}}
 			if answer, err := client.Exchange(t.Context(), exchange); err == nil {
 				t.Errorf("%s: the answer is %+v", name, answer)
 			}
@@ -441,18 +441,18 @@ func TestOnlyALastingLackOfAnswersIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startKeyed(t)
 		defer p.end()
-		settle(4 * partner.ExchangeInterval)
+		settle(4 * pairsync.ExchangeInterval)
 		one := p.nodes["lvs1"]
 		complains := func() bool {
 			return strings.Contains(one.problems(), "does not answer on TCP port 9513")
 		}
 		p.lines.setCut(true)
-		one.director.pair.Wake()
-		settle(partner.ExchangeInterval)
+		one.director.pairSync.Wake()
+		settle(pairsync.ExchangeInterval)
 		if complains() {
 			t.Errorf("after one failure: %s", one.problems())
 		}
-		settle(2 * partner.ExchangeInterval)
+		settle(2 * pairsync.ExchangeInterval)
 		if !complains() {
 			t.Errorf("after several failures: %q", one.problems())
 		}

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -62,8 +62,8 @@ func (sn *simulatedNetwork) loses(from, what string) bool {
 	return random.Uint64()%5 == 0 // one in five
 }
 
-func (sn *simulatedNetwork) connector(name string) partner.Connector {
-	return func(server api.Partner, env node.Env) partner.Link {
+func (sn *simulatedNetwork) connector(name string) pairsync.Connector {
+	return func(server api.Partner, env nodeview.Env) pairsync.Link {
 		l := &simulatedLink{simulatedNetwork: sn, name: name, server: server, env: env}
 		sn.locked(func() { sn.links[name] = l })
 		return l
@@ -72,23 +72,23 @@ func (sn *simulatedNetwork) connector(name string) partner.Connector {
 
 // lossyPeers loses some of the messages of a director.
 type lossyPeers struct {
-	peer.Link
+	peermsg.Link
 	network *simulatedNetwork
 	name    string
 }
 
-func (l lossyPeers) Send(paths []peer.Path, datagrams [][]byte) {
+func (l lossyPeers) Send(paths []peermsg.Path, datagrams [][]byte) {
 	if !l.network.loses(l.name, "message") {
 		l.Link.Send(paths, datagrams)
 	}
 }
 
-// simulatedLink implements partner.Link.
+// simulatedLink implements pairsync.Link.
 type simulatedLink struct {
 	*simulatedNetwork
 	name   string
 	server api.Partner
-	env    node.Env
+	env    nodeview.Env
 	keys   []secret.Key // guarded by mu
 }
 
@@ -104,7 +104,7 @@ func (l *simulatedLink) Keyed() (keyed bool) {
 	return keyed
 }
 
-func (l *simulatedLink) Client(other peer.Peer, by string) api.Partner {
+func (l *simulatedLink) Client(other peermsg.Peer, by string) api.Partner {
 	return simulatedClient{l, other.Node, by}
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -48,7 +48,7 @@ func (s *simulation) setReach(n *simulatedNode, next reach) {
 	n.reach = next
 	n.checks = slicesx.Include(n.checks, n.servers...)
 	s.pass(0)
-	s.pass(2 * peer.Every)
+	s.pass(2 * peermsg.Every)
 }
 
 // withholdVerdicts prepares a start at which the checks of the real servers have no results, not even saved ones.
@@ -159,7 +159,7 @@ func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
 		two.start()
 		s.pass(time.Second)
 		s.pass(2 * time.Second)
-		s.pass(2 * peer.Every) // its tracker has come up
+		s.pass(2 * peermsg.Every) // its tracker has come up
 		moved, err := one.director.backend.Failover(s.operator(), api.FailoverRequest{})
 		s.wantRefusal("failover", two, moved.Handovers, err)
 

@@ -244,7 +244,7 @@ func (s *simulation) removeAndAdd(n *simulatedNode) {
 	}
 	ended := make(map[string]string)
 	known := s.overridesOn(n)
-	for kind, text := range s.orders {
+	for kind, text := range s.overrides {
 		if known[kind] == text {
 			ended[kind] = ""
 		}
@@ -261,7 +261,7 @@ func (s *simulation) removeAndAdd(n *simulatedNode) {
 	s.edit(n, s.newVersion(n))
 	added := s.applyOnPair(n, true /* confirm */)
 	if added {
-		s.orders = ended
+		s.overrides = ended
 	}
 }
 
@@ -296,7 +296,7 @@ func (s *simulation) order(n *simulatedNode) {
 			s.fail("the order has failed")
 		}
 	} else {
-		s.orders[kind.override] = order.Reason
+		s.overrides[kind.override] = order.Reason
 		if !anyMissed(server.Others) && s.lacksOrder(n.other, kind.override, order.Reason) {
 			s.fail("rule 4: %s does not have the order, and was not named", n.other.name)
 		}
@@ -401,7 +401,7 @@ func (s *simulation) boot(n *simulatedNode) {
 		n.other.promised = version{}
 	}
 	if n.file.single {
-		clear(s.orders)
+		clear(s.overrides)
 	}
 	n.up = true
 	n.runs = n.file

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -88,9 +88,9 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 		for range 3000 {
 			snapshot, err := handoverNode{n.director}.Snapshot(t.Context())
 			testenv.Must(t, err)
-			otherCan := func(on pair.On) bool { return on.Node == n.other.name && on.Can }
-			edge := snapshot.Pair.Facts().Routers[0]
-			if slices.ContainsFunc(edge.On, otherCan) {
+			otherCan := func(member eligibility.Member) bool { return member.Node == n.other.name && member.CanTakeOver }
+			edge := snapshot.Inputs.Facts().Routers[0]
+			if slices.ContainsFunc(edge.Members, otherCan) {
 				break
 			}
 			s.pass(time.Millisecond)

@@ -21,8 +21,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
-	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
@@ -135,20 +135,20 @@ type simulation struct {
 	intended version            // confirmed for the pair, and not taken back
 	// orders has the overrides of the second server by their kind: their text, or "" if they have ended. A kind is
 	// missing if both results are right.
-	orders map[string]string
+	overrides map[string]string
 }
 
 const (
 	simulatedConfirm = 8 * time.Second
 	// contact is the time in which two running nodes have certainly talked.
-	contact = partner.ExchangeInterval + time.Second
+	contact = pairsync.ExchangeInterval + time.Second
 )
 
 func startSimulation(t *testing.T, seed uint64) *simulation {
 	s := &simulation{
-		random:  rand.New(rand.NewPCG(seed, 0)),
-		network: &simulatedNetwork{seed: seed, trouble: sound, links: map[string]*simulatedLink{}},
-		orders:  map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""},
+		random:    rand.New(rand.NewPCG(seed, 0)),
+		network:   &simulatedNetwork{seed: seed, trouble: sound, links: map[string]*simulatedLink{}},
+		overrides: map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""},
 	}
 	hmacStep := pick(s, 0, 0, 0, 0, 1, 2, 3) // most pairs start without signatures
 	first := version{number: 1, hmac: hmacStep}
@@ -273,7 +273,7 @@ func (s *simulation) checkConfiguration(n *simulatedNode, asked []version) {
 		n.seen = n.runs
 	}
 	if n.runs.single && !n.waits {
-		clear(s.orders) // they have ended on this node, but perhaps not on the other one
+		clear(s.overrides) // they have ended on this node, but perhaps not on the other one
 	}
 }
 
@@ -301,7 +301,7 @@ func (s *simulation) checkMaintenance(n *simulatedNode) {
 func (s *simulation) overridesOn(n *simulatedNode) map[string]string {
 	all := map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""}
 	n.onLoop(func() {
-		for _, o := range n.director.orders.Active() {
+		for _, o := range n.director.overrides.Active() {
 			all[o.What] = o.Reason
 		}
 	})
@@ -345,7 +345,7 @@ func (s *simulation) heal() {
 		testenv.Must(s, err)
 		standing := s.overridesOn(n)
 		maps.DeleteFunc(standing, func(kind, _ string) bool {
-			_, known := s.orders[kind]
+			_, known := s.overrides[kind]
 			return !known
 		})
 		hasPromise := n.promised != version{}
@@ -354,8 +354,8 @@ func (s *simulation) heal() {
 		switch {
 		case hasPromise && n.runs != n.promised:
 			s.fail("rule 3: %s runs %v, but was said to follow %v", n.name, n.runs, n.promised)
-		case !maps.Equal(standing, s.orders):
-			s.fail("rule 5: the overrides on %s are %q, but the last orders were %q", n.name, standing, s.orders)
+		case !maps.Equal(standing, s.overrides):
+			s.fail("rule 5: the overrides on %s are %q, but the last orders were %q", n.name, standing, s.overrides)
 		case bothHaveServer && !maps.Equal(s.overridesOn(n), s.overridesOn(n.other)):
 			s.fail("rule 5: the overrides on %s are %q, but %q on the other node",
 				n.name, s.overridesOn(n), s.overridesOn(n.other))
@@ -375,7 +375,7 @@ func (s *simulation) heal() {
 
 // checkEventsAgree waits until the verdict has lasted long enough for an event, and compares that with the status.
 func (s *simulation) checkEventsAgree() {
-	s.pass((pair.SteadyIntervals + 2) * time.Second)
+	s.pass((eligibility.SteadyIntervals + 2) * time.Second)
 	for _, n := range s.both {
 		status, err := n.director.backend.Status(s.Context())
 		testenv.Must(s, err)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -58,10 +58,10 @@ type speakerSettings struct {
 }
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
-func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bool) {
+func (d *Director) speakerSettings(v nodeview.View) (next speakerSettings, needed bool) {
 	next = speakerSettings{
 		config:      v.Config,
-		keys:        d.cluster.Keys(),
+		keys:        d.peerTable.Keys(),
 		maintenance: v.Maintenance != nil,
 		unready:     unready(v),
 		insisting:   slices.Concat(d.speaker.insisting, yielding(v)),
@@ -105,11 +105,11 @@ func awaitsHandover(resources *resource.Set, router string) bool {
 
 // standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
 // resources stop, unless it is no longer the leader.
-func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) speaker.Standing {
+func standingOf(v *nodeview.View, r *vrrp.RouterConfig, resources *resource.Set) speaker.Standing {
 	s := speaker.Standing{
 		Router:     r.Name,
 		Priority:   cmp.Or(v.Priorities[r.Name].Priority, r.Priority),
-		Ineligible: v.Barred(r.Name),
+		Ineligible: v.Ineligible(r.Name),
 	}
 	mayResignLater := s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader
 	if mayResignLater && resources.KeepsRole(*v, r.Name) {
@@ -119,7 +119,7 @@ func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) spe
 }
 
 // routersFor returns the virtual routers of this node with their present settings, except the keys.
-func routersFor(v node.View, resources *resource.Set) []vrrp.RouterConfig {
+func routersFor(v nodeview.View, resources *resource.Set) []vrrp.RouterConfig {
 	routers := slices.Clone(v.Own)
 	for i := range routers {
 		r := &routers[i]
@@ -136,7 +136,7 @@ func routersFor(v node.View, resources *resource.Set) []vrrp.RouterConfig {
 
 // syncSpeaker tells the speaker what has changed: links, then its configuration or single priorities, and at last the
 // stop.
-func (d *Director) syncSpeaker(v node.View) {
+func (d *Director) syncSpeaker(v nodeview.View) {
 	s := &d.speaker
 	settings, needed := d.speakerSettings(v)
 	var down []string
@@ -170,7 +170,7 @@ func (d *Director) syncSpeaker(v node.View) {
 }
 
 // configureSpeaker sends the speaker a whole configuration. The argument down lists the interfaces that are down.
-func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down []string) {
+func (d *Director) configureSpeaker(v nodeview.View, settings speakerSettings, down []string) {
 	s := &d.speaker
 	routers := routersFor(v, d.resources.Set)
 	s.standings = make(map[string]speaker.Standing, len(routers))

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -204,11 +204,11 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 				if len(events) == 0 || events[0] != "split-brain edge: began (adverts, with 192.0.2.2)" {
 					t.Errorf("events %q of the one that stays, want that it heard the other", events)
 				}
-				message := peer.Message{
+				message := peermsg.Message{
 					Node:    c.node,
 					Run:     "x",
 					Seq:     1,
-					Routers: []peer.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}},
+					Routers: []peermsg.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}},
 				}
 				link.hear(t, message)
 				message.Seq++

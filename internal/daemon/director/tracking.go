@@ -5,7 +5,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
@@ -70,13 +70,13 @@ func (d *Director) derivePriorities(now time.Time) {
 				"router", name, "priority", p.Priority, "eligible", p.Eligible, "why", p.Why)
 		}
 	}
-	d.logbook.Trackers(states, lacking)
+	d.alertLog.Trackers(states, lacking)
 	t.due = next
 	t.stale = false
 }
 
 // applyLacks makes the routers that this host cannot serve a last resort. It returns the lack of each, by its name.
-func (t *tracking) applyLacks(index *node.Index) map[string]string {
+func (t *tracking) applyLacks(index *nodeview.Index) map[string]string {
 	lacking := make(map[string]string)
 	if len(t.lacks) == 0 {
 		return lacking

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -58,7 +58,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 					Speaker:  state.PID,
 				})
 			}
-			d.cluster.HearAdverts(state.Routers, state.At)
+			d.peerTable.HearAdverts(state.Routers, state.At)
 			d.roles.recordMasters(state.Routers)
 			s.last = state
 			s.requests.answer(state.ID, state)
@@ -76,7 +76,7 @@ func (d *Director) adopt(s speaker.State) {
 	if !s.Configured {
 		return
 	}
-	d.cluster.HearAdverts(s.Routers, s.At)
+	d.peerTable.HearAdverts(s.Routers, s.At)
 	priorities := make(map[string]track.EffectivePriority)
 	for _, r := range s.Routers {
 		now := time.Now()
@@ -109,7 +109,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		d.hooks.Transition(t)
 		if t.From != t.To {
 			d.record(transitionEvent(t, d.tracking.priorities[t.Router]))
-			d.logbook.Transition(t, before, now)
+			d.alertLog.Transition(t, before, now)
 		}
 	} else if before.State != vrrp.Master {
 		// An older speaker reports only the latest message about a router, and the report of the takeover is lost. So
@@ -127,7 +127,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	held := before.Holds() && d.host.mightHave(d.roles.router(t.Router))
 	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: held}, now)
 	if t.To == vrrp.Backup || secondMaster {
-		d.cluster.HearMaster(t.Master)
+		d.peerTable.HearMaster(t.Master)
 	}
 	if secondMaster {
 		// A second master of one router is also a second master of every router in its sync group.
@@ -200,9 +200,9 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 
 // howToOpen returns a command that makes the firewall of this host accept packets between directors
 // on these paths. The command covers either outgoing or incoming packets.
-func (o *Options) howToOpen(ctx context.Context, paths []peer.Path, outgoing bool) (string, error) {
-	paths = slicesx.Filter(paths, func(p peer.Path) bool { return !p.Watched })
-	all := slicesx.Map(paths, func(p peer.Path) firewall.Path {
+func (o *Options) howToOpen(ctx context.Context, paths []peermsg.Path, outgoing bool) (string, error) {
+	paths = slicesx.Filter(paths, func(p peermsg.Path) bool { return !p.Watched })
+	all := slicesx.Map(paths, func(p peermsg.Path) firewall.Path {
 		return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: outgoing}
 	})
 	return o.HowToOpen(ctx, all...)

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -42,7 +42,7 @@ func TestForgedMessageExpires(t *testing.T) {
 			t.Fatal("a real server that is up gets nothing")
 		}
 		server := c.Services[0].Real[0].Address
-		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{server}})
+		link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{server}})
 		settle(5 * time.Second)
 		if weight() != 0 {
 			t.Error("the other node is a real server, has the table too, and gets new connections")
@@ -63,16 +63,16 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		n.peers = link
 		n.start()
 		settle(election)
-		hear := func(from, run string, seq uint64, edge peer.Router) {
-			link.hearFrom(t, from, peer.Message{
+		hear := func(from, run string, seq uint64, edge peermsg.Router) {
+			link.hearFrom(t, from, peermsg.Message{
 				Node:    "lvs2",
 				Run:     run,
 				Seq:     seq,
-				Routers: []peer.Router{edge},
+				Routers: []peermsg.Router{edge},
 			})
 		}
-		barred := func(why string) peer.Router {
-			return peer.Router{Name: "edge", State: "init", Priority: 100, BarText: why}
+		ineligible := func(why string) peermsg.Router {
+			return peermsg.Router{Name: "edge", State: "init", Priority: 100, IneligibleText: why}
 		}
 		tryFailover := func() (refused []api.Handover) {
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
@@ -82,12 +82,12 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 				return !strings.HasPrefix(h.Problem, "no other node took over")
 			})
 		}
-		hear("192.0.2.2", "a", 1, peer.Router{Name: "edge", State: "backup", Priority: 100})
-		hear("192.0.2.66", "b", 1, barred("made up"))
+		hear("192.0.2.2", "a", 1, peermsg.Router{Name: "edge", State: "backup", Priority: 100})
+		hear("192.0.2.66", "b", 1, ineligible("made up"))
 		if got := tryFailover(); len(got) > 0 {
 			t.Errorf("a forged message from another address counts: %+v", got)
 		}
-		hear("192.0.2.2", "a", 2, barred("link down"))
+		hear("192.0.2.2", "a", 2, ineligible("link down"))
 		got := tryFailover()
 		if len(got) != 1 || got[0].Problem != "lvs2 cannot take it now: link down" {
 			t.Errorf("after a message of the node itself: %+v, want the problem that its link is down", got)
@@ -109,7 +109,7 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		var latest netip.Addr
 		for i := range 100 * seconds {
 			latest = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-			link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{latest}})
+			link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{latest}})
 			settle(10 * time.Millisecond)
 		}
 		most := (seconds + 1) * (maxReplies + 1) // the replies and the periodic message of each second that has begun
@@ -117,9 +117,9 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		if got > most || got < seconds {
 			t.Errorf("it answered %d times in %d s, want %d at most", got, seconds, most)
 		}
-		settle(2 * peer.Every)
+		settle(2 * peermsg.Every)
 		var served []netip.Addr
-		n.onLoop(func() { served = n.director.cluster.Directors(time.Now()) })
+		n.onLoop(func() { served = n.director.peerTable.Directors(time.Now()) })
 		if !slices.Contains(served, latest) {
 			t.Errorf("in the end the director serves at %v, want %s", served, latest)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // Another director may have become master behind a partition, and clients may still use it.
@@ -19,11 +19,11 @@ func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns
 		n.start()
 		settle(time.Minute)
 		n.host.Did()
-		message := peer.Message{
+		message := peermsg.Message{
 			Node:    "lvs2",
 			Run:     "x",
 			Seq:     1,
-			Routers: []peer.Router{{Name: "edge", State: "backup"}},
+			Routers: []peermsg.Router{{Name: "edge", State: "backup"}},
 		}
 		wantAnnouncement := func(when string, wait time.Duration, want bool) {
 			t.Helper()

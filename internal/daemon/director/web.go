@@ -11,7 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/web"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -33,7 +33,7 @@ var webDown = problems.Kind{
 
 // webServer serves the status page and the metrics over HTTP.
 type webServer struct {
-	env     node.Env
+	env     nodeview.Env
 	node    web.Node
 	names   func() []string // returns the host names that a request to a loopback address may use
 	address netip.AddrPort  // where the server listens; zero if it is off

@@ -20,7 +20,7 @@ const probation = 15 * time.Second
 // watchSuccessor takes routers back in the background if their successor reports that it serves nobody: a server
 // is down, or a port is closed that was open on this node before the handover.
 func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
-	open := before.Pair.Ports
+	open := before.Inputs.Ports
 	routers = slicesx.Filter(routers, func(v config.VRRP) bool {
 		return len(open[config.Block(v.Name)].Open) > 0 || len(v.Track) > 0
 	})
@@ -53,9 +53,9 @@ func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 // masterServesNobody reports whether the master of a router has one of some ports closed, or a server down that is up on
 // this node, and whether this node can replace it. A last resort needs no help: the election replaces it.
 func (s *Snapshot) masterServesNobody(v config.VRRP, ports []string) bool {
-	intact := !s.Priorities[v.Name].Servers.Exists() && !s.Pair.Lacking[config.Block(v.Name)].Exists()
+	intact := !s.Priorities[v.Name].Servers.Exists() && !s.Inputs.Lacking[config.Block(v.Name)].Exists()
 	for _, sender := range s.Alive() {
-		r := s.Pair.RoutersOf(&sender)[v.Name]
+		r := s.Inputs.RoutersOf(&sender)[v.Name]
 		closed := slices.ContainsFunc(ports, r.Closed.Has)
 		lacks := intact && r.Lack.Is(hindrance.ServerDown) && r.Priority != vrrp.LastResort
 		if (closed || lacks) && r.State == vrrp.Master.String() && s.canTakeBack(v, r.Priority) {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/hindrance"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -32,15 +32,15 @@ func TestRoleReturnsFromASuccessorThatServesNobody(t *testing.T) {
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeMaster()
-			f.state.Pair.Ports = map[string]doctor.Ports{"edge": {Open: []string{"80/tcp"}}}
-			edge := peer.Router{Name: "edge", State: "master", Priority: 100, Closed: hindrance.NamesOf(test.closed)}
+			f.state.Inputs.Ports = map[string]doctor.Ports{"edge": {Open: []string{"80/tcp"}}}
+			edge := peermsg.Router{Name: "edge", State: "master", Priority: 100, Closed: hindrance.NamesOf(test.closed)}
 			edge.Lack = test.lack
-			f.state.Peers = []peer.Peer{{
-				Message: peer.Message{Node: "lvs2", Routers: []peer.Router{edge}},
+			f.state.Peers = []peermsg.Peer{{
+				Message: peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{edge}},
 				Last:    time.Now().Add(time.Hour),
 			}}
 			var background sync.WaitGroup
-			env := node.Env{
+			env := nodeview.Env{
 				Background: t.Context(),
 				Go:         background.Go,
 				Record:     func(journal.Event) {},

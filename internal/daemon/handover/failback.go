@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -23,7 +23,7 @@ import (
 // back the routers that prefer this node.
 func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
 	// A problem may end with the next message of the other node, as it does just after its maintenance.
-	nextMessage, cancel := context.WithTimeout(ctx, peer.Every*3/2)
+	nextMessage, cancel := context.WithTimeout(ctx, peermsg.Every*3/2)
 	defer cancel()
 	_, _ = p.await(nextMessage, func(s Snapshot) bool { return len(s.misplacedRouters().problems) == 0 })
 
@@ -102,7 +102,7 @@ func (s *Snapshot) resourceFailure(v config.VRRP) string {
 	if _, has := s.Resources[block]; !has {
 		return ""
 	}
-	return s.Pair.Lacking[block].String()
+	return s.Inputs.Lacking[block].String()
 }
 
 // whyOutranked returns why another node would not take a router over: its trackers have reduced its priority below
@@ -110,7 +110,7 @@ func (s *Snapshot) resourceFailure(v config.VRRP) string {
 func (s *Snapshot) whyOutranked(v config.VRRP, other string) string {
 	ours := s.Priorities[v.Name].Priority
 	for _, p := range s.Alive() {
-		theirs, found := slicesx.Find(p.Routers, func(r peer.Router) bool { return r.Name == v.Name })
+		theirs, found := slicesx.Find(p.Routers, func(r peermsg.Router) bool { return r.Name == v.Name })
 		if !found || p.Node != other {
 			continue
 		}
@@ -125,8 +125,8 @@ func (s *Snapshot) whyOutranked(v config.VRRP, other string) string {
 // whyNotMaster returns why this node is not master of a router that prefers it; empty if that is unknown.
 func (s *Snapshot) whyNotMaster(v config.VRRP) string {
 	effective := s.Priorities[v.Name]
-	if bar := desired.Bar(s.Config, v.Name, s.Roles, effective); bar.Exists() {
-		return "this node cannot take it now: " + bar.String()
+	if ineligible := desired.WhyIneligible(s.Config, v.Name, s.Roles, effective); ineligible.Exists() {
+		return "this node cannot take it now: " + ineligible.String()
 	}
 	if effective.Priority < v.Priority && effective.Why != "" {
 		return fmt.Sprintf("this node has priority %d now instead of %d: %s",

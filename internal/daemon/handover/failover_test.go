@@ -15,9 +15,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -43,12 +43,12 @@ type fakeMaster struct {
 
 func newFakeMaster() *fakeMaster {
 	successor := netip.MustParseAddr("192.0.2.2")
-	v := node.View{
-		Index: node.NewIndex(configtest.Pair("lvs1")),
+	v := nodeview.View{
+		Index: nodeview.NewIndex(configtest.Pair("lvs1")),
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Master}},
 	}
 	return &fakeMaster{
-		state:    Snapshot{View: v, Pair: pair.Pair{Config: v.Config, Roles: v.Roles}},
+		state:    Snapshot{View: v, Inputs: eligibility.Inputs{Config: v.Config, Roles: v.Roles}},
 		next:     desired.Role{State: vrrp.Backup, Master: successor},
 		heard:    &vrrp.Heard{From: successor},
 		claimant: "02:00:00:00:00:02",
@@ -125,7 +125,7 @@ func TestDecisionsOfAFailover(t *testing.T) {
 	}{
 		{name: "success", resigns: true},
 		{name: "unknown router", routers: []string{"egde"}, err: api.ErrInvalid},
-		{name: "stopping", prepare: func(f *fakeMaster) { f.state.Stopping = true }, err: node.ErrStopping},
+		{name: "stopping", prepare: func(f *fakeMaster) { f.state.Stopping = true }, err: nodeview.ErrStopping},
 		{
 			name: "backup",
 			why:  "run haldir failover on the master, lvs2",
@@ -212,7 +212,7 @@ func TestDecisionsOfAFailover(t *testing.T) {
 				if c.prepare != nil {
 					c.prepare(f)
 				}
-				env := node.Env{
+				env := nodeview.Env{
 					Record: func(journal.Event) {},
 					Log:    slog.New(slog.DiscardHandler),
 				}
@@ -248,7 +248,7 @@ func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
 	for shutdown, by := range callerByShutdown {
 		f := newFakeMaster()
 		var recorded journal.Event
-		env := node.Env{
+		env := nodeview.Env{
 			Background: t.Context(),
 			Record:     func(e journal.Event) { recorded = e },
 			Log:        slog.New(slog.DiscardHandler),
@@ -285,7 +285,7 @@ func TestHandoverReportsWhatBecameOfTheConnections(t *testing.T) {
 	f := newFakeMaster()
 	f.open = linger.Open{Local: 2, Balanced: map[string]int{"web": 3}}
 	f.copyErr = errors.New("it takes too long")
-	results, _, err := New(f, f, nil, node.Env{}).resign(t.Context(), f.state.Routers)
+	results, _, err := New(f, f, nil, nodeview.Env{}).resign(t.Context(), f.state.Routers)
 	want := api.HandedConnections{Cut: 5, KeptBy: "linger", Uncopied: "it takes too long"}
 	if err != nil || len(results) != 1 || results[0].Connections != want {
 		t.Errorf("the results are %+v, %v, want %+v", results, err, want)

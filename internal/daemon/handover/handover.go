@@ -148,7 +148,7 @@ func (p *Procedures) leave(
 // resourcesMoved reports whether the resources of all given blocks have moved away.
 func (s *Snapshot) resourcesMoved(blocks []string) bool {
 	for _, name := range blocks {
-		if r := s.Resources[name]; r.Untaken != "" || r.Unstopped != "" {
+		if r := s.Resources[name]; r.Pending != "" || r.Unstopped != "" {
 			return false
 		}
 	}
@@ -158,15 +158,15 @@ func (s *Snapshot) resourcesMoved(blocks []string) bool {
 // whyStays returns what keeps a router here after the deadline of its leave; empty if nothing does. A master of last
 // resort hands over even if its resources have not stopped.
 func (s *Snapshot) whyStays(v config.VRRP) string {
-	var untaken, unstopped string
+	var pending, unstopped string
 	for _, name := range s.MovingWith(v) {
-		untaken = cmp.Or(untaken, s.Resources[name].Untaken)
+		pending = cmp.Or(pending, s.Resources[name].Pending)
 		unstopped = cmp.Or(unstopped, s.Resources[name].Unstopped)
 	}
 	if s.Priorities[v.Name].LastResort {
-		return untaken
+		return pending
 	}
-	return cmp.Or(untaken, unstopped)
+	return cmp.Or(pending, unstopped)
 }
 
 // hasEnded reports whether a handover that began at the given time has ended, with or without success.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -118,7 +118,7 @@ func (s *Snapshot) isAnyMaster() bool { return slices.ContainsFunc(s.Routers, s.
 // EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a
 // failed or refused attempt is repeated.
 func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
-	overdue := m != nil && node.Reached(m.Until, now)
+	overdue := m != nil && nodeview.Reached(m.Until, now)
 	if !overdue || p.Busy() {
 		return
 	}
@@ -306,7 +306,7 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 // That happens just after a tracker has come up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
 	aboutToJoin := func(router string) bool {
-		return s.Roles[router].State == vrrp.Init && s.Barred(router) == ""
+		return s.Roles[router].State == vrrp.Init && s.Ineligible(router) == ""
 	}
 	mayJoin := func(r vrrp.RouterConfig) bool { return aboutToJoin(r.Name) }
 	if !slices.ContainsFunc(s.Own, mayJoin) {
@@ -330,12 +330,12 @@ func (s *Snapshot) electing() bool {
 // mightWin reports whether the election of one virtual router is ongoing, and this node might still win it.
 func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 	role := s.Roles[r.Name]
-	if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonWaiting {
+	if role.State == vrrp.Init && s.Ineligible(r.Name) == vrrp.ReasonWaiting {
 		return !s.servedElsewhere(r.Name)
 	}
 	if role.State == vrrp.Init {
 		justFailed := s.Now.Sub(role.Since) < shortFailure
-		return s.Barred(r.Name) == "" && justFailed
+		return s.Ineligible(r.Name) == "" && justFailed
 	}
 	awaitsMaster := role.State == vrrp.Backup && !role.Master.IsValid()
 	if !awaitsMaster {
@@ -343,7 +343,7 @@ func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 	}
 	end := role.ElectionEnd(s.InForce(r.Name))
 	started := role.Reason == vrrp.ReasonStart || role.Reason == vrrp.ReasonEligible
-	isMaster := func(on pair.On, _ pair.Standing) bool { return on.Master }
+	isMaster := func(member eligibility.Member, _ eligibility.Hindrances) bool { return member.Master }
 	if started && s.elsewhere(r.Name, isMaster) {
 		return false // this node would only preempt that master
 	}
@@ -358,8 +358,8 @@ func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 func (s *Snapshot) unservedRouters() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
-		barredByTracker := role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker
-		if barredByTracker && !s.servedElsewhere(r.Name) {
+		ineligibleByTracker := role.State == vrrp.Init && s.Ineligible(r.Name) == vrrp.ReasonTracker
+		if ineligibleByTracker && !s.servedElsewhere(r.Name) {
 			problems = append(problems, api.Handover{
 				Router:  r.Name,
 				Problem: "no other node is known to be able to serve",
@@ -375,23 +375,23 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 	if len(s.Peers) == 0 {
 		return len(s.Masters) > 0
 	}
-	return s.elsewhere(router, func(on pair.On, standing pair.Standing) bool {
+	return s.elsewhere(router, func(member eligibility.Member, hindrances eligibility.Hindrances) bool {
 		// Only bars count. This node does not serve, so clients cannot be worse off with the other one.
-		return on.Master || len(standing.Bars()) == 0
+		return member.Master || len(hindrances.Ineligible()) == 0
 	})
 }
 
 // elsewhere reports whether a condition holds for a virtual router on another director that is neither silent nor
 // leaving.
-func (s *Snapshot) elsewhere(router string, holds func(pair.On, pair.Standing) bool) bool {
-	facts := s.Pair.Facts()
+func (s *Snapshot) elsewhere(router string, holds func(eligibility.Member, eligibility.Hindrances) bool) bool {
+	facts := s.Inputs.Facts()
 	r := facts.Router(router)
-	for _, on := range r.On {
-		alive := slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node })
-		if !alive || on.Node == s.Config.Node || on.Leaving {
+	for _, member := range r.Members {
+		alive := slices.ContainsFunc(s.Alive(), func(p peermsg.Peer) bool { return p.Node == member.Node })
+		if !alive || member.Node == s.Config.Node || member.Leaving {
 			continue
 		}
-		if holds(on, facts.Standing(r, on)) {
+		if holds(member, facts.Hindrances(r, member)) {
 			return true
 		}
 	}

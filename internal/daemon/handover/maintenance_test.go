@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -22,7 +22,7 @@ type laggingNode struct {
 }
 
 func (n laggingNode) Snapshot(context.Context) (Snapshot, error) {
-	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
+	v := nodeview.View{Index: nodeview.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
 	if v.Now.After(n.known) {
 		v.Roles = map[string]desired.Role{"edge": {State: n.state}}
 	}
@@ -55,8 +55,8 @@ type keepalivedsNeighbour struct {
 }
 
 func (n keepalivedsNeighbour) Snapshot(context.Context) (Snapshot, error) {
-	v := node.View{
-		Index:   node.NewIndex(configtest.Pair("lvs1")),
+	v := nodeview.View{
+		Index:   nodeview.NewIndex(configtest.Pair("lvs1")),
 		Now:     time.Now(),
 		Masters: []netip.Addr{n.heard.From},
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -17,7 +17,7 @@ import (
 // nodeAt returns the name of the other node that advertises a router from an address. It is empty if that is unknown.
 func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 	alive := s.Alive()
-	isSource := func(p peer.Peer) bool { return p.From.WithZone("") == source.WithZone("") }
+	isSource := func(p peermsg.Peer) bool { return p.From.WithZone("") == source.WithZone("") }
 	if p, found := slicesx.Find(alive, isSource); found {
 		return p.Node
 	}
@@ -28,7 +28,7 @@ func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 	if len(others) == 1 {
 		return others[0]
 	}
-	isMaster := func(r peer.Router) bool {
+	isMaster := func(r peermsg.Router) bool {
 		return r.Name == v.Name && r.State == vrrp.Master.String()
 	}
 	for _, p := range alive {

@@ -14,9 +14,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -29,7 +29,7 @@ import (
 // slack is added to the time that a request waits for the end of its handovers.
 const slack = 5 * time.Second
 
-// Node is what the procedures need of the director. The methods that change something fail with node.ErrStopping if
+// Node is what the procedures need of the director. The methods that change something fail with nodeview.ErrStopping if
 // the node stops.
 type Node interface {
 	// Snapshot returns the present state.
@@ -69,8 +69,8 @@ type Host interface {
 
 // Snapshot is the state of the node at one moment.
 type Snapshot struct {
-	node.View
-	Pair      pair.Pair                  // with only the directors that this node trusts
+	nodeview.View
+	Inputs    eligibility.Inputs         // with only the directors that this node trusts
 	Resources map[string]resource.Report // by block name
 	Lingers   linger.State
 	// Announced is, by router, the time since which another station has announced all its addresses.
@@ -81,14 +81,14 @@ type Snapshot struct {
 type Procedures struct {
 	node    Node
 	host    Host
-	env     node.Env
+	env     nodeview.Env
 	state   *statefile.Folder
 	turn    syncx.Turn // a lock that the running procedure holds
 	pending pendingRequests
 }
 
 // New returns the procedures of a node. The folder state outlives a reboot.
-func New(n Node, host Host, state *statefile.Folder, env node.Env) *Procedures {
+func New(n Node, host Host, state *statefile.Folder, env nodeview.Env) *Procedures {
 	return &Procedures{node: n, host: host, env: env, state: state, turn: syncx.NewTurn()}
 }
 
@@ -103,11 +103,11 @@ func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 // Busy reports whether a procedure runs.
 func (p *Procedures) Busy() bool { return p.turn.Taken() }
 
-// runningSnapshot returns the state of the node. It fails with node.ErrStopping if the node is stopping.
+// runningSnapshot returns the state of the node. It fails with nodeview.ErrStopping if the node is stopping.
 func (p *Procedures) runningSnapshot(ctx context.Context) (Snapshot, error) {
 	s, err := p.node.Snapshot(ctx)
 	if err == nil && s.Stopping {
-		err = node.ErrStopping
+		err = nodeview.ErrStopping
 	}
 	return s, err
 }

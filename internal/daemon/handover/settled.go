@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -42,10 +42,10 @@ func (p *Procedures) awaitSettled(ctx context.Context, routers []config.VRRP) er
 
 // untilSettled returns how long it takes until one of the other directors has been backup of a router for long enough.
 // The result is zero if no director reports that it is backup.
-func untilSettled(now time.Time, router string, others []peer.Peer) (left time.Duration) {
+func untilSettled(now time.Time, router string, others []peermsg.Peer) (left time.Duration) {
 	found := false
 	for _, p := range others {
-		i := slices.IndexFunc(p.Routers, func(r peer.Router) bool {
+		i := slices.IndexFunc(p.Routers, func(r peermsg.Router) bool {
 			return r.Name == router && r.State == vrrp.Backup.String()
 		})
 		if i < 0 || p.Silent(now) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 )
 
 // shutdownTimeout is how long anycast addresses stay withdrawn for a shutdown of the host. If haldir still runs after
@@ -42,7 +42,7 @@ func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) 
 func withdrawn(s Snapshot) bool {
 	for _, offer := range s.Offers {
 		lingers := !offer.Until.IsZero()
-		if offer.State == node.Offered || lingers {
+		if offer.State == nodeview.Offered || lingers {
 			return false
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 )
 
 // fakeAnycast is a Node with only an anycast address.
@@ -25,20 +25,20 @@ func (f *fakeAnycast) Withdraw(context.Context, time.Time) error {
 
 func (f *fakeAnycast) Snapshot(context.Context) (Snapshot, error) {
 	end := f.withdrawn.Add(f.linger)
-	offer := node.Offer{State: node.Withdrawn}
+	offer := nodeview.Offer{State: nodeview.Withdrawn}
 	changed := make(chan struct{})
 	switch {
 	case f.withdrawn.IsZero():
-		offer.State = node.Offered
+		offer.State = nodeview.Offered
 	case time.Now().Before(end):
 		offer.Until = end
 		time.AfterFunc(time.Until(end), func() { close(changed) })
 	}
 	c := &config.Config{Anycast: []config.Anycast{{Name: "edge"}}}
-	view := node.View{
-		Index:   &node.Index{Config: c},
+	view := nodeview.View{
+		Index:   &nodeview.Index{Config: c},
 		Now:     time.Now(),
-		Offers:  map[string]node.Offer{"edge": offer},
+		Offers:  map[string]nodeview.Offer{"edge": offer},
 		Changed: changed,
 	}
 	return Snapshot{View: view}, nil
@@ -47,7 +47,7 @@ func (f *fakeAnycast) Snapshot(context.Context) (Snapshot, error) {
 func TestShutdownOfAnAnycastNodeWaitsForTheLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeAnycast{linger: time.Minute}
-		p := New(f, nil, nil, node.Env{})
+		p := New(f, nil, nil, nodeview.Env{})
 		began := time.Now()
 		result, err := p.ShutDown(t.Context(), api.FailoverRequest{Shutdown: true})
 		took := time.Since(began)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -24,7 +24,7 @@ const checksTimeout = 5 * time.Second
 // routers.
 type judge struct {
 	*Snapshot
-	facts pair.Facts
+	facts eligibility.Facts
 	// force ignores the hindrances that harm clients, but do not keep a node from taking over.
 	force bool
 	// rejectSilent rules out a successor that sends no messages, although a handover to it might succeed.
@@ -32,20 +32,20 @@ type judge struct {
 }
 
 // judge returns a judge for a step that is not forced.
-func (s *Snapshot) judge() judge { return judge{Snapshot: s, facts: s.Pair.Facts()} }
+func (s *Snapshot) judge() judge { return judge{Snapshot: s, facts: s.Inputs.Facts()} }
 
 // judgeWith returns a judge for a step that may be forced.
 func (s *Snapshot) judgeWith(force bool) judge {
-	return judge{Snapshot: s, facts: s.Pair.Facts(), force: force}
+	return judge{Snapshot: s, facts: s.Inputs.Facts(), force: force}
 }
 
 // withSuccessor returns the routers that another node might be able to take over, and a problem for each remaining one.
 func (j judge) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []api.Handover) {
 	for _, v := range routers {
 		var others []string
-		for _, on := range j.facts.Router(v.Name).On {
-			if on.Node != j.Config.Node {
-				others = append(others, on.Node)
+		for _, member := range j.facts.Router(v.Name).Members {
+			if member.Node != j.Config.Node {
+				others = append(others, member.Node)
 			}
 		}
 		if refusal := j.checkGiving(v, others...); refusal.Problem != "" {
@@ -64,15 +64,15 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 	var all []string
 	remedy := ""
 	for _, name := range nodes {
-		objections := j.ofGroup(v, func(r pair.Router) pair.Standing {
+		objections := j.ofGroup(v, func(r eligibility.Router) eligibility.Hindrances {
 			candidate := r.At(name)
-			if j.rejectSilent && j.facts.Standing(r, candidate).Has(hindrance.Silent) {
-				return pair.Standing{hindrance.Of(hindrance.Silent)}
+			if j.rejectSilent && j.facts.Hindrances(r, candidate).Has(hindrance.Silent) {
+				return eligibility.Hindrances{hindrance.Of(hindrance.Silent)}
 			}
 			return j.facts.Objections(r, r.At(j.Config.Node), candidate)
 		})
 		if j.force {
-			objections = slices.DeleteFunc(objections, hindrance.Hindrance.Harms)
+			objections = slices.DeleteFunc(objections, hindrance.Hindrance.IsLack)
 		}
 		if len(objections) == 0 {
 			return api.Handover{Router: v.Name}
@@ -80,8 +80,8 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 		if objections[0].Is(hindrance.NotLeader) {
 			remedy = " (remedy: change the leader in the program that chooses it, and the addresses follow)"
 		}
-		onlyHarms := len(objections.Harms()) == len(objections)
-		refusal.NeedsForce = refusal.NeedsForce || onlyHarms
+		onlyLacks := len(objections.Lacks()) == len(objections)
+		refusal.NeedsForce = refusal.NeedsForce || onlyLacks
 		why := verdict.Objection(objections[0])
 		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, why))
 	}
@@ -92,7 +92,7 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 // checkTaking returns what clients would lose if this node took a router from its master. The result has no problem if
 // they would lose nothing. Only the election shows whether this node gets the router.
 func (j judge) checkTaking(v config.VRRP) api.Handover {
-	losses := j.ofGroup(v, func(r pair.Router) pair.Standing {
+	losses := j.ofGroup(v, func(r eligibility.Router) eligibility.Hindrances {
 		master, served := r.Master()
 		if !served {
 			return nil
@@ -107,7 +107,7 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 }
 
 // ofGroup collects the hindrances of a router, and then those of the rest of its sync group, which moves with it.
-func (j judge) ofGroup(v config.VRRP, find func(pair.Router) pair.Standing) pair.Standing {
+func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.Hindrances) eligibility.Hindrances {
 	all := find(j.facts.Router(v.Name))
 	for _, block := range j.MovingWith(v) {
 		if block != config.Block(v.Name) {
@@ -145,10 +145,10 @@ func (j judge) checksPending() bool {
 		if !served {
 			continue
 		}
-		for _, on := range r.On {
-			rejoins := on.Node == j.Config.Node && on.Bar.Is(hindrance.Maintenance, hindrance.Stopped)
-			isCandidate := on.Can || rejoins
-			if isCandidate && j.facts.Losses(r, master, on).Has(hindrance.Unchecked) {
+		for _, member := range r.Members {
+			rejoins := member.Node == j.Config.Node && member.Ineligible.Is(hindrance.Maintenance, hindrance.Stopped)
+			isCandidate := member.CanTakeOver || rejoins
+			if isCandidate && j.facts.Losses(r, master, member).Has(hindrance.Unchecked) {
 				return true
 			}
 		}

@@ -58,7 +58,7 @@ func (s *Snapshot) canTakeBack(v config.VRRP, successor uint8) bool {
 		return false // the successor may still be starting its units, and adds the address only afterwards
 	}
 	priority := cmp.Or(s.Priorities[v.Name].Priority, v.Priority)
-	return s.Barred(v.Name) == "" && priority > successor
+	return s.Ineligible(v.Name) == "" && priority > successor
 }
 
 // successorOf returns the name of the successor, or else its address.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -83,12 +83,12 @@ const (
 
 // situation is what the state of one address depends on.
 type situation struct {
-	*node.View
+	*nodeview.View
 	router    *config.VRRP
 	role      desired.Role
 	cause     cause
 	others    []report   // what the other living nodes report about the address
-	via       netip.Addr // see peer.Linger
+	via       netip.Addr // see peermsg.Linger
 	balancing bool       // see Addresses.balancing
 }
 
@@ -123,16 +123,16 @@ func (a Address) advance(s situation) (Address, ending) {
 
 // part returns the state that this node reports for an address. A faulty master asks for no relay, so that its
 // successor sets no rules.
-func (a Address) part(s situation) peer.LingerState {
+func (a Address) part(s situation) peermsg.LingerState {
 	handsOver := a.Held && s.cause == planned
 	healthyMaster := s.role.State == vrrp.Master && !s.Priorities[s.router.Name].Faulty
 	switch {
 	case handsOver || a.lingers():
-		return peer.LingerLingers
+		return peermsg.LingerLingers
 	case healthyMaster:
-		return peer.LingerHolds
+		return peermsg.LingerHolds
 	}
-	return peer.LingerReady
+	return peermsg.LingerReady
 }
 
 // handedOver reports whether the address has gone to a node on this segment that can relay. Its announcement shows
@@ -167,9 +167,9 @@ func (l Linger) advance(s situation) (Linger, ending) {
 		return Linger{}, undelivered
 	case l.unroutable.IsValid():
 		return Linger{}, unanswerable
-	case node.Reached(l.Until, s.Now):
+	case nodeview.Reached(l.Until, s.Now):
 		return Linger{}, overdue
-	case node.Reached(l.Expires, s.Now):
+	case nodeview.Reached(l.Expires, s.Now):
 		return Linger{}, unrelayed
 	}
 	return l, ""
@@ -184,13 +184,13 @@ func (a Address) nextRelay(s situation) Relay {
 		return Relay{}
 	}
 	if a.Held { // this node had the address before this step
-		return s.relayTo(peer.LingerLingers)
+		return s.relayTo(peermsg.LingerLingers)
 	}
 	if s.followsSilence() {
 		return Relay{}
 	}
 	// The rules must exist before the announcement, so the old master may not have reported its handover yet.
-	return s.relayTo(peer.LingerHolds, peer.LingerLingers)
+	return s.relayTo(peermsg.LingerHolds, peermsg.LingerLingers)
 }
 
 // advance returns the relay, and whether it continues. After a failback it continues until this node has removed the
@@ -200,9 +200,9 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 		return other.node == r.Node
 	})
 	switch {
-	case heard && old.State == peer.LingerReady:
+	case heard && old.State == peermsg.LingerReady:
 		return Relay{}, false
-	case heard && old.State == peer.LingerLingers:
+	case heard && old.State == peermsg.LingerLingers:
 		r.Expires = desired.Later(r.Expires, old.expires)
 		r.sender = r.sender.hear(old.Lull, s.Now)
 	}
@@ -211,7 +211,7 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 
 // relayTo returns a new relay to a node in one of the states, of which the first is preferred. It returns zero if there
 // is no such node.
-func (s situation) relayTo(states ...peer.LingerState) Relay {
+func (s situation) relayTo(states ...peermsg.LingerState) Relay {
 	for _, state := range states {
 		for _, r := range s.others {
 			if mac, known := parseMAC(r.MAC); known && r.State == state {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 )
 
 // The keys that keep connections.
@@ -34,7 +34,7 @@ const (
 )
 
 // Cut returns what a handover of a router has done to the connections that were open before it.
-func (s State) Cut(v node.View, router *config.VRRP, open Open) (result api.HandedConnections) {
+func (s State) Cut(v nodeview.View, router *config.VRRP, open Open) (result api.HandedConnections) {
 	covered := nothing
 	if i := slices.IndexFunc(router.VIPs(), canLinger); i >= 0 {
 		covered = s.Addresses[router.VIPs()[i]].covered
@@ -76,7 +76,7 @@ func (s State) Cut(v node.View, router *config.VRRP, open Open) (result api.Hand
 }
 
 // CutElsewhere returns what a node that has taken a router back knows of the connections on the other node.
-func CutElsewhere(v node.View, router config.VRRP) api.HandedConnections {
+func CutElsewhere(v nodeview.View, router config.VRRP) api.HandedConnections {
 	if len(v.Alive()) == 0 { // it neither lingers nor copies its table
 		return api.HandedConnections{Uncounted: "they were on the other node, which sends no messages"}
 	}
@@ -90,7 +90,7 @@ func CutElsewhere(v node.View, router config.VRRP) api.HandedConnections {
 }
 
 // whyNoLinger returns why the linger of a router has not begun. It is empty if it has, or if there is none.
-func (s State) whyNoLinger(v node.View, router *config.VRRP, covered coverage) string {
+func (s State) whyNoLinger(v nodeview.View, router *config.VRRP, covered coverage) string {
 	switch {
 	case router.Linger == 0 || covered != nothing:
 		return ""

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 )
 
 // A network may drop the relayed segments, because they have the source addresses of the clients. To the old master
@@ -49,7 +49,7 @@ func (s State) WithCounters(c Counters) State {
 // receiver is what the old master knows about the delivery of relayed segments.
 type receiver struct {
 	received uint64    // the last reading of the counter
-	lull     uint64    // see peer.Linger.Lull
+	lull     uint64    // see peermsg.Linger.Lull
 	dueAt    time.Time // when the segments that were relayed in this lull must have arrived; zero if there are none
 	lost     bool      // they have not
 }
@@ -59,7 +59,7 @@ func (r receiver) count(received uint64, at time.Time) receiver {
 		return receiver{received: received}
 	}
 	r.lull = received + 1 // never zero, and the same for a new director process
-	r.lost = node.Reached(r.dueAt, at)
+	r.lost = nodeview.Reached(r.dueAt, at)
 	return r
 }
 
@@ -78,7 +78,7 @@ type sender struct {
 	heardAt   time.Time // when it first did
 	counted   bool      // the counter has been read since then
 	first     uint64    // the first of these readings
-	relayedIn uint64    // see peer.Linger.RelayedIn
+	relayedIn uint64    // see peermsg.Linger.RelayedIn
 }
 
 // hear handles the lull that the old master reports.

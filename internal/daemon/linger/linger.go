@@ -13,15 +13,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 const (
 	// confirmTimeout is how long the other node may take to confirm its part. It allows for one lost message.
-	confirmTimeout = peer.Every * 3 / 2
+	confirmTimeout = peermsg.Every * 3 / 2
 	// failurePause is how long a node takes no part after its kernel has refused the rules.
 	failurePause = 10 * time.Second
 )
@@ -52,13 +52,13 @@ type Inputs struct {
 type Step struct {
 	State
 	Host   desired.Lingering // what the applier has to set up
-	Report []peer.Linger     // for the other nodes
+	Report []peermsg.Linger  // for the other nodes
 	Events []journal.Event
 	Next   time.Time // when Advance is due even without news; zero if it is not
 }
 
 // Advance returns the state that follows from the roles, the messages of the other nodes and the time.
-func (s State) Advance(v node.View, in Inputs) Step {
+func (s State) Advance(v nodeview.View, in Inputs) Step {
 	step := Step{State: State{
 		Addresses:   Addresses{},
 		losses:      make(map[string]loss, len(v.Routers)),
@@ -122,7 +122,7 @@ func (s State) Advance(v node.View, in Inputs) Step {
 func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 	router := s.router
 	step.Addresses[ip] = a
-	step.Report = append(step.Report, peer.Linger{
+	step.Report = append(step.Report, peermsg.Linger{
 		Address:   ip,
 		State:     a.part(s),
 		MAC:       mac,
@@ -167,12 +167,12 @@ func Resume(saved Addresses, now time.Time) State {
 	s := State{Addresses: Addresses{}, losses: make(map[string]loss)}
 	for ip, a := range saved {
 		if a.lingers() {
-			a.Linger.Expires = now.Add(peer.Silence)
+			a.Linger.Expires = now.Add(peermsg.Silence)
 			router := config.RouterName(a.Block, ip.Is6())
 			s.losses[router] = loss{cause: planned}
 		}
 		if a.relays() {
-			a.Relay.Expires = now.Add(peer.Silence)
+			a.Relay.Expires = now.Add(peermsg.Silence)
 		}
 		s.Addresses[ip] = a
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -29,7 +29,7 @@ var (
 type machine struct {
 	Step
 	*pair
-	view   node.View
+	view   nodeview.View
 	in     Inputs
 	events []string
 }
@@ -56,7 +56,7 @@ func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
 	c.VRRP[0].Linger = linger
 	return &machine{
 		pair: p,
-		view: node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)},
+		view: nodeview.View{Index: nodeview.NewIndex(c), Roles: make(map[string]desired.Role)},
 		in: Inputs{
 			MACs:      map[string]string{"eth0": mac},
 			Announced: neverAnnounced,
@@ -81,8 +81,8 @@ func (m *machine) become(role desired.Role) {
 }
 
 func (m *machine) hear(from *machine) {
-	message := peer.Message{Node: from.view.Config.Node, Lingers: from.Report}
-	m.view.Peers = []peer.Peer{{Message: message, Last: m.now}}
+	message := peermsg.Message{Node: from.view.Config.Node, Lingers: from.Report}
+	m.view.Peers = []peermsg.Peer{{Message: message, Last: m.now}}
 	m.advance()
 }
 
@@ -137,7 +137,7 @@ func (p *pair) exchange() {
 func (p *pair) pass(d time.Duration) {
 	end := p.now.Add(d)
 	for p.now.Before(end) {
-		p.now = p.now.Add(peer.Every)
+		p.now = p.now.Add(peermsg.Every)
 		p.exchange()
 	}
 }
@@ -213,11 +213,11 @@ func TestBothNodesGiveUpIfTheOtherFallsSilent(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
 	for _, m := range []*machine{p.old, p.successor} {
-		if want := p.now.Add(peer.Silence); !m.Next.Equal(want) {
+		if want := p.now.Add(peermsg.Silence); !m.Next.Equal(want) {
 			t.Errorf("the next step is due at %v, want %v", m.Next, want)
 		}
 	}
-	p.now = p.now.Add(peer.Silence)
+	p.now = p.now.Add(peermsg.Silence)
 	p.old.advance()
 	p.successor.advance()
 	p.old.want("after the silence", "reset")

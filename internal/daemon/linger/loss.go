@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -41,7 +41,7 @@ type loss struct {
 }
 
 // advance returns the next state of a router.
-func (l loss) advance(v *node.View, router *config.VRRP, in Inputs) loss {
+func (l loss) advance(v *nodeview.View, router *config.VRRP, in Inputs) loss {
 	role := v.Roles[router.Name]
 	if role.State == vrrp.Master {
 		return loss{cause: none}
@@ -63,10 +63,10 @@ func (l loss) advance(v *node.View, router *config.VRRP, in Inputs) loss {
 }
 
 // isFinal reports whether the connections no longer wait for the addresses to return.
-func (l loss) isFinal(now time.Time) bool { return node.Reached(l.resetAt, now) }
+func (l loss) isFinal(now time.Time) bool { return nodeview.Reached(l.resetAt, now) }
 
 // grace returns how long the connections wait for the addresses to return.
-func (l loss) grace(v *node.View, router *config.VRRP) time.Duration {
+func (l loss) grace(v *nodeview.View, router *config.VRRP) time.Duration {
 	role := v.Roles[router.Name]
 	priority := v.Priorities[router.Name]
 	byOperator := v.Stopping || v.Maintenance != nil || role.Ceded
@@ -90,7 +90,7 @@ func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
 }
 
 // causeOf returns why a router has just ceased to be master. Routers that move together share their faults.
-func causeOf(v *node.View, router *config.VRRP) cause {
+func causeOf(v *nodeview.View, router *config.VRRP) cause {
 	failed := func(name string) bool {
 		role := v.Roles[name]
 		return role.State != vrrp.Master && !isOrderly(role.Reason)

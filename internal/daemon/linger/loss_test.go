@@ -7,7 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -150,7 +150,7 @@ func TestMemberOfAGroupSharesTheFaultOfAnother(t *testing.T) {
 		p := newPair(t, longest, longest)
 		c := configtest.DualStack("lvs1")
 		c.VRRP[0].Linger = longest
-		p.old.view.Index = node.NewIndex(c)
+		p.old.view.Index = nodeview.NewIndex(c)
 		p.old.view.Roles[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: reason}
 		p.handOver()
 		p.wantFate(want)

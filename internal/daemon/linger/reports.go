@@ -7,27 +7,27 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // report is what another node reports about one address.
 type report struct {
-	peer.Linger
+	peermsg.Linger
 	node    string
 	expires time.Time // when the node counts as silent
 }
 
 // readReports returns the reports of the living nodes, by address. After a restart of a node's director process, only
 // the new process counts.
-func readReports(v node.View) map[netip.Addr][]report {
+func readReports(v nodeview.View) map[netip.Addr][]report {
 	reports := make(map[netip.Addr][]report)
 	for _, p := range v.Peers {
-		expires := p.Last.Add(peer.Silence)
-		replaced := slices.ContainsFunc(v.Peers, func(q peer.Peer) bool {
+		expires := p.Last.Add(peermsg.Silence)
+		replaced := slices.ContainsFunc(v.Peers, func(q peermsg.Peer) bool {
 			return q.Node == p.Node && q.Last.After(p.Last)
 		})
-		silent := node.Reached(expires, v.Now)
+		silent := nodeview.Reached(expires, v.Now)
 		if replaced || silent || p.Node == v.Config.Node {
 			continue
 		}

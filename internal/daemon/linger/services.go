@@ -6,13 +6,13 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// The connections of IPVS services linger if both nodes report a peer.Linger.Via. The old master then keeps its
+// The connections of IPVS services linger if both nodes report a peermsg.Linger.Via. The old master then keeps its
 // services, and the new master relays the segments that its own IPVS does not know.
 
 // segment is an interface in one IP family.
@@ -24,7 +24,7 @@ type segment struct {
 // ownAddresses returns an address of this host on each segment, to which another node can relay. It returns none if
 // no service can linger. That is so if this node is a real server, because IPVS passes on its own connections to the
 // local program just like those that it does not know.
-func ownAddresses(v *node.View, present []netif.PresentAddress) map[segment]netip.Addr {
+func ownAddresses(v *nodeview.View, present []netif.PresentAddress) map[segment]netip.Addr {
 	if len(v.Lingering) == 0 {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (all Addresses) balancing() bool {
 }
 
 // keepServices adds the IPVS services that stay in the kernel, because their addresses linger.
-func (step *Step) keepServices(v *node.View) {
+func (step *Step) keepServices(v *nodeview.View) {
 	for listen, s := range config.Listeners(v.Lingering) {
 		if !step.Addresses[listen.Addr()].Linger.Services {
 			continue
@@ -75,7 +75,7 @@ func (step *Step) keepServices(v *node.View) {
 
 // relayReplies makes one relay on each segment pass on the replies of NAT real servers, because their gateway is not
 // known. The replies of snat need no rule of their own: they are segments for a virtual address.
-func (step *Step) relayReplies(v *node.View) {
+func (step *Step) relayReplies(v *nodeview.View) {
 	done := make(map[segment]bool)
 	for i := range step.Host.Relays {
 		r := &step.Host.Relays[i]
@@ -88,7 +88,7 @@ func (step *Step) relayReplies(v *node.View) {
 }
 
 // natServers returns the NAT real servers of the relayed services in one family.
-func (step *Step) natServers(v *node.View, ipv6 bool) (servers []relay.Server) {
+func (step *Step) natServers(v *nodeview.View, ipv6 bool) (servers []relay.Server) {
 	seen := make(map[relay.Server]bool)
 	for listen, s := range config.Listeners(v.Lingering) {
 		relayed := step.Addresses[listen.Addr()].Relay.Via.IsValid()

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -32,7 +32,7 @@ func newDirectors(t *testing.T, change func(*config.Config)) *pair {
 	p.successor.has("eth0", "192.0.2.2/24")
 	for _, m := range []*machine{p.old, p.successor} {
 		change(m.view.Config)
-		m.view.Index = node.NewIndex(m.view.Config)
+		m.view.Index = nodeview.NewIndex(m.view.Config)
 		m.advance()
 	}
 	p.exchange()

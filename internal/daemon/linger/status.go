@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -71,7 +71,7 @@ func (all Addresses) Relays() (list []api.RelayStatus) {
 }
 
 // events reports the blocks whose connections have begun or ceased to linger. A linger without connections is no event.
-func events(before, after Addresses, endings map[string]ending, v *node.View) (list []journal.Event) {
+func events(before, after Addresses, endings map[string]ending, v *nodeview.View) (list []journal.Event) {
 	previous := before.blocks()
 	current := after.blocks()
 	for _, name := range slices.Sorted(maps.Keys(current)) {
@@ -118,7 +118,7 @@ func networkFailure(ip netip.Addr, a Address, ended ending) (warning journal.Eve
 	return warning, true
 }
 
-func failureEvent(v node.View, err error) journal.Event {
+func failureEvent(v nodeview.View, err error) journal.Event {
 	return journal.Event{
 		Kind:    journal.KindLinger,
 		Subject: v.Config.Node,

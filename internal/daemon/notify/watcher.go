@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -58,7 +58,7 @@ func (w *Watcher) Repeat(router string) { w.toRepeat = append(w.toRepeat, router
 func (w *Watcher) Redundancy(v verdict.Verdict) { w.redundancy = &v }
 
 // Advance returns what the hooks have to learn.
-func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
+func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 	reloaded := w.config != v.Config
 	if reloaded {
 		old := cmp.Or(w.config, v.Config)
@@ -87,7 +87,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 }
 
 // routerEvents returns the events of virtual routers and their sync groups.
-func (w *Watcher) routerEvents(v node.View, in Inputs, reloaded bool) (events []Event) {
+func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (events []Event) {
 	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	if !v.Stopping {
 		for _, t := range w.transitions {
@@ -117,7 +117,7 @@ func (w *Watcher) routerEvents(v node.View, in Inputs, reloaded bool) (events []
 }
 
 // anycastEvents returns the new states of [[anycast]] blocks.
-func (w *Watcher) anycastEvents(v node.View) (events []Event) {
+func (w *Watcher) anycastEvents(v nodeview.View) (events []Event) {
 	for _, a := range v.Config.Anycast {
 		offer := v.Offers[a.Name]
 		e := Event{
@@ -126,7 +126,7 @@ func (w *Watcher) anycastEvents(v node.View) (events []Event) {
 			Reason:  offer.Why,
 			At:      offer.Since,
 		}
-		if offer.State != node.Starting && w.isNews(e) {
+		if offer.State != nodeview.Starting && w.isNews(e) {
 			events = append(events, e)
 		}
 	}
@@ -136,7 +136,7 @@ func (w *Watcher) anycastEvents(v node.View) (events []Event) {
 func (w *Watcher) isNews(e Event) bool { return e.State != "" && e.State != w.latest[e.Subject] }
 
 // complete adds the node and the previous state to events, and records their states.
-func (w *Watcher) complete(v node.View, events []Event) []Event {
+func (w *Watcher) complete(v nodeview.View, events []Event) []Event {
 	for i := range events {
 		e := &events[i]
 		e.Node = v.Config.Node
@@ -149,7 +149,7 @@ func (w *Watcher) complete(v node.View, events []Event) []Event {
 }
 
 // removedEvents reports the subjects that only the old configuration has as stopped.
-func removedEvents(old *config.Config, v node.View) (events []Event) {
+func removedEvents(old *config.Config, v nodeview.View) (events []Event) {
 	add := func(s Subject) {
 		events = append(events, Event{Subject: s, State: Stop, Reason: string(vrrp.ReasonRemoved), At: v.Now})
 	}
@@ -178,7 +178,7 @@ func removedEvents(old *config.Config, v node.View) (events []Event) {
 }
 
 // serviceEvents returns the new states of services and their real servers.
-func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
+func (w *Watcher) serviceEvents(v nodeview.View, in Inputs) (events []Event) {
 	for i := range v.Config.Services {
 		s := &v.Config.Services[i]
 		if s.Notify == nil {
@@ -198,7 +198,7 @@ func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
 
 // redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they
 // got PeerLost before.
-func redundancyEvents(v node.View, pair verdict.Verdict, notified func(Subject) State) (events []Event) {
+func redundancyEvents(v nodeview.View, pair verdict.Verdict, notified func(Subject) State) (events []Event) {
 	state := PeerLost
 	if pair.State == verdict.OK || pair.State == verdict.Differs {
 		state = PeerBack
@@ -225,7 +225,7 @@ func (s Subject) Blocks(c *config.Config) []string {
 
 // rolesView gives the roles of this node as hooks see them.
 type rolesView struct {
-	node.View
+	nodeview.View
 	linkUp map[string]bool
 	groups map[string]State // the results of stateOf so far, by the name of the sync group
 }
@@ -280,7 +280,7 @@ func (v *rolesView) forHooks(router string, role desired.Role) desired.Role {
 	}
 	afterHandover := role.Reason == vrrp.ReasonSuccessor || role.Reason == vrrp.ReasonHandoverTimeout
 	if role.State == vrrp.Init && afterHandover {
-		role.Reason = cmp.Or(v.Barred(router), role.Reason)
+		role.Reason = cmp.Or(v.Ineligible(router), role.Reason)
 	}
 	if r := v.Router(router); r != nil && role.Reason == "" { // it has not started yet
 		up, known := v.linkUp[r.Interface]

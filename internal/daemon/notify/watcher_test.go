@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -17,13 +17,13 @@ import (
 // watched is a watcher with its inputs.
 type watched struct {
 	*Watcher
-	v  node.View
+	v  nodeview.View
 	in Inputs
 }
 
 // newWatched returns a watcher that knows a configuration whose routers have not started.
 func newWatched(c *config.Config) *watched {
-	view := node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)}
+	view := nodeview.View{Index: nodeview.NewIndex(c), Roles: make(map[string]desired.Role)}
 	w := &watched{Watcher: NewWatcher(), v: view}
 	w.advance()
 	return w
@@ -113,7 +113,7 @@ func TestEventsOfARouter(t *testing.T) {
 			name: "removed by a reload",
 			happens: func(w *watched) {
 				becomeMaster(w)
-				w.v.Index = node.NewIndex(&config.Config{Node: "lvs1"})
+				w.v.Index = nodeview.NewIndex(&config.Config{Node: "lvs1"})
 			},
 			want: []string{change(Master, Stop, vrrp.ReasonRemoved)},
 		},

@@ -6,7 +6,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -15,8 +15,8 @@ import (
 func nodeOf(o desired.Override) string { return o.Real }
 
 // MaintenanceOf returns the last order about the maintenance of a node.
-func (b *Book) MaintenanceOf(name string) desired.Override {
-	last, _ := slicesx.Find(b.records, func(o desired.Override) bool {
+func (store *Store) MaintenanceOf(name string) desired.Override {
+	last, _ := slicesx.Find(store.records, func(o desired.Override) bool {
 		return o.What == api.OverrideMaintenance && nodeOf(o) == name
 	})
 	return last
@@ -24,42 +24,42 @@ func (b *Book) MaintenanceOf(name string) desired.Override {
 
 // RecordMaintenance records an order for a node, or the result of an order for this node, so that the other directors
 // get it. It returns the stamp of the record.
-func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
+func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
 	record := desired.Override{
 		Real:     name,
 		Override: o,
-		Stamp:    b.all().NextStamp(o.At),
+		Stamp:    store.all().NextStamp(o.At),
 		Revoked:  !on,
 	}
-	order := b.MaintenanceOf(name)
-	isResult := order.Waits() && !record.Waits() && order.By == o.By
+	last := store.MaintenanceOf(name)
+	isResult := last.Waits() && !record.Waits() && last.By == o.By
 	if isResult {
 		// The result of an order is no newer than that order. It must not replace a later one that is still on its way.
-		record.Stamp = order.Stamp + 1
+		record.Stamp = last.Stamp + 1
 	}
-	if record.Waits() && len(b.keys) > 0 {
-		record.Key = b.keys[0]
+	if record.Waits() && len(store.keys) > 0 {
+		record.Key = store.keys[0]
 	}
-	b.set(slices.Concat(b.active, desired.Overrides{record}))
+	store.set(slices.Concat(store.active, desired.Overrides{record}))
 	return record.Stamp
 }
 
 // refusals returns an event for each new record in which another node refuses a maintenance that still waits in this
 // book.
-func (b *Book) refusals(v node.View, adopted desired.Overrides) (events []journal.Event) {
+func (store *Store) refusals(v nodeview.View, adopted desired.Overrides) (events []journal.Event) {
 	for _, o := range adopted {
 		ofOtherNode := o.What == api.OverrideMaintenance && nodeOf(o) != v.Config.Node
 		refuses := !o.Waits() && o.Revoked && o.Reason != ""
 		if !ofOtherNode || !refuses {
 			continue
 		}
-		if order := b.MaintenanceOf(nodeOf(o)); order.Waits() {
+		if record := store.MaintenanceOf(nodeOf(o)); record.Waits() {
 			events = append(events, journal.Event{
 				Kind:    journal.KindOperator,
 				Subject: "maintenance of " + nodeOf(o),
 				To:      "refused there",
-				By:      order.By,
+				By:      record.By,
 				Detail:  o.Reason,
 			})
 		}
@@ -70,10 +70,10 @@ func (b *Book) refusals(v node.View, adopted desired.Overrides) (events []journa
 // SetKeys records the IDs of the pair keys. It drops the orders that still wait for another node but are no longer
 // valid: their time is over, or the key with which they were given is gone. The end of a maintenance stays valid with
 // any key, because the other node may already have the order that began it.
-func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
-	b.keys = keys
-	kept := make(desired.Overrides, 0, len(b.records))
-	for _, o := range b.records {
+func (store *Store) SetKeys(v nodeview.View, keys []string) (events []journal.Event) {
+	store.keys = keys
+	kept := make(desired.Overrides, 0, len(store.records))
+	for _, o := range store.records {
 		reason := whyInvalid(v, o, keys)
 		if reason == "" {
 			kept = append(kept, o)
@@ -87,14 +87,14 @@ func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
 		})
 	}
 	if len(events) > 0 {
-		b.records = kept
-		b.revision++
+		store.records = kept
+		store.revision++
 	}
 	return events
 }
 
 // whyInvalid returns why an order that waits for another node is no longer valid. It is empty for all other records.
-func whyInvalid(v node.View, o desired.Override, keys []string) string {
+func whyInvalid(v nodeview.View, o desired.Override, keys []string) string {
 	if !o.Waits() || nodeOf(o) == v.Config.Node {
 		return ""
 	}

@@ -31,13 +31,13 @@ func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) con
 // argument tracking is the value of net.ipv4.vs.conntrack to assume. The result known is false if some packets were not
 // traced.
 func blockedListeners(ctx context.Context, c *config.Config, tracking int) (all []doctor.Blocked, known bool) {
-	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
-	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, nil, servers)}
+	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
+	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, nil, servers)}
 	if in.Host.Sysctls == nil {
 		return nil, false
 	}
 	in.Host.Sysctls[netif.IPVSConntrack] = strconv.Itoa(tracking)
-	in.Segment = facts.LookAtFirewall(ctx, doctor.EntrancePackets(in))
+	in.Segment = facts.LookAtFirewall(ctx, doctor.ClientPortPackets(in))
 	known = in.Segment.Untraced == ""
 	return doctor.BlockedListeners(in), known
 }

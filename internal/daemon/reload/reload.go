@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
@@ -108,7 +108,7 @@ func isFromOtherNode(request api.ReconfigureRequest, running *config.Config) boo
 // Prepare reads the configuration that a request asks for, and finds out what it would change.
 func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) (next Candidate, err error) {
 	if r.stopping.Load() {
-		return next, node.ErrStopping
+		return next, nodeview.ErrStopping
 	}
 	s := r.State()
 	running := s.Config
@@ -161,11 +161,11 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if len(next.Stopped) > 0 && !request.Previous { // nothing may prevent a rollback
 		return next, next.Stopped
 	}
-	next.Others = othersOf(next.Pair, digest)
-	next.losses, next.first = desired.Losses(running, next.Config, next.Pair.Roles, next.Others)
+	next.Others = othersOf(next.Inputs, digest)
+	next.losses, next.first = desired.Losses(running, next.Config, next.Inputs.Roles, next.Others)
 	checkedBefore := request.Change != nil && !request.DryRun // by a dry run, before any node had the addresses
 	if !request.Previous && !checkedBefore {
-		errs, warnings := judgeTaken(next.Taken, next.Pair, next.Config)
+		errs, warnings := judgeTaken(next.Taken, next.Inputs, next.Config)
 		if len(errs) > 0 {
 			return next, errs
 		}
@@ -293,7 +293,7 @@ func summary(changes []string) string {
 // othersOf returns, by virtual router, the other directors that can be master (Able), and those of them that run a
 // configuration with a different digest (Behind). A director that was never heard is in both lists, because it might be
 // running. It is not listed in Rivals.
-func othersOf(known pair.Pair, digest string) map[string]desired.Others {
+func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others {
 	facts := known.Facts()
 	hasDigest := make(map[string]bool) // by node
 	for _, p := range known.Peers {
@@ -303,26 +303,26 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 	for _, r := range facts.Routers {
 		here := r.At(known.Config.Node)
 		others := desired.Others{Master: here.Master, Worse: worseThanMaster(facts, r)}
-		for _, on := range r.On {
+		for _, member := range r.Members {
 			// A node that would serve badly can be master all the same, so only its bars count.
-			bars := facts.Standing(r, on).Bars()
-			barred := len(bars.Tolerating(hindrance.Unheard)) > 0
-			able := on.Master || !barred
-			if on.Node == here.Node || !able {
+			hindrances := facts.Hindrances(r, member).Ineligible()
+			ineligible := len(hindrances.Tolerating(hindrance.Unheard)) > 0
+			able := member.Master || !ineligible
+			if member.Node == here.Node || !able {
 				continue
 			}
-			others.Able = append(others.Able, on.Node)
-			if hasDigest[on.Node] {
+			others.Able = append(others.Able, member.Node)
+			if hasDigest[member.Node] {
 				continue
 			}
-			others.Behind = append(others.Behind, on.Node)
-			isOurBackup := here.Master && on.Can && !on.Master
-			isOurMaster := on.Master && here.Can && !here.Master
+			others.Behind = append(others.Behind, member.Node)
+			isOurBackup := here.Master && member.CanTakeOver && !member.Master
+			isOurMaster := member.Master && here.CanTakeOver && !here.Master
 			if isOurBackup || isOurMaster {
-				others.Rivals = append(others.Rivals, on.Node)
+				others.Rivals = append(others.Rivals, member.Node)
 			}
 		}
-		othersUnknown := r.Unnamed && len(r.On) < 2
+		othersUnknown := r.Unnamed && len(r.Members) < 2
 		if othersUnknown {
 			others.Able = []string{"any other node"}
 			others.Behind = []string{"any other node"}
@@ -333,16 +333,16 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 }
 
 // worseThanMaster maps each node that would serve clients worse than the present master to a warning about that.
-func worseThanMaster(facts pair.Facts, r pair.Router) map[string]string {
+func worseThanMaster(facts eligibility.Facts, r eligibility.Router) map[string]string {
 	master, served := r.Master()
 	if !served {
 		return nil
 	}
 	all := make(map[string]string)
-	for _, on := range r.On {
-		if losses := facts.Losses(r, master, on); len(losses) > 0 {
-			all[on.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s",
-				on.Node, verdict.Objection(losses[0]))
+	for _, member := range r.Members {
+		if losses := facts.Losses(r, master, member); len(losses) > 0 {
+			all[member.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s",
+				member.Node, verdict.Objection(losses[0]))
 		}
 	}
 	return all

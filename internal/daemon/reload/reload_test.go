@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -26,7 +26,7 @@ import (
 type willing struct{}
 
 func (willing) Preview(_ context.Context, running, _ *config.Config) (Preview, error) {
-	return Preview{Pair: pair.Pair{Config: running}}, nil
+	return Preview{Inputs: eligibility.Inputs{Config: running}}, nil
 }
 func (willing) Activate(context.Context, Candidate) ([]string, error) { return nil, nil }
 func (willing) AwaitHost(context.Context) (apply.Outcome, error)      { return apply.Outcome{}, nil }
@@ -42,7 +42,7 @@ func startReloader(t *testing.T) *Reloader {
 	log := slog.New(slog.DiscardHandler)
 	path := filepath.Join(t.TempDir(), "haldir.toml")
 	loadOptions := load.Options{Node: "b"}
-	env := node.Env{
+	env := nodeview.Env{
 		Background: t.Context(),
 		Go:         func(f func()) { f() },
 		Record:     func(journal.Event) {},

@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -37,9 +37,9 @@ type Node interface {
 
 // Preview is the result of Node.Preview.
 type Preview struct {
-	Keys []vrrp.HMACKey    // for the adverts
-	Live ipvsctl.LiveTable // the changed services in the kernel, or nil if none has changed
-	Pair pair.Pair         // with only the directors that this node trusts
+	Keys   []vrrp.HMACKey     // for the adverts
+	Live   ipvsctl.LiveTable  // the changed services in the kernel, or nil if none has changed
+	Inputs eligibility.Inputs // with only the directors that this node trusts
 	// Stopped lists the working services that the firewall of this host would stop.
 	Stopped config.Diagnostics
 	Taken   []Taken
@@ -76,7 +76,7 @@ func (s State) Settled() string {
 type Reloader struct {
 	Options
 	node Node
-	env  node.Env
+	env  nodeview.Env
 	turn syncx.Turn // the lock that a reload, a confirmation or an installation holds
 
 	stopping  atomic.Bool
@@ -93,7 +93,7 @@ type Reloader struct {
 }
 
 // New returns a Reloader. Its method First must be called before all others.
-func New(n Node, o Options, env node.Env) *Reloader {
+func New(n Node, o Options, env nodeview.Env) *Reloader {
 	return &Reloader{
 		Options:       o,
 		node:          n,
@@ -128,7 +128,7 @@ func (r *Reloader) Stop() { r.stopping.Store(true) }
 // Tick starts the work that is due, in the background. It must be called once a second, and never blocks.
 func (r *Reloader) Tick(now time.Time) {
 	s := r.State()
-	if node.Reached(s.Until, now) {
+	if nodeview.Reached(s.Until, now) {
 		r.betweenReloads(r.undoUnconfirmed) // an operator may be confirming it
 	}
 	if r.stopping.Load() {

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -76,7 +76,7 @@ func (r *Reloader) Confirm(
 	s := r.State()
 	switch {
 	case r.stopping.Load():
-		return result, node.ErrStopping
+		return result, nodeview.ErrStopping
 	case scope == AllNodes && s.From == "":
 		return result, api.Invalid("no change of the pair waits to be confirmed")
 	case s.Until.IsZero() && !s.RolledBack.IsZero():
@@ -128,7 +128,7 @@ func (r *Reloader) rereadFiles(running *config.Config) {
 // undoUnconfirmed returns to the previous configuration, because the last change was not confirmed in time. Only the
 // holder of the turn calls it.
 func (r *Reloader) undoUnconfirmed() {
-	if !node.Reached(r.State().Until, time.Now()) {
+	if !nodeview.Reached(r.State().Until, time.Now()) {
 		return // confirmed at the last moment
 	}
 	r.env.Log.Warn("the last change was not confirmed: returning to the previous configuration")

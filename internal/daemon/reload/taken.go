@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -80,7 +80,7 @@ func answered(ctx context.Context, network Network, ifname string, candidates []
 
 // judgeTaken returns an error for each address whose holder is sure to be no node, and a warning for each one whose
 // holder might be a node that sends no messages.
-func judgeTaken(all []Taken, p pair.Pair, next *config.Config) (errs config.Diagnostics, warnings []string) {
+func judgeTaken(all []Taken, p eligibility.Inputs, next *config.Config) (errs config.Diagnostics, warnings []string) {
 	if len(all) == 0 {
 		return nil, nil
 	}
@@ -108,7 +108,7 @@ func judgeTaken(all []Taken, p pair.Pair, next *config.Config) (errs config.Diag
 }
 
 // otherNodeMayHave reports whether another node has an address in its configuration, or has too many to list them.
-func otherNodeMayHave(p pair.Pair, next *config.Config, address netip.Addr) bool {
+func otherNodeMayHave(p eligibility.Inputs, next *config.Config, address netip.Addr) bool {
 	for _, other := range p.Peers {
 		differs := other.Config != p.Config.Digest()
 		unlisted := len(other.Addresses) == 0 || other.Partial

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
@@ -49,9 +49,9 @@ func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
 		"a cloud":                  {network: stations{added: mac, "192.0.2.1": mac}, other: running.Digest()},
 	}
 	for name, test := range tests {
-		p := pair.Pair{Now: time.Now(), Config: running}
+		p := eligibility.Inputs{Now: time.Now(), Config: running}
 		if test.other != "" {
-			p.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Config: test.other}, Last: p.Now}}
+			p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Config: test.other}, Last: p.Now}}
 		}
 		errs, warnings := judgeTaken(FindTaken(t.Context(), test.network, running, next), p, next)
 		if len(errs) != test.errs || len(warnings) != test.warnings {

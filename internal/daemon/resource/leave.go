@@ -6,8 +6,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -51,7 +51,7 @@ func NewLeave(cause Cause, now time.Time) Leave {
 func (l Leave) Refusable() bool { return causes[l.Cause].refusable }
 
 // Leave makes the resources of some blocks move to a successor. Their reports show when that is done.
-func (s *Set) Leave(v node.View, blocks []string, l Leave) {
+func (s *Set) Leave(v nodeview.View, blocks []string, l Leave) {
 	for _, name := range blocks {
 		if b := s.blocks[name]; b != nil {
 			own := l // each block needs its own copy
@@ -75,11 +75,11 @@ func (s *Set) Stay(blocks []string, cause Cause, now time.Time) {
 }
 
 // updateLeaves begins and ends the leave of a master that is barred, and moves all leaves to their next step.
-func (s *Set) updateLeaves(v node.View, b *block) {
+func (s *Set) updateLeaves(v nodeview.View, b *block) {
 	role := v.RoleOf(&b.config)
 	firstRouter := v.ByBlock[b.config.Name][0]
 	together := v.MovingWith(*v.Router(firstRouter))
-	mustResign := role.State == vrrp.Master && anyBarred(v, together)
+	mustResign := role.State == vrrp.Master && anyIneligible(v, together)
 	if !mustResign {
 		delete(b.leaves, Ineligible)
 	} else if b.leaves[Ineligible] == nil {
@@ -90,20 +90,20 @@ func (s *Set) updateLeaves(v node.View, b *block) {
 		if !role.State.Holds() {
 			l.successor = ""
 		}
-		isUntaken := func(name string) bool { return s.blocks[name].untaken() }
-		untaken := causes[l.Cause].successorFirst && slices.ContainsFunc(together, isUntaken)
-		if !untaken {
+		isPending := func(name string) bool { return s.blocks[name].pending() }
+		pending := causes[l.Cause].successorFirst && slices.ContainsFunc(together, isPending)
+		if !pending {
 			l.releases = true
 		}
 		s.wakeAt(l.Deadline, v.Now)
 	}
 }
 
-// anyBarred reports whether a router of one of the blocks should not be master.
-func anyBarred(v node.View, blocks []string) bool {
+// anyIneligible reports whether a router of one of the blocks should not be master.
+func anyIneligible(v nodeview.View, blocks []string) bool {
 	for _, name := range blocks {
 		for _, router := range v.ByBlock[name] {
-			if v.Barred(router) != "" {
+			if v.Ineligible(router) != "" {
 				return true
 			}
 		}
@@ -112,7 +112,7 @@ func anyBarred(v node.View, blocks []string) bool {
 }
 
 // KeepsRole reports whether a master that is barred must not resign yet, because exclusive resources are stopping.
-func (s *Set) KeepsRole(v node.View, router string) bool {
+func (s *Set) KeepsRole(v nodeview.View, router string) bool {
 	settings := v.Router(router)
 	if s.Empty() || settings == nil || !v.IsMaster(*settings) {
 		return false
@@ -138,7 +138,7 @@ func (b *block) successor() string {
 }
 
 // untaken reports whether a successor has yet to take the pulled resources. The block may be nil.
-func (b *block) untaken() bool {
+func (b *block) pending() bool {
 	hasSuccessor := b != nil && b.successor() != ""
 	return hasSuccessor && !b.others.Has
 }
@@ -155,14 +155,14 @@ func (b *block) releases() bool {
 
 // bestBackup returns the node that will take over if this node resigns. The result is empty if there is none, or if
 // it runs an old version, which does not take pulled resources on request.
-func (b *block) bestBackup(v node.View) string {
+func (b *block) bestBackup(v nodeview.View) string {
 	best := ""
 	priority := uint8(0)
 	for _, p := range v.Alive() {
 		for _, r := range p.Routers {
 			// The election does not ask what a node lacks, unless that makes it the last resort.
-			standing := pair.Reported(r)
-			elected := len(standing.Bars()) == 0 && !standing.Has(hindrance.LastResort)
+			hindrances := eligibility.Reported(r)
+			elected := len(hindrances.Ineligible()) == 0 && !hindrances.Has(hindrance.LastResort)
 			takesResources := r.Move.State != "" || !b.has(Pulled)
 			isCandidate := config.Block(r.Name) == b.config.Name && elected && takesResources
 			if isCandidate && r.Priority > priority {
@@ -175,7 +175,7 @@ func (b *block) bestBackup(v node.View) string {
 }
 
 // Masters returns the routers with resources of which this node is master.
-func (s *Set) Masters(v node.View) []config.VRRP {
+func (s *Set) Masters(v nodeview.View) []config.VRRP {
 	return slicesx.Filter(v.Routers, func(r config.VRRP) bool {
 		hasResources := s.blocks[config.Block(r.Name)] != nil
 		return hasResources && v.IsMaster(r)

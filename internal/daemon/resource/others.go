@@ -6,8 +6,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -46,7 +46,7 @@ type preemption struct {
 }
 
 // Hear reads the reports of the other directors. It must be called after each of their messages, and once a second.
-func (s *Set) Hear(v node.View) {
+func (s *Set) Hear(v nodeview.View) {
 	s.began = cmp.Or(s.began, v.Now)
 	if s.Empty() {
 		return
@@ -70,7 +70,7 @@ func (s *Set) Hear(v node.View) {
 	for name, b := range s.blocks {
 		o := all[name]
 		if b.has(Exclusive) {
-			justStarted := v.Now.Sub(s.began) < peer.Silence
+			justStarted := v.Now.Sub(s.began) < peermsg.Silence
 			if !heard && justStarted { // no message could have arrived yet
 				o = Others{Runs: true}
 			}
@@ -86,12 +86,12 @@ func (s *Set) Hear(v node.View) {
 }
 
 // with adds the report of one router of another director.
-func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
-	if r.Units == peer.Here {
+func (o Others) with(r peermsg.Router, sender, self string, pulled bool) Others {
+	if r.Units == peermsg.Here {
 		o.Runs = true
 		o.runsOn = sender
 	}
-	if r.Units == peer.Wanted {
+	if r.Units == peermsg.Wanted {
 		o.wants = true
 	}
 	if r.State == vrrp.Master.String() {
@@ -101,7 +101,7 @@ func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
 		if r.Move.State != "" {
 			o.Reports = true
 		}
-		keeps := r.Move.State == peer.Here && r.Move.Asks == ""
+		keeps := r.Move.State == peermsg.Here && r.Move.Asks == ""
 		o.Has = o.Has || keeps
 	}
 	if r.Move.Asks == self {
@@ -112,7 +112,7 @@ func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
 }
 
 // watchMaster finds out whether this node would preempt the master of a block if the block had no exclusive resources.
-func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
+func (s *Set) watchMaster(v nodeview.View, b *block, role desired.Role) {
 	if !b.has(Exclusive) {
 		return
 	}
@@ -145,7 +145,7 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 // Offer returns the routers that this master should hand over now. These are the routers whose resources it has been
 // failing to get for desired.MoveTimeout, if another node can take over, and those for which a better node waits.
 // It records each offer, so that the next call does not repeat it.
-func (s *Set) Offer(v node.View) []config.VRRP {
+func (s *Set) Offer(v nodeview.View) []config.VRRP {
 	if s.Empty() {
 		return nil
 	}
@@ -156,7 +156,7 @@ func (s *Set) Offer(v node.View) []config.VRRP {
 }
 
 // offerIfDue reports whether this master should hand over the block now. If so, it records the offer.
-func (b *block) offerIfDue(v node.View) bool {
+func (b *block) offerIfDue(v nodeview.View) bool {
 	overdue := func(r *resource) bool {
 		return !r.missingSince.IsZero() && v.Now.Sub(r.missingSince) >= desired.MoveTimeout
 	}

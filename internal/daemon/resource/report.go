@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -30,9 +30,9 @@ type Report struct {
 	// empty otherwise.
 	Settled bool
 	Failure string
-	// Untaken is set while a leave waits for the successor to take the pulled resources, and Unstopped while it waits
+	// Pending is set while a leave waits for the successor to take the pulled resources, and Unstopped while it waits
 	// for an exclusive resource to stop on this node. Each is the message to show if the deadline passes.
-	Untaken, Unstopped string
+	Pending, Unstopped string
 }
 
 // Report returns the state of the resources of a block.
@@ -53,8 +53,8 @@ func (s *Set) Report(name string) Report {
 	if r, found := slicesx.Find(b.resources, (*resource).Failing); found {
 		report.Failure = r.failure(r.problem())
 	}
-	if r := b.first(Pulled, anyResource); r != nil && b.untaken() {
-		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)",
+	if r := b.first(Pulled, anyResource); r != nil && b.pending() {
+		report.Pending = fmt.Sprintf("%s could not take %s within %v (%s)",
 			b.successor(), r.spec.Name, desired.MoveTimeout, cmp.Or(b.others.problem, "no answer"))
 	}
 	if running != nil && b.releases() {
@@ -74,11 +74,11 @@ func (s *Set) Reports() map[string]Report {
 }
 
 // Moves returns the state of the pulled resources, by block name.
-func (s *Set) Moves() map[string]pair.Moved {
-	all := make(map[string]pair.Moved)
+func (s *Set) Moves() map[string]eligibility.Moved {
+	all := make(map[string]eligibility.Moved)
 	for name, b := range s.blocks {
 		if r := b.leastAdvanced(); r != nil {
-			m := pair.Moved{Here: r.Reached(), Since: r.Since, Problem: r.problem(), Asks: b.successor()}
+			m := eligibility.Moved{Here: r.Reached(), Since: r.Since, Problem: r.problem(), Asks: b.successor()}
 			if r.Running == None {
 				m.Again = r.Due
 			}
@@ -97,18 +97,18 @@ func (b *block) leastAdvanced() *resource {
 	return b.first(Pulled, (*resource).Reached)
 }
 
-// Units returns the state of the exclusive resources as peer.Router.Units has it, by block name.
+// Units returns the state of the exclusive resources as peermsg.Router.Units has it, by block name.
 func (s *Set) Units() map[string]string {
 	all := make(map[string]string)
 	for name, b := range s.blocks {
 		switch {
 		case !b.has(Exclusive): // it gets no entry
 		case b.running() != nil:
-			all[name] = peer.Here
+			all[name] = peermsg.Here
 		case b.wants:
-			all[name] = peer.Wanted
+			all[name] = peermsg.Wanted
 		default:
-			all[name] = peer.Away
+			all[name] = peermsg.Away
 		}
 	}
 	return all
@@ -119,11 +119,11 @@ const failureMemory = 5 * time.Minute
 
 // Lacks returns why this node does not serve a block although it is master, or probably would not as master, by block
 // name. It leaves out a master's pulled resources, which Moves describes.
-func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
+func (s *Set) Lacks(v nodeview.View) map[string]hindrance.Hindrance {
 	all := make(map[string]hindrance.Hindrance)
 	for name, b := range s.blocks {
 		if lack := b.lack(v); lack.Exists() {
-			detail := safetext.Line(lack.Detail, peer.MaxReason)
+			detail := safetext.Line(lack.Detail, peermsg.MaxReason)
 			all[name] = lack.Described(detail)
 		}
 	}
@@ -131,7 +131,7 @@ func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
 }
 
 // lack returns the entry of a block in the result of Lacks. It is zero if nothing hinders this node.
-func (b *block) lack(v node.View) hindrance.Hindrance {
+func (b *block) lack(v nodeview.View) hindrance.Hindrance {
 	hasError := func(r *resource) bool { return r.Err != nil }
 	if r := b.first(Exclusive, hasError); r != nil {
 		return lackOf(r.Err).Described(r.problem())
@@ -201,7 +201,7 @@ type Taken struct {
 }
 
 // Taken returns the blocks whose pulled resources this master has.
-func (s *Set) Taken(v node.View) map[string]Taken {
+func (s *Set) Taken(v nodeview.View) map[string]Taken {
 	all := make(map[string]Taken)
 	for name, b := range s.blocks {
 		r := b.leastAdvanced()
@@ -215,7 +215,7 @@ func (s *Set) Taken(v node.View) map[string]Taken {
 }
 
 // Resume continues with the result of Taken in a process that has died, so that nothing is taken again.
-func (s *Set) Resume(v node.View, taken map[string]Taken) {
+func (s *Set) Resume(v nodeview.View, taken map[string]Taken) {
 	for name, before := range taken {
 		b := s.blocks[name]
 		for r := range b.with(Pulled) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -177,7 +177,7 @@ func (s *Set) interrupt(r *resource) {
 }
 
 // Advance returns the jobs that are due. The function contested reports whether a router has a second master.
-func (s *Set) Advance(v node.View, contested func(router string) bool) (work Work) {
+func (s *Set) Advance(v nodeview.View, contested func(router string) bool) (work Work) {
 	s.due = time.Time{}
 	for _, b := range s.blocks {
 		s.updateLeaves(v, b)
@@ -211,7 +211,7 @@ func (s *Set) Advance(v node.View, contested func(router string) bool) (work Wor
 }
 
 // startJob adds the job of a resource to a list, if one is due.
-func (s *Set) startJob(jobs []Job, v node.View, b *block, r *resource) []Job {
+func (s *Set) startJob(jobs []Job, v nodeview.View, b *block, r *resource) []Job {
 	action := r.Next(v.Now)
 	if action == None {
 		s.wakeAt(r.Due, v.Now)
@@ -330,7 +330,7 @@ func (r *resource) problem() string {
 	if r.Err == nil {
 		return ""
 	}
-	return safetext.Line(r.Err.Error(), peer.MaxReason)
+	return safetext.Line(r.Err.Error(), peermsg.MaxReason)
 }
 
 // stopped reports whether an exclusive resource is known not to run here.

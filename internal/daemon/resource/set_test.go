@@ -11,9 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -34,21 +34,21 @@ func (d *fakeDriver) Leftover(old config.VRRP, next *config.Config) (config.VRRP
 type rig struct {
 	*testing.T
 	*Set
-	view node.View
+	view nodeview.View
 }
 
 func newRig(t *testing.T) *rig {
 	c := configtest.Pair("lvs1")
 	address := &fakeDriver{Spec{Mode: Pulled, Name: "address"}}
 	unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
-	view := node.View{
-		Index: node.NewIndex(c),
+	view := nodeview.View{
+		Index: nodeview.NewIndex(c),
 		Now:   noon,
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
 	}
 	r := &rig{t, NewSet(address, unit), view}
 	r.Configure(c, noon)
-	r.hear(peer.Away)
+	r.hear(peermsg.Away)
 	r.finishJobs(nil, "get address", "get unit")
 	return r
 }
@@ -57,8 +57,8 @@ func newRig(t *testing.T) *rig {
 func newBackup(t *testing.T, others ...Driver) *rig {
 	c := configtest.Pair("lvs1")
 	drivers := append(others, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}})
-	view := node.View{
-		Index: node.NewIndex(c),
+	view := nodeview.View{
+		Index: nodeview.NewIndex(c),
 		Now:   noon,
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Backup}},
 	}
@@ -73,19 +73,19 @@ func oneMaster(string) bool  { return false }
 func twoMasters(string) bool { return true }
 
 // lvs2Reports returns the peers of a node that has heard of one router from lvs2.
-func lvs2Reports(router peer.Router, at time.Time) []peer.Peer {
-	message := peer.Message{Node: "lvs2", Routers: []peer.Router{router}}
-	return []peer.Peer{{Message: message, Last: at}}
+func lvs2Reports(router peermsg.Router, at time.Time) []peermsg.Peer {
+	message := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{router}}
+	return []peermsg.Peer{{Message: message, Last: at}}
 }
 
 // hear makes the backup report where the pulled resource is.
 func (r *rig) hear(move string) {
-	edge := peer.Router{
+	edge := peermsg.Router{
 		Name:     "edge",
 		State:    "backup",
 		Priority: 100,
-		Units:    peer.Away,
-		Move:     peer.Move{State: move},
+		Units:    peermsg.Away,
+		Move:     peermsg.Move{State: move},
 	}
 	r.view.Peers = lvs2Reports(edge, r.view.Now)
 	r.Hear(r.view)
@@ -108,11 +108,11 @@ func (r *rig) finishJobs(err error, want ...string) {
 	}
 }
 
-func (r *rig) wantLeaveToAwait(untaken, unstopped string) {
+func (r *rig) wantLeaveToAwait(pending, unstopped string) {
 	r.Helper()
 	got := r.Report("edge")
-	if got.Untaken != untaken || got.Unstopped != unstopped {
-		r.Errorf("the leave waits for %q and %q, want %q and %q", got.Untaken, got.Unstopped, untaken, unstopped)
+	if got.Pending != pending || got.Unstopped != unstopped {
+		r.Errorf("the leave waits for %q and %q, want %q and %q", got.Pending, got.Unstopped, pending, unstopped)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
 	if asks := r.Moves()["edge"].Asks; asks != "lvs2" {
 		t.Errorf("the master asks %q, want lvs2", asks)
 	}
-	r.hear(peer.Here)
+	r.hear(peermsg.Here)
 	r.finishJobs(errors.New("unit hangs"), "free unit")
 	r.wantLeaveToAwait("", "unit hangs within 30s")
 	r.view.Now = r.Next()
@@ -137,7 +137,7 @@ func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
 
 func TestIneligibleBackupIsNoSuccessor(t *testing.T) {
 	r := newRig(t)
-	r.view.Peers[0].Routers[0].Bar = hindrance.Of(hindrance.Maintenance)
+	r.view.Peers[0].Routers[0].Ineligible = hindrance.Of(hindrance.Maintenance)
 	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
 	if asks := r.Moves()["edge"].Asks; asks != "" {
 		t.Errorf("the master asks %q to take the address", asks)
@@ -149,13 +149,13 @@ func TestLeavesOfDifferentCausesEndSeparately(t *testing.T) {
 	r := newRig(t)
 	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
 	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
-	r.hear(peer.Here)
+	r.hear(peermsg.Here)
 	r.finishJobs(nil, "free unit")
 	r.Stay([]string{"edge"}, Planned, noon)
 	r.finishJobs(nil)
 }
 
-func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
+func TestIneligibleMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 	tests := map[string]struct {
 		stop  error
 		keeps time.Duration
@@ -198,8 +198,8 @@ func TestRemovedResourceIsStoppedUntilThatSucceeds(t *testing.T) {
 func TestTwoMastersDoNotTakeAnAddressFromEachOther(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address", Checks: true}})
-	v := node.View{
-		Index: node.NewIndex(c),
+	v := nodeview.View{
+		Index: nodeview.NewIndex(c),
 		Now:   noon,
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
 	}
@@ -225,8 +225,8 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 	for master, want := range jobs {
 		c := configtest.Pair("lvs1")
 		s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}})
-		v := node.View{
-			Index: node.NewIndex(c),
+		v := nodeview.View{
+			Index: nodeview.NewIndex(c),
 			Now:   noon,
 			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: noon, Epoch: noon}},
 		}
@@ -240,13 +240,13 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 }
 
 func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
-	for preempt, want := range map[bool]string{true: peer.Wanted, false: peer.Away} {
+	for preempt, want := range map[bool]string{true: peermsg.Wanted, false: peermsg.Away} {
 		c := configtest.Pair("lvs1")
 		c.VRRP[0].Preempt = preempt
-		master := peer.Router{Name: "edge", State: "master", Priority: 100, Units: peer.Here}
+		master := peermsg.Router{Name: "edge", State: "master", Priority: 100, Units: peermsg.Here}
 		unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
-		view := node.View{
-			Index:      node.NewIndex(c),
+		view := nodeview.View{
+			Index:      nodeview.NewIndex(c),
 			Now:        noon,
 			Roles:      map[string]desired.Role{"edge": {State: vrrp.Backup}},
 			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 150}},
@@ -271,14 +271,14 @@ func TestUnitWaitsForTheFirstMessageOfAnotherNode(t *testing.T) {
 	if got := r.Lacks(r.view)["edge"].String(); got != want {
 		t.Errorf("it reports %q, want %q", got, want)
 	}
-	r.view.Now = noon.Add(peer.Silence)
+	r.view.Now = noon.Add(peermsg.Silence)
 	r.Hear(r.view)
 	r.finishJobs(nil, "get unit")
 }
 
 func TestUnitDoesNotWaitForADeadMaster(t *testing.T) {
 	r := newBackup(t)
-	master := peer.Router{Name: "edge", State: "master", Priority: 200, Units: peer.Here}
+	master := peermsg.Router{Name: "edge", State: "master", Priority: 200, Units: peermsg.Here}
 	r.view.Peers = lvs2Reports(master, noon)
 	r.Hear(r.view)
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown}
@@ -287,7 +287,7 @@ func TestUnitDoesNotWaitForADeadMaster(t *testing.T) {
 
 func TestUnitWaitsForTheAddress(t *testing.T) {
 	r := newBackup(t, &fakeDriver{Spec{Mode: Pulled, Name: "address"}})
-	r.hear(peer.Away)
+	r.hear(peermsg.Away)
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master}
 	r.finishJobs(errors.New("the cloud refuses"), "get address")
 	r.view.Now = r.Next()

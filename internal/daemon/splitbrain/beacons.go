@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -18,7 +18,7 @@ import (
 
 const (
 	// overdueAfter is how long a director may be silent before its messages count as overdue.
-	overdueAfter = peer.Every * 3 / 2
+	overdueAfter = peermsg.Every * 3 / 2
 	// lostBeacons is how many beacons in a row may be lost.
 	lostBeacons = 2
 	// maxSenders is how many senders of beacons are remembered, besides the known directors.
@@ -40,7 +40,7 @@ type Location struct {
 
 // Beacon is a beacon to send.
 type Beacon struct {
-	peer.Beacon
+	peermsg.Beacon
 	To Location
 }
 
@@ -55,7 +55,7 @@ type beaconSender struct {
 func (d *Detector) Directors() map[string]Location { return d.beacons.known }
 
 // Beacon records a beacon. The first beacon from a director is answered at once.
-func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
+func (d *Detector) Beacon(v nodeview.View, b peermsg.Beacon, from Location) {
 	before, seenBefore := d.beacons.from[b.Node]
 	if !seenBefore {
 		_, known := d.beacons.known[b.Node]
@@ -75,7 +75,7 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		d.winClientsBack(v)
 	}
 
-	heard := slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool { return p.Node == b.Node })
+	heard := slices.ContainsFunc(v.Alive(), func(p peermsg.Peer) bool { return p.Node == b.Node })
 	// A beacon names no routers, so it proves a split brain only if its sender is master of all routers.
 	masterOfAll := b.Routers >= len(v.Own)
 	fromKnownPlace := d.beacons.known[b.Node] == from
@@ -83,7 +83,7 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		return
 	}
 	for name, r := range d.mutableOthers() {
-		begins := r.recordEvidence(v.Now, from.Address.String(), pair.ByBeacons)
+		begins := r.recordEvidence(v.Now, from.Address.String(), eligibility.ByBeacons)
 		if begins {
 			d.reportBegin(name, r, v.Now)
 		}
@@ -91,15 +91,15 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 }
 
 // winClientsBack announces the addresses again, because another director may have had them.
-func (d *Detector) winClientsBack(v node.View) {
+func (d *Detector) winClientsBack(v nodeview.View) {
 	// Forged beacons must not cause continuous announcements.
 	pauseIsOver := func(r desired.Role) bool { return v.Now.Sub(r.Epoch) >= urgentInterval }
 	d.reannounce(v, pauseIsOver)
 }
 
 // watchBeacons notices the directors whose beacons have stopped, and adds this node's beacons to the work.
-func (d *Detector) watchBeacons(v node.View) {
-	own := peer.Beacon{Node: v.Config.Node}
+func (d *Detector) watchBeacons(v nodeview.View) {
+	own := peermsg.Beacon{Node: v.Config.Node}
 	overdue := v.Now.Add(-overdueAfter)
 	for _, role := range v.Roles {
 		if role.State.Holds() {
@@ -132,7 +132,7 @@ func (d *Detector) watchBeacons(v node.View) {
 
 // missed returns the directors that need beacons. A director needs them if it has sent no message since the time
 // overdue, or none since its own beacons began.
-func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[Location]bool {
+func (b *beacons) missed(trusted []peermsg.Peer, overdue time.Time) map[Location]bool {
 	missed := make(map[Location]bool)
 	for _, l := range b.known {
 		missed[l] = true
@@ -153,7 +153,7 @@ func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[Location]bo
 
 // remember records where the other directors are. It forgets directors that the configuration no longer names. If the
 // configuration names no nodes, it forgets directors that another director has replaced.
-func (b *beacons) remember(trusted []peer.Peer, named []string) {
+func (b *beacons) remember(trusted []peermsg.Peer, named []string) {
 	known := make(map[string]Location)
 	nothingBetter := len(named) == 0 && len(trusted) == 0
 	for name, l := range b.known {

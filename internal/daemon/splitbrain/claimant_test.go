@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -22,7 +22,7 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 		{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}},
 	}
 	for _, cloud := range []bool{false, true} {
-		v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
+		v := nodeview.View{Index: nodeview.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
 		d := New(nil, slog.New(slog.DiscardHandler))
 		r := &otherMaster{role: ownRole{State: vrrp.Master}}
 		d.others["edge"] = r

@@ -16,8 +16,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -78,8 +78,8 @@ func (d *Detector) Next() time.Time {
 }
 
 // Advance ends the split brains that are over, and returns all work that is due.
-func (d *Detector) Advance(v node.View) Work {
-	if node.Reached(d.nextQuery(), v.Now) {
+func (d *Detector) Advance(v nodeview.View) Work {
+	if nodeview.Reached(d.nextQuery(), v.Now) {
 		for name, r := range d.mutableOthers() {
 			role, exists := v.Roles[name]
 			d.endIfOver(name, r, role, v.Now)
@@ -89,7 +89,7 @@ func (d *Detector) Advance(v node.View) Work {
 		}
 		d.startQueries(v)
 	}
-	if node.Reached(d.beacons.due, v.Now) {
+	if nodeview.Reached(d.beacons.due, v.Now) {
 		d.watchBeacons(v)
 	}
 	for _, l := range d.lines {
@@ -106,7 +106,7 @@ func (d *Detector) Advance(v node.View) Work {
 }
 
 // Tick must be called once a second. It notices directors that have fallen silent.
-func (d *Detector) Tick(v node.View) {
+func (d *Detector) Tick(v nodeview.View) {
 	d.announceAfterSilence(v)
 	if d.beacons.due.IsZero() {
 		d.beacons.due = v.Now
@@ -127,7 +127,7 @@ func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval tim
 	d.Adopt(t.Router, role, interval)
 	r := d.mutableOthers()[t.Router]
 	if t.Reason == vrrp.ReasonRival {
-		if begins := r.recordEvidence(now, t.Master.String(), pair.ByAdverts); begins {
+		if begins := r.recordEvidence(now, t.Master.String(), eligibility.ByAdverts); begins {
 			d.reportBegin(t.Router, r, now)
 		}
 	}
@@ -147,8 +147,8 @@ func (d *Detector) Ongoing(router string) bool {
 }
 
 // Report returns the last second master of each router that has had one.
-func (d *Detector) Report() map[string]pair.OtherMaster {
-	all := make(map[string]pair.OtherMaster)
+func (d *Detector) Report() map[string]eligibility.OtherMaster {
+	all := make(map[string]eligibility.OtherMaster)
 	for name, r := range d.others {
 		if r.Episodes > 0 {
 			all[name] = r.OtherMaster
@@ -183,7 +183,7 @@ func (d *Detector) changeRole(router string, e desired.RoleEvent, now time.Time)
 }
 
 // reannounce announces the addresses of the routers of which this node is master, if their role needs it.
-func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
+func (d *Detector) reannounce(v nodeview.View, needs func(desired.Role) bool) {
 	for name, role := range v.Roles {
 		if role.State == vrrp.Master && needs(role) {
 			d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)

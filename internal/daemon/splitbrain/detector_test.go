@@ -11,9 +11,9 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -24,15 +24,15 @@ var lvs2 = Location{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.2")
 // rig is a detector whose node has been master of all routers for a minute, and has heard lvs2 in an earlier process.
 type rig struct {
 	*Detector
-	v node.View
+	v nodeview.View
 }
 
 func newRig(c *config.Config) *rig {
 	since := time.Unix(1000, 0)
 	r := &rig{
 		Detector: New(map[string]Location{"lvs2": lvs2}, slog.New(slog.DiscardHandler)),
-		v: node.View{
-			Index: node.NewIndex(c),
+		v: nodeview.View{
+			Index: nodeview.NewIndex(c),
 			Now:   since.Add(time.Minute),
 			Roles: make(map[string]desired.Role),
 		},
@@ -54,7 +54,7 @@ func (r *rig) advanceBy(t *testing.T, d time.Duration) Work {
 	t.Helper()
 	r.v.Now = r.v.Now.Add(d)
 	work := r.Advance(r.v)
-	if node.Reached(r.Next(), r.v.Now) {
+	if nodeview.Reached(r.Next(), r.v.Now) {
 		t.Errorf("work is still due at %v after Advance at %v", r.Next(), r.v.Now)
 	}
 	return work
@@ -79,21 +79,21 @@ func (r *rig) answerBy(mac string) {
 func TestEvidenceOfASecondMaster(t *testing.T) {
 	elsewhere := Location{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.66")}
 	beacon := func(routers int, from Location) func(*rig) {
-		return func(r *rig) { r.Beacon(r.v, peer.Beacon{Node: "lvs2", Routers: routers}, from) }
+		return func(r *rig) { r.Beacon(r.v, peermsg.Beacon{Node: "lvs2", Routers: routers}, from) }
 	}
 	tests := []struct {
 		name     string
 		happens  func(*rig)
 		evidence string // empty if there is no split brain
 	}{
-		{"its advert", (*rig).hearRival, pair.ByAdverts},
+		{"its advert", (*rig).hearRival, eligibility.ByAdverts},
 		{"its advert just after the takeover", func(r *rig) {
 			r.v.Now = r.v.Roles["edge"].Since.Add(time.Second)
 			r.hearRival()
 		}, ""},
-		{"an answer", func(r *rig) { r.answerBy("02:00:00:00:00:02") }, pair.ByARP},
+		{"an answer", func(r *rig) { r.answerBy("02:00:00:00:00:02") }, eligibility.ByARP},
 		{"no answer", func(r *rig) { r.answerBy("") }, ""},
-		{"the beacon of a master", beacon(1, lvs2), pair.ByBeacons},
+		{"the beacon of a master", beacon(1, lvs2), eligibility.ByBeacons},
 		{"the beacon of a backup", beacon(0, lvs2), ""},
 		{"a beacon from another address", beacon(1, elsewhere), ""},
 	}
@@ -181,22 +181,22 @@ func TestSilenceOfAnotherDirector(t *testing.T) {
 		silent             time.Duration
 		beacons, announces bool
 	}{
-		{silent: peer.Every},
-		{silent: 2 * peer.Every, beacons: true},
+		{silent: peermsg.Every},
+		{silent: 2 * peermsg.Every, beacons: true},
 		{silent: unnoticedAfter, beacons: true, announces: true},
 	}
 	for _, c := range tests {
 		t.Run(c.silent.String(), func(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
-			r.v.Peers = []peer.Peer{{
-				Message:   peer.Message{Node: "lvs2"},
+			r.v.Peers = []peermsg.Peer{{
+				Message:   peermsg.Message{Node: "lvs2"},
 				From:      lvs2.Address,
 				Interface: "eth0",
 				Last:      r.v.Now.Add(-c.silent),
 			}}
 			r.Tick(r.v)
 			work := r.advanceBy(t, 0)
-			own := peer.Beacon{Node: "lvs1", Routers: 1}
+			own := peermsg.Beacon{Node: "lvs1", Routers: 1}
 			sends := slices.Contains(work.Beacons, Beacon{Beacon: own, To: lvs2})
 			if sends != c.beacons || announces(work) != c.announces {
 				t.Errorf("beacons %+v, role events %+v; want %+v", work.Beacons, work.Roles, c)

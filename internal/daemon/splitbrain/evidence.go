@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -50,7 +50,7 @@ type otherMaster struct {
 	// report, and are zero after that comparison. They are also zero if this node already saw a second master.
 	ledFrom, ledUntil time.Time
 
-	pair.OtherMaster
+	eligibility.OtherMaster
 	lastRelease time.Time // when the second master last seemed to have released the addresses
 	ended       time.Time // when it stopped being master, as it reports; zero if it has not reported that
 }
@@ -128,7 +128,7 @@ func (o *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 		return false
 	}
 	if claimant != "" {
-		begins = o.recordEvidence(now, claimant, pair.ByARP)
+		begins = o.recordEvidence(now, claimant, eligibility.ByARP)
 	}
 	timeForAllRouters := time.Duration(routers) * querySpacing
 	next := max(queryInterval, timeForAllRouters)
@@ -205,7 +205,7 @@ func (o *otherMaster) expiry() time.Time {
 // gone reports whether a second master that was found by queries has stopped answering for all addresses.
 func (o *otherMaster) gone() bool {
 	enoughQueries := o.addresses + spareQueries
-	return o.Evidence == pair.ByARP && o.unanswered >= enoughQueries
+	return o.Evidence == eligibility.ByARP && o.unanswered >= enoughQueries
 }
 
 // recordRelease records that the second master may have released the addresses at the given time. It reports whether
@@ -235,7 +235,7 @@ func (o *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 		return false
 	}
 	alreadyReleased := o.lastRelease.After(o.Seen)
-	if o.Evidence != pair.ByARP || alreadyReleased {
+	if o.Evidence != eligibility.ByARP || alreadyReleased {
 		return false
 	}
 	const led = false // a query does not show that

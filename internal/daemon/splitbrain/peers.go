@@ -8,8 +8,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -30,14 +30,14 @@ const unnoticedAfter = 8 * time.Second
 
 // Message records that a message of another director has just arrived. The list before is View.Heard without that
 // message.
-func (d *Detector) Message(v node.View, before []peer.Peer) {
+func (d *Detector) Message(v nodeview.View, before []peermsg.Peer) {
 	d.compareMasterships(v, before)
 	d.announceAfterReturn(v, before)
 }
 
 // announceAfterSilence announces the addresses of this master again once another director has been silent for
 // unnoticedAfter.
-func (d *Detector) announceAfterSilence(v node.View) {
+func (d *Detector) announceAfterSilence(v nodeview.View) {
 	for _, p := range v.Peers {
 		due := p.Last.Add(unnoticedAfter)
 		if v.Now.Before(due) {
@@ -53,27 +53,27 @@ func (d *Detector) announceAfterSilence(v node.View) {
 
 // announceAfterReturn announces the addresses of this master again after a message from another director. It does so
 // if that director was silent until now, or if its configuration has just gained our addresses.
-func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
-	justReturned := func(p peer.Peer) bool {
-		return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now)
+func (d *Detector) announceAfterReturn(v nodeview.View, before []peermsg.Peer) {
+	justReturned := func(p peermsg.Peer) bool {
+		return p.At.Equal(v.Now) && !nodeview.HeardIn(before, p, v.Now)
 	}
 	// A director that has just got an address did not listen for its announcement.
-	justGained := func(p peer.Peer) bool {
+	justGained := func(p peermsg.Peer) bool {
 		return p.At.Equal(v.Now) && gainedAddresses(v, p, before)
 	}
 	if slices.ContainsFunc(v.Peers, justReturned) || slices.ContainsFunc(v.Peers, justGained) {
 		// Forged messages must not cause endless announcements.
-		pauseIsOver := func(r desired.Role) bool { return v.Now.Sub(r.Epoch) > peer.Every }
+		pauseIsOver := func(r desired.Role) bool { return v.Now.Sub(r.Epoch) > peermsg.Every }
 		d.reannounce(v, pauseIsOver)
 	}
 }
 
 // gainedAddresses reports whether a director has changed to our configuration from one with different addresses.
-func gainedAddresses(v node.View, p peer.Peer, before []peer.Peer) bool {
+func gainedAddresses(v nodeview.View, p peermsg.Peer, before []peermsg.Peer) bool {
 	if p.Config != v.Config.Digest() {
 		return false
 	}
-	return slices.ContainsFunc(before, func(old peer.Peer) bool {
+	return slices.ContainsFunc(before, func(old peermsg.Peer) bool {
 		reloaded := old.Run == p.Run && old.Config != p.Config
 		if !reloaded || len(old.Addresses) == 0 {
 			return false
@@ -89,9 +89,9 @@ func gainedAddresses(v node.View, p peer.Peer, before []peer.Peer) bool {
 //
 // The first message of a director that was silent before does not count, because it may be a repetition of an earlier
 // message, with outdated times. Its next message follows at once.
-func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
+func (d *Detector) compareMasterships(v nodeview.View, before []peermsg.Peer) {
 	for _, p := range v.Peers {
-		wasAlive := node.HeardIn(before, p, v.Now)
+		wasAlive := nodeview.HeardIn(before, p, v.Now)
 		justArrived := p.At.Equal(v.Now)
 		if !wasAlive || !justArrived {
 			continue

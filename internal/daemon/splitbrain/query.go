@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -31,7 +31,7 @@ type Query struct {
 	Directors []netip.Addr
 
 	servers []netip.Addr            // real servers of the same family
-	virtual map[netip.Addr][]string // its keys are all virtual addresses; see node.Index.Holders
+	virtual map[netip.Addr][]string // its keys are all virtual addresses; see nodeview.Index.Holders
 	routers []string                // the router of each entry of Addresses
 }
 
@@ -63,7 +63,7 @@ func (q Query) covers(ifname string, address netip.Addr) bool {
 }
 
 // serversOf returns the addresses of some real servers in one family.
-func serversOf(v node.View, ipv4 bool) (some []netip.Addr) {
+func serversOf(v nodeview.View, ipv4 bool) (some []netip.Addr) {
 	for _, a := range v.Reals() {
 		if a.Is4() == ipv4 && len(some) < maxQueryAddresses {
 			some = append(some, a)
@@ -105,10 +105,10 @@ func (d *Detector) nextQuery() (next time.Time) {
 }
 
 // startQueries adds the queries that are due to the work.
-func (d *Detector) startQueries(v node.View) {
+func (d *Detector) startQueries(v nodeview.View) {
 	var due []Query
 	for name, r := range d.mutableOthers() {
-		if !node.Reached(r.queryAt, v.Now) {
+		if !nodeview.Reached(r.queryAt, v.Now) {
 			continue
 		}
 		router := v.InForce(name)
@@ -148,8 +148,8 @@ func (d *Detector) startQueries(v node.View) {
 }
 
 // directorsOf returns the addresses of other directors in one family.
-func directorsOf(v node.View, ipv4 bool) []netip.Addr {
-	all := slicesx.Map(v.Heard, func(p peer.Peer) netip.Addr { return p.From.Unmap() })
+func directorsOf(v nodeview.View, ipv4 bool) []netip.Addr {
+	all := slicesx.Map(v.Heard, func(p peermsg.Peer) netip.Addr { return p.From.Unmap() })
 	all = append(all, v.Masters...)
 	slices.SortFunc(all, netip.Addr.Compare)
 	all = slices.Compact(all)
@@ -158,7 +158,7 @@ func directorsOf(v node.View, ipv4 bool) []netip.Addr {
 }
 
 // Answer records the result of a query.
-func (d *Detector) Answer(v node.View, a Answer) {
+func (d *Detector) Answer(v nodeview.View, a Answer) {
 	d.queries--
 	if a.Err != nil {
 		d.log.Debug("cannot query which hosts have our addresses", "addresses", a.Query.Addresses, "error", a.Err)

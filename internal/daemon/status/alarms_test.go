@@ -9,19 +9,19 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/logbook"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 func TestOverrideThatHasJustEndedMayStillBeInTheLastMessage(t *testing.T) {
 	for ago, want := range map[time.Duration]int{time.Second / 2: 0, time.Minute: 1} {
 		v := healthyView()
 		other := theBackup(v)
-		other.Orders = []peer.Order{{Service: "web", Real: "192.0.2.11", What: "drain"}}
+		other.Overrides = []peermsg.Override{{Service: "web", Real: "192.0.2.11", What: "drain"}}
 		ended := desired.Override{Service: "web", Real: "192.0.2.11", Override: api.Override{At: noon.Add(-ago)}}
 		v.Records = desired.Overrides{ended}
-		if got := v.otherOrders(other); len(got) != want {
+		if got := v.unsharedOverrides(other); len(got) != want {
 			t.Errorf("%v after its end: %+v, want %d differences", ago, got, want)
 		}
 	}
@@ -45,7 +45,7 @@ func TestSilentThirdNodeIsAProblem(t *testing.T) {
 		third.From = netip.MustParseAddr("192.0.2.3")
 		third.Last = noon.Add(-test.silent)
 		third.Maintenance = test.maintenance
-		v.Peers = []peer.Peer{theBackup(v), third}
+		v.Peers = []peermsg.Peer{theBackup(v), third}
 		problems := v.Status().Problems
 		got := slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "lvs3 sends no messages") })
 		if got != test.want {
@@ -78,19 +78,19 @@ func TestWeightedCheckOfARequiredServerOnlyPrefersANode(t *testing.T) {
 }
 
 func TestFlappingIsAProblemOfAHealthyPair(t *testing.T) {
-	var moves logbook.Moves
-	for range logbook.FlappingMoves {
+	var moves alertlog.Moves
+	for range alertlog.FlappingMoves {
 		moves = moves.After("eth0 is down", noon)
 	}
 	v := healthyView()
-	v.Unplanned = map[string]logbook.Moves{"edge": moves}
+	v.Unplanned = map[string]alertlog.Moves{"edge": moves}
 	s := v.Status()
 	const want = `virtual router "edge" is flapping: failures have moved it at least 3 times in 10 minutes; ` +
 		"the last: eth0 is down"
 	if len(s.Problems) != 1 || !strings.HasPrefix(s.Problems[0], want) {
 		t.Errorf("the problems are %q", s.Problems)
 	}
-	if got := s.Routers[0].UnplannedMoves; got != logbook.FlappingMoves {
+	if got := s.Routers[0].UnplannedMoves; got != alertlog.FlappingMoves {
 		t.Errorf("%d unplanned moves", got)
 	}
 }

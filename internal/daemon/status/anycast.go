@@ -8,9 +8,9 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -30,7 +30,7 @@ func (v *View) addAnycast(s *api.Status) {
 			Text:     judged.Text,
 			Lines:    judged.Lines,
 			Remedy:   judged.Remedy,
-			Evidence: v.evidence(judged, pair.Facts{}),
+			Evidence: v.evidence(judged, eligibility.Facts{}),
 			Served:   judged.Served,
 			By:       append([]string{}, judged.By...), // never null in JSON
 			Nodes:    []string{s.Node},
@@ -50,7 +50,7 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 	o := v.Offers[block.Name]
 	out := api.AnycastStatus{
 		Name:   block.Name,
-		State:  string(cmp.Or(o.State, node.Starting)),
+		State:  string(cmp.Or(o.State, nodeview.Starting)),
 		Since:  o.Since,
 		Reason: o.Why,
 		Addresses: slicesx.Map(block.Addresses, func(a netip.Addr) api.AddressStatus {
@@ -73,7 +73,7 @@ func (v *View) offer(a api.AnycastStatus) verdict.Offer {
 	clients := v.Clients[a.Name]
 	o := verdict.Offer{
 		Node:    v.Config.Node,
-		Offered: state.State == node.Offered,
+		Offered: state.State == nodeview.Offered,
 		Why:     state.Why,
 		Failed:  state.Failed,
 		Lingers: a.Lingers.Duration(),

@@ -8,29 +8,29 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // evidence returns a sentence about the evidence that clients are served, or about why there is none. It is empty if
 // the verdict already reports an outage or two masters, or if nothing is known.
-func (v *View) evidence(judged verdict.Verdict, facts pair.Facts) string {
+func (v *View) evidence(judged verdict.Verdict, facts eligibility.Facts) string {
 	if !judged.Served || judged.State == verdict.TwoMasters {
 		return ""
 	}
-	var all evidence.Finding
+	var all clientwatch.Finding
 	for i, block := range v.Config.VRRP {
 		all = all.Add(v.Clients[block.Name])
 		router := facts.Routers[i]
-		master, found := slicesx.Find(router.On, func(on pair.On) bool {
-			return on.Master && on.Node != v.Config.Node
+		master, found := slicesx.Find(router.Members, func(member eligibility.Member) bool {
+			return member.Master && member.Node != v.Config.Node
 		})
-		if found && router.Unwatched && v.Config.KnowsServers(block) {
+		if found && router.Unverified && v.Config.KnowsServers(block) {
 			doubt := fmt.Sprintf("whether clients get answers: %s reports no evidence (haldir status there shows why)",
 				master.Node)
-			all = all.Add(evidence.Finding{Doubt: doubt})
+			all = all.Add(clientwatch.Finding{Doubt: doubt})
 		}
 	}
 	for _, block := range v.Config.Anycast {
@@ -47,8 +47,8 @@ func (v *View) evidence(judged verdict.Verdict, facts pair.Facts) string {
 }
 
 // traffic converts what the clients of some servers got. It returns nil if nothing is known.
-func (v *View) traffic(s config.Service, o evidence.Outcome, servers ...netip.Addr) *api.TrafficStatus {
-	if o == (evidence.Outcome{}) {
+func (v *View) traffic(s config.Service, o clientwatch.Outcome, servers ...netip.Addr) *api.TrafficStatus {
+	if o == (clientwatch.Outcome{}) {
 		return nil
 	}
 	out := &api.TrafficStatus{Failed: o.Failed, Full: o.Full}
@@ -57,7 +57,7 @@ func (v *View) traffic(s config.Service, o evidence.Outcome, servers ...netip.Ad
 		out.Completed = &age
 	}
 	if o.Failed > 0 {
-		out.Remedy = evidence.Remedy(s, o, servers...)
+		out.Remedy = clientwatch.Remedy(s, o, servers...)
 	}
 	return out
 }
@@ -65,7 +65,7 @@ func (v *View) traffic(s config.Service, o evidence.Outcome, servers ...netip.Ad
 // trafficProblems adds the real servers at which the attempts of clients fail, and a service without room for them.
 func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus) {
 	if s.Traffic != nil && s.Traffic.Full {
-		addf("%s: all real servers have reached their upper limit (remedy: %s)", what, evidence.FullRemedy)
+		addf("%s: all real servers have reached their upper limit (remedy: %s)", what, clientwatch.FullRemedy)
 	}
 	servers := slices.Clone(s.Real)
 	if s.Sorry != nil {

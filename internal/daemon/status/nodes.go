@@ -6,14 +6,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // addNodes adds the role of each node to the virtual routers. It uses the facts of the verdict, so that both agree.
-func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
+func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
 	trusted := v.Believing()
 	blocks := make(map[string]int) // the index of each block, in both the configuration and the facts
 	for i, block := range v.Config.VRRP {
@@ -23,21 +23,21 @@ func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 		r := &routers[i]
 		block := blocks[config.Block(r.Name)]
 		priorities := v.Config.VRRP[block].Priorities
-		for _, on := range facts.Routers[block].On {
+		for _, member := range facts.Routers[block].Members {
 			var n api.NodeRole
-			if on.Node == v.Config.Node {
+			if member.Node == v.Config.Node {
 				n = v.ownRole(r)
 			} else {
-				n = otherRole(&trusted, on, r)
+				n = otherRole(&trusted, member, r)
 			}
-			n.Node = on.Node
-			p := trusted.Latest(on.Node)
+			n.Node = member.Node
+			p := trusted.Latest(member.Node)
 			sameConfig := p != nil && p.Config == v.Config.Digest()
-			if on.Node == v.Config.Node || sameConfig {
-				n.Configured = priorities.For(on.Node)
+			if member.Node == v.Config.Node || sameConfig {
+				n.Configured = priorities.For(member.Node)
 			}
 			ceded := n.AwaitsFailback && n.State == vrrp.Backup.String()
-			n.AwaitsFailback = ceded && desired.Favourite(priorities) == on.Node
+			n.AwaitsFailback = ceded && desired.Favourite(priorities) == member.Node
 			r.Nodes = append(r.Nodes, n)
 		}
 	}
@@ -51,9 +51,9 @@ func masterOrLeaving(state string) bool {
 // ownRole returns the role of this node, as its speaker reports it.
 func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	priority := v.Priorities[r.Name]
-	bar := desired.Bar(v.Config, r.Name, v.Roles, priority)
+	ineligible := desired.WhyIneligible(v.Config, r.Name, v.Roles, priority)
 	lack := v.Lacking[config.Block(r.Name)]
-	h := cmp.Or(lack.Hindrance, priority.Servers, bar)
+	h := cmp.Or(lack.Hindrance, priority.Servers, ineligible)
 	n := api.NodeRole{
 		State:          r.State,
 		Priority:       r.Priority,
@@ -70,26 +70,26 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 
 // otherRole returns the role of another node according to its messages, or else its adverts. An outdated report counts
 // as unknown.
-func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
+func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterStatus) api.NodeRole {
 	n := api.NodeRole{State: "unknown"}
-	p := v.Latest(on.Node)
-	var reported peer.Router
+	p := v.Latest(member.Node)
+	var reported peermsg.Router
 	if p != nil {
 		reported = v.RoutersOf(p)[r.Name]
 		n.Maintenance = p.Maintenance
 	}
 	claimsMaster := masterOrLeaving(reported.State)
-	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
+	current := reported.State != "" && !p.Silent(v.Now) && member.Silent.IsZero()
 	reportsMaster := current && claimsMaster
-	refuted := claimsMaster && !on.Master
+	refuted := claimsMaster && !member.Master
 	advertises := v.Heard[r.Name].IsValid() && r.Peer != nil
 	switch {
-	case on.Master && !reportsMaster && advertises:
+	case member.Master && !reportsMaster && advertises:
 		n.State = vrrp.Master.String()
 		n.Priority = r.Peer.Priority
 		n.Advert = r.Peer.Address
 	case current && !refuted:
-		h := cmp.Or(reported.Lack, reported.Bar)
+		h := cmp.Or(reported.Lack, reported.Ineligible)
 		n.State = reported.State
 		n.Priority = reported.Priority
 		n.AwaitsFailback = reported.Ceded
@@ -102,13 +102,13 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		n.Hindrance = "no message from it"
 	case current:
 		n.Hindrance = "last reported " + reported.State
-	case !on.Silent.IsZero():
-		n.Silent = api.Since(on.Silent, v.Now)
+	case !member.Silent.IsZero():
+		n.Silent = api.Since(member.Silent, v.Now)
 	case p.Silent(v.Now):
 		n.Silent = api.Since(p.Last, v.Now)
-		if reported.Bar.Is(hindrance.Stopped) {
-			n.Hindrance = reported.Bar.String()
-			n.HindranceKind = string(reported.Bar.Kind)
+		if reported.Ineligible.Is(hindrance.Stopped) {
+			n.Hindrance = reported.Ineligible.String()
+			n.HindranceKind = string(reported.Ineligible.Kind)
 		}
 	default:
 		n.Hindrance = "not in its messages"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -17,13 +17,13 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 	now := time.Now()
 	from := netip.MustParseAddr("192.0.2.1")
 	c := configtest.Pair("lvs2")
-	message := func(age time.Duration, r peer.Router) []peer.Peer {
+	message := func(age time.Duration, r peermsg.Router) []peermsg.Peer {
 		r.Name = "edge"
-		return []peer.Peer{{
+		return []peermsg.Peer{{
 			From:    from,
 			Last:    now.Add(-age),
 			At:      now.Add(-age),
-			Message: peer.Message{Node: "lvs1", Config: c.Digest(), Routers: []peer.Router{r}},
+			Message: peermsg.Message{Node: "lvs1", Config: c.Digest(), Routers: []peermsg.Router{r}},
 		}}
 	}
 	master := desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
@@ -37,7 +37,7 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 	}
 	tests := map[string]struct {
 		role    desired.Role
-		peers   []peer.Peer
+		peers   []peermsg.Peer
 		adverts bool
 		want    api.NodeRole
 	}{
@@ -52,22 +52,22 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 		},
 		"after a failover": {
 			role:  master,
-			peers: message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}),
+			peers: message(time.Second, peermsg.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}),
 			want:  api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true},
 		},
 		"silent": {
 			role:  master,
-			peers: message(time.Minute, peer.Router{State: "backup", Priority: 150}),
+			peers: message(time.Minute, peermsg.Router{State: "backup", Priority: 150}),
 			want:  api.NodeRole{State: "unknown", Configured: 150, Silent: 60000},
 		},
 		"has just died as master": {
 			role:  tookOver,
-			peers: message(time.Second, peer.Router{State: "master", Priority: 150}),
+			peers: message(time.Second, peermsg.Router{State: "master", Priority: 150}),
 			want:  api.NodeRole{State: "unknown", Configured: 150, Silent: 1000},
 		},
 	}
 	for name, test := range tests {
-		v := View{Pair: pair.Pair{
+		v := View{Inputs: eligibility.Inputs{
 			Now:    now,
 			Since:  now.Add(-time.Hour),
 			Config: c,

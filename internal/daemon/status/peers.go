@@ -13,9 +13,9 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -34,7 +34,7 @@ const (
 )
 
 // director returns the last report of another director, and how that director differs from this node.
-func (v *View) director(p peer.Peer) api.DirectorStatus {
+func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 	out := api.DirectorStatus{
 		Node:        p.Node,
 		Address:     AddressText(p.From),
@@ -62,7 +62,7 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 			Name:      r.Name,
 			State:     r.State,
 			Priority:  r.Priority,
-			Hindrance: cmp.Or(r.Lack, r.Bar).String(),
+			Hindrance: cmp.Or(r.Lack, r.Ineligible).String(),
 		}
 		if r.HasAge() {
 			router.For = presentAge(r.For, p.At, p.Last) // as of its last message
@@ -78,7 +78,7 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 	}
 	if !out.Silent {
 		out.Judgements = v.otherJudgements(p)
-		out.Orders = v.otherOrders(p)
+		out.Orders = v.unsharedOverrides(p)
 	}
 	return out
 }
@@ -93,7 +93,7 @@ func presentAge(reportedMillis int64, arrived, now time.Time) api.Milliseconds {
 // runsHaldir reports whether adverts from an address are those of a director. If a director sends its messages over
 // IPv4, any IPv6 address might belong to it.
 func (v *View) runsHaldir(from netip.Addr) bool {
-	return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool {
+	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool {
 		sameAddress := p.From.WithZone("") == from
 		mightBeItsIPv6 := p.From.Is4() && from.Is6()
 		return !p.Silent(v.Now) && (sameAddress || mightBeItsIPv6)
@@ -102,8 +102,8 @@ func (v *View) runsHaldir(from netip.Addr) bool {
 
 // otherJudgements lists the targets whose health the two directors have seen differently for longer
 // than convergeTime.
-func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
-	theirs := make(map[string]peer.NotUp, len(p.NotUp))
+func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
+	theirs := make(map[string]peermsg.NotUp, len(p.NotUp))
 	for _, n := range p.NotUp {
 		theirs[n.ID] = n
 	}
@@ -134,19 +134,19 @@ func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
 	return out
 }
 
-// otherOrders lists the overrides that only one of the two directors has. An override that was just
+// unsharedOverrides lists the overrides that only one of the two directors has. An override that was just
 // set or ended here may still be on its way to the peer, or the peer's next message may.
-func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
-	ours := v.Overrides.PeerOrders()
+func (v *View) unsharedOverrides(p peermsg.Peer) []api.OtherOrder {
+	ours := v.Overrides.ForPeers()
 	var out []api.OtherOrder
 	for i, o := range ours {
 		hadTime := v.Now.Sub(v.Overrides[i].At) > convergeTime
-		missingThere := !p.Partial && !slices.Contains(p.Orders, o)
+		missingThere := !p.Partial && !slices.Contains(p.Overrides, o)
 		if hadTime && missingThere {
 			out = append(out, api.OtherOrder{Service: o.Service, Real: o.Real, What: o.What, Here: true})
 		}
 	}
-	for _, o := range p.Orders {
+	for _, o := range p.Overrides {
 		justChanged := func(r desired.Override) bool {
 			return r.Service == o.Service && r.Real == o.Real && v.Now.Sub(r.At) <= convergeTime
 		}
@@ -160,7 +160,7 @@ func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
 // peerProblems adds the differences between the directors that matter at a takeover. If a sender merely uses the name
 // of another director, peerProblems reports only the sender's address.
 func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorStatus) {
-	trusted := pair.Trusted(v.Config, v.Masters, v.Peers)
+	trusted := eligibility.Trusted(v.Config, v.Masters, v.Peers)
 	for i, d := range directors {
 		if d.Silent {
 			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
@@ -171,7 +171,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			if d.Sharing != nil && longSilent && advertises {
 				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared "+
 					"(remedy: open UDP port %d; haldir check --director shows how)",
-					d.Node, peer.Port)
+					d.Node, peermsg.Port)
 			}
 			continue
 		}
@@ -182,8 +182,8 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		} else if other := namesake(earlier, d); other != "" {
 			addf("the nodes at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
 		}
-		holders := slicesx.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
-		sameAddress := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
+		holders := slicesx.Filter(trusted, func(p peermsg.Peer) bool { return p.Node == d.Node })
+		sameAddress := func(p peermsg.Peer) bool { return AddressText(p.From) == d.Address }
 		onlyUsesName := len(holders) > 0 && !slices.ContainsFunc(holders, sameAddress)
 		if d.Node == v.Config.Node || onlyUsesName {
 			continue
@@ -213,7 +213,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 // only if no other one can take over.
 func (v *View) silentNodeProblems(addf func(string, ...any)) {
 	nodes := v.Config.Nodes()
-	if len(v.Config.VRRP) == 0 || len(nodes) <= 2 || v.Now.Sub(v.Since) <= peer.Silence {
+	if len(v.Config.VRRP) == 0 || len(nodes) <= 2 || v.Now.Sub(v.Since) <= peermsg.Silence {
 		return
 	}
 	for _, name := range nodes {
@@ -265,8 +265,8 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 		o.What, o.Real, o.Service, where, remedy)
 }
 
-// waitingOrders lists the orders that wait until the node they concern can be reached.
-func (v *View) waitingOrders(addf func(string, ...any)) {
+// waitingMaintenance lists the orders that wait until the node they concern can be reached.
+func (v *View) waitingMaintenance(addf func(string, ...any)) {
 	for _, o := range v.Records {
 		// In an order about maintenance, the field Real holds the name of the node.
 		reached := slices.Contains(v.Partners, api.Partnership{Node: o.Real})
@@ -289,7 +289,7 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	other, _ := slicesx.Find(directors, func(o api.DirectorStatus) bool {
 		sameNameElsewhere := o.Node == d.Node && o.Address != d.Address
-		bothLongKnown := o.Known.Duration() > peer.Silence && d.Known.Duration() > peer.Silence
+		bothLongKnown := o.Known.Duration() > peermsg.Silence && d.Known.Duration() > peermsg.Silence
 		return sameNameElsewhere && !o.Silent && bothLongKnown
 	})
 	return other.Address

@@ -12,22 +12,22 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 // theBackup returns the other director. It agrees with the result of healthyView.
-func theBackup(v *View) peer.Peer {
-	return peer.Peer{
-		Message: peer.Message{
+func theBackup(v *View) peermsg.Peer {
+	return peermsg.Peer{
+		Message: peermsg.Message{
 			Node:    "lvs2",
 			Run:     "x",
 			Seq:     9,
 			Config:  v.Config.Digest(),
 			Targets: 2,
-			Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}},
-			Heard:   []peer.Heard{{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:01", Ago: 10_000}},
+			Routers: []peermsg.Router{{Name: "edge", State: "backup", Priority: 100}},
+			Heard:   []peermsg.Heard{{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:01", Ago: 10_000}},
 		},
 		From:      netip.MustParseAddr("192.0.2.2"),
 		Interface: "eth0",
@@ -45,7 +45,7 @@ func announcedAgo(v *View, ago time.Duration) {
 func TestAPeerThatAgreesIsShownAndNoProblem(t *testing.T) {
 	v := healthyView()
 	announcedAgo(v, 11*time.Second)
-	v.Peers = []peer.Peer{theBackup(v)}
+	v.Peers = []peermsg.Peer{theBackup(v)}
 	s := v.Status()
 	if len(s.Problems) != 0 {
 		t.Errorf("problems %q, want none", s.Problems)
@@ -72,7 +72,7 @@ func TestRouterOfAPeerThatNeverStartedHasNoAge(t *testing.T) {
 	v := healthyView()
 	p := theBackup(v)
 	p.Routers[0].For = noon.Sub(time.Time{}).Milliseconds()
-	v.Peers = []peer.Peer{p}
+	v.Peers = []peermsg.Peer{p}
 
 	director := v.Status().Directors[0]
 	if age := director.Routers[0].For; age != 0 {
@@ -103,74 +103,74 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		Checked: noon,
 	}
 	tests := map[string]struct {
-		spoil func(*View, *peer.Peer)
+		spoil func(*View, *peermsg.Peer)
 		// The problems must contain want, or must lack unwanted. If both are empty, there must be no problem.
 		want, unwanted string
 	}{
 		"configuration": {
-			spoil: func(_ *View, p *peer.Peer) { p.Config = "0123456789" },
+			spoil: func(_ *View, p *peermsg.Peer) { p.Config = "0123456789" },
 			want:  "lvs2 has a different configuration (01234567",
 		},
 		"of an independent pair": {
-			spoil: func(_ *View, p *peer.Peer) {
+			spoil: func(_ *View, p *peermsg.Peer) {
 				p.Node = "db1"
 				p.Config = "0123456789"
 			},
 		},
 		"same name": {
-			spoil: func(_ *View, p *peer.Peer) { p.Node = "lvs1" },
+			spoil: func(_ *View, p *peermsg.Peer) { p.Node = "lvs1" },
 			want:  "another node at 192.0.2.2 is also called lvs1",
 		},
 		"order here": {
-			spoil: func(v *View, _ *peer.Peer) {
+			spoil: func(v *View, _ *peermsg.Peer) {
 				drain := api.Override{What: "drain", At: noon.Add(-time.Minute)}
 				v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 			},
 			want: `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2: a takeover changes it (remedy: run haldir drain web 192.0.2.11 on lvs2 too,`,
 		},
 		"order here just now": {
-			spoil: func(v *View, _ *peer.Peer) {
+			spoil: func(v *View, _ *peermsg.Peer) {
 				drain := api.Override{What: "drain", At: noon}
 				v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 			},
 		},
 		"order there": {
-			spoil: func(_ *View, p *peer.Peer) {
-				p.Orders = []peer.Order{{Service: "web", Real: "192.0.2.11", What: "disable"}}
+			spoil: func(_ *View, p *peermsg.Peer) {
+				p.Overrides = []peermsg.Override{{Service: "web", Real: "192.0.2.11", What: "disable"}}
 			},
 			want: `the override "disable" of real server 192.0.2.11 of service "web" is set on lvs2 but not here`,
 		},
 		"order on both": {
-			spoil: func(v *View, p *peer.Peer) {
+			spoil: func(v *View, p *peermsg.Peer) {
 				weight := api.Override{What: "weight", Weight: 3, At: noon.Add(-time.Minute)}
 				v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: weight}}
-				p.Orders = []peer.Order{{Service: "web", Real: "192.0.2.11", What: "weight 3"}}
+				p.Overrides = []peermsg.Override{{Service: "web", Real: "192.0.2.11", What: "weight 3"}}
 			},
 		},
 		"down there": {
-			spoil: func(_ *View, p *peer.Peer) {
-				p.NotUp = []peer.NotUp{{ID: configtest.Web1, Status: "down", Reason: "timeout"}}
+			spoil: func(_ *View, p *peermsg.Peer) {
+				p.NotUp = []peermsg.NotUp{{ID: configtest.Web1, Status: "down", Reason: "timeout"}}
 			},
 			want: "lvs2 finds " + configtest.Web1 + " down, here it is up",
 		},
 		"unknown there": {
-			spoil: func(_ *View, p *peer.Peer) {
-				p.NotUp = []peer.NotUp{{ID: configtest.Web1, Status: "unknown"}}
+			spoil: func(_ *View, p *peermsg.Peer) {
+				p.NotUp = []peermsg.NotUp{{ID: configtest.Web1, Status: "unknown"}}
 			},
 		},
 		"down here alone": {
-			spoil: func(v *View, _ *peer.Peer) { v.Health[configtest.Web1] = down },
+			spoil: func(v *View, _ *peermsg.Peer) { v.Health[configtest.Web1] = down },
 			want:  "lvs2 finds " + configtest.Web1 + " up, here it is down",
 		},
 		"down here, it did not tell all": {
-			spoil: func(v *View, p *peer.Peer) {
+			spoil: func(v *View, p *peermsg.Peer) {
 				v.Health[configtest.Web1] = down
 				p.Partial = true
 			},
 			unwanted: "lvs2 finds",
 		},
 		"down here just now": {
-			spoil: func(v *View, _ *peer.Peer) {
+			spoil: func(v *View, _ *peermsg.Peer) {
 				just := down
 				just.Since = noon.Add(-time.Second)
 				v.Health[configtest.Web1] = just
@@ -178,7 +178,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			unwanted: "lvs2 finds",
 		},
 		"not heard, it has no such address": {
-			spoil: func(_ *View, p *peer.Peer) {
+			spoil: func(_ *View, p *peermsg.Peer) {
 				p.Config = "another"
 				p.Heard = nil
 				p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.101")}
@@ -186,27 +186,27 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			unwanted: "announcements",
 		},
 		"not heard": {
-			spoil: func(_ *View, p *peer.Peer) { p.Heard = nil },
+			spoil: func(_ *View, p *peermsg.Peer) { p.Heard = nil },
 			want:  "lvs2 has not heard the announcements of 192.0.2.100",
 		},
 		"heard long before": {
-			spoil: func(_ *View, p *peer.Peer) { p.Heard[0].Ago = 60_000 },
+			spoil: func(_ *View, p *peermsg.Peer) { p.Heard[0].Ago = 60_000 },
 			want:  "lvs2 has not heard the announcements of 192.0.2.100",
 		},
 		"not heard yet": {
-			spoil: func(v *View, p *peer.Peer) {
+			spoil: func(v *View, p *peermsg.Peer) {
 				p.Heard = nil
 				announcedAgo(v, 2*time.Second)
 			},
 		},
 		"not heard, another link": {
-			spoil: func(_ *View, p *peer.Peer) {
+			spoil: func(_ *View, p *peermsg.Peer) {
 				p.Heard = nil
 				p.Interface = "eth1"
 			},
 		},
 		"silent": {
-			spoil: func(_ *View, p *peer.Peer) {
+			spoil: func(_ *View, p *peermsg.Peer) {
 				p.Config = "old"
 				p.Heard = nil
 				p.Last = noon.Add(-time.Minute)
@@ -214,7 +214,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			want: "Not redundant: lvs1 has the address, but lvs2 has been silent for 1 min.",
 		},
 		"not heard, it began later": {
-			spoil: func(_ *View, p *peer.Peer) {
+			spoil: func(_ *View, p *peermsg.Peer) {
 				p.Heard = nil
 				p.Since = noon.Add(-10 * time.Second)
 			},
@@ -225,7 +225,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		announcedAgo(v, 11*time.Second)
 		p := theBackup(v)
 		c.spoil(v, &p)
-		v.Peers = []peer.Peer{p}
+		v.Peers = []peermsg.Peer{p}
 		got := strings.Join(v.Status().Problems, "\n")
 		wantNone := c.want == "" && c.unwanted == ""
 		switch {
@@ -252,7 +252,7 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 		forged.Config = "another"
 		forged.From = netip.MustParseAddr("192.0.2.66")
 		forged.Since = noon.Add(-time.Minute)
-		v.Peers = []peer.Peer{backup, forged}
+		v.Peers = []peermsg.Peer{backup, forged}
 		got := v.Status().Problems
 		if len(got) != 1 || !strings.Contains(got[0], "192.0.2.66") {
 			t.Errorf("as %s: problems %q, want only its address", name, got)
@@ -261,14 +261,14 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 }
 
 func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
-	withCounts := peer.Message{Node: "lvs2", Connections: &peer.Connections{Own: 3, Learned: 40, More: true, Ago: 2000}}
+	withCounts := peermsg.Message{Node: "lvs2", Connections: &peermsg.Connections{Own: 3, Learned: 40, More: true, Ago: 2000}}
 	silent, withoutCounts := withCounts, withCounts
 	silent.Node = "lvs3"
 	withoutCounts.Node = "lvs4"
 	withoutCounts.Connections = nil
-	v := View{Pair: pair.Pair{
+	v := View{Inputs: eligibility.Inputs{
 		Now: noon,
-		Peers: []peer.Peer{
+		Peers: []peermsg.Peer{
 			{Message: withCounts, At: noon.Add(-time.Second), Last: noon},
 			{Message: silent, At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)},
 			{Message: withoutCounts, At: noon, Last: noon},
@@ -290,9 +290,9 @@ func TestForgedMessageDoesNotHideSecondMaster(t *testing.T) {
 	announcedAgo(v, 11*time.Second)
 	forged := theBackup(v)
 	forged.From = netip.MustParseAddr("192.0.2.66")
-	v.Peers = []peer.Peer{forged}
-	v.Pair.OtherMasters = map[string]pair.OtherMaster{
-		"edge": {Since: noon.Add(-time.Minute), Seen: noon, With: "192.0.2.2", Evidence: pair.ByAdverts},
+	v.Peers = []peermsg.Peer{forged}
+	v.Inputs.OtherMasters = map[string]eligibility.OtherMaster{
+		"edge": {Since: noon.Add(-time.Minute), Seen: noon, With: "192.0.2.2", Evidence: eligibility.ByAdverts},
 	}
 	got := v.pairStatus()
 	if !strings.HasPrefix(got.Text, "Two masters: lvs1 and 192.0.2.2") {

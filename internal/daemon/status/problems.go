@@ -11,8 +11,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -68,7 +68,7 @@ func (v *View) problems(s *api.Status) []string {
 	syncProblems(addf, s.Sync)
 	v.peerProblems(addf, s.Directors)
 	v.silentNodeProblems(addf)
-	v.waitingOrders(addf)
+	v.waitingMaintenance(addf)
 	v.reloadProblems(addf)
 	v.hostProblems(addf)
 	return out
@@ -202,7 +202,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	if moves := v.Unplanned[r.Name]; moves.Flapping(v.Now) {
 		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s "+
 			"(remedy: haldir events shows each cause; preempt_delay or preempt = false damps the moves)",
-			r.Name, logbook.FlappingMoves, logbook.FlappingPeriod.Minutes(), moves.Cause)
+			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), moves.Cause)
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)

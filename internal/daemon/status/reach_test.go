@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -60,7 +60,7 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, in, pool.State, c.in, c.state)
 		}
 		v := View{
-			Pair:   pair.Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles},
+			Inputs: eligibility.Inputs{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles},
 			Health: health,
 			Probes: desired.NewProbes(cfg),
 		}

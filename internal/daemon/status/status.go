@@ -13,16 +13,16 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/evidence"
-	"github.com/haldir-lb/haldir/internal/daemon/logbook"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -40,7 +40,7 @@ func ResultOf[T any](value T, err error) Result[T] { return Result[T]{value, err
 
 // View holds everything that a status depends on.
 type View struct {
-	pair.Pair
+	eligibility.Inputs
 	Path    string // of the configuration, as shown to operators
 	Release string
 	Loaded  time.Time         // when the running configuration was loaded
@@ -57,9 +57,9 @@ type View struct {
 	Applied    apply.Outcome
 	Ours       func(ipvsctl.ServiceKey) bool // reports whether an IPVS service belongs to haldir; may be nil
 	Claims     map[netip.Addr]Claim
-	Unplanned  map[string]logbook.Moves // by router
+	Unplanned  map[string]alertlog.Moves // by router
 	Tracking   Tracking
-	Traffic    map[ipvsctl.ServiceKey]evidence.Service
+	Traffic    map[ipvsctl.ServiceKey]clientwatch.Service
 
 	Standing       []string // the unresolved problems of the daemon; see problems.Set
 	Overrides      desired.Overrides
@@ -91,8 +91,8 @@ type View struct {
 
 // Status builds the report.
 func (v *View) Status() api.Status {
-	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool {
-		return pair.Concerns(v.Config, v.Masters, p)
+	v.Peers = slicesx.Filter(v.Peers, func(p peermsg.Peer) bool {
+		return eligibility.Concerns(v.Config, v.Masters, p)
 	})
 	s := api.Status{
 		API:     api.Version,

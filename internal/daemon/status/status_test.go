@@ -15,11 +15,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -108,7 +108,7 @@ func healthyView() *View {
 		}
 	}
 	v := &View{
-		Pair: pair.Pair{
+		Inputs: eligibility.Inputs{
 			Now:    noon,
 			Since:  ago(time.Hour),
 			Config: configtest.Pair("lvs1"),
@@ -151,7 +151,7 @@ func healthyView() *View {
 		Stats:   ipvsctl.Stats{Conns: 42},
 		Dests:   []ipvsctl.LiveDest{dest("192.0.2.11", 1, 3), dest("192.0.2.12", 2, 4)},
 	}}
-	v.Peers = []peer.Peer{theBackup(v)}
+	v.Peers = []peermsg.Peer{theBackup(v)}
 	return v
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -45,7 +45,7 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	change := f.Change()
 	switch {
 	case f.Fails() && anycast:
-		out.Effect = string(node.Withdrawn)
+		out.Effect = string(nodeview.Withdrawn)
 	case f.Fails():
 		out.Effect = effectOut
 	case f.Lasts():

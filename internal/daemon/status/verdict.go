@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -45,7 +45,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		Evidence: v.evidence(judged, facts),
 		Served:   judged.Served,
 		By:       append([]string{}, judged.By...), // never null in JSON
-		Nodes:    slicesx.Map(facts.Nodes, func(n pair.Node) string { return n.Name }),
+		Nodes:    slicesx.Map(facts.Nodes, func(n eligibility.Node) string { return n.Name }),
 	}
 }
 
@@ -90,7 +90,7 @@ func (v *View) openFirewall(state verdict.State) string {
 }
 
 // splitBrain returns nil if there is no second master now.
-func splitBrain(r pair.OtherMaster, now time.Time) *api.SplitBrain {
+func splitBrain(r eligibility.OtherMaster, now time.Time) *api.SplitBrain {
 	if r.Since.IsZero() {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -19,8 +19,8 @@ func TestFirewallIsNotOpenedForAStranger(t *testing.T) {
 		v.Now = time.Now()
 		v.Config = configtest.Pair("lvs1")
 		v.Roles = map[string]desired.Role{"edge": {State: vrrp.Backup, Master: netip.MustParseAddr(master)}}
-		backup := peer.Message{Node: "lvs2", Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}}}
-		v.Peers = []peer.Peer{{Message: backup, From: netip.MustParseAddr(partner), Interface: "eth0", Last: v.Now}}
+		backup := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: vrrp.Backup.String()}}}
+		v.Peers = []peermsg.Peer{{Message: backup, From: netip.MustParseAddr(partner), Interface: "eth0", Last: v.Now}}
 		v.Firewall.In = true
 		v.OpenFirewall.Value = command
 		if got := v.pairStatus().Remedy; !strings.HasPrefix(got, want) {

@@ -1,15 +1,15 @@
 package verdict
 
 import (
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
 // firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
-func (f facts) withFirewalls(r pair.Router, state State, text string) (State, string) {
+func (f facts) withFirewalls(r eligibility.Router, state State, text string) (State, string) {
 	drops := f.droppingFirewalls()
-	hasBackup := len(r.On) > 1
+	hasBackup := len(r.Members) > 1
 	switch {
 	case drops == "": // nothing to add
 	case state == OK && hasBackup:
@@ -23,18 +23,18 @@ func (f facts) withFirewalls(r pair.Router, state State, text string) (State, st
 // droppingFirewalls lists the firewalls that drop adverts.
 func (f facts) droppingFirewalls() string {
 	var all []string
-	add := func(what string, drops func(pair.Node) bool) {
-		nodes := slicesx.Filter(f.Nodes, func(n pair.Node) bool {
+	add := func(what string, drops func(eligibility.Node) bool) {
+		nodes := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool {
 			return drops(n) && !f.Silent(n)
 		})
 		if len(nodes) == 1 {
 			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {
-			names := slicesx.Map(nodes, func(n pair.Node) string { return n.Name })
+			names := slicesx.Map(nodes, func(n eligibility.Node) string { return n.Name })
 			all = append(all, "the firewalls of "+list(names)+" drop "+what)
 		}
 	}
-	add("VRRP adverts (IP protocol 112)", func(n pair.Node) bool { return n.DropsReceived })
-	add("sent VRRP adverts (IP protocol 112)", func(n pair.Node) bool { return n.DropsSent })
+	add("VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsReceived })
+	add("sent VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsSent })
 	return join(all)
 }

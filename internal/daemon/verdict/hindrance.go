@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
@@ -13,21 +13,21 @@ const takesNoPart = "does not take part in the election"
 
 // standby reports whether a node could take over, and if not, why. It ignores the services in the list unserved,
 // because the master does not serve them either. It also ignores real servers that still await their first check.
-func (f facts) standby(r pair.Router, on pair.On, unserved []string) (State, string) {
-	master := pair.Standing{hindrance.Of(hindrance.Pools, unserved...)}
-	standing := f.Standing(r, on).Tolerating(hindrance.Unchecked)
-	for _, h := range standing {
+func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved []string) (State, string) {
+	master := eligibility.Hindrances{hindrance.Of(hindrance.Pools, unserved...)}
+	hindrances := f.Hindrances(r, member).Tolerating(hindrance.Unchecked)
+	for _, h := range hindrances {
 		if h.Is(hindrance.Pools) {
-			backup := pair.Standing{h}
+			backup := eligibility.Hindrances{h}
 			more := backup.Beyond(master)
 			if len(more) == 0 {
 				continue
 			}
 			h = more[0]
 		}
-		return stateWith(h), f.describe(r, on, h)
+		return stateWith(h), f.describe(r, member, h)
 	}
-	return OK, on.Node + " waits to take over"
+	return OK, member.Node + " waits to take over"
 }
 
 // stateWith returns the state of a router whose only backup has a hindrance.
@@ -37,23 +37,23 @@ func stateWith(h hindrance.Hindrance) State {
 		return OK
 	case hindrance.OtherConfig:
 		return Differs
-	case hindrance.Unheard, hindrance.Untold:
+	case hindrance.Unheard, hindrance.Truncated:
 		return Unknown
 	}
 	return NotRedundant
 }
 
 // describe returns a clause about a hindrance of a node, with the name of that node.
-func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string {
-	n, known := f.Node(on.Node)
+func (f facts) describe(r eligibility.Router, member eligibility.Member, h hindrance.Hindrance) string {
+	n, known := f.Node(member.Node)
 	silent := phrase.Duration(f.Now.Sub(n.Heard), phrase.InWords)
 	switch h.Kind {
 	case hindrance.Unheard:
 		if i := r.Incompatible; i != nil {
 			return fmt.Sprintf("%s may be master unnoticed, because the adverts of %s were dropped: %s",
-				on.Node, i.From, i.Why)
+				member.Node, i.From, i.Why)
 		}
-		return f.unheard(on.Node, known)
+		return f.unheard(member.Node, known)
 	case hindrance.Maintenance:
 		if f.Silent(n) {
 			return fmt.Sprintf("%s, and has been silent for %s", inMaintenance(n), silent)
@@ -66,9 +66,9 @@ func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string
 	case hindrance.Silent:
 		return fmt.Sprintf("%s has been silent for %s", n.Name, silent)
 	case hindrance.Vanished:
-		vanished := phrase.Duration(f.Now.Sub(on.Silent), phrase.InWords)
+		vanished := phrase.Duration(f.Now.Sub(member.Silent), phrase.InWords)
 		return fmt.Sprintf("%s has been silent for %s", n.Name, vanished)
-	case hindrance.Untold:
+	case hindrance.Truncated:
 		return n.Name + " has too many virtual routers to report them all"
 	case hindrance.OtherConfig:
 		return n.Name + " can take over, but has a different configuration"
@@ -97,7 +97,7 @@ func (f facts) unheard(name string, configured bool) string {
 		name, phrase.Duration(listened, phrase.InWords), causes)
 }
 
-func inMaintenance(n pair.Node) string {
+func inMaintenance(n eligibility.Node) string {
 	if n.Reason == "" {
 		return n.Name + " is in maintenance"
 	}
@@ -138,7 +138,7 @@ func Objection(h hindrance.Hindrance) string {
 	if predicate := predicateOf(h); predicate != "" {
 		return "it " + predicate
 	}
-	if h.Harms() {
+	if h.IsLack() {
 		return phraseOf(h) + " there"
 	}
 	return phraseOf(h)

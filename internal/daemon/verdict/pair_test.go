@@ -10,8 +10,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -19,12 +19,12 @@ import (
 // A station that answers ARP requests for the addresses of the master draws its clients away, even without VRRP.
 func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	now := time.Now()
-	known := pair.Pair{
+	known := eligibility.Inputs{
 		Now:    now,
 		Since:  now.Add(-time.Hour),
 		Config: configtest.Pair("lvs1"),
 		Roles:  map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
-		OtherMasters: map[string]pair.OtherMaster{
+		OtherMasters: map[string]eligibility.OtherMaster{
 			"edge": {Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp"},
 		},
 	}
@@ -34,8 +34,8 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	}
 	// If the MAC address belongs to a director, the verdict names that director.
 	director := netip.MustParseAddr("192.0.2.2")
-	known.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: director, Last: now.Add(-time.Minute)}}
-	known.OtherMasters["edge"] = pair.OtherMaster{
+	known.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2"}, From: director, Last: now.Add(-time.Minute)}}
+	known.OtherMasters["edge"] = eligibility.OtherMaster{
 		Since:    now,
 		Seen:     now,
 		With:     "02:00:00:00:00:07",
@@ -56,12 +56,12 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 
 func TestVerdictNamesAStrangerThatHasWonTheElection(t *testing.T) {
 	now := time.Now()
-	backup := peer.Message{Node: "lvs2", Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}}}
-	known := pair.Pair{
+	backup := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: vrrp.Backup.String()}}}
+	known := eligibility.Inputs{
 		Now:    now,
 		Config: configtest.Pair("lvs1"),
 		Roles:  map[string]desired.Role{"edge": {State: vrrp.Backup, Master: netip.MustParseAddr("192.0.2.9")}},
-		Peers:  []peer.Peer{{Message: backup, From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Last: now}},
+		Peers:  []peermsg.Peer{{Message: backup, From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Last: now}},
 	}
 	got := Judge(known.Facts())
 	const want = "Another host has 192.0.2.100: 192.0.2.9 has won the election, but is not a node of this pair."
@@ -128,20 +128,20 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		if test.priorities.All != 0 {
 			c.VRRP[0].Priorities = test.priorities
 		}
-		known := pair.Pair{
+		known := eligibility.Inputs{
 			Now:    now,
 			Since:  now.Add(-time.Hour),
 			Config: c,
 			Roles:  map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
-			OtherMasters: map[string]pair.OtherMaster{
+			OtherMasters: map[string]eligibility.OtherMaster{
 				"edge": {Since: now.Add(-test.since), Seen: now, With: test.mac, Evidence: "arp", Address: second},
 			},
-			Peers: []peer.Peer{{
+			Peers: []peermsg.Peer{{
 				Last: now.Add(-test.silent),
-				Message: peer.Message{
+				Message: peermsg.Message{
 					Node:    "lvs2",
 					Config:  c.Digest(),
-					Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}},
+					Routers: []peermsg.Router{{Name: "edge", State: vrrp.Backup.String()}},
 				},
 			}},
 		}
@@ -161,21 +161,21 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 	now := time.Now()
 	from := netip.MustParseAddr("192.0.2.3")
-	known := pair.Pair{
+	known := eligibility.Inputs{
 		Now:     now,
 		Since:   now.Add(-time.Hour),
 		Config:  configtest.Pair("lvs2"),
 		Masters: []netip.Addr{from},
 		Roles:   map[string]desired.Role{"edge": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
-		Peers: []peer.Peer{
-			{Last: now.Add(-time.Minute), From: netip.MustParseAddr("192.0.2.1"), Message: peer.Message{Node: "lvs1", Run: "1"}},
+		Peers: []peermsg.Peer{
+			{Last: now.Add(-time.Minute), From: netip.MustParseAddr("192.0.2.1"), Message: peermsg.Message{Node: "lvs1", Run: "1"}},
 			{
 				Last: now,
 				From: from,
-				Message: peer.Message{
+				Message: peermsg.Message{
 					Node:    "lvs3",
 					Run:     "3",
-					Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}},
+					Routers: []peermsg.Router{{Name: "edge", State: vrrp.Master.String()}},
 				},
 			},
 		},
@@ -190,7 +190,7 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 // A missing interface is no broken cable.
 func TestVerdictNamesMissingInterface(t *testing.T) {
 	now := time.Now()
-	known := pair.Pair{
+	known := eligibility.Inputs{
 		Now:        now,
 		Since:      now.Add(-time.Hour),
 		Config:     configtest.Pair("lvs1"),
@@ -212,30 +212,30 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 	block := c.VRRP[0]
 	c.VRRP = nil
 	roles := make(map[string]desired.Role)
-	m := peer.Message{Node: "lvs2", Run: "1", Seq: 1}
+	m := peermsg.Message{Node: "lvs2", Run: "1", Seq: 1}
 	for i := range 1000 {
 		block.Name = fmt.Sprintf("r%d", i)
 		c.VRRP = append(c.VRRP, block)
 		roles[block.Name] = desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
-		m.Routers = append(m.Routers, peer.Router{Name: block.Name, State: vrrp.Backup.String(), Priority: 100})
+		m.Routers = append(m.Routers, peermsg.Router{Name: block.Name, State: vrrp.Backup.String(), Priority: 100})
 	}
 	stateByDigest := map[string]State{c.Digest(): OK, "another": Unknown}
 	for digest, want := range stateByDigest {
 		m.Config = digest
-		datagrams, err := peer.Encode(m)
+		datagrams, err := peermsg.Encode(m)
 		if err != nil {
 			t.Fatal(err)
 		}
-		book := peer.NewBook("self")
+		inbox := peermsg.NewInbox("self")
 		for _, d := range datagrams {
-			book.Hear(now, peer.Datagram{Payload: d})
+			inbox.Hear(now, peermsg.Datagram{Payload: d})
 		}
-		known := pair.Pair{
+		known := eligibility.Inputs{
 			Now:    now,
 			Since:  now.Add(-time.Hour),
 			Config: c,
 			Roles:  roles,
-			Peers:  book.Peers(now),
+			Peers:  inbox.Peers(now),
 		}
 		if got := Judge(known.Facts()); got.State != want {
 			t.Errorf("%s: %s, want %s", got.State, got.Text, want)
@@ -255,8 +255,8 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	back.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.110/24"), moved}
 	c.VRRP = append(c.VRRP, back)
 	from := netip.MustParseAddr("192.0.2.2")
-	judgeWithReport := func(routers ...peer.Router) Verdict {
-		known := pair.Pair{
+	judgeWithReport := func(routers ...peermsg.Router) Verdict {
+		known := eligibility.Inputs{
 			Now:    now,
 			Since:  now.Add(-time.Hour),
 			Config: c,
@@ -264,10 +264,10 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 				"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)},
 				"back": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)},
 			},
-			Peers: []peer.Peer{{
+			Peers: []peermsg.Peer{{
 				Last: now,
 				From: from,
-				Message: peer.Message{
+				Message: peermsg.Message{
 					Node:      "lvs2",
 					Config:    "old",
 					Routers:   routers,
@@ -279,14 +279,14 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 		}
 		return Judge(known.Facts())
 	}
-	edge := peer.Router{Name: "edge", State: "backup"}
-	master := peer.Router{Name: "back", State: "master"}
+	edge := peermsg.Router{Name: "edge", State: "backup"}
+	master := peermsg.Router{Name: "back", State: "master"}
 	const want = `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`
 	if got := judgeWithReport(edge, master).Text; got != want {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.
-	third := peer.Router{Name: "third", State: "master"}
+	third := peermsg.Router{Name: "third", State: "master"}
 	got := judgeWithReport(edge, master, third)
 	if got.State == NotServed {
 		t.Errorf("verdict %q, although another virtual router may have the address", got.Text)
@@ -295,37 +295,37 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 
 // Both nodes report the same verdict if a host lacks something.
 func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
-	lack := pair.Lack{Hindrance: hostFault("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
+	lack := eligibility.Lack{Hindrance: hostFault("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
 	nodes := []string{"lvs1", "lvs2"}
 	states := []vrrp.State{vrrp.Master, vrrp.Backup}
 	tests := []struct {
-		lacks [2]pair.Lack // of lvs1 and lvs2
+		lacks [2]eligibility.Lack // of lvs1 and lvs2
 		want  string
 	}{
-		{[2]pair.Lack{}, "OK: lvs1 has the address, lvs2 can take over."},
-		{[2]pair.Lack{1: lack}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2."},
-		{[2]pair.Lack{0: lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
-		{[2]pair.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
+		{[2]eligibility.Lack{}, "OK: lvs1 has the address, lvs2 can take over."},
+		{[2]eligibility.Lack{1: lack}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2."},
+		{[2]eligibility.Lack{0: lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
+		{[2]eligibility.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
 	}
 	for _, test := range tests {
 		for here := range nodes {
 			there := 1 - here // the other node
 			c := configtest.Pair(nodes[here])
 			theirs := test.lacks[there]
-			report := peer.Router{
+			report := peermsg.Router{
 				Name:    "edge",
 				State:   states[there].String(),
 				Lack:    theirs.Hindrance,
 				Without: theirs.Address,
 			}
-			message := peer.Message{Node: nodes[there], Config: c.Digest(), Routers: []peer.Router{report}}
-			known := pair.Pair{
+			message := peermsg.Message{Node: nodes[there], Config: c.Digest(), Routers: []peermsg.Router{report}}
+			known := eligibility.Inputs{
 				Now:     now,
 				Since:   now.Add(-time.Hour),
 				Config:  c,
-				Peers:   []peer.Peer{{Message: message, Last: now}},
+				Peers:   []peermsg.Peer{{Message: message, Last: now}},
 				Roles:   map[string]desired.Role{"edge": {State: states[here], Since: now.Add(-time.Hour)}},
-				Lacking: map[string]pair.Lack{"edge": test.lacks[here]},
+				Lacking: map[string]eligibility.Lack{"edge": test.lacks[here]},
 			}
 			if got := Judge(known.Facts()).Text; got != test.want {
 				t.Errorf("%s reports %q, want %q", c.Node, got, test.want)

@@ -5,20 +5,20 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
-func (f facts) remedy(state State, r pair.Router) string {
+func (f facts) remedy(state State, r eligibility.Router) string {
 	compareFirst := "" // a step that precedes some remedies
-	differs := func(n pair.Node) bool { return n.OtherConfig && f.heardLately(n) }
+	differs := func(n eligibility.Node) bool { return n.OtherConfig && f.heardLately(n) }
 	if state == TwoMasters && slices.ContainsFunc(f.Nodes, differs) {
 		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
-	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool {
-		return on.Deaf && len(on.Interfaces) > 0
+	misnamed := slices.IndexFunc(r.Members, func(member eligibility.Member) bool {
+		return member.Deaf && len(member.Interfaces) > 0
 	})
 	firewallMatters := state == TwoMasters || state == Differs
 	master, _ := r.Master()
@@ -28,7 +28,7 @@ func (f facts) remedy(state State, r pair.Router) string {
 			"hmac keeps other hosts out of the election", master.Node)
 	case state == CutOff && misnamed >= 0:
 		const here = true // only this node can be known to be deaf
-		step, _ := repairOf(r, r.On[misnamed], here)
+		step, _ := repairOf(r, r.Members[misnamed], here)
 		return step
 	case state == NotServed && outageOf(r).Remedy != "":
 		return outageOf(r).Remedy
@@ -70,25 +70,25 @@ func (f facts) remedy(state State, r pair.Router) string {
 }
 
 // nodeRemedy returns the first step that makes one more node able to serve a router. It is empty if none is known.
-func (f facts) nodeRemedy(state State, r pair.Router) string {
+func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
 	var startServer, endMaintenance, startNode, repair, findLeader []string
 	listenedLongEnough := f.Now.Sub(f.Since) > f.Silence
-	for _, on := range r.On {
-		intact := lacksNothing(on)
-		follows := on.Bar.Is(hindrance.NotLeader)
-		mayLead := on.Leader && !follows
-		able := on.Can && !on.Bar.Exists()
-		claimsToLead := on.Leader && able
-		aboutToTakeOver := able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)
+	for _, member := range r.Members {
+		intact := lacksNothing(member)
+		follows := member.Ineligible.Is(hindrance.NotLeader)
+		mayLead := member.Leader && !follows
+		able := member.CanTakeOver && !member.Ineligible.Exists()
+		claimsToLead := member.Leader && able
+		aboutToTakeOver := able || member.Ineligible.Is(hindrance.Starting, hindrance.Outdated)
 		wouldNotServe := state == NotServed && follows // a replica cannot end an outage
-		n, known := f.Node(on.Node)
+		n, known := f.Node(member.Node)
 		everHeard := !n.Heard.IsZero()
-		vanishedAsMaster := !on.Silent.IsZero()
+		vanishedAsMaster := !member.Silent.IsZero()
 		switch {
 		case !known: // nothing to advise
-		case on.Master && intact: // it serves already
+		case member.Master && intact: // it serves already
 		case n.Stopped && !n.Maintenance:
 			startNode = append(startNode, "start haldir on "+n.Name)
 		case f.Silent(n) && !everHeard && r.Incompatible != nil:
@@ -110,7 +110,7 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 		case n.Maintenance && !wouldNotServe:
 			step := fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name)
 			endMaintenance = append(endMaintenance, step)
-		case intact && f.Standing(r, on).Has(hindrance.Firewall):
+		case intact && f.Hindrances(r, member).Has(hindrance.Firewall):
 			repair = append(repair, fmt.Sprintf("accept the same ports on %s as on the master; "+
 				"haldir check --director there prints the command", n.Name))
 		case intact && follows:
@@ -122,11 +122,11 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 				"if only one is, correct the tracker, which must be up only there"}
 		case intact && aboutToTakeOver: // it needs no help
 		default:
-			step, server := repairOf(r, on, n.Here)
+			step, server := repairOf(r, member, n.Here)
 			switch {
-			case on.Master && server:
+			case member.Master && server:
 				startServer = append(startServer, step)
-			case on.Master:
+			case member.Master:
 				repair = slices.Insert(repair, 0, step) // the master comes first
 			default:
 				repair = append(repair, step)
@@ -144,23 +144,23 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 }
 
 // outageOf returns the master of a router if nothing but an outage keeps it from serving, and otherwise the zero value.
-func outageOf(r pair.Router) pair.On {
-	on, _ := slicesx.Find(r.On, func(on pair.On) bool {
-		hasEverything := lacksNothing(on) && on.Untaken == ""
-		return on.Master && hasEverything && on.Outage != ""
+func outageOf(r eligibility.Router) eligibility.Member {
+	member, _ := slicesx.Find(r.Members, func(member eligibility.Member) bool {
+		hasEverything := lacksNothing(member) && member.CloudPending == ""
+		return member.Master && hasEverything && member.Outage != ""
 	})
-	return on
+	return member
 }
 
 // readyBackup returns a node that could take a router over and reaches the real servers of all services, or an empty
 // string.
-func (f facts) readyBackup(r pair.Router) string {
-	on, _ := slicesx.Find(r.On, func(on pair.On) bool {
-		state, _ := f.standby(r, on, nil)
+func (f facts) readyBackup(r eligibility.Router) string {
+	member, _ := slicesx.Find(r.Members, func(member eligibility.Member) bool {
+		state, _ := f.standby(r, member, nil)
 		canTakeOver := !state.Worse(Differs)
-		return !on.Master && canTakeOver
+		return !member.Master && canTakeOver
 	})
-	return on.Node
+	return member.Node
 }
 
 // poolRemedy returns the first step if a master reaches too few real servers.
@@ -171,8 +171,8 @@ func (f facts) poolRemedy() string {
 		}
 	}
 	for _, r := range f.Routers {
-		master, found := slicesx.Find(r.On, func(on pair.On) bool {
-			return on.Master && f.Standing(r, on).Has(hindrance.Pools)
+		master, found := slicesx.Find(r.Members, func(member eligibility.Member) bool {
+			return member.Master && f.Hindrances(r, member).Has(hindrance.Pools)
 		})
 		ready := f.readyBackup(r)
 		if found && ready != "" {
@@ -184,11 +184,11 @@ func (f facts) poolRemedy() string {
 
 // crashedHolder returns the node whose haldir has probably died without removing the addresses of a router, or an empty
 // string.
-func (f facts) crashedHolder(r pair.Router) string {
-	for _, on := range r.On {
-		n, known := f.Node(on.Node)
-		if on.Quiet && known && f.Silent(n) {
-			return on.Node
+func (f facts) crashedHolder(r eligibility.Router) string {
+	for _, member := range r.Members {
+		n, known := f.Node(member.Node)
+		if member.Quiet && known && f.Silent(n) {
+			return member.Node
 		}
 	}
 	return ""
@@ -196,15 +196,17 @@ func (f facts) crashedHolder(r pair.Router) string {
 
 // strayHolder returns the node whose host answers for the addresses of a router, although it reports that it is not
 // master. It is empty if there is none.
-func (f facts) strayHolder(r pair.Router) string {
-	for _, on := range r.On {
-		n, known := f.Node(on.Node)
-		if on.Quiet && known && !f.Silent(n) {
-			return on.Node
+func (f facts) strayHolder(r eligibility.Router) string {
+	for _, member := range r.Members {
+		n, known := f.Node(member.Node)
+		if member.Quiet && known && !f.Silent(n) {
+			return member.Node
 		}
 	}
 	return ""
 }
 
 // lacksNothing reports whether the host of a node has all that it needs to serve a router, including the addresses.
-func lacksNothing(on pair.On) bool { return !on.Lack.Exists() && !on.Gap.Exists() }
+func lacksNothing(member eligibility.Member) bool {
+	return !member.Lack.Exists() && !member.MissingAddress.Exists()
+}

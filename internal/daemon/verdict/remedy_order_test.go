@@ -5,20 +5,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 )
 
 func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 	now := time.Now()
-	f := pair.Facts{
+	f := eligibility.Facts{
 		Now:     now,
 		Silence: time.Minute,
-		Nodes: []pair.Node{
+		Nodes: []eligibility.Node{
 			{Name: "a", Stopped: true, Heard: now},
 			{Name: "b", Maintenance: true, Heard: now},
 		},
 	}
-	router := pair.Router{On: []pair.On{{Node: "a"}, {Node: "b"}}}
+	router := eligibility.Router{Members: []eligibility.Member{{Node: "a"}, {Node: "b"}}}
 	got := (facts{f}).remedy(NotServed, router)
 	if !strings.HasPrefix(got, "run haldir maintenance off on b") {
 		t.Errorf("the remedy is %q", got)

@@ -5,24 +5,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
 func TestRemedyIsTheFastestStep(t *testing.T) {
-	silenceBackup := func(f *pair.Facts) { f.Nodes[1].Heard = now.Add(-time.Minute) }
-	barMaster := func(f *pair.Facts) {
+	silenceBackup := func(f *eligibility.Facts) { f.Nodes[1].Heard = now.Add(-time.Minute) }
+	barMaster := func(f *eligibility.Facts) {
 		for i := range f.Routers {
-			f.Routers[i].On[0].Master = false
-			f.Routers[i].On[0].Bar = trackerBar("tcp 127.0.0.1:80 is down")
+			f.Routers[i].Members[0].Master = false
+			f.Routers[i].Members[0].Ineligible = ineligibleByTracker("tcp 127.0.0.1:80 is down")
 		}
 	}
 	tests := map[string]struct {
-		change func(*pair.Facts)
+		change func(*eligibility.Facts)
 		want   string // begins the remedy
 	}{
 		"healthy": {
-			change: func(*pair.Facts) {},
+			change: func(*eligibility.Facts) {},
 			want:   "",
 		},
 		"silent standby": {
@@ -30,146 +30,146 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			want:   "make sure that lvs2 is on",
 		},
 		"standby not heard yet": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Heard = time.Time{}
 				f.Since = now
 			},
 			want: "",
 		},
 		"standby in maintenance": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Maintenance = true
 			},
 			want: "run haldir maintenance off on lvs2",
 		},
 		"haldir was stopped": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				silenceBackup(f)
 				f.Nodes[1].Stopped = true
 			},
 			want: "start haldir on lvs2",
 		},
 		"standby with a tracker": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Bar = trackerBar("tracker uplink is down")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 			},
 			want: "repair lvs2: tracker uplink is down;",
 		},
 		"drained standby": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Bar = hindrance.Of(hindrance.Tracker, "file /etc/haldir/drain")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Tracker, "file /etc/haldir/drain")
 			},
 			want: "if lvs2 is not kept out on purpose",
 		},
 		"replica without the key": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Lack = serversDown("http 127.0.0.1:8008/primary")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Lack = serversDown("http 127.0.0.1:8008/primary")
 			},
 			want: "if lvs2 is a replica, add leader = true",
 		},
 		"two leaders": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Leader = true
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Leader = true
 			},
 			want: "find out which node is the leader",
 		},
 		"unit stopped by hand": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = hindrance.Of(hindrance.UnitStopped, "wg@0.service")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = hindrance.Of(hindrance.UnitStopped, "wg@0.service")
 			},
 			want: "run systemctl start wg@0.service on lvs1",
 		},
 		"unit that failed on the standby": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Lack = hindrance.Of(hindrance.FailedBefore, "a.service")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Lack = hindrance.Of(hindrance.FailedBefore, "a.service")
 			},
 			want: "systemctl status a.service on lvs2 shows the cause; mend it, then run haldir reload there",
 		},
 		"unit that fails on both": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On = []pair.On{
-					{Node: "lvs1", Can: true, Lack: hindrance.Of(hindrance.FailedBefore, "a.service")},
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members = []eligibility.Member{
+					{Node: "lvs1", CanTakeOver: true, Lack: hindrance.Of(hindrance.FailedBefore, "a.service")},
 					{Node: "lvs2", Master: true, Lack: hindrance.Of(hindrance.UnitFailed, "a.service")},
 				}
 			},
 			want: "systemctl status a.service on lvs2 shows the cause",
 		},
 		"cloud that refused the standby": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Lack = hindrance.Of(hindrance.FailedBefore)
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Lack = hindrance.Of(hindrance.FailedBefore)
 			},
 			want: "mend the cause on lvs2, then run haldir reload there",
 		},
 		"leader in maintenance": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Maintenance = true
-				f.Routers[0].On = []pair.On{
-					{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader), Leader: true},
-					{Node: "lvs2", Bar: hindrance.Of(hindrance.Maintenance), Leader: true},
+				f.Routers[0].Members = []eligibility.Member{
+					{Node: "lvs1", Ineligible: hindrance.Of(hindrance.NotLeader), Leader: true},
+					{Node: "lvs2", Ineligible: hindrance.Of(hindrance.Maintenance), Leader: true},
 				}
 			},
 			want: "if lvs2 is the leader, run haldir maintenance off there",
 		},
 		"no leader, and a replica in maintenance": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Maintenance = true
-				f.Routers[0].On = []pair.On{
-					{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)},
-					{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)},
+				f.Routers[0].Members = []eligibility.Member{
+					{Node: "lvs1", Ineligible: hindrance.Of(hindrance.NotLeader)},
+					{Node: "lvs2", Ineligible: hindrance.Of(hindrance.NotLeader)},
 				}
 			},
 			want: "find out why the cluster has no leader",
 		},
 		"no leader": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On = []pair.On{
-					{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)},
-					{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)},
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members = []eligibility.Member{
+					{Node: "lvs1", Ineligible: hindrance.Of(hindrance.NotLeader)},
+					{Node: "lvs2", Ineligible: hindrance.Of(hindrance.NotLeader)},
 				}
 			},
 			want: "find out why the cluster has no leader",
 		},
 		"standby just started": {
-			change: func(f *pair.Facts) { f.Routers[0].On[1].Bar = hindrance.Of(hindrance.Starting) },
+			change: func(f *eligibility.Facts) { f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Starting) },
 			want:   "",
 		},
 		"other configuration": {
-			change: func(f *pair.Facts) { f.Nodes[1].OtherConfig = true },
+			change: func(f *eligibility.Facts) { f.Nodes[1].OtherConfig = true },
 			want:   "install the same file",
 		},
 		"firewall of the standby": {
-			change: func(f *pair.Facts) { f.Nodes[1].DropsReceived = true },
+			change: func(f *eligibility.Facts) { f.Nodes[1].DropsReceived = true },
 			want:   "accept VRRP",
 		},
 		"silent standby in maintenance": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				silenceBackup(f)
 				f.Nodes[1].Maintenance = true
 			},
 			want: "when the work is done, start haldir on lvs2 and run haldir maintenance off there",
 		},
 		"second master without haldir": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				silenceBackup(f)
-				f.Routers[0].On[1].Master = true
-				f.Routers[0].On[1].Quiet = true
+				f.Routers[0].Members[1].Master = true
+				f.Routers[0].Members[1].Quiet = true
 			},
 			want: "start haldir on lvs2, or run haldir cleanup there",
 		},
 		"address added by hand on the backup": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Master = true
-				f.Routers[0].On[1].Quiet = true
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Master = true
+				f.Routers[0].Members[1].Quiet = true
 			},
 			want: "the address was probably added by hand on lvs2",
 		},
 		"missing interface": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				silenceBackup(f)
 				for i := range f.Routers {
-					f.Routers[i].On[0] = pair.On{
+					f.Routers[i].Members[0] = eligibility.Member{
 						Node:       "lvs1",
-						Bar:        hindrance.Of(hindrance.Absent, "ens3"),
+						Ineligible: hindrance.Of(hindrance.Absent, "ens3"),
 						Deaf:       true,
 						Interfaces: []string{"eth0", "eth1"},
 					}
@@ -179,99 +179,99 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 				"and run haldir reload there; otherwise set up ens3",
 		},
 		"two masters": {
-			change: func(f *pair.Facts) { f.Routers[0].On[1].Master = true },
+			change: func(f *eligibility.Facts) { f.Routers[0].Members[1].Master = true },
 			want:   "run haldir doctor",
 		},
 		"two masters with different keys": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Master = true
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Master = true
 				f.CopyKey = "copy pair.key to lvs2"
 			},
 			want: "copy pair.key to lvs2",
 		},
 		"too few real servers": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Unserved = []string{"web"}
 			},
 			want: "lvs2 reaches them: run haldir failover on lvs1",
 		},
 		"too few on both": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Unserved = []string{"web"}
 				f.Nodes[1].Unserved = []string{"web"}
 			},
 			want: "repair the real servers",
 		},
 		"server of the master down": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = serversDown("process haproxy")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = serversDown("process haproxy")
 			},
 			want: "start haproxy on lvs1",
 		},
 		"no server on either node": {
-			change: func(f *pair.Facts) {
-				on := f.Routers[0].On
-				on[0].Master = false
-				on[1].Master = true
-				on[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
-				on[1].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
+			change: func(f *eligibility.Facts) {
+				members := f.Routers[0].Members
+				members[0].Master = false
+				members[1].Master = true
+				members[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
+				members[1].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
 			},
 			want: "start haproxy on lvs2, or correct the tracker",
 		},
 		"checked server down": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = serversDown("tcp 127.0.0.1:80")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
 			},
 			want: "start what listens on port 80 on lvs1",
 		},
 		"wrong answers": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = serversDown("http [::1]:8080/health")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = serversDown("http [::1]:8080/health")
 			},
 			want: "start or repair what listens on port 8080 on lvs1",
 		},
 		"named check": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = serversDown("the shop")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = serversDown("the shop")
 			},
 			want: "start or repair the server that the shop checks on lvs1",
 		},
 		"two servers down": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = serversDown("tcp 127.0.0.1:80", "process haproxy")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80", "process haproxy")
 			},
 			want: "start what listens on port 80 and haproxy on lvs1",
 		},
 		"this node lacks ipvs": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = hostFault("the kernel has no ip_vs")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = hostFault("the kernel has no ip_vs")
 			},
 			want: "repair lvs1: the kernel has no ip_vs",
 		},
 		"two masters with different files": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[1].Master = true
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Master = true
 				f.Nodes[1].OtherConfig = true
 			},
 			want: "compare the configuration files of the nodes, such as their router_id; " +
 				"if two masters remain, run haldir doctor",
 		},
 		"no master, one silent": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				barMaster(f)
 				silenceBackup(f)
 			},
 			want: "make sure that lvs2 is on",
 		},
 		"other configuration, with a key": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].OtherConfig = true
 				f.Keyed = true
 			},
 			want: "run haldir reload --pair",
 		},
 		"other configuration, not confirmed": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].OtherConfig = true
 				f.Keyed = true
 				f.Unconfirmed = true
@@ -279,14 +279,14 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			want: "run haldir confirm",
 		},
 		"not served since an unconfirmed change": {
-			change: func(f *pair.Facts) {
-				f.Routers[0].On[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
 				f.Unconfirmed = true
 			},
 			want: "if the unconfirmed change is the cause, run haldir rollback; otherwise start haproxy on lvs1",
 		},
 		"no master, one in maintenance": {
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				barMaster(f)
 				f.Nodes[1].Maintenance = true
 			},

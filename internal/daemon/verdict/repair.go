@@ -7,41 +7,41 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // repairOf returns how to repair a node, and whether only a server has to be started there. The argument here is true
 // for the local node, whose status the user has just read.
-func repairOf(r pair.Router, on pair.On, here bool) (step string, server bool) {
+func repairOf(r eligibility.Router, member eligibility.Member, here bool) (step string, server bool) {
 	details := "; haldir status there has the details"
 	if here {
 		details = ""
 	}
-	lacksInterface := len(on.Interfaces) > 0
+	lacksInterface := len(member.Interfaces) > 0
 	if lacksInterface {
 		const advice = "if the name is wrong, correct interface in the configuration of %s (it has %s) " +
 			"and run haldir reload there; otherwise set up %s"
-		return fmt.Sprintf(advice, on.Node, list(on.Interfaces), on.Bar.Subjects.First()), false
+		return fmt.Sprintf(advice, member.Node, list(member.Interfaces), member.Ineligible.Subjects.First()), false
 	}
-	if step := repairResource(on); step != "" {
+	if step := repairResource(member); step != "" {
 		return step, false
 	}
-	if on.Lack.Is(hindrance.ServerDown, hindrance.ServerNeverUp) {
-		return startServers(r, on), true
+	if member.Lack.Is(hindrance.ServerDown, hindrance.ServerNeverUp) {
+		return startServers(r, member), true
 	}
-	if lacksNothing(on) && drained(r, on) {
+	if lacksNothing(member) && drained(r, member) {
 		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s",
-			on.Node, on.Bar, details), false
+			member.Node, member.Ineligible, details), false
 	}
-	cause := cmp.Or(on.Lack, on.Gap, on.Bar)
+	cause := cmp.Or(member.Lack, member.MissingAddress, member.Ineligible)
 	what := cmp.Or(phraseOf(cause), "it takes no part in the election")
-	return fmt.Sprintf("repair %s: %s%s", on.Node, what, details), false
+	return fmt.Sprintf("repair %s: %s%s", member.Node, what, details), false
 }
 
 // trackerOf returns the tracker with a name. It is zero if only the configuration of another node has it.
-func trackerOf(r pair.Router, name string) config.Tracker {
+func trackerOf(r eligibility.Router, name string) config.Tracker {
 	t, _ := slicesx.Find(r.Trackers, func(t config.Tracker) bool {
 		asSubject := hindrance.NamesOf(t.Name()).First()
 		return asSubject == name
@@ -50,8 +50,8 @@ func trackerOf(r pair.Router, name string) config.Tracker {
 }
 
 // drained reports whether a node is kept out by a tracker of the kind that operators use for that purpose.
-func drained(r pair.Router, on pair.On) bool {
-	name := on.Bar.Subjects.First()
+func drained(r eligibility.Router, member eligibility.Member) bool {
+	name := member.Ineligible.Subjects.First()
 	kind := trackerOf(r, name).Kind
 	return kind == config.TrackFile || kind == config.TrackNumber || kind == config.TrackScript
 }
@@ -60,11 +60,11 @@ func drained(r pair.Router, on pair.On) bool {
 var leaderPaths = []string{"primary", "leader", "master", "read-write"}
 
 // startServers returns how to start the servers that are down on a node.
-func startServers(r pair.Router, on pair.On) string {
+func startServers(r eligibility.Router, member eligibility.Member) string {
 	verb := "start "
 	replica := false
 	var servers []string
-	for _, name := range on.Lack.Subjects.All() {
+	for _, name := range member.Lack.Subjects.All() {
 		t := trackerOf(r, name)
 		switch {
 		case t.Kind == config.TrackProcess:
@@ -81,32 +81,32 @@ func startServers(r pair.Router, on pair.On) string {
 		checksLeadership := slices.Contains(leaderPaths, path.Base(t.Subject))
 		replica = replica || checksLeadership
 	}
-	step := verb + join(servers) + " on " + on.Node
+	step := verb + join(servers) + " on " + member.Node
 	switch {
-	case replica && !on.Master && !on.Leader:
-		return "if " + on.Node + " is a replica, add leader = true to the tracker; otherwise " + step
-	case on.Lack.Is(hindrance.ServerNeverUp):
+	case replica && !member.Master && !member.Leader:
+		return "if " + member.Node + " is a replica, add leader = true to the tracker; otherwise " + step
+	case member.Lack.Is(hindrance.ServerNeverUp):
 		return step + ", or correct the tracker"
 	}
 	return step
 }
 
 // repairResource returns how to repair a node whose units or cloud addresses have failed; empty if something else has.
-func repairResource(on pair.On) string {
-	unit := on.Lack.Subjects.First()
+func repairResource(member eligibility.Member) string {
+	unit := member.Lack.Subjects.First()
 	switch {
-	case on.Lack.Is(hindrance.UnitStopped):
-		return fmt.Sprintf("run systemctl start %s on %s", unit, on.Node)
-	case on.Lack.Is(hindrance.UnitElsewhere):
-		other := cmp.Or(on.Lack.Subjects.First(), "the other node")
+	case member.Lack.Is(hindrance.UnitStopped):
+		return fmt.Sprintf("run systemctl start %s on %s", unit, member.Node)
+	case member.Lack.Is(hindrance.UnitElsewhere):
+		other := cmp.Or(member.Lack.Subjects.First(), "the other node")
 		return fmt.Sprintf("end the unit on %s with systemctl kill, or switch %s off", other, other)
-	case on.Lack.Is(hindrance.UnitFailed):
-		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, on.Node)
-	case on.Lack.Is(hindrance.FailedBefore) && unit != "":
+	case member.Lack.Is(hindrance.UnitFailed):
+		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, member.Node)
+	case member.Lack.Is(hindrance.FailedBefore) && unit != "":
 		return fmt.Sprintf("systemctl status %s on %s shows the cause; mend it, then run haldir reload there",
-			unit, on.Node)
-	case on.Lack.Is(hindrance.FailedBefore):
-		return fmt.Sprintf("mend the cause on %s, then run haldir reload there", on.Node)
+			unit, member.Node)
+	case member.Lack.Is(hindrance.FailedBefore):
+		return fmt.Sprintf("mend the cause on %s, then run haldir reload there", member.Node)
 	}
 	return ""
 }

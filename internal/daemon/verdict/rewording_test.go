@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // decisions returns all that programs conclude from the facts: the verdict, and what speaks against a handover.
-func decisions(f pair.Facts) string {
+func decisions(f eligibility.Facts) string {
 	r := f.Routers[0]
-	master, backup := r.On[0], r.On[1]
-	standing := f.Objections(r, master, backup)
-	objections := slicesx.Map(standing, func(h hindrance.Hindrance) string {
+	master, backup := r.Members[0], r.Members[1]
+	hindrances := f.Objections(r, master, backup)
+	objections := slicesx.Map(hindrances, func(h hindrance.Hindrance) string {
 		return fmt.Sprint(h.Kind, h.Subjects.All())
 	})
 	v := Judge(f)
@@ -39,11 +39,11 @@ func TestRewordingChangesNoDecision(t *testing.T) {
 				f := healthyFacts()
 				for _, i := range hindered {
 					h := hindrance.Of(kind, "process haproxy").Described(words[i])
-					on := &f.Routers[0].On[i]
-					if h.Harms() {
-						on.Lack = h
+					member := &f.Routers[0].Members[i]
+					if h.IsLack() {
+						member.Lack = h
 					} else {
-						on.Bar = h
+						member.Ineligible = h
 					}
 				}
 				return decisions(f)

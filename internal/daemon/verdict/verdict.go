@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -49,27 +49,27 @@ type Verdict struct {
 	Remedy string
 }
 
-// facts wraps pair.Facts, so that this package can add the methods that turn them into sentences.
-type facts struct{ pair.Facts }
+// facts wraps eligibility.Facts, so that this package can add the methods that turn them into sentences.
+type facts struct{ eligibility.Facts }
 
 // Judge returns the verdict. Virtual routers in the same state share one line.
-func Judge(known pair.Facts) Verdict {
+func Judge(known eligibility.Facts) Verdict {
 	f := facts{known}
 	v := Verdict{State: OK, Served: true}
 	type group struct {
 		finding
-		first            pair.Router
+		first            eligibility.Router
 		names, addresses []string // of all its routers
 	}
 	var groups []*group
-	var masters []pair.On // reused for each router
+	var masters []eligibility.Member // reused for each router
 	for _, r := range f.Routers {
-		masters = append(masters[:0], r.On...)
-		masters = slices.DeleteFunc(masters, func(on pair.On) bool { return !on.Master })
-		r.Unwatched = r.Unwatched || r.Lost != ""
-		if !r.Unwatched && len(masters) == 1 {
+		masters = append(masters[:0], r.Members...)
+		masters = slices.DeleteFunc(masters, func(member eligibility.Member) bool { return !member.Master })
+		r.Unverified = r.Unverified || r.Lost != ""
+		if !r.Unverified && len(masters) == 1 {
 			unserved := f.unserved([]string{masters[0].Node})
-			r.Unwatched = len(unserved) > 0
+			r.Unverified = len(unserved) > 0
 		}
 
 		found := f.judge(r, masters)
@@ -131,11 +131,11 @@ func Judge(known pair.Facts) Verdict {
 }
 
 // lackedAddress returns an address that a node does not hold or would not hold, or an empty string.
-func lackedAddress(on pair.On) string {
-	if on.Without.IsValid() {
-		return on.Without.String()
+func lackedAddress(member eligibility.Member) string {
+	if member.LackedAddress.IsValid() {
+		return member.LackedAddress.String()
 	}
-	return on.Gap.Subjects.First()
+	return member.MissingAddress.Subjects.First()
 }
 
 // unserved returns the services for which the masters reach too few real servers.
@@ -159,7 +159,7 @@ type finding struct {
 }
 
 // judge returns the state of one virtual router.
-func (f facts) judge(r pair.Router, masters []pair.On) finding {
+func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding {
 	oneMaster := len(masters) == 1
 	if oneMaster && r.Server != "" {
 		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node)
@@ -173,7 +173,7 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 		text := masters[0].Node + " has won the election, but is not a node of this pair"
 		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
 	}
-	holdsAddresses := oneMaster && !masters[0].Without.IsValid()
+	holdsAddresses := oneMaster && !masters[0].LackedAddress.IsValid()
 	if holdsAddresses && masters[0].Lack.Exists() {
 		return finding{state: NotServed, text: masters[0].Lack.String(), holder: masters[0].Node}
 	}
@@ -194,24 +194,24 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 
 // compare derives the state of a virtual router from its masters and the standing of its backups. It also returns the
 // reason.
-func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
+func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (State, string) {
 	serves := "serves"
-	if r.Unwatched {
+	if r.Unverified {
 		serves = "has the address"
 	}
 	if len(masters) == 0 {
-		if on, deaf := f.deaf(r); deaf {
-			return CutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves", on.Bar, on.Node)
+		if member, deaf := f.deaf(r); deaf {
+			return CutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves", member.Ineligible, member.Node)
 		}
 		var why []string
-		for _, on := range r.On {
-			_, reason := f.standby(r, on, nil)
+		for _, member := range r.Members {
+			_, reason := f.standby(r, member, nil)
 			why = append(why, reason)
 		}
 		return NotServed, strings.Join(why, ", ")
 	}
 	if len(masters) > 1 {
-		names := slicesx.Map(masters, func(on pair.On) string { return on.Node })
+		names := slicesx.Map(masters, func(member eligibility.Member) string { return member.Node })
 		return TwoMasters, join(names) + " are master"
 	}
 
@@ -220,34 +220,34 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 	switch {
 	case master.Lack.Exists():
 		return NotServed, fmt.Sprintf("%s on %s", master.Lack, master.Node)
-	case master.Gap.Exists():
-		return NotServed, fmt.Sprintf("it %s on %s", master.Gap.Detail, master.Node)
-	case master.Untaken != "":
-		return NotServed, master.Node + " " + master.Untaken
-	case len(r.On) == 1 && r.Unnamed:
+	case master.MissingAddress.Exists():
+		return NotServed, fmt.Sprintf("it %s on %s", master.MissingAddress.Detail, master.Node)
+	case master.CloudPending != "":
+		return NotServed, master.Node + " " + master.CloudPending
+	case len(r.Members) == 1 && r.Unnamed:
 		return Unknown, serving + ", and no other node has been heard"
-	case len(r.On) == 1:
+	case len(r.Members) == 1:
 		return OK, serving + "; no other node is configured"
 	}
 
 	best := NotServed
 	why := []string{}
 	bestBackup := ""
-	for _, on := range r.On {
-		if on.Master {
+	for _, member := range r.Members {
+		if member.Master {
 			continue
 		}
 		unserved := f.unserved([]string{master.Node})
-		state, reason := f.standby(r, on, unserved)
-		outranks := state == best && on.Priority > r.At(bestBackup).Priority
+		state, reason := f.standby(r, member, unserved)
+		outranks := state == best && member.Priority > r.At(bestBackup).Priority
 		if best.Worse(state) || outranks {
 			best = state
-			bestBackup = on.Node
+			bestBackup = member.Node
 		}
 		why = append(why, reason)
 	}
 
-	follows := r.At(bestBackup).Bar.Is(hindrance.NotLeader)
+	follows := r.At(bestBackup).Ineligible.Is(hindrance.NotLeader)
 	masterNode, _ := f.Node(master.Node)
 	switch {
 	case best == OK && masterNode.OtherConfig:
@@ -266,21 +266,21 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 
 // deaf reports whether this node receives neither adverts nor messages from another node. If so, it also returns the
 // router's state on this node.
-func (f facts) deaf(r pair.Router) (here pair.On, deaf bool) {
-	for _, on := range r.On {
-		n, known := f.Node(on.Node)
-		if on.Deaf {
-			here = on
+func (f facts) deaf(r eligibility.Router) (here eligibility.Member, deaf bool) {
+	for _, member := range r.Members {
+		n, known := f.Node(member.Node)
+		if member.Deaf {
+			here = member
 			deaf = true
 		} else if known && f.heardLately(n) {
-			return pair.On{}, false
+			return eligibility.Member{}, false
 		}
 	}
 	return here, deaf
 }
 
 // heardLately reports whether a recent message from a node has arrived.
-func (f facts) heardLately(n pair.Node) bool { return f.Now.Sub(n.Heard) <= f.Silence }
+func (f facts) heardLately(n eligibility.Node) bool { return f.Now.Sub(n.Heard) <= f.Silence }
 
 // linePrefixes maps a state to the first words of its line in the verdict.
 var linePrefixes = map[State]string{

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
@@ -21,7 +21,7 @@ var trackers = []config.Tracker{
 	{Kind: config.TrackCheck, Subject: "http 127.0.0.1:8008/primary", Check: &config.Check{Type: "http", Port: 8008}},
 }
 
-func trackerBar(detail string) hindrance.Hindrance {
+func ineligibleByTracker(detail string) hindrance.Hindrance {
 	return hindrance.Of(hindrance.Tracker).Described(detail)
 }
 
@@ -34,24 +34,24 @@ func serversDown(servers ...string) hindrance.Hindrance {
 }
 
 // healthyFacts returns the facts on lvs1, the master of a healthy pair.
-func healthyFacts() pair.Facts {
-	return pair.Facts{
+func healthyFacts() eligibility.Facts {
+	return eligibility.Facts{
 		Now:     now,
 		Since:   now.Add(-time.Hour),
 		Silence: 3 * time.Second,
-		Nodes:   []pair.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
-		Routers: []pair.Router{
+		Nodes:   []eligibility.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
+		Routers: []eligibility.Router{
 			{
 				Name:     "edge",
 				Address:  "192.0.2.100",
 				Services: []string{"web"},
 				Trackers: trackers,
-				On:       []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}},
+				Members:  []eligibility.Member{{Node: "lvs1", Master: true, CanTakeOver: true}, {Node: "lvs2", CanTakeOver: true}},
 			},
 			{
 				Name:    "inside",
 				Address: "192.0.2.101",
-				On:      []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}},
+				Members: []eligibility.Member{{Node: "lvs1", Master: true, CanTakeOver: true}, {Node: "lvs2", CanTakeOver: true}},
 			},
 		},
 	}
@@ -60,42 +60,42 @@ func healthyFacts() pair.Facts {
 func TestVerdict(t *testing.T) {
 	tests := []struct {
 		name   string
-		change func(*pair.Facts)
+		change func(*eligibility.Facts)
 		state  State
 		lines  []string
 	}{
 		{
 			name:   "all is well",
-			change: func(*pair.Facts) {},
+			change: func(*eligibility.Facts) {},
 			state:  OK,
 			lines:  []string{"OK: lvs1 serves, lvs2 can take over."},
 		},
 		{
 			name: "a replica",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].On[1] = pair.On{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}
+				f.Routers[0].Members[1] = eligibility.Member{Node: "lvs2", Ineligible: hindrance.Of(hindrance.NotLeader)}
 			},
 			state: OK,
 			lines: []string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."},
 		},
 		{
 			name: "two leaders",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].On[1].Leader = true
+				f.Routers[0].Members[1].Leader = true
 			},
 			state: NotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."},
 		},
 		{
 			name: "no leader",
-			change: func(f *pair.Facts) {
-				f.Routers = []pair.Router{{
+			change: func(f *eligibility.Facts) {
+				f.Routers = []eligibility.Router{{
 					Address: "192.0.2.100",
-					On: []pair.On{
-						{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)},
-						{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)},
+					Members: []eligibility.Member{
+						{Node: "lvs1", Ineligible: hindrance.Of(hindrance.NotLeader)},
+						{Node: "lvs2", Ineligible: hindrance.Of(hindrance.NotLeader)},
 					},
 				}}
 			},
@@ -104,13 +104,13 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "the standby is dead",
-			change: func(f *pair.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) },
+			change: func(f *eligibility.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) },
 			state:  NotRedundant,
 			lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
 		},
 		{
 			name:   "the standby was never heard",
-			change: func(f *pair.Facts) { f.Nodes[1].Heard = time.Time{} },
+			change: func(f *eligibility.Facts) { f.Nodes[1].Heard = time.Time{} },
 			state:  Unknown,
 			lines: []string{"Unknown whether another node can take over: lvs1 serves, " +
 				"but lvs2 has not been heard since this node started 1 h ago: " +
@@ -118,7 +118,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "haldir has just begun",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Heard = time.Time{}
 				f.Since = now.Add(-time.Second)
 			},
@@ -127,7 +127,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "the standby is in maintenance",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Maintenance = true
 				f.Nodes[1].Reason = "new kernel"
 			},
@@ -136,13 +136,13 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "another configuration",
-			change: func(f *pair.Facts) { f.Nodes[1].OtherConfig = true },
+			change: func(f *eligibility.Facts) { f.Nodes[1].OtherConfig = true },
 			state:  Differs,
 			lines:  []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but has a different configuration."},
 		},
 		{
 			name: "the master has a different configuration than this node",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Here = false
 				f.Nodes[1].Here = true
 				f.Nodes[0].Heard = now
@@ -154,9 +154,9 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "the standby would lack an address",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].OtherConfig = true
-				f.Routers[1].On[1].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is not configured")
+				f.Routers[1].Members[1].MissingAddress = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is not configured")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -166,34 +166,34 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "the master lacks an address",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[0].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[0].MissingAddress = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
 			},
 			state: NotServed,
 			lines: []string{"Nobody has 192.0.2.103: it is missing on lvs1."},
 		},
 		{
 			name: "the master cannot have an address",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[0].Lack = hostFault("eth1 does not exist")
-				f.Routers[1].On[0].Without = netip.MustParseAddr("192.0.2.103")
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[0].Lack = hostFault("eth1 does not exist")
+				f.Routers[1].Members[0].LackedAddress = netip.MustParseAddr("192.0.2.103")
 			},
 			state: NotServed,
 			lines: []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."},
 		},
 		{
 			name: "the master cannot load a service",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[0].Lack = hostFault("ip_vs_mh is missing")
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[0].Lack = hostFault("ip_vs_mh is missing")
 			},
 			state: NotServed,
 			lines: []string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."},
 		},
 		{
 			name: "the standby could not have an address",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[1].Lack = hostFault("eth1 does not exist")
-				f.Routers[1].On[1].Without = netip.MustParseAddr("192.0.2.103")
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[1].Lack = hostFault("eth1 does not exist")
+				f.Routers[1].Members[1].LackedAddress = netip.MustParseAddr("192.0.2.103")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -203,9 +203,9 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "the server of the master is down",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				for i := range f.Routers {
-					f.Routers[i].On[0].Lack = serversDown("process haproxy")
+					f.Routers[i].Members[0].Lack = serversDown("process haproxy")
 				}
 			},
 			state: NotServed,
@@ -213,8 +213,8 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "the server of the standby is down",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[1].Lack = serversDown("process haproxy")
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[1].Lack = serversDown("process haproxy")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -224,41 +224,41 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "nothing shows whether the servers answer",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].Unwatched = true
+				f.Routers[0].Unverified = true
 			},
 			state: OK,
 			lines: []string{"OK: lvs1 has the address, lvs2 can take over."},
 		},
 		{
 			name: "the standby has just started",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].On[1].Bar = hindrance.Of(hindrance.Starting)
+				f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Starting)
 			},
 			state: NotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 is still starting."},
 		},
 		{
 			name:   "haldir is stopped on the standby",
-			change: func(f *pair.Facts) { f.Nodes[1].Stopped = true },
+			change: func(f *eligibility.Facts) { f.Nodes[1].Stopped = true },
 			state:  NotRedundant,
 			lines:  []string{"Not redundant: lvs1 serves, but haldir was stopped on lvs2 1 s ago."},
 		},
 		{
 			name: "the previous master is silent",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].On[1] = pair.On{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
+				f.Routers[0].Members[1] = eligibility.Member{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
 			},
 			state: NotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 400 ms."},
 		},
 		{
 			name: "one router cannot move",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[1].Bar = trackerBar("tracker uplink is down")
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -268,23 +268,23 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "each serves something",
-			change: func(f *pair.Facts) {
-				f.Routers[1].On[0].Master = false
-				f.Routers[1].On[1].Master = true
+			change: func(f *eligibility.Facts) {
+				f.Routers[1].Members[0].Master = false
+				f.Routers[1].Members[1].Master = true
 			},
 			state: OK,
 			lines: []string{"OK (edge): lvs1 serves, lvs2 can take over.", "OK (inside): lvs2 serves, lvs1 can take over."},
 		},
 		{
 			name:   "the firewall of the standby drops adverts",
-			change: func(f *pair.Facts) { f.Nodes[1].DropsReceived = true },
+			change: func(f *eligibility.Facts) { f.Nodes[1].DropsReceived = true },
 			state:  Differs,
 			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
 				"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name: "both firewalls drop adverts",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].DropsReceived = true
 				f.Nodes[1].DropsReceived = true
 			},
@@ -294,7 +294,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "the firewall of a silent standby",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].DropsReceived = true
 				f.Nodes[1].Heard = now.Add(-40 * time.Second)
 			},
@@ -303,7 +303,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "a silent standby in maintenance",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Maintenance = true
 				f.Nodes[1].Reason = "patches"
 				f.Nodes[1].Heard = now.Add(-40 * time.Second)
@@ -313,10 +313,10 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "a firewall has caused a second master",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].DropsSent = true
-				f.Routers[0].On[1].Master = true
-				f.Routers[1].On[1].Master = true
+				f.Routers[0].Members[1].Master = true
+				f.Routers[1].Members[1].Master = true
 			},
 			state: TwoMasters,
 			lines: []string{"Two masters: lvs1 and lvs2 are master, " +
@@ -324,13 +324,13 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "two masters",
-			change: func(f *pair.Facts) { f.Routers[0].On[1].Master = true },
+			change: func(f *eligibility.Facts) { f.Routers[0].Members[1].Master = true },
 			state:  TwoMasters,
 			lines:  []string{"Two masters (edge): lvs1 and lvs2 are master.", "OK (inside): lvs1 serves, lvs2 can take over."},
 		},
 		{
 			name:   "a printer has an address",
-			change: func(f *pair.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" },
+			change: func(f *eligibility.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" },
 			state:  TwoMasters,
 			lines: []string{
 				"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
@@ -339,11 +339,11 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "nobody",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Maintenance = true
 				for i := range f.Routers {
-					f.Routers[i].On[0].Master = false
-					f.Routers[i].On[1].Bar = trackerBar("tracker uplink is down")
+					f.Routers[i].Members[0].Master = false
+					f.Routers[i].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 				}
 			},
 			state: NotServed,
@@ -351,10 +351,10 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "this node hears no other node",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Heard = now.Add(-time.Minute)
 				for i := range f.Routers {
-					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: trackerBar("link down"), Deaf: true}
+					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: ineligibleByTracker("link down"), Deaf: true}
 				}
 			},
 			state: CutOff,
@@ -362,10 +362,10 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "this node hears over another link that no node serves",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				for i := range f.Routers {
-					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: trackerBar("link down"), Deaf: true}
-					f.Routers[i].On[1].Bar = trackerBar("tracker uplink is down")
+					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: ineligibleByTracker("link down"), Deaf: true}
+					f.Routers[i].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 				}
 			},
 			state: NotServed,
@@ -373,7 +373,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "no real servers on either",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Unserved = []string{"web"}
 				f.Nodes[1].Unserved = []string{"web"}
 			},
@@ -382,7 +382,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "no real servers on the standby",
-			change: func(f *pair.Facts) { f.Nodes[1].Unserved = []string{"web"} },
+			change: func(f *eligibility.Facts) { f.Nodes[1].Unserved = []string{"web"} },
 			state:  NotRedundant,
 			lines: []string{
 				"Not redundant (edge): lvs1 serves, but lvs2 reaches too few real servers of web.",
@@ -391,13 +391,13 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "clients fail",
-			change: func(f *pair.Facts) { f.Routers[0].On[0].Outage = "connections to web do not complete" },
+			change: func(f *eligibility.Facts) { f.Routers[0].Members[0].Outage = "connections to web do not complete" },
 			state:  NotServed,
 			lines:  []string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."},
 		},
 		{
 			name: "one network is lost",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Lost = "eth1"
 				f.Routers[0].Apart = "lvs1 and lvs2"
@@ -407,7 +407,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "a real server answers ARP",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Server = "192.0.2.11"
 			},
@@ -416,19 +416,19 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "a node alone",
-			change: func(f *pair.Facts) {
+			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].On = f.Routers[0].On[:1]
+				f.Routers[0].Members = f.Routers[0].Members[:1]
 			},
 			state: OK,
 			lines: []string{"OK: lvs1 serves; no other node is configured."},
 		},
 		{
 			name: "the best of several counts",
-			change: func(f *pair.Facts) {
-				f.Nodes = append(f.Nodes, pair.Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
+			change: func(f *eligibility.Facts) {
+				f.Nodes = append(f.Nodes, eligibility.Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
 				for i := range f.Routers {
-					f.Routers[i].On = append(f.Routers[i].On, pair.On{Node: "lvs3", Can: true})
+					f.Routers[i].Members = append(f.Routers[i].Members, eligibility.Member{Node: "lvs3", CanTakeOver: true})
 				}
 			},
 			state: OK,

@@ -163,7 +163,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		traces, stopErr := session.Stop()
 		rules, readErr := firewall.ReadRules(ctx)
 		for _, t := range traces {
-			s.Passages = append(s.Passages, rules.Passage(t))
+			s.PacketTraces = append(s.PacketTraces, rules.PacketTrace(t))
 		}
 		if err := errors.Join(firstSendErr, stopErr, readErr); err != nil {
 			s.Untraced = err.Error()

@@ -67,10 +67,10 @@ func Read(ctx context.Context, want Wants) *Host {
 	return h
 }
 
-// ReadEntrances reads only what decides whether clients get through to this host: the sockets of some protocols, the
+// ReadClientPorts reads only what decides whether clients get through to this host: the sockets of some protocols, the
 // tables of the firewall, and if there are any of these, the interfaces and addresses. With a firewall it also reads
 // the settings of connection tracking, and the routes to the real servers that the function servers returns.
-func ReadEntrances(ctx context.Context, protocols []string, servers func() []netip.Addr) *Host {
+func ReadClientPorts(ctx context.Context, protocols []string, servers func() []netip.Addr) *Host {
 	h := &Host{}
 	h.try("the firewall", func() (err error) {
 		h.Firewall, err = firewall.ReadTables()

@@ -15,8 +15,8 @@ func Read(context.Context, Wants) *Host {
 	return &Host{Unknown: []Unknown{{"everything", "this system is not Linux"}}}
 }
 
-// ReadEntrances supports only Linux.
-func ReadEntrances(ctx context.Context, _ []string, _ func() []netip.Addr) *Host {
+// ReadClientPorts supports only Linux.
+func ReadClientPorts(ctx context.Context, _ []string, _ func() []netip.Addr) *Host {
 	return Read(ctx, Wants{})
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Segment holds the observations of LookAround. LookAtFirewall sets only Disturbed, Passages and Untraced.
+// Segment holds the observations of LookAround. LookAtFirewall sets only Disturbed, PacketTraces and Untraced.
 type Segment struct {
 	// Owners are the stations that answered each question.
 	Owners map[Question][]arp.Answer
@@ -29,10 +29,10 @@ type Segment struct {
 	Clock *Clock
 	// Disturbed is true if the rules changed between the test packets, so that some have met outdated rules.
 	Disturbed bool
-	// Passages are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
-	Passages []firewall.Passage
-	Untraced string
-	Unknown  []Unknown
+	// PacketTraces are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
+	PacketTraces []firewall.PacketTrace
+	Untraced     string
+	Unknown      []Unknown
 }
 
 // Question is an address to look for on an interface.

@@ -74,7 +74,7 @@ func TestLastingCountsConnectionsByTheirState(t *testing.T) {
 func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
-	door, visit := openDoor(t)
+	probeServer, visit := openServer(t)
 	done := startVisit(t.Context(), visit)
 	target := Target{
 		Address:  addressOf(server.Listener.Addr()),
@@ -83,9 +83,9 @@ func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 		Lasting:  2,
 	}
 	options := Options{Targets: []Target{target}, Timeout: 10 * time.Second}
-	testenv.Must(t, door.Start(t.Context(), options))
-	door.BeforeReturn()
-	got, _, err := door.Stop(t.Context())
+	testenv.Must(t, probeServer.Start(t.Context(), options))
+	probeServer.BeforeReturn()
+	got, _, err := probeServer.Stop(t.Context())
 	testenv.Must(t, err)
 	end := <-done
 	testenv.Must(t, end.err)

@@ -211,13 +211,13 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	}
 
 	for i, s := range l.streams {
-		account := s.account(s.target, l.begin, times)
+		results := s.results(s.target, l.begin, times)
 		opened := i < len(lasting) // false if Start failed before that
 		if opened && s.target.Lasting > 0 {
-			account.Lasting = &lasting[i]
+			results.Lasting = &lasting[i]
 		}
 		c.OnDirector = c.OnDirector || s.standby
-		c.Streams = append(c.Streams, account)
+		c.Streams = append(c.Streams, results)
 	}
 	c.Blind = mergeBlindPeriods(times, l.begin)
 	return c, nil

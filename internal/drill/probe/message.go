@@ -22,11 +22,11 @@ const (
 	beatTimeout = time.Second
 
 	beatPath    = "/v1/beat"
-	accountPath = "/v1/account"
+	resultsPath = "/v1/account"
 	// maxOrder is the maximum size of an answer to a probe in bytes.
 	maxOrder = 1 << 20
-	// maxAccount is the maximum size of an account in bytes.
-	maxAccount = 32 << 20
+	// maxResults is the maximum size of an account in bytes.
+	maxResults = 32 << 20
 
 	// The maximum lengths of the texts in received messages.
 	maxNodeName = 100
@@ -68,7 +68,7 @@ type order struct {
 }
 
 // account contains the measurements of a probe. Times are based on the drill's clock.
-type account struct {
+type results struct {
 	ID      string         `json:"id"`
 	Clients report.Clients `json:"clients"`
 	Clock   report.Clock   `json:"clock"`

@@ -1,8 +1,8 @@
 // Package probe measures a pair like a client: it sends requests to the services at an even pace and records every
 // result. Failures while the probe itself was delayed or had no network do not count.
 //
-// A drill uses a Prober. The function On returns a Prober that sends from the drill's own process. A Door accepts a
-// probe on a different machine, which runs a Visit. The Door and the Visit authenticate each other with a shared Key.
+// A drill uses a Prober. The function On returns a Prober that sends from the drill's own process. A Server accepts a
+// probe on a different machine, which runs a Visit. The Server and the Visit authenticate each other with a shared Key.
 package probe
 
 import (

@@ -107,7 +107,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		Error: api.MillisecondsOf(uncertainty),
 	}
 	clients, finishErr := prober.finish(p.exchanges)
-	result := account{ID: p.message.ID, Clients: clients, Clock: clock}
+	result := results{ID: p.message.ID, Clients: clients, Clock: clock}
 	if finishErr != nil {
 		result.Problem = finishErr.Error()
 	}
@@ -257,11 +257,11 @@ func (v *visit) follow(ctx context.Context, prober *local, started <-chan error,
 }
 
 // deliver sends the account. It retries for a while if the drill cannot be reached.
-func (v *visit) deliver(ctx context.Context, a account) error {
+func (v *visit) deliver(ctx context.Context, a results) error {
 	v.http.Timeout = goneAfter
 	until := time.Now().Add(goneAfter)
 	for {
-		err := v.post(ctx, accountPath, a, nil)
+		err := v.post(ctx, resultsPath, a, nil)
 		if err == nil {
 			return nil
 		}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // HowToOpen returns a command line that makes the firewall of this host accept the directors' traffic on these paths:
@@ -42,8 +42,8 @@ func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
 
 // toDirectors matches the packets to the port on which directors talk to each other.
 func toDirectors(protocol string) Match {
-	m := ToPort(protocol, peer.Port)
-	m.UFW = fmt.Sprintf("to any port %d", peer.Port) // one rule for both protocols
+	m := ToPort(protocol, peermsg.Port)
+	m.UFW = fmt.Sprintf("to any port %d", peermsg.Port) // one rule for both protocols
 	return m
 }
 

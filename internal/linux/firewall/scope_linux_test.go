@@ -45,15 +45,15 @@ func TestOnlyRulesForThePortMakeADropDependOnTheSource(t *testing.T) {
 		s := newSite(t)
 		s.run(script)
 		s.Do(t, func() {
-			if got := passageOfRequest(t); got.BySource != want {
+			if got := traceOfRequest(t); got.BySource != want {
 				t.Errorf("%s: BySource = %v, want %v", script, got.BySource, want)
 			}
 		})
 	}
 }
 
-// passageOfRequest traces a request for TCP port 80, which the firewall has to drop.
-func passageOfRequest(t *testing.T) Passage {
+// traceOfRequest traces a request for TCP port 80, which the firewall has to drop.
+func traceOfRequest(t *testing.T) PacketTrace {
 	session, err := nftrace.Start()
 	testenv.Must(t, err)
 	errSend := session.Send(0, nftrace.Packet{
@@ -73,5 +73,5 @@ func passageOfRequest(t *testing.T) Passage {
 	if _, dropped := traces[0].Dropped(); !dropped {
 		t.Errorf("the request was not dropped: %v", traces[0].Steps)
 	}
-	return rules.Passage(traces[0])
+	return rules.PacketTrace(traces[0])
 }

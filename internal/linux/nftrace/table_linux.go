@@ -14,7 +14,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -124,7 +124,7 @@ func (m markers) chains() map[nftables.TableFamily][]chain {
 	sent := matchMeta(expr.MetaKeyPRIORITY, native32(m.priority)...)
 	sentUntracked := matchMeta(expr.MetaKeyPRIORITY, native32(m.untrackedPriority())...)
 	advert := matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol)
-	peerPort := binary.BigEndian.AppendUint16(nil, peer.Port)
+	peerPort := binary.BigEndian.AppendUint16(nil, peermsg.Port)
 	toPeerPort := nft.MatchBytes(transport, destinationPortAt, peerPort)
 	peerMessage := slices.Concat(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), toPeerPort)
 

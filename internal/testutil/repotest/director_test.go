@@ -10,7 +10,7 @@ import (
 // stateMachines are the parts of the director that its loop advances.
 var stateMachines = []string{
 	"internal/daemon/splitbrain", "internal/daemon/resource", "internal/daemon/anycast",
-	"internal/daemon/cluster", "internal/daemon/override", "internal/daemon/linger", "internal/daemon/logbook",
+	"internal/daemon/peertable", "internal/daemon/override", "internal/daemon/linger", "internal/daemon/alertlog",
 	"internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
 }
 

@@ -14,7 +14,7 @@ var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/n
 // groups. A test may also import the helpers of tests, and compare its results with the desired state.
 var groups = []string{
 	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck",
-	"internal/hindrance", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
+	"internal/hindrance", "internal/peermsg", "internal/supervisor", "internal/linux", "realserver", "internal/track",
 	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon",
 	"internal/testutil", "lab", "internal/cli", "cmd",
 }
@@ -63,19 +63,19 @@ func TestDomainPackagesDoNotImportOneAnother(t *testing.T) {
 // TestClockIsReadInLoopsOnly checks that pure functions get the time as an argument. Only loops read the clock.
 func TestClockIsReadInLoopsOnly(t *testing.T) {
 	loops := map[string]bool{
-		"vrrp/loop.go":                        true,
-		"vrrp/speaker.go":                     true,
-		"vrrp/interface.go":                   true,
-		"vrrp/timer.go":                       true,
-		"arp/announcer.go":                    true,
-		"healthcheck/runner.go":               true,
-		"healthcheck/once.go":                 true,
-		"internal/drill/run.go":               true,
-		"internal/drill/guard.go":             true,
-		"internal/drill/death.go":             true,
-		"internal/drill/measure.go":           true,
-		"internal/daemon/cleanup.go":          true,
-		"internal/daemon/evidence/watcher.go": true,
+		"vrrp/loop.go":                           true,
+		"vrrp/speaker.go":                        true,
+		"vrrp/interface.go":                      true,
+		"vrrp/timer.go":                          true,
+		"arp/announcer.go":                       true,
+		"healthcheck/runner.go":                  true,
+		"healthcheck/once.go":                    true,
+		"internal/drill/run.go":                  true,
+		"internal/drill/guard.go":                true,
+		"internal/drill/death.go":                true,
+		"internal/drill/measure.go":              true,
+		"internal/daemon/cleanup.go":             true,
+		"internal/daemon/clientwatch/watcher.go": true,
 	}
 	shells := []string{
 		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
@@ -85,7 +85,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/util/memory",
 		"internal/util/progress",
 		"internal/testutil/testenv",
-		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
+		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/pairsync",
 	}
 	pure := map[string]bool{
 		"internal/daemon/director/roles.go":          true,
@@ -96,7 +96,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/drill/probe/account.go":            true,
 		"internal/supervisor/backoff.go":             true,
 		"internal/linux/netif/address_plan.go":       true,
-		"internal/daemon/partner/sync.go":            true,
+		"internal/daemon/pairsync/sync.go":           true,
 	}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {
@@ -131,7 +131,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	}
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
-		"internal/util/script", "internal/util/capability", "internal/peer", "internal/doctor/facts",
+		"internal/util/script", "internal/util/capability", "internal/peermsg", "internal/doctor/facts",
 		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
 		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 )
@@ -112,7 +112,7 @@ func (d *Driver) States(ctx context.Context, c *config.Config) (map[string]strin
 // OrderShutdown ensures that, when this host shuts down, haldir hands over before systemd stops the units of a
 // configuration. The argument dir is systemd's folder for settings until the next reboot. It does not wait for
 // systemd to reload.
-func (d *Driver) OrderShutdown(env node.Env, dir string, c *config.Config) {
+func (d *Driver) OrderShutdown(env nodeview.Env, dir string, c *config.Config) {
 	changed, err := systemd.OrderShutdown(dir, Names(c))
 	if !changed && err == nil {
 		return

@@ -1,0 +1,93 @@
+package alertlog
+
+import (
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// loggedOffer is the last state of an [[anycast]] block in the log.
+type loggedOffer struct {
+	nodeview.Offer
+	block config.Anycast
+}
+
+// aboutAnycast returns a line about an [[anycast]] block.
+func aboutAnycast(block config.Anycast, level slog.Level, message string, about trackerAttrs) line {
+	s := newSentence(level, message,
+		attr{"anycast", block.Name}, attr{"tracker", about.tracker}, attr{"cause", about.cause})
+	return line{sentence: s, addresses: slicesx.Map(block.Addresses, netip.Addr.String)}
+}
+
+// anycastTrackerLines reports the trackers of [[anycast]] blocks that differ from their logged states.
+func (logger *Logger) anycastTrackerLines(
+	c *config.Config, states *desired.TrackerStates, before map[factorKey]factor,
+) (lines []line) {
+	for _, block := range c.Anycast {
+		for _, t := range block.Track {
+			f := states.Factor(c, block.Block(), t)
+			key := factorKey{block.Name, t.ID()}
+			logger.factors[key] = factor{status: f.Status}
+			switch {
+			case f.Status == before[key].status, f.Status == track.Unknown: // nothing new to log
+			case f.Status == track.Down:
+				about := trackerAttrs{tracker: f.Name, cause: downCause(t, states)}
+				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", about))
+			default:
+				about := trackerAttrs{tracker: f.Name}
+				lines = append(lines, aboutAnycast(block, slog.LevelInfo, "tracker is up", about))
+			}
+		}
+	}
+	return lines
+}
+
+// offerLines reports the [[anycast]] blocks that this node has offered or withdrawn. A failure of one node is a
+// warning and no error, because other nodes may serve.
+func (logger *Logger) offerLines(v nodeview.View) (lines []line) {
+	for _, block := range v.Config.Anycast {
+		now := v.Offers[block.Name]
+		last := logger.offers[block.Name]
+		logger.offers[block.Name] = loggedOffer{now, block}
+		level := slog.LevelInfo
+		message := "offering to the routers"
+		if now.Failed {
+			level = slog.LevelWarn
+		}
+		withdrawnOnPurpose := now.State == nodeview.Withdrawn && !now.Failed
+		failureChanged := now.Failed != last.Failed
+		failureIsNews := failureChanged && !withdrawnOnPurpose
+		unchanged := now.State == last.State && !failureIsNews
+		switch {
+		case now.State == nodeview.Starting, unchanged:
+			continue
+		case now.State == nodeview.Withdrawn && last.State == nodeview.Offered:
+			message = "withdrew from the routers"
+		case now.State == nodeview.Withdrawn:
+			message = "not offering to the routers"
+		case now.Failed:
+			message = "offering to the routers in spite of a failure"
+		}
+		lines = append(lines, aboutAnycast(block, level, message, trackerAttrs{cause: now.Why}))
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(logger.offers)) {
+		if !v.Config.IsAnycast(name) {
+			last := logger.offers[name]
+			delete(logger.offers, name)
+			if last.State == nodeview.Offered {
+				about := trackerAttrs{cause: "removed from the configuration"}
+				withdrawal := aboutAnycast(last.block, slog.LevelInfo, "withdrew from the routers", about)
+				lines = append(lines, withdrawal)
+			}
+		}
+	}
+	return lines
+}

@@ -1,0 +1,205 @@
+package alertlog
+
+import (
+	"fmt"
+	"log/slog"
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Check records that a health check has a new status. It ignores the checks of trackers; see Trackers.
+func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
+	level := slog.LevelInfo
+	message := "health of a real server is unknown"
+	atVIP := p.Reached[v.ID]
+	switch {
+	case p.Tracked[v.ID]:
+		return
+	case atVIP && desired.Answers(v) == healthcheck.Down:
+		level = slog.LevelWarn
+		message = "real server does not answer at the virtual address"
+	case atVIP && v.Status == healthcheck.Up:
+		message = "real server answers at the virtual address"
+	case atVIP:
+		message = "unknown whether a real server answers at the virtual address"
+	case v.Status == healthcheck.Down:
+		level = slog.LevelWarn
+		message = "real server fails its health check"
+	case v.Status == healthcheck.Up:
+		message = "real server passes its health check"
+		v.Reason = ""
+		v.Detail = ""
+	}
+	logger.checks = append(logger.checks, line{
+		sentence: newSentence(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
+		services: p.Users[v.ID],
+	})
+}
+
+// result describes the last result of a check.
+func result(v healthcheck.Verdict) string { return phrase.Join(string(v.Reason), v.Detail) }
+
+// checkLines takes the recorded lines about health checks, and adds the addresses of their services.
+func (logger *Logger) checkLines(v nodeview.View) []line {
+	lines := logger.checks
+	logger.checks = nil
+	if len(lines) == 0 {
+		return nil
+	}
+	listens := make(map[string][]netip.AddrPort, len(v.Config.Services))
+	for i := range v.Config.Services {
+		service := &v.Config.Services[i]
+		listens[service.Name] = service.Listen
+	}
+	for i := range lines {
+		for _, service := range lines[i].services {
+			addresses := slicesx.Map(listens[service], netip.AddrPort.String)
+			lines[i].addresses = append(lines[i].addresses, addresses...)
+		}
+	}
+	return lines
+}
+
+// poolMessages has the message for each state of a pool that is a failure.
+var poolMessages = map[desired.PoolState]string{
+	desired.PoolBelow:     "too few real servers are up",
+	desired.PoolSorry:     "too few real servers are up; using the sorry server",
+	desired.PoolPanic:     "so many real servers fail their checks that all stay in the pool",
+	desired.PoolUnreached: "no real server answers at the virtual address",
+}
+
+// Pool records that the pool of a listener has a new state.
+func (logger *Logger) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) {
+	if now.State == desired.PoolUndecided || now.State == "" {
+		return
+	}
+	level := slog.LevelWarn
+	message := poolMessages[now.State]
+	if message == "" {
+		level = slog.LevelInfo
+		message = "enough real servers are up"
+	}
+	cause := fmt.Sprintf("weight %v of %v is up, the quorum is %d",
+		desired.Hundredths(now.Up), desired.Hundredths(now.All), s.Pool.Quorum)
+	if now.State == desired.PoolUnreached {
+		cause = "the servers pass their health checks, but ignore packets for this address"
+	}
+	logger.pools = append(logger.pools, line{
+		sentence:  newSentence(level, message, attr{"cause", cause}),
+		services:  []string{s.Name},
+		addresses: []string{listen.String()},
+	})
+}
+
+// factorKey identifies a tracker of a router. A key with an empty tracker stands for a fault of the host.
+type factorKey struct{ router, tracker string }
+
+// factor is the logged state of a tracker.
+type factor struct {
+	status  track.Status
+	follows bool // the tracker reports that this node is not the leader
+	number  int  // the number that the tracker has read from its file
+}
+
+// trackerAttrs holds the values of the attributes "tracker" and "cause" of a line. Either may be empty.
+type trackerAttrs struct{ tracker, cause string }
+
+// Trackers records the states from which the present priorities were derived. The map hostFaults describes, for each
+// router that this host cannot serve, what the host is missing.
+func (logger *Logger) Trackers(states desired.TrackerStates, hostFaults map[string]string) {
+	logger.states = &states
+	logger.hostFaults = hostFaults
+}
+
+// trackerLines reports the trackers that have changed, and renews the failures.
+func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
+	if logger.states == nil {
+		return nil
+	}
+	states := logger.states
+	before := logger.factors
+	logger.states = nil
+	logger.factors = make(map[factorKey]factor, len(before))
+	logger.failures = make(map[string]string)
+	for i := range v.Routers {
+		router := &v.Routers[i]
+		if router.Priority == 0 { // this node takes no part in the router
+			continue
+		}
+		report := func(level slog.Level, message string, about trackerAttrs) {
+			consequence := effect(v.Priorities[router.Name])
+			s := newSentence(level, message,
+				attr{"tracker", about.tracker}, attr{"cause", about.cause}, attr{"effect", consequence})
+			lines = append(lines, s.about(v, router.Name))
+		}
+		for _, t := range v.Config.Trackers(*router) {
+			f := states.Factor(v.Config, *router, t)
+			key := factorKey{router.Name, t.ID()}
+			last := before[key]
+			now := factor{status: f.Status, follows: f.Follows, number: f.Number}
+			cause := ""
+			if f.Status == track.Down && !f.Follows {
+				cause = downCause(t, states)
+				failure := f.Name + " is down" + phrase.InParentheses(cause)
+				logger.failures[router.Name] = phrase.Join(logger.failures[router.Name], failure)
+			}
+			logger.factors[key] = now
+			switch {
+			case now == last, f.Status == track.Unknown: // nothing new to log
+			case f.Follows:
+				report(slog.LevelInfo, "this node is not the leader", trackerAttrs{tracker: f.Name})
+			case f.Status == track.Down:
+				report(slog.LevelWarn, "tracker is down", trackerAttrs{tracker: f.Name, cause: cause})
+			case f.Reads:
+				content := fmt.Sprintf("the file contains %d", f.Number)
+				report(slog.LevelInfo, "tracker has read a number", trackerAttrs{tracker: f.Name, cause: content})
+			default:
+				report(slog.LevelInfo, "tracker is up", trackerAttrs{tracker: f.Name})
+			}
+		}
+
+		key := factorKey{router: router.Name}
+		_, hadFault := before[key]
+		if fault := logger.hostFaults[router.Name]; fault != "" {
+			logger.factors[key] = factor{}
+			logger.failures[router.Name] = phrase.Join(logger.failures[router.Name], fault)
+			if !hadFault {
+				report(slog.LevelWarn, "this node cannot serve", trackerAttrs{cause: fault})
+			}
+		} else if hadFault {
+			report(slog.LevelInfo, "this node can serve again", trackerAttrs{})
+		}
+	}
+	return append(lines, logger.anycastTrackerLines(v.Config, states, before)...)
+}
+
+// downCause returns why a tracker is down.
+func downCause(t config.Tracker, states *desired.TrackerStates) string {
+	switch t.Kind {
+	case config.TrackInterface:
+		return "no carrier, or no such interface"
+	case config.TrackService:
+		return "too few real servers are up"
+	}
+	return result(states.Health[t.Target()])
+}
+
+// effect describes a priority.
+func effect(p track.EffectivePriority) string {
+	switch {
+	case p.Waiting:
+		return "waiting for other trackers"
+	case !p.Eligible:
+		return "cannot be master"
+	case p.LastResort:
+		return "master only if no other node can be"
+	}
+	return fmt.Sprintf("priority %d", p.Priority)
+}

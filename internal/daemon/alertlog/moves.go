@@ -1,0 +1,45 @@
+package alertlog
+
+import (
+	"log/slog"
+	"maps"
+	"time"
+)
+
+const (
+	// FlappingMoves is how many unplanned moves within FlappingPeriod count as flapping.
+	FlappingMoves  = 3
+	FlappingPeriod = 10 * time.Minute
+)
+
+// Moves counts how often a failure has made this node take over a router, or give it up.
+type Moves struct {
+	Count uint64
+	Cause string // of the last move
+
+	latest [FlappingMoves]time.Time // the newest first; zero where there were fewer moves
+}
+
+// After returns the moves with one more.
+func (m Moves) After(cause string, now time.Time) Moves {
+	next := Moves{Count: m.Count + 1, Cause: cause}
+	next.latest[0] = now
+	copy(next.latest[1:], m.latest[:])
+	return next
+}
+
+// Flapping reports whether there were FlappingMoves within the last FlappingPeriod.
+func (m Moves) Flapping(now time.Time) bool {
+	oldest := m.latest[FlappingMoves-1]
+	return now.Before(oldest.Add(FlappingPeriod))
+}
+
+// Moves returns the unplanned moves of each router since the book was made.
+func (logger *Logger) Moves() map[string]Moves { return maps.Clone(logger.moves) }
+
+// unplannedMove returns the warning about a move that a failure has caused.
+func unplannedMove(message string, otherNode attr, cause string) sentence {
+	s := newSentence(slog.LevelWarn, message, otherNode, attr{"cause", cause})
+	s.failure = cause
+	return s
+}

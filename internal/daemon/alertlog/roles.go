@@ -1,0 +1,315 @@
+package alertlog
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// causeTimeout is how long a new master waits for the previous one to report why it gave up the role. After that
+// time, a node that has sent nothing counts as silent.
+const causeTimeout = peermsg.Silence + peermsg.Every/10
+
+// transition is a change of a router's state, with its role before the change.
+type transition struct {
+	vrrp.Transition
+	before desired.Role
+	seen   time.Time // when Logger recorded it
+}
+
+// Transition records that a router has changed its state.
+func (logger *Logger) Transition(t vrrp.Transition, before desired.Role, now time.Time) {
+	logger.transitions = append(logger.transitions, transition{Transition: t, before: before, seen: now})
+}
+
+// transitionLines explains the recorded transitions, and keeps those whose cause is not known yet.
+func (logger *Logger) transitionLines(v nodeview.View) (lines []line) {
+	all := logger.transitions
+	pv := peerView{View: v}
+	logger.transitions = nil
+	logger.due = time.Time{}
+	for _, t := range all {
+		var s sentence
+		switch {
+		case t.To == vrrp.Leaving: // a handover is logged at its end
+			logger.leaving[t.Router] = t.Reason
+			continue
+		case t.Reason.Resumes():
+			s = newSentence(slog.LevelInfo, "continuing as "+t.To.String(), attr{"cause", string(t.Reason)})
+		case t.From.Holds():
+			s = logger.explainResignation(&pv, t)
+			delete(logger.leaving, t.Router)
+		case t.To != vrrp.Master:
+			s = logger.explainStandby(v, t)
+		default:
+			deadline := t.seen.Add(causeTimeout)
+			known := false
+			s, known = pv.explainTakeover(t)
+			stillMaster := !v.Stopping && v.Roles[t.Router].State == vrrp.Master
+			mayWait := stillMaster && v.Now.Before(deadline)
+			if !known && mayWait {
+				logger.transitions = append(logger.transitions, t)
+				logger.due = desired.Earlier(logger.due, deadline)
+				continue
+			}
+		}
+		if s.failure != "" {
+			logger.moves[t.Router] = logger.moves[t.Router].After(s.failure, t.seen)
+		}
+		lines = append(lines, s.about(v, t.Router))
+	}
+	return lines
+}
+
+// explainStandby explains a transition between the states init and backup.
+func (logger *Logger) explainStandby(v nodeview.View, t transition) sentence {
+	if t.To == vrrp.Backup {
+		return newSentence(slog.LevelInfo, "became backup", attr{"cause", string(t.Reason)})
+	}
+	cause, failed := logger.ownCause(v, t.Router, t.Reason)
+	if failed && t.Reason != vrrp.ReasonTracker { // the tracker has its own warning
+		return newSentence(slog.LevelWarn, "cannot take over", attr{"cause", cause})
+	}
+	return newSentence(slog.LevelInfo, "left the election", attr{"cause", cause})
+}
+
+// explainResignation explains the end of a mastership, or of a handover.
+func (logger *Logger) explainResignation(pv *peerView, t transition) sentence {
+	reason := t.Reason
+	if t.From == vrrp.Leaving {
+		reason = cmp.Or(logger.leaving[t.Router], reason) // a previous director process may have seen the beginning
+	}
+	cause, failed := logger.ownCause(pv.View, t.Router, reason)
+	successor := attr{"to", pv.nodeName(t.Router, t.Master)}
+	switch {
+	case t.To == vrrp.Master && t.Reason == vrrp.ReasonHandoverTimeout:
+		return newSentence(slog.LevelWarn, "handover failed; staying master", attr{"cause", "no other node took over"})
+	case t.To == vrrp.Master:
+		return newSentence(slog.LevelInfo, "handover cancelled; staying master", attr{"cause", string(t.Reason)})
+	case failed:
+		return unplannedMove("gave up the master role", successor, cause)
+	case !t.Master.IsValid():
+		return newSentence(slog.LevelInfo, "resigned; no successor was heard", attr{"cause", cause})
+	}
+	return newSentence(slog.LevelInfo, "handed over", successor, attr{"cause", cause})
+}
+
+// ownCause returns what is behind the reason for which a router of this node steps back, and whether that is a failure.
+func (logger *Logger) ownCause(v nodeview.View, router string, reason vrrp.Reason) (cause string, failed bool) {
+	if reason == vrrp.ReasonGroupYielded {
+		router, reason = initiatorOf(v, router, reason)
+	}
+	failure := logger.failures[router]
+	priority := v.Priorities[router]
+	switch reason {
+	case vrrp.ReasonLinkDown:
+		return v.InForce(router).Interface + " is down", true
+	case vrrp.ReasonNoSource:
+		return v.InForce(router).Interface + " has no address to send adverts from", true
+	case vrrp.ReasonStalled:
+		return "this node was stalled, and sent no adverts for longer than a backup waits", true
+	case vrrp.ReasonTracker:
+		return cmp.Or(failure, priority.Why, string(reason)), true
+	case vrrp.ReasonGroupFault:
+		ineligible := desired.WhyIneligible(v.Config, router, v.Roles, priority)
+		return cmp.Or(failure, ineligible.String(), string(reason)), true
+	case vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress:
+		if failure != "" {
+			return failure, true
+		}
+		return phrase.Join(string(reason), priority.Why), false
+	case vrrp.ReasonHandover: // a master with units or with addresses of a cloud hands over instead of being preempted
+		return phrase.Join(string(reason), failure), failure != ""
+	case vrrp.ReasonShutdown:
+		return "haldir stops", false
+	}
+	return string(reason), false
+}
+
+// initiatorOf returns the member of a sync group that has caused the transition of the others, and its reason.
+func initiatorOf(v nodeview.View, router string, reason vrrp.Reason) (string, vrrp.Reason) {
+	group := v.InForce(router).Group
+	for _, name := range v.ByGroup[group] {
+		role := v.Roles[name]
+		sameState := role.State == v.Roles[router].State
+		hasOwnReason := role.Reason != reason
+		if sameState && hasOwnReason {
+			return name, role.Reason
+		}
+	}
+	return router, reason
+}
+
+// peerView is a view with the routers that the other nodes report.
+type peerView struct {
+	nodeview.View
+	// routers caches the routers of each message, by peermsg.Peer.Run and then by the name of the router.
+	routers map[string]map[string]peermsg.Router
+}
+
+// router returns what another node reports about a router. It is zero if the message does not have that router.
+func (pv *peerView) router(p *peermsg.Peer, name string) peermsg.Router {
+	if pv.routers[p.Run] == nil {
+		var names []string
+		if p.Config == pv.Config.Digest() {
+			names = slicesx.Map(pv.Routers, func(r config.VRRP) string { return r.Name })
+		}
+		if pv.routers == nil {
+			pv.routers = make(map[string]map[string]peermsg.Router)
+		}
+		pv.routers[p.Run] = p.States(names)
+	}
+	return pv.routers[p.Run][name]
+}
+
+// findMaster returns the newest message of the node that is or was master of a router, or nil. The source address of
+// its adverts may be unknown, or differ from that of its messages.
+func (pv *peerView) findMaster(router string, source netip.Addr) *peermsg.Peer {
+	hasSource := func(p *peermsg.Peer) bool {
+		return p.From.Unmap().WithZone("") == source.WithZone("")
+	}
+	if p := pv.newest(hasSource); p != nil {
+		return p
+	}
+	wasMaster := func(p *peermsg.Peer) bool {
+		r := pv.router(p, router)
+		return holds(r) || r.Led > 0
+	}
+	if p := pv.newest(wasMaster); p != nil {
+		return p
+	}
+	isOnlyPeer := func(p *peermsg.Peer) bool {
+		return len(pv.Nodes) == 2 && slices.Contains(pv.Nodes, p.Node)
+	}
+	return pv.newest(isOnlyPeer)
+}
+
+// newest returns the newest message that matches, or nil.
+func (pv *peerView) newest(matches func(*peermsg.Peer) bool) (found *peermsg.Peer) {
+	for i := range pv.Peers {
+		p := &pv.Peers[i]
+		if !matches(p) {
+			continue
+		}
+		if found == nil || p.Last.After(found.Last) {
+			found = p
+		}
+	}
+	return found
+}
+
+// nodeName returns the name of the node that sends adverts from an address. It is the address if that is unknown.
+func (pv *peerView) nodeName(router string, source netip.Addr) string {
+	if !source.IsValid() {
+		return ""
+	}
+	if p := pv.findMaster(router, source); p != nil {
+		return p.Node
+	}
+	return source.String()
+}
+
+// holds reports whether another node is master of a router, or is still handing it over.
+func holds(r peermsg.Router) bool {
+	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+}
+
+// explainTakeover explains why a backup became master. The result known is false if a message of the previous master
+// may still tell more.
+func (pv *peerView) explainTakeover(t transition) (s sentence, known bool) {
+	router := t.Router
+	reason := t.Reason
+	source := t.Displaced
+	if reason == vrrp.ReasonGroupMaster {
+		router, reason = initiatorOf(pv.View, router, reason)
+		source = pv.Roles[router].Displaced
+	}
+	if reason == vrrp.ReasonMasterDown && !source.IsValid() {
+		return newSentence(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
+	}
+
+	source = cmp.Or(source, t.before.Master)
+	from := pv.nodeName(router, source)
+	cause := string(reason)
+	failed := false
+	known = true
+	p := pv.findMaster(router, source)
+	switch {
+	case reason == vrrp.ReasonMasterDown:
+		own := vrrp.RouterConfig{Version: pv.InForce(router).Version, Priority: pv.Priorities[router].Priority}
+		advertInterval := cmp.Or(t.before.Interval, t.MasterInterval)
+		silence := own.MasterDownInterval(advertInterval)
+		cause = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond))
+		failed = true
+	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted: // the reason is the whole cause
+	case p == nil: // just after a start, the previous master may still be unknown
+		known = false
+	case p.Silent(t.seen): // its last message is too old to explain the transition
+	case holds(pv.router(p, router)) && p.Silent(pv.Now): // as after a crash, when haldir cleanup resigns
+		from = p.Node
+		cause = p.Node + " stopped sending adverts and messages without a planned stop"
+		failed = true
+	default:
+		r := pv.router(p, router)
+		from = p.Node
+		// A former leader waits for no successor.
+		final := p.At.After(t.At) || r.Ineligible.Is(hindrance.NotLeader)
+		known = !holds(r) && final
+		cause, failed = pv.reportedCause(p, router, reason)
+	}
+	if failed {
+		return unplannedMove("took over", attr{"from", from}, cause), known
+	}
+	return newSentence(slog.LevelInfo, "became master", attr{"from", from}, attr{"cause", cause}), known
+}
+
+// reportedCause returns why another node is no longer master according to its message, and whether that is a failure.
+func (pv *peerView) reportedCause(p *peermsg.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
+	r := pv.router(p, router)
+	block := pv.InForce(router)
+	var down []string
+	for _, t := range pv.Config.Trackers(*block) {
+		isDown := func(n peermsg.NotUp) bool {
+			return n.ID == peermsg.Printable(t.Target()) && n.Status == string(healthcheck.Down)
+		}
+		if n, found := slicesx.Find(p.NotUp, isDown); found {
+			down = append(down, t.Name()+" is down"+phrase.InParentheses(n.Reason))
+		}
+	}
+	trackers := phrase.Join(down...)
+	lower := r.Priority <= pv.Priorities[router].Priority
+	configured := block.Priorities.For(p.Node)
+	lostByTrackers := lower && trackers != ""
+	reduced := lower && r.Priority < configured
+	unreported := r.Name == ""
+	switch {
+	case p.Maintenance:
+		return p.Node + " is in maintenance" + phrase.InParentheses(p.Reason), false
+	case r.Ineligible.Is(hindrance.Stopped):
+		return "haldir was stopped on " + p.Node, false
+	case r.Ineligible.Is(hindrance.NotLeader):
+		return p.Node + " is not the leader", false
+	case r.Ineligible.Is(hindrance.Removed) || unreported:
+		return p.Node + " has a different configuration", false
+	case r.Ineligible.Exists() || lostByTrackers:
+		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Ineligible.String())), true
+	case reduced && p.Config == pv.Config.Digest():
+		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
+	case reason == vrrp.ReasonPreempted:
+		return p.Node + " has a lower priority", false
+	}
+	return p.Node + " handed over", false
+}

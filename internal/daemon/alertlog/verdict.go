@@ -1,0 +1,139 @@
+package alertlog
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// gracePeriod is how long a planned step excuses a bad verdict. Such verdicts are normal while an operator starts,
+	// reboots or reloads one node after the other.
+	gracePeriod = 5 * time.Minute
+	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a
+	// moment.
+	settleTime = 10 * time.Second
+)
+
+// loggedVerdict is the last verdict in the log.
+type loggedVerdict struct {
+	state verdict.State
+	since time.Time
+	// warningDeferred is true if the verdict was logged only as information, because a planned step excused it.
+	// lastExcused is when that excuse last applied.
+	warningDeferred bool
+	lastExcused     time.Time
+}
+
+// Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has
+// lasted long enough to be reported. A worse verdict is logged as a warning or an error, unless it has an excuse.
+// Then it is logged again if it outlasts the excuse.
+func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present verdict.Verdict, lasting bool) {
+	last := &logger.verdict
+	owesWarning := last.warningDeferred && present.State == last.state
+	level := slog.LevelInfo
+	switch {
+	case lasting:
+		// A verdict that has only improved is no news to those who were warned.
+		isNews := last.state == "" || present.State.Worse(last.state) || last.warningDeferred
+		alarming := present.State != verdict.OK && isNews
+		*last = loggedVerdict{state: present.State, since: v.Now}
+		if excused(f, present, 0 /* age */) {
+			last.warningDeferred = true
+			last.lastExcused = v.Now
+		} else if alarming || outage(present.State) {
+			level = levelOf(present.State)
+		}
+	case !owesWarning:
+		return
+	case excused(f, present, v.Now.Sub(last.since)):
+		last.lastExcused = v.Now
+		return
+	case v.Now.Sub(last.lastExcused) < settleTime:
+		return
+	default:
+		level = levelOf(present.State)
+		last.warningDeferred = false
+	}
+
+	s := newSentence(level, "verdict",
+		attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})
+	l := line{sentence: s}
+	for _, r := range concerned(v, f, present.State) {
+		l.routers = append(l.routers, r.Name)
+		l.addresses = append(l.addresses, r.Address)
+	}
+	logger.write(v, []line{l})
+}
+
+// outage reports whether clients may fail in a state.
+func outage(s verdict.State) bool { return s.Worse(verdict.NotRedundant) }
+
+func levelOf(s verdict.State) slog.Level {
+	if outage(s) {
+		return slog.LevelError
+	}
+	return slog.LevelWarn
+}
+
+// excused reports whether a verdict of the given age is what a planned step leads to.
+func excused(f eligibility.Facts, present verdict.Verdict, age time.Duration) bool {
+	young := age < gracePeriod
+	switch present.State {
+	case verdict.Differs, verdict.Unknown:
+		return young
+	case verdict.NotServed:
+		noMaster := len(present.By) == 0
+		return young && noMaster && anyNodeStarts(f)
+	case verdict.NotRedundant:
+		standby := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool {
+			return !slices.Contains(present.By, n.Name)
+		})
+		unexplained := func(n eligibility.Node) bool {
+			rebooting := n.Stopped && f.Now.Sub(n.Heard) < gracePeriod
+			return !rebooting && !n.Maintenance
+		}
+		planned := len(standby) > 0 && !slices.ContainsFunc(standby, unexplained)
+		return planned || (young && anyNodeStarts(f))
+	}
+	return false
+}
+
+// anyNodeStarts reports whether a node stays out of an election because it is still starting.
+func anyNodeStarts(f eligibility.Facts) bool {
+	for _, r := range f.Routers {
+		for _, member := range r.Members {
+			if member.Ineligible.Is(hindrance.Starting) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// concerned returns the routers that a verdict is about.
+func concerned(v nodeview.View, f eligibility.Facts, state verdict.State) []eligibility.Router {
+	unserved := make(map[string]bool) // by router
+	// Judge each router by itself, and without the unserved services, which would change every verdict.
+	alone := f
+	alone.Nodes = slices.Clone(f.Nodes)
+	for i, n := range f.Nodes {
+		for j := range v.Config.Services {
+			s := &v.Config.Services[j]
+			if slices.Contains(n.Unserved, s.Name) {
+				unserved[s.VRRP] = true
+			}
+		}
+		alone.Nodes[i].Unserved = nil
+	}
+	return slicesx.Filter(f.Routers, func(r eligibility.Router) bool {
+		alone.Routers = []eligibility.Router{r}
+		return unserved[r.Name] || verdict.Judge(alone).State == state
+	})
+}

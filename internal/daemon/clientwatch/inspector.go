@@ -1,0 +1,170 @@
+package clientwatch
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// ClientPort is what clients find on this host, with its age.
+type ClientPort struct {
+	doctor.ClientPort
+	Since, At time.Time // when it was first and last found
+}
+
+// withTimes adds the times to new findings about entrances.
+func withTimes(now time.Time, before []ClientPort, found []doctor.ClientPort) []ClientPort {
+	return slicesx.Map(found, func(e doctor.ClientPort) ClientPort {
+		same := func(old ClientPort) bool { return old.ClientPort == e }
+		if old, known := slicesx.Find(before, same); known {
+			return ClientPort{ClientPort: e, Since: old.Since, At: now}
+		}
+		return ClientPort{ClientPort: e, Since: now, At: now}
+	})
+}
+
+// confirmed turns entrances that were found closed only just now into doubts, because a server may need a moment to
+// start, or to bind an address that has just arrived.
+func confirmed(all []ClientPort) []ClientPort {
+	return slicesx.Map(all, func(e ClientPort) ClientPort {
+		justFound := e.At.Sub(e.Since) < inspectEvery
+		if e.State == doctor.Closed && justFound {
+			e.State = doctor.Doubtful
+			e.What = "whether clients get answers: " + e.What
+		}
+		return e
+	})
+}
+
+// confirmedPorts omits the ports that were found closed only just now, because a firewall may be loading its rules.
+func confirmedPorts(before, now map[string]doctor.Ports) map[string]doctor.Ports {
+	all := make(map[string]doctor.Ports, len(now))
+	for block, p := range now {
+		p.Closed = slicesx.Filter(p.Closed, func(port string) bool {
+			return slices.Contains(before[block].Closed, port)
+		})
+		all[block] = p
+	}
+	return all
+}
+
+// The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the
+// rules keep changing. A firewall that drops requests is also tested again after maxRetest, because a rule may depend
+// on a rate.
+const (
+	minRetest = 4 * time.Second
+	maxRetest = time.Minute
+)
+
+// Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
+type Inspector struct {
+	servers    localServers
+	programs   programs
+	packets    []nftrace.Packet        // of the last test of the firewall
+	result     *facts.Segment          // of that test; nil before the first one
+	generation uint32                  // of the rules after that test
+	at         time.Time               // when that test ran
+	pause      time.Duration           // the least time from that test to the next one with the same packets
+	closed     bool                    // the last inspection found an entrance closed
+	ports      map[string]doctor.Ports // of the last inspection
+	exempt     map[netip.AddrPort]bool // see desired.Firewall
+}
+
+// Inspection is the result of an Inspector.
+type Inspection struct {
+	ClientPorts []doctor.ClientPort
+	Mistakes    []Mistake
+	Ports       map[string]doctor.Ports // by block name
+	Firewall    desired.Firewall        // its map is never changed
+	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
+	Unclosed, Full error
+	// Unsafe names a program that a check runs as root, although another user can change it.
+	Unsafe error
+}
+
+// Inspect returns what clients find on this host. It sends test packets through the firewall only if its rules or the
+// ports have changed.
+func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) Inspection {
+	unsafe := i.programs.unsafe(c)
+	protocols, needed := doctor.ClientPortProtocols(c)
+	if !needed {
+		i.addExemptions(nil) // creates the map, because nil would mean that the firewall is still to be tested
+		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}, Unsafe: unsafe}
+	}
+	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
+	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, protocols, servers)}
+	if packets := doctor.ClientPortPackets(in); len(packets) > 0 {
+		generation, _ := nft.Generation() // after an error, the test reports the cause
+		if i.due(now, packets, generation) {
+			i.result = facts.LookAtFirewall(ctx, packets)
+			i.packets = packets
+			i.at = now
+			i.generation, _ = nft.Generation() // the test adds and removes rules
+		}
+		in.Segment = i.result
+	}
+
+	found := doctor.Inspect(in)
+	isClosed := func(e doctor.ClientPort) bool { return e.State == doctor.Closed }
+	i.closed = found.Unclosed != nil || slices.ContainsFunc(found.ClientPorts, isClosed)
+	ports := confirmedPorts(i.ports, found.Ports)
+	i.ports = found.Ports
+	noFirewall := len(in.Host.Firewall.NFT) == 0 && len(in.Host.Unknown) == 0
+	traced := in.Segment != nil && in.Segment.Untraced == ""
+	switch {
+	case noFirewall:
+		i.exempt = make(map[netip.AddrPort]bool)
+	case len(found.Exempt) > 0 || traced:
+		i.addExemptions(found.Exempt)
+	}
+
+	result := Inspection{
+		ClientPorts: found.ClientPorts,
+		Ports:       ports,
+		Unclosed:    found.Unclosed,
+		Unsafe:      unsafe,
+		Firewall:    desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
+	}
+	result.Mistakes = i.servers.examine(ctx, c, result.ClientPorts)
+	if len(c.Services) > 0 {
+		result.Full = conntrack.Read().Full()
+	}
+	return result
+}
+
+// addExemptions adds new decisions about exemptions to the earlier ones. These stay while they make no difference, so
+// that clients do not notice the moment in which a firewall reloads its rules.
+func (i *Inspector) addExemptions(decided map[netip.AddrPort]bool) {
+	all := make(map[netip.AddrPort]bool)
+	maps.Copy(all, i.exempt)
+	maps.Copy(all, decided)
+	i.exempt = all
+}
+
+// due reports whether the firewall has to be tested now. It also updates the pause between two tests.
+func (i *Inspector) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
+	waited := now.Sub(i.at)
+	switch {
+	case !slices.Equal(packets, i.packets):
+		return true
+	case waited < i.pause:
+		return false
+	case generation != i.generation || i.result.Untraced != "": // the rules have changed, or the last test failed
+		doubled := max(2*i.pause, minRetest)
+		i.pause = min(doubled, maxRetest)
+		return true
+	}
+	i.pause = 0
+	return i.closed && waited >= maxRetest
+}

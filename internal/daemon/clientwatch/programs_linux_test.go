@@ -1,0 +1,42 @@
+package clientwatch
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/script"
+)
+
+func TestUnsafeCheckIsReportedIfItRunsAsRoot(t *testing.T) {
+	testenv.Root(t)
+	foreign := filepath.Join(t.TempDir(), "check")
+	testenv.Must(t, os.WriteFile(foreign, nil, 0o755))
+	testenv.Must(t, os.Chown(foreign, 1, 1))
+	tests := map[string]struct {
+		exec healthcheck.Exec
+		want error
+	}{
+		"as root":        {healthcheck.Exec{Command: []string{foreign}, User: "root"}, script.ErrUnsafe},
+		"by a shell":     {healthcheck.Exec{Command: []string{"/bin/sh", foreign}, User: "root"}, script.ErrUnsafe},
+		"as nobody":      {healthcheck.Exec{Command: []string{foreign}}, nil},
+		"a safe program": {healthcheck.Exec{Command: []string{"/bin/true"}, User: "root"}, nil},
+	}
+	var p programs
+	for name, test := range tests {
+		options := healthcheck.Encode(test.exec)
+		tracked, _ := tracking("exec", options, 80)
+		balancing := configtest.Pair("lvs1")
+		balancing.Services[0].Checks = []config.Check{{Type: "exec", Options: options}}
+		for _, c := range []*config.Config{tracked, balancing} {
+			if err := p.unsafe(c); !errors.Is(err, test.want) {
+				t.Errorf("%s: %v, want %v", name, err, test.want)
+			}
+		}
+	}
+}

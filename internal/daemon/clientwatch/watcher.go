@@ -1,0 +1,161 @@
+package clientwatch
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// readEvery is the pause between two readings of the traffic. The kernel updates its counters every two seconds,
+	// and shows timers in whole seconds. The fraction reveals a packet that comes a round trip after a reading.
+	readEvery = 2*time.Second + roundTrip
+	// readShare limits the load of a huge table: the pause is at least this many times as long as a reading of the
+	// counters.
+	readShare = 10
+	// inspectEvery is the pause between two inspections of this host.
+	inspectEvery = 4 * time.Second
+	// sampleLimit and sampleTimeout limit the size and the duration of a sample. The time to read the whole connection
+	// table grows with the square of its size.
+	sampleLimit   = 4096
+	sampleTimeout = 200 * time.Millisecond
+	// kernelTimeout limits the wait for any other answer of the kernel.
+	kernelTimeout = 3 * time.Second
+)
+
+// Kernel is what a Watcher reads.
+type Kernel struct {
+	Services    func(context.Context, []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
+	Connections func(context.Context, func(ipvsctl.Connection) bool) error
+	Addresses   func(context.Context) ([]netif.PresentAddress, error)
+	// Inspect returns what clients find on this host; see Inspector.Inspect.
+	Inspect func(context.Context, time.Time, *config.Config) []doctor.ClientPort
+}
+
+// Watcher reads the kernel regularly. It belongs to the goroutine that calls Run.
+type Watcher struct {
+	Kernel
+	// Work returns the running configuration, and the result of Inputs.Listeners.
+	Work func(context.Context) (*config.Config, []Listener, error)
+	// Sink receives each new report.
+	Sink func(Report)
+	// Timer returns a new timer for the pauses.
+	Timer func() alarm.Timer
+}
+
+// Run watches until ctx ends.
+func (w Watcher) Run(ctx context.Context) {
+	var mu sync.Mutex
+	var report Report
+	publish := func(change func()) {
+		mu.Lock()
+		defer mu.Unlock()
+		change()
+		w.Sink(report)
+	}
+
+	var traffic Traffic
+	readTraffic := func(_ *config.Config, listeners []Listener) time.Duration {
+		if len(listeners) > 0 || len(traffic.services) > 0 {
+			services, err := w.Read(ctx, &traffic, listeners)
+			publish(func() {
+				report.Services = services
+				report.Unread = err
+			})
+		}
+		// One slow reading may be a stall of the machine.
+		took := min(traffic.readTook[0], traffic.readTook[1])
+		affordablePause := readShare * took
+		return max(readEvery, affordablePause)
+	}
+
+	var clientPorts []ClientPort
+	inspectHost := func(c *config.Config, _ []Listener) time.Duration {
+		now := time.Now()
+		before := clientPorts
+		found := w.Inspect(ctx, now, c)
+		clientPorts = withTimes(now, before, found)
+		if len(before) > 0 || len(clientPorts) > 0 {
+			publish(func() { report.ClientPorts = confirmed(clientPorts) })
+		}
+		return inspectEvery
+	}
+
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	reader.Go(func() { w.repeat(ctx, readTraffic) })
+	w.repeat(ctx, inspectHost)
+}
+
+// repeat calls a function with the present work until ctx ends. The function returns the pause before its next call.
+func (w Watcher) repeat(ctx context.Context, do func(*config.Config, []Listener) time.Duration) {
+	timer := w.Timer()
+	defer timer.Stop()
+	for {
+		c, listeners, err := w.Work(ctx)
+		if err != nil {
+			return
+		}
+		pause := do(c, listeners)
+		if err := alarm.Sleep(ctx, timer, pause); err != nil {
+			return
+		}
+	}
+}
+
+// Read reads the counters, and a sample of the connections if they have changed.
+func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map[ipvsctl.ServiceKey]Service, error) {
+	if len(listeners) == 0 {
+		*t = Traffic{}
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, kernelTimeout)
+	defer cancel()
+	began := time.Now()
+	keys := slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key })
+	table, err := k.Services(ctx, keys)
+	t.readTook[0] = t.readTook[1]
+	t.readTook[1] = min(time.Since(began), kernelTimeout)
+	if err != nil {
+		return nil, err
+	}
+
+	var sample *Sample
+	if t.NeedsSample(listeners, table) {
+		sample, err = k.sample(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return t.Record(time.Now(), listeners, table, sample), nil
+}
+
+// sample reads the beginning of the connection table.
+func (k Kernel) sample(ctx context.Context) (*Sample, error) {
+	present, err := k.Addresses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	own := slicesx.Map(present, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })
+	s := &Sample{Own: own, Began: time.Now()}
+	bounded, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	err = k.Connections(bounded, func(c ipvsctl.Connection) bool {
+		s.Entries = append(s.Entries, c)
+		return len(s.Entries) < sampleLimit
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return s, nil
+	}
+	s.Whole = len(s.Entries) < sampleLimit
+	return s, err
+}

@@ -1,0 +1,104 @@
+package connresync
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func viewOf(c *config.Config, state vrrp.State) nodeview.View {
+	return nodeview.View{
+		Index: nodeview.NewIndex(c),
+		Now:   time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
+		Roles: map[string]desired.Role{"edge": {State: state}},
+	}
+}
+
+func TestCopyFollowsWhenTheOtherTableLacksEntries(t *testing.T) {
+	backup := []peermsg.Router{{Name: "edge", State: "backup"}}
+	master := []peermsg.Router{{Name: "edge", State: "master"}}
+	steps := []struct {
+		name    string
+		message peermsg.Message
+		want    bool
+	}{
+		{"it starts", peermsg.Message{Run: "a", Routers: backup, Unchecked: []string{"web"}}, true},
+		{"it has checked its servers", peermsg.Message{Run: "a", Routers: backup}, true},
+		{"nothing happens", peermsg.Message{Run: "a", Routers: backup}, false},
+		{"it takes over", peermsg.Message{Run: "a", Routers: master}, false},
+		{"it lingers", peermsg.Message{Run: "a", Routers: backup, Lingers: []peermsg.Linger{{State: peermsg.LingerLingers}}}, false},
+		{"it removes its services", peermsg.Message{Run: "a", Routers: backup}, true},
+		{"it restarts", peermsg.Message{Run: "b", Routers: backup}, true},
+	}
+	v := viewOf(configtest.ConnectionSync("lvs1"), vrrp.Backup)
+	var s Schedule
+	for _, step := range steps {
+		v.Peers = []peermsg.Peer{{Message: step.message, Last: v.Now}}
+		var early, work Work
+		s, early = s.Advance(v)
+		v.Now = v.Now.Add(settleTime)
+		s, work = s.Advance(v)
+		if early.Send || work.Send != step.want {
+			t.Errorf("%s: %+v at once and %+v later, want a later copy: %v", step.name, early, work, step.want)
+		}
+	}
+}
+
+func TestEachTakeoverBindsOnce(t *testing.T) {
+	v := viewOf(configtest.ConnectionSync("lvs1"), vrrp.Master)
+	s, first := Schedule{}.Advance(v)
+	_, second := s.Advance(v)
+	_, withoutSync := Schedule{}.Advance(viewOf(configtest.Pair("lvs1"), vrrp.Master))
+	if !first.Bind || second.Bind || withoutSync.Bind {
+		t.Errorf("the work is %+v, then %+v, and %+v without the sync", first, second, withoutSync)
+	}
+}
+
+func TestSelectionHasOnlyTheEntriesOfOwnServices(t *testing.T) {
+	at := netip.MustParseAddrPort
+	c := configtest.ConnectionSync("lvs1")
+	marked := c.Services[0]
+	marked.FWMark = 7
+	marked.Listen = []netip.AddrPort{at("192.0.2.100:8000")}
+	vip := marked.Listen[0].Addr()
+	marked.Marked = []config.Range{{From: vip, To: vip, FromPort: 8000, ToPort: 8099}}
+	c.Services = append(c.Services, marked)
+	tests := []struct {
+		protocol ipvsctl.Protocol
+		virtual  string
+		want     bool
+		mark     uint32
+	}{
+		{ipvsctl.TCP, "192.0.2.100:80", true, 0},
+		{ipvsctl.UDP, "192.0.2.100:80", false, 0},
+		{ipvsctl.TCP, "192.0.2.101:80", false, 0},
+		{ipvsctl.TCP, "192.0.2.100:8099", true, 7},
+		{0, "0.0.0.7:0", true, 7},
+		{0, "0.0.0.7:65535", false, 7},
+	}
+	master := Select(viewOf(c, vrrp.Master), desired.Lingering{})
+	for _, test := range tests {
+		entry := ipvsctl.Connection{Protocol: test.protocol, Virtual: at(test.virtual)}
+		service, got := master.Any(entry)
+		if got != test.want || service.FWMark != test.mark {
+			t.Errorf("%+v: %+v, %v", test, service, got)
+		}
+		if _, learned := master.Learned(entry); learned {
+			t.Errorf("%+v counts as learned", test)
+		}
+	}
+
+	backup := viewOf(c, vrrp.Backup)
+	lingering := desired.Lingering{Services: map[ipvsctl.ServiceKey]desired.KeptService{configtest.WebKey: {}}}
+	if !Select(backup, desired.Lingering{}).Empty() || Select(backup, lingering).Empty() {
+		t.Error("a backup has to copy its services only while they linger")
+	}
+}

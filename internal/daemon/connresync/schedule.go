@@ -1,0 +1,86 @@
+// Package connresync decides when a node copies its whole table of IPVS connections, and which entries. It needs no
+// message of its own, so the other node may run any release.
+package connresync
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// settleTime is how long the kernel of another node gets to follow its message: to start its daemons, to add its real
+// servers, or to delete the entries of the services that it has removed, which takes a second.
+const settleTime = 2 * time.Second
+
+// Schedule finds the moments at which a table lacks entries. It is immutable.
+type Schedule struct {
+	// Due is when the other nodes get the next copy. Zero means that they have missed nothing.
+	Due time.Time
+
+	receivers map[string]receiver // by peermsg.Message.Run
+	masters   int                 // of how many routers this node is master
+}
+
+// receiver is the state of another node, as far as its table depends on it.
+type receiver struct {
+	checked bool // it knows its real servers
+	serving int  // for how many routers and lingers it needs its services
+}
+
+// Work is the copies that have to begin now.
+type Work struct {
+	// Send is a copy for the other nodes.
+	Send bool
+	// Bind is a copy for this node, which has taken over. Its real servers do not count the connections that it learned
+	// before it had the servers.
+	Bind bool
+}
+
+// Advance returns the next schedule, and the work that is due.
+func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
+	if v.Config.Sync == nil {
+		return Schedule{}, Work{}
+	}
+	next := Schedule{Due: s.Due, receivers: make(map[string]receiver)}
+	for i := range v.Peers {
+		p := &v.Peers[i]
+		if p.Silent(v.Now) {
+			continue
+		}
+		now := receiverOf(p)
+		next.receivers[p.Run] = now
+		before, known := s.receivers[p.Run]
+		hasLoaded := now.checked && !before.checked
+		hasUnloaded := now.serving < before.serving
+		if !known || hasLoaded || hasUnloaded {
+			next.Due = v.Now.Add(settleTime)
+		}
+	}
+	for _, role := range v.Roles {
+		if role.State.Holds() || role.Anycast {
+			next.masters++
+		}
+	}
+	work := Work{Send: nodeview.Reached(next.Due, v.Now), Bind: next.masters > s.masters}
+	if work.Send {
+		next.Due = time.Time{}
+	}
+	return next, work
+}
+
+func receiverOf(p *peermsg.Peer) receiver {
+	r := receiver{checked: len(p.Unchecked) == 0}
+	for i := range p.Routers {
+		if state := p.Routers[i].State; state == vrrp.Master.String() || state == vrrp.Leaving.String() {
+			r.serving++
+		}
+	}
+	for _, l := range p.Lingers {
+		if l.State != peermsg.LingerReady {
+			r.serving++
+		}
+	}
+	return r
+}

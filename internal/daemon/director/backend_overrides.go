@@ -1,0 +1,221 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// orderTimeout is how long an order waits for the kernel.
+	orderTimeout = 20 * time.Second
+	// saveTimeout is how long an operator waits until an order is saved.
+	saveTimeout = 5 * time.Second
+)
+
+// Order implements api.Backend. It applies an order before it saves it, so that a disk that does
+// not answer cannot keep a server in the pool.
+func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error) {
+	d := b.d
+	by := api.CallerOf(ctx).String()
+	order.Reason = safetext.Line(order.Reason, api.MaxReason)
+	changed := false
+	var cut []desired.RemovedDest // the removed servers whose drain this order ends
+	err := d.doErr(ctx, func() error {
+		if d.pairSync.Keyed() {
+			by += " on " + d.index.Config.Node
+		}
+		cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order)
+		if len(cut) > 0 {
+			d.record(d.overrides.Note(order, by))
+			d.markStale()
+			return nil
+		}
+		events, err := d.overrides.Apply(d.view(time.Now()), order, by)
+		if err != nil {
+			return err
+		}
+		changed = len(events) > 0
+		for _, e := range events {
+			d.record(e)
+		}
+		return nil
+	})
+	if err != nil {
+		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	if len(cut) > 0 {
+		return b.awaitCut(ctx, order, by, cut)
+	}
+	var others []api.Partnership
+	if !order.Here {
+		others = d.pairSync.ExchangeAll(ctx)
+	}
+	if changed {
+		if err := b.awaitOverrides(ctx); err != nil {
+			return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+		}
+	}
+	server, err := b.Server(ctx, order.Service, order.Real)
+	server.Changed = changed
+	server.Others = others
+	return server, err
+}
+
+// awaitCut waits until the IPVS entries of a removed server that an operator has disabled are deleted.
+func (b backend) awaitCut(
+	ctx context.Context, order api.Order, by string, cut []desired.RemovedDest,
+) (api.Server, error) {
+	if err := b.awaitOverrides(ctx); err != nil {
+		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	keys := slicesx.Map(cut, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
+	live, err := readServices(ctx, b.d.Host, keys)
+	if err != nil {
+		return api.Server{}, fmt.Errorf("reading the server from the kernel: %w", err)
+	}
+	out := api.Server{
+		Service:   order.Service,
+		Real:      order.Real,
+		Changed:   true,
+		Master:    true,
+		Listeners: len(cut),
+		At:        time.Now(),
+	}
+	out.Overrides = []api.Override{{What: api.OverrideDisable, By: by, At: out.At, Reason: order.Reason}}
+	for _, removed := range cut {
+		service, _ := live.Find(removed.Service.Key)
+		if dest := desired.FindDest(service, removed.Dest.Key); dest != nil {
+			out.Loaded++
+			out.Active += dest.ActiveConns
+			out.Inactive += dest.InactiveConns
+		}
+	}
+	return out, nil
+}
+
+// awaitOverrides waits until the disk and the kernel have the present orders.
+func (b backend) awaitOverrides(ctx context.Context) error {
+	saving, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	recordsErr := b.d.files.records.Wait(saving)
+	overridesErr := b.d.files.overrides.Wait(saving)
+	if err := cmp.Or(recordsErr, overridesErr); err != nil {
+		return fmt.Errorf("done, but it will not survive a restart: %w", err)
+	}
+	ctx, cancel = context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	outcome, err := b.d.awaitHost(ctx)
+	if err := errors.Join(err, outcome.TableErr); err != nil {
+		return fmt.Errorf("accepted, but the kernel has not followed: %w", err)
+	}
+	return nil
+}
+
+// Server implements api.Backend.
+func (b backend) Server(ctx context.Context, serviceName, realName string) (api.Server, error) {
+	d := b.d
+	var service config.Service
+	var real config.Real
+	var out api.Server
+	err := d.doErr(ctx, func() (err error) {
+		service, real, err = desired.FindReal(d.index.Config, serviceName, realName)
+		if err != nil {
+			return err
+		}
+		out = api.Server{
+			Service:   service.Name,
+			Real:      real.String(),
+			Master:    desired.HoldsAny(service, real, d.roles.byName),
+			Overrides: d.overrides.Active().Of(service.Name, real),
+		}
+		drainsThisServer := func(o desired.Override) bool {
+			return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
+		}
+		drain, found := slicesx.Find(d.overrides.Active(), drainsThisServer)
+		if found && !out.Master {
+			progress, others := d.pairSync.DrainElsewhere(drain)
+			*out.Draining() = progress
+			out.Others = others
+		}
+		return nil
+	})
+	if err != nil {
+		return out, err
+	}
+
+	live, err := readServices(ctx, d.Host, desired.ServiceKeys(service))
+	if err != nil {
+		return out, fmt.Errorf("reading the server from the kernel: %w", err)
+	}
+	count := desired.CountReal(service, real, live)
+	out.Loaded = count.Dests
+	out.Listeners = len(desired.ListenersOf(service, real))
+	out.At = time.Now()
+	out.Weight = count.Weight
+	out.Active = count.Active
+	out.Inactive = count.Inactive
+	return out, nil
+}
+
+// Zero implements api.Backend. Services of other programs keep their counters.
+func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroResult, error) {
+	d := b.d
+	by := api.CallerOf(ctx)
+	var services []config.Service
+	var names []string
+	err := d.do(ctx, func() {
+		names = slicesx.Map(d.index.Config.Services, func(s config.Service) string { return s.Name })
+		services = slicesx.Filter(d.index.Config.Services, func(s config.Service) bool {
+			return request.Service == "" || request.Service == s.Name
+		})
+		if len(services) > 0 {
+			d.Log.Info("zero", "service", request.Service, "by", by.String())
+			d.record(journal.Event{Kind: journal.KindOperator, Subject: "zero", To: request.Service, By: by.String()})
+		}
+	})
+	result := api.ZeroResult{By: by, Services: []api.ZeroedService{}}
+	if err != nil {
+		return result, err
+	}
+	if request.Service != "" && len(services) == 0 {
+		return result, fmt.Errorf("%w: there is no service %q; there are: %s",
+			api.ErrInvalid, request.Service, safetext.List(names))
+	}
+	if len(services) == 0 {
+		return result, nil
+	}
+
+	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
+	defer cancel()
+	live, err := d.Host.IPVS().ReadServices(kernel, serviceKeys(services))
+	if err != nil {
+		return result, fmt.Errorf("reading the counters: %w", err)
+	}
+	for _, s := range services {
+		for _, listen := range s.Listen {
+			key := desired.ServiceKey(s, listen)
+			zeroed := api.ZeroedService{Service: s.Name, Listen: desired.ListenerName(s, listen)}
+			if before, loaded := live.Find(key); loaded {
+				zeroed.Before = status.StatsOf(before.Stats)
+				err := d.Host.IPVS().Zero(kernel, key)
+				if err != nil && !errors.Is(err, ipvsctl.ErrNoService) {
+					zeroed.Problem = err.Error()
+				}
+			}
+			result.Services = append(result.Services, zeroed)
+		}
+	}
+	return result, nil
+}

@@ -1,0 +1,26 @@
+package eligibility
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Hear sets what the adverts of the others show, from a report of the speaker that has the given age.
+func (in *Inputs) Hear(routers []vrrp.RouterStatus, age time.Duration) {
+	in.Heard = make(map[string]netip.Addr)
+	in.Advertised = make(map[string][]netip.Addr)
+	in.Incompatible = make(map[string]*vrrp.Incompatible)
+	for _, r := range routers {
+		in.Incompatible[r.Name] = r.Incompatible
+		h := r.Heard
+		if h == nil || h.Priority == 0 { // a master resigns with priority 0
+			continue
+		}
+		if h.Age+age < masterDownIntervals*h.Interval {
+			in.Heard[r.Name] = h.From
+			in.Advertised[r.Name] = r.HeardAddresses
+		}
+	}
+}

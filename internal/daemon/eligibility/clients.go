@@ -1,0 +1,53 @@
+package eligibility
+
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// addClients adds what the master of a block knows about its clients, and the loss of one of the block's networks.
+func (in *Inputs) addClients(r *Router, block config.VRRP) {
+	r.Unverified = true
+	for i := range r.Members {
+		member := &r.Members[i]
+		sender := in.alive(member.Node)
+		if member.Master && member.Node == in.Config.Node {
+			found := in.Clients[block.Name]
+			r.Unverified = !found.Serves()
+			member.Outage = found.Outage
+			member.Remedy = found.Remedy
+		}
+		if sender == nil || member.Node == in.Config.Node {
+			continue
+		}
+		if member.Master {
+			router := config.RouterName(block.Name, block.Six())
+			reported := in.RoutersOf(sender)[router]
+			r.Unverified = !reported.Serves
+			member.Outage = reported.Outage
+			member.Remedy = "run haldir status on " + member.Node + ", which has the next step"
+		}
+		needed := func(name string) bool { return in.needs(block, name) }
+		name, lost := slicesx.Find(sender.Lost, needed)
+		if lost && sender.Config == in.Config.Digest() {
+			r.Lost = name
+			nodes := []string{member.Node, in.Config.Node}
+			slices.Sort(nodes)
+			r.Apart = nodes[0] + " and " + nodes[1]
+		}
+	}
+}
+
+// needs reports whether a block, or another member of its sync group, has adverts or addresses on an interface.
+func (in *Inputs) needs(block config.VRRP, ifname string) bool {
+	group := in.Config.GroupOf(block.Name)
+	return slices.ContainsFunc(in.Config.VRRP, func(other config.VRRP) bool {
+		inGroup := group != nil && slices.Contains(group.Members, other.Name)
+		if other.Name != block.Name && !inGroup {
+			return false
+		}
+		return other.Interface == ifname || slices.Contains(other.Interfaces(), ifname)
+	})
+}

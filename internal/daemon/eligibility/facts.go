@@ -1,0 +1,177 @@
+package eligibility
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Facts is what this node knows about all nodes and their virtual routers.
+type Facts struct {
+	// Keyed is true if the nodes have a pair key, which lets one node reload both.
+	Keyed bool
+	// Unconfirmed is true if a change of the configuration waits to be confirmed. Until then, reloads are refused.
+	Unconfirmed bool
+	// CopyKey is the remedy if signed adverts need the pair key to be copied. It names the node to copy to or from. It
+	// is empty if the keys are the same.
+	CopyKey string
+	Now     time.Time
+	// Since is when this node started to listen to the other nodes.
+	Since time.Time
+	// Silence is the longest time without a message from a healthy node.
+	Silence time.Duration
+	// Nodes are all configured directors, including this one.
+	Nodes   []Node
+	Routers []Router
+}
+
+// Node is one director.
+type Node struct {
+	Name string
+	Here bool // this node
+	// Heard is when the last message from the node arrived, if it is not this node. Zero means never.
+	Heard time.Time
+	// Maintenance is set while an operator keeps the node from serving. Reason may be empty.
+	Maintenance bool
+	Reason      string
+	// Stopped is set if the node's last message reported that haldir is stopped.
+	Stopped bool
+	// OtherConfig is set if the node's configuration differs from the local one.
+	OtherConfig bool
+	// DropsReceived and DropsSent are set if the node's firewall drops the adverts that the node receives or sends.
+	DropsReceived, DropsSent bool
+	// Unserved lists the services for which the node reaches too few real servers.
+	Unserved []string
+	// Unchecked lists those whose real servers it has yet to check.
+	Unchecked []string
+}
+
+// Router is one virtual router and its state on each node.
+type Router struct {
+	Name    string
+	Address string // the first of its virtual addresses
+	// Services are the names of the services at its addresses, and Trackers is what it depends on.
+	Services []string
+	Trackers []config.Tracker
+	// On contains an entry for each node that takes part in the election. Unnamed is set if the configuration
+	// names no nodes, so the list might be incomplete.
+	Members []Member
+	Unnamed bool
+	// Station is the MAC address of a device that is not a director, but also uses the virtual address. It is empty if
+	// there is no such device.
+	Station string
+	// Server is the address of the real server that has this MAC address, if it is one.
+	Server string
+	// Lost names an interface of the router on which this node and another one no longer hear each other. Apart names
+	// the two nodes.
+	Lost, Apart string
+	// Isolated is set if a second master is heard only through the gateway.
+	Isolated bool
+	// Incompatible is set if this node drops the adverts of another one.
+	Incompatible *vrrp.Incompatible
+	// Unverified is set if the master has no evidence that clients are served.
+	Unverified bool
+}
+
+// On is the state of a virtual router on one node.
+type Member struct {
+	Node string
+	// Master is set while the node is master, according to its messages or adverts.
+	Master bool
+	// Stranger is set if the master is known to be none of the nodes. Node is then the source of its adverts.
+	Stranger bool
+	// Leaving is set if another node has last reported that it gives the role up. It may have stopped since.
+	Leaving bool
+	// Lack is what the node's host is missing to serve the router. It is zero if nothing is missing.
+	Lack hindrance.Hindrance
+	// Without is the address that the node cannot hold because of Lack. It is zero if Lack concerns only the services.
+	LackedAddress netip.Addr
+	// Servers names the servers on this node that are down, even if Lack has another cause. It is zero for other nodes.
+	Servers hindrance.Hindrance
+	// MissingAddress names an address that the node does not hold although it is master, or would not hold if it became master.
+	// Its detail completes a sentence that begins with the address, as in "is missing".
+	MissingAddress hindrance.Hindrance
+	// Outage describes why the clients of a master are not served, although its host lacks nothing. Remedy is the next
+	// step, which only the node itself knows.
+	Outage, Remedy string
+	// Open and Closed list the ports whose clients the node's firewall lets pass, and stops. A port whose test has no
+	// result is in neither. Of another node, Open is known only while it is master.
+	Open, Closed hindrance.Names
+	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with the
+	// node's name, as in "is taking it".
+	CloudPending string
+	// CanTakeOver is set if the node can take over: it is a backup that takes part in the election.
+	CanTakeOver bool
+	// Ineligible is what keeps the node out of the election, or makes it the last resort. It is zero if nothing does.
+	Ineligible hindrance.Hindrance
+	// Priority is the effective priority, or zero if it is unknown.
+	Priority uint8
+	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
+	Silent time.Time
+	// Truncated is set if the node has too many virtual routers for its messages, and left out this one.
+	Truncated bool
+	// Deaf is set if the node cannot receive adverts for this router.
+	Deaf bool
+	// Interfaces lists the node's interfaces. It is set only if the node lacks this router's interface.
+	Interfaces []string
+	// Leader is set if a tracker of the router has leader = true.
+	Leader bool
+	// Quiet is set if a second master sends no adverts: its host only answers requests for the addresses.
+	Quiet bool
+}
+
+// Node returns a configured director by its name.
+func (f Facts) Node(name string) (n Node, known bool) {
+	return slicesx.Find(f.Nodes, func(n Node) bool { return n.Name == name })
+}
+
+// Silent reports whether another node sends no messages.
+func (f Facts) Silent(n Node) bool {
+	unheardFor := f.Now.Sub(n.Heard)
+	return !n.Here && unheardFor > f.Silence
+}
+
+// Router returns the facts of a virtual router, or of its block. They are zero if it is not configured.
+func (f Facts) Router(name string) Router {
+	block := config.Block(name)
+	r, _ := slicesx.Find(f.Routers, func(r Router) bool { return r.Name == block })
+	return r
+}
+
+// FollowsStranger reports whether the master of any router is none of the nodes.
+func (f Facts) FollowsStranger() bool {
+	return slices.ContainsFunc(f.Routers, func(r Router) bool {
+		master, _ := r.Master()
+		return master.Stranger
+	})
+}
+
+// At returns the state of the router on a node. It has only the name if the node takes no part in the election.
+func (r Router) At(node string) Member {
+	member, _ := slicesx.Find(r.Members, func(member Member) bool { return member.Node == node })
+	member.Node = node
+	return member
+}
+
+// indexOf returns the index of a node in On, or -1.
+func (r Router) indexOf(node string) int {
+	return slices.IndexFunc(r.Members, func(member Member) bool { return member.Node == node })
+}
+
+// Master returns the state of the router on its master, if it has one.
+func (r Router) Master() (Member, bool) {
+	return slicesx.Find(r.Members, func(member Member) bool { return member.Master })
+}
+
+// Stopped reports whether a director has announced its stop.
+func Stopped(p peermsg.Peer) bool {
+	return slices.ContainsFunc(p.Routers, func(r peermsg.Router) bool {
+		return r.Ineligible.Is(hindrance.Stopped)
+	})
+}

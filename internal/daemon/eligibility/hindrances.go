@@ -1,0 +1,144 @@
+package eligibility
+
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Hindrances lists all that hinders a node from taking a virtual router over and serving its clients, the most basic
+// cause first. It is empty if nothing does. A hindrance that keeps the node out of the election is called a bar. One
+// that makes clients fail while the node is master is called a harm.
+type Hindrances []hindrance.Hindrance
+
+// Has reports whether there is a hindrance of one of the given kinds.
+func (h Hindrances) Has(kinds ...hindrance.Kind) bool {
+	return slices.ContainsFunc(h, func(h hindrance.Hindrance) bool { return h.Is(kinds...) })
+}
+
+// Tolerating returns the standing without the hindrances of the given kinds.
+func (h Hindrances) Tolerating(kinds ...hindrance.Kind) Hindrances {
+	return slicesx.Filter(h, func(h hindrance.Hindrance) bool { return !h.Is(kinds...) })
+}
+
+// Ineligible returns the hindrances that keep the node out of the election. It tolerates all that only harms clients.
+func (h Hindrances) Ineligible() Hindrances {
+	return slicesx.Filter(h, hindrance.Hindrance.MakesIneligible)
+}
+
+// Lacks returns the hindrances that make clients fail while the node is master.
+func (h Hindrances) Lacks() Hindrances { return slicesx.Filter(h, hindrance.Hindrance.IsLack) }
+
+// Beyond returns the harms that another standing does not have as well, each with only the subjects that differ. A harm
+// without subjects cannot be compared, and counts only if the other node has no harm apart from its pools.
+func (h Hindrances) Beyond(other Hindrances) Hindrances {
+	other = other.Lacks()
+	apartFromPools := other.Tolerating(hindrance.Pools, hindrance.Unchecked)
+	otherHasOnlyPools := len(apartFromPools) == 0
+	var more Hindrances
+	for _, h := range h.Lacks() {
+		subjects := h.Subjects.All()
+		differing := slicesx.Filter(subjects, func(name string) bool {
+			return !other.concerns(name)
+		})
+		h.Subjects = hindrance.NamesOf(differing...)
+		countsWithoutSubjects := len(subjects) == 0 && otherHasOnlyPools
+		if len(differing) > 0 || countsWithoutSubjects {
+			more = append(more, h)
+		}
+	}
+	return more
+}
+
+// concerns reports whether a hindrance has the given subject.
+func (h Hindrances) concerns(subject string) bool {
+	return slices.ContainsFunc(h, func(h hindrance.Hindrance) bool {
+		return h.Subjects.Has(subject)
+	})
+}
+
+// Hindrances returns what hinders one node of a router. Every decision about a successor begins here.
+func (f Facts) Hindrances(r Router, member Member) Hindrances {
+	n, known := f.Node(member.Node)
+	neverHeard := !n.Here && n.Heard.IsZero()
+	if !known || neverHeard {
+		return Hindrances{hindrance.Of(hindrance.Unheard)}
+	}
+	var all Hindrances
+	add := func(applies bool, h hindrance.Hindrance) {
+		if applies {
+			all = append(all, h)
+		}
+	}
+	add(n.Maintenance, hindrance.Of(hindrance.Maintenance))
+	add(n.Stopped && !n.Maintenance, hindrance.Of(hindrance.Stopped))
+	if f.Silent(n) {
+		return append(all, hindrance.Of(hindrance.Silent))
+	}
+
+	replica := member.Ineligible.Is(hindrance.NotLeader)
+	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
+	unserved := slicesx.Filter(n.Unserved, ofRouter)
+	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
+	master, _ := r.Master()
+	closed := slicesx.Filter(member.Closed.All(), master.Open.Has) // what both nodes lack proves nothing
+	takesPart := member.Master || member.CanTakeOver               // in the election
+	absenceExplained := member.Truncated || member.Ineligible.MakesIneligible()
+	claimsToLead := member.Leader && !member.Master && !replica
+
+	add(!member.Silent.IsZero(), hindrance.Of(hindrance.Vanished))
+	add(member.Lack.Exists(), member.Lack)
+	add(member.MissingAddress.Exists(), member.MissingAddress)
+	add(member.Ineligible.Exists() && !replica, member.Ineligible)
+	add(member.Truncated, hindrance.Of(hindrance.Truncated))
+	add(!takesPart && !absenceExplained, hindrance.Of(hindrance.Absent))
+	add(len(unserved) > 0, hindrance.Of(hindrance.Pools, unserved...))
+	add(len(closed) > 0, hindrance.Of(hindrance.Firewall, closed...))
+	add(len(unchecked) > 0, hindrance.Of(hindrance.Unchecked, unchecked...))
+	add(n.OtherConfig, hindrance.Of(hindrance.OtherConfig))
+	add(replica, member.Ineligible)
+	add(claimsToLead, hindrance.Of(hindrance.ClaimsToLead))
+	return all
+}
+
+// Reported returns the standing of a backup as far as its report of one router shows it. It is for code that runs after
+// each message, for which Facts would cost too much.
+func Reported(r peermsg.Router) Hindrances {
+	reported := []hindrance.Hindrance{r.Lack, r.Ineligible}
+	h := Hindrances(slicesx.Filter(reported, hindrance.Hindrance.Exists))
+	isBackup := r.State == vrrp.Backup.String()
+	absenceExplained := r.Ineligible.MakesIneligible()
+	if !isBackup && !absenceExplained {
+		h = append(h, hindrance.Of(hindrance.Absent))
+	}
+	return h
+}
+
+// Objections returns why a planned step must not move a router from one node to another: the successor would not take
+// over, or its clients would be worse off. It tolerates what both nodes lack. It also tolerates what is unknown, as
+// only an attempt can show it.
+func (f Facts) Objections(r Router, from, to Member) Hindrances {
+	h := f.Hindrances(r, to)
+	if h.Has(hindrance.Unheard, hindrance.Silent) {
+		return nil
+	}
+	var all Hindrances
+	if !to.Master {
+		all = h.Ineligible().Tolerating(hindrance.Truncated)
+	}
+	// The former master would take the router back at once from a successor that is only the last resort.
+	if to.Ineligible.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
+		all = append(all, to.Ineligible)
+	}
+	return append(all, f.Losses(r, from, to)...)
+}
+
+// Losses returns what clients would lose if a router moved from one node to another.
+func (f Facts) Losses(r Router, from, to Member) Hindrances {
+	after := f.Hindrances(r, to)
+	before := append(f.Hindrances(r, from), from.Servers)
+	return after.Beyond(before)
+}

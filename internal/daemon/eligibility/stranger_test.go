@@ -1,0 +1,53 @@
+package eligibility
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestPartnerIsNotCreditedWithTheAdvertsOfAStranger(t *testing.T) {
+	const partner, third, linkLocal = "192.0.2.2", "192.0.2.9", "fe80::9"
+	tests := map[string]struct {
+		adverts   string        // their source
+		following time.Duration // for how long this node has heard them
+		reported  vrrp.State    // by the partner
+		silent    time.Duration // the age of that report
+		want      string        // the master
+	}{
+		"the partner's address":       {partner, time.Minute, vrrp.Backup, 0, "lvs2"},
+		"another address":             {third, 0, vrrp.Backup, 0, third},
+		"a silent partner":            {third, time.Minute, vrrp.Master, time.Minute, third},
+		"a partner that is master":    {third, time.Minute, vrrp.Master, 0, "lvs2"},
+		"a partner that hands over":   {third, time.Minute, vrrp.Leaving, 0, "lvs2"},
+		"IPv6":                        {linkLocal, time.Minute, vrrp.Backup, 0, linkLocal},
+		"IPv6, before the report":     {linkLocal, time.Second, vrrp.Backup, 0, "lvs2"},
+		"IPv6, with a silent partner": {linkLocal, time.Hour, vrrp.Backup, time.Minute, "lvs2"},
+	}
+	for name, test := range tests {
+		role := desired.Role{
+			State:  vrrp.Backup,
+			Master: netip.MustParseAddr(test.adverts),
+			Since:  noon.Add(-test.following),
+		}
+		message := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: test.reported.String()}}}
+		in := Inputs{
+			Now:    noon,
+			Config: configtest.Pair("lvs1"),
+			Roles:  map[string]desired.Role{"edge": role},
+			Peers: []peermsg.Peer{
+				{Message: message, From: netip.MustParseAddr(partner), Interface: "eth0", Last: noon.Add(-test.silent)},
+			},
+		}
+		master, _ := in.Facts().Router("edge").Master()
+		wantStranger := test.want != "lvs2"
+		if master.Node != test.want || master.Stranger != wantStranger {
+			t.Errorf("%s: the master is %q (stranger: %v), want %q", name, master.Node, master.Stranger, test.want)
+		}
+	}
+}

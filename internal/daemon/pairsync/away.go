@@ -1,0 +1,47 @@
+package pairsync
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// whyNotFollowed returns why a node that is away would not get the next configuration when it returns, or "" if it
+// would. That node last ran the configuration with the digest theirs. The argument replaced lists the digests from
+// which a node may follow.
+//
+// It compares only two successive configurations. That is enough: no accepted change alters how the nodes hear each
+// other, so a series of accepted changes cannot alter it either.
+func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
+	const later = "repeat this when it is back"
+	const alone = later + ", or change each node with haldir reload"
+	causesDeafness := len(desired.Deaf(running, next)) > 0
+	sameChannels := slices.Equal(channels(running), channels(next))
+	if causesDeafness || !sameChannels {
+		return "it is away, and would return as a second master, " +
+			"because this change alters how the nodes hear each other (remedy: " + later + ")"
+	}
+	digestHidesChange := running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0
+	if digestHidesChange {
+		return "it is away, and would not notice a change of only [api] or [checks] (remedy: " + alone + ")"
+	}
+	wouldRunNext := theirs == next.Digest() || slices.Contains(replaced, theirs)
+	if !wouldRunNext {
+		return "it is away, and would not follow, " +
+			"because it is not known to run a configuration that this change replaces (remedy: " + alone + ")"
+	}
+	return ""
+}
+
+// channels returns the settings with which a director reaches the others, as sorted texts that can be compared.
+func channels(c *config.Config) []string {
+	all := slicesx.Map(c.VRRP, func(v config.VRRP) string {
+		return fmt.Sprintln(v.Interface, v.HMAC, v.Peers)
+	})
+	slices.Sort(all)
+	return slices.Compact(all)
+}

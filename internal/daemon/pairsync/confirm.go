@@ -1,0 +1,177 @@
+package pairsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// keepTimeout is how long the other nodes may take to confirm a change.
+const keepTimeout = 10 * time.Second
+
+// The values of the argument includeReached of endWaits.
+const (
+	knownToWait = false
+	alsoReached = true
+)
+
+// RollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes that it
+// has changed roll back, and no others.
+func (p *Syncer) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+	undo := func(c api.Partner) error {
+		_, err := c.Apply(ctx, api.ReconfigureRequest{Previous: true})
+		return err
+	}
+	s := p.Reloader.State()
+	if s.Until.IsZero() { // no change waits here, but one may wait on a partner
+		undone := p.endWaits(ctx, knownToWait, undo)
+		if len(undone) > 0 {
+			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
+		}
+	}
+	result, err := p.Reloader.Reconfigure(ctx, request, reload.ThisNode)
+	if s.WaitsOnPair() {
+		result.Others = p.endWaits(ctx, alsoReached, undo)
+		result.Others = append(result.Others, p.silentAndUnasked(result.Others)...)
+	}
+	return result, err
+}
+
+// endWaits confirms or undoes a change of the pair on the partners on which it is known to wait. If includeReached
+// is set, it also asks those that answered the last exchange. It uses the addresses at which they last answered,
+// because the change may keep the nodes from hearing each other. It returns the partners that had such a change, and
+// those that did not answer.
+func (p *Syncer) endWaits(
+	ctx context.Context, includeReached bool, end func(api.Partner) error,
+) (asked []api.Partnership) {
+	known := p.configs.state().partners
+	reached := p.last.Load().reached
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		last := known[name]
+		answered := hasPeer(reached, name)
+		mayWait := last.Waits || (includeReached && answered)
+		if !mayWait {
+			continue
+		}
+		other := peermsg.Peer{
+			Message:   peermsg.Message{Node: name},
+			Interface: last.Interface,
+			From:      last.Address,
+		}
+		client := p.link.Client(other, p.operatorName(ctx))
+		err := end(client)
+		switch {
+		case errors.Is(err, api.ErrInvalid): // it has no such change
+		case err != nil:
+			p.env.Log.Warn("cannot reach the other node, on which a change may wait", "node", name, "error", err)
+			asked = append(asked, api.Partnership{Node: name, Problem: reason(err)})
+		default:
+			asked = append(asked, api.Partnership{Node: name})
+		}
+		// A node that stays away must not block later rollbacks of this one.
+		p.configs.handle(waitsOn{node: name, waits: false})
+	}
+	p.Wake()
+	return asked
+}
+
+// silentAndUnasked returns the silent partners that endWaits has not asked.
+func (p *Syncer) silentAndUnasked(asked []api.Partnership) []api.Partnership {
+	away := silentAmong(p.last.Load().results)
+	return slicesx.Filter(away, func(o api.Partnership) bool {
+		_, wasAsked := findPartner(asked, o.Node)
+		return !wasAsked
+	})
+}
+
+// withdrawOffer ends the offer of the last confirmed change. It returns a warning for each absent partner that was
+// said to follow it.
+func (p *Syncer) withdrawOffer() (warnings []string) {
+	for _, o := range p.last.Load().results {
+		if o.Problem != "" && p.configs.state().missedBy(o.Node) {
+			warnings = append(warnings, o.Node+" will no longer follow the last confirmed change, "+
+				"and may take over with its old configuration (remedy: copy the files there before haldir starts)")
+		}
+	}
+	p.configs.handle(changedAlone{})
+	return warnings
+}
+
+// Keep implements api.Partner. It confirms a change of the pair on this node, at the request of a partner.
+func (p *Syncer) Keep(ctx context.Context) (api.ConfirmResult, error) {
+	return p.Reloader.Confirm(ctx, reload.AllNodes, p.configs.installed)
+}
+
+// Confirm makes the last change permanent, also on the partners.
+func (p *Syncer) Confirm(ctx context.Context) (api.ConfirmResult, error) {
+	p.configs.confirming.Add(1)
+	defer p.Wake()
+	defer p.configs.confirming.Add(-1)
+	shared := p.Reloader.State().WaitsOnPair()
+	result, err := p.Reloader.Confirm(ctx, reload.ThisNode, p.configs.installed)
+	if err != nil && !errors.Is(err, api.ErrInvalid) {
+		return result, err
+	}
+
+	confirmedHere := err == nil // otherwise only partners can have a change to confirm
+
+	different := p.configs.others()
+	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
+	defer cancel()
+	result.Others = p.endWaits(ctx, alsoReached, func(c api.Partner) error {
+		kept, err := c.Keep(ctx)
+		result.Until = cmp.Or(result.Until, kept.Until)
+		result.Unstored = append(result.Unstored, kept.Unstored...)
+		return err
+	})
+	p.markSilent(result.Others)
+	confirmedForPair := confirmedHere && shared
+	for _, o := range p.silentAndUnasked(result.Others) {
+		if confirmedForPair && p.configs.state().offersTo(o.Node) {
+			result.Others = append(result.Others, o)
+		}
+	}
+	if confirmedHere {
+		return result, nil
+	}
+	if len(result.Others) == 0 {
+		return result, err
+	}
+
+	// Only other nodes had the change.
+	kept, found := slicesx.Find(result.Others, func(o api.Partnership) bool { return o.Problem == "" })
+	if !found {
+		first := result.Others[0]
+		return result, api.Invalid("no change waits to be confirmed here, and %s cannot be asked: %s",
+			first.Node, first.Problem)
+	}
+	runsOtherConfig := different[kept.Node].digest != ""
+	if runsOtherConfig {
+		result.Follows = kept.Node
+	}
+	return result, nil
+}
+
+// markSilent names the cause of a failed request to a partner that is away: it is silent.
+func (p *Syncer) markSilent(others []api.Partnership) {
+	_ = p.node.Visit(p.env.Background, func(v nodeview.View, _ *override.Store) error {
+		running := slicesx.Filter(v.Alive(), func(other peermsg.Peer) bool { return !eligibility.Stopped(other) })
+		for i, o := range others {
+			if o.Problem != "" && !hasPeer(running, o.Node) {
+				others[i].Problem = silent
+			}
+		}
+		return nil
+	})
+}

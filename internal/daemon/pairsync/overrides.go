@@ -1,0 +1,236 @@
+package pairsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// orders shares the overrides of real servers, and the orders about maintenance.
+type overrides struct{ syncer *Syncer }
+
+// Export implements Shared.
+func (o overrides) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) error {
+	return o.syncer.node.Visit(ctx, func(_ nodeview.View, store *override.Store) error {
+		to.Overrides = store.Shared()
+		return nil
+	})
+}
+
+// Merge implements Shared.
+func (o overrides) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
+	return o.syncer.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
+		drains := slicesx.Filter(theirs.Overrides, func(o desired.Override) bool {
+			return o.What == api.OverrideDrain
+		})
+		clockOffset := theirs.At.Sub(v.Now)
+		received := desired.Overrides(drains).Received(v.Config, clockOffset)
+		o.syncer.drains.Store(theirs.Node, received)
+
+		events, maintenance := store.Merge(v, theirs)
+		o.syncer.record(events)
+		if maintenance {
+			o.syncer.followMaintenance(v, store)
+		}
+		return nil
+	})
+}
+
+// DrainElsewhere returns how far the partners are with a drain, for a node that does not have the connections. It
+// also returns the result of the last exchange with each partner.
+func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Partnership) {
+	others := p.last.Load().results
+	if drain.Here || len(others) == 0 {
+		return drain.Override, nil
+	}
+	drain.Ended = time.Time{}
+	drain.Left = 0
+	for _, other := range others {
+		stored, _ := p.drains.Load(other.Node)
+		theirs, _ := stored.(desired.Overrides)
+		for _, o := range theirs {
+			sameServer := o.Service == drain.Service && o.Real == drain.Real
+			hasEnded := o.Stamp >= drain.Stamp && !o.Ended.IsZero()
+			if sameServer && hasEnded {
+				drain.Ended = o.Ended
+				drain.Left = max(drain.Left, o.Left)
+			}
+		}
+	}
+	return drain.Override, others
+}
+
+// RequestMaintenance passes an order on to another node. That node decides whether it follows the order, because only it
+// knows whether another node can take over. If that node cannot be reached, it gets the most recent order later.
+func (p *Syncer) RequestMaintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
+	var result api.MaintenanceResult
+	request, err := handover.Validate(request)
+	if err != nil {
+		return result, err
+	}
+
+	var stamp int64
+	by := p.operatorName(ctx)
+	err = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
+		switch {
+		case v.Stopping:
+			return nodeview.ErrStopping
+		case !p.Keyed():
+			why := p.whyNoKey("this node has no pair key")
+			return api.Invalid("the command has to be run on %s, because %s", request.Node, why)
+		case request.Force:
+			return api.Invalid("force is possible only on %s itself", request.Node)
+		case !slices.Contains(v.Nodes, request.Node):
+			return api.Invalid("no priority names a node %q", request.Node)
+		}
+		o := api.Override{By: by, At: v.Now, Reason: request.Reason}
+		if request.For > 0 {
+			o.Until = o.At.Add(request.For.Duration())
+		}
+		stamp = store.RecordMaintenance(request.Node, request.On, o)
+		return nil
+	})
+	if err != nil {
+		return result, err
+	}
+
+	partners := p.ExchangeAll(ctx)
+	there, asked := findPartner(partners, request.Node)
+	if !asked {
+		there.Problem = notAsked
+	}
+	if there.Problem != "" {
+		to := "off"
+		if request.On {
+			to = "on"
+		}
+		p.env.Record(journal.Event{
+			Kind:    journal.KindOperator,
+			Subject: "maintenance of " + request.Node,
+			By:      by,
+			To:      to + " as soon as it can be reached",
+			Reason:  request.Reason,
+			Detail:  there.Problem,
+		})
+		result.Later = there.Problem
+		return result, nil
+	}
+
+	answer, err := p.awaitAnswer(ctx, request.Node, stamp)
+	if err != nil {
+		return result, fmt.Errorf("waiting for %s: %w", request.Node, err)
+	}
+	inMaintenance := !answer.Revoked // a revoked record means that the maintenance is off
+	result.Done = inMaintenance == request.On
+	if !result.Done {
+		result.Refused = answer.Reason
+	} else if request.On {
+		result.Maintenance = &api.Maintenance{
+			Since:  answer.At,
+			By:     api.Caller{User: by},
+			Reason: answer.Reason,
+			Until:  answer.Until,
+		}
+	}
+	return result, nil
+}
+
+// awaitAnswer waits until the record of a node's maintenance is newer than the order with the given stamp.
+func (p *Syncer) awaitAnswer(ctx context.Context, name string, stamp int64) (answer desired.Override, err error) {
+	for {
+		var seen nodeview.View
+		err = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
+			answer = store.MaintenanceOf(name)
+			seen.Changed = v.Changed
+			return nil
+		})
+		if err != nil {
+			return answer, err
+		}
+		if answer.Stamp > stamp {
+			return answer, nil
+		}
+		if err := seen.AwaitChange(ctx); err != nil {
+			return answer, err
+		}
+	}
+}
+
+// resumeMaintenance compares the maintenance with its record at a start. It runs in Node.Visit.
+func (p *Syncer) resumeMaintenance(v nodeview.View, store *override.Store) {
+	record := store.MaintenanceOf(v.Config.Node)
+	inMaintenance := v.Maintenance != nil
+	switch {
+	case record.Waits(): // a crash has kept this node from following it
+		p.followMaintenance(v, store)
+	case record.Followed() != inMaintenance: // an operator created or removed its file while haldir was down
+		p.answer(v, store, api.Override{})
+	}
+}
+
+// followMaintenance follows an order that was given on another node, or that this node has lost with its state
+// directory. It runs in Node.Visit.
+func (p *Syncer) followMaintenance(v nodeview.View, store *override.Store) {
+	record := store.MaintenanceOf(v.Config.Node)
+	inMaintenance := v.Maintenance != nil
+	upToDate := !record.Waits() && record.Followed() == inMaintenance
+	if upToDate {
+		return
+	}
+	request := api.MaintenanceRequest{On: !record.Revoked, Reason: record.Reason}
+	if !record.Until.IsZero() && request.On {
+		left := max(0, record.Until.Sub(v.Now))
+		request.For = api.MillisecondsOf(left)
+		request.On = request.For > 0
+	}
+	p.env.Go(func() {
+		ctx, cancel := context.WithTimeout(p.env.As(record.By), api.HandoverBound)
+		defer cancel()
+		result, err := p.Maintenance(ctx, request)
+		if errors.Is(err, handover.ErrCalledOff) {
+			return // the newer order is answered instead
+		}
+		if err != nil {
+			result.Refused = err.Error()
+		}
+		if result.Refused == "" {
+			return
+		}
+
+		failed := func(h api.Handover) bool { return h.Problem != "" }
+		if first, found := slicesx.Find(result.Handovers, failed); found {
+			result.Refused += fmt.Sprintf(" (%s: %s)", first.Router, first.Problem)
+		}
+		p.env.Log.Warn("maintenance refused", "by", record.By, "reason", result.Refused)
+		p.env.Record(journal.Event{
+			Kind:    journal.KindOperator,
+			Subject: "maintenance",
+			To:      "refused",
+			By:      record.By,
+			Detail:  result.Refused,
+		})
+		_ = p.node.Visit(p.env.Background, func(v nodeview.View, store *override.Store) error {
+			p.answer(v, store, api.Override{By: record.By, Reason: result.Refused})
+			return nil
+		})
+	})
+}
+
+// answer tells the other directors whether this node is in maintenance.
+func (p *Syncer) answer(v nodeview.View, store *override.Store, o api.Override) {
+	o.At = v.Now
+	o.Ended = v.Now
+	inMaintenance := v.Maintenance != nil
+	store.RecordMaintenance(v.Config.Node, inMaintenance, o)
+	p.Wake()
+}

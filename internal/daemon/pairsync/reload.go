@@ -1,0 +1,243 @@
+package pairsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// DefaultConfirm is how long a change of the pair waits to be confirmed if the operator does not choose a time.
+	DefaultConfirm = 2 * time.Minute
+	// undoTimeout is how long the nodes may take to return to the previous configuration after a failure.
+	undoTimeout = 30 * time.Second
+)
+
+// pairStep is the part of one node in a reload of the pair.
+type pairStep struct {
+	api.NodeReload
+	apply func(context.Context, api.ReconfigureRequest) (api.ReloadResult, error)
+}
+
+// run performs the step. The result errorLines lists all errors, each prefixed with the node name. The result err is
+// set if the node has not answered.
+func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (errorLines []string, err error) {
+	s.ReloadResult, err = s.apply(ctx, request)
+	if err != nil {
+		s.Errors = []string{err.Error()}
+	}
+	errorLines = slicesx.Map(s.Errors, func(line string) string { return s.Node + ": " + line })
+	return errorLines, err
+}
+
+// Reload applies the files of this node on all directors with the same key. First it checks the files everywhere,
+// then it applies them on one node after the other. Each node returns to its previous configuration by itself unless an
+// operator confirms the change, so the failure of one node cannot prevent the rollback on the other nodes.
+func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+	others := p.ExchangeAll(ctx)
+	next, err := p.Reloader.Prepare(ctx, api.ReconfigureRequest{DryRun: true})
+	if err != nil {
+		return p.Reloader.Refuse(ctx, request, err)
+	}
+	if !p.Keyed() {
+		why := p.whyNoKey("this node has no pair key (remedy: see haldir pair key --help)")
+		return api.ReloadResult{}, api.Invalid("%s", why)
+	}
+	steps := []pairStep{{NodeReload: api.NodeReload{Node: next.Config.Node}, apply: p.Apply}}
+	for _, other := range p.last.Load().reached {
+		client := p.link.Client(other, p.operatorName(ctx))
+		steps = append(steps, pairStep{NodeReload: api.NodeReload{Node: other.Node}, apply: client.Apply})
+	}
+
+	result := api.ReloadResult{At: time.Now(), Errors: p.partnersLeftBehind(others, next.Config)}
+	master := false
+	err = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
+		master = slices.ContainsFunc(v.Routers, v.IsMaster)
+		result.Errors = append(result.Errors, splitBrainErrors(v, store, next)...)
+		return nil
+	})
+	if err != nil {
+		return api.ReloadResult{}, err
+	}
+	change := &api.Change{From: next.Config.Node, Files: next.Config.Texts}
+	if len(next.Config.Secrets) > 0 {
+		change.Digest = next.Config.Digest()
+	}
+	for i := range steps {
+		errorLines, _ := steps[i].run(ctx, api.ReconfigureRequest{DryRun: true, Change: change})
+		result.Errors = append(result.Errors, errorLines...)
+	}
+
+	if master { // apply the change on the backups first, because clients do not notice a failure there
+		local := steps[0]
+		remote := steps[1:]
+		steps = append(remote, local)
+	}
+	slices.SortStableFunc(steps, func(a, b pairStep) int {
+		return cmp.Compare(a.rank(), b.rank())
+	})
+	if len(result.Errors) == 0 && !request.DryRun {
+		request.Pair = false
+		request.Confirm = cmp.Or(request.Confirm, api.MillisecondsOf(DefaultConfirm))
+		request.Change = change
+		p.applyChange(ctx, steps, request, &result)
+	}
+	if len(result.Errors) > 0 && !request.DryRun && next.Differs() {
+		p.Reloader.RecordRefusal(ctx, request, result)
+	}
+
+	for _, s := range steps {
+		result.Nodes = append(result.Nodes, s.NodeReload)
+	}
+	for _, o := range silentAmong(others) {
+		result.Nodes = append(result.Nodes, api.NodeReload{Node: o.Node, Later: o.Problem})
+	}
+	return result, nil
+}
+
+// partnersLeftBehind returns an error for each partner that would get the next configuration neither now nor at its
+// return.
+func (p *Syncer) partnersLeftBehind(others []api.Partnership, next *config.Config) (errorLines []string) {
+	running := p.Reloader.State().Config
+	sync := p.configs.state()
+	replaced := sync.replacing(running.Digest())
+	if running.Digest() == next.Digest() { // nothing will be confirmed, so only the present offer counts
+		replaced = replaced[:len(replaced)-1] // drop the digest of the running configuration
+	}
+	for _, o := range others {
+		why := o.Problem
+		if why == silent {
+			why = whyNotFollowed(running, next, sync.partners[o.Node].Digest, replaced)
+		}
+		if why != "" {
+			errorLines = append(errorLines, o.Node+": "+why)
+		}
+	}
+	return errorLines
+}
+
+func silentAmong(partners []api.Partnership) []api.Partnership {
+	return slicesx.Filter(partners, func(o api.Partnership) bool { return o.Problem == silent })
+}
+
+// applyChange applies a change that all nodes have checked, and records where it waits to be confirmed.
+func (p *Syncer) applyChange(ctx context.Context, steps []pairStep, r api.ReconfigureRequest, result *api.ReloadResult) {
+	defer p.Wake()
+	until := time.Now().Add(r.Confirm.Duration()) // the other nodes answer with their own clocks
+	result.Errors = applyAll(ctx, steps, r)
+	result.Applied = len(result.Errors) == 0
+	if !result.Applied {
+		return
+	}
+	for _, s := range steps {
+		if s.Until == nil {
+			continue
+		}
+		result.Until = &until
+		if s.Node != r.Change.From {
+			p.configs.handle(waitsOn{node: s.Node, waits: true})
+		}
+	}
+}
+
+// The ranks of steps, in the order in which the steps run.
+const (
+	rankNormal      = iota
+	rankAfterOthers // other nodes must have the change first
+	rankUnchanged   // the node already has the change
+)
+
+// rank returns when a node applies a change: nodes with a low rank come first. A node that already has the change comes
+// last, because nothing may change there if another node fails.
+func (s pairStep) rank() int {
+	switch {
+	case len(s.Changes) == 0:
+		return rankUnchanged
+	case len(s.First) > 0:
+		return rankAfterOthers
+	}
+	return rankNormal
+}
+
+// applyAll applies a change on one node after the other. If one node fails, all nodes return to their previous
+// configuration, and applyAll returns the reasons.
+func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequest) []string {
+	for i := range steps {
+		s := &steps[i]
+		losses := s.Losses
+		errorLines, err := s.run(ctx, request)
+		s.Losses = losses // from the first check, before any node had the change
+		if len(errorLines) == 0 {
+			continue
+		}
+
+		changed := steps[:i]
+		if err != nil && !errors.Is(err, api.ErrInvalid) {
+			changed = steps[:i+1] // the failed node might have applied the change
+		}
+		undoErrors := undoAll(ctx, changed, request.Confirm.Duration())
+		return append(errorLines, undoErrors...)
+	}
+	return nil
+}
+
+// undoAll returns nodes to their previous configuration, even if ctx has ended. It returns a line for each node on
+// which that fails. Such a node rolls back by itself after confirmTimeout.
+func undoAll(ctx context.Context, changed []pairStep, confirmTimeout time.Duration) (errorLines []string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	for _, s := range changed {
+		_, err := s.apply(ctx, api.ReconfigureRequest{Previous: true})
+		if err != nil && !errors.Is(err, api.ErrInvalid) {
+			line := fmt.Sprintf("%s returns to its previous configuration within %v: %v", s.Node, confirmTimeout, err)
+			errorLines = append(errorLines, line)
+		}
+	}
+	return errorLines
+}
+
+// splitBrainErrors returns an error for each [[vrrp]] block that would have two masters while only some nodes have a
+// change.
+func splitBrainErrors(v nodeview.View, store *override.Store, next reload.Candidate) (errorLines []string) {
+	routerElects := func(router string) bool { return v.Roles[router].State != vrrp.Init }
+	nodeElects := func(name string) bool { return !store.MaintenanceOf(name).Followed() }
+	for _, deaf := range desired.Deaf(v.Config, next.Config) {
+		electsHere := slices.ContainsFunc(v.ByBlock[deaf.Block], routerElects)
+		electsThere := slices.ContainsFunc(next.Others[deaf.Block].Behind, nodeElects)
+		if electsHere && electsThere {
+			const format = "virtual router %q would have two masters until all nodes have this change (remedy: %s)"
+			remedy := cmp.Or(deaf.Steps, "haldir maintenance on for one node, until the change is confirmed")
+			errorLines = append(errorLines, fmt.Sprintf(format, deaf.Block, remedy))
+		}
+	}
+	return errorLines
+}
+
+// Apply implements api.Partner.
+func (p *Syncer) Apply(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+	hasFiles := request.Change != nil && len(request.Change.Files) > 0
+	switch {
+	case !request.Previous && !hasFiles:
+		return api.ReloadResult{}, api.Invalid("the request has no files")
+	case request.Previous && !p.Reloader.State().WaitsOnPair():
+		return api.ReloadResult{}, api.Invalid("no change of the pair waits to be confirmed")
+	}
+	result, err := p.Reloader.Reconfigure(ctx, request, reload.AllNodes)
+	appliedChange := result.Applied && request.Change != nil
+	if appliedChange && request.Change.From != p.name() {
+		p.configs.handle(waitsOn{node: request.Change.From, waits: true}) // even if nothing has changed here
+	}
+	return result, err
+}

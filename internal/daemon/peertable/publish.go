@@ -1,0 +1,303 @@
+package peertable
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/retry"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// While the state does not change, only the first datagram of the message is sent each second, because a
+	// thousand routers fill many datagrams. The whole message is repeated after repeatAfter, for directors
+	// that have lost a datagram, and then after twice as long each time, up to maxRepeat.
+	repeatAfter = 5 * peermsg.Every / 2
+	maxRepeat   = 8 * repeatAfter
+	// maxUrgent is how many messages a second may report a change at once. Further changes, such as those of a
+	// flapping tracker, wait for the next tick.
+	maxUrgent = 20
+	// ledTime is how long a former master keeps reporting the duration of its mastership to the other directors.
+	ledTime = 10 * time.Second
+	// countExpiry is the greatest age of a count of connections in a message.
+	countExpiry = 3 * CountInterval
+)
+
+// CountInterval is how often Own.Count should be renewed.
+const CountInterval = 5 * time.Second
+
+// outbox is what this director has sent.
+type outbox struct {
+	seq       uint64          // the sequence number of the last whole message
+	sent      peermsg.Message // the last whole message
+	sentAt    time.Time       // zero if another director lacks the message
+	repeatIn  time.Duration   // how long after sentAt the whole message is repeated
+	datagrams [][]byte        // the encoded form of sent
+	encoding  retry.LastError // the last error of peermsg.Encode, so that it is logged only once
+	spare     peermsg.Message // its lists are reused for the comparison at each tick
+
+	periodic bool        // a sign of life is due
+	urgent   rateLimiter // limits the messages between two ticks to maxUrgent a second
+	wants    time.Time   // this node asks for the events since then; zero if it does not
+}
+
+// Own is the state of this director that the others learn, besides the view of the node. Publish does not keep it.
+type Own struct {
+	Release   string
+	Probes    *desired.Probes
+	Health    map[string]healthcheck.Verdict
+	Claims    map[netip.Addr]status.Claim
+	Overrides desired.Overrides
+	Present   []netif.PresentAddress // the addresses of the host
+	Firewall  vrrp.Blocked
+	Count     Count
+	Insists   bool // see peermsg.Message
+	// Examined is true once Lacking is complete. The maps are keyed by block name.
+	Examined bool
+	Lacking  map[string]eligibility.Lack
+	Moves    map[string]eligibility.Moved
+	Units    map[string]string // see peermsg.Router
+	Clients  map[string]clientwatch.Finding
+	Ports    map[string]doctor.Ports
+	Lingers  []peermsg.Linger // never changed, only replaced
+	// Events returns the events of the journal since a time.
+	Events func(since time.Time) []journal.Event
+}
+
+// Count is a count of the kernel's connections.
+type Count struct {
+	At                   time.Time
+	*api.SyncConnections // nil if there is none
+}
+
+// Publish returns the datagrams to send now, signed if there is a key. A change that others wait for, such as the end
+// of a mastership, is sent at once. All other changes are sent at the next tick.
+func (t *Table) Publish(v nodeview.View, own *Own) [][]byte {
+	out := &t.out
+	periodic := out.periodic
+	repeatIn := repeatAfter
+	out.periodic = false
+	switch {
+	case out.sentAt.IsZero(): // another director needs the whole message now
+	case !periodic:
+		if !t.urgent(v, own) {
+			return nil
+		}
+		if allowed := out.urgent.take(maxUrgent, v.Now); !allowed {
+			return nil
+		}
+	default:
+		out.spare = t.message(v, own, out.sentAt, out.spare)
+		if out.spare.Equal(&out.sent) {
+			if v.Now.Sub(out.sentAt) < out.repeatIn { // the first datagram is enough as a sign of life
+				return t.sign(out.datagrams[:1], v.Now)
+			}
+			repeatIn = min(2*out.repeatIn, maxRepeat)
+		}
+	}
+
+	out.seq++
+	m := t.message(v, own, v.Now, peermsg.Message{Routers: []peermsg.Router{}})
+	datagrams, err := peermsg.Encode(m)
+	if err != nil {
+		if out.encoding.Record(err) {
+			t.log.Error("cannot encode the message to the other nodes", "error", err)
+		}
+		return nil
+	}
+	out.sent = m
+	out.sentAt = v.Now
+	out.repeatIn = repeatIn
+	out.datagrams = datagrams
+	return t.sign(datagrams, v.Now)
+}
+
+// urgent reports whether the last message is outdated in a part that other directors act on.
+func (t *Table) urgent(v nodeview.View, own *Own) bool {
+	sent := &t.out.sent
+	wantsUnsent := sent.Wants == 0 && !t.out.wants.IsZero()
+	reloaded := sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers)
+	if reloaded || wantsUnsent {
+		return true
+	}
+	if sent.Insists != own.Insists || !slices.Equal(sent.Lingers, own.Lingers) {
+		return true
+	}
+	for i := range sent.Routers {
+		published := &sent.Routers[i]
+		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once
+		// the master knows that its backup has left the election, it accepts a reload that the backup lacks. A link
+		// that has just come up delays a handover.
+		role := v.Roles[published.Name]
+		matters := role.Led > 0 || role.State == vrrp.Init || role.Reason == vrrp.ReasonLinkUp
+		changed := role.State.String() != published.State || role.Since.After(t.out.sentAt)
+		if matters && changed {
+			return true
+		}
+		// Resources move when the other node reports them.
+		hasResources := published.Units != "" || published.Move.State != ""
+		if !hasResources {
+			continue
+		}
+		current := routerOf(v, own, &v.Routers[i], t.out.sentAt)
+		if current != *published {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
+	if len(t.keys.used) == 0 {
+		return datagrams
+	}
+	return t.signer.Sign(now, messageKey(t.keys.used[0]), datagrams)
+}
+
+// message returns the state of this director. Its ages refer to the time at, so that it can be compared with an
+// earlier message. It reuses and overwrites the long lists of the message spare.
+func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.Message) peermsg.Message {
+	m := peermsg.Message{
+		Node:          v.Config.Node,
+		Run:           t.run,
+		Seq:           t.out.seq,
+		Release:       own.Release,
+		Config:        v.Config.Digest(),
+		Routers:       slices.Grow(spare.Routers[:0], len(v.Routers)),
+		Heard:         slices.Grow(spare.Heard[:0], len(own.Claims)),
+		Targets:       len(own.Probes.Users) - len(own.Probes.Reached),
+		Serves:        servesOf(v, own.Present),
+		Overrides:     own.Overrides.ForPeers(),
+		DropsReceived: own.Firewall.In,
+		DropsSent:     own.Firewall.Out,
+		Lingers:       own.Lingers,
+		Insists:       own.Insists,
+	}
+	for i := range v.Routers {
+		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
+	}
+	m.Connections = connectionsOf(own.Count, at)
+	if k := &t.keys; len(k.used) > 0 {
+		shown := min(len(k.file), peermsg.MaxKeys)
+		m.Keys = proofs(k.file[:shown], m.Node)
+		m.Signs = proofOf(k.used[0], m.Node)
+	}
+	if v.Maintenance != nil {
+		m.Maintenance = true
+		m.Reason = safetext.Line(v.Maintenance.Reason, peermsg.MaxReason)
+	}
+
+	m.Unserved = desired.Unserved(v.Config, v.Pools, v.Roles)
+	m.Unchecked = desired.Unchecked(v.Config, v.Pools)
+	runsOtherConfig := func(p peermsg.Peer) bool { return p.Config != m.Config && !p.Silent(at) }
+	if slices.ContainsFunc(v.Heard, runsOtherConfig) {
+		if all := v.Config.VIPs(); len(all) <= peermsg.MaxAddresses {
+			m.Addresses = all
+		}
+	}
+	t.addEvents(&m, v, own, at)
+
+	for address, c := range own.Claims {
+		m.Heard = append(m.Heard, peermsg.Heard{Address: address, MAC: c.MAC, Ago: at.Sub(c.At).Milliseconds()})
+	}
+	slices.SortFunc(m.Heard, func(a, b peermsg.Heard) int { return a.Address.Compare(b.Address) })
+
+	m.NotUp = targetsNotUp(own)
+	return m
+}
+
+// connectionsOf returns a count for a message, or nil if the count is missing or has expired.
+func connectionsOf(c Count, at time.Time) *peermsg.Connections {
+	age := at.Sub(c.At)
+	if c.SyncConnections == nil || age > countExpiry {
+		return nil
+	}
+	return &peermsg.Connections{
+		Own:     uint32(c.Own),
+		Learned: uint32(c.Learned),
+		More:    c.More,
+		Ago:     age.Milliseconds(),
+	}
+}
+
+// targetsNotUp returns the targets that a message reports as not up, sorted by ID.
+func targetsNotUp(own *Own) (all []peermsg.NotUp) {
+	for id := range own.Probes.Users {
+		health := own.Health[id]
+		if health.Status == healthcheck.Up || own.Probes.Reached[id] {
+			continue
+		}
+		all = append(all, peermsg.NotUp{
+			ID:     id,
+			Status: string(cmp.Or(health.Status, healthcheck.Unknown)),
+			Reason: string(health.Reason),
+		})
+	}
+	slices.SortFunc(all, func(a, b peermsg.NotUp) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// routerOf returns a virtual router for a message.
+func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peermsg.Router {
+	role := v.Roles[router.Name]
+	effective := v.Priorities[router.Name]
+	block := config.Block(router.Name)
+	lack := own.Lacking[block]
+	r := peermsg.Router{
+		Name:     router.Name,
+		State:    role.State.String(),
+		Priority: cmp.Or(effective.Priority, router.Priority),
+		For:      at.Sub(role.Since).Milliseconds(),
+		Without:  lack.Address,
+		Units:    own.Units[block],
+		Closed:   hindrance.NamesOf(own.Ports[block].Closed...),
+		Ceded:    role.Ceded && role.State == vrrp.Backup,
+	}
+	if at.Sub(role.Since) < ledTime {
+		r.Led = role.Led.Milliseconds()
+	}
+	if role.State == vrrp.Master {
+		r.For = at.Sub(role.MasterSince).Milliseconds()
+	}
+	if role.Holds() {
+		found := own.Clients[block]
+		r.Open = hindrance.NamesOf(own.Ports[block].Open...)
+		r.Serves = found.Serves()
+		r.Outage = safetext.Line(found.Outage, peermsg.MaxReason)
+	}
+	if move, moves := own.Moves[block]; moves {
+		r.Move = move.Message(at)
+	}
+	ineligible := desired.WhyIneligible(v.Config, router.Name, v.Roles, effective)
+	return r.Hindered(ineligible, cmp.Or(lack.Hindrance, effective.Servers), own.Examined)
+}
+
+// servesOf returns the addresses of this host that the configuration lists as real servers.
+func servesOf(v nodeview.View, present []netif.PresentAddress) (all []netip.Addr) {
+	for _, a := range present {
+		address := a.Prefix.Addr()
+		_, isReal := slices.BinarySearchFunc(v.Reals(), address, netip.Addr.Compare)
+		if isReal {
+			all = slicesx.Include(all, address)
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return all[:min(len(all), peermsg.MaxServes)]
+}

@@ -1,0 +1,480 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/drill/probe"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// clientPortKinds concern a server on a director that a tracker checks.
+var clientPortKinds = []Kind{
+	{
+		ID:          "not-listening",
+		Severity:    Fault,
+		Consequence: "the tracker passes, but the kernel refuses clients",
+	},
+	{
+		ID:          "not-listening-yet",
+		Severity:    Warning,
+		Consequence: "unless the server binds new addresses by itself, the kernel refuses clients when this host is master",
+	},
+	{
+		ID:          "tracked-port-closed",
+		Severity:    Note,
+		Consequence: "none if clients use another port; otherwise they get no answer although the tracker passes",
+	},
+}
+
+// ClientPortState is whether clients get through to a server or a service on a director.
+type ClientPortState uint8
+
+// The states of an entrance.
+const (
+	Doubtful ClientPortState = iota // the sockets and the firewall do not show whether clients get through
+	Open                            // a socket listens, and the firewall lets the requests pass
+	Closed                          // no socket listens, or the firewall drops the packets
+)
+
+// ClientPort is what clients find at a virtual address of this host.
+type ClientPort struct {
+	Router string // the name of the [[vrrp]] block
+	// Service and Listen are empty for a tracked server.
+	Service string
+	Listen  netip.AddrPort
+	State   ClientPortState
+	// What describes the state. If that is Doubtful, it begins with "whether".
+	What   string
+	Remedy string
+	// Target is what the tracker of a tracked server checks. It is empty for a service.
+	Target string
+	// Missed is where the server listens, if that is at a virtual address and not where its tracker asks.
+	Missed netip.AddrPort
+	// Untested is a virtual address of this host at which only a UDP socket on all addresses listens. Only a request
+	// shows whether the server answers from that address.
+	Untested netip.AddrPort
+	// Own is a permanent address on the interface of Untested, if there is one.
+	Own netip.Addr
+}
+
+// ClientPortProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is
+// no entrance.
+func ClientPortProtocols(c *config.Config) (protocols []string, needed bool) {
+	for _, v := range c.Blocks() {
+		for _, s := range trackedServers(c, v) {
+			protocols = slicesx.Include(protocols, s.protocol)
+		}
+	}
+	needed = len(protocols) > 0 || len(c.Services) > 0
+	return protocols, needed
+}
+
+// maxRoutes limits the routes that the daemon looks up at each inspection.
+const maxRoutes = 64
+
+// ClientPortServers returns the real servers whose routes Inspect has to know: the first one of each listener.
+func ClientPortServers(c *config.Config) (all []netip.Addr) {
+	for listen, s := range config.Listeners(c.Services) {
+		if len(all) == maxRoutes {
+			break
+		}
+		if servers := s.At(listen).RemoteServers(); len(servers) > 0 {
+			all = slicesx.Include(all, servers[0].Address)
+		}
+	}
+	return all
+}
+
+// clientPortExamination returns an examination for the daemon, which tests only the packets of clients.
+func clientPortExamination(in Input) *examination {
+	in.Status = &api.Status{} // the daemon runs
+	e := newExamination(in)
+	e.onlyClientPorts = true
+	return e
+}
+
+// ClientPortPackets returns the test packets whose passages Inspect needs.
+func ClientPortPackets(in Input) []nftrace.Packet {
+	if in.Host == nil {
+		return nil
+	}
+	traceable := len(in.Host.Firewall.NFT) > 0 && len(in.Host.Firewall.Legacy) == 0
+	if !traceable {
+		return nil
+	}
+	e := clientPortExamination(in)
+	return packets(e.tests())
+}
+
+// Inspection is what the daemon learns from the sockets and the firewall of its host.
+type Inspection struct {
+	// ClientPorts has an entry for each tracked server, and for each listener whose clients the firewall stops.
+	ClientPorts []ClientPort
+	// Ports is keyed by block name.
+	Ports map[string]Ports
+	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be nil.
+	Unclosed error
+	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A
+	// listener is absent if it makes no difference, or if the test packets do not show it.
+	Exempt map[netip.AddrPort]bool
+	// TracksIPVS is true if connection tracking knows the connections of IPVS.
+	TracksIPVS bool
+}
+
+// Inspect examines the entrances of this host.
+func Inspect(in Input) Inspection {
+	e := clientPortExamination(in)
+	found := Inspection{Exempt: e.outcomes().exempt, TracksIPVS: e.tracksIPVS(), Ports: e.portsByBlock()}
+	var unclosed []Blocked
+	for _, b := range e.obstructed() {
+		router, _ := e.blockOf(b.Listen.Addr())
+		switch {
+		case !e.hasAddress(b.Listen.Addr()): // no clients arrive here
+		case b.OnlyEnds:
+			unclosed = append(unclosed, b)
+		default:
+			found.ClientPorts = append(found.ClientPorts, ClientPort{
+				Router:  router.Name,
+				Service: b.Service,
+				Listen:  b.Listen,
+				State:   Closed,
+				What:    b.What,
+				Remedy:  b.Remedy,
+			})
+		}
+	}
+	found.ClientPorts = append(found.ClientPorts, e.serverClientPorts()...)
+	found.Unclosed = describeUnclosed(unclosed)
+	return found
+}
+
+func describeUnclosed(all []Blocked) error {
+	if len(all) == 0 {
+		return nil
+	}
+	what := all[0].What
+	if len(all) > 1 {
+		what += " and others"
+	}
+	remedies := slicesx.Map(all, func(b Blocked) string { return b.Remedy })
+	remedy := firewall.Join(remedies...)
+	return fmt.Errorf("%s, so they stay open (remedy: %s)", what, remedy)
+}
+
+// serverClientPorts returns an entry for each tracked server.
+func (e *examination) serverClientPorts() (all []ClientPort) {
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			result := e.clientPort(v, s).ClientPort
+			if result.State == Doubtful {
+				result.What = "whether clients reach " + s.name + ": " + result.What
+			}
+			all = append(all, result)
+		}
+	}
+	return all
+}
+
+// trackedServer is a server on this host that a tracker checks at a loopback address.
+type trackedServer struct {
+	name, target, protocol string
+	at                     netip.AddrPort
+}
+
+// trackedServers returns the tracked servers of a block. A block with services has none, because its clients are
+// meant to reach the real servers. Trackers with leader = true count only if no other tracker checks a server, because
+// they usually ask the manager of a cluster, which clients do not use.
+func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
+	if v.Priority == 0 { // this host is no director of the block
+		return nil
+	}
+	trackers := slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {
+		return t.Kind == config.TrackCheck && c.DecidesService(v, t) && t.Check.Port != 0
+	})
+	withoutLeader := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader })
+	if len(withoutLeader) > 0 {
+		trackers = withoutLeader
+	}
+	for _, t := range trackers {
+		at := netip.AddrPortFrom(t.Address, t.Check.Port)
+		s := trackedServer{name: t.Name(), target: t.Target(), protocol: "tcp", at: at}
+		if t.Check.Type == "udp" || t.Check.Type == "dns" {
+			s.protocol = "udp"
+		}
+		all = append(all, s)
+	}
+	if len(all) == 0 || hasServices(c, v) {
+		return nil
+	}
+	return all
+}
+
+// hasServices reports whether a block, or another member of its sync group, has a service.
+func hasServices(c *config.Config, v config.VRRP) bool {
+	members := []string{v.Name}
+	if group := c.GroupOf(v.Name); group != nil {
+		members = group.Members
+	}
+	ofMember := func(s config.Service) bool { return slices.Contains(members, s.VRRP) }
+	return slices.ContainsFunc(c.Services, ofMember)
+}
+
+// request is the protocol and the destination of a client's first packet.
+type request struct {
+	protocol string
+	to       netip.AddrPort
+}
+
+// maxRequests limits the requests that are tested for one tracked server.
+const maxRequests = 32
+
+// These ports are open on many hosts, whatever they serve.
+const (
+	sshPort = 22
+	bgpPort = 179
+)
+
+// isForClients reports whether a TCP port may be one of clients. Those of haldir and of administrators are not.
+func (e *examination) isForClients(port uint16) bool {
+	others := []uint16{sshPort, bgpPort, peermsg.Port, probe.Port, e.Config.API.Listen.Port()}
+	return !slices.Contains(others, port)
+}
+
+// clientAddresses returns the addresses at which clients may look for the tracked servers of a block. The members of a
+// sync group share their trackers.
+func (e *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
+	group := e.Config.GroupOf(v.Name)
+	for _, other := range e.blocks() {
+		inGroup := group != nil && slices.Contains(group.Members, other.Name)
+		if other.Name == v.Name || inGroup {
+			all = append(all, other.VIPs()...)
+		}
+	}
+	return slices.DeleteFunc(all, netip.Addr.IsLinkLocalUnicast)
+}
+
+// clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for
+// monitoring, while clients use another one. A UDP tracker may check a server behind another tracked one.
+func (e *examination) clientPorts(v config.VRRP, s trackedServer) []uint16 {
+	ports := []uint16{s.at.Port()}
+	if s.protocol != "tcp" {
+		for _, other := range trackedServers(e.Config, v) {
+			if other.protocol == s.protocol {
+				ports = slicesx.Include(ports, other.at.Port())
+			}
+		}
+		return ports
+	}
+	for _, l := range e.Host.Listeners {
+		if l.Protocol == "tcp" && e.isForClients(l.At.Port()) {
+			ports = slicesx.Include(ports, l.At.Port())
+		}
+	}
+	return ports
+}
+
+// listenedRequests returns the requests for virtual addresses that find a socket: those for the tracked port, and
+// those for other ports.
+func (e *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked, others []request) {
+	for _, port := range e.clientPorts(v, s) {
+		for _, vip := range e.clientAddresses(v) {
+			r := request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)}
+			full := len(tracked)+len(others) == maxRequests
+			if full || !e.listens(r.protocol, r.to) {
+				continue
+			}
+			if port == s.at.Port() {
+				tracked = append(tracked, r)
+			} else {
+				others = append(others, r)
+			}
+		}
+	}
+	return tracked, others
+}
+
+// addTrackedServers adds tests with the requests for the tracked servers of a block.
+func (b *testBuilder) addTrackedServers(v config.VRRP) {
+	for _, s := range trackedServers(b.Config, v) {
+		tracked, others := b.listenedRequests(v, s)
+		for _, r := range slices.Concat(tracked, others) {
+			vip := r.to.Addr()
+			hasVIP := func(block config.VRRP) bool { return slices.Contains(block.VIPs(), vip) }
+			holder, _ := slicesx.Find(b.blocks(), hasVIP)
+			ifname := holder.InterfaceOf(vip)
+			to := r.to
+			t := test{
+				what:      "requests for " + r.to.String(),
+				packet:    receivedOn(ifname),
+				anySource: true,
+				request:   r,
+			}
+			if !b.hasAddress(vip) {
+				t.toOwnAddress = true
+				own := b.ownAddress(ifname, vip)
+				to = netip.AddrPortFrom(own, to.Port())
+			}
+			client := b.unusedAddress(ifname, vip)
+			b.add(t, protocolNumbers[r.protocol], client, to)
+		}
+	}
+}
+
+// examined is an entrance with the ID and the evidence of a finding. The ID is empty if there is no finding.
+type examined struct {
+	ClientPort
+	id, evidence string
+}
+
+// entrance judges a tracked server.
+func (e *examination) clientPort(v config.VRRP, s trackedServer) examined {
+	tracked, others := e.listenedRequests(v, s)
+	is := func(states ...ClientPortState) func(request) bool {
+		return func(r request) bool { return slices.Contains(states, e.admissionOf(r).state) }
+	}
+	firstOpen, open := slicesx.Find(tracked, is(Open))
+	firstDoubtful, doubtful := slicesx.Find(tracked, is(Doubtful))
+	otherPortOpen := slices.ContainsFunc(others, is(Open, Doubtful)) // or it may be
+	listensForClients := len(tracked) > 0
+
+	var result examined
+	switch {
+	case open:
+		result = e.judgeOpenPort(v, s, firstOpen.to)
+	case doubtful:
+		result = e.judgeOpenPort(v, s, firstDoubtful.to)
+		if result.State != Closed {
+			result.ClientPort = ClientPort{State: Doubtful, What: e.admissionOf(firstDoubtful).what}
+		}
+	case listensForClients:
+		mayBeForMonitoring := otherPortOpen && !e.isPartOfWebsite(v, s)
+		result = judgeFirewalledPort(e.admissionOf(tracked[0]), mayBeForMonitoring)
+	default:
+		result = e.judgePortWithoutSocket(v, s, otherPortOpen)
+	}
+	result.Router = v.Name
+	result.Target = s.target
+	listensForTracker := e.listens(s.protocol, s.at)
+	if listensForClients && !listensForTracker {
+		result.Missed = tracked[0].to
+	}
+	return result
+}
+
+// judgeOpenPort judges a tracked server that requests reach at a virtual address.
+func (e *examination) judgeOpenPort(v config.VRRP, s trackedServer, at netip.AddrPort) (result examined) {
+	vip := at.Addr()
+	unserved := e.unservedAddress(v, s)
+	boundToVIP := slices.Contains(e.Host.Listeners, facts.Listener{Protocol: s.protocol, At: at})
+	switch {
+	case unserved.IsValid():
+		result.State = Closed
+		result.id = "not-listening"
+		result.evidence = e.listenersAt(s.protocol, unserved.Port())
+		result.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, unserved)
+		result.Remedy = fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
+	case s.protocol == "udp" && !boundToVIP:
+		result.State = Doubtful
+		result.What = "it listens on all addresses, and may answer from the wrong one"
+		if e.hasAddress(vip) {
+			result.Untested = at
+			result.Own = e.ownAddress(v.InterfaceOf(vip), vip)
+		}
+	default:
+		result.State = Open
+		result.What = fmt.Sprintf("a server listened on %s", at)
+	}
+	return result
+}
+
+// isPartOfWebsite reports whether a block tracks both the ports of HTTP and HTTPS, and the server has one of them.
+// Clients then use both.
+func (e *examination) isPartOfWebsite(v config.VRRP, s trackedServer) bool {
+	const httpPort, httpsPort = 80, 443
+	var tracked []uint16
+	for _, other := range trackedServers(e.Config, v) {
+		if other.protocol == "tcp" {
+			tracked = append(tracked, other.at.Port())
+		}
+	}
+	tracksBoth := slices.Contains(tracked, httpPort) && slices.Contains(tracked, httpsPort)
+	hasWebPort := s.at.Port() == httpPort || s.at.Port() == httpsPort
+	return tracksBoth && hasWebPort && s.protocol == "tcp"
+}
+
+// judgeFirewalledPort judges a tracked server whose port the firewall closes.
+func judgeFirewalledPort(r admission, mayBeForMonitoring bool) (result examined) {
+	result.evidence = r.evidence
+	result.What = "the firewall drops " + r.what
+	result.Remedy = r.remedy
+	if mayBeForMonitoring { // clients may use another port
+		result.State = Doubtful
+		result.id = "tracked-port-closed"
+	} else {
+		result.State = Closed
+		result.id = "firewall-service"
+	}
+	return result
+}
+
+// judgePortWithoutSocket judges a tracked server whose port has no socket at any virtual address.
+func (e *examination) judgePortWithoutSocket(v config.VRRP, s trackedServer, otherPortOpen bool) (result examined) {
+	vips := e.clientAddresses(v)
+	listensForTracker := e.listens(s.protocol, s.at) // if not, the tracker fails, or a rule redirects the port
+	if len(vips) == 0 || !listensForTracker {
+		result.State = Doubtful
+		result.What = "haldir finds no socket of it"
+		return result
+	}
+
+	at := netip.AddrPortFrom(vips[0], s.at.Port())
+	result.evidence = e.listenersAt(s.protocol, at.Port())
+	result.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
+	result.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
+
+	// A port for monitoring is seldom bound to an address in the network.
+	mayBeForMonitoring := !e.boundInNetwork(s)
+	holdsVIP := slices.ContainsFunc(vips, e.hasAddress)
+	switch {
+	case otherPortOpen && mayBeForMonitoring: // clients may use the other port
+		result.State = Doubtful
+		result.id = "tracked-port-closed"
+	case !holdsVIP:
+		result.State = Doubtful
+		result.id = "not-listening-yet"
+	default:
+		result.State = Closed
+		result.id = "not-listening"
+	}
+	return result
+}
+
+// boundInNetwork reports whether a socket on the tracked port is bound to a single address other than loopback.
+func (e *examination) boundInNetwork(s trackedServer) bool {
+	return slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
+		onTrackedPort := l.Protocol == s.protocol && l.At.Port() == s.at.Port()
+		addr := l.At.Addr()
+		return onTrackedPort && !addr.IsLoopback() && !addr.IsUnspecified()
+	})
+}
+
+// reportTrackedServers adds a finding for each tracked server that clients do not reach.
+func (e *examination) reportTrackedServers() {
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			result := e.clientPort(v, s)
+			if result.id != "" && e.firstTime(result.id, result.What) {
+				title := fmt.Sprintf("%s, but tracker %s checks that port", result.What, s.name)
+				e.found(result.id, title, result.evidence, result.Remedy)
+			}
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package firewall
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+)
+
+// The offsets of the addresses in the headers of IPv4 and IPv6.
+const (
+	source4At      = 12
+	destination4At = 16
+	source6At      = 8
+	destination6At = 24
+)
+
+// ReadTables lists the tables in the network namespace of this thread, except those of haldir. It loads no module.
+func ReadTables() (t Tables, err error) {
+	for _, family := range []string{"ip", "ip6"} {
+		names, err := os.ReadFile("/proc/thread-self/net/" + family + "_tables_names")
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return t, err
+		}
+		for _, name := range strings.Fields(string(names)) {
+			t.Legacy = append(t.Legacy, family+" "+name)
+		}
+	}
+	if !netif.NftablesLoaded() {
+		return t, nil
+	}
+	conn, err := nft.New()
+	if err != nil {
+		return t, err
+	}
+	tables, err := conn.ListTables()
+	if nft.Unsupported(err) {
+		return t, nil
+	}
+	if err != nil {
+		return t, err
+	}
+	for _, table := range tables {
+		if !strings.HasPrefix(table.Name, "haldir") {
+			t.NFT = append(t.NFT, table.Name)
+		}
+	}
+	return t, nil
+}
+
+// PacketTrace returns the path that a traced packet took through the firewall. Only a dropped packet has a Blocker,
+// BySource and ByDestination.
+func (r Rules) PacketTrace(t nftrace.Trace) PacketTrace {
+	p := PacketTrace{Trace: t}
+	by, dropped := t.Dropped()
+	if !dropped {
+		return p
+	}
+	table := &nftables.Table{Name: by.Table, Family: nftables.TableFamily(by.Family)}
+	program := r.manager(&nftables.Chain{Name: by.Chain, Table: table})
+	p.Blocker = Blocker{
+		Program: cmp.Or(program, "nft"),
+		Family:  nftrace.Families[by.Family],
+		Table:   by.Table,
+		Name:    by.Chain,
+	}
+	index := max(t.In, t.Out) // at its first hook a packet has only one interface, and the other index is zero
+	if ifi, err := net.InterfaceByIndex(index); err == nil {
+		p.Blocker.Zone = r.zone(table, ifi.Name)
+	}
+	service := serviceOf(t)
+	for _, step := range t.Steps {
+		inChain := r.rules[keyOf(table, step.Chain)]
+		afterJump := r.rules[keyOf(table, step.Jump)]
+		for _, rule := range slices.Concat(inChain, afterJump) {
+			if r.forOthers(table, rule, service) {
+				continue
+			}
+			p.BySource = p.BySource || dependsOn(rule, source4At, source6At)
+			p.ByDestination = p.ByDestination || dependsOn(rule, destination4At, destination6At)
+		}
+	}
+	return p
+}
+
+// addressExtensions are the extensions of iptables that can look at any address.
+var addressExtensions = []string{"iprange", "set", "recent", "geoip"}
+
+// dependsOn reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6
+// header. Link-local and multicast addresses do not count, because neither clients nor services have them.
+func dependsOn(rule []expr.Any, offset4, offset6 uint32) bool {
+	found := false
+	for _, e := range rule {
+		switch e := e.(type) {
+		case *expr.Payload:
+			address4 := e.Offset == offset4 && e.Len <= 4
+			address6 := e.Offset == offset6 && e.Len > 1
+			if e.Base == expr.PayloadBaseNetworkHeader && (address4 || address6) {
+				found = true
+			}
+		case *expr.Cmp:
+			if multicastOrLinkLocal(e.Data) {
+				return false
+			}
+		case *expr.Match:
+			found = found || slices.Contains(addressExtensions, e.Name)
+		}
+	}
+	return found
+}
+
+// multicastOrLinkLocal reports whether the operand of a comparison is the beginning of a multicast or a link-local
+// address.
+func multicastOrLinkLocal(addr []byte) bool {
+	if len(addr) <= 2 {
+		return false
+	}
+	multicast4 := addr[0] >= 224 && len(addr) <= 4
+	multicast6 := addr[0] == 0xff
+	linkLocal6 := addr[0] == 0xfe && addr[1]&0xc0 == 0x80 // fe80::/10
+	return multicast4 || multicast6 || linkLocal6
+}

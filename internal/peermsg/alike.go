@@ -1,0 +1,141 @@
+package peermsg
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
+)
+
+// Alike is a group of virtual routers of the sender that have the same state. A message contains such groups if it has
+// no room for all Routers. Only directors with the same configuration can decode the groups.
+type Alike struct {
+	State          string              `json:"state"`
+	Priority       uint8               `json:"priority"`
+	Ineligible     hindrance.Hindrance `json:"bar,omitzero"`
+	Lack           hindrance.Hindrance `json:"lack,omitzero"`
+	IneligibleText string              `json:"why,omitempty"`
+	LackText       string              `json:"lacks,omitempty"`
+	Serves         bool                `json:"serves,omitempty"`
+	Outage         string              `json:"outage,omitempty"`
+	Open           hindrance.Names     `json:"open,omitzero"`
+	Closed         hindrance.Names     `json:"closed,omitzero"`
+	Ceded          bool                `json:"ceded,omitempty"`
+	Of             []byte              `json:"of"` // a bit for each virtual router, in the order of their names
+}
+
+// alikeOf returns the state of a router that it can share with others.
+func alikeOf(r Router) Alike {
+	return Alike{
+		State:          r.State,
+		Priority:       r.Priority,
+		Ineligible:     r.Ineligible,
+		Lack:           r.Lack,
+		IneligibleText: r.IneligibleText,
+		LackText:       r.LackText,
+		Serves:         r.Serves,
+		Outage:         r.Outage,
+		Open:           r.Open,
+		Closed:         r.Closed,
+		Ceded:          r.Ceded,
+	}
+}
+
+// router returns a member of the group.
+func (a Alike) router(name string) Router {
+	return Router{
+		Name:           name,
+		State:          a.State,
+		Priority:       a.Priority,
+		Ineligible:     a.Ineligible,
+		Lack:           a.Lack,
+		IneligibleText: a.IneligibleText,
+		LackText:       a.LackText,
+		Serves:         a.Serves,
+		Outage:         a.Outage,
+		Open:           a.Open,
+		Closed:         a.Closed,
+		Ceded:          a.Ceded,
+	}
+}
+
+// alwaysFit is the number of Routers that always fit into a message.
+const alwaysFit = 50
+
+// groupAlike returns the groups of routers with the same state, or nil if all Routers fit.
+func groupAlike(routers []Router) []Alike {
+	if len(routers) <= alwaysFit {
+		return nil
+	}
+	sorted := make([]*Router, len(routers))
+	for i := range routers {
+		sorted[i] = &routers[i]
+	}
+	slices.SortFunc(sorted, func(a, b *Router) int { return cmp.Compare(a.Name, b.Name) })
+	var all []Alike
+	for i, r := range sorted {
+		group := alikeOf(*r)
+		// Alike contains a slice and cannot be compared, so compare members without a name.
+		nameless := group.router("")
+		at := slices.IndexFunc(all, func(a Alike) bool { return a.router("") == nameless })
+		if at < 0 {
+			group.Of = newBitmap(len(sorted))
+			at = len(all)
+			all = append(all, group)
+		}
+		setBit(all[at].Of, i)
+	}
+	// Small groups would need more room than their Routers.
+	minMembers := len(sorted) / 16
+	return slices.DeleteFunc(all, func(a Alike) bool {
+		return countBits(a.Of) < minMembers
+	})
+}
+
+// newBitmap returns a bitmap with room for n bits.
+func newBitmap(n int) []byte {
+	octets := (n + 7) / 8 // rounded up
+	return make([]byte, octets)
+}
+
+func setBit(bitmap []byte, i int) {
+	mask := byte(1) << (i % 8)
+	bitmap[i/8] |= mask
+}
+
+// countBits returns how many bits are set.
+func countBits(bitmap []byte) (count int) {
+	for _, b := range bitmap {
+		count += bits.OnesCount8(b)
+	}
+	return count
+}
+
+// hasBit reports whether a bit is set. Bits beyond the end of the bitmap are not.
+func hasBit(bitmap []byte, i int) bool {
+	if i/8 >= len(bitmap) {
+		return false
+	}
+	mask := byte(1) << (i % 8)
+	return bitmap[i/8]&mask != 0
+}
+
+// States returns the state of the sender's virtual routers by name. The argument lists all router names in the
+// configuration. It must be nil if the sender has a different configuration.
+func (m *Message) States(names []string) map[string]Router {
+	states := make(map[string]Router, max(len(names), len(m.Routers)))
+	names = slices.Clone(names)
+	slices.Sort(names)
+	for _, a := range m.Alike {
+		for i, name := range names {
+			if hasBit(a.Of, i) {
+				states[name] = a.router(name)
+			}
+		}
+	}
+	for _, r := range m.Routers {
+		states[r.Name] = r
+	}
+	return states
+}

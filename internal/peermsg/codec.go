@@ -1,0 +1,195 @@
+package peermsg
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+)
+
+const (
+	// pageSize is the largest size of a datagram without its signature. It is small enough to avoid fragments.
+	pageSize = 1200
+	// maxPages limits a message to some hundred entries. Entries that do not fit are omitted.
+	maxPages = 16
+	// MaxServes is the largest number of addresses in Message.Serves.
+	MaxServes = 8
+	// MaxAddresses is the largest number of addresses in Message.Addresses.
+	MaxAddresses = 256
+	// pageUnserved is the largest number of services in the field Unserved of a datagram. Message.MoreUnserved has the
+	// others, up to maxUnserved in all.
+	pageUnserved = 3
+	maxUnserved  = 200
+	// MaxKeys is the largest number of proofs in Message.Keys.
+	MaxKeys = 4
+	// maxAgo is the maximum age of a connection count, in milliseconds.
+	maxAgo = 3_600_000
+	// MaxReason is the largest length of Message.Reason, in bytes.
+	MaxReason = 150
+	// MaxWants is the longest time for which events can be requested, in milliseconds. MaxEvents is the largest number
+	// of events in an answer.
+	MaxWants  = 15 * 60_000
+	MaxEvents = 60
+)
+
+// page is one datagram of a message. The lists are split across the pages, and all other fields are repeated on each
+// page.
+type page struct {
+	Version int `json:"v"`
+	Page    int `json:"page"` // counted from 0
+	Pages   int `json:"pages"`
+	Message
+}
+
+// Encode returns the datagrams of a message.
+func Encode(m Message) ([][]byte, error) {
+	m = printable(m)
+	unserved := atMost(m.Unserved, maxUnserved)
+	unchecked := atMost(m.Unchecked, maxUnserved)
+	m.Unserved = atMost(unserved, pageUnserved)
+	moreUnserved := unserved[len(m.Unserved):]
+
+	p := &packer{head: m}
+	p.head.Unchecked = nil
+	p.head.Routers = nil
+	p.head.Heard = nil
+	p.head.NotUp = nil
+	p.head.Overrides = nil
+	p.head.Events = nil
+	p.head.Addresses = nil
+	p.head.Lingers = nil
+	emptyPage := page{Version: Version, Message: p.head}
+	p.room = pageSize - slack - size(emptyPage)
+
+	p.begin()
+	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
+	put(p, moreUnserved, func(page *Message) *[]string { return &page.MoreUnserved })
+	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
+	put(p, unchecked, func(page *Message) *[]string { return &page.Unchecked })
+	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
+	put(p, m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
+	put(p, m.Overrides, func(page *Message) *[]Override { return &page.Overrides })
+	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
+	put(p, m.Events, func(page *Message) *[]Event { return &page.Events })
+	put(p, m.Addresses, func(page *Message) *[]netip.Addr { return &page.Addresses })
+
+	datagrams := make([][]byte, len(p.pages))
+	for i, m := range p.pages {
+		m.Partial = m.Partial || p.full
+		data, err := marshal(page{Version: Version, Page: i, Pages: len(p.pages), Message: m})
+		if err != nil {
+			return nil, fmt.Errorf("encoding a message to other nodes: %w", err)
+		}
+		datagrams[i] = data
+	}
+	return datagrams, nil
+}
+
+// atMost returns the first n entries of a list, or all if there are fewer.
+func atMost[T any](list []T, n int) []T { return list[:min(len(list), n)] }
+
+// packer fills pages with entries.
+type packer struct {
+	head  Message // the fields that each page repeats
+	pages []Message
+	room  int  // bytes for entries on an empty page
+	left  int  // bytes that are left on the last page
+	full  bool // entries were omitted
+}
+
+// slack is room for the names of the lists and the digits of the page numbers, which Encode does not measure.
+const slack = 64
+
+// begin adds a page.
+func (p *packer) begin() {
+	p.pages = append(p.pages, p.head)
+	p.left = p.room
+}
+
+// marshal is like json.Marshal, but does not escape <, > and &. Each escape takes six octets, so a reason with many of
+// these characters would leave no room for the routers.
+func marshal(v any) ([]byte, error) {
+	var data bytes.Buffer
+	encoder := json.NewEncoder(&data)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(v)
+	return bytes.TrimSuffix(data.Bytes(), []byte("\n")), err
+}
+
+// size returns the length of a value in JSON.
+func size(v any) int {
+	data, _ := marshal(v) // Encode gets the same error from the page
+	return len(data)
+}
+
+// put adds entries to the last page, and to new pages if it is full. The function list selects the field of a page
+// that gets the entries.
+func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
+	for _, entry := range entries {
+		if p.full {
+			return
+		}
+		need := size(entry) + len(",")
+		if need > p.left {
+			if len(p.pages) == maxPages || need > p.room {
+				p.full = true
+				return
+			}
+			p.begin()
+		}
+		p.left -= need
+		lastPage := &p.pages[len(p.pages)-1]
+		to := list(lastPage)
+		*to = append(*to, entry)
+	}
+}
+
+func (c *Connections) hasValidAge() bool { return c.Ago >= 0 && c.Ago <= maxAgo }
+
+// decode reads one datagram. It rejects values beyond the limits of a message. It never rejects a text, but makes it
+// printable.
+func decode(data []byte) (page, error) {
+	var p page
+	if err := json.Unmarshal(data, &p); err != nil {
+		return page{}, fmt.Errorf("reading a peer's message: %w", err)
+	}
+	validCount := p.Pages >= 1 && p.Pages <= maxPages
+	validPage := p.Page >= 0 && p.Page < p.Pages
+	validWants := p.Wants >= 0 && p.Wants <= MaxWants
+	validTells := p.Tells >= 0 && p.Tells <= MaxWants
+	switch {
+	case p.Version != Version:
+		return page{}, fmt.Errorf("reading a peer's message: version %d, want %d", p.Version, Version)
+	case !validCount || !validPage:
+		return page{}, fmt.Errorf("reading a peer's message: page %d of %d", p.Page, p.Pages)
+	case len(p.Serves) > MaxServes:
+		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed",
+			len(p.Serves), MaxServes)
+	case len(p.Unserved) > pageUnserved:
+		return page{}, fmt.Errorf(
+			"reading a peer's message: %d services without real servers, but at most %d are allowed",
+			len(p.Unserved), pageUnserved)
+	case len(p.Keys) > MaxKeys:
+		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed", len(p.Keys), MaxKeys)
+	case p.Connections != nil && !p.Connections.hasValidAge():
+		return page{}, fmt.Errorf("reading a peer's message: connections counted %d ms ago", p.Connections.Ago)
+	case !validWants || !validTells || len(p.Events) > MaxEvents:
+		return page{}, fmt.Errorf("reading a peer's message: invalid time of events: %d ms, requested %d ms",
+			p.Tells, p.Wants)
+	case p.Node == "" || p.Run == "":
+		return page{}, errors.New("reading a peer's message: the sender is missing")
+	}
+
+	p.limitDurations()
+	p.Message = printable(p.Message)
+	for i, r := range p.Routers {
+		p.Routers[i] = fillHindrances(r)
+	}
+	for i, a := range p.Alike { // a group is translated like one of its members
+		member := fillHindrances(a.router(""))
+		p.Alike[i] = alikeOf(member)
+		p.Alike[i].Of = a.Of
+	}
+	return p, nil
+}

@@ -1,0 +1,301 @@
+package peermsg
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// Every is the time between two messages of a director.
+	Every = time.Second
+	// Silence is how long a peer can go without a message before it counts as silent. This allows for one lost message.
+	Silence = 2900 * time.Millisecond
+	// lostAfter is how long a link may carry no datagram of a director that is heard on other links.
+	lostAfter = 2 * Silence
+	// forgetAfter is the time after which a silent peer is removed, unless it is expected.
+	forgetAfter = time.Hour
+	// maxPeers limits the memory that forged messages can use.
+	maxPeers = 16
+	// maxRuns is the number of runs that are kept for one node name. It leaves room for restarts, and for two
+	// nodes that have the same name by mistake.
+	maxRuns = 4
+)
+
+// Inbox holds the latest messages of the other directors. It is pure, and not safe for concurrent use.
+type Inbox struct {
+	self  string            // the run of this director, whose messages are ignored
+	peers map[string]*entry // by run
+	// latest is the last valid datagram, and its content. A page arrives again each second, and on each link.
+	latest struct {
+		payload string
+		page    page
+	}
+	// Expects reports whether the node with the given name and address is known from the configuration or from VRRP. If
+	// the book is full, expected nodes replace unexpected ones. Expects may be nil.
+	Expects func(node string, from netip.Addr) bool
+}
+
+// entry is what the book knows about one run of another director.
+type entry struct {
+	node     string
+	expected bool // what Inbox.Expects returned for the first datagram
+	peer     Peer // the last complete message; peermsg.At is zero before the first one
+
+	// These are the arrival times of datagrams.
+	since   time.Time            // the first one
+	heard   time.Time            // the last one
+	resumed time.Time            // the first one after a silence
+	onLink  time.Time            // the last one on peermsg.Interface
+	links   map[string]time.Time // the last one on each interface
+
+	// These fields hold the message that is being assembled.
+	seq   uint64     // its sequence number
+	began time.Time  // when its first page arrived
+	pages []*Message // by page number; an element is nil until that page arrives
+}
+
+// Peer is the last complete message of another director.
+type Peer struct {
+	Message
+	From      netip.Addr
+	Interface string
+	At        time.Time // when the message was complete
+	Since     time.Time // when the first datagram of this run arrived
+	// Last is when the last datagram of this message arrived. The sender repeats one page while nothing changes.
+	Last time.Time
+	// Lost lists the interfaces on which the director was heard before, but no longer is, although it is heard on others.
+	Lost []string
+}
+
+// Silent reports whether the director has stopped sending.
+func (p *Peer) Silent(now time.Time) bool { return now.Sub(p.Last) > Silence }
+
+// NewInbox returns an empty book for a director. The argument self is that director's run (see Message.Run).
+func NewInbox(self string) *Inbox {
+	return &Inbox{self: self, peers: make(map[string]*entry)}
+}
+
+// Hear adds a datagram. It reports whether a message is now complete.
+func (in *Inbox) Hear(now time.Time, d Datagram) bool {
+	p, err := in.decode(d.Payload)
+	if err != nil || p.Run == in.self {
+		return false // forged, of another version, or our own
+	}
+	in.forget(now)
+	e := in.peers[p.Run]
+	if e == nil {
+		if d.Watched {
+			return false
+		}
+		e = &entry{
+			links:    make(map[string]time.Time),
+			node:     p.Node,
+			expected: in.Expects != nil && in.Expects(p.Node, d.From),
+			since:    now,
+		}
+		if !in.makeRoom(now, e) {
+			return false
+		}
+		in.peers[p.Run] = e
+	}
+	e.links[d.Interface] = now
+	if d.Watched {
+		return false
+	}
+	return e.add(now, d, p)
+}
+
+// decode reads a datagram, unless it repeats the last one.
+func (in *Inbox) decode(payload []byte) (page, error) {
+	repeated := len(payload) > 0 && string(payload) == in.latest.payload
+	if repeated {
+		return in.latest.page, nil
+	}
+	p, err := decode(payload)
+	if err != nil {
+		return page{}, err
+	}
+	in.latest.payload = string(payload)
+	in.latest.page = p
+	return p, nil
+}
+
+// add adds a page to the message of a director. It reports whether the message is now complete. A page arrives again
+// on each link that two directors share, and its sender repeats it while nothing changes.
+func (e *entry) add(now time.Time, d Datagram, p page) bool {
+	if now.Sub(e.heard) > Silence {
+		e.resumed = now
+	}
+	e.heard = now
+	if d.Interface == e.peer.Interface {
+		e.onLink = now
+	}
+	if p.Seq == e.peer.Seq {
+		e.peer.Last = now
+	}
+
+	if now.Sub(e.began) > Silence { // the other pages were lost
+		e.seq = 0
+		e.pages = nil
+	}
+	// If the last complete message is no longer repeated, it might have been forged. Its sequence number is then
+	// ignored.
+	known := !e.peer.At.IsZero() && !e.peer.Silent(now)
+	notNewer := known && p.Seq <= e.peer.Seq
+	assemblingNewer := e.seq > p.Seq
+	if notNewer || assemblingNewer {
+		return false // late, or a copy
+	}
+	sameMessage := p.Seq == e.seq && p.Pages == len(e.pages)
+	if !sameMessage {
+		e.seq = p.Seq
+		e.pages = make([]*Message, p.Pages)
+		e.began = now
+	}
+	if e.pages[p.Page] != nil {
+		return false // a copy
+	}
+	e.pages[p.Page] = new(p.Message)
+	if slices.Contains(e.pages, nil) {
+		return false // pages are still missing
+	}
+
+	previousLinkWorks := now.Sub(e.onLink) <= Silence
+	if d.Interface != e.peer.Interface && previousLinkWorks {
+		// If two directors share several links, the first copy of a message can arrive on any of them.
+		// Keep the previous link.
+		d.From = e.peer.From
+		d.Interface = e.peer.Interface
+	} else {
+		e.onLink = now
+	}
+	e.peer = Peer{
+		Message:   joinPages(e.pages),
+		From:      d.From,
+		Interface: d.Interface,
+		At:        now,
+		Since:     e.since,
+		Last:      now,
+	}
+	e.pages = nil
+	return true
+}
+
+// lost returns the value of Peer.Lost. After a silence on all links, each of them gets some time to work again.
+func (e *entry) lost(now time.Time) (all []string) {
+	justResumed := e.heard.Sub(e.resumed) <= lostAfter
+	if justResumed || e.peer.Silent(now) {
+		return nil
+	}
+	for name, at := range e.links {
+		if e.heard.Sub(at) > lostAfter {
+			all = append(all, name)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// makeRoom removes an entry if the book has no room for a new one. It removes the oldest run of the same node if that
+// node has too many runs, or else the oldest unexpected entry. It returns false if the book is full and no entry can be
+// removed.
+func (in *Inbox) makeRoom(now time.Time, e *entry) bool {
+	var oldestRemovable string // the removable run that was heard longest ago; empty if there is none
+	var oldestOfNode string    // the run of the same node that was heard longest ago
+	olderThan := func(other *entry, run string) bool {
+		return run == "" || other.heard.Before(in.peers[run].heard)
+	}
+	runs := 0
+	for run, other := range in.peers {
+		if other.node == e.node {
+			runs++
+			if olderThan(other, oldestOfNode) {
+				oldestOfNode = run
+			}
+		}
+		silent := now.Sub(other.heard) > Silence
+		removable := !other.expected && (e.expected || silent)
+		if removable && olderThan(other, oldestRemovable) {
+			oldestRemovable = run
+		}
+	}
+	switch {
+	case runs >= maxRuns:
+		delete(in.peers, oldestOfNode)
+	case len(in.peers) < maxPeers: // there is room
+	case oldestRemovable == "":
+		return false
+	default:
+		delete(in.peers, oldestRemovable)
+	}
+	return true
+}
+
+// joinPages returns the message that consists of pages. It does not change them.
+func joinPages(pages []*Message) Message {
+	m := *pages[0]
+	m.MoreUnserved = nil
+	m.Unchecked = nil
+	m.Routers = nil
+	m.Alike = nil
+	m.Heard = nil
+	m.NotUp = nil
+	m.Overrides = nil
+	m.Events = nil
+	m.Addresses = nil
+	m.Lingers = nil
+	for _, p := range pages {
+		m.Lingers = append(m.Lingers, p.Lingers...)
+		m.Unserved = slices.Concat(m.Unserved, p.MoreUnserved)
+		m.Unchecked = append(m.Unchecked, p.Unchecked...)
+		m.Routers = append(m.Routers, p.Routers...)
+		m.Alike = append(m.Alike, p.Alike...)
+		m.Heard = append(m.Heard, p.Heard...)
+		m.NotUp = append(m.NotUp, p.NotUp...)
+		m.Overrides = append(m.Overrides, p.Overrides...)
+		m.Events = append(m.Events, p.Events...)
+		m.Addresses = append(m.Addresses, p.Addresses...)
+	}
+	return m
+}
+
+// forget removes directors that never sent a complete message, the previous runs of a restarted node, and directors
+// that have been silent for long. It keeps silent directors that are expected, because their absence remains a problem.
+func (in *Inbox) forget(now time.Time) {
+	newest := make(map[string]time.Time) // when the latest complete message of each node arrived
+	for _, e := range in.peers {
+		if e.peer.At.After(newest[e.peer.Node]) {
+			newest[e.peer.Node] = e.peer.At
+		}
+	}
+	for run, e := range in.peers {
+		silentFor := now.Sub(e.heard)
+		neverComplete := e.peer.At.IsZero()
+		superseded := e.peer.At.Before(newest[e.peer.Node])
+		useless := neverComplete || superseded
+		expected := in.Expects != nil && in.Expects(e.node, e.peer.From)
+		longGone := silentFor > forgetAfter && !expected
+		abandoned := useless && silentFor > Silence
+		if longGone || abandoned {
+			delete(in.peers, run)
+		}
+	}
+}
+
+// Peers returns the last messages of all directors, sorted by node.
+func (in *Inbox) Peers(now time.Time) []Peer {
+	in.forget(now)
+	var list []Peer
+	for _, e := range in.peers {
+		if !e.peer.At.IsZero() {
+			e.peer.Lost = e.lost(now)
+			list = append(list, e.peer)
+		}
+	}
+	slices.SortFunc(list, func(x, y Peer) int {
+		return cmp.Or(cmp.Compare(x.Node, y.Node), cmp.Compare(x.Run, y.Run))
+	})
+	return list
+}

@@ -1,0 +1,197 @@
+// Package peermsg implements the messages between directors, which are sent once a second in addition to VRRP. They
+// report the running configuration, the state of virtual routers and real servers, and the announcements that a
+// director heard. A message may fill several datagrams. While nothing changes, only the first one is repeated as a sign
+// of life.
+//
+// Any host on the network can forge a message, unless a Signer verifies it. SECURITY.md lists what messages decide.
+// Package director chooses the senders that it believes.
+package peermsg
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
+)
+
+// Version is the version of the messages. Other versions are ignored.
+const Version = 1
+
+// Message is the state of a director.
+type Message struct {
+	Node string `json:"node"`
+	// Run identifies one run of the director process, even if two machines have the same name.
+	Run string `json:"run"`
+	// Seq is the number of the message within the run.
+	Seq     uint64 `json:"seq"`
+	Release string `json:"release"`
+	// Config is the digest of the running configuration.
+	Config  string   `json:"config"`
+	Routers []Router `json:"routers,omitempty"`
+	// Alike groups virtual routers with the same state. If Routers does not fit into the message, the groups stand in
+	// for some of its entries.
+	Alike []Alike `json:"alike,omitempty"`
+	// Heard lists the announcements of virtual addresses that the sender received from other hosts.
+	Heard []Heard `json:"heard,omitempty"`
+	// Lingers has an entry for each virtual address whose open connections may outlast a handover.
+	Lingers []Linger `json:"lingers,omitempty"`
+	// Serves lists those of the sender's own addresses that are configured as real servers, at most MaxServes.
+	Serves []netip.Addr `json:"serves,omitempty"`
+	// Addresses are the virtual addresses in the sender's configuration, at most MaxAddresses. They are sent only while
+	// the sender hears a director with a different configuration.
+	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// Targets is the number of health checks. NotUp lists those that are not up.
+	Targets int     `json:"targets"`
+	NotUp   []NotUp `json:"not_up,omitempty"`
+	// Maintenance is true while an operator has put the sender in maintenance. Reason is the reason that the operator
+	// gave.
+	Maintenance bool   `json:"maintenance,omitempty"`
+	Reason      string `json:"reason,omitempty"`
+	// Insists is true while the sender takes routers back on purpose. A master without preemption then yields at once,
+	// instead of waiting as after a partition.
+	Insists bool `json:"insists,omitempty"`
+	// DropsReceived and DropsSent are set if the firewall of the sender drops the adverts that it receives or
+	// sends.
+	DropsReceived bool `json:"drops_received,omitempty"`
+	DropsSent     bool `json:"drops_sent,omitempty"`
+	// Unserved lists the names of services with too few real servers. Releases up to 0.4.0 send only the first three.
+	Unserved []string `json:"unserved,omitempty"`
+	// MoreUnserved continues Unserved in a datagram. It is empty in a whole message.
+	MoreUnserved []string `json:"more_unserved,omitempty"`
+	// Unchecked lists the names of services whose real servers have too few verdicts yet. Releases up to 0.4.0 omit it.
+	Unchecked []string `json:"unchecked,omitempty"`
+	// Keys holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. Signs is the proof of
+	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. A proof is a
+	// fingerprint that is derived from the key and the node's name, so only a node that has the key can make it.
+	Keys  []string `json:"keys,omitempty"`
+	Signs string   `json:"signs,omitempty"`
+	// Overrides are those that operators have set for real servers.
+	Overrides []Override `json:"orders,omitempty"`
+	// Connections counts the sender's connections. It is nil if connections are not synchronised, or could not be
+	// counted lately.
+	Connections *Connections `json:"connections,omitempty"`
+	// Wants asks the other directors for their recent events. Its value is how far to go back, in milliseconds; 0
+	// requests none. The directors answer in their next messages: Events lists the events, and Tells is how many
+	// milliseconds the list covers.
+	Wants  int64   `json:"wants_ms,omitempty"`
+	Tells  int64   `json:"tells_ms,omitempty"`
+	Events []Event `json:"events,omitempty"`
+	// Partial is true if entries of the lists were omitted.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// Equal reports whether two messages are equal.
+func (m *Message) Equal(n *Message) bool {
+	a, b := *m, *n
+	// These two lists can have a thousand entries each, for which reflection is slow. Compare them separately.
+	a.Routers = nil
+	a.Heard = nil
+	b.Routers = nil
+	b.Heard = nil
+	return slices.Equal(m.Routers, n.Routers) && slices.Equal(m.Heard, n.Heard) && reflect.DeepEqual(a, b)
+}
+
+// Event is an event of the sender, with the fields of its journal.
+type Event struct {
+	Ago     int64  `json:"ago_us"` // how long before the message it happened
+	Kind    string `json:"kind"`
+	Subject string `json:"subject,omitempty"`
+	From    string `json:"from,omitempty"`
+	To      string `json:"to,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	Detail  string `json:"detail,omitempty"`
+}
+
+// Connections counts the connections in the kernel's table.
+type Connections struct {
+	Own     uint32 `json:"own"`     // connections that passed through the sender
+	Learned uint32 `json:"learned"` // connections that other directors synchronised
+	// More is true if the table is too large to count all of it.
+	More bool  `json:"more,omitempty"`
+	Ago  int64 `json:"ago_ms"` // how long before the message they were counted
+}
+
+// Router is one virtual router of the sender.
+type Router struct {
+	Name  string `json:"name"`
+	State string `json:"state"`
+	// Priority is the effective priority.
+	Priority uint8 `json:"priority"`
+	// Ineligible is what keeps the sender from becoming master, or makes it the last resort. Lack is what its host lacks to serve
+	// the router. The method Hindered sets these fields and their texts.
+	Ineligible hindrance.Hindrance `json:"bar,omitzero"`
+	Lack       hindrance.Hindrance `json:"lack,omitzero"`
+	// IneligibleText and LackText carry the details of Ineligible and Lack. Releases up to 0.4.0 send and read only these.
+	IneligibleText string `json:"why,omitempty"`
+	LackText       string `json:"lacks,omitempty"`
+	// Without is the first virtual address that the host cannot hold because of Lack. It is zero if Lack
+	// concerns only the services.
+	Without netip.Addr `json:"without,omitzero"`
+	// Serves is true if the sender is master, and has evidence that clients are served. Outage is the reason why they
+	// are not, if it knows one. Versions without these fields report neither.
+	Serves bool   `json:"serves,omitempty"`
+	Outage string `json:"outage,omitempty"`
+	// Closed lists the ports whose clients the firewall of the sender stops, as in "80/tcp". Open lists those that it
+	// lets pass, if the sender is master. Releases up to 0.5.0 send neither.
+	Open   hindrance.Names `json:"open,omitzero"`
+	Closed hindrance.Names `json:"closed,omitzero"`
+	// Ceded is true if the sender is a backup that does not preempt, because it handed over on request. Versions without
+	// this field do not report that.
+	Ceded bool `json:"ceded,omitempty"`
+	// For is how long the router has been in State.
+	For int64 `json:"for_ms,omitempty"`
+	// Led is how long the router was master immediately before it entered State. It is 0 if the router was not master
+	// then, or if State began long ago.
+	Led int64 `json:"led_ms,omitempty"`
+	// Move is the state of the addresses that a cloud moves. It is zero if there are no such addresses, and in messages
+	// from versions without this field.
+	Move Move `json:"move,omitzero"`
+	// Units is the state of the units that run only on the master. The value is the constant Here while the units run
+	// on the sender. Otherwise it is Wanted if the sender would replace the master now, and Away if not. It is empty if
+	// there are no such units, and in messages from versions without this field.
+	Units string `json:"units,omitempty"`
+}
+
+// Move is the state of the addresses that a cloud moves for a virtual router.
+type Move struct {
+	// State is Here or Away.
+	State string `json:"state"`
+	// Asks is the node that the sender, a master, wants to hand over to. That node has to take the addresses first.
+	Asks string `json:"asks,omitempty"`
+	// Problem is the reason why the sender could not take the addresses, if it has tried. Again is the time from this
+	// message to the next attempt, in milliseconds; 0 if an attempt is running.
+	Problem string `json:"problem,omitempty"`
+	Again   int64  `json:"again_ms,omitempty"`
+}
+
+// The values of Move.State and Router.Units.
+const (
+	Here = "here" // as far as the sender knows, the cloud routes the addresses to it
+	Away = "away"
+	// Wanted is only a value of Router.Units. The sender is a backup that would replace the master now, but waits until
+	// the master has stopped its units and hands over.
+	Wanted = "wanted"
+)
+
+// Heard is the latest announcement of a virtual address that the sender received from another host.
+type Heard struct {
+	Address netip.Addr `json:"address"`
+	MAC     string     `json:"mac"`
+	// Ago is the age of the announcement at the time of the message, in milliseconds.
+	Ago int64 `json:"ago_ms"`
+}
+
+// Override is an override of the configuration of a real server.
+type Override struct {
+	Service string `json:"service"`
+	Real    string `json:"real"`
+	What    string `json:"what"`
+}
+
+// NotUp is the verdict of a health check that is not up.
+type NotUp struct {
+	ID     string `json:"id"`
+	Status string `json:"status"`
+	Reason string `json:"reason,omitempty"`
+}
