@@ -44,7 +44,7 @@ const (
 	OverrideDisable = "disable" // removed at once
 	OverrideWeight  = "weight"  // different weight
 
-	// OverrideMaintenance puts a node into maintenance. It occurs only in a OverrideRecord. That order's Service is
+	// OverrideMaintenance puts a node into maintenance. It occurs only in an OverrideRecord. That record's Service is
 	// empty, and its Ended is the time when the node carried it out.
 	OverrideMaintenance = "maintenance"
 )
@@ -54,16 +54,16 @@ type OverrideRecord struct {
 	Service string `json:"service"`
 	Real    string `json:"real"` // the real server's name in the configuration; for a maintenance, the node name
 	Override
-	// Stamp is higher than the stamp of every order that was known when this order was given. Earlier versions did
+	// Stamp is higher than the stamp of every record that was known when this one was made. Earlier versions did
 	// not set it.
 	Stamp int64 `json:"stamp,omitempty"`
-	// Here limits the order to one node of a pair.
+	// Here limits the override to one node of a pair.
 	Here bool `json:"here,omitempty"`
-	// Revoked marks an order that was revoked. Such orders are kept, so that a node that was away does not bring them
+	// Revoked marks an override that was revoked. Such records are kept, so that a node that was away does not bring them
 	// back.
 	Revoked bool `json:"revoked,omitempty"`
-	// Key identifies the pair key under which a maintenance was ordered. If that key is removed before the node has
-	// followed the order, the order ends.
+	// Key identifies the pair key under which a maintenance was requested. If that key is removed before the node has
+	// followed the request, the request ends.
 	Key string `json:"key,omitempty"`
 }
 
@@ -74,7 +74,7 @@ var revokingActions = map[string]string{
 	OverrideWeight:  "configured",
 }
 
-// Action returns the Order.Action that produced this standing order.
+// Action returns the Order.Action that produced this record.
 func (o OverrideRecord) Action() string {
 	if o.Revoked {
 		return revokingActions[o.What]
@@ -82,12 +82,12 @@ func (o OverrideRecord) Action() string {
 	return o.What
 }
 
-// Followed reports whether this order has put a node into maintenance.
+// Followed reports whether this record has put a node into maintenance.
 func (o OverrideRecord) Followed() bool {
 	return o.What == OverrideMaintenance && !o.Revoked && !o.Ended.IsZero()
 }
 
-// Waits reports whether this order concerns the maintenance of a node that has not followed it yet.
+// Waits reports whether this record concerns the maintenance of a node that has not followed it yet.
 func (o OverrideRecord) Waits() bool { return o.What == OverrideMaintenance && o.Ended.IsZero() }
 
 // Order sets or revokes an override.

@@ -15,7 +15,7 @@ import (
 
 // Partner handles the requests of directors that have the same pair key.
 type Partner interface {
-	// Exchange adopts the newer orders of the other director, and returns the orders of this one.
+	// Exchange adopts the newer overrides of the other director, and returns the overrides of this one.
 	Exchange(ctx context.Context, theirs Exchange) (Exchange, error)
 	// Apply is Reconfigure with the files of the other director.
 	Apply(ctx context.Context, request ReconfigureRequest) (ReloadResult, error)

@@ -17,8 +17,8 @@ import (
 // drainPollInterval is how often haldir drain reads the connections that are left.
 const drainPollInterval = 500 * time.Millisecond
 
-// overrideCommand is a command that overrides the configuration of one real server. An order is the request that sets or
-// revokes such an override.
+// overrideCommand is a command that overrides the configuration of one real server. An order is the request that sets
+// or revokes such an override.
 type overrideCommand struct {
 	output
 	daemonFlags

@@ -37,7 +37,7 @@ var clientPortKinds = []Kind{
 // ClientPortState is whether clients get through to a server or a service on a director.
 type ClientPortState uint8
 
-// The states of an entrance.
+// The states of a client port.
 const (
 	Doubtful ClientPortState = iota // the sockets and the firewall do not show whether clients get through
 	Open                            // a socket listens, and the firewall lets the requests pass
@@ -66,7 +66,7 @@ type ClientPort struct {
 }
 
 // ClientPortProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is
-// no entrance.
+// no client port.
 func ClientPortProtocols(c *config.Config) (protocols []string, needed bool) {
 	for _, v := range c.Blocks() {
 		for _, s := range trackedServers(c, v) {
@@ -101,7 +101,7 @@ func clientPortExamination(in Input) *examination {
 	return e
 }
 
-// ClientPortPackets returns the test packets whose passages Inspect needs.
+// ClientPortPackets returns the test packets whose traces Inspect needs.
 func ClientPortPackets(in Input) []nftrace.Packet {
 	if in.Host == nil {
 		return nil
@@ -129,7 +129,7 @@ type Inspection struct {
 	TracksIPVS bool
 }
 
-// Inspect examines the entrances of this host.
+// Inspect examines the client ports of this host.
 func Inspect(in Input) Inspection {
 	e := clientPortExamination(in)
 	found := Inspection{Exempt: e.outcomes().exempt, TracksIPVS: e.tracksIPVS(), Ports: e.portsByBlock()}
@@ -328,13 +328,13 @@ func (b *testBuilder) addTrackedServers(v config.VRRP) {
 	}
 }
 
-// examined is an entrance with the ID and the evidence of a finding. The ID is empty if there is no finding.
+// examined is a client port with the ID and the evidence of a finding. The ID is empty if there is no finding.
 type examined struct {
 	ClientPort
 	id, evidence string
 }
 
-// entrance judges a tracked server.
+// clientPort judges a tracked server.
 func (e *examination) clientPort(v config.VRRP, s trackedServer) examined {
 	tracked, others := e.listenedRequests(v, s)
 	is := func(states ...ClientPortState) func(request) bool {

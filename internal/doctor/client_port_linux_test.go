@@ -175,7 +175,7 @@ func TestClientPortsForTheDaemon(t *testing.T) {
 			c.make(w)
 			got := w.inspect().ClientPorts
 			if len(got) != 1 {
-				t.Fatalf("got %+v, want one entrance", got)
+				t.Fatalf("got %+v, want one client port", got)
 			}
 			if got[0].Router != "edge" {
 				t.Errorf("router = %q, want edge", got[0].Router)
@@ -296,6 +296,6 @@ func TestTrackedResolverBehindAnotherServerIsNoOutage(t *testing.T) {
 	c := loadConfig(t, "d1", strings.Replace(trackerText, "port = 80", trackers, 1))
 	got := Inspect(Input{Config: c, Host: host}).ClientPorts
 	if len(got) != 2 || got[0].State == Closed || got[1].State == Closed {
-		t.Errorf("got %+v, want two entrances that are not closed", got)
+		t.Errorf("got %+v, want two client ports that are not closed", got)
 	}
 }

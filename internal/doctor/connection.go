@@ -19,7 +19,7 @@ type outcome struct {
 // outcomes holds what the test packets have shown.
 type outcomes struct {
 	// real lists the tests that stand for packets that occur. If haldir exempts a packet from connection
-	// tracking, its passage is that of the untracked packet.
+	// tracking, its trace is that of the untracked packet.
 	real []outcome
 	// hypotheticals lists, in the same form, the tests whose packets do not occur with the present settings.
 	hypotheticals []outcome
@@ -241,7 +241,7 @@ type Blocked struct {
 }
 
 // BlockedListeners returns the listeners whose clients the firewall stops, or will stop when this host is master. It
-// needs the passages of ClientPortPackets.
+// needs the traces of ClientPortPackets.
 func BlockedListeners(in Input) []Blocked {
 	obstructed := clientPortExamination(in).obstructed()
 	return slicesx.Filter(obstructed, func(b Blocked) bool { return !b.OnlyEnds })

@@ -1,5 +1,9 @@
 // Package hindrance names what keeps a node from taking a virtual router over, or from serving its clients. Programs
 // decide by the kind and the subjects of a hindrance. Its text is only for people.
+//
+// There are two classes, and no hindrance is in both. One makes a node ineligible: the node cannot become master. The
+// other is a lack: the node can become master, but its clients would fail. A few kinds are in neither class, and only
+// make the node a worse choice.
 package hindrance
 
 import (
@@ -74,8 +78,8 @@ func (h Hindrance) Exists() bool { return h.Kind != "" }
 // Is reports whether the hindrance has one of the given kinds.
 func (h Hindrance) Is(kinds ...Kind) bool { return slices.Contains(kinds, h.Kind) }
 
-// MakesIneligible reports whether the hindrance keeps the node out of the election, or leaves it unknown whether the node takes
-// part. A node with any other hindrance can become master, although its clients may then be served badly.
+// MakesIneligible reports whether the hindrance keeps the node out of the election, or leaves it unknown whether the
+// node takes part. A node with any other hindrance can become master, although its clients may then be served badly.
 func (h Hindrance) MakesIneligible() bool {
 	return h.Is(Stopped, Maintenance, Starting, NotLeader, Tracker, Removed, Absent,
 		Unheard, Silent, Vanished, Outdated, Truncated)

@@ -33,11 +33,11 @@ type Inbox struct {
 		page    page
 	}
 	// Expects reports whether the node with the given name and address is known from the configuration or from VRRP. If
-	// the book is full, expected nodes replace unexpected ones. Expects may be nil.
+	// the inbox is full, expected nodes replace unexpected ones. Expects may be nil.
 	Expects func(node string, from netip.Addr) bool
 }
 
-// entry is what the book knows about one run of another director.
+// entry is what the inbox knows about one run of another director.
 type entry struct {
 	node     string
 	expected bool // what Inbox.Expects returned for the first datagram
@@ -72,7 +72,7 @@ type Peer struct {
 // Silent reports whether the director has stopped sending.
 func (p *Peer) Silent(now time.Time) bool { return now.Sub(p.Last) > Silence }
 
-// NewInbox returns an empty book for a director. The argument self is that director's run (see Message.Run).
+// NewInbox returns an empty inbox for a director. The argument self is that director's run (see Message.Run).
 func NewInbox(self string) *Inbox {
 	return &Inbox{self: self, peers: make(map[string]*entry)}
 }
@@ -198,9 +198,9 @@ func (e *entry) lost(now time.Time) (all []string) {
 	return all
 }
 
-// makeRoom removes an entry if the book has no room for a new one. It removes the oldest run of the same node if that
-// node has too many runs, or else the oldest unexpected entry. It returns false if the book is full and no entry can be
-// removed.
+// makeRoom removes an entry if the inbox has no room for a new one. It removes the oldest run of the same node if that
+// node has too many runs, or else the oldest unexpected entry. It returns false if the inbox is full and no entry can
+// be removed.
 func (in *Inbox) makeRoom(now time.Time, e *entry) bool {
 	var oldestRemovable string // the removable run that was heard longest ago; empty if there is none
 	var oldestOfNode string    // the run of the same node that was heard longest ago

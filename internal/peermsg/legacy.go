@@ -47,9 +47,9 @@ var (
 	oldTracker = lazyregexp.New(`^(.+?) (?:down|contains -\d+)(?:, |$)`)
 )
 
-// Hindered returns the router with its hindrances, in the forms that all releases read. The arguments bar and lack
-// are described at the fields Ineligible and Lack. The argument examined is true if the sender has checked its host for
-// everything that could be missing.
+// Hindered returns the router with its hindrances, in the forms that all releases read. The arguments ineligible and
+// lack are described at the fields Ineligible and Lack. The argument examined is true if the sender has checked its
+// host for everything that could be missing.
 func (r Router) Hindered(ineligible, lack hindrance.Hindrance, examined bool) Router {
 	r.IneligibleText = safetext.Line(oldText(ineligible), MaxReason)
 	r.LackText = safetext.Line(oldText(lack), MaxReason)

@@ -118,8 +118,8 @@ type Router struct {
 	State string `json:"state"`
 	// Priority is the effective priority.
 	Priority uint8 `json:"priority"`
-	// Ineligible is what keeps the sender from becoming master, or makes it the last resort. Lack is what its host lacks to serve
-	// the router. The method Hindered sets these fields and their texts.
+	// Ineligible is what keeps the sender from becoming master, or makes it the last resort. Lack is what its host lacks
+	// to serve the router. The method Hindered sets these fields and their texts.
 	Ineligible hindrance.Hindrance `json:"bar,omitzero"`
 	Lack       hindrance.Hindrance `json:"lack,omitzero"`
 	// IneligibleText and LackText carry the details of Ineligible and Lack. Releases up to 0.4.0 send and read only these.

@@ -234,7 +234,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 	return p
 }
 
-// bar returns the value of the field Ineligible.
+// whyIneligible returns the value of the field Ineligible.
 func (p EffectivePriority) whyIneligible(factors []Factor, late bool) hindrance.Hindrance {
 	failing := func(f Factor) bool { return f.Fails() && !f.Follows }
 	awaited := func(f Factor) bool {

@@ -57,7 +57,7 @@ type Logger struct {
 	due time.Time
 }
 
-// New returns an empty book.
+// New returns a Logger without changes.
 func New(log *slog.Logger) *Logger {
 	return &Logger{
 		log:     log,

@@ -25,7 +25,7 @@ var (
 	lvs1  = netip.MustParseAddr("192.0.2.1")
 )
 
-// book is the book of lvs2.
+// testLogger is the logger of lvs2.
 type testLogger struct {
 	*Logger
 	t    *testing.T
@@ -150,7 +150,7 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 			parts := append(test.want, "address=192.0.2.100", "node=lvs2", "from=lvs1")
 			logger.wantLine(parts...)
 			if !logger.Next().IsZero() {
-				t.Error("the book still wants to be woken")
+				t.Error("the logger still wants to be woken")
 			}
 		})
 	}

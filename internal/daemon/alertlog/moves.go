@@ -34,7 +34,7 @@ func (m Moves) Flapping(now time.Time) bool {
 	return now.Before(oldest.Add(FlappingPeriod))
 }
 
-// Moves returns the unplanned moves of each router since the book was made.
+// Moves returns the unplanned moves of each router since the logger was made.
 func (logger *Logger) Moves() map[string]Moves { return maps.Clone(logger.moves) }
 
 // unplannedMove returns the warning about a move that a failure has caused.

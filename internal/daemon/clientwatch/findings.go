@@ -126,7 +126,7 @@ func (in Inputs) judgeClientPort(e ClientPort) Finding {
 			continue
 		}
 		traffic := in.Report.Services[desired.ServiceKey(*s, listen)]
-		if traffic.Completed.Sub(e.Since) > alarmDelay { // a client got through after the entrance was found closed
+		if traffic.Completed.Sub(e.Since) > alarmDelay { // a client got through after the client port was found closed
 			return Finding{}
 		}
 	}

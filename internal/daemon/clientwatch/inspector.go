@@ -23,7 +23,7 @@ type ClientPort struct {
 	Since, At time.Time // when it was first and last found
 }
 
-// withTimes adds the times to new findings about entrances.
+// withTimes adds the times to new findings about client ports.
 func withTimes(now time.Time, before []ClientPort, found []doctor.ClientPort) []ClientPort {
 	return slicesx.Map(found, func(e doctor.ClientPort) ClientPort {
 		same := func(old ClientPort) bool { return old.ClientPort == e }
@@ -34,7 +34,7 @@ func withTimes(now time.Time, before []ClientPort, found []doctor.ClientPort) []
 	})
 }
 
-// confirmed turns entrances that were found closed only just now into doubts, because a server may need a moment to
+// confirmed turns client ports that were found closed only just now into doubts, because a server may need a moment to
 // start, or to bind an address that has just arrived.
 func confirmed(all []ClientPort) []ClientPort {
 	return slicesx.Map(all, func(e ClientPort) ClientPort {
@@ -76,7 +76,7 @@ type Inspector struct {
 	generation uint32                  // of the rules after that test
 	at         time.Time               // when that test ran
 	pause      time.Duration           // the least time from that test to the next one with the same packets
-	closed     bool                    // the last inspection found an entrance closed
+	closed     bool                    // the last inspection found a client port closed
 	ports      map[string]doctor.Ports // of the last inspection
 	exempt     map[netip.AddrPort]bool // see desired.Firewall
 }

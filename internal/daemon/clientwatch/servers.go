@@ -39,7 +39,7 @@ type localServers struct {
 	failures map[netip.AddrPort]int
 }
 
-// examine returns the mistakes of the tracked servers, and opens the entrances whose servers pass a test.
+// examine returns the mistakes of the tracked servers, and opens the client ports whose servers pass a test.
 func (s *localServers) examine(ctx context.Context, c *config.Config, clientPorts []doctor.ClientPort) (all []Mistake) {
 	before := *s
 	s.programs = make(map[netip.AddrPort]string)

@@ -79,7 +79,7 @@ func TestUDPServerNeedNotReachLoopback(t *testing.T) {
 	}()
 	vip := netip.MustParseAddrPort(conn.LocalAddr().String())
 	c, tracker := tracking("udp", `{"send_hex":"61","expect_hex":"61"}`, vip.Port())
-	testenv.Await(t, "an open entrance", func() bool {
+	testenv.Await(t, "an open client port", func() bool {
 		found := []doctor.ClientPort{{Target: tracker.Target(), Untested: vip, Own: own}}
 		var s localServers
 		s.examine(t.Context(), c, found) // updates the state in found

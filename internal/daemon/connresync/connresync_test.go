@@ -34,7 +34,11 @@ func TestCopyFollowsWhenTheOtherTableLacksEntries(t *testing.T) {
 		{"it has checked its servers", peermsg.Message{Run: "a", Routers: backup}, true},
 		{"nothing happens", peermsg.Message{Run: "a", Routers: backup}, false},
 		{"it takes over", peermsg.Message{Run: "a", Routers: master}, false},
-		{"it lingers", peermsg.Message{Run: "a", Routers: backup, Lingers: []peermsg.Linger{{State: peermsg.LingerLingers}}}, false},
+		{"it lingers", peermsg.Message{
+			Run:     "a",
+			Routers: backup,
+			Lingers: []peermsg.Linger{{State: peermsg.LingerLingers}},
+		}, false},
 		{"it removes its services", peermsg.Message{Run: "a", Routers: backup}, true},
 		{"it restarts", peermsg.Message{Run: "b", Routers: backup}, true},
 	}

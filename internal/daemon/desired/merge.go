@@ -11,14 +11,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
-// maxRecords is how many of the newest orders are kept for other directors.
+// maxRecords is how many of the newest overrides are kept for other directors.
 const maxRecords = 1000
 
-// stampOf returns the stamp of an order. An order from an earlier version has no stamp, so its time is used.
+// stampOf returns the stamp of an override. An override from an earlier version has no stamp, so its time is used.
 func stampOf(o Override) int64 { return cmp.Or(o.Stamp, o.At.UnixMilli()) }
 
-// NextStamp returns the stamp for a new order, which is higher than every known stamp. So the clocks
-// of the nodes matter only for orders that were given while the nodes could not reach each other.
+// NextStamp returns the stamp for a new override, which is higher than every known stamp. So the clocks
+// of the nodes matter only for overrides that were set while the nodes could not reach each other.
 func (all Overrides) NextStamp(now time.Time) int64 {
 	next := now.UnixMilli()
 	for _, o := range all {
@@ -36,8 +36,8 @@ func newer(a, b Override) bool {
 	return content(a) > content(b)
 }
 
-// Merge adds the orders from the list others that are unknown or newer. The result next is the merged list, and the
-// result adopted lists only the orders that it took from others.
+// Merge adds the overrides from the list others that are unknown or newer. The result next is the merged list, and the
+// result adopted lists only the overrides that it took from others.
 func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 	type subject struct{ service, real, what string }
 	next = slices.Clone(all)
@@ -54,7 +54,7 @@ func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 			next = append(next, o)
 		case newer(o, next[i]):
 			next[i] = o
-		default: // our order is the same or newer
+		default: // our override is the same or newer
 			continue
 		}
 		adopted = append(adopted, o)
@@ -62,8 +62,8 @@ func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 	return next, adopted
 }
 
-// Split separates the overrides in effect from the records for other directors: revoked overrides and maintenance
-// orders.
+// Split separates the overrides in effect from the records for other directors: revoked overrides and requests for
+// maintenance.
 func (all Overrides) Split() (active, records Overrides) {
 	for _, o := range all {
 		if o.Revoked || o.What == api.OverrideMaintenance {
@@ -81,7 +81,7 @@ func (all Overrides) Split() (active, records Overrides) {
 	return active, records
 }
 
-// Shared returns the orders for both nodes of a pair.
+// Shared returns the overrides for both nodes of a pair.
 func (all Overrides) Shared() (shared Overrides) {
 	for _, o := range all {
 		o.Stamp = stampOf(o)
@@ -92,8 +92,8 @@ func (all Overrides) Shared() (shared Overrides) {
 	return shared
 }
 
-// Received returns the orders of another node that apply to a configuration. The argument ahead is how far that node's
-// clock is ahead of ours.
+// Received returns the overrides of another node that apply to a configuration. The argument ahead is how far that
+// node's clock is ahead of ours.
 func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
 	onOurClock := func(t time.Time) time.Time {
 		if t.IsZero() {
@@ -109,7 +109,7 @@ func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Over
 			applies = o.Revoked || configured
 		case api.OverrideMaintenance:
 			applies = o.Service == "" // it concerns a node
-		default: // a kind of order that only a later version knows
+		default: // a kind of override that only a later version knows
 			applies = false
 		}
 		if !applies || o.Weight > maxWeight {

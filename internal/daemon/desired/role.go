@@ -17,12 +17,12 @@ const (
 	MoveTimeout = 30 * time.Second
 	// ReleaseDelay is the shortest time for which a router that has lost its role keeps the addresses after the new master
 	// has announced them. Some packets are then still on their way here, or are waiting for an answer. Until the
-	// addresses are removed, this host may still answer ARP requests. So the router waits up to longestReleaseDelay for the
-	// next announcement, which corrects the neighbours again.
+	// addresses are removed, this host may still answer ARP requests. So the router waits up to longestReleaseDelay for
+	// the next announcement, which corrects the neighbours again.
 	ReleaseDelay        = 10 * time.Millisecond
 	longestReleaseDelay = 50 * time.Millisecond
-	// mutedReleaseDelay replaces ReleaseDelay and longestReleaseDelay if the MAC address moves with the role. This host stops sending
-	// from that address at the announcement, but its last packets may have misled the switches.
+	// mutedReleaseDelay replaces ReleaseDelay and longestReleaseDelay if the MAC address moves with the role. This host
+	// stops sending from that address at the announcement, but its last packets may have misled the switches.
 	mutedReleaseDelay = 200 * time.Millisecond
 	// reorderWindow is how much earlier than its first advert the announcements of a new master may be handled.
 	// keepalived sends them all at once, directly after that advert.
@@ -273,7 +273,7 @@ func (r Role) keepsAddresses(v *config.VRRP, e RoleEvent) bool {
 	return false
 }
 
-// linger returns how long the addresses stay after the first announcement of the new master.
+// releaseDelay returns how long the addresses stay after the first announcement of the new master.
 func (r Role) releaseDelay(v *config.VRRP) time.Duration {
 	switch {
 	case v.VMAC:

@@ -105,7 +105,7 @@ func (b backend) awaitCut(
 	return out, nil
 }
 
-// awaitOverrides waits until the disk and the kernel have the present orders.
+// awaitOverrides waits until the disk and the kernel have the present overrides.
 func (b backend) awaitOverrides(ctx context.Context) error {
 	saving, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()

@@ -80,7 +80,7 @@ func (d *Director) connectionsInTransit() bool {
 	return d.lingers.Addresses.SharesServices() || d.copies.bind.busy()
 }
 
-// watch starts to count the connections on which the desired state depends. The argument ordered lists the services
+// watch starts to count the connections on which the desired state depends. The argument drained lists the services
 // in which an operator drains a server.
 func (s *drains) watch(drained []ipvsctl.ServiceKey) {
 	removed := slicesx.Map(s.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })

@@ -103,7 +103,7 @@ func (d *Director) syncFiles(v nodeview.View) {
 		f.taken.Set(d.resources.Taken(v))
 	}
 
-	f.records.Set(d.overrides.Records()) // first, so that a crash cannot bring a revoked order back
+	f.records.Set(d.overrides.Records()) // first, so that a crash cannot bring a revoked override back
 	f.overrides.Set(d.overrides.Active())
 	f.directors.Set(d.splitBrain.Directors())
 	f.keys.Set(d.peerTable.SavedKeys(d.KeyIsCredential))

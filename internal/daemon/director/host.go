@@ -31,7 +31,7 @@ type host struct {
 	firewall desired.Firewall // the result of the last inspection of the firewall
 
 	stale             bool      // an input has changed since desired was derived; see Director.markStale
-	overridesRevision uint64    // the revision of the operators' orders from which desired was derived
+	overridesRevision uint64    // the revision of the operators' overrides from which desired was derived
 	due               time.Time // when desired changes by itself, as in a slow start
 }
 

@@ -129,8 +129,8 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	}
 }
 
-// doUnlessStopping is doErr for a function that changes the node. Once a stop has begun, it returns nodeview.ErrStopping
-// instead of calling the function.
+// doUnlessStopping is doErr for a function that changes the node. Once a stop has begun, it returns
+// nodeview.ErrStopping instead of calling the function.
 func (d *Director) doUnlessStopping(ctx context.Context, f func() error) error {
 	return d.doErr(ctx, func() error {
 		if d.stop.begun {

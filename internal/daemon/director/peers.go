@@ -122,8 +122,8 @@ func onlyAdvertsShowMaster(v nodeview.View) bool {
 	return len(v.Alive()) == 0 && anyRole(v.Roles, isOut)
 }
 
-// eligibilityInputs returns what this director knows of all directors. It is the only source of the facts for the status, the log,
-// the events, the metrics, the hooks and the planned steps. The result shares the maps of the view.
+// eligibilityInputs returns what this director knows of all directors. It is the only source of the facts for the
+// status, the log, the events, the metrics, the hooks and the planned steps. The result shares the maps of the view.
 func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
 	p := eligibility.Inputs{
 		Now:          v.Now,

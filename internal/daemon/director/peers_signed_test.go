@@ -51,7 +51,7 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 		p, s := startEnforcing(t)
 		defer p.end()
 		forgeMessages := func() {
-			for i := range 20 { // more runs than a book keeps
+			for i := range 20 { // more runs than an inbox keeps
 				datagrams, err := peermsg.Encode(peermsg.Message{
 					Node:    "lvs2",
 					Run:     string(rune('a' + i)),

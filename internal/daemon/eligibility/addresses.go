@@ -115,7 +115,8 @@ func (in *Inputs) Omits(node string, address netip.Addr) bool {
 	return missing.IsValid()
 }
 
-// gap returns the value of On.Gap. The predicate completes a sentence that begins with the address, as in "is missing".
+// missingAddress returns the value of Member.MissingAddress. The predicate completes a sentence that begins with the
+// address, as in "is missing".
 func missingAddress(address netip.Addr, predicate string) hindrance.Hindrance {
 	return hindrance.Of(hindrance.Address, address.String()).Described(predicate)
 }

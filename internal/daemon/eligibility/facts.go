@@ -59,7 +59,7 @@ type Router struct {
 	// Services are the names of the services at its addresses, and Trackers is what it depends on.
 	Services []string
 	Trackers []config.Tracker
-	// On contains an entry for each node that takes part in the election. Unnamed is set if the configuration
+	// Members contains an entry for each node that takes part in the election. Unnamed is set if the configuration
 	// names no nodes, so the list might be incomplete.
 	Members []Member
 	Unnamed bool
@@ -79,7 +79,7 @@ type Router struct {
 	Unverified bool
 }
 
-// On is the state of a virtual router on one node.
+// Member is the state of a virtual router on one node.
 type Member struct {
 	Node string
 	// Master is set while the node is master, according to its messages or adverts.
@@ -90,12 +90,13 @@ type Member struct {
 	Leaving bool
 	// Lack is what the node's host is missing to serve the router. It is zero if nothing is missing.
 	Lack hindrance.Hindrance
-	// Without is the address that the node cannot hold because of Lack. It is zero if Lack concerns only the services.
+	// LackedAddress is the address that the node cannot hold because of Lack. It is zero if Lack concerns only the
+	// services.
 	LackedAddress netip.Addr
 	// Servers names the servers on this node that are down, even if Lack has another cause. It is zero for other nodes.
 	Servers hindrance.Hindrance
-	// MissingAddress names an address that the node does not hold although it is master, or would not hold if it became master.
-	// Its detail completes a sentence that begins with the address, as in "is missing".
+	// MissingAddress names an address that the node does not hold although it is master, or would not hold if it became
+	// master. Its detail completes a sentence that begins with the address, as in "is missing".
 	MissingAddress hindrance.Hindrance
 	// Outage describes why the clients of a master are not served, although its host lacks nothing. Remedy is the next
 	// step, which only the node itself knows.
@@ -103,8 +104,8 @@ type Member struct {
 	// Open and Closed list the ports whose clients the node's firewall lets pass, and stops. A port whose test has no
 	// result is in neither. Of another node, Open is known only while it is master.
 	Open, Closed hindrance.Names
-	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with the
-	// node's name, as in "is taking it".
+	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with
+	// the node's name, as in "is taking it".
 	CloudPending string
 	// CanTakeOver is set if the node can take over: it is a backup that takes part in the election.
 	CanTakeOver bool
@@ -159,7 +160,7 @@ func (r Router) At(node string) Member {
 	return member
 }
 
-// indexOf returns the index of a node in On, or -1.
+// indexOf returns the index of a node in Members, or -1.
 func (r Router) indexOf(node string) int {
 	return slices.IndexFunc(r.Members, func(member Member) bool { return member.Node == node })
 }

@@ -10,8 +10,7 @@ import (
 )
 
 // Hindrances lists all that hinders a node from taking a virtual router over and serving its clients, the most basic
-// cause first. It is empty if nothing does. A hindrance that keeps the node out of the election is called a bar. One
-// that makes clients fail while the node is master is called a harm.
+// cause first. It is empty if nothing does. Package hindrance has the two classes, ineligibility and lack.
 type Hindrances []hindrance.Hindrance
 
 // Has reports whether there is a hindrance of one of the given kinds.
@@ -19,12 +18,12 @@ func (h Hindrances) Has(kinds ...hindrance.Kind) bool {
 	return slices.ContainsFunc(h, func(h hindrance.Hindrance) bool { return h.Is(kinds...) })
 }
 
-// Tolerating returns the standing without the hindrances of the given kinds.
+// Tolerating returns the list without the hindrances of the given kinds.
 func (h Hindrances) Tolerating(kinds ...hindrance.Kind) Hindrances {
 	return slicesx.Filter(h, func(h hindrance.Hindrance) bool { return !h.Is(kinds...) })
 }
 
-// Ineligible returns the hindrances that keep the node out of the election. It tolerates all that only harms clients.
+// Ineligible returns the hindrances that keep the node out of the election. It tolerates the lacks.
 func (h Hindrances) Ineligible() Hindrances {
 	return slicesx.Filter(h, hindrance.Hindrance.MakesIneligible)
 }
@@ -32,8 +31,8 @@ func (h Hindrances) Ineligible() Hindrances {
 // Lacks returns the hindrances that make clients fail while the node is master.
 func (h Hindrances) Lacks() Hindrances { return slicesx.Filter(h, hindrance.Hindrance.IsLack) }
 
-// Beyond returns the harms that another standing does not have as well, each with only the subjects that differ. A harm
-// without subjects cannot be compared, and counts only if the other node has no harm apart from its pools.
+// Beyond returns the lacks that another list does not have as well, each with only the subjects that differ. A lack
+// without subjects cannot be compared, and counts only if the other node has no lack apart from its pools.
 func (h Hindrances) Beyond(other Hindrances) Hindrances {
 	other = other.Lacks()
 	apartFromPools := other.Tolerating(hindrance.Pools, hindrance.Unchecked)
@@ -104,8 +103,8 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	return all
 }
 
-// Reported returns the standing of a backup as far as its report of one router shows it. It is for code that runs after
-// each message, for which Facts would cost too much.
+// Reported returns the hindrances of a backup as far as its report of one router shows them. It is for code that runs
+// after each message, for which Facts would cost too much.
 func Reported(r peermsg.Router) Hindrances {
 	reported := []hindrance.Hindrance{r.Lack, r.Ineligible}
 	h := Hindrances(slicesx.Filter(reported, hindrance.Hindrance.Exists))

@@ -1,6 +1,6 @@
-// Package eligibility is the model of the nodes that share virtual routers. It combines the state of this node with the
-// messages and adverts of the others, and says for a node and a router what hinders it. It is a pure function of values
-// that the director has gathered. Package verdict turns its answers into sentences.
+// Package eligibility finds out which nodes can take a virtual router over and serve its clients. It combines the state
+// of this node with the messages and adverts of the others. It is a pure function of values that the director has
+// gathered. Package verdict turns its answers into sentences.
 package eligibility
 
 import (
@@ -86,7 +86,7 @@ type Lack struct {
 	Address netip.Addr
 }
 
-// Believing returns a copy of the pair that has only the messages of Trusted directors.
+// Believing returns a copy of the inputs that has only the messages of Trusted directors.
 func (in Inputs) Believing() Inputs {
 	in.Peers = Trusted(in.Config, in.Masters, in.Peers)
 	return in
@@ -446,7 +446,8 @@ func (in *Inputs) RoutersOf(sender *peermsg.Peer) map[string]peermsg.Router {
 	return in.reported[sender.Node]
 }
 
-// orStarting returns the value of On.Bar. A router that is outside the election for no reason has just been created.
+// orStarting returns the value of Member.Ineligible. A router that is outside the election for no reason has just been
+// created.
 func orStarting(ineligible hindrance.Hindrance, state string) hindrance.Hindrance {
 	if !ineligible.Exists() && state == vrrp.Init.String() {
 		return hindrance.Of(hindrance.Starting)

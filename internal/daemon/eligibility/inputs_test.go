@@ -33,7 +33,11 @@ type situation struct {
 // asMaster returns a healthy pair whose master is lvs1.
 func asMaster() situation {
 	c := configtest.Pair("lvs1")
-	message := peermsg.Message{Node: "lvs2", Config: c.Digest(), Routers: []peermsg.Router{{Name: "edge", State: "backup"}}}
+	message := peermsg.Message{
+		Node:    "lvs2",
+		Config:  c.Digest(),
+		Routers: []peermsg.Router{{Name: "edge", State: "backup"}},
+	}
 	in := &Inputs{
 		Now:    noon,
 		Since:  longAgo,
@@ -143,7 +147,9 @@ func TestWhatIsKnownOfTheOtherNode(t *testing.T) {
 	}{
 		"a backup": {asMaster, func(s situation) { s.report.Priority = 100 }, Member{CanTakeOver: true, Priority: 100}},
 		"silent":   {asMaster, func(s situation) { s.message.Last = longAgo }, Member{}},
-		"starting": {asMaster, func(s situation) { s.report.State = "init" }, Member{Ineligible: hindrance.Of(hindrance.Starting)}},
+		"starting": {asMaster, func(s situation) {
+			s.report.State = "init"
+		}, Member{Ineligible: hindrance.Of(hindrance.Starting)}},
 		"a closed port": {asMaster, func(s situation) {
 			s.report.Closed = hindrance.NamesOf("80/tcp")
 		}, Member{CanTakeOver: true, Closed: hindrance.NamesOf("80/tcp")}},
@@ -164,7 +170,11 @@ func TestWhatIsKnownOfTheOtherNode(t *testing.T) {
 		}, Member{Master: true, Outage: "port 80 is closed", Remedy: seeItsStatus}},
 		"a master that does not advertise the address": {asBackup, func(s situation) {
 			s.hear(100, time.Second, otherAddress)
-		}, Member{Master: true, MissingAddress: missingAddress(vip, `is not in virtual router "edge"`), Remedy: seeItsStatus}},
+		}, Member{
+			Master:         true,
+			MissingAddress: missingAddress(vip, `is not in virtual router "edge"`),
+			Remedy:         seeItsStatus,
+		}},
 		"a master that waits for its cloud": {asBackup, func(s situation) {
 			s.report.Move = Moved{Problem: "quota", Again: noon.Add(1500 * time.Millisecond)}.Message(noon)
 		}, Member{Master: true, CloudPending: "could not take it (quota), next try in 2 s", Remedy: seeItsStatus}},

@@ -33,8 +33,8 @@ func (m Moved) Message(now time.Time) peermsg.Move {
 	return out
 }
 
-// untaken describes a master that does not have its addresses yet. The text is meant to follow the master's name in a
-// sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
+// cloudPending describes a master that does not have its addresses yet. The text is meant to follow the master's name
+// in a sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
 // report.
 func cloudPending(m peermsg.Move, ago time.Duration) string {
 	reportedDelay := time.Duration(m.Again) * time.Millisecond

@@ -50,8 +50,8 @@ func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 	})
 }
 
-// masterServesNobody reports whether the master of a router has one of some ports closed, or a server down that is up on
-// this node, and whether this node can replace it. A last resort needs no help: the election replaces it.
+// masterServesNobody reports whether the master of a router has one of some ports closed, or a server down that is up
+// on this node, and whether this node can replace it. A last resort needs no help: the election replaces it.
 func (s *Snapshot) masterServesNobody(v config.VRRP, ports []string) bool {
 	intact := !s.Priorities[v.Name].Servers.Exists() && !s.Inputs.Lacking[config.Block(v.Name)].Exists()
 	for _, sender := range s.Alive() {

@@ -376,7 +376,7 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 		return len(s.Masters) > 0
 	}
 	return s.elsewhere(router, func(member eligibility.Member, hindrances eligibility.Hindrances) bool {
-		// Only bars count. This node does not serve, so clients cannot be worse off with the other one.
+		// Only ineligibility counts. This node does not serve, so clients cannot be worse off with the other one.
 		return member.Master || len(hindrances.Ineligible()) == 0
 	})
 }

@@ -25,7 +25,7 @@ const checksTimeout = 5 * time.Second
 type judge struct {
 	*Snapshot
 	facts eligibility.Facts
-	// force ignores the hindrances that harm clients, but do not keep a node from taking over.
+	// force ignores the lacks, which do not keep a node from taking over.
 	force bool
 	// rejectSilent rules out a successor that sends no messages, although a handover to it might succeed.
 	rejectSilent bool

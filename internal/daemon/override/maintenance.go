@@ -10,11 +10,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// nodeOf returns the node that an order about maintenance is for. Files and messages have it in the field of the real
+// nodeOf returns the node that a request about maintenance is for. Files and messages have it in the field of the real
 // server.
 func nodeOf(o desired.Override) string { return o.Real }
 
-// MaintenanceOf returns the last order about the maintenance of a node.
+// MaintenanceOf returns the last request about the maintenance of a node.
 func (store *Store) MaintenanceOf(name string) desired.Override {
 	last, _ := slicesx.Find(store.records, func(o desired.Override) bool {
 		return o.What == api.OverrideMaintenance && nodeOf(o) == name
@@ -22,7 +22,7 @@ func (store *Store) MaintenanceOf(name string) desired.Override {
 	return last
 }
 
-// RecordMaintenance records an order for a node, or the result of an order for this node, so that the other directors
+// RecordMaintenance records a request for a node, or the result of a request for this node, so that the other directors
 // get it. It returns the stamp of the record.
 func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
@@ -35,7 +35,7 @@ func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int6
 	last := store.MaintenanceOf(name)
 	isResult := last.Waits() && !record.Waits() && last.By == o.By
 	if isResult {
-		// The result of an order is no newer than that order. It must not replace a later one that is still on its way.
+		// The result of a request is no newer than that request. It must not replace a later one that is still on its way.
 		record.Stamp = last.Stamp + 1
 	}
 	if record.Waits() && len(store.keys) > 0 {
@@ -46,7 +46,7 @@ func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int6
 }
 
 // refusals returns an event for each new record in which another node refuses a maintenance that still waits in this
-// book.
+// store.
 func (store *Store) refusals(v nodeview.View, adopted desired.Overrides) (events []journal.Event) {
 	for _, o := range adopted {
 		ofOtherNode := o.What == api.OverrideMaintenance && nodeOf(o) != v.Config.Node
@@ -67,9 +67,9 @@ func (store *Store) refusals(v nodeview.View, adopted desired.Overrides) (events
 	return events
 }
 
-// SetKeys records the IDs of the pair keys. It drops the orders that still wait for another node but are no longer
+// SetKeys records the IDs of the pair keys. It drops the requests that still wait for another node but are no longer
 // valid: their time is over, or the key with which they were given is gone. The end of a maintenance stays valid with
-// any key, because the other node may already have the order that began it.
+// any key, because the other node may already have the request that began it.
 func (store *Store) SetKeys(v nodeview.View, keys []string) (events []journal.Event) {
 	store.keys = keys
 	kept := make(desired.Overrides, 0, len(store.records))
@@ -93,7 +93,7 @@ func (store *Store) SetKeys(v nodeview.View, keys []string) (events []journal.Ev
 	return events
 }
 
-// whyInvalid returns why an order that waits for another node is no longer valid. It is empty for all other records.
+// whyInvalid returns why a request that waits for another node is no longer valid. It is empty for all other records.
 func whyInvalid(v nodeview.View, o desired.Override, keys []string) string {
 	if !o.Waits() || nodeOf(o) == v.Config.Node {
 		return ""

@@ -1,6 +1,6 @@
-// Package override owns the orders of operators: the overrides of real servers, and the records that other directors
-// must learn of, which are revoked overrides and orders about the maintenance of a node. Each has a stamp, and the
-// newest one about a subject wins.
+// Package override owns the overrides of real servers, and the records that other directors must learn of, which are
+// revoked overrides and requests about the maintenance of a node. Each has a stamp, and the newest one about a subject
+// wins.
 //
 // The Store is a state machine: it has no goroutine, clock or file.
 package override
@@ -22,17 +22,17 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Store holds the orders. Its lists are replaced, never changed, so callers may keep them.
+// Store holds the overrides. Its lists are replaced, never changed, so callers may keep them.
 type Store struct {
 	log      *slog.Logger
 	active   desired.Overrides // the overrides that are in effect
-	records  desired.Overrides // the revoked overrides, and the orders about maintenance
+	records  desired.Overrides // the revoked overrides, and the requests about maintenance
 	dropped  desired.Overrides // the overrides whose servers the last reload removed; a rollback restores them
 	keys     []string          // the IDs of the pair keys; empty if this node has none
-	revision uint64            // grows with each change of the orders
+	revision uint64            // grows with each change of the overrides
 }
 
-// NewStore returns a book with the results of Active and Records in an earlier process.
+// NewStore returns a store with the results of Active and Records in an earlier process.
 func NewStore(active, records desired.Overrides, log *slog.Logger) *Store {
 	store := &Store{log: log}
 	store.dropped, store.records = records.Split()
@@ -40,14 +40,15 @@ func NewStore(active, records desired.Overrides, log *slog.Logger) *Store {
 		o.Reason = safetext.Line(o.Reason, api.MaxReason) // earlier releases saved the reasons as they were typed
 		return o
 	})
-	store.set(cleaned) // a crash may have left a revoked order in both lists
+	store.set(cleaned) // a crash may have left a revoked override in both lists
 	return store
 }
 
 // Active returns the overrides that are in effect.
 func (store *Store) Active() desired.Overrides { return store.active }
 
-// Records returns the revoked overrides, the orders about maintenance, and the overrides that a rollback would restore.
+// Records returns the revoked overrides, the requests about maintenance, and the overrides that a rollback would
+// restore.
 func (store *Store) Records() desired.Overrides {
 	if len(store.dropped) == 0 {
 		return store.records
@@ -55,10 +56,10 @@ func (store *Store) Records() desired.Overrides {
 	return slices.Concat(store.records, store.dropped)
 }
 
-// Shared returns the orders that hold for both nodes of a pair.
+// Shared returns the overrides that hold for both nodes of a pair.
 func (store *Store) Shared() desired.Overrides { return store.all().Shared() }
 
-// Revision returns a number that changes with the orders.
+// Revision returns a number that changes with the overrides.
 func (store *Store) Revision() uint64 { return store.revision }
 
 func (store *Store) all() desired.Overrides { return slices.Concat(store.active, store.records) }
@@ -122,7 +123,7 @@ func (store *Store) Note(order api.Order, by string) journal.Event {
 	return eventOf(order, by)
 }
 
-// Merge adopts the orders of another director that are newer than those of this node. It reports whether one of them
+// Merge adopts the overrides of another director that are newer than those of this node. It reports whether one of them
 // is about the maintenance of this node.
 func (store *Store) Merge(v nodeview.View, theirs api.Exchange) (events []journal.Event, maintenance bool) {
 	clockAhead := theirs.At.Sub(v.Now)

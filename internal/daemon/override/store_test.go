@@ -42,7 +42,7 @@ func viewWithPeer(second int64, theirs desired.Overrides) nodeview.View {
 	return v
 }
 
-// storeAfter returns a new book after one order.
+// storeAfter returns a new store after one order.
 func storeAfter(t *testing.T, action string, second int64) *Store {
 	store := NewStore(nil, nil, quiet)
 	_, err := store.Apply(viewAt(second), api.Order{Action: action, Service: "web", Real: "192.0.2.12"}, "alice")

@@ -47,7 +47,7 @@ func (p *Syncer) useKeys() error {
 	return cmp.Or(linkErr, readErr)
 }
 
-// keyID identifies a key in the record of the orders, without revealing it.
+// keyID identifies a key in the record of the overrides, without revealing it.
 func keyID(k secret.Key) string {
 	const length = 8 // in bytes
 	derived := k.Derive("orders")

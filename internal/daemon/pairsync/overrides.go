@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// orders shares the overrides of real servers, and the orders about maintenance.
+// overrides is the Shared for the overrides of real servers, and for the requests about maintenance.
 type overrides struct{ syncer *Syncer }
 
 // Export implements Shared.
@@ -70,9 +70,12 @@ func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Par
 	return drain.Override, others
 }
 
-// RequestMaintenance passes an order on to another node. That node decides whether it follows the order, because only it
-// knows whether another node can take over. If that node cannot be reached, it gets the most recent order later.
-func (p *Syncer) RequestMaintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
+// RequestMaintenance passes a request on to another node. That node decides whether it follows the request, because
+// only it knows whether another node can take over. If that node cannot be reached, it gets the most recent request
+// later.
+func (p *Syncer) RequestMaintenance(
+	ctx context.Context, request api.MaintenanceRequest,
+) (api.MaintenanceResult, error) {
 	var result api.MaintenanceResult
 	request, err := handover.Validate(request)
 	if err != nil {
@@ -145,7 +148,7 @@ func (p *Syncer) RequestMaintenance(ctx context.Context, request api.Maintenance
 	return result, nil
 }
 
-// awaitAnswer waits until the record of a node's maintenance is newer than the order with the given stamp.
+// awaitAnswer waits until the record of a node's maintenance is newer than the request with the given stamp.
 func (p *Syncer) awaitAnswer(ctx context.Context, name string, stamp int64) (answer desired.Override, err error) {
 	for {
 		var seen nodeview.View
@@ -178,7 +181,7 @@ func (p *Syncer) resumeMaintenance(v nodeview.View, store *override.Store) {
 	}
 }
 
-// followMaintenance follows an order that was given on another node, or that this node has lost with its state
+// followMaintenance follows a request that was given on another node, or that this node has lost with its state
 // directory. It runs in Node.Visit.
 func (p *Syncer) followMaintenance(v nodeview.View, store *override.Store) {
 	record := store.MaintenanceOf(v.Config.Node)
@@ -198,7 +201,7 @@ func (p *Syncer) followMaintenance(v nodeview.View, store *override.Store) {
 		defer cancel()
 		result, err := p.Maintenance(ctx, request)
 		if errors.Is(err, handover.ErrCalledOff) {
-			return // the newer order is answered instead
+			return // the newer request is answered instead
 		}
 		if err != nil {
 			result.Refused = err.Error()

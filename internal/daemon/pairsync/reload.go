@@ -133,7 +133,9 @@ func silentAmong(partners []api.Partnership) []api.Partnership {
 }
 
 // applyChange applies a change that all nodes have checked, and records where it waits to be confirmed.
-func (p *Syncer) applyChange(ctx context.Context, steps []pairStep, r api.ReconfigureRequest, result *api.ReloadResult) {
+func (p *Syncer) applyChange(
+	ctx context.Context, steps []pairStep, r api.ReconfigureRequest, result *api.ReloadResult,
+) {
 	defer p.Wake()
 	until := time.Now().Add(r.Confirm.Duration()) // the other nodes answer with their own clocks
 	result.Errors = applyAll(ctx, steps, r)

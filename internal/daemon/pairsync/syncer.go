@@ -1,5 +1,5 @@
 // Package pairsync connects directors that have the same pair key. They exchange stamped records, of which the newest
-// wins: the orders of operators, and the configuration that was last confirmed for the pair. They also reload,
+// wins: the overrides of operators, and the configuration that was last confirmed for the pair. They also reload,
 // confirm and roll back together. The procedures wait for the network, so they run outside the director's loop.
 package pairsync
 

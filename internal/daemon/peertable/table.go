@@ -81,7 +81,7 @@ func (t *Table) Tick(now time.Time) {
 }
 
 // Advance draws the conclusions from the messages so far. It reports whether the other directors have changed, as far
-// as the desired state and the exchange of orders depend on them.
+// as the desired state and the exchange of overrides depend on them.
 func (t *Table) Advance(now time.Time) (changed bool) {
 	if !nodeview.Reached(t.due, now) {
 		return false

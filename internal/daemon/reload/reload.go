@@ -304,7 +304,7 @@ func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others
 		here := r.At(known.Config.Node)
 		others := desired.Others{Master: here.Master, Worse: worseThanMaster(facts, r)}
 		for _, member := range r.Members {
-			// A node that would serve badly can be master all the same, so only its bars count.
+			// A node that would serve badly can be master all the same, so only its ineligibility counts.
 			hindrances := facts.Hindrances(r, member).Ineligible()
 			ineligible := len(hindrances.Tolerating(hindrance.Unheard)) > 0
 			able := member.Master || !ineligible

@@ -28,7 +28,7 @@ type Node interface {
 	// Preview reads what the next configuration needs from the host, and what this node knows of the pair. It changes
 	// nothing. An error refuses the configuration.
 	Preview(ctx context.Context, running, next *config.Config) (Preview, error)
-	// Activate makes a configuration the running one. It returns a line for each order of an operator that this has
+	// Activate makes a configuration the running one. It returns a line for each override of an operator that this has
 	// ended.
 	Activate(ctx context.Context, c Candidate) (dropped []string, err error)
 	// AwaitHost waits until the host has followed.

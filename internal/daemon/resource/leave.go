@@ -20,7 +20,7 @@ type Cause uint8
 const (
 	Planned    Cause = iota // an operator asks for it, or this node offers the role to a better one
 	Shutdown                // the node stops
-	Ineligible              // a tracker or a maintenance bars this node; the set finds that out by itself
+	Ineligible              // a tracker or a maintenance makes this node ineligible; the set finds that out by itself
 )
 
 // causes holds the rules for each Cause. Every leave waits for the resources, at most until Leave.Deadline.
@@ -74,7 +74,7 @@ func (s *Set) Stay(blocks []string, cause Cause, now time.Time) {
 	}
 }
 
-// updateLeaves begins and ends the leave of a master that is barred, and moves all leaves to their next step.
+// updateLeaves begins and ends the leave of a master that is ineligible, and moves all leaves to their next step.
 func (s *Set) updateLeaves(v nodeview.View, b *block) {
 	role := v.RoleOf(&b.config)
 	firstRouter := v.ByBlock[b.config.Name][0]
@@ -111,7 +111,7 @@ func anyIneligible(v nodeview.View, blocks []string) bool {
 	return false
 }
 
-// KeepsRole reports whether a master that is barred must not resign yet, because exclusive resources are stopping.
+// KeepsRole reports whether a master that is ineligible must not resign yet, because exclusive resources are stopping.
 func (s *Set) KeepsRole(v nodeview.View, router string) bool {
 	settings := v.Router(router)
 	if s.Empty() || settings == nil || !v.IsMaster(*settings) {
@@ -137,7 +137,7 @@ func (b *block) successor() string {
 	return ""
 }
 
-// untaken reports whether a successor has yet to take the pulled resources. The block may be nil.
+// pending reports whether a successor has yet to take the pulled resources. The block may be nil.
 func (b *block) pending() bool {
 	hasSuccessor := b != nil && b.successor() != ""
 	return hasSuccessor && !b.others.Has

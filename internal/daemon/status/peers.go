@@ -24,7 +24,7 @@ const (
 	// convergeTime is how long two directors may differ before that is reported: each runs its own
 	// checks, and messages take time.
 	convergeTime = 5 * time.Second
-	// startTime is how long a newly started director may take to share orders. The other directors try to reach it
+	// startTime is how long a newly started director may take to share overrides. The other directors try to reach it
 	// every five seconds.
 	startTime = 10 * time.Second
 	// reportTime is how long it may take until a peer reports that it heard an announcement.
@@ -265,10 +265,10 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 		o.What, o.Real, o.Service, where, remedy)
 }
 
-// waitingMaintenance lists the orders that wait until the node they concern can be reached.
+// waitingMaintenance lists the requests that wait until the node they concern can be reached.
 func (v *View) waitingMaintenance(addf func(string, ...any)) {
 	for _, o := range v.Records {
-		// In an order about maintenance, the field Real holds the name of the node.
+		// In a request about maintenance, the field Real holds the name of the node.
 		reached := slices.Contains(v.Partners, api.Partnership{Node: o.Real})
 		if !o.Waits() || o.Real == v.Config.Node || reached {
 			continue

@@ -261,7 +261,10 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 }
 
 func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
-	withCounts := peermsg.Message{Node: "lvs2", Connections: &peermsg.Connections{Own: 3, Learned: 40, More: true, Ago: 2000}}
+	withCounts := peermsg.Message{
+		Node:        "lvs2",
+		Connections: &peermsg.Connections{Own: 3, Learned: 40, More: true, Ago: 2000},
+	}
 	silent, withoutCounts := withCounts, withCounts
 	silent.Node = "lvs3"
 	withoutCounts.Node = "lvs4"

@@ -168,7 +168,11 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 		Masters: []netip.Addr{from},
 		Roles:   map[string]desired.Role{"edge": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
 		Peers: []peermsg.Peer{
-			{Last: now.Add(-time.Minute), From: netip.MustParseAddr("192.0.2.1"), Message: peermsg.Message{Node: "lvs1", Run: "1"}},
+			{
+				Last:    now.Add(-time.Minute),
+				From:    netip.MustParseAddr("192.0.2.1"),
+				Message: peermsg.Message{Node: "lvs1", Run: "1"},
+			},
 			{
 				Last: now,
 				From: from,

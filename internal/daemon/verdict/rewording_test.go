@@ -31,7 +31,7 @@ func TestRewordingChangesNoDecision(t *testing.T) {
 	for _, kind := range kinds { // the words of another kind are the most misleading ones
 		wordings = append(wordings, hindrance.Of(kind, "process haproxy").String())
 	}
-	const master, backup = 0, 1 // indexes in Router.On
+	const master, backup = 0, 1 // indexes in Router.Members
 	nodeSets := [][]int{{master}, {backup}, {master, backup}}
 	for _, kind := range kinds {
 		for _, hindered := range nodeSets {

@@ -192,7 +192,7 @@ func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding
 	return finding{state: state, text: text}
 }
 
-// compare derives the state of a virtual router from its masters and the standing of its backups. It also returns the
+// compare derives the state of a virtual router from its masters and the hindrances of its backups. It also returns the
 // reason.
 func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (State, string) {
 	serves := "serves"

@@ -156,7 +156,8 @@ func TestVerdict(t *testing.T) {
 			name: "the standby would lack an address",
 			change: func(f *eligibility.Facts) {
 				f.Nodes[1].OtherConfig = true
-				f.Routers[1].Members[1].MissingAddress = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is not configured")
+				address := hindrance.Of(hindrance.Address, "192.0.2.103")
+				f.Routers[1].Members[1].MissingAddress = address.Described("is not configured")
 			},
 			state: NotRedundant,
 			lines: []string{
@@ -354,7 +355,8 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Heard = now.Add(-time.Minute)
 				for i := range f.Routers {
-					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: ineligibleByTracker("link down"), Deaf: true}
+					linkDown := ineligibleByTracker("link down")
+					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, Deaf: true}
 				}
 			},
 			state: CutOff,
@@ -364,7 +366,8 @@ func TestVerdict(t *testing.T) {
 			name: "this node hears over another link that no node serves",
 			change: func(f *eligibility.Facts) {
 				for i := range f.Routers {
-					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: ineligibleByTracker("link down"), Deaf: true}
+					linkDown := ineligibleByTracker("link down")
+					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, Deaf: true}
 					f.Routers[i].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 				}
 			},

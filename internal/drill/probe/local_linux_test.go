@@ -19,7 +19,7 @@ import (
 
 func addressOf(a net.Addr) netip.AddrPort { return netip.MustParseAddrPort(a.String()) }
 
-// measure probes a target while fn runs, and returns its account. An answer that takes longer than timeout counts as
+// measure probes a target while fn runs, and returns its results. An answer that takes longer than timeout counts as
 // lost.
 func measure(t *testing.T, target Target, timeout time.Duration, fn func(p Prober)) report.Stream {
 	t.Helper()

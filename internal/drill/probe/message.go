@@ -25,7 +25,7 @@ const (
 	resultsPath = "/v1/account"
 	// maxOrder is the maximum size of an answer to a probe in bytes.
 	maxOrder = 1 << 20
-	// maxResults is the maximum size of an account in bytes.
+	// maxResults is the maximum size of the results in bytes.
 	maxResults = 32 << 20
 
 	// The maximum lengths of the texts in received messages.
@@ -61,13 +61,13 @@ type order struct {
 	Probe *Options `json:"probe,omitempty"`
 	// BeforeReturn makes the probe call Prober.BeforeReturn. A probe of release 0.4.0 or earlier ignores it.
 	BeforeReturn bool `json:"before_return,omitempty"`
-	// Stop makes the probe deliver its account.
+	// Stop makes the probe deliver its results.
 	Stop bool `json:"stop,omitempty"`
 	// Conclusion is set at the end. A drill of release 0.3.0 or earlier ends without it.
 	Conclusion *Conclusion `json:"conclusion,omitempty"`
 }
 
-// account contains the measurements of a probe. Times are based on the drill's clock.
+// results contains the measurements of a probe. Times are based on the drill's clock.
 type results struct {
 	ID      string         `json:"id"`
 	Clients report.Clients `json:"clients"`

@@ -118,7 +118,7 @@ func (l *requestLog) extendUntilRecovered(times []blindPeriod) []blindPeriod {
 	return times
 }
 
-// account returns the results of the requests to a target.
+// results returns the results of the requests to a target.
 func (l *requestLog) results(t Target, begin time.Time, times []blindPeriod) report.Stream {
 	s := report.Stream{
 		Service:  t.Service,

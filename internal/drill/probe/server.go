@@ -29,7 +29,7 @@ type Server struct {
 	latest   beat          // the last heartbeat of that probe
 	heard    time.Time     // when that heartbeat arrived
 	order    order         // the answer to the next heartbeat
-	ending   time.Time     // when the drill requested the account; zero before that
+	ending   time.Time     // when the drill requested the results; zero before that
 	stopSent bool          // the probe has received that request
 	// patience is Patience except in tests.
 	patience time.Duration
@@ -223,7 +223,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer) // after an error the probe asks again
 }
 
-// account receives the measurements of the probe.
+// results receives the measurements of the probe.
 func (s *Server) results(w http.ResponseWriter, r *http.Request) {
 	var a results
 	s.receive(w, r, &a, &a.ID, func() {

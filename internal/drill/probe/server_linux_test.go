@@ -116,7 +116,7 @@ func TestServerGivesUpSilentProbe(t *testing.T) {
 	}
 }
 
-// The door is closed, as the kernel does when a drill is killed.
+// The server is closed, as the kernel does when a drill is killed.
 func TestVisitEndsWithKilledDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
@@ -153,7 +153,7 @@ func TestVisitEndsWithKilledDrill(t *testing.T) {
 	}
 }
 
-// The door does not answer for a while.
+// The server does not answer for a while.
 func TestVisitReportsSilentDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
@@ -255,7 +255,7 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	passed := Conclusion{Result: report.Passed, Reason: "Within the budget."}
-	var none Conclusion // a drill of an earlier release closes its door without a result
+	var none Conclusion // a drill of an earlier release closes its server without a result
 	for _, want := range []Conclusion{passed, none} {
 		var got Conclusion
 		probeServer, visit := openServer(t)

@@ -55,7 +55,7 @@ type stream struct {
 	request []byte
 	// standby is set if this machine may take over the target's address. The stream then keeps its own source address.
 	standby bool
-	ledger  *ledger.Ledger // for a live account; may be nil
+	ledger  *ledger.Ledger // for live results; may be nil
 
 	open     []*attempt // one for each record since the oldest pending request; nil if the request has ended
 	epollFD  int        // an epoll instance with the pending requests that are older than the latest maxYoung

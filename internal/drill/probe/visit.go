@@ -256,7 +256,7 @@ func (v *visit) follow(ctx context.Context, prober *local, started <-chan error,
 	return nil
 }
 
-// deliver sends the account. It retries for a while if the drill cannot be reached.
+// deliver sends the results. It retries for a while if the drill cannot be reached.
 func (v *visit) deliver(ctx context.Context, a results) error {
 	v.http.Timeout = goneAfter
 	until := time.Now().Add(goneAfter)
