@@ -39,7 +39,9 @@ const (
 	maxOpsLogged = 100
 )
 
-// Applier applies the desired state to a host in one goroutine, Run.
+// Applier applies the desired state to a host in one goroutine, Run. Only the latest work counts, and it
+// describes the whole host, so skipping earlier work loses nothing. The Applier changes only haldir's own objects,
+// and never flushes. An object that fails does not stop the others.
 type Applier struct {
 	host   Host
 	runDir string

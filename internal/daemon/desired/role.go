@@ -33,7 +33,12 @@ const (
 	electionMargin = time.Second
 )
 
-// Role is the state of one virtual router, as far as the host depends on it.
+// Role is the state of one virtual router, as far as the host depends on it. Next preserves these invariants:
+//
+//   - Decided never becomes false again.
+//   - Arriving is set only on a backup.
+//   - Release.Pending is set only while State does not hold the addresses, and always with Release.Ends. So no node
+//     keeps the addresses of a role that it has lost without a deadline.
 type Role struct {
 	State  vrrp.State
 	Master netip.Addr // zero if none is known

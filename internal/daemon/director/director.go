@@ -107,6 +107,14 @@ type Options struct {
 const flushTimeout = 2 * time.Second
 
 // Director is the director process. Its fields belong to the loop, unless their type is safe for concurrent use.
+// The loop keeps these rules:
+//
+//   - It never waits for the network, the state directory or another process. Such work runs in a goroutine, and its
+//     result returns as an input.
+//   - Handlers record facts. Only reconcile derives the desired state from them, at the end of each turn.
+//   - A command returns only after the reconcile that follows it, so its caller sees outputs that include it.
+//   - The state files get a change before the speaker and the host do, so the director that follows a crash knows
+//     what this one has begun.
 type Director struct {
 	Options
 	eventLoop

@@ -52,7 +52,8 @@ type Node struct {
 	Unchecked []string
 }
 
-// Router is one virtual router and its state on each node.
+// Router is one virtual router and its state on each node. No node occurs twice in Members. Any number of them may be
+// master, and a master need not be in Facts.Nodes.
 type Router struct {
 	Name    string
 	Address string // the first of its virtual addresses
@@ -79,7 +80,16 @@ type Router struct {
 	Unverified bool
 }
 
-// Member is the state of a virtual router on one node.
+// Member is the state of a virtual router on one node. The following always holds:
+//
+//   - If Stranger, Quiet or Outage is set, so is Master.
+//   - A member with Stranger has only Node, Master and Leader.
+//   - LackedAddress is set only together with Lack, and Interfaces only together with Deaf.
+//   - Silent is set only together with the hindrance Outdated in Ineligible.
+//   - Servers, Deaf and Interfaces are set only for this node; Leaving, Silent and Truncated only for the others.
+//
+// Master and CanTakeOver do not exclude each other, because adverts may be newer than the last message. If a node is
+// silent or has left the router out, a zero field means "unknown". So decide by Facts.Hindrances, not by single fields.
 type Member struct {
 	Node string
 	// Master is set while the node is master, according to its messages or adverts.

@@ -23,6 +23,8 @@ import (
 )
 
 // Store holds the overrides. Its lists are replaced, never changed, so callers may keep them.
+// An override is either active or a record, never both. Of two with the same service, server and kind, the Store keeps
+// the newer one. Both nodes decide that in the same way, so they agree after an exchange.
 type Store struct {
 	log      *slog.Logger
 	active   desired.Overrides // the overrides that are in effect
