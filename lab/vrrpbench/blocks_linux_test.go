@@ -30,17 +30,35 @@ func BenchmarkManyAnycastBlocks(b *testing.B) {
 // BenchmarkManySNATServices compares the processor time for 300 and for 3,000 services with snat.
 func BenchmarkManySNATServices(b *testing.B) {
 	testenv.IPVS(b)
-	compareSizes(b, "snat services", 300, func(count, variant int) string {
-		var text strings.Builder
-		fmt.Fprintf(&text, "[[vrrp]]\nname = \"edge\"\ninterface = %q\nrouter_id = 1\n", linkName(0))
-		text.WriteString("priority = { a = 150, b = 100 }\naddresses = [\"10.0.1.1/16\"]\n")
-		for i := range count {
-			fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"10.0.1.1:%d\"]\n", i, 1000+i)
-			text.WriteString("forward = \"snat\"\nload = \"always\"\n[[service.real]]\naddress = \"10.0.0.2\"\n")
-		}
-		fmt.Fprintf(&text, "weight = %d\n", 1+variant)
-		return text.String()
-	})
+	compareSizes(b, "snat services", 300, func(count, variant int) string { return servicesText("snat", count, variant) })
+}
+
+// BenchmarkReloadOfSNATServices compares the processor time for a reload of one weight among 3,000 services with snat,
+// and with nat.
+func BenchmarkReloadOfSNATServices(b *testing.B) {
+	testenv.IPVS(b)
+	haldir := needsHaldir(b)
+	reload := func(forward string) time.Duration {
+		const count, original, changed = 3000, 0, 1
+		return measureJobs(b, haldir, servicesText(forward, count, original), servicesText(forward, count, changed))["reload"]
+	}
+	for b.Loop() {
+		result := fmt.Sprintf("%.0f / %.0f", ms(reload("snat")), ms(reload("nat")))
+		record("reload, 3000 services with snat / nat: CPU", "ms", result, "-", "at most twice")
+	}
+}
+
+// servicesText returns a configuration with many services. Its variants differ in one weight.
+func servicesText(forward string, count, variant int) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "[[vrrp]]\nname = \"edge\"\ninterface = %q\nrouter_id = 1\n", linkName(0))
+	text.WriteString("priority = { a = 150, b = 100 }\naddresses = [\"10.0.1.1/16\"]\n")
+	for i := range count {
+		fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"10.0.1.1:%d\"]\n", i, 1000+i)
+		fmt.Fprintf(&text, "forward = %q\nload = \"always\"\n[[service.real]]\naddress = \"10.0.0.2\"\n", forward)
+	}
+	fmt.Fprintf(&text, "weight = %d\n", 1+variant)
+	return text.String()
 }
 
 // compareSizes measures a configuration with count blocks, and with ten times as many. Its variants 0 and 1 differ in
