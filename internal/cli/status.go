@@ -18,7 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -239,14 +239,14 @@ const (
 
 // pluginStatus returns the exit status of a monitoring plugin for the status of a node.
 func pluginStatus(status api.Status) int {
-	state := verdict.State(status.Pair.State)
-	outage := !status.Pair.Served && state != verdict.Withdrawn
+	state := pairverdict.State(status.Pair.State)
+	outage := !status.Pair.Served && state != pairverdict.Withdrawn
 	switch {
-	case state == verdict.CutOff:
+	case state == pairverdict.CutOff:
 		return pluginUnknown
 	case outage:
 		return pluginCritical
-	case state == verdict.OK && hasNoProblems(status):
+	case state == pairverdict.OK && hasNoProblems(status):
 		return pluginOK
 	}
 	return pluginWarning

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -80,7 +80,7 @@ func Verdict(s api.Status) string { return verdictText(s, noColour) }
 func verdictText(s api.Status, p Paint) string {
 	b := new(strings.Builder)
 	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
-	state := verdict.State(s.Pair.State)
+	state := pairverdict.State(s.Pair.State)
 	for i, line := range s.Pair.Lines {
 		rest, saysOK := strings.CutPrefix(line, "OK")
 		warns := saysOK && s.Pair.Well() && hasProblems
@@ -91,7 +91,7 @@ func verdictText(s api.Status, p Paint) string {
 			line += " But " + whyWarning(s) + "."
 		}
 		switch {
-		case warns, state == verdict.Unknown, state == verdict.Withdrawn:
+		case warns, state == pairverdict.Unknown, state == pairverdict.Withdrawn:
 			line = p.warning(line)
 		case s.Pair.Well():
 			line = p.good(line)

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -202,7 +202,7 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 			Nodes:   []eligibility.Node{other, {Name: "lvs2", Here: true}},
 			Routers: []eligibility.Router{{Name: "edge", Address: "192.0.2.100", Members: states}},
 		}
-		logger.Verdict(logger.v, f, verdict.Judge(f), lasting)
+		logger.Verdict(logger.v, f, pairverdict.Judge(f), lasting)
 	}
 	const newVerdict, sameVerdict = true, false
 	able := eligibility.Member{CanTakeOver: true}
@@ -245,7 +245,7 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 				Routers: []eligibility.Router{{Name: "edge", Members: states}},
 			}
 			isNew := after == 0
-			logger.Verdict(logger.v, f, verdict.Judge(f), isNew)
+			logger.Verdict(logger.v, f, pairverdict.Judge(f), isNew)
 		}
 		judge(0)
 		logger.wantLine("INFO", "not redundant")

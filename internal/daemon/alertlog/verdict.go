@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -23,7 +23,7 @@ const (
 
 // loggedVerdict is the last verdict in the log.
 type loggedVerdict struct {
-	state verdict.State
+	state pairverdict.State
 	since time.Time
 	// warningDeferred is true if the verdict was logged only as information, because a planned step excused it.
 	// lastExcused is when that excuse last applied.
@@ -34,7 +34,7 @@ type loggedVerdict struct {
 // Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has
 // lasted long enough to be reported. A worse verdict is logged as a warning or an error, unless it has an excuse.
 // Then it is logged again if it outlasts the excuse.
-func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present verdict.Verdict, lasting bool) {
+func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pairverdict.Verdict, lasting bool) {
 	last := &logger.verdict
 	owesWarning := last.warningDeferred && present.State == last.state
 	level := slog.LevelInfo
@@ -42,7 +42,7 @@ func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present verd
 	case lasting:
 		// A verdict that has only improved is no news to those who were warned.
 		isNews := last.state == "" || present.State.Worse(last.state) || last.warningDeferred
-		alarming := present.State != verdict.OK && isNews
+		alarming := present.State != pairverdict.OK && isNews
 		*last = loggedVerdict{state: present.State, since: v.Now}
 		if excused(f, present, 0 /* age */) {
 			last.warningDeferred = true
@@ -73,9 +73,9 @@ func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present verd
 }
 
 // outage reports whether clients may fail in a state.
-func outage(s verdict.State) bool { return s.Worse(verdict.NotRedundant) }
+func outage(s pairverdict.State) bool { return s.Worse(pairverdict.NotRedundant) }
 
-func levelOf(s verdict.State) slog.Level {
+func levelOf(s pairverdict.State) slog.Level {
 	if outage(s) {
 		return slog.LevelError
 	}
@@ -83,15 +83,15 @@ func levelOf(s verdict.State) slog.Level {
 }
 
 // excused reports whether a verdict of the given age is what a planned step leads to.
-func excused(f eligibility.Facts, present verdict.Verdict, age time.Duration) bool {
+func excused(f eligibility.Facts, present pairverdict.Verdict, age time.Duration) bool {
 	young := age < gracePeriod
 	switch present.State {
-	case verdict.Differs, verdict.Unknown:
+	case pairverdict.Differs, pairverdict.Unknown:
 		return young
-	case verdict.NotServed:
+	case pairverdict.NotServed:
 		noMaster := len(present.By) == 0
 		return young && noMaster && anyNodeStarts(f)
-	case verdict.NotRedundant:
+	case pairverdict.NotRedundant:
 		standby := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool {
 			return !slices.Contains(present.By, n.Name)
 		})
@@ -118,7 +118,7 @@ func anyNodeStarts(f eligibility.Facts) bool {
 }
 
 // concerned returns the routers that a verdict is about.
-func concerned(v nodeview.View, f eligibility.Facts, state verdict.State) []eligibility.Router {
+func concerned(v nodeview.View, f eligibility.Facts, state pairverdict.State) []eligibility.Router {
 	unserved := make(map[string]bool) // by router
 	// Judge each router by itself, and without the unserved services, which would change every verdict.
 	alone := f
@@ -134,6 +134,6 @@ func concerned(v nodeview.View, f eligibility.Facts, state verdict.State) []elig
 	}
 	return slicesx.Filter(f.Routers, func(r eligibility.Router) bool {
 		alone.Routers = []eligibility.Router{r}
-		return unserved[r.Name] || verdict.Judge(alone).State == state
+		return unserved[r.Name] || pairverdict.Judge(alone).State == state
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
@@ -112,7 +112,7 @@ func (d *Director) judgePair(v nodeview.View) {
 	}
 	pair := d.eligibilityInputs(v)
 	facts := pair.Facts()
-	present := verdict.Judge(facts)
+	present := pairverdict.Judge(facts)
 	e, changed := d.peerTable.verdict.Record(v, present)
 	d.alertLog.Verdict(v, facts, present, changed)
 	if changed {

@@ -1,6 +1,6 @@
 // Package eligibility finds out which nodes can take a virtual router over and serve its clients. It combines the state
 // of this node with the messages and adverts of the others. It is a pure function of values that the director has
-// gathered. Package verdict turns its answers into sentences.
+// gathered. Package pairverdict turns its answers into sentences.
 package eligibility
 
 import (

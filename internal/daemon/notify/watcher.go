@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -23,8 +23,8 @@ type Watcher struct {
 
 	// These fields hold what was recorded since the last call of Advance.
 	transitions []vrrp.Transition
-	toRepeat    []string         // the routers whose hooks must run again; see Repeat
-	redundancy  *verdict.Verdict // nil if there is no new verdict
+	toRepeat    []string             // the routers whose hooks must run again; see Repeat
+	redundancy  *pairverdict.Verdict // nil if there is no new verdict
 }
 
 // Inputs is what the states of the subjects depend on, besides the view of the node.
@@ -55,7 +55,7 @@ func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.trans
 func (w *Watcher) Repeat(router string) { w.toRepeat = append(w.toRepeat, router) }
 
 // Redundancy records a new verdict on the pair.
-func (w *Watcher) Redundancy(v verdict.Verdict) { w.redundancy = &v }
+func (w *Watcher) Redundancy(v pairverdict.Verdict) { w.redundancy = &v }
 
 // Advance returns what the hooks have to learn.
 func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
@@ -198,9 +198,9 @@ func (w *Watcher) serviceEvents(v nodeview.View, in Inputs) (events []Event) {
 
 // redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they
 // got PeerLost before.
-func redundancyEvents(v nodeview.View, pair verdict.Verdict, notified func(Subject) State) (events []Event) {
+func redundancyEvents(v nodeview.View, pair pairverdict.Verdict, notified func(Subject) State) (events []Event) {
 	state := PeerLost
-	if pair.State == verdict.OK || pair.State == verdict.Differs {
+	if pair.State == pairverdict.OK || pair.State == pairverdict.Differs {
 		state = PeerBack
 	}
 	for s := range hooksOf(v.Config) {

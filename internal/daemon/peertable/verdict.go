@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
@@ -22,10 +22,10 @@ const (
 
 // VerdictWatch finds each lasting change of the verdict on the pair.
 type VerdictWatch struct {
-	reported verdict.State // the state in the last event that Record has returned
-	latest   verdict.State // the state of the last verdict, which may not have lasted long enough yet
-	changed  time.Time     // when the field latest last changed
-	checked  time.Time     // when the verdict was last computed
+	reported pairverdict.State // the state in the last event that Record has returned
+	latest   pairverdict.State // the state of the last verdict, which may not have lasted long enough yet
+	changed  time.Time         // when the field latest last changed
+	checked  time.Time         // when the verdict was last computed
 
 	generation uint64    // of the latest desired state
 	watchUntil time.Time // until then, the verdict is computed every second: the new state might change it
@@ -50,7 +50,7 @@ func (w *VerdictWatch) Due(v nodeview.View, generation uint64) bool {
 }
 
 // Record records the present verdict. It returns an event if a new verdict has lasted long enough.
-func (w *VerdictWatch) Record(v nodeview.View, present verdict.Verdict) (journal.Event, bool) {
+func (w *VerdictWatch) Record(v nodeview.View, present pairverdict.Verdict) (journal.Event, bool) {
 	w.checked = v.Now
 	if present.State != w.latest {
 		w.latest = present.State

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 func TestOnlyLastingVerdictsAreReported(t *testing.T) {
-	ok := verdict.Verdict{State: verdict.OK, Text: "fine"}
-	differs := verdict.Verdict{State: verdict.Differs, Text: "other files"}
+	ok := pairverdict.Verdict{State: pairverdict.OK, Text: "fine"}
+	differs := pairverdict.Verdict{State: pairverdict.Differs, Text: "other files"}
 	cfg := newTable().index.Config
 	steady := int(steadyAfter(cfg) / time.Second)
 	tests := []struct {
@@ -28,8 +28,8 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 			var w VerdictWatch
 			var got []string
 			v := nodeview.View{Index: newTable().index, Now: noon}
-			calm := slices.Repeat([]verdict.Verdict{ok}, 2*steady)
-			trouble := slices.Repeat([]verdict.Verdict{differs}, c.seconds)
+			calm := slices.Repeat([]pairverdict.Verdict{ok}, 2*steady)
+			trouble := slices.Repeat([]pairverdict.Verdict{differs}, c.seconds)
 			for _, present := range slices.Concat(calm, trouble, calm) {
 				v.Now = v.Now.Add(time.Second)
 				if e, changed := w.Record(v, present); changed {

@@ -16,8 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -342,7 +342,7 @@ func worseThanMaster(facts eligibility.Facts, r eligibility.Router) map[string]s
 	for _, member := range r.Members {
 		if losses := facts.Losses(r, master, member); len(losses) > 0 {
 			all[member.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s",
-				member.Node, verdict.Objection(losses[0]))
+				member.Node, pairverdict.Objection(losses[0]))
 		}
 	}
 	return all

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -24,7 +24,7 @@ func (v *View) addAnycast(s *api.Status) {
 	s.Anycast = slicesx.Map(v.Config.Anycast, v.anycast)
 	offers := slicesx.Map(s.Anycast, v.offer)
 	if s.OnlyAnycast() {
-		judged := verdict.JudgeOffers(offers)
+		judged := pairverdict.JudgeOffers(offers)
 		s.Pair = api.PairStatus{
 			State:    string(judged.State),
 			Text:     judged.Text,
@@ -68,10 +68,10 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 }
 
 // offer compares the state of a block with the addresses that the kernel has.
-func (v *View) offer(a api.AnycastStatus) verdict.Offer {
+func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 	state := v.Offers[a.Name]
 	clients := v.Clients[a.Name]
-	o := verdict.Offer{
+	o := pairverdict.Offer{
 		Node:    v.Config.Node,
 		Offered: state.State == nodeview.Offered,
 		Why:     state.Why,

@@ -10,14 +10,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // evidence returns a sentence about the evidence that clients are served, or about why there is none. It is empty if
 // the verdict already reports an outage or two masters, or if nothing is known.
-func (v *View) evidence(judged verdict.Verdict, facts eligibility.Facts) string {
-	if !judged.Served || judged.State == verdict.TwoMasters {
+func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) string {
+	if !judged.Served || judged.State == pairverdict.TwoMasters {
 		return ""
 	}
 	var all clientwatch.Finding

@@ -19,8 +19,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -176,7 +176,7 @@ func (v *View) Status() api.Status {
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
 
 	s.Pair = v.pairStatus(s.Routers...)
-	if !s.Pair.Well() && s.Pair.State != string(verdict.Unknown) { // an unknown state is no problem
+	if !s.Pair.Well() && s.Pair.State != string(pairverdict.Unknown) { // an unknown state is no problem
 		s.Problems = append(s.Problems, s.Pair.Lines...)
 	}
 	v.addAnycast(&s)

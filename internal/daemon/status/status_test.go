@@ -16,8 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -190,7 +190,7 @@ func TestUnknownPeerIsNoProblem(t *testing.T) {
 	v := healthyView()
 	v.Peers = nil
 	s := v.Status()
-	if s.Pair.State != string(verdict.Unknown) || len(s.Problems) != 0 {
+	if s.Pair.State != string(pairverdict.Unknown) || len(s.Problems) != 0 {
 		t.Errorf("state %s, problems %q, want an unknown state without problems", s.Pair.State, s.Problems)
 	}
 }

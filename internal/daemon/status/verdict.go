@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -32,7 +32,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 
 	facts := v.Facts()
 	v.addNodes(routers, facts)
-	judged := verdict.Judge(facts)
+	judged := pairverdict.Judge(facts)
 	remedy := judged.Remedy
 	if !facts.FollowsStranger() { // the firewall is right to drop the adverts of a stranger
 		remedy = cmp.Or(v.openFirewall(judged.State), remedy)
@@ -73,7 +73,7 @@ func (v *View) FirewallMatters() bool {
 }
 
 // openFirewall returns how to open the firewall of this node, if that might improve the verdict.
-func (v *View) openFirewall(state verdict.State) string {
+func (v *View) openFirewall(state pairverdict.State) string {
 	command := v.OpenFirewall.Value
 	dropsAdverts := v.Firewall != (vrrp.Blocked{})
 	switch {
@@ -83,7 +83,7 @@ func (v *View) openFirewall(state verdict.State) string {
 		return command
 	case v.Firewall.In:
 		return "no rule of nftables or iptables drops the adverts: see net.ipv4.conf.*.rp_filter"
-	case state == verdict.Unknown && command != "":
+	case state == pairverdict.Unknown && command != "":
 		return "if the firewall of this node drops UDP port 9513: " + command
 	}
 	return ""

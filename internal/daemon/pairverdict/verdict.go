@@ -1,6 +1,6 @@
-// Package verdict states whether clients are served, by which node, and whether another node could
+// Package pairverdict states whether clients are served, by which node, and whether another node could
 // take over now. It is a pure function of what is known about each node.
-package verdict
+package pairverdict
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package verdict
+package pairverdict
 
 import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
