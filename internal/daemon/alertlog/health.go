@@ -135,6 +135,10 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 		}
 		report := func(level slog.Level, message string, about trackerAttrs) {
 			consequence := effect(v.Priorities[router.Name])
+			if v.Maintenance != nil { // the operator may stop servers on purpose
+				level = slog.LevelInfo
+				consequence = "none during the maintenance"
+			}
 			s := newSentence(level, message,
 				attr{"tracker", about.tracker}, attr{"cause", about.cause}, attr{"effect", consequence})
 			lines = append(lines, s.about(v, router.Name))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
@@ -173,6 +174,13 @@ func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 	logger.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
 	logger.Transition(yield, desired.Role{}, start)
 	logger.wantLine("WARN", "gave up", `to=lvs1 cause="eth1 has no carrier"`)
+}
+
+func TestFaultDuringAMaintenanceIsNoWarning(t *testing.T) {
+	logger := newTestLogger(t)
+	logger.v.Maintenance = new(api.Maintenance)
+	logger.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
+	logger.wantLine("INFO", "cannot serve", "none during the maintenance")
 }
 
 func TestFailedRealServerIsAWarning(t *testing.T) {
