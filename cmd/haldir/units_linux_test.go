@@ -74,7 +74,11 @@ units = ["held.service"]
 		t.Helper()
 		for _, n := range nodes {
 			testenv.Await(t, "a healthy pair", func() bool {
-				return strings.HasPrefix(n.haldir("status"), "OK: ")
+				var status api.Status
+				err := json.Unmarshal([]byte(n.haldir("status", "--json")), &status)
+				flapping := func(problem string) bool { return strings.Contains(problem, "is flapping") } // by this test
+				problems := slices.DeleteFunc(status.Problems, flapping)
+				return err == nil && status.Pair.Well() && len(problems)+len(status.Unknown) == 0
 			})
 		}
 	}
