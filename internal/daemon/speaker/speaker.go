@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -238,7 +239,8 @@ func (s *server) sendState(ctx context.Context, kind string, id uint64) error {
 	if err := cmp.Or(routersErr, linksErr, latenessErr); err != nil {
 		return fmt.Errorf("reading the routers' state: %w", err)
 	}
-	s.send(kind, "", State{
+	key := strconv.FormatUint(id, 10) // so that it does not replace the undelivered answer to another request
+	s.send(kind, key, State{
 		ID:         id,
 		PID:        os.Getpid(),
 		At:         time.Now(),

@@ -239,6 +239,20 @@ func TestStatusRequestIsAnsweredUnderItsNumber(t *testing.T) {
 	})
 }
 
+func TestNoAnswerReplacesAnother(t *testing.T) {
+	withSpeaker(t, func(r *rig) {
+		const requests = 1000 // more than the link holds, so that the answers have to queue
+		for id := range uint64(requests) {
+			r.send(KindStatusRequest, StatusRequest{ID: id})
+		}
+		for id := range uint64(requests) {
+			if got := receive[State](r, KindStatus).ID; got != id {
+				r.t.Fatalf("the answer to request %d has the number %d", id, got)
+			}
+		}
+	})
+}
+
 func TestConfiguredRouterRunsOnTheWire(t *testing.T) {
 	withSpeaker(t, func(r *rig) {
 		began := time.Now()
