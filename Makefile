@@ -49,7 +49,7 @@ ACCEPTANCE = HALDIR_TEST_REQUIRE=root,nginx,haproxy,firewall $(GO) test -C lab/a
 acceptance: tools-all
 	$(ACCEPTANCE) -rows $(ROWS) -columns $(EVENTS) $(FLAGS)
 
-# The clock of its guests does not mind a busy machine, so make test-all runs this row beside the other tests.
+# The clock of its guests does not mind a busy machine, so make test-all runs this row beside other tests.
 test-dr-row:
 	$(ACCEPTANCE) -rows dr
 

@@ -21,14 +21,14 @@ type chores struct {
 	results sync.Map // from a chore to its outcome
 }
 
-// beginChores starts the chores, if all packages are tested with all their tests. Chores mostly compute, so they run
-// beside tests that mostly wait, and get only the processor time that those leave.
-func (r *runner) beginChores(ctx context.Context) {
+// beginChores starts chores, one after the other, if all packages are tested with all their tests. Chores mostly
+// compute, so they run beside tests that mostly wait, and get only the processor time that those leave.
+func (r *runner) beginChores(ctx context.Context, chores ...chore) {
 	testsEverything := r.all && len(r.packages) == 0
 	if !testsEverything {
 		return
 	}
-	run := func(chores ...chore) {
+	r.chores.running.Go(func() {
 		for _, c := range chores {
 			result := passed
 			if err := r.runTool(ctx, "nice", "-n", "19", "make", string(c)); err != nil {
@@ -36,11 +36,7 @@ func (r *runner) beginChores(ctx context.Context) {
 			}
 			r.chores.results.Store(c, result)
 		}
-	}
-	// testPackages runs haldir, so it comes after lint: it must not starve while the tests compile.
-	r.chores.running.Go(func() { run(lint, testPackages) })
-	r.chores.running.Go(func() { run(testSequences) })
-	r.chores.running.Go(func() { run(testDRRow) })
+	})
 }
 
 // finishChores waits for the chores, and records their results. The test of the packages runs haldir, so it is

@@ -95,9 +95,11 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 		return err
 	}
 	r.heading("Lint, and the tests on this machine's kernel with the race detector")
-	r.beginChores(ctx)
+	r.beginChores(ctx, lint, testPackages) // testPackages runs haldir, so it must not starve while the tests compile
+	r.beginChores(ctx, testSequences)
 	forGuests, err := r.onThisKernel(ctx, kernels)
 	if err == nil {
+		r.beginChores(ctx, testDRRow) // beside the race detector, its guests would starve until they count as hung
 		r.heading("The short tests without root")
 		_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
 	}
