@@ -203,22 +203,32 @@ func TestADrillIsMeasuredFromTheClientsSide(t *testing.T) {
 	}
 }
 
-// The router ignores announcements, and d1 forwards packets, so that it could pass them on to the new master.
+// The router ignores announcements.
 func TestDrillOfACrashFailsIfClientsDoNotFollowTheAddress(t *testing.T) {
-	p := newPair(t, forSlowMachine(DefaultSpec(ForwardNone)))
-	p.awaitHealthy()
-	vip := p.Spec.VIP().String()
-	p.mustRun(p.d1, "sysctl", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0",
-		"net.ipv4.conf."+Interface+".send_redirects=0")
-	p.mustRun(p.Node(Router), "ip", "neighbour", "replace", vip, "lladdr", p.d1.MAC.String(), "dev", Interface)
-
-	const lasts = 5 * time.Second
-	r := p.drillMeasured("node", "--for", lasts.String(), "--rate", "20")
-	if outage := r.Clients.Outage().Duration(); r.Result != report.Failed || outage < lasts-time.Second {
-		t.Errorf("the result is %q after an outage of %v: %s", r.Result, outage, r.Reason)
+	tests := map[string]struct{ forwards, preemptDelay string }{
+		"the node could pass packets on to the new master": {forwards: "1", preemptDelay: "0s"},
+		"only the drill takes the address back in time":    {forwards: "0", preemptDelay: "1h"},
 	}
-	if routes := p.mustRun(p.d1, "ip", "route", "show", "type", "blackhole"); routes != "" {
-		t.Errorf("after the drill, d1 has the routes %s", routes)
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			spec := forSlowMachine(DefaultSpec(ForwardNone))
+			spec.Lab.Extra = fmt.Sprintf("preempt_delay = %q\n", test.preemptDelay)
+			p := newPair(t, spec)
+			p.awaitHealthy()
+			p.mustRun(p.d1, "sysctl", "net.ipv4.ip_forward="+test.forwards, "net.ipv4.conf.all.send_redirects=0",
+				"net.ipv4.conf."+Interface+".send_redirects=0")
+			p.mustRun(p.Node(Router), "ip", "neighbour", "replace", p.Spec.VIP().String(),
+				"lladdr", p.d1.MAC.String(), "dev", Interface)
+
+			const lasts = 5 * time.Second
+			r := p.drillMeasured("node", "--for", lasts.String(), "--rate", "20")
+			if outage := r.Clients.Outage().Duration(); r.Result != report.Failed || outage < lasts-time.Second {
+				t.Errorf("the result is %q after an outage of %v: %s", r.Result, outage, r.Reason)
+			}
+			if routes := p.mustRun(p.d1, "ip", "route", "show", "type", "blackhole"); routes != "" {
+				t.Errorf("after the drill, d1 has the routes %s", routes)
+			}
+		})
 	}
 }
 
