@@ -133,7 +133,7 @@ type Router struct {
 	Serves bool   `json:"serves,omitempty"`
 	Outage string `json:"outage,omitempty"`
 	// Closed lists the ports whose clients the firewall of the sender stops, as in "80/tcp". Open lists those that it
-	// lets pass, if the sender is master. Releases up to 0.5.0 send neither.
+	// lets pass. Releases up to 0.5.0 send neither.
 	Open   hindrance.Names `json:"open,omitzero"`
 	Closed hindrance.Names `json:"closed,omitzero"`
 	// Ceded is true if the sender is a backup that does not preempt, because it handed over on request. Versions without

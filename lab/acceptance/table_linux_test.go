@@ -109,8 +109,11 @@ func newTable(t *testing.T, places []place) *table {
 
 func (o outcome) asListed(p place) bool { return slices.Equal(judge.Broken(o.Breaches()), listed(p)) }
 
-// inconclusive reports whether a busy machine may explain a surprise.
-func (o outcome) inconclusive(p place) bool { return o.Disturbed && !o.asListed(p) }
+// inconclusive reports whether a busy machine may explain a surprise. No stall lasts as long as a false report.
+func (o outcome) inconclusive(p place) bool {
+	untruthful := slices.Contains(judge.Broken(o.Breaches()), judge.Truthful)
+	return o.Disturbed && !o.asListed(p) && !untruthful
+}
 
 // enter judges a cell, as a subtest.
 func (tb *table) enter(p place, o outcome, err error) {

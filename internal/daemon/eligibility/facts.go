@@ -112,7 +112,7 @@ type Member struct {
 	// step, which only the node itself knows.
 	Outage, Remedy string
 	// Open and Closed list the ports whose clients the node's firewall lets pass, and stops. A port whose test has no
-	// result is in neither. Of another node, Open is known only while it is master.
+	// result is in neither.
 	Open, Closed hindrance.Names
 	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with
 	// the node's name, as in "is taking it".

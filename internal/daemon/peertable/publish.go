@@ -267,6 +267,7 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 		For:      at.Sub(role.Since).Milliseconds(),
 		Without:  lack.Address,
 		Units:    own.Units[block],
+		Open:     hindrance.NamesOf(own.Ports[block].Open...),
 		Closed:   hindrance.NamesOf(own.Ports[block].Closed...),
 		Ceded:    role.Ceded && role.State == vrrp.Backup,
 	}
@@ -278,7 +279,6 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 	}
 	if role.Holds() {
 		found := own.Clients[block]
-		r.Open = hindrance.NamesOf(own.Ports[block].Open...)
 		r.Serves = found.Serves()
 		r.Outage = safetext.Line(found.Outage, peermsg.MaxReason)
 	}
