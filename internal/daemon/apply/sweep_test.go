@@ -60,7 +60,7 @@ func applyAndWait(tb testing.TB, a *Applier, w Work) Outcome {
 	return outcome
 }
 
-// withNextWeight returns the next work, in which a real server of the first service has another weight.
+// withNextWeight returns the next work, in which a real server of the first service has a new weight.
 func withNextWeight(w Work) Work {
 	next := w
 	next.Generation++

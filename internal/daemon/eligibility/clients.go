@@ -42,7 +42,7 @@ func (in *Inputs) addClients(r *Router, block config.VRRP) {
 }
 
 // compareFirewalls gives the master an outage if it has a port of clients closed that another node has open. By itself,
-// the master cannot tell whether the port is meant for clients as long as it has another one open.
+// the master does not know whether clients use that port, as long as it has a second one open.
 func (r *Router) compareFirewalls() {
 	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })
 	if i < 0 || r.Members[i].Outage != "" {

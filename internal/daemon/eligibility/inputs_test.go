@@ -104,7 +104,7 @@ func TestWhoIsMaster(t *testing.T) {
 		"a handover after that": {asBackup, func(s situation) {
 			s.Roles["edge"] = desired.Role{State: vrrp.Leaving}
 		}, []string{"lvs2"}},
-		"a message alone proves no second master": {asMaster, func(s situation) {
+		"a message by itself proves no second master": {asMaster, func(s situation) {
 			s.report.State = "master"
 		}, []string{"lvs1"}},
 		"a message and adverts do": {asMaster, func(s situation) {
