@@ -359,7 +359,8 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		member.LackedAddress = lack.Address
 		return member
 	}
-	if member.Master && in.Lacks != nil {
+	justTookOver := role.State == vrrp.Master && in.Now.Sub(role.MasterSince) < desired.ReleaseTimeout
+	if member.Master && !justTookOver && in.Lacks != nil { // a new master needs a moment to add its addresses
 		if address := in.Lacks(block); address.IsValid() {
 			member.MissingAddress = missingAddress(address, "is missing")
 			return member

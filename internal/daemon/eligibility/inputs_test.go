@@ -223,6 +223,10 @@ func TestMissingAddressOfThisMasterIsAGap(t *testing.T) {
 	if got := s.Facts().Router("edge").At("lvs1").MissingAddress; got != missingAddress(vip, "is missing") {
 		t.Errorf("the gap is %+v", got)
 	}
+	s.Roles["edge"] = desired.Role{State: vrrp.Master, MasterSince: noon.Add(-time.Second / 10)}
+	if got := s.Facts().Router("edge").At("lvs1").MissingAddress; got.Exists() {
+		t.Errorf("just after the takeover, it is %+v", got)
+	}
 }
 
 func TestPortThatOnlyTheMasterHasClosedIsAnOutage(t *testing.T) {
