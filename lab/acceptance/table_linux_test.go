@@ -109,11 +109,8 @@ func newTable(t *testing.T, places []place) *table {
 
 func (o outcome) asListed(p place) bool { return slices.Equal(judge.Broken(o.Breaches()), listed(p)) }
 
-// inconclusive reports whether a busy machine may explain a surprise. No stall lasts as long as a false report.
-func (o outcome) inconclusive(p place) bool {
-	untruthful := slices.Contains(judge.Broken(o.Breaches()), judge.Truthful)
-	return o.Disturbed && !o.asListed(p) && !untruthful
-}
+// inconclusive reports whether a busy machine may explain a surprise.
+func (o outcome) inconclusive(p place) bool { return o.Disturbed && !o.asListed(p) }
 
 // enter judges a cell, as a subtest.
 func (tb *table) enter(p place, o outcome, err error) {
@@ -130,7 +127,7 @@ func (tb *table) enter(p place, o outcome, err error) {
 			fmt.Printf("\n%s%s\n%s\n", p, firstOfEachRule(breaches), o.Timeline()) // at once, unlike the log of a test
 		}
 		switch {
-		case o.inconclusive(p):
+		case o.inconclusive(p) && !slices.Contains(broken, judge.Truthful): // no stall excuses a repeated false report
 			tb.marks[p.String()] = "busy"
 			t.Skip("the machine was too busy for the timers of the recipe")
 		case !o.asListed(p):
