@@ -62,8 +62,8 @@ func play(t *testing.T, p place, versions programs) outcome {
 	return outcome{Record: record, Disturbed: c.unmeasured || stalled()}
 }
 
-// watchMachine returns a function that reports whether a processor has since stood still for an advert interval, out of
-// two. The supervisor then takes a speaker for hung, and soon after that the backup takes over.
+// watchMachine returns a function that reports whether a processor has since stood still for two of three advert
+// intervals. That can cause a takeover.
 func (c *cell) watchMachine() (stalled func() bool) {
 	var processors []*testenv.Stalls
 	if _, inside := guest.Inside(); !inside { // the clock of the guest stands still with it
@@ -72,8 +72,8 @@ func (c *cell) watchMachine() (stalled func() bool) {
 	interval := c.router().Interval
 	began := time.Now()
 	return func() bool {
-		for at := began; at.Before(time.Now()); at = at.Add(interval / 2) {
-			stoodStill := func(s *testenv.Stalls) bool { return s.Within(at, at.Add(2*interval)) > interval }
+		for at := began; at.Before(time.Now()); at = at.Add(interval) {
+			stoodStill := func(s *testenv.Stalls) bool { return s.Within(at, at.Add(3*interval)) > 2*interval }
 			if slices.ContainsFunc(processors, stoodStill) {
 				return true
 			}
