@@ -1,4 +1,4 @@
-// Package peertable owns what this director knows of the other directors, and what it tells them. It decides whose
+// Package peertable owns the messages of the other directors, and those that this director sends. It decides whose
 // messages count, when to send a message, and which keys sign messages and adverts while the pair key is being
 // replaced.
 //
