@@ -48,6 +48,8 @@ type loop struct {
 	timer       Timer
 	slept       time.Duration // the last value of timer.Slept
 	timers      timeheap.Queue[*router]
+	origin      time.Time    // from which the times of the batches count, see spread
+	batches     int          // into how many batches the adverts are spread; 0 or 1 if they are not
 	turn        uint64       // number of the current iteration of run
 	datagrams   []Datagram   // reused for every Receive
 	packet      Packet       // reused for every datagram
@@ -100,6 +102,7 @@ func (l *loop) run(ctx context.Context) {
 	l.timer = l.net.Timer()
 	defer l.timer.Stop()
 	l.slept = l.timer.Slept()
+	l.origin = time.Now()
 	var armed time.Time // the time that the timer is set to; zero if it is not running
 	for ; ; l.turn++ {
 		select {
@@ -284,6 +287,7 @@ func (l *loop) perform(r *router, actions []Action) {
 		switch action.Kind {
 		case ActionSend:
 			l.queueAdvert(r, action.Outgoing)
+			l.alignWithBatch(r)
 		case ActionTransition:
 			l.queueTransition(r, &action.Transition)
 		}

@@ -118,6 +118,7 @@ func (l *loop) reconcile(now time.Time) {
 		}
 	}
 	l.regroup()
+	l.spread()
 	l.releaseWaiting(now)
 	for _, r := range added {
 		if r.usable {

@@ -32,6 +32,7 @@ type router struct {
 	removing      bool      // is removed once it is in Init
 
 	deadline time.Time // when the machine's timer expires, as of the last loop.schedule
+	batch    int       // with which its adverts are sent, see loop.spread
 
 	arrival arrival
 	blocked Blocked
