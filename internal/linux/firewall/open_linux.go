@@ -47,7 +47,7 @@ func toDirectors(protocol string) Match {
 	return m
 }
 
-// ReadRules reads the rules of nftables in the network namespace of this thread.
+// ReadRules reads the nftables rules of other programs in the network namespace of this thread.
 func ReadRules(ctx context.Context) (Rules, error) {
 	if !netif.NftablesLoaded() {
 		return Rules{}, nil
@@ -77,6 +77,9 @@ var families = map[nftables.TableFamily]string{
 	nftables.TableFamilyIPv6: "ip6",
 }
 
+// isOurs reports whether a table belongs to haldir. Such a table is no firewall, and may have thousands of rules.
+func isOurs(table *nftables.Table) bool { return strings.HasPrefix(table.Name, "haldir") }
+
 func readRules(conn *nftables.Conn) (Rules, error) {
 	r := Rules{rules: make(map[nft.ChainID][][]expr.Any), portSets: make(map[nft.ChainID]portSet)}
 	all, err := conn.ListChains()
@@ -87,7 +90,7 @@ func readRules(conn *nftables.Conn) (Rules, error) {
 		return r, err
 	}
 	for _, c := range all {
-		if families[c.Table.Family] == "" {
+		if families[c.Table.Family] == "" || isOurs(c.Table) {
 			continue
 		}
 		rules, err := nft.Rules(keyOf(c.Table, c.Name))
@@ -121,8 +124,7 @@ func (r Rules) blockers(p Path) []Blocker {
 			continue
 		}
 		onPath := slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool { return *h == *c.Hooknum })
-		ours := strings.HasPrefix(c.Table.Name, "haldir") // drops nothing that directors send
-		if !onPath || ours || c.Table.Family == otherFamily {
+		if !onPath || c.Table.Family == otherFamily {
 			continue
 		}
 		if !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {

@@ -51,7 +51,7 @@ func ReadTables() (t Tables, err error) {
 		return t, err
 	}
 	for _, table := range tables {
-		if !strings.HasPrefix(table.Name, "haldir") {
+		if !isOurs(table) {
 			t.NFT = append(t.NFT, table.Name)
 		}
 	}
