@@ -443,3 +443,26 @@ func TestReloadRefusesSourceNATThatTheKernelLacks(t *testing.T) {
 		wantCalls(t, n.host, "after the refusal")
 	})
 }
+
+// The kernel needs seconds to try thousands of rules.
+func TestReloadDoesNotTryUnchangedSourceNAT(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startDrainableMaster(t)
+		defer n.end()
+		reloadWithWeight := func(weight uint32) {
+			t.Helper()
+			next := drainConfig()
+			next.Services[0].Forward = "snat"
+			next.Services[0].Real[0].Weight = weight
+			n.setFile(next, nil)
+			if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
+				t.Fatalf("reload: %+v, %v", result, err)
+			}
+		}
+		reloadWithWeight(7)
+		n.host.Mu.Lock()
+		n.host.NoSNAT = errors.New("the rules were tried")
+		n.host.Mu.Unlock()
+		reloadWithWeight(8)
+	})
+}
