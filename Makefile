@@ -103,6 +103,8 @@ bench-ipvs: build
 		$(foreach v,HALDIR_BENCH_RELOADS HALDIR_BENCH_SETTLE HALDIR_BENCH_ALONE,$(if $($v),-env $v=$($v))) \
 		-test ./ipvsctl/ipvsnl -test ./lab/ipvsbench -- -test.run '^$$' -test.bench 'Load|IPVS|Takeover' -test.benchtime 2x
 	$(GO) run ./lab/guest/guestrun -timeout 30m -test ./lab/ipvsbench -- -test.run '^$$' -test.bench 'SourceNAT|ConnectionTable|TrafficReading' -test.benchtime 1x
+	$(GO) run ./lab/guest/guestrun -timeout 30m -file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
+		-test ./lab/vrrpbench -test ./internal/daemon/apply -- -test.run '^$$' -test.bench 'SNATServices|Sweep' -test.benchtime 1x
 
 install: build
 	install -D -m 755 $(BIN) $(DESTDIR)/usr/sbin/haldir

@@ -102,7 +102,7 @@ func measureJobs(b *testing.B, haldir, text, changed string) map[string]time.Dur
 		log, _ := os.ReadFile(m.logPath("a"))
 		return strings.Contains(string(log), "director process started")
 	})
-	letRun(5 * time.Second) // let the start finish
+	awaitRest(node)
 	start := node.cpu()
 
 	m.writeFile(conf, changed)
@@ -110,4 +110,16 @@ func measureJobs(b *testing.B, haldir, text, changed string) map[string]time.Dur
 	testenv.Must(b, err)
 	reload := node.cpu() - start
 	return map[string]time.Duration{"check": check, "start": start, "reload": reload}
+}
+
+// awaitRest waits until a program has finished its work. In the guest, a start keeps it busy for many seconds.
+func awaitRest(p *program) {
+	const period = 3 * time.Second
+	for {
+		before := p.cpu()
+		letRun(period)
+		if p.cpu()-before < period/4 {
+			return
+		}
+	}
 }
