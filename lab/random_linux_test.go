@@ -296,7 +296,8 @@ func (p *faultyPair) checkDirector(ctx context.Context, n *Node, serving string)
 	// Some problems are reported for a while after their end.
 	problems := slices.DeleteFunc(status.Problems, func(text string) bool {
 		return strings.HasPrefix(text, "the last upgrade was undone") ||
-			strings.Contains(text, "another program keeps removing ")
+			strings.Contains(text, "another program keeps removing ") ||
+			strings.Contains(text, " is flapping: ")
 	})
 	if !status.Pair.Well() || len(problems) > 0 {
 		return fmt.Errorf("%s answers; %s reports: %s %q", serving, n.Name, status.Pair.Text, problems)
