@@ -285,6 +285,7 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, _ = cmd.Process.Wait()
+	t.Cleanup(func() { _ = cmd.Wait() }) // waits for its children, which may still write to the run directory
 	status, output := m.run(nil, "cleanup", "--run-dir", m.runDir)
 	if status != exitDone || strings.Contains(output, "resigned") {
 		t.Errorf("cleanup: exit status %d, %q; want it to leave the handover to the director", status, output)
