@@ -21,8 +21,6 @@ import (
 // keptPort is the port of the service whose connections have to survive. The rules of package firewalls open it.
 const keptPort = 8101
 
-var allForwards = []string{ForwardDR, ForwardTUN, ForwardNAT, ForwardSNAT}
-
 // keeping is a pair with one service in both families, whose real servers are the test itself.
 type keeping struct {
 	*pair
@@ -231,9 +229,9 @@ func TestConnectionsThroughIPVSLinger(t *testing.T) {
 	testenv.IPVS(t)
 	setups := map[string]keepingSetup{
 		"vmac":  {forward: ForwardNAT, vmac: true},
-		"marks": {forward: ForwardDR, service: "fwmark = 7"},
+		"marks": {forward: ForwardDR, service: "fwmark = 7"}, // the acceptance table has DR without marks
 	}
-	for _, forward := range allForwards {
+	for _, forward := range []string{ForwardTUN, ForwardNAT, ForwardSNAT} {
 		setups[forward] = keepingSetup{forward: forward}
 	}
 	for name, setup := range setups {

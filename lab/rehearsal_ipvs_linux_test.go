@@ -7,9 +7,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
+// The acceptance table has the drill "failover".
 func TestADrillWithServicesByIPVS(t *testing.T) {
 	p := newPair(t, forSlowMachine(DefaultSpec(ForwardDR)))
-	drills := []string{"server", "failover", "reload", "upgrade", "checker", "director", "speaker", "interface", "node"}
+	drills := []string{"server", "reload", "upgrade", "checker", "director", "speaker", "interface", "node"}
 	for _, fault := range drills {
 		p.awaitHealthy()
 		p.drillUnmeasured(fault)
