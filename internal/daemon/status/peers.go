@@ -298,6 +298,9 @@ func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 // unheard lists the addresses whose last announcement by this node, by ARP or neighbour discovery,
 // did not reach the other director. Only a director on the same link can hear them.
 func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
+	if d.Partial {
+		return nil // its messages might have no room for all that it has heard
+	}
 	var out []netip.Addr
 	firstMessage := v.Now.Add(-d.Known.Duration())
 	lastMessage := v.Now.Add(-d.Age.Duration())

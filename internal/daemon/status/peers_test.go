@@ -185,6 +185,13 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			},
 			unwanted: "announcements",
 		},
+		"not heard, it did not tell all": {
+			spoil: func(_ *View, p *peermsg.Peer) {
+				p.Heard = nil
+				p.Partial = true
+			},
+			unwanted: "announcements",
+		},
 		"not heard": {
 			spoil: func(_ *View, p *peermsg.Peer) { p.Heard = nil },
 			want:  "lvs2 has not heard the announcements of 192.0.2.100",
