@@ -28,10 +28,14 @@ func (r Record) falseClaims() (found []Breach) {
 	return found
 }
 
-// count returns how many connections were opened in a period, and how many exchanges failed.
+// count returns how many connections were opened in a period, and how many exchanges failed. A new connection also
+// counts as failed if its first answer is overdue at the end of the period.
 func (r Record) count(from, to Moment) (opened, failed int) {
 	for _, e := range r.Exchanges {
+		overdue := e.Opens && e.Began+Notice < to && e.Ended > to
 		switch {
+		case overdue:
+			failed++
 		case e.Ended < from || e.Ended > to:
 		case e.failed():
 			failed++

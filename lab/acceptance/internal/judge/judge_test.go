@@ -131,6 +131,17 @@ func TestNoAlarmWithoutAnOutage(t *testing.T) {
 	expect(t, withOutage(agreed(75*s, NotServed)), Truthful, "all clients are served")
 }
 
+func TestAClientThatWaitsIsNotServed(t *testing.T) {
+	r := Record{
+		Steps:     []Step{step("close", Blunder, 20*s), step("open", Recovery, 60*s)},
+		Exchanges: []Exchange{{Opens: true, Ended: 19 * s}, {Opens: true, Since: 20 * s, Began: 20 * s, Ended: 61 * s}},
+		Readings:  []Reading{agreed(30*s, NotServed)},
+	}
+	expectNone(t, r)
+	r.Readings = []Reading{agreed(35*s, Redundant)}
+	expect(t, r, Truthful, "no client can connect")
+}
+
 func TestStatusMetricsAndLogAgree(t *testing.T) {
 	differing := func(at Moment) Reading {
 		r := agreed(at, Redundant)
