@@ -107,7 +107,7 @@ func (d *Director) judgePair(v nodeview.View) {
 	if d.Peers == nil || len(v.Config.VRRP) == 0 {
 		return
 	}
-	if !d.peerTable.verdict.Due(v, d.host.generation) {
+	if !d.peerTable.verdict.Due(v, d.host.generation, d.peerTable.Published()) {
 		return
 	}
 	pair := d.eligibilityInputs(v)

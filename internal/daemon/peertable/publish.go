@@ -129,6 +129,9 @@ func (t *Table) Publish(v nodeview.View, own *Own) [][]byte {
 	return t.sign(datagrams, v.Now)
 }
 
+// Published returns when this director last sent its whole state, as it does after each change.
+func (t *Table) Published() time.Time { return t.out.sentAt }
+
 // urgent reports whether the last message is outdated in a part that other directors act on.
 func (t *Table) urgent(v nodeview.View, own *Own) bool {
 	sent := &t.out.sent

@@ -32,8 +32,9 @@ type VerdictWatch struct {
 }
 
 // Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired
-// state. While nothing changes, the verdict is computed less often, as there may be a thousand virtual routers.
-func (w *VerdictWatch) Due(v nodeview.View, generation uint64) bool {
+// state and the result of Table.Published. While nothing changes, the verdict is computed less often, as there may be a
+// thousand virtual routers.
+func (w *VerdictWatch) Due(v nodeview.View, generation uint64, published time.Time) bool {
 	if generation != w.generation {
 		w.generation = generation
 		settlingTime := steadyAfter(v.Config) + peermsg.Silence
@@ -43,7 +44,7 @@ func (w *VerdictWatch) Due(v nodeview.View, generation uint64) bool {
 		changed := !p.At.Before(w.checked)
 		return changed || p.Silent(v.Now)
 	}
-	news := slices.ContainsFunc(v.Heard, changedOrSilent)
+	news := published.After(w.checked) || slices.ContainsFunc(v.Heard, changedOrSilent)
 	mayChange := w.latest != w.reported || !v.Now.After(w.watchUntil)
 	outdated := v.Now.Sub(w.checked) >= idleInterval
 	return news || mayChange || outdated

@@ -49,6 +49,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 		name       string
 		after      time.Duration
 		generation uint64
+		published  time.Time
 		heard      []peermsg.Peer
 		want       bool
 	}{
@@ -56,13 +57,15 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 		{name: "a new message", after: time.Second, heard: []peermsg.Peer{{At: noon, Last: noon}}, want: true},
 		{name: "a silent director", after: time.Second, heard: []peermsg.Peer{{At: longAgo, Last: longAgo}}, want: true},
 		{name: "a new desired state", after: time.Second, generation: 1, want: true},
+		{name: "a change of this node", after: time.Second, published: noon.Add(time.Second), want: true},
+		{name: "an earlier change of this node", after: time.Second, published: noon, want: false},
 		{name: "idle for long", after: idleInterval, want: true},
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			w := VerdictWatch{checked: noon}
 			v := nodeview.View{Index: newTable().index, Now: noon.Add(c.after), Heard: c.heard}
-			if got := w.Due(v, c.generation); got != c.want {
+			if got := w.Due(v, c.generation, c.published); got != c.want {
 				t.Errorf("due: %v, want %v", got, c.want)
 			}
 		})
