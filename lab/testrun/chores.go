@@ -39,15 +39,14 @@ func (r *runner) beginChores(ctx context.Context, chores ...chore) {
 	})
 }
 
-// finishChores waits for the chores, and records their results. Those that run haldir are repeated like other
-// tests.
+// finishChores waits for the chores, and records their results. The test of the packages runs haldir, so it is
+// repeated like other tests.
 func (r *runner) finishChores(ctx context.Context) {
 	r.chores.running.Wait()
 	for key, value := range r.chores.results.Range {
 		c := key.(chore)
 		result := value.(outcome)
-		runsHaldir := c == testPackages || c == testDRRow
-		repeat := runsHaldir && result == failed
+		repeat := c == testPackages && result == failed
 		if repeat && ctx.Err() == nil {
 			r.heading("Once more, alone: " + string(c))
 			if err := r.runTool(ctx, "make", string(c)); err == nil {
