@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
+	"github.com/haldir-lb/haldir/lab/guest"
 )
 
 const (
@@ -32,7 +33,6 @@ type cell struct {
 type outcome struct {
 	judge.Record
 	Disturbed bool // the machine was too busy for the timers of the recipe
-	Paused    bool // a processor stood still just before the first breach
 }
 
 // play builds a fresh site, and plays an event on it.
@@ -49,7 +49,7 @@ func play(t *testing.T, p place, versions programs) outcome {
 	}
 	s.recorder.with(func(r *judge.Record) { r.Ready = s.recorder.now() })
 
-	machine := c.watchMachine()
+	stalled := c.watchMachine()
 	stopClients := s.startClients()
 	defer stopClients()
 	c.pause(warmUp)
@@ -59,11 +59,26 @@ func play(t *testing.T, p place, versions programs) outcome {
 	stopClients()
 	record := c.record()
 	record.Leftovers = c.stopAll()
-	breaches := record.Breaches()
-	return outcome{
-		Record:    record,
-		Disturbed: c.unmeasured || machine.tooBusy(),
-		Paused:    len(breaches) > 0 && machine.pausedAt(s.recorder.origin.Add(breaches[0].At)),
+	return outcome{Record: record, Disturbed: c.unmeasured || stalled()}
+}
+
+// watchMachine returns a function that reports whether a processor has since stood still for two of three advert
+// intervals. That can cause a takeover.
+func (c *cell) watchMachine() (stalled func() bool) {
+	var processors []*testenv.Stalls
+	if _, inside := guest.Inside(); !inside { // the clock of the guest stands still with it
+		processors = testenv.WatchProcessors(c)
+	}
+	interval := c.router().Interval
+	began := time.Now()
+	return func() bool {
+		for at := began; at.Before(time.Now()); at = at.Add(interval) {
+			stoodStill := func(s *testenv.Stalls) bool { return s.Within(at, at.Add(3*interval)) > 2*interval }
+			if slices.ContainsFunc(processors, stoodStill) {
+				return true
+			}
+		}
+		return false
 	}
 }
 

@@ -71,7 +71,7 @@ func (tb *table) playHere(places []place) {
 		running.Go(func() error {
 			o, err := tb.playOnce(p)
 			for range attempts - 1 {
-				if o.worthRepeating(p) {
+				if o.inconclusive(p) {
 					fmt.Printf("%-26s again, because the machine stalled%s\n", p, firstOfEachRule(o.Breaches()))
 					o, err = tb.playOnce(p)
 				}

@@ -112,9 +112,6 @@ func (o outcome) asListed(p place) bool { return slices.Equal(judge.Broken(o.Bre
 // inconclusive reports whether a busy machine may explain a surprise.
 func (o outcome) inconclusive(p place) bool { return o.Disturbed && !o.asListed(p) }
 
-// worthRepeating reports whether a cell gets another attempt. A short pause earns it that, but excuses no result.
-func (o outcome) worthRepeating(p place) bool { return (o.Disturbed || o.Paused) && !o.asListed(p) }
-
 // enter judges a cell, as a subtest.
 func (tb *table) enter(p place, o outcome, err error) {
 	tb.mu.Lock()
