@@ -154,7 +154,11 @@ func (c *connection) open() (err error) {
 	transport := http.Transport{
 		Protocols: new(http.Protocols),
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			return c.site.dial(c.site.outside, dialer, c.site.service)
+			conn, err := c.site.dial(c.site.outside, dialer, c.site.service)
+			if err != nil {
+				return nil, err
+			}
+			return &orderedConn{Conn: conn}, nil
 		},
 	}
 	transport.Protocols.SetHTTP1(!c.habit.http2)
@@ -204,4 +208,24 @@ func (c *connection) close() {
 		_ = c.http.Close()
 	}
 	c.abort(nil)
+}
+
+// orderedConn holds an answer back until the write of its request has returned. Go's client drops a sound connection
+// if the answer is 50 ms ahead, as it is when the machine pauses in the middle of the write.
+type orderedConn struct {
+	net.Conn
+	writing sync.Mutex
+}
+
+func (c *orderedConn) Write(p []byte) (int, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	return c.Conn.Write(p)
+}
+
+func (c *orderedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	return n, err
 }
