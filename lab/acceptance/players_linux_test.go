@@ -9,11 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/guest"
@@ -63,35 +63,50 @@ func parseOutcome(output string, ended error) (o outcome, err error) {
 	return o, json.Unmarshal([]byte(text), &o)
 }
 
-// playHere plays cells on this kernel.
+// playHere plays cells on this kernel, spread over its processors.
 func (tb *table) playHere(places []place) {
-	var running errgroup.Group
-	running.SetLimit(sideBySide)
+	waiting := make(chan place, len(places))
 	for _, p := range places {
-		running.Go(func() error {
-			o, err := tb.playOnce(p)
-			for range attempts - 1 {
-				if o.inconclusive(p) {
-					fmt.Printf("%-26s again, because the machine stalled%s\n", p, firstOfEachRule(o.Breaches()))
-					o, err = tb.playOnce(p)
-				}
+		waiting <- p
+	}
+	close(waiting)
+	processors := testenv.Processors(tb)
+	var running sync.WaitGroup
+	for i := range sideBySide {
+		cpu := processors[i%len(processors)]
+		running.Go(func() {
+			for p := range waiting {
+				tb.playOn(cpu, p)
 			}
-			tb.enter(p, o, err)
-			return nil
 		})
 	}
-	_ = running.Wait()
+	running.Wait()
 }
 
-// playOnce gives the player priority, because an interval of 100 ms does not suit a busy machine.
-func (tb *table) playOnce(p place) (outcome, error) {
+// playOn plays a cell on one processor, and enters its outcome.
+func (tb *table) playOn(cpu int, p place) {
+	o, err := tb.playOnce(cpu, p)
+	for range attempts - 1 {
+		if o.inconclusive(p) {
+			fmt.Printf("%-26s again, because the machine stalled%s\n", p, firstOfEachRule(o.Breaches()))
+			o, err = tb.playOnce(cpu, p)
+		}
+	}
+	tb.enter(p, o, err)
+}
+
+// playOnce gives the player priority, because an interval of 100 ms does not suit a busy machine. It binds the whole
+// cell to one processor, as in a guest. A hypervisor pauses processors one by one, and a process on a paused one looks
+// hung from the others.
+func (tb *table) playOnce(cpu int, p place) (outcome, error) {
 	ctx, cancel := context.WithTimeout(tb.Context(), cellTimeout)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
 		return outcome{}, err
 	}
-	player := exec.CommandContext(ctx, "nice", append([]string{"-n", "-10", self}, playerFlags(p)...)...)
+	args := []string{"--cpu-list", strconv.Itoa(cpu), "nice", "-n", "-10", self}
+	player := exec.CommandContext(ctx, "taskset", append(args, playerFlags(p)...)...)
 	player.Env = append(os.Environ(), tb.versions.environment()...)
 	player.WaitDelay = testenv.Patience
 	output, err := player.CombinedOutput()

@@ -15,14 +15,9 @@ import (
 // WatchProcessors measures the stalls of each processor until the end of the test. A hypervisor can pause one
 // processor, and with it the timers of a program, while the others run.
 func WatchProcessors(tb testing.TB) (all []*Stalls) {
-	var allowed unix.CPUSet
-	Must(tb, unix.SchedGetaffinity(0, &allowed))
 	var ended atomic.Bool
 	var running sync.WaitGroup
-	for cpu := 0; len(all) < min(runtime.NumCPU(), allowed.Count()); cpu++ {
-		if !allowed.IsSet(cpu) {
-			continue
-		}
+	for _, cpu := range Processors(tb) {
 		stalls := new(Stalls)
 		all = append(all, stalls)
 		running.Go(func() {
@@ -34,6 +29,18 @@ func WatchProcessors(tb testing.TB) (all []*Stalls) {
 		running.Wait()
 	})
 	return all
+}
+
+// Processors returns the numbers of the processors that the test may use.
+func Processors(tb testing.TB) (numbers []int) {
+	var allowed unix.CPUSet
+	Must(tb, unix.SchedGetaffinity(0, &allowed))
+	for cpu := 0; len(numbers) < min(runtime.NumCPU(), allowed.Count()); cpu++ {
+		if allowed.IsSet(cpu) {
+			numbers = append(numbers, cpu)
+		}
+	}
+	return numbers
 }
 
 // watchProcessor binds its thread to a processor, and records each sleep that takes twice as long as it should.
