@@ -158,7 +158,7 @@ func (c *connection) open() (err error) {
 			if err != nil {
 				return nil, err
 			}
-			return &orderedConn{Conn: conn}, nil
+			return newOrderedConn(conn), nil
 		},
 	}
 	transport.Protocols.SetHTTP1(!c.habit.http2)
@@ -208,24 +208,4 @@ func (c *connection) close() {
 		_ = c.http.Close()
 	}
 	c.abort(nil)
-}
-
-// orderedConn holds an answer back until the write of its request has returned. Go's client drops a sound connection
-// if the answer is 50 ms ahead, as it is when the machine pauses in the middle of the write.
-type orderedConn struct {
-	net.Conn
-	writing sync.Mutex
-}
-
-func (c *orderedConn) Write(p []byte) (int, error) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	return c.Conn.Write(p)
-}
-
-func (c *orderedConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	return n, err
 }
