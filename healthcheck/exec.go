@@ -49,7 +49,7 @@ func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
 		env = []string{"HALDIR_ADDRESS=" + address.String(), "HALDIR_PORT=" + port}
 	}
 	run := script.Run
-	if t.OnlyIfSafe {
+	if t.OnlyIfSafe || (t.AsRootOnlyIfSafe && !script.IsUnprivileged(s.User)) {
 		run = script.RunSafe
 	}
 	got, err := run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})

@@ -144,3 +144,18 @@ func TestOnlyIfSafeRunsNoProgramThatOthersCanChange(t *testing.T) {
 	got := check(t.Context(), time.Now(), Target{OnlyIfSafe: true})
 	wantResult(t, got, Inconclusive, ReasonCannot, "users other than root can modify it")
 }
+
+func TestAsRootOnlyIfSafeRefusesOnlyRoot(t *testing.T) {
+	testenv.Root(t)
+	program := filepath.Join(t.TempDir(), "check")
+	testenv.Must(t, os.Chmod(filepath.Dir(filepath.Dir(program)), 0o755))
+	testenv.Must(t, os.WriteFile(program, []byte("#!/bin/sh\nexit 1\n"), 0o755))
+	testenv.Must(t, os.Chown(program, 1, 1))
+	runAs := func(user string) Result {
+		check, err := Exec{Command: []string{program}, User: user}.checker()
+		testenv.Must(t, err)
+		return check(t.Context(), time.Now(), Target{AsRootOnlyIfSafe: true})
+	}
+	wantResult(t, runAs("nobody"), Fail, ReasonExit, "exit status 1")
+	wantResult(t, runAs("root"), Inconclusive, ReasonCannot, "users other than root can modify it")
+}

@@ -44,6 +44,8 @@ type Target struct {
 	Secret bool `json:"secret,omitempty"`
 	// OnlyIfSafe makes a check of the type exec inconclusive while a user other than root can change its program.
 	OnlyIfSafe bool `json:"only_if_safe,omitempty"`
+	// AsRootOnlyIfSafe is OnlyIfSafe for a program that runs as root. It has no effect on other programs.
+	AsRootOnlyIfSafe bool `json:"as_root_only_if_safe,omitempty"`
 	// Every is the time from the start of one check to the start of the next; at
 	// least MinEvery.
 	Every time.Duration `json:"every"`

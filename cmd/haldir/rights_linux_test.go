@@ -85,6 +85,23 @@ func TestUnsafeScriptStopsAndUnsafeCheckIsReported(t *testing.T) {
 	}
 }
 
+func TestUnsafeScriptWithoutRootStillFindsAFailure(t *testing.T) {
+	m := newMachine(t)
+	folder := safeFolder(t)
+	testenv.Must(t, os.Chmod(folder, 0o755))
+	script := filepath.Join(folder, "script")
+	writeFile(t, script, "#!/bin/sh\n[ ! -e \"$0.dead\" ]\n", 0o755)
+	m.appendConfig(fmt.Sprintf(`track = [{ script = [%q], weight = -10, every = "100ms", timeout = "30s" }]
+	`, script))
+	m.startAsMaster()
+
+	testenv.Must(t, os.Chown(folder, nobodyID, nobodyID))
+	writeFile(t, script+".dead", "", 0o644)
+	m.awaitMaster(func(s api.Status) bool {
+		return hasProblem(s, "a tracker runs an unsafe script: "+folder) && s.Routers[0].Trackers[0].State == "down"
+	})
+}
+
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil

@@ -89,8 +89,7 @@ type Inspection struct {
 	Firewall    desired.Firewall        // its map is never changed
 	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
 	Unclosed, Full error
-	// Unsafe names a program that a check runs as root, although another user can change it.
-	Unsafe error
+	Unsafe         UnsafePrograms
 }
 
 // Inspect returns what clients find on this host. It sends test packets through the firewall only if its rules or the

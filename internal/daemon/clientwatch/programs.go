@@ -6,50 +6,53 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// programs examines the programs of checks of the type exec. Unlike scripts of trackers and notifications, they run
-// even if they are unsafe: a refusal would take the servers out of their pools. The zero value is ready to use.
-type programs struct {
-	config *config.Config
-	checks []healthcheck.Exec // of config, each once
+// UnsafePrograms names programs that run although a user other than root can change them. To refuse them would empty a
+// pool, or hide the death of a server.
+type UnsafePrograms struct {
+	Check  error // the first check of the type exec that runs as root
+	Script error // the first script of a tracker that does not run as root; the checker refuses the others
 }
 
-// unsafe returns an error for the first program that runs as root, although another user can change it.
-func (p *programs) unsafe(c *config.Config) error {
+// programs examines the programs that this node runs. The zero value is ready to use.
+type programs struct {
+	config          *config.Config
+	checks, scripts []healthcheck.Exec // of config, each once
+}
+
+// unsafe examines the programs of a configuration.
+func (p *programs) unsafe(c *config.Config) UnsafePrograms {
 	if c != p.config {
 		p.config = c
-		p.checks = execChecks(c)
+		checks, scripts := checksOf(c)
+		p.checks = distinctPrograms(checks)
+		p.scripts = distinctPrograms(scripts)
 	}
-	for _, check := range p.checks {
-		if !script.IsRoot(check.User) {
+	isNotRoot := func(user string) bool { return !script.IsRoot(user) }
+	return UnsafePrograms{Check: firstUnsafe(p.checks, script.IsRoot), Script: firstUnsafe(p.scripts, isNotRoot)}
+}
+
+// firstUnsafe returns an error for the first unsafe program whose user matches.
+func firstUnsafe(all []healthcheck.Exec, matches func(user string) bool) error {
+	for _, exec := range all {
+		if !matches(exec.User) {
 			continue
 		}
-		if err := script.SafeCommand(check.Command, check.User); errors.Is(err, script.ErrUnsafe) {
+		if err := script.SafeCommand(exec.Command, exec.User); errors.Is(err, script.ErrUnsafe) {
 			return err
 		}
 	}
 	return nil
 }
 
-// execChecks returns the different checks of the type exec that this node runs.
-func execChecks(c *config.Config) (all []healthcheck.Exec) {
-	seen := make(map[healthcheck.Options]bool)
-	add := func(check config.Check) {
-		if check.Type != "exec" || seen[check.Options] {
-			return
-		}
-		seen[check.Options] = true
-		var exec healthcheck.Exec
-		if check.Options.Decode(&exec) == nil { // otherwise the checker refuses it too
-			all = append(all, exec)
-		}
-	}
+// checksOf returns the checks of the type exec that this node runs, and the scripts of its trackers.
+func checksOf(c *config.Config) (checks, scripts []config.Check) {
+	isExec := func(check config.Check) bool { return check.Type == "exec" }
 	for _, s := range c.Services {
 		for _, real := range s.Real {
-			for _, check := range s.ChecksOf(real) {
-				add(check)
-			}
+			checks = append(checks, slicesx.Filter(s.ChecksOf(real), isExec)...)
 		}
 	}
 	for _, block := range c.Blocks() {
@@ -57,9 +60,29 @@ func execChecks(c *config.Config) (all []healthcheck.Exec) {
 			continue
 		}
 		for _, t := range c.Trackers(block) {
-			if t.Check != nil && t.Kind != config.TrackScript {
-				add(*t.Check)
+			switch {
+			case t.Check == nil:
+			case t.Kind == config.TrackScript:
+				scripts = append(scripts, *t.Check)
+			case isExec(*t.Check):
+				checks = append(checks, *t.Check)
 			}
+		}
+	}
+	return checks, scripts
+}
+
+// distinctPrograms returns the programs of some checks of the type exec, each once.
+func distinctPrograms(checks []config.Check) (all []healthcheck.Exec) {
+	seen := make(map[healthcheck.Options]bool)
+	for _, check := range checks {
+		if seen[check.Options] {
+			continue
+		}
+		seen[check.Options] = true
+		var exec healthcheck.Exec
+		if check.Options.Decode(&exec) == nil { // otherwise the checker refuses it too
+			all = append(all, exec)
 		}
 	}
 	return all

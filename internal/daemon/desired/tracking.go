@@ -181,7 +181,7 @@ func (p *Probes) addTrackers(c *config.Config) {
 				Rise:    t.Check.Rise,
 				Fall:    t.Check.Fall,
 
-				OnlyIfSafe: t.Kind == config.TrackScript,
+				AsRootOnlyIfSafe: t.Kind == config.TrackScript,
 			})
 		}
 	}

@@ -24,6 +24,13 @@ var unsafeCheck = problems.Kind{
 	After:  " (remedy: let only root change it, or set another user in the check)",
 }
 
+var unsafeScript = problems.Kind{
+	Log:    "a tracker runs a script that another user can change",
+	Level:  slog.LevelWarn,
+	Before: "a tracker runs an unsafe script: ",
+	After:  " (remedy: let only root change it; until then, the next start of haldir would fail)",
+}
+
 // inspectHost returns the function that inspects this host for an clientwatch.Watcher. It passes the findings about
 // netfilter to the loop.
 func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.ClientPort {
@@ -35,7 +42,8 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 		found := d.Inspect(ctx, now, c)
 		d.env.Problems.Set(unclosedConnections, found.Unclosed)
 		d.env.Problems.Set(fullConntrack, found.Full)
-		d.env.Problems.Set(unsafeCheck, found.Unsafe)
+		d.env.Problems.Set(unsafeCheck, found.Unsafe.Check)
+		d.env.Problems.Set(unsafeScript, found.Unsafe.Script)
 		if !reflect.DeepEqual(found.Firewall, lastFirewall) {
 			lastFirewall = found.Firewall
 			_ = d.do(ctx, func() { // it fails only if the director ends

@@ -80,6 +80,12 @@ func IsRoot(name string) bool {
 	return err == nil && found.Uid == "0"
 }
 
+// IsUnprivileged reports whether a user exists and has an ID other than 0.
+func IsUnprivileged(name string) bool {
+	found, err := user.Lookup(name)
+	return err == nil && found.Uid != "0"
+}
+
 func lookUp(name string) (account, error) {
 	found, err := user.Lookup(name)
 	if err != nil {
