@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -39,10 +40,13 @@ func (e *examination) admissionOf(r request) admission {
 	return doubt("no test packet has passed the firewall")
 }
 
-// Ports is what the firewall of this host does with the clients of a block, or would do if this host were master.
+// Ports is what the firewall of this host does with the requests for a block, or would do if this host were master.
+// Package eligibility decides which of these ports are for clients.
 type Ports struct {
 	// Open and Closed list ports in the form "80/tcp". A port whose test has no result is in neither.
 	Open, Closed []string
+	// Used lists the ports at which this host has lately had connections to a virtual address. Inspect leaves it empty.
+	Used []string
 	// Doubt says why the test of a service has no result. It is empty if all have one.
 	Doubt string
 }
@@ -50,12 +54,22 @@ type Ports struct {
 // maxPorts limits the lists of Ports, which the nodes send each other.
 const maxPorts = 16
 
+// PortName returns a port in the form of Ports.
+func PortName(port uint16, protocol string) string { return fmt.Sprintf("%d/%s", port, protocol) }
+
+// AddUsed adds a port to Used, unless that list is full.
+func (p *Ports) AddUsed(port string) {
+	if len(p.Used) < maxPorts {
+		p.Used = slicesx.Include(p.Used, port)
+	}
+}
+
 // add records the state of a request's port. The port is closed if it is closed at any address.
 func (p *Ports) add(r request, state ClientPortState) {
 	if state == Doubtful {
 		return
 	}
-	port := fmt.Sprintf("%d/%s", r.to.Port(), r.protocol)
+	port := PortName(r.to.Port(), r.protocol)
 	if state == Closed && len(p.Closed) < maxPorts {
 		p.Closed = slicesx.Include(p.Closed, port)
 		p.Open = slices.DeleteFunc(p.Open, func(open string) bool { return open == port })
@@ -81,6 +95,25 @@ func (e *examination) portsByBlock() map[string]Ports {
 	obstacles := e.outcomes().obstacles()
 	for _, s := range e.Config.Services { // e.served needs the interfaces, which are read only with a firewall
 		all[s.VRRP] = e.addServicePorts(all[s.VRRP], s, obstacles)
+	}
+	return all
+}
+
+// listeningByBlock returns the value of Inspection.Listening.
+func (e *examination) listeningByBlock() map[string][]netip.AddrPort {
+	all := make(map[string][]netip.AddrPort)
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			tracked, others := e.listenedRequests(v, s)
+			if s.protocol != "tcp" || len(others) == 0 {
+				continue
+			}
+			for _, r := range slices.Concat(tracked, others) {
+				if e.hasAddress(r.to.Addr()) {
+					all[v.Name] = slicesx.Include(all[v.Name], r.to)
+				}
+			}
+		}
 	}
 	return all
 }

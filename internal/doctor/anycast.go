@@ -36,7 +36,7 @@ func (e *examination) unservedAddress(v config.VRRP, s trackedServer) netip.Addr
 	if !e.Config.IsAnycast(v.Name) {
 		return netip.AddrPort{}
 	}
-	ports := e.clientPorts(v, s)
+	ports := e.testedPorts(v, s)
 	hasListener := func(vip netip.Addr) bool {
 		return slices.ContainsFunc(ports, func(port uint16) bool {
 			return e.listens(s.protocol, netip.AddrPortFrom(vip, port))

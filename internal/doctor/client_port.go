@@ -120,6 +120,9 @@ type Inspection struct {
 	ClientPorts []ClientPort
 	// Ports is keyed by block name.
 	Ports map[string]Ports
+	// Listening has the TCP endpoints at the virtual addresses of this host, by block name. It omits a block with only its
+	// tracked port, because its clients have no choice.
+	Listening map[string][]netip.AddrPort
 	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be nil.
 	Unclosed error
 	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A
@@ -132,7 +135,12 @@ type Inspection struct {
 // Inspect examines the client ports of this host.
 func Inspect(in Input) Inspection {
 	e := clientPortExamination(in)
-	found := Inspection{Exempt: e.outcomes().exempt, TracksIPVS: e.tracksIPVS(), Ports: e.portsByBlock()}
+	found := Inspection{
+		Exempt:     e.outcomes().exempt,
+		TracksIPVS: e.tracksIPVS(),
+		Ports:      e.portsByBlock(),
+		Listening:  e.listeningByBlock(),
+	}
 	var unclosed []Blocked
 	for _, b := range e.obstructed() {
 		router, _ := e.blockOf(b.Listen.Addr())
@@ -242,10 +250,10 @@ const (
 	bgpPort = 179
 )
 
-// isForClients reports whether a TCP port may be one of clients. Those of haldir and of administrators are not.
-func (e *examination) isForClients(port uint16) bool {
-	others := []uint16{sshPort, bgpPort, peermsg.Port, probe.Port, e.Config.API.Listen.Port()}
-	return !slices.Contains(others, port)
+// isAdministrative reports whether a TCP port is one of haldir or of administrators.
+func (e *examination) isAdministrative(port uint16) bool {
+	all := []uint16{sshPort, bgpPort, peermsg.Port, probe.Port, e.Config.API.Listen.Port()}
+	return slices.Contains(all, port)
 }
 
 // clientAddresses returns the addresses at which clients may look for the tracked servers of a block. The members of a
@@ -261,9 +269,9 @@ func (e *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 	return slices.DeleteFunc(all, netip.Addr.IsLinkLocalUnicast)
 }
 
-// clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for
+// testedPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for
 // monitoring, while clients use another one. A UDP tracker may check a server behind another tracked one.
-func (e *examination) clientPorts(v config.VRRP, s trackedServer) []uint16 {
+func (e *examination) testedPorts(v config.VRRP, s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
 	if s.protocol != "tcp" {
 		for _, other := range trackedServers(e.Config, v) {
@@ -274,7 +282,7 @@ func (e *examination) clientPorts(v config.VRRP, s trackedServer) []uint16 {
 		return ports
 	}
 	for _, l := range e.Host.Listeners {
-		if l.Protocol == "tcp" && e.isForClients(l.At.Port()) {
+		if l.Protocol == "tcp" && !e.isAdministrative(l.At.Port()) {
 			ports = slicesx.Include(ports, l.At.Port())
 		}
 	}
@@ -284,7 +292,7 @@ func (e *examination) clientPorts(v config.VRRP, s trackedServer) []uint16 {
 // listenedRequests returns the requests for virtual addresses that find a socket: those for the tracked port, and
 // those for other ports.
 func (e *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked, others []request) {
-	for _, port := range e.clientPorts(v, s) {
+	for _, port := range e.testedPorts(v, s) {
 		for _, vip := range e.clientAddresses(v) {
 			r := request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)}
 			full := len(tracked)+len(others) == maxRequests

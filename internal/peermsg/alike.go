@@ -21,6 +21,7 @@ type Alike struct {
 	Outage         string              `json:"outage,omitempty"`
 	Open           hindrance.Names     `json:"open,omitzero"`
 	Closed         hindrance.Names     `json:"closed,omitzero"`
+	Used           hindrance.Names     `json:"used,omitzero"`
 	Ceded          bool                `json:"ceded,omitempty"`
 	Of             []byte              `json:"of"` // a bit for each virtual router, in the order of their names
 }
@@ -38,6 +39,7 @@ func alikeOf(r Router) Alike {
 		Outage:         r.Outage,
 		Open:           r.Open,
 		Closed:         r.Closed,
+		Used:           r.Used,
 		Ceded:          r.Ceded,
 	}
 }
@@ -56,6 +58,7 @@ func (a Alike) router(name string) Router {
 		Outage:         a.Outage,
 		Open:           a.Open,
 		Closed:         a.Closed,
+		Used:           a.Used,
 		Ceded:          a.Ceded,
 	}
 }

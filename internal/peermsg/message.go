@@ -136,6 +136,8 @@ type Router struct {
 	// lets pass. Releases up to 0.5.0 send neither.
 	Open   hindrance.Names `json:"open,omitzero"`
 	Closed hindrance.Names `json:"closed,omitzero"`
+	// Used lists the ports at which the sender has lately had clients. Releases up to 0.6.0 omit it.
+	Used hindrance.Names `json:"used,omitzero"`
 	// Ceded is true if the sender is a backup that does not preempt, because it handed over on request. Versions without
 	// this field do not report that.
 	Ceded bool `json:"ceded,omitempty"`

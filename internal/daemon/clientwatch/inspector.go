@@ -71,6 +71,7 @@ const (
 type Inspector struct {
 	servers    localServers
 	programs   programs
+	usage      usage
 	packets    []nftrace.Packet        // of the last test of the firewall
 	result     *facts.Segment          // of that test; nil before the first one
 	generation uint32                  // of the rules after that test
@@ -119,6 +120,8 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	i.closed = found.Unclosed != nil || slices.ContainsFunc(found.ClientPorts, isClosed)
 	ports := confirmedPorts(i.ports, found.Ports)
 	i.ports = found.Ports
+	i.usage.read(ctx, now, found.Listening)
+	i.usage.addTo(ports, now)
 	noFirewall := len(in.Host.Firewall.NFT) == 0 && len(in.Host.Unknown) == 0
 	traced := in.Segment != nil && in.Segment.Untraced == ""
 	switch {

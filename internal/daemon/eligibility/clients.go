@@ -1,7 +1,6 @@
 package eligibility
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -39,33 +38,6 @@ func (in *Inputs) addClients(r *Router, block config.VRRP) {
 			r.Apart = nodes[0] + " and " + nodes[1]
 		}
 	}
-}
-
-// compareFirewalls gives the master an outage if it has a port of clients closed that another node has open. By itself,
-// the master does not know whether clients use that port, as long as it has a second one open.
-func (r *Router) compareFirewalls() {
-	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })
-	if i < 0 || r.Members[i].Outage != "" {
-		return
-	}
-	master := &r.Members[i]
-	for _, other := range r.Members {
-		shutsOut := func(port string) bool { return other.Open.Has(port) && r.isForClients(port) }
-		if port, found := slicesx.Find(master.Closed.All(), shutsOut); found {
-			master.Outage = fmt.Sprintf("port %s, which is open on %s, is closed", port, other.Node)
-			master.Remedy = fmt.Sprintf("accept port %s in the firewall of %s, or run haldir failover there",
-				port, master.Node)
-			return
-		}
-	}
-}
-
-// isForClients reports whether a port, such as "80/tcp", is one of the web or has a tracker.
-func (r *Router) isForClients(port string) bool {
-	checks := func(t config.Tracker) bool {
-		return t.Kind == config.TrackCheck && port == fmt.Sprint(t.Check.Port, "/tcp")
-	}
-	return port == "80/tcp" || port == "443/tcp" || slices.ContainsFunc(r.Trackers, checks)
 }
 
 // needs reports whether a block, or another member of its sync group, has adverts or addresses on an interface.

@@ -111,9 +111,8 @@ type Member struct {
 	// Outage describes why the clients of a master are not served, although its host lacks nothing. Remedy is the next
 	// step, which only the node itself knows.
 	Outage, Remedy string
-	// Open and Closed list the ports whose clients the node's firewall lets pass, and stops. A port whose test has no
-	// result is in neither.
-	Open, Closed hindrance.Names
+	// Open, Closed and Used are the node's doctor.Ports. Router.ClientPorts selects those that matter.
+	Open, Closed, Used hindrance.Names
 	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with
 	// the node's name, as in "is taking it".
 	CloudPending string

@@ -83,8 +83,8 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
 	master, _ := r.Master()
-	closed := slicesx.Filter(member.Closed.All(), master.Open.Has) // what both nodes lack proves nothing
-	takesPart := member.Master || member.CanTakeOver               // in the election
+	closed := slicesx.Filter(r.ClientPorts(member.Closed), master.Open.Has) // what both nodes lack proves nothing
+	takesPart := member.Master || member.CanTakeOver                        // in the election
 	absenceExplained := member.Truncated || member.Ineligible.MakesIneligible()
 	claimsToLead := member.Leader && !member.Master && !replica
 

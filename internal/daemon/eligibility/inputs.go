@@ -147,6 +147,7 @@ func (in *Inputs) Facts() Facts {
 	for _, block := range in.Config.VRRP {
 		r := in.routerFacts(block)
 		r.Services = services[block.Name]
+		r.compareFirewalls()
 		f.Routers = append(f.Routers, r)
 	}
 	return f
@@ -230,7 +231,6 @@ func (in *Inputs) routerFacts(block config.VRRP) Router {
 	in.compareAddresses(block, out.Members)
 	in.addClients(&out, block)
 	out.Trackers = in.Config.Trackers(block)
-	out.compareFirewalls()
 	leader := slices.ContainsFunc(out.Trackers, func(t config.Tracker) bool { return t.Leader })
 	for i := range out.Members {
 		out.Members[i].Leader = leader
@@ -346,6 +346,7 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		Servers:     priority.Servers,
 		Open:        hindrance.NamesOf(in.Ports[block.Name].Open...),
 		Closed:      hindrance.NamesOf(in.Ports[block.Name].Closed...),
+		Used:        hindrance.NamesOf(in.Ports[block.Name].Used...),
 		Deaf:        role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
 	lacksInterface := len(in.Interfaces) > 0 && !slices.Contains(in.Interfaces, block.Interface)
@@ -393,6 +394,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	member.LackedAddress = r.Without
 	member.Open = r.Open
 	member.Closed = r.Closed
+	member.Used = r.Used
 	member.CloudPending = cloudPending(r.Move, in.Now.Sub(sender.At))
 	member.Leaving = r.State == vrrp.Leaving.String()
 	claimsRole := r.State == vrrp.Master.String() || member.Leaving

@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -226,26 +225,5 @@ func TestMissingAddressOfThisMasterIsAGap(t *testing.T) {
 	s.Roles["edge"] = desired.Role{State: vrrp.Master, MasterSince: noon.Add(-time.Second / 10)}
 	if got := s.Facts().Router("edge").At("lvs1").MissingAddress; got.Exists() {
 		t.Errorf("just after the takeover, it is %+v", got)
-	}
-}
-
-func TestPortThatOnlyTheMasterHasClosedIsAnOutage(t *testing.T) {
-	tests := map[string]struct {
-		closed, openOnBackup string
-		want                 bool
-	}{
-		"a port of the web": {closed: "443/tcp", openOnBackup: "443/tcp", want: true},
-		"a tracked port":    {closed: "5432/tcp", openOnBackup: "5432/tcp", want: true},
-		"any other port":    {closed: "9100/tcp", openOnBackup: "9100/tcp"},
-		"closed on both":    {closed: "80/tcp", openOnBackup: "443/tcp"},
-	}
-	for name, test := range tests {
-		s := asBackup()
-		s.Config.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Check: &config.Check{Port: 5432}}}
-		s.report.Closed = hindrance.NamesOf(test.closed)
-		s.Ports = map[string]doctor.Ports{"edge": {Open: []string{test.openOnBackup}}}
-		if outage := s.Facts().Router("edge").At("lvs2").Outage; (outage != "") != test.want {
-			t.Errorf("%s: the outage is %q", name, outage)
-		}
 	}
 }

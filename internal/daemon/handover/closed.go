@@ -18,11 +18,15 @@ import (
 const probation = 15 * time.Second
 
 // watchSuccessor takes routers back in the background if their successor reports that it serves nobody: a server
-// is down, or a port is closed that was open on this node before the handover.
+// is down, or a port of clients is closed that was open on this node before the handover.
 func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
-	open := before.Inputs.Ports
+	open := make(map[string][]string) // by block name
+	for _, r := range before.Inputs.Facts().Routers {
+		here := r.At(before.Config.Node)
+		open[r.Name] = r.ClientPorts(here.Open)
+	}
 	routers = slicesx.Filter(routers, func(v config.VRRP) bool {
-		return len(open[config.Block(v.Name)].Open) > 0 || len(v.Track) > 0
+		return len(open[config.Block(v.Name)]) > 0 || len(v.Track) > 0
 	})
 	if len(routers) == 0 {
 		return
@@ -30,7 +34,7 @@ func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 	// shutOut returns the routers to take back.
 	shutOut := func(s Snapshot) []config.VRRP {
 		return slicesx.Filter(routers, func(v config.VRRP) bool {
-			return s.Roles[v.Name].State == vrrp.Backup && s.masterServesNobody(v, open[config.Block(v.Name)].Open)
+			return s.Roles[v.Name].State == vrrp.Backup && s.masterServesNobody(v, open[config.Block(v.Name)])
 		})
 	}
 	p.env.Go(func() {

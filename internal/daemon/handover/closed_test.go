@@ -24,15 +24,19 @@ func TestRoleReturnsFromASuccessorThatServesNobody(t *testing.T) {
 		force  bool
 		want   vrrp.State
 	}{
-		"the open port":         {closed: "80/tcp", want: vrrp.Master},
-		"another port":          {closed: "81/tcp", want: vrrp.Backup},
-		"a server that is down": {lack: hindrance.Of(hindrance.ServerDown, "haproxy"), want: vrrp.Master},
-		"with --force":          {closed: "80/tcp", force: true, want: vrrp.Backup},
+		"the open port":          {closed: "80/tcp", want: vrrp.Master},
+		"another port":           {closed: "81/tcp", want: vrrp.Backup},
+		"a port without clients": {closed: "9100/tcp", want: vrrp.Backup},
+		"a port with clients":    {closed: "5432/tcp", want: vrrp.Master},
+		"a server that is down":  {lack: hindrance.Of(hindrance.ServerDown, "haproxy"), want: vrrp.Master},
+		"with --force":           {closed: "80/tcp", force: true, want: vrrp.Backup},
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeMaster()
-			f.state.Inputs.Ports = map[string]doctor.Ports{"edge": {Open: []string{"80/tcp"}}}
+			f.state.Config.Services = nil
+			ports := doctor.Ports{Open: []string{"80/tcp", "5432/tcp", "9100/tcp"}, Used: []string{"5432/tcp"}}
+			f.state.Inputs.Ports = map[string]doctor.Ports{"edge": ports}
 			edge := peermsg.Router{Name: "edge", State: "master", Priority: 100, Closed: hindrance.NamesOf(test.closed)}
 			edge.Lack = test.lack
 			f.state.Peers = []peermsg.Peer{{

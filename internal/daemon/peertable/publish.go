@@ -272,6 +272,7 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 		Units:    own.Units[block],
 		Open:     hindrance.NamesOf(own.Ports[block].Open...),
 		Closed:   hindrance.NamesOf(own.Ports[block].Closed...),
+		Used:     hindrance.NamesOf(own.Ports[block].Used...),
 		Ceded:    role.Ceded && role.State == vrrp.Backup,
 	}
 	if at.Sub(role.Since) < ledTime {

@@ -3,6 +3,7 @@
 package tcpconn
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -21,3 +22,6 @@ func Reset([]Socket) error { return errLinux }
 
 // LacksRoute requires Linux.
 func LacksRoute(Connection) bool { return false }
+
+// InUse requires Linux.
+func InUse(context.Context, []netip.AddrPort) ([]netip.AddrPort, error) { return nil, errLinux }

@@ -1,0 +1,69 @@
+package clientwatch
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+)
+
+const (
+	// usageMemory is how long a port counts as used after its last connection.
+	usageMemory = 10 * time.Minute
+	// usageShare limits the load of many sockets: the pause is at least this many times as long as their reading.
+	usageShare = 100
+)
+
+// usage remembers at which ports of the virtual addresses this host has had clients. The zero value is ready to use.
+type usage struct {
+	seen     map[string]map[string]time.Time // the last connection, by block name and port
+	nextRead time.Time
+}
+
+// read looks for connections at the endpoints of doctor.Inspection.Listening.
+func (u *usage) read(ctx context.Context, now time.Time, listening map[string][]netip.AddrPort) {
+	if len(listening) == 0 || now.Before(u.nextRead) {
+		return
+	}
+	began := time.Now()
+	byBlock := slices.Collect(maps.Values(listening))
+	used, _ := tcpconn.InUse(ctx, slices.Concat(byBlock...)) // without this evidence, the configuration decides
+	pause := min(usageShare*time.Since(began), usageMemory/2)
+	u.nextRead = now.Add(pause)
+	for block, endpoints := range listening {
+		for _, at := range endpoints {
+			if slices.Contains(used, at) {
+				u.record(now, block, doctor.PortName(at.Port(), "tcp"))
+			}
+		}
+	}
+}
+
+func (u *usage) record(now time.Time, block, port string) {
+	if u.seen == nil {
+		u.seen = make(map[string]map[string]time.Time)
+	}
+	if u.seen[block] == nil {
+		u.seen[block] = make(map[string]time.Time)
+	}
+	u.seen[block][port] = now
+}
+
+// addTo adds the used ports to those of each block, and forgets the outdated ones. A port stays used while it is
+// closed, because its clients cannot connect.
+func (u *usage) addTo(all map[string]doctor.Ports, now time.Time) {
+	for block, p := range all {
+		seen := u.seen[block]
+		maps.DeleteFunc(seen, func(port string, at time.Time) bool {
+			return now.Sub(at) > usageMemory && !slices.Contains(p.Closed, port)
+		})
+		for _, port := range slices.Sorted(maps.Keys(seen)) {
+			p.AddUsed(port)
+		}
+		all[block] = p
+	}
+}

@@ -1,0 +1,67 @@
+package eligibility
+
+import (
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+)
+
+// In each case, the two firewalls differ in one port.
+func TestOnlyPortsOfClientsAreCompared(t *testing.T) {
+	tests := map[string]struct {
+		differs, openOnBoth, used string
+		want                      bool
+	}{
+		"a port of the web":                 {differs: "443/tcp", openOnBoth: "80/tcp", used: "80/tcp", want: true},
+		"the tracked port":                  {differs: "8404/tcp", openOnBoth: "9100/tcp", want: true},
+		"a tracked UDP port beside the web": {differs: "53/udp", openOnBoth: "80/tcp", want: true},
+		"a port with clients":               {differs: "5432/tcp", openOnBoth: "8404/tcp", used: "5432/tcp", want: true},
+		"the tracked port with clients":     {differs: "8404/tcp", openOnBoth: "80/tcp", used: "8404/tcp", want: true},
+		"an exporter":                       {differs: "9100/tcp", openOnBoth: "8404/tcp"},
+		"a health port beside the web":      {differs: "8404/tcp", openOnBoth: "80/tcp"},
+		"a health port beside a database":   {differs: "8404/tcp", openOnBoth: "5432/tcp", used: "5432/tcp"},
+	}
+	for name, test := range tests {
+		factsWith := func(master, backup doctor.Ports) Facts {
+			s := asBackup()
+			s.Config.Services = nil
+			s.Config.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Check: &config.Check{Port: 8404}}}
+			s.report.Open = hindrance.NamesOf(master.Open...)
+			s.report.Closed = hindrance.NamesOf(master.Closed...)
+			s.report.Used = hindrance.NamesOf(test.used)
+			s.Ports = map[string]doctor.Ports{"edge": backup}
+			return s.Facts()
+		}
+		open := doctor.Ports{Open: []string{test.openOnBoth, test.differs}}
+		closed := doctor.Ports{Open: []string{test.openOnBoth}, Closed: []string{test.differs}}
+
+		if outage := factsWith(closed, open).Router("edge").At("lvs2").Outage; (outage != "") != test.want {
+			t.Errorf("%s, closed on the master: the outage is %q", name, outage)
+		}
+		if outage := factsWith(closed, closed).Router("edge").At("lvs2").Outage; outage != "" {
+			t.Errorf("%s, closed on both: the outage is %q", name, outage)
+		}
+		f := factsWith(open, closed)
+		r := f.Router("edge")
+		if h := f.Hindrances(r, r.At("lvs1")); h.Has(hindrance.Firewall) != test.want {
+			t.Errorf("%s, closed on the backup: its hindrances are %v", name, h)
+		}
+	}
+}
+
+func TestPortOfAServiceHindersABackupButOnlyTheMasterReportsAnOutage(t *testing.T) {
+	s := asBackup()
+	s.report.Open = hindrance.NamesOf("25/tcp")
+	s.report.Closed = hindrance.NamesOf("587/tcp")
+	s.Ports = map[string]doctor.Ports{"edge": {Open: []string{"587/tcp"}, Closed: []string{"25/tcp"}}}
+	f := s.Facts()
+	r := f.Router("edge")
+	if h := f.Hindrances(r, r.At("lvs1")); !h.Has(hindrance.Firewall) {
+		t.Errorf("the hindrances of the backup are %v, want its firewall", h)
+	}
+	if outage := r.At("lvs2").Outage; outage != "" {
+		t.Errorf("the outage is %q, although the master reports none", outage)
+	}
+}
