@@ -47,9 +47,11 @@ func (d *Director) countDraining(ctx context.Context) {
 		}
 		_ = syncx.Sleep(ctx, drainInterval)
 		var keys []ipvsctl.ServiceKey
+		var counted []desired.RemovedDest
 		var incomplete bool
 		err := d.do(ctx, func() {
 			keys = d.drains.services
+			counted = d.drains.removed
 			incomplete = d.connectionsInTransit()
 		})
 		if err != nil || len(keys) == 0 {
@@ -67,7 +69,7 @@ func (d *Director) countDraining(ctx context.Context) {
 			d.drains.activities = d.drains.activities.After(live, v.Now)
 			reading := desired.KernelReading{Live: live, OK: err == nil, Activities: d.drains.activities}
 			d.overrides.EndDrains(v, reading)
-			if changed := d.drains.dropDrained(reading, v.Now); changed {
+			if changed := d.drains.dropDrained(counted, reading, v.Now); changed {
 				d.markStale()
 			}
 		})
@@ -94,13 +96,26 @@ func (s *drains) watch(drained []ipvsctl.ServiceKey) {
 	}
 }
 
-// dropDrained forgets the removed servers that have drained. It reports whether the desired state changes.
-func (s *drains) dropDrained(r desired.KernelReading, now time.Time) bool {
-	before := len(s.removed)
-	mayHaveConnections := func(dest desired.RemovedDest) bool {
-		return !r.OK || !dest.Drained(r.Live)
+// drainID identifies one drain of a removed server.
+type drainID struct {
+	service ipvsctl.ServiceKey
+	dest    ipvsctl.DestKey
+	since   time.Time
+}
+
+func drainOf(r desired.RemovedDest) drainID {
+	return drainID{service: r.Service.Key, dest: r.Dest.Key, since: r.Since}
+}
+
+// dropDrained forgets the removed servers that have drained, and reports whether the desired state changes. It judges
+// only the servers that were draining when the reading began, because the reading may lack the others.
+func (s *drains) dropDrained(counted []desired.RemovedDest, r desired.KernelReading, now time.Time) bool {
+	drained := make(map[drainID]bool)
+	for _, dest := range counted {
+		drained[drainOf(dest)] = r.OK && dest.Drained(r.Live)
 	}
-	s.removed = slicesx.Filter(s.removed, mayHaveConnections)
+	before := len(s.removed)
+	s.removed = slicesx.Filter(s.removed, func(dest desired.RemovedDest) bool { return !drained[drainOf(dest)] })
 	expired := func(dest desired.RemovedDest) bool { return !now.Before(dest.Until) }
 	dropped := len(s.removed) < before
 	return dropped || slices.ContainsFunc(s.removed, expired)
