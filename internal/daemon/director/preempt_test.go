@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -92,5 +95,58 @@ func TestFailbackOnThePreferredNodeDoesNotWaitForPreemption(t *testing.T) {
 				t.Errorf("%s: %+v; lvs1 has the address: %v, lvs2: %v", name, result, one.holdsVIP(), two.holdsVIP())
 			}
 		})
+	}
+}
+
+func TestReturningNodeWaitsOnlyForALivingMastersMessage(t *testing.T) {
+	const takeover = 400 * time.Millisecond
+	returns := map[string]func(*pairOfNodes){
+		"a start": func(p *pairOfNodes) {
+			old := p.nodes["lvs1"]
+			old.end()
+			settle(election)
+			p.nodes["lvs1"] = newNode(p.T, old.config, old.network, applytest.NewHost())
+			p.nodes["lvs1"].peers = old.peers
+			p.start("lvs1")
+		},
+		"a link fault": func(p *pairOfNodes) {
+			n := p.nodes["lvs1"]
+			n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+			settle(time.Second)
+			n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		},
+	}
+	events := map[string]struct {
+		do     func(*pairOfNodes)
+		within time.Duration
+	}{
+		"the message arrives": {func(p *pairOfNodes) { p.wire.setCut(false) }, peermsg.Every + takeover},
+		"it never arrives":    {func(*pairOfNodes) {}, linger.MessageTimeout},
+		"the master dies":     {func(p *pairOfNodes) { p.kill("lvs2") }, takeover},
+		"the master resigns":  {func(p *pairOfNodes) { p.nodes["lvs2"].end() }, 0},
+	}
+	for after, returnTo := range returns {
+		for name, event := range events {
+			synctest.Test(t, func(t *testing.T) {
+				p := startPairWith(t, func(n *testNode) {
+					n.config.Services = nil
+					n.config.VRRP[0].Interval = 100 * time.Millisecond
+					n.config.VRRP[0].Linger = time.Minute
+				})
+				defer p.end()
+				p.wire.setCut(true)
+				returnTo(p)
+				one := p.nodes["lvs1"]
+				settle(1500 * time.Millisecond)
+				if one.holdsVIP() {
+					t.Fatalf("after %s, lvs1 preempts without a message", after)
+				}
+				event.do(p)
+				settle(event.within)
+				if !one.holdsVIP() {
+					t.Errorf("after %s, %s: lvs1 does not take over within %v", after, name, event.within)
+				}
+			})
+		}
 	}
 }

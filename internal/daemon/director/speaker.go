@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
@@ -54,6 +55,7 @@ type speakerSettings struct {
 	maintenance   bool     // all routers leave the election at once
 	nonPreempting []string // the routers that wait for a handover instead; see resource.Others.Awaited
 	unready       []string // the routers that do not preempt yet; see the function unready
+	delayed       []string // the routers that preempt later; see linger.AwaitingMessage
 	insisting     []string // the routers that preempt or yield at once, unless they are in nonPreempting
 }
 
@@ -64,6 +66,7 @@ func (d *Director) speakerSettings(v nodeview.View) (next speakerSettings, neede
 		keys:        d.peerTable.Keys(),
 		maintenance: v.Maintenance != nil,
 		unready:     unready(v),
+		delayed:     linger.AwaitingMessage(v),
 		insisting:   slices.Concat(d.speaker.insisting, yielding(v)),
 	}
 	if !d.resources.Empty() {
@@ -89,6 +92,7 @@ func (d *Director) speakerSettings(v nodeview.View) (next speakerSettings, neede
 	}
 	samePreemption := slices.Equal(sent.nonPreempting, next.nonPreempting) &&
 		slices.Equal(sent.unready, next.unready) &&
+		slices.Equal(sent.delayed, next.delayed) &&
 		slices.Equal(sent.insisting, next.insisting)
 	if sent.maintenance != next.maintenance || !samePreemption {
 		return next, true
@@ -177,6 +181,9 @@ func (d *Director) configureSpeaker(v nodeview.View, settings speakerSettings, d
 	for i, r := range routers {
 		if slices.Contains(settings.unready, r.Name) {
 			routers[i].Preempt = false
+		}
+		if slices.Contains(settings.delayed, r.Name) {
+			routers[i].PreemptDelay = linger.MessageTimeout
 		}
 		insists := slices.Contains(settings.insisting, r.Name)
 		mayPreempt := !slices.Contains(settings.nonPreempting, r.Name)

@@ -3,7 +3,8 @@
 // wait a few seconds for the address to return. Connections that cannot continue are reset.
 //
 // Each node acts only while the messages of the other one confirm its part. So both return to their usual state if the
-// other node dies, fails to set its rules, or runs a program without this feature. No election waits for a message.
+// other node dies, fails to set its rules, or runs a program without this feature. Only a preemption waits for a
+// message; see AwaitingMessage.
 package linger
 
 import (
