@@ -59,6 +59,7 @@ func Encode(m Message) ([][]byte, error) {
 	p.head.Events = nil
 	p.head.Addresses = nil
 	p.head.Lingers = nil
+	p.head.Sample = nil
 	emptyPage := page{Version: Version, Message: p.head}
 	p.room = pageSize - slack - size(emptyPage)
 
@@ -69,6 +70,7 @@ func Encode(m Message) ([][]byte, error) {
 	put(p, unchecked, func(page *Message) *[]string { return &page.Unchecked })
 	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
 	put(p, m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
+	put(p, m.Sample, func(page *Message) *[]uint32 { return (*[]uint32)(&page.Sample) })
 	put(p, m.Overrides, func(page *Message) *[]Override { return &page.Overrides })
 	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
 	put(p, m.Events, func(page *Message) *[]Event { return &page.Events })

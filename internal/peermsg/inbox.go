@@ -246,8 +246,10 @@ func joinPages(pages []*Message) Message {
 	m.Events = nil
 	m.Addresses = nil
 	m.Lingers = nil
+	m.Sample = nil
 	for _, p := range pages {
 		m.Lingers = append(m.Lingers, p.Lingers...)
+		m.Sample = append(m.Sample, p.Sample...)
 		m.Unserved = slices.Concat(m.Unserved, p.MoreUnserved)
 		m.Unchecked = append(m.Unchecked, p.Unchecked...)
 		m.Routers = append(m.Routers, p.Routers...)

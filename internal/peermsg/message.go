@@ -71,6 +71,9 @@ type Message struct {
 	// Connections counts the sender's connections. It is nil if connections are not synchronised, or could not be
 	// counted lately.
 	Connections *Connections `json:"connections,omitempty"`
+	// Sample is from the same count as Connections. It is sent only while the sender relays, and not by releases up to
+	// 0.6.0.
+	Sample Sample `json:"sample,omitempty"`
 	// Wants asks the other directors for their recent events. Its value is how far to go back, in milliseconds; 0
 	// requests none. The directors answer in their next messages: Events lists the events, and Tells is how many
 	// milliseconds the list covers.

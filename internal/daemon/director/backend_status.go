@@ -88,7 +88,8 @@ func (b backend) viewHost(kernel context.Context, v *status.View, paths []peerms
 		v.SyncDaemons = status.ResultOf(d.Host.IPVS().SyncDaemons(kernel))
 		v.SyncBacklog = status.ResultOf(d.Host.SyncBacklog(v.Config.Sync.Port))
 		if v.SyncDaemons.Err == nil {
-			v.SyncCounts = status.ResultOf(countLearned(kernel, d.Host))
+			count, err := countLearned(kernel, d.Host)
+			v.SyncCounts = status.ResultOf(count.SyncConnections, err)
 		}
 	}
 	// systemd might be busy, and haldir status waits for only 2 s.

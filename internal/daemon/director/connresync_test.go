@@ -1,13 +1,20 @@
 package director
 
 import (
+	"net"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -65,4 +72,44 @@ func TestHandoverWaitsForASlowCopyOnlyForSomeTime(t *testing.T) {
 			t.Errorf("after %v, the result is %+v", waited, result)
 		}
 	})
+}
+
+func TestLingerLastsUnlessTheSuccessorHasTheConnections(t *testing.T) {
+	for learned, lasts := range map[string]bool{"ESTABLISHED": false, "TIME_WAIT": true} {
+		synctest.Test(t, func(t *testing.T) {
+			segment := &applytest.Segment{}
+			states := map[string]string{"lvs1": "ESTABLISHED", "lvs2": learned}
+			p := startPairWith(t, func(n *testNode) {
+				c := n.config
+				c.Sync = configtest.ConnectionSync("lvs1").Sync
+				c.VRRP[0].Linger = time.Minute
+				own := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix(addressOf[c.Node] + "/24")}
+				entry := ipvsctl.Connection{Protocol: ipvsctl.TCP, Virtual: c.Services[0].Listen[0], State: states[c.Node]}
+				entry.Learned = c.Node == "lvs2"
+				n.host.Segment = segment
+				n.host.Present = []netif.PresentAddress{{Address: own}}
+				n.host.ConnTable = []ipvsctl.Connection{entry}
+			})
+			defer p.end()
+			for _, n := range p.nodes {
+				eth0 := link("eth0")
+				eth0.MAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
+				n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: eth0})
+				n.sendPool(healthcheck.Up)
+			}
+			settle(election)
+			master := p.nodes["lvs1"]
+			master.setConnections(dest("11"), 1)
+			result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+			testenv.Must(t, err)
+			only(t, "lingers", result.Lingers)
+
+			settle(peertable.CountInterval + desired.QuietTime + 2*peermsg.Every)
+			s, err := master.director.backend.Status(t.Context())
+			testenv.Must(t, err)
+			if (len(s.Lingers) > 0) != lasts {
+				t.Errorf("if the successor's entry is %s, the lingers are %+v", learned, s.Lingers)
+			}
+		})
+	}
 }

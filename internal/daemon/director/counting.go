@@ -25,22 +25,25 @@ func (d *Director) countConnections(ctx context.Context) {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for alarm.Sleep(ctx, timer, peertable.CountInterval) == nil {
-		var counted *api.SyncConnections
+		var count peertable.Count
 		running := d.reloader.State().Config
 		if len(desired.SyncDaemons(running)) > 0 {
-			counted, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
+			count, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
 		}
 		_ = d.do(ctx, func() {
-			d.peerTable.count = peertable.Count{At: time.Now(), SyncConnections: counted}
+			d.peerTable.count = count
+			if count.SyncConnections != nil && !count.More {
+				d.lingers.State = d.lingers.Sampled(count.Sample, count.At)
+			}
 		})
 	}
 }
 
 // countLearned counts the connections of this node and those that it has learned from another director.
-func countLearned(ctx context.Context, host apply.Host) (*api.SyncConnections, error) {
+func countLearned(ctx context.Context, host apply.Host) (peertable.Count, error) {
 	limited, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	var n api.SyncConnections
+	n := peertable.Count{At: time.Now(), SyncConnections: new(api.SyncConnections)}
 	err := host.Connections(limited, func(c ipvsctl.Connection) bool {
 		if n.Own+n.Learned == countLimit {
 			n.More = true
@@ -51,15 +54,18 @@ func countLearned(ctx context.Context, host apply.Host) (*api.SyncConnections, e
 		} else {
 			n.Own++
 		}
+		if c.Protocol == ipvsctl.TCP && c.State == "ESTABLISHED" {
+			n.Sample = n.Sample.With(c.Client, c.Virtual)
+		}
 		return true
 	})
 	timedOut := limited.Err() != nil && ctx.Err() == nil
 	if timedOut {
 		n.More = true
-		return &n, nil
+		return n, nil
 	}
 	if err != nil {
-		return nil, err
+		return peertable.Count{}, err
 	}
-	return &n, nil
+	return n, nil
 }

@@ -39,6 +39,7 @@ type Linger struct {
 	Balanced    int       `json:"balanced,omitempty"` // how many of the Connections pass through IPVS
 
 	activity   desired.Activity // of the IPVS services
+	receipt    receipt
 	receiver   receiver
 	unroutable netip.Addr // see Count.Unroutable
 }
@@ -153,6 +154,9 @@ func (l Linger) advance(s situation) (Linger, ending) {
 		if r.RelaysTo == s.Config.Node {
 			l.Expires = desired.Later(l.Expires, r.expires)
 			l.receiver = l.receiver.hear(r.RelayedIn, s.Now)
+			if r.sampledAt.After(l.Since) { // before that, the node may still have removed entries with its services
+				l.receipt = l.receipt.hear(r)
+			}
 		}
 	}
 	if l.Connections > 0 {

@@ -204,7 +204,8 @@ func (s State) Counted(counts map[netip.Addr]Count, began time.Time) State {
 			a.Linger.Counted = true
 			a.Linger.Balanced = int(count.Balanced.Open + count.SNAT.Open)
 			a.Linger.Connections = count.Connections + a.Linger.Balanced
-			a.Linger.activity = a.Linger.activity.After(count.awaited(s.copied), began)
+			received := s.copied && a.Linger.receipt.complete()
+			a.Linger.activity = a.Linger.activity.After(count.awaited(received), began)
 			a.Linger.unroutable = count.Unroutable
 		}
 		counted[ip] = a

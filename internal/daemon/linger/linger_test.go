@@ -32,6 +32,9 @@ type machine struct {
 	view   nodeview.View
 	in     Inputs
 	events []string
+
+	sample    peermsg.Sample
+	sampleAge time.Duration
 }
 
 // pair is two nodes. At first, old is master.
@@ -81,8 +84,9 @@ func (m *machine) become(role desired.Role) {
 }
 
 func (m *machine) hear(from *machine) {
-	message := peermsg.Message{Node: from.view.Config.Node, Lingers: from.Report}
-	m.view.Peers = []peermsg.Peer{{Message: message, Last: m.now}}
+	message := peermsg.Message{Node: from.view.Config.Node, Lingers: from.Report, Sample: from.sample}
+	message.Connections = &peermsg.Connections{Learned: uint32(len(from.sample)), Ago: from.sampleAge.Milliseconds()}
+	m.view.Peers = []peermsg.Peer{{Message: message, At: m.now, Last: m.now}}
 	m.advance()
 }
 

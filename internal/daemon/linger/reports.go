@@ -16,6 +16,10 @@ type report struct {
 	peermsg.Linger
 	node    string
 	expires time.Time // when the node counts as silent
+
+	sample    peermsg.Sample
+	learned   uint32    // see peermsg.Connections
+	sampledAt time.Time // zero if there is no sample
 }
 
 // readReports returns the reports of the living nodes, by address. After a restart of a node's director process, only
@@ -31,8 +35,15 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		if replaced || silent || p.Node == v.Config.Node {
 			continue
 		}
+		r := report{node: p.Node, expires: expires, sample: p.Sample}
+		if p.Connections != nil {
+			age := time.Duration(p.Connections.Ago) * time.Millisecond
+			r.sampledAt = p.At.Add(-age)
+			r.learned = p.Connections.Learned
+		}
 		for _, l := range p.Lingers {
-			reports[l.Address] = append(reports[l.Address], report{Linger: l, node: p.Node, expires: expires})
+			r.Linger = l
+			reports[l.Address] = append(reports[l.Address], r)
 		}
 	}
 	return reports

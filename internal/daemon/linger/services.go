@@ -115,12 +115,12 @@ func (all Addresses) SharesServices() bool {
 	return false
 }
 
-// awaited returns the traffic for which a linger waits. If the successor was sent all connections, it waits only until
+// awaited returns the traffic for which a linger waits. If the successor has all connections, it waits only until
 // no more segments are relayed. That does not apply to snat, whose replies find their way on the successor only after
 // the client has sent something.
-func (c Count) awaited(copied bool) desired.Traffic {
+func (c Count) awaited(received bool) desired.Traffic {
 	balanced := c.Balanced
-	if copied {
+	if received {
 		balanced.Uncertain += balanced.Open
 		balanced.Open = 0
 	}

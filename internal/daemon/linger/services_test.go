@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -133,6 +134,9 @@ func TestLingerWaitsOnlyForConnectionsThatTheSuccessorLacks(t *testing.T) {
 		p := newDirectors(t, unchanged)
 		p.old.in.Copied = test.copied
 		p.move()
+		p.successor.sample = peermsg.Sample{1, 2, 3}
+		p.old.State = p.old.Sampled(p.successor.sample, p.now)
+		p.pass(time.Second)
 		p.countFor(desired.QuietTime-time.Second, test.count)
 		p.old.want(name+", at first", "hide")
 		p.countFor(time.Second, test.count)

@@ -92,10 +92,24 @@ func events(before, after Addresses, endings map[string]ending, v *nodeview.View
 			if left > 0 && why != regained && v.Config.Sync == nil {
 				e.Detail = phrase.Count(left, "connection") + " through IPVS cut; [connection_sync] would keep them"
 			}
+			if why == overdue && before.unconfirmed(name) {
+				e.Detail = "the successor has not confirmed the connection sync, so connections through IPVS may be cut"
+			}
 			list = append(list, e)
 		}
 	}
 	return list
+}
+
+// unconfirmed reports whether the successor has failed to report connections of a block; see receipt.
+func (all Addresses) unconfirmed(block string) bool {
+	for _, a := range all {
+		r := a.Linger.receipt
+		if a.Block == block && a.Linger.Balanced > 0 && r.chosen && !r.complete() {
+			return true
+		}
+	}
+	return false
 }
 
 // Failed is the field To of the events that are warnings.

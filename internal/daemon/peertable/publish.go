@@ -83,8 +83,9 @@ type Own struct {
 
 // Count is a count of the kernel's connections.
 type Count struct {
-	At                   time.Time
-	*api.SyncConnections // nil if there is none
+	At                   time.Time // when the count began
+	*api.SyncConnections           // nil if there is none
+	Sample               peermsg.Sample
 }
 
 // Publish returns the datagrams to send now, signed if there is a key. A change that others wait for, such as the end
@@ -197,6 +198,10 @@ func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.M
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
 	}
 	m.Connections = connectionsOf(own.Count, at)
+	relays := func(l peermsg.Linger) bool { return l.RelaysTo != "" }
+	if slices.ContainsFunc(own.Lingers, relays) {
+		m.Sample = own.Count.Sample
+	}
 	if k := &t.keys; len(k.used) > 0 {
 		shown := min(len(k.file), peermsg.MaxKeys)
 		m.Keys = proofs(k.file[:shown], m.Node)

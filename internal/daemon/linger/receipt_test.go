@@ -1,0 +1,53 @@
+package linger
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+)
+
+func TestLingerEndsEarlyOnlyOnTheSuccessorsWord(t *testing.T) {
+	open := peermsg.Sample{1, 2, 3}
+	tests := map[string]struct {
+		own              []peermsg.Sample
+		theirs           peermsg.Sample
+		ownAge, theirAge time.Duration
+		want             string
+	}{
+		"it has them":              {own: []peermsg.Sample{open}, theirs: open, want: "reset"},
+		"connections come and go":  {own: []peermsg.Sample{open, {1, 2, 4}}, theirs: peermsg.Sample{1, 2, 5}, want: "reset"},
+		"it reports none":          {own: []peermsg.Sample{open}, want: "hide"},
+		"the chosen ones end":      {own: []peermsg.Sample{open, {4}}, want: "hide"},
+		"it lacks one":             {own: []peermsg.Sample{open}, theirs: open[1:], want: "hide"},
+		"it has as many old ones":  {own: []peermsg.Sample{open}, theirs: peermsg.Sample{4, 5, 6}, want: "hide"},
+		"its sample is outdated":   {own: []peermsg.Sample{open}, theirs: open, theirAge: time.Hour, want: "hide"},
+		"our sample is outdated":   {own: []peermsg.Sample{nil}, ownAge: time.Second, want: "hide"},
+		"our table cannot be read": {theirs: open, want: "hide"},
+	}
+	for name, test := range tests {
+		p := newDirectors(t, unchanged)
+		p.old.in.Copied = true
+		p.successor.sample = test.theirs
+		p.successor.sampleAge = test.theirAge
+		p.move()
+		for _, sample := range test.own {
+			p.old.State = p.old.Sampled(sample, p.now.Add(-test.ownAge))
+		}
+		p.countFor(longest/2, Count{Balanced: desired.Traffic{Open: 3}})
+		p.old.want(name, test.want)
+	}
+}
+
+func TestEndOfALingerReportsAnUnconfirmedSync(t *testing.T) {
+	p := newDirectors(t, func(c *config.Config) { c.Sync = new(config.ConnectionSync) })
+	p.move()
+	p.old.State = p.old.Sampled(peermsg.Sample{1}, p.now)
+	p.countFor(longest, Count{Balanced: desired.Traffic{Open: 1}})
+	if last := p.old.events[len(p.old.events)-1]; !strings.Contains(last, "has not confirmed the connection sync") {
+		t.Errorf("the last event is %q", last)
+	}
+}
