@@ -24,6 +24,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
@@ -121,6 +122,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		Post:            notify.Post,
 		Inspect:         inspector.Inspect,
 		TestFirewall:    ownFirewall.Stopped,
+		HearAdverts:     facts.HearAdverts,
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
 		NextIsOlder:     func(ctx context.Context) bool { return d.nextIsOlder(ctx, next) },

@@ -93,6 +93,8 @@ type Options struct {
 	Inspect func(context.Context, time.Time, *config.Config) clientwatch.Inspection
 	// TestFirewall returns the services that a reload would stop; preflight.Firewall.Stopped outside tests.
 	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
+	// HearAdverts listens for the master of a router that a reload adds.
+	HearAdverts reload.HearAdverts
 	// Examine checks whether the installed program can replace the running one.
 	Examine func(context.Context) error
 	// NextIsOlder reports whether the installed program may be of an older version than the running one.
@@ -180,6 +182,7 @@ func New(o Options) *Director {
 		Path:        o.Path,
 		Load:        o.Load,
 		LoadTexts:   o.LoadTexts,
+		HearAdverts: o.HearAdverts,
 		Memory:      o.Memory,
 		Reloading:   o.Reloading,
 		Ready:       o.Ready,

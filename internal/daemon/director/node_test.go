@@ -26,6 +26,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -259,6 +260,7 @@ func (n *testNode) startDirector() {
 			}
 			return n.testFirewall(ctx, running, next)
 		},
+		HearAdverts: func(context.Context, string, vrrp.Family, func(facts.Advert)) error { return nil },
 		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
 			return fmt.Sprint("open ", paths), nil
 		},

@@ -50,6 +50,7 @@ type Options struct {
 	Path                   string
 	Load                   func(before *config.Config, files []config.Text) (*config.Config, error)
 	LoadTexts              func([]config.Text, config.HostValues) (*config.Config, error)
+	HearAdverts            HearAdverts
 	Memory                 *os.File
 	Reloading, Ready       func()
 	RunFolder, StateFolder *statefile.Folder

@@ -78,28 +78,31 @@ func answered(ctx context.Context, network Network, ifname string, candidates []
 	return all
 }
 
-// judgeTaken returns an error for each address whose holder is sure to be no node, and a warning for each one whose
-// holder might be a node that sends no messages.
-func judgeTaken(all []Taken, p eligibility.Inputs, next *config.Config) (errs config.Diagnostics, warnings []string) {
+// judgeTaken returns an error for each address whose holder is sure to be neither a node nor the master of its router,
+// and a warning for each one whose holder might be a node that sends no messages.
+func judgeTaken(
+	ctx context.Context, hear HearAdverts, all []Taken, p eligibility.Inputs, next *config.Config,
+) (errs config.Diagnostics, warnings []string) {
+	all = slicesx.Filter(all, func(t Taken) bool { return !otherNodeMayHave(p, next, t.Address) })
+	all = withoutJoined(ctx, hear, all, next)
 	if len(all) == 0 {
 		return nil, nil
 	}
 	facts := p.Facts()
 	allHeard := len(facts.Nodes) > 1 && !slices.ContainsFunc(facts.Nodes, facts.Silent)
 	for _, t := range all {
-		switch {
-		case otherNodeMayHave(p, next, t.Address):
-		case allHeard:
+		if allHeard {
 			found := config.Diagnostic{
 				Path:    fmt.Sprintf("vrrp %q addresses", t.Block),
 				Message: fmt.Sprintf("the host %s has %s, and would lose its clients", t.MAC, t.Address),
-				Legal:   "a free address; or first remove it from that host",
+				Legal: "a free address; or the router_id and version with which that host advertises it. " +
+					"A restart of haldir takes it anyway",
 			}
 			if len(next.Files) > 0 {
 				found.File = next.Files[0]
 			}
 			errs = append(errs, found)
-		default:
+		} else {
 			warnings = append(warnings,
 				fmt.Sprintf("the host %s has %s: unless it is a node, it loses its clients", t.MAC, t.Address))
 		}

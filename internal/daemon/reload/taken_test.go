@@ -53,7 +53,8 @@ func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
 		if test.other != "" {
 			p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Config: test.other}, Last: p.Now}}
 		}
-		errs, warnings := judgeTaken(FindTaken(t.Context(), test.network, running, next), p, next)
+		taken := FindTaken(t.Context(), test.network, running, next)
+		errs, warnings := judgeTaken(t.Context(), hearing(), taken, p, next)
 		if len(errs) != test.errs || len(warnings) != test.warnings {
 			t.Errorf("%s: errors %v and warnings %q, want %d and %d", name, errs, warnings, test.errs, test.warnings)
 		}

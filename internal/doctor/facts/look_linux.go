@@ -86,9 +86,24 @@ const maxAdverts = 64
 
 // listenVRRP collects the adverts on an interface. It drops repetitions.
 func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.Duration) ([]Advert, error) {
+	listening, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	var heard []Advert
+	err := HearAdverts(listening, name, family, func(a Advert) {
+		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
+		if !known && len(heard) < maxAdverts {
+			heard = append(heard, a)
+		}
+	})
+	return heard, cmp.Or(err, ctx.Err())
+}
+
+// HearAdverts passes the adverts that arrive at an interface to a function, until ctx ends. It fails only if it cannot
+// begin to listen.
+func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink func(Advert)) error {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	etherType := rawip.EtherIPv4
 	protocolAt := uint32(9) // the offset of Protocol in the IPv4 header
@@ -106,27 +121,21 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	}
 	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, onlyVRRP)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	listening, cancel := context.WithTimeout(ctx, wait)
+	listening, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(listening, func() { _ = conn.Close() })
-	var heard []Advert
 	buffer := make([]byte, maxAdvertSize)
 	for {
 		n, _, err := conn.ReadFrom(buffer)
 		if err != nil {
-			return heard, ctx.Err() // nil if the time is over
+			return nil
 		}
-		a, ok := parseAdvert(buffer[:n])
-		if !ok {
-			continue
-		}
-		a.Interface = name
-		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
-		if !known && len(heard) < maxAdverts {
-			heard = append(heard, a)
+		if a, ok := parseAdvert(buffer[:n]); ok {
+			a.Interface = name
+			sink(a)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Read supports only Linux.
@@ -25,6 +26,11 @@ func (h *Host) ReadModules(...string) {}
 
 // LookAround supports only Linux.
 func LookAround(context.Context, Look) *Segment { return &Segment{} }
+
+// HearAdverts supports only Linux.
+func HearAdverts(context.Context, string, vrrp.Family, func(Advert)) error {
+	return errors.ErrUnsupported
+}
 
 // LookAtFirewall supports only Linux.
 func LookAtFirewall(context.Context, []nftrace.Packet) *Segment { return &Segment{} }
