@@ -176,6 +176,13 @@ func TestDemoReportsUnexpectedLosses(t *testing.T) {
 			want:   "t: 4 of 5 downloads continued, expected all",
 		},
 		{
+			name:   "a broken download on a busy machine",
+			act:    act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Reset: 5}},
+			report: busy,
+			want:   "t: 0 of 5 downloads continued, expected all",
+			note:   "t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late",
+		},
+		{
 			name:   "nothing sent",
 			act:    act{title: "t"},
 			report: traffic.Report{Stream: "udp"},

@@ -99,10 +99,14 @@ func formatServers(r traffic.Report) string {
 }
 
 // judge returns the unexpected losses and outages as an error. If the client itself was late by more than an advert
-// interval, judge returns them only as notes, because on such a slow machine adverts are late too.
+// interval, unanswered requests are only notes, because on such a slow machine adverts are late too. Nothing excuses
+// a lost download.
 func (d *demo) judge(reports []traffic.Report) (notes []string, fault error) {
 	var faults []error
 	for _, a := range d.acts {
+		if n := a.downloads; a.spotless && n.Kept < n.Opened {
+			faults = append(faults, fmt.Errorf("%s: %d of %d downloads continued, expected all", a.title, n.Kept, n.Opened))
+		}
 		r, _ := Find(reports, "udp", a.phase)
 		problem := a.problem(r)
 		if problem == "" {
@@ -119,15 +123,13 @@ func (d *demo) judge(reports []traffic.Report) (notes []string, fault error) {
 	return notes, errors.Join(faults...)
 }
 
-// problem describes the unexpected result of an act. It returns an empty string if there is none.
+// problem describes the unexpected result of an act's requests. It returns an empty string if there is none.
 func (a act) problem(r traffic.Report) string {
 	switch {
 	case r.Sent == 0:
 		return "no request was sent"
 	case a.spotless && r.Failed() > 0:
 		return fmt.Sprintf("%d requests were lost, expected none", r.Failed())
-	case a.spotless && a.downloads.Kept < a.downloads.Opened:
-		return fmt.Sprintf("%d of %d downloads continued, expected all", a.downloads.Kept, a.downloads.Opened)
 	case r.Gap.Duration > a.floor+demoAllowance:
 		return fmt.Sprintf("the outage was %v, expected %v from the timers",
 			r.Gap.Duration.Round(time.Millisecond), a.floor.Round(time.Millisecond))

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -18,6 +19,10 @@ import (
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
+
+// guestInterval is the default advert interval of a demonstration in a guest, which can pause for longer than a backup
+// waits at 100 ms.
+const guestInterval = 500 * time.Millisecond
 
 // labDemoCommand is haldir lab demo.
 type labDemoCommand struct {
@@ -52,6 +57,9 @@ With --forward, show only that mode.`,
 			for _, mode := range modes {
 				spec := lab.DefaultSpec(mode)
 				spec.Lab.Interval = interval
+				if !cmd.Flags().Changed("interval") && !labRunsHere(cmd.Context(), spec) {
+					spec.Lab.Interval = guestInterval
+				}
 				if err := spec.Validate(); err != nil {
 					return usage(err)
 				}
@@ -73,7 +81,8 @@ With --forward, show only that mode.`,
 		},
 	}
 	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun, nat or snat")
-	cmd.Flags().DurationVar(&interval, "interval", interval, "VRRP advertisement interval")
+	cmd.Flags().DurationVar(&interval, "interval", interval,
+		"VRRP advertisement interval; unless it is set, a guest uses "+guestInterval.String())
 	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
 	return cmd
 }
