@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -42,26 +43,40 @@ func TestPostUsesTheProxyOfTheEnvironment(t *testing.T) {
 	}
 }
 
-// The program of docs/notify.md runs as haldir runs it. Its mail must then be in the queue of Postfix.
+// queueingPostfix is the main.cf of a server that keeps all mail in its hold queue.
+const queueingPostfix = `compatibility_level = 3.6
+myhostname = web2.example.org
+inet_interfaces = 127.0.0.1
+inet_protocols = ipv4
+alias_maps =
+smtpd_peername_lookup = no
+header_checks = static:HOLD
+`
+
+// The program of docs/notify.md runs as haldir runs it in the sandbox, where the setgid bit of postdrop has no effect.
+// Its mail must then be in the queue of Postfix, also if the unit sets a proxy.
 func TestMailProgramQueuesItsMail(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "postfix", "postfix")
-	m := testenv.NewMachine(t, testenv.NewNetns(t), "/var/spool/postfix", "/etc/postfix")
-	program := testenv.Commands(t, "docs/notify.md", "sendmail")
-	setup := "echo 'myhostname = web2.example.org' >/etc/postfix/main.cf; " +
-		"cat >/run/mail <<'END'\n" + program + "END\n" +
-		"chmod 755 /run/mail"
-	m.Run(t, setup)
+	testenv.Program(t, "curl", "curl")
+	m := testenv.NewMachine(t, testenv.NewNetns(t), "/var/spool/postfix", "/var/lib/postfix", "/etc/postfix")
+	m.Write(t, "/etc/postfix/main.cf", queueingPostfix, 0o644)
+	m.Write(t, "/run/mail", testenv.Commands(t, "docs/notify.md", "Subject:"), 0o755)
+	m.Run(t, "ip link set lo up; postfix start")
+
 	e := Event{Subject: Subject{Name: "edge"}, Node: "web2", State: Master, Reason: "master silent"}
-	mailAsNobody := []string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/run/mail"}
-	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), mailAsNobody)
-	command := script.Command{Args: args, Env: e.environment(), User: "root"}
-	got, err := script.Run(t.Context(), command)
+	const deadProxy = "http://127.0.0.1:1"
+	env := append(e.environment(), "http_proxy="+deadProxy, "https_proxy="+deadProxy, "all_proxy="+deadProxy)
+	sandbox := []string{"setpriv", "--no-new-privs", "--reuid=nobody", "--regid=nogroup", "--clear-groups"}
+	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), sandbox, []string{"/run/mail"})
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
+	defer cancel()
+	got, err := script.Run(ctx, script.Command{Args: args, Env: env, User: "root"})
 	if err != nil || got.Exit != 0 {
 		t.Fatalf("%v, status %d: %s", err, got.Exit, got.Output)
 	}
-	mail := m.Run(t, "postcat /var/spool/postfix/maildrop/*")
-	for _, want := range []string{"To: ops@example.org", "Subject: web2: edge is master (master silent)"} {
+	mail := m.Run(t, "postcat /var/spool/postfix/hold/*")
+	for _, want := range []string{"recipient: ops@example.org", "Subject: web2: edge is master (master silent)"} {
 		if !strings.Contains(mail, want) {
 			t.Errorf("no %q in\n%s", want, mail)
 		}
