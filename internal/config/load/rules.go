@@ -57,6 +57,7 @@ func rules() []rule {
 		forEachRouter((*document).warnLabels),
 		forEachRouter((*document).warnNetworks),
 		forEachRouter((*document).warnIneffective),
+		forEachRouter((*document).warnDelayedWeights),
 		forEachRouter((*document).warnTrackedUnits),
 		forEachRouter((*document).warnLowPriorities),
 		forEachRouter((*document).warnPreemptedLeader),
