@@ -33,6 +33,7 @@ type keepingSetup struct {
 	linger  string
 	sync    bool
 	vmac    bool
+	realD2  bool   // d2 is also a real server, with weight 0
 	service string // further keys
 }
 
@@ -64,6 +65,11 @@ scheduler = "rr"
 			reals = append(reals, fmt.Sprintf("{ address = %q }", k.realAddress(name, vip)))
 		}
 		k.listen(c.Node(name))
+	}
+	if setup.realD2 {
+		address := host(ipv4.segment, hostDirector+1)
+		reals = append(reals, fmt.Sprintf("{ address = %q, weight = 0 }", address))
+		k.listen(k.d2)
 	}
 	spec.Lab.Extra += "real = [" + strings.Join(reals, ", ") + "]\n"
 	if setup.sync {
@@ -351,12 +357,21 @@ func (k keeping) awaitLearnedBy(n *Node, count int) {
 	})
 }
 
-func TestFailoverToTheLastReleaseReportsWhatItCuts(t *testing.T) {
+func TestConnectionsThroughIPVSLingerWithTheLastRelease(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	released := testenv.LastRelease(t)
 	k := newKeeping(t, keepingSetup{forward: ForwardDR, linger: "1m"})
 	k.d2.Program = released
+	k.startBackup()
+	k.failoverAndFailback()
+}
+
+// A successor that is also a real server does not relay the segments of services, just like a node of 0.5.0.
+func TestFailoverWithoutRelayOfServicesReportsWhatItCuts(t *testing.T) {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	k := newKeeping(t, keepingSetup{forward: ForwardDR, linger: "1m", realD2: true})
 	k.startBackup()
 	talks := k.open()
 	out, err := k.d1.runCommand(timeoutContext(t, patience), "failover")
