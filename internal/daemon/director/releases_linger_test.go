@@ -83,6 +83,27 @@ func TestRelayOfEarlierReleasesIsResumed(t *testing.T) {
 	})
 }
 
+// The new master is upgraded while IPVS services linger. It relays their segments even before the next message.
+func TestRelayOfServicesOfEarlierReleasesIsResumed(t *testing.T) {
+	testenv.RecordingsSince(t, "0.6.0", func(t *testing.T, folder string) {
+		synctest.Test(t, func(t *testing.T) {
+			r := resumeStory(t, filepath.Join(folder, "stories", "relay-services"), "lvs1")
+			var got, want []netip.Addr
+			for _, l := range r.message.Lingers {
+				want = append(want, l.Via)
+			}
+			for _, relay := range r.lingering().Relays {
+				if relay.IPVS.Via.IsValid() {
+					got = append(got, relay.IPVS.Via)
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("the host relays the segments of services to %v, want %v", got, want)
+			}
+		})
+	})
+}
+
 // resumedStory is lvs1 with a director that has replaced the one of a recorded story.
 type resumedStory struct {
 	node    *testNode

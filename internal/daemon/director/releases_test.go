@@ -69,6 +69,14 @@ import (
 //	linger       lvs1 is the old master, and has open connections
 //	relay        lvs1 is the new master, and relays to lvs2
 //
+// Since 0.6.0, there are also:
+//
+//	linger-services  like linger, with connections through IPVS
+//	relay-services   like relay, with connections through IPVS
+//	lull             a linger that ends because the relayed segments do not arrive
+//	ports            a firewall that closes one of two ports, first on the backup and then on the master
+//	insists          a lost link, and a failback without preemption
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
