@@ -28,7 +28,7 @@ var unsafeScript = problems.Kind{
 	Log:    "a tracker runs a script that another user can change",
 	Level:  slog.LevelWarn,
 	Before: "a tracker runs an unsafe script: ",
-	After:  " (remedy: let only root change it; until then, the next start of haldir would fail)",
+	After:  " (remedy: let only root change it; until then, haldir refuses to start, reload or upgrade)",
 }
 
 // inspectHost returns the function that inspects this host for an clientwatch.Watcher. It passes the findings about
