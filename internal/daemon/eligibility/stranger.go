@@ -2,6 +2,7 @@ package eligibility
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -50,8 +51,9 @@ func (in *Inputs) mightBeMaster(node string, block config.VRRP, role desired.Rol
 // claimsRole reports whether another director may send adverts for a block, according to its message.
 func (in *Inputs) claimsRole(sender *peermsg.Peer, block config.VRRP) bool {
 	r, reported := in.RoutersOf(sender)[config.RouterName(block.Name, block.Six())]
-	if !reported {
-		return true // it may have another name for the router, or too many routers
+	if !reported { // it may have another name for the router, or too many routers
+		mayHave := func(p netip.Prefix) bool { return !in.Omits(sender.Node, p.Addr()) }
+		return len(block.Addresses) == 0 || slices.ContainsFunc(block.Addresses, mayHave)
 	}
 	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
 }

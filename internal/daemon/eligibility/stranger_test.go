@@ -51,3 +51,17 @@ func TestPartnerIsNotCreditedWithTheAdvertsOfAStranger(t *testing.T) {
 		}
 	}
 }
+
+func TestPartnerWithoutTheAddressIsNotItsMaster(t *testing.T) {
+	third := netip.MustParseAddr("192.0.2.9")
+	for configured, want := range map[netip.Addr]string{vip: "lvs2", vip.Next(): third.String()} {
+		s := asBackup()
+		s.Roles["edge"] = desired.Role{State: vrrp.Backup, Master: third, Since: longAgo}
+		s.report.Name = "other"
+		s.message.Config = "different"
+		s.message.Addresses = []netip.Addr{configured}
+		if master, _ := s.Facts().Router("edge").Master(); master.Node != want {
+			t.Errorf("if the partner has configured %s, the master is %q, want %q", configured, master.Node, want)
+		}
+	}
+}
