@@ -260,7 +260,7 @@ func (n *testNode) startDirector() {
 			}
 			return n.testFirewall(ctx, running, next)
 		},
-		HearAdverts: func(context.Context, string, vrrp.Family, func(facts.Advert)) error { return nil },
+		HearAdverts: func(context.Context, string, vrrp.Family, facts.AdvertSink) error { return nil },
 		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
 			return fmt.Sprint("open ", paths), nil
 		},

@@ -2,11 +2,13 @@ package reload
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -19,56 +21,66 @@ const (
 )
 
 // HearAdverts is facts.HearAdverts outside tests.
-type HearAdverts func(ctx context.Context, ifname string, family vrrp.Family, sink func(facts.Advert)) error
+type HearAdverts func(ctx context.Context, ifname string, family vrrp.Family, sink facts.AdvertSink) error
 
 // withoutJoined omits the addresses that a host has as the master of their virtual router. This node then only joins an
 // election.
-func withoutJoined(ctx context.Context, hear HearAdverts, all []Taken, next *config.Config) []Taken {
+func withoutJoined(ctx context.Context, hear HearAdverts, all []Taken, next Candidate) []Taken {
 	if len(all) == 0 {
 		return nil
 	}
-	routers := next.Routers()
-	byRouter := make([][]Taken, len(routers))
+	all = slices.Clone(all)
 	var listeners sync.WaitGroup
-	for i, router := range routers {
-		vips := router.VIPs()
-		taken := slicesx.Filter(all, func(t Taken) bool { return slices.Contains(vips, t.Address) })
+	for _, router := range desired.Routers(next.Config) {
+		if router.HMAC != nil {
+			router.HMAC.Keys = next.Keys
+		}
+		var taken []*Taken
+		for i := range all {
+			if all[i].Block == config.Block(router.Name) && slices.Contains(router.Addresses, all[i].Address) {
+				taken = append(taken, &all[i])
+			}
+		}
 		if len(taken) > 0 {
-			listeners.Go(func() { byRouter[i] = unadvertised(ctx, hear, taken, router) })
+			listeners.Go(func() { awaitMaster(ctx, hear, &router, taken) })
 		}
 	}
 	listeners.Wait()
-	return slices.Concat(byRouter...)
-}
-
-// unadvertised returns those taken addresses of a router that its master does not advertise. No advert lists the
-// addresses of the key also, so it is enough that they are at the MAC address of a listed one.
-func unadvertised(ctx context.Context, hear HearAdverts, taken []Taken, router config.VRRP) []Taken {
-	listed := awaitAdvert(ctx, hear, taken, router)
-	return slicesx.Filter(taken, func(t Taken) bool {
-		isExtra := func(e config.ExtraAddress) bool { return e.Prefix.Addr() == t.Address }
-		sameHost := func(other Taken) bool { return other.MAC == t.MAC }
-		extraOfMaster := slices.ContainsFunc(router.Also, isExtra) && slices.ContainsFunc(listed, sameHost)
-		return !extraOfMaster && !slices.Contains(listed, t)
+	return slicesx.Filter(all, func(t Taken) bool {
+		sameMaster := func(other Taken) bool { return other.advertised && other.Block == t.Block && other.MAC == t.MAC }
+		extraOfMaster := t.extra && slices.ContainsFunc(all, sameMaster)
+		return !t.advertised && !extraOfMaster
 	})
 }
 
-// awaitAdvert waits for an advert of a router that lists some of the taken addresses, and returns these.
-func awaitAdvert(ctx context.Context, hear HearAdverts, taken []Taken, router config.VRRP) (listed []Taken) {
+// awaitMaster listens until a master of a router advertises some of the taken addresses, and records what it hears.
+func awaitMaster(ctx context.Context, hear HearAdverts, router *vrrp.RouterConfig, taken []*Taken) {
 	timeout := max(3*router.Interval, minAdvertTimeout)
 	ctx, stop := context.WithTimeout(ctx, min(timeout, maxAdvertTimeout))
 	defer stop()
-	family := vrrp.IPv4
-	if router.Six() {
-		family = vrrp.IPv6
-	}
-	_ = hear(ctx, router.Interface, family, func(a facts.Advert) { // without adverts, the addresses stay refused
-		ofRouter := a.VRID == router.RouterID && a.Version == router.Version
-		found := slicesx.Filter(taken, func(t Taken) bool { return slices.Contains(a.Addresses, t.Address) })
-		if ofRouter && len(found) > 0 {
-			listed = found
-			stop()
+	record := func(a facts.Advert, d vrrp.Datagram) {
+		for _, t := range taken {
+			if !slices.Contains(a.Addresses, t.Address) {
+				continue
+			}
+			t.mismatch = compareAdvert(router, a, d)
+			if t.mismatch == nil {
+				t.advertised = true
+				stop()
+			}
 		}
-	})
-	return listed
+	}
+	_ = hear(ctx, router.Interface, router.Family(), record) // without adverts, the addresses stay refused
+}
+
+// compareAdvert returns why a router would ignore an advert, and so become a second master.
+func compareAdvert(router *vrrp.RouterConfig, a facts.Advert, d vrrp.Datagram) error {
+	if a.VRID != router.VRID {
+		return fmt.Errorf("%s advertises it with router_id %d", a.Source, a.VRID)
+	}
+	if reason := new(vrrp.Packet).ParseFor(router, &d); reason != vrrp.Accepted {
+		return fmt.Errorf("the adverts of %s (version %d, every %v) would be dropped: %v",
+			a.Source, a.Version, a.Interval, reason)
+	}
+	return nil
 }

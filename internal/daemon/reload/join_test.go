@@ -16,10 +16,14 @@ import (
 )
 
 // hearing returns a network with these adverts.
-func hearing(adverts ...facts.Advert) HearAdverts {
-	return func(_ context.Context, _ string, _ vrrp.Family, sink func(facts.Advert)) error {
-		for _, a := range adverts {
-			sink(a)
+func hearing(adverts ...vrrp.Packet) HearAdverts {
+	return func(_ context.Context, _ string, family vrrp.Family, sink facts.AdvertSink) (err error) {
+		for _, p := range adverts {
+			d := vrrp.Datagram{Source: netip.MustParseAddr("192.0.2.4"), Destination: family.Group(), TTL: 255}
+			if d.Payload, err = p.Append(nil, d.Source, d.Destination); err != nil {
+				return err
+			}
+			sink(facts.Advert{Source: d.Source, VRID: p.VRID, Addresses: p.Addresses}, d)
 		}
 		return nil
 	}
@@ -32,35 +36,39 @@ func TestReloadJoinsOnlyTheRouterThatAHostAdvertises(t *testing.T) {
 	mail := next.VRRP[0]
 	mail.Name = "mail"
 	mail.RouterID = 52
-	mail.Version = 3
+	mail.Version = 2
+	mail.Interval = time.Second
 	mail.Addresses = []netip.Prefix{netip.MustParsePrefix(first + "/24"), netip.MustParsePrefix(second + "/24")}
 	mail.Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix(extra + "/24")}}
 	next.VRRP = append(next.VRRP, mail)
-	advert := func(version, id uint8, address string) facts.Advert {
-		return facts.Advert{Version: version, VRID: id, Addresses: []netip.Addr{netip.MustParseAddr(address)}}
-	}
+	master := stations{first: "a"}
+	same := func(*vrrp.Packet) {}
 	tests := map[string]struct {
 		network stations
-		advert  facts.Advert
+		advert  func(*vrrp.Packet)
 		refused string
 	}{
-		"its master":                {stations{first: "a"}, advert(3, 52, first), ""},
-		"with an extra address":     {stations{first: "a", extra: "a"}, advert(3, 52, first), ""},
-		"another ID":                {stations{first: "a"}, advert(3, 53, first), first},
-		"another version":           {stations{first: "a"}, advert(2, 52, first), first},
-		"another pair with that ID": {stations{first: "a"}, advert(3, 52, "192.0.2.200"), first},
-		"the master's own address":  {stations{first: "a", second: "a"}, advert(3, 52, first), second},
-		"a stranger's extra one":    {stations{first: "a", extra: "b"}, advert(3, 52, first), extra},
+		"its master":                {master, same, ""},
+		"with an extra address":     {stations{first: "a", extra: "a"}, same, ""},
+		"another ID":                {master, func(p *vrrp.Packet) { p.VRID++ }, "router_id 53"},
+		"another interval":          {master, func(p *vrrp.Packet) { p.Interval *= 2 }, "dropped: other interval"},
+		"a password":                {master, func(p *vrrp.Packet) { p.Authentication = "abc" }, "dropped: authentication"},
+		"another pair with that ID": {master, func(p *vrrp.Packet) { p.Addresses[0] = p.Addresses[0].Next() }, first},
+		"the master's own address":  {stations{first: "a", second: "a"}, same, second},
+		"a stranger's extra one":    {stations{first: "a", extra: "b"}, same, extra},
 	}
 	for name, test := range tests {
 		p := eligibility.Inputs{Now: time.Now(), Config: running}
 		p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Config: running.Digest()}, Last: p.Now}}
 		taken := FindTaken(t.Context(), test.network, running, next)
-		errs, _ := judgeTaken(t.Context(), hearing(test.advert), taken, p, next)
+		advert := vrrp.Packet{Version: 2, VRID: 52, Priority: 200, Interval: time.Second, Addresses: mail.VIPs()[:1]}
+		test.advert(&advert)
+		candidate := Candidate{Config: next, Preview: Preview{Inputs: p, Taken: taken}}
+		errs, _ := judgeTaken(t.Context(), hearing(advert), candidate)
 		accepted := test.refused == "" && len(errs) == 0
-		refused := len(errs) == 1 && strings.Contains(errs[0].Message, "has "+test.refused+",")
+		refused := test.refused != "" && len(errs) == 1 && strings.Contains(errs[0].Message, test.refused)
 		if !accepted && !refused {
-			t.Errorf("%s: the errors are %v, want one only for %q", name, errs, test.refused)
+			t.Errorf("%s: the errors are %v, want one only with %q", name, errs, test.refused)
 		}
 	}
 }

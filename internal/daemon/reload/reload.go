@@ -165,7 +165,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	next.losses, next.first = desired.Losses(running, next.Config, next.Inputs.Roles, next.Others)
 	checkedBefore := request.Change != nil && !request.DryRun // by a dry run, before any node had the addresses
 	if !request.Previous && !checkedBefore {
-		errs, warnings := judgeTaken(ctx, r.HearAdverts, next.Taken, next.Inputs, next.Config)
+		errs, warnings := judgeTaken(ctx, r.HearAdverts, next)
 		if len(errs) > 0 {
 			return next, errs
 		}

@@ -25,6 +25,10 @@ type Taken struct {
 	Block   string
 	Address netip.Addr
 	MAC     string
+
+	extra      bool  // it is in the key also, so no advert lists it
+	advertised bool  // a master of its router lists it
+	mismatch   error // why the last advert that lists it does not count
 }
 
 // FindTaken asks the network for the virtual addresses that a configuration adds. It finds none where it cannot ask.
@@ -38,7 +42,8 @@ func FindTaken(ctx context.Context, network Network, running, next *config.Confi
 		for _, vip := range block.VIPs() {
 			if !old[vip] && block.Priority != 0 && block.Move == nil {
 				ifname := block.InterfaceOf(vip)
-				added[ifname] = append(added[ifname], Taken{Block: block.Name, Address: vip})
+				extra := slices.ContainsFunc(block.Also, func(e config.ExtraAddress) bool { return e.Prefix.Addr() == vip })
+				added[ifname] = append(added[ifname], Taken{Block: block.Name, Address: vip, extra: extra})
 			}
 		}
 	}
@@ -80,34 +85,39 @@ func answered(ctx context.Context, network Network, ifname string, candidates []
 
 // judgeTaken returns an error for each address whose holder is sure to be neither a node nor the master of its router,
 // and a warning for each one whose holder might be a node that sends no messages.
-func judgeTaken(
-	ctx context.Context, hear HearAdverts, all []Taken, p eligibility.Inputs, next *config.Config,
-) (errs config.Diagnostics, warnings []string) {
-	all = slicesx.Filter(all, func(t Taken) bool { return !otherNodeMayHave(p, next, t.Address) })
-	all = withoutJoined(ctx, hear, all, next)
+func judgeTaken(ctx context.Context, hear HearAdverts, next Candidate) (errs config.Diagnostics, warnings []string) {
+	ofNoNode := func(t Taken) bool { return !otherNodeMayHave(next.Inputs, next.Config, t.Address) }
+	all := withoutJoined(ctx, hear, slicesx.Filter(next.Taken, ofNoNode), next)
 	if len(all) == 0 {
 		return nil, nil
 	}
-	facts := p.Facts()
+	facts := next.Inputs.Facts()
 	allHeard := len(facts.Nodes) > 1 && !slices.ContainsFunc(facts.Nodes, facts.Silent)
 	for _, t := range all {
 		if allHeard {
-			found := config.Diagnostic{
-				Path:    fmt.Sprintf("vrrp %q addresses", t.Block),
-				Message: fmt.Sprintf("the host %s has %s, and would lose its clients", t.MAC, t.Address),
-				Legal: "a free address; or the router_id and version with which that host advertises it. " +
-					"A restart of haldir takes it anyway",
-			}
-			if len(next.Files) > 0 {
-				found.File = next.Files[0]
-			}
-			errs = append(errs, found)
+			errs = append(errs, t.refusal(next.Config))
 		} else {
 			warnings = append(warnings,
 				fmt.Sprintf("the host %s has %s: unless it is a node, it loses its clients", t.MAC, t.Address))
 		}
 	}
 	return errs, warnings
+}
+
+func (t Taken) refusal(next *config.Config) config.Diagnostic {
+	found := config.Diagnostic{
+		Path:    fmt.Sprintf("vrrp %q addresses", t.Block),
+		Message: fmt.Sprintf("the host %s has %s, and would lose its clients", t.MAC, t.Address),
+		Legal:   "a free address; or first remove it from that host; a restart of haldir would take it anyway",
+	}
+	if t.mismatch != nil {
+		found.Message = fmt.Sprintf("the host %s has %s, and both would be master: %v", t.MAC, t.Address, t.mismatch)
+		found.Legal = "a free address; or the VRRP settings of that host, to join its virtual router"
+	}
+	if len(next.Files) > 0 {
+		found.File = next.Files[0]
+	}
+	return found
 }
 
 // otherNodeMayHave reports whether another node has an address in its configuration, or has too many to list them.

@@ -54,7 +54,8 @@ func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
 			p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Config: test.other}, Last: p.Now}}
 		}
 		taken := FindTaken(t.Context(), test.network, running, next)
-		errs, warnings := judgeTaken(t.Context(), hearing(), taken, p, next)
+		candidate := Candidate{Config: next, Preview: Preview{Inputs: p, Taken: taken}}
+		errs, warnings := judgeTaken(t.Context(), hearing(), candidate)
 		if len(errs) != test.errs || len(warnings) != test.warnings {
 			t.Errorf("%s: errors %v and warnings %q, want %d and %d", name, errs, warnings, test.errs, test.warnings)
 		}

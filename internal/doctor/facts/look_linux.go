@@ -89,7 +89,7 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	listening, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var heard []Advert
-	err := HearAdverts(listening, name, family, func(a Advert) {
+	err := HearAdverts(listening, name, family, func(a Advert, _ vrrp.Datagram) {
 		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
 		if !known && len(heard) < maxAdverts {
 			heard = append(heard, a)
@@ -100,7 +100,7 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 
 // HearAdverts passes the adverts that arrive at an interface to a function, until ctx ends. It fails only if it cannot
 // begin to listen.
-func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink func(Advert)) error {
+func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink AdvertSink) error {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
 		return err
@@ -135,7 +135,8 @@ func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink func
 		}
 		if a, ok := parseAdvert(buffer[:n]); ok {
 			a.Interface = name
-			sink(a)
+			ip, _ := rawip.Parse(buffer[:n])
+			sink(a, vrrp.Datagram{Source: ip.Source, Destination: ip.Destination, TTL: ip.TTL, Payload: ip.Payload})
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (h *Host) ReadModules(...string) {}
 func LookAround(context.Context, Look) *Segment { return &Segment{} }
 
 // HearAdverts supports only Linux.
-func HearAdverts(context.Context, string, vrrp.Family, func(Advert)) error {
+func HearAdverts(context.Context, string, vrrp.Family, AdvertSink) error {
 	return errors.ErrUnsupported
 }
 

@@ -68,6 +68,9 @@ type Advert struct {
 	Addresses []netip.Addr
 }
 
+// AdvertSink receives an advert and its packet, which is valid only during the call.
+type AdvertSink func(Advert, vrrp.Datagram)
+
 // The layout of a VRRP message (RFC 3768 and RFC 9568, section 5.1).
 const (
 	advertHeaderSize = 8
