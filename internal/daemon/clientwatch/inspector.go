@@ -99,7 +99,8 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	unsafe := i.programs.unsafe(c)
 	protocols, needed := doctor.ClientPortProtocols(c)
 	if !needed {
-		i.addExemptions(nil) // creates the map, because nil would mean that the firewall is still to be tested
+		i.usage.read(ctx, now, nil) // ends its watch
+		i.addExemptions(nil)        // creates the map, because nil would mean that the firewall is still to be tested
 		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}, Unsafe: unsafe}
 	}
 	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }

@@ -16,24 +16,23 @@ const (
 	usageMemory = 10 * time.Minute
 	// usageShare limits the load of many sockets: the pause is at least this many times as long as their reading.
 	usageShare = 100
+	// busyPause is the pause between two watches on a busy host, because a watch costs the kernel time for each socket.
+	busyPause = time.Minute
 )
 
 // usage remembers at which ports of the virtual addresses this host has had clients. The zero value is ready to use.
 type usage struct {
-	seen     map[string]map[string]time.Time // the last connection, by block name and port
-	nextRead time.Time
+	seen                map[string]map[string]time.Time // the last connection, by block name and port
+	nextRead, nextWatch time.Time
+	endWatch            tcpconn.EndWatch // nil unless a watch runs
 }
 
-// read looks for connections at the endpoints of doctor.Inspection.Listening.
+// read looks for connections at the endpoints of doctor.Inspection.Listening. It ignores errors: without this
+// evidence, the configuration decides.
 func (u *usage) read(ctx context.Context, now time.Time, listening map[string][]netip.AddrPort) {
-	if len(listening) == 0 || now.Before(u.nextRead) {
-		return
-	}
-	began := time.Now()
 	byBlock := slices.Collect(maps.Values(listening))
-	used, _ := tcpconn.InUse(ctx, slices.Concat(byBlock...)) // without this evidence, the configuration decides
-	pause := min(usageShare*time.Since(began), usageMemory/2)
-	u.nextRead = now.Add(pause)
+	all := slices.Concat(byBlock...)
+	used := slices.Concat(u.readShort(now, all), u.readOpen(ctx, now, all))
 	for block, endpoints := range listening {
 		for _, at := range endpoints {
 			if slices.Contains(used, at) {
@@ -41,6 +40,34 @@ func (u *usage) read(ctx context.Context, now time.Time, listening map[string][]
 			}
 		}
 	}
+}
+
+// readOpen returns the endpoints that have open connections, if a reading is due.
+func (u *usage) readOpen(ctx context.Context, now time.Time, endpoints []netip.AddrPort) []netip.AddrPort {
+	if len(endpoints) == 0 || now.Before(u.nextRead) {
+		return nil
+	}
+	began := time.Now()
+	used, _ := tcpconn.InUse(ctx, endpoints)
+	pause := min(usageShare*time.Since(began), usageMemory/2)
+	u.nextRead = now.Add(pause)
+	return used
+}
+
+// readShort returns the endpoints that have had short connections since its last call, and begins the next watch.
+func (u *usage) readShort(now time.Time, endpoints []netip.AddrPort) (used []netip.AddrPort) {
+	busy := false
+	if u.endWatch != nil {
+		used, busy = u.endWatch()
+		u.endWatch = nil
+	}
+	if busy {
+		u.nextWatch = now.Add(busyPause)
+	}
+	if len(endpoints) > 0 && !now.Before(u.nextWatch) {
+		u.endWatch, _ = tcpconn.WatchShort(endpoints)
+	}
+	return used
 }
 
 func (u *usage) record(now time.Time, block, port string) {

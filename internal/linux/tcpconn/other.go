@@ -25,3 +25,6 @@ func LacksRoute(Connection) bool { return false }
 
 // InUse requires Linux.
 func InUse(context.Context, []netip.AddrPort) ([]netip.AddrPort, error) { return nil, errLinux }
+
+// WatchShort requires Linux.
+func WatchShort([]netip.AddrPort) (EndWatch, error) { return nil, errLinux }

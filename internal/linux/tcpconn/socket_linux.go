@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -27,29 +25,6 @@ func readSockets(wanted map[netip.Addr]bool) ([]Socket, error) {
 		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
 	}
 	return all, nil
-}
-
-// InUse returns those of some endpoints of this host to which another host has connected. It keeps no socket in
-// memory, because a proxy may have millions.
-func InUse(ctx context.Context, endpoints []netip.AddrPort) ([]netip.AddrPort, error) {
-	wanted := setOf(endpoints)
-	own := make(map[netip.Addr]bool)
-	used := make(map[netip.AddrPort]bool)
-	_, err := nldump.TCPSockets(ctx, nldump.Completed, func(s nldump.Socket) (none struct{}, keep bool) {
-		client := s.Remote.Addr()
-		switch {
-		case !wanted[s.Local], used[s.Local], own[client]:
-		case hasLocalRoute(client):
-			own[client] = true
-		default:
-			used[s.Local] = true
-		}
-		return none, false
-	})
-	if err != nil {
-		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
-	}
-	return slices.Collect(maps.Keys(used)), nil
 }
 
 // finished reports whether the server has closed a socket, and the client has received everything.

@@ -21,3 +21,7 @@ type Socket struct {
 // ErrCannotReset means that the kernel cannot close the sockets of other programs.
 var ErrCannotReset = errors.New("this kernel cannot close the sockets of other programs " +
 	"(remedy: a kernel with CONFIG_INET_DIAG_DESTROY)")
+
+// EndWatch ends WatchShort, and must be called once. It returns the endpoints that other hosts have used in the
+// meantime. The result busy is true if this host has closed too many sockets to see all of them.
+type EndWatch func() (used []netip.AddrPort, busy bool)

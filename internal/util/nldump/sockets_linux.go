@@ -29,8 +29,8 @@ type TCPStates uint32
 const (
 	// Listening selects the sockets that wait for connections.
 	Listening TCPStates = 1 << unix.BPF_TCP_LISTEN
-	// Completed selects the sockets whose connections are established, or have ended in the last minute.
-	Completed TCPStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_TIME_WAIT
+	// Established selects the sockets whose handshake is complete, and that neither end has closed.
+	Established TCPStates = 1 << unix.BPF_TCP_ESTABLISHED
 	// Connected selects the sockets that have a peer, apart from those in TIME_WAIT.
 	Connected TCPStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV |
 		1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_CLOSE_WAIT |

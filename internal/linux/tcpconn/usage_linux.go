@@ -1,0 +1,72 @@
+package tcpconn
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+// InUse returns those of some endpoints of this host to which another host is connected. It keeps no socket in memory,
+// because a proxy may have millions.
+func InUse(ctx context.Context, endpoints []netip.AddrPort) ([]netip.AddrPort, error) {
+	t := newTally(endpoints, 1)
+	_, err := nldump.TCPSockets(ctx, nldump.Established, func(s nldump.Socket) (none struct{}, keep bool) {
+		t.add(s)
+		return none, false
+	})
+	if err != nil {
+		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
+	}
+	return t.used, nil
+}
+
+// minShort is how many short connections make an endpoint used. A single one may be a test, or a scan.
+const minShort = 3
+
+// WatchShort begins to watch some endpoints for the short connections that InUse misses.
+func WatchShort(endpoints []netip.AddrPort) (EndWatch, error) {
+	queue, err := nldump.QueueClosings()
+	if err != nil {
+		return nil, fmt.Errorf("watching TCP sockets: %w", err)
+	}
+	return func() ([]netip.AddrPort, bool) {
+		closed, overflowed := queue.End()
+		t := newTally(endpoints, minShort)
+		for _, s := range closed {
+			t.add(s)
+		}
+		return t.used, overflowed
+	}, nil
+}
+
+// tally finds the endpoints that have enough connections from other hosts.
+type tally struct {
+	needed map[netip.AddrPort]int // how many more each needs
+	own    map[netip.Addr]bool    // the clients that are this host
+	used   []netip.AddrPort
+}
+
+func newTally(endpoints []netip.AddrPort, enough int) *tally {
+	t := &tally{needed: make(map[netip.AddrPort]int), own: make(map[netip.Addr]bool)}
+	for _, at := range endpoints {
+		t.needed[at] = enough
+	}
+	return t
+}
+
+func (t *tally) add(s nldump.Socket) {
+	client := s.Remote.Addr()
+	if t.needed[s.Local] == 0 || t.own[client] {
+		return
+	}
+	if hasLocalRoute(client) {
+		t.own[client] = true
+		return
+	}
+	t.needed[s.Local]--
+	if t.needed[s.Local] == 0 {
+		t.used = append(t.used, s.Local)
+	}
+}
