@@ -96,10 +96,10 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 	}
 	r.heading("Lint, and the tests on this machine's kernel with the race detector")
 	r.beginChores(ctx, lint, testPackages) // testPackages runs haldir, so it must not starve while the tests compile
-	// The sequences end only when there is time to spare. Before that, the guests of the row would starve.
-	r.beginChores(ctx, testSequences, testDRRow)
 	forGuests, err := r.onThisKernel(ctx, kernels)
 	if err == nil {
+		// Beside the race tests, these would starve until their time limits.
+		r.beginChores(ctx, testSequences, testDRRow)
 		r.heading("The short tests without root")
 		_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
 	}
