@@ -9,6 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
@@ -96,7 +97,21 @@ func (n *Node) Reboot(ctx context.Context) error {
 		}
 		return nil
 	})
-	return errors.Join(err, n.Restore(), n.ForgetNeighbours())
+	return errors.Join(err, n.Do(n.forgetSockets), n.Restore(), n.ForgetNeighbours())
+}
+
+// forgetSockets closes what killed servers have left at the virtual addresses, as a real reboot does. Such a socket
+// would swallow the segments of a client that uses the same port again.
+func (n *Node) forgetSockets() error {
+	sockets, err := tcpconn.Stranded(n.cluster.Spec.VIPs())
+	if err != nil {
+		return err
+	}
+	err = tcpconn.Reset(sockets)
+	if errors.Is(err, tcpconn.ErrCannotReset) { // they time out instead
+		return nil
+	}
+	return err
 }
 
 // ForgetNeighbours removes the neighbours that the node's kernel has not resolved, as a real reboot does. If the kernel

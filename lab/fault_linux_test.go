@@ -9,6 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -188,5 +189,39 @@ func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
 	testenv.Must(t, d1.Reboot(timeoutContext(t, patience)))
 	if waiting() {
 		t.Error("after the reboot, d1 still waits for an answer to its request from before")
+	}
+}
+
+func TestRebootForgetsTheSocketsOfKilledServers(t *testing.T) {
+	p := newPair(t, DefaultSpec(ForwardNone))
+	d1 := p.Node("d1")
+	ctx := timeoutContext(t, patience)
+	testenv.Must(t, d1.awaitServing(ctx))
+	address := netip.AddrPortFrom(p.Spec.VIP(), 4711).String()
+	var server net.Listener
+	testenv.Must(t, d1.Do(func() (err error) {
+		server, err = net.Listen("tcp", address)
+		return err
+	}))
+	defer server.Close()
+	var client net.Conn
+	testenv.Must(t, p.Node(Client).Do(func() (err error) {
+		client, err = net.DialTimeout("tcp", address, patience)
+		return err
+	}))
+	defer client.Close()
+	accepted, err := server.Accept()
+	testenv.Must(t, err)
+	testenv.Must(t, d1.Crash())
+	testenv.Must(t, accepted.Close())
+
+	testenv.Must(t, d1.Reboot(ctx))
+	var left []tcpconn.Connection
+	testenv.Must(t, d1.Do(func() (err error) {
+		left, err = tcpconn.List(p.Spec.VIPs())
+		return err
+	}))
+	if len(left) > 0 {
+		t.Errorf("after the reboot, d1 still has the connections %v", left)
 	}
 }
