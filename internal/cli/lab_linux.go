@@ -44,6 +44,7 @@ func labRunsHere(ctx context.Context, spec lab.Spec) bool {
 type guestLab struct {
 	args     []string // the arguments for this program in the guest
 	files    guest.Files
+	modules  []string // see guest.Options
 	progress guest.Progress
 	report   io.Writer       // receives the content of the guest's file labReport; may be nil
 	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
@@ -71,6 +72,7 @@ func (l *guestLab) run(ctx context.Context) error {
 	options := guest.Options{
 		Env:      guest.Environment(),
 		Files:    l.files,
+		Modules:  l.modules,
 		Begin:    l.begin,
 		Stdout:   out,
 		Stderr:   errOut,

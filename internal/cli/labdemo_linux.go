@@ -169,13 +169,18 @@ type guestDemo struct {
 	report  bytes.Buffer
 }
 
+// lingerModules are the kernel modules of the first linger. An emulated processor needs a second to load them, which
+// would delay that handover.
+var lingerModules = []string{"nft_dup_netdev", "nft_dup_ipv4", "tcp_diag"}
+
 // bootDemo boots the guest of a demonstration. If background is set, the guest boots while another demonstration is
 // shown, and starts its own demonstration when the method show is called.
 func bootDemo(ctx context.Context, spec lab.Spec, withReport, background bool) *guestDemo {
 	d := &guestDemo{begin: make(chan struct{})}
 	d.lab = guestLab{
-		args:  []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
-		files: guest.Files{},
+		args:    []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
+		files:   guest.Files{},
+		modules: lingerModules,
 		progress: func(step string) {
 			if d.shown.Load() {
 				guest.ShowProgress(step)
