@@ -16,7 +16,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all test-packages test-sequences test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
+.PHONY: build demo test test-all test-packages test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -41,6 +41,10 @@ test-packages:
 # The random sequences of commands and faults, without the race detector. make test has the first 50 of 1,000.
 test-sequences:
 	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 50 -sequences 950
+
+# Every line of the record of moves. make test has a sample.
+test-moves:
+	$(GO) test -timeout 45m -run '^TestMoves$$' ./internal/daemon/director -moves
 
 # ROWS and EVENTS select cells, as ROWS=dr,nat EVENTS=crash. docs/development/reliability.md has the table.
 ROWS   ?= all

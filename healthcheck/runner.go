@@ -173,8 +173,9 @@ func (r *Runner) query(ctx context.Context, fn func(*scheduler)) error {
 
 // Run makes checks until ctx ends. Then it ends the running checks and returns nil. Call it only once.
 func (r *Runner) Run(ctx context.Context) error {
-	source := rand.NewPCG(rand.Uint64(), rand.Uint64())
-	sched := newScheduler(time.Now(), concurrency, rand.New(source), r.prepare)
+	start := time.Now()
+	source := rand.NewPCG(uint64(start.UnixNano()), 0) // so that a test in fake time gets the same jitter in each run
+	sched := newScheduler(start, concurrency, rand.New(source), r.prepare)
 	sched.isLight = r.isLight
 	sched.light.limit = connectLimit()
 	sched.digests = r.digests != nil

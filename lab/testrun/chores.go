@@ -11,6 +11,7 @@ type chore string
 const (
 	lint          chore = "lint-all"
 	testSequences chore = "test-sequences"
+	testMoves     chore = "test-moves"
 	testPackages  chore = "test-packages"
 	testDRRow     chore = "test-dr-row"
 )

@@ -100,6 +100,7 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 	if err == nil {
 		// Beside the race tests, these would starve until their time limits.
 		r.beginChores(ctx, testSequences, testDRRow)
+		r.beginChores(ctx, testMoves)
 		r.heading("The short tests without root")
 		_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
 	}

@@ -41,7 +41,8 @@ import (
 
 // testNode runs the processes of one node in a synctest bubble.
 type testNode struct {
-	inspection   clientwatch.Inspection // of the firewall
+	inspection   clientwatch.Inspection                      // of the firewall
+	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 
 	t          testing.TB
@@ -125,6 +126,13 @@ func (n *testNode) programs() []string {
 }
 
 func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applytest.Host) *testNode {
+	n := newNodeWithoutChecker(t, c, network, host)
+	go n.runFakeChecker()
+	return n
+}
+
+// newNodeWithoutChecker returns a node for a test that answers at the link atChecker itself.
+func newNodeWithoutChecker(t testing.TB, c *config.Config, network vrrp.Network, host *applytest.Host) *testNode {
 	n := &testNode{
 		t:        t,
 		host:     host,
@@ -139,7 +147,6 @@ func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applyte
 	n.toSpeaker, n.atSpeaker = supervisor.Pipe()
 	n.toChecker, n.atChecker = supervisor.Pipe()
 	n.toSupervisor, n.atSupervisor = supervisor.Pipe()
-	go n.runFakeChecker()
 	return n
 }
 
@@ -297,6 +304,9 @@ func (n *testNode) startDirector() {
 
 // inspect returns n.inspection. On a node without services, it adds that the known servers listen.
 func (n *testNode) inspect(_ context.Context, _ time.Time, c *config.Config) clientwatch.Inspection {
+	if n.inspector != nil {
+		return n.inspector(c)
+	}
 	found := n.inspection
 	for _, v := range c.VRRP {
 		if len(c.Services) == 0 && c.KnowsServers(v) {

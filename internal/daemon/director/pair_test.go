@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -22,10 +23,12 @@ import (
 
 // wire carries the messages between two directors. It can be cut, also in one direction.
 type wire struct {
-	mu    sync.Mutex
-	cut   bool
-	mute  netip.Addr // the messages of this director are lost
-	sinks map[netip.Addr]func(peermsg.Datagram)
+	mu      sync.Mutex
+	cut     bool
+	mute    netip.Addr    // the messages of this director are lost
+	delay   time.Duration // of each message; set it before the wire is used
+	arrives time.Time     // when the last delayed message arrives
+	sinks   map[netip.Addr]func(peermsg.Datagram)
 	// recorded has all datagrams, if it is not nil.
 	recorded *[]peermsg.Datagram
 }
@@ -67,6 +70,21 @@ func (e wireEnd) Send(_ []peermsg.Path, datagrams [][]byte) {
 	if lost {
 		return
 	}
+	if e.delay == 0 {
+		e.deliver(datagrams)
+		return
+	}
+	// The order of timers for the same moment is random, so each message gets its own.
+	e.arrives = desired.Later(time.Now().Add(e.delay), e.arrives.Add(time.Nanosecond))
+	time.AfterFunc(time.Until(e.arrives), func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.deliver(datagrams)
+	})
+}
+
+// deliver passes datagrams to the other director. The caller holds mu.
+func (e wireEnd) deliver(datagrams [][]byte) {
 	for to, sink := range e.sinks {
 		for _, payload := range datagrams {
 			if to != e.own {

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"maps"
-	"net/netip"
 	"reflect"
 	"slices"
 	"sync"
@@ -20,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
@@ -57,6 +56,8 @@ type Host struct {
 	NoModules  map[string]bool // the kernel modules that Module reports as absent
 	// NoAddress returns the error with which adding an address fails. If NoAddress is nil, all addresses are added.
 	NoAddress func(netif.Address) error
+	// AddTakes is how long the host needs before it adds the first address.
+	AddTakes time.Duration
 	// HeardOn and AskedOn record the interfaces for which Claims and Claimants were called.
 	HeardOn, AskedOn map[string]bool
 }
@@ -193,7 +194,23 @@ func (c *addressChange) Remove(context.Context) error {
 	return nil
 }
 
-func (c *addressChange) Add(context.Context) ([]netif.Address, error) {
+// delay returns how long Add waits.
+func (c *addressChange) delay() time.Duration {
+	h := c.host
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if len(h.Present) > 0 || len(c.desired) == 0 {
+		return 0
+	}
+	return h.AddTakes
+}
+
+func (c *addressChange) Add(ctx context.Context) ([]netif.Address, error) {
+	if delay := c.delay(); delay > 0 {
+		if err := syncx.Sleep(ctx, delay); err != nil {
+			return nil, err
+		}
+	}
 	h := c.host
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
@@ -436,107 +453,6 @@ func (h *Host) RestoreSysctls() error {
 	h.recordLocked("restore sysctls")
 	h.Sysctls = nil
 	return nil
-}
-
-// QuickAgain is the time between an announcement and its repetition.
-const QuickAgain = 20 * time.Millisecond
-
-func (h *Host) Announce(targets map[arp.Target]arp.Schedule, again bool) {
-	h.Mu.Lock()
-	defer h.Mu.Unlock()
-	for t := range targets {
-		if _, begun := h.Announcing[t]; !begun || again {
-			h.recordLocked("announce %s", t.Address)
-			claim := arp.Claim{Address: t.Address, Announced: true}
-			h.Segment.Announce(h, claim)
-			if targets[t].Quick > 0 {
-				time.AfterFunc(QuickAgain, func() { h.Segment.Announce(h, claim) })
-			}
-		}
-	}
-	h.Announcing = maps.Clone(targets)
-}
-
-func (h *Host) Announced(context.Context) (map[arp.Target]arp.TargetStatus, error) {
-	h.Mu.Lock()
-	defer h.Mu.Unlock()
-	out := make(map[arp.Target]arp.TargetStatus)
-	for t := range h.Announcing {
-		out[t] = arp.TargetStatus{Target: t}
-	}
-	return out, nil
-}
-
-// Claims reports the announcements of the other hosts on the segment.
-func (h *Host) Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(arp.Claim)) error {
-	h.Mu.Lock()
-	h.HeardOn[ifname] = true
-	h.Mu.Unlock()
-	heard := h.Segment.listen(h)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case c := <-heard:
-			if held(c.Address) {
-				sink(c)
-			}
-		}
-	}
-}
-
-// Claimants returns the other hosts on the segment that have the addresses.
-func (h *Host) Claimants(
-	_ context.Context, ifname string, addresses []netip.Addr, _ time.Duration,
-) (map[netip.Addr]string, error) {
-	h.Mu.Lock()
-	h.AskedOn[ifname] = true
-	h.Mu.Unlock()
-	claimants := make(map[netip.Addr]string)
-	for other := range h.Segment.others(h) {
-		all, _ := other.Addresses(context.Background())
-		for _, p := range all {
-			if slices.Contains(addresses, p.Prefix.Addr()) {
-				claimants[p.Prefix.Addr()] = "02:00:00:00:00:99"
-			}
-		}
-	}
-	return claimants, nil
-}
-
-// Segment carries announcements between fake hosts.
-type Segment struct {
-	mu        sync.Mutex
-	listeners map[*Host]chan arp.Claim
-}
-
-func (s *Segment) listen(h *Host) <-chan arp.Claim {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.listeners == nil {
-		s.listeners = make(map[*Host]chan arp.Claim)
-	}
-	s.listeners[h] = make(chan arp.Claim, 16)
-	return s.listeners[h]
-}
-
-// others returns the listeners of all hosts but one.
-func (s *Segment) others(except *Host) map[*Host]chan arp.Claim {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	others := maps.Clone(s.listeners)
-	delete(others, except)
-	return others
-}
-
-// Announce sends a claim to all other hosts.
-func (s *Segment) Announce(from *Host, c arp.Claim) {
-	for _, heard := range s.others(from) {
-		select {
-		case heard <- c:
-		default: // the listener has ended
-		}
-	}
 }
 
 func (h *Host) Run(ctx context.Context, _ func(netif.Event)) error {

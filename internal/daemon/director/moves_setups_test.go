@@ -1,0 +1,161 @@
+package director
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// setting is a choice of the operator that takes part in the decision to move the address.
+type setting string
+
+const (
+	withTracker   setting = "tracker" // without a weight
+	withNegative  setting = "negative"
+	withPositive  setting = "positive"
+	withLeader    setting = "leader"
+	withKeep      setting = "keep"
+	withNoPreempt setting = "nopreempt"
+	withDelay     setting = "delay"
+	withEqual     setting = "equal"
+	withOwner     setting = "owner"
+	withGroup     setting = "group"
+	withUnits     setting = "units"
+	withPool      setting = "pool"
+	withLinger    setting = "linger"
+	withSilence   setting = "silent" // no messages pass, as beside keepalived
+)
+
+// alternatives lists all settings. Those in one row exclude each other.
+var alternatives = [][]setting{
+	{withTracker, withNegative, withPositive, withLeader},
+	{withNoPreempt, withDelay},
+	{withEqual, withOwner},
+	{withKeep}, {withGroup}, {withUnits}, {withPool}, {withLinger}, {withSilence},
+}
+
+// setup is the settings of one pair.
+type setup []setting
+
+// setups begins with common files. The others bring every two settings together.
+var setups = []setup{
+	{withTracker, withKeep, withDelay, withLinger},
+	{withNegative},
+	{withPool, withLinger},
+	{withTracker, withUnits},
+	{withNegative, withSilence},
+
+	{withTracker, withOwner, withPool},
+	{withTracker, withNoPreempt, withEqual, withGroup, withLinger, withSilence},
+	{withNegative, withDelay, withEqual, withGroup, withUnits, withPool},
+	{withNegative, withNoPreempt, withOwner, withKeep, withLinger, withSilence},
+	{withPositive, withLinger},
+	{withPositive, withDelay, withEqual, withKeep, withGroup, withUnits},
+	{withPositive, withNoPreempt, withOwner, withKeep, withPool, withSilence},
+	{withLeader, withDelay, withOwner, withGroup, withUnits, withSilence},
+	{withLeader, withNoPreempt, withEqual, withUnits, withPool},
+}
+
+const (
+	serverCheck = `check = { type = "http", port = 80 }, every = "1s", timeout = "1s", rise = 2, fall = 2`
+	servingUnit = "server.service"
+)
+
+// blockKeys has the keys that a setting adds to each [[vrrp]] block, and edgeKeys those for only the first one.
+var (
+	blockKeys = map[setting]string{
+		withKeep:      "keep_if_all_down = true\n",
+		withNoPreempt: "preempt = false\n",
+		withDelay:     "preempt_delay = \"12s\"\n",
+		withLinger:    "linger = \"30s\"\n",
+	}
+	edgeKeys = map[setting]string{
+		withTracker:  "track = [{ " + serverCheck + " }]\n",
+		withNegative: "track = [{ " + serverCheck + ", weight = -60 }]\n",
+		withPositive: "track = [{ " + serverCheck + ", weight = 60 }]\n",
+		withLeader:   "track = [{ " + serverCheck + ", leader = true }]\n",
+		withUnits:    "units = [\"" + servingUnit + "\"]\n",
+	}
+)
+
+const groupTable = `[[sync_group]]
+name = "both"
+members = ["edge", "inside"]
+`
+
+const poolTable = `[[service]]
+name = "web"
+listen = ["192.0.2.100:8080"]
+check = { type = "tcp", every = "2s", rise = 2, fall = 2 }
+real = [{ address = "192.0.2.11" }]
+`
+
+func (s setup) has(one setting) bool { return slices.Contains(s, one) }
+
+func (s setup) tracks() bool { return slices.ContainsFunc(alternatives[0], s.has) }
+
+func (s setup) String() string {
+	return strings.Join(slicesx.Map(s, func(one setting) string { return string(one) }), "-")
+}
+
+// text returns the configuration file.
+func (s setup) text() string {
+	text := s.block("edge", 100) + s.keys(edgeKeys)
+	if s.has(withGroup) {
+		text += s.block("inside", 101) + groupTable
+	}
+	if s.has(withPool) {
+		text += poolTable
+	}
+	return text
+}
+
+// block returns a [[vrrp]] block. The number is its router ID, and the end of its address.
+func (s setup) block(name string, number int) string {
+	priority := 150
+	switch {
+	case s.has(withEqual):
+		priority = 100
+	case s.has(withOwner):
+		priority = 255
+	}
+	const head = `[[vrrp]]
+name = %q
+interface = "eth0"
+router_id = %d
+addresses = ["192.0.2.%[2]d/24"]
+priority = { lvs1 = %d, lvs2 = 100 }
+`
+	return fmt.Sprintf(head, name, number, priority) + s.keys(blockKeys)
+}
+
+func (s setup) keys(all map[setting]string) (text string) {
+	for _, one := range s {
+		text += all[one]
+	}
+	return text
+}
+
+func (s setup) load() (*config.Config, error) {
+	return load.Texts([]config.Text{{Name: "haldir.toml", Text: s.text()}}, load.Options{Node: "lvs1"})
+}
+
+func TestSetupsCoverEveryTwoSettings(t *testing.T) {
+	for i, row := range alternatives {
+		for _, one := range row {
+			for _, other := range slices.Concat(alternatives[i+1:]...) {
+				both := setup{one, other}
+				_, refusal := both.load()
+				covers := func(s setup) bool { return s.has(one) && s.has(other) }
+				if refusal == nil && !slices.ContainsFunc(setups, covers) {
+					t.Errorf("no setup has %s and %s", one, other)
+				}
+			}
+		}
+	}
+}
