@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // DirectorStatus is the last report of another node. Such reports are not authenticated, so they only
 // inform operators and decide nothing.
 type DirectorStatus struct {
@@ -42,6 +44,8 @@ type PairStatus struct {
 	// take over.
 	// A node with only [[anycast]] blocks speaks of itself: "ok", "not served" after a failure, and otherwise "withdrawn".
 	State string `json:"state"`
+	// Since is when this node found that state. It is absent in the first moments, and without virtual routers.
+	Since time.Time `json:"since,omitzero"`
 	// Text is the first element of Lines.
 	Text  string   `json:"text"`
 	Lines []string `json:"lines"` // one for each kind of state, the worst first

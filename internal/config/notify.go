@@ -26,7 +26,7 @@ type NotifyHook struct {
 // NotifyStates returns the keys of Notify.On for a virtual router or a group. "any" stands for
 // each of the states before it.
 func NotifyStates() []string {
-	return []string{"master", "backup", "fault", "stop", "any", "peer_lost", "peer_back"}
+	return []string{"master", "backup", "fault", "stop", "any", "peer_lost", "peer_back", "verdict"}
 }
 
 // ServiceNotifyStates returns the keys of Notify.On for a service.

@@ -107,6 +107,18 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 	return e.add(now, d, p)
 }
 
+// Restore adds the last message of a silent director, as a previous process has received it.
+func (in *Inbox) Restore(p Peer) {
+	in.peers[p.Run] = &entry{
+		links:    make(map[string]time.Time),
+		node:     p.Node,
+		expected: in.Expects != nil && in.Expects(p.Node, p.From),
+		peer:     p,
+		since:    p.Since,
+		heard:    p.Last,
+	}
+}
+
 // decode reads a datagram, unless it repeats the last one.
 func (in *Inbox) decode(payload []byte) (page, error) {
 	repeated := len(payload) > 0 && string(payload) == in.latest.payload

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
@@ -77,7 +78,7 @@ func (e Event) cleaned() Event {
 // String formats the event as one line, without the time.
 func (e Event) String() string {
 	if e.Kind == KindPair && e.Reason != "" {
-		return "verdict: " + e.Reason // the sentence begins with the state
+		return "verdict: " + e.Reason + phrase.IfSet(" %s", e.Detail) // the sentence begins with the state
 	}
 	tracker := config.TrackerOf(e.Subject)
 	if e.Kind == KindHealth && tracker != "" {

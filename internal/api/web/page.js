@@ -165,7 +165,8 @@ function renderVerdict() {
   const show = (some) => make("ul", some.map(problemItem));
   const shown = problems.length > 5 ? 3 : 5;
   announce(`${text.split(":")[0]}: ${status.node}`);
-  return make(`header.${kind}`, make("h1", text + but), next(pair.remedy),
+  const age = pair.state !== "ok" && pair.since ? `This began ${duration(elapsed(pair.since))} ago.` : undefined;
+  return make(`header.${kind}`, make("h1", text + but), next(pair.remedy), note(age),
     show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show), note(pair.evidence));
 }
 

@@ -106,6 +106,10 @@ func verdictText(s api.Status, p Paint) string {
 		fmt.Fprintln(b, line)
 	}
 
+	if since := s.Pair.Since; state != pairverdict.OK && !since.IsZero() {
+		age := phrase.Duration(s.At.Sub(since), phrase.InWords)
+		fmt.Fprintf(b, "Since %s, %s ago.\n", since.Format(time.DateTime), age)
+	}
 	if s.Pair.Evidence != "" {
 		fmt.Fprintln(b, p.faint(s.Pair.Evidence))
 	}

@@ -189,3 +189,13 @@ func TestOverviewDoesNotContradictItself(t *testing.T) {
 		t.Errorf("with a problem:\n%s", got)
 	}
 }
+
+func TestOnlyABadVerdictShowsItsAge(t *testing.T) {
+	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	for state, want := range map[string]string{"ok": "", "not served": "Since 2026-01-02 03:04:05, 24 s ago.\n"} {
+		s := api.Status{At: since.Add(24 * time.Second), Pair: api.PairStatus{State: state, Since: since}}
+		if got := Verdict(s); got != want {
+			t.Errorf("%s: %q, want %q", state, got, want)
+		}
+	}
+}

@@ -60,6 +60,7 @@ func notifyKeys(states []string) []key {
 		"withdrawn":       "this node has withdrawn the addresses, or finds at its start that it cannot offer them",
 		"peer_lost":       "no other node can take over any more",
 		"peer_back":       "another node can take over again",
+		"verdict":         "the first line of haldir status has changed its state, as from OK to Not served",
 		"quorum_lost":     "too few real servers answer clients, even if a sorry server replaces them",
 		"quorum_regained": "enough real servers answer again",
 		"real_down":       "a real server goes down",

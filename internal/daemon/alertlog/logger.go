@@ -86,14 +86,14 @@ func (logger *Logger) Advance(v nodeview.View) {
 type sentence struct {
 	level   slog.Level
 	message string
-	attrs   [3]attr
+	attrs   [4]attr
 	failure string // the cause of an unplanned move, if the sentence reports one
 }
 
 // attr is an attribute of a line. It is left out if its value is empty.
 type attr struct{ key, value string }
 
-// newSentence returns a sentence with at most three attributes.
+// newSentence returns a sentence with at most four attributes.
 func newSentence(level slog.Level, message string, attrs ...attr) sentence {
 	s := sentence{level: level, message: message}
 	copy(s.attrs[:], attrs)

@@ -210,7 +210,7 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 			Nodes:   []eligibility.Node{other, {Name: "lvs2", Here: true}},
 			Routers: []eligibility.Router{{Name: "edge", Address: "192.0.2.100", Members: states}},
 		}
-		logger.Verdict(logger.v, f, pairverdict.Judge(f), lasting)
+		judge(logger.Logger, logger.v, f, lasting)
 	}
 	const newVerdict, sameVerdict = true, false
 	able := eligibility.Member{CanTakeOver: true}
@@ -253,7 +253,7 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 				Routers: []eligibility.Router{{Name: "edge", Members: states}},
 			}
 			isNew := after == 0
-			logger.Verdict(logger.v, f, pairverdict.Judge(f), isNew)
+			judge(logger.Logger, logger.v, f, isNew)
 		}
 		judge(0)
 		logger.wantLine("INFO", "not redundant")
@@ -301,4 +301,14 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 	logger.v.Offers = nil
 	logger.wantLine("INFO", "withdrew", "203.0.113.10", "removed from the configuration")
 	logger.wantNoLine()
+}
+
+// judge passes a verdict to a Logger, as the director does.
+func judge(logger *Logger, v nodeview.View, f eligibility.Facts, isNew bool) {
+	present := pairverdict.Judge(f)
+	if isNew {
+		logger.NewVerdict(v, f, pairverdict.Change{Verdict: present})
+	} else {
+		logger.Verdict(v, f, present)
+	}
 }

@@ -31,41 +31,42 @@ type loggedVerdict struct {
 	lastExcused     time.Time
 }
 
-// Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has
-// lasted long enough to be reported. A worse verdict is logged as a warning or an error, unless it has an excuse.
-// Then it is logged again if it outlasts the excuse.
-func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pairverdict.Verdict, lasting bool) {
+// NewVerdict logs a lasting change. A worse verdict is a warning or an error, unless it has an excuse.
+func (logger *Logger) NewVerdict(v nodeview.View, f eligibility.Facts, c pairverdict.Change) {
+	last := &logger.verdict
+	// A verdict that has only improved is no news to those who were warned.
+	isNews := last.state == "" || c.State.Worse(last.state) || last.warningDeferred
+	alarming := c.State != pairverdict.OK && isNews
+	*last = loggedVerdict{state: c.State, since: v.Now}
+	level := slog.LevelInfo
+	if excused(f, c.Verdict, 0 /* age */) {
+		last.warningDeferred = true
+		last.lastExcused = v.Now
+	} else if alarming || outage(c.State) {
+		level = levelOf(c.State)
+	}
+	logger.writeVerdict(v, f, level, c)
+}
+
+// Verdict must be called with each other verdict that is computed. It logs one again that has outlasted its excuse.
+func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pairverdict.Verdict) {
 	last := &logger.verdict
 	owesWarning := last.warningDeferred && present.State == last.state
-	level := slog.LevelInfo
 	switch {
-	case lasting:
-		// A verdict that has only improved is no news to those who were warned.
-		isNews := last.state == "" || present.State.Worse(last.state) || last.warningDeferred
-		alarming := present.State != pairverdict.OK && isNews
-		*last = loggedVerdict{state: present.State, since: v.Now}
-		if excused(f, present, 0 /* age */) {
-			last.warningDeferred = true
-			last.lastExcused = v.Now
-		} else if alarming || outage(present.State) {
-			level = levelOf(present.State)
-		}
 	case !owesWarning:
-		return
 	case excused(f, present, v.Now.Sub(last.since)):
 		last.lastExcused = v.Now
-		return
-	case v.Now.Sub(last.lastExcused) < settleTime:
-		return
-	default:
-		level = levelOf(present.State)
+	case v.Now.Sub(last.lastExcused) >= settleTime:
 		last.warningDeferred = false
+		logger.writeVerdict(v, f, levelOf(present.State), pairverdict.Change{Verdict: present})
 	}
+}
 
+func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level slog.Level, c pairverdict.Change) {
 	s := newSentence(level, "verdict",
-		attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})
+		attr{"state", string(c.State)}, attr{"text", c.Text}, attr{"remedy", c.Remedy}, attr{"before", c.Before()})
 	l := line{sentence: s}
-	for _, r := range concerned(v, f, present.State) {
+	for _, r := range concerned(v, f, c.State) {
 		l.routers = append(l.routers, r.Name)
 		l.addresses = append(l.addresses, r.Address)
 	}

@@ -110,6 +110,7 @@ func (b backend) viewLoop(v *status.View) []peermsg.Path {
 	snapshot := d.view(now).Clone()
 	v.Inputs = d.eligibilityInputs(snapshot)
 	v.Loaded = d.tracking.loadedAt
+	v.Verdicts = d.peerTable.verdict.Periods()
 	v.Children = d.children
 	// These three are never changed, only replaced.
 	v.Overrides = d.overrides.Active()

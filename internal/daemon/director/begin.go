@@ -101,6 +101,12 @@ func (d *Director) begin(ctx context.Context) error {
 
 	now := time.Now()
 	d.peerTable.since = now
+	if replacement {
+		saved := d.files.verdict.Load("the age of the verdict, and a node that is silent, are unknown")
+		d.peerTable.resume(saved, now)
+	} else {
+		d.files.verdict.Set(savedVerdict{})
+	}
 	d.files.healthSaved.startedAt = now
 	d.resources.Hear(d.view(now))
 	if replacement { // otherwise syncFiles removes these files

@@ -30,6 +30,7 @@ type files struct {
 	taken     *statefile.File[map[string]resource.Taken]
 	offers    *statefile.File[anycast.Offers]
 	lingers   *statefile.File[linger.Addresses]
+	verdict   *statefile.File[savedVerdict]
 	planStale bool // the cleanup plan has to be saved even if the speaker keeps its configuration
 
 	// These outlive a reboot.
@@ -69,6 +70,8 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 			unsaved(slog.LevelError, "which anycast addresses are offered")),
 		lingers: statefile.NewFile[linger.Addresses](run, "linger.json",
 			unsaved(slog.LevelError, "which connections linger")),
+		verdict: statefile.NewFile[savedVerdict](run, "verdict.json",
+			unsaved(slog.LevelWarn, "since when the verdict holds")),
 
 		records: statefile.NewFile[desired.Overrides](state, "orders.json",
 			unsaved(slog.LevelError, "the overrides for other nodes")),
@@ -99,7 +102,9 @@ func (d *Director) syncFiles(v nodeview.View) {
 	f.offers.Set(d.offers.Offers)
 	f.removed.Set(d.drains.removed)
 	f.lacks.Set(d.tracking.lacks.inEffect())
-	if !v.Stopping {
+	if v.Stopping {
+		f.verdict.Set(savedVerdict{})
+	} else {
 		f.taken.Set(d.resources.Taken(v))
 	}
 

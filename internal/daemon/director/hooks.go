@@ -26,16 +26,7 @@ type hooks struct {
 
 // open creates the notifier, which loads the states that the previous director delivered.
 func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event)) {
-	done := func(e notify.Event, r notify.Report) {
-		record(journal.Event{
-			At:      r.At,
-			Kind:    journal.KindNotify,
-			Subject: e.Subject.String(),
-			To:      string(r.State),
-			Reason:  r.Problem,
-			Detail:  fmt.Sprintf("sent to %s in %v", strings.Join(r.To, ", "), r.Took.Round(time.Millisecond)),
-		})
-	}
+	done := func(e notify.Event, r notify.Report) { record(deliveryEvent(e.Subject, r)) }
 	h.Watcher = notify.NewWatcher()
 	h.notifier = notify.New(notify.Options{
 		Path: run.Path("notify.json"),
@@ -47,10 +38,27 @@ func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event
 	run.SetAsideDamaged("hooks may run again for an unchanged role", h.notifier.Lost)
 }
 
+// deliveryEvent returns the event of a notification that was sent, or has failed.
+func deliveryEvent(s notify.Subject, r notify.Report) journal.Event {
+	e := journal.Event{
+		At:      r.At,
+		Kind:    journal.KindNotify,
+		Subject: s.String(),
+		To:      string(r.State),
+		Reason:  r.Problem,
+		Detail:  fmt.Sprintf("sent to %s in %v", strings.Join(r.To, ", "), r.Took.Round(time.Millisecond)),
+	}
+	if s.Topic == notify.Verdict { // a script that selects by the new state would count each verdict twice
+		e.Detail = fmt.Sprintf("%q %s", e.To, e.Detail)
+		e.To = ""
+	}
+	return e
+}
+
 // syncHooks queues the events for the hooks. The argument derived is true if the desired state is new.
 func (d *Director) syncHooks(v nodeview.View, derived bool) {
 	notifier := d.hooks.notifier
-	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Told: notifier.Told}
+	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Begun: notifier.Begun}
 	if derived {
 		in.Probes = d.health.probes
 	}

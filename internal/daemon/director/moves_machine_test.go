@@ -36,6 +36,7 @@ type machine struct {
 	cable  *vrrptest.Host
 	file   string
 	state  string // the state folder
+	chat   chat
 
 	node         *testNode // haldir, as it was last started
 	killChecker  func()
@@ -75,6 +76,9 @@ func (m *machine) start() {
 	n.path = m.file
 	n.state = m.state
 	n.answer = m.site.systemd.answersFor(n)
+	if m.site.setup.has(withVerdict) {
+		n.answer = m.chat.receive
+	}
 	n.takes = 23 * time.Millisecond
 	n.inspector = m.newInspector()
 	n.log = m.site.log.With("on", m.name)
@@ -85,7 +89,7 @@ func (m *machine) start() {
 	m.startDirector()
 }
 
-// startDirector starts a director that m.killDirector ends at once. After testNode.killDirector alone, it would go on
+// startDirector starts a director that m.killDirector ends at once. After only testNode.killDirector, it would keep
 // writing its files.
 func (m *machine) startDirector() {
 	n := m.node

@@ -29,6 +29,8 @@ const (
 	withPool      setting = "pool"
 	withLinger    setting = "linger"
 	withSilence   setting = "silent" // no messages pass, as beside keepalived
+
+	withVerdict setting = "verdict" // moves nothing, so TestMoves does not use it
 )
 
 // alternatives lists all settings. Those in one row exclude each other.
@@ -79,6 +81,7 @@ var (
 		withNegative: "track = [{ " + serverCheck + ", weight = -60 }]\n",
 		withPositive: "track = [{ " + serverCheck + ", weight = 60 }]\n",
 		withLeader:   "track = [{ " + serverCheck + ", leader = true }]\n",
+		withVerdict:  "notify = { verdict = [\"/bin/true\"] }\n",
 		withUnits:    "units = [\"" + servingUnit + "\"]\n",
 	}
 )

@@ -33,6 +33,7 @@ func allHooks() *config.Notify {
 	for _, state := range config.NotifyStates() {
 		n.On[state] = config.NotifyHook{Command: []string{"/" + state}}
 	}
+	delete(n.On, "verdict") // it runs beside the others, in no fixed order
 	return n
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
@@ -100,25 +99,6 @@ func (d *Director) runTick(now time.Time) {
 		}
 	}
 	d.reloader.Tick(now)
-}
-
-// judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
-func (d *Director) judgePair(v nodeview.View) {
-	if d.Peers == nil || len(v.Config.VRRP) == 0 {
-		return
-	}
-	if !d.peerTable.verdict.Due(v, d.host.generation, d.peerTable.Published()) {
-		return
-	}
-	pair := d.eligibilityInputs(v)
-	facts := pair.Facts()
-	present := pairverdict.Judge(facts)
-	e, changed := d.peerTable.verdict.Record(v, present)
-	d.alertLog.Verdict(v, facts, present, changed)
-	if changed {
-		d.record(e)
-		d.hooks.Redundancy(present)
-	}
 }
 
 // markStale records that an input of the desired state has changed.

@@ -114,6 +114,7 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		"directors.json":       testenv.ReadsWhole[map[string]splitbrain.Location],
 		"drills.json":          testenv.ReadsWhole[history.History],
 		"lacks.json":           testenv.ReadsWhole[map[string]track.Lack],
+		"verdict.json":         testenv.ReadsWhole[savedVerdict],
 		"linger.json":          testenv.ReadsWhole[linger.Addresses],
 		"orders.json":          testenv.ReadsWhole[desired.Overrides],
 		"taken.json":           testenv.ReadsWhole[map[string]resource.Taken],

@@ -115,6 +115,7 @@ func New(o Options) *Notifier {
 
 // Set replaces the hooks. The next call of Tell runs a new hook even if the state was already delivered to the other
 // hooks. In the first call of Set no hook counts as new, because the hooks of an earlier process are unknown.
+// Set also forgets the alarms that were abandoned.
 func (n *Notifier) Set(hooks map[Subject]Hooks) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -131,7 +132,10 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 		}
 	}
 	n.hooks = maps.Clone(hooks)
-	for _, q := range n.queues {
+	for s, q := range n.queues {
+		if s.IsAlarm() && q.report != nil && q.report.Abandoned() {
+			q.dropReport()
+		}
 		aboutRemovedHook := q.last != nil && len(n.configured(q.last)) < len(q.last.hooks)
 		if aboutRemovedHook {
 			q.dropReport()
@@ -199,11 +203,19 @@ func (n *Notifier) countRunning(s Subject, change int) {
 	n.running[s] += change
 }
 
-// Told returns the state that was delivered last, or "" if that is unknown.
-func (n *Notifier) Told(s Subject) State {
+// told returns the state that was delivered last, or "" if that is unknown.
+func (n *Notifier) told(s Subject) State {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.delivered[s.String()]
+}
+
+// Begun reports whether this process or its predecessor has ever tried to deliver an event of a subject.
+func (n *Notifier) Begun(s Subject) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, tried := n.delivered[s.String()]
+	return tried || n.queues[s] != nil
 }
 
 // Close waits until all events are delivered or ctx ends. Then it kills the programs that still run.

@@ -511,10 +511,10 @@ func TestTextOfAnEvent(t *testing.T) {
 	real := Subject{Service: true, Name: "web", Real: "192.0.2.11"}
 	tests := map[string]Event{
 		"web2: edge is master (master resigned)": {Subject: edge, State: Master, Reason: "master resigned"},
-		"web2: edge: no other node could take over (web1 has been silent for 4 s)": {
-			Subject: Subject{Name: "edge", Peers: true},
+		"Not redundant: web1 is silent. Sent by web2.": {
+			Subject: Subject{Name: "edge", Topic: Peers},
 			State:   PeerLost,
-			Reason:  "web1 has been silent for 4 s",
+			Reason:  "Not redundant: web1 is silent.",
 		},
 		"web2: real server 192.0.2.11 of web is down (&lt;!channel&gt; &amp; co)": {
 			Subject: real,

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // State is the state of a subject.
@@ -36,13 +38,22 @@ const (
 
 func (s State) upper() string { return strings.ToUpper(string(s)) }
 
+// Topic separates the events of a block or a group. Each topic has its own queue.
+type Topic string
+
+// The topics.
+const (
+	OwnState Topic = ""
+	Peers    Topic = "peers"   // PeerLost and PeerBack
+	Verdict  Topic = "verdict" // the states of package pairverdict
+)
+
 // Subject is what an event is about.
 type Subject struct {
 	// Group is set if Name is a sync group. If none of Group, Service and Anycast is set, Name is a [[vrrp]] block.
 	Group bool
 	Name  string
-	// Peers is set for events about the other nodes. These events have a separate queue.
-	Peers bool
+	Topic Topic
 	// Service is set if Name is a service. Real is one of its real servers, or empty.
 	Service bool
 	Real    string
@@ -53,9 +64,9 @@ type Subject struct {
 // String returns the name of the subject in the journal and in the file of delivered states.
 func (s Subject) String() string {
 	switch {
-	case s.Peers:
-		s.Peers = false
-		return "peers of " + s.String()
+	case s.Topic != OwnState:
+		owner := Subject{Group: s.Group, Name: s.Name}
+		return string(s.Topic) + " of " + owner.String()
 	case s.Group:
 		return "group " + s.Name
 	case s.Anycast:
@@ -67,6 +78,9 @@ func (s Subject) String() string {
 	}
 	return s.Name
 }
+
+// IsAlarm reports whether the events of a subject are about something other than the role of this node.
+func (s Subject) IsAlarm() bool { return s.Topic != OwnState || s.Service }
 
 // kind returns keepalived's word for the subject. The words for anycast, services and real servers are our own, because
 // keepalived has none.
@@ -92,7 +106,8 @@ type Event struct {
 	State    State
 	Priority uint8  // effective
 	Reason   string // of the change, as in log and status
-	Detail   string // the trackers that determine the priority, if any
+	Detail   string // the trackers that determine the priority, if any; for a verdict, the remedy
+	Before   string // see pairverdict.Change.Before
 	At       time.Time
 	// Again repeats the hooks even if this state was the last one delivered.
 	Again bool
@@ -187,10 +202,8 @@ func (e Event) body() Body {
 var meaning = map[State]string{
 	Master:         "is master",
 	Backup:         "is backup",
-	Fault:          "cannot become master",
+	Fault:          "is ineligible",
 	Stop:           "has stopped",
-	PeerLost:       "no other node could take over",
-	PeerBack:       "another node could take over again",
 	QuorumLost:     "has too few real servers",
 	QuorumRegained: "has enough real servers again",
 	Offered:        "is offered to the routers",
@@ -204,13 +217,14 @@ var escapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // text describes an event in one line: "web2: edge is master (master resigned)".
 func (e Event) text() string {
-	subject := e.Subject
-	separator := " "
-	if subject.Peers {
-		subject.Peers = false // the meaning already mentions the other nodes
-		separator = ": "
+	if e.Subject.Topic != OwnState {
+		return e.verdictText()
 	}
-	text := e.Node + ": " + subject.String() + separator + meaning[e.State]
+	text := e.Node + ": " + e.Subject.String() + " "
+	if e.State == Stop && e.Reason == string(vrrp.ReasonMaintenance) {
+		return text + "is in maintenance"
+	}
+	text += meaning[e.State]
 	why := e.Reason
 	if e.Detail != "" {
 		why += ": " + e.Detail
@@ -234,3 +248,6 @@ type Report struct {
 	// Again is the time of the next attempt, or zero.
 	Again time.Time
 }
+
+// Abandoned reports whether the delivery has failed, and is not repeated.
+func (r Report) Abandoned() bool { return r.Problem != "" && r.Again.IsZero() }

@@ -135,18 +135,27 @@ func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State)
 			keys = append(keys, "any")
 		}
 		for _, key := range keys {
-			if on, exists := n.On[key]; exists {
-				hooks[state] = append(hooks[state], Hook{
-					Command: on.Command,
-					Words:   key == "any",
-					User:    n.User,
-					URL:     c.Secrets.Reveal(string(on.URL)),
-					Timeout: n.Timeout,
-				})
+			if hook, exists := hookOf(c, n, key); exists {
+				hooks[state] = append(hooks[state], hook)
 			}
 		}
 	}
 	return hooks
+}
+
+// hookOf returns the hook under a key.
+func hookOf(c *config.Config, n *config.Notify, key string) (Hook, bool) {
+	on, exists := n.On[key]
+	if !exists {
+		return Hook{}, false
+	}
+	return Hook{
+		Command: on.Command,
+		Words:   key == "any",
+		User:    n.User,
+		URL:     c.Secrets.Reveal(string(on.URL)),
+		Timeout: n.Timeout,
+	}, true
 }
 
 // hooksOf returns the hooks of all subjects on this node.
@@ -157,9 +166,13 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 			return
 		}
 		out[s] = hooksFor(c, n, includingAny, Master, Backup, Fault, Stop)
-		s.Peers = true
+		s.Topic = Peers
 		if peers := hooksFor(c, n, excludingAny, PeerLost, PeerBack); len(peers) > 0 {
 			out[s] = peers
+		}
+		s.Topic = Verdict
+		if verdict := verdictHooks(c, n); len(verdict) > 0 {
+			out[s] = verdict
 		}
 	}
 	own := make(map[string]bool)

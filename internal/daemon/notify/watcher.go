@@ -17,14 +17,14 @@ import (
 // Watcher decides which events the hooks get. It is a state machine: it has no goroutine, clock or file. Its methods
 // record what has happened, and Advance returns the events that follow from it.
 type Watcher struct {
-	config  *config.Config    // the configuration in the last call of Advance; nil before the first
-	latest  map[Subject]State // the state in the last event of each subject
-	stopped bool              // Advance has returned the events for the stop of the node
+	config   *config.Config    // the configuration in the last call of Advance; nil before the first
+	latest   map[Subject]State // the state in the last event of each subject
+	stopped  bool              // Advance has returned the events for the stop of the node
+	verdicts verdicts
 
 	// These fields hold what was recorded since the last call of Advance.
 	transitions []vrrp.Transition
-	toRepeat    []string             // the routers whose hooks must run again; see Repeat
-	redundancy  *pairverdict.Verdict // nil if there is no new verdict
+	toRepeat    []string // the routers whose hooks must run again; see Repeat
 }
 
 // Inputs is what the states of the subjects depend on, besides the view of the node.
@@ -33,8 +33,8 @@ type Inputs struct {
 	// Probes is nil if the pools have not changed since the last call.
 	Probes *desired.Probes
 	Health map[string]healthcheck.Verdict
-	// Told returns the state that was last delivered for a subject; see Notifier.Told.
-	Told func(Subject) State
+	// Begun is Notifier.Begun.
+	Begun func(Subject) bool
 }
 
 // Work is what the caller of Advance passes to the Notifier, in the order of the fields.
@@ -54,8 +54,8 @@ func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.trans
 // resource to that node, such as a floating cloud address.
 func (w *Watcher) Repeat(router string) { w.toRepeat = append(w.toRepeat, router) }
 
-// Redundancy records a new verdict on the pair.
-func (w *Watcher) Redundancy(v pairverdict.Verdict) { w.redundancy = &v }
+// Verdict records a lasting change of the verdict on the pair.
+func (w *Watcher) Verdict(c pairverdict.Change) { w.verdicts.record(c) }
 
 // Advance returns what the hooks have to learn.
 func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
@@ -65,6 +65,7 @@ func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 		work.Removed = w.complete(v, removedEvents(old, v))
 		work.Hooks = hooksOf(v.Config)
 		w.config = v.Config
+		w.verdicts.configure(work.Hooks, v.Now)
 		// New hooks get these states again.
 		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast })
 	}
@@ -74,13 +75,10 @@ func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 		events = append(events, w.serviceEvents(v, in)...)
 	}
 	events = append(events, w.anycastEvents(v)...)
-	if w.redundancy != nil {
-		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
-	}
+	events = append(events, w.verdicts.events(v, in.Begun)...)
 
 	w.transitions = nil
 	w.toRepeat = nil
-	w.redundancy = nil
 	w.stopped = v.Stopping
 	work.Events = w.complete(v, events)
 	return work
@@ -108,6 +106,7 @@ func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (event
 	for _, name := range w.toRepeat {
 		for _, e := range roles.events(name, v.Roles[name].Reason) {
 			e.Again = true
+			e.At = v.Now
 			if e.State == Master {
 				events = append(events, e)
 			}
@@ -135,13 +134,14 @@ func (w *Watcher) anycastEvents(v nodeview.View) (events []Event) {
 
 func (w *Watcher) isNews(e Event) bool { return e.State != "" && e.State != w.latest[e.Subject] }
 
-// complete adds the node and the previous state to events, and records their states.
+// complete adds the node, the time and the previous state to events, and records their states.
 func (w *Watcher) complete(v nodeview.View, events []Event) []Event {
 	for i := range events {
 		e := &events[i]
 		e.Node = v.Config.Node
+		e.At = cmp.Or(e.At, v.Now) // a router that has never run has no time
 		if before := w.latest[e.Subject]; before != e.State {
-			e.Old = before
+			e.Old = cmp.Or(e.Old, before)
 		}
 		w.latest[e.Subject] = e.State
 	}
@@ -191,24 +191,6 @@ func (w *Watcher) serviceEvents(v nodeview.View, in Inputs) (events []Event) {
 			if w.isNews(e) {
 				events = append(events, e)
 			}
-		}
-	}
-	return events
-}
-
-// redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they
-// got PeerLost before.
-func redundancyEvents(v nodeview.View, pair pairverdict.Verdict, notified func(Subject) State) (events []Event) {
-	state := PeerLost
-	if pair.State == pairverdict.OK || pair.State == pairverdict.Differs {
-		state = PeerBack
-	}
-	for s := range hooksOf(v.Config) {
-		if !s.Peers {
-			continue
-		}
-		if state == PeerLost || notified(s) == PeerLost {
-			events = append(events, Event{Subject: s, State: state, Reason: pair.Text, At: v.Now})
 		}
 	}
 	return events

@@ -30,6 +30,9 @@ const (
 
 var severity = []State{OK, Differs, Unknown, NotRedundant, TwoMasters, CutOff, NotServed}
 
+// States returns the states of a pair, from best to worst.
+func States() []State { return slices.Clone(severity) }
+
 func (s State) rank() int { return slices.Index(severity, s) }
 
 // Worse reports whether s is worse than the other state.
@@ -290,6 +293,7 @@ var linePrefixes = map[State]string{
 	NotRedundant: "Not redundant",
 	TwoMasters:   "Two masters",
 	CutOff:       "Cut off",
+	NotServed:    "Not served",
 }
 
 // sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes

@@ -71,6 +71,9 @@ func New(run string, x *nodeview.Index, log *slog.Logger) *Table {
 // Configure replaces the configuration.
 func (t *Table) Configure(x *nodeview.Index) { t.index = x }
 
+// Restore adds the last message of a silent director, as a previous process has received it.
+func (t *Table) Restore(p peermsg.Peer) { t.inbox.Restore(p) }
+
 // Next returns when Advance and Publish have work. Zero means never.
 func (t *Table) Next() time.Time { return t.due }
 

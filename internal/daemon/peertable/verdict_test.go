@@ -33,7 +33,7 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 			for _, present := range slices.Concat(calm, trouble, calm) {
 				v.Now = v.Now.Add(time.Second)
 				if e, changed := w.Record(v, present); changed {
-					got = append(got, e.Reason)
+					got = append(got, e.Text)
 				}
 			}
 			if !slices.Equal(got, c.want) {
@@ -69,5 +69,54 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 				t.Errorf("due: %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+// lastingChanges gives a watch the same state once a second, and describes the changes that it returns.
+func lastingChanges(w *VerdictWatch, v *nodeview.View, state pairverdict.State, seconds int) (all []string) {
+	for range seconds {
+		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}); changed {
+			all = append(all, string(c.State)+"; "+c.Before())
+		}
+		v.Now = v.Now.Add(time.Second)
+	}
+	return all
+}
+
+func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
+	upgrades := map[string]struct {
+		do   func(*VerdictWatch, *nodeview.View)
+		want []string
+	}{
+		"here": {
+			do: func(w *VerdictWatch, v *nodeview.View) {
+				saved := w.Reported()
+				*w = VerdictWatch{}
+				w.Resume(saved, v.Now)
+			},
+			want: []string{"not served; ", "ok; Not served for 47 s"},
+		},
+		"on the partner": {
+			do: func(_ *VerdictWatch, v *nodeview.View) {
+				partner := peermsg.Message{Node: "lvs2"}
+				v.Heard = []peermsg.Peer{{Message: partner, Since: noon}, {Message: partner, Since: v.Now}}
+			},
+			want: []string{"ok; Not served for 47 s"},
+		},
+	}
+	for where, upgrade := range upgrades {
+		w := new(VerdictWatch)
+		v := &nodeview.View{Index: newTable().index, Now: noon}
+		lastingChanges(w, v, pairverdict.NotServed, 20)
+		upgrade.do(w, v)
+		forgotten := lastingChanges(w, v, pairverdict.OK, 7)
+		foundAgain := lastingChanges(w, v, pairverdict.NotServed, 20)
+		if since := w.Reported().Since; !since.Equal(noon) {
+			t.Errorf("%s: the outage began at %v, want %v", where, since, noon)
+		}
+		repaired := lastingChanges(w, v, pairverdict.OK, 7)
+		if got := slices.Concat(forgotten, foundAgain, repaired); !slices.Equal(got, upgrade.want) {
+			t.Errorf("%s: changes %q, want %q", where, got, upgrade.want)
+		}
 	}
 }

@@ -57,6 +57,7 @@ type View struct {
 	Applied    apply.Outcome
 	Ours       func(ipvsctl.ServiceKey) bool // reports whether an IPVS service belongs to haldir; may be nil
 	Claims     map[netip.Addr]Claim
+	Verdicts   []pairverdict.Period      // see peertable.VerdictWatch.Periods
 	Unplanned  map[string]alertlog.Moves // by router
 	Tracking   Tracking
 	Traffic    map[ipvsctl.ServiceKey]clientwatch.Service

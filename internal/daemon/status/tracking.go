@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -129,6 +130,30 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 	for _, g := range s.Groups {
 		notifyProblem(addf, fmt.Sprintf("sync group %q", g.Name), g.Notified)
 	}
+	alarmProblem(addf, v.Tracking.Reports)
+}
+
+// alarmProblem adds the latest failure among the notifications about the pair, services and real servers. It counts the
+// others, because there may be thousands.
+func alarmProblem(addf func(string, ...any), reports map[notify.Subject]notify.Report) {
+	var failed []notify.Subject
+	for s, r := range reports {
+		if s.IsAlarm() && r.Problem != "" {
+			failed = append(failed, s)
+		}
+	}
+	if len(failed) == 0 {
+		return
+	}
+	latest := slices.MaxFunc(failed, func(a, b notify.Subject) int {
+		return cmp.Or(reports[a].At.Compare(reports[b].At), cmp.Compare(a.String(), b.String()))
+	})
+	r := reports[latest]
+	text := r.Problem + phrase.IfSet("; %d more failed", len(failed)-1)
+	if r.Abandoned() {
+		text += " (remedy: repair the program; haldir reload then ends this report)"
+	}
+	addf("%s: notification %q: %s", latest, r.State, text)
 }
 
 // onlyPrefers reports whether a tracker with a weight asks a server which another tracker of the router requires. It

@@ -39,6 +39,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	}
 	return api.PairStatus{
 		State:    string(judged.State),
+		Since:    v.verdictSince(judged.State),
 		Text:     judged.Text,
 		Lines:    judged.Lines,
 		Remedy:   remedy,
@@ -47,6 +48,12 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		By:       append([]string{}, judged.By...), // never null in JSON
 		Nodes:    slicesx.Map(facts.Nodes, func(n eligibility.Node) string { return n.Name }),
 	}
+}
+
+// verdictSince returns when a state began, or zero if the director has not found it yet.
+func (v *View) verdictSince(state pairverdict.State) time.Time {
+	period, _ := slicesx.Find(v.Verdicts, func(p pairverdict.Period) bool { return p.State == state })
+	return period.Since
 }
 
 // missingAddress returns the first address of a block that is not present, or the zero address.

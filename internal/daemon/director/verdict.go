@@ -1,0 +1,67 @@
+package director
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
+func (d *Director) judgePair(v nodeview.View) {
+	if d.Peers == nil || len(v.Config.VRRP) == 0 {
+		return
+	}
+	if !d.peerTable.verdict.Due(v, d.host.generation, d.peerTable.Published()) {
+		return
+	}
+	pair := d.eligibilityInputs(v)
+	facts := pair.Facts()
+	present := pairverdict.Judge(facts)
+	change, changed := d.peerTable.verdict.Record(v, present)
+	d.files.verdict.Set(d.peerTable.saved(v))
+	if !changed {
+		d.alertLog.Verdict(v, facts, present)
+		return
+	}
+	d.alertLog.NewVerdict(v, facts, change)
+	d.record(journal.Event{
+		Kind:   journal.KindPair,
+		From:   string(change.Previous.State),
+		To:     string(change.State),
+		Reason: change.Text,
+		Detail: phrase.IfSet("Before: %s.", change.Before()),
+	})
+	d.hooks.Verdict(change)
+}
+
+// savedVerdict is what the next director process needs to reach the same verdict, with the same times.
+type savedVerdict struct {
+	Reported  pairverdict.Period `json:"reported,omitzero"`
+	Listening time.Time          `json:"listening"` // see peers.since
+	// Silent has no living director, because the pause between two processes would count as its silence.
+	Silent []peermsg.Peer `json:"silent,omitempty"`
+}
+
+func (p *peers) saved(v nodeview.View) savedVerdict {
+	silent := func(other peermsg.Peer) bool { return other.Silent(v.Now) }
+	return savedVerdict{Reported: p.verdict.Reported(), Listening: p.since, Silent: slicesx.Filter(v.Peers, silent)}
+}
+
+// resume continues where the previous director process ended.
+func (p *peers) resume(saved savedVerdict, now time.Time) {
+	saved.Reported.Since = monotonic(saved.Reported.Since, now)
+	p.verdict.Resume(saved.Reported, now)
+	if saved.Reported.State == pairverdict.Unknown { // in any other state, the partner has been heard since then
+		p.since = monotonic(saved.Listening, now)
+	}
+	for _, other := range saved.Silent {
+		other.At = monotonic(other.At, now)
+		other.Last = monotonic(other.Last, now)
+		p.Restore(other)
+	}
+}

@@ -1,0 +1,112 @@
+package director
+
+import (
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/script"
+)
+
+// chat collects the texts that the hook "verdict" gets on lvs1.
+type chat struct {
+	mu    sync.Mutex
+	texts []string
+	exit  int // of the program
+}
+
+func (c *chat) receive(command script.Command) script.Result {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, variable := range command.Env {
+		if text, found := strings.CutPrefix(variable, "HALDIR_TEXT="); found {
+			c.texts = append(c.texts, text)
+		}
+	}
+	return script.Result{Exit: c.exit}
+}
+
+// want waits for as long as a message may take, and matches the new ones with a regular expression.
+func (c *chat) want(t *testing.T, after, pattern string) {
+	t.Helper()
+	settle(15 * time.Second)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if got := strings.Join(c.texts, "\n"); !regexp.MustCompile("^" + pattern + "$").MatchString(got) {
+		t.Errorf("after %s, the chat has %q, want %q", after, got, pattern)
+	}
+	c.texts = nil
+}
+
+// startWithChat starts the recipe for proxies, with the hook "verdict".
+func startWithChat(t *testing.T) (one, two *machine, c *chat) {
+	s := startSite(t, setup{withTracker, withKeep, withVerdict}, discardLog())
+	return s.machines[0], s.machines[1], &s.machines[0].chat
+}
+
+func TestEachChangeOfTheVerdictIsSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, chat := startWithChat(t)
+		chat.want(t, "the start", "")
+		inTurn((*machine).failover, (*machine).failback, (*machine).upgrade)(one)
+		chat.want(t, "planned steps", "")
+
+		two.serverDead.Store(true)
+		chat.want(t, "the first failure", `Not redundant: .* is down on lvs2. Before: OK for 5. s. Sent by lvs1. Remedy: .*`)
+		one.serverDead.Store(true)
+		chat.want(t, "the second one", `Not served: .* Before: Not redundant for 1[456] s.*`)
+		one.repair()
+		two.repair()
+		chat.want(t, "the repair", `OK: lvs1 serves, lvs2 can take over. Before: Not served for 1[456] s. Sent by lvs1.`)
+		two.setMaintenance(true)
+		chat.want(t, "a maintenance", `Not redundant: lvs1 serves, but lvs2 is in maintenance.*`)
+	})
+}
+
+func (m *machine) status() api.Status {
+	s, err := m.node.director.backend.Status(m.site.Context())
+	testenv.Must(m.site, err)
+	return s
+}
+
+func TestAnUpgradeRemembersADeadPartner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, chat := startWithChat(t)
+		two.powerOff()
+		died := time.Now()
+		chat.want(t, "the death", "Not redundant: .*")
+		one.upgrade()
+		chat.want(t, "the upgrade", "")
+		pair := one.status().Pair
+		if !strings.Contains(pair.Text, "lvs2 has been silent for 3") || pair.Since.Sub(died).Abs() > 5*time.Second {
+			t.Errorf("%q since %v, but lvs2 died 30 s ago, at %v", pair.Text, pair.Since, died)
+		}
+		two.start()
+		chat.want(t, "its return", "OK: .* Before: Not redundant for [23]. s.*")
+	})
+}
+
+func TestAFailedAlarmIsAProblemUntilAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, chat := startWithChat(t)
+		locked(&chat.mu, func() { chat.exit = 1 })
+		two.setMaintenance(true)
+		chat.want(t, "a maintenance", "Not redundant: .*")
+		two.setMaintenance(false)
+		chat.want(t, "its end", "OK: .*")
+		if problems := one.status().Problems; !mentions(problems, `verdict of edge: notification "ok"`) {
+			t.Errorf("problems %q, want the notification", problems)
+		}
+		_, err := one.node.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{})
+		testenv.Must(t, err)
+		chat.want(t, "a reload", "")
+		if problems := one.status().Problems; len(problems) > 0 {
+			t.Errorf("problems %q after the reload", problems)
+		}
+	})
+}

@@ -1,0 +1,94 @@
+package notify
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// startGrace is how long after its start a director keeps a bad verdict from the hook "verdict". The nodes of a
+// healthy pair do not start at the same moment.
+const startGrace = 12 * time.Second
+
+// verdicts is the part of a Watcher that reports the verdict on the pair.
+type verdicts struct {
+	latest pairverdict.Change // zero before the first one
+	// due has the subjects with hooks for the verdict. It is true for those that have not got the latest one.
+	due        map[Subject]bool
+	quietUntil time.Time // see startGrace
+}
+
+func (vs *verdicts) configure(hooks map[Subject]Hooks, now time.Time) {
+	if starts := vs.due == nil; starts {
+		vs.quietUntil = now.Add(startGrace)
+	}
+	vs.due = make(map[Subject]bool)
+	for s := range hooks {
+		if s.Topic != OwnState {
+			vs.due[s] = vs.latest.State != ""
+		}
+	}
+}
+
+func (vs *verdicts) record(c pairverdict.Change) {
+	vs.latest = c
+	if c.State == pairverdict.OK {
+		vs.quietUntil = time.Time{}
+	}
+	for s := range vs.due {
+		vs.due[s] = true
+	}
+}
+
+// events returns the events that are due. Good news is sent only after bad news, even if that has not arrived.
+func (vs *verdicts) events(v nodeview.View, begun func(Subject) bool) (events []Event) {
+	for s, due := range vs.due {
+		quiet := s.Topic == Verdict && v.Now.Before(vs.quietUntil)
+		if !due || quiet || v.Stopping {
+			continue
+		}
+		vs.due[s] = false
+		e := verdictEvent(s, vs.latest)
+		good := e.State == PeerBack || e.State == State(pairverdict.OK)
+		if !good || begun(s) {
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+func verdictEvent(s Subject, c pairverdict.Change) Event {
+	e := Event{Subject: s, Reason: c.Text, At: c.Since, Before: c.Before()}
+	switch {
+	case s.Topic == Verdict:
+		e.State = State(c.State)
+		e.Old = State(c.Previous.State)
+		e.Detail = c.Remedy
+	case c.State.Worse(pairverdict.Differs):
+		e.State = PeerLost
+	default:
+		e.State = PeerBack
+	}
+	return e
+}
+
+// verdictText describes an event about the pair. It begins as the status does.
+func (e Event) verdictText() string {
+	// No full stop follows the remedy, because it may end with a command.
+	return e.Reason + phrase.IfSet(" Before: %s.", e.Before) + " Sent by " + e.Node + "." +
+		phrase.IfSet(" Remedy: %s", e.Detail)
+}
+
+// verdictHooks returns the hook "verdict" for each state of a pair.
+func verdictHooks(c *config.Config, n *config.Notify) Hooks {
+	hooks := make(Hooks)
+	if hook, exists := hookOf(c, n, "verdict"); exists {
+		for _, state := range pairverdict.States() {
+			hooks[State(state)] = []Hook{hook}
+		}
+	}
+	return hooks
+}

@@ -1,0 +1,87 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestWhichVerdictsAreSent(t *testing.T) {
+	type states = []pairverdict.State
+	const ok, unknown, notServed = pairverdict.OK, pairverdict.Unknown, pairverdict.NotServed
+	tests := map[string]struct {
+		topic    Topic
+		verdicts states // one after the other, 5 s apart
+		want     []State
+	}{
+		"a healthy start":              {Verdict, states{ok}, nil},
+		"the partner starts later":     {Verdict, states{unknown, ok}, nil},
+		"it does not start":            {Verdict, states{unknown}, []State{"unknown"}},
+		"an outage just after a start": {Verdict, states{ok, notServed, ok}, []State{"not served", "ok"}},
+		"no peer_back alone":           {Peers, states{ok, pairverdict.Differs}, nil},
+		"peer_back after peer_lost":    {Peers, states{unknown, ok}, []State{PeerLost, PeerBack}},
+	}
+	for name, test := range tests {
+		var vs verdicts
+		var got []State
+		v := nodeview.View{Now: time.Unix(0, 0)}
+		begun := func(Subject) bool { return len(got) > 0 }
+		pass := func(d time.Duration) {
+			v.Now = v.Now.Add(d)
+			for _, e := range vs.events(v, begun) {
+				got = append(got, e.State)
+			}
+		}
+		vs.configure(map[Subject]Hooks{{Name: "edge", Topic: test.topic}: nil}, v.Now)
+		for _, state := range test.verdicts {
+			vs.record(pairverdict.Change{Verdict: pairverdict.Verdict{State: state}})
+			pass(5 * time.Second)
+		}
+		pass(10 * time.Second)
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: sent %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestAnAlarmThatHasNotArrivedNeedsARecoveryToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := Options{
+			Path: filepath.Join(t.TempDir(), "notify.json"),
+			Post: func(context.Context, string, []byte) error { return errors.New("unreachable") },
+			Log:  slog.New(slog.DiscardHandler),
+		}
+		s := Subject{Name: "edge", Topic: Peers}
+		n := New(options)
+		defer n.cancel()
+		n.Set(map[Subject]Hooks{s: {PeerLost: {{URL: "https://hooks.example.org/", Timeout: time.Second}}}})
+		if n.Begun(s) {
+			t.Error("a delivery has begun without an event")
+		}
+		n.Tell(Event{Subject: s, State: PeerLost}, nil)
+		synctest.Wait()
+		if successor := New(options); !n.Begun(s) || !successor.Begun(s) {
+			t.Errorf("begun in this process: %v, in the next one: %v", n.Begun(s), successor.Begun(s))
+		}
+	})
+}
+
+func TestARouterThatHasNeverRunReportsThePresentTime(t *testing.T) {
+	w := newWatched(configtest.Pair("lvs1"))
+	w.v.Now = time.Unix(1e9, 0)
+	w.enter(vrrp.Init, vrrp.ReasonMaintenance)
+	e := w.Advance(w.v, w.in).Events[0]
+	if !e.At.Equal(w.v.Now) || e.text() != "lvs1: edge is in maintenance" {
+		t.Errorf("%q at %v, want a maintenance at %v", e.text(), e.At, w.v.Now)
+	}
+}
