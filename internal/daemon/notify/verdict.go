@@ -35,7 +35,9 @@ func (vs *verdicts) configure(hooks map[Subject]Hooks, now time.Time) {
 
 func (vs *verdicts) record(c pairverdict.Change) {
 	vs.latest = c
-	if c.State == pairverdict.OK {
+	started := vs.quietUntil.Add(-startGrace)
+	ranBefore := c.Previous.State != "" && c.Previous.Since.Before(started) // as after an upgrade
+	if c.State == pairverdict.OK || ranBefore {
 		vs.quietUntil = time.Time{}
 	}
 	for s := range vs.due {

@@ -28,7 +28,7 @@ func TestWhichVerdictsAreSent(t *testing.T) {
 		"the partner starts later":     {Verdict, states{unknown, ok}, nil},
 		"it does not start":            {Verdict, states{unknown}, []State{"unknown"}},
 		"an outage just after a start": {Verdict, states{ok, notServed, ok}, []State{"not served", "ok"}},
-		"no peer_back alone":           {Peers, states{ok, pairverdict.Differs}, nil},
+		"no peer_back by itself":       {Peers, states{ok, pairverdict.Differs}, nil},
 		"peer_back after peer_lost":    {Peers, states{unknown, ok}, []State{PeerLost, PeerBack}},
 	}
 	for name, test := range tests {
@@ -51,6 +51,20 @@ func TestWhichVerdictsAreSent(t *testing.T) {
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: sent %q, want %q", name, got, test.want)
 		}
+	}
+}
+
+func TestAnOutageJustAfterAnUpgradeIsSentAtOnce(t *testing.T) {
+	var vs verdicts
+	v := nodeview.View{Now: time.Unix(1e9, 0)}
+	vs.configure(map[Subject]Hooks{{Name: "edge", Topic: Verdict}: nil}, v.Now)
+	vs.record(pairverdict.Change{
+		Verdict:  pairverdict.Verdict{State: pairverdict.NotServed},
+		Previous: pairverdict.Period{State: pairverdict.OK, Since: v.Now.Add(-time.Hour)},
+	})
+	got := vs.events(v, func(Subject) bool { return false })
+	if len(got) != 1 || got[0].State != "not served" || got[0].Old != "ok" {
+		t.Errorf("events %+v, want the outage", got)
 	}
 }
 
