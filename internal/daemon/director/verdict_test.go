@@ -63,6 +63,10 @@ func TestEachChangeOfTheVerdictIsSent(t *testing.T) {
 		one.repair()
 		two.repair()
 		chat.want(t, "the repair", `OK: lvs1 serves, lvs2 can take over. Before: Not served for 1[456] s. Sent by lvs1.`)
+		events, _ := one.node.events(0)
+		if !mentions(events, "can take over. Before: Not served for 1") || !mentions(events, `verdict of edge ("ok" sent`) {
+			t.Errorf("the events lack the duration of the outage, or its message: %q", events)
+		}
 		two.setMaintenance(true)
 		chat.want(t, "a maintenance", `Not redundant: lvs1 serves, but lvs2 is in maintenance.*`)
 	})
