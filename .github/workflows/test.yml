@@ -25,7 +25,7 @@ jobs:
           - name: lint
             run: make lint-all
           - name: sequences
-            run: make test-sequences
+            run: make test-sequences test-moves
           - name: packages
             run: make tools-all test-packages
           - name: acceptance
