@@ -130,6 +130,7 @@ func TestExitStatusAndMessages(t *testing.T) {
 			name:   "flags that exclude each other",
 			args:   []string{"status", "--watch", "--json"},
 			status: exitUsage,
+			stdout: `{"error":"`,
 			stderr: []string{"watch", "json"},
 		},
 

@@ -16,9 +16,18 @@ import (
 
 // Run executes one command line and returns its exit status. The parameter release is the version of this program.
 func Run(ctx context.Context, release string, args []string, stdout, stderr io.Writer) int {
+	asJSON := asksForJSON(args)
+	results := &jsonOutput{to: stdout}
+	if asJSON {
+		stdout = results
+	}
 	root := New(release, stdout, stderr)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
+	if err != nil && asJSON {
+		results.printFailure(err)
+	}
+
 	stderr = wrapIfTerminal(stderr)
 	var status *statusError
 	switch { // an error without a status comes from cobra, and concerns the command line
@@ -30,7 +39,7 @@ func Run(ctx context.Context, release string, args []string, stdout, stderr io.W
 		}
 		return status.code
 	}
-	fmt.Fprintf(stderr, "haldir: %v (see %s --help)\n", err, cmd.CommandPath())
+	fmt.Fprintf(stderr, errorPrefix+"%v (see %s --help)\n", err, cmd.CommandPath())
 	return exitUsage
 }
 

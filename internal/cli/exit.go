@@ -66,13 +66,15 @@ func failUnless(success bool) error {
 	return &statusError{code: exitProblem}
 }
 
+const errorPrefix = "haldir: "
+
 // prefixed adds the name of the program to an error. For errors in a configuration, their count comes first and the
 // errors last, because a log is read from its end.
 func prefixed(err error) error {
 	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
-		return fmt.Errorf("haldir: %s in the configuration:\n%w", phrase.Count(len(diagnostics), "error"), err)
+		return fmt.Errorf(errorPrefix+"%s in the configuration:\n%w", phrase.Count(len(diagnostics), "error"), err)
 	}
-	return fmt.Errorf("haldir: %w", err)
+	return fmt.Errorf(errorPrefix+"%w", err)
 }
 
 // requestError ends a command whose request failed. The exit status is 2 if the request was invalid.

@@ -46,6 +46,7 @@ type guestLab struct {
 	files    guest.Files
 	modules  []string // see guest.Options
 	progress guest.Progress
+	stdout   io.Writer
 	report   io.Writer       // receives the content of the guest's file labReport; may be nil
 	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
 	started  bool            // set by the method run once the guest has booted and started the lab
@@ -67,7 +68,7 @@ func (l *guestLab) run(ctx context.Context) error {
 
 	// OnStart redirects the output for the step that prints the report.
 	type redirectable struct{ io.Writer }
-	out := &redirectable{os.Stdout}
+	out := &redirectable{l.stdout}
 	errOut := &redirectable{os.Stderr}
 	options := guest.Options{
 		Env:      guest.Environment(),

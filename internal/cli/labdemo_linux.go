@@ -181,6 +181,7 @@ func bootDemo(ctx context.Context, spec lab.Spec, withReport, background bool) *
 		args:    []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
 		files:   guest.Files{},
 		modules: lingerModules,
+		stdout:  os.Stdout,
 		progress: func(step string) {
 			if d.shown.Load() {
 				guest.ShowProgress(step)

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
@@ -34,13 +32,14 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 					args:     labArguments(args[0]),
 					files:    guest.Files{labFile: args[0]},
 					progress: guest.ShowProgress,
+					stdout:   out.stdout,
 				}
 				return inGuest.run(ctx)
 			}
 			if err := privilege.Check(); err != nil {
 				return usage(err)
 			}
-			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: os.Stdout, JSON: out.json, HTML: asHTML})
+			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: out.stdout, JSON: out.json, HTML: asHTML})
 		},
 	}
 	out.addJSON(cmd)
