@@ -13,6 +13,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -29,6 +30,20 @@ func (d Daemon) checkStart(ctx context.Context, cfg *config.Config) error {
 	}
 	socket := cmp.Or(cfg.API.Socket, d.defaultSocket())
 	return checkNotRunning(ctx, socket)
+}
+
+// checkFiles returns why the next start would refuse the files of the configuration, or leave some of them out.
+func (d Daemon) checkFiles(ctx context.Context) error {
+	options := d.Config.DirectorOptions(nil)
+	options.Ahead = true // that start may get other credentials
+	cfg, err := load.Files(d.Config.Path, options)
+	switch {
+	case err != nil:
+		return err
+	case cfg.LeftOut != "":
+		return errors.New(cfg.LeftOut)
+	}
+	return d.checkHost(ctx, cfg)
 }
 
 // defaultSocket returns the path of the API socket if the configuration names none.

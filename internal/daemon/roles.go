@@ -107,6 +107,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		Path:            d.Config.Path,
 		Load:            loadFiles,
 		LoadTexts:       loadTexts,
+		CheckStart:      func() error { return d.checkFiles(ctx) },
 		Restarted:       supervisor.Restarted(),
 		RunDir:          d.RunDir,
 		StateDir:        d.StateDir,

@@ -39,6 +39,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.UndoneAt = history.Until
 	v.RolledBack = history.RolledBack
 	v.Reload = history.Last
+	v.Refusal = history.Refusal
 	v.Partners = partners.Partners
 	v.Different = partners.Different
 	keyProblem := cmp.Or(v.KeyProblem, partners.KeyProblem)

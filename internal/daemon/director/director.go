@@ -49,6 +49,8 @@ type Options struct {
 	// values that the host had then.
 	Load      func(before *config.Config, files []config.Text) (*config.Config, error)
 	LoadTexts func([]config.Text, config.HostValues) (*config.Config, error)
+	// CheckStart returns why a start would not accept the files as they are now. If it is nil, they are not watched.
+	CheckStart func() error
 	// Restarted is true if this director replaces one that died.
 	Restarted bool
 	// RunDir is the folder of the files that outlive the process, /run/haldir by default.
@@ -182,6 +184,7 @@ func New(o Options) *Director {
 		Path:        o.Path,
 		Load:        o.Load,
 		LoadTexts:   o.LoadTexts,
+		CheckStart:  o.CheckStart,
 		HearAdverts: o.HearAdverts,
 		Memory:      o.Memory,
 		Reloading:   o.Reloading,

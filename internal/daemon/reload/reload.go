@@ -203,7 +203,7 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 }
 
 // RecordRefusal reports a result with errors in the log and the events. If the files are those of this node, the status
-// shows it until the next reload, because a start would read them.
+// shows it until they are corrected, because a start would read them.
 func (r *Reloader) RecordRefusal(ctx context.Context, request api.ReconfigureRequest, result api.ReloadResult) {
 	r.env.Log.Error("configuration refused; nothing was changed",
 		"errors", len(result.Errors), "first", result.Errors[0])
@@ -211,7 +211,12 @@ func (r *Reloader) RecordRefusal(ctx context.Context, request api.ReconfigureReq
 	if isFromOtherNode(request, r.State().Config) { // the status must not blame the files of this node
 		e.Detail = "the files of " + request.Change.From + ": " + e.Detail
 	} else {
-		r.change(func(s *State) { s.Last = new(result) })
+		stamp := r.stamp()
+		r.change(func(s *State) {
+			s.Last = new(result)
+			s.Refusal = result.Errors[0]
+			s.refusedStamp = stamp
+		})
 	}
 	r.env.Record(e)
 }
@@ -227,14 +232,18 @@ func (r *Reloader) activate(
 		return api.ReloadResult{}, err
 	}
 	result := api.ReloadResult{At: at, Applied: true, Changes: append(next.changes, dropped...)}
+	fromOwnFiles := request.Change == nil && !request.Previous
+	if fromOwnFiles {
+		r.env.Problems.Set(unstartable, nil)
+	}
 	r.change(func(s *State) {
 		s.Config = next.Config
 		s.Last = new(result)
+		s.Refusal = ""
 		s.Rollback.changed(at, request, next.before)
 		if next.filesDiffer {
 			s.RolledBack = at
 		}
-		fromOwnFiles := request.Change == nil && !request.Previous
 		if fromOwnFiles {
 			s.fileTexts = next.Config.Texts
 		}

@@ -50,6 +50,7 @@ type Options struct {
 	Path                   string
 	Load                   func(before *config.Config, files []config.Text) (*config.Config, error)
 	LoadTexts              func([]config.Text, config.HostValues) (*config.Config, error)
+	CheckStart             func() error
 	HearAdverts            HearAdverts
 	Memory                 *os.File
 	Reloading, Ready       func()
@@ -61,8 +62,11 @@ type State struct {
 	Config *config.Config
 	Rollback
 	Last *api.ReloadResult // nil before the first reload
+	// Refusal is the first error of the last reload. It is empty if that was applied, or the files have been corrected.
+	Refusal string
 
-	fileTexts []config.Text // what was last loaded from the files of this node, or installed there
+	refusedStamp string        // the stamp of the files that Refusal is about
+	fileTexts    []config.Text // what was last loaded from the files of this node, or installed there
 }
 
 // Settled returns the digest of the running configuration, without a change of the pair that waits to be confirmed.
@@ -80,9 +84,9 @@ type Reloader struct {
 	env  nodeview.Env
 	turn syncx.Turn // the lock that a reload, a confirmation or an installation holds
 
-	stopping  atomic.Bool
-	rereading syncx.Turn // the lock that rereadFiles holds
-	lastStamp string     // the stamp of the files that were read last; guarded by rereading
+	stopping atomic.Bool
+	watching syncx.Turn // the lock that a look at the files holds
+	watch    fileWatch  // guarded by watching
 
 	// The backups of the files, from the first installation on; guarded by turn.
 	backups     load.Backups
@@ -100,7 +104,7 @@ func New(n Node, o Options, env nodeview.Env) *Reloader {
 		node:          n,
 		env:           env,
 		turn:          syncx.NewTurn(),
-		rereading:     syncx.NewTurn(),
+		watching:      syncx.NewTurn(),
 		onLocalChange: func() []string { return nil },
 	}
 }
@@ -135,11 +139,7 @@ func (r *Reloader) Tick(now time.Time) {
 	if r.stopping.Load() {
 		return
 	}
-	if !s.RolledBack.IsZero() {
-		if taken := r.rereading.TryTake(); taken {
-			go r.rereadFiles(s.Config) // the disk may hang, even after the end of the director
-		}
-	}
+	r.watchFiles(s, now)
 	if r.Forgotten() || r.env.Problems.Err(unsaved) != nil {
 		r.betweenReloads(func() { _ = r.Remember() })
 	}

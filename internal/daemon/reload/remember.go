@@ -42,6 +42,7 @@ func (r *Reloader) First(restarted bool) (*config.Config, error) {
 		return r.state.Config, nil
 	}
 	r.state.RolledBack = time.Time{}
+	r.watch.seen = r.stamp()
 	r.state.Config, err = r.Load(nil, nil)
 	if err == nil {
 		r.state.fileTexts = r.state.Config.Texts

@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
@@ -97,32 +96,6 @@ func (r *Reloader) Confirm(
 		result.Unstored = []api.Unstored{{Node: s.Config.Node, Problem: problem.Error()}}
 	}
 	return result, nil
-}
-
-// rereadFiles checks whether the files match the running configuration again, because an operator has corrected them.
-// If so, the status stops reporting a difference. The caller holds r.rereading, which this releases.
-func (r *Reloader) rereadFiles(running *config.Config) {
-	defer r.rereading.Release()
-	stamp, err := load.Stamp(r.Path)
-	if err != nil {
-		return
-	}
-	if stamp == r.lastStamp {
-		return // the files have not changed since the last reading
-	}
-	r.lastStamp = stamp
-	files, err := r.Load(running, nil)
-	if err != nil {
-		return
-	}
-	if len(load.Changes(running, files)) > 0 {
-		return // they still differ
-	}
-	r.change(func(s *State) {
-		if s.Config == running {
-			s.RolledBack = time.Time{}
-		}
-	})
 }
 
 // undoUnconfirmed returns to the previous configuration, because the last change was not confirmed in time. Only the

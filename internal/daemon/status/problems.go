@@ -127,10 +127,10 @@ func (v *View) reloadProblems(addf func(string, ...any)) {
 		addf("a previous configuration has been running since %s instead of %s: %s; %s --dry-run shows the difference",
 			since.Format(time.DateTime), v.Path, applies, reload)
 	}
-	if v.Reload != nil && !v.Reload.Applied {
+	if v.Refusal != "" {
 		addf("the last reload was refused, and the next start will read the files as they are now: %s "+
 			"(remedy: correct them, and reload again)",
-			v.Reload.Errors[0])
+			v.Refusal)
 	}
 }
 

@@ -45,6 +45,7 @@ type View struct {
 	Release string
 	Loaded  time.Time         // when the running configuration was loaded
 	Reload  *api.ReloadResult // the result of the last reload, or nil
+	Refusal string            // see reload.State
 	// UndoneAt is when the previous configuration returns unless an operator confirms the running
 	// one. Zero means that there is nothing to confirm.
 	UndoneAt time.Time

@@ -330,7 +330,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 			want:  "interface eth0 does not exist",
 		},
 		"reload": {
-			spoil: func(v *View) { v.Reload = &api.ReloadResult{Errors: []string{"x.toml:1:2: wrong"}} },
+			spoil: func(v *View) { v.Refusal = "x.toml:1:2: wrong" },
 			want:  "the last reload was refused, and the next start will read the files as they are now: x.toml:1:2: wrong",
 		},
 		"address refused": {
