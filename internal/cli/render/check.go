@@ -67,7 +67,7 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool {
 			return v.Name == config.Block(o.VRRP)
 		})
-		texts = append(texts, describeElection(o, cfg.Trackers(block)))
+		texts = append(texts, describeElection(o, cfg.Trackers(block)), advice(cfg, block, o))
 	}
 	for _, a := range cfg.Anycast {
 		texts = append(texts, describeAnycast(cfg, a))

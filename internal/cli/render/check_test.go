@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,14 +15,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
 
-func TestCheckLayouts(t *testing.T) {
-	const router = `[[vrrp]]
+const edgeBlock = `[[vrrp]]
 name = 'edge'
 interface = 'eth0'
 router_id = 51
 priority = { lvs1 = 150, lvs2 = 100 }
 addresses = ['192.0.2.100/24']
 `
+
+func TestCheckLayouts(t *testing.T) {
 	const (
 		threeTrackers = "track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, " +
 			"{ process = 'ntpd', weight = 5 }]"
@@ -34,26 +36,63 @@ name = 'web'
 listen = ['192.0.2.100:80']
 forward = 'dr'
 real = [{ address = '192.0.2.11' }]`
-	ownedRouter := strings.Replace(router, "150", "255", 1)
+	ownedRouter := strings.Replace(edgeBlock, "150", "255", 1)
 	tests := map[string]struct{ node, text string }{
-		"plain":       {"lvs1", router},
-		"trackers":    {"lvs1", router + threeTrackers},
+		"plain":       {"lvs1", edgeBlock},
+		"trackers":    {"lvs1", edgeBlock + threeTrackers},
 		"owner":       {"lvs1", ownedRouter + weightedTracker},
-		"leader":      {"lvs1", router + leaderTrackers},
-		"real-server": {"rs1", router + service},
+		"leader":      {"lvs1", edgeBlock + leaderTrackers},
+		"real-server": {"rs1", edgeBlock + service},
 	}
 	for name, test := range tests {
-		file := filepath.Join(t.TempDir(), "haldir.toml")
-		if err := os.WriteFile(file, []byte(test.text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		cfg, err := source.File{Path: file, Node: test.node}.Load()
-		if err != nil {
-			t.Fatal(err)
-		}
-		elections, _, _ := simulate.Check(cfg, desired.Routers)
-		text := Fit(Check(cfg, elections, cfg.Services), 80)
+		text := Fit(checkText(t, test.node, test.text), 80)
 		checkGolden(t, "check-"+name+".txt", []byte(text))
+	}
+}
+
+// checkText returns what haldir check prints for a valid file.
+func checkText(t *testing.T, node, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "haldir.toml")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := source.File{Path: file, Node: node}.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	elections, _, _ := simulate.Check(cfg, desired.Routers)
+	return Check(cfg, elections, cfg.Services)
+}
+
+func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {
+	const (
+		proxy   = edgeBlock + "track = [{ check = { port = 80 } }]\n"
+		service = "[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nreal = [{ address = '192.0.2.11' }]\n"
+		all     = "linger preempt_delay keep_if_all_down"
+	)
+	tests := map[string]struct{ text, want string }{
+		"a proxy":         {proxy, all},
+		"both families":   {strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1), all},
+		"the quick start": {proxy + "linger = '30s'\npreempt_delay = '30s'\nkeep_if_all_down = true", ""},
+		"a gateway":       {edgeBlock, "preempt_delay"},
+		"a service":       {edgeBlock + service, "linger preempt_delay"},
+		"with the sync":   {edgeBlock + service + "[connection_sync]\ninterface = 'eth0'\nid = 1", "preempt_delay"},
+		"a name server":   {edgeBlock + "track = [{ check = { type = 'dns', port = 53 } }]", "preempt_delay keep_if_all_down"},
+		"peers":           {proxy + "peers = ['192.0.2.1', '192.0.2.2']", "preempt_delay keep_if_all_down"},
+		"units":           {proxy + "units = ['a.service']", "preempt_delay keep_if_all_down"},
+		"no preemption":   {proxy + "preempt = false", "linger keep_if_all_down"},
+		"an owner":        {strings.Replace(edgeBlock, "150", "255", 1), ""},
+		"a weight":        {edgeBlock + "track = [{ process = 'haproxy', weight = -60 }]", "linger"},
+		"a leader":        {edgeBlock + "track = [{ check = { port = 8008 }, leader = true }]", ""},
+		"BIRD":            {edgeBlock + "track = [{ process = 'bird' }]", "preempt_delay"},
+	}
+	keys := regexp.MustCompile(strings.ReplaceAll(all, " ", "|"))
+	for name, test := range tests {
+		named := keys.FindAllString(checkText(t, "lvs1", test.text), -1)
+		if got := strings.Join(named, " "); got != test.want {
+			t.Errorf("%s: the advice names %q, want %q", name, got, test.want)
+		}
 	}
 }
 

@@ -244,6 +244,9 @@ func TestInstalledFile(t *testing.T) {
 	if len(c.Services) != 1 || len(c.VRRP[0].Track) != 1 {
 		t.Errorf("with its disabled lines: %d services, trackers %v", len(c.Services), c.VRRP[0].Track)
 	}
+	if v := c.VRRP[0]; v.Linger == 0 || v.PreemptDelay == 0 || !v.KeepIfAllDown {
+		t.Errorf("with its disabled lines, it lacks a setting of the quick start: %+v", v)
+	}
 }
 
 // withCheck returns a configuration with a check of this type.

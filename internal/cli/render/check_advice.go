@@ -1,0 +1,75 @@
+package render
+
+import (
+	"path"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// advice returns a line with the keys of the quick start that a block lacks, and that would help it. It leaves out a
+// key that might do harm there.
+func advice(cfg *config.Config, block config.VRRP, o simulate.Outcome) string {
+	trackers := cfg.Trackers(block)
+	if slices.ContainsFunc(trackers, func(t config.Tracker) bool { return t.Leader }) {
+		return ""
+	}
+	var keys []string
+	if lingerHelps(cfg, block, trackers) {
+		keys = append(keys, "linger (open connections may finish after a handover)")
+	}
+	if delayHelps(cfg, block, trackers, o) {
+		keys = append(keys, "preempt_delay (a node that has failed waits before it returns)")
+	}
+	if keepingHelps(trackers) && !cfg.KeepsIfAllDown(block) {
+		keys = append(keys, "keep_if_all_down (the addresses stay if the server is down on all nodes)")
+	}
+	return phrase.IfSet("  Worth setting: %s.\n", phrase.Join(keys...))
+}
+
+func lingerHelps(cfg *config.Config, block config.VRRP, trackers []config.Tracker) bool {
+	routed := len(block.Peers) > 0 || len(block.Routes) > 0 || len(block.Rules) > 0
+	if block.Linger > 0 || routed || cfg.LingerObstacle(block) != "" {
+		return false
+	}
+	mayBeGateway := cfg.GroupOf(block.Name) != nil
+	mayServeTCP := func(t config.Tracker) bool {
+		if t.Kind == config.TrackProcess {
+			return !mayBeGateway && !isRoutingDaemon(t)
+		}
+		return t.OfServer() && t.Check.Type != "udp" && t.Check.Type != "dns"
+	}
+	losesConnections := func(s config.Service) bool {
+		stateful := s.VRRP == block.Name && s.Protocol == "tcp" && !s.Stateless
+		return stateful && cfg.Sync == nil && cfg.ServiceLingerObstacle(&s) == ""
+	}
+	return slices.ContainsFunc(trackers, mayServeTCP) || slices.ContainsFunc(cfg.Services, losesConnections)
+}
+
+func delayHelps(cfg *config.Config, block config.VRRP, trackers []config.Tracker, o simulate.Outcome) bool {
+	group := cfg.GroupOf(block.Name)
+	delays := func(v config.VRRP) bool {
+		movesAlong := v.Name == block.Name || (group != nil && slices.Contains(group.Members, v.Name))
+		return movesAlong && (v.PreemptDelay > 0 || !v.Preempt)
+	}
+	hasOwner := slices.ContainsFunc(o.Nodes, func(n simulate.Node) bool { return n.Priority == track.Owner })
+	// A weight moves the addresses by preemption, so a delay would prolong an outage.
+	weighted := slices.ContainsFunc(trackers, func(t config.Tracker) bool {
+		return t.Weight != 0 || t.Kind == config.TrackNumber
+	})
+	return !o.FirstStays && !hasOwner && !weighted && !slices.ContainsFunc(cfg.VRRP, delays)
+}
+
+func keepingHelps(trackers []config.Tracker) bool {
+	requiresServer := func(t config.Tracker) bool { return t.OfServer() && t.Weight == 0 }
+	return slices.ContainsFunc(trackers, requiresServer) && !slices.ContainsFunc(trackers, isRoutingDaemon)
+}
+
+// isRoutingDaemon reports whether a tracker watches a program without which no packets reach this node.
+func isRoutingDaemon(t config.Tracker) bool {
+	daemons := []string{"bird", "bird6", "zebra", "bgpd", "ospfd", "ospf6d", "isisd", "gobgpd", "exabgp"}
+	return t.Kind == config.TrackProcess && slices.Contains(daemons, path.Base(t.Subject))
+}
