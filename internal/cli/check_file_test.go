@@ -90,3 +90,36 @@ real = [{ address = "192.0.2.11" }]
 		}
 	}
 }
+
+func TestCheckNamesThePortOfClientsIfOnlyTheCheckHasOne(t *testing.T) {
+	const web = `[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+forward = %q
+real = [{ address = %q }]
+check = [%s]
+`
+	const hint = `Service "web" sends clients to port 80, and only its check to port 8080. ` +
+		`To send them there too, write address = "10.1.0.11:8080".`
+	tests := []struct {
+		forward, real, checks string
+		wantHint              bool
+	}{
+		{"nat", "10.1.0.11", `{ port = 8080 }`, true},
+		{"snat", "10.1.0.11", `{ port = 8080 }, { type = "ping" }`, true},
+		{"nat", "10.1.0.11:8080", `{ port = 8080 }`, false},
+		{"nat", "10.1.0.11", `{ port = 80 }`, false},
+		{"nat", "10.1.0.11", `{ port = 8080 }, { type = "tcp" }`, false},
+		{"nat", "10.1.0.11", `{ type = "agent", port = 8080 }`, false},
+		{"dr", "192.0.2.11", `{ port = 8080 }`, false},
+	}
+	for _, test := range tests {
+		path := writeConfig(t, router+fmt.Sprintf(web, test.forward, test.real, test.checks))
+		status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
+		hinted := strings.Contains(out, "only its check")
+		right := hinted == test.wantHint && hinted == strings.Contains(out, hint)
+		if status != exitDone || !right || strings.Contains(errs, "8080") {
+			t.Errorf("%+v: exit status %d, %s%s", test, status, out, errs)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -82,7 +83,60 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 			"with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward)
 		texts = append(texts, hint)
 	}
+	texts = append(texts, describePorts(cfg.Services))
 	return sections(texts...)
+}
+
+// describePorts names the port that clients reach through NAT, if only the checks name another one.
+func describePorts(services []config.Service) string {
+	var lines []string
+	for _, s := range services {
+		for _, r := range s.Real {
+			checked, differs := onlyCheckedPort(s, r)
+			if !differs {
+				continue
+			}
+			ports := "the port that they ask for"
+			otherPort := func(at netip.AddrPort) bool { return at.Port() != s.Listen[0].Port() }
+			if s.FWMark == 0 && !slices.ContainsFunc(s.Listen, otherPort) {
+				ports = fmt.Sprintf("port %d", s.Listen[0].Port())
+			}
+			lines = append(lines, fmt.Sprintf("Service %q sends clients to %s, and only its check to port %d. "+
+				"To send them there too, write address = %q.\n",
+				s.Name, ports, checked, netip.AddrPortFrom(r.Address, checked).String()))
+			break
+		}
+	}
+	if more := len(lines) - config.MostShown; more > 0 {
+		lines = append(lines[:config.MostShown], fmt.Sprintf("… and %s more\n", phrase.Count(more, "service")))
+	}
+	return strings.Join(lines, "")
+}
+
+// onlyCheckedPort returns the port of a server's checks, if NAT could send clients there, but sends them to a port that
+// no check asks.
+func onlyCheckedPort(s config.Service, r config.Real) (port uint16, differs bool) {
+	if !s.NAT() || r.Port != 0 || r.Local() {
+		return 0, false
+	}
+	for _, c := range s.ChecksOf(r) {
+		if slices.Contains([]string{"agent", "exec", "file", "ping"}, c.Type) { // these never ask the server's program
+			continue
+		}
+		if c.Port == 0 || listensAt(s, c.Port) {
+			return 0, false
+		}
+		port = c.Port
+	}
+	return port, port != 0
+}
+
+// listensAt reports whether clients of a service can use a port.
+func listensAt(s config.Service, port uint16) bool {
+	hasPort := func(r config.Range) bool { return r.FromPort <= port && port <= r.ToPort }
+	return slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool {
+		return slices.ContainsFunc(s.RangesAt(at), hasPort)
+	})
 }
 
 // describeRealServer describes the services of a real server, and the next step there.

@@ -80,6 +80,13 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 			t.found.add(f.place, problem{message: "an answer to HEAD has no body"})
 		}
 	}
+	needsBody := body.value != "" || len(e.JSON) > 0
+	if needsBody && !slices.ContainsFunc(e.Status, mayHaveBody) {
+		t.found.warn(t.at("status"), problem{
+			message: "an answer with this status has no body" + neverPasses,
+			legal:   "another status, such as 200, or no expectation about the body",
+		})
+	}
 	e.Body = body.value
 	e.BodyRegexp = pattern.value
 	e.Headers = t.stringTable("headers", func(name, _ string) error {
@@ -89,6 +96,12 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	})
 	t.finish()
 	return e
+}
+
+// mayHaveBody reports whether some of the statuses allow a body (RFC 9110, section 6.4.1).
+func mayHaveBody(r healthcheck.StatusRange) bool {
+	const noContent, notModified = 204, 304
+	return r.Low != r.High || (r.Low != noContent && r.Low != notModified)
 }
 
 func readHTTPS(t *table) healthcheck.Spec {

@@ -173,17 +173,24 @@ func readDNS(t *table) healthcheck.Spec {
 	// Each name has one form, so that the digest is the same.
 	canonical := strings.TrimSuffix(strings.ToLower(name.value), ".") + "."
 	spec := healthcheck.DNS{Name: canonical, Record: record.or("SOA"), TCP: tcp.value}
+	t.warnQuestion(spec, name, record)
+	holdsName := slices.Contains([]string{"CNAME", "MX", "NS", "PTR", "SOA"}, spec.Record)
 	for _, f := range slicesx.Filter(expect, field[string].isGood) {
-		if f.value == "" {
+		mismatch := whyNoRecordMatches(spec.Record, f.value)
+		lacksDot := holdsName && !strings.HasSuffix(f.value, ".")
+		switch {
+		case f.value == "":
 			t.found.add(f.place, problem{message: "an empty string", legal: "a value of the record"})
-		}
-		holdsName := slices.Contains([]string{"CNAME", "MX", "NS", "PTR", "SOA"}, spec.Record)
-		if holdsName && !strings.HasSuffix(f.value, ".") {
+		case lacksDot && mismatch.message != "": // a dot would not help
+			t.found.add(f.place, mismatch)
+		case lacksDot:
 			t.found.add(f.place, problem{
 				message:    "the final dot is missing",
 				legal:      "a complete name",
 				suggestion: strconv.Quote(f.value + "."),
 			})
+		case mismatch.message != "" && record.valid():
+			t.found.warn(f.place, mismatch)
 		}
 		spec.Expect = append(spec.Expect, f.value)
 	}
