@@ -20,26 +20,33 @@ func DaemonOf(s *api.Status) *Daemon {
 	if s == nil || len(s.Problems) == 0 {
 		return nil
 	}
+	return &Daemon{
+		Problems: slices.Clone(s.Problems),
+		Outage:   s.Pair.State == "not served",
+		Next:     nextStep(s),
+	}
+}
+
+// nextStep returns the remedy of the daemon if clients fail, because the cause may be elsewhere than on the real
+// servers. Otherwise it names the servers that are down.
+func nextStep(s *api.Status) string {
 	var suspects []string
 	for _, service := range s.Services {
-		serviceFails := service.Traffic.Fails() || service.Pool.State == "unreached"
+		if service.Traffic.Fails() {
+			return service.Traffic.Remedy
+		}
 		for _, r := range service.Real {
-			if r.TakenOut() != "" || r.Address.Addr().IsLoopback() {
-				continue
-			}
-			serverFails := r.Health == "down" || r.Traffic.Fails()
-			if serverFails || serviceFails {
+			switch {
+			case r.TakenOut() != "" || r.Address.Addr().IsLoopback():
+			case r.Traffic.Fails():
+				return r.Traffic.Remedy
+			case r.Health == "down" || service.Pool.State == "unreached":
 				suspects = slicesx.Include(suspects, r.Address.Addr().String())
 			}
 		}
 	}
-	d := &Daemon{
-		Problems: slices.Clone(s.Problems),
-		Outage:   s.Pair.State == "not served",
-		Next:     s.Pair.Remedy,
+	if len(suspects) == 0 {
+		return s.Pair.Remedy
 	}
-	if len(suspects) > 0 {
-		d.Next = "run haldir doctor on real server " + safetext.List(suspects)
-	}
-	return d
+	return "run haldir doctor on real server " + safetext.List(suspects)
 }

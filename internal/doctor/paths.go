@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -39,6 +40,12 @@ var pathKinds = []Kind{
 		ID:          "reply-by-director",
 		Severity:    Fault,
 		Consequence: "the director drops these replies, because their source is one of its own addresses",
+	},
+	{
+		ID:       "gateway-is-director",
+		Severity: Note,
+		Consequence: "clients outside the segment get no answer, because the director drops packets " +
+			"from its virtual address; none if it forwards them with accept_local = 1",
 	},
 	{
 		ID:          "no-way-back",
@@ -162,15 +169,13 @@ func (e *examination) replyPath() {
 				remedy := e.natRemedy(d, vips)
 				e.found("nat-bypass", title, evidence, remedy)
 			case !nat && through:
-				flag := familyFlag(ipv4)
 				title := fmt.Sprintf("replies of service %s, which forwards by %s, are sent to the director",
 					d.service.Name, d.service.Forward)
-				remedy := fmt.Sprintf("ip%s route replace default via ROUTER, "+
-					"and the same in the system's network configuration; with NAT services on this host, "+
-					"only for this address: ip%s route add default via ROUTER table 100; "+
-					"ip%s rule add from %s lookup 100",
-					flag, flag, flag, from)
-				e.found("reply-by-director", title, evidence, remedy)
+				e.found("reply-by-director", title, evidence, bypassRemedy(from))
+			case !nat && ipv4 && slices.ContainsFunc(used, func(r netif.Route) bool { return e.isDirector(r, from) }):
+				title := fmt.Sprintf("the gateway of this host is a director, but service %s forwards by %s",
+					d.service.Name, d.service.Forward)
+				e.found("gateway-is-director", title, evidence, bypassRemedy(from))
 			case !nat && routeMissing && e.firstTime("no-way-back", ipv4):
 				title := fmt.Sprintf("this real server of %s has no default route for %s",
 					d.service.Name, familyName(ipv4))
@@ -183,6 +188,32 @@ func (e *examination) replyPath() {
 			seen[from] = true
 		}
 	}
+}
+
+// bypassRemedy returns the commands that lead the replies from a virtual address past the director.
+func bypassRemedy(vip netip.Addr) string {
+	flag := familyFlag(vip.Is4())
+	return fmt.Sprintf("ip%s route replace default via ROUTER, "+
+		"and the same in the system's network configuration; with NAT services on this host, "+
+		"only for this address: ip%s route add default via ROUTER table 100; "+
+		"ip%s rule add from %s lookup 100",
+		flag, flag, flag, vip)
+}
+
+// isDirector reports whether the gateway of a route advertises a virtual address, or answers ARP for it.
+func (e *examination) isDirector(r netif.Route, vip netip.Addr) bool {
+	if e.Segment == nil {
+		return false
+	}
+	advertises := func(a facts.Advert) bool { return a.Source == r.Gateway && slices.Contains(a.Addresses, vip) }
+	answersFor := func(q facts.Question) bool {
+		return slices.ContainsFunc(e.Segment.Owners[q], func(a arp.Answer) bool {
+			return !a.Own && slices.Equal(a.MAC, e.Host.Neighbours[r.Gateway])
+		})
+	}
+	own, _ := e.ownQuestion(r.Interface, vip) // an ARP proxy also answers for this host
+	holds := answersFor(facts.Question{Interface: r.Interface, Address: vip}) && !answersFor(own)
+	return holds || slices.ContainsFunc(e.Segment.Adverts, advertises)
 }
 
 // throughDirector reports whether all replies from an address of this host leave through a virtual address.

@@ -160,6 +160,30 @@ var segmentFaults = []fault{
 		want: nil,
 	},
 	{
+		name: "the gateway of a real server advertises the virtual address",
+		host: observing(realServer),
+		mode: "dr",
+		make: func(w *ward) {
+			otherMaster(w)
+			w.setGateway(otherDirector, "eth0")
+		},
+		want:     []string{"gateway-is-director"},
+		title:    "the gateway of this host is a director, but service web forwards by dr",
+		evidence: "route for replies from 192.0.2.100: via 192.0.2.3 on eth0",
+	},
+	{
+		name: "the gateway of a real server answers for the virtual address",
+		host: observing(realServer),
+		mode: "dr",
+		make: func(w *ward) {
+			w.addToStation(otherDirector+"/24", "192.0.2.100/24", "2001:db8::100/64")
+			w.addNeighbour(otherDirector, w.stationMAC())
+			w.setGateway(otherDirector, "eth0")
+		},
+		want:  []string{"gateway-is-director"},
+		title: "the gateway of this host is a director, but service web forwards by dr",
+	},
+	{
 		name: "a healthy segment, seen by the backup of two boxes",
 		host: observing(twoBox),
 		mode: "dr",

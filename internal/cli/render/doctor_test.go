@@ -235,7 +235,7 @@ func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
 	}
 	s.Services = []api.ServiceStatus{{Real: []api.RealStatus{
 		{Address: netip.MustParseAddrPort("192.0.2.11:80"), Health: "up"},
-		{Address: netip.MustParseAddrPort("192.0.2.12:80"), Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},
+		{Address: netip.MustParseAddrPort("192.0.2.12:80"), Health: "down"},
 	}}}
 	want := "daemon   Not served: connections do not complete.\nnext     run haldir doctor on real server 192.0.2.12\n" +
 		"no faults on this host, but the daemon reports 1 problem\n"
@@ -246,5 +246,14 @@ func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
 	e := Examination{Daemon: d}
 	if got := Doctor(e, noColour); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+
+	s.Services[0].Real[0].Traffic = &api.TrafficStatus{Failed: 3, Remedy: "repair this server"}
+	if got := doctor.DaemonOf(s).Next; got != "repair this server" {
+		t.Errorf("if the clients of a server fail, the next step is %q", got)
+	}
+	s.Services[0].Traffic = &api.TrafficStatus{Failed: 3, Remedy: "open the firewall"}
+	if got := doctor.DaemonOf(s).Next; got != "open the firewall" {
+		t.Errorf("if all clients fail, the next step is %q", got)
 	}
 }

@@ -36,6 +36,8 @@ type Host interface {
 	SetRouting(ctx context.Context, desired netif.Routing) (netif.RoutingResult, error)
 	// Addresses reads the addresses of the host.
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
+	// RouteTo returns the route that the kernel chooses for an address.
+	RouteTo(ctx context.Context, to netip.Addr) (netif.Route, error)
 	// IPVS returns the kernel's IPVS. A node without services does not use IPVS, so its kernel need not support it.
 	IPVS() IPVS
 	// Counters reads services like IPVS().ReadServices, but changes of the table do not wait for its end.

@@ -72,6 +72,10 @@ func (k *Kernel) Addresses(ctx context.Context) ([]netif.PresentAddress, error) 
 
 func (k *Kernel) IPVS() IPVS { return k.ipvs }
 
+func (k *Kernel) RouteTo(ctx context.Context, to netip.Addr) (netif.Route, error) {
+	return netif.RouteTo(ctx, to, netip.Addr{})
+}
+
 func (k *Kernel) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	return k.counters.ReadServices(ctx, keys)
 }

@@ -119,18 +119,21 @@ func (in Inputs) judgeClientPort(e ClientPort) Finding {
 		return Finding{Doubt: e.What}
 	}
 	for listen, s := range config.Listeners(in.Config.Services) {
-		// Clients may arrive on another interface than the test packet.
-		sameFamily := listen.Addr().Is6() == e.Listen.Addr().Is6()
-		sameListener := s.FWMark != 0 || listen == e.Listen
-		if s.Name != e.Service || !sameFamily || !sameListener {
-			continue
-		}
-		traffic := in.Report.Services[desired.ServiceKey(*s, listen)]
-		if traffic.Completed.Sub(e.Since) > alarmDelay { // a client got through after the client port was found closed
+		if e.belongsTo(s, listen) && e.refutedBy(in.Report.Services[desired.ServiceKey(*s, listen)]) {
 			return Finding{}
 		}
 	}
 	return Finding{Outage: e.What, Remedy: e.Remedy}
+}
+
+// Blocked returns the remedy if the firewall of this host stops the clients of a listener. Their failures then say
+// nothing about the real servers.
+func (r Report) Blocked(s *config.Service, listen netip.AddrPort) (remedy string, blocked bool) {
+	e, blocked := slicesx.Find(r.ClientPorts, func(e ClientPort) bool {
+		closed := e.State == doctor.Closed && e.belongsTo(s, listen)
+		return closed && !e.refutedBy(r.Services[desired.ServiceKey(*s, listen)])
+	})
+	return e.Remedy, blocked
 }
 
 // addListener adds the finding for one listener of a service to those so far. It makes no text that Finding.Add would

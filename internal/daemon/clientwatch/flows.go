@@ -114,7 +114,7 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 			sameState := next == old
 			startKnown := !next.since.IsZero()
 			if sameState && startKnown {
-				a := attempt{flow: next, client: c.Client.Addr(), service: s, server: srv}
+				a := attempt{flow: next, client: c.Client.Addr(), nearby: sample.fromNearby(c), service: s, server: srv}
 				current.attempts = append(current.attempts, a)
 			}
 		case old.halfOpen() || justOpened:

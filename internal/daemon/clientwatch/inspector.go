@@ -23,6 +23,19 @@ type ClientPort struct {
 	Since, At time.Time // when it was first and last found
 }
 
+// belongsTo reports whether e describes a listener of a service.
+func (e ClientPort) belongsTo(s *config.Service, listen netip.AddrPort) bool {
+	sameFamily := listen.Addr().Is6() == e.Listen.Addr().Is6()
+	sameListener := s.FWMark != 0 || listen == e.Listen
+	return s.Name == e.Service && sameFamily && sameListener
+}
+
+// refutedBy reports whether a client got through after e was found closed. Clients may arrive on another interface
+// than the test packet.
+func (e ClientPort) refutedBy(traffic Service) bool {
+	return traffic.Completed.Sub(e.Since) > alarmDelay
+}
+
 // withTimes adds the times to new findings about client ports.
 func withTimes(now time.Time, before []ClientPort, found []doctor.ClientPort) []ClientPort {
 	return slicesx.Map(found, func(e doctor.ClientPort) ClientPort {

@@ -183,6 +183,7 @@ func (k *kernel) watch() {
 		return !k.now.Before(e.until)
 	})
 	sample := &Sample{Began: k.now, Whole: !k.large, Own: []netip.Addr{self}}
+	sample.Networks = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
 	for i := range k.dests {
 		k.dests[i].ActiveConns = 0
 		k.dests[i].InactiveConns = 0

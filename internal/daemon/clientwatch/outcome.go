@@ -31,6 +31,9 @@ type Outcome struct {
 	// Failed counts the attempts that have failed since then. It is zero until they are enough for an alarm.
 	Failed  int
 	Symptom Symptom // of these attempts
+	// Nearby is true if all these attempts come from the network of their server. Routed is true if this director
+	// reaches their servers only through a router.
+	Nearby, Routed bool
 	// Full is true for a listener whose servers have all reached their upper limit.
 	Full bool
 }
@@ -74,6 +77,7 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 
 	if s.alarming(all, now) && !works {
 		out.Failed = all.count
+		out.Nearby = all.allNearby()
 		mayGetAnswers := out.Symptom == Undelivered || s.inUse(now)
 		out.Outage = s.alarming(certain, now) && !mayGetAnswers
 	}
@@ -110,6 +114,7 @@ func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
 		if suspect || failsByItself {
 			o.Failed = f.count
 			o.Symptom = symptom
+			o.Nearby = f.allNearby()
 		}
 		if o == (Outcome{}) {
 			continue
@@ -147,6 +152,9 @@ func (s *service) failuresOf(srv *server, now time.Time, whole bool) (failures, 
 	spansReadings := counted.last.After(counted.first)
 	countersShowMore := spansReadings && counted.count > waiting.count
 	if !whole && srv.syns.repeats() && countersShowMore {
+		if waiting.allNearby() { // the counters do not show the clients
+			counted.nearby = counted.count
+		}
 		waiting = counted
 	}
 	// The counters lag, so they may show the answers to earlier clients at the first attempt.

@@ -18,18 +18,27 @@ const FullRemedy = "raise upper, which also counts closed connections for two mi
 func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	where := safetext.List(slicesx.Map(servers, netip.Addr.String))
 	cause := "a firewall drops requests or answers"
+	answersPass := o.Symptom == Refused || o.Symptom == Undelivered
 	switch {
 	case slices.ContainsFunc(servers, netip.Addr.IsLoopback):
 		where = "this director"
 		cause = "its server does not listen on the virtual address"
 	case s.Forward == "nat" && s.Attributes.OnePacket:
 		cause = "one_packet keeps the director from translating the answers"
+	case s.Forward == "nat" && o.Nearby && !answersPass:
+		return fmt.Sprintf(`use forward = "snat", or test from another network: `+
+			"the failing clients are in the network of %s, so the answers bypass this director", where)
+	case s.Forward == "dr" && o.Routed:
+		return fmt.Sprintf(`use forward = "tun", or put %s into a network of this director: `+
+			"there is a router in between, which dr cannot cross", where)
+	case s.Forward == "nat" && o.Symptom == Unreplied: // the counters do not show where the clients are
+		cause = `the route back to clients bypasses this director (clients in the same network need forward = "snat")`
 	case s.Forward == "nat":
 		cause = "the route back to clients bypasses this director"
 	case s.Forward == "tun":
 		cause = "the tunnel, the virtual address or the route to clients is missing there"
 	case s.Forward == "dr":
-		cause = "the virtual address or the route to clients is missing there"
+		cause = "the virtual address or the route to clients is missing there, or the gateway there is this director"
 	}
 	const ignored = "these clients ignore the answers"
 	either := func(where, fault, harmless string) string {

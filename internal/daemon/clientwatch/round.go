@@ -25,6 +25,7 @@ type round struct {
 type attempt struct {
 	*flow
 	client  netip.Addr
+	nearby  bool // the client is in the network of the server
 	service *service
 	server  *server
 }
@@ -111,6 +112,9 @@ func (r *round) failures() (waiting, abandoned map[*server]failures) {
 	count := func(all map[*server]failures, a attempt) {
 		f := all[a.server]
 		f.add(failuresAt(a.since, 1))
+		if a.nearby {
+			f.nearby++
+		}
 		all[a.server] = f
 	}
 	tries := make(map[netip.Addr]int)

@@ -5,6 +5,7 @@ package clientwatch
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -45,6 +46,15 @@ type Sample struct {
 	Entries []ipvsctl.Connection
 	Whole   bool         // the table has no further entries
 	Own     []netip.Addr // the addresses of this host; connections from them are health checks, not clients
+	// Networks are those in which this host has an address.
+	Networks []netip.Prefix
+}
+
+// fromNearby reports whether the client of a connection is in the network of its server.
+func (s Sample) fromNearby(c ipvsctl.Connection) bool {
+	return slices.ContainsFunc(s.Networks, func(network netip.Prefix) bool {
+		return network.Contains(c.Client.Addr()) && network.Contains(c.Dest.Addr())
+	})
 }
 
 // Traffic derives outcomes from successive readings of the kernel. The zero value is ready to use.
@@ -88,8 +98,11 @@ type server struct {
 // failures counts failed attempts, and holds the times of the first and the last one.
 type failures struct {
 	count       int
+	nearby      int // those that are known to come from the network of their server
 	first, last time.Time
 }
+
+func (f failures) allNearby() bool { return f.count > 0 && f.nearby == f.count }
 
 // failuresAt returns a number of attempts that have failed at one time.
 func failuresAt(at time.Time, count int) failures {
@@ -104,6 +117,7 @@ func (f *failures) add(other failures) {
 		f.first = other.first
 	}
 	f.count += other.count
+	f.nearby += other.nearby
 	f.last = later(f.last, other.last)
 }
 

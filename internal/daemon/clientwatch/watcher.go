@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ const (
 	// table grows with the square of its size.
 	sampleLimit   = 4096
 	sampleTimeout = 200 * time.Millisecond
+	// routeLimit limits the routes to failing servers that one reading looks up.
+	routeLimit = 256
 	// kernelTimeout limits the wait for any other answer of the kernel.
 	kernelTimeout = 3 * time.Second
 )
@@ -37,6 +40,7 @@ type Kernel struct {
 	Services    func(context.Context, []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
 	Connections func(context.Context, func(ipvsctl.Connection) bool) error
 	Addresses   func(context.Context) ([]netif.PresentAddress, error)
+	RouteTo     func(context.Context, netip.Addr) (netif.Route, error)
 	// Inspect returns what clients find on this host; see Inspector.Inspect.
 	Inspect func(context.Context, time.Time, *config.Config) []doctor.ClientPort
 }
@@ -136,7 +140,33 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 			return nil, err
 		}
 	}
-	return t.Record(time.Now(), listeners, table, sample), nil
+	services := t.Record(time.Now(), listeners, table, sample)
+	k.addRoutes(ctx, services)
+	return services, nil
+}
+
+// addRoutes sets Outcome.Routed where attempts fail.
+func (k Kernel) addRoutes(ctx context.Context, services map[ipvsctl.ServiceKey]Service) {
+	routed := make(map[netip.Addr]bool)
+	isDirect := func(server netip.Addr) bool {
+		if _, known := routed[server]; !known && len(routed) < routeLimit {
+			route, _ := k.RouteTo(ctx, server) // only for better advice
+			routed[server] = route.Gateway.IsValid()
+		}
+		return !routed[server]
+	}
+	for key, s := range services {
+		for dest, o := range s.Servers {
+			if o.Failed > 0 && !isDirect(dest.Address) {
+				o.Routed = true
+				s.Servers[dest] = o
+			}
+		}
+		if len(s.Suspects) > 0 && !slices.ContainsFunc(s.Suspects, isDirect) {
+			s.Routed = true
+			services[key] = s
+		}
+	}
 }
 
 // sample reads the beginning of the connection table.
@@ -145,8 +175,13 @@ func (k Kernel) sample(ctx context.Context) (*Sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	own := slicesx.Map(present, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })
-	s := &Sample{Own: own, Began: time.Now()}
+	s := &Sample{Began: time.Now()}
+	for _, a := range present {
+		s.Own = append(s.Own, a.Prefix.Addr())
+		if !a.Prefix.IsSingleIP() {
+			s.Networks = slicesx.Include(s.Networks, a.Prefix.Masked())
+		}
+	}
 	bounded, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	err = k.Connections(bounded, func(c ipvsctl.Connection) bool {

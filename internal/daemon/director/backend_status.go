@@ -122,7 +122,7 @@ func (b backend) viewLoop(v *status.View) []peermsg.Path {
 	v.Unplanned = d.alertLog.Moves()
 	v.Probes = d.health.probes
 
-	v.Traffic = d.clients.report.Services
+	v.Traffic = d.clients.report
 
 	readings, _ := d.trackerStates(now)
 	readings.Health = v.Health

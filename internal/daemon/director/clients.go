@@ -67,6 +67,7 @@ func watchClients(ctx context.Context, d *Director) {
 			Services:    d.Host.Counters,
 			Connections: d.Host.Connections,
 			Addresses:   d.Host.Addresses,
+			RouteTo:     d.Host.RouteTo,
 			Inspect:     inspectHost(d),
 		},
 		Timer: d.Pulse.Timer,

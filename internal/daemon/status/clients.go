@@ -9,9 +9,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // evidence returns a sentence about the evidence that clients are served, or about why there is none. It is empty if
@@ -44,6 +46,30 @@ func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) str
 		return fmt.Sprintf("Evidence: %s %v ago.", all.Proof, age.Round(time.Second))
 	}
 	return ""
+}
+
+// listenerTraffic returns what the clients of a listener got.
+func (v *View) listenerTraffic(s config.Service, listen netip.AddrPort) *api.TrafficStatus {
+	seen := v.Traffic.Services[desired.ServiceKey(s, listen)]
+	out := v.traffic(s, seen.Outcome, seen.Suspects...)
+	if !out.Fails() {
+		return out
+	}
+	if remedy, blocked := v.Traffic.Blocked(&s, listen); blocked {
+		out.Remedy = remedy
+	}
+	return out
+}
+
+// serverTraffic returns what the clients of a real server got. It omits failures that this host has caused.
+func (v *View) serverTraffic(s config.Service, listen netip.AddrPort, server ipvsctl.DestKey) *api.TrafficStatus {
+	o := v.Traffic.Services[desired.ServiceKey(s, listen)].Servers[server]
+	if o.Failed > 0 {
+		if _, blocked := v.Traffic.Blocked(&s, listen); blocked {
+			o = clientwatch.Outcome{Completed: o.Completed}
+		}
+	}
+	return v.traffic(s, o, server.Address)
 }
 
 // traffic converts what the clients of some servers got. It returns nil if nothing is known.

@@ -61,7 +61,7 @@ type View struct {
 	Verdicts   []pairverdict.Period      // see peertable.VerdictWatch.Periods
 	Unplanned  map[string]alertlog.Moves // by router
 	Tracking   Tracking
-	Traffic    map[ipvsctl.ServiceKey]clientwatch.Service
+	Traffic    clientwatch.Report
 
 	Standing       []string // the unresolved problems of the daemon; see problems.Set
 	Overrides      desired.Overrides
@@ -323,8 +323,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	}
 
 	pool := v.Pools[key]
-	traffic := v.Traffic[key]
-	out.Traffic = v.traffic(s, traffic.Outcome, traffic.Suspects...)
+	out.Traffic = v.listenerTraffic(s, listen)
 	out.Pool = api.PoolStatus{
 		State:  string(cmp.Or(pool.State, desired.PoolUndecided)),
 		Quorum: s.Pool.Quorum,
@@ -419,8 +418,7 @@ func (v *View) real(
 		out.Inactive = dest.InactiveConns
 		out.Stats = StatsOf(dest.Stats)
 		if dest.Weight > 0 {
-			outcome := v.Traffic[live.Key].Servers[key]
-			out.Traffic = v.traffic(s, outcome, key.Address)
+			out.Traffic = v.serverTraffic(s, listen, key)
 		}
 	}
 	for _, f := range v.Applied.Table.Failed {

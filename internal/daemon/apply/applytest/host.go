@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"net/netip"
 	"reflect"
 	"slices"
 	"sync"
@@ -89,6 +90,9 @@ func (h *Host) ipvs() ipvsctl.Handle {
 
 // IPVS returns a handle that records changes to the table and to the synchronisation daemons.
 func (h *Host) IPVS() IPVS { return &ipvs{Handle: h.ipvs(), FakeSync: h.FakeSync, Host: h} }
+
+// RouteTo implements apply.Host. No address is behind a router.
+func (h *Host) RouteTo(context.Context, netip.Addr) (netif.Route, error) { return netif.Route{}, nil }
 
 // Counters implements apply.Host.
 func (h *Host) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
