@@ -181,6 +181,10 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 			})
 		}
 	}
+	if why := in.Segment.Untraced; why != "" {
+		text := "cannot test the firewall, so it may drop packets: " + why
+		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
+	}
 	for _, u := range in.Segment.Unknown {
 		text := fmt.Sprintf("cannot read %s, so a router_id may be in use: %s", u.What, u.Reason)
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})

@@ -17,12 +17,13 @@ import (
 // disappears when it is closed.
 type receiver struct {
 	*os.File
-	mac net.HardwareAddr
+	index int
+	mac   net.HardwareAddr // as it was last read
 }
 
 func newReceiver(ifname string) (*receiver, error) {
 	tap := &netlink.Tuntap{
-		LinkAttrs:  netlink.LinkAttrs{Name: "haldir%d"},
+		LinkAttrs:  netlink.LinkAttrs{Name: "haldir-test%d"},
 		Mode:       netlink.TUNTAP_MODE_TAP,
 		Flags:      netlink.TUNTAP_NO_PI,
 		Queues:     1,
@@ -50,11 +51,11 @@ func (r *receiver) redirect(name, ifname string) error {
 	if err != nil {
 		return err
 	}
+	r.index = tap.Attrs().Index
 	r.mac = tap.Attrs().HardwareAddr
 	ingress := netlink.MakeHandle(0xffff, 0)
-	index := tap.Attrs().Index
 	qdisc := &netlink.Ingress{
-		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: ingress, Parent: netlink.HANDLE_INGRESS},
+		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: r.index, Handle: ingress, Parent: netlink.HANDLE_INGRESS},
 	}
 	if err := netlink.QdiscAdd(qdisc); err != nil {
 		return err
@@ -65,7 +66,7 @@ func (r *receiver) redirect(name, ifname string) error {
 		Ifindex:      to.Attrs().Index,
 	}
 	filter := &netlink.U32{
-		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: ingress, Priority: 1, Protocol: unix.ETH_P_ALL},
+		FilterAttrs: netlink.FilterAttrs{LinkIndex: r.index, Parent: ingress, Priority: 1, Protocol: unix.ETH_P_ALL},
 		Actions:     []netlink.Action{redirect},
 	}
 	if err := netlink.FilterAdd(filter); err != nil {
@@ -80,4 +81,16 @@ func (r *receiver) inject(source [6]byte, etherType uint16, b []byte) error {
 	frame := slices.Concat(r.mac, source[:], typeField, b)
 	_, err := r.Write(frame)
 	return err
+}
+
+// rereadMAC reads the MAC address again, and reports whether it has changed. udev replaces the address of a new
+// interface at some time after its creation. The kernel then discards frames to the previous one.
+func (r *receiver) rereadMAC() (changed bool, err error) {
+	tap, err := netlink.LinkByIndex(r.index)
+	if err != nil {
+		return false, fmt.Errorf("reading the address of the TAP interface: %w", err)
+	}
+	before := r.mac
+	r.mac = tap.Attrs().HardwareAddr
+	return !slices.Equal(r.mac, before), nil
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Session traces packets in one network namespace until Stop.
@@ -21,6 +22,7 @@ type Session struct {
 	rules     *nftables.Conn // creates and removes our tables
 	messages  *netlink.Conn  // receives the trace messages of the kernel
 	events    []event        // the trace messages so far, in their order
+	sent      []int          // the numbers of the test packets that were sent
 	entries   entries
 	receivers map[string]*receiver // by the interface on which packets seem to arrive
 	refused   map[string]error     // by interface: why no receiver could be created
@@ -122,6 +124,14 @@ const messageBuffer = 4 << 20
 
 // Send sends a test packet.
 func (s *Session) Send(number int, p Packet) error {
+	err := s.send(number, p)
+	if err == nil {
+		s.sent = append(s.sent, number)
+	}
+	return err
+}
+
+func (s *Session) send(number int, p Packet) error {
 	if err := s.entries.prepare(p); err != nil {
 		return err
 	}
@@ -141,8 +151,32 @@ func (s *Session) Send(number int, p Packet) error {
 		kind = deliveredUntracked
 	}
 	source := [6]byte(s.markers.source(kind))
-	err = r.inject(source, etherType, b)
-	return errors.Join(err, s.collect())
+	for range maxInjections {
+		earlier := len(s.events)
+		injectErr := r.inject(source, etherType, b)
+		if err := errors.Join(injectErr, s.collect()); err != nil {
+			return err
+		}
+		if tracedTests(assemble(s.events[earlier:]))[number] {
+			break
+		}
+		if changed, err := r.rereadMAC(); !changed {
+			return err // another CPU may still trace the packet, so only Stop can miss it
+		}
+	}
+	return nil
+}
+
+// maxInjections limits how often a packet is sent while the MAC address of its receiver keeps changing.
+const maxInjections = 3
+
+// tracedTests returns the numbers of the test packets that have a trace.
+func tracedTests(traces []Trace) map[int]bool {
+	numbers := make(map[int]bool, len(traces))
+	for _, t := range traces {
+		numbers[t.Test] = true
+	}
+	return numbers
 }
 
 // receiverFor returns the receiver for an interface. It tries only once to create it.
@@ -162,11 +196,17 @@ func (s *Session) receiverFor(ifname string) (*receiver, error) {
 	return r, nil
 }
 
-// Stop ends the session and returns the trace of each packet.
+// Stop ends the session and returns the trace of each packet. It also returns an error if a test packet has no trace.
 func (s *Session) Stop() ([]Trace, error) {
 	defer s.close()
 	err := s.collect()
-	return assemble(s.events), err
+	traces := assemble(s.events)
+	traced := tracedTests(traces)
+	lost := slicesx.Filter(s.sent, func(number int) bool { return !traced[number] })
+	if err == nil && len(lost) > 0 {
+		err = fmt.Errorf("%d of %d test packets left no trace", len(lost), len(s.sent))
+	}
+	return traces, err
 }
 
 // collectTimeout limits the time for reading events.

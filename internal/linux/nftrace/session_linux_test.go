@@ -1,6 +1,7 @@
 package nftrace
 
 import (
+	"errors"
 	"io"
 	"net"
 	"net/netip"
@@ -250,6 +251,44 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 			t.Errorf("%v, packets left the host: %s", err, out)
 		}
 	})
+}
+
+var request = Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP}
+
+// traceAround sends a request before and after a change of the host.
+func traceAround(t *testing.T, change func(*Session) error) (traces []Trace, stopErr error) {
+	newHost(t).Do(t, func() {
+		session, err := Start()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		if err := errors.Join(session.Send(0, request), change(session), session.Send(1, request)); err != nil {
+			t.Error(err)
+		}
+		traces, stopErr = session.Stop()
+	})
+	return traces, stopErr
+}
+
+// udev gives each new interface another MAC address.
+func TestPacketIsTracedAfterItsReceiverGotAnotherAddress(t *testing.T) {
+	traces, err := traceAround(t, func(s *Session) error {
+		tap := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: s.receivers["eth0"].index}}
+		return netlink.LinkSetHardwareAddr(tap, net.HardwareAddr{2, 0, 0, 0, 0, 1})
+	})
+	if err != nil || len(traces) != 2 || traces[1].Test != 1 || !traces[1].Arrived() {
+		t.Errorf("got %+v, %v, want one trace for each packet", traces, err)
+	}
+}
+
+func TestPacketWithoutTraceFailsTheSession(t *testing.T) {
+	traces, err := traceAround(t, func(*Session) error {
+		return netlink.LinkSetDown(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}})
+	})
+	if len(traces) != 1 || err == nil || err.Error() != "1 of 2 test packets left no trace" {
+		t.Errorf("got %d traces, %v, want the first one and an error for the second", len(traces), err)
+	}
 }
 
 // leftovers counts our tables and interfaces.
