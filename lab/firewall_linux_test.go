@@ -62,14 +62,16 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 		firewall firewalls.Firewall
 		// blocked lists the services that need a remedy.
 		blocked []mode
+		// tracked is true if haldir turns tracking on for NAT without a remedy.
+		tracked bool
 		// stopsTUN is true if source NAT would stop the service with TUN.
 		stopsTUN bool
 	}{
 		{firewall: firewalls.Firewall{Name: "no firewall"}},
-		{firewall: firewalls.Firewalld, blocked: []mode{modeNAT}},
-		{firewall: firewalls.UFW, blocked: []mode{modeNAT}},
+		{firewall: firewalls.Firewalld, tracked: true},
+		{firewall: firewalls.UFW, tracked: true},
 		{firewall: firewalls.Docker, blocked: []mode{modeNAT, modeSNAT}},
-		{firewall: firewalls.Strict, blocked: []mode{modeDR, modeTUN, modeNAT, modeBoth}, stopsTUN: true},
+		{firewall: firewalls.Strict, blocked: []mode{modeDR, modeTUN, modeNAT}, stopsTUN: true},
 	}
 	for _, row := range rows {
 		checkCell := func(m mode) {
@@ -87,17 +89,27 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 				t.Fatalf("the reload that stops a service: %v", err)
 			}
 		}
+		if tracks := readSysctl(t, g.d1, netif.IPVSConntrack) == "1"; tracks != row.tracked {
+			t.Errorf("behind %s, tracking is %v after the reload", row.firewall.Name, tracks)
+		}
 		checkCell(modeDR)
 		checkCell(modeTUN)
 		checkCell(modeNAT)
 
-		g.must(g.d1.ns.sysctl(sysctlSetting{netif.IPVSConntrack, "0"})) // as before the remedy for NAT
 		g.must(g.reload(withSNAT))
 		checkCell(modeSNAT)
 		checkCell(modeBoth)
 		g.checkConnections(modeTUN)
 		if len(row.blocked) < 2 { // after several remedies, the next test of the firewall may be a minute away
 			g.awaitNoFirewallProblem()
+		}
+		if row.tracked { // it lasts until the stop
+			g.stopDirector(g.d1)
+			if value := readSysctl(t, g.d1, netif.IPVSConntrack); value != "0" {
+				t.Errorf("tracking is %s after the stop", value)
+			}
+			g.must(g.d1.StartDirector())
+			g.awaitState(g.d1, "master")
 		}
 	}
 
@@ -198,6 +210,16 @@ func (g guarded) applyRemedy(m mode) {
 		return fmt.Errorf("it reports %q", lines)
 	})
 	g.mustRun(g.d1, "bash", "-c", remedy)
+}
+
+func (g guarded) awaitTracking() {
+	g.t.Helper()
+	g.await("haldir to turn tracking on", func(context.Context) error {
+		if readSysctl(g.t, g.d1, netif.IPVSConntrack) != "1" {
+			return errors.New("it is off")
+		}
+		return nil
+	})
 }
 
 func (g guarded) awaitNoFirewallProblem() {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/firewalls"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -264,10 +263,10 @@ func TestConnectionsThroughIPVSLingerBehindFirewalls(t *testing.T) {
 		t.Run(test.forward+" behind "+test.firewall.Name, func(t *testing.T) {
 			k := newKeeping(t, keepingSetup{forward: test.forward, linger: "1m"})
 			for _, n := range []*Node{k.d1, k.d2} {
-				if test.forward == ForwardNAT {
-					k.must(n.ns.sysctl(sysctlSetting{netif.IPVSConntrack, "1"})) // the remedy that the status names
-				}
 				guarded{&pair{Cluster: k.Cluster, t: t, d1: n}}.install(test.firewall)
+			}
+			if test.forward == ForwardNAT {
+				guarded{k.pair}.awaitTracking() // d1 has started without a firewall
 			}
 			k.startBackup()
 			talks := k.open()

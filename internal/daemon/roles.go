@@ -122,6 +122,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		DropRefusals:    nft.DropRefusals,
 		Post:            notify.Post,
 		Inspect:         inspector.Inspect,
+		FirewallNeeds:   ownFirewall.Needs,
 		TestFirewall:    ownFirewall.Stopped,
 		HearAdverts:     facts.HearAdverts,
 		HowToOpen:       firewall.HowToOpen,

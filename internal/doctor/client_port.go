@@ -130,16 +130,19 @@ type Inspection struct {
 	Exempt map[netip.AddrPort]bool
 	// TracksIPVS is true if connection tracking knows the connections of IPVS.
 	TracksIPVS bool
+	// NeedsTracking is true if it does not know them, and haldir has to change that for a service with NAT.
+	NeedsTracking bool
 }
 
 // Inspect examines the client ports of this host.
 func Inspect(in Input) Inspection {
 	e := clientPortExamination(in)
 	found := Inspection{
-		Exempt:     e.outcomes().exempt,
-		TracksIPVS: e.tracksIPVS(),
-		Ports:      e.portsByBlock(),
-		Listening:  e.listeningByBlock(),
+		Exempt:        e.outcomes().exempt,
+		TracksIPVS:    e.tracksIPVS(),
+		NeedsTracking: e.trackingMends(),
+		Ports:         e.portsByBlock(),
+		Listening:     e.listeningByBlock(),
 	}
 	var unclosed []Blocked
 	for _, b := range e.obstructed() {

@@ -144,13 +144,42 @@ func (o outcome) unclear() bool {
 // dependsOnVIP reports whether rules look at the destination of a packet that could not go to the virtual address.
 func (o outcome) dependsOnVIP() bool { return o.toOwnAddress && o.packetTrace.ByDestination }
 
-// needsTracking reports whether the packet would pass with net.ipv4.vs.conntrack = 1.
+// needsTracking reports whether the packet is dropped, but would pass with net.ipv4.vs.conntrack = 1.
 func (o outcome) needsTracking() bool {
-	return o.trackingFlaw == hiddenByIPVS && o.secondTrace.Arrived()
+	return o.trackingFlaw == hiddenByIPVS && o.dropped() && o.secondTrace.Arrived()
 }
 
 // natNeedsTracking reports whether the packet belongs to a service with NAT, and needs tracking.
 func (o outcome) natNeedsTracking() bool { return o.nat && o.needsTracking() }
+
+// trackingMends reports whether haldir has to set net.ipv4.vs.conntrack = 1: a service with NAT needs that, and the
+// services with DR and TUN are known to work with it.
+func (e *examination) trackingMends() bool {
+	all := e.outcomes()
+	if !slices.ContainsFunc(all.real, outcome.natNeedsTracking) || e.Segment.Untraced != "" {
+		return false
+	}
+	for r, first := range all.opening {
+		untested := first.dropped() && first.unclear() && !all.exempt[r.to] // its later packets show nothing
+		if untested && !first.nat && r.protocol == "tcp" {
+			return false
+		}
+	}
+	return len(all.endangered()) == 0
+}
+
+// assumeTracking forgets the drops that end when haldir sets net.ipv4.vs.conntrack = 1.
+func (e *examination) assumeTracking() {
+	if e.trackingMends() {
+		all := e.outcomes()
+		all.real = slices.DeleteFunc(all.real, outcome.natNeedsTracking)
+	}
+}
+
+// endangered returns the packets of DR and TUN that the firewall would drop with net.ipv4.vs.conntrack = 1.
+func (all *outcomes) endangered() []outcome {
+	return slicesx.Filter(all.hypotheticals, func(o outcome) bool { return !o.nat && o.dropped() })
+}
 
 // stops reports whether the firewall is sure to drop these packets of all clients. The test packets between a director
 // and a real server stand for other clients and servers too, unless rules depend on their addresses.
@@ -190,10 +219,7 @@ func (all *outcomes) remedy(o outcome) string {
 	if !o.natNeedsTracking() {
 		return o.acceptCommand()
 	}
-	endangered := slicesx.Filter(all.hypotheticals, func(o outcome) bool {
-		return !o.nat && o.dropped()
-	})
-	commands := slicesx.Map(endangered, outcome.acceptCommand)
+	commands := slicesx.Map(all.endangered(), outcome.acceptCommand)
 	commands = append(commands, trackIPVS)
 	return firewall.Join(commands...)
 }
@@ -204,8 +230,6 @@ type Obstacle struct {
 	What, Remedy string
 	// OnlyEnds is true if clients are served, but their connections stay open.
 	OnlyEnds bool
-	// NeedsTracking is true if the remedy includes net.ipv4.vs.conntrack = 1.
-	NeedsTracking bool
 }
 
 // obstacles returns the obstacle of each listener that is sure to have one.
@@ -224,10 +248,9 @@ func (all *outcomes) obstacles() map[request]Obstacle {
 		}
 		remedies := slicesx.Map(list, all.remedy)
 		found[r] = Obstacle{
-			What:          "the firewall drops " + list[first].what,
-			Remedy:        firewall.Join(remedies...),
-			OnlyEnds:      list[first].stage == stageClosing,
-			NeedsTracking: slices.ContainsFunc(list, outcome.natNeedsTracking),
+			What:     "the firewall drops " + list[first].what,
+			Remedy:   firewall.Join(remedies...),
+			OnlyEnds: list[first].stage == stageClosing,
 		}
 	}
 	return found
@@ -243,8 +266,9 @@ type Blocked struct {
 // BlockedListeners returns the listeners whose clients the firewall stops, or will stop when this host is master. It
 // needs the traces of ClientPortPackets.
 func BlockedListeners(in Input) []Blocked {
-	obstructed := clientPortExamination(in).obstructed()
-	return slicesx.Filter(obstructed, func(b Blocked) bool { return !b.OnlyEnds })
+	e := clientPortExamination(in)
+	e.assumeTracking()
+	return slicesx.Filter(e.obstructed(), func(b Blocked) bool { return !b.OnlyEnds })
 }
 
 // obstructed returns the listeners that have an obstacle, in the order of the configuration.

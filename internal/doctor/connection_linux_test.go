@@ -115,6 +115,17 @@ var connectionFaults = []fault{
 		evidence: "of table inet firewalld",
 	},
 	{
+		name: "NAT behind firewalld on a router, before the first start",
+		host: func(t *testing.T, mode string) *ward {
+			w := untrackedDirector(t, mode)
+			w.status = nil
+			return w
+		},
+		mode: "nat",
+		make: installed(firewalls.Firewalld),
+		want: nil,
+	},
+	{
 		name:     "source NAT beside Docker",
 		host:     trackedDirector,
 		mode:     "snat",
@@ -330,15 +341,57 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 	}
 }
 
-// Tracking would stop a DR service whose firewall accepts only new and established packets.
-func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
-	testenv.HostOnly(t)
-	w := master(t, "nat")
-	const drService = `[[service]]
+const drService = `[[service]]
 name = "direct"
 listen = ["192.0.2.100:81"]
 real = [{ address = "192.0.2.11" }]
 `
+
+func TestTrackingIsTurnedOnOnlyWhereItHelpsAndDoesNoHarm(t *testing.T) {
+	testenv.HostOnly(t)
+	onlyEstablished := chain("forward", "drop", "ct state established accept")
+	tests := map[string]struct {
+		firewall func(*ward)
+		beside   string // a further service
+		want     bool
+	}{
+		"ufw":                 {firewall: installed(firewalls.UFW), want: true},
+		"firewalld":           {firewall: installed(firewalls.Firewalld), want: true},
+		"ufw with DR":         {firewall: installed(firewalls.UFW), beside: drService, want: true},
+		"replies pass anyway": {firewall: rules(dropInputExcept(letWeb))},
+		"replies never pass":  {firewall: installed(firewalls.Docker)},
+		"DR would stop at the hook input": {
+			firewall: func(w *ward) {
+				w.nft(onlyEstablished)
+				w.nft("table inet g { chain c { type filter hook input priority 0; ct state invalid,untracked drop; }; }")
+			},
+			beside: drService,
+		},
+		"DR would stop at the hook output": {
+			firewall: func(w *ward) {
+				w.nft(onlyEstablished)
+				w.nft("table inet g { chain c { type filter hook output priority 0; ct state invalid drop; }; }")
+			},
+			beside: drService,
+		},
+	}
+	for name, c := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := director(t, "nat")
+			w.cfg = loadConfig(t, "d1", configText("nat")+c.beside)
+			c.firewall(w)
+			if got := w.inspect().NeedsTracking; got != c.want {
+				t.Errorf("needs tracking: %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+// Tracking would stop a DR service whose firewall accepts only new and established packets.
+func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
+	testenv.HostOnly(t)
+	w := master(t, "nat")
 	w.cfg = loadConfig(t, "d1", configText("nat")+drService)
 	installed(firewalls.Strict)(w)
 	remedy := w.inspect().ClientPorts[0].Remedy

@@ -222,9 +222,11 @@ func (b *testBuilder) addForwarded(l listener, real config.Real, back string, tr
 		t.packet.Tracking = nftrace.Untracked
 	}
 	b.add(t, l.protocol, l.client, to)
-	trackedOneWay := tracked && !s.NAT()
-	if trackedOneWay && l.protocol == rawip.TCP {
+	mayBeTracked := tracked || b.hasNAT
+	if mayBeTracked && !s.NAT() && l.protocol == rawip.TCP {
+		t.hypothetical = !tracked
 		t.trackingFlaw = foundInvalid
+		t.packet.Tracking = nftrace.NoEntry
 		t.packet.Part = nftrace.End
 		b.add(t, l.protocol, l.client, to)
 	}

@@ -83,6 +83,9 @@ func (e *examination) firewall() {
 		evidence := fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", maxTests, tests)
 		e.found("firewall-unclear", title, evidence, traceRemedy)
 	}
+	if !e.active() {
+		e.assumeTracking()
+	}
 	e.drops()
 }
 

@@ -47,7 +47,8 @@ func (t test) ofTrackedServer() bool { return t.id == "" }
 // testBuilder collects the tests for a host.
 type testBuilder struct {
 	*examination
-	list []test
+	list   []test
+	hasNAT bool // a service has NAT, for which haldir may turn tracking on
 }
 
 // maxTests limits the test packets of a host with thousands of services.
@@ -55,7 +56,7 @@ const maxTests = 2000
 
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
 func (e *examination) tests() []test {
-	b := &testBuilder{examination: e}
+	b := &testBuilder{examination: e, hasNAT: slices.ContainsFunc(e.served, config.Service.NAT)}
 	if e.onlyClientPorts {
 		b.addClientPorts()
 		return slices.DeleteFunc(b.list, func(t test) bool { return !t.ofClient() })

@@ -70,6 +70,8 @@ type Host interface {
 	// SetSysctls replaces the set of kernel parameters that haldir keeps. It records the
 	// original values before the first change, and skips parameters of missing interfaces.
 	SetSysctls(desired []netif.Sysctl) error
+	// KeepsSysctl reports whether a kernel parameter is in that set, which a previous process may have left.
+	KeepsSysctl(path string) bool
 	// WatchSysctl calls the function changed after another program may have written a kernel parameter, until ctx ends.
 	WatchSysctl(ctx context.Context, path string, changed func()) error
 	// RestoreSysctls restores the original values of all kernel parameters.

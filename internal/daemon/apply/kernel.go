@@ -130,6 +130,8 @@ func (k *Kernel) SetSysctls(desired []netif.Sysctl) error {
 	return err
 }
 
+func (k *Kernel) KeepsSysctl(path string) bool { return netif.KeepsSysctl(k.sysctls, path) }
+
 func (k *Kernel) RestoreSysctls() error {
 	result, err := netif.RestoreSysctls(k.sysctls)
 	for _, c := range result.Restored {

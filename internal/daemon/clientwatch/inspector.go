@@ -150,7 +150,7 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		Ports:       ports,
 		Unclosed:    found.Unclosed,
 		Unsafe:      unsafe,
-		Firewall:    desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
+		Firewall:    desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS, NeedsTracking: found.NeedsTracking},
 	}
 	result.Mistakes = i.servers.examine(ctx, c, result.ClientPorts)
 	if len(c.Services) > 0 {

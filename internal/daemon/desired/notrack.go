@@ -16,6 +16,8 @@ type Firewall struct {
 	Exempt map[netip.AddrPort]bool
 	// TracksIPVS is true if connection tracking knows the connections of IPVS.
 	TracksIPVS bool
+	// NeedsTracking is true if the services with NAT pass the firewall only if it knows them.
+	NeedsTracking bool
 }
 
 // NoTrack holds the rules that let invalid packets pass the firewall.
@@ -42,7 +44,8 @@ func (in *Inputs) noTrack() NoTrack {
 			rules = append(rules, r)
 		}
 	}
-	tracked := in.Firewall.TracksIPVS || slices.ContainsFunc(in.Config.Services, config.Service.SNAT)
+	tracked := in.Firewall.TracksIPVS || in.Firewall.NeedsTracking ||
+		slices.ContainsFunc(in.Config.Services, config.Service.SNAT)
 	for listen, s := range config.Listeners(in.Config.Services) {
 		repliesTracked := tracked && s.NAT()
 		if s.Protocol != "tcp" || repliesTracked {

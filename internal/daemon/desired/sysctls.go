@@ -49,7 +49,7 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	set("vs/expire_quiescent_template", "1")
 	set("vs/conn_reuse_mode", reuseMode(cfg))
 	if slices.ContainsFunc(cfg.Services, config.Service.SNAT) {
-		out = append(out, snatSysctls(cfg)...)
+		out = append(out, trackingSysctls(cfg)...) // source NAT only sees tracked connections
 	}
 	// Reject packets that do not fit into a tunnel, and report the size that fits. Otherwise they
 	// are fragmented, and many networks drop fragments.
@@ -74,8 +74,23 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	return append(out, connectionSysctls(cfg)...)
 }
 
-// snatSysctls returns the kernel parameters for source NAT, which only sees tracked connections.
-func snatSysctls(cfg *config.Config) []netif.Sysctl {
+// WithTracking extends the result of Sysctls for a firewall that passes only the tracked connections of NAT.
+func WithTracking(sysctls []netif.Sysctl, cfg *config.Config, firewall Firewall) []netif.Sysctl {
+	if !firewall.NeedsTracking || !TrackingDependsOnFirewall(cfg) {
+		return sysctls
+	}
+	return slices.Concat(sysctls, trackingSysctls(cfg))
+}
+
+// TrackingDependsOnFirewall reports whether only a test of the firewall shows if the connections of IPVS have to be
+// tracked. Source NAT always needs that, and DR and TUN never do.
+func TrackingDependsOnFirewall(cfg *config.Config) bool {
+	hasNAT := slices.ContainsFunc(cfg.Services, config.Service.NAT)
+	return hasNAT && !slices.ContainsFunc(cfg.Services, config.Service.SNAT)
+}
+
+// trackingSysctls returns the kernel parameters with which connection tracking follows the connections of IPVS.
+func trackingSysctls(cfg *config.Config) []netif.Sysctl {
 	out := []netif.Sysctl{{Path: netif.IPVSConntrack, Value: "1"}}
 	if cfg.Sync == nil {
 		return out

@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
@@ -70,12 +69,16 @@ func (d *Director) begin(ctx context.Context) error {
 		d.health.adopt(c, live, d.overrides.Active(), time.Now())
 	}
 
+	d.resumeTracking()
 	if err := d.setFirstSysctls(); err != nil {
 		if !replacement {
 			return err
 		}
 		// An interface may be missing. That must not stop a running node.
 		d.Log.Error("cannot set kernel parameters", "error", err)
+	}
+	if !replacement {
+		d.beginTracking(ctx)
 	}
 
 	d.Log.Info("director process started",
@@ -123,7 +126,7 @@ func (d *Director) begin(ctx context.Context) error {
 // setFirstSysctls sets the kernel parameters. If the file with their original values is damaged, it sets that file
 // aside and tries again.
 func (d *Director) setFirstSysctls() error {
-	sysctls := desired.WithLinger(d.index.Sysctls, d.offers.Addresses)
+	sysctls := d.sysctls(d.index)
 	err := d.Host.SetSysctls(sysctls)
 	damaged := d.files.run.SetAsideDamaged("the original values of kernel parameters will not be restored", err)
 	if damaged {

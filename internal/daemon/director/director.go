@@ -24,6 +24,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
@@ -93,6 +94,9 @@ type Options struct {
 	HowToOpen func(context.Context, ...firewall.Path) (string, error)
 	// Inspect finds what stops clients on this host; clientwatch.Inspector.Inspect outside tests.
 	Inspect func(context.Context, time.Time, *config.Config) clientwatch.Inspection
+	// FirewallNeeds tests the firewall for a configuration that is not in use yet; preflight.Firewall.Needs outside
+	// tests.
+	FirewallNeeds func(context.Context, *config.Config) desired.Firewall
 	// TestFirewall returns the services that a reload would stop; preflight.Firewall.Stopped outside tests.
 	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 	// HearAdverts listens for the master of a router that a reload adds.

@@ -28,7 +28,7 @@ type host struct {
 	generation uint64      // counts the desired states so far; zero before the first one
 	work       *apply.Work // waits for syncHost to pass it to the applier; nil if the applier has the latest
 
-	firewall desired.Firewall // the result of the last inspection of the firewall
+	firewall desired.Firewall // see Director.recordFirewall
 
 	stale             bool      // an input has changed since desired was derived; see Director.markStale
 	overridesRevision uint64    // the revision of the operators' overrides from which desired was derived
@@ -80,7 +80,7 @@ func (d *Director) deriveState(now time.Time) {
 		State:      state,
 		Configured: ownServices(c, d.health.probes, d.drains.removed),
 		Generation: h.generation,
-		Sysctls:    desired.WithLinger(d.index.Sysctls, d.offers.Addresses),
+		Sysctls:    d.sysctls(d.index),
 		Timeouts:   desired.Timeouts(d.index.Config),
 		Schedulers: d.index.Schedulers,
 	}
@@ -88,6 +88,12 @@ func (d *Director) deriveState(now time.Time) {
 	if !d.stop.syncFlushed {
 		h.work.Sync = desired.SyncDaemons(d.index.Config)
 	}
+}
+
+// sysctls returns the kernel parameters that this host needs with a configuration.
+func (d *Director) sysctls(index *nodeview.Index) []netif.Sysctl {
+	sysctls := desired.WithLinger(index.Sysctls, d.offers.Addresses)
+	return desired.WithTracking(sysctls, index.Config, d.host.firewall)
 }
 
 // syncHost passes a new desired state to the applier.

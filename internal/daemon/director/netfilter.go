@@ -9,6 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 )
 
@@ -46,10 +48,7 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 		d.env.Problems.Set(unsafeScript, found.Unsafe.Script)
 		if !reflect.DeepEqual(found.Firewall, lastFirewall) {
 			lastFirewall = found.Firewall
-			_ = d.do(ctx, func() { // it fails only if the director ends
-				d.host.firewall = found.Firewall
-				d.markStale()
-			})
+			_ = d.do(ctx, func() { d.recordFirewall(found.Firewall) }) // it fails only if the director ends
 		}
 		if !reflect.DeepEqual(found.Ports, lastPorts) {
 			lastPorts = found.Ports
@@ -61,5 +60,54 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 			_ = d.do(ctx, func() { d.recordMistakes(found.Mistakes) })
 		}
 		return found.ClientPorts
+	}
+}
+
+// recordFirewall records the result of a test. A need for tracking stays until the stop, because tests no longer show
+// it once it is met, and because a firewall has no rules for a moment while it restarts.
+func (d *Director) recordFirewall(found desired.Firewall) {
+	found.NeedsTracking = found.NeedsTracking || d.host.firewall.NeedsTracking
+	d.host.firewall = found
+	d.markStale()
+}
+
+// resumeTracking keeps the tracking that a previous director has turned on for the firewall.
+func (d *Director) resumeTracking() {
+	if desired.TrackingDependsOnFirewall(d.index.Config) {
+		d.host.firewall.NeedsTracking = d.Host.KeepsSysctl(netif.IPVSConntrack)
+	}
+}
+
+// firstTestTimeout is how long the start of a node waits for the test of the firewall.
+const firstTestTimeout = 5 * time.Second
+
+// beginTracking turns tracking on before the node takes over or learns connections, if the firewall needs it. The kernel
+// never tracks a connection that it got earlier. Without a result, the regular inspection decides.
+func (d *Director) beginTracking(ctx context.Context) {
+	c := d.index.Config
+	if !desired.TrackingDependsOnFirewall(c) {
+		return
+	}
+	d.Pulse.Beat(supervisor.Director, firstTestTimeout+endTimeout)
+	result := make(chan desired.Firewall, 1)
+	d.goroutines.Go(func() { result <- d.FirewallNeeds(ctx, c) })
+	select {
+	case found := <-result:
+		if found.NeedsTracking {
+			d.recordFirewall(found)
+			_ = d.Host.SetSysctls(d.sysctls(d.index)) // the applier repeats this, and reports a failure
+		}
+	case <-time.After(firstTestTimeout):
+	}
+}
+
+// foreseeTracking finds out whether the next configuration needs tracking, if the regular inspection cannot have shown
+// that. The result has no effect on the running configuration. It must not run on the loop.
+func (d *Director) foreseeTracking(ctx context.Context, running, next *config.Config) {
+	if desired.TrackingDependsOnFirewall(running) || !desired.TrackingDependsOnFirewall(next) {
+		return
+	}
+	if d.FirewallNeeds(ctx, next).NeedsTracking {
+		_ = d.do(ctx, func() { d.host.firewall.NeedsTracking = true }) // the reload fails for the same reason
 	}
 }

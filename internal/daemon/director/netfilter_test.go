@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
@@ -73,4 +75,71 @@ func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 			t.Errorf("rollback: %+v, %v, want it applied", result, err)
 		}
 	})
+}
+
+func (n *testNode) wantTracking(when string, want bool) {
+	n.t.Helper()
+	if got := n.host.KeepsSysctl(netif.IPVSConntrack); got != want {
+		n.t.Errorf("%s: tracking is %v, want %v", when, got, want)
+	}
+}
+
+func (n *testNode) reloadWithMode(forward string) {
+	next := configtest.Pair(n.config.Node)
+	next.Services[0].Forward = forward
+	n.reload(next)
+}
+
+func TestTrackingForNATBeginsBeforeTheElectionAndLastsUntilTheStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAlone(t, func(n *testNode) {
+			n.config.Services[0].Forward = "nat"
+			n.needs.NeedsTracking = true
+			n.inspection.Firewall.TracksIPVS = true // later tests show no need
+		})
+		defer n.end()
+		synctest.Wait()
+		n.wantTracking("at the start", true)
+		settle(time.Minute)
+		n.wantTracking("after further tests", true)
+		n.killDirector()
+		n.startDirector()
+		settle(time.Minute)
+		n.wantTracking("after a crash", true)
+		n.reloadWithMode("dr")
+		n.wantTracking("without NAT", false)
+	})
+}
+
+func TestTrackingFollowsAFirewallThatStartsLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var needed atomic.Bool
+		n := startAlone(t, func(n *testNode) {
+			n.config.Services[0].Forward = "nat"
+			n.inspector = func(*config.Config) clientwatch.Inspection {
+				return clientwatch.Inspection{Firewall: desired.Firewall{NeedsTracking: needed.Load()}}
+			}
+		})
+		defer n.end()
+		settle(time.Minute)
+		n.wantTracking("without a firewall", false)
+		needed.Store(true)
+		settle(5 * time.Second)
+		n.wantTracking("behind the firewall", true)
+	})
+}
+
+func TestReloadFromSourceNATKeepsTrackingOnlyIfItIsNeeded(t *testing.T) {
+	for _, needed := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startAlone(t, func(n *testNode) {
+				n.config.Services[0].Forward = "snat"
+				n.needs.NeedsTracking = needed
+			})
+			defer n.end()
+			settle(election)
+			n.reloadWithMode("nat")
+			n.wantTracking("after the reload", needed)
+		})
+	}
 }

@@ -42,6 +42,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 		return p, errs
 	}
 	p.Stopped = d.TestFirewall(ctx, running, next)
+	d.foreseeTracking(ctx, running, next)
 	p.Taken = reload.FindTaken(ctx, d.Host, running, next)
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
 	// reload that adds the first service is refused.
@@ -63,8 +64,7 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 	d := n.d
 	index := nodeview.NewIndex(next.Config)
 	err = d.doUnlessStopping(ctx, func() error {
-		sysctls := desired.WithLinger(index.Sysctls, d.offers.Addresses)
-		if err := changeSysctls(d.Host, d.index.Sysctls, sysctls); err != nil {
+		if err := changeSysctls(d.Host, d.sysctls(d.index), d.sysctls(index)); err != nil {
 			return err
 		}
 

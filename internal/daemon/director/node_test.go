@@ -22,6 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
@@ -43,6 +44,7 @@ import (
 type testNode struct {
 	inspection   clientwatch.Inspection                      // of the firewall
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
+	needs        desired.Firewall                            // of a configuration that is not in use yet
 	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 
 	t          testing.TB
@@ -259,8 +261,9 @@ func (n *testNode) startDirector() {
 			n.waiting.Store(len(addresses) > 0)
 			return nil
 		},
-		Post:    func(context.Context, string, []byte) error { return applytest.ErrTest },
-		Inspect: n.inspect,
+		Post:          func(context.Context, string, []byte) error { return applytest.ErrTest },
+		Inspect:       n.inspect,
+		FirewallNeeds: func(context.Context, *config.Config) desired.Firewall { return n.needs },
 		TestFirewall: func(ctx context.Context, running, next *config.Config) config.Diagnostics {
 			if n.testFirewall == nil {
 				return nil

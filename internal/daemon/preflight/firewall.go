@@ -8,42 +8,53 @@ import (
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// Firewall tests what a reload does to the connections through the firewall of this host.
+// Firewall tests what a configuration would do to the connections through the firewall of this host.
 type Firewall struct {
 	// OriginalSysctl returns the number that a kernel parameter has when haldir does not set it.
 	OriginalSysctl func(path string) (int, error)
 }
 
+// Needs returns what the connections of a configuration need to pass the firewall.
+func (f Firewall) Needs(ctx context.Context, c *config.Config) desired.Firewall {
+	in, tested := f.test(ctx, c)
+	if !tested {
+		return desired.Firewall{}
+	}
+	found := doctor.Inspect(in)
+	return desired.Firewall{Exempt: found.Exempt, TracksIPVS: found.TracksIPVS, NeedsTracking: found.NeedsTracking}
+}
+
 // Stopped returns an error for each listener whose connections pass the firewall now, but not with the next
 // configuration. It returns none if test packets do not show that.
 func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) config.Diagnostics {
-	tracking, _ := f.OriginalSysctl(netif.IPVSConntrack) // the default is 0
-	test := func(c *config.Config) ([]doctor.Blocked, bool) { return blockedListeners(ctx, c, tracking) }
-	return stoppedListeners(running, next, test)
+	return stoppedListeners(running, next, func(c *config.Config) (all []doctor.Blocked, known bool) {
+		in, tested := f.test(ctx, c)
+		if !tested {
+			return nil, false
+		}
+		return doctor.BlockedListeners(in), in.Segment.Untraced == ""
+	})
 }
 
-// blockedListeners sends the test packets of a configuration, and returns the listeners that the firewall blocks. The
-// argument tracking is the value of net.ipv4.vs.conntrack to assume. The result known is false if some packets were not
-// traced.
-func blockedListeners(ctx context.Context, c *config.Config, tracking int) (all []doctor.Blocked, known bool) {
+// test sends the test packets of a configuration, unless there is no firewall. It assumes the value of
+// net.ipv4.vs.conntrack that the host has without haldir.
+func (f Firewall) test(ctx context.Context, c *config.Config) (in doctor.Input, tested bool) {
 	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
-	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, nil, servers)}
+	in = doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, nil, servers)}
 	if in.Host.Sysctls == nil {
-		return nil, false
+		return in, false
 	}
+	tracking, _ := f.OriginalSysctl(netif.IPVSConntrack) // the default is 0
 	in.Host.Sysctls[netif.IPVSConntrack] = strconv.Itoa(tracking)
 	in.Segment = facts.LookAtFirewall(ctx, doctor.ClientPortPackets(in))
-	known = in.Segment.Untraced == ""
-	return doctor.BlockedListeners(in), known
+	return in, true
 }
-
-// keepTracking is the remedy if haldir would restore net.ipv4.vs.conntrack = 0, which it does at each stop too.
-const keepTracking = "systemctl stop haldir && sysctl -w net.ipv4.vs.conntrack=1 && systemctl start haldir"
 
 // listener identifies a listener in both configurations.
 type listener struct {
@@ -84,9 +95,6 @@ func stoppedListeners(
 		l := listener{b.Protocol, b.Listen}
 		if _, works := before[l]; !works {
 			continue
-		}
-		if b.NeedsTracking && hasSNAT(running) {
-			b.Remedy = keepTracking
 		}
 		errs = append(errs, config.Diagnostic{
 			File:    next.Files[0],

@@ -19,7 +19,6 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 	}{
 		"stopped": {from: "dr", to: "snat", blocked: []string{"snat"}, want: "because then it drops (remedy: open it)"},
 
-		"tracking ends":    {from: "snat", to: "nat", blocked: []string{"nat"}, want: keepTracking},
 		"still works":      {from: "dr", to: "snat"},
 		"has never worked": {from: "dr", to: "snat", blocked: []string{"dr", "snat"}},
 		"not known":        {from: "dr", to: "snat", blocked: []string{"snat"}, untraced: true},
@@ -36,11 +35,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 			if !slices.Contains(c.blocked, s.Forward) {
 				return nil, known
 			}
-			obstacle := doctor.Obstacle{
-				What:          "it drops",
-				Remedy:        "open it",
-				NeedsTracking: s.Forward == "nat",
-			}
+			obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it"}
 			b := doctor.Blocked{
 				Service:  s.Name,
 				Protocol: s.Protocol,

@@ -9,3 +9,9 @@ func OriginalSysctl(record, path string) (int, error) {
 	}
 	return u.valueAfter(saved, nil, path)
 }
+
+// KeepsSysctl reports whether the last call of ApplySysctls wanted a sysctl. It is false if the record is unreadable.
+func KeepsSysctl(record, path string) bool {
+	saved, err := undo{sys: hostSysctls{}, record: record}.load()
+	return err == nil && saved.find(path) >= 0
+}

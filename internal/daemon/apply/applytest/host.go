@@ -436,6 +436,12 @@ func (h *Host) SetSysctls(desired []netif.Sysctl) error {
 	return nil
 }
 
+func (h *Host) KeepsSysctl(path string) bool {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return slices.ContainsFunc(h.Sysctls, func(s netif.Sysctl) bool { return s.Path == path })
+}
+
 func (h *Host) Timeouts(context.Context) (ipvsctl.Timeouts, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
