@@ -56,7 +56,7 @@ func TestMasterWithoutAnInterfaceGivesTheRoleUp(t *testing.T) {
 
 	p.mark("both")
 	p.removeExtra(p.d2)
-	p.awaitExactVerdict("Nobody has 203.0.113.100: extra does not exist on d2.")
+	p.awaitExactVerdict("Not served: nobody has 203.0.113.100: extra does not exist on d2.")
 	p.awaitServedBy("d2")
 
 	p.mark("back")

@@ -12,7 +12,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.pair }}: clients are not served, according to {{ $labels.instance }}"
+          summary: "{{ $labels.pair }}: Not served, according to {{ $labels.instance }}"
           description: The first line of haldir status has the reason and the first step.
 
       - alert: HaldirPairDown
@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.pair }}: two nodes are master of {{ $labels.router }}"
+          summary: "{{ $labels.pair }}: Two masters of {{ $labels.router }}"
           description: Check the network between the nodes. haldir doctor finds firewalls that drop VRRP.
 
       - alert: HaldirAnycastNotOffered
@@ -64,7 +64,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.pair }}: no other node can take over, according to {{ $labels.instance }}"
+          summary: "{{ $labels.pair }}: Not redundant, according to {{ $labels.instance }}"
           description: The first line of haldir status has the reason and the first step.
 
       - alert: HaldirTakeover
@@ -87,7 +87,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.pair }}: {{ $labels.instance }} does not know whether another node can take over"
+          summary: "{{ $labels.pair }}: Unknown whether another node can take over, according to {{ $labels.instance }}"
           description: The other node has sent no message. It may not run haldir, or a firewall drops UDP port 9513.
 
       - alert: HaldirProblem

@@ -54,7 +54,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	t.Log("a stalled API")
 	db2.run("kill -STOP $(cat /run/patroni.pid)")
 	db1.await("haldir status | head -n 1",
-		"Nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
+		"Not served: nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
 	db2.run("kill -CONT $(cat /run/patroni.pid)")
 	c.awaitRoles(db2, db1)
 

@@ -4,6 +4,7 @@
 package journal
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ const (
 	KindStart      Kind = "start"       // the director process started, perhaps after a crash
 	KindStop       Kind = "stop"        // the node was stopped
 	KindTransition Kind = "transition"  // a virtual router changed its state
+	KindTakeover   Kind = "takeover"    // a failure moved a virtual router to or from this node
 	KindAnycast    Kind = "anycast"     // this node offered or withdrew the addresses of an [[anycast]] block
 	KindLinger     Kind = "linger"      // connections began or ceased to finish on the old master, or were reset after that
 	KindHealth     Kind = "health"      // a real server changed its health
@@ -41,8 +43,8 @@ const (
 
 // Kinds lists all kinds.
 var Kinds = []Kind{
-	KindStart, KindStop, KindTransition, KindAnycast, KindLinger, KindHealth, KindReload, KindProcess,
-	KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair,
+	KindStart, KindStop, KindTransition, KindTakeover, KindAnycast, KindLinger, KindHealth, KindReload,
+	KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair,
 	KindFirewall, KindNotify, KindDrill,
 }
 
@@ -57,6 +59,8 @@ type Event struct {
 	Subject string `json:"subject,omitempty"`
 	From    string `json:"from,omitempty"` // the previous state
 	To      string `json:"to,omitempty"`   // the new state
+	// Role is how haldir status names the new state init, such as ineligible or maintenance.
+	Role string `json:"role,omitempty"`
 	// Reason is why it happened, in the same words as in the status.
 	Reason string `json:"reason,omitempty"`
 	Detail string `json:"detail,omitempty"` // more about it
@@ -69,7 +73,7 @@ const maxText = 1000
 
 // cleaned returns e with texts that are safe to store and print.
 func (e Event) cleaned() Event {
-	for _, text := range []*string{&e.Subject, &e.From, &e.To, &e.Reason, &e.Detail, &e.By} {
+	for _, text := range []*string{&e.Subject, &e.From, &e.To, &e.Role, &e.Reason, &e.Detail, &e.By} {
 		*text = safetext.Line(*text, maxText)
 	}
 	return e
@@ -84,6 +88,10 @@ func (e Event) String() string {
 	if e.Kind == KindHealth && tracker != "" {
 		e.Kind = "tracker"
 		e.Subject = tracker
+	}
+	e.To = cmp.Or(e.Role, e.To)
+	if e.Kind == KindTransition && e.From == "init" { // the status has no such role
+		e.From = ""
 	}
 
 	var b strings.Builder

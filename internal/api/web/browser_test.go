@@ -70,6 +70,7 @@ func TestPageInABrowser(t *testing.T) {
 	now := time.Now()
 	tests := map[string]struct {
 		answers int64 // how often the daemon answers before it dies
+		outage  bool
 		want    []string
 	}{
 		"alive": {
@@ -84,6 +85,11 @@ func TestPageInABrowser(t *testing.T) {
 				"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>",
 				`983,10 1000,10"`, // the last two points of a graph, a second apart
 			},
+		},
+		"outage": {
+			answers: math.MaxInt64,
+			outage:  true,
+			want:    []string{"This began 2 h", "backup to ineligible"},
 		},
 		"dead": {
 			answers: 1,
@@ -100,11 +106,17 @@ func TestPageInABrowser(t *testing.T) {
 						return api.Status{}, errors.New("dead")
 					}
 					elapsed := time.Duration(n) * time.Second
-					return troubledStatus(now.Add(elapsed)), nil
+					s := troubledStatus(now.Add(elapsed))
+					if test.outage {
+						s.Pair.State = "not served"
+						s.Pair.Since = now.Add(-2 * time.Hour)
+					}
+					return s, nil
 				},
 				events: func(api.EventsRequest) api.EventsResult {
 					return api.EventsResult{Events: []journal.Event{
 						{ID: 1, At: now, Kind: journal.KindOperator, Subject: "failover", By: "alice"},
+						{ID: 2, At: now, Kind: journal.KindTransition, From: "backup", To: "init", Role: "ineligible"},
 					}}
 				},
 			}

@@ -375,11 +375,12 @@ function eventItem(e) {
   const unnamed = ["transition", "health", "start", "stop", "operator"].includes(e.kind); // the change explains itself
   const subject = tracker ? `tracker ${tracker[1]}` : [!unnamed && e.kind.replace("ipvs", "IPVS table"), e.subject].filter(Boolean).join(" ");
   const kind = e.to === "down" || e.kind === "split-brain" ? ".bad" : "";
+  const to = e.role ?? e.to;
   const [verdict, ...sentence] = (e.reason ?? "").split(": ");
   return make("li", make("time", e.at.startsWith(status.at.slice(0, 10)) ? clock(e.at) : `${e.at.slice(5, 10)} ${clock(e.at)}`),
     e.kind === "pair"
       ? make("div", make(`b.${verdicts[e.to] ?? "warn"}`, verdict), note(sentence.join(": ")))
-      : make("div", make(`b${kind}`, subject), " ", e.from && e.to ? `${e.from} to ${e.to}` : e.to, note(e.reason, e.detail, e.by && `by ${e.by}`)));
+      : make("div", make(`b${kind}`, subject), " ", e.from && e.from !== "init" && to ? `${e.from} to ${to}` : to, note(e.reason, e.detail, e.by && `by ${e.by}`)));
 }
 
 function renderEvents() {

@@ -32,7 +32,7 @@ func Status(s api.Status, p Paint) string {
 	}
 
 	for _, r := range s.Routers {
-		renderRouter(&b, r, s.At, p)
+		renderRouter(&b, r, s.Node, s.At, p)
 	}
 	b.WriteString(phrase.IfSet("\n%s", lingerNotes(s)))
 	for _, a := range s.Anycast {
@@ -51,7 +51,7 @@ func Status(s api.Status, p Paint) string {
 		renderService(&b, service, s.At, p)
 	}
 	for _, d := range s.Directors {
-		renderDirector(&b, d, p)
+		renderDirector(&b, d, s.Routers, p)
 	}
 	if t := s.ConnectionTable; t != nil {
 		fmt.Fprintf(&b, "\n%s entries: %d, buckets: %d\n", p.head("connection table"), t.Entries, t.Buckets)
@@ -122,8 +122,8 @@ func verdictText(s api.Status, p Paint) string {
 	return b.String()
 }
 
-func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint) {
-	state := strings.ToUpper(r.State)
+func renderRouter(b *strings.Builder, r api.RouterStatus, node string, now time.Time, p Paint) {
+	state := strings.ToUpper(roleOf(r, node, r.State))
 	switch r.State {
 	case "master":
 		state = p.good(state)

@@ -14,7 +14,7 @@ import (
 )
 
 // renderDirector shows the last report of another director.
-func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
+func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterStatus, p Paint) {
 	heard := "heard " + inTwoUnits(d.Age) + " ago"
 	if d.Silent {
 		heard = p.bad("silent for " + inTwoUnits(d.Age))
@@ -25,7 +25,8 @@ func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
 	}
 	fmt.Fprintf(b, "\nnode %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
 	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
-		return fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority)
+		here, _ := slicesx.Find(own, func(o api.RouterStatus) bool { return o.Name == r.Name })
+		return fmt.Sprintf("%s %s (priority %d)", r.Name, roleOf(here, d.Node, r.State), r.Priority)
 	})
 	PrintLines(b, "  ", phrase.Join(routers...))
 	for _, j := range d.Judgements {

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -71,8 +72,8 @@ func New(log *slog.Logger) *Logger {
 func (logger *Logger) Next() time.Time { return logger.due }
 
 // Advance logs the recorded changes, causes before their effects. A takeover may wait for a message of the previous
-// master.
-func (logger *Logger) Advance(v nodeview.View) {
+// master. It returns an event for each move that a failure has caused.
+func (logger *Logger) Advance(v nodeview.View) []journal.Event {
 	pools := logger.pools
 	logger.pools = nil
 	checks := logger.checkLines(v)
@@ -80,6 +81,7 @@ func (logger *Logger) Advance(v nodeview.View) {
 	transitions := logger.transitionLines(v)
 	offers := logger.offerLines(v)
 	logger.write(v, slices.Concat(checks, pools, trackers, transitions, offers))
+	return takeoverEvents(transitions)
 }
 
 // sentence is what a line reports, apart from the routers that it concerns.
@@ -116,9 +118,8 @@ func (s sentence) about(v nodeview.View, router string) line {
 	}
 }
 
-// write logs lines. Those with the same sentence become one, because a thousand routers may change for one cause.
-func (logger *Logger) write(v nodeview.View, lines []line) {
-	var joined []line
+// join makes one line of those with the same sentence, because a thousand routers may change for one cause.
+func join(lines []line) (joined []line) {
 	places := make(map[sentence]int) // the index of each sentence in joined
 	for _, l := range lines {
 		i, known := places[l.sentence]
@@ -132,8 +133,12 @@ func (logger *Logger) write(v nodeview.View, lines []line) {
 		j.services = append(j.services, l.services...)
 		j.addresses = append(j.addresses, l.addresses...)
 	}
+	return joined
+}
 
-	for _, l := range joined {
+// write joins lines, and logs them.
+func (logger *Logger) write(v nodeview.View, lines []line) {
+	for _, l := range join(lines) {
 		var attrs []slog.Attr
 		subject := []attr{
 			{"address", list(l.addresses)},

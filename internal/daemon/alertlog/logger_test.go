@@ -239,6 +239,16 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	logger.wantLine("INFO", "not redundant")
 }
 
+func TestVerdictHasTheDurationOfThePreviousOne(t *testing.T) {
+	logger := newTestLogger(t)
+	logger.NewVerdict(logger.v, eligibility.Facts{}, pairverdict.Change{
+		Verdict:  pairverdict.Verdict{State: pairverdict.OK},
+		Since:    start.Add(24 * time.Second),
+		Previous: pairverdict.Period{State: pairverdict.NotServed, Since: start},
+	})
+	logger.wantLine("msg=verdict", `before="Not served for 24 s"`)
+}
+
 func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 	for _, maintenance := range []bool{false, true} {
 		logger := newTestLogger(t)

@@ -4,6 +4,11 @@ import (
 	"log/slog"
 	"maps"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 const (
@@ -42,4 +47,35 @@ func unplannedMove(message string, otherNode attr, cause string) sentence {
 	s := newSentence(slog.LevelWarn, message, otherNode, attr{"cause", cause})
 	s.failure = cause
 	return s
+}
+
+// takeoverEvents returns the unplanned moves among some lines as events.
+func takeoverEvents(lines []line) (events []journal.Event) {
+	for _, l := range join(lines) {
+		if l.failure == "" {
+			continue
+		}
+		otherNode := l.attrs[0]
+		move := l.message + phrase.IfSet(" "+otherNode.key+" %s", otherNode.value)
+		events = append(events, journal.Event{
+			Kind:    journal.KindTakeover,
+			Subject: list(l.routers),
+			Reason:  move + " after a failure: " + l.failure,
+		})
+	}
+	return events
+}
+
+// Failures returns, by router, the failure behind each takeover that is not logged yet. Unlike the log, it does not
+// wait for a message of the previous master, so it may miss one.
+func (logger *Logger) Failures(v nodeview.View) map[string]string {
+	pv := peerView{View: v}
+	failures := make(map[string]string)
+	for _, t := range logger.transitions {
+		if t.From == vrrp.Backup && t.To == vrrp.Master {
+			s, _ := pv.explainTakeover(t)
+			failures[t.Router] = s.failure
+		}
+	}
+	return failures
 }

@@ -80,10 +80,11 @@ func (logger *Logger) explainStandby(v nodeview.View, t transition) sentence {
 		return newSentence(slog.LevelInfo, "became backup", attr{"cause", string(t.Reason)})
 	}
 	cause, failed := logger.ownCause(v, t.Router, t.Reason)
+	role := attr{"role", nodeview.IdleRole(t.Reason)}
 	if failed && t.Reason != vrrp.ReasonTracker { // the tracker has its own warning
-		return newSentence(slog.LevelWarn, "cannot take over", attr{"cause", cause})
+		return newSentence(slog.LevelWarn, "cannot take over", attr{"cause", cause}, role)
 	}
-	return newSentence(slog.LevelInfo, "left the election", attr{"cause", cause})
+	return newSentence(slog.LevelInfo, "left the election", attr{"cause", cause}, role)
 }
 
 // explainResignation explains the end of a mastership, or of a handover.

@@ -52,7 +52,7 @@ func TestEventsAreRecorded(t *testing.T) {
 		defer n.end()
 		last := n.wantEvents("the start", 0,
 			"start lvs1: started (haldir )",
-			"transition edge: init to backup (start)",
+			"transition edge: backup (start)",
 			"health "+configtest.Web1+": unknown to up",
 			"transition edge: backup to master (master silent)")
 

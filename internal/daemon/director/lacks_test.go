@@ -141,7 +141,7 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 
 				two.setUplinkExists(false)
 				p.wantStableRoles("without eth1 on both")
-				nobody := "Nobody has 198.51.100.100: eth1 does not exist on lvs2."
+				nobody := "Not served: nobody has 198.51.100.100: eth1 does not exist on lvs2."
 				p.wantVerdicts("without eth1 on both", map[string]string{"lvs1": nobody, "lvs2": nobody})
 
 				// The priorities survive the processes.

@@ -76,7 +76,7 @@ func (m *machine) start() {
 	n.path = m.file
 	n.state = m.state
 	n.answer = m.site.systemd.answersFor(n)
-	if m.site.setup.has(withVerdict) {
+	if m.site.setup.has(withVerdict) || m.site.setup.has(withMasterHook) {
 		n.answer = m.chat.receive
 	}
 	n.takes = 23 * time.Millisecond

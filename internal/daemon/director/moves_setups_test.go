@@ -30,7 +30,9 @@ const (
 	withLinger    setting = "linger"
 	withSilence   setting = "silent" // no messages pass, as beside keepalived
 
-	withVerdict setting = "verdict" // moves nothing, so TestMoves does not use it
+	// Hooks move nothing, so TestMoves does not use these.
+	withVerdict    setting = "verdict"
+	withMasterHook setting = "master"
 )
 
 // alternatives lists all settings. Those in one row exclude each other.
@@ -77,12 +79,13 @@ var (
 		withLinger:    "linger = \"30s\"\n",
 	}
 	edgeKeys = map[setting]string{
-		withTracker:  "track = [{ " + serverCheck + " }]\n",
-		withNegative: "track = [{ " + serverCheck + ", weight = -60 }]\n",
-		withPositive: "track = [{ " + serverCheck + ", weight = 60 }]\n",
-		withLeader:   "track = [{ " + serverCheck + ", leader = true }]\n",
-		withVerdict:  "notify = { verdict = [\"/bin/true\"] }\n",
-		withUnits:    "units = [\"" + servingUnit + "\"]\n",
+		withTracker:    "track = [{ " + serverCheck + " }]\n",
+		withNegative:   "track = [{ " + serverCheck + ", weight = -60 }]\n",
+		withPositive:   "track = [{ " + serverCheck + ", weight = 60 }]\n",
+		withLeader:     "track = [{ " + serverCheck + ", leader = true }]\n",
+		withVerdict:    "notify = { verdict = [\"/bin/true\"] }\n",
+		withMasterHook: "notify = { master = [\"/bin/true\"] }\n",
+		withUnits:      "units = [\"" + servingUnit + "\"]\n",
 	}
 )
 

@@ -144,7 +144,7 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		})
 		settle(time.Minute)
 		settle(8 * time.Second)
-		const nobody = "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in "
+		const nobody = "Not served: nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in "
 		got := p.verdicts()
 		if !strings.HasPrefix(got, nobody) || !strings.HasSuffix(got, "Served: false") {
 			t.Errorf("verdict %q", got)

@@ -306,7 +306,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 			}
 		}
 		settle(threeIntervals)
-		nobody := "Nobody has 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
+		nobody := "Not served: nobody has 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
 		p.wantVerdicts("with both in maintenance", map[string]string{"lvs1": nobody, "lvs2": nobody})
 	})
 }
@@ -377,7 +377,7 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		}
 		settle(4 * time.Second)
 		p.wantVerdicts("after a handover",
-			map[string]string{"lvs1": "Nobody has 192.0.2.103: it is not configured on lvs2."})
+			map[string]string{"lvs1": "Not served: nobody has 192.0.2.103: it is not configured on lvs2."})
 	})
 }
 

@@ -68,7 +68,7 @@ func (d *Director) handleDatagram(datagram peermsg.Datagram, now time.Time) {
 	d.lingers.makeDue(now)
 	logPending := !d.alertLog.Next().IsZero()
 	if logPending {
-		d.alertLog.Advance(v) // the message may have the cause of a takeover
+		d.logChanges(v) // the message may have the cause of a takeover
 	}
 	d.wakeWaiters() // the view has the message, even if nothing follows from it here
 }

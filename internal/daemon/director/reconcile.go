@@ -64,7 +64,7 @@ func (d *Director) reconcile(now time.Time) {
 		d.listeners.socket.restore() // another program may have emptied the run directory
 	}
 	d.syncHooks(v, derived)
-	d.alertLog.Advance(v) // after the outputs, because the log may be slow
+	d.logChanges(v) // after the outputs, because the log may be slow
 	d.wakeWaiters()
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -108,7 +109,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	if !secondMaster {
 		d.hooks.Transition(t)
 		if t.From != t.To {
-			d.record(transitionEvent(t, d.tracking.priorities[t.Router]))
+			d.record(transitionEvent(t, before, d.tracking.priorities[t.Router]))
 			d.alertLog.Transition(t, before, now)
 		}
 	} else if before.State != vrrp.Master {
@@ -141,6 +142,13 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	d.splitBrain.Transition(t, after, interval, now)
 }
 
+// logChanges logs the recorded changes, and adds an event for each move that a failure has caused.
+func (d *Director) logChanges(v nodeview.View) {
+	for _, takeover := range d.alertLog.Advance(v) {
+		d.record(takeover)
+	}
+}
+
 // monotonic returns a past time of another process with a reading of this process's monotonic clock. Its age then stays
 // true if the wall clock is set.
 func monotonic(past, now time.Time) time.Time {
@@ -152,7 +160,7 @@ func monotonic(past, now time.Time) time.Time {
 }
 
 // transitionEvent returns the event of a transition. If trackers have made this node give way, it names them.
-func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event {
+func transitionEvent(t vrrp.Transition, before desired.Role, p track.EffectivePriority) journal.Event {
 	e := journal.Event{
 		At:      t.At,
 		Kind:    journal.KindTransition,
@@ -160,6 +168,13 @@ func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event
 		From:    t.From.String(),
 		To:      t.To.String(),
 		Reason:  string(t.Reason),
+	}
+	switch {
+	case t.To != vrrp.Init:
+	case t.From == vrrp.Leaving: // the reason is only how the handover ended
+		e.Role = nodeview.IdleRole(before.Reason)
+	default:
+		e.Role = nodeview.IdleRole(t.Reason)
 	}
 	if t.Master.IsValid() && t.To != vrrp.Master {
 		e.Detail = "master " + t.Master.String()

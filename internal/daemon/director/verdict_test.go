@@ -10,10 +10,11 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
-// chat collects the texts that the hook "verdict" gets on lvs1.
+// chat collects the texts that the hooks of a node get.
 type chat struct {
 	mu    sync.Mutex
 	texts []string
@@ -111,6 +112,68 @@ func TestAFailedAlarmIsAProblemUntilAReload(t *testing.T) {
 		chat.want(t, "a reload", "")
 		if problems := one.status().Problems; len(problems) > 0 {
 			t.Errorf("problems %q after the reload", problems)
+		}
+	})
+}
+
+func TestAnUpgradeRemembersHowLongNoPartnerWasHeard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, _ := startWithChat(t)
+		two.powerOff()
+		one.powerOff()
+		one.start()
+		settle(40 * time.Second)
+		one.upgrade()
+		settle(5 * time.Second)
+		if text := one.status().Pair.Text; !regexp.MustCompile(`since this node started 4\d s ago`).MatchString(text) {
+			t.Errorf("%q, but this node has listened for 45 s", text)
+		}
+	})
+}
+
+func TestATakeoverAfterAFailureReadsDifferentlyFromAPlannedOne(t *testing.T) {
+	const afterFailure = "lvs2: edge is master after a failure: "
+	const deadServer = "on lvs1, .* is down.*"
+	killServer := func(m *machine) { m.serverDead.Store(true) }
+	tests := map[string]struct {
+		setup       setup
+		step        func(*machine)
+		text, event string // on lvs2
+	}{
+		"failover":    {setup{}, (*machine).failover, `lvs2: edge is master \(master resigned\)`, ""},
+		"power cut":   {setup{}, (*machine).powerOff, afterFailure + "lvs1 sent no advert.*", "lvs1 sent no advert"},
+		"resignation": {setup{withTracker}, killServer, "lvs2: edge is master .*", deadServer}, // the cause may come later
+		"priority 1":  {setup{withTracker, withKeep}, killServer, afterFailure + deadServer, deadServer},
+	}
+	for name, test := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			s := startSite(t, append(test.setup, withMasterHook), discardLog())
+			one, two := s.machines[0], s.machines[1]
+			one.chat.want(t, "the start", "lvs1: edge is master .master silent.")
+			test.step(one)
+			two.chat.want(t, name, test.text)
+			events, _ := two.node.events(0)
+			got := strings.Join(withPrefix(events, "takeover "), "\n")
+			want := phrase.IfSet(`takeover edge .took over from lvs1 after a failure: %s.*`, test.event)
+			if !regexp.MustCompile("^" + want + "$").MatchString(got) {
+				t.Errorf("after %s, the events are %q, want %q", name, got, want)
+			}
+		})
+	}
+}
+
+func TestAPlannedReturnIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := startSite(t, setup{withTracker, withMasterHook}, discardLog()).machines[0]
+		one.serverDead.Store(true)
+		one.chat.want(t, "the failure", ".*") // from the start
+		one.repair()
+		one.chat.want(t, "the repair", `lvs1: edge is master \([^:]*\)`)
+		one.setMaintenance(true)
+		settle(5 * time.Second)
+		events, _ := one.node.events(0)
+		if !mentions(events, "edge: leaving to ineligible") || !mentions(events, "to maintenance (") {
+			t.Errorf("the events lack the roles of the status: %q", events)
 		}
 	})
 }

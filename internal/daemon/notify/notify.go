@@ -107,6 +107,7 @@ type Event struct {
 	Priority uint8  // effective
 	Reason   string // of the change, as in log and status
 	Detail   string // the trackers that determine the priority, if any; for a verdict, the remedy
+	Failure  string // of the previous master, if it is known to have caused a takeover
 	Before   string // see pairverdict.Change.Before
 	At       time.Time
 	// Again repeats the hooks even if this state was the last one delivered.
@@ -221,8 +222,13 @@ func (e Event) text() string {
 		return e.verdictText()
 	}
 	text := e.Node + ": " + e.Subject.String() + " "
-	if e.State == Stop && e.Reason == string(vrrp.ReasonMaintenance) {
+	switch {
+	case e.State == Stop && e.Reason == string(vrrp.ReasonMaintenance):
 		return text + "is in maintenance"
+	case e.State == Backup && e.Reason == string(vrrp.ReasonNotLeader):
+		return text + "is a replica (" + e.Reason + ")"
+	case e.State == Master && e.Failure != "":
+		return text + "is master after a failure: " + e.Failure
 	}
 	text += meaning[e.State]
 	why := e.Reason

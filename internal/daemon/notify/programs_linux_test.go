@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/script"
 )
@@ -64,7 +65,12 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 	m.Write(t, "/run/mail", testenv.Commands(t, "docs/notify.md", "Subject:"), 0o755)
 	m.Run(t, "ip link set lo up; postfix start")
 
-	e := Event{Subject: Subject{Name: "edge"}, Node: "web2", State: Master, Reason: "master silent"}
+	e := verdictEvent(Subject{Name: "edge", Topic: Verdict}, pairverdict.Change{Verdict: pairverdict.Verdict{
+		State:  pairverdict.NotServed,
+		Text:   "Not served: nobody has 192.0.2.100.",
+		Remedy: "start the proxy",
+	}})
+	e.Node = "web2"
 	const deadProxy = "http://127.0.0.1:1"
 	env := append(e.environment(), "http_proxy="+deadProxy, "https_proxy="+deadProxy, "all_proxy="+deadProxy)
 	sandbox := []string{"setpriv", "--no-new-privs", "--reuid=nobody", "--regid=nogroup", "--clear-groups"}
@@ -76,7 +82,8 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 		t.Fatalf("%v, status %d: %s", err, got.Exit, got.Output)
 	}
 	mail := m.Run(t, "postcat /var/spool/postfix/hold/*")
-	for _, want := range []string{"recipient: ops@example.org", "Subject: web2: edge is master (master silent)"} {
+	const subject = "Subject: Not served: nobody has 192.0.2.100. Sent by web2. Remedy: start the proxy"
+	for _, want := range []string{"recipient: ops@example.org", subject} {
 		if !strings.Contains(mail, want) {
 			t.Errorf("no %q in\n%s", want, mail)
 		}

@@ -35,6 +35,8 @@ type Inputs struct {
 	Health map[string]healthcheck.Verdict
 	// Begun is Notifier.Begun.
 	Begun func(Subject) bool
+	// Failures returns the known failures behind the recorded takeovers, by router.
+	Failures func() map[string]string
 }
 
 // Work is what the caller of Advance passes to the Notifier, in the order of the fields.
@@ -87,7 +89,8 @@ func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 // routerEvents returns the events of virtual routers and their sync groups.
 func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (events []Event) {
 	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
-	if !v.Stopping {
+	if !v.Stopping && len(w.transitions) > 0 {
+		roles.failures = in.Failures()
 		for _, t := range w.transitions {
 			events = append(events, roles.events(t.Router, t.Reason)...)
 		}
@@ -208,8 +211,9 @@ func (s Subject) Blocks(c *config.Config) []string {
 // rolesView gives the roles of this node as hooks see them.
 type rolesView struct {
 	nodeview.View
-	linkUp map[string]bool
-	groups map[string]State // the results of stateOf so far, by the name of the sync group
+	linkUp   map[string]bool
+	failures map[string]string // see Inputs.Failures
+	groups   map[string]State  // the results of stateOf so far, by the name of the sync group
 }
 
 // events returns the events of a virtual router and its sync group. There is no event for a state that is not final
@@ -224,6 +228,7 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 		Subject: Subject{Name: block},
 		Reason:  string(role.Reason),
 		Detail:  effective.Why,
+		Failure: v.failures[router],
 		At:      role.Since,
 	}
 	if state := groupState(v.rolesOf(block)); state != "" {

@@ -25,6 +25,7 @@ type watched struct {
 func newWatched(c *config.Config) *watched {
 	view := nodeview.View{Index: nodeview.NewIndex(c), Roles: make(map[string]desired.Role)}
 	w := &watched{Watcher: NewWatcher(), v: view}
+	w.in.Failures = func() map[string]string { return nil }
 	w.advance()
 	return w
 }

@@ -285,7 +285,7 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	}
 	edge := peermsg.Router{Name: "edge", State: "backup"}
 	master := peermsg.Router{Name: "back", State: "master"}
-	const want = `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`
+	const want = `Not served: nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`
 	if got := judgeWithReport(edge, master).Text; got != want {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
@@ -308,8 +308,8 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 	}{
 		{[2]eligibility.Lack{}, "OK: lvs1 has the address, lvs2 can take over."},
 		{[2]eligibility.Lack{1: lack}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2."},
-		{[2]eligibility.Lack{0: lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
-		{[2]eligibility.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
+		{[2]eligibility.Lack{0: lack}, "Not served: nobody has 192.0.2.100: eth1 does not exist on lvs1."},
+		{[2]eligibility.Lack{lack, lack}, "Not served: nobody has 192.0.2.100: eth1 does not exist on lvs1."},
 	}
 	for _, test := range tests {
 		for here := range nodes {

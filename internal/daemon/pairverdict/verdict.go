@@ -305,7 +305,7 @@ func (f finding) sentence(names, addresses string, named bool) string {
 	case f.state == NotServed && f.holder != "":
 		return fmt.Sprintf("Not served: %s has %s, but %s there.", f.holder, addresses, f.text)
 	case f.state == NotServed:
-		return fmt.Sprintf("Nobody has %s: %s.", addresses, f.text)
+		return fmt.Sprintf("Not served: nobody has %s: %s.", addresses, f.text)
 	case named:
 		return fmt.Sprintf("%s (%s): %s.", linePrefixes[f.state], names, f.text)
 	}

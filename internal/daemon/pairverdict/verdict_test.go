@@ -100,7 +100,7 @@ func TestVerdict(t *testing.T) {
 				}}
 			},
 			state: NotServed,
-			lines: []string{"Nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."},
+			lines: []string{"Not served: nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."},
 		},
 		{
 			name:   "the standby is dead",
@@ -171,7 +171,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].MissingAddress = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
 			},
 			state: NotServed,
-			lines: []string{"Nobody has 192.0.2.103: it is missing on lvs1."},
+			lines: []string{"Not served: nobody has 192.0.2.103: it is missing on lvs1."},
 		},
 		{
 			name: "the master cannot have an address",
@@ -180,7 +180,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].LackedAddress = netip.MustParseAddr("192.0.2.103")
 			},
 			state: NotServed,
-			lines: []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."},
+			lines: []string{"Not served: nobody has 192.0.2.103: eth1 does not exist on lvs1."},
 		},
 		{
 			name: "the master cannot load a service",
@@ -348,7 +348,7 @@ func TestVerdict(t *testing.T) {
 				}
 			},
 			state: NotServed,
-			lines: []string{"Nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."},
+			lines: []string{"Not served: nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."},
 		},
 		{
 			name: "this node hears no other node",
@@ -372,7 +372,7 @@ func TestVerdict(t *testing.T) {
 				}
 			},
 			state: NotServed,
-			lines: []string{"Nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."},
+			lines: []string{"Not served: nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."},
 		},
 		{
 			name: "no real servers on either",

@@ -167,7 +167,7 @@ func (r Report) streams() []Stream {
 }
 
 // MomentOf converts an event of a node's journal. The result news is false for events that add nothing to the timeline:
-// actions of operators, the drill itself, and changes of the pair verdict.
+// actions of operators, the drill itself, changes of the pair verdict, and the causes of takeovers.
 func MomentOf(node string, e journal.Event) (m Moment, news bool) {
 	withoutKind := strings.TrimPrefix(e.String(), string(e.Kind)+" ")
 	m = Moment{
@@ -178,7 +178,7 @@ func MomentOf(node string, e journal.Event) (m Moment, news bool) {
 		Text:    withoutKind + ".",
 	}
 	switch e.Kind {
-	case journal.KindOperator, journal.KindPair, journal.KindDrill:
+	case journal.KindOperator, journal.KindPair, journal.KindDrill, journal.KindTakeover:
 		return m, false
 	case journal.KindTransition:
 		m.Kind = Role
