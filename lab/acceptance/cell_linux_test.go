@@ -40,7 +40,9 @@ func play(t *testing.T, p place, versions programs) outcome {
 	s := &site{T: t, recipe: p.row.read(t), programs: versions, recorder: &recorder{origin: time.Now()}}
 	s.installed = s.current
 	if p.column.old {
-		s.installed = s.lastRelease
+		s.installed = s.lastRelease // which does not know the key verdict
+	} else {
+		s.text += chatTable
 	}
 	s.build()
 	c := &cell{site: s, hold: hold}

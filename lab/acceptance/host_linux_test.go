@@ -27,6 +27,7 @@ type host struct {
 	port      uint16       // of the server
 	haldir    *daemon      // if any
 	pristine  []string     // the state of the kernel before haldir started
+	chat      chat
 }
 
 // boot starts the machine and its daemons.
@@ -41,6 +42,7 @@ func (h *host) boot() {
 		h.server.start()
 	}
 	if h.haldir != nil {
+		h.openChat()
 		h.pristine = h.kernelState()
 		h.haldir.start()
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -24,6 +25,9 @@ func (s *site) read() (readings []judge.Reading) {
 		r.Status, r.Verdict = h.checkStatus()
 		r.Metrics = claimOfMetrics(h.scrape())
 		r.Log = claimOfLog(s.recorder.lastVerdict(h.name))
+		if s.chats() {
+			r.Chat = h.chat.claimSince(r.Started)
+		}
 		readings = append(readings, r)
 	}
 	s.recorder.with(func(record *judge.Record) { record.Readings = append(record.Readings, readings...) })
@@ -88,14 +92,23 @@ func claimOfMetrics(text string) judge.Claim {
 	return judge.Served
 }
 
+var loggedState = regexp.MustCompile(` state=("[^"]*"|\S+)`)
+
 func claimOfLog(line string) judge.Claim {
-	has := func(state string) bool { return strings.Contains(line, " state="+state+" ") }
-	switch {
-	case line == "", has(`"cut off"`):
+	found := loggedState.FindStringSubmatch(line)
+	if found == nil {
 		return judge.Unknown
-	case has(`"not served"`):
+	}
+	return claimOfState(strings.Trim(found[1], `"`))
+}
+
+func claimOfState(state string) judge.Claim {
+	switch state {
+	case "cut off":
+		return judge.Unknown
+	case "not served":
 		return judge.NotServed
-	case has("ok"), has("differs"):
+	case "ok", "differs":
 		return judge.Redundant
 	}
 	return judge.Served

@@ -46,11 +46,11 @@ func (r Record) count(from, to Moment) (opened, failed int) {
 	return opened, failed
 }
 
-// lastingDisagreements finds the nodes whose metrics or log differ from an unchanged status for longer than the Lag.
+// lastingDisagreements finds the nodes whose other claims differ from an unchanged status for longer than the Lag.
 func (r Record) lastingDisagreements() (found []Breach) {
 	first := make(map[string]Reading) // of the present disagreement of each node
 	for _, reading := range r.Readings {
-		agree := reading.Status == reading.Metrics && reading.Status == reading.Log
+		agree := len(slices.Compact(reading.claims())) == 1
 		earlier, differed := first[reading.Node]
 		continues := differed && earlier.Status == reading.Status && earlier.Started == reading.Started
 		switch {

@@ -16,7 +16,7 @@ const (
 	Harmless Rule = iota + 1
 	// Prompt: after a failure, clients are served again in time, and the return costs nothing more.
 	Prompt
-	// Truthful: the status, the metrics and the log agree with the clients, and with each other.
+	// Truthful: the status, the metrics, the log and the chat agree with the clients, and with each other.
 	Truthful
 	// Clean: in the end the pair is OK, and a stop leaves nothing on the hosts.
 	Clean

@@ -156,6 +156,16 @@ func TestStatusMetricsAndLogAgree(t *testing.T) {
 	expect(t, Record{Readings: []Reading{differing(0), differing(16 * s)}}, Truthful, "log: served")
 }
 
+func TestChatHearsOfAnOutage(t *testing.T) {
+	unsent := func(at Moment) Reading {
+		r := agreed(at, NotServed)
+		r.Chat = Served
+		return r
+	}
+	expect(t, withOutage(unsent(40*s)), Truthful, "no client can connect")
+	expect(t, Record{Readings: []Reading{unsent(0), unsent(16 * s)}}, Truthful, "chat: served")
+}
+
 func TestNodeThatStartsMayLagToo(t *testing.T) {
 	before := agreed(10*s, Redundant)
 	before.Log = Unknown
@@ -192,7 +202,7 @@ func TestTimelineShowsChangesSideBySide(t *testing.T) {
 		1.0 s == failover |
 		2.0 s | handed over
 		3.0 s busy: reset |
-		5.0 s | a says "OK" (status: served, metrics: served, log: served)
+		5.0 s | a says "OK" (status: served, metrics: served, log: served, chat: none)
 		7.0 s busy: served again |
 		8.0 s | b logs level=INFO`
 	if got := r.Timeline(); !slices.Equal(strings.Fields(got), strings.Fields(want)) {

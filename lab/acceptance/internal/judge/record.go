@@ -2,7 +2,10 @@
 // events, so no cell can have rules of its own.
 package judge
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Moment is the time since the beginning of a cell.
 type Moment = time.Duration
@@ -75,10 +78,13 @@ type Reading struct {
 	Node                 string
 	Started              Moment // when haldir was started on the node
 	Status, Metrics, Log Claim
+	Chat                 Claim  // of the last notification; empty if none are configured
 	Verdict              string // the first line of the status
 }
 
-func (r Reading) claims() []Claim { return []Claim{r.Status, r.Metrics, r.Log} }
+func (r Reading) claims() []Claim {
+	return []Claim{r.Status, r.Metrics, r.Log, cmp.Or(r.Chat, r.Status)}
+}
 
 // Line is a line of the log of a host.
 type Line struct {

@@ -8,7 +8,8 @@ import (
 )
 
 func (r Reading) String() string {
-	return fmt.Sprintf("%s says %q (status: %s, metrics: %s, log: %s)", r.Node, r.Verdict, r.Status, r.Metrics, r.Log)
+	return fmt.Sprintf("%s says %q (status: %s, metrics: %s, log: %s, chat: %s)",
+		r.Node, r.Verdict, r.Status, r.Metrics, r.Log, cmp.Or(r.Chat, "none"))
 }
 
 func (b Breach) String() string {
