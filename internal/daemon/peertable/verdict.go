@@ -83,7 +83,10 @@ func (w *VerdictWatch) Record(v nodeview.View, present pairverdict.Verdict) (pai
 	isNews := differs || w.resumed
 	steady := v.Now.Sub(w.latest.Since) >= steadyAfter(v.Config)
 	mayBeForgotten := w.reported.State.Worse(present.State) && v.Now.Sub(w.replaced) < relearning
-	if !isNews || !steady || mayBeForgotten {
+	// A node that has just been cut off still believes the last message of a backup, which may serve by now.
+	outdated := func(p peermsg.Peer) bool { return p.Last.Before(w.latest.Since) && !p.Silent(v.Now) }
+	unconfirmed := present.State == pairverdict.NotServed && slices.ContainsFunc(v.Heard, outdated)
+	if !isNews || !steady || mayBeForgotten || unconfirmed {
 		return pairverdict.Change{}, false
 	}
 

@@ -120,3 +120,24 @@ func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatLosesItsCableReportsNoOutage(t *testing.T) {
+	var w VerdictWatch
+	backup := peermsg.Peer{Last: noon.Add(-time.Millisecond)}
+	v := nodeview.View{Index: newTable().index, Heard: []peermsg.Peer{backup}}
+	v.Config.VRRP[0].Interval = 100 * time.Millisecond
+	var got []pairverdict.State
+	for second := range 8 {
+		v.Now = noon.Add(time.Duration(second) * time.Second)
+		present := pairverdict.Verdict{State: pairverdict.NotServed}
+		if backup.Silent(v.Now) {
+			present.State = pairverdict.CutOff
+		}
+		if change, changed := w.Record(v, present); changed {
+			got = append(got, change.State)
+		}
+	}
+	if !slices.Equal(got, []pairverdict.State{pairverdict.CutOff}) {
+		t.Errorf("reported %q, want only that it is cut off", got)
+	}
+}
