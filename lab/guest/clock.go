@@ -3,7 +3,7 @@ package guest
 import (
 	"fmt"
 
-	"github.com/haldir-lb/haldir/lab/guest/internal/tsc"
+	"github.com/haldir-lb/haldir/lab/internal/tsc"
 )
 
 // clock is the source of the guest's time.

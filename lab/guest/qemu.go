@@ -14,32 +14,11 @@ import (
 	"sync"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
+	"github.com/haldir-lb/haldir/lab/internal/emulation"
 )
 
 // logLines is the number of lines of the kernel log in an error.
 const logLines = 80
-
-// quickBoot turns off mitigations and self-tests, which only cost time: the guest runs trusted
-// programs on an emulated processor.
-const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests " +
-	"audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
-
-// noHardening turns off the hardening and accounting that system calls pay for.
-const noHardening = "init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off lsm=capability " +
-	"psi=0 cgroup_disable=memory"
-
-// processor has all features of QEMU but one. With erms, the kernel and programs copy and clear memory with
-// rep movsb and rep stosb, which QEMU emulates byte by byte.
-const processor = "max,erms=off"
-
-// fixedAddresses loads programs and libraries at the same addresses each time. QEMU translates code again for each
-// new address.
-const fixedAddresses = "norandmaps"
-
-// noCmpxchg16b keeps the kernel from using cmpxchg16b, its processor feature 141. QEMU 7.2 can leak the operand of an
-// earlier instruction into the flags when it emulates that one, and the kernel then panics. The processor keeps the
-// feature, because the C library of some distributions requires it.
-const noCmpxchg16b = "clearcpuid=141"
 
 // panicIfStuck ends a guest whose processor has been stuck in the kernel for a minute, which is twice the threshold.
 const panicIfStuck = "softlockup_panic=1 watchdog_thresh=30"
@@ -62,7 +41,7 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
-		verbosity, quickBoot, noHardening, fixedAddresses, noCmpxchg16b, panicIfStuck, clock.tscParameter(),
+		verbosity, emulation.KernelParameters, panicIfStuck, clock.tscParameter(),
 		wire.MarkVariable + "=" + kernel.Release,
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 	}
@@ -71,7 +50,7 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 	}
 	command := []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
-		"-machine", "q35", "-cpu", processor,
+		"-machine", "q35", "-cpu", emulation.Processor,
 		"-smp", strconv.Itoa(o.CPUs), "-m", strconv.Itoa(o.Memory),
 		"-chardev", "stdio,id=frames,signal=off",
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/haldir-lb/haldir/lab/guest/internal/tsc"
+	"github.com/haldir-lb/haldir/lab/internal/tsc"
 )
 
 func TestMeasurementsAgree(t *testing.T) {

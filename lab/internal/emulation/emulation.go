@@ -1,0 +1,27 @@
+// Package emulation has the settings that make Linux fast and stable on the emulated processor of QEMU.
+package emulation
+
+// KernelParameters belong on the command line of each guest.
+const KernelParameters = quickBoot + " " + noHardening + " " + fixedAddresses + " " + noCmpxchg16b
+
+// quickBoot turns off mitigations and self-tests, which only cost time: the guest runs trusted
+// programs on an emulated processor.
+const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests " +
+	"audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
+
+// noHardening turns off the hardening and accounting that system calls pay for.
+const noHardening = "init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off lsm=capability " +
+	"psi=0 cgroup_disable=memory"
+
+// Processor has all features of QEMU but one. With erms, the kernel and programs copy and clear memory with
+// rep movsb and rep stosb, which QEMU emulates byte by byte.
+const Processor = "max,erms=off"
+
+// fixedAddresses loads programs and libraries at the same addresses each time. QEMU translates code again for each
+// new address.
+const fixedAddresses = "norandmaps"
+
+// noCmpxchg16b keeps the kernel from using cmpxchg16b, its processor feature 141. QEMU 7.2 can leak the operand of an
+// earlier instruction into the flags when it emulates that one, and the kernel then panics. The processor keeps the
+// feature, because the C library of some distributions requires it.
+const noCmpxchg16b = "clearcpuid=141"
