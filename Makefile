@@ -2,6 +2,7 @@
 # make test       the whole product, in some minutes
 # make test-all   every test, on four kernels, and the linters
 # make acceptance every recipe of the manual through every event, with real clients
+# make test-machines  the production page on whole, emulated machines
 # make            build bin/haldir
 # make dist       build the packages
 
@@ -16,7 +17,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all test-packages test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
+.PHONY: build demo test test-all test-packages test-machines test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -38,6 +39,12 @@ test-all: test
 test-packages:
 	GO=$(GO) scripts/test-packages
 
+# PAIRS selects, as PAIRS=NAT. docs/development/reliability.md has the FLAGS.
+PAIRS ?=
+test-machines:
+	scripts/install-test-tools machines
+	GO=$(GO) scripts/test-machines -run '^TestMachines$$/$(PAIRS)' $(FLAGS)
+
 # The random sequences of commands and faults, without the race detector. make test has the first 50 of 1,000.
 test-sequences:
 	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 50 -sequences 950
@@ -46,7 +53,7 @@ test-sequences:
 test-moves:
 	$(GO) test -timeout 45m -run '^TestMoves$$' ./internal/daemon/director -moves
 
-# ROWS and EVENTS select cells, as ROWS=dr,nat EVENTS=crash. docs/development/reliability.md has the table.
+# ROWS and EVENTS select cells, as ROWS=dr,tun EVENTS=crash. docs/development/reliability.md has the table.
 ROWS   ?= all
 EVENTS ?= all
 ACCEPTANCE = HALDIR_TEST_REQUIRE=root,nginx,haproxy,firewall $(GO) test -C lab/acceptance -timeout 3h -run '^TestTable$$'
@@ -60,8 +67,8 @@ test-dr-row:
 lint:
 	@echo gofmt -l . && files="$$("$$($(GO) env GOROOT)/bin/gofmt" -l .)" && \
 		if [ -n "$$files" ]; then echo "not formatted:"; echo "$$files"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) run $(STATICCHECK) ./...
+	$(GO) vet -tags machines ./...
+	$(GO) run $(STATICCHECK) -tags machines ./...
 	GO=$(GO) scripts/apidiff
 
 # What is for Linux alone must say so, the public packages build everywhere, and integers may have 32 bits.

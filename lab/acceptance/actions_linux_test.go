@@ -1,7 +1,6 @@
 package acceptance
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -24,7 +23,7 @@ func (c *cell) reload(h *host, text string) {
 }
 
 func (c *cell) closePort(h *host) {
-	c.run(h, cmp.Or(c.firewall, &byHand).close)
+	c.run(h, c.portSwitch().close)
 	// A firewall also reports success if the page has opened the port with another rule.
 	port := netip.AddrPortFrom(h.addresses[0], c.service.Port())
 	if conn, err := c.dial(c.outside, net.Dialer{Timeout: 200 * time.Millisecond}, port); err == nil {
@@ -33,7 +32,7 @@ func (c *cell) closePort(h *host) {
 	}
 }
 
-func (c *cell) openPort(h *host) { c.run(h, cmp.Or(c.firewall, &byHand).open) }
+func (c *cell) openPort(h *host) { c.run(h, c.portSwitch().open) }
 
 // drill runs a drill on the master, with the probe on the machine of the clients.
 func (c *cell) drill() {

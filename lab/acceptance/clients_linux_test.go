@@ -54,7 +54,8 @@ func (r recipe) pace() time.Duration {
 	return 100 * time.Millisecond
 }
 
-// startClients starts two clients with each habit, whose connections overlap. stop lets them finish their requests.
+// startClients starts two clients with each habit, whose connections overlap, and the flows of a UDP service. stop
+// lets them finish their requests.
 func (s *site) startClients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -62,6 +63,11 @@ func (s *site) startClients() (stop func()) {
 		for i, firstLife := range []time.Duration{h.life, h.life / 2} {
 			c := client{site: s, habit: h, id: fmt.Sprint(h.name, " ", i+1)}
 			running.Go(func() { c.run(ctx, firstLife) })
+		}
+	}
+	if listener, found := s.udpListener(); found {
+		for i := range flows {
+			running.Go(func() { s.runFlow(ctx, fmt.Sprint("UDP ", i+1), listener) })
 		}
 	}
 	return func() {

@@ -52,10 +52,13 @@ var columns = []column{
 		})
 	}},
 	{name: "drain", fits: recipe.balances, play: func(c *cell) {
-		server := fmt.Sprint(c.config.Services[0].Name, " ", c.reals[0].addresses[0])
-		drain := fmt.Sprint("haldir drain ", server, " --timeout ", c.life+hold)
-		c.planned("drain", func() { c.run(c.master, drain) })
-		c.planned("undrain", func() { c.run(c.master, "haldir undrain "+server) })
+		inEachService := func(command, flags string) {
+			for _, service := range c.config.Services {
+				c.run(c.master, fmt.Sprint(command, " ", service.Name, " ", c.reals[0].addresses[0], flags))
+			}
+		}
+		c.planned("drain", func() { inEachService("haldir drain", fmt.Sprint(" --timeout ", c.life+hold)) })
+		c.planned("undrain", func() { inEachService("haldir undrain", "") })
 	}},
 	{name: "drill", play: func(c *cell) {
 		c.planned("drill failover", c.drill)

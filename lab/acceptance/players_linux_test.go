@@ -120,14 +120,22 @@ var (
 	guestVersions = programs{current: "/data/haldir", lastRelease: "/data/last-release"}
 )
 
-// guestFiles returns all that a guest needs, and the step that runs these tests there.
-func (tb *table) guestFiles() (guest.Files, guest.Step) {
+// guestFiles returns all that a guest needs for some cells, and the step that runs these tests there.
+func (tb *table) guestFiles(places []place) (guest.Files, guest.Step) {
 	files := guest.Files{guestVersions.current: tb.versions.current}
 	if tb.versions.lastRelease != "" {
 		files[guestVersions.lastRelease] = tb.versions.lastRelease
 	}
 	for _, program := range guestPrograms {
 		testenv.Must(tb, files.AddProgram(program))
+	}
+	for _, p := range places {
+		if _, found := p.row.read(tb).udpListener(); found {
+			files[streamModule] = streamModule
+		}
+		if path := p.row.rulesInGuest(); p.row.firewall != nil && files[path] == "" {
+			files[path] = p.row.recordRules(tb)
+		}
 	}
 	tests, err := guest.TestStep(tb.Context(), nil, files, ".", tb.TempDir(), nil)
 	testenv.Must(tb, err)

@@ -2,6 +2,7 @@ package acceptance
 
 import (
 	"cmp"
+	"net/netip"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,7 +28,7 @@ func (r row) read(tb testing.TB) recipe {
 	tb.Helper()
 	var text string
 	if r.file == nil {
-		text = tomlBlock(tb, r.page, "[[vrrp]]")
+		text = tomlBlock(tb, r.blocks(tb), "[[vrrp]]")
 	} else {
 		text = r.file(tb)
 	}
@@ -49,6 +50,16 @@ func (r recipe) balances() bool { return len(r.config.Services) > 0 }
 
 // proxies reports whether each node has a proxy.
 func (r recipe) proxies() bool { return !r.balances() }
+
+// udpListener returns the address of the UDP service, if the recipe has one.
+func (r recipe) udpListener() (netip.AddrPort, bool) {
+	for _, s := range r.config.Services {
+		if s.Protocol == "udp" {
+			return s.Listen[0], true
+		}
+	}
+	return netip.AddrPort{}, false
+}
 
 func (r recipe) router() config.VRRP { return r.config.VRRP[0] }
 

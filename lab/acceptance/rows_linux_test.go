@@ -2,6 +2,7 @@ package acceptance
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ import (
 type row struct {
 	name string
 	page string
+	// variant selects the blocks of a page that has several recipes.
+	variant string
 	// file returns the configuration. If it is nil, that is the first one of the page.
 	file     func(testing.TB) string
 	firewall *firewall // nil if the hosts have none
@@ -21,40 +24,45 @@ type row struct {
 	life time.Duration
 }
 
+const production = "docs/production.md"
+
 var rows = []row{
 	{name: "quick-start", page: "README.md"},
-	{name: "ufw", page: "docs/production.md", firewall: &ufw},
-	{name: "firewalld", page: "docs/production.md", firewall: &firewalld},
+	{name: "ufw", page: production, variant: "Proxy", firewall: &ufw},
+	{name: "firewalld", page: production, variant: "Proxy", firewall: &firewalld},
 	{name: "balancing", page: "README.md", file: balancingFile},
 	{name: "dr", page: "docs/tutorials/dr.md"},
-	{name: "nat", page: "docs/tutorials/nat.md"},
 	{name: "tun", page: "docs/tutorials/tun.md"},
 	{name: "snat", page: "etc/examples/snat-pair.toml", file: snatFile},
-	{name: "sync", page: "docs/connections.md", file: syncFile, life: time.Minute},
+	{name: "dr-sync", page: production, variant: "DR", firewall: &firewalld, life: time.Minute},
+	{name: "nat-sync", page: production, variant: "NAT", firewall: &firewalld, life: time.Minute},
 }
 
-// tomlBlock returns the first block of TOML in a page that contains a text.
-func tomlBlock(tb testing.TB, page, containing string) string {
+// blocks returns the blocks of the row's page that are for its variant.
+func (r row) blocks(tb testing.TB) []testenv.Block {
 	tb.Helper()
-	for _, b := range testenv.Blocks(tb, page) {
+	forOthers := func(b testenv.Block) bool { return r.variant != "" && !b.IsFor(r.variant) }
+	return slices.DeleteFunc(testenv.Blocks(tb, r.page), forOthers)
+}
+
+// tomlBlock returns the first block of TOML that contains a text.
+func tomlBlock(tb testing.TB, blocks []testenv.Block, containing string) string {
+	tb.Helper()
+	for _, b := range blocks {
 		if b.Language == "toml" && strings.Contains(b.Text, containing) {
 			return b.Text
 		}
 	}
-	tb.Fatalf("%s has no TOML with %q", page, containing)
+	tb.Fatalf("the page has no TOML with %q", containing)
 	return ""
 }
 
 // balancingFile replaces the lines about the proxy in the quick start with the service.
 func balancingFile(tb testing.TB) string {
 	aboutTheProxy := regexp.MustCompile(`(?m)^(track|keep_if_all_down)\b.*\n`)
-	quickStart := tomlBlock(tb, "README.md", "[[vrrp]]")
-	return aboutTheProxy.ReplaceAllString(quickStart, "") + tomlBlock(tb, "README.md", "[[service]]")
+	readme := testenv.Blocks(tb, "README.md")
+	quickStart := tomlBlock(tb, readme, "[[vrrp]]")
+	return aboutTheProxy.ReplaceAllString(quickStart, "") + tomlBlock(tb, readme, "[[service]]")
 }
 
 func snatFile(tb testing.TB) string { return testenv.Page(tb, "etc/examples/snat-pair.toml") }
-
-// syncFile adds connection sync to the balancing pair.
-func syncFile(tb testing.TB) string {
-	return balancingFile(tb) + tomlBlock(tb, "docs/connections.md", "[connection_sync]")
-}

@@ -23,10 +23,20 @@ events {}
 http {
 	access_log off;
 	server {
-		listen %d backlog=%d;
+		listen %d backlog=%d;%s
 		location / { return 200 "served\n"; }
 		location /download { root /etc/haldir; limit_rate 1k; output_buffers 1 1k; }
 	}
+}
+`
+
+// streamModule lets nginx answer datagrams.
+const streamModule = "/usr/lib/nginx/modules/ngx_stream_module.so"
+
+const nginxWithUDP = `load_module ` + streamModule + `;
+%s
+stream {
+	server { listen %d udp; return served; }
 }
 `
 
@@ -46,7 +56,17 @@ listen web
 
 // addNginx gives the host a web server, whose download lasts longer than any cell.
 func (h *host) addNginx(port uint16) {
-	h.write("nginx.conf", fmt.Sprintf(nginxFile, port, backlog))
+	otherPorts := ""
+	if h.site.balances() {
+		for _, listener := range h.site.config.Services[0].Listen[1:] {
+			otherPorts += fmt.Sprintf(" listen %d;", listener.Port())
+		}
+	}
+	file := fmt.Sprintf(nginxFile, port, backlog, otherPorts)
+	if listener, found := h.site.udpListener(); found {
+		file = fmt.Sprintf(nginxWithUDP, file, listener.Port())
+	}
+	h.write("nginx.conf", file)
 	h.write("download", "")
 	testenv.Must(h.site, os.Truncate(h.disk+"/etc/download", 1<<20))
 	h.setup += "mkdir /var/lib/nginx\n"

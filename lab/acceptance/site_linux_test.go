@@ -94,8 +94,15 @@ func (s *site) newNode(name string, number int) *host {
 	if strings.Contains(s.text, "eth1") {
 		h.addresses = append(h.addresses, netip.MustParseAddr(innerAddresses[number]))
 	}
-	if s.firewall != nil {
-		h.setup = s.firewall.setup(s, s.page)
+	switch {
+	case s.firewall == nil:
+	case s.proxies():
+		h.setup = s.firewall.setup(s.blocks(s))
+	default:
+		h.setup = "nft -f " + s.rulesInGuest() + "\n"
+		if s.installed != s.current && s.config.Services[0].NAT() { // the manual of 0.6.0 asks for this
+			h.setup += "sysctl -w net.ipv4.vs.conntrack=1\n"
+		}
 	}
 	if s.proxies() {
 		h.addHAProxy(application)
@@ -107,7 +114,7 @@ func (s *site) newNode(name string, number int) *host {
 func (s *site) addRealServer(address netip.AddrPort) {
 	h := s.newHost(fmt.Sprint("rs", len(s.reals)+1), address.Addr())
 	h.addNginx(address.Port())
-	if s.balances() && s.config.Services[0].ServersHaveVIP() {
+	if s.balances() && (s.config.Services[0].ServersHaveVIP() || s.page == production) {
 		h.haldir = h.unit("haldir-realserver")
 	}
 	h.boot()

@@ -54,7 +54,7 @@ func TestTable(t *testing.T) {
 
 	var running sync.WaitGroup
 	if len(inGuests) > 0 {
-		files, tests := tb.guestFiles()
+		files, tests := tb.guestFiles(inGuests)
 		for _, share := range deal(inGuests, *guestsFlag) {
 			running.Go(func() { tb.playInGuest(share, files, tests) })
 		}

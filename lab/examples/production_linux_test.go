@@ -33,7 +33,7 @@ func TestExampleForProductionIsTheFileOfThePage(t *testing.T) {
 	}
 }
 
-// TestGoingToProduction follows the page behind ufw, with HAProxy and Prometheus.
+// TestGoingToProduction follows the page behind ufw, with HAProxy and Prometheus. make test-machines has DR and NAT.
 func TestGoingToProduction(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
@@ -41,6 +41,7 @@ func TestGoingToProduction(t *testing.T) {
 	testenv.Program(t, "firewall", "ufw")
 	testenv.Program(t, "prometheus", "prometheus")
 	s := newSite(t)
+	s.variant = "Proxy"
 	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
 	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
 	monitor := s.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
@@ -61,6 +62,8 @@ func TestGoingToProduction(t *testing.T) {
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
 		const ignoreFirewalld = "firewall-cmd() { :; }\n"
 		h.run(ignoreFirewalld + firewall)
+		h.reboot = func() { h.run("systemctl restart haldir") }
+		s.hosts[h.name] = h
 	}
 	s.follow("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")

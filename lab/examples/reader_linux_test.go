@@ -33,16 +33,23 @@ const (
 func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
-		if m := fileHeading.FindStringSubmatch(b.Text); m != nil {
-			path, machines := m[1], m[2]
-			for _, h := range s.hostsNamed(machines) {
-				h.Write(s, path, b.Text, 0o644)
-			}
-		} else if b.Language == "console" {
-			s.play(b.Text)
-		} else if !b.IsCommands() && !b.Untested() {
-			s.Fatalf("%s:%d: this block is neither a file nor commands", page, b.Line)
+		if s.variant == "" || b.IsFor(s.variant) {
+			s.followBlock(b)
 		}
+	}
+}
+
+func (s *site) followBlock(b testenv.Block) {
+	s.Helper()
+	if m := fileHeading.FindStringSubmatch(b.Text); m != nil {
+		path, machines := m[1], m[2]
+		for _, h := range s.hostsNamed(machines) {
+			h.shell.Write(s, path, b.Text, 0o644)
+		}
+	} else if b.Language == "console" {
+		s.play(b.Text)
+	} else if !b.IsCommands() && !b.Untested() {
+		s.Fatalf("line %d: this block is neither a file nor commands", b.Line)
 	}
 }
 
@@ -75,7 +82,11 @@ func (s *site) play(block string) {
 		}
 		output := lines[1:nextPrompt]
 		for _, h := range s.hostsNamed(machines) {
-			h.expect(command, output)
+			if command == "reboot" {
+				h.reboot()
+			} else {
+				h.expect(command, output)
+			}
 		}
 		lines = lines[nextPrompt:]
 	}

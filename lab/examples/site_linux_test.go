@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,13 +16,23 @@ type site struct {
 	switches *testenv.Machine
 	haldir   string // the path of the program
 	hosts    map[string]host
+	variant  string        // of a page that has several, such as "DR"
+	patience time.Duration // for a script whose result is not good yet
 }
 
 // host is a machine of a site.
 type host struct {
-	*testenv.Machine
-	site *site
-	name string
+	*testenv.Machine // nil for a guest
+	shell            shell
+	reboot           func() // returns when the machine runs again; nil if it cannot reboot
+	site             *site
+	name             string
+}
+
+// shell is how a reader works on a machine.
+type shell interface {
+	Try(script string) (string, error)
+	Write(tb testing.TB, name, text string, mode os.FileMode)
 }
 
 // newSite returns a site without machines. It builds haldir, unless HALDIR_BINARY names it.
@@ -32,13 +43,14 @@ func newSite(t *testing.T) *site {
 		switches: testenv.NewMachine(t, testenv.NewNetns(t)),
 		haldir:   testenv.Haldir(t),
 		hosts:    make(map[string]host),
+		patience: 2 * testenv.Patience, // several steps of a whole pair, also in the guest
 	}
 }
 
 // host adds a machine with its own /etc, an empty /var/lib, and haldir.
 func (s *site) host(name string) host {
 	machine := testenv.NewHost(s, testenv.NewNetns(s), name, s.haldir)
-	h := host{Machine: machine, site: s, name: name}
+	h := host{Machine: machine, shell: machine, site: s, name: name}
 	s.hosts[name] = h
 	return h
 }
@@ -52,7 +64,11 @@ func (h host) plug(ifname, lan, address string) host {
 
 func (h host) run(script string) string {
 	h.site.Helper()
-	return h.Run(h.site, script)
+	out, err := h.shell.Try(script)
+	if err != nil {
+		h.site.Fatalf("%s# %s: %v\n%s", h.name, script, err, out)
+	}
+	return out
 }
 
 // startExample runs haldir with a packaged example.
@@ -76,11 +92,11 @@ func (h host) repeatUntil(script, want string, good func(out string, err error) 
 	start := time.Now()
 	for {
 		attemptStart := time.Now()
-		out, err := h.Try(script)
+		out, err := h.shell.Try(script)
 		if good(out, err) {
 			return
 		}
-		if time.Since(start) > 2*testenv.Patience { // several steps of a whole pair, also in the guest
+		if time.Since(start) > h.site.patience {
 			h.site.Fatalf("%s# %s: %v, want %s, got\n%s", h.name, script, err, want, out)
 		}
 		// Leave the processor to the daemons half of the time.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -40,6 +41,14 @@ type Block struct {
 	Language string // "sh" for an indented block
 	Text     string // without the indentation and the fences
 	Around   string // the paragraphs before and after it
+	Heading  string // the last one above it, such as "## Ports"; empty if that is the title
+}
+
+// IsFor reports whether the block is for a variant of its page. A heading of the third level names the variants that
+// its blocks are for, as "### DR and NAT" does. All other blocks are for every variant.
+func (b Block) IsFor(variant string) bool {
+	variants, restricted := strings.CutPrefix(b.Heading, "### ")
+	return !restricted || slices.Contains(strings.Split(variants, " and "), variant)
 }
 
 // IsCommands reports whether the block contains commands. With the language "console" they have prompts and output.
@@ -57,7 +66,10 @@ const (
 	indentedPattern = "^\n(( {4,})[^ `\n].*\n(?: {4}.*\n)*)"
 )
 
-var blockPattern = regexp.MustCompile("(?m)" + fencedPattern + "|" + indentedPattern)
+var (
+	blockPattern   = regexp.MustCompile("(?m)" + fencedPattern + "|" + indentedPattern)
+	headingPattern = regexp.MustCompile("(?m)^##+ .*")
+)
 
 // The groups of blockPattern.
 const (
@@ -91,6 +103,9 @@ func Blocks(tb testing.TB, page string) []Block {
 			Line:     strings.Count(above, "\n") + 2, // the match begins one line above the text
 			Language: group(fencedLanguage),
 			Around:   before + "\n\n" + after,
+		}
+		if headings := headingPattern.FindAllString(above, -1); len(headings) > 0 {
+			b.Heading = headings[len(headings)-1]
 		}
 		if group(indentedText) != "" {
 			b.Language = "sh"

@@ -1,0 +1,53 @@
+package acceptance
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
+)
+
+const (
+	// flows is the number of UDP clients, so that each real server gets one.
+	flows = 2
+	// datagramTimeout is how long a UDP client waits for an answer.
+	datagramTimeout = 2 * time.Second
+)
+
+// runFlow is a UDP client. It keeps its port to the end, also after a failure, and each datagram must be answered.
+func (s *site) runFlow(ctx context.Context, id string, to netip.AddrPort) {
+	var conn net.Conn
+	var err error
+	s.outside.Do(s, func() { conn, err = net.Dial("udp", to.String()) })
+	if err != nil {
+		s.Error(err)
+		return
+	}
+	defer conn.Close()
+	for ctx.Err() == nil {
+		began := s.recorder.now()
+		// Since is not the last success, which would let one failure excuse the flow for ever.
+		e := judge.Exchange{Client: id, Since: began, Began: began}
+		if err := ask(conn); err != nil {
+			e.Err = essence(err)
+		}
+		e.Ended = s.recorder.now()
+		s.recorder.with(func(record *judge.Record) { record.Exchanges = append(record.Exchanges, e) })
+		_ = syncx.Sleep(ctx, s.pace())
+	}
+}
+
+// ask sends a datagram, and waits for the answer.
+func ask(conn net.Conn) error {
+	if err := conn.SetDeadline(time.Now().Add(datagramTimeout)); err != nil {
+		return err
+	}
+	if _, err := conn.Write([]byte("?")); err != nil {
+		return err
+	}
+	_, err := conn.Read(make([]byte, 100))
+	return err
+}

@@ -1,0 +1,330 @@
+//go:build machines
+
+package examples
+
+import (
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+var (
+	bareFlag     = flag.Bool("bare", false, "only boot the machines, to try the page by hand")
+	keepFlag     = flag.Bool("keep", false, "leave the machines of a failed test running")
+	firewallFlag = flag.String("firewall", "ufw", "the firewall of the nodes: ufw or firewalld")
+	intervalFlag = flag.Duration("interval", 3*time.Second, "the advert interval, from which the timers of checks follow")
+)
+
+const productionPage = "docs/production.md"
+
+// hostFirewall is a firewall of the page.
+type hostFirewall struct {
+	enable string
+	other  string // the command of the other firewall, whose lines are left out
+}
+
+var hostFirewalls = map[string]hostFirewall{
+	"ufw":       {enable: "ufw allow ssh; ufw --force enable", other: "firewall-cmd"},
+	"firewalld": {enable: "systemctl enable --now firewalld", other: "ufw"},
+}
+
+// TestMachines takes a pair through the production page, an upgrade and a power cut. The nodes and the real servers
+// are whole machines. scripts/test-machines runs it.
+func TestMachines(t *testing.T) {
+	firewall, found := hostFirewalls[*firewallFlag]
+	if !found {
+		t.Fatalf("-firewall is %q, want ufw or firewalld", *firewallFlag)
+	}
+	for _, variant := range []string{"DR", "NAT"} {
+		t.Run(variant, func(t *testing.T) {
+			p := newProduction(t, variant, firewall)
+			if *bareFlag {
+				p.leaveToUser()
+				return
+			}
+			p.followPage()
+			p.upgrade()
+			p.cutPower()
+		})
+	}
+}
+
+// production has the machines that the page asks for.
+type production struct {
+	*site
+	firewall   hostFirewall
+	monitor    host // also the client
+	guests     []*guest
+	web1, web2 host
+}
+
+const (
+	sshConfig = `StrictHostKeyChecking accept-new
+LogLevel error
+KexAlgorithms curve25519-sha256
+`
+	sharedConnections = `ControlMaster auto
+ControlPath /run/ssh-%h
+ControlPersist yes
+ConnectTimeout 20
+ServerAliveInterval 15
+`
+	webServer = `include /etc/nginx/modules-enabled/*.conf;
+pid /run/nginx.pid;
+events {}
+http {
+	access_log off;
+	keepalive_timeout 1h;
+	keepalive_requests 100000;
+	server {
+		listen 80;
+		listen 443;
+		location / { return 200 "$hostname\n"; }
+		location /download { root /srv; limit_rate 1k; output_buffers 1 1k; }
+	}
+}
+stream {
+	server { listen 443 udp; return $hostname; }
+}
+`
+)
+
+// newProduction boots the machines. Each has the package in the home of root. The real servers run nginx, and the nodes
+// a firewall that accepts only SSH.
+func newProduction(t *testing.T, variant string, firewall hostFirewall) *production {
+	p := &production{site: newSite(t), firewall: firewall}
+	p.variant = variant
+	p.patience = 6 * time.Minute
+	p.addMachines()
+	for _, g := range p.guests {
+		g.powerOn()
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			p.examineFailure()
+		}
+	})
+	for _, g := range p.guests {
+		g.awaitBoot()
+	}
+	p.copyPackage("new", "web1,web2,rs1,rs2")
+	p.web1, p.web2 = p.hosts["web1"], p.hosts["web2"]
+	p.onEach("web1,web2", firewall.enable+"; test ! -e /sys/module/ip_vs")
+	p.onEach("rs1,rs2", "echo "+quoted(webServer)+" >/etc/nginx/nginx.conf\n"+
+		"truncate --size 1G /srv/download; systemctl enable --now nginx")
+	t.Log("the machines are ready")
+	return p
+}
+
+// onEach runs a script on several machines at once.
+func (p *production) onEach(machines, script string) {
+	p.Helper()
+	var running errgroup.Group
+	for _, h := range p.hostsNamed(machines) {
+		running.Go(func() error {
+			if out, err := h.shell.Try(script); err != nil {
+				return fmt.Errorf("%s# %s: %w\n%s", h.name, script, err, out)
+			}
+			return nil
+		})
+	}
+	testenv.Must(p, running.Wait())
+}
+
+func (p *production) nodes() []host { return []host{p.web2, p.web1} }
+
+func (p *production) addMachines() {
+	outer := func(n byte) cable { return cable{lan: "lan", address: netip.AddrFrom4([4]byte{192, 0, 2, n})} }
+	inner := func(n byte) cable { return cable{lan: "inner", address: netip.AddrFrom4([4]byte{10, 1, 0, n})} }
+	cables := map[string][]cable{"web1": {outer(2)}, "web2": {outer(3)}, "rs1": {outer(11)}, "rs2": {outer(12)}}
+	p.monitor = p.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
+	if p.variant == "NAT" {
+		behind := func(c cable) []cable {
+			c.gateway = "10.1.0.1"
+			return []cable{c}
+		}
+		cables = map[string][]cable{
+			"web1": {outer(2), inner(2)}, "web2": {outer(3), inner(3)}, "rs1": behind(inner(11)), "rs2": behind(inner(12)),
+		}
+		p.monitor.plug("eth1", "inner", "10.1.0.50/24") // only for SSH
+	}
+
+	p.monitor.run("mount -t tmpfs -o mode=700 root /root; mkdir /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519")
+	p.monitor.Write(p, "/root/.ssh/config", sshConfig+sharedConnections, 0o600)
+	// hosts returns /etc/hosts for a machine in a network. It has the address of each machine in that network, if any.
+	hosts := func(lan string) string {
+		text := "127.0.0.1 localhost\n"
+		for name, all := range cables {
+			i := slices.IndexFunc(all, func(c cable) bool { return c.lan == lan })
+			text += fmt.Sprintln(all[max(i, 0)].address, name)
+		}
+		return text
+	}
+	p.monitor.Write(p, "/etc/hosts", hosts("lan"), 0o644)
+	for _, name := range []string{"web1", "web2", "rs1", "rs2"} {
+		files := map[string]string{
+			"/etc/hosts":                 hosts(cables[name][0].lan),
+			"/root/.ssh/config":          sshConfig,
+			"/root/.ssh/id_ed25519":      p.monitor.run("cat /root/.ssh/id_ed25519") + "\n",
+			"/root/.ssh/authorized_keys": p.monitor.run("cat /root/.ssh/id_ed25519.pub") + "\n",
+		}
+		p.guests = append(p.guests, p.addGuest(name, p.monitor, files, cables[name]...))
+	}
+}
+
+// copyPackage copies the "old" or the "new" package to the home of root on some machines, and returns its name there.
+func (p *production) copyPackage(version, machines string) string {
+	found, _ := filepath.Glob(filepath.Join(os.Getenv("HALDIR_TEST_PACKAGES"), version, "*.deb"))
+	if len(found) != 1 {
+		p.Fatalf("the %s packages are %q, want one (remedy: make test-machines)", version, found)
+	}
+	deb, err := os.ReadFile(found[0])
+	testenv.Must(p, err)
+	name := "./" + filepath.Base(found[0])
+	p.monitor.Write(p, "/run/"+name, string(deb), 0o644)
+	for _, h := range p.hostsNamed(machines) {
+		p.monitor.run("scp /run/" + name + " " + h.name + ":")
+	}
+	return name
+}
+
+// followPage does all that the page says. Lasting connections must survive its last step.
+func (p *production) followPage() {
+	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production.md", "apt install"))
+	p.onEach("web1,web2", testenv.Commands(p, "docs/production.md", "cp -rs"))
+	rules := map[string]string{
+		"DR":  testenv.Commands(p, "docs/production.md", "--service=haldir --add-port=8848/udp"),
+		"NAT": testenv.Commands(p, "docs/production.md", "ufw route"),
+	}
+	ignoreOther := p.firewall.other + "() { :; }\n"
+	p.onEach("web1,web2", ignoreOther+testenv.Commands(p, "docs/production.md", "9512")+rules[p.variant])
+
+	client := testenv.Commands(p, "docs/production.md", "while sleep")
+	for _, b := range testenv.Blocks(p, productionPage) {
+		b.Text = slowed(b.Text, *intervalFlag)
+		switch {
+		case !b.IsFor(p.variant):
+		case b.Text == client:
+			p.monitor.Start(p, "client", "bash -c "+quoted(client))
+		case strings.Contains(b.Text, "web1# reboot"):
+			p.planned("the reboots", func() { p.followBlock(b) })
+		default:
+			p.followBlock(b)
+		}
+	}
+}
+
+// slowed gives a file timers that an emulated machine can keep.
+func slowed(file string, interval time.Duration) string {
+	return strings.NewReplacer(
+		`interval  = "100ms"`, fmt.Sprintf("interval  = %q", interval),
+		`path = "/health" }`, fmt.Sprintf(`path = "/health", every = %[1]q, timeout = %[1]q }`, 2*interval),
+	).Replace(file)
+}
+
+// planned does work that must cost no client anything, and has not until now.
+func (p *production) planned(name string, work func()) {
+	p.monitor.withLastingClients(name, work)
+	if failures := p.monitor.run("cat /run/client.log"); failures != "" {
+		p.Errorf("by the end of %s, the client of the page has printed:\n%s", name, failures)
+	}
+	if p.Failed() {
+		p.FailNow()
+	}
+}
+
+// unplanned does work during which new connections may fail. It returns after they work again.
+func (p *production) unplanned(work func()) {
+	p.monitor.run("kill $(cat /run/client.pid)")
+	work()
+	p.monitor.expect("curl -fsS -m 5 http://192.0.2.100/health", nil)
+	p.monitor.run("rm /run/client.log")
+	p.monitor.Start(p, "client", "bash -c "+quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
+}
+
+func (p *production) awaitHealth() {
+	for _, h := range p.nodes() {
+		h.expect("haldir status", []string{"OK: web1 serves, web2 can take over."})
+	}
+}
+
+// upgrade starts the pair again with the last release, and then installs this version on each node in turn.
+func (p *production) upgrade() {
+	p.unplanned(func() {
+		old := p.copyPackage("old", "web1,web2")
+		p.onEach("web1,web2", "systemctl stop haldir; rm -r /var/lib/haldir; dpkg -i "+old)
+		for _, h := range p.hostsNamed("web1,web2") {
+			if p.variant == "NAT" { // the manual of 0.6.0 asks for this
+				h.run("sysctl -w net.ipv4.vs.conntrack=1")
+			}
+			h.run("systemctl start haldir")
+		}
+	})
+	p.awaitHealth()
+	p.planned("the upgrade", func() {
+		for _, h := range p.nodes() {
+			const release = `haldir status --json | grep -m 1 '"release"'`
+			old := h.run(release)
+			h.run(testenv.Commands(p, "docs/production.md", "apt install"))
+			p.awaitHealth()
+			if running := h.run(release); running == old {
+				p.Errorf("%s still runs %s", h.name, running)
+			}
+			p.Logf("%s is upgraded from %s", h.name, old)
+		}
+	})
+}
+
+// cutPower lets the master crash and return. The sync must keep the lasting connections.
+func (p *production) cutPower() {
+	master := p.guests[0]
+	p.planned("the power cut", func() {
+		p.web1.run("sync")
+		p.awaitLearned()
+		p.unplanned(func() {
+			master.cutPower()
+			p.web2.expect("haldir status", []string{"Not redundant: web2 …"})
+		})
+		master.powerOn()
+		master.awaitBoot()
+		p.awaitHealth()
+	})
+}
+
+// awaitLearned waits until the backup has learned the TCP connections of the client.
+func (p *production) awaitLearned() {
+	const ports = "ss -Htn state established dst 192.0.2.100 | grep -o '192.0.2.50:[0-9]*'"
+	for client := range strings.FieldsSeq(p.monitor.run(ports)) {
+		p.web2.await("haldir connections | grep -wo "+client, client)
+	}
+}
+
+func (p *production) examineFailure() {
+	for _, g := range p.guests {
+		g.logEnd()
+	}
+	if *keepFlag {
+		p.leaveToUser()
+	}
+}
+
+// leaveToUser waits for an interrupt, after which the test removes the machines.
+func (p *production) leaveToUser() {
+	interrupt := make(chan os.Signal, 1)
+	signal.Notify(interrupt, os.Interrupt)
+	defer signal.Stop(interrupt)
+	fmt.Printf("This opens a shell on monitor, where ssh reaches web1, web2, rs1 and rs2:\n\n\t%s bash\n\n"+
+		"Ctrl-C here, or kill -INT %d, removes the machines.\n", strings.Join(p.monitor.Enter(), " "), os.Getpid())
+	<-interrupt
+}
