@@ -2,8 +2,6 @@ package keepalived
 
 import (
 	"cmp"
-	"math"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,70 +14,6 @@ import (
 // checkers are the keywords of the checks that are translated.
 var checkers = []string{
 	"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK",
-}
-
-// real is a real_server as a [[service.real]] table.
-type real struct {
-	*block
-	weight int
-	checks []*block
-}
-
-// real translates the real_server s of the virtual_server vs. It returns nil if keepalived ignores the server.
-func (t *translator) real(vs, s *statement, svc *service) *real {
-	port := s.arg(1)
-	a, err := netip.ParseAddr(bareAddress(s.arg(0)))
-	if err != nil {
-		t.notes.todo(s.Place, s.text(), "not an address, so keepalived ignores the real server")
-		s.markAllUsed()
-		return nil
-	}
-	r := &real{block: newBlock(s.Place, "[[service.real]]"), weight: 1}
-	if port == "0" {
-		port = "" // the default is the port of the service
-	}
-	server := serverAddress(a, port, svc.forward)
-	if t.isOnlyRealServer(vs) {
-		server = "local"
-		t.notes.todo(s.Place, s.text(),
-			"differs between the nodes, and became \"local\", the node itself: "+
-				"if it is not, list the real servers of all nodes instead")
-	}
-	r.text(s.Place, "address", server)
-
-	weight := cmp.Or(s.get("weight"), vs.get("weight"))
-	r.weight = t.number(weight, between(0, 65535), 1)
-	isDynamic := func(c *statement) bool { return c.get("misc_dynamic").isOn() }
-	dynamicCheck := firstOf(s.all("MISC_CHECK"), isDynamic)
-	dynamic := dynamicCheck.get("misc_dynamic")
-	switch {
-	case dynamic != nil && r.weight != 100:
-		r.number(dynamic.Place, "weight", 100)
-		t.notes.differs(dynamic.Place, dynamic.name,
-			"the exit status sets a share of the weight. "+
-				"The weight is now 100, so that a status has the same meaning: 52 is weight 50. "+
-				"After status 0 the weight is 100, not %d", r.weight)
-	case r.weight != 1:
-		r.number(weight.Place, "weight", r.weight)
-	}
-
-	setThreshold := func(key, keyword string) {
-		line := s.get(keyword)
-		n := t.number(line, between(0, math.MaxInt32), 0)
-		if n > 0 {
-			r.number(line.Place, key, n)
-		}
-	}
-	setThreshold("upper", "uthreshold")
-	setThreshold("lower", "lthreshold")
-
-	for _, c := range s.all(checkers...) {
-		for _, one := range splitByHost(c) {
-			checks := t.check(one, s, vs, port, svc)
-			r.checks = append(r.checks, checks...)
-		}
-	}
-	return r
 }
 
 // splitByHost returns a checker for each host block of an SMTP_CHECK. No other checker can contain host blocks.
@@ -144,7 +78,7 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		}
 	}
 
-	everyLine, every := t.findDuration("delay_loop", time.Minute, c, rs, vs)
+	everyLine, every := t.checkTime("delay_loop", time.Minute, c, rs, vs)
 	every = t.clamp(everyLine, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	if retryDelay == 0 {
 		retryDelay = every
@@ -155,15 +89,13 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		timeoutKeyword = "misc_timeout"
 		defaultTimeout = every
 	}
-	timeoutLine, timeout := t.findDuration(timeoutKeyword, defaultTimeout, c, rs, vs)
+	timeoutLine, timeout := t.checkTime(timeoutKeyword, defaultTimeout, c, rs, vs)
 	timeout = t.clamp(timeoutLine, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
-	retry := cmp.Or(c.get("nb_get_retry"), lookup("retry"))
-	fall := 1 + t.number(retry, between(0, 99), retries)
+	fall := 1 + t.retries(c, rs, vs, retries)
 
 	b.duration(c.Place, "every", every)
 	if fall > 1 {
-		retryLine := lookup("delay_before_retry")
-		retryDelay = t.seconds(retryLine, retryDelay)
+		retryLine, retryDelay := t.checkTime("delay_before_retry", retryDelay, c, rs, vs)
 		retryDelay = t.clamp(retryLine, retryDelay, 100*time.Millisecond, time.Hour, time.Millisecond)
 		b.duration(c.Place, "every_doubt", retryDelay)
 	}
@@ -188,6 +120,24 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		}
 		return one
 	})
+}
+
+// retries returns how often the checker c repeats a failed check. Only the checker itself can set 0.
+func (t *translator) retries(c, rs, vs *statement, fallback int) int {
+	line, n := t.lastNumber(c.all("retry", "nb_get_retry"), anyCount)
+	for _, outer := range []*statement{rs, vs} {
+		if line == nil {
+			line, n = t.lastNumber(outer.all("retry"), positiveCount)
+		}
+	}
+	const most = 99
+	switch {
+	case line == nil:
+		return fallback
+	case n > most:
+		t.notes.differs(line.Place, line.text(), "became %d", most)
+	}
+	return int(min(n, most))
 }
 
 // setCheckPort adds the key port to b, the translation of the checker c, unless the default is right. The parameter

@@ -183,26 +183,3 @@ func isTemplate(text string) bool {
 	}
 	return false
 }
-
-// isSample recognises the sample file of the keepalived package by the addresses that all versions of the file contain.
-func isSample(root *statement) bool {
-	instances := root.named("vrrp_instance")
-	servers := root.named("virtual_server")
-
-	otherAddress := func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }
-	for _, instance := range instances {
-		addresses := instance.joined("virtual_ipaddress").block
-		if slices.ContainsFunc(addresses, otherAddress) {
-			return false
-		}
-	}
-	if len(instances) == 0 || len(servers) == 0 {
-		return false
-	}
-
-	known := []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}
-	otherServer := func(s *statement) bool {
-		return !slices.Contains(known, strings.Join(s.args, " "))
-	}
-	return !slices.ContainsFunc(servers, otherServer)
-}

@@ -139,7 +139,7 @@ func TestBadInput(t *testing.T) {
 			text: instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind DR\nlb_algo RR\n" +
 				"real_server 192.0.2.2 80 {\n}\n}\n",
 			want: held,
-			says: "keepalived.conf:11: RR: unknown to keepalived, which uses wlc",
+			says: "keepalived.conf:11: lb_algo RR: not a scheduler, so keepalived ignores it",
 		},
 		{
 			name: "no protocol",

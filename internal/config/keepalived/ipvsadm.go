@@ -47,7 +47,7 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 		case serviceByKey[service] == nil:
 			t.notes.todo(at, text, "there is no such service before this line")
 		default:
-			t.addReal(serviceByKey[service], s)
+			serviceByKey[service].block = append(serviceByKey[service].block, s)
 		}
 	}
 	if len(services) == 0 {
@@ -68,18 +68,6 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 			"add a [service.check] to each service, otherwise its real servers are always in the pool")
 	blocks := merge([]*translator{t}, nil, t.notes)
 	return finish("ipvsadm", name, blocks, t.notes)
-}
-
-// addReal adds a real server to a service. The first one determines how the service forwards.
-func (t *translator) addReal(service, s *statement) {
-	method := s.get("lvs_method")
-	if first := service.get("lvs_method"); first == nil {
-		service.block = append(service.block, method)
-	} else if first.arg(0) != method.arg(0) {
-		t.notes.differs(s.Place, s.arg(0),
-			"used %s: all real servers of a service now use the same method, %s", method.arg(0), first.arg(0))
-	}
-	service.block = append(service.block, s)
 }
 
 // longOptions maps the long options of ipvsadm to their short forms.

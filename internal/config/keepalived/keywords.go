@@ -110,20 +110,18 @@ var keywords = map[string]map[string]string{
 		"": `lvs_sched lb_algo lvs_method lb_kind protocol persistence_timeout persistence_granularity
 			persistence_engine sh-port sh-fallback mh-port mh-fallback flag-1 flag-2 ops quorum hysteresis
 			sorry_server inhibit_on_failure real_server delay_loop connect_timeout retry delay_before_retry
-			virtualhost weight quorum_up quorum_down`,
+			virtualhost weight quorum_up quorum_down sorry_server_lvs_method sorry_server_inhibit`,
 		aboutMail:                  "smtp_alert",
 		"backups always check too": "ha_suspend",
-		"forward also applies to the sorry server":                      "sorry_server_lvs_method",
 		"when haldir stops, it runs only the programs in [vrrp.notify]": "omega",
-		noNeed: "alpha flag-3 ip_family sorry_server_inhibit warmup snmp_name log_all_failures hashed",
+		noNeed: "alpha flag-3 ip_family warmup snmp_name log_all_failures hashed",
 	}),
 	"real_server": textByKeyword(map[string]string{
 		"": `weight uthreshold lthreshold inhibit_on_failure delay_loop connect_timeout retry delay_before_retry
 			virtualhost TCP_CHECK HTTP_GET SSL_GET SMTP_CHECK DNS_CHECK MISC_CHECK PING_CHECK UDP_CHECK notify_up
-			notify_down`,
+			notify_down lvs_method`,
 		todo + noBFD: "BFD_CHECK",
 		todo + "use `haldir weight`, `drain` and `disable` instead of the file": "FILE_CHECK",
-		"forward is the same for all real servers of a service":                 "lvs_method lb_kind",
 		aboutMail: "smtp_alert",
 		noNeed:    "alpha warmup snmp_name log_all_failures",
 	}),

@@ -472,8 +472,8 @@ var (
 		"[[vrrp]]": strings.Fields(`name interface router_id version checksum authentication hmac priority interval
 			preempt preempt_delay peers min_ttl vmac without_carrier obey_firewall addresses also routes rules track`),
 		"[[service]]": strings.Fields(`name listen fwmark protocol scheduler forward scheduler_flags persistence
-			persistence_mask persistence_prefix persistence_engine one_packet quorum hysteresis sorry on_failure
-			load`),
+			persistence_mask persistence_prefix persistence_engine one_packet quorum hysteresis sorry drain
+			on_failure load`),
 	}
 	hookOrder = strings.Fields("master backup fault stop any quorum_lost quorum_regained real_down real_up user timeout")
 )

@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"cmp"
-	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -22,6 +21,8 @@ type service struct {
 	port     string // of the first listener
 	real     []*real
 
+	byDestination map[string]*real // see destination
+
 	addresses []netip.Addr // the addresses on which it listens
 	byMark    bool         // the file selects its packets by a firewall mark, not by an address
 	stopHook  *statement   // the program that stops keepalived if the service fails, or nil
@@ -36,36 +37,37 @@ func (svc *service) loadAlways(at Place) {
 // allPorts is the port of a listener for every port.
 const allPorts = "1-65535"
 
-func (t *translator) virtualServer(s *statement) {
+// virtualServer translates a virtual_server. It returns nil if that has no real server.
+func (t *translator) virtualServer(s *statement) *service {
 	reals := s.all("real_server")
 	if len(reals) == 0 {
 		t.notes.todo(s.Place, s.text(), "has no real server, so it was left out")
 		s.markAllUsed()
-		return
+		return nil
 	}
 
-	svc := &service{block: newBlock(s.Place, "[[service]]"), label: s.get("snmp_name").arg(0)}
+	svc := &service{
+		block:         newBlock(s.Place, "[[service]]"),
+		label:         s.get("snmp_name").arg(0),
+		byDestination: map[string]*real{},
+	}
 	svc.text(s.Place, "name", "")
 	t.listen(s, svc)
-	svc.protocol = strings.ToLower(s.get("protocol").arg(0))
-	if svc.protocol == "" && !svc.byMark {
-		svc.protocol = "udp"
-		t.notes.todo(s.Place, s.text(),
-			"has no protocol, so keepalived uses UDP: if clients use TCP, remove protocol = \"udp\"")
-	}
-	if svc.protocol != "tcp" && svc.protocol != "" {
-		svc.text(s.Place, "protocol", svc.protocol)
-	}
+	t.protocol(s, svc)
+	t.leaveOutRepetition(s, svc)
 
+	servers := t.realServers(s, svc)
+	sorry := t.sorryServer(s, svc)
+	t.forwarding(s, svc, servers, sorry)
 	t.scheduling(s, svc)
 	t.persistence(s, svc)
-	for _, r := range reals {
-		server := t.real(s, r, svc)
-		if server != nil {
-			svc.real = append(svc.real, server)
+	for _, server := range servers {
+		if r := t.real(s, server, svc); r != nil {
+			svc.real = append(svc.real, r)
+			svc.byDestination[svc.destination(server)] = r
 		}
 	}
-	t.pool(s, svc, reals)
+	t.pool(s, svc, sorry)
 
 	lost := s.get("quorum_down")
 	down := t.sharedProgram(reals, "notify_down")
@@ -86,6 +88,43 @@ func (t *translator) virtualServer(s *statement) {
 		svc.tables = append(svc.tables, r.block)
 	}
 	t.services = append(t.services, svc)
+	return svc
+}
+
+func (t *translator) protocol(s *statement, svc *service) {
+	line := t.lastValid(s.all("protocol"), "TCP, UDP or SCTP", func(line *statement) bool {
+		return slices.Contains([]string{"tcp", "udp", "sctp"}, strings.ToLower(line.arg(0)))
+	})
+	svc.protocol = strings.ToLower(line.arg(0))
+	if svc.protocol == "" && !svc.byMark {
+		svc.protocol = "udp"
+		t.notes.todo(s.Place, s.text(),
+			"has no protocol, so keepalived uses UDP: if clients use TCP, remove protocol = \"udp\"")
+	}
+	if svc.protocol != "tcp" && svc.protocol != "" {
+		svc.text(s.Place, "protocol", svc.protocol)
+	}
+}
+
+// leaveOutRepetition turns a service into a comment if an earlier one has the same listeners.
+func (t *translator) leaveOutRepetition(s *statement, svc *service) {
+	if svc.leftOut != "" {
+		return
+	}
+	if t.listeners == nil {
+		t.listeners = map[string]Place{}
+	}
+	first, repeated := t.listeners[svc.key()]
+	if !repeated {
+		t.listeners[svc.key()] = s.Place
+		return
+	}
+	svc.leftOut = "it repeats the virtual_server of " + first.String()
+	for _, r := range s.named("real_server") {
+		t.notes.todo(r.Place, r.text(),
+			"gets no clients, because its virtual_server repeats that of %v: "+
+				"keepalived uses the servers of both, so move this one into the first service", first)
+	}
 }
 
 // listen translates what a virtual server listens on: an address with a port, a group of them, or a mark.
@@ -161,12 +200,14 @@ func (t *translator) listener(s *statement, address, port string, svc *service) 
 	if isAddress && isRange {
 		last = rangeEnd(first, high)
 	}
-	if !isAddress || !last.IsValid() {
-		svc.leftOut = address + " is not an address"
-		t.notes.todo(s.Place, address, "not an address, so keepalived ignores it")
+	text := strings.TrimSpace(address + " " + port)
+	port, isPort := parsePort(port)
+	if !isAddress || !last.IsValid() || !isPort {
+		svc.leftOut = text + " is not an address and a port"
+		t.notes.todo(s.Place, text, "not an address and a port, so keepalived ignores it")
 		return
 	}
-	if port == "" || port == "0" {
+	if port == "" {
 		port = allPorts
 		if svc.item("fwmark") == nil {
 			svc.number(s.Place, "fwmark", t.freeMark())
@@ -179,7 +220,7 @@ func (t *translator) listener(s *statement, address, port string, svc *service) 
 	for a := first; inRange(a) && len(svc.addresses) < maxAddresses; a = a.Next() {
 		svc.addresses = append(svc.addresses, a)
 	}
-	text := bracketed(first)
+	text = bracketed(first)
 	if last != first {
 		text += "-" + bracketed(last)
 	}
@@ -236,92 +277,53 @@ func rangeEnd(first netip.Addr, high string) netip.Addr {
 	return a
 }
 
-// scheduling translates the forwarding method, the scheduler and its flags.
+// schedulers are those that keepalived knows.
+var schedulers = strings.Fields("rr wrr lc wlc lblc lblcr sh mh dh fo ovf sed nq twos")
+
+// scheduling translates the scheduler and its flags.
 func (t *translator) scheduling(s *statement, svc *service) {
-	svc.forward = "nat"
-	method := s.get("lvs_method", "lb_kind")
-	if slices.Contains([]string{"NAT", "DR", "TUN"}, method.arg(0)) {
-		svc.forward = strings.ToLower(method.arg(0))
-		t.tunnel(method, svc)
-	} else {
-		t.notes.todo(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
-	}
-	svc.text(s.Place, "forward", svc.forward)
-
-	scheduler := s.get("lvs_sched", "lb_algo")
-	if scheduler == nil {
-		return
-	}
+	scheduler := t.lastValid(s.all("lvs_sched", "lb_algo"), "a scheduler", func(line *statement) bool {
+		return slices.Contains(schedulers, line.arg(0))
+	})
+	svc.copy("scheduler", scheduler)
 	name := scheduler.arg(0)
-	hasCapitals := name != strings.ToLower(name)
-	if hasCapitals {
-		t.notes.todo(scheduler.Place, name, "unknown to keepalived, which uses wlc")
-		return
-	}
-	svc.text(scheduler.Place, "scheduler", name)
-	for _, f := range s.all("sh-port", "sh-fallback", "mh-port", "mh-fallback", "flag-1", "flag-2") {
-		flag := f.name
-		switch flag {
-		case "flag-1":
-			flag = name + "-fallback"
-		case "flag-2":
-			flag = name + "-port"
+	for _, owner := range []string{"sh", "mh"} {
+		var lines []*statement
+		if name == owner {
+			lines = append(lines, scheduler)
 		}
-		svc.add(f.Place, "scheduler_flags", quote(flag))
+		for _, f := range t.after(s, lines, "lvs_sched "+owner, owner+"-port", owner+"-fallback") {
+			svc.add(f.Place, "scheduler_flags", quote(f.name))
+		}
 	}
-}
-
-// tunnel translates the options of TUN.
-func (t *translator) tunnel(m *statement, svc *service) {
-	if svc.forward != "tun" || len(m.args) < 2 {
-		return
-	}
-	tunnel := svc.table(m.Place, "[service.tunnel]")
-	words := queue(m.args[1:])
-	for len(words) > 0 {
-		word := words.next()
-		switch word {
-		case "type":
-			tunnel.text(m.Place, "type", words.next())
-		case "port":
-			tunnel.set(m.Place, "port", words.next())
-		case "nocsum", "csum", "remcsum":
-			checksums := map[string]string{"nocsum": "none", "csum": "full", "remcsum": "remote"}
-			tunnel.text(m.Place, "checksum", checksums[word])
-		default:
-			t.notes.todo(m.Place, word, "unknown to keepalived, which ignores it")
+	for _, f := range s.all("flag-1", "flag-2") {
+		suffixes := map[string]string{"flag-1": "-fallback", "flag-2": "-port"}
+		if name == "sh" || name == "mh" {
+			svc.add(f.Place, "scheduler_flags", quote(name+suffixes[f.name]))
+		} else {
+			t.notes.differs(f.Place, f.name, "has no effect with this scheduler, so it was left out")
 		}
 	}
 }
 
+// persistence translates how clients stay on a server.
 func (t *translator) persistence(s *statement, svc *service) {
-	timeout := s.get("persistence_timeout")
-	mask := s.get("persistence_granularity")
-	d := time.Duration(0)
-	requested := timeout != nil || mask != nil
-	if requested || svc.port == allPorts { // keepalived requires persistence for all ports
-		d = 6 * time.Minute // the default of keepalived
+	const defaultTime = 6 * time.Minute // of keepalived
+	var d time.Duration
+	if t.persistenceMask(s, svc) || svc.port == allPorts { // keepalived requires persistence for all ports
+		d = defaultTime
 	}
-	if timeout != nil && len(timeout.args) > 0 {
-		const maxSeconds = 31 * 24 * 3600
-		defaultSeconds := int(d / time.Second)
-		seconds := t.number(timeout, between(1, maxSeconds), defaultSeconds)
-		d = time.Duration(seconds) * time.Second
+	valid := numberRule{low: 1, high: 31 * 24 * 3600}
+	isOff := func(line *statement) bool { return line.arg(0) == "0" } // as many guides write it
+	for _, line := range slices.DeleteFunc(s.all("persistence_timeout"), isOff) {
+		if len(line.args) == 0 {
+			d = defaultTime
+		} else if _, seconds := t.lastNumber([]*statement{line}, valid); seconds > 0 {
+			d = time.Duration(seconds) * time.Second
+		}
 	}
 	if d > 0 {
 		svc.duration(s.Place, "persistence", d)
-	}
-
-	if mask != nil {
-		isIPv6 := len(svc.addresses) > 0 && svc.addresses[0].Is6()
-		takesPrefix := svc.byMark || isIPv6
-		n, err := strconv.Atoi(mask.arg(0))
-		isPrefix := err == nil && n > 0
-		if isPrefix && takesPrefix {
-			svc.number(mask.Place, "persistence_prefix", n)
-		} else {
-			svc.text(mask.Place, "persistence_mask", mask.arg(0))
-		}
 	}
 	svc.copy("persistence_engine", s.get("persistence_engine"))
 	if o := s.get("ops"); o != nil {
@@ -329,49 +331,40 @@ func (t *translator) persistence(s *statement, svc *service) {
 	}
 }
 
-// pool translates quorum, sorry server and the effect of failures.
-func (t *translator) pool(s *statement, svc *service, reals []*statement) {
-	totalWeight := 0
-	for _, r := range svc.real {
-		totalWeight += r.weight
-	}
-	if q := s.get("quorum"); q != nil {
-		n := t.number(q, between(1, math.MaxInt32), 1)
-		if totalWeight > 0 {
-			n = min(n, totalWeight) // as in keepalived
+// persistenceMask translates persistence_granularity, and reports whether there is a valid one.
+func (t *translator) persistenceMask(s *statement, svc *service) bool {
+	isIPv6 := len(svc.addresses) > 0 && svc.addresses[0].Is6()
+	prefixLength := numberRule{low: 1, high: 128}
+	line := t.lastValid(s.all("persistence_granularity"), "a mask for this address", func(line *statement) bool {
+		text := line.arg(0)
+		if isIPv6 {
+			_, valid := prefixLength.read(text)
+			return valid
 		}
-		if n != 1 {
-			svc.number(q.Place, "quorum", n)
-		}
-		if h := s.get("hysteresis"); h != nil {
-			highest := max(0, n-1)
-			hysteresis := t.number(h, between(0, highest), highest)
-			svc.number(h.Place, "hysteresis", hysteresis)
-		}
-	}
-
-	if sorry := s.get("sorry_server"); sorry != nil {
-		address := bareAddress(sorry.arg(0))
-		if a, err := netip.ParseAddr(address); err == nil {
-			server := serverAddress(a, sorry.arg(1), svc.forward)
-			svc.text(sorry.Place, "sorry", server)
-		} else {
-			t.notes.todo(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
-		}
-	}
-
-	inhibited := slicesx.Map(reals, func(r *statement) bool {
-		return r.get("inhibit_on_failure").isOn()
+		return text != "" && text == leading(text, digits+".")
 	})
-	forService := s.get("inhibit_on_failure").isOn()
-	someInhibited := forService || slices.Contains(inhibited, true)
-	allInhibited := forService || !slices.Contains(inhibited, false)
-	if someInhibited {
-		svc.text(s.Place, "on_failure", "quiesce")
-		if !allInhibited {
-			t.notes.differs(s.Place, "inhibit_on_failure", "applies to all real servers of a service")
-		}
+	if line == nil {
+		return false
 	}
+
+	length, isLength := prefixLength.read(line.arg(0))
+	mask, _ := netip.ParseAddr(line.arg(0))
+	ones, _ := net.IPMask(mask.AsSlice()).Size() // zero unless it is a mask
+	switch {
+	case isLength && (isIPv6 || svc.byMark):
+		svc.number(line.Place, "persistence_prefix", int(length))
+	case ones > 0:
+		svc.copy("persistence_mask", line)
+	default:
+		t.notes.todo(line.Place, line.text(),
+			"was left out, because a mask needs 1 to 32 leading bits, so clients are now spread over all of %s: "+
+				"for one server at a time, see docs/ipvs.md", strings.Join(s.args, " "))
+		return true
+	}
+	if s.arg(0) == "group" && !svc.byMark {
+		t.notes.differs(line.Place, line.name, "now takes effect: keepalived 2.2.7 ignores the mask for a group")
+	}
+	return true
 }
 
 // sharedProgram returns the program that all real servers of a service share, because haldir has one per
@@ -391,17 +384,6 @@ func (t *translator) sharedProgram(reals []*statement, name string) *statement {
 		}
 	}
 	return first
-}
-
-// serverAddress returns a real server as haldir needs it. Only NAT can change the port.
-func serverAddress(a netip.Addr, port, forward string) string {
-	switch {
-	case a.IsLoopback():
-		return "local"
-	case forward == "nat" && port != "":
-		return net.JoinHostPort(a.String(), port)
-	}
-	return a.String()
 }
 
 // portNames are names for services with a well-known port.
@@ -486,12 +468,7 @@ func (t *translator) assignAddresses() {
 		}
 	}
 
-	held := map[netip.Addr]bool{}
-	for _, r := range t.routers {
-		for _, p := range r.addresses {
-			held[p.Addr()] = true
-		}
-	}
+	held := t.heldAddresses()
 	for _, svc := range t.services {
 		for _, a := range svc.addresses {
 			if held[a] || svc.leftOut != "" {
@@ -507,10 +484,22 @@ func (t *translator) assignAddresses() {
 			}
 			r.add(svc.Place, "also", text)
 			t.notes.todo(svc.Place, a.String(),
-				"belongs to no vrrp_instance, and now moves with the others: "+
-					"remove it from the network configuration of the hosts")
+				"belongs to no vrrp_instance, so the master will now take it and announce it (see the key also). "+
+					"If the nodes have it in their network configuration, remove it there. "+
+					"If no node has it today, it may belong to another machine: delete it and its service from the result")
 		}
 	}
+}
+
+// heldAddresses returns the addresses of all instances.
+func (t *translator) heldAddresses() map[netip.Addr]bool {
+	held := map[netip.Addr]bool{}
+	for _, r := range t.routers {
+		for _, p := range r.addresses {
+			held[p.Addr()] = true
+		}
+	}
+	return held
 }
 
 // maxAdvertised is how many addresses of one family a new virtual router advertises. So many IPv6 addresses still

@@ -25,6 +25,7 @@ type translator struct {
 	groupOf       map[string]*statement // maps the name of an instance to its vrrp_sync_group
 	signingKey    []string              // the number and the value of the first active_key
 	numberedRules int                   // the number of rules that were given a priority
+	listeners     map[string]Place      // maps the key of each service to its first virtual_server
 	lastMark      int                   // the last firewall mark that was given to a service
 }
 
@@ -48,7 +49,11 @@ func (t *translator) translate() {
 		t.group(g)
 	}
 	for _, s := range t.root.all("virtual_server") {
-		t.virtualServer(s)
+		if t.isLeftover(s) {
+			t.leftover(s)
+		} else {
+			t.virtualServer(s)
+		}
 	}
 	t.nameServices()
 	t.assignAddresses()

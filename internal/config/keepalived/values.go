@@ -63,14 +63,12 @@ func (t *translator) secondsAt(s *statement, i int, fallback time.Duration) time
 	return time.Duration(microseconds) * time.Microsecond
 }
 
-// findDuration reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from
-// the next block, or the default value. It also returns the line that sets the time, or nil for the default value.
-func (t *translator) findDuration(name string, fallback time.Duration, from ...*statement) (*statement, time.Duration) {
-	for _, s := range from {
-		if line := s.get(name); line != nil {
-			if d := t.seconds(line, fallback); d > 0 {
-				return line, d
-			}
+// findDuration reads a time of a block. keepalived ignores a time of 0, and uses the default value. It also returns the
+// line that sets the time, or nil for the default value.
+func (t *translator) findDuration(name string, fallback time.Duration, s *statement) (*statement, time.Duration) {
+	if line := s.get(name); line != nil {
+		if d := t.seconds(line, fallback); d > 0 {
+			return line, d
 		}
 	}
 	return nil, fallback

@@ -1,0 +1,122 @@
+package keepalived
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// method is a forwarding method. The zero value means that a block has none.
+type method struct {
+	forward          string // as in haldir
+	tunnel, checksum string // empty for the defaults
+	port             int    // of GUE
+}
+
+func (m method) String() string {
+	return strings.TrimSpace(strings.ToUpper(m.forward) + " " + m.tunnel)
+}
+
+// method returns the method of the last valid line.
+func (t *translator) method(lines []*statement) method {
+	line := t.lastValid(lines, "NAT, DR or TUN", func(line *statement) bool {
+		return slices.Contains([]string{"NAT", "DR", "TUN"}, line.arg(0))
+	})
+	plain := method{forward: strings.ToLower(line.arg(0))}
+	if plain.forward != "tun" {
+		return plain
+	}
+	m, valid := parseTunnel(line.args[1:])
+	if !valid {
+		t.notes.todo(line.Place, line.text(), "has wrong options, so keepalived uses a plain IPIP tunnel")
+		return plain
+	}
+	return m
+}
+
+// parseTunnel reads the options of TUN.
+func parseTunnel(words queue) (m method, valid bool) {
+	m.forward = "tun"
+	checksums := map[string]string{"nocsum": "", "csum": "full", "remcsum": "remote"}
+	for len(words) > 0 {
+		word := words.next()
+		checksum, isChecksum := checksums[word]
+		switch {
+		case word == "type":
+			m.tunnel = words.next()
+		case word == "port":
+			m.port, _ = strconv.Atoi(words.next()) // zero after an error
+		case isChecksum:
+			m.checksum = checksum
+		default:
+			return m, false
+		}
+	}
+	switch m.tunnel {
+	case "gue":
+		return m, m.port > 0
+	case "gre":
+		return m, m.port == 0 && m.checksum != "remote"
+	case "ipip", "":
+		m.tunnel = ""
+		return m, m.port == 0 && m.checksum == ""
+	}
+	return m, false
+}
+
+// forwarding sets the method of a service to the one that most of its servers have in keepalived.
+func (t *translator) forwarding(s *statement, svc *service, reals []*server, sorry *server) {
+	inherited := t.method(s.all("lvs_method", "lb_kind"))
+	servers := slices.Clone(reals)
+	if sorry != nil {
+		servers = append(servers, sorry)
+	}
+	for _, r := range servers {
+		if r.method == (method{}) && inherited == (method{}) {
+			t.notes.todo(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
+			inherited.forward = "nat"
+		}
+		r.method = cmp.Or(r.method, inherited)
+	}
+
+	// The method makes no difference for the director itself.
+	remote := slices.DeleteFunc(servers, func(r *server) bool { return r.local })
+	count := map[method]int{}
+	var chosen method
+	for _, r := range remote {
+		if r != sorry || len(count) == 0 {
+			count[r.method]++
+		}
+		if count[r.method] > count[chosen] {
+			chosen = r.method
+		}
+	}
+	if len(remote) == 0 && len(reals) > 0 {
+		chosen = reals[0].method
+	}
+	chosen = cmp.Or(chosen, inherited, method{forward: "nat"})
+	for _, r := range remote {
+		if r.method != chosen {
+			r.comment = "had lvs_method " + r.method.String()
+			t.notes.todo(r.Place, r.text(),
+				"has the method %v, but a service has only one, and that of %s is %v: "+
+					"clients fail at this server until you set it up for that method, or remove it",
+				r.method, strings.Join(s.args, " "), chosen)
+		}
+	}
+
+	svc.forward = chosen.forward
+	svc.text(s.Place, "forward", svc.forward)
+	if chosen.tunnel == "" {
+		return
+	}
+	tunnel := svc.table(s.Place, "[service.tunnel]")
+	tunnel.text(s.Place, "type", chosen.tunnel)
+	if chosen.port != 0 {
+		tunnel.number(s.Place, "port", chosen.port)
+	}
+	if chosen.checksum != "" {
+		tunnel.text(s.Place, "checksum", chosen.checksum)
+	}
+}

@@ -1,0 +1,93 @@
+package keepalived
+
+import (
+	"strings"
+	"testing"
+)
+
+// Package lab/imported compares these and many more virtual servers with the real keepalived.
+func TestVirtualServers(t *testing.T) {
+	first, second := realServer("192.0.2.11 80", ""), realServer("192.0.2.12 80", "")
+	firstWith := func(lines string) string { return realServer("192.0.2.11 80", lines+"\n") }
+	const sorry = "sorry_server 192.0.2.19 80\n"
+	tests := []struct {
+		name, lines string
+		want, not   string // in the result
+		says        string // in the report, which is empty otherwise
+	}{
+		{name: "persistence 0", lines: "persistence_timeout 0\n" + first, not: "persistence"},
+		{name: "persistence without a time", lines: "persistence_timeout\n" + first, want: `persistence = "6m"`},
+		{
+			name: "persistence too long", lines: "persistence_timeout 2678401\n" + first, not: "persistence",
+			says: "not a number from 1 to 2678400, so keepalived ignores it",
+		},
+		{
+			name:  "persistence 0 with a mask",
+			lines: "persistence_timeout 0\npersistence_granularity 255.255.255.0\n" + first,
+			want:  "persistence = \"6m\"\npersistence_mask = \"255.255.255.0\"",
+		},
+		{name: "the method of all servers", lines: firstWith("lvs_method TUN"), want: `forward = "tun"`},
+		{
+			name: "several methods", lines: firstWith("lvs_method TUN") + second + realServer("192.0.2.13 80", ""),
+			want: `forward = "dr"`, says: "real_server 192.0.2.11 80: has the method TUN, but a service has only one",
+		},
+		{
+			name: "the method of the sorry server", lines: sorry + "sorry_server_lvs_method NAT\n" + first,
+			want: `forward = "dr"`, says: "sorry_server 192.0.2.19 80: has the method NAT",
+		},
+		{name: "one server at a time", lines: sorry + first, want: "sorry = \"192.0.2.19\"\ndrain = \"0s\""},
+		{name: "the sorry server of a pool", lines: sorry + first + second, not: "drain", says: "where keepalived cuts them"},
+		{name: "an inhibited standby", lines: sorry + "sorry_server_inhibit\n" + first, not: "drain", says: "set drain"},
+		{name: "the virtual address as the sorry server", lines: "sorry_server 192.0.2.1\n" + first, want: `sorry = "local"`},
+		{
+			name: "a real server as the sorry server", lines: "sorry_server 192.0.2.11\n" + first,
+			want: "# sorry", not: "drain", says: `set panic = "1%"`,
+		},
+		{
+			name: "large weights", lines: "quorum 100000\n" + firstWith("weight 100000") + realServer("192.0.2.12", "weight 10\n"),
+			want: "quorum = 50000\n[[service.real]]\naddress = \"192.0.2.11\"\nweight = 50000\n" +
+				"[[service.real]]\naddress = \"192.0.2.12\"\nweight = 5\n",
+			says: "were divided by 2",
+		},
+		{name: "a semicolon", lines: firstWith("weight 5;"), want: "weight = 5\n", says: "keepalived reads it as 5"},
+		{name: "a port with DR", lines: realServer("192.0.2.11 8080", ""), says: "keepalived sends clients to port 80 too"},
+		{name: "retry 0 outside a check", lines: "retry 0\n" + firstWith("TCP_CHECK {\n}"), want: "fall = 2", says: "ignores it"},
+		{name: "a keyword without a value", lines: "quorum\n" + first, says: "quorum: has no value"},
+	}
+	_, usual := imported(t, instance, nil)
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			text, report := imported(t, instance+directService("192.0.2.1 80", test.lines), nil)
+			wantAll(t, text, test.want)
+			wantAll(t, report, test.says)
+			if test.not != "" {
+				wantNone(t, text, test.not)
+			}
+			if test.says == "" && report != usual {
+				t.Errorf("the report is\n%s", report)
+			}
+		})
+	}
+}
+
+func TestLeftoverOfTheSampleTakesNoAddress(t *testing.T) {
+	leftover := directService("10.10.10.2 1358", realServer("192.168.200.2 1358", ""))
+	text, report := imported(t, instance+leftover, nil)
+	wantAll(t, text, "# [[service]]")
+	wantNone(t, text, "also", "\n[[service]]")
+	wantAll(t, report, "virtual_server 10.10.10.2 1358: is from the sample file")
+
+	holder := strings.Replace(instance, "192.0.2.1/", "10.10.10.2/", 1)
+	inUse := map[string]string{
+		"an instance has its address": holder + leftover,
+		"its address is static":       "static_ipaddress {\n10.10.10.2/24 dev eth0\n}\n" + instance + leftover,
+		"it has its own servers":      instance + strings.Replace(leftover, "192.168.200.2", "10.10.10.7", 1),
+	}
+	for name, file := range inUse {
+		text, report := imported(t, file, nil)
+		announced := strings.Contains(report, "10.10.10.2: belongs to no vrrp_instance, so the master will now take it")
+		if !strings.Contains(text, "\n[[service]]") || announced != strings.Contains(text, "\nalso = ") {
+			t.Errorf("%s:\n%s\n%s", name, text, report)
+		}
+	}
+}
