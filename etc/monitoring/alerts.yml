@@ -102,6 +102,14 @@ groups:
           summary: "{{ $labels.pair }}: haldir reports {{ $value }} problems on {{ $labels.instance }}"
           description: haldir status lists them.
 
+      - alert: HaldirSyncMissing
+        expr: haldir_sync_missing == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pair }}: the connections of {{ $labels.instance }} do not reach the other node"
+          description: A takeover would break them. haldir doctor finds firewalls that drop the connection sync.
+
       - alert: HaldirProcessDied
         expr: increase(haldir_process_restarts_total[10m]) > 0
         labels: {severity: warning}

@@ -477,6 +477,8 @@ type SyncStatus struct {
 	Connections *SyncConnections `json:"connections,omitempty"`
 	// Others are the counts that other nodes reported lately.
 	Others []SyncOther `json:"others,omitempty"`
+	// Missing lists the nodes that have learned no connection, although this master has lasting ones.
+	Missing []string `json:"missing,omitempty"`
 	// Backlog is what waits to be sent or read. It is absent if unknown. The kernel does not report how many
 	// messages were sent and received.
 	Backlog *SyncBacklog `json:"backlog,omitempty"`

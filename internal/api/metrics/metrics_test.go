@@ -36,7 +36,12 @@ func fullStatus() *api.Status {
 			LastReload: &api.ReloadResult{},
 		},
 		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
-		Processes:       []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
+		Sync: &api.SyncStatus{
+			Connections: &api.SyncConnections{Own: 40, Learned: 2},
+			Missing:     []string{"lvs2"},
+			Backlog:     &api.SyncBacklog{Lost: 7},
+		},
+		Processes: []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
 		Directors: []api.DirectorStatus{
 			{Node: "lvs2", Age: api.MillisecondsOf(1500 * time.Millisecond), SameConfig: true},
 		},

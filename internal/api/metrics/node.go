@@ -25,6 +25,10 @@ var (
 	connectionTable = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
 	passedDrills    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
+	connectionSync = optional(node, func(s *api.Status) *api.SyncStatus { return s.Sync })
+	syncCounts     = optional(connectionSync, func(s *api.SyncStatus) *api.SyncConnections { return s.Connections })
+	syncBacklog    = optional(connectionSync, func(s *api.SyncStatus) *api.SyncBacklog { return s.Backlog })
+
 	processList = listed(node, func(s *api.Status) []api.ProcessStatus { return s.Processes })
 	processes   = processList.labelled(processLabels, "process")
 	peerList    = listed(node, newestDirectors)
@@ -79,6 +83,18 @@ var nodeFamilies = []family{
 	connectionTable.gauge("haldir_ipvs_table_buckets",
 		"Size of the hash table for these entries.",
 		func(t *api.ConnectionTableStatus) float64 { return float64(t.Buckets) }),
+	connectionSync.gauge("haldir_sync_missing",
+		"1 on a master whose lasting connections another node has not learned; absent without the connection sync.",
+		func(s *api.SyncStatus) float64 { return boolean(len(s.Missing) > 0) }),
+	syncCounts.gauge("haldir_sync_own_entries",
+		"Entries of the connection table that began on this node. The count of all entries ends at 10,000.",
+		func(c *api.SyncConnections) float64 { return float64(c.Own) }),
+	syncCounts.gauge("haldir_sync_learned_entries",
+		"Entries that another node has sent, from the same count.",
+		func(c *api.SyncConnections) float64 { return float64(c.Learned) }),
+	syncBacklog.counter("haldir_sync_lost_messages_total",
+		"Messages of the connection sync that this node has lost, because its buffer was full.",
+		func(b *api.SyncBacklog) float64 { return float64(b.Lost) }),
 	processes.gauge("haldir_process_up",
 		"1 while the process runs.",
 		func(p *api.ProcessStatus) float64 { return boolean(p.PID != 0) }),

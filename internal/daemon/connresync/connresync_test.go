@@ -2,6 +2,7 @@ package connresync
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -66,6 +67,25 @@ func TestEachTakeoverBindsOnce(t *testing.T) {
 	}
 }
 
+func TestBindingIsRepeatedOnceAndThenWhileItIsUnsettled(t *testing.T) {
+	v := viewOf(configtest.ConnectionSync("lvs1"), vrrp.Master)
+	for _, unsettled := range []int{0, 5} {
+		var s Schedule
+		var work Work
+		var seconds []int
+		for second := range 300 {
+			v.Now = v.Now.Add(time.Second)
+			if s, work = s.Advance(v); work.Bind {
+				s = s.Bound(v.Now, len(seconds) < unsettled)
+				seconds = append(seconds, second)
+			}
+		}
+		if want := []int{0, 5, 15, 35, 65, 95}[:max(2, unsettled+1)]; !slices.Equal(seconds, want) {
+			t.Errorf("with %d unsettled copies: %v, want %v", unsettled, seconds, want)
+		}
+	}
+}
+
 func TestSelectionHasOnlyTheEntriesOfOwnServices(t *testing.T) {
 	at := netip.MustParseAddrPort
 	c := configtest.ConnectionSync("lvs1")
@@ -95,7 +115,7 @@ func TestSelectionHasOnlyTheEntriesOfOwnServices(t *testing.T) {
 		if got != test.want || service.FWMark != test.mark {
 			t.Errorf("%+v: %+v, %v", test, service, got)
 		}
-		if _, learned := master.Learned(entry); learned {
+		if _, learned := master.Bind(viewOf(c, vrrp.Master), nil).Select(entry); learned {
 			t.Errorf("%+v counts as learned", test)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package connresync decides when a node copies its whole table of IPVS connections, and which entries. It needs no
-// message of its own, so the other node may run any release.
+// Package connresync decides when a node copies its whole table of IPVS connections, and which entries. It also
+// notices if they do not arrive. It needs no message of its own, so the other node may run any release.
 package connresync
 
 import (
@@ -21,6 +21,9 @@ type Schedule struct {
 
 	receivers map[string]receiver // by peermsg.Message.Run
 	masters   int                 // of how many routers this node is master
+
+	bindDue   time.Time     // when the copy for this node is repeated; zero means never
+	bindPause time.Duration // before that repetition; zero until the first copy after a takeover has ended
 }
 
 // receiver is the state of another node, as far as its table depends on it.
@@ -43,7 +46,7 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 	if v.Config.Sync == nil {
 		return Schedule{}, Work{}
 	}
-	next := Schedule{Due: s.Due, receivers: make(map[string]receiver)}
+	next := Schedule{Due: s.Due, bindDue: s.bindDue, bindPause: s.bindPause, receivers: make(map[string]receiver)}
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		if p.Silent(v.Now) {
@@ -63,11 +66,34 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 			next.masters++
 		}
 	}
-	work := Work{Send: nodeview.Reached(next.Due, v.Now), Bind: next.masters > s.masters}
+	tookOver := next.masters > s.masters
+	if tookOver {
+		next.bindPause = 0
+	}
+	work := Work{Send: nodeview.Reached(next.Due, v.Now), Bind: tookOver || nodeview.Reached(next.bindDue, v.Now)}
+	if work.Bind {
+		next.bindDue = time.Time{}
+	}
 	if work.Send {
 		next.Due = time.Time{}
 	}
 	return next, work
+}
+
+// The pause between two copies for this node doubles within these limits.
+const (
+	minBindPause = 5 * time.Second
+	maxBindPause = 30 * time.Second
+)
+
+// Bound returns the schedule after a copy for this node. The first one after a takeover is always repeated, because the
+// pool may have changed while it ran, and the last messages of the previous master may be late.
+func (s Schedule) Bound(now time.Time, unsettled bool) Schedule {
+	if s.bindPause == 0 || unsettled {
+		s.bindPause = min(max(2*s.bindPause, minBindPause), maxBindPause)
+		s.bindDue = now.Add(s.bindPause)
+	}
+	return s
 }
 
 func receiverOf(p *peermsg.Peer) receiver {

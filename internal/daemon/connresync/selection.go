@@ -21,6 +21,7 @@ type Selection struct {
 // listener is a service at one of its addresses.
 type listener struct {
 	connsync.Service
+	key      ipvsctl.ServiceKey
 	protocol ipvsctl.Protocol
 	ranges   []config.Range
 	engine   bool // its templates have data of a persistence engine, which the kernel's list does not show
@@ -38,6 +39,7 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 		}
 		l := listener{
 			Service:  connsync.Service{Forward: desired.ForwardOf(s), FWMark: s.FWMark, Persistence: s.Persistence},
+			key:      key,
 			protocol: desired.ProtocolOf(s),
 			ranges:   s.RangesAt(listen),
 			engine:   s.Attributes.PersistenceEngine != "",
@@ -55,16 +57,16 @@ func (s Selection) Empty() bool { return len(s.byKey) == 0 }
 
 // Any implements connsync.Copy.Select for all entries of the services.
 func (s Selection) Any(c ipvsctl.Connection) (connsync.Service, bool) {
+	l, found := s.copied(c)
+	return l.Service, found
+}
+
+// copied returns the service of an entry, and whether the entry is copied.
+func (s Selection) copied(c ipvsctl.Connection) (listener, bool) {
 	l, found := s.find(c)
 	incomplete := c.Template() && l.engine
 	local := c.Dest.Addr().IsLoopback()
-	return l.Service, found && !incomplete && !local
-}
-
-// Learned implements connsync.Copy.Select for the entries that came from another node.
-func (s Selection) Learned(c ipvsctl.Connection) (connsync.Service, bool) {
-	service, found := s.Any(c)
-	return service, found && c.Learned
+	return l, found && !incomplete && !local
 }
 
 // find returns the service of an entry, in the order in which the kernel looks for it.

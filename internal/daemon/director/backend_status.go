@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // Status implements api.Backend. It requests the roles and peers from the speaker, and reads the
@@ -29,6 +30,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	err := d.do(ctx, func() {
 		paths = b.viewLoop(&v)
 		lingering = d.lingers.Addresses
+		v.SyncMissing = d.copies.arrival.Missing
 	})
 	if err != nil {
 		return api.Status{}, fmt.Errorf("asking the director process: %w", err)
@@ -89,7 +91,7 @@ func (b backend) viewHost(kernel context.Context, v *status.View, paths []peerms
 		v.SyncDaemons = status.ResultOf(d.Host.IPVS().SyncDaemons(kernel))
 		v.SyncBacklog = status.ResultOf(d.Host.SyncBacklog(v.Config.Sync.Port))
 		if v.SyncDaemons.Err == nil {
-			count, err := countLearned(kernel, d.Host)
+			count, err := countLearned(kernel, d.Host, func(ipvsctl.Connection) {})
 			v.SyncCounts = status.ResultOf(count.SyncConnections, err)
 		}
 	}

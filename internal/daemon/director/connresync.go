@@ -22,6 +22,7 @@ const (
 type tableCopies struct {
 	connresync.Schedule
 	send, bind copier
+	arrival    connresync.Arrival
 }
 
 // copier makes one kind of copies, one at a time. A copy answers all requests that were made before it began.
@@ -76,8 +77,11 @@ func (d *Director) runCopier(ctx context.Context, c *copier) {
 		if err := d.do(ctx, func() { requested = c.requested }); err != nil {
 			return
 		}
-		err := d.copyTable(ctx, c.toSelf)
+		unsettled, err := d.copyTable(ctx, c.toSelf)
 		_ = d.do(ctx, func() {
+			if c.toSelf {
+				d.copies.Schedule = d.copies.Bound(time.Now(), unsettled)
+			}
 			c.answered = requested
 			c.err = err
 			d.lingers.makeDue(time.Now())
@@ -86,26 +90,31 @@ func (d *Director) runCopier(ctx context.Context, c *copier) {
 	}
 }
 
-// copyTable makes one copy, and logs its result. It must not run on the loop.
-func (d *Director) copyTable(ctx context.Context, toSelf bool) error {
+// copyTable makes one copy, and logs its result. For unsettled, see connresync.Binding. It must not run on the loop.
+func (d *Director) copyTable(ctx context.Context, toSelf bool) (unsettled bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	if _, err := d.awaitHost(limited); err != nil { // the daemons and the real servers have to be in the kernel
-		return err
+		return false, err
 	}
 	var selection connresync.Selection
 	var job connsync.Copy
-	err := d.do(limited, func() {
-		if daemons := desired.SyncDaemons(d.index.Config); len(daemons) > 0 {
-			selection = connresync.Select(d.view(time.Now()), d.lingers.Host)
-			job = connsync.Copy{Daemon: daemons[0], ToSelf: toSelf, Select: selection.Any}
+	binding := &connresync.Binding{}
+	err = d.do(limited, func() {
+		daemons := desired.SyncDaemons(d.index.Config)
+		if len(daemons) == 0 {
+			return
+		}
+		v := d.view(time.Now())
+		selection = connresync.Select(v, d.lingers.Host)
+		job = connsync.Copy{Daemon: daemons[0], ToSelf: toSelf, Select: selection.Any}
+		if toSelf {
+			binding = selection.Bind(v, d.host.desired.Table)
+			job.Select = binding.Select
 		}
 	})
 	if err != nil || selection.Empty() {
-		return err
-	}
-	if toSelf {
-		job.Select = selection.Learned
+		return false, err
 	}
 
 	began := time.Now()
@@ -116,7 +125,7 @@ func (d *Director) copyTable(ctx context.Context, toSelf bool) error {
 	} else if sent > 0 {
 		log.Info("copied the connection table")
 	}
-	return err
+	return binding.Unsettled, err
 }
 
 // copyBeforeHandover sends the connection table to the other nodes, if the connection sync is configured. It returns an

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,4 +113,33 @@ func TestLingerLastsUnlessTheSuccessorHasTheConnections(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMasterWarnsWhileTheSyncDoesNotArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := startCopyingPair(t, 0)
+		defer master.end()
+		defer backup.end()
+		open := ipvsctl.Connection{Protocol: ipvsctl.TCP, Client: netip.MustParseAddrPort("198.51.100.7:1"), State: "ESTABLISHED"}
+		warns := func(n *testNode, table ipvsctl.Connection) bool {
+			n.host.Mu.Lock()
+			n.host.ConnTable = []ipvsctl.Connection{table}
+			n.host.Mu.Unlock()
+			settle(time.Minute)
+			s, err := master.director.backend.Status(t.Context())
+			testenv.Must(t, err)
+			named := strings.Contains(master.problems(), "does not arrive: lvs2 has learned no connection")
+			if named != slices.Equal(s.Sync.Missing, []string{"lvs2"}) {
+				t.Errorf("the sync is missing on %q, but the problems are %q", s.Sync.Missing, s.Problems)
+			}
+			return named
+		}
+		if !warns(master, open) {
+			t.Error("no warning after a minute")
+		}
+		open.Learned = true
+		if warns(backup, open) {
+			t.Error("the warning stays after the backup has learned the connection")
+		}
+	})
 }

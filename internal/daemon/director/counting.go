@@ -2,13 +2,18 @@ package director
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/connresync"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -24,14 +29,17 @@ const (
 func (d *Director) countConnections(ctx context.Context) {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
+	var census connresync.Census
 	for alarm.Sleep(ctx, timer, peertable.CountInterval) == nil {
 		var count peertable.Count
 		running := d.reloader.State().Config
+		census = census.Next(time.Now())
 		if len(desired.SyncDaemons(running)) > 0 {
-			count, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
+			count, _ = countLearned(ctx, d.Host, census.Add) // after an error the other directors get no count
 		}
 		_ = d.do(ctx, func() {
 			d.peerTable.count = count
+			d.judgeArrival(census.Lasting)
 			if count.SyncConnections != nil && !count.More {
 				d.lingers.State = d.lingers.Sampled(count.Sample, count.At)
 			}
@@ -39,8 +47,28 @@ func (d *Director) countConnections(ctx context.Context) {
 	}
 }
 
-// countLearned counts the connections of this node and those that it has learned from another director.
-func countLearned(ctx context.Context, host apply.Host) (peertable.Count, error) {
+var syncMissing = problems.Kind{
+	Log:    "the connection sync does not arrive",
+	Level:  slog.LevelWarn,
+	Before: "the connection sync does not arrive: ",
+}
+
+// judgeArrival reports the nodes that lack the lasting flows of this one.
+func (d *Director) judgeArrival(lasting connresync.Lasting) {
+	d.copies.arrival = d.copies.arrival.Advance(d.view(time.Now()), lasting)
+	var err error
+	missing := d.copies.arrival.Missing
+	if daemons := desired.SyncDaemons(d.index.Config); len(daemons) > 0 && len(missing) > 0 {
+		err = fmt.Errorf("%s has learned no connection, so a takeover would break them "+
+			"(remedy: let UDP port %d pass on %s; haldir doctor on both nodes tests their firewalls)",
+			safetext.List(missing), daemons[0].Port, daemons[0].Interface)
+	}
+	d.env.Problems.Set(syncMissing, err)
+}
+
+// countLearned counts the connections of this node and those that it has learned from another director. It passes
+// each entry to the function visit.
+func countLearned(ctx context.Context, host apply.Host, visit func(ipvsctl.Connection)) (peertable.Count, error) {
 	limited, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	n := peertable.Count{At: time.Now(), SyncConnections: new(api.SyncConnections)}
@@ -49,6 +77,7 @@ func countLearned(ctx context.Context, host apply.Host) (peertable.Count, error)
 			n.More = true
 			return false
 		}
+		visit(c)
 		if c.Learned {
 			n.Learned++
 		} else {

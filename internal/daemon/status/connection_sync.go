@@ -20,6 +20,7 @@ func (v *View) syncStatus() *api.SyncStatus {
 		ID:          v.Config.Sync.ID,
 		Connections: v.SyncCounts.Value,
 		Others:      v.peerConnections(),
+		Missing:     v.SyncMissing,
 	}
 	if v.SyncDaemons.Err == nil {
 		sender := daemons[0]

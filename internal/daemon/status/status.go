@@ -85,6 +85,7 @@ type View struct {
 	SyncDaemons Result[[]ipvsctl.SyncDaemon]
 	SyncCounts  Result[*api.SyncConnections]
 	SyncBacklog Result[ipvsctl.SyncBacklog]
+	SyncMissing []string                  // the nodes that the connection sync does not reach
 	Units       Result[map[string]string] // the state of each systemd unit in the [[vrrp]] blocks
 	// OpenFirewall is a command that opens the firewall of this host for the other directors. It is empty if
 	// nothing drops packets, or if FirewallMatters returns false.

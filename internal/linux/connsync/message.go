@@ -4,6 +4,7 @@ package connsync
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"time"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -14,6 +15,9 @@ type Service struct {
 	Forward     ipvsctl.Forward
 	FWMark      uint32
 	Persistence time.Duration
+	// MoveTo replaces the real server of a flow, unless it is zero. The entry then expires after a second, unless a
+	// packet uses it.
+	MoveTo netip.AddrPort
 }
 
 // The format of version 1, from net/netfilter/ipvs/ip_vs_sync.c.
@@ -61,18 +65,30 @@ var states = map[state]uint16{
 	{ipvsctl.SCTP, established}: 8,
 }
 
+// IsFlow reports whether an entry is an established connection or a UDP flow, and a copy can carry it.
+func IsFlow(c ipvsctl.Connection) bool {
+	inUse := c.State == established || c.Protocol == ipvsctl.UDP
+	server := c.Dest.Addr()
+	return inUse && !c.Template() && !server.IsLoopback() && server.Is6() == c.Client.Addr().Is6()
+}
+
 // message is a datagram that is being filled.
 type message struct {
 	data    []byte // its capacity is the largest size
 	entries int
+	records int // an entry may need two
 }
 
 func newMessage(size int) message { return message{data: make([]byte, headerSize, size)} }
 
-func (m *message) full() bool { return len(m.data)+entrySize6 > cap(m.data) }
+func (m *message) full() bool { return len(m.data)+2*entrySize6 > cap(m.data) }
 
 // add adds an entry. It reports false for one that is not worth a copy, or that the format cannot express.
 func (m *message) add(c ipvsctl.Connection, s Service) bool {
+	if s.MoveTo.IsValid() {
+		c.Dest = s.MoveTo
+		c.Expires = 0
+	}
 	flags := forwardFlags[s.Forward]
 	timeout := c.Expires + time.Second // the list rounds down
 	number, worthCopy := states[state{c.Protocol, c.State}]
@@ -87,31 +103,52 @@ func (m *message) add(c ipvsctl.Connection, s Service) bool {
 	case c.State != established:
 		flags |= flagInactive
 	}
-	ipv6 := c.Client.Addr().Is6()
-	if c.Dest.Addr().Is6() != ipv6 {
+	if c.Dest.Addr().Is6() != c.Client.Addr().Is6() {
 		return false
 	}
+	r := record{Connection: c, mark: s.FWMark, flags: flags, state: number, timeout: timeout}
 
+	// If the receiver has the flow with a different server, it ignores an inactive record, and those of UDP always are.
+	// So an active one precedes it if this node has chosen the server.
+	chosenHere := !c.Learned || s.MoveTo.IsValid()
+	if c.Protocol == ipvsctl.UDP && !c.Template() && chosenHere {
+		active := r
+		active.flags &^= flagInactive
+		m.put(active)
+	}
+	m.put(r)
+	m.entries++
+	return true
+}
+
+// record is an entry with the values that a message has for it.
+type record struct {
+	ipvsctl.Connection
+	mark, flags uint32
+	state       uint16
+	timeout     time.Duration
+}
+
+func (m *message) put(r record) {
 	kind, size := byte(0), uint16(entrySize4)
-	if ipv6 {
+	if r.Client.Addr().Is6() {
 		kind = typeIPv6
 		size = entrySize6
 	}
 	be := binary.BigEndian
-	b := append(m.data, kind, byte(c.Protocol))
+	b := append(m.data, kind, byte(r.Protocol))
 	b = be.AppendUint16(b, size)
-	b = be.AppendUint32(b, flags)
-	b = be.AppendUint16(b, number)
-	b = be.AppendUint16(b, c.Client.Port())
-	b = be.AppendUint16(b, c.Virtual.Port())
-	b = be.AppendUint16(b, c.Dest.Port())
-	b = be.AppendUint32(b, s.FWMark)
-	b = be.AppendUint32(b, uint32(timeout/time.Second))
-	b = append(b, c.Client.Addr().AsSlice()...)
-	b = append(b, c.Virtual.Addr().AsSlice()...)
-	m.data = append(b, c.Dest.Addr().AsSlice()...)
-	m.entries++
-	return true
+	b = be.AppendUint32(b, r.flags)
+	b = be.AppendUint16(b, r.state)
+	b = be.AppendUint16(b, r.Client.Port())
+	b = be.AppendUint16(b, r.Virtual.Port())
+	b = be.AppendUint16(b, r.Dest.Port())
+	b = be.AppendUint32(b, r.mark)
+	b = be.AppendUint32(b, uint32(r.timeout/time.Second))
+	b = append(b, r.Client.Addr().AsSlice()...)
+	b = append(b, r.Virtual.Addr().AsSlice()...)
+	m.data = append(b, r.Dest.Addr().AsSlice()...)
+	m.records++
 }
 
 // take returns the datagram for the daemons with an ID, and empties the message. The result is valid until add.
@@ -119,7 +156,7 @@ func (m *message) take(id uint8) []byte {
 	datagram := m.data
 	datagram[1] = id
 	binary.BigEndian.PutUint16(datagram[2:], uint16(len(datagram)))
-	datagram[4] = byte(m.entries)
+	datagram[4] = byte(m.records)
 	datagram[5] = version
 	*m = message{data: m.data[:headerSize]}
 	return datagram

@@ -221,6 +221,41 @@ func TestCopyToSelfAssignsEntriesToTheirServer(t *testing.T) {
 	})
 }
 
+// The kernel's own messages leave a UDP flow with its first server.
+func TestCopyReplacesTheServerOfAUDPFlow(t *testing.T) {
+	d, _ := newDirectors(t, netip.Addr{})
+	second, third := at("192.0.2.12:80"), at("192.0.2.13:80")
+	service := ipvsctl.Service{
+		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.UDP, Address: virtual.Addr(), Port: virtual.Port()},
+		Scheduler: "rr",
+		Dests:     []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: second.Addr(), Port: 80}, Forward: ipvsctl.DR, Weight: 1}},
+	}
+	owned := func(ipvsctl.ServiceKey) bool { return true }
+	_, err := ipvsctl.NewReconciler(d.ipvs).Reconcile(t.Context(), ipvsctl.Table{service}, owned)
+	testenv.Must(t, err)
+	flow := func(to netip.AddrPort, learned bool) ipvsctl.Connection {
+		c := idle(1)[0]
+		c.Protocol, c.State, c.Dest, c.Learned = ipvsctl.UDP, "UDP", to, learned
+		return c
+	}
+
+	d.learn(flow(server, true), flow(second, false), flow(third, true))
+	testenv.Await(t, "the flow to be inactive, at the server that its master chose", func() bool {
+		live, err := d.ipvs.Read(t.Context())
+		testenv.Must(t, err)
+		table, counts := d.table(), live[0].Dests[0]
+		return len(table) == 1 && table[0].Dest == second && counts.ActiveConns == 0 && counts.InactiveConns == 1
+	})
+
+	move := func(ipvsctl.Connection) (Service, bool) { return Service{Forward: ipvsctl.DR, MoveTo: third}, true }
+	testenv.Await(t, "the moved flow to expire without packets", func() bool {
+		if table := d.table(); len(table) == 1 && table[0].Dest == second {
+			d.send(Copy{ToSelf: true, Select: move})
+		}
+		return len(d.table()) == 0
+	})
+}
+
 // BenchmarkCopy compares a copy with the kernel's listing of the same table. No daemon receives the timed copy, because
 // all namespaces share one table. A further copy shows the memory, and how many entries arrive.
 func BenchmarkCopy(b *testing.B) {

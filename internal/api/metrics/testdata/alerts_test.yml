@@ -146,3 +146,14 @@ tests:
           - {labels: '{alertname="HaldirNodeDown", pair="db"}', value: 1}
           - {labels: '{alertname="HaldirNodeDown", pair="web"}', value: 1}
           - {labels: '{alertname="HaldirNotRedundant", pair="web"}', value: 1}
+
+  - name: the sync of closed does not arrive, and that of brief only for a minute
+    interval: 15s
+    input_series:
+      - {series: 'haldir_sync_missing{job="haldir", pair="closed", instance="c1"}', values: '1x20'}
+      - {series: 'haldir_sync_missing{job="haldir", pair="brief", instance="b1"}', values: '0x7 1x4 0x7'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="HaldirSyncMissing", pair="closed"}', value: 1}
