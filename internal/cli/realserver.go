@@ -145,6 +145,7 @@ func (c *realserverCommand) apply(ctx context.Context) error {
 	if err := c.runner().Apply(ctx, state); err != nil {
 		return err
 	}
+	c.runner().Log.Info("a reboot undoes this setup; systemctl enable --now haldir-realserver keeps it")
 	return c.verifyState(ctx, state)
 }
 

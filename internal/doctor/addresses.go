@@ -52,7 +52,7 @@ func (e *examination) interfacesDown() {
 		case !link.Up:
 			title := fmt.Sprintf("virtual router %s is on %s, which is down", v.Name, v.Interface)
 			evidence := "ip link shows " + v.Interface + " without UP"
-			remedy := "ip link set " + v.Interface + " up"
+			remedy := "ip link set " + v.Interface + " up" + keptByNetwork
 			e.found("interface-down", title, evidence, remedy)
 		case !link.Carrier:
 			title := fmt.Sprintf("virtual router %s is on %s, which has no carrier", v.Name, v.Interface)
@@ -115,7 +115,7 @@ func (e *examination) realServerAddresses() {
 			title := fmt.Sprintf("%s is not on this host", vip)
 			evidence := fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
 				vip, service.Name, service.Forward)
-			remedy := "haldir realserver apply"
+			remedy := applyRealServer
 			e.found("vip-missing", title, evidence, remedy)
 		}
 		for _, a := range owned {
@@ -141,12 +141,13 @@ func (e *examination) hiddenAddress(a facts.Address) {
 		remedy := fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
 			"then haldir realserver apply",
 			a.Prefix, a.Interface)
-		e.found("vip-on-segment", title, evidence, remedy)
+		e.found("vip-on-segment", title, evidence, remedy+keptByUnit)
 	case !a.Prefix.IsSingleIP():
 		title := fmt.Sprintf("%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
-		remedy := fmt.Sprintf("ip address del %s dev %s; then haldir realserver apply, which sets /%d",
+		remedy := fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
+			"then haldir realserver apply, which sets /%d",
 			a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
-		e.found("vip-mask", title, evidence, remedy)
+		e.found("vip-mask", title, evidence, remedy+keptByUnit)
 	}
 }
 

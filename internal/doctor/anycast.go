@@ -82,10 +82,11 @@ func (e *examination) anycastInterface(block config.Anycast) {
 	down := e.Host.Links != nil && !link.Up
 	if expected && down {
 		evidence := "ip link shows " + block.Interface + " without UP"
-		remedy := "ip link set " + block.Interface + " up"
+		remedy := "ip link set " + block.Interface + " up" + keptByNetwork
 		if !exists {
 			evidence = "ip link does not show " + block.Interface
-			remedy = "modprobe dummy, or set interface in the configuration to one that ip link shows"
+			remedy = "list dummy in /etc/modules-load.d and run modprobe dummy, " +
+				"or set interface in the configuration to one that ip link shows"
 		}
 		title := fmt.Sprintf("anycast %s is on %s, which does not work", block.Name, block.Interface)
 		e.found("anycast-interface", title, evidence, remedy)

@@ -122,7 +122,7 @@ func (e *examination) sysctlEvidence(name, key string) string {
 // sysctlRemedy returns the remedy that sets a kernel parameter for "all" and for one interface.
 func sysctlRemedy(name, key string, value int) string {
 	return fmt.Sprintf("haldir realserver apply, or sysctl -w %s=%d %s=%d",
-		confName("ipv4", "all", key), value, confName("ipv4", name, key), value)
+		confName("ipv4", "all", key), value, confName("ipv4", name, key), value) + keptByUnit
 }
 
 // flux looks for ARP flux: two interfaces in the same segment that answer for each other's addresses.
@@ -152,7 +152,7 @@ func (e arpRules) flux() {
 		remedy := fmt.Sprintf("use a bond, or sysctl -w %s=1 %s=1 %s=2 %s=2",
 			confName("ipv4", other, "arp_ignore"), confName("ipv4", a.Interface, "arp_ignore"),
 			confName("ipv4", other, "arp_announce"), confName("ipv4", a.Interface, "arp_announce"))
-		e.found("arp-flux", title, evidence, remedy)
+		e.found("arp-flux", title, evidence, remedy+keptBySysctlFile)
 		return
 	}
 }
@@ -198,7 +198,7 @@ func (e arpRules) answersFor(vip netip.Prefix, ifname string) {
 	if link.NoARP {
 		title := fmt.Sprintf("ARP is off on %s, which has %s while this host is master", ifname, vip.Addr())
 		evidence := "ip link shows NOARP on " + ifname
-		remedy := "ip link set " + ifname + " arp on"
+		remedy := "ip link set " + ifname + " arp on" + keptByNetwork
 		e.found("director-silent", title, evidence, remedy)
 		return
 	}
@@ -209,6 +209,6 @@ func (e arpRules) answersFor(vip netip.Prefix, ifname string) {
 		title := fmt.Sprintf("arp_ignore is %d on %s, so it does not answer for %s", ignore, ifname, vip)
 		evidence := e.sysctlEvidence(ifname, "arp_ignore")
 		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", confName("ipv4", ifname, "arp_ignore"))
-		e.found("director-silent", title, evidence, remedy)
+		e.found("director-silent", title, evidence, remedy+keptBySysctlFile)
 	}
 }

@@ -211,7 +211,7 @@ func (o outcome) acceptCommand() string {
 }
 
 // trackIPVS makes connection tracking know the connections of IPVS.
-const trackIPVS = "sysctl -w net.ipv4.vs.conntrack=1 # and set it in /etc/sysctl.d, with ip_vs in /etc/modules-load.d"
+const trackIPVS = "sysctl -w net.ipv4.vs.conntrack=1" + keptBySysctlFile + ", with ip_vs in /etc/modules-load.d"
 
 // remedy returns the command that lets the packets of a test pass. Tracking mends NAT, but makes the later packets of
 // DR and TUN invalid, so the firewall has to accept these first.

@@ -135,6 +135,19 @@ var connectionFaults = []fault{
 		evidence: "policy of chain FORWARD",
 	},
 	{
+		name: "replies after a takeover",
+		host: func(t *testing.T, mode string) *ward {
+			w := trackedDirector(t, mode)
+			w.cfg = syncingConfig(t, mode)
+			return w
+		},
+		mode:     "nat",
+		make:     rules(chain("forward", "drop", "ct state established accept")),
+		want:     []string{"firewall-takeover"},
+		title:    "the firewall drops " + natReplies + " after a takeover",
+		evidence: "policy of chain c",
+	},
+	{
 		name:     "ends",
 		host:     untrackedDirector,
 		mode:     "dr",

@@ -21,6 +21,7 @@ const (
 	stageClosing                 // the last packet arrives
 	stageForwarding              // a packet leaves for a real server
 	stageReplying                // a reply passes the director
+	stageResuming                // a reply is the first packet that a new master sees
 )
 
 // trackingFlaw is what connection tracking does wrong with the packets of IPVS. A test with such a flaw has a
@@ -243,7 +244,15 @@ func (b *testBuilder) addReply(l listener, server netip.AddrPort, back string, t
 		t.packet = t.second()
 		t.trackingFlaw = noFlaw
 	}
-	b.add(t, l.protocol, l.client, netip.AddrPortFrom(l.client, clientPort))
+	client := netip.AddrPortFrom(l.client, clientPort)
+	b.add(t, l.protocol, l.client, client)
+
+	// With source NAT, no rule helps: only the client's next packet restores the translation.
+	if b.Config.Sync != nil && l.protocol == rawip.TCP && !l.service.SNAT() {
+		packet.Part = nftrace.Later
+		resuming := test{id: "firewall-takeover", what: what + " after a takeover", stage: stageResuming, packet: packet}
+		b.add(resuming, l.protocol, l.client, client)
+	}
 }
 
 // addHealthChecks adds tests with the health checks of a real server.

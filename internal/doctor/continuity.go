@@ -110,7 +110,7 @@ func (e continuityRules) syncSettings() {
 		title := fmt.Sprintf("connection synchronisation differs from the configuration: %s is %s, not %s",
 			s.Name, actual, s.Value)
 		evidence := path + " = " + actual
-		remedy := "sysctl -w " + path + "=" + value
+		remedy := "sysctl -w " + path + "=" + value + keptByHaldir
 		e.found("sync-settings", title, evidence, remedy)
 	}
 }
@@ -120,7 +120,7 @@ func (e continuityRules) backupOnly() {
 	if v, ok := e.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
 		title := "this director balances nothing while its backup sync daemon runs"
 		evidence := fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v)
-		remedy := "sysctl -w net.ipv4.vs.backup_only=0"
+		remedy := "sysctl -w net.ipv4.vs.backup_only=0" + keptByHaldir
 		e.found("backup-only", title, evidence, remedy)
 	}
 }
@@ -134,7 +134,7 @@ func (e continuityRules) sloppy() {
 			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows",
 			stateless.Name)
 		evidence := "net.ipv4.vs.schedule_icmp = 0"
-		remedy := "sysctl -w net.ipv4.vs.schedule_icmp=1"
+		remedy := "sysctl -w net.ipv4.vs.schedule_icmp=1" + keptByHaldir
 		e.found("icmp-unscheduled", title, evidence, remedy)
 	}
 	for _, protocol := range []string{"tcp", "sctp"} {
@@ -147,7 +147,7 @@ func (e continuityRules) sloppy() {
 				"service %s is stateless, but the kernel schedules only the first packet of a connection",
 				service.Name)
 			evidence := path + " = 0"
-			remedy := "sysctl -w " + path + "=1"
+			remedy := "sysctl -w " + path + "=1" + keptByHaldir
 			e.found("sloppy-off", title, evidence, remedy)
 		}
 	}

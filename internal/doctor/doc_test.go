@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -31,5 +33,33 @@ func TestEveryKindIsDocumented(t *testing.T) {
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("kinds (-code +docs/reference/findings.md):\n%s", d)
+	}
+}
+
+func TestReferenceHasTheModulesOfEachFeature(t *testing.T) {
+	if _, err := os.Stat("../../go.mod"); errors.Is(err, fs.ErrNotExist) {
+		t.Skip("this test binary runs outside the source tree")
+	}
+	page, err := os.ReadFile("../../docs/reference/host.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "## Kernel modules")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var got [][]string
+	for _, row := range regexp.MustCompile("(?m)\\| `([^|]+)` \\|$").FindAllStringSubmatch(section, -1) {
+		got = append(got, strings.Split(row[1], "`, `"))
+	}
+	var tunnelModules []string
+	for _, d := range devices {
+		tunnelModules = append(tunnelModules, d.module)
+	}
+	slices.Sort(tunnelModules)
+	want := [][]string{
+		append(serviceModules, "ip_vs_SCHEDULER"), {"ip_vs_pe_ENGINE"}, ruleModules, snatModules, vmacModules, anycastModules,
+		lingerModules, ipvsLingerModules, redirectModules, tunnelModules, gueModules, socketModules, firewallModules,
+	}
+	if d := cmp.Diff(want, got); d != "" {
+		t.Errorf("modules (-code +docs/reference/host.md):\n%s", d)
 	}
 }

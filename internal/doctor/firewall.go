@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -34,6 +35,10 @@ var firewallKinds = []Kind{
 		"the nodes cannot notice different configurations, different verdicts or lost announcements",
 	},
 	{"firewall-sync", Fault, "the nodes do not synchronise their connections, which break at a failover"},
+	{
+		"firewall-takeover", Warning,
+		"after a takeover, a connection stalls until its client sends, so downloads and streams of events stop",
+	},
 	{"firewall-unclear", Note, "these packets may be dropped; the doctor cannot tell"},
 	{"firewall-untested", Note, "if it drops them, clients get no answer"},
 }
@@ -87,6 +92,7 @@ func (e *examination) firewall() {
 		e.assumeTracking()
 	}
 	e.drops()
+	e.unresumed()
 }
 
 // traceRemedy is the remedy if the doctor cannot tell what the firewall does.
@@ -110,7 +116,7 @@ func (e *examination) drops() {
 		case o.mark != 0:
 			e.unmarked(o.test, o.packetTrace)
 			continue
-		case o.ofTrackedServer(), o.packetTrace.Arrived():
+		case o.ofTrackedServer(), o.packetTrace.Arrived(), o.stage == stageResuming:
 			continue
 		case !dropped && o.stage == stageReplying:
 			e.unforwarded(o.test)
@@ -151,6 +157,31 @@ func (e *examination) drops() {
 		remedy := strings.Replace(d.remedy, "%s", command, 1)
 		e.found(d.id, d.title, d.evidence, remedy)
 	}
+}
+
+// unresumed adds a finding if the firewall drops the replies in connections that this host has only learned.
+func (e *examination) unresumed() {
+	dropped := slicesx.Filter(e.outcomes().real, func(o outcome) bool { return o.stage == stageResuming && o.dropped() })
+	if len(dropped) == 0 {
+		return
+	}
+	by, _ := dropped[0].packetTrace.Dropped()
+	evidence := by.String() + " drops packets of connections that connection tracking does not know, " +
+		"and the connection sync copies only those of IPVS"
+	commands := slicesx.Map(dropped, e.acceptReplies)
+	e.found("firewall-takeover", "the firewall drops "+dropped[0].what, evidence, firewall.Join(commands...))
+}
+
+// acceptReplies returns the command that accepts a reply, and those of the other real servers in its network.
+func (e *examination) acceptReplies(o outcome) string {
+	p := o.packet
+	server := p.Source.Addr()
+	network := e.ownPrefix(p.In, server).Masked()
+	if !network.Contains(server) {
+		network = netip.PrefixFrom(server, server.BitLen())
+	}
+	replies := firewall.Replies{In: p.In, Out: p.Out, From: network, Port: p.Source.Port()}
+	return o.packetTrace.Blocker.AcceptReplies(replies)
 }
 
 // unforwarded adds a finding if a reply cannot be tested because haldir has not enabled forwarding yet. While haldir

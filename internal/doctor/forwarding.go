@@ -53,7 +53,7 @@ func (e forwardingRules) routing() {
 		if global != 0 && len(e.served) > 0 {
 			title := "this director routes IPv4, but no service needs that"
 			evidence := fmt.Sprintf("net.ipv4.ip_forward = %d", global)
-			remedy := "sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons"
+			remedy := "sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons" + keptBySysctlFile
 			e.found("forwarding-needless", title, evidence, remedy)
 		}
 		return
@@ -63,7 +63,7 @@ func (e forwardingRules) routing() {
 			path := confName("ipv4", name, "forwarding")
 			title := fmt.Sprintf("packets received on %s are not forwarded, but NAT services need that", name)
 			evidence := path + " = 0"
-			remedy := "sysctl -w " + path + "=1, or start haldir, which sets it"
+			remedy := "sysctl -w " + path + "=1, or start haldir, which sets it at each start"
 			e.found("forwarding-off", title, evidence, remedy)
 		}
 	}
@@ -92,12 +92,12 @@ func (e forwardingRules) routing6() {
 	case needed && global == 0:
 		title := "IPv6 packets are not forwarded, but NAT services need that"
 		evidence := path + " = 0"
-		remedy := "sysctl -w " + path + "=1, or start haldir, which sets it"
+		remedy := "sysctl -w " + path + "=1, or start haldir, which sets it at each start"
 		e.found("forwarding-off", title, evidence, remedy)
 	case !needed && global != 0:
 		title := "this director routes IPv6, but no service needs that"
 		evidence := fmt.Sprintf("%s = %d", path, global)
-		remedy := "sysctl -w " + path + "=0, unless this host is a router for other reasons"
+		remedy := "sysctl -w " + path + "=0, unless this host is a router for other reasons" + keptBySysctlFile
 		e.found("forwarding-needless", title, evidence, remedy)
 	}
 
@@ -113,7 +113,7 @@ func (e forwardingRules) routing6() {
 			title := fmt.Sprintf("%s ignores Router Advertisements", v.Interface)
 			evidence := fmt.Sprintf("%s = 1, net.ipv6.conf.all.forwarding = %d, and there is no default route for IPv6",
 				path, global)
-			remedy := "sysctl -w " + path + "=2"
+			remedy := "sysctl -w " + path + "=2" + keptBySysctlFile
 			e.found("ra-ignored", title, evidence, remedy)
 			return
 		}
@@ -153,7 +153,7 @@ func (e forwardingRules) sendRedirects() {
 		title := fmt.Sprintf("this director sends redirects on %s", name)
 		evidence := fmt.Sprintf("net.ipv4.conf.all.send_redirects = %d, %s = %d; either is enough", all, ownPath, own)
 		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.send_redirects=0 %s=0", ownPath)
-		e.found("send-redirects", title, evidence, remedy)
+		e.found("send-redirects", title, evidence, remedy+keptByHaldir)
 	}
 }
 
@@ -181,7 +181,7 @@ func (e forwardingRules) acceptRedirects() {
 		title := fmt.Sprintf("this real server of NAT service %s accepts redirects on %s", d.service.Name, d.ifname)
 		evidence := fmt.Sprintf("%s = %d, %s = %d", allPath, all, ownPath, own)
 		remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=0 %s=0", allPath, ownPath)
-		e.found("accept-redirects", title, evidence, remedy)
+		e.found("accept-redirects", title, evidence, remedy+keptByUnit)
 	}
 }
 

@@ -5,15 +5,14 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/linux/snat"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // kernelKinds concern kernel modules, the settings of IPVS and connection tracking.
 var kernelKinds = []Kind{
 	{"module-missing", Fault, "the kernel lacks a feature that the configuration needs on this host"},
+	{"module-optional", Note, "haldir works, but without that function"},
 	{"scheduler-missing", Fault, "the kernel rejects services with this scheduler"},
 	{"expire-nodest", Warning, "connections to a removed real server hang until the client gives up"},
 	{"expire-quiescent", Warning, "persistent clients stay with a real server whose weight is 0"},
@@ -34,76 +33,8 @@ var kernelKinds = []Kind{
 	{"conn-table-small", Warning, "the kernel searches a long list for each packet, which costs CPU time"},
 }
 
-// Modules returns the kernel modules that the configuration needs on this host.
-func Modules(in Input) []string {
-	kernel := kernelRules{newExamination(in)}
-	return slicesx.Map(kernel.requiredModules(), func(n requiredModule) string { return n.module })
-}
-
-// requiredModule describes a kernel module that the configuration needs.
-type requiredModule struct {
-	module  string
-	id      string // the kind of finding if the module is missing
-	feature string // the first feature that needs the module
-}
-
 // kernelRules examine the modules, parameters and tables of the kernel.
 type kernelRules struct{ *examination }
-
-func (e kernelRules) requiredModules() []requiredModule {
-	var needs []requiredModule
-	add := func(module, id, feature string) {
-		listed := slices.ContainsFunc(needs, func(n requiredModule) bool {
-			return n.module == module
-		})
-		if !listed {
-			needs = append(needs, requiredModule{module: module, id: id, feature: feature})
-		}
-	}
-	for _, s := range e.served {
-		add("ip_vs", "module-missing", "a director with services")
-		add("ip_vs_"+s.Scheduler, "scheduler-missing", "scheduler "+s.Scheduler+" of service "+s.Name)
-		for _, module := range snat.Modules() {
-			if s.SNAT() {
-				add(module, "module-missing", "source NAT of service "+s.Name)
-			}
-		}
-		if engine := s.Attributes.PersistenceEngine; engine != "" {
-			add("ip_vs_pe_"+engine, "module-missing", "persistence_engine "+engine+" of service "+s.Name)
-		}
-	}
-	if e.needsDummy() {
-		add("dummy", "module-missing", "the default interface of [[anycast]]")
-	}
-	for _, d := range e.serverRoles {
-		if d.service.Forward != "tun" {
-			continue
-		}
-		for _, at := range d.endpoints() {
-			name, _ := d.tunnel(at.Addr())
-			add(devices[name].module, "module-missing", "TUN service "+d.service.Name)
-		}
-		if d.service.Attributes.Tunnel.Type == "gue" {
-			add("fou", "module-missing", "TUN service "+d.service.Name)
-		}
-	}
-	return needs
-}
-
-func (e kernelRules) modules() {
-	for _, n := range e.requiredModules() {
-		worksAnyway := n.module == "ip_vs" && e.Host.HasIPVS
-		if e.Host.Modules[n.module] != netif.ModuleAbsent || worksAnyway {
-			continue
-		}
-		title := fmt.Sprintf("this kernel has no module %s, which %s needs", n.module, n.feature)
-		evidence := fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load",
-			n.module, e.Host.Kernel)
-		remedy := "install the package with this kernel's modules (linux-modules-extra on some distributions), " +
-			"or another kernel; then modprobe " + n.module
-		e.found(n.id, title, evidence, remedy)
-	}
-}
 
 func (e kernelRules) ipvsSysctls() {
 	if !e.active() || len(e.Host.Table) == 0 {
@@ -114,7 +45,7 @@ func (e kernelRules) ipvsSysctls() {
 	require := func(name, id, title string) {
 		if e.ipvsSettingOff(name) {
 			evidence := "net.ipv4.vs." + name + " = 0"
-			remedy := "sysctl -w net.ipv4.vs." + name + "=1"
+			remedy := "sysctl -w net.ipv4.vs." + name + "=1" + keptByHaldir
 			e.found(id, title, evidence, remedy)
 		}
 	}
@@ -152,8 +83,7 @@ func (e kernelRules) conntrack() {
 	percent := count * 100 / limit
 	title := fmt.Sprintf("the kernel tracks %d connections, %d %% of its limit", count, percent)
 	evidence := fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit)
-	remedy := fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, "+
-		"or exclude the services from tracking (nft notrack)", 4*limit)
+	remedy := conntrack.RaiseLimit(4*limit) + "; or exclude the services from tracking (nft notrack)"
 	e.found("conntrack-full", title, evidence, remedy)
 }
 

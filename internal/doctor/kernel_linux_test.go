@@ -3,7 +3,9 @@ package doctor
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -85,12 +87,36 @@ var kernelFaults = []fault{
 		evidence: "ip_vs_wlc is neither",
 	},
 	{
+		name: "no linger",
+		host: director,
+		mode: "dr",
+		make: func(w *ward) {
+			w.cfg.VRRP[0].Linger = time.Minute
+			w.keepOnlyModules(slices.Concat(lingerModules, []string{"ip_vs", "ip_vs_wlc", "nft_ct", "nft_dup_ipv6"})...)
+		},
+		want:     []string{"module-missing"},
+		title:    "this kernel has no module nft_dup_ipv4, which linger of edge needs",
+		evidence: "nft_dup_ipv4 is neither",
+	},
+	{
+		name: "no module for the test of the firewall",
+		host: director,
+		mode: "dr",
+		make: func(w *ward) {
+			w.nft(chain("input", "accept", ""))
+			w.keepOnlyModules(slices.Concat(firewallModules[1:], []string{"ip_vs", "ip_vs_wlc"})...)
+		},
+		want:     []string{"module-optional"},
+		title:    "this kernel has no module nft_ct, which the test of the firewall needs",
+		evidence: "nft_ct is neither",
+	},
+	{
 		name: "no IP in IP",
 		host: realServer,
 		mode: "tun",
 		make: func(w *ward) {
 			w.setMSS(1440)
-			w.keepOnlyModules()
+			w.keepOnlyModules("nf_tables")
 		},
 		want:     []string{"module-missing", "tunnel-missing"},
 		title:    "this kernel has no module ipip, which TUN service web needs",
@@ -102,7 +128,7 @@ var kernelFaults = []fault{
 		mode: "gre",
 		make: func(w *ward) {
 			w.setMSS(1400)
-			w.keepOnlyModules("ipip")
+			w.keepOnlyModules("ipip", "nf_tables")
 		},
 		want:     []string{"module-missing", "tunnel-missing"},
 		title:    "this kernel has no module ip_gre, which TUN service web needs",

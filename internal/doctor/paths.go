@@ -78,7 +78,7 @@ func (e *examination) reversePath() {
 			evidence := e.sysctlEvidence(a.Interface, "rp_filter")
 			remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2",
 				confName("ipv4", a.Interface, "rp_filter"))
-			e.found("rp-filter-tunnel", title, evidence, remedy)
+			e.found("rp-filter-tunnel", title, evidence, remedy+keptByUnit)
 		}
 	}
 
@@ -90,7 +90,7 @@ func (e *examination) reversePath() {
 			exit := other.Interface
 			title := fmt.Sprintf("rp_filter is strict on %s, but the default route leaves by %s", name, exit)
 			evidence := fmt.Sprintf("%s; the default route leaves by %s", e.sysctlEvidence(name, "rp_filter"), exit)
-			remedy := fmt.Sprintf("sysctl -w %s=2", confName("ipv4", name, "rp_filter"))
+			remedy := fmt.Sprintf("sysctl -w %s=2", confName("ipv4", name, "rp_filter")) + keptBySysctlFile
 			e.found(id, title, evidence, remedy)
 		}
 	}

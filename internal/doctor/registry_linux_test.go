@@ -40,6 +40,12 @@ func playAll(t *testing.T, faults []fault) {
 	}
 }
 
+var (
+	// transient matches the commands whose effect ends at a reboot, and lasting the texts that say how to keep it.
+	transient = regexp.MustCompile(`sysctl -w|nft insert|tables.* -I|ip( -6)? (link set|route (add|ch|re))|modprobe |realserver apply`)
+	lasting   = regexp.MustCompile(`/etc/|each (start|boot)|network configuration|file of your firewall`)
+)
+
 func (f fault) play(t *testing.T) {
 	w := f.host(t, f.mode)
 	f.make(w)
@@ -51,6 +57,9 @@ func (f fault) play(t *testing.T) {
 		t.Errorf("title = %q, evidence = %q, want %q and %q", found[0].Title, found[0].Evidence, f.title, f.evidence)
 	}
 	for _, finding := range found {
+		if transient.MatchString(finding.Remedy) && !lasting.MatchString(finding.Remedy) {
+			t.Errorf("the remedy of %s ends at a reboot: %s", finding.ID, finding.Remedy)
+		}
 		if finding.Evidence == "" || finding.Consequence == "" || finding.Remedy == "" {
 			t.Errorf("%s lacks evidence, consequence or remedy: %+v", finding.ID, finding)
 		}

@@ -152,7 +152,7 @@ func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory
 		if e.onlyRealServers(directory.machines[s.MAC.String()]) {
 			title := fmt.Sprintf("%s answers for %s", name, vip)
 			evidence := fmt.Sprintf("on %s, %s answers for %s", ifname, text, vip)
-			remedy := "run haldir doctor and haldir realserver apply on that real server"
+			remedy := "run haldir doctor on that real server"
 			e.found("vip-answered-by-real-server", title, evidence, remedy)
 		}
 	}

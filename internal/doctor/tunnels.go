@@ -53,7 +53,7 @@ func (e tunnelRules) tunnels() {
 			if !e.hasLinkUp(devices[name].kind) && e.firstTime("tunnel", name) {
 				title := fmt.Sprintf("this real server of TUN service %s has no tunnel", d.service.Name)
 				evidence := "no interface of type " + devices[name].kind + " is up"
-				remedy := "haldir realserver apply"
+				remedy := applyRealServer
 				e.found("tunnel-missing", title, evidence, remedy)
 			}
 			e.portOfGUE(d)
@@ -81,7 +81,7 @@ func (e tunnelRules) portOfGUE(d serverRole) {
 		title := fmt.Sprintf("this real server of TUN service %s does not receive GUE on port %d",
 			d.service.Name, at.Port())
 		evidence := e.listenersAt("udp", at.Port())
-		remedy := "haldir realserver apply"
+		remedy := applyRealServer
 		e.found("tunnel-missing", title, evidence, remedy)
 	}
 }
@@ -133,7 +133,7 @@ func (e tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 			largest, overhead, tunnelled, d.ifname, link.MTU)
 		remedy := fmt.Sprintf("ip%s route change default %s advmss %d, or a larger MTU between director and real server",
 			familyFlag(vip.Is4()), routeArguments(used[0]), fittingMSS)
-		e.found("tunnel-mtu", title, evidence, remedy)
+		e.found("tunnel-mtu", title, evidence, remedy+keptByNetwork)
 	}
 }
 

@@ -44,7 +44,8 @@ const (
 )
 
 // remedy is the advice in the error if the netlink family is missing.
-const remedy = "load it with \"modprobe ip_vs\" (in a container: on the host), or boot a kernel with CONFIG_IP_VS"
+const remedy = "load it with \"modprobe ip_vs\" (in a container: on the host) and list it in /etc/modules-load.d, " +
+	"or boot a kernel with CONFIG_IP_VS"
 
 // link is a netlink socket. After any error that is not a verdict of the kernel its state is unknown, and it must
 // be discarded.

@@ -152,6 +152,7 @@ const listenFor = 3 * time.Second
 var warnedFindings = []string{
 	"interface-is-port", "not-listening", "not-listening-yet",
 	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
+	"firewall-takeover",
 }
 
 // warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, if this

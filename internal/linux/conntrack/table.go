@@ -34,6 +34,11 @@ func (t Table) Full() error {
 	if t.Limit == 0 || t.Count < threshold {
 		return nil
 	}
-	return fmt.Errorf("the conntrack table of this node is full (remedy: sysctl -w net.netfilter.nf_conntrack_max=%d)",
-		4*t.Limit)
+	return fmt.Errorf("the conntrack table of this node is full (remedy: %s)", RaiseLimit(4*t.Limit))
+}
+
+// RaiseLimit returns the remedy that sets the size of the table.
+func RaiseLimit(limit int) string {
+	return fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d "+
+		"# and set it in /etc/sysctl.d, with nf_conntrack in /etc/modules-load.d", limit)
 }

@@ -72,7 +72,8 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 // explain adds the remedy if the kernel lacks nftables.
 func explain(err error) error {
 	if nft.Unsupported(err) {
-		return fmt.Errorf("this kernel has no nftables (remedy: modprobe nf_tables; for a container, on its host): %w",
+		return fmt.Errorf("this kernel has no nftables "+
+			"(remedy: modprobe nf_tables, and list it in /etc/modules-load.d; for a container, on its host): %w",
 			err)
 	}
 	return err

@@ -114,7 +114,8 @@ func addTunnel(name string, kind tunnelKind) error {
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return &UnsupportedError{
 			Feature: kind.feature,
-			Remedy: "load the kernel module " + kind.module + " (modprobe " + kind.module + "), " +
+			Remedy: "load the kernel module " + kind.module + " (modprobe " + kind.module + ") " +
+				"and list it in /etc/modules-load.d, " +
 				"or use a kernel that has it",
 			Err: err,
 		}

@@ -43,8 +43,9 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return &UnsupportedError{
 			Feature: "macvlan",
-			Remedy:  "load the kernel module macvlan (modprobe macvlan), use a kernel that has it, or set vmac = false",
-			Err:     err,
+			Remedy: "load the kernel module macvlan (modprobe macvlan) and list it in /etc/modules-load.d, " +
+				"use a kernel that has it, or set vmac = false",
+			Err: err,
 		}
 	case errors.Is(err, unix.EBUSY):
 		return fmt.Errorf("%s belongs to a bridge, a bond or the like "+
@@ -68,8 +69,9 @@ func (kernelLinks) addDummy(name string) error {
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return &UnsupportedError{
 			Feature: "dummy interfaces",
-			Remedy:  "load the kernel module dummy (modprobe dummy), or set interface to an existing one",
-			Err:     err,
+			Remedy: "load the kernel module dummy (modprobe dummy) and list it in /etc/modules-load.d, " +
+				"or set interface to an existing one",
+			Err: err,
 		}
 	}
 	return err

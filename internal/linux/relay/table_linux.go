@@ -51,5 +51,6 @@ func explain(err error) error {
 	}
 	return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, the expression dup, "+
 		"or the lookup in dynamic sets of Linux 5.4 (remedy: modprobe -a nft_dup_netdev "+
-		"nft_dup_ipv4 nft_dup_ipv6, for a container on its host; on an older kernel, remove linger): %w", err)
+		"nft_dup_ipv4 nft_dup_ipv6, and list them in /etc/modules-load.d, for a container on its host; "+
+		"on an older kernel, remove linger): %w", err)
 }

@@ -45,7 +45,8 @@ func explain(err error) error {
 		return err
 	}
 	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking "+
-		"(remedy: modprobe -a nft_ct nft_nat nft_chain_nat; for a container, on its host): %w", err)
+		"(remedy: modprobe -a nft_ct nft_nat nft_chain_nat, and list them in /etc/modules-load.d; "+
+		"for a container, on its host): %w", err)
 }
 
 // tables returns our table of each family.
