@@ -34,6 +34,9 @@ const (
 	// SweepEvery is how often the whole host is compared with its desired state, to repair
 	// changes that no event reports.
 	SweepEvery = 10 * time.Second
+	// udevTime is how long the parameters of a new link are compared every second. At some time after its creation,
+	// udev applies those of the system, such as a strict rp_filter.
+	udevTime = 5 * time.Second
 	// maxOpsLogged limits how many changes of the IPVS table one application logs. A takeover
 	// of many services has no time for more.
 	maxOpsLogged = 100
@@ -67,6 +70,7 @@ type Applier struct {
 	swept time.Time // when the last sweep began
 	// routingDue is when the routes have to be read again if nothing wakes the Applier before.
 	routingDue time.Time
+	linksAdded time.Time // when the desired state last got a further link
 
 	// mayExist records which kinds of our objects might exist on the host. The Applier does not
 	// read the other kinds, because the kernel may lack support for them.
@@ -279,6 +283,9 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 		return retryAfter
 	}
 	nextSweep := a.swept.Add(a.sweepEvery())
+	if time.Since(a.linksAdded) < udevTime {
+		return min(retryAfter, max(0, time.Until(nextSweep)))
+	}
 	return max(0, time.Until(nextSweep))
 }
 

@@ -14,6 +14,9 @@ func (a *Applier) setLinks(ctx context.Context, w Work, out *Outcome) {
 		return
 	}
 	out.Links, out.LinkErr = a.host.PrepareLinks(ctx, w.State.Links)
+	if len(w.State.Links) > len(a.last.State.Links) {
+		a.linksAdded = time.Now()
+	}
 	failed := out.LinkErr != nil || len(out.Links.Failed) > 0
 	a.mayExist.links = len(w.State.Links) > 0 || failed
 }
