@@ -47,6 +47,7 @@ var files = map[string]occasion{
 	"will.json":            never,
 	"will.json.new":        never,
 	"previous.staged":      never,
+	"director.lock":        never,
 	"lock":                 never,
 	api.SocketName:         atStart,
 }

@@ -281,6 +281,9 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	m := newMachine(t)
 	cmd, _ := m.startDaemon()
 	m.awaitMaster(anyStatus)
+	if locked, err := supervisor.Locked(m.runDir, "director.lock"); !locked {
+		t.Errorf("the director holds no lock for the cleanup to wait for (%v)", err)
+	}
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}

@@ -22,18 +22,29 @@ const (
 	orphanPollInterval = 20 * time.Millisecond
 )
 
+// directorLock is the file in the run directory that each director process locks until it has restored the host. It
+// stops answering at its API before that.
+const directorLock = "director.lock"
+
 // directorRuns reports whether a director process is running and continues to run. A director process whose
 // supervisor has died hands over, undoes its changes and exits, so directorRuns waits up to orphanTimeout for its end.
-func directorRuns(ctx context.Context, socket string) bool {
+// One that does not answer after that time hangs, and does not count.
+func (d Daemon) directorRuns(ctx context.Context, socket string) bool {
 	client := api.NewSoleClient(socket)
+	answers := func() bool {
+		_, err := client.Status(ctx)
+		return err == nil
+	}
 	deadline := time.Now().Add(orphanTimeout)
 	for time.Now().Before(deadline) {
-		if _, err := client.Status(ctx); err != nil {
+		// The lock is missing for an older version, for another run directory, and after the removal of this one.
+		locked, _ := supervisor.Locked(d.RunDir, directorLock)
+		if !locked && !answers() {
 			return false
 		}
 		time.Sleep(orphanPollInterval)
 	}
-	return true
+	return answers()
 }
 
 // Cleanup restores the host after all processes have died. It does nothing while haldir runs, or answers at the API
@@ -52,7 +63,7 @@ func (d Daemon) Cleanup(ctx context.Context, socket string) error {
 	default:
 		return err
 	}
-	if directorRuns(ctx, socket) {
+	if d.directorRuns(ctx, socket) {
 		log.Info("haldir is running with a different run directory; nothing to clean up")
 		return nil
 	}

@@ -69,6 +69,9 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 // director of a node cannot start with the configuration, the error contains a RefusedError.
 func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next string) error {
 	log := d.Log.Logger
+	if lock, err := supervisor.ShareLock(d.RunDir, directorLock); err == nil { // haldir cleanup also asks the API
+		defer lock.Close()
+	}
 	resumeGC := memory.Postpone()
 	ready := func() {
 		resumeGC()

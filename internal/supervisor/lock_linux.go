@@ -15,7 +15,12 @@ import (
 )
 
 // LockAs is like Lock, but uses the lock file with the given name. It is for parts of a node that need a separate lock.
-func LockAs(dir, name string) (*os.File, error) {
+func LockAs(dir, name string) (*os.File, error) { return takeLock(dir, name, unix.F_WRLCK) }
+
+// ShareLock is like LockAs, but several processes can hold the lock at once.
+func ShareLock(dir, name string) (*os.File, error) { return takeLock(dir, name, unix.F_RDLCK) }
+
+func takeLock(dir, name string, kind int16) (*os.File, error) {
 	path := filepath.Join(dir, name)
 	if isIrregularFile(path) { // not made by haldir
 		if _, err := statefile.SetAside(path); err != nil {
@@ -27,7 +32,7 @@ func LockAs(dir, name string) (*os.File, error) {
 		return nil, fmt.Errorf("locking the run directory: %w", err)
 	}
 	// An open file description lock ends with the file, and F_OFD_GETLK shows it to others.
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
+	lock := unix.Flock_t{Type: kind, Whence: io.SeekStart}
 	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 		err = ErrLocked
@@ -40,7 +45,7 @@ func LockAs(dir, name string) (*os.File, error) {
 	return f, nil
 }
 
-// Locked reports whether a lock that LockAs took with the same arguments is still held. It takes
+// Locked reports whether a lock that LockAs or ShareLock took with the same arguments is still held. It takes
 // no lock itself.
 func Locked(dir, name string) (bool, error) {
 	path := filepath.Join(dir, name)

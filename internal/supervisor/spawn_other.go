@@ -34,6 +34,9 @@ func LockAs(dir, _ string) (*os.File, error) {
 	return nil, fmt.Errorf("locking the run directory %s: %w", dir, errors.ErrUnsupported)
 }
 
+// ShareLock works only on Linux.
+func ShareLock(dir, name string) (*os.File, error) { return LockAs(dir, name) }
+
 func newMemory(string) (int, error) { return 0, errors.ErrUnsupported }
 
 // Silence works only on Linux.

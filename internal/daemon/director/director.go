@@ -247,7 +247,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	if err == nil {
 		d.files.health.Replace(d.healthCache(time.Now()))
 	}
-	d.files.flush(d.Log) // before the API closes, because haldir cleanup takes that for the end of this process
+	d.files.flush(d.Log) // before the API closes, because haldir cleanup of an older version takes that for the end
 	d.end()
 	d.goroutines.Wait()
 	close(ended)
