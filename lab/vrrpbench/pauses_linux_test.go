@@ -3,109 +3,50 @@ package vrrpbench
 import (
 	"cmp"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 const (
-	pauseProbe  = 5 * time.Millisecond // between two readings of the clock
-	pauseLeast  = pauseProbe + 3*time.Millisecond
+	pauseStep   = 5 * time.Millisecond  // a pause may begin that much before the probe is late
 	pauseListed = 20 * time.Millisecond // stop lists only longer ones
 )
 
 // pauses records when the host took a processor away from this virtual machine. With an interval of
 // 10 ms, a backup cannot distinguish such a pause from a dead master.
 type pauses struct {
-	done chan struct{}
-	all  sync.WaitGroup
-
-	mu    sync.Mutex
-	found []pause // guarded by mu
+	processors []*testenv.Stalls
+	end        func()
 }
 
-type pause struct{ from, to time.Time }
-
-func (p pause) length() time.Duration { return p.to.Sub(p.from) }
-
-// watchPauses records pauses until stop is called. On each processor a thread with the highest
-// priority reads the clock.
+// watchPauses records pauses until stop is called.
 func watchPauses(b *testing.B) *pauses {
-	b.Helper()
-	p := &pauses{done: make(chan struct{})}
-	for cpu := range runtime.NumCPU() {
-		ready := make(chan error)
-		watch := func() {
-			ready <- pinFirst(cpu)
-			p.recordUntilDone()
-		}
-		p.all.Go(func() { osthread.Do(watch) })
-		if err := <-ready; err != nil {
-			b.Fatalf("watching processor %d: %v", cpu, err)
-		}
-	}
-	return p
-}
-
-// recordUntilDone sleeps in short steps, and records each step that took too long.
-func (p *pauses) recordUntilDone() {
-	last := time.Now()
-	for {
-		select {
-		case <-p.done:
-			return
-		default:
-		}
-		wait := unix.NsecToTimespec(int64(pauseProbe))
-		_ = unix.Nanosleep(&wait, nil)
-		now := time.Now()
-		if now.Sub(last) > pauseLeast {
-			p.mu.Lock()
-			p.found = append(p.found, pause{last, now})
-			p.mu.Unlock()
-		}
-		last = now
-	}
+	probe := testenv.StallProbe{Step: pauseStep, Least: 3 * time.Millisecond, RealTime: true}
+	processors, end := probe.Watch(b)
+	return &pauses{processors: processors, end: end}
 }
 
 // pausedBetween reports whether there was a pause between two times.
 func (p *pauses) pausedBetween(from, to time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	overlaps := func(q pause) bool {
-		return q.from.Before(to) && q.to.After(from)
-	}
-	return slices.ContainsFunc(p.found, overlaps)
+	return slices.ContainsFunc(p.processors, func(s *testenv.Stalls) bool {
+		return s.Within(from, to.Add(pauseStep)) > 0
+	})
 }
 
 // stop ends the recording and lists the long pauses.
 func (p *pauses) stop() string {
-	close(p.done)
-	p.all.Wait()
+	p.end()
 	var long []string
-	for _, q := range p.found {
-		if q.length() > pauseListed {
-			long = append(long, fmt.Sprintf("%.0f ms", ms(q.length())))
+	for _, stalls := range p.processors {
+		for _, late := range stalls.Lengths() {
+			if length := pauseStep + late; length > pauseListed {
+				long = append(long, fmt.Sprintf("%.0f ms", ms(length)))
+			}
 		}
 	}
 	return cmp.Or(strings.Join(long, ", "), "none")
-}
-
-// pinFirst binds this thread to one processor and gives it the highest priority there.
-func pinFirst(cpu int) error {
-	const thisThread = 0
-	var only unix.CPUSet
-	only.Set(cpu)
-	if err := unix.SchedSetaffinity(thisThread, &only); err != nil {
-		return err
-	}
-	highest := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 99}
-	return unix.SchedSetAttr(thisThread, highest, 0)
 }

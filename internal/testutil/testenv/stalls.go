@@ -51,6 +51,16 @@ func (s *Stalls) Add(from, to time.Time) {
 	s.all = append(s.all, stall{from: from, to: to})
 }
 
+// Lengths returns how long each stall has lasted.
+func (s *Stalls) Lengths() (lengths []time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range s.all {
+		lengths = append(lengths, one.to.Sub(one.from))
+	}
+	return lengths
+}
+
 // Within returns how long the machine stalled between two times.
 func (s *Stalls) Within(from, to time.Time) (sum time.Duration) {
 	s.mu.Lock()

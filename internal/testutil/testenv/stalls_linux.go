@@ -12,23 +12,47 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
-// WatchProcessors measures the stalls of each processor until the end of the test. A hypervisor can pause one
+// StallProbe measures the stalls of each processor, with a thread that sleeps there. A hypervisor can pause one
 // processor, and with it the timers of a program, while the others run.
-func WatchProcessors(tb testing.TB) (all []*Stalls) {
+type StallProbe struct {
+	Step  time.Duration // how long the thread sleeps
+	Least time.Duration // a sleep that ends later than that is a stall
+	// RealTime gives the thread the highest priority, so that only a hypervisor can delay it.
+	RealTime bool
+}
+
+// WatchProcessors measures the stalls that an ordinary program would notice, until the end of the test.
+func WatchProcessors(tb testing.TB) []*Stalls {
+	const step = 10 * time.Millisecond
+	all, _ := StallProbe{Step: step, Least: step}.Watch(tb)
+	return all
+}
+
+// Watch measures the stalls of each processor until stop is called, or the test ends.
+func (p StallProbe) Watch(tb testing.TB) (all []*Stalls, stop func()) {
 	var ended atomic.Bool
 	var running sync.WaitGroup
+	stop = func() {
+		ended.Store(true)
+		running.Wait()
+	}
+	tb.Cleanup(stop)
 	for _, cpu := range Processors(tb) {
 		stalls := new(Stalls)
 		all = append(all, stalls)
-		running.Go(func() {
-			osthread.Do(func() { stalls.watchProcessor(tb, cpu, &ended) })
-		})
+		bound := make(chan error)
+		watch := func() {
+			bound <- p.bind(cpu)
+			for !ended.Load() {
+				p.sleep(stalls)
+			}
+		}
+		running.Go(func() { osthread.Do(watch) })
+		if err := <-bound; err != nil {
+			tb.Fatalf("watching processor %d: %v", cpu, err)
+		}
 	}
-	tb.Cleanup(func() {
-		ended.Store(true)
-		running.Wait()
-	})
-	return all
+	return all, stop
 }
 
 // Processors returns the numbers of the processors that the test may use.
@@ -43,21 +67,24 @@ func Processors(tb testing.TB) (numbers []int) {
 	return numbers
 }
 
-// watchProcessor binds its thread to a processor, and records each sleep that takes twice as long as it should.
-func (s *Stalls) watchProcessor(tb testing.TB, cpu int, ended *atomic.Bool) {
+// bind binds this thread to a processor, and sets its priority.
+func (p StallProbe) bind(cpu int) error {
+	const thisThread = 0
 	var only unix.CPUSet
 	only.Set(cpu)
-	if err := unix.SchedSetaffinity(0, &only); err != nil {
-		tb.Errorf("watching processor %d: %v", cpu, err)
-		return
+	if err := unix.SchedSetaffinity(thisThread, &only); err != nil || !p.RealTime {
+		return err
 	}
-	const step = 10 * time.Millisecond
-	for !ended.Load() {
-		due := time.Now().Add(step)
-		sleep := unix.NsecToTimespec(int64(step))
-		_ = unix.Nanosleep(&sleep, nil) // a signal only shortens the step
-		if now := time.Now(); now.Sub(due) > step {
-			s.Add(due, now)
-		}
+	highest := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 99}
+	return unix.SchedSetAttr(thisThread, highest, 0)
+}
+
+// sleep sleeps for one step, and records a stall if that takes too long.
+func (p StallProbe) sleep(s *Stalls) {
+	due := time.Now().Add(p.Step)
+	step := unix.NsecToTimespec(int64(p.Step))
+	_ = unix.Nanosleep(&step, nil) // a signal only shortens the step
+	if now := time.Now(); now.Sub(due) > p.Least {
+		s.Add(due, now)
 	}
 }
