@@ -42,7 +42,8 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	var page strings.Builder
-	terminal := runDemo(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
+	spec := forSlowMachine(DefaultSpec(ForwardNone))
+	terminal := runDemo(t, DemoOptions{Spec: spec, HTML: &page},
 		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
 		"d2 is master, and all requests are answered again", "d1 is master again",
 		"d2 is master, and d1 has removed the address",
@@ -60,7 +61,7 @@ func TestDemonstrationOfAPair(t *testing.T) {
 		}
 	}
 	wanted := []string{
-		"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>",
+		"<html", spec.title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>",
 	}
 	for _, want := range wanted {
 		if !strings.Contains(page.String(), want) {
@@ -77,8 +78,10 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	budget := figures[5]
 	withoutTags := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")
 	text := strings.Join(strings.Fields(withoutTags), " ")
-	want := fmt.Sprintf("Outage %s of %s allowed, %s of them for the timers Lost %s of %s requests",
-		gap, budget, timers, lost, sent)
+	want := fmt.Sprintf("Outage %s of %s allowed Lost %s of %s requests", gap, budget, lost, sent)
+	if !strings.Contains(text, "No answer for up to "+timers+", by the timers") {
+		t.Errorf("the page lacks the time that the timers allow, %s", timers)
+	}
 	if !strings.Contains(text, want) {
 		got := regexp.MustCompile(`Outage .{0,120}`).FindString(text)
 		t.Errorf("the page lacks the figures of the terminal, %q: %s", want, got)
