@@ -78,23 +78,13 @@ func (n *Node) Processes() (map[supervisor.Role]int, error) {
 	}
 	supervisorPID := n.director.cmd.Process.Pid
 	found[supervisor.Supervisor] = supervisorPID
-	entries, err := os.ReadDir("/proc")
+	children, err := childrenOf(supervisorPID)
 	if err != nil {
-		return nil, fmt.Errorf("listing processes: %w", err)
+		return nil, err
 	}
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue // not the directory of a process
-		}
-		state, parent := supervisor.StateOf(filepath.Join("/proc", entry.Name(), "stat"))
-		isZombie := state == "Z"
-		isChild := parent == strconv.Itoa(supervisorPID)
-		if isZombie || !isChild {
-			continue
-		}
+	for _, pid := range children {
 		// The command line of a child shows its role: "haldir internal-speaker".
-		cmdline, _ := os.ReadFile(filepath.Join("/proc", entry.Name(), "cmdline"))
+		cmdline, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 		args := strings.Split(string(cmdline), "\x00")
 		for _, role := range everyRole {
 			if slices.Contains(args, "internal-"+string(role)) {

@@ -14,8 +14,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
-// everyRole is the order in which KillAll stops processes. The supervisor is first, so that it
-// restarts none.
 var everyRole = []supervisor.Role{supervisor.Supervisor, supervisor.Director, supervisor.Speaker, supervisor.Checker}
 
 // Kill sends SIGKILL to one of the node's processes and returns its PID.
@@ -42,37 +40,6 @@ func (n *Node) signal(role supervisor.Role, sig syscall.Signal) (int, error) {
 		return pid, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err)
 	}
 	return pid, nil
-}
-
-// KillAll kills all processes of the node and waits until they have exited. It first pauses them with SIGSTOP, so that
-// no process notices the death of another. It kills the supervisor last, because the kernel continues the stopped
-// children of a dead parent.
-func (n *Node) KillAll() error {
-	processes, err := n.Processes()
-	if err != nil {
-		return err
-	}
-	if len(processes) == 0 {
-		return fmt.Errorf("killing %s: %w", n.Name, ErrNotRunning)
-	}
-	var errs []error
-	signalAll := func(sig syscall.Signal, roles []supervisor.Role) {
-		for _, role := range roles {
-			pid, ok := processes[role]
-			if !ok {
-				continue
-			}
-			if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-				errs = append(errs, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err))
-			}
-		}
-	}
-	supervisorLast := slices.Clone(everyRole)
-	slices.Reverse(supervisorLast)
-	signalAll(syscall.SIGSTOP, everyRole)
-	signalAll(syscall.SIGKILL, supervisorLast)
-	<-n.director.ended
-	return errors.Join(errs...)
 }
 
 // Crash simulates the crash of the machine: it kills all processes and cuts the cable. The kernel keeps
