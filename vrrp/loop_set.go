@@ -364,18 +364,24 @@ func (l *loop) updateWanted() {
 // Standing changes the fields Priority (1..255) and Ineligible of one router, as a Set with these
 // values would. It ignores priority 0 and routers that were not in the last Set.
 func (s *Speaker) Standing(router string, priority uint8, ineligible Reason) {
-	s.post(func(now time.Time, l *loop) { l.standing(now, router, priority, ineligible) })
+	if priority == 0 {
+		return
+	}
+	change := func(cfg *RouterConfig) {
+		cfg.Priority = priority
+		cfg.Ineligible = ineligible
+	}
+	s.post(func(now time.Time, l *loop) { l.change(now, router, change) })
 }
 
-// standing implements Speaker.Standing.
-func (l *loop) standing(now time.Time, name string, priority uint8, ineligible Reason) {
+// change edits the configuration of one router in the last Set.
+func (l *loop) change(now time.Time, name string, edit func(*RouterConfig)) {
 	i := slices.IndexFunc(l.desired, func(c RouterConfig) bool { return c.Name == name })
-	if l.stopping || i < 0 || priority == 0 {
+	if l.stopping || i < 0 {
 		return
 	}
 	cfg := &l.desired[i]
-	cfg.Priority = priority
-	cfg.Ineligible = ineligible
+	edit(cfg)
 
 	// If the last Set has not been applied to the router yet, the router gets these values when that happens.
 	r := l.routers[name]

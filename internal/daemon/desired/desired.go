@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
@@ -316,33 +317,23 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 		if v.Priority == 0 {
 			continue
 		}
-		configComplete := cfg.LeftOut == ""
-		if !configComplete { // do not take over from a node that has the whole configuration
-			v.Preempt = false
-			v.Priority = min(v.Priority, vrrp.OwnerPriority-1)
-		}
-		// If any node has the configured priority vrrp.LastResort, adverts do not show whether their sender is a last
-		// resort.
-		lastResortRecognisable := v.Priorities.Lowest() > vrrp.LastResort
 		r := vrrp.RouterConfig{
 			Name:           v.Name,
 			Interface:      v.Interface,
 			VRID:           v.RouterID,
-			Priority:       v.Priority,
-			Owner:          v.Priority == vrrp.OwnerPriority,
 			Version:        v.Version,
 			Checksum:       vrrp.Checksum(v.Checksum),
 			Authentication: string(v.Authentication),
 			Interval:       v.Interval,
-			Preempt:        v.Preempt,
-			PreemptDelay:   v.PreemptDelay,
-			LastResort:     configComplete && lastResortRecognisable,
 			Peers:          v.Peers,
 			MinTTL:         v.MinTTL,
 			Group:          v.Group,
 			WithoutCarrier: v.WithoutCarrier,
 			ObeyFirewall:   v.ObeyFirewall,
 		}
+		healthy := policy.Healthy(policy.SettingsOf(cfg, &v))
+		policy.Decide(healthy).Standing.Apply(&r)
+		r.Owner = r.Priority == vrrp.OwnerPriority
 		if v.HMAC != "" {
 			r.HMAC = &vrrp.HMAC{Mode: vrrp.HMACMode(v.HMAC)} // the director adds the keys
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -65,7 +66,7 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 		}
 		changed := wanted[v.Name]
 		peers := others[config.Block(v.Name)]
-		if line := describeRoleChange(next.Node, v, changed, role, peers); line != "" {
+		if line := describeRoleChange(next, v, changed, role, peers); line != "" {
 			addf("virtual router %q: %s", v.Name, line)
 			preferred := Favourite(changed.Priorities)
 			if worse := peers.Worse[preferred]; worse != "" {
@@ -219,7 +220,8 @@ func hmacSteps(old, next config.VRRP) string {
 
 // describeRoleChange describes how the role of a virtual router moves with a new configuration. It is empty if
 // the role stays. Trackers are not considered. The argument next is zero if the router is removed.
-func describeRoleChange(node string, old, next config.VRRP, role Role, others Others) string {
+func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, others Others) string {
+	node := c.Node
 	oldPreferred := Favourite(old.Priorities)
 	preferred := Favourite(next.Priorities)
 	newIdentity := next.Interface != old.Interface || next.RouterID != old.RouterID
@@ -228,7 +230,7 @@ func describeRoleChange(node string, old, next config.VRRP, role Role, others Ot
 	staysInElection := inElection && next.Priority > 0
 	staysPreferred := oldPreferred == node && preferred == node
 	preferredRises := staysPreferred && next.Priorities.For(node) > old.Priorities.For(node)
-	mayPreempt := role.State == vrrp.Backup && next.Preempt && !role.Ceded
+	mayPreempt := role.State == vrrp.Backup && wouldPreempt(c, next, node, role)
 	ignoredByOthers := len(others.Behind) > 0 && !sameAdverts(old, next)
 	hasNewPreferred := preferred != "" && preferred != oldPreferred
 	switch {
@@ -252,14 +254,22 @@ func describeRoleChange(node string, old, next config.VRRP, role Role, others Ot
 		// According to the file, this node already had the highest priority. But another node is master, for example
 		// one that runs keepalived.
 		return "this node gets a higher priority and may take over"
-	case !next.Preempt || !hasNewPreferred:
+	case !hasNewPreferred:
 		return ""
-	case role.State == vrrp.Master && preferred != node:
+	case role.State == vrrp.Master && preferred != node && wouldPreempt(c, next, preferred, Role{}):
 		return preferred + " gets the highest priority and takes over"
-	case role.State == vrrp.Backup && preferred == node:
+	case mayPreempt && preferred == node:
 		return "this node gets the highest priority and takes over"
 	}
 	return ""
+}
+
+// wouldPreempt reports whether a healthy node with a role would replace a master of lower priority.
+func wouldPreempt(c *config.Config, v config.VRRP, node string, role Role) bool {
+	v.Priority = v.Priorities.For(node)
+	s := policy.Healthy(policy.SettingsOf(c, &v))
+	s.Order = role.Order()
+	return policy.Decide(s).Replaces()
 }
 
 // sameAdverts reports whether directors with these two configurations of a virtual router accept

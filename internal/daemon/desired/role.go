@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -88,6 +89,14 @@ type Release struct {
 
 // Holds reports whether the host has the addresses of a router in this role.
 func (r Role) Holds() bool { return r.State.Holds() || r.Release.Pending || r.Arriving || r.Anycast }
+
+// Order returns the request of an operator that has led to this role, if it still counts.
+func (r Role) Order() policy.Order {
+	if r.Ceded {
+		return policy.HandedOver
+	}
+	return policy.NoOrder
+}
 
 // AwaitsUnits reports whether the router cannot send adverts, and keeps the addresses only because its units have not
 // stopped yet.

@@ -25,6 +25,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/elections"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
@@ -144,6 +145,7 @@ type Director struct {
 
 	// The state machines.
 	peerTable  peers
+	elections  *elections.Set
 	splitBrain *splitbrain.Detector
 	resources  resources
 	overrides  *override.Store
@@ -168,13 +170,14 @@ type Director struct {
 // New returns a director that does nothing until Run.
 func New(o Options) *Director {
 	d := &Director{
-		Options:  o,
-		journal:  journal.New(journal.Path(o.StateDir)),
-		health:   newHealth(),
-		links:    newLinks(),
-		tracking: newTracking(),
-		drains:   newDrains(),
-		copies:   newTableCopies(),
+		Options:   o,
+		journal:   journal.New(journal.Path(o.StateDir)),
+		health:    newHealth(),
+		links:     newLinks(),
+		tracking:  newTracking(),
+		elections: elections.New(),
+		drains:    newDrains(),
+		copies:    newTableCopies(),
 	}
 	d.alertLog = alertlog.New(o.Log)
 	d.eventLoop.init(d.record, o.Log)
@@ -306,6 +309,7 @@ func (d *Director) view(now time.Time) nodeview.View {
 	v.Stopping = d.stop.begun
 	v.Maintenance = d.maintenance
 	v.Priorities = d.tracking.priorities
+	v.Decisions = d.elections.Decisions
 	v.Pools = d.host.desired.Pools
 	v.Heard, v.Peers = d.peerTable.Peers(now)
 	v.Masters = d.peerTable.Masters()

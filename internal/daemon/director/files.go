@@ -91,7 +91,7 @@ func (d *Director) syncFiles(v nodeview.View) {
 	f := &d.files
 	// The loop handles no new role before the plan is saved, so the plan covers every address on the host.
 	if _, changed := d.speakerSettings(v); changed || f.planStale {
-		routers := routersFor(v, d.resources.Set)
+		routers := routersFor(v)
 		for i := range routers {
 			routers[i].Authentication = v.Config.Secrets.Hide(routers[i].Authentication)
 		}

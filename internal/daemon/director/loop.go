@@ -82,6 +82,7 @@ func (d *Director) nextDeadline(now time.Time) (next time.Time) {
 		d.copies.Due,
 		d.stop.deadline,
 		d.resources.Next(),
+		d.elections.Next(),
 		d.peerTable.Next(),
 		d.splitBrain.Next(),
 		d.alertLog.Next(),

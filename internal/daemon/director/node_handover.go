@@ -67,10 +67,7 @@ func (n handoverNode) Reclaim(ctx context.Context, routers []string) error {
 
 func (n handoverNode) Insist(ctx context.Context, routers []string) (relent func(), err error) {
 	d := n.d
-	set := func(routers []string) {
-		d.speaker.insisting = routers
-		d.markStale()
-	}
+	set := func(routers []string) { d.elections.TakeBack(routers, time.Now()) }
 	relent = func() {
 		d.doUnlessEnded(func() { set(nil) })
 	}

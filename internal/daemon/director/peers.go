@@ -65,6 +65,7 @@ func (d *Director) handleDatagram(datagram peermsg.Datagram, now time.Time) {
 	v := d.view(now)
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)
+	d.elections.Hear(v)
 	d.lingers.makeDue(now)
 	logPending := !d.alertLog.Next().IsZero()
 	if logPending {
@@ -94,11 +95,11 @@ func (d *Director) syncPeers(v nodeview.View) {
 		Present:   facts.outcome.Addresses.Present,
 		Firewall:  d.speaker.firewallDrops(),
 		Count:     d.peerTable.count,
-		Insists:   len(d.speaker.insisting) > 0,
+		Insists:   d.elections.TakesBack(),
 		Examined:  facts.examined(),
 		Lacking:   d.currentLacks(v),
 		Moves:     d.resources.Moves(),
-		Units:     d.resources.Units(),
+		Units:     d.resources.Units(v),
 		Clients:   d.clients.findings,
 		Ports:     d.clients.ports,
 		Lingers:   d.lingers.Report,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/linger"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -121,7 +121,7 @@ func TestReturningNodeWaitsOnlyForALivingMastersMessage(t *testing.T) {
 		within time.Duration
 	}{
 		"the message arrives": {func(p *pairOfNodes) { p.wire.setCut(false) }, peermsg.Every + takeover},
-		"it never arrives":    {func(*pairOfNodes) {}, linger.MessageTimeout},
+		"it never arrives":    {func(*pairOfNodes) {}, policy.MessageTimeout},
 		"the master dies":     {func(p *pairOfNodes) { p.kill("lvs2") }, takeover},
 		"the master resigns":  {func(p *pairOfNodes) { p.nodes["lvs2"].end() }, 0},
 	}

@@ -49,6 +49,7 @@ func (d *Director) reconcile(now time.Time) {
 
 	v := d.view(now)
 	d.syncResources(v)
+	d.elections.Advance(v, d.resources.Set)
 	d.syncFiles(v) // first, so that the director that follows a crash knows what this one has begun
 	d.syncSpeaker(v)
 	d.syncHost()
@@ -74,6 +75,7 @@ func (d *Director) outputsDue(now time.Time) bool {
 		return true
 	}
 	return nodeview.Reached(d.peerTable.Next(), now) ||
+		nodeview.Reached(d.elections.Next(), now) ||
 		nodeview.Reached(d.offers.due, now) ||
 		nodeview.Reached(d.alertLog.Next(), now) ||
 		nodeview.Reached(d.copies.Due, now) ||

@@ -23,7 +23,7 @@ func TestCleanupPlanHasNoSecret(t *testing.T) {
 	c.VRRP[0].Version = 2
 	c.VRRP[0].Authentication = config.Secret(where)
 	d := newIdleDirector(t, c, Options{})
-	routers := routersFor(d.view(time.Now()), d.resources.Set)
+	routers := routersFor(d.view(time.Now()))
 	got := routers[0].Authentication
 	if got != "S3CR3T" {
 		t.Errorf("the speaker gets the password %q", got)

@@ -1,7 +1,6 @@
 package director
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"reflect"
@@ -11,9 +10,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -34,14 +32,12 @@ type speakerLink struct {
 	numbers  advertNumbers
 	blocked  map[string]vrrp.Blocked // which adverts this host's firewall drops, by router
 
-	sent      *speakerSettings            // nil while the speaker lacks its configuration
-	standings map[string]speaker.Standing // the priority and eligibility that were last sent, by router
-	resume    map[string]vrrp.Resume      // the roles that a new speaker has to continue
+	sent      *speakerSettings           // nil while the speaker lacks its configuration
+	standings map[string]policy.Standing // the standings that were last sent, by router
+	resume    map[string]vrrp.Resume     // the roles that a new speaker has to continue
 	// configAckID is the ID of the status request that was sent right after the last configuration. An answer with
 	// this ID or a higher one shows that the speaker has received that configuration.
 	configAckID uint64
-
-	insisting []string // the routers that preempt at once; see handover.Node.Insist
 
 	stopped bool  // the speaker has handed over and stopped
 	linkErr error // nil until the link to the speaker is closed
@@ -50,13 +46,9 @@ type speakerLink struct {
 // speakerSettings holds the settings that have no message of their own. If one changes, the speaker needs a whole
 // speaker.Configure.
 type speakerSettings struct {
-	config        *config.Config
-	keys          []vrrp.HMACKey
-	maintenance   bool     // all routers leave the election at once
-	nonPreempting []string // the routers that wait for a handover instead; see resource.Others.Awaited
-	unready       []string // the routers that do not preempt yet; see the function unready
-	delayed       []string // the routers that preempt later; see linger.AwaitingMessage
-	insisting     []string // the routers that preempt or yield at once, unless they are in nonPreempting
+	config      *config.Config
+	keys        []vrrp.HMACKey
+	maintenance bool // all routers leave the election at once
 }
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
@@ -65,19 +57,7 @@ func (d *Director) speakerSettings(v nodeview.View) (next speakerSettings, neede
 		config:      v.Config,
 		keys:        d.peerTable.Keys(),
 		maintenance: v.Maintenance != nil,
-		unready:     unready(v),
-		delayed:     linger.AwaitingMessage(v),
-		insisting:   slices.Concat(d.speaker.insisting, yielding(v)),
 	}
-	if !d.resources.Empty() {
-		for i := range v.Own {
-			name := v.Own[i].Name
-			if awaitsHandover(d.resources.Set, name) {
-				next.nonPreempting = append(next.nonPreempting, name)
-			}
-		}
-	}
-
 	sent := d.speaker.sent
 	if sent == nil {
 		return next, true
@@ -90,55 +70,24 @@ func (d *Director) speakerSettings(v nodeview.View) (next speakerSettings, neede
 			return next, true
 		}
 	}
-	samePreemption := slices.Equal(sent.nonPreempting, next.nonPreempting) &&
-		slices.Equal(sent.unready, next.unready) &&
-		slices.Equal(sent.delayed, next.delayed) &&
-		slices.Equal(sent.insisting, next.insisting)
-	if sent.maintenance != next.maintenance || !samePreemption {
+	if sent.maintenance != next.maintenance {
 		return next, true
 	}
 	keysChanged := !reflect.DeepEqual(sent.keys, next.keys)
 	return next, keysChanged
 }
 
-// awaitsHandover reports whether a router waits for a handover instead of preempting.
-func awaitsHandover(resources *resource.Set, router string) bool {
-	report := resources.Report(config.Block(router))
-	return report.Others.Awaited
-}
-
-// standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
-// resources stop, unless it is no longer the leader.
-func standingOf(v *nodeview.View, r *vrrp.RouterConfig, resources *resource.Set) speaker.Standing {
-	s := speaker.Standing{
-		Router:     r.Name,
-		Priority:   cmp.Or(v.Priorities[r.Name].Priority, r.Priority),
-		Ineligible: v.Ineligible(r.Name),
-	}
-	mayResignLater := s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader
-	if mayResignLater && resources.KeepsRole(*v, r.Name) {
-		s.Ineligible = ""
-	}
-	return s
-}
-
-// routersFor returns the virtual routers of this node with their present settings, except the keys.
-func routersFor(v nodeview.View, resources *resource.Set) []vrrp.RouterConfig {
+// routersFor returns the virtual routers of this node with their present standings, but without the keys.
+func routersFor(v nodeview.View) []vrrp.RouterConfig {
 	routers := slices.Clone(v.Own)
 	for i := range routers {
 		r := &routers[i]
-		s := standingOf(&v, r, resources)
-		r.Priority = s.Priority
-		r.Ineligible = s.Ineligible
-		if awaitsHandover(resources, r.Name) {
-			r.Preempt = false
-			r.LastResort = false
-		}
+		v.Decisions[r.Name].Standing.Apply(r)
 	}
 	return routers
 }
 
-// syncSpeaker tells the speaker what has changed: links, then its configuration or single priorities, and at last the
+// syncSpeaker tells the speaker what has changed: links, then its configuration or single standings, and at last the
 // stop.
 func (d *Director) syncSpeaker(v nodeview.View) {
 	s := &d.speaker
@@ -156,10 +105,15 @@ func (d *Director) syncSpeaker(v nodeview.View) {
 	s.sent = &settings
 
 	for i := range v.Own {
-		standing := standingOf(&v, &v.Own[i], d.resources.Set)
-		if standing != s.standings[standing.Router] {
-			s.standings[standing.Router] = standing
-			send(d.Speaker, d.Log, speaker.KindStanding, standing.Router, standing)
+		name := v.Own[i].Name
+		if standing := v.Decisions[name].Standing; standing != s.standings[name] {
+			s.standings[name] = standing
+			send(d.Speaker, d.Log, speaker.KindStanding, name, speaker.Standing{
+				Router:     name,
+				Priority:   standing.Priority,
+				Ineligible: standing.Ineligible,
+				Preemption: new(standing.Preemption),
+			})
 		}
 	}
 
@@ -176,29 +130,13 @@ func (d *Director) syncSpeaker(v nodeview.View) {
 // configureSpeaker sends the speaker a whole configuration. The argument down lists the interfaces that are down.
 func (d *Director) configureSpeaker(v nodeview.View, settings speakerSettings, down []string) {
 	s := &d.speaker
-	routers := routersFor(v, d.resources.Set)
-	s.standings = make(map[string]speaker.Standing, len(routers))
+	routers := routersFor(v)
+	s.standings = make(map[string]policy.Standing, len(routers))
 	for i, r := range routers {
-		if slices.Contains(settings.unready, r.Name) {
-			routers[i].Preempt = false
-		}
-		if slices.Contains(settings.delayed, r.Name) {
-			routers[i].PreemptDelay = linger.MessageTimeout
-		}
-		insists := slices.Contains(settings.insisting, r.Name)
-		mayPreempt := !slices.Contains(settings.nonPreempting, r.Name)
-		if insists && mayPreempt {
-			routers[i].Preempt = true
-			routers[i].PreemptDelay = 0
-		}
 		if r.HMAC != nil {
 			routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
 		}
-		s.standings[r.Name] = speaker.Standing{
-			Router:     r.Name,
-			Priority:   r.Priority,
-			Ineligible: r.Ineligible,
-		}
+		s.standings[r.Name] = v.Decisions[r.Name].Standing
 	}
 	numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
 	message := speaker.Configure{For: s.pid, Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}

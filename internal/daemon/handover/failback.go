@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -92,8 +93,14 @@ func (s *Snapshot) canPreempt(v config.VRRP) bool {
 		_, has := s.Resources[block]
 		return has
 	}
-	isBackup := s.Roles[v.Name].State == vrrp.Backup
-	return isBackup && s.whyNotMaster(v) == "" && !slices.ContainsFunc(s.MovingWith(v), hasResources)
+	master := s.assumedMaster(v)
+	master.RunsUnits = slices.ContainsFunc(s.MovingWith(v), hasResources)
+	return s.whyNotMaster(v) == "" && s.onOrder(v, master) == policy.Preempt
+}
+
+// assumedMaster returns a master that is just below this node, as that of a router which prefers this node.
+func (s *Snapshot) assumedMaster(v config.VRRP) policy.Master {
+	return policy.Master{Priority: s.Situation(v.Name).Node.Priority - 1}
 }
 
 // resourceFailure returns why this node would probably not get the resources of a router; empty if nothing is known.

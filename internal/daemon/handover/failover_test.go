@@ -50,7 +50,7 @@ func newFakeMaster() *fakeMaster {
 	return &fakeMaster{
 		state:    Snapshot{View: v, Inputs: eligibility.Inputs{Config: v.Config, Roles: v.Roles}},
 		next:     desired.Role{State: vrrp.Backup, Master: successor},
-		heard:    &vrrp.Heard{From: successor},
+		heard:    &vrrp.Heard{From: successor, Priority: 100},
 		claimant: "02:00:00:00:00:02",
 	}
 }

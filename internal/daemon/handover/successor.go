@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -123,10 +124,12 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 func (j judge) checkRejoining() (problems []api.Handover) {
 	for _, own := range j.Own {
 		master, _ := j.facts.Router(own.Name).Master() // without a master, the priority is zero
-		effective := j.Priorities[own.Name]
-		outranks := effective.Eligible && master.Priority != 0 && effective.Priority > master.Priority
-		preempts := own.Preempt || effective.Priority == vrrp.OwnerPriority || master.Priority == vrrp.LastResort
-		if !outranks || !preempts {
+		s := j.Situation(own.Name)
+		s.Node.State = vrrp.Backup
+		s.Node.Ineligible = j.Priorities[own.Name].IneligibleReason()
+		s.Order = policy.NoOrder // a maintenance ends it
+		s.Master.Priority = master.Priority
+		if !policy.Decide(s).Replaces() {
 			continue
 		}
 		router := j.Router(own.Name)

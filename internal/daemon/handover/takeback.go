@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -54,11 +55,17 @@ func silenceIsOutage(v config.VRRP, address netip.Prefix, successor netip.Addr) 
 // canTakeBack reports whether this node can replace a successor with the given priority at once.
 func (s *Snapshot) canTakeBack(v config.VRRP, successor uint8) bool {
 	exclusive := func(block string) bool { return s.Resources[block].Exclusive }
-	if slices.ContainsFunc(s.MovingWith(v), exclusive) {
-		return false // the successor may still be starting its units, and adds the address only afterwards
-	}
-	priority := cmp.Or(s.Priorities[v.Name].Priority, v.Priority)
-	return s.Ineligible(v.Name) == "" && priority > successor
+	// The successor may still be starting its units, and adds the address only afterwards.
+	runsUnits := slices.ContainsFunc(s.MovingWith(v), exclusive)
+	return s.onOrder(v, policy.Master{Priority: successor, RunsUnits: runsUnits}) == policy.Preempt
+}
+
+// onOrder returns what this node would do about a master if an operator ordered it to take a router back.
+func (s *Snapshot) onOrder(v config.VRRP, master policy.Master) policy.Move {
+	situation := s.Situation(v.Name)
+	situation.Order = policy.TakeBack
+	situation.Master = master
+	return policy.Decide(situation).Move
 }
 
 // successorOf returns the name of the successor, or else its address.

@@ -4,7 +4,7 @@
 //
 // Each node acts only while the messages of the other one confirm its part. So both return to their usual state if the
 // other node dies, fails to set its rules, or runs a program without this feature. Only a preemption waits for a
-// message; see AwaitingMessage.
+// message; see policy.MessageTimeout.
 package linger
 
 import (

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -37,7 +38,8 @@ type Index struct {
 	// first use, so that a reload reaches the kernel sooner.
 	Reals func() []netip.Addr
 
-	byName map[string]int // positions in Routers
+	byName   map[string]int             // positions in Routers
+	settings map[string]policy.Settings // of the routers in Own, by name
 }
 
 // NewIndex returns the index of a configuration.
@@ -49,6 +51,7 @@ func NewIndex(c *config.Config) *Index {
 		Nodes:     c.Nodes(),
 		Sysctls:   desired.Sysctls(c),
 		byName:    map[string]int{},
+		settings:  map[string]policy.Settings{},
 		ByBlock:   map[string][]string{},
 		Holders:   map[netip.Addr][]string{},
 		ByGroup:   map[string][]string{},
@@ -71,6 +74,9 @@ func NewIndex(c *config.Config) *Index {
 	for i, v := range x.Routers {
 		block := config.Block(v.Name)
 		x.byName[v.Name] = i
+		if v.Priority != 0 {
+			x.settings[v.Name] = policy.SettingsOf(c, &v)
+		}
 		if v.HMAC == string(vrrp.HMACEnforce) {
 			x.Enforces = true
 		}
@@ -111,6 +117,12 @@ func (x *Index) Router(name string) *config.VRRP {
 		return &x.Routers[i]
 	}
 	return nil
+}
+
+// Runs reports whether a virtual router is in Own.
+func (x *Index) Runs(router string) bool {
+	_, runs := x.settings[router]
+	return runs
 }
 
 // Holds reports whether an address is among those that the master of a block holds.

@@ -3,6 +3,7 @@
 package nodeview
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -29,6 +31,7 @@ type View struct {
 	Roles       map[string]desired.Role            // by the name of the virtual router
 	Removed     []RemovedRouter                    // the routers that a reload has removed, until they have handed over
 	Priorities  map[string]track.EffectivePriority // by the name of the virtual router
+	Decisions   map[string]policy.Decision         // by the name of the virtual router
 	Pools       map[ipvsctl.ServiceKey]desired.Pool
 	Maintenance *api.Maintenance // nil if this node may be master
 	Stopping    bool
@@ -79,6 +82,7 @@ var ErrStopping = errors.New("haldir is stopping")
 func (v View) Clone() View {
 	// The other fields are replaced, never changed.
 	v.Roles = maps.Clone(v.Roles)
+	v.Decisions = maps.Clone(v.Decisions)
 	v.Removed = slices.Clone(v.Removed)
 	v.Pools = maps.Clone(v.Pools)
 	return v
@@ -130,6 +134,23 @@ func (v View) Ineligible(router string) vrrp.Reason {
 		return ""
 	}
 	return p.IneligibleReason()
+}
+
+// Situation returns what the policy needs to know of a router on this node. The caller adds what it knows of the master.
+func (v View) Situation(router string) policy.Situation {
+	role := v.Roles[router]
+	settings := v.settings[router]
+	return policy.Situation{
+		Now:      v.Now,
+		Order:    role.Order(),
+		Settings: settings,
+		Node: policy.Node{
+			State:      role.State,
+			Since:      role.Since,
+			Priority:   cmp.Or(v.Priorities[router].Priority, settings.Priority),
+			Ineligible: v.Ineligible(router),
+		},
+	}
 }
 
 // Alive returns the peers that are not silent.

@@ -9,7 +9,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // offerInterval is how long a master waits before it offers its role to a better node again, for example because a
@@ -20,29 +19,13 @@ const offerInterval = 5 * time.Minute
 // hosts may have forged it.
 type Others struct {
 	Runs    bool // exclusive resources run, or might run, on another node
-	Awaited bool // this node waits for them instead of preempting: the master hands over once they have stopped
 	Reports bool // another node reports where the pulled resources are
 	Has     bool // another node has them
 	Asks    bool // the master asks this node to take them
 
 	runsOn  string // the node on which they run; empty if that is unknown
-	master  uint8  // the priority of the other node that is master; 0 if there is none
 	wants   bool   // another node would replace this master, and waits for the resources here to stop
 	problem string // why a successor cannot take the pulled resources
-}
-
-// preemption holds the state of a negotiated takeover. A master with exclusive resources is not preempted as in plain
-// VRRP, because these must stop first. Instead a better backup reports that it wants the role, and the master hands
-// over.
-type preemption struct {
-	// offeredAt is when this master last offered its role to a better node. It is zero if it has not.
-	offeredAt time.Time
-	// outranksSince is since when this backup has had a higher priority than the master. It is zero otherwise.
-	outranksSince time.Time
-	// canRelieveSince is since when this node has been ready to replace a master of last resort. It is zero otherwise.
-	canRelieveSince time.Time
-	// wants is true if this backup would preempt the master now.
-	wants bool
 }
 
 // Hear reads the reports of the other directors. It must be called after each of their messages, and once a second.
@@ -69,14 +52,9 @@ func (s *Set) Hear(v nodeview.View) {
 
 	for name, b := range s.blocks {
 		o := all[name]
-		if b.has(Exclusive) {
-			justStarted := v.Now.Sub(s.began) < peermsg.Silence
-			if !heard && justStarted { // no message could have arrived yet
-				o = Others{Runs: true}
-			}
-			// If a master of last resort has not handed over within this time, it might not be receiving our messages.
-			overdue := !b.canRelieveSince.IsZero() && v.Now.Sub(b.canRelieveSince) >= 2*desired.MoveTimeout
-			o.Awaited = o.Runs && !overdue
+		justStarted := v.Now.Sub(s.began) < peermsg.Silence
+		if b.has(Exclusive) && !heard && justStarted { // no message could have arrived yet
+			o = Others{Runs: true}
 		}
 		if o != b.others {
 			b.others = o
@@ -94,9 +72,6 @@ func (o Others) with(r peermsg.Router, sender, self string, pulled bool) Others 
 	if r.Units == peermsg.Wanted {
 		o.wants = true
 	}
-	if r.State == vrrp.Master.String() {
-		o.master = max(o.master, r.Priority)
-	}
 	if pulled {
 		if r.Move.State != "" {
 			o.Reports = true
@@ -111,35 +86,10 @@ func (o Others) with(r peermsg.Router, sender, self string, pulled bool) Others 
 	return o
 }
 
-// watchMaster finds out whether this node would preempt the master of a block if the block had no exclusive resources.
-func (s *Set) watchMaster(v nodeview.View, b *block, role desired.Role) {
-	if !b.has(Exclusive) {
-		return
-	}
-	if role.State != vrrp.Master {
-		b.offeredAt = time.Time{}
-	}
-
-	name := b.routerName()
-	masterPriority := b.others.master
-	own, takesPart := slicesx.Find(v.Own, func(r vrrp.RouterConfig) bool { return r.Name == name })
-	runsOnMaster := b.others.Runs && masterPriority != 0
-	outranks := takesPart && runsOnMaster && v.Priorities[name].Priority > masterPriority
-	masterIsLastResort := outranks && own.LastResort && masterPriority == vrrp.LastResort
-	relieves := masterIsLastResort && role.State != vrrp.Init
-	awaitsFailback := role.Ceded && !relieves
-	mayReplace := role.State == vrrp.Backup && !awaitsFailback
-	b.canRelieveSince = trueSince(b.canRelieveSince, relieves, v.Now)
-	b.outranksSince = trueSince(b.outranksSince, outranks && mayReplace, v.Now)
-	if b.outranksSince.IsZero() {
-		b.wants = false
-		return
-	}
-
-	preemptAt := b.outranksSince.Add(own.PreemptDelay)
-	preempts := own.Preempt && !v.Now.Before(preemptAt)
-	b.wants = relieves || preempts
-	s.wakeAt(preemptAt, v.Now)
+// RunElsewhere reports whether the exclusive resources of a router run on another node, or might.
+func (s *Set) RunElsewhere(router string) bool {
+	b := s.blocks[config.Block(router)]
+	return b != nil && b.has(Exclusive) && b.others.Runs
 }
 
 // Offer returns the routers that this master should hand over now. These are the routers whose resources it has been

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -98,14 +99,14 @@ func (b *block) leastAdvanced() *resource {
 }
 
 // Units returns the state of the exclusive resources as peermsg.Router.Units has it, by block name.
-func (s *Set) Units() map[string]string {
+func (s *Set) Units(v nodeview.View) map[string]string {
 	all := make(map[string]string)
 	for name, b := range s.blocks {
 		switch {
 		case !b.has(Exclusive): // it gets no entry
 		case b.running() != nil:
 			all[name] = peermsg.Here
-		case b.wants:
+		case v.Decisions[b.routerName()].Move == policy.Ask:
 			all[name] = peermsg.Wanted
 		default:
 			all[name] = peermsg.Away

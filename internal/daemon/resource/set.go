@@ -37,7 +37,7 @@ type block struct {
 	resources []*resource
 	others    Others
 	leaves    map[Cause]*Leave // the reasons for which this node is giving up the role now
-	preemption
+	offeredAt time.Time        // when this master last offered its role to a better node; zero if it has not
 }
 
 // resource is one thing that follows a block.
@@ -188,7 +188,9 @@ func (s *Set) Advance(v nodeview.View, contested func(router string) bool) (work
 		for r := range b.with(Pulled) {
 			s.followPulled(r, b, role, hasSecondMaster, v.Now)
 		}
-		s.watchMaster(v, b, role)
+		if role.State != vrrp.Master {
+			b.offeredAt = time.Time{}
+		}
 		for r := range b.with(Exclusive) {
 			s.followExclusive(r, b, role, v.Now)
 		}

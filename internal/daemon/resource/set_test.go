@@ -12,10 +12,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -239,25 +239,12 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 	}
 }
 
-func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
-	for preempt, want := range map[bool]string{true: peermsg.Wanted, false: peermsg.Away} {
-		c := configtest.Pair("lvs1")
-		c.VRRP[0].Preempt = preempt
-		master := peermsg.Router{Name: "edge", State: "master", Priority: 100, Units: peermsg.Here}
-		unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
-		view := nodeview.View{
-			Index:      nodeview.NewIndex(c),
-			Now:        noon,
-			Roles:      map[string]desired.Role{"edge": {State: vrrp.Backup}},
-			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 150}},
-			Peers:      lvs2Reports(master, noon),
-		}
-		r := &rig{t, NewSet(unit), view}
-		r.Configure(c, noon)
-		r.Hear(r.view)
-		r.finishJobs(nil, "free unit")
-		if got := r.Units()["edge"]; got != want {
-			t.Errorf("preempt = %v: it reports %q, want %q", preempt, got, want)
+func TestBackupWantsTheUnitsOnlyIfThePolicyAsksForThem(t *testing.T) {
+	for move, want := range map[policy.Move]string{policy.Ask: peermsg.Wanted, policy.Wait: peermsg.Away} {
+		r := newBackup(t)
+		r.view.Decisions = map[string]policy.Decision{"edge": {Move: move}}
+		if got := r.Units(r.view)["edge"]; got != want {
+			t.Errorf("move %v: it reports %q, want %q", move, got, want)
 		}
 	}
 }

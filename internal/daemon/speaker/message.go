@@ -20,7 +20,7 @@ const (
 	// KindReclaim allows routers to preempt again after such a handover: Handover. Director to
 	// speaker.
 	KindReclaim = "reclaim"
-	// KindStanding changes the priority and eligibility of a router: Standing. Director to speaker.
+	// KindStanding changes how a router takes part in the election: Standing. Director to speaker.
 	KindStanding = "standing"
 	// KindShutdown requests the final handover of all routers; no body. Director to speaker.
 	KindShutdown = "shutdown"
@@ -63,11 +63,13 @@ type Handover struct {
 	Routers []string `json:"routers"`
 }
 
-// Standing is the priority and eligibility of a router, as in vrrp.RouterConfig.
+// Standing is the priority, eligibility and preemption of a router, as in vrrp.RouterConfig.
 type Standing struct {
 	Router     string      `json:"router"`
 	Priority   uint8       `json:"priority"`
 	Ineligible vrrp.Reason `json:"ineligible,omitempty"`
+	// Preemption is nil in the messages of directors up to 0.6.0.
+	Preemption *vrrp.Preemption `json:"preemption,omitempty"`
 }
 
 // Blocked reports which of a router's adverts this host's firewall drops.

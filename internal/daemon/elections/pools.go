@@ -1,4 +1,4 @@
-package director
+package elections
 
 import (
 	"slices"
@@ -7,7 +7,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // unready returns the routers that prefer this node, but must not preempt yet: this node does not reach enough real
@@ -33,21 +32,6 @@ func unready(v nodeview.View) (routers []string) {
 	for _, r := range v.Routers {
 		lacksService := func(block string) bool { return blocks[block] }
 		if waits(r) && slices.ContainsFunc(v.MovingWith(r), lacksService) {
-			routers = append(routers, r.Name)
-		}
-	}
-	return routers
-}
-
-// yielding returns the routers without preemption of which this node is master while another node insists. They would
-// stay master for three more intervals. With preemption, they give way to a better master at once.
-func yielding(v nodeview.View) (routers []string) {
-	insists := func(p peermsg.Peer) bool { return p.Insists && !p.Silent(v.Now) }
-	if !slices.ContainsFunc(v.Peers, insists) {
-		return nil
-	}
-	for _, r := range v.Own {
-		if !r.Preempt && v.Roles[r.Name].State == vrrp.Master {
 			routers = append(routers, r.Name)
 		}
 	}

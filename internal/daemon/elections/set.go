@@ -1,0 +1,89 @@
+// Package elections gathers what package policy needs to know about each virtual router of this node, and keeps its
+// decisions. It has no rules of its own.
+package elections
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Set owns the decisions about the virtual routers of this node.
+type Set struct {
+	// Decisions has an entry for each router in View.Own, by its name. Only Advance changes it.
+	Decisions map[string]policy.Decision
+
+	masters    masters
+	takingBack []string  // the routers with the order policy.TakeBack
+	due        time.Time // see Next
+}
+
+// Units reports on the units of a router.
+type Units interface {
+	// RunElsewhere reports whether they run on another node, or might.
+	RunElsewhere(router string) bool
+	// KeepsRole reports whether a master that is ineligible has to wait for them to stop.
+	KeepsRole(v nodeview.View, router string) bool
+}
+
+// New returns a set without decisions.
+func New() *Set { return &Set{Decisions: make(map[string]policy.Decision)} }
+
+// Next returns when Advance is due. Zero means only after a change of the node.
+func (e *Set) Next() time.Time { return e.due }
+
+// TakeBack orders this node to become master of some routers. It replaces the previous order.
+func (e *Set) TakeBack(routers []string, now time.Time) {
+	e.takingBack = routers
+	e.due = now
+}
+
+// TakesBack reports whether this node has the order to become master of any router.
+func (e *Set) TakesBack() bool { return len(e.takingBack) > 0 }
+
+// Hear makes Advance due if a message has news. It must be called after each message.
+func (e *Set) Hear(v nodeview.View) {
+	if news := e.masters.read(v); news {
+		e.due = v.Now
+	}
+}
+
+// Advance renews the decisions.
+func (e *Set) Advance(v nodeview.View, units Units) {
+	e.masters.read(v)
+	e.due = time.Time{}
+	insists := func(p peermsg.Peer) bool { return p.Insists && !p.Silent(v.Now) }
+	otherTakesBack := slices.ContainsFunc(v.Peers, insists)
+	lackingPools := unready(v)
+
+	for i := range v.Own {
+		name := v.Own[i].Name
+		s := v.Situation(name)
+		s.Memory = e.Decisions[name].Memory
+		s.Node.StopsUnits = s.Node.Ineligible != "" && units.KeepsRole(v, name)
+		s.Master = e.masters.byRouter[name]
+		s.Master.RunsUnits = units.RunElsewhere(name)
+		if slices.Contains(lackingPools, name) {
+			s.Loss = hindrance.Of(hindrance.Pools)
+		}
+		switch {
+		case slices.Contains(e.takingBack, name):
+			s.Order = policy.TakeBack
+		case otherTakesBack && s.Node.State == vrrp.Master:
+			s.Order = policy.GiveBack
+		}
+		d := policy.Decide(s)
+		e.Decisions[name] = d
+		e.due = desired.Earlier(e.due, d.At)
+	}
+	if len(e.Decisions) > len(v.Own) {
+		maps.DeleteFunc(e.Decisions, func(name string, _ policy.Decision) bool { return !v.Runs(name) })
+	}
+}

@@ -1,0 +1,93 @@
+package policy
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Situation is all that the decision about one virtual router depends on.
+type Situation struct {
+	Now      time.Time
+	Settings Settings
+	Node     Node
+	Master   Master
+	// Loss is what clients would lose if this node replaced the master. It is zero if nothing is known.
+	Loss   hindrance.Hindrance
+	Order  Order
+	Memory Memory // of the previous Decision
+}
+
+// Settings is what the configuration says about a virtual router on this node.
+type Settings struct {
+	Priority uint8
+	Preempt  bool
+	Delay    time.Duration // preempt_delay
+	Lingers  bool
+	// Incomplete is true if this node has left out a part of the configuration.
+	Incomplete bool
+	// Ambiguous is true if a node has the configured priority vrrp.LastResort. Adverts then do not show whether their
+	// sender is a last resort.
+	Ambiguous bool
+}
+
+// SettingsOf returns the settings of a virtual router in a configuration.
+func SettingsOf(c *config.Config, v *config.VRRP) Settings {
+	return Settings{
+		Priority:   v.Priority,
+		Preempt:    v.Preempt,
+		Delay:      v.PreemptDelay,
+		Lingers:    v.Linger > 0,
+		Incomplete: c.LeftOut != "",
+		Ambiguous:  v.Priorities.Lowest() <= vrrp.LastResort,
+	}
+}
+
+// Healthy returns the situation of a backup with its configured priority, beside a master that is just below it.
+func Healthy(s Settings) Situation {
+	return Situation{
+		Settings: s,
+		Node:     Node{State: vrrp.Backup, Priority: s.Priority},
+		Master:   Master{Priority: s.Priority - 1, Reports: true},
+	}
+}
+
+// Node is the state of the virtual router on this node.
+type Node struct {
+	State vrrp.State
+	Since time.Time // when it entered that state
+	// Priority and Ineligible follow from its trackers, its host and its maintenance.
+	Priority   uint8
+	Ineligible vrrp.Reason
+	// StopsUnits is true while a master that has become ineligible waits for its units to stop.
+	StopsUnits bool
+}
+
+// Master is what this node knows of another node that is master.
+type Master struct {
+	Priority uint8 // zero if unknown
+	Reports  bool  // a recent message says that it is master
+	// RunsUnits is true if it runs units, or might. They have to stop before the addresses move.
+	RunsUnits bool
+}
+
+// Order is the last request of an operator that still counts.
+type Order uint8
+
+// The orders.
+const (
+	NoOrder    Order = iota
+	HandedOver       // this node has handed over on request
+	TakeBack         // this node has to become master now
+	GiveBack         // another node has the order TakeBack
+)
+
+// Memory is what one decision passes on to the next.
+type Memory struct {
+	// WaitingSince is since when only a delay has kept this node from replacing the master. It is zero otherwise.
+	WaitingSince time.Time `json:"waiting_since,omitzero"`
+	// RelievingSince is since when this node has been ready to replace a last resort. It is zero otherwise.
+	RelievingSince time.Time `json:"relieving_since,omitzero"`
+}
