@@ -57,9 +57,16 @@ type RouterConfig struct {
 	// priority permanently.
 	LastResort bool `json:"last_resort,omitempty"`
 	// PreemptDelay is how long to wait before taking over from a running master of lower
-	// priority, counted from that master's first advert. The delay has no effect without Preempt, and does not
-	// apply to a master that has only stalled.
+	// priority, counted from the first advert that the router could have preempted. The delay has no effect without
+	// Preempt, and does not apply to a master that has only stalled, unless DelayAfterStall is set.
 	PreemptDelay time.Duration `json:"preempt_delay"`
+	// DelayAfterStall makes PreemptDelay apply after the next stall too.
+	DelayAfterStall bool `json:"delay_after_stall,omitempty"`
+	// ReclaimBelow lets a router that has handed over on request preempt a master whose priority is below this one.
+	// Zero means none.
+	ReclaimBelow uint8 `json:"reclaim_below,omitempty"`
+	// BackupPriority is the highest priority that another router can have. Zero means 254. See Patience.
+	BackupPriority uint8 `json:"backup_priority,omitempty"`
 	// WithoutCarrier keeps the router running while its interface has no carrier. Use it for a
 	// direct cable between two nodes, which loses the carrier when either node is switched off.
 	WithoutCarrier bool `json:"without_carrier,omitempty"`

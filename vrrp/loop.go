@@ -67,6 +67,7 @@ type loop struct {
 	takeoverWasBlocked bool             // canTakeOver returned false the last time
 	heartbeat          func()           // see Speaker.Heartbeat; may be nil
 	heartbeatEvery     time.Duration
+	onMasterPriority   func(MasterPriority)             // see Speaker.MasterPriorities; may be nil
 	onBlocked          func(router string, now Blocked) // see Speaker.Blocked; may be nil
 
 	// numberStorage returns the storage for the sequence number with this name, see Speaker.Remember.

@@ -334,6 +334,7 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 		l.logMismatch(now, r, &l.packet)
 	}
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
+	l.reportMasterPriority(now, r, l.packet.Priority)
 }
 
 // recordHeard counts an accepted advert, and keeps it for the router's status.

@@ -220,6 +220,9 @@ func (m *Machine) resume(now time.Time, r *Resume) {
 			m.masterInterval = m.cfg.Interval // adverts with any other interval are dropped
 		}
 		m.enterBackup(now, reason)
+		if r.Waited > 0 {
+			m.asBackup.delaySince = now.Add(-r.Waited)
+		}
 	default:
 		m.start(now, ReasonStart)
 		return

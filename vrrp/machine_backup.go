@@ -13,16 +13,16 @@ type backupMemory struct {
 	blocked          bool      // the Speaker must not take over, see Speaker.Follow
 	ready            bool      // the router would take over, but waits for the rest of its SyncGroup
 	lowerMasterUntil time.Time // a master of lower priority was heard, and counts as running until then
-	preemptAt        time.Time // end of the preempt delay; zero if it is not running
+	delaySince       time.Time // start of the preempt delay; zero if it is not running
+	delayWaived      bool      // the router has only stalled, so it preempts without the delay
+	reportedPriority uint8     // the last one for Speaker.MasterPriorities
 }
 
 // enterBackup starts to listen to the master, which might not be known yet.
 func (m *Machine) enterBackup(now time.Time, reason Reason) {
 	m.deadline = now.Add(m.cfg.MasterDownInterval(m.masterInterval))
-	var fresh backupMemory
-	if reason == ReasonStalled { // its connections survive only if it returns at once
-		fresh.preemptAt = now
-	}
+	// The connections of a stalled master survive only if it returns at once.
+	fresh := backupMemory{delayWaived: reason == ReasonStalled && !m.cfg.DelayAfterStall}
 	m.enter(now, Backup, reason, memory{asBackup: fresh})
 }
 
@@ -90,12 +90,13 @@ func (m *Machine) receiveAsBackup(now time.Time, from netip.Addr, p *Packet) {
 	// Advertise Interval contained in the ADVERTISEMENT; Recompute the Skew_Time;
 	// Recompute the Active_Down_Interval; Reset the Active_Down_Timer to
 	// Active_Down_Interval."
-	if p.Priority >= m.cfg.Priority {
-		m.asBackup.preemptAt = time.Time{}
+	if !m.mayPreempt(p.Priority) {
+		m.asBackup.delaySince = time.Time{}
+		m.asBackup.delayWaived = false
 		m.heardMaster(now, from, p.Interval)
 		return
 	}
-	if !m.preempts(now) {
+	if !m.delayIsOver(now) {
 		m.heardMaster(now, from, p.Interval)
 		return
 	}
@@ -107,26 +108,23 @@ func (m *Machine) receiveAsBackup(now time.Time, from netip.Addr, p *Packet) {
 	m.asBackup.lowerMasterUntil = now.Add(2 * p.Interval)
 }
 
-// preempts reports whether to replace a master of lower priority now. The owner does so
-// whatever Preempt_Mode is (section 6.1). A router that handed over on request does not:
-// it would undo the operator's handover at once.
-func (m *Machine) preempts(now time.Time) bool {
-	if m.ceded {
+// mayPreempt reports whether to replace a master with the given priority. The owner does so whatever Preempt_Mode is
+// (section 6.1). A router that handed over on request does not, because it would undo the operator's handover at once.
+func (m *Machine) mayPreempt(masterPriority uint8) bool {
+	leavesItAlone := m.ceded && masterPriority >= m.cfg.ReclaimBelow
+	if masterPriority >= m.cfg.Priority || leavesItAlone {
 		return false
 	}
-	if m.cfg.Priority == OwnerPriority {
-		return true
+	return m.cfg.Preempt || m.cfg.Priority == OwnerPriority
+}
+
+// delayIsOver starts the preempt delay unless it is running, and reports whether it has passed.
+func (m *Machine) delayIsOver(now time.Time) bool {
+	if m.asBackup.delaySince.IsZero() {
+		m.asBackup.delaySince = now
 	}
-	if !m.cfg.Preempt {
-		return false
-	}
-	if m.cfg.PreemptDelay == 0 {
-		return true
-	}
-	if m.asBackup.preemptAt.IsZero() {
-		m.asBackup.preemptAt = now.Add(m.cfg.PreemptDelay)
-	}
-	return !now.Before(m.asBackup.preemptAt)
+	exempt := m.asBackup.delayWaived || m.cfg.Priority == OwnerPriority
+	return exempt || now.Sub(m.asBackup.delaySince) >= m.cfg.PreemptDelay
 }
 
 // heardMaster restarts the timer after an advert of the master.

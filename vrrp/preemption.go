@@ -5,9 +5,11 @@ import "time"
 // Preemption is the part of a RouterConfig that says when a backup replaces a running master. Each field is described
 // there.
 type Preemption struct {
-	Preempt      bool          `json:"preempt"`
-	PreemptDelay time.Duration `json:"preempt_delay"`
-	LastResort   bool          `json:"last_resort,omitempty"`
+	Preempt         bool          `json:"preempt"`
+	PreemptDelay    time.Duration `json:"preempt_delay"`
+	LastResort      bool          `json:"last_resort,omitempty"`
+	DelayAfterStall bool          `json:"delay_after_stall,omitempty"`
+	ReclaimBelow    uint8         `json:"reclaim_below,omitempty"`
 }
 
 // SetPreemption replaces the fields that a Preemption has.
@@ -15,6 +17,8 @@ func (c *RouterConfig) SetPreemption(p Preemption) {
 	c.Preempt = p.Preempt
 	c.PreemptDelay = p.PreemptDelay
 	c.LastResort = p.LastResort
+	c.DelayAfterStall = p.DelayAfterStall
+	c.ReclaimBelow = p.ReclaimBelow
 }
 
 // SetPreemption changes the preemption of one router, as a Set with these values would. It ignores a negative delay,
@@ -25,4 +29,28 @@ func (s *Speaker) SetPreemption(router string, p Preemption) {
 	}
 	change := func(cfg *RouterConfig) { cfg.SetPreemption(p) }
 	s.post(func(now time.Time, l *loop) { l.change(now, router, change) })
+}
+
+// MasterPriority is the priority that a backup hears from its master.
+type MasterPriority struct {
+	Router   string    `json:"router"`
+	Priority uint8     `json:"priority"`
+	At       time.Time `json:"at"` // when the first advert with this priority arrived
+}
+
+// MasterPriorities makes Run call fn when a router that has become backup hears its master for the first time, and
+// when that master's priority changes. It does not report a resignation. fn must not block.
+func (s *Speaker) MasterPriorities(fn func(MasterPriority)) {
+	s.post(func(_ time.Time, l *loop) { l.onMasterPriority = fn })
+}
+
+// reportMasterPriority calls the function of Speaker.MasterPriorities if an advert has news for it.
+func (l *loop) reportMasterPriority(now time.Time, r *router, priority uint8) {
+	if l.onMasterPriority == nil || r.state() != Backup || priority == 0 {
+		return
+	}
+	if memory := &r.machine.asBackup; priority != memory.reportedPriority {
+		memory.reportedPriority = priority
+		l.onMasterPriority(MasterPriority{Router: r.cfg.Name, Priority: priority, At: now})
+	}
 }

@@ -191,7 +191,7 @@ func TestPreemptDelayDoesNotProlongAnOutage(t *testing.T) {
 	b.sleep(time.Second)
 	b.hear(alpha, 100)
 	want := b.now.Add(time.Minute)
-	if got := b.m.asBackup.preemptAt; got != want {
+	if got := b.m.asBackup.delaySince.Add(cfg.PreemptDelay); got != want {
 		t.Errorf("preempt delay ends %v after start, want %v", got.Sub(b.start), want.Sub(b.start))
 	}
 }

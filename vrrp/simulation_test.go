@@ -189,15 +189,19 @@ func (n *simNode) set(options []string) error {
 		var err error
 		switch key {
 		case "priority":
-			var p uint64
-			p, err = strconv.ParseUint(value, 10, 8)
-			n.cfg.Priority = uint8(p)
+			n.cfg.Priority, err = parsePriority(value)
 		case "ineligible":
 			n.cfg.Ineligible = Reason(value)
 		case "interval":
 			n.cfg.Interval, err = time.ParseDuration(value)
 		case "delay":
 			n.cfg.PreemptDelay, err = time.ParseDuration(value)
+		case "backup":
+			n.cfg.BackupPriority, err = parsePriority(value)
+		case "reclaim_below":
+			n.cfg.ReclaimBelow, err = parsePriority(value)
+		case "delay_after_stall":
+			n.cfg.DelayAfterStall = value != "no"
 		case "preempt":
 			n.cfg.Preempt = value != "no"
 		default:
@@ -208,6 +212,11 @@ func (n *simNode) set(options []string) error {
 		}
 	}
 	return n.cfg.Validate()
+}
+
+func parsePriority(text string) (uint8, error) {
+	p, err := strconv.ParseUint(text, 10, 8)
+	return uint8(p), err
 }
 
 // run advances the time from event to event.

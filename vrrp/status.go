@@ -38,6 +38,8 @@ type Resume struct {
 	Displaced      netip.Addr    `json:"displaced,omitzero"`
 	// Silent is how long this node might have been silent; zero if unknown.
 	Silent time.Duration `json:"silent"`
+	// Waited is how much of its PreemptDelay a backup has waited already.
+	Waited time.Duration `json:"waited,omitempty"`
 	// Replaced is true if the earlier process ended for an upgrade, and not by a crash.
 	Replaced bool `json:"replaced,omitempty"`
 }

@@ -1,6 +1,9 @@
 package vrrp
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// MinInterval is the shortest Advertisement_Interval. All others are multiples of it.
@@ -36,10 +39,10 @@ func (c *RouterConfig) MasterDownInterval(masterInterval time.Duration) time.Dur
 }
 
 // Patience returns how long this router, as master, can be silent before it must assume that
-// a backup took over: the MasterDownInterval of a backup with priority 254.
+// a backup took over: the MasterDownInterval of a backup with BackupPriority.
 func (c *RouterConfig) Patience() time.Duration {
 	eager := *c
-	eager.Priority = OwnerPriority - 1
+	eager.Priority = cmp.Or(c.BackupPriority, OwnerPriority-1)
 	return eager.MasterDownInterval(c.Interval)
 }
 

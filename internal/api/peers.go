@@ -84,10 +84,22 @@ type NodeRole struct {
 	Maintenance bool `json:"maintenance,omitempty"`
 	// AwaitsFailback is set if this is the preferred node, but it does not preempt because it handed over on request.
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
+	// Wait is set if the node is a backup that has a higher priority than the master, and would usually preempt.
+	Wait *Wait `json:"wait,omitempty"`
 	// Silent is how long the node has been silent, if its state is unknown for that reason.
 	Silent Milliseconds `json:"silent_ms,omitempty"`
 	// Advert is the sender of the adverts, if only they show that the node is master.
 	Advert string `json:"advert_from,omitempty"`
+}
+
+// Wait is why a backup has not replaced a master of lower priority.
+type Wait struct {
+	// Reason is higher (it waits for preempt_delay), no-message, untested, unchecked, maybe-worse or worse.
+	// More may follow.
+	Reason string `json:"reason"`
+	Text   string `json:"text"` // the same for people
+	// Left is about how long it takes at most until the node takes over. It is absent if the node does not.
+	Left Milliseconds `json:"left_ms,omitempty"`
 }
 
 // PeerRouter is the state of a virtual router on another node, at the time of its last message.

@@ -49,6 +49,7 @@ const (
 	Pools        Kind = "pools"         // the subjects are the services of which it reaches too few real servers
 	Unchecked    Kind = "unchecked"     // the subjects are the services whose real servers it has yet to check
 	Firewall     Kind = "firewall"      // the subjects are the ports that are closed on it, and open on the master
+	NoResult     Kind = "no-result"     // one of its trackers has long had no result, and those of the master pass
 	OtherConfig  Kind = "other-config"  // its configuration differs from that of this node
 	ClaimsToLead Kind = "claims-leader" // its leader tracker is up, although another node is master
 )
@@ -88,7 +89,7 @@ func (h Hindrance) MakesIneligible() bool {
 // IsLack reports whether clients fail, or might, while a node with the hindrance is master.
 func (h Hindrance) IsLack() bool {
 	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore,
-		Address, Pools, Unchecked, Firewall)
+		Address, Pools, Unchecked, Firewall, NoResult)
 }
 
 // String describes the hindrance for people, without the name of its node. It is empty for the zero value.
@@ -106,6 +107,8 @@ func (h Hindrance) String() string {
 		return strings.Join(names, " not checked yet, ") + " not checked yet"
 	case Firewall:
 		return "the firewall closes " + strings.Join(names, " and ")
+	case NoResult:
+		return "a tracker has no result"
 	case ServerDown:
 		return withPredicate(names, "is down", "are down")
 	case ServerNeverUp:

@@ -23,6 +23,7 @@ type Alike struct {
 	Closed         hindrance.Names     `json:"closed,omitzero"`
 	Used           hindrance.Names     `json:"used,omitzero"`
 	Ceded          bool                `json:"ceded,omitempty"`
+	Trackers       Condition           `json:"trackers,omitempty"`
 	Of             []byte              `json:"of"` // a bit for each virtual router, in the order of their names
 }
 
@@ -41,6 +42,7 @@ func alikeOf(r Router) Alike {
 		Closed:         r.Closed,
 		Used:           r.Used,
 		Ceded:          r.Ceded,
+		Trackers:       r.Trackers,
 	}
 }
 
@@ -60,6 +62,7 @@ func (a Alike) router(name string) Router {
 		Closed:         a.Closed,
 		Used:           a.Used,
 		Ceded:          a.Ceded,
+		Trackers:       a.Trackers,
 	}
 }
 

@@ -51,6 +51,9 @@ type Message struct {
 	// Insists is true while the sender takes routers back on purpose. A master without preemption then yields at once,
 	// instead of waiting as after a partition.
 	Insists bool `json:"insists,omitempty"`
+	// Adding is true while the sender has become master, and is slow to add the addresses. The previous master keeps
+	// them in the meantime. Releases up to 0.6.0 omit it.
+	Adding bool `json:"adding,omitempty"`
 	// DropsReceived and DropsSent are set if the firewall of the sender drops the adverts that it receives or
 	// sends.
 	DropsReceived bool `json:"drops_received,omitempty"`
@@ -144,6 +147,10 @@ type Router struct {
 	// Ceded is true if the sender is a backup that does not preempt, because it handed over on request. Versions without
 	// this field do not report that.
 	Ceded bool `json:"ceded,omitempty"`
+	// Trackers is empty if the router has none. Releases up to 0.6.0 omit it.
+	Trackers Condition `json:"trackers,omitempty"`
+	// Wait is set if the sender is a backup with a higher priority than the master. Releases up to 0.6.0 omit it.
+	Wait Wait `json:"wait,omitzero"`
 	// For is how long the router has been in State.
 	For int64 `json:"for_ms,omitempty"`
 	// Led is how long the router was master immediately before it entered State. It is 0 if the router was not master
@@ -156,6 +163,24 @@ type Router struct {
 	// on the sender. Otherwise it is Wanted if the sender would replace the master now, and Away if not. It is empty if
 	// there are no such units, and in messages from versions without this field.
 	Units string `json:"units,omitempty"`
+}
+
+// Condition is the state of all trackers of a router.
+type Condition string
+
+// The conditions.
+const (
+	Passing Condition = "passing"
+	Failing Condition = "failing" // a tracker shows a fault, whatever its weight, or the host lacks something
+	Unsure  Condition = "unsure"  // nothing fails, but a tracker has long had no result
+)
+
+// Wait is why a backup has not replaced a master of lower priority.
+type Wait struct {
+	Reason string `json:"reason"`         // a policy.Reason
+	Loss   string `json:"loss,omitempty"` // what clients would lose, for people
+	// In is the time from this message to the takeover, in milliseconds. It is zero if none is planned.
+	In int64 `json:"in_ms,omitempty"`
 }
 
 // Move is the state of the addresses that a cloud moves for a virtual router.

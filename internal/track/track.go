@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -73,10 +74,15 @@ type Factor struct {
 	Follows bool
 	// Switch is true if an operator sets the state of the tracker, by a file. If it is down, that is no fault.
 	Switch bool
+	// NoResult is true if its checks have long been inconclusive. Status is then the last result.
+	NoResult bool
 }
 
 // faulty reports whether the tracker shows that something is broken.
 func (f Factor) faulty() bool { return f.Status == Down && !f.Follows && !f.Switch }
+
+// unsure reports whether the tracker might hide a failure.
+func (f Factor) unsure() bool { return f.Status == Up && f.NoResult && !f.Reads }
 
 // required reports whether the tracker affects only the eligibility.
 func (f Factor) required() bool { return f.Weight == 0 && !f.Reads }
@@ -137,12 +143,25 @@ type EffectivePriority struct {
 	LastResort bool
 	// Faulty is true if a tracker shows that something is broken, whatever its weight, or if the host has a Lack.
 	Faulty bool
+	// Unsure is true if a tracker counts as up, but has long had no result.
+	Unsure bool
 	// Why lists the trackers that affect the result, for people; empty if there are none.
 	Why string
 	// Ineligible is what makes the router ineligible or a last resort, if anything does.
 	Ineligible hindrance.Hindrance
 	// Servers names the servers of this host that do not answer, if trackers watch them.
 	Servers hindrance.Hindrance
+}
+
+// Condition sums the trackers up, for the other nodes.
+func (p EffectivePriority) Condition() peermsg.Condition {
+	switch {
+	case p.Faulty:
+		return peermsg.Failing
+	case p.Unsure:
+		return peermsg.Unsure
+	}
+	return peermsg.Passing
 }
 
 // IneligibleReason returns why the router must not be master, or "" if it may.
@@ -228,6 +247,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
+	p.Unsure = slices.ContainsFunc(factors, Factor.unsure)
 	p.Why = strings.Join(why, ", ")
 	p.Ineligible = p.whyIneligible(factors, late)
 	p.Servers = serversDown(factors)

@@ -30,6 +30,8 @@ type pair struct {
 	keepalived string // path of the program; empty for haldir
 	programs   [2]*program
 	client     *lab.ClientRun
+	// script is the body of a vrrp_script that keepalived tracks from its next start on; may be empty.
+	script string
 }
 
 // Arguments of newPair. With noKeepalived as the path of keepalived, the pair runs haldir.
@@ -114,6 +116,11 @@ func (p *pair) start(i int) {
 	if !p.Spec.Lab.Preempt {
 		mode = "  nopreempt\n"
 	}
+	script := ""
+	if p.script != "" {
+		script = "vrrp_script proxy {\n" + p.script + "}\n"
+		mode += "  track_script {\n    proxy\n  }\n"
+	}
 	const format = `track_file yield {
   file %s
   init_file 0 overwrite
@@ -135,7 +142,7 @@ vrrp_instance lab {
 `
 	seconds := p.Spec.Lab.Interval.Seconds()
 	instance := fmt.Sprintf(format, p.yieldFile(i), lab.Interface, priority, seconds, mode, p.Spec.VIP(), lab.Interface)
-	text := keepalivedGlobals(n.Name) + instance
+	text := keepalivedGlobals(n.Name, "script_user root") + script + instance
 	conf := p.keepalivedConf(i)
 	p.must(os.WriteFile(conf, []byte(text), 0o644))
 	p.programs[i] = launchKeepalived(p.B, p.inside(n), n.LogPath("keepalived"), p.keepalived, conf)

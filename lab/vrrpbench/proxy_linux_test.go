@@ -22,13 +22,16 @@ const (
 	loadTime      = 2 * time.Second
 	handoverAfter = 500 * time.Millisecond
 
+	withLinger = `linger = "30s"`
+
 	haproxyConfig = `global
-  maxconn 200
+  maxconn 100
 defaults
   mode http
   timeout client 1m
 frontend web
   bind *:80
+  monitor-uri /health
   http-request return status 200
 `
 )
@@ -39,11 +42,11 @@ func BenchmarkProxy(b *testing.B) {
 	haldir, keepalived := needsBoth(b)
 	for b.Loop() {
 		n := drills(20)
-		p := newProxyPair(b, haldir, noKeepalived)
+		p := newProxyPair(b, haldir, noKeepalived, withLinger)
 		ours := p.handoversUnderLoad(n)
 		ratios := p.lingerRatios(drills(7))
 		p.end()
-		p = newProxyPair(b, haldir, keepalived)
+		p = newProxyPair(b, haldir, keepalived, withLinger)
 		theirs := p.handoversUnderLoad(n)
 		p.end()
 
@@ -74,12 +77,12 @@ type requests struct{ answered, failed int }
 
 func (r requests) String() string { return fmt.Sprintf("%d of %d", r.failed, r.answered+r.failed) }
 
-// newProxyPair starts a pair with HAProxy on both nodes.
-func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
+// newProxyPair starts a pair with HAProxy on both nodes. The argument keys is added to the block of haldir.
+func newProxyPair(b *testing.B, haldir, keepalived, keys string) *pair {
 	b.Helper()
 	haproxy := testenv.Program(b, "haproxy", "haproxy")
 	spec := pairSpec(100*time.Millisecond, withPreemption)
-	spec.Lab.Extra = `linger = "30s"`
+	spec.Lab.Extra = keys
 	spec.Client.UDP = 100 // only to see which node serves
 	p := newPairOf(b, spec, haldir, keepalived)
 	config := filepath.Join(p.Dir(), "haproxy.cfg")

@@ -199,6 +199,8 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role = p.warning("starting")
 	case n.State == "init":
 		role = p.bad("ineligible")
+	case n.Wait != nil:
+		note = p.warning(n.Wait.Text)
 	case n.AwaitsFailback && note == "":
 		note = p.warning("waits for haldir failback")
 	}

@@ -116,7 +116,6 @@ var vrrpKeys = newSection("[[vrrp]]",
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Whether a node with a higher priority takes over from a working master. " +
-			"A master that has only stalled does not wait. " +
 			"With a tracker that has leader = true, the default is false.",
 	},
 	key{
@@ -126,7 +125,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `"30s"`,
 		traits: omitEmpty | omitPreset,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
-		help:   "How long a node with a higher priority waits before it takes over from a working master.",
+		help: "How long a node with a higher priority waits before it takes over from a working master. " +
+			"A master that has stalled returns without it, once in ten minutes.",
 	},
 	key{
 		name:   "addresses",

@@ -325,6 +325,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 			Checksum:       vrrp.Checksum(v.Checksum),
 			Authentication: string(v.Authentication),
 			Interval:       v.Interval,
+			BackupPriority: backupPriority(cfg, v),
 			Peers:          v.Peers,
 			MinTTL:         v.MinTTL,
 			Group:          v.Group,
@@ -347,6 +348,17 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 		routers = append(routers, r)
 	}
 	return routers
+}
+
+// backupPriority returns the highest priority that another node can reach. It is zero if the file does not name the
+// nodes, because each may then have a file of its own.
+func backupPriority(cfg *config.Config, v config.VRRP) (highest uint8) {
+	for node, base := range v.Priorities.ByNode {
+		if node != cfg.Node {
+			highest = max(highest, cfg.PriorityRange(v, base).High)
+		}
+	}
+	return highest
 }
 
 // ServiceKeys returns the keys of a service at all of its listeners.

@@ -190,14 +190,15 @@ func TestRoutersAreThoseThatListTheNode(t *testing.T) {
 	}
 	got := Routers(configtest.Pair("lvs2"))
 	want := []vrrp.RouterConfig{{
-		Name:       "edge",
-		Interface:  "eth0",
-		VRID:       51,
-		Priority:   100,
-		Interval:   time.Second,
-		Preempt:    true,
-		LastResort: true,
-		Addresses:  []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		Name:           "edge",
+		Interface:      "eth0",
+		VRID:           51,
+		Priority:       100,
+		BackupPriority: 150,
+		Interval:       time.Second,
+		Preempt:        true,
+		LastResort:     true,
+		Addresses:      []netip.Addr{netip.MustParseAddr("192.0.2.100")},
 	}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("routers %+v, want %+v", got, want)
@@ -250,17 +251,19 @@ func TestRoutersHaveConfiguredSettings(t *testing.T) {
 		Authentication: "s3cret",
 		Peers:          []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")},
 		MinTTL:         254,
+		BackupPriority: 100,
 	}, {
-		Name:       "other",
-		Interface:  "eth0",
-		VRID:       51,
-		Priority:   150,
-		Interval:   time.Second,
-		Preempt:    true,
-		LastResort: true,
-		Addresses:  []netip.Addr{netip.MustParseAddr("192.0.2.100")},
-		Version:    3,
-		Checksum:   vrrp.ChecksumRFC9568,
+		Name:           "other",
+		BackupPriority: 100,
+		Interface:      "eth0",
+		VRID:           51,
+		Priority:       150,
+		Interval:       time.Second,
+		Preempt:        true,
+		LastResort:     true,
+		Addresses:      []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		Version:        3,
+		Checksum:       vrrp.ChecksumRFC9568,
 	}}
 	got := Routers(c)
 	if !reflect.DeepEqual(got, want) {
@@ -351,5 +354,17 @@ func TestRoutersGetTheKeysThatProtectTheElection(t *testing.T) {
 	c.VRRP[0].MinTTL = 255
 	if got := Routers(c)[0]; !got.ObeyFirewall || got.MinTTL != 255 {
 		t.Errorf("the router is %+v, want obey_firewall and min_ttl", got)
+	}
+}
+
+func TestMasterKnowsItsBackupOnlyFromAFileThatNamesIt(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackInterface, Subject: "eth1", Weight: 30}}
+	if got := Routers(c)[0].BackupPriority; got != 130 {
+		t.Errorf("with a weight, the backup can reach %d, want 130", got)
+	}
+	c.VRRP[0].Priorities = config.Priorities{All: 150}
+	if got := Routers(c)[0].BackupPriority; got != 0 {
+		t.Errorf("with a single number, the backup can reach %d, want unknown", got)
 	}
 }

@@ -230,7 +230,8 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 	staysInElection := inElection && next.Priority > 0
 	staysPreferred := oldPreferred == node && preferred == node
 	preferredRises := staysPreferred && next.Priorities.For(node) > old.Priorities.For(node)
-	mayPreempt := role.State == vrrp.Backup && wouldPreempt(c, next, node, role)
+	own := decideFor(c, next, node, role, others)
+	mayPreempt := role.State == vrrp.Backup && own.Replaces()
 	ignoredByOthers := len(others.Behind) > 0 && !sameAdverts(old, next)
 	hasNewPreferred := preferred != "" && preferred != oldPreferred
 	switch {
@@ -256,20 +257,32 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 		return "this node gets a higher priority and may take over"
 	case !hasNewPreferred:
 		return ""
-	case role.State == vrrp.Master && preferred != node && wouldPreempt(c, next, preferred, Role{}):
-		return preferred + " gets the highest priority and takes over"
-	case mayPreempt && preferred == node:
-		return "this node gets the highest priority and takes over"
+	case role.State == vrrp.Master && preferred != node:
+		return describePreference(preferred, decideFor(c, next, preferred, Role{}, others))
+	case role.State == vrrp.Backup && preferred == node:
+		return describePreference("this node", own)
 	}
 	return ""
 }
 
-// wouldPreempt reports whether a healthy node with a role would replace a master of lower priority.
-func wouldPreempt(c *config.Config, v config.VRRP, node string, role Role) bool {
+// decideFor returns what a node with a role and healthy trackers would do about a master of lower priority.
+func decideFor(c *config.Config, v config.VRRP, node string, role Role, others Others) policy.Decision {
 	v.Priority = v.Priorities.For(node)
 	s := policy.Healthy(policy.SettingsOf(c, &v))
 	s.Order = role.Order()
-	return policy.Decide(s).Replaces()
+	s.Comparison.Loss = others.Worse[node]
+	return policy.Decide(s)
+}
+
+// describePreference describes what a node does once it has the highest priority. It is empty if nothing changes.
+func describePreference(subject string, d policy.Decision) string {
+	switch {
+	case d.Replaces():
+		return subject + " gets the highest priority and takes over"
+	case d.Reason == policy.Worse:
+		return subject + " gets the highest priority, but does not take over yet"
+	}
+	return ""
 }
 
 // sameAdverts reports whether directors with these two configurations of a virtual router accept

@@ -13,6 +13,10 @@ const (
 	// ReleaseTimeout is how long a router that has lost its role keeps the addresses
 	// if the new master does not announce them.
 	ReleaseTimeout = time.Second
+	// AddTimeout replaces ReleaseTimeout while the new master reports that it is still adding the addresses. AddReport is
+	// when a new master first reports that, and how often both nodes look again.
+	AddTimeout = 10 * time.Second
+	AddReport  = ReleaseTimeout / 4
 	// MoveTimeout replaces ReleaseTimeout if a cloud moves the addresses and the new master will report their arrival.
 	// It is also how long the host keeps the addresses while units are stopping.
 	MoveTimeout = 30 * time.Second
@@ -87,6 +91,9 @@ type Release struct {
 	Ends      time.Time // when a pending release ends, and the host removes the addresses
 }
 
+// awaitsAnnouncement reports whether the host keeps addresses that the new master has not announced yet.
+func (r Release) awaitsAnnouncement() bool { return r.Pending && r.Announced.IsZero() }
+
 // Holds reports whether the host has the addresses of a router in this role.
 func (r Role) Holds() bool { return r.State.Holds() || r.Release.Pending || r.Arriving || r.Anycast }
 
@@ -137,6 +144,8 @@ type RoleEvent struct {
 	Asked bool
 	// Reports is true if another node reports whether it has taken the addresses from the cloud.
 	Reports bool
+	// Adding is true while another node reports that it is still adding its addresses.
+	Adding bool
 	// Units is true until the units that run only on the master have stopped here.
 	Units bool
 	// LinkUp is true when the link of the router works again.
@@ -161,6 +170,11 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.Release.Ends = now
 	case r.givesWay():
 		r.Release = r.releaseAfter(v, e.Announced, now)
+	}
+
+	if e.Adding && r.Release.awaitsAnnouncement() && !r.AwaitsUnits() {
+		nextLook := Earlier(now.Add(AddReport), r.Release.Began.Add(AddTimeout))
+		r.Release.Ends = Later(r.Release.Ends, nextLook)
 	}
 
 	due := r.Due()

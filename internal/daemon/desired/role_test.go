@@ -271,3 +271,24 @@ func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressesStayWhileTheSuccessorAddsThem(t *testing.T) {
+	v := &configtest.Pair("lvs1").VRRP[0]
+	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	handover := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: start}
+	for adds, want := range map[time.Duration]time.Duration{
+		0:               ReleaseTimeout,
+		3 * time.Second: 3 * time.Second,
+		time.Hour:       AddTimeout,
+	} {
+		now := start
+		role := Role{State: vrrp.Master}.Next(v, RoleEvent{Transition: handover, Held: true}, now)
+		for role.Holds() {
+			now = role.Due()
+			role = role.Next(v, RoleEvent{Adding: now.Sub(start) < adds}, now)
+		}
+		if kept := now.Sub(start); kept != want {
+			t.Errorf("the successor adds for %v: the addresses stay for %v, want %v", adds, kept, want)
+		}
+	}
+}

@@ -24,6 +24,8 @@ type TrackerStates struct {
 	Proven map[string]bool
 	// Misdirected holds the targets of the trackers whose servers listen only at a virtual address.
 	Misdirected map[string]bool
+	// NoResult holds the targets of the trackers whose checks have long been inconclusive.
+	NoResult map[string]bool
 	// Late is true once the trackers have had enough time for a first result. From then on, a weighted tracker counts
 	// as failed while its state is unknown.
 	Late bool
@@ -71,6 +73,7 @@ func (ts TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker
 	f := t.Factor()
 	f.Status, f.Number = ts.status(c, t)
 	f.Misdirected = len(ts.Misdirected) > 0 && ts.Misdirected[t.Target()] // the first test saves computing the target
+	f.NoResult = len(ts.NoResult) > 0 && ts.NoResult[t.Target()]
 	f.Server = c.DecidesService(v, t) && !f.Misdirected
 	f.NeverUp = !ts.Proven[t.ID()]
 	maybeTypo := f.NeverUp && t.OnlyFindsServer()

@@ -123,6 +123,10 @@ func (b backend) viewLoop(v *status.View) []peermsg.Path {
 	v.Claims = maps.Clone(d.roles.claims)
 	v.Unplanned = d.alertLog.Moves()
 	v.Probes = d.health.probes
+	v.Waits = make(map[string]peermsg.Wait)
+	for name := range snapshot.Decisions {
+		v.Waits[name] = snapshot.Wait(name, now)
+	}
 
 	v.Traffic = d.clients.report
 
@@ -131,6 +135,8 @@ func (b backend) viewLoop(v *status.View) []peermsg.Path {
 	readings.Numbers = maps.Clone(readings.Numbers)
 	v.Tracking = status.Tracking{
 		Readings: readings,
+		Timeouts: d.elections.Trackers.Timeouts,
+		Slow:     d.elections.Trackers.Slow,
 		Since:    make(map[desired.InterfaceTracker]time.Time),
 		Reports:  d.hooks.notifier.Reports(),
 	}

@@ -118,6 +118,7 @@ func (d *Director) begin(ctx context.Context) error {
 		d.tracking.lacks.resume(lacks, now)
 		taken := d.files.taken.Load("the programs that move the addresses of a cloud run again")
 		d.resources.Resume(d.view(now), taken)
+		d.elections.Resume(d.files.policy.Load("recent stalls and peaks are forgotten, and preempt_delay may begin again"))
 	}
 	d.reconcile(now)
 	return nil
@@ -212,6 +213,11 @@ func (d *Director) handleEarlySpeakerMessage(m supervisor.Message) {
 		var transition vrrp.Transition
 		if err := m.Decode(&transition); err == nil {
 			d.recordTransition(transition)
+		}
+	case speaker.KindMasterPriority:
+		var p vrrp.MasterPriority
+		if err := m.Decode(&p); err == nil {
+			d.elections.HearAdvert(p, time.Now())
 		}
 	case supervisor.KindHello:
 		var hello supervisor.Hello

@@ -139,6 +139,7 @@ type Director struct {
 	links       links
 	tracking    tracking
 	drains      drains
+	adding      adding
 	clients     clients
 	stop        stop
 	children    supervisor.Children

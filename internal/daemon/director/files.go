@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/elections"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/peertable"
@@ -31,6 +32,7 @@ type files struct {
 	offers    *statefile.File[anycast.Offers]
 	lingers   *statefile.File[linger.Addresses]
 	verdict   *statefile.File[savedVerdict]
+	policy    *statefile.File[elections.Saved]
 	planStale bool // the cleanup plan has to be saved even if the speaker keeps its configuration
 
 	// These outlive a reboot.
@@ -70,6 +72,8 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 			unsaved(slog.LevelError, "which anycast addresses are offered")),
 		lingers: statefile.NewFile[linger.Addresses](run, "linger.json",
 			unsaved(slog.LevelError, "which connections linger")),
+		policy: statefile.NewFile[elections.Saved](run, "policy.json",
+			unsaved(slog.LevelWarn, "the recent moves")),
 		verdict: statefile.NewFile[savedVerdict](run, "verdict.json",
 			unsaved(slog.LevelWarn, "since when the verdict holds")),
 
@@ -104,7 +108,9 @@ func (d *Director) syncFiles(v nodeview.View) {
 	f.lacks.Set(d.tracking.lacks.inEffect())
 	if v.Stopping {
 		f.verdict.Set(savedVerdict{})
+		f.policy.Set(elections.Saved{})
 	} else {
+		f.policy.Set(d.elections.Saved())
 		f.taken.Set(d.resources.Taken(v))
 	}
 

@@ -34,6 +34,7 @@ func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one
 	}
 	settle(time.Second)
 	for _, n := range []*testNode{one, two} {
+		n.sendPool(healthcheck.Up)
 		for _, tracker := range trackers {
 			n.sendVerdict(tracker.Target(), healthcheck.Up)
 		}

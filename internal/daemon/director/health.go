@@ -147,20 +147,27 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 // checkerLink holds the targets that were sent to the checker, and the requests to it.
 type checkerLink struct {
 	requests requests[checker.History]
-	sent     *desired.Probes // nil while the checker lacks its targets
+	sent     *desired.Probes          // nil while the checker lacks its targets
+	timeouts map[string]time.Duration // the longer timeouts of patient trackers that were sent with them
 }
 
 // syncChecker sends the checker its targets with their last verdicts, unless it has them.
 func (d *Director) syncChecker() {
 	probes := d.health.probes
-	if d.checker.sent == probes {
+	timeouts := d.elections.Trackers.Timeouts
+	if d.checker.sent == probes && maps.Equal(d.checker.timeouts, timeouts) {
 		return
 	}
 	d.checker.sent = probes
+	d.checker.timeouts = timeouts
 	targets := checker.Targets{
 		Targets:  slices.Concat(probes.Targets, probes.Questions),
 		Known:    d.health.verdicts,
 		Trackers: probes.Tracked,
+	}
+	for i := range targets.Targets {
+		t := &targets.Targets[i]
+		t.Timeout = cmp.Or(timeouts[t.ID], t.Timeout)
 	}
 	send(d.Checker, d.Log, checker.KindTargets, "", targets)
 }

@@ -83,6 +83,7 @@ func (d *Director) nextDeadline(now time.Time) (next time.Time) {
 		d.stop.deadline,
 		d.resources.Next(),
 		d.elections.Next(),
+		d.adding.due,
 		d.peerTable.Next(),
 		d.splitBrain.Next(),
 		d.alertLog.Next(),

@@ -60,6 +60,13 @@ var siteEvents = []event{
 	{"repair", 0, onEither, (*machine).repair, isFaulty},
 }
 
+// isPlanned reports whether the event is an operator's work on haldir.
+func (e event) isPlanned() bool {
+	planned := []string{"failover", "failback", "maintenance", "end of maintenance", "restart", "upgrade", "reload"}
+	firstStep, _, _ := strings.Cut(e.name, " and ")
+	return slices.Contains(planned, firstStep)
+}
+
 func always(*machine) bool          { return true }
 func hasMoved(m *machine) bool      { return m.site.target.Load().name != "lvs1" }
 func inMaintenance(m *machine) bool { return m.inMaintenance.Load() }

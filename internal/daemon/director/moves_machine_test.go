@@ -228,6 +228,7 @@ func (m *machine) newInspector() func(*config.Config) clientwatch.Inspection {
 		case closed:
 			finding.State = doctor.Closed
 			finding.What = "the firewall drops requests"
+			finding.Remedy = "open the port"
 			if confirmed {
 				ports.Closed = port
 			}

@@ -30,7 +30,8 @@ const (
 	withLinger    setting = "linger"
 	withSilence   setting = "silent" // no messages pass, as beside keepalived
 
-	// Hooks move nothing, so TestMoves does not use these.
+	// These move nothing, so TestMoves does not use them.
+	withVMAC       setting = "vmac"
 	withVerdict    setting = "verdict"
 	withMasterHook setting = "master"
 )
@@ -76,6 +77,7 @@ var (
 		withKeep:      "keep_if_all_down = true\n",
 		withNoPreempt: "preempt = false\n",
 		withDelay:     "preempt_delay = \"12s\"\n",
+		withVMAC:      "vmac = true\n",
 		withLinger:    "linger = \"30s\"\n",
 	}
 	edgeKeys = map[setting]string{

@@ -2,7 +2,6 @@ package director
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -45,32 +45,6 @@ type site struct {
 	mu        sync.Mutex
 	outcome   outcome   // of the present event so far
 	disturbed time.Time // the last move, or request without an answer
-}
-
-// outcome is what an event means for clients. Only the field failed comes from haldir.
-type outcome struct {
-	holder   string // who has the address in the end
-	moves    int
-	unserved time.Duration
-	lasting  bool // clients are still unserved in the end
-	needless bool // although a machine could serve them
-	failed   bool // a command was refused, or undone
-}
-
-func (o outcome) String() string {
-	unserved := "-"
-	switch {
-	case o.needless:
-		unserved = "STILL, beside a node that could serve"
-	case o.lasting:
-		unserved = "still"
-	case o.unserved > 0:
-		unserved = fmt.Sprintf("%.1f s", o.unserved.Seconds())
-	}
-	if o.failed {
-		unserved += " (the command fails)"
-	}
-	return fmt.Sprintf("%-7s %5d  %s", o.holder, o.moves, unserved)
 }
 
 // startSite starts lvs1 and then lvs2, and returns when they serve. The site ends with the test.
@@ -117,7 +91,9 @@ func (s *site) hearAnnouncement(from *applytest.Host, c arp.Claim) {
 		return
 	}
 	s.target.Store(other)
+	worsened := other.other.couldServe() && !other.couldServe()
 	locked(&s.mu, func() {
+		s.outcome.worsened = s.outcome.worsened || worsened
 		s.outcome.moves++
 		s.disturbed = time.Now()
 	})
@@ -128,7 +104,9 @@ func (s *site) sendRequests(ctx context.Context) {
 	leaderWorked := time.Now()
 	for ; ctx.Err() == nil; time.Sleep(requestEvery) {
 		if !s.target.Load().serves() {
+			dropped := s.holder() == nobody
 			locked(&s.mu, func() {
+				s.outcome.dropped = s.outcome.dropped || dropped
 				s.outcome.unserved += requestEvery
 				s.disturbed = time.Now()
 			})
@@ -157,6 +135,11 @@ func (s *site) watch(steps func()) (o outcome) {
 	o.holder = s.holder()
 	o.lasting = !target.serves()
 	o.needless = o.lasting && (target.couldServe() || target.other.couldServe())
+	if o.needless {
+		status, err := target.node.director.backend.Status(s.Context())
+		testenv.Must(s, err)
+		o.advice = movingCommand.FindString(status.Pair.Remedy)
+	}
 	return o
 }
 
@@ -166,12 +149,14 @@ func (s *site) calm() bool {
 	return time.Since(s.disturbed) >= calmFor
 }
 
+const nobody = "nobody"
+
 // holder reads from the kernels who has the address.
 func (s *site) holder() string {
 	holders := slicesx.Filter(s.machines[:], (*machine).hasAddress)
 	switch len(holders) {
 	case 0:
-		return "nobody"
+		return nobody
 	case 1:
 		return holders[0].name
 	}

@@ -85,10 +85,13 @@ func (o occurrence) play(s *site) (outcome, bool) {
 	if !o.possible(m) {
 		return outcome{}, false
 	}
-	return s.watch(func() {
+	planned := o.isPlanned() && s.holder() != nobody
+	result := s.watch(func() {
 		m.node.log.Info("EVENT: " + o.name)
 		o.do(m)
-	}), true
+	})
+	result.dropped = result.dropped && planned
+	return result, true
 }
 
 // story is one line of a record.

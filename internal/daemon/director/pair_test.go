@@ -463,6 +463,7 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 		p.kill("lvs1")
 		p.wire.setCut(true)
 		p.start("lvs1")
+		p.nodes["lvs1"].sendPool(healthcheck.Up)
 		settle(3 * election)
 		unheard := map[string]string{
 			"lvs1": "Unknown whether another node can take over: lvs1 has the address, but lvs2 has not been heard",

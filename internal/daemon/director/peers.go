@@ -66,6 +66,7 @@ func (d *Director) handleDatagram(datagram peermsg.Datagram, now time.Time) {
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)
 	d.elections.Hear(v)
+	d.roles.otherIsAdding = otherIsAdding(v)
 	d.lingers.makeDue(now)
 	logPending := !d.alertLog.Next().IsZero()
 	if logPending {
@@ -96,6 +97,7 @@ func (d *Director) syncPeers(v nodeview.View) {
 		Firewall:  d.speaker.firewallDrops(),
 		Count:     d.peerTable.count,
 		Insists:   d.elections.TakesBack(),
+		Adding:    d.adding.slow,
 		Examined:  facts.examined(),
 		Lacking:   d.currentLacks(v),
 		Moves:     d.resources.Moves(),

@@ -34,7 +34,7 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	messages := []any{
 		supervisor.Hello{}, supervisor.Children{},
 		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{},
-		speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{},
+		speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{}, vrrp.MasterPriority{},
 		checker.Targets{}, checker.Verdicts{}, checker.HistoryRequest{}, checker.History{},
 		healthcheck.Verdict{}, healthcheck.Digest{},
 		supervisor.Ready{}, supervisor.ExecState{},

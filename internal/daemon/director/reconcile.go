@@ -17,12 +17,14 @@ func (d *Director) reconcile(now time.Time) {
 		d.nextTick = now.Add(peermsg.Every)
 		d.runTick(now)
 	}
+	addingDue := nodeview.Reached(d.adding.due, now)
+	d.watchAdding(now)
 	d.watchSplitBrain(now)
 	resourcesDue := nodeview.Reached(d.resources.Next(), now)
 	if resourcesDue || nodeview.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
-	due := resourcesDue || d.outputsDue(now)
+	due := addingDue || resourcesDue || d.outputsDue(now)
 	if changed := d.peerTable.Advance(now); changed {
 		d.markStale()
 		d.pairSync.Wake()
@@ -49,7 +51,7 @@ func (d *Director) reconcile(now time.Time) {
 
 	v := d.view(now)
 	d.syncResources(v)
-	d.elections.Advance(v, d.resources.Set)
+	d.decideElections(v)
 	d.syncFiles(v) // first, so that the director that follows a crash knows what this one has begun
 	d.syncSpeaker(v)
 	d.syncHost()
@@ -59,9 +61,7 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncPeers(v)
 	if periodic && !v.Stopping {
 		d.judgePair(v)
-		if !d.handover.Busy() {
-			d.handover.Offer(d.resources.Offer(v))
-		}
+		d.offerRoles(v)
 		d.listeners.socket.restore() // another program may have emptied the run directory
 	}
 	d.syncHooks(v, derived)
@@ -90,6 +90,8 @@ func (d *Director) runTick(now time.Time) {
 	}
 	d.clients.derive(v, &d.health)
 	d.resources.Hear(v)
+	d.roles.otherIsAdding = otherIsAdding(v)
+	d.watchTrackers(now)
 	d.peerTable.Tick(now)
 	d.splitBrain.Tick(v)
 	d.handover.EndOverdue(d.maintenance, now)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -17,6 +18,7 @@ import (
 // startWorseNode returns lvs2 as master, and lvs1 with a higher priority, which is not started yet.
 func startWorseNode(t *testing.T) (better, worse *testNode) {
 	_, better, worse = newTwoNodes(t)
+	better.sendPool(healthcheck.Up) // it preempts only after its checks
 	worse.start()
 	settle(election)
 	if !worse.holdsVIP() {

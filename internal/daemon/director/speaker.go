@@ -121,7 +121,7 @@ func (d *Director) syncSpeaker(v nodeview.View) {
 		send(d.Speaker, d.Log, speaker.KindShutdown, "", struct{}{})
 		d.stop.shutdownSent = true
 		timeout := resignTimeout(d.roles.effective())
-		resignedBy := v.Now.Add(timeout)
+		resignedBy := v.Now.Add(timeout + desired.AddTimeout)
 		lingeredBy := d.offers.LingerEnd().Add(stopSlack)
 		d.stop.deadline = desired.Later(resignedBy, lingeredBy)
 	}
@@ -137,6 +137,10 @@ func (d *Director) configureSpeaker(v nodeview.View, settings speakerSettings, d
 			routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
 		}
 		s.standings[r.Name] = v.Decisions[r.Name].Standing
+	}
+	for name, resume := range s.resume {
+		resume.Waited = d.elections.Waited(name, v.Now)
+		s.resume[name] = resume
 	}
 	numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
 	message := speaker.Configure{For: s.pid, Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -152,6 +153,7 @@ func handOvers(t *testing.T, interval time.Duration) {
 	settle(election)
 	master.restarted = false
 	master.start()
+	master.sendPool(healthcheck.Up)
 	settle(time.Minute)
 	if master.stateOf("edge") != vrrp.Master {
 		t.Fatal("lvs1 is not master again")

@@ -37,6 +37,7 @@ const firstCheckTimeout = 10 * time.Second
 func (d *Director) derivePriorities(now time.Time) {
 	t := &d.tracking
 	index := d.index
+	d.watchTrackers(now)
 	states, next := d.trackerStates(now)
 	proven, added := states.Prove(index.Config, index.Routers)
 	provenChanged := added || len(proven) != len(states.Proven)
@@ -106,6 +107,7 @@ func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, n
 		Late:    now.Sub(t.loadedAt) >= firstCheckTimeout,
 	}
 	states.Misdirected = t.misdirected
+	states.NoResult = d.elections.Trackers.NoResult
 	states.Links, next = t.readLinks(now, d.index.Config, &d.links)
 	return states, next
 }

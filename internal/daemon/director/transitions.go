@@ -42,6 +42,8 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		})
 	case speaker.KindTransition:
 		return supervisor.Handle(m, d.recordTransition)
+	case speaker.KindMasterPriority:
+		return supervisor.Handle(m, func(p vrrp.MasterPriority) { d.elections.HearAdvert(p, time.Now()) })
 	case speaker.KindBlocked:
 		return supervisor.Handle(m, d.recordBlocked)
 	case speaker.KindForeseen: // only old speakers send it
@@ -86,6 +88,9 @@ func (d *Director) adopt(s speaker.State) {
 		interval := d.roles.router(r.Name).Interval
 		d.splitBrain.Adopt(r.Name, d.roles.byName[r.Name], interval)
 		d.speaker.blocked[r.Name] = r.Blocked
+		if r.Heard != nil && r.Heard.From == r.Master {
+			d.elections.HearAdvert(vrrp.MasterPriority{Router: r.Name, Priority: r.Heard.Priority, At: s.At}, now)
+		}
 		if r.Ineligible == vrrp.ReasonMaintenance {
 			continue // this reason hides any other, so the router waits for its trackers as after a start
 		}
@@ -124,6 +129,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 
 	if t.To == vrrp.Master && t.From != vrrp.Master {
 		d.roles.dropRemoved(t.Router)
+		d.adding.begin(&d.host, now)
 	}
 	held := before.Holds() && d.host.mightHave(d.roles.router(t.Router))
 	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: held}, now)

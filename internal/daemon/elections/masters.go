@@ -2,6 +2,7 @@ package elections
 
 import (
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
@@ -10,11 +11,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// masters holds what the other nodes report of the routers of which they are master. Most messages only repeat the
-// previous one, so each is read once.
+// masters holds what this node knows of the masters of its routers. The maps are keyed by router.
 type masters struct {
-	messages []messageID // from which byRouter was read
-	byRouter map[string]policy.Master
+	advertised map[string]vrrp.MasterPriority
+	reports    map[string]*policy.Report
+	// messages are those that reports was read from. Most messages only repeat the previous one.
+	messages []messageID
 }
 
 type messageID struct {
@@ -22,7 +24,7 @@ type messageID struct {
 	seq uint64
 }
 
-// read renews byRouter if there is a new message, or if a node has fallen silent. It reports whether it has done so.
+// read renews the reports if there is a new message, or if a node has fallen silent. It reports whether it has done so.
 func (m *masters) read(v nodeview.View) bool {
 	alive := v.Alive()
 	messages := slicesx.Map(alive, func(p peermsg.Peer) messageID { return messageID{p.Run, p.Seq} })
@@ -30,13 +32,30 @@ func (m *masters) read(v nodeview.View) bool {
 		return false
 	}
 	m.messages = messages
-	m.byRouter = make(map[string]policy.Master)
+	m.reports = make(map[string]*policy.Report)
 	for _, p := range alive {
-		for _, r := range p.Routers {
+		var names []string
+		if len(p.Alike) > 0 && p.Config == v.Config.Digest() {
+			names = v.Config.RouterNames()
+		}
+		for name, r := range p.States(names) {
 			if r.State == vrrp.Master.String() && p.Node != v.Config.Node {
-				m.byRouter[r.Name] = policy.Master{Priority: r.Priority, Reports: true}
+				failing := r.Trackers == peermsg.Failing || r.Lack.Exists()
+				m.reports[name] = &policy.Report{Priority: r.Priority, Config: p.Config, Failing: failing}
 			}
 		}
 	}
 	return true
+}
+
+// of returns the master of a router that has been in its present state since a time. Adverts are newer than messages.
+func (m *masters) of(router string, since time.Time) policy.Master {
+	master := policy.Master{Report: m.reports[router]}
+	if advert := m.advertised[router]; !advert.At.Before(since) {
+		master.Priority = advert.Priority
+	}
+	if master.Priority == 0 && master.Report != nil {
+		master.Priority = master.Report.Priority
+	}
+	return master
 }

@@ -7,18 +7,21 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
-	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Set owns the decisions about the virtual routers of this node.
 type Set struct {
-	// Decisions has an entry for each router in View.Own, by its name. Only Advance changes it.
+	// Decisions has an entry for each router in View.Own, by its name. It is read only.
 	Decisions map[string]policy.Decision
+
+	Trackers Trackers
 
 	masters    masters
 	takingBack []string  // the routers with the order policy.TakeBack
@@ -34,7 +37,12 @@ type Units interface {
 }
 
 // New returns a set without decisions.
-func New() *Set { return &Set{Decisions: make(map[string]policy.Decision)} }
+func New() *Set {
+	return &Set{
+		Decisions: make(map[string]policy.Decision),
+		masters:   masters{advertised: make(map[string]vrrp.MasterPriority)},
+	}
+}
 
 // Next returns when Advance is due. Zero means only after a change of the node.
 func (e *Set) Next() time.Time { return e.due }
@@ -55,24 +63,27 @@ func (e *Set) Hear(v nodeview.View) {
 	}
 }
 
-// Advance renews the decisions.
-func (e *Set) Advance(v nodeview.View, units Units) {
+// HearAdvert records the priority that a backup hears from its master.
+func (e *Set) HearAdvert(p vrrp.MasterPriority, now time.Time) {
+	e.masters.advertised[p.Router] = p
+	e.due = now
+}
+
+// Advance renews the decisions. It calls the function facts only if a move is near.
+func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Facts) {
 	e.masters.read(v)
 	e.due = time.Time{}
 	insists := func(p peermsg.Peer) bool { return p.Insists && !p.Silent(v.Now) }
 	otherTakesBack := slices.ContainsFunc(v.Peers, insists)
-	lackingPools := unready(v)
+	comparer := comparer{view: &v, compute: facts}
 
 	for i := range v.Own {
 		name := v.Own[i].Name
 		s := v.Situation(name)
 		s.Memory = e.Decisions[name].Memory
 		s.Node.StopsUnits = s.Node.Ineligible != "" && units.KeepsRole(v, name)
-		s.Master = e.masters.byRouter[name]
+		s.Master = e.masters.of(name, s.Node.Since)
 		s.Master.RunsUnits = units.RunElsewhere(name)
-		if slices.Contains(lackingPools, name) {
-			s.Loss = hindrance.Of(hindrance.Pools)
-		}
 		switch {
 		case slices.Contains(e.takingBack, name):
 			s.Order = policy.TakeBack
@@ -80,10 +91,39 @@ func (e *Set) Advance(v nodeview.View, units Units) {
 			s.Order = policy.GiveBack
 		}
 		d := policy.Decide(s)
+		if d.Compares {
+			s.Comparison = comparer.compare(name)
+			d = policy.Decide(s)
+		}
 		e.Decisions[name] = d
-		e.due = desired.Earlier(e.due, d.At)
+		if d.Move == policy.Wait {
+			e.due = desired.Earlier(e.due, d.At())
+		}
 	}
 	if len(e.Decisions) > len(v.Own) {
 		maps.DeleteFunc(e.Decisions, func(name string, _ policy.Decision) bool { return !v.Runs(name) })
+		maps.DeleteFunc(e.masters.advertised, func(name string, _ vrrp.MasterPriority) bool { return !v.Runs(name) })
 	}
+}
+
+// GiveWay returns the routers that this master should hand over now, and records that attempt.
+func (e *Set) GiveWay(v nodeview.View) (routers []config.VRRP) {
+	for i := range v.Own {
+		name := v.Own[i].Name
+		if d := e.Decisions[name]; d.Move == policy.GiveWay {
+			d.Memory.GaveWayAt = v.Now
+			e.Decisions[name] = d
+			routers = append(routers, *v.Router(name))
+		}
+	}
+	return routers
+}
+
+// Waited returns for how long a backup has been waiting to replace its master.
+func (e *Set) Waited(router string, now time.Time) time.Duration {
+	since := e.Decisions[router].Memory.WaitingSince
+	if since.IsZero() {
+		return 0
+	}
+	return now.Sub(since)
 }

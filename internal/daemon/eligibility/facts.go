@@ -122,6 +122,8 @@ type Member struct {
 	Ineligible hindrance.Hindrance
 	// Priority is the effective priority, or zero if it is unknown.
 	Priority uint8
+	// Trackers is empty if another node does not report them.
+	Trackers peermsg.Condition
 	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
 	Silent time.Time
 	// Truncated is set if the node has too many virtual routers for its messages, and left out this one.

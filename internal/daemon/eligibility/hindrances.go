@@ -139,5 +139,21 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
 	before := append(f.Hindrances(r, from), from.Servers)
-	return after.Beyond(before)
+	losses := after.Beyond(before)
+	servesWell := from.Trackers == peermsg.Passing && from.Outage == ""
+	if servesWell && to.Trackers == peermsg.Unsure {
+		losses = append(losses, hindrance.Of(hindrance.NoResult))
+	}
+	return losses
+}
+
+// LossesOfTaking returns what clients would lose if a node replaced the masters of some blocks.
+func (f Facts) LossesOfTaking(blocks []string, node string) (all Hindrances) {
+	for _, block := range blocks {
+		r := f.Router(block)
+		if master, served := r.Master(); served {
+			all = append(all, f.Losses(r, master, r.At(node))...)
+		}
+	}
+	return all
 }

@@ -344,6 +344,7 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		Ineligible:  orStarting(ineligible, role.State.String()),
 		Priority:    priority.Priority,
 		Servers:     priority.Servers,
+		Trackers:    priority.Condition(),
 		Open:        hindrance.NamesOf(in.Ports[block.Name].Open...),
 		Closed:      hindrance.NamesOf(in.Ports[block.Name].Closed...),
 		Used:        hindrance.NamesOf(in.Ports[block.Name].Used...),
@@ -390,6 +391,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	member.CanTakeOver = r.State == vrrp.Backup.String()
 	member.Ineligible = orStarting(r.Ineligible, r.State)
 	member.Priority = r.Priority
+	member.Trackers = r.Trackers
 	member.Lack = r.Lack
 	member.LackedAddress = r.Without
 	member.Open = r.Open

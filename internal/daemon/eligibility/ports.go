@@ -20,6 +20,14 @@ func (r Router) ClientPorts(ports hindrance.Names) []string {
 	return slicesx.Filter(ports.All(), r.isForClients)
 }
 
+// Untested reports whether a port of clients is open on the master, and has no result on another node.
+func (r Router) Untested(node string) bool {
+	master, _ := r.Master()
+	other := r.At(node)
+	untested := func(port string) bool { return !other.Open.Has(port) && !other.Closed.Has(port) }
+	return slices.ContainsFunc(r.ClientPorts(master.Open), untested)
+}
+
 // isForClients reports whether a port, such as "80/tcp", belongs to a service or to the web, or has had clients. A
 // tracked TCP port counts only if clients have no such port, because it may be a port for health checks.
 func (r Router) isForClients(port string) bool {
@@ -52,8 +60,7 @@ func (r *Router) compareFirewalls() {
 	for _, other := range r.Members {
 		if port, found := slicesx.Find(closed, other.Open.Has); found {
 			master.Outage = fmt.Sprintf("port %s, which is open on %s, is closed", port, other.Node)
-			master.Remedy = fmt.Sprintf("accept port %s in the firewall of %s, or run haldir failover there",
-				port, master.Node)
+			master.Remedy = fmt.Sprintf("accept port %s in the firewall of %s", port, master.Node)
 			return
 		}
 	}

@@ -76,7 +76,7 @@ func (p *Procedures) resign(
 	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
-	timeout := Timeout(routers) + desired.ReleaseTimeout + slack
+	timeout := Timeout(routers) + desired.AddTimeout + slack
 	isOver := func(r desired.Role) bool { return hasEnded(r, began) }
 	ended, last, err := p.awaitMoves(ctx, routers, timeout, isOver)
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 const StillNeeded = "this node is still needed"
 
 // wouldPreempt is the reason to refuse the end of a maintenance.
-const wouldPreempt = "this node would take over, and clients would be worse off"
+const wouldPreempt = "this node is meant to take over, but clients would be worse off"
 
 var endPostponed = problems.Kind{
 	Log:    "the time of the maintenance is over, but it continues",

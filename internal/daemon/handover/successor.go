@@ -93,13 +93,7 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 // checkTaking returns what clients would lose if this node took a router from its master. The result has no problem if
 // they would lose nothing. Only the election shows whether this node gets the router.
 func (j judge) checkTaking(v config.VRRP) api.Handover {
-	losses := j.ofGroup(v, func(r eligibility.Router) eligibility.Hindrances {
-		master, served := r.Master()
-		if !served {
-			return nil
-		}
-		return j.facts.Losses(r, master, r.At(j.Config.Node))
-	})
+	losses := j.facts.LossesOfTaking(j.MovingWith(v), j.Config.Node)
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
@@ -119,8 +113,8 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 	return all
 }
 
-// checkRejoining returns a problem for each router that this node would take from its master after a maintenance, and
-// would serve worse.
+// checkRejoining returns a problem for each router that this node is meant to take from its master after a maintenance,
+// but would serve worse.
 func (j judge) checkRejoining() (problems []api.Handover) {
 	for _, own := range j.Own {
 		master, _ := j.facts.Router(own.Name).Master() // without a master, the priority is zero

@@ -34,12 +34,21 @@ type Index struct {
 	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
 	// Lingering has the services whose connections can finish on the old master, and NotLingering the others.
 	Lingering, NotLingering []config.Service
+	// Checks has the checks of the trackers of the routers in Own, by target.
+	Checks map[string]TrackerCheck
 	// Reals returns the sorted addresses of the real servers, except for the director itself. They are sorted on
 	// first use, so that a reload reaches the kernel sooner.
 	Reals func() []netip.Addr
 
 	byName   map[string]int             // positions in Routers
 	settings map[string]policy.Settings // of the routers in Own, by name
+	tracking map[string]bool            // the names of the blocks with trackers
+}
+
+// TrackerCheck is the check of a tracker, and the routers that depend on it.
+type TrackerCheck struct {
+	config.Tracker
+	Routers []string
 }
 
 // NewIndex returns the index of a configuration.
@@ -52,6 +61,8 @@ func NewIndex(c *config.Config) *Index {
 		Sysctls:   desired.Sysctls(c),
 		byName:    map[string]int{},
 		settings:  map[string]policy.Settings{},
+		tracking:  map[string]bool{},
+		Checks:    map[string]TrackerCheck{},
 		ByBlock:   map[string][]string{},
 		Holders:   map[netip.Addr][]string{},
 		ByGroup:   map[string][]string{},
@@ -76,6 +87,7 @@ func NewIndex(c *config.Config) *Index {
 		x.byName[v.Name] = i
 		if v.Priority != 0 {
 			x.settings[v.Name] = policy.SettingsOf(c, &v)
+			x.addTrackers(v)
 		}
 		if v.HMAC == string(vrrp.HMACEnforce) {
 			x.Enforces = true
@@ -96,6 +108,19 @@ func NewIndex(c *config.Config) *Index {
 	}
 	return x
 }
+
+// addTrackers adds the trackers of a router.
+func (x *Index) addTrackers(v config.VRRP) {
+	for _, t := range x.Config.Trackers(v) {
+		x.tracking[config.Block(v.Name)] = true
+		if target := t.Target(); target != "" {
+			x.Checks[target] = TrackerCheck{Tracker: t, Routers: append(x.Checks[target].Routers, v.Name)}
+		}
+	}
+}
+
+// Tracks reports whether a block of this node has trackers.
+func (x *Index) Tracks(block string) bool { return x.tracking[block] }
 
 // remoteReals returns the sorted addresses of the real servers, except for the director itself.
 func remoteReals(c *config.Config) (all []netip.Addr) {

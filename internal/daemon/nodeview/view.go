@@ -149,8 +149,25 @@ func (v View) Situation(router string) policy.Situation {
 			Since:      role.Since,
 			Priority:   cmp.Or(v.Priorities[router].Priority, settings.Priority),
 			Ineligible: v.Ineligible(router),
+			Stalled:    role.Reason == vrrp.ReasonStalled,
+			Unsure:     v.Priorities[router].Unsure,
 		},
 	}
+}
+
+// Wait returns why this node has not replaced the master of a router, as of a time. It is zero if no operator would
+// expect that.
+func (v View) Wait(router string, at time.Time) peermsg.Wait {
+	d := v.Decisions[router]
+	switch {
+	case d.Reason == policy.Worse:
+		return peermsg.Wait{Reason: string(d.Reason), Loss: d.Loss}
+	case d.Move == policy.Stay, d.Move == policy.GiveWay, d.Delay == 0:
+		return peermsg.Wait{}
+	}
+	// After the delay, the election takes as long as that after a crash.
+	takeover := d.At().Add(3 * v.InForce(router).Interval)
+	return peermsg.Wait{Reason: string(d.Reason), Loss: d.Loss, In: takeover.Sub(at).Milliseconds()}
 }
 
 // Alive returns the peers that are not silent.

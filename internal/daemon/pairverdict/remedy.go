@@ -31,7 +31,7 @@ func (f facts) remedy(state State, r eligibility.Router) string {
 		step, _ := repairOf(r, r.Members[misnamed], here)
 		return step
 	case state == NotServed && outageOf(r).Remedy != "":
-		return outageOf(r).Remedy
+		return outageOf(r).Remedy + f.orMove(r)
 	case state == NotRedundant && r.Lost != "" && f.readyBackup(r) != "":
 		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
 			"if the master has lost that network, run haldir failover there", r.Lost)
@@ -136,6 +136,9 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 	if state == NotServed && len(startServer) > 0 && len(endMaintenance) > 0 {
 		return startServer[0] + ", or " + endMaintenance[0]
 	}
+	if state == NotServed && len(startServer) > 0 {
+		return startServer[0] + f.orMove(r)
+	}
 	steps := slices.Concat(startServer, endMaintenance, startNode, repair, findLeader)
 	if state != OK && len(steps) > 0 {
 		return steps[0]
@@ -167,7 +170,7 @@ func (f facts) readyBackup(r eligibility.Router) string {
 func (f facts) poolRemedy() string {
 	for _, r := range f.Routers {
 		if remedy := outageOf(r).Remedy; remedy != "" {
-			return remedy
+			return remedy + f.orMove(r)
 		}
 	}
 	for _, r := range f.Routers {
@@ -179,7 +182,13 @@ func (f facts) poolRemedy() string {
 			return fmt.Sprintf("%s reaches them: run haldir failover on %s", ready, master.Node)
 		}
 	}
-	return "repair the real servers; haldir doctor on each of them finds the usual causes"
+	const repair = "repair the real servers; haldir doctor on each of them finds the usual causes"
+	for _, r := range f.Routers {
+		if move := f.orMove(r); move != "" {
+			return repair + move
+		}
+	}
+	return repair
 }
 
 // crashedHolder returns the node whose haldir has probably died without removing the addresses of a router, or an empty

@@ -69,6 +69,7 @@ type Own struct {
 	Firewall  vrrp.Blocked
 	Count     Count
 	Insists   bool // see peermsg.Message
+	Adding    bool // see peermsg.Message
 	// Examined is true once Lacking is complete. The maps are keyed by block name.
 	Examined bool
 	Lacking  map[string]eligibility.Lack
@@ -141,18 +142,24 @@ func (t *Table) urgent(v nodeview.View, own *Own) bool {
 	if reloaded || wantsUnsent {
 		return true
 	}
-	if sent.Insists != own.Insists || !slices.Equal(sent.Lingers, own.Lingers) {
+	if sent.Insists != own.Insists || sent.Adding != own.Adding || !slices.Equal(sent.Lingers, own.Lingers) {
 		return true
 	}
 	for i := range sent.Routers {
 		published := &sent.Routers[i]
 		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once
 		// the master knows that its backup has left the election, it accepts a reload that the backup lacks. A link
-		// that has just come up delays a handover.
+		// that has just come up delays a handover. A successor names the cause of a resignation.
 		role := v.Roles[published.Name]
-		matters := role.Led > 0 || role.State == vrrp.Init || role.Reason == vrrp.ReasonLinkUp
+		outOfElection := role.State == vrrp.Init || role.State == vrrp.Leaving
+		matters := role.Led > 0 || outOfElection || role.Reason == vrrp.ReasonLinkUp
 		changed := role.State.String() != published.State || role.Since.After(t.out.sentAt)
 		if matters && changed {
+			return true
+		}
+		// A backup compares itself with the master as soon as it hears a lower priority.
+		priority := cmp.Or(v.Priorities[published.Name].Priority, published.Priority)
+		if role.State == vrrp.Master && priority < published.Priority {
 			return true
 		}
 		// Resources move when the other node reports them.
@@ -193,6 +200,7 @@ func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.M
 		DropsSent:     own.Firewall.Out,
 		Lingers:       own.Lingers,
 		Insists:       own.Insists,
+		Adding:        own.Adding,
 	}
 	for i := range v.Routers {
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
@@ -279,6 +287,10 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 		Closed:   hindrance.NamesOf(own.Ports[block].Closed...),
 		Used:     hindrance.NamesOf(own.Ports[block].Used...),
 		Ceded:    role.Ceded && role.State == vrrp.Backup,
+		Wait:     v.Wait(router.Name, at),
+	}
+	if v.Tracks(block) {
+		r.Trackers = effective.Condition()
 	}
 	if at.Sub(role.Since) < ledTime {
 		r.Led = role.Led.Milliseconds()

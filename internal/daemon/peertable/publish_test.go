@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -68,7 +69,13 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 	}{
 		{"nothing", func(*publisher) {}, false},
 		{"a takeover", enters(desired.Role{State: vrrp.Master}), false},
+		{"a master with a lower priority", func(p *publisher) {
+			p.enter(desired.Role{State: vrrp.Master})
+			p.v.Priorities = map[string]track.EffectivePriority{"edge": {Priority: 90}}
+		}, true},
+		{"a slow takeover", func(p *publisher) { p.own.Adding = true }, true},
 		{"the end of a mastership", enters(desired.Role{State: vrrp.Backup, Led: time.Minute}), true},
+		{"a resignation", enters(desired.Role{State: vrrp.Leaving}), true},
 		{"leaving the election", enters(desired.Role{State: vrrp.Init}), true},
 		{"a link that has come up", enters(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonLinkUp}), true},
 		{"a request for events", func(p *publisher) { p.WantEvents(noon, p.v.Now) }, true},

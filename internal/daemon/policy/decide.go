@@ -6,20 +6,14 @@
 package policy
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-const (
-	// MessageTimeout is how long a returning node waits for a message of the master. A master such as keepalived sends
-	// none.
-	MessageTimeout = 4 * time.Second
-	// handoverTimeout is how long a node waits for a last resort to stop its units and to hand over. After that time,
-	// the master might not be receiving our messages.
-	handoverTimeout = time.Minute
-)
+// handoverTimeout is how long a node waits for a last resort to stop its units and to hand over. After that time, the
+// master might not be receiving our messages.
+const handoverTimeout = time.Minute
 
 // Move is what a node does about the master.
 type Move uint8
@@ -30,16 +24,23 @@ const (
 	Wait                // it replaces the master at Decision.At
 	Preempt             // it replaces the master now, by the election
 	Ask                 // it asks the master to stop its units and to hand over
+	GiveWay             // it is master, and hands over
 )
 
 // Decision is the result of Decide.
 type Decision struct {
 	Standing Standing
 	Move     Move
-	At       time.Time // set only with Wait
 	Reason   Reason
+	Delay    time.Duration // from Memory.WaitingSince to the move
+	Loss     string        // what clients would lose; see Comparison
+	// Compares is true if the result may change once the situation has a Comparison.
+	Compares bool
 	Memory   Memory
 }
+
+// At returns when the delay ends. It has no meaning if the node stays or gives way.
+func (d Decision) At() time.Time { return d.Memory.WaitingSince.Add(d.Delay) }
 
 // Standing is how a virtual router takes part in the election. It applies to every advert, so it stays right if the
 // master's priority changes before the next decision.
@@ -57,28 +58,30 @@ func (s Standing) Apply(r *vrrp.RouterConfig) {
 }
 
 // Replaces reports whether the node replaces the master without a further event, now or later.
-func (d Decision) Replaces() bool { return d.Move != Stay }
+func (d Decision) Replaces() bool { return d.Move != Stay && d.Move != GiveWay }
 
 // Decide returns what this node does about the master of a virtual router.
 func Decide(s Situation) Decision {
+	s.Memory = s.Memory.observe(&s)
 	rule := s.againstThisMaster()
-	d := Decision{Reason: rule.reason}
-	if rule.allowed {
-		d.Memory.WaitingSince = cmp.Or(s.Memory.WaitingSince, s.Now)
+	d := Decision{
+		Reason:   rule.reason,
+		Delay:    rule.delay,
+		Loss:     s.Comparison.Loss,
+		Compares: rule.allowed || s.mayGiveWay(),
+		Memory:   s.Memory.after(rule, s.Now),
 	}
-	if rule.reason == LastResort {
-		d.Memory.RelievingSince = cmp.Or(s.Memory.RelievingSince, s.Now)
-	}
-	overdue := rule.reason == LastResort && s.Now.Sub(d.Memory.RelievingSince) >= handoverTimeout
+	overdue := rule.reason == LastResort && !within(handoverTimeout, d.Memory.RelievingSince, s.Now)
 	asks := s.Master.RunsUnits && !overdue
 
-	at := d.Memory.WaitingSince.Add(rule.delay)
 	switch {
+	case s.mayGiveWay() && s.Comparison.Successor:
+		d.Move = GiveWay
+		d.Reason = NoResult
 	case !rule.allowed:
 		d.Move = Stay
-	case s.Now.Before(at):
+	case s.Now.Before(d.At()):
 		d.Move = Wait
-		d.At = at
 	case asks:
 		d.Move = Ask
 	default:
@@ -112,5 +115,11 @@ func (s *Situation) ineligible() vrrp.Reason {
 // preemption returns the rules in the form for package vrrp.
 func (s *Situation) preemption() vrrp.Preemption {
 	rule := s.againstLowerMaster()
-	return vrrp.Preemption{Preempt: rule.allowed, PreemptDelay: rule.delay, LastResort: s.relievesLastResort()}
+	return vrrp.Preemption{
+		Preempt:         rule.allowed,
+		PreemptDelay:    rule.delay,
+		LastResort:      s.relievesLastResort(),
+		DelayAfterStall: s.Memory.stalledLately(s.Now),
+		ReclaimBelow:    s.reclaimBelow(),
+	}
 }

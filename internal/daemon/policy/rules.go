@@ -6,6 +6,20 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
+// What is unknown delays a preemption only for these times.
+const (
+	// MessageTimeout is for a message of the master. A master such as keepalived sends none.
+	MessageTimeout = 4 * time.Second
+	// portsTimeout is for the test of the firewall. It needs 4 s to find a port closed, and has no result with some rules.
+	portsTimeout = 10 * time.Second
+	// checksTimeout is for the first verdicts on the real servers, and for a lack that the master may share. Slow
+	// checks need minutes to find a server down.
+	checksTimeout = 5 * time.Minute
+)
+
+// giveWayInterval is the shortest time between two attempts to give way.
+const giveWayInterval = 5 * time.Minute
+
 // Reason names the rule that has decided. The values are part of the messages between nodes, and of the status.
 type Reason string
 
@@ -25,9 +39,16 @@ const (
 	LastResort Reason = "last-resort" // the master serves only if no better node can
 	Owner      Reason = "owner"       // the node has priority 255
 	Ordered    Reason = "ordered"     // an operator's command
-	NoMessage  Reason = "no-message"  // it needs a message of the master, but not for longer than MessageTimeout
+	Stalled    Reason = "stalled"     // the node has stalled once, and its connections survive only if it returns at once
+	NoMessage  Reason = "no-message"  // it needs a message of the master
+	Untested   Reason = "untested"    // it needs the test of its firewall
+	Unchecked  Reason = "unchecked"   // it needs the checks of its real servers
+	MaybeWorse Reason = "maybe-worse" // it lacks something, and the master does not report whether it does too
 	Higher     Reason = "higher"      // its priority is higher, so only preempt_delay keeps it waiting
 )
+
+// NoResult is the reason to give way: a tracker has long had no result, and those of another node pass.
+const NoResult Reason = "no-result"
 
 // rule says whether a node may replace a master, and after which delay.
 type rule struct {
@@ -52,12 +73,8 @@ func (s *Situation) againstThisMaster() rule {
 		return never(NotHigher)
 	case s.Master.Priority == vrrp.LastResort && s.relievesLastResort():
 		return atOnce(LastResort)
-	case s.Order == HandedOver:
+	case s.Order == HandedOver && s.Master.Priority >= s.reclaimBelow():
 		return never(Ceded)
-	case s.Master.RunsUnits && (!s.Settings.Preempt || s.Settings.Incomplete):
-		return never(NoPreemption)
-	case s.Master.RunsUnits:
-		return after(s.Settings.Delay, Higher)
 	case s.priority() == vrrp.OwnerPriority:
 		return atOnce(Owner)
 	}
@@ -73,21 +90,72 @@ func (s *Situation) againstLowerMaster() rule {
 		return never(Incomplete)
 	case !s.Settings.Preempt:
 		return never(NoPreemption)
-	case s.Loss.Exists():
+	case s.Comparison.Loss != "" && s.Master.Report != nil:
 		return never(Worse)
-	case s.awaitsMessage() && s.Settings.Delay < MessageTimeout:
+	case s.Memory.Waived:
+		return atOnce(Stalled)
+	}
+	longest := after(s.Settings.Delay, Higher)
+	if unknown := s.awaitUnknown(); unknown.delay > longest.delay {
+		return unknown
+	}
+	return longest
+}
+
+// awaitUnknown returns the longest wait for what this node does not know. A master that fails ends the
+// comparisons.
+func (s *Situation) awaitUnknown() rule {
+	var c Comparison
+	if !s.masterFails() {
+		c = s.Comparison
+	}
+	switch {
+	case c.Loss != "": // the master sends no messages, and may lack the same
+		return after(checksTimeout, MaybeWorse)
+	case c.Unchecked:
+		return after(checksTimeout, Unchecked)
+	case c.Untested:
+		return after(portsTimeout, Untested)
+	case s.awaitsMessage():
 		return after(MessageTimeout, NoMessage)
 	}
-	return after(s.Settings.Delay, Higher)
+	return atOnce(Higher)
+}
+
+// masterFails reports whether the master has a fault, according to its adverts or its messages.
+func (s *Situation) masterFails() bool {
+	hasFallen := s.Master.Priority != 0 && s.Master.Priority < s.Memory.Best
+	return hasFallen || (s.Master.Report != nil && s.Master.Report.Failing)
+}
+
+// reclaimBelow returns the priority below which a successor no longer keeps the role that this node has handed over:
+// it has fallen further than this node, on which an operator may be working.
+func (s *Situation) reclaimBelow() uint8 {
+	if s.Order != HandedOver {
+		return 0
+	}
+	ownFall := max(0, int(s.Settings.Healthy)-int(s.Node.Priority))
+	return uint8(max(0, int(s.Memory.Best)-ownFall))
+}
+
+// mayGiveWay reports whether this master should hand over if there is a successor. A new master stays for a while,
+// because an operator may have forced that move.
+func (s *Situation) mayGiveWay() bool {
+	if s.Node.State != vrrp.Master || !s.Node.Unsure {
+		return false
+	}
+	isNew := within(noResultAfter, s.Node.Since, s.Now)
+	return !isNew && !within(giveWayInterval, s.Memory.GaveWayAt, s.Now)
 }
 
 // relievesLastResort reports whether the node takes over from a last resort, whatever the other rules say.
 func (s *Situation) relievesLastResort() bool { return !s.Settings.Incomplete && !s.Settings.Ambiguous }
 
-// awaitsMessage reports whether the node is returning to the election, and would not know where to relay the master's
-// connections.
+// awaitsMessage reports whether the node needs a message of the master: to relay its connections after a return to the
+// election, or to repeat a comparison that went against it.
 func (s *Situation) awaitsMessage() bool {
-	newBackup := s.Node.State == vrrp.Backup && s.Now.Sub(s.Node.Since) < MessageTimeout
+	newBackup := s.Node.State == vrrp.Backup && within(MessageTimeout, s.Node.Since, s.Now)
 	returning := s.Node.State == vrrp.Init || newBackup
-	return s.Settings.Lingers && returning && !s.Master.Reports
+	relays := s.Settings.Lingers && returning
+	return s.Master.Report == nil && (relays || s.Memory.WasWorse)
 }

@@ -4,25 +4,24 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Situation is all that the decision about one virtual router depends on.
 type Situation struct {
-	Now      time.Time
-	Settings Settings
-	Node     Node
-	Master   Master
-	// Loss is what clients would lose if this node replaced the master. It is zero if nothing is known.
-	Loss   hindrance.Hindrance
-	Order  Order
-	Memory Memory // of the previous Decision
+	Now        time.Time
+	Settings   Settings
+	Node       Node
+	Master     Master
+	Comparison Comparison
+	Order      Order
+	Memory     Memory // of the previous Decision
 }
 
 // Settings is what the configuration says about a virtual router on this node.
 type Settings struct {
 	Priority uint8
+	Healthy  uint8 // the priority while all trackers are up
 	Preempt  bool
 	Delay    time.Duration // preempt_delay
 	Lingers  bool
@@ -37,6 +36,7 @@ type Settings struct {
 func SettingsOf(c *config.Config, v *config.VRRP) Settings {
 	return Settings{
 		Priority:   v.Priority,
+		Healthy:    c.PriorityRange(*v, v.Priority).Healthy,
 		Preempt:    v.Preempt,
 		Delay:      v.PreemptDelay,
 		Lingers:    v.Linger > 0,
@@ -50,7 +50,7 @@ func Healthy(s Settings) Situation {
 	return Situation{
 		Settings: s,
 		Node:     Node{State: vrrp.Backup, Priority: s.Priority},
-		Master:   Master{Priority: s.Priority - 1, Reports: true},
+		Master:   Master{Priority: s.Priority - 1, Report: &Report{Priority: s.Priority - 1}},
 	}
 }
 
@@ -61,16 +61,38 @@ type Node struct {
 	// Priority and Ineligible follow from its trackers, its host and its maintenance.
 	Priority   uint8
 	Ineligible vrrp.Reason
+	Stalled    bool // it has become backup because it was silent for too long
+	Unsure     bool // a tracker has long had no result
 	// StopsUnits is true while a master that has become ineligible waits for its units to stop.
 	StopsUnits bool
 }
 
 // Master is what this node knows of another node that is master.
 type Master struct {
-	Priority uint8 // zero if unknown
-	Reports  bool  // a recent message says that it is master
+	Priority uint8   // zero if unknown
+	Report   *Report // nil if no recent message says that it is master
 	// RunsUnits is true if it runs units, or might. They have to stop before the addresses move.
 	RunsUnits bool
+}
+
+// Report is what a master says of itself.
+type Report struct {
+	Priority uint8  // may be older than that of the adverts
+	Config   string // the digest of its configuration
+	Failing  bool   // a tracker or a server is down there
+}
+
+// Comparison is how this node compares with the others, by the measure of the planned steps. It takes long to compute,
+// so leave it zero unless Decision.Compares is set.
+type Comparison struct {
+	// Loss describes what clients would lose if this node replaced the master. It is empty if nothing is known.
+	Loss string
+	// Unchecked is true if this node has yet to check real servers that the master has checked.
+	Unchecked bool
+	// Untested is true if a port of clients is open on the master, and has no result here.
+	Untested bool
+	// Successor is true if this node is master, and could hand over to a node whose trackers pass.
+	Successor bool
 }
 
 // Order is the last request of an operator that still counts.
@@ -83,11 +105,3 @@ const (
 	TakeBack         // this node has to become master now
 	GiveBack         // another node has the order TakeBack
 )
-
-// Memory is what one decision passes on to the next.
-type Memory struct {
-	// WaitingSince is since when only a delay has kept this node from replacing the master. It is zero otherwise.
-	WaitingSince time.Time `json:"waiting_since,omitzero"`
-	// RelievingSince is since when this node has been ready to replace a last resort. It is zero otherwise.
-	RelievingSince time.Time `json:"relieving_since,omitzero"`
-}

@@ -32,6 +32,8 @@ const (
 	KindForeseen = "foreseen"
 	// KindBlocked reports that the firewall of this host begins or ceases to drop adverts: Blocked.
 	KindBlocked = "blocked"
+	// KindMasterPriority reports the priority that a backup hears: vrrp.MasterPriority.
+	KindMasterPriority = "master-priority"
 	// KindStatusRequest requests a State with the same ID: StatusRequest. Director to speaker.
 	KindStatusRequest = "status-request"
 	// KindStatus answers KindStatusRequest: State.

@@ -43,6 +43,7 @@ func Run(
 	s.speaker.Blocked(func(router string, now vrrp.Blocked) {
 		s.send(KindBlocked, router, Blocked{Router: router, Blocked: now})
 	})
+	s.speaker.MasterPriorities(func(p vrrp.MasterPriority) { s.send(KindMasterPriority, p.Router, p) })
 	if booted {
 		s.speaker.Listen(vrrp.Listening{Since: time.Now(), Fresh: true})
 	}

@@ -140,6 +140,17 @@ func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval tim
 	}
 }
 
+// AwaitRelease records that this node is still adding addresses, so that the previous master still has them.
+func (d *Detector) AwaitRelease(now time.Time) {
+	released := now.Add(desired.AddReport + desired.ReleaseTimeout + releaseSlack)
+	for _, r := range d.mutableOthers() {
+		if now.Before(r.graceUntil) && r.role.State == vrrp.Master {
+			r.graceUntil = desired.Later(r.graceUntil, released)
+			r.queryAt = r.graceUntil
+		}
+	}
+}
+
 // Ongoing reports whether a router has a second master now.
 func (d *Detector) Ongoing(router string) bool {
 	r := d.others[router]

@@ -65,6 +65,9 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	if !r.Since.IsZero() {
 		n.For = api.Since(r.Since, v.Now)
 	}
+	if r.State == vrrp.Backup.String() {
+		n.Wait = waitOf(v.Waits[r.Name], 0)
+	}
 	return n
 }
 
@@ -93,6 +96,7 @@ func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterSt
 		n.State = reported.State
 		n.Priority = reported.Priority
 		n.AwaitsFailback = reported.Ceded
+		n.Wait = waitOf(reported.Wait, v.Now.Sub(p.At))
 		n.Hindrance = h.String()
 		n.HindranceKind = string(h.Kind)
 		if reported.HasAge() {

@@ -60,6 +60,7 @@ type View struct {
 	Claims     map[netip.Addr]Claim
 	Verdicts   []pairverdict.Period      // see peertable.VerdictWatch.Periods
 	Unplanned  map[string]alertlog.Moves // by router
+	Waits      map[string]peermsg.Wait   // why this node has not replaced the master, by router
 	Tracking   Tracking
 	Traffic    clientwatch.Report
 

@@ -23,6 +23,9 @@ type Tracking struct {
 	Readings desired.TrackerStates
 	Since    map[desired.InterfaceTracker]time.Time // when each tracker of an interface got its present state
 	Reports  map[notify.Subject]notify.Report
+	// Timeouts and Slow are those of elections.Trackers.
+	Timeouts map[string]time.Duration
+	Slow     map[string]bool
 }
 
 // The effects of a tracker on the eligibility, in api.TrackerStatus.
@@ -60,7 +63,8 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	if t.Check == nil {
 		return out
 	}
-	target := healthcheck.Target{Every: t.Check.Every, Timeout: t.Check.Timeout}
+	timeout := cmp.Or(v.Tracking.Timeouts[t.Target()], t.Check.Timeout)
+	target := healthcheck.Target{Every: t.Check.Every, Timeout: timeout}
 	health := v.Tracking.Readings.Health[t.Target()]
 	check := Check(target, health, v.Now)
 	out.Since = check.Since
@@ -116,6 +120,10 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 				addf("%s: state unknown: %s, %s", what, t.Reason, t.Detail)
 			case t.State == track.Unknown.String():
 				addf("%s has not been checked yet", what)
+			case v.Tracking.Slow[t.Target]:
+				addf("%s is slow, probably from a peak of load. Another move would not help, so its timeout is %s for now "+
+					"(remedy: give the server more capacity, such as a higher maxconn)",
+					what, phrase.Duration(v.Tracking.Timeouts[t.Target], phrase.Exact))
 			case t.Warning:
 				addf("%s: %s, %s", what, t.Reason, t.Detail)
 			case t.Stale:

@@ -1,0 +1,45 @@
+package director
+
+import (
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+)
+
+// adding finds out whether the host is slow to follow a takeover. The previous master then keeps the addresses.
+type adding struct {
+	slow       bool      // see peermsg.Message.Adding
+	began      time.Time // of the last takeover
+	generation uint64    // the first desired state that includes it
+	due        time.Time // when to look again; zero once the host has followed
+}
+
+// begin records a takeover, which the next desired state includes.
+func (a *adding) begin(h *host, now time.Time) {
+	a.began = now
+	a.generation = h.generation + 1
+	a.due = desired.Earlier(a.due, now.Add(desired.AddReport))
+}
+
+// watchAdding looks whether the host has followed the last takeover, if that is due.
+func (d *Director) watchAdding(now time.Time) {
+	a := &d.adding
+	if !nodeview.Reached(a.due, now) {
+		return
+	}
+	behind := d.host.applier.Outcome().Generation < a.generation
+	a.slow = behind && now.Sub(a.began) < desired.AddTimeout
+	a.due = time.Time{}
+	if a.slow {
+		a.due = now.Add(desired.AddReport)
+		d.splitBrain.AwaitRelease(now)
+	}
+}
+
+// otherIsAdding reports whether another node is slow to follow its takeover.
+func otherIsAdding(v nodeview.View) bool {
+	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool { return p.Adding && !p.Silent(v.Now) })
+}

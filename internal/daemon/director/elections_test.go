@@ -1,0 +1,156 @@
+package director
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var recipe = setup{withTracker, withKeep, withDelay, withLinger}
+
+// onSite runs a test with the machines of a site, in fake time.
+func onSite(t *testing.T, settings setup, test func(s *site, one, two *machine)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSite(t, settings, discardLog())
+		test(s, s.machines[0], s.machines[1])
+	})
+}
+
+// waitOfPreferred returns what the status of a machine says about the wait of lvs1.
+func (m *machine) waitOfPreferred() api.Wait {
+	if wait := m.status().Routers[0].Nodes[0].Wait; wait != nil {
+		return *wait
+	}
+	return api.Wait{}
+}
+
+func (m *machine) restartServer() {
+	m.serverDead.Store(true)
+	settle(5 * time.Second)
+	m.serverDead.Store(false)
+}
+
+func TestBothNodesShowWhenTheAddressReturns(t *testing.T) {
+	for _, settings := range []setup{recipe, {withTracker, withDelay, withUnits}} {
+		onSite(t, settings, func(s *site, one, two *machine) {
+			one.restartServer()
+			settle(6 * time.Second)
+			one.upgrade() // the delay continues
+			settle(time.Second)
+			asked := time.Now()
+			waits := []api.Wait{one.waitOfPreferred(), two.waitOfPreferred()}
+			for !one.hasAddress() {
+				settle(requestEvery)
+			}
+			took := time.Since(asked)
+			for _, w := range waits {
+				wrongBy := (w.Left.Duration() - took).Abs()
+				if w.Reason != string(policy.Higher) || wrongBy > 2*time.Second || took > 11*time.Second {
+					t.Errorf("%v: the status has %+v, and the address returns after %v", settings, w, took)
+				}
+			}
+			settle(2 * time.Second)
+			if w := two.waitOfPreferred(); w != (api.Wait{}) {
+				t.Errorf("%v: after the return, the status has %+v", settings, w)
+			}
+		})
+	}
+}
+
+func TestWorseNodeSaysWhyItWaitsAndOutlivesAnUpgrade(t *testing.T) {
+	onSite(t, setup{withTracker}, func(s *site, one, two *machine) {
+		one.portClosed.Store(true)
+		o := s.watch(one.restart)
+		const want = "does not preempt: the firewall closes 80/tcp there"
+		for _, m := range s.machines {
+			if got := m.waitOfPreferred().Text; got != want || o.holder != "lvs2" {
+				t.Errorf("%s has the address, and %s says %q, want %q", o.holder, m.name, got, want)
+			}
+		}
+		slowMessages := func() {
+			s.loseMessages(true)
+			one.upgrade()
+			settle(policy.MessageTimeout - 100*time.Millisecond)
+			s.loseMessages(false)
+		}
+		if o := s.watch(slowMessages); o.moves != 0 {
+			t.Errorf("after an upgrade: %v", o)
+		}
+		if o := s.watch(one.repair); o.holder != "lvs1" || o.unserved > 0 {
+			t.Errorf("with an open port: %v", o)
+		}
+	})
+}
+
+func TestPeakIsAWarningAndOutlivesAnUpgrade(t *testing.T) {
+	onSite(t, recipe, func(s *site, one, two *machine) {
+		warns := func() bool { return mentions(one.status().Problems, "is slow, probably from a peak of load") }
+		s.watch(one.peak)
+		if warns() {
+			t.Error("the warning outlasts the peak")
+		}
+		one.upgrade()
+		o := s.watch(func() {
+			s.peak.Store(true)
+			settle(time.Minute)
+			if !warns() {
+				t.Errorf("during a peak, the problems are %q", one.status().Problems)
+			}
+		})
+		if o.moves != 0 {
+			t.Errorf("a second peak: %v", o)
+		}
+	})
+}
+
+func TestStallOutlivesAnUpgrade(t *testing.T) {
+	onSite(t, recipe, func(s *site, one, two *machine) {
+		for _, returns := range []bool{true, false} {
+			longStall(one)
+			settle(breather)
+			if one.hasAddress() != returns {
+				t.Fatalf("lvs1 is back at once: %v, want %v", !returns, returns)
+			}
+			one.upgrade()
+		}
+	})
+}
+
+// The master believes that it is in time, but its advert arrives just after the takeover.
+func TestAdvertThatCrossesATakeoverLeavesOneMaster(t *testing.T) {
+	for _, settings := range []setup{{withUnits}, {withVMAC}, {withNoPreempt}, {withNoPreempt, withUnits}} {
+		onSite(t, append(settings, withTracker), func(s *site, one, two *machine) {
+			backupWaits := vrrp.MasterDownInterval(100, time.Second)
+			o := s.watch(func() {
+				s.lan.SetDelay(20 * time.Millisecond)
+				one.stall(time.Until(one.lastAdvert.Load().Add(backupWaits - 5*time.Millisecond)))
+			})
+			crossed := two.lastAdvert.Load() != nil
+			if !crossed || o.holder != "lvs1" || o.lasting || o.unserved > backupWaits+time.Second {
+				t.Errorf("%v: lvs2 took over: %v; %v", settings, crossed, o)
+			}
+			if status := one.status(); !strings.HasPrefix(status.Pair.Text, "OK") {
+				t.Errorf("%v: afterwards: %s", settings, status.Pair.Text)
+			}
+		})
+	}
+}
+
+func TestSlowSuccessorIsNoSplitBrain(t *testing.T) {
+	onSite(t, recipe, func(s *site, one, two *machine) {
+		two.slowDown()
+		if o := s.watch(one.failover); o != (outcome{holder: "lvs2", moves: 1}) {
+			t.Errorf("the failover: %v", o)
+		}
+		for _, m := range s.machines {
+			if events := m.node.splitBrainEvents(); len(events) > 0 {
+				t.Errorf("%s reports %q", m.name, events)
+			}
+		}
+	})
+}

@@ -1,0 +1,199 @@
+package policy
+
+import (
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+
+const delay = 2 * time.Second
+
+// returned is a healthy backup with priority 150, beside a master with 100 that sends messages.
+func returned() Situation {
+	return Situation{
+		Now:      noon,
+		Settings: Settings{Priority: 150, Healthy: 150, Preempt: true, Delay: delay},
+		Node:     Node{State: vrrp.Backup, Since: noon, Priority: 150},
+		Master:   Master{Priority: 100, Report: &Report{Priority: 100, Config: "first"}},
+	}
+}
+
+// change is an event. The policy decides after each one.
+type change func(*Situation)
+
+func play(changes ...change) Decision {
+	s := returned()
+	for _, c := range changes {
+		c(&s)
+		s.Memory = Decide(s).Memory
+	}
+	return Decide(s)
+}
+
+func nothing(*Situation)      {}
+func handedOver(s *Situation) { s.Order = HandedOver }
+func takeBack(s *Situation)   { s.Order = TakeBack }
+func noPreempt(s *Situation)  { s.Settings.Preempt = false }
+func lingers(s *Situation)    { s.Settings.Lingers = true }
+func silent(s *Situation)     { s.Master.Report = nil }
+func runsUnits(s *Situation)  { s.Master.RunsUnits = true }
+func worse(s *Situation)      { s.Comparison = Comparison{Loss: "a closed port"} }
+func untested(s *Situation)   { s.Comparison = Comparison{Untested: true} }
+func unchecked(s *Situation)  { s.Comparison = Comparison{Unchecked: true} }
+func asGood(s *Situation)     { s.Comparison = Comparison{} }
+
+func later(d time.Duration) change { return func(s *Situation) { s.Now = s.Now.Add(d) } }
+func advertises(p uint8) change    { return func(s *Situation) { s.Master.Priority = p } }
+func ownPriority(p uint8) change   { return func(s *Situation) { s.Node.Priority = p } }
+
+func reports(r Report) change { return func(s *Situation) { s.Master.Report = &r } }
+
+// forgets is the start of a director process, which has neither a message nor a test of its firewall.
+func forgets(s *Situation) {
+	asGood(s)
+	silent(s)
+}
+
+func stalls(s *Situation) {
+	s.Node.Stalled = true
+	s.Node.Since = s.Now
+}
+
+func becomesMaster(s *Situation) {
+	s.Node = Node{State: vrrp.Master, Since: s.Now, Priority: 150}
+	s.Master = Master{}
+}
+
+func becomesBackup(s *Situation) {
+	s.Node.State = vrrp.Backup
+	s.Master = returned().Master
+}
+
+func stallsAsMaster(s *Situation) {
+	becomesBackup(s)
+	stalls(s)
+}
+
+func unsureBesideASuccessor(s *Situation) {
+	s.Node.Unsure = true
+	s.Comparison.Successor = true
+}
+
+func TestDecide(t *testing.T) {
+	type events = []change
+	incomplete := func(s *Situation) { s.Settings.Incomplete = true }
+	ambiguous := func(s *Situation) { s.Settings.Ambiguous = true }
+	gaveWay := func(s *Situation) { s.Memory.GaveWayAt = s.Now }
+	alone := func(s *Situation) { s.Comparison.Successor = false }
+	reloaded := reports(Report{Priority: 90, Config: "second"})
+	failing := reports(Report{Priority: 100, Config: "first", Failing: true})
+	tests := map[string]struct {
+		events events
+		move   Move
+		reason Reason
+	}{
+		"a return":                    {events{nothing}, Wait, Higher},
+		"after the delay":             {events{nothing, later(delay)}, Preempt, Higher},
+		"an equal master":             {events{advertises(150)}, Stay, NotHigher},
+		"no master":                   {events{advertises(0)}, Stay, NoMaster},
+		"preempt = false":             {events{noPreempt}, Stay, NoPreemption},
+		"a part of the file left out": {events{incomplete, advertises(1)}, Stay, Incomplete},
+		"the owner":                   {events{noPreempt, worse, ownPriority(255)}, Preempt, Owner},
+		"a failback":                  {events{noPreempt, takeBack}, Preempt, Ordered},
+
+		"a last resort":            {events{noPreempt, worse, handedOver, advertises(1)}, Preempt, LastResort},
+		"a configured priority 1":  {events{ambiguous, advertises(1)}, Wait, Higher},
+		"units on the master":      {events{runsUnits, later(delay)}, Ask, Higher},
+		"units, and a worse node":  {events{runsUnits, worse, later(delay)}, Stay, Worse},
+		"units on a last resort":   {events{runsUnits, advertises(1)}, Ask, LastResort},
+		"which does not hand over": {events{runsUnits, advertises(1), later(handoverTimeout)}, Preempt, LastResort},
+
+		"after a failover":         {events{handedOver, later(time.Hour)}, Stay, Ceded},
+		"the successor fails":      {events{handedOver, advertises(40), later(delay)}, Preempt, Higher},
+		"and sends no messages":    {events{silent, handedOver, advertises(40), later(delay)}, Preempt, Higher},
+		"both nodes fail":          {events{handedOver, ownPriority(90), advertises(40)}, Stay, Ceded},
+		"the successor fails more": {events{handedOver, ownPriority(140), advertises(40)}, Wait, Higher},
+		"a reload lowers it":       {events{handedOver, advertises(90), reloaded}, Stay, Ceded},
+		"the message comes first":  {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
+
+		"a worse node":               {events{worse, later(time.Hour)}, Stay, Worse},
+		"beside a master that fails": {events{worse, advertises(40), later(time.Hour)}, Stay, Worse},
+		"the delay begins after it":  {events{worse, later(time.Hour), asGood}, Wait, Higher},
+		"the next process":           {events{worse, forgets}, Wait, NoMessage},
+		"without messages":           {events{silent, worse, later(time.Minute)}, Wait, MaybeWorse},
+		"but not for ever":           {events{silent, worse, later(checksTimeout)}, Preempt, MaybeWorse},
+		"nor if that master fails":   {events{silent, worse, advertises(40), later(delay)}, Preempt, Higher},
+
+		"an untested port":        {events{untested, later(delay)}, Wait, Untested},
+		"that stays untested":     {events{untested, later(portsTimeout)}, Preempt, Untested},
+		"that is found open":      {events{untested, later(delay), asGood}, Preempt, Higher},
+		"beside a failing master": {events{untested, failing, later(delay)}, Preempt, Higher},
+		"unchecked servers":       {events{unchecked, later(time.Minute)}, Wait, Unchecked},
+		"that stay unchecked":     {events{unchecked, later(checksTimeout)}, Preempt, Unchecked},
+
+		"a linger":                   {events{lingers, later(delay)}, Preempt, Higher},
+		"a linger without a message": {events{lingers, silent, later(delay)}, Wait, NoMessage},
+		"which never arrives":        {events{lingers, silent, later(MessageTimeout)}, Preempt, Higher},
+		"no linger, and no message":  {events{silent, later(delay)}, Preempt, Higher},
+
+		"a stall":                  {events{stalls}, Preempt, Stalled},
+		"a second stall":           {events{stalls, becomesMaster, later(time.Minute), stallsAsMaster}, Wait, Higher},
+		"a stall much later":       {events{stalls, becomesMaster, later(stallMemory), stallsAsMaster}, Preempt, Stalled},
+		"a stall, and then a flap": {events{stalls, ownPriority(90), ownPriority(150)}, Wait, Higher},
+		"a stall of a worse node":  {events{stalls, worse}, Stay, Worse},
+
+		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},
+		"on a new master":   {events{becomesMaster, unsureBesideASuccessor}, Stay, NotBackup},
+		"after an attempt":  {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, gaveWay}, Stay, NotBackup},
+		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
+	}
+	for name, test := range tests {
+		if d := play(test.events...); d.Move != test.move || d.Reason != test.reason {
+			t.Errorf("%s: move %d because of %q, want %d because of %q", name, d.Move, d.Reason, test.move, test.reason)
+		}
+	}
+}
+
+// The speaker has to be right before the director hears of the next advert.
+func TestStandingHoldsForTheNextAdvert(t *testing.T) {
+	usual := vrrp.Preemption{Preempt: true, PreemptDelay: delay, LastResort: true}
+	ceded, stalled := usual, usual
+	ceded.ReclaimBelow = 100
+	stalled.DelayAfterStall = true
+	tests := map[string]struct {
+		events []change
+		want   vrrp.Preemption
+	}{
+		"a higher master":     {[]change{advertises(200)}, usual},
+		"after a failover":    {[]change{handedOver}, ceded},
+		"after a stall":       {[]change{stalls, becomesMaster}, stalled},
+		"a worse node":        {[]change{worse}, vrrp.Preemption{LastResort: true}},
+		"units on the master": {[]change{runsUnits}, vrrp.Preemption{}},
+	}
+	for name, test := range tests {
+		if got := play(test.events...).Standing.Preemption; got != test.want {
+			t.Errorf("%s: %+v, want %+v", name, got, test.want)
+		}
+	}
+}
+
+func TestStandingOfANode(t *testing.T) {
+	stopsUnits := func(why vrrp.Reason) change {
+		return func(s *Situation) {
+			s.Node = Node{State: vrrp.Master, Priority: 150, Ineligible: why, StopsUnits: true}
+		}
+	}
+	if got := play(stopsUnits(vrrp.ReasonTracker)).Standing.Ineligible; got != "" {
+		t.Errorf("it resigns before its units have stopped: %s", got)
+	}
+	if got := play(stopsUnits(vrrp.ReasonNotLeader)).Standing.Ineligible; got != vrrp.ReasonNotLeader {
+		t.Errorf("a replica is ineligible for %q", got)
+	}
+	incomplete := func(s *Situation) { s.Settings.Incomplete = true }
+	if got := play(ownPriority(255), incomplete).Standing.Priority; got != 254 {
+		t.Errorf("an owner without its whole configuration has priority %d, want 254", got)
+	}
+}

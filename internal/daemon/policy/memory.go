@@ -1,0 +1,80 @@
+package policy
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// stallMemory is for how long after a stall the next one waits for preempt_delay.
+const stallMemory = 10 * time.Minute
+
+// Memory is what one decision passes on to the next. It has to outlive the process.
+type Memory struct {
+	// WaitingSince is since when only a delay has kept this node from replacing the master. It is zero otherwise.
+	WaitingSince time.Time `json:"waiting_since,omitzero"`
+	// RelievingSince is since when this node has been ready to replace a last resort. It is zero otherwise.
+	RelievingSince time.Time `json:"relieving_since,omitzero"`
+	// Best is the highest priority that the master has had with the configuration Config, while this node was backup.
+	// An advert does not say whether a low priority is a fault or a preference, but a fall from Best is a fault.
+	Best   uint8  `json:"best,omitempty"`
+	Config string `json:"config,omitempty"`
+	// WasWorse is true if the last comparison with the master went against this node.
+	WasWorse bool `json:"was_worse,omitempty"`
+	// StalledAt is when this node last came back from a stall. Waived is true while it may return at once from it.
+	StalledAt time.Time `json:"stalled_at,omitzero"`
+	Waived    bool      `json:"waived,omitempty"`
+	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it.
+	GaveWayAt time.Time `json:"gave_way_at,omitzero"`
+}
+
+// observe returns the memory with the news of a situation, before a rule is chosen.
+func (m Memory) observe(s *Situation) Memory {
+	if s.Node.Stalled && s.Node.Since.After(m.StalledAt) {
+		m.Waived = !m.stalledLately(s.Node.Since)
+		m.StalledAt = s.Node.Since
+	}
+
+	report := s.Master.Report
+	switch {
+	case s.Node.State != vrrp.Backup:
+		m.Best = 0
+		m.Config = ""
+	case report == nil:
+		m.Best = max(m.Best, s.Master.Priority)
+	case m.Config != "" && m.Config != report.Config: // a reload may have changed the priority
+		m.Best = report.Priority
+		m.Config = report.Config
+	default:
+		m.Best = max(m.Best, report.Priority)
+		m.Config = report.Config
+	}
+	return m
+}
+
+// after returns the memory once a rule is chosen.
+func (m Memory) after(r rule, now time.Time) Memory {
+	m.WaitingSince = trueSince(m.WaitingSince, r.allowed, now)
+	m.RelievingSince = trueSince(m.RelievingSince, r.reason == LastResort, now)
+	if r.reason != NoMaster { // the next advert shows more
+		m.Waived = m.Waived && r.allowed
+		m.WasWorse = r.reason == Worse || (m.WasWorse && r.reason == NoMessage)
+	}
+	return m
+}
+
+func (m Memory) stalledLately(now time.Time) bool { return within(stallMemory, m.StalledAt, now) }
+
+// trueSince returns since when a condition has held, given the previous result. It is zero if the condition is false.
+func trueSince(since time.Time, holds bool, now time.Time) time.Time {
+	switch {
+	case !holds:
+		return time.Time{}
+	case since.IsZero():
+		return now
+	}
+	return since
+}
+
+// within reports whether an event has happened, less than a duration ago.
+func within(d time.Duration, event, now time.Time) bool { return !event.IsZero() && now.Sub(event) < d }

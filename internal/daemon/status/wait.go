@@ -1,0 +1,39 @@
+package status
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// waitOf describes why a backup has not replaced the master, from a report of the given age. It is nil if there is
+// nothing to explain.
+func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
+	reason := policy.Reason(w.Reason)
+	switch reason {
+	case "":
+		return nil
+	case policy.Worse:
+		return &api.Wait{Reason: w.Reason, Text: "does not preempt: " + w.Loss}
+	}
+
+	left := max(time.Duration(w.In)*time.Millisecond-age, time.Second)
+	inWords := phrase.Duration(left.Round(time.Second), phrase.TwoUnits)
+	text := "takes over in " + inWords
+	switch reason {
+	case policy.Higher:
+		text += ", after preempt_delay"
+	case policy.NoMessage:
+		text += " at the latest: it waits for a message of the master"
+	case policy.Untested:
+		text += " at the latest: it has not yet tested its firewall"
+	case policy.Unchecked:
+		text += " at the latest: it has not yet checked its real servers"
+	case policy.MaybeWorse:
+		text += " at the latest: " + w.Loss
+	}
+	return &api.Wait{Reason: w.Reason, Text: text, Left: api.MillisecondsOf(left)}
+}
