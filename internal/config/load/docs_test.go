@@ -61,9 +61,9 @@ func TestDocumentedStandby(t *testing.T) {
 	}
 }
 
-// TestDocumentedOptions checks that the options in the tables of docs/vrrp.md exist.
+// TestDocumentedOptions checks that the options in the tables of docs/reference/vrrp.md exist.
 func TestDocumentedOptions(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/vrrp.md")
+	text, err := os.ReadFile("../../../docs/reference/vrrp.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestDocumentedOptions(t *testing.T) {
 	}
 	for _, option := range options {
 		if headerOf(option) != "[[vrrp]]" {
-			t.Errorf("docs/vrrp.md documents %s, which is no key of [[vrrp]]", option)
+			t.Errorf("docs/reference/vrrp.md documents %s, which is no key of [[vrrp]]", option)
 		}
 	}
 }
