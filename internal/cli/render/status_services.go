@@ -118,7 +118,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 		row.state = "failing"
 		row.paint = p.bad
 		notes = append(notes, "no answer at the address")
-	case r.Traffic.Fails() || s.Traffic.Fails():
+	case r.Traffic.Fails() || serversFail(s):
 		row.state = "failing"
 		row.paint = p.bad
 		notes = append(notes, "clients get no answers")
@@ -238,4 +238,10 @@ func serviceHints(s api.Status) string {
 		}
 	}
 	return b.String()
+}
+
+// serversFail reports whether all clients of a service fail, and the daemon knows no cause on the director.
+func serversFail(s api.ServiceStatus) bool {
+	fails := func(r api.RealStatus) bool { return r.Traffic.Fails() }
+	return s.Traffic.Fails() && slices.ContainsFunc(s.Real, fails)
 }

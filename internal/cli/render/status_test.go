@@ -165,6 +165,24 @@ func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
 	}
 }
 
+func TestOverviewBlamesServersOnlyIfTheDaemonDoes(t *testing.T) {
+	failing := &api.TrafficStatus{Failed: 3}
+	s := api.Status{Routers: []api.RouterStatus{{Name: "edge", State: "master"}}}
+	s.Services = []api.ServiceStatus{{
+		Name:    "web",
+		Router:  "edge",
+		Traffic: failing,
+		Real:    []api.RealStatus{{Health: "up"}, {Health: "up"}},
+	}}
+	if got := Overview(s, noColour); strings.Contains(got, "failing") {
+		t.Errorf("with a cause on the director:\n%s", got)
+	}
+	s.Services[0].Real[0].Traffic = failing
+	if got := Overview(s, noColour); strings.Count(got, "failing") != 2 {
+		t.Errorf("with a failing server:\n%s", got)
+	}
+}
+
 func TestOverviewDoesNotContradictItself(t *testing.T) {
 	s := api.Status{Pair: api.PairStatus{State: "ok", Lines: []string{"OK: lvs1 serves, lvs2 can take over."}}}
 	s.Routers = []api.RouterStatus{{Name: "edge", State: "master"}}

@@ -102,7 +102,7 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 			t.notes.todo(r.Place, r.text(),
 				"has the method %v, but a service has only one, and that of %s is %v: "+
 					"clients fail at this server until you set it up for that method, or remove it",
-				r.method, strings.Join(s.args, " "), chosen)
+				r.method, s.text(), chosen)
 		}
 	}
 

@@ -36,7 +36,7 @@ func isSample(root *statement) bool {
 	return len(instances) > 0 && len(servers) > 0 && !slices.ContainsFunc(servers, otherServer)
 }
 
-// isLeftover reports whether a virtual_server is from the sample file, and nothing in the file gives a node its address.
+// isLeftover reports whether a virtual_server is from the sample file, and the file gives no node its address.
 func (t *translator) isLeftover(s *statement) bool {
 	if !isSampleServer(s) {
 		return false

@@ -357,8 +357,8 @@ func (t *translator) persistenceMask(s *statement, svc *service) bool {
 		svc.copy("persistence_mask", line)
 	default:
 		t.notes.todo(line.Place, line.text(),
-			"was left out, because a mask needs 1 to 32 leading bits, so clients are now spread over all of %s: "+
-				"for one server at a time, see docs/ipvs.md", strings.Join(s.args, " "))
+			"was left out, because a mask needs 1 to 32 leading bits, so %s now spreads its clients: "+
+				"for one server at a time, see docs/ipvs.md", s.text())
 		return true
 	}
 	if s.arg(0) == "group" && !svc.byMark {

@@ -36,22 +36,32 @@ func TestVirtualServers(t *testing.T) {
 			want: `forward = "dr"`, says: "sorry_server 192.0.2.19 80: has the method NAT",
 		},
 		{name: "one server at a time", lines: sorry + first, want: "sorry = \"192.0.2.19\"\ndrain = \"0s\""},
-		{name: "the sorry server of a pool", lines: sorry + first + second, not: "drain", says: "where keepalived cuts them"},
+		{
+			name: "the sorry server of a pool", lines: sorry + first + second, not: "drain",
+			says: "where keepalived cuts them",
+		},
 		{name: "an inhibited standby", lines: sorry + "sorry_server_inhibit\n" + first, not: "drain", says: "set drain"},
-		{name: "the virtual address as the sorry server", lines: "sorry_server 192.0.2.1\n" + first, want: `sorry = "local"`},
+		{
+			name: "the virtual address as the sorry server", lines: "sorry_server 192.0.2.1\n" + first,
+			want: `sorry = "local"`,
+		},
 		{
 			name: "a real server as the sorry server", lines: "sorry_server 192.0.2.11\n" + first,
 			want: "# sorry", not: "drain", says: `set panic = "1%"`,
 		},
 		{
-			name: "large weights", lines: "quorum 100000\n" + firstWith("weight 100000") + realServer("192.0.2.12", "weight 10\n"),
+			name:  "large weights",
+			lines: "quorum 100000\n" + firstWith("weight 100000") + realServer("192.0.2.12", "weight 10\n"),
 			want: "quorum = 50000\n[[service.real]]\naddress = \"192.0.2.11\"\nweight = 50000\n" +
 				"[[service.real]]\naddress = \"192.0.2.12\"\nweight = 5\n",
 			says: "were divided by 2",
 		},
 		{name: "a semicolon", lines: firstWith("weight 5;"), want: "weight = 5\n", says: "keepalived reads it as 5"},
 		{name: "a port with DR", lines: realServer("192.0.2.11 8080", ""), says: "keepalived sends clients to port 80 too"},
-		{name: "retry 0 outside a check", lines: "retry 0\n" + firstWith("TCP_CHECK {\n}"), want: "fall = 2", says: "ignores it"},
+		{
+			name: "retry 0 outside a check", lines: "retry 0\n" + firstWith("TCP_CHECK {\n}"),
+			want: "fall = 2", says: "ignores it",
+		},
 		{name: "a keyword without a value", lines: "quorum\n" + first, says: "quorum: has no value"},
 	}
 	_, usual := imported(t, instance, nil)

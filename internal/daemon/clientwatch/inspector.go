@@ -30,8 +30,8 @@ func (e ClientPort) belongsTo(s *config.Service, listen netip.AddrPort) bool {
 	return s.Name == e.Service && sameFamily && sameListener
 }
 
-// refutedBy reports whether a client got through after e was found closed. Clients may arrive on another interface
-// than the test packet.
+// refutedBy reports whether a client got through after e was found closed. Clients may arrive on an interface
+// that the test packet did not use.
 func (e ClientPort) refutedBy(traffic Service) bool {
 	return traffic.Completed.Sub(e.Since) > alarmDelay
 }
