@@ -54,7 +54,7 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		retries = 3
 		retryDelay = 0 // no different interval after a failure
 		b.text(c.Place, "type", "dns")
-		t.notes.differs(c.Place, c.name, "also fails if the answer has no record of the requested type")
+		t.notes.differs(c.Place, c.name, "in haldir, an answer without a record of the requested type is a failure")
 		if n := c.get("name"); n != nil && n.arg(0) != "." {
 			b.text(n.Place, "name", n.arg(0))
 		}

@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,11 +73,12 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 	if sorry != nil {
 		servers = append(servers, sorry)
 	}
+	lacksMethod := func(r *server) bool { return r.method == method{} }
+	if inherited == (method{}) && slices.ContainsFunc(reals, lacksMethod) {
+		t.notes.todo(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
+	}
+	inherited = cmp.Or(inherited, method{forward: "nat"})
 	for _, r := range servers {
-		if r.method == (method{}) && inherited == (method{}) {
-			t.notes.todo(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
-			inherited.forward = "nat"
-		}
 		r.method = cmp.Or(r.method, inherited)
 	}
 
@@ -95,15 +97,20 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 	if len(remote) == 0 && len(reals) > 0 {
 		chosen = reals[0].method
 	}
-	chosen = cmp.Or(chosen, inherited, method{forward: "nat"})
+	chosen = cmp.Or(chosen, inherited)
 	for _, r := range remote {
-		if r.method != chosen {
-			r.comment = "had lvs_method " + r.method.String()
-			t.notes.todo(r.Place, r.text(),
-				"has the method %v, but a service has only one, and that of %s is %v: "+
-					"clients fail at this server until you set it up for that method, or remove it",
-				r.method, s.text(), chosen)
+		if r.method == chosen {
+			continue
 		}
+		setup := chosen.String()
+		if chosen.forward != "nat" && svc.changesPort(r) {
+			setup += " at the port of the service"
+		}
+		r.comment = fmt.Sprintf("had lvs_method %v: clients fail here until it is set up for %s", r.method, setup)
+		t.notes.todo(r.Place, r.text(),
+			"has the method %v, but a service has only one, and that of %s is now %v: "+
+				"clients fail at this server until you set it up for %s, or remove it",
+			r.method, s.text(), chosen, setup)
 	}
 
 	svc.forward = chosen.forward

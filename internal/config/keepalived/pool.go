@@ -125,7 +125,7 @@ func (t *translator) setSorry(svc *service, sorry *server, keeps bool) {
 				"although it is inhibited: for more time, set drain")
 	case len(svc.real) == 1:
 		drain := svc.text(sorry.Place, "drain", "0s")
-		drain.comment = "one server at a time: when it returns, the connections of the sorry server end"
+		drain.comment = "one server at a time: its return cuts the sorry server's connections. haldir drain cuts at once too"
 	default:
 		t.notes.differs(sorry.Place, sorry.text(),
 			"keeps its connections for up to 5 minutes after the real servers have returned, where keepalived cuts them. "+

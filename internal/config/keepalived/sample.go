@@ -6,10 +6,13 @@ import (
 	"strings"
 )
 
-// sampleServers has the real servers of each virtual server in the sample file of the keepalived package.
+// sampleServers has the real servers of the virtual servers in the sample file of the keepalived package, and in the
+// further samples with the same addresses.
 var sampleServers = map[string][]string{
 	"192.168.200.100 443": {"192.168.201.100"},
-	"10.10.10.2 1358":     {"192.168.200.2", "192.168.200.3"},
+	"192.168.200.100 80":  {"192.168.201.100"},
+	"192.168.200.100 25":  {"172.16.1.10", "172.16.1.11", "172.16.1.12"},
+	"10.10.10.2 1358":     {"192.168.200.2", "192.168.200.3", "192.168.200.6"},
 	"10.10.10.3 1358":     {"192.168.200.4", "192.168.200.5"},
 }
 
@@ -55,7 +58,7 @@ func (t *translator) leftover(s *statement) {
 	report := t.notes
 	t.notes = &notes{} // the details do not matter
 	if svc := t.virtualServer(s); svc != nil {
-		svc.leftOut = "it is from the sample file of keepalived, and no node has its address"
+		svc.leftOut = "it is from the sample file of keepalived, and no vrrp_instance has its address"
 	}
 	t.notes = report
 	s.markAllUsed()

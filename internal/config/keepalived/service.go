@@ -483,10 +483,11 @@ func (t *translator) assignAddresses() {
 				continue
 			}
 			r.add(svc.Place, "also", text)
+			r.item("also").comment = "the master now takes addresses of services that no vrrp_instance had: see the report"
 			t.notes.todo(svc.Place, a.String(),
-				"belongs to no vrrp_instance, so the master will now take it and announce it (see the key also). "+
-					"If the nodes have it in their network configuration, remove it there. "+
-					"If no node has it today, it may belong to another machine: delete it and its service from the result")
+				"belongs to no vrrp_instance, so the master will now take it and announce it, by the line also = [...]. "+
+					"If the network configuration or a script gives it to a node today, end that when you switch that node. "+
+					"If no node has it, it may belong to another machine: delete it from that line, and delete its service")
 		}
 	}
 }

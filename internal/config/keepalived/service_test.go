@@ -32,6 +32,10 @@ func TestVirtualServers(t *testing.T) {
 			want: `forward = "dr"`, says: "real_server 192.0.2.11 80: has the method TUN, but a service has only one",
 		},
 		{
+			name: "NAT to another port beside DR", lines: first + realServer("10.1.0.13 8080", "lvs_method NAT\n"),
+			says: "until you set it up for DR at the port of the service",
+		},
+		{
 			name: "the method of the sorry server", lines: sorry + "sorry_server_lvs_method NAT\n" + first,
 			want: `forward = "dr"`, says: "sorry_server 192.0.2.19 80: has the method NAT",
 		},
