@@ -24,9 +24,9 @@ import (
 // guestPrograms are copied to the guest, where tests always run without the race detector.
 var (
 	guestPrograms = []string{"ipvsadm", "ip", "nft"}
-	// routingDaemons are only for long tests.
-	routingDaemons = []string{"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"}
-	guestEnv       = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan"}
+	// otherDaemons are only for long tests.
+	otherDaemons = []string{"keepalived", "bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"}
+	guestEnv     = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan"}
 )
 
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
@@ -129,7 +129,7 @@ func (g inGuest) programFiles() (guest.Files, error) {
 	files := guest.Files{"/data/haldir": binary}
 	programs := guestPrograms
 	if !g.short {
-		programs = slices.Concat(programs, routingDaemons, machinePrograms, firewallPrograms)
+		programs = slices.Concat(programs, otherDaemons, machinePrograms, firewallPrograms)
 		folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
 		for _, folder := range folders {
 			files[folder] = folder

@@ -1,0 +1,3 @@
+// Package imported has only tests. They generate hundreds of virtual servers, and compare the real keepalived with
+// haldir after the import.
+package imported
