@@ -123,7 +123,7 @@ const flushTimeout = 2 * time.Second
 //   - Handlers record facts. Only reconcile derives the desired state from them, at the end of each turn.
 //   - A command returns only after the reconcile that follows it, so its caller sees outputs that include it.
 //   - The state files get a change before the speaker and the host do, so the director that follows a crash knows
-//     what this one has begun. Only the file of the lingers comes later, because a takeover must not wait for it.
+//     what this one has begun. Only syncLateFiles comes later, because a takeover must not wait for it.
 type Director struct {
 	Options
 	eventLoop

@@ -108,9 +108,7 @@ func (d *Director) syncFiles(v nodeview.View) {
 	f.lacks.Set(d.tracking.lacks.inEffect())
 	if v.Stopping {
 		f.verdict.Set(savedVerdict{})
-		f.policy.Set(elections.Saved{})
 	} else {
-		f.policy.Set(d.elections.Saved())
 		f.taken.Set(d.resources.Taken(v))
 	}
 
@@ -123,6 +121,16 @@ func (d *Director) syncFiles(v nodeview.View) {
 	if f.healthSaved.due(v.Now, changes, writeTook, writeErr) {
 		f.healthSaved.recordSave(v.Now, changes)
 		f.health.Replace(d.healthCache(v.Now))
+	}
+}
+
+// syncLateFiles saves what a takeover must not wait for. It follows syncHost.
+func (d *Director) syncLateFiles(v nodeview.View) {
+	d.files.lingers.Set(d.lingers.Addresses)
+	if v.Stopping {
+		d.files.policy.Set(elections.Saved{})
+	} else {
+		d.files.policy.Set(d.elections.Saved())
 	}
 }
 

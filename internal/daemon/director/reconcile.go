@@ -55,7 +55,7 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncFiles(v) // first, so that the director that follows a crash knows what this one has begun
 	d.syncSpeaker(v)
 	d.syncHost()
-	d.files.lingers.Set(d.lingers.Addresses) // after the host, because a takeover must not wait for it
+	d.syncLateFiles(v)
 	d.syncListeners()
 	d.syncChecker()
 	d.syncPeers(v)

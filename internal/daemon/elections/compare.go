@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -16,26 +17,39 @@ import (
 type comparer struct {
 	view    *nodeview.View
 	compute func() eligibility.Facts
-	facts   *eligibility.Facts
+	facts   eligibility.Facts
+	byBlock map[string]eligibility.Router // nil until facts is computed
+}
+
+// factsOf returns the facts with only the routers of some blocks, so that no search passes a thousand others.
+func (c *comparer) factsOf(blocks []string) eligibility.Facts {
+	if c.byBlock == nil {
+		c.facts = c.compute()
+		c.byBlock = make(map[string]eligibility.Router, len(c.facts.Routers))
+		for _, r := range c.facts.Routers {
+			c.byBlock[r.Name] = r
+		}
+	}
+	f := c.facts
+	f.Routers = slicesx.Map(blocks, func(block string) eligibility.Router { return c.byBlock[block] })
+	return f
 }
 
 // compare returns the comparison for a router, which includes those that move with it.
 func (c *comparer) compare(router string) policy.Comparison {
-	if c.facts == nil {
-		c.facts = new(c.compute())
-	}
 	node := c.view.Config.Node
 	blocks := c.view.MovingWith(*c.view.Router(router))
+	f := c.factsOf(blocks)
 	if c.view.Roles[router].State == vrrp.Master {
-		canSucceed := func(n eligibility.Node) bool { return !n.Here && c.canSucceed(n.Name, blocks) }
-		return policy.Comparison{Successor: slices.ContainsFunc(c.facts.Nodes, canSucceed)}
+		isSuccessor := func(n eligibility.Node) bool { return !n.Here && canSucceed(f, node, n.Name) }
+		return policy.Comparison{Successor: slices.ContainsFunc(f.Nodes, isSuccessor)}
 	}
 
-	losses := c.facts.LossesOfTaking(blocks, node)
-	untested := func(block string) bool { return c.facts.Router(block).Untested(node) }
+	losses := f.LossesOfTaking(blocks, node)
+	untested := func(r eligibility.Router) bool { return r.Untested(node) }
 	result := policy.Comparison{
 		Unchecked: losses.Has(hindrance.Unchecked),
-		Untested:  slices.ContainsFunc(blocks, untested),
+		Untested:  slices.ContainsFunc(f.Routers, untested),
 	}
 	if known := losses.Tolerating(hindrance.Unchecked); len(known) > 0 {
 		result.Loss = pairverdict.Objection(known[0])
@@ -43,12 +57,11 @@ func (c *comparer) compare(router string) policy.Comparison {
 	return result
 }
 
-// canSucceed reports whether the trackers of another node pass, and a failover of some blocks to it would go ahead.
-func (c *comparer) canSucceed(node string, blocks []string) bool {
-	for _, block := range blocks {
-		r := c.facts.Router(block)
-		successor := r.At(node)
-		objections := c.facts.Objections(r, r.At(c.view.Config.Node), successor)
+// canSucceed reports whether the trackers of another node pass, and a failover of all routers to it would go ahead.
+func canSucceed(f eligibility.Facts, master, other string) bool {
+	for _, r := range f.Routers {
+		successor := r.At(other)
+		objections := f.Objections(r, r.At(master), successor)
 		if successor.Trackers != peermsg.Passing || len(objections) > 0 {
 			return false
 		}

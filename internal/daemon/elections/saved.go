@@ -12,7 +12,7 @@ type Saved struct {
 func (e *Set) Saved() Saved {
 	s := Saved{Trackers: e.Trackers.memory}
 	for name, d := range e.Decisions {
-		if d.Memory != (policy.Memory{}) {
+		if !d.Routine() {
 			put(&s.Routers, name, d.Memory)
 		}
 	}

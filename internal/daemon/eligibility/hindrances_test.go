@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -33,6 +34,20 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 			change: func(master, backup side) {
 				master.Closed = hindrance.NamesOf("80/tcp")
 				backup.Closed = hindrance.NamesOf("80/tcp")
+			},
+		},
+		"a tracker without a result": {
+			change: func(master, backup side) {
+				master.Trackers = peermsg.Passing
+				backup.Trackers = peermsg.Unsure
+			},
+			want: Hindrances{of(hindrance.NoResult)},
+		},
+		"the same beside a master with an outage": {
+			change: func(master, backup side) {
+				master.Trackers = peermsg.Passing
+				master.Outage = "the firewall drops requests"
+				backup.Trackers = peermsg.Unsure
 			},
 		},
 		"other configuration": {

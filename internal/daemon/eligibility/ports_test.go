@@ -65,3 +65,14 @@ func TestPortOfAServiceHindersABackupButOnlyTheMasterReportsAnOutage(t *testing.
 		t.Errorf("the outage is %q, although the master reports none", outage)
 	}
 }
+
+func TestOnlyAPortOfClientsWithoutAResultIsUntested(t *testing.T) {
+	master := Member{Node: "a", Master: true, Open: hindrance.NamesOf("80/tcp", "9100/tcp")}
+	web := hindrance.NamesOf("80/tcp")
+	r := Router{Members: []Member{master, {Node: "open", Open: web}, {Node: "closed", Closed: web}, {Node: "new"}}}
+	for node, want := range map[string]bool{"open": false, "closed": false, "new": true} {
+		if got := r.Untested(node); got != want {
+			t.Errorf("%s is untested: %v, want %v", node, got, want)
+		}
+	}
+}

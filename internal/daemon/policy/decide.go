@@ -60,6 +60,12 @@ func (s Standing) Apply(r *vrrp.RouterConfig) {
 // Replaces reports whether the node replaces the master without a further event, now or later.
 func (d Decision) Replaces() bool { return d.Move != Stay && d.Move != GiveWay }
 
+// Routine reports whether the memory has only what the next advert shows again, so that it need not be saved.
+func (d Decision) Routine() bool {
+	ofMaster := Memory{Best: d.Memory.Best, Config: d.Memory.Config}
+	return d.Memory == ofMaster && d.Standing.Preemption.ReclaimBelow == 0 && d.Reason != Ceded
+}
+
 // Decide returns what this node does about the master of a virtual router.
 func Decide(s Situation) Decision {
 	s.Memory = s.Memory.observe(&s)
@@ -68,7 +74,7 @@ func Decide(s Situation) Decision {
 		Reason:   rule.reason,
 		Delay:    rule.delay,
 		Loss:     s.Comparison.Loss,
-		Compares: rule.allowed || s.mayGiveWay(),
+		Compares: rule.byPreference() || s.mayGiveWay(),
 		Memory:   s.Memory.after(rule, s.Now),
 	}
 	overdue := rule.reason == LastResort && !within(handoverTimeout, d.Memory.RelievingSince, s.Now)

@@ -33,6 +33,8 @@ func play(changes ...change) Decision {
 	return Decide(s)
 }
 
+func away(s *Situation)       { s.Node.State = vrrp.Init }
+func rejoins(s *Situation)    { s.Node.State = vrrp.Backup }
 func nothing(*Situation)      {}
 func handedOver(s *Situation) { s.Order = HandedOver }
 func takeBack(s *Situation)   { s.Order = TakeBack }
@@ -116,6 +118,7 @@ func TestDecide(t *testing.T) {
 		"and sends no messages":    {events{silent, handedOver, advertises(40), later(delay)}, Preempt, Higher},
 		"both nodes fail":          {events{handedOver, ownPriority(90), advertises(40)}, Stay, Ceded},
 		"the successor fails more": {events{handedOver, ownPriority(140), advertises(40)}, Wait, Higher},
+		"while this node is away":  {events{handedOver, away, advertises(40), rejoins}, Wait, Higher},
 		"a reload lowers it":       {events{handedOver, advertises(90), reloaded}, Stay, Ceded},
 		"the message comes first":  {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
 

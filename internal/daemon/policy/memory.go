@@ -37,6 +37,7 @@ func (m Memory) observe(s *Situation) Memory {
 
 	report := s.Master.Report
 	switch {
+	case s.Node.State == vrrp.Init && s.Order == HandedOver: // the successor may fail while this node is away
 	case s.Node.State != vrrp.Backup:
 		m.Best = 0
 		m.Config = ""

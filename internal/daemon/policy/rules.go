@@ -57,6 +57,11 @@ type rule struct {
 	reason  Reason
 }
 
+// byPreference reports whether the rule allows a move that needs a successor as good as the master.
+func (r rule) byPreference() bool {
+	return r.allowed && r.reason != LastResort && r.reason != Owner && r.reason != Ordered
+}
+
 func never(r Reason) rule                      { return rule{reason: r} }
 func atOnce(r Reason) rule                     { return rule{allowed: true, reason: r} }
 func after(delay time.Duration, r Reason) rule { return rule{allowed: true, delay: delay, reason: r} }

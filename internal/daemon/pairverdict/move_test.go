@@ -1,0 +1,43 @@
+package pairverdict
+
+import (
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+)
+
+func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
+	type member = eligibility.Member
+	dead := hindrance.Of(hindrance.ServerDown, "proxy")
+	web := hindrance.NamesOf("80/tcp")
+	const failover = ", or run haldir failover on a"
+	tests := map[string]struct {
+		master, backup member
+		maintenance    bool
+		want           string
+	}{
+		"a dead server":  {master: member{Lack: dead}, want: failover},
+		"on both nodes":  {master: member{Lack: dead}, backup: member{Lack: dead}},
+		"a closed port":  {master: member{Closed: web}, backup: member{Open: web}, want: failover},
+		"closed on both": {master: member{Closed: web}, backup: member{Closed: web}},
+		"a replica":      {master: member{Lack: dead}, backup: member{Ineligible: hindrance.Of(hindrance.NotLeader)}},
+		"a maintenance": {
+			master:      member{Lack: dead},
+			maintenance: true,
+			want:        ", or run haldir maintenance off on b and then haldir failover on a",
+		},
+	}
+	for name, test := range tests {
+		now := time.Now()
+		nodes := []eligibility.Node{{Name: "a", Here: true}, {Name: "b", Heard: now, Maintenance: test.maintenance}}
+		master, backup := test.master, test.backup
+		master.Node, master.Master = "a", true
+		backup.Node, backup.CanTakeOver = "b", true
+		f := facts{eligibility.Facts{Now: now, Silence: time.Minute, Nodes: nodes}}
+		if got := f.orMove(eligibility.Router{Members: []member{master, backup}}); got != test.want {
+			t.Errorf("%s: %q, want %q", name, got, test.want)
+		}
+	}
+}
