@@ -56,8 +56,9 @@ func TestReferenceHasTheModulesOfEachFeature(t *testing.T) {
 	}
 	slices.Sort(tunnelModules)
 	want := [][]string{
-		append(serviceModules, "ip_vs_SCHEDULER"), {"ip_vs_pe_ENGINE"}, ruleModules, snatModules, vmacModules, anycastModules,
-		lingerModules, ipvsLingerModules, redirectModules, tunnelModules, gueModules, socketModules, firewallModules,
+		append(serviceModules, "ip_vs_SCHEDULER"), {"ip_vs_pe_ENGINE"}, ruleModules, snatModules,
+		vmacModules, anycastModules, lingerModules, ipvsLingerModules,
+		redirectModules, tunnelModules, gueModules, socketModules, firewallModules,
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("modules (-code +docs/reference/host.md):\n%s", d)

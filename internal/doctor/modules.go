@@ -139,7 +139,8 @@ func (e kernelRules) modules() {
 		evidence := fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load",
 			n.module, e.Host.Kernel)
 		remedy := "install the package with this kernel's modules (linux-modules-extra on some distributions), " +
-			"or another kernel; if this host loads no modules after its boot, list " + n.module + " in /etc/modules-load.d"
+			"or another kernel; if this host loads no modules after its boot, " +
+			"list " + n.module + " in /etc/modules-load.d"
 		e.found(n.id, title, evidence, remedy)
 	}
 }

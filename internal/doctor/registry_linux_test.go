@@ -42,8 +42,9 @@ func playAll(t *testing.T, faults []fault) {
 
 var (
 	// transient matches the commands whose effect ends at a reboot, and lasting the texts that say how to keep it.
-	transient = regexp.MustCompile(`sysctl -w|nft insert|tables.* -I|ip( -6)? (link set|route (add|ch|re))|modprobe |realserver apply`)
-	lasting   = regexp.MustCompile(`/etc/|each (start|boot)|network configuration|file of your firewall`)
+	transient = regexp.MustCompile(`sysctl -w|nft insert|tables.* -I|modprobe |realserver apply|` +
+		`ip( -6)? (link set|route (add|change|replace))`)
+	lasting = regexp.MustCompile(`/etc/|each (start|boot)|network configuration|file of your firewall`)
 )
 
 func (f fault) play(t *testing.T) {

@@ -20,6 +20,7 @@ func TestOnlyFlowsOfServersThatHaveLeftThePoolMove(t *testing.T) {
 	first, second := desired.DestKey(s.Real[0], s.Listen[0]), desired.DestKey(s.Real[1], s.Listen[0])
 	stranger := ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.77"), Port: 80}
 	serving := []ipvsctl.Dest{{Key: second, Weight: 1}}
+	allDraining := []ipvsctl.Dest{{Key: second}}
 	withWeight0 := []ipvsctl.Dest{{Key: first}, serving[0]}
 	tests := map[string]struct {
 		server           ipvsctl.DestKey
@@ -28,15 +29,15 @@ func TestOnlyFlowsOfServersThatHaveLeftThePoolMove(t *testing.T) {
 		masterFor        time.Duration
 		moves, unsettled bool
 	}{
-		"in the pool":        {server: second, health: healthcheck.Down, dests: serving},
-		"failed":             {server: first, health: healthcheck.Down, dests: serving, moves: true},
-		"disabled":           {server: first, health: healthcheck.Up, dests: serving, moves: true},
-		"quiesced":           {server: first, health: healthcheck.Down, dests: withWeight0},
-		"draining":           {server: first, health: healthcheck.Up, dests: withWeight0, masterFor: time.Hour},
-		"not checked yet":    {server: first, health: healthcheck.Unknown, dests: serving, unsettled: true},
-		"no server has room": {server: first, health: healthcheck.Down, dests: []ipvsctl.Dest{{Key: second}}, unsettled: true},
-		"removed lately":     {server: stranger, dests: serving, masterFor: drain - time.Second, unsettled: true},
-		"removed long ago":   {server: stranger, dests: serving, masterFor: drain, moves: true},
+		"in the pool":      {server: second, health: healthcheck.Down, dests: serving},
+		"failed":           {server: first, health: healthcheck.Down, dests: serving, moves: true},
+		"disabled":         {server: first, health: healthcheck.Up, dests: serving, moves: true},
+		"quiesced":         {server: first, health: healthcheck.Down, dests: withWeight0},
+		"draining":         {server: first, health: healthcheck.Up, dests: withWeight0, masterFor: time.Hour},
+		"not checked yet":  {server: first, health: healthcheck.Unknown, dests: serving, unsettled: true},
+		"no server serves": {server: first, health: healthcheck.Down, dests: allDraining, unsettled: true},
+		"removed lately":   {server: stranger, dests: serving, masterFor: drain - time.Second, unsettled: true},
+		"removed long ago": {server: stranger, dests: serving, masterFor: drain, moves: true},
 	}
 	for name, test := range tests {
 		v := viewOf(c, vrrp.Master)
@@ -72,7 +73,8 @@ func TestMovedFlowsFollowTheWeights(t *testing.T) {
 	client := netip.MustParseAddr("198.18.0.0")
 	for range 1000 {
 		client = client.Next()
-		flows[p.choose(ipvsctl.Connection{Client: netip.AddrPortFrom(client, 1), Virtual: netip.AddrPortFrom(light, 53)})]++
+		flow := ipvsctl.Connection{Client: netip.AddrPortFrom(client, 1), Virtual: netip.AddrPortFrom(light, 53)}
+		flows[p.choose(flow)]++
 	}
 	if n := flows[netip.AddrPortFrom(heavy, 53)]; len(flows) != 2 || n < 700 || n > 800 {
 		t.Errorf("got %v, want three quarters at %s, and the port of the service", flows, heavy)

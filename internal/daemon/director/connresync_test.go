@@ -120,7 +120,8 @@ func TestMasterWarnsWhileTheSyncDoesNotArrive(t *testing.T) {
 		master, backup := startCopyingPair(t, 0)
 		defer master.end()
 		defer backup.end()
-		open := ipvsctl.Connection{Protocol: ipvsctl.TCP, Client: netip.MustParseAddrPort("198.51.100.7:1"), State: "ESTABLISHED"}
+		client := netip.MustParseAddrPort("198.51.100.7:1")
+		open := ipvsctl.Connection{Protocol: ipvsctl.TCP, Client: client, State: "ESTABLISHED"}
 		warns := func(n *testNode, table ipvsctl.Connection) bool {
 			n.host.Mu.Lock()
 			n.host.ConnTable = []ipvsctl.Connection{table}

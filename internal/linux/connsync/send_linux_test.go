@@ -225,10 +225,11 @@ func TestCopyToSelfAssignsEntriesToTheirServer(t *testing.T) {
 func TestCopyReplacesTheServerOfAUDPFlow(t *testing.T) {
 	d, _ := newDirectors(t, netip.Addr{})
 	second, third := at("192.0.2.12:80"), at("192.0.2.13:80")
+	inPool := ipvsctl.DestKey{Address: second.Addr(), Port: second.Port()}
 	service := ipvsctl.Service{
 		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.UDP, Address: virtual.Addr(), Port: virtual.Port()},
 		Scheduler: "rr",
-		Dests:     []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: second.Addr(), Port: 80}, Forward: ipvsctl.DR, Weight: 1}},
+		Dests:     []ipvsctl.Dest{{Key: inPool, Forward: ipvsctl.DR, Weight: 1}},
 	}
 	owned := func(ipvsctl.ServiceKey) bool { return true }
 	_, err := ipvsctl.NewReconciler(d.ipvs).Reconcile(t.Context(), ipvsctl.Table{service}, owned)

@@ -42,7 +42,8 @@ func TestRemedyLetsOnlyTheRepliesOfRealServersPass(t *testing.T) {
 	starts := map[string]func(site){
 		"ufw": func(s site) { s.run("ufw --force reset; ufw logging off; ufw --force enable") },
 		"firewalld": func(s site) {
-			s.run("mkdir /run/dbus; dbus-daemon --system --fork; firewall-offline-cmd --zone=internal --add-interface=eth1")
+			s.run("mkdir /run/dbus; dbus-daemon --system --fork")
+			s.run("firewall-offline-cmd --zone=internal --add-interface=eth1")
 			s.Start(s.T, "firewalld", "firewalld --nofork --nopid --log-target console")
 			testenv.Await(s, "firewalld", func() bool {
 				_, err := s.Try("firewall-cmd --state")
