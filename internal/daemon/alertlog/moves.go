@@ -42,6 +42,16 @@ func (m Moves) Flapping(now time.Time) bool {
 // Moves returns the unplanned moves of each router since the logger was made.
 func (logger *Logger) Moves() map[string]Moves { return maps.Clone(logger.moves) }
 
+// MovedSince reports whether a failure has moved a router after a time.
+func (logger *Logger) MovedSince(t time.Time) bool {
+	for _, m := range logger.moves {
+		if m.latest[0].After(t) {
+			return true
+		}
+	}
+	return false
+}
+
 // unplannedMove returns the warning about a move that a failure has caused.
 func unplannedMove(message string, otherNode attr, cause string) sentence {
 	s := newSentence(slog.LevelWarn, message, otherNode, attr{"cause", cause})

@@ -35,10 +35,11 @@ var errPortTaken = fmt.Errorf("another program has UDP port %d", peermsg.Port)
 // peers connects the table of the other directors to the network.
 type peers struct {
 	*peertable.Table
-	verdict  peertable.VerdictWatch // detects lasting changes of the verdict on the pair
-	since    time.Time              // when this director began to listen to the others
-	count    peertable.Count        // the last result of countConnections
-	received chan peermsg.Datagram  // the datagrams that the loop has not handled yet
+	verdict    peertable.VerdictWatch // detects lasting changes of the verdict on the pair
+	lastChange time.Time              // when it found the last one
+	since      time.Time              // when this director began to listen to the others
+	count      peertable.Count        // the last result of countConnections
+	received   chan peermsg.Datagram  // the datagrams that the loop has not handled yet
 }
 
 func (p *peers) init(x *nodeview.Index, log *slog.Logger) {

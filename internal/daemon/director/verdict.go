@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -28,6 +29,10 @@ func (d *Director) judgePair(v nodeview.View) {
 		d.alertLog.Verdict(v, facts, present)
 		return
 	}
+	// The verdict may be computed some seconds after the move. A move belongs to only one change.
+	const lag = 5 * time.Second
+	change.Moved = d.alertLog.MovedSince(desired.Later(change.Since.Add(-lag), d.peerTable.lastChange))
+	d.peerTable.lastChange = v.Now
 	d.alertLog.NewVerdict(v, facts, change)
 	d.record(journal.Event{
 		Kind:   journal.KindPair,

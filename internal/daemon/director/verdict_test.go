@@ -58,9 +58,10 @@ func TestEachChangeOfTheVerdictIsSent(t *testing.T) {
 		chat.want(t, "planned steps", "")
 
 		two.serverDead.Store(true)
-		chat.want(t, "the first failure", `Not redundant: .* is down on lvs2. Before: OK for 5. s. Sent by lvs1. Remedy: .*`)
+		chat.want(t, "the first failure",
+			`Not redundant: .* is down on lvs2. Since ..:..:.. \S+ Before: OK for 5. s. Sent by lvs1. Remedy: .*`)
 		one.serverDead.Store(true)
-		chat.want(t, "the second one", `Not served: .* Before: Not redundant for 1[456] s.*`)
+		chat.want(t, "the second one", `Not served: .* Before: Not redundant for 1[456] s.* is down on lvs2 too`)
 		one.repair()
 		two.repair()
 		chat.want(t, "the repair", `OK: lvs1 serves, lvs2 can take over. Before: Not served for 1[456] s. Sent by lvs1.`)
@@ -70,6 +71,16 @@ func TestEachChangeOfTheVerdictIsSent(t *testing.T) {
 		}
 		two.setMaintenance(true)
 		chat.want(t, "a maintenance", `Not redundant: lvs1 serves, but lvs2 is in maintenance.*`)
+	})
+}
+
+func TestTheVerdictAfterATakeoverSaysThatTheAddressHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, _ := startWithChat(t)
+		one.powerOff()
+		two.chat.want(t, "a power cut", `Not redundant: lvs2 serves, [^.]*\. A failure has moved the address, .*`)
+		one.start()
+		two.chat.want(t, "the return", `OK: [^.]*\. Before: .*`)
 	})
 }
 

@@ -63,7 +63,7 @@ func (vs *verdicts) events(v nodeview.View, begun func(Subject) bool) (events []
 }
 
 func verdictEvent(s Subject, c pairverdict.Change) Event {
-	e := Event{Subject: s, Reason: c.Text, At: c.Since, Before: c.Before()}
+	e := Event{Subject: s, Reason: c.Text, At: c.Since, Before: c.Before(), Moved: c.Moved}
 	switch {
 	case s.Topic == Verdict:
 		e.State = State(c.State)
@@ -79,8 +79,15 @@ func verdictEvent(s Subject, c pairverdict.Change) Event {
 
 // verdictText describes an event about the pair. It begins as the status does.
 func (e Event) verdictText() string {
+	text := e.Reason
+	if e.Moved {
+		text += " A failure has moved the address, which may have interrupted clients."
+	}
+	if e.Subject.Topic == Verdict && e.State != State(pairverdict.OK) { // a node that is cut off sends it late
+		text += " Since " + e.At.Format("15:04:05 MST") + "."
+	}
 	// No full stop follows the remedy, because it may end with a command.
-	return e.Reason + phrase.IfSet(" Before: %s.", e.Before) + " Sent by " + e.Node + "." +
+	return text + phrase.IfSet(" Before: %s.", e.Before) + " Sent by " + e.Node + "." +
 		phrase.IfSet(" Remedy: %s", e.Detail)
 }
 

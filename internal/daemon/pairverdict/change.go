@@ -19,6 +19,8 @@ type Change struct {
 	Since time.Time
 	// Previous is zero after a start, and if a new director process repeats the verdict of the last one.
 	Previous Period
+	// Moved is true if a failure has moved an address when the state began.
+	Moved bool
 }
 
 // Before says how long the previous state lasted, as in "Not served for 24 s". It is empty if there is none.

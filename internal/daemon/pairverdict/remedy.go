@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -54,8 +55,8 @@ func (f facts) remedy(state State, r eligibility.Router) string {
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; "+
 			"if haldir runs there, run haldir doctor on both nodes", f.crashedHolder(r))
 	case state == TwoMasters && f.strayHolder(r) != "":
-		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it",
-			f.strayHolder(r))
+		return fmt.Sprintf("if this lasts, the address was probably added by hand on %s; "+
+			"haldir status there shows how to remove it", f.strayHolder(r))
 	case state == TwoMasters:
 		return compareFirst + "run haldir doctor on both nodes: it finds what drops VRRP adverts " +
 			"(IP protocol 112), and other hosts with the address"
@@ -137,13 +138,22 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 		return startServer[0] + ", or " + endMaintenance[0]
 	}
 	if state == NotServed && len(startServer) > 0 {
-		return startServer[0] + f.orMove(r)
+		return startServer[0] + cmp.Or(f.orMove(r), downOnBackups(r))
 	}
 	steps := slices.Concat(startServer, endMaintenance, startNode, repair, findLeader)
 	if state != OK && len(steps) > 0 {
 		return steps[0]
 	}
 	return ""
+}
+
+// downOnBackups returns the end of a remedy, which names the backups whose server is down like that of the master.
+func downOnBackups(r eligibility.Router) string {
+	down := slicesx.Filter(r.Members, func(member eligibility.Member) bool {
+		return !member.Master && member.Lack.Is(hindrance.ServerDown)
+	})
+	names := slicesx.Map(down, func(member eligibility.Member) string { return member.Node })
+	return phrase.IfSet("; a server is down on %s too", list(names))
 }
 
 // outageOf returns the master of a router if nothing but an outage keeps it from serving, and otherwise the zero value.

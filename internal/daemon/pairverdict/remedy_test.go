@@ -161,7 +161,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 				f.Routers[0].Members[1].Master = true
 				f.Routers[0].Members[1].Quiet = true
 			},
-			want: "the address was probably added by hand on lvs2",
+			want: "if this lasts, the address was probably added by hand on lvs2",
 		},
 		"missing interface": {
 			change: func(f *eligibility.Facts) {

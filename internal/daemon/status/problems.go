@@ -201,7 +201,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	}
 	if moves := v.Unplanned[r.Name]; moves.Flapping(v.Now) {
 		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s "+
-			"(remedy: haldir events shows each cause; preempt_delay or preempt = false damps the moves)",
+			"(remedy: haldir events shows each cause; a longer preempt_delay or preempt = false damps the moves)",
 			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), moves.Cause)
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
