@@ -89,7 +89,7 @@ func TestWorseNodeSaysWhyItWaitsAndOutlivesAnUpgrade(t *testing.T) {
 
 func TestPeakIsAWarningAndOutlivesAnUpgrade(t *testing.T) {
 	onSite(t, recipe, func(s *site, one, two *machine) {
-		warns := func() bool { return mentions(one.status().Problems, "is slow, probably from a peak of load") }
+		warns := func() bool { return mentions(one.status().Problems, "is slow or hangs") }
 		s.watch(one.peak)
 		if warns() {
 			t.Error("the warning outlasts the peak")
@@ -151,6 +151,23 @@ func TestSlowSuccessorIsNoSplitBrain(t *testing.T) {
 			if events := m.node.splitBrainEvents(); len(events) > 0 {
 				t.Errorf("%s reports %q", m.name, events)
 			}
+		}
+	})
+}
+
+func TestMasterGivesWayEachTimeItsTrackerHasNoResult(t *testing.T) {
+	onSite(t, recipe, func(s *site, one, two *machine) {
+		for range 2 {
+			if o := s.watch(one.blindTracker); o != (outcome{holder: "lvs2", moves: 1}) {
+				t.Fatalf("without a result: %v", o)
+			}
+			status := two.status()
+			note := status.Routers[0].Nodes[0].Hindrance
+			if !strings.HasSuffix(status.Pair.Text, "but a tracker has no result on lvs1.") || note == "" {
+				t.Errorf("lvs2 says %q, with the note %q", status.Pair.Text, note)
+			}
+			s.watch(one.repair)
+			s.watch(one.failback)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
@@ -26,6 +27,9 @@ func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved
 			h = more[0]
 		}
 		return stateWith(h), f.describe(r, member, h)
+	}
+	if member.Trackers == peermsg.Unsure {
+		return Unknown, f.describe(r, member, hindrance.Of(hindrance.NoResult))
 	}
 	return OK, member.Node + " waits to take over"
 }

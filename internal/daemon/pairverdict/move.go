@@ -6,11 +6,17 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// orMove returns the end of a remedy for an outage: the command that moves the address to a node without the master's
-// fault. It is empty if no such node is known.
-func (f facts) orMove(r eligibility.Router) string {
+// moveOr returns a remedy for an outage. A move comes first, because the repair may end with a comment for the shell.
+func (f facts) moveOr(r eligibility.Router, repair string) string {
+	return phrase.IfSet("%s, or ", f.move(r)) + repair
+}
+
+// move returns the command that moves the address to a node without the master's fault. It is empty if no such node is
+// known.
+func (f facts) move(r eligibility.Router) string {
 	master, served := r.Master()
 	if !served {
 		return ""
@@ -22,10 +28,9 @@ func (f facts) orMove(r eligibility.Router) string {
 		hindrances := f.Hindrances(r, other)
 		switch {
 		case hindrances.Has(hindrance.Maintenance) && !hindrances.Has(hindrance.Silent):
-			return fmt.Sprintf(", or run haldir maintenance off on %s and then haldir failover on %s",
-				other.Node, master.Node)
+			return fmt.Sprintf("run haldir maintenance off on %s and then haldir failover on %s", other.Node, master.Node)
 		case other.CanTakeOver && len(f.Objections(r, master, other)) == 0:
-			return ", or run haldir failover on " + master.Node
+			return "run haldir failover on " + master.Node
 		}
 	}
 	return ""

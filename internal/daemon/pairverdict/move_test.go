@@ -12,7 +12,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 	type member = eligibility.Member
 	dead := hindrance.Of(hindrance.ServerDown, "proxy")
 	web := hindrance.NamesOf("80/tcp")
-	const failover = ", or run haldir failover on a"
+	const failover = "run haldir failover on a"
 	tests := map[string]struct {
 		master, backup member
 		maintenance    bool
@@ -26,7 +26,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 		"a maintenance": {
 			master:      member{Lack: dead},
 			maintenance: true,
-			want:        ", or run haldir maintenance off on b and then haldir failover on a",
+			want:        "run haldir maintenance off on b and then haldir failover on a",
 		},
 	}
 	for name, test := range tests {
@@ -36,7 +36,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 		master.Node, master.Master = "a", true
 		backup.Node, backup.CanTakeOver = "b", true
 		f := facts{eligibility.Facts{Now: now, Silence: time.Minute, Nodes: nodes}}
-		if got := f.orMove(eligibility.Router{Members: []member{master, backup}}); got != test.want {
+		if got := f.move(eligibility.Router{Members: []member{master, backup}}); got != test.want {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
 	}

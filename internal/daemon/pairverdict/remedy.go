@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -32,7 +33,7 @@ func (f facts) remedy(state State, r eligibility.Router) string {
 		step, _ := repairOf(r, r.Members[misnamed], here)
 		return step
 	case state == NotServed && outageOf(r).Remedy != "":
-		return outageOf(r).Remedy + f.orMove(r)
+		return f.moveOr(r, outageOf(r).Remedy)
 	case state == NotRedundant && r.Lost != "" && f.readyBackup(r) != "":
 		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
 			"if the master has lost that network, run haldir failover there", r.Lost)
@@ -121,6 +122,8 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 		case intact && claimsToLead && state == NotRedundant:
 			findLeader = []string{"find out which node is the leader; " +
 				"if only one is, correct the tracker, which must be up only there"}
+		case intact && member.Trackers == peermsg.Unsure:
+			repair = append(repair, fmt.Sprintf("repair the tracker that haldir status on %s names", n.Name))
 		case intact && aboutToTakeOver: // it needs no help
 		default:
 			step, server := repairOf(r, member, n.Here)
@@ -138,7 +141,7 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 		return startServer[0] + ", or " + endMaintenance[0]
 	}
 	if state == NotServed && len(startServer) > 0 {
-		return startServer[0] + cmp.Or(f.orMove(r), downOnBackups(r))
+		return startServer[0] + cmp.Or(phrase.IfSet(", or %s", f.move(r)), downOnBackups(r))
 	}
 	steps := slices.Concat(startServer, endMaintenance, startNode, repair, findLeader)
 	if state != OK && len(steps) > 0 {
@@ -180,7 +183,7 @@ func (f facts) readyBackup(r eligibility.Router) string {
 func (f facts) poolRemedy() string {
 	for _, r := range f.Routers {
 		if remedy := outageOf(r).Remedy; remedy != "" {
-			return remedy + f.orMove(r)
+			return f.moveOr(r, remedy)
 		}
 	}
 	for _, r := range f.Routers {
@@ -194,8 +197,8 @@ func (f facts) poolRemedy() string {
 	}
 	const repair = "repair the real servers; haldir doctor on each of them finds the usual causes"
 	for _, r := range f.Routers {
-		if move := f.orMove(r); move != "" {
-			return repair + move
+		if f.move(r) != "" {
+			return f.moveOr(r, repair)
 		}
 	}
 	return repair

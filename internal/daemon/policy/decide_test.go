@@ -151,6 +151,7 @@ func TestDecide(t *testing.T) {
 		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},
 		"on a new master":   {events{becomesMaster, unsureBesideASuccessor}, Stay, NotBackup},
 		"after an attempt":  {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, gaveWay}, Stay, NotBackup},
+		"a second time":     {events{becomesMaster, later(time.Hour), gaveWay, unsureBesideASuccessor}, GiveWay, NoResult},
 		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
 	}
 	for name, test := range tests {

@@ -24,7 +24,7 @@ type Memory struct {
 	// StalledAt is when this node last came back from a stall. Waived is true while it may return at once from it.
 	StalledAt time.Time `json:"stalled_at,omitzero"`
 	Waived    bool      `json:"waived,omitempty"`
-	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it.
+	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it. A result of the tracker ends it.
 	GaveWayAt time.Time `json:"gave_way_at,omitzero"`
 }
 
@@ -33,6 +33,10 @@ func (m Memory) observe(s *Situation) Memory {
 	if s.Node.Stalled && s.Node.Since.After(m.StalledAt) {
 		m.Waived = !m.stalledLately(s.Node.Since)
 		m.StalledAt = s.Node.Since
+	}
+
+	if !s.Node.Unsure {
+		m.GaveWayAt = time.Time{}
 	}
 
 	report := s.Master.Report

@@ -17,7 +17,7 @@ const (
 	checksTimeout = 5 * time.Minute
 )
 
-// giveWayInterval is the shortest time between two attempts to give way.
+// giveWayInterval is the shortest time between two attempts to give way for the same fault.
 const giveWayInterval = 5 * time.Minute
 
 // Reason names the rule that has decided. The values are part of the messages between nodes, and of the status.

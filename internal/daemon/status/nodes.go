@@ -31,6 +31,10 @@ func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
 				n = otherRole(&trusted, member, r)
 			}
 			n.Node = member.Node
+			if member.Trackers == peermsg.Unsure && n.Hindrance == "" {
+				n.Hindrance = hindrance.Of(hindrance.NoResult).String()
+				n.HindranceKind = string(hindrance.NoResult)
+			}
 			p := trusted.Latest(member.Node)
 			sameConfig := p != nil && p.Config == v.Config.Digest()
 			if member.Node == v.Config.Node || sameConfig {
