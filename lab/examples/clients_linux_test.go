@@ -22,7 +22,7 @@ const (
 	// pace is the pause of a client between two requests.
 	pace = time.Second
 	// stallTimeout is how long a client waits for a packet. It covers a takeover, and the pauses of TCP after it.
-	stallTimeout = 30 * time.Second
+	stallTimeout = time.Minute
 )
 
 // lastingClient has one connection to the service, and never opens another one.

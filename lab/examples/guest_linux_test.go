@@ -79,11 +79,13 @@ func (g *guest) inFolder(script string) {
 
 // powerOn starts QEMU beside the switches, so that it ends with them. QEMU takes the place of the boot loader.
 func (g *guest) powerOn() {
-	parameters := "root=/dev/vda console=ttyS0 quiet net.ifnames=0 " + emulation.KernelParameters
+	parameters := "root=/dev/vda console=ttyS0 quiet net.ifnames=0 systemd.default_timeout_start_sec=300 " +
+		emulation.KernelParameters
 	if khz, known := tsc.KHz(); known {
 		parameters += fmt.Sprint(" tsc_early_khz=", khz)
 	}
 	command := []string{
+		"setsid", // the scheduler shares time among sessions, so a machine that boots does not starve the others
 		"qemu-system-x86_64 -nodefaults -no-user-config -display none",
 		"-accel tcg -machine q35 -m 768 -cpu " + emulation.Processor,
 		fmt.Sprintf("-kernel '%[1]s/vmlinuz' -initrd '%[1]s/initrd.img' -append '%s'", diskFolder, parameters),
