@@ -255,7 +255,7 @@ func (p *production) unplanned(work func()) {
 
 func (p *production) awaitHealth() {
 	for _, h := range p.nodes() {
-		h.expect("haldir status", []string{"OK: web1 serves, web2 can take over."})
+		h.expect("haldir status", []string{"OK: web1 …, web2 can take over."})
 	}
 }
 
