@@ -23,7 +23,7 @@ var (
 	bareFlag     = flag.Bool("bare", false, "only boot the machines, to try the page by hand")
 	keepFlag     = flag.Bool("keep", false, "leave the machines of a failed test running")
 	firewallFlag = flag.String("firewall", "ufw", "the firewall of the nodes: ufw or firewalld")
-	intervalFlag = flag.Duration("interval", 3*time.Second, "the advert interval, from which the timers of checks follow")
+	intervalFlag = flag.Duration("interval", 2*time.Second, "the advert interval, from which the timers of checks follow")
 )
 
 const productionPage = "docs/production.md"
