@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -96,6 +97,28 @@ func TestFailbackOnThePreferredNodeDoesNotWaitForPreemption(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFailbackOnThePreferredNodeWaitsForASlowElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const interval = 10 * time.Second
+		segment := &applytest.Segment{}
+		p := startPairWith(t, func(n *testNode) {
+			n.host.Segment = segment
+			n.config.Services = nil
+			n.config.VRRP[0].Interval = interval
+		})
+		defer p.end()
+		settle(4 * interval)
+		one := p.nodes["lvs1"].director.backend
+		if result, err := one.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+			t.Fatalf("failover: %+v, %v", result, err)
+		}
+		settle(time.Second)
+		if result, err := one.Failback(t.Context()); err != nil || !result.Done {
+			t.Errorf("%+v, %v", result, err)
+		}
+	})
 }
 
 func TestReturningNodeWaitsOnlyForALivingMastersMessage(t *testing.T) {

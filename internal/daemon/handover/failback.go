@@ -149,7 +149,7 @@ func (p *Procedures) reclaim(
 	began := time.Now()
 	timeout := time.Duration(0)
 	for _, v := range routers {
-		timeToPreempt := vrrp.HandoverBound(v.Interval) + v.PreemptDelay
+		timeToPreempt := v.Interval + vrrp.HandoverBound(v.Interval) // the skew is up to one interval
 		timeout = max(timeout, timeToPreempt)
 	}
 	for _, r := range resources {

@@ -122,10 +122,8 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 func (p *Procedures) preempt(
 	ctx context.Context, routers []config.VRRP, resources map[string]resource.Report,
 ) ([]api.Handover, error) {
-	routers = slices.Clone(routers)
 	var untilYielded time.Duration
 	for i := range routers {
-		routers[i].PreemptDelay = 0
 		if !routers[i].Preempt {
 			yieldsAfter := yieldIntervals * routers[i].Interval
 			untilYielded = max(untilYielded, yieldsAfter)

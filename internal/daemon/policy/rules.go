@@ -6,7 +6,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// What is unknown delays a preemption only for these times.
+// Missing knowledge delays a preemption only for these times.
 const (
 	// MessageTimeout is for a message of the master. A master such as keepalived sends none.
 	MessageTimeout = 4 * time.Second

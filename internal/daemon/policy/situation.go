@@ -18,7 +18,7 @@ type Situation struct {
 	Memory     Memory // of the previous Decision
 }
 
-// Settings is what the configuration says about a virtual router on this node.
+// Settings holds the configured values of a virtual router on this node.
 type Settings struct {
 	Priority uint8
 	Healthy  uint8 // the priority while all trackers are up
@@ -75,7 +75,7 @@ type Master struct {
 	RunsUnits bool
 }
 
-// Report is what a master says of itself.
+// Report holds the state of a master according to its last message.
 type Report struct {
 	Priority uint8  // may be older than that of the adverts
 	Config   string // the digest of its configuration
