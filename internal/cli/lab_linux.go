@@ -71,6 +71,7 @@ func (l *guestLab) run(ctx context.Context) error {
 	out := &redirectable{l.stdout}
 	errOut := &redirectable{os.Stderr}
 	options := guest.Options{
+		CPUs:     1, // QEMU 7.2 can hang a guest with several, when its kernel patches its own code
 		Env:      guest.Environment(),
 		Files:    l.files,
 		Modules:  l.modules,
