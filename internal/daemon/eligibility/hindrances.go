@@ -140,8 +140,8 @@ func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
 	before := append(f.Hindrances(r, from), from.Servers)
 	losses := after.Beyond(before)
-	servesWell := from.Trackers == peermsg.Passing && from.Outage == ""
-	if servesWell && to.Trackers == peermsg.Unsure {
+	knownToFail := from.Outage != "" || len(before.Beyond(after)) > 0 // a doubt is better than that
+	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !knownToFail {
 		losses = append(losses, hindrance.Of(hindrance.NoResult))
 	}
 	return losses

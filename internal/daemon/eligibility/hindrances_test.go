@@ -50,6 +50,13 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 				backup.Trackers = peermsg.Unsure
 			},
 		},
+		"the same beside a master with an empty pool": {
+			change: func(master, backup side) {
+				master.Trackers = peermsg.Passing
+				master.Unserved = []string{"web"}
+				backup.Trackers = peermsg.Unsure
+			},
+		},
 		"other configuration": {
 			change: func(_, backup side) { backup.OtherConfig = true },
 		},
