@@ -121,7 +121,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 			case t.State == track.Unknown.String():
 				addf("%s has not been checked yet", what)
 			case v.Tracking.Slow[t.Target]:
-				addf("%s is slow or hangs. A move did not help in the last peak of load, so its timeout is %s for now "+
+				addf("%s is slow or hangs. A move did not help in the last peak of load, so its timeout is raised to %s "+
 					"(remedy: give the server more capacity, such as a higher maxconn)",
 					what, phrase.Duration(v.Tracking.Timeouts[t.Target], phrase.Exact))
 			case t.Warning:
