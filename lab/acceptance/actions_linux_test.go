@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // victim returns the host whose server fails: a real server, or else the master with its proxy.
@@ -26,7 +26,7 @@ func (c *cell) closePort(h *host) {
 	c.run(h, c.portSwitch().close)
 	// A firewall also reports success if the page has opened the port with another rule.
 	port := netip.AddrPortFrom(h.addresses[0], c.service.Port())
-	if conn, err := c.dial(c.outside, net.Dialer{Timeout: 200 * time.Millisecond}, port); err == nil {
+	if conn, err := c.outside.Dial(net.Dialer{Timeout: 200 * time.Millisecond}, "tcp", port.String()); err == nil {
 		_ = conn.Close()
 		c.Fatalf("%v is still open", port)
 	}
@@ -36,16 +36,15 @@ func (c *cell) openPort(h *host) { c.run(h, c.portSwitch().open) }
 
 // drill runs a drill on the master, with the probe on the machine of the clients.
 func (c *cell) drill() {
-	prober := &host{site: c.site, name: "client", Machine: testenv.NewHost(c, c.outside, "client", c.current)}
-	key := c.master.disk + "/state/drill.key"
+	key := c.master.Disk + "/state/drill.key"
 	probe := fmt.Sprintf("until [ -s %[1]s ]; do sleep 0.5; done; haldir drill probe %s --key-file %[1]s",
 		key, c.master.addresses[0])
-	prober.Start(c, "probe", "("+probe+")")
-	defer prober.Crash()
+	c.outside.Start("bash -c '" + probe + "'")
+	defer c.outside.Crash()
 
 	drill := fmt.Sprintf("haldir drill failover --yes --rate 20 --ask http://%s/", c.service.Addr())
 	err := c.attempt(c.master, drill)
 	const notMeasured = 3
-	c.unmeasured = exitStatus(err) == notMeasured
+	c.unmeasured = testsite.ExitStatus(err) == notMeasured
 	c.check(err)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 	"github.com/haldir-lb/haldir/lab/guest"
@@ -37,10 +38,9 @@ type outcome struct {
 
 // play builds a fresh site, and plays an event on it.
 func play(t *testing.T, p place, versions programs) outcome {
-	s := &site{T: t, recipe: p.row.read(t), programs: versions, recorder: &recorder{origin: time.Now()}}
-	s.installed = s.current
+	s := &site{Site: testsite.New(t), recipe: p.row.read(t), programs: versions, recorder: &recorder{origin: time.Now()}}
 	if p.column.old {
-		s.installed = s.lastRelease // which does not know the key verdict
+		s.Program = s.lastRelease // which does not know the key verdict
 	} else {
 		s.text += chatTable
 	}
@@ -114,7 +114,7 @@ func (c *cell) run(h *host, script string) { c.check(c.attempt(h, script)) }
 
 // attempt runs a command of the current step.
 func (c *cell) attempt(h *host, script string) error {
-	out, err := h.try(script)
+	out, err := h.Try(script)
 	if out != "" {
 		c.step.Output += out + "\n"
 	}
@@ -143,7 +143,7 @@ func (c *cell) watch() {
 // awaitHealth waits until both nodes say that the pair is OK with the preferred node as master, and reports whether
 // they did so in time.
 func (c *cell) awaitHealth() bool {
-	unwell := func(r judge.Reading) bool { return !strings.HasPrefix(r.Verdict, "OK: "+c.master.name) }
+	unwell := func(r judge.Reading) bool { return !strings.HasPrefix(r.Verdict, "OK: "+c.master.Name) }
 	deadline := time.Now().Add(c.router().PreemptDelay + testenv.Patience)
 	for slices.ContainsFunc(c.read(), unwell) {
 		if time.Now().After(deadline) {
@@ -160,11 +160,11 @@ func (c *cell) stopAll() (leftovers []string) {
 		if h.haldir == nil {
 			continue
 		}
-		if err := h.haldir.stop(); err != nil {
-			leftovers = append(leftovers, h.name+" reports "+err.Error())
+		if err := h.haldir.Stop(); err != nil {
+			leftovers = append(leftovers, h.Name+" reports "+err.Error())
 		}
 		if slices.Contains(c.reals, h) {
-			h.Run(c.site, "haldir realserver remove") // as its unit does at systemctl disable --now
+			h.Run("haldir realserver remove") // as its unit does at systemctl disable --now
 		}
 		leftovers = append(leftovers, h.leftovers()...)
 	}

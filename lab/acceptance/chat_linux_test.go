@@ -2,13 +2,11 @@ package acceptance
 
 import (
 	"encoding/json"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
 
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
 
@@ -29,10 +27,7 @@ type chat struct {
 
 // openChat listens on a host that has just booted.
 func (h *host) openChat() {
-	var listener net.Listener
-	var err error
-	h.Netns.Do(h.site, func() { listener, err = net.Listen("tcp", chatAddress) })
-	testenv.Must(h.site, err)
+	listener := h.Listen(chatAddress)
 	server := &http.Server{Handler: http.HandlerFunc(h.receiveMessage)}
 	go func() { _ = server.Serve(listener) }()
 	h.site.Cleanup(func() { _ = server.Close() })
@@ -44,7 +39,7 @@ func (h *host) receiveMessage(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	h.site.recorder.addLine(h.name, "to the chat: "+message.Text)
+	h.site.recorder.addLine(h.Name, "to the chat: "+message.Text)
 	h.chat.mu.Lock()
 	defer h.chat.mu.Unlock()
 	h.chat.state = message.State

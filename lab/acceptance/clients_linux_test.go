@@ -160,7 +160,7 @@ func (c *connection) open() (err error) {
 	transport := http.Transport{
 		Protocols: new(http.Protocols),
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			conn, err := c.site.dial(c.site.outside, dialer, c.site.service)
+			conn, err := c.site.outside.Dial(dialer, "tcp", c.site.service.String())
 			if err != nil {
 				return nil, err
 			}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/vishvananda/netlink"
 )
 
 // column is an event in the life of a pair. It ends with the preferred node as master.
@@ -35,14 +33,14 @@ var columns = []column{
 	}},
 	{name: "restart", play: func(c *cell) {
 		for _, h := range []*host{c.backup, c.master} {
-			c.planned("stop "+h.name, func() { c.check(h.haldir.stop()) })
-			c.planned("start "+h.name, h.haldir.start)
+			c.planned("stop "+h.Name, func() { c.check(h.haldir.Stop()) })
+			c.planned("start "+h.Name, h.haldir.Start)
 		}
 	}},
 	{name: "upgrade", old: true, play: func(c *cell) {
 		for _, h := range []*host{c.backup, c.master} {
 			install := "ln -sf '" + c.current + "' /usr/local/sbin/haldir"
-			c.planned("upgrade "+h.name, func() { c.run(h, install+"; haldir upgrade") })
+			c.planned("upgrade "+h.Name, func() { c.run(h, install+"; haldir upgrade") })
 		}
 	}},
 	{name: "reload", play: func(c *cell) {
@@ -65,53 +63,53 @@ var columns = []column{
 	}},
 
 	{name: "crash", play: func(c *cell) {
-		c.failure("the master crashes", c.takeover(), c.master.losePower)
+		c.failure("the master crashes", c.takeover(), c.master.LosePower)
 		c.recovery("it boots", c.master.boot)
 	}},
 	{name: "cable", play: func(c *cell) {
-		c.failure("the master's cable is pulled", c.takeover(), func() { c.master.atPort(0, netlink.LinkSetDown) })
-		c.recovery("it is plugged in", func() { c.master.atPort(0, netlink.LinkSetUp) })
+		c.failure("the master's cable is pulled", c.takeover(), func() { c.master.PullCable("eth0") })
+		c.recovery("it is plugged in", func() { c.master.RestoreCable("eth0") })
 	}},
 	{name: "stall", play: func(c *cell) {
 		c.failure("the master stalls for a second", c.takeover(), func() {
-			c.master.haldir.signal("STOP")
+			c.master.haldir.Suspend()
 			c.pause(time.Second)
-			c.master.haldir.signal("CONT")
+			c.master.haldir.Resume()
 		})
 	}},
 	{name: "server-dies", play: func(c *cell) {
-		c.failure("a server dies", c.detection(), c.victim().server.kill)
-		c.recovery("it starts", c.victim().server.start)
+		c.failure("a server dies", c.detection(), c.victim().server.Kill)
+		c.recovery("it starts", c.victim().server.Start)
 	}},
 	{name: "server-hangs", play: func(c *cell) {
 		c.failure("a server hangs", c.detection(), c.victim().hang)
-		c.recovery("it continues", func() { c.victim().server.signal("CONT") })
+		c.recovery("it continues", c.victim().server.Resume)
 	}},
 	{name: "server-off", fits: recipe.balances, play: func(c *cell) { // for a proxy, that is the crash
-		c.failure("a real server loses power", c.detection(), c.victim().losePower)
+		c.failure("a real server loses power", c.detection(), c.victim().LosePower)
 		c.recovery("it boots", c.victim().boot)
 	}},
 	{name: "server-loop", fits: recipe.balances, play: func(c *cell) {
 		server := c.victim().server
 		for range crashes {
-			c.failure("a real server dies", c.detection(), server.kill)
+			c.failure("a real server dies", c.detection(), server.Kill)
 			c.hold = c.detection()
-			c.recovery("it starts", server.start)
+			c.recovery("it starts", server.Start)
 			c.hold = readingPeriod
 		}
 		c.hold = hold
 	}},
 	{name: "proxy-loop", fits: recipe.proxies, play: func(c *cell) { // a healthy node has the address by then
 		proxy := c.master.server
-		c.failure("the master's proxy dies", c.detection(), proxy.kill)
+		c.failure("the master's proxy dies", c.detection(), proxy.Kill)
 		c.recovery("it starts and dies again and again, and then stays", func() {
 			for range crashes - 1 {
-				proxy.start()
+				proxy.Start()
 				c.pause(1500 * time.Millisecond)
-				proxy.kill()
+				proxy.Kill()
 				c.pause(3 * time.Second)
 			}
-			proxy.start()
+			proxy.Start()
 		})
 	}},
 

@@ -19,9 +19,7 @@ const (
 
 // runFlow is a UDP client. It keeps its port to the end, also after a failure, and each datagram must be answered.
 func (s *site) runFlow(ctx context.Context, id string, to netip.AddrPort) {
-	var conn net.Conn
-	var err error
-	s.outside.Do(s, func() { conn, err = net.Dial("udp", to.String()) })
+	conn, err := s.outside.Dial(net.Dialer{}, "udp", to.String())
 	if err != nil {
 		s.Error(err)
 		return

@@ -2,29 +2,28 @@ package acceptance
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
-	"os/exec"
 	"regexp"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
 
 // read asks each node that runs haldir, as a monitoring system would, and records the answers.
 func (s *site) read() (readings []judge.Reading) {
 	for _, h := range s.nodes() {
-		if !h.haldir.running() {
+		if !h.haldir.Running() {
 			continue
 		}
-		r := judge.Reading{At: s.recorder.now(), Node: h.name, Started: h.haldir.started}
+		r := judge.Reading{At: s.recorder.now(), Node: h.Name, Started: h.haldir.Started.Sub(s.recorder.origin)}
 		r.Status, r.Verdict = h.checkStatus()
 		r.Metrics = claimOfMetrics(h.scrape())
-		r.Log = claimOfLog(s.recorder.lastVerdict(h.name))
+		r.Log = claimOfLog(s.recorder.lastVerdict(h.Name))
 		if s.chats() {
 			r.Chat = h.chat.claimSince(r.Started)
 		}
@@ -35,12 +34,12 @@ func (s *site) read() (readings []judge.Reading) {
 }
 
 func (h *host) checkStatus() (claim judge.Claim, verdict string) {
-	out, err := h.try("haldir status --check")
+	out, err := h.Try("haldir status --check")
 	verdict, _, _ = strings.Cut(out, "\n")
 	verdict, _, _ = strings.Cut(verdict, " | ") // the performance data follow
 	const warning, critical = 1, 2
 	withProblem := strings.HasPrefix(verdict, "Warning") || strings.HasPrefix(verdict, "Redundant")
-	switch status := exitStatus(err); {
+	switch status := testsite.ExitStatus(err); {
 	case status == 0, status == warning && withProblem:
 		return judge.Redundant, verdict
 	case status == warning:
@@ -51,22 +50,11 @@ func (h *host) checkStatus() (claim judge.Claim, verdict string) {
 	return judge.Unknown, verdict
 }
 
-// exitStatus returns the exit status of a command, or -1 if it has none.
-func exitStatus(err error) int {
-	if err == nil {
-		return 0
-	}
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return exit.ExitCode()
-	}
-	return -1
-}
-
 // scrape returns the metrics, or nothing if haldir does not answer.
 func (h *host) scrape() string {
 	address := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), h.site.config.API.Listen.Port())
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		return h.site.dial(h.Netns, net.Dialer{Timeout: dialTimeout}, address)
+		return h.Dial(net.Dialer{Timeout: dialTimeout}, "tcp", address.String())
 	}
 	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true, DisableCompression: true}
 	scraper := http.Client{Transport: transport, Timeout: testenv.Patience}

@@ -11,10 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/vrrp"
 )
-
-const configPath = "/etc/haldir/haldir.toml"
 
 // recipe is a row as its page stands today.
 type recipe struct {
@@ -38,7 +37,7 @@ func (r row) read(tb testing.TB) recipe {
 	if strings.Contains(text, "[[service]]") { // it runs in the guest, which is too slow for shorter intervals
 		text = regexp.MustCompile(`interval *= "\d+ms"`).ReplaceAllString(text, `interval = "1s"`)
 	}
-	parsed, err := load.Texts([]config.Text{{Name: configPath, Text: text}}, load.Options{Node: "client"})
+	parsed, err := load.Texts([]config.Text{{Name: testsite.ConfigPath, Text: text}}, load.Options{Node: "client"})
 	testenv.Must(tb, err)
 	r.life = cmp.Or(r.life, 10*time.Second)
 	keyed := strings.Contains(testenv.Page(tb, r.page), "haldir pair key >")

@@ -68,25 +68,25 @@ func (h *host) addNginx(port uint16) {
 	}
 	h.write("nginx.conf", file)
 	h.write("download", "")
-	testenv.Must(h.site, os.Truncate(h.disk+"/etc/download", 1<<20))
+	testenv.Must(h.site, os.Truncate(h.Disk+"/etc/download", 1<<20))
 	h.setup += "mkdir /var/lib/nginx\n"
-	h.server = &daemon{host: h, command: "nginx -e stderr -c /etc/haldir/nginx.conf"}
+	h.server = h.Daemon("nginx -e stderr -c /etc/haldir/nginx.conf")
 	h.port = port
 }
 
 func (h *host) addHAProxy(application netip.AddrPort) {
 	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, backlog, application))
-	h.server = &daemon{host: h, command: "haproxy -db -f /etc/haldir/haproxy.cfg"}
+	h.server = h.Daemon("haproxy -db -f /etc/haldir/haproxy.cfg")
 	h.port = h.site.service.Port()
 }
 
 // hang suspends the server, and fills its backlog, as the clients of a busy site would within a moment. Until then, a
 // check of its port still passes.
 func (h *host) hang() {
-	h.server.signal("STOP")
+	h.server.Suspend()
 	listener := netip.AddrPortFrom(h.addresses[0], h.port)
 	for range backlog + 1 {
-		conn, err := h.site.dial(h.Netns, net.Dialer{Timeout: 200 * time.Millisecond}, listener)
+		conn, err := h.Dial(net.Dialer{Timeout: 200 * time.Millisecond}, "tcp", listener.String())
 		if err != nil {
 			return
 		}

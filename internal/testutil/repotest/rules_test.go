@@ -113,7 +113,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 
 func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
 	for _, f := range tree(t) {
-		namedPackage := under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil/testenv", "lab")
+		namedPackage := under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil", "lab")
 		namedFile := f.name == "internal/daemon/run.go" || f.name == "internal/daemon/successor.go"
 		if f.test || namedPackage || namedFile {
 			continue
@@ -132,6 +132,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	}
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
+		"internal/testutil/testsite",
 		"internal/util/script", "internal/util/capability", "internal/peermsg", "internal/doctor/facts",
 		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
 		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
