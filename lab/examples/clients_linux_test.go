@@ -56,7 +56,7 @@ func (h host) withLastingClients(name string, work func()) {
 		c := &connection{}
 		var err error
 		dialer := net.Dialer{Timeout: stallTimeout, KeepAlive: -1} // a probe would be a packet from the client
-		h.Do(s, func() { c.Conn, err = dialer.Dial(client.network, client.address) })
+		c.Conn, err = h.Dial(dialer, client.network, client.address)
 		testenv.Must(s, err)
 		c.reader = bufio.NewReader(c.Conn)
 		testenv.Must(s, c.exchange(client.begin))

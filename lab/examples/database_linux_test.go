@@ -5,10 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // cluster is two nodes with Patroni, and a client that also runs etcd.
@@ -27,7 +29,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	t.Log("a new cluster, whose leader is not the preferred node")
 	db1.startExample("database-pair.toml")
 	db2.startExample("database-pair.toml")
-	c.startPatroni(db2, "192.0.2.3")
+	patroni := c.startPatroni(db2, "192.0.2.3")
 	db2.await("haldir status | head -n 1",
 		"Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. "+
 			"Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
@@ -52,10 +54,10 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	}
 
 	t.Log("a stalled API")
-	db2.run("kill -STOP $(cat /run/patroni.pid)")
+	patroni.Signal(syscall.SIGSTOP)
 	db1.await("haldir status | head -n 1",
 		"Not served: nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
-	db2.run("kill -CONT $(cat /run/patroni.pid)")
+	patroni.Signal(syscall.SIGCONT)
 	c.awaitRoles(db2, db1)
 
 	t.Log("a switchover")
@@ -79,8 +81,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	c.awaitRoles(db2, db1)
 
 	t.Log("a crash")
-	c.switches.Run(t, "ip link set db2.eth0 down")
-	db2.Crash()
+	db2.LosePower()
 	c.awaitWriteTo(db1)
 	db1.await("haldir status | head -n 1", "Not redundant: db1 serves, but db2 has been silent")
 }
@@ -104,7 +105,7 @@ func newCluster(t *testing.T) *cluster {
 		db2:     s.host("db2").plug("eth0", "lan", "192.0.2.3/24"),
 	}
 	c.client.run("ip address add 192.0.2.5/24 dev eth0")
-	c.client.Start(t, "etcd", "etcd --data-dir /var/lib/etcd "+
+	c.client.Start("etcd --data-dir /var/lib/etcd " +
 		"--listen-client-urls http://192.0.2.5:2379 --advertise-client-urls http://192.0.2.5:2379")
 	return c
 }
@@ -112,7 +113,7 @@ func newCluster(t *testing.T) *cluster {
 // startPatroni starts a member with the settings that Debian generates. Only the timers are shorter, and clients may
 // log in. With the default timers, a demoted PostgreSQL may wait a minute for a client or a replica that it no longer
 // reaches.
-func (c *cluster) startPatroni(h host, address string) {
+func (c *cluster) startPatroni(h host, address string) *testsite.Daemon {
 	file := "/etc/patroni/" + c.version + "-test.yml"
 	variables := fmt.Sprintf("file=%s address=%s version=%s", file, address, c.version)
 	h.run(variables + `
@@ -124,8 +125,8 @@ func (c *cluster) startPatroni(h host, address string) {
 		sed -i 's/^#\( *- host .*\) md5/\1 trust/' $file
 		sed -i 's/^\( *\)unix_socket_directories:.*/&\n\1authentication_timeout: 5s\n\1wal_sender_timeout: 10s/' $file
 		grep -x "  listen: $address:8008" $file`)
-	h.Start(c, "patroni", "setpriv --reuid=postgres --regid=postgres --init-groups "+
-		"env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
+	return h.Start("setpriv --reuid=postgres --regid=postgres --init-groups " +
+		"env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni " + file)
 }
 
 // writeCommand returns a command that writes to the virtual address, and prints the member that accepted the write.

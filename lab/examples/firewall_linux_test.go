@@ -71,7 +71,7 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 		h.plug("eth2", "cable", fmt.Sprintf("198.51.100.%d/24", own))
 		configureConntrackd := fmt.Sprintf(conntrackd, own, peer)
 		h.run(rules + "\n" + configureConntrackd)
-		h.Start(t, "conntrackd", "conntrackd")
+		h.Start("conntrackd")
 		h.await("conntrackd -s", "")
 		h.startExample("firewall-pair.toml")
 		return h
@@ -80,15 +80,8 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	backup := startFirewall("fw2", 3, 2)
 	master.await("haldir status --check", "OK: fw1")
 
-	var listener net.Listener
-	var clientEnd net.Conn
-	var err error
-	server.Do(t, func() { listener, err = net.Listen("tcp", ":7000") })
-	testenv.Must(t, err)
-	defer listener.Close()
-	client.Do(t, func() {
-		clientEnd, err = net.DialTimeout("tcp", "192.0.2.9:7000", testenv.Patience)
-	})
+	listener := server.Listen(":7000")
+	clientEnd, err := client.Dial(net.Dialer{Timeout: testenv.Patience}, "tcp", "192.0.2.9:7000")
 	testenv.Must(t, err)
 	defer clientEnd.Close()
 	serverEnd, err := listener.Accept()

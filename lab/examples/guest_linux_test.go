@@ -9,9 +9,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/lab/internal/emulation"
 	"github.com/haldir-lb/haldir/lab/internal/tsc"
 )
@@ -22,7 +22,8 @@ type guest struct {
 	name   string
 	cables []cable // of eth0, eth1 and so on
 	folder string  // has its disk, and the log of its console
-	admin  host    // reaches it by SSH
+	qemu   *testsite.Daemon
+	admin  host // reaches it by SSH
 }
 
 // cable leads to a switch, whose network is a /24.
@@ -41,7 +42,7 @@ func (s *site) addGuest(name string, admin host, files map[string]string, cables
 	g.inFolder("cp --sparse=always '" + diskFolder + "/disk' .")
 	interfaces := ""
 	for i, c := range cables {
-		s.switches.Run(s, fmt.Sprintf("ip tuntap add %[1]s mode tap; ip link set %[1]s master %s up", g.port(i), c.lan))
+		s.Switches.Run(fmt.Sprintf("ip tuntap add %[1]s mode tap; ip link set %[1]s master %s up", g.port(i), c.lan))
 		interfaces += fmt.Sprintf("auto eth%[1]d\niface eth%[1]d inet static\n\taddress %s/24\n", i, c.address)
 		if c.gateway != "" {
 			interfaces += "\tgateway " + c.gateway + "\n"
@@ -97,12 +98,12 @@ func (g *guest) powerOn() {
 			fmt.Sprintf("-netdev tap,id=eth%d,ifname=%s,script=no,downscript=no", i, g.port(i)),
 			fmt.Sprintf("-device virtio-net-pci,netdev=eth%d,romfile=,mac=%s", i, strings.ReplaceAll(mac, " ", ":")))
 	}
-	g.site.switches.Start(g.site, g.name, strings.Join(command, " "))
+	g.qemu = g.site.Switches.Start(strings.Join(command, " "))
 }
 
 // cutPower ends the machine without a last packet. The caches of its kernel are lost.
 func (g *guest) cutPower() {
-	g.site.switches.Run(g.site, "kill -KILL $(cat /run/"+g.name+".pid)")
+	g.qemu.Kill()
 	g.disconnect()
 }
 
@@ -127,11 +128,11 @@ func (g *guest) reboot() {
 
 // Try runs a script as root. The script ends at the first error.
 func (g *guest) Try(script string) (string, error) {
-	return g.admin.Try(fmt.Sprintf("timeout %.f ssh -n %s %s", g.site.patience.Seconds(), g.name, quoted("set -e\n"+script)))
+	return g.admin.Try(fmt.Sprintf("timeout %.f ssh -n %s %s", g.site.Patience.Seconds(), g.name, quoted("set -e\n"+script)))
 }
 
-func (g *guest) Write(tb testing.TB, name, text string, mode os.FileMode) {
-	tb.Helper()
+func (g *guest) Write(name, text string, mode os.FileMode) {
+	g.site.Helper()
 	g.site.hosts[g.name].run(fmt.Sprintf("printf %%s %s | install -D -m %o /dev/stdin %s", quoted(text), mode, name))
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // runEachLine runs the lines of a block without prompts. Each one must succeed.
@@ -33,14 +34,14 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 			`interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval),
 		)
 		text := testenv.Page(t, "etc/examples/proxy-pair.toml")
-		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(text), 0o644)
+		h.Write(testsite.ConfigPath, example.Replace(text), 0o644)
 	}
 	lvs1.runEachLine(testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	key := lvs1.run("cat /etc/haldir/pair.key")
-	lvs2.Write(t, "/etc/haldir/pair.key", key+"\n", 0o600)
+	lvs2.Write("/etc/haldir/pair.key", key+"\n", 0o600)
 	for _, h := range []host{lvs1, lvs2} {
 		configure(h, 300)
-		h.Write(t, "/etc/haproxy/haproxy.cfg",
+		h.Write("/etc/haproxy/haproxy.cfg",
 			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("systemctl start haproxy; systemctl start haldir")
 	}
@@ -127,8 +128,8 @@ func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
  }
 }
 `
-	h.Write(t, "/etc/keepalived/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
-	h.Write(t, "/run/lvs2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
+	h.Write("/etc/keepalived/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
+	h.Write("/run/lvs2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
 	translate := testenv.Commands(t, "docs/keepalived.md", "haldir import")
 	h.run("cd /run\n" + translate + "grep 'lvs1 = 150, lvs2 = 100' haldir.toml")
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // keepalived falls silent while it drops the adverts of a second master. The status must still name the reason.
@@ -27,8 +28,8 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
   }
 }
 `
-	theirs.Write(t, "/run/keepalived.conf", theirConfig, 0o644)
-	theirs.Start(t, "rival", "keepalived --dont-fork --log-console --vrrp --use-file /run/keepalived.conf")
+	theirs.Write("/run/keepalived.conf", theirConfig, 0o644)
+	theirs.Start("keepalived --dont-fork --log-console --vrrp --use-file /run/keepalived.conf")
 	theirs.await("ip address show eth0 | grep -o 192.0.2.100", "192.0.2.100")
 	const ourConfig = `[[vrrp]]
 name = "edge"
@@ -39,8 +40,8 @@ priority = { lvs1 = 100, lvs2 = 150 }
 addresses = ["192.0.2.100/24"]
 authentication = "typo"
 `
-	ours.Write(t, "/etc/haldir/haldir.toml", ourConfig, 0o644)
-	ours.Start(t, "haldir", "haldir run")
+	ours.Write(testsite.ConfigPath, ourConfig, 0o644)
+	ours.Start("haldir run")
 	ours.await("haldir status | head -n 1", "Two masters")
 	// A dropped advert alone is a problem for only four seconds, so wait until lvs1 has been master for eight.
 	ours.await(`haldir status | grep -qE 'here. +master +100 +([89]|[1-9][0-9]+)s'`, "")

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 var (
@@ -64,7 +65,8 @@ func TestMachines(t *testing.T) {
 type production struct {
 	*site
 	firewall   hostFirewall
-	monitor    host // also the client
+	monitor    host             // also the client
+	client     *testsite.Daemon // of the page
 	guests     []*guest
 	web1, web2 host
 }
@@ -105,7 +107,7 @@ stream {
 func newProduction(t *testing.T, variant string, firewall hostFirewall) *production {
 	p := &production{site: newSite(t), firewall: firewall}
 	p.variant = variant
-	p.patience = 6 * time.Minute
+	p.Patience = 6 * time.Minute
 	p.addMachines()
 	for _, g := range p.guests {
 		g.powerOn()
@@ -161,7 +163,7 @@ func (p *production) addMachines() {
 	}
 
 	p.monitor.run("mount -t tmpfs -o mode=700 root /root; mkdir /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519")
-	p.monitor.Write(p, "/root/.ssh/config", sshConfig+sharedConnections, 0o600)
+	p.monitor.Write("/root/.ssh/config", sshConfig+sharedConnections, 0o600)
 	// hosts returns /etc/hosts for a machine in a network. It has the address of each machine in that network, if any.
 	hosts := func(lan string) string {
 		text := "127.0.0.1 localhost\n"
@@ -171,7 +173,7 @@ func (p *production) addMachines() {
 		}
 		return text
 	}
-	p.monitor.Write(p, "/etc/hosts", hosts("lan"), 0o644)
+	p.monitor.Write("/etc/hosts", hosts("lan"), 0o644)
 	for _, name := range []string{"web1", "web2", "rs1", "rs2"} {
 		files := map[string]string{
 			"/etc/hosts":                 hosts(cables[name][0].lan),
@@ -192,7 +194,7 @@ func (p *production) copyPackage(version, machines string) string {
 	deb, err := os.ReadFile(found[0])
 	testenv.Must(p, err)
 	name := "./" + filepath.Base(found[0])
-	p.monitor.Write(p, "/run/"+name, string(deb), 0o644)
+	p.monitor.Write("/run/"+name, string(deb), 0o644)
 	for _, h := range p.hostsNamed(machines) {
 		p.monitor.run("scp /run/" + name + " " + h.name + ":")
 	}
@@ -216,7 +218,7 @@ func (p *production) followPage() {
 		switch {
 		case !b.IsFor(p.variant):
 		case b.Text == client:
-			p.monitor.Start(p, "client", "bash -c "+quoted(client))
+			p.client = p.monitor.Start("bash -c " + quoted(client))
 		case strings.Contains(b.Text, "web1# reboot"):
 			p.planned("the reboots", func() { p.followBlock(b) })
 		default:
@@ -236,7 +238,7 @@ func slowed(file string, interval time.Duration) string {
 // planned does work that must cost no client anything, and has not until now.
 func (p *production) planned(name string, work func()) {
 	p.monitor.withLastingClients(name, work)
-	if failures := p.monitor.run("cat /run/client.log"); failures != "" {
+	if failures := strings.Join(p.client.Log(), "\n"); failures != "" {
 		p.Errorf("by the end of %s, the client of the page has printed:\n%s", name, failures)
 	}
 	if p.Failed() {
@@ -246,11 +248,10 @@ func (p *production) planned(name string, work func()) {
 
 // unplanned does work during which new connections may fail. It returns after they work again.
 func (p *production) unplanned(work func()) {
-	p.monitor.run("kill $(cat /run/client.pid)")
+	p.client.Kill()
 	work()
 	p.monitor.expect("curl -fsS -m 5 http://192.0.2.100/health", nil)
-	p.monitor.run("rm /run/client.log")
-	p.monitor.Start(p, "client", "bash -c "+quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
+	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
 }
 
 func (p *production) awaitHealth() {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // The commands for OpenRC add their files, and keep what the folders contain.
@@ -19,7 +20,7 @@ func TestOpenRCCommandsOnlyAddFiles(t *testing.T) {
 		"touch /usr/sbin/sshd",
 		"mkdir -p /etc/init.d /run/unpacked/usr/sbin",
 		"cd /run/unpacked",
-		"cp '" + s.haldir + "' usr/sbin/haldir",
+		"cp '" + s.Program + "' usr/sbin/haldir",
 		"cp '" + testenv.Path(t, "etc/examples") + "'/* .",
 		install,
 		"/usr/sbin/haldir version",
@@ -66,11 +67,11 @@ func TestREADMEMakesAPair(t *testing.T) {
 	web1 := s.host("web1").plug("eth0", "lan", "192.0.2.1/24")
 	web2 := s.host("web2").plug("eth0", "lan", "192.0.2.2/24")
 	for _, h := range []host{web1, web2} {
-		h.Write(t, "/run/proxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.Write("/run/proxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("haproxy -D -f /run/proxy.cfg")
-		h.Write(t, "/etc/haldir/haldir.toml", config, 0o644)
+		h.Write(testsite.ConfigPath, config, 0o644)
 		h.run(check)
-		h.Start(t, "haldir", "haldir run")
+		h.Start("haldir run")
 	}
 	web2.await(status, "OK: web1 serves, web2 can take over.")
 

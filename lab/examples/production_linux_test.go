@@ -49,7 +49,7 @@ func TestGoingToProduction(t *testing.T) {
 
 	hosts := t.TempDir()
 	for _, h := range []host{web1, web2, monitor} {
-		h.Write(t, "/usr/local/sbin/scp", scp, 0o755)
+		h.Write("/usr/local/sbin/scp", scp, 0o755)
 		h.run("mount -t tmpfs mnt /mnt; mount --mkdir --bind " + hosts + " /mnt/hosts")
 	}
 	firewall := testenv.Commands(t, "docs/production.md", "ufw allow")
@@ -58,7 +58,7 @@ func TestGoingToProduction(t *testing.T) {
 		h.run("mkdir -p " + own + "/etc/haldir; mount --bind " + own + "/etc/haldir /etc/haldir")
 		alerts := testenv.Path(t, "etc/monitoring/alerts.yml")
 		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + alerts)
-		h.Write(t, "/etc/haproxy/haproxy.cfg", productionProxy, 0o644)
+		h.Write("/etc/haproxy/haproxy.cfg", productionProxy, 0o644)
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
 		const ignoreFirewalld = "firewall-cmd() { :; }\n"
 		h.run(ignoreFirewalld + firewall)

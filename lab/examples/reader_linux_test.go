@@ -44,7 +44,7 @@ func (s *site) followBlock(b testenv.Block) {
 	if m := fileHeading.FindStringSubmatch(b.Text); m != nil {
 		path, machines := m[1], m[2]
 		for _, h := range s.hostsNamed(machines) {
-			h.shell.Write(s, path, b.Text, 0o644)
+			h.shell.Write(path, b.Text, 0o644)
 		}
 	} else if b.Language == "console" {
 		s.play(b.Text)
@@ -163,7 +163,7 @@ done </etc/units/$unit.service
 // server adds a machine that has systemctl, with the units of haldir and of the web servers.
 func (s *site) server(name string) host {
 	h := s.host(name)
-	h.Write(s, "/usr/local/sbin/systemctl", systemctl, 0o755)
+	h.Write("/usr/local/sbin/systemctl", systemctl, 0o755)
 	files := map[string]string{
 		"/etc/units/haldir.service":            testenv.Page(s, "etc/systemd/haldir.service"),
 		"/etc/units/haldir-realserver.service": testenv.Page(s, "etc/systemd/haldir-realserver.service"),
@@ -174,7 +174,7 @@ func (s *site) server(name string) host {
 		"/var/log/nginx/error.log":             "",
 	}
 	for path, text := range files {
-		h.Write(s, path, text, 0o644)
+		h.Write(path, text, 0o644)
 	}
 	s.Cleanup(func() {
 		if s.Failed() {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // checkRemedy causes a fault, and waits until a command prints a remedy that matches a pattern. It runs that remedy in
@@ -40,30 +41,26 @@ addresses = ["192.0.2.100/24"]
 func TestRemediesMendANode(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	testenv.Program(t, "jq", "jq")
 	s := newSite(t)
 	lvs1 := s.host("lvs1").plug("eth0", "lan", "192.0.2.2/24")
 	lvs2 := s.host("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 	for _, h := range []host{lvs1, lvs2} {
-		h.Write(t, "/etc/haldir/haldir.toml", remediesFile+`hmac = "enforce"`, 0o644)
+		h.Write(testsite.ConfigPath, remediesFile+`hmac = "enforce"`, 0o644)
 	}
 	const starts = "timeout 1 haldir run || [ $? = 124 ]" // timeout exits with 124 if haldir was still running
 	lvs1.checkRemedy("true", starts, `haldir pair key > [^)]+`)
 	lvs1.checkRemedy("chmod 644 /etc/haldir/pair.key", starts, `chmod [^)]+`)
 	lvs1.checkRemedy("chown nobody /etc/haldir/pair.key", starts, `chown [^)]+`)
 	key := lvs1.run("cat /etc/haldir/pair.key")
-	lvs2.Write(t, "/etc/haldir/pair.key", key, 0o600)
+	lvs2.Write("/etc/haldir/pair.key", key, 0o600)
 
-	lvs1.Start(t, "haldir", "haldir run")
-	lvs2.Start(t, "haldir", "haldir run")
+	master := lvs1.Start("haldir run")
+	lvs2.Start("haldir run")
 	lvs2.await("haldir status", "OK: lvs1")
 	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir status", `ip address del [^)]+`)
 	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir doctor --no-probe", `ip address del \S+ dev \w+`)
-	// The processes are stopped first, so that none can react to the death of another.
-	const crash = `all="$(cat /run/haldir.pid) $(haldir status --json | jq '.processes[].pid')"
-		kill -STOP $all
-		kill -KILL $all`
-	lvs1.checkRemedy(crash, "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
+	master.Kill()
+	lvs1.checkRemedy("true", "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
 }
 
 func TestRemediesMendARealServer(t *testing.T) {
@@ -76,7 +73,7 @@ listen = ["192.0.2.100:80"]
 check  = { type = "tcp" }
 real   = [{ address = "192.0.2.11" }]
 `
-	h.Write(t, "/etc/haldir/haldir.toml", remediesFile+service, 0o644)
+	h.Write(testsite.ConfigPath, remediesFile+service, 0o644)
 	h.checkRemedy("ip address add 192.0.2.100/24 dev lo", "haldir realserver apply", `ip address del [^)]+`)
 	h.checkRemedy("ip address del 192.0.2.100/32 dev lo", "haldir realserver verify", `haldir realserver apply`)
 	h.checkRemedy("sysctl -w net.ipv4.conf.all.arp_ignore=0 net.ipv4.conf.eth0.arp_ignore=0",

@@ -43,20 +43,17 @@ func TestNATTutorial(t *testing.T) {
 func TestTUNTutorial(t *testing.T) {
 	s := newLVSSite(t)
 	// The router and the real servers filter strictly, as many distributions do.
-	const strict = "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter; "
+	const filter = "ipv4/conf/all/rp_filter"
 	s.host("router").
 		plug("eth0", "lan", "192.0.2.1/24").
 		plug("eth1", "far", "203.0.113.1/24").
 		plug("eth2", "outside", "198.51.100.1/24").
-		run(strict + "echo 1 >/proc/sys/net/ipv4/ip_forward")
-	client := s.host("client").plug("eth0", "outside", "198.51.100.7/24")
-	client.run("ip route add default via 198.51.100.1")
-	s.hosts["lvs1"].run("ip route add default via 192.0.2.1")
-	s.hosts["lvs2"].run("ip route add default via 192.0.2.1")
-	rs1 := s.server("rs1").plug("eth0", "far", "203.0.113.11/24")
-	rs1.run(strict + "ip route add default via 203.0.113.1")
-	rs2 := s.server("rs2").plug("eth0", "far", "203.0.113.12/24")
-	rs2.run(strict + "ip route add default via 203.0.113.1")
+		Sysctl("1", filter, "ipv4/ip_forward")
+	s.host("client").plug("eth0", "outside", "198.51.100.7/24").Route("198.51.100.1")
+	s.hosts["lvs1"].Route("192.0.2.1")
+	s.hosts["lvs2"].Route("192.0.2.1")
+	s.server("rs1").plug("eth0", "far", "203.0.113.11/24").Route("203.0.113.1").Sysctl("1", filter)
+	s.server("rs2").plug("eth0", "far", "203.0.113.12/24").Route("203.0.113.1").Sysctl("1", filter)
 	s.follow("docs/tutorials/tun.md")
 }
 

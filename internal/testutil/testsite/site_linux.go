@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/retry"
 )
 
 // Site is a set of hosts that are connected by switches.
@@ -25,6 +26,24 @@ func New(t *testing.T) *Site {
 	s := &Site{T: t, Program: testenv.Haldir(t), Patience: testenv.Patience}
 	s.Switches = s.Host("switches")
 	return s
+}
+
+// Await waits until a condition is met. The condition also describes what it has found, for the case that it never is.
+func (s *Site) Await(what string, met func() (found string, ok bool)) {
+	s.Helper()
+	began := time.Now()
+	for {
+		looked := time.Now()
+		found, ok := met()
+		if ok {
+			return
+		}
+		if time.Since(began) > s.Patience {
+			s.Fatalf("waited %v for %s, but found\n%s", s.Patience, what, found)
+		}
+		// Leave the processor to the daemons half of the time.
+		<-time.After(max(50*time.Millisecond, time.Since(looked), retry.PollPause(time.Since(looked), time.Since(began))))
+	}
 }
 
 func (s *Site) hangTimeout() time.Duration { return 3 * s.Patience }
