@@ -315,6 +315,9 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 			reason = l.packet.signatureFailure
 		}
 	}
+	if d.Early && reason == DropReplay {
+		return // a busy host reads the duplicate later than duplicateSpan
+	}
 	if reason != Accepted {
 		lnk.dropped[reason]++
 		r.dropped[reason]++

@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"log/slog"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -22,6 +23,34 @@ func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
 	got := l.checkNumber(now, r, recording, numberAt(now))
 	if got != DropReplay {
 		t.Errorf("%q, want %q", got, DropReplay)
+	}
+}
+
+func TestLateCopyFromBeforeTheFirewallIsNotCounted(t *testing.T) {
+	now := time.Now()
+	source := netip.MustParseAddr("192.0.2.1")
+	cfg := &RouterConfig{
+		VRID:      1,
+		Interval:  time.Second,
+		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		HMAC:      &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: 1, Secret: make([]byte, 32)}}},
+	}
+	group := cfg.Family().Group()
+	unsigned, err := advert(cfg, source, group, 100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	payload := cfg.HMAC.sign(unsigned, source, group, numberAt(now))
+	l := loop{numberStorage: unsavedNumber, log: slog.New(slog.DiscardHandler)}
+	r := &router{cfg: cfg}
+	l.signerOf(r, source).newest.Store(numberAt(now)) // it has passed the firewall
+	var lnk link
+	lnk.routers[cfg.VRID] = r
+	for _, early := range []bool{true, false} {
+		l.handleDatagram(now, &lnk, &Datagram{Source: source, Destination: group, TTL: 255, Payload: payload, Early: early})
+		if counted := r.dropped[DropReplay] > 0; counted == early {
+			t.Errorf("before the firewall: %v; dropped: %v", early, r.dropped.byName())
+		}
 	}
 }
 
