@@ -340,10 +340,12 @@ func (k *keeperRun) succeeded(state State, now time.Time) {
 	k.report()
 }
 
-// failed schedules the next attempt. It records and reports the error, unless that is the current problem already.
+// failed schedules the next attempt. It records and reports the error, unless that is the current problem already,
+// or a stop has caused it.
 func (k *keeperRun) failed(err error, now time.Time) {
 	k.retryAt = now.Add(retryDelay)
-	if k.record.Problem == err.Error() {
+	stopping := errors.Is(err, context.Canceled)
+	if stopping || k.record.Problem == err.Error() {
 		return
 	}
 	k.log.Error("setting up the real server failed; retrying", "error", err)

@@ -321,6 +321,18 @@ func TestOnlyFirstFailureEndsKeeper(t *testing.T) {
 	})
 }
 
+func TestStopDuringAChangeIsNoProblem(t *testing.T) {
+	runKeeper(t, noPreparation, func(k *keeperBench) {
+		k.addError = context.Canceled
+		k.config = cluster(service("dns", "dr", "192.0.2.101:53", "192.0.2.11"))
+		k.stamp = "2"
+		k.advance(2 * time.Second)
+		if problem := k.savedRecord().Problem; problem != "" {
+			t.Errorf("the problem is %q", problem)
+		}
+	})
+}
+
 func oursOnLoopback(p netif.PresentAddress) bool { return p.Interface == "lo" && p.Ours }
 
 func TestKeeperDrainsAndRemovesAtEnd(t *testing.T) {
