@@ -78,8 +78,9 @@ func (d *Director) resumeTracking() {
 	}
 }
 
-// firstTestTimeout is how long the start of a node waits for the test of the firewall.
-const firstTestTimeout = 5 * time.Second
+// firstTestTimeout is how long the start of a node waits for the test of the firewall. After a boot, that test
+// loads several modules while the host is busy.
+const firstTestTimeout = 30 * time.Second
 
 // beginTracking turns tracking on before the node takes over or learns connections, if the firewall needs it. The kernel
 // never tracks a connection that it got earlier. Without a result, the regular inspection decides.
@@ -98,6 +99,7 @@ func (d *Director) beginTracking(ctx context.Context) {
 			_ = d.Host.SetSysctls(d.sysctls(d.index)) // the applier repeats this, and reports a failure
 		}
 	case <-time.After(firstTestTimeout):
+		d.Log.Warn("the test of the firewall has not ended; it may drop the replies of the first connections with NAT")
 	}
 }
 

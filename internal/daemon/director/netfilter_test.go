@@ -111,6 +111,20 @@ func TestTrackingForNATBeginsBeforeTheElectionAndLastsUntilTheStop(t *testing.T)
 	})
 }
 
+// The kernel never tracks a connection that it has learned before.
+func TestStartWaitsForASlowTestOfTheFirewall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAlone(t, func(n *testNode) {
+			n.config.Services[0].Forward = "nat"
+			n.needs.NeedsTracking = true
+			n.needsDelay = 20 * time.Second
+		})
+		defer n.end()
+		settle(n.needsDelay + time.Second)
+		n.wantTracking("after the test", true)
+	})
+}
+
 func TestTrackingFollowsAFirewallThatStartsLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var needed atomic.Bool

@@ -45,6 +45,7 @@ type testNode struct {
 	inspection   clientwatch.Inspection                      // of the firewall
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	needs        desired.Firewall                            // of a configuration that is not in use yet
+	needsDelay   time.Duration                               // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 
 	t          testing.TB
@@ -261,9 +262,12 @@ func (n *testNode) startDirector() {
 			n.waiting.Store(len(addresses) > 0)
 			return nil
 		},
-		Post:          func(context.Context, string, []byte) error { return applytest.ErrTest },
-		Inspect:       n.inspect,
-		FirewallNeeds: func(context.Context, *config.Config) desired.Firewall { return n.needs },
+		Post:    func(context.Context, string, []byte) error { return applytest.ErrTest },
+		Inspect: n.inspect,
+		FirewallNeeds: func(context.Context, *config.Config) desired.Firewall {
+			time.Sleep(n.needsDelay)
+			return n.needs
+		},
 		TestFirewall: func(ctx context.Context, running, next *config.Config) config.Diagnostics {
 			if n.testFirewall == nil {
 				return nil
