@@ -23,16 +23,17 @@ import (
 
 // guestPrograms are copied to the guest, where tests always run without the race detector.
 var (
-	guestPrograms = []string{"ipvsadm", "ip", "nft"}
+	guestPrograms = []string{
+		"ipvsadm", "ip", "nft",
+		"bash", "nsenter", "mount", "mkdir", "cp", "ln", // a host of package testsite boots with these
+	}
 	// otherDaemons are only for long tests.
 	otherDaemons = []string{"keepalived", "bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"}
 	guestEnv     = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan"}
 )
 
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
-var machinePrograms = []string{
-	"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy",
-}
+var machinePrograms = []string{"cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
 
 // firewallPrograms are also copied for the long tests, with the folder of the extensions that they load at run time.
 var firewallPrograms = []string{"iptables", "iptables-nft-restore"}
