@@ -73,6 +73,9 @@ func (d *Drill) finishMeasuring(run *runState) {
 	defer cancel()
 	if d.Probe != nil {
 		bounded, cancel := context.WithTimeout(ctx, steadyTimeout)
+		// If no request has failed, the probe is calm already, but has not seen what the end of the fault does.
+		faultEnd := run.moments[len(run.moments)-1].At
+		_ = syncx.Sleep(bounded, time.Until(faultEnd.Add(steadyPeriod))) // awaitSteady ends with the context too
 		d.awaitSteady(bounded)
 		cancel()
 		if silent := d.Probe.Progress().Silent; silent > steadyPeriod {

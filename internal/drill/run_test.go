@@ -348,6 +348,15 @@ func TestDrillThatCannotStartStopsListening(t *testing.T) {
 	}
 }
 
+func TestProbeOutlastsAFaultThatCostsNothing(t *testing.T) {
+	d, _ := rehearsal(t, &rehearsed{}, &watcher{})
+	r, err := d.Run(t.Context())
+	testenv.Must(t, err)
+	if afterwards := r.Clients.Streams[0].To.Sub(r.Fault.Restored); afterwards < steadyPeriod {
+		t.Errorf("the probe ends %v after the fault, want at least %v", afterwards, steadyPeriod)
+	}
+}
+
 // The other director dies, and the probe runs on it.
 func TestDrillReportsSilentProbe(t *testing.T) {
 	r := &rehearsed{meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true }}

@@ -1,0 +1,74 @@
+package acceptance
+
+import (
+	"slices"
+	"strings"
+)
+
+// limit is something that the manual does not promise, and that some cells would fail without.
+type limit struct {
+	columns  string // names, separated by spaces
+	fits     func(recipe) bool
+	footnote string
+}
+
+const handovers = "failover maintenance restart drill failover-dies"
+
+var limits = []limit{
+	{
+		columns:  handovers,
+		fits:     func(r recipe) bool { return r.lingers() && !r.syncs() },
+		footnote: "Connections that outlast the linger break, so these last only 10 s.",
+	},
+	{
+		columns:  handovers + " crash cable server-dies server-hangs proxy-loop peak",
+		fits:     func(r recipe) bool { return !r.lingers() },
+		footnote: "Without linger, each move resets the open connections.",
+	},
+	{
+		columns:  "crash cable stall",
+		fits:     func(r recipe) bool { return r.slowed },
+		footnote: "The guest plays an interval of 1 s, not 100 ms.",
+	},
+	{
+		columns:  "server-hangs",
+		fits:     func(r recipe) bool { return !r.checksAnswers() },
+		footnote: "A check of the port misses a hang until the backlog is full, so the table fills it.",
+	},
+	{
+		columns:  "peak",
+		fits:     func(r recipe) bool { return r.checksAnswers() && r.proxies() },
+		footnote: "A peak moves the address up to three times, which resets connections.",
+	},
+	{
+		columns:  "peak",
+		fits:     func(r recipe) bool { return r.checksAnswers() && r.balances() },
+		footnote: "The pool is empty while all servers are slower than the check allows.",
+	},
+	{
+		columns:  "master-closed",
+		fits:     func(recipe) bool { return true },
+		footnote: "The address stays with the closed port, and no client connects.",
+	},
+}
+
+func (l limit) affects(p place) bool {
+	return slices.Contains(strings.Fields(l.columns), p.column.name) && l.fits(p.recipe)
+}
+
+// letterOf names the limit with this index.
+func letterOf(i int) string { return string(rune('a' + i)) }
+
+// passingMark returns what a cell shows that breaks no rule.
+func passingMark(p place) string {
+	letters := ""
+	for i, l := range limits {
+		if l.affects(p) {
+			letters += letterOf(i)
+		}
+	}
+	if letters == "" {
+		return "ok"
+	}
+	return "limit:" + letters
+}
