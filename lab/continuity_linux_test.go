@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
@@ -189,7 +190,7 @@ func (p *pair) awaitAllUp(n *Node) {
 		}
 		for _, s := range status.Services {
 			for _, r := range s.Real {
-				if r.Health != "up" {
+				if r.Health != api.HealthUp {
 					return fmt.Errorf("service %s: %v is %s", s.Name, r.Address, r.Health)
 				}
 			}

@@ -4,15 +4,18 @@ import (
 	"context"
 	"fmt"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // TestDirectorsExchangeTheirState sends the messages between directors over a real link.
 func TestDirectorsExchangeTheirState(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
 	tests := []struct {
-		of          *Node
-		node, state string
-		heard       int // announcements
+		of    *Node
+		node  string
+		state vrrpstate.State
+		heard int // announcements
 	}{
 		{of: p.d1, node: "d2", state: "backup"},
 		{of: p.d2, node: "d1", state: "master"},

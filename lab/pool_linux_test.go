@@ -282,7 +282,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	status, err := d1.Status(ctx)
 	must(err)
 	i := slices.IndexFunc(status.Services, func(s api.ServiceStatus) bool { return s.Name == "held" })
-	if pool := status.Services[i].Pool; pool.State != "sorry" || pool.Up != 0 {
+	if pool := status.Services[i].Pool; pool.State != api.PoolSorry || pool.Up != 0 {
 		t.Errorf("the pool is %+v, want the sorry server", pool)
 	}
 	server = order("undrain", "held", address)

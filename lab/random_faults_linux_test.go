@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -190,16 +189,16 @@ func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alo
 		served = served && answered(tick)
 		silent = silent && unanswered(tick)
 	}
-	reportsOutage := !v.Served && v.State != string(pairverdict.CutOff)
+	reportsOutage := !v.Served && v.State != api.PairCutOff
 	wrong := ""
 	switch {
 	case v.Served && silent:
 		wrong = "the client gets no answer"
 	case reportsOutage && served:
 		wrong = "the client gets all answers"
-	case v.State == string(pairverdict.OK) && alone:
+	case v.State == api.PairOK && alone:
 		wrong = "all other nodes are off"
-	case v.State == string(pairverdict.TwoMasters) && holders == 1:
+	case v.State == api.PairTwoMasters && holders == 1:
 		wrong = "only one director has the address"
 	}
 	if wrong != w.wrong {

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/lab/traffic"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -138,7 +139,7 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 	p.must(flap(t.Context(), nil, p.d2))
 	up := time.Now()
 	p.awaitRouter(p.d2, "to be backup again", func(r api.RouterStatus) bool {
-		return r.State == "backup" && r.Since.After(down)
+		return r.State == vrrpstate.Backup && r.Since.After(down)
 	})
 	p.await("d1 to know that", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // awaitRouter waits until want returns true for the virtual router of a node.
@@ -123,7 +124,7 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 		p.must(err)
 	}
 	r := p.awaitRouter(p.d1, "to be backup", func(r api.RouterStatus) bool {
-		return r.State == "backup"
+		return r.State == vrrpstate.Backup
 	})
 	late := r.MaxLate.Duration()
 	if least := p.Spec.Lab.Interval; late < least {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // setUplink sets the tracked interface of a node, lo, up or down.
@@ -43,7 +45,7 @@ user = "root"
 			return err
 		}
 		r := status.Routers[0]
-		resigned := r.State == "init" && r.Ineligible == "tracker down"
+		resigned := r.State == vrrpstate.Init && r.Ineligible == "tracker down"
 		if !resigned || r.Trackers[0].Effect != "not eligible" {
 			return fmt.Errorf("state %s, ineligible %q, tracker %+v", r.State, r.Ineligible, r.Trackers[0])
 		}

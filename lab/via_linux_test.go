@@ -7,11 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // awaitHealth waits until all services of a node report the health and reason for a real server.
-func (p *pair) awaitHealth(n, real *Node, health, reason string) {
+func (p *pair) awaitHealth(n, real *Node, health api.Health, reason string) {
 	p.t.Helper()
 	what := fmt.Sprintf("%s to be %s on %s", real.Name, health, n.Name)
 	p.await(what, func(ctx context.Context) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 func TestVirtualRouterOnAVLANInterface(t *testing.T) {
@@ -64,7 +65,7 @@ addresses = ["192.0.2.100/24"]
 		}
 	}()
 
-	awaitRouter := func(state, reason string) {
+	awaitRouter := func(state vrrpstate.State, reason string) {
 		t.Helper()
 		client := api.NewClient(filepath.Join(folder, "run", api.SocketName))
 		ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // The virtual router's MAC addresses and interfaces (RFC 9568, section 7.3).
@@ -350,9 +351,9 @@ func (p *pair) awaitAnnouncedLast(successor, predecessor *tap) (ofNew, ofFormer 
 // reports a problem.
 func (p *pair) awaitVirtualMACLinks(master, backup *Node) {
 	p.t.Helper()
-	for n, want := range map[*Node]string{master: "master", backup: "backup"} {
-		wantUp := want == "master"
-		p.await(n.Name+" to be "+want, func(ctx context.Context) error {
+	for n, want := range map[*Node]vrrpstate.State{master: "master", backup: "backup"} {
+		wantUp := want == vrrpstate.Master
+		p.await(n.Name+" to be "+string(want), func(ctx context.Context) error {
 			status, err := n.Status(ctx)
 			if err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
@@ -88,8 +89,8 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	n.own[own] = true
 	port := cmp.Or(server.Port(), service.Listen.Port())
 	local := netip.AddrPortFrom(server.Addr(), port)
-	switch service.Forward {
-	case "dr":
+	switch forwarding.Mode(service.Forward) {
+	case forwarding.DR:
 		if service.Redirect {
 			redirect := netif.Redirect{
 				Protocol: service.Protocol,
@@ -103,10 +104,10 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 			n.hideVIPs(service, ifname)
 			n.addVIPs(service, Loopback)
 		}
-	case "tun":
+	case forwarding.TUN:
 		outer6 := server.Addr().Is6()
 		n.decapsulate(service, outer6, ifname)
-	case "nat":
+	case forwarding.NAT:
 		// With a redirected route, replies would bypass the director.
 		if server.Addr().Is6() {
 			n.setSysctl(service, confPath("ipv6", ifname, "accept_redirects"), "0")
@@ -116,7 +117,7 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 		}
 		addNeed(n.replies, server.Addr(), service.Name)
 		n.addEndpoint(service, local)
-	case "snat": // the server replies to the director as to any client
+	case forwarding.SNAT: // the server replies to the director as to any client
 		n.addEndpoint(service, local)
 	default:
 		return fmt.Errorf("service %q: a real server cannot be set up for forwarding by %q", service.Name, service.Forward)

@@ -1,5 +1,5 @@
 // Package realserver sets up a host as a real server: it derives what the host
-// needs for DR, TUN and NAT, applies and verifies it, and restores the previous
+// needs for DR, TUN, NAT and SNAT, applies and verifies it, and restores the previous
 // state.
 //
 // It changes only what it tagged or recorded on this host. If another program set an address, link state or sysctl,

@@ -4,9 +4,9 @@ import "time"
 
 // AnycastStatus is one [[anycast]] block on this node. A node does not know the state of the others.
 type AnycastStatus struct {
-	Name  string    `json:"name"`  // the name of the block
-	State string    `json:"state"` // starting, offered or withdrawn
-	Since time.Time `json:"since"` // when the state began
+	Name  string       `json:"name"`  // the name of the block
+	State AnycastState `json:"state"` // starting, offered or withdrawn
+	Since time.Time    `json:"since"` // when the state began
 	// Reason is why the addresses are not offered, or what is down although keep_if_all_down keeps them offered.
 	Reason string `json:"reason,omitempty"`
 	// Lingers is how much longer this node accepts packets for withdrawn addresses. It is absent if it accepts none.

@@ -10,7 +10,7 @@ import (
 type CheckStatus struct {
 	// Target identifies the check. Services that run the same check on the same server share one target.
 	Target string `json:"target"`
-	Health string `json:"health"` // up, down or unknown
+	Health Health `json:"health"` // up, down or unknown
 	// Stale is set if the last check is older than it should be.
 	Stale bool `json:"stale,omitempty"`
 	// Since is when the health last changed.
@@ -58,7 +58,7 @@ type CheckRecord struct {
 	// Outcome is "passed", "failed" or "could not be made".
 	Outcome string `json:"outcome"`
 	// Health is the health after the first result.
-	Health  string       `json:"health"`
+	Health  Health       `json:"health"`
 	Reason  string       `json:"reason"`            // the result, such as "connection refused"
 	Detail  string       `json:"detail,omitempty"`  // more about the last result
 	Output  string       `json:"output,omitempty"`  // the output of the script in the last check

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
+)
 
 // DirectorStatus is the last report of another node. Such reports are not authenticated, so they only
 // inform operators and decide nothing.
@@ -43,7 +47,7 @@ type PairStatus struct {
 	// that the other node has a different configuration. "unknown" means that it is not known whether another node can
 	// take over.
 	// A node with only [[anycast]] blocks speaks of itself: "ok", "not served" after a failure, and otherwise "withdrawn".
-	State string `json:"state"`
+	State PairState `json:"state"`
 	// Since is when this node found that state. It is absent in the first moments, and without virtual routers.
 	Since time.Time `json:"since,omitzero"`
 	// Text is the first element of Lines.
@@ -64,12 +68,12 @@ type PairStatus struct {
 }
 
 // Well reports whether a node serves and another one can take over.
-func (p PairStatus) Well() bool { return p.State == "ok" }
+func (p PairStatus) Well() bool { return p.State == PairOK }
 
 // NodeRole is the role of one node for a virtual router. That of another node is known from its messages or adverts.
 type NodeRole struct {
-	Node  string `json:"node"`  // the name of the node, or its address if the name is unknown
-	State string `json:"state"` // init, backup, master, leaving or unknown
+	Node  string          `json:"node"`  // the name of the node, or its address if the name is unknown
+	State vrrpstate.State `json:"state"` // init, backup, master, leaving or unknown
 	// Priority is the effective priority. It is absent if unknown.
 	Priority uint8 `json:"priority,omitempty"`
 	// Configured is the priority in the configuration of the node. It is absent if unknown.
@@ -104,9 +108,9 @@ type Wait struct {
 
 // PeerRouter is the state of a virtual router on another node, at the time of its last message.
 type PeerRouter struct {
-	Name     string `json:"name"`     // the name of the virtual router
-	State    string `json:"state"`    // init, backup, master or leaving
-	Priority uint8  `json:"priority"` // the effective priority
+	Name     string          `json:"name"`     // the name of the virtual router
+	State    vrrpstate.State `json:"state"`    // init, backup, master or leaving
+	Priority uint8           `json:"priority"` // the effective priority
 	// For is how long the virtual router has been in this state. It is absent if unknown.
 	For Milliseconds `json:"for_ms,omitempty"`
 	// Hindrance is the reason why the node cannot serve, if any.
@@ -116,8 +120,8 @@ type PeerRouter struct {
 // OtherJudgement is a target whose health the two nodes see differently.
 type OtherJudgement struct {
 	Target string `json:"target"`                 // identifies the check
-	Ours   string `json:"ours"`                   // the health according to this node
-	Theirs string `json:"theirs"`                 // the health according to the other node
+	Ours   Health `json:"ours"`                   // the health according to this node
+	Theirs Health `json:"theirs"`                 // the health according to the other node
 	Reason string `json:"their_reason,omitempty"` // the last result of the other node's check
 }
 

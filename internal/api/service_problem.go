@@ -15,7 +15,7 @@ func (s ServiceStatus) DownProblem(r RealStatus) string {
 }
 
 // UnexpectedlyDown reports whether a real server is down, although no operator has drained or disabled it.
-func (r RealStatus) UnexpectedlyDown() bool { return r.Health == "down" && r.TakenOut() == "" }
+func (r RealStatus) UnexpectedlyDown() bool { return r.Health == HealthDown && r.TakenOut() == "" }
 
 // WhyDown returns the reason of the failed check. It adds the detail if that has the remedy.
 func (r RealStatus) WhyDown() string {

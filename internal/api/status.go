@@ -4,8 +4,10 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Version is the version of the API. It changes if a field is removed or changes its meaning, but not for new
@@ -159,12 +161,12 @@ func (s Status) Process(role supervisor.Role) ProcessStatus {
 
 // RouterStatus is one virtual router and its addresses.
 type RouterStatus struct {
-	Name      string    `json:"name"`      // the name, followed by /ipv6 for the second address family
-	Interface string    `json:"interface"` // the interface of its adverts
-	VRID      uint8     `json:"vrid"`      // the virtual router ID
-	State     string    `json:"state"`     // init, backup, master, leaving, unknown
-	Since     time.Time `json:"since"`     // when the state began
-	Reason    string    `json:"reason"`    // the reason for the last transition
+	Name      string          `json:"name"`      // the name, followed by /ipv6 for the second address family
+	Interface string          `json:"interface"` // the interface of its adverts
+	VRID      uint8           `json:"vrid"`      // the virtual router ID
+	State     vrrpstate.State `json:"state"`     // init, backup, master, leaving, unknown
+	Since     time.Time       `json:"since"`     // when the state began
+	Reason    string          `json:"reason"`    // the reason for the last transition
 	// Ineligible is the reason why this node must not be master, if any.
 	Ineligible string `json:"ineligible,omitempty"`
 	// Nodes are the roles of all nodes that take part in the election, and of any other master.
@@ -277,12 +279,12 @@ type AddressStatus struct {
 
 // ServiceStatus is one configured listener of a service, and its state in the kernel.
 type ServiceStatus struct {
-	Name      string `json:"name"`      // the name of the service
-	Router    string `json:"router"`    // the virtual router or the [[anycast]] block of its address
-	Listen    string `json:"listen"`    // the address and port, or the firewall mark
-	Protocol  string `json:"protocol"`  // tcp, udp or sctp
-	Forward   string `json:"forward"`   // dr, tun or nat
-	Scheduler string `json:"scheduler"` // the scheduler of IPVS
+	Name      string          `json:"name"`      // the name of the service
+	Router    string          `json:"router"`    // the virtual router or the [[anycast]] block of its address
+	Listen    string          `json:"listen"`    // the address and port, or the firewall mark
+	Protocol  string          `json:"protocol"`  // tcp, udp or sctp
+	Forward   forwarding.Mode `json:"forward"`   // dr, tun or nat
+	Scheduler string          `json:"scheduler"` // the scheduler of IPVS
 	// Loaded is whether the kernel has the service. It is absent if unknown.
 	Loaded *bool        `json:"loaded,omitempty"`
 	Stats  *Stats       `json:"stats,omitempty"` // absent if the kernel does not have the service
@@ -319,8 +321,8 @@ type PoolStatus struct {
 	// State is "ok", "below quorum", "sorry" (below quorum, and the sorry server serves), "panic" (so few servers are
 	// up that failing ones stay in the pool), "unreached" (no server answers at the virtual address), or "undecided"
 	// (too few servers have been checked yet).
-	State  string `json:"state"`
-	Quorum uint32 `json:"quorum"` // the total weight that must be up
+	State  PoolState `json:"state"`
+	Quorum uint32    `json:"quorum"` // the total weight that must be up
 	// Up is the total weight of the real servers that are up. All is the total weight including servers that are down,
 	// but not servers that an operator removed.
 	Up  float64 `json:"up_weight"`
@@ -347,7 +349,7 @@ type LeavingStatus struct {
 type RealStatus struct {
 	Address netip.AddrPort `json:"address"` // address and port
 	// Health is up, down, unknown, or unchecked (no check is configured).
-	Health string `json:"health"`
+	Health Health `json:"health"`
 	// Stale is set if the last check is older than it should be.
 	Stale bool `json:"stale,omitempty"`
 	// HealthSince is when the health last changed.
@@ -514,7 +516,7 @@ type SyncOther struct {
 // TrackerStatus is the state of one tracker of a virtual router.
 type TrackerStatus struct {
 	Name  string `json:"name"`  // names what is tracked, as in "tcp 127.0.0.1:80"
-	State string `json:"state"` // up, down, unknown
+	State Health `json:"state"` // up, down, unknown
 	// Target identifies the check, and changes with its options. It is absent for trackers without checks.
 	Target string `json:"target,omitempty"`
 	// Since is when the state last changed. It is absent if unknown.

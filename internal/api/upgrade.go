@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // UpgradeResult holds the reason why an upgrade was refused, if it was.
@@ -81,4 +82,4 @@ func (c *Client) upgradeAndWait(ctx context.Context, before Status) (Status, err
 }
 
 // stateUnknown reports whether the director does not know the state of a virtual router yet.
-func stateUnknown(r RouterStatus) bool { return r.State == "unknown" }
+func stateUnknown(r RouterStatus) bool { return r.State == vrrpstate.Unknown }

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // haldir check tries the trackers of a director on this host.
@@ -96,7 +97,11 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 // it.
 func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 	const drained = `track = [{ process = "no-such-program" }, { file = "/no/such/file" }]` + "\n"
-	tests := []struct{ name, keys, state, want string }{
+	tests := []struct {
+		name, keys string
+		state      vrrpstate.State
+		want       string
+	}{
 		{
 			name:  "master",
 			keys:  drained,

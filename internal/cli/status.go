@@ -18,7 +18,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -239,14 +238,14 @@ const (
 
 // pluginStatus returns the exit status of a monitoring plugin for the status of a node.
 func pluginStatus(status api.Status) int {
-	state := pairverdict.State(status.Pair.State)
-	outage := !status.Pair.Served && state != pairverdict.Withdrawn
+	state := status.Pair.State
+	outage := !status.Pair.Served && state != api.PairWithdrawn
 	switch {
-	case state == pairverdict.CutOff:
+	case state == api.PairCutOff:
 		return pluginUnknown
 	case outage:
 		return pluginCritical
-	case state == pairverdict.OK && hasNoProblems(status):
+	case state == api.PairOK && hasNoProblems(status):
 		return pluginOK
 	}
 	return pluginWarning
@@ -303,7 +302,7 @@ func (c *statusCommand) checks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	bad := func(r api.CheckReport) bool { return r.Health != "up" || r.Stale }
+	bad := func(r api.CheckReport) bool { return r.Health != api.HealthUp || r.Stale }
 	success := report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad)
 	return c.print(report, render.Checks(report, c.paint()), success)
 }

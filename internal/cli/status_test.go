@@ -42,7 +42,7 @@ func TestStatusExitStatus(t *testing.T) {
 }
 
 func TestStatusForMonitoring(t *testing.T) {
-	pair := func(state string, served bool) api.Status {
+	pair := func(state api.PairState, served bool) api.Status {
 		return api.Status{Pair: api.PairStatus{State: state, Served: served, Lines: []string{"the verdict"}}}
 	}
 	const served, notServed = true, false

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -229,8 +230,8 @@ type Service struct {
 	Marked []Range
 	// Scheduler is the name of the scheduler in the kernel, such as "wlc".
 	Scheduler string
-	// Forward is "dr", "tun", "nat" or "snat".
-	Forward string
+	// Forward is how packets reach the real servers.
+	Forward forwarding.Mode
 	// Sources lists the sources for "snat", at most one of each family; see SourceFor.
 	Sources []netip.Addr
 	// Redirect is true for DR if the real servers do not have the virtual address, but redirect its

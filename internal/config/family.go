@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -185,5 +186,5 @@ func (r Real) fitsFamily(listen netip.AddrPort) bool {
 // tunnelsAcross reports whether a tunnel carries a listener's packets to servers of the other family.
 func (s *Service) tunnelsAcross(listen netip.AddrPort) bool {
 	remoteInFamily := func(r Real) bool { return !r.Local() && r.fitsFamily(listen) }
-	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, remoteInFamily)
+	return s.Forward == forwarding.TUN && !slices.ContainsFunc(s.Real, remoteInFamily)
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -28,10 +29,10 @@ func (s Service) RemoteServers() []Real {
 func (s Service) ServersHaveVIP() bool { return !s.NAT() && !s.Redirect }
 
 // NAT reports whether the director changes the destination of requests, so that the replies have to return through it.
-func (s Service) NAT() bool { return s.Forward == "nat" || s.SNAT() }
+func (s Service) NAT() bool { return s.Forward == forwarding.NAT || s.SNAT() }
 
 // SNAT reports whether the director replaces the source of requests too.
-func (s Service) SNAT() bool { return s.Forward == "snat" }
+func (s Service) SNAT() bool { return s.Forward == forwarding.SNAT }
 
 // SourceFor returns the address that replaces the source of requests to a virtual address, if SNAT is true.
 func (s Service) SourceFor(vip netip.Addr) netip.Addr {
@@ -54,7 +55,7 @@ func (s Service) RangesAt(listen netip.AddrPort) []Range {
 func (c *Config) NATListener(server netip.Addr) (netip.AddrPort, bool) {
 	isServer := func(r Real) bool { return r.Address == server }
 	for _, s := range c.Services {
-		if s.Forward != "nat" || s.Protocol != "tcp" {
+		if s.Forward != forwarding.NAT || s.Protocol != "tcp" {
 			continue
 		}
 		for _, listen := range s.Endpoints() {

@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // UpgradeReport is the result of an upgrade in JSON.
@@ -32,7 +32,7 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		Changed: []string{},
 	}
 	for _, was := range before.Routers {
-		if was.State == "unknown" { // the speaker had just started
+		if was.State == vrrpstate.Unknown { // the speaker had just started
 			continue
 		}
 		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool {
@@ -40,14 +40,14 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		})
 		// A backup whose tracker was already down, such as the replica of a database, has lost nothing.
 		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool {
-			return t.State == "down" && t.Weight == 0
+			return t.State == api.HealthDown && t.Weight == 0
 		})
-		leftElection := was.State == vrrp.Backup.String() && is.State == vrrp.Init.String()
+		leftElection := was.State == vrrpstate.Backup && is.State == vrrpstate.Init
 		if hindered && leftElection {
 			continue
 		}
 		// Only a master has something to lose. It does not matter if a backup has started again.
-		newMastership := is.State == vrrp.Master.String() && !is.Since.Equal(was.Since)
+		newMastership := is.State == vrrpstate.Master && !is.Since.Equal(was.Since)
 		if is.State != was.State || newMastership {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)",
 				was.Name, was.State, is.State, is.Reason))

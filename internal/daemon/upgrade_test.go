@@ -47,7 +47,7 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	if len(r.Changed) > 0 {
 		t.Errorf("in maintenance, changed: %q", r.Changed)
 	}
-	changesByTrackerState := map[string]int{"down": 0, "up": 1}
+	changesByTrackerState := map[api.Health]int{"down": 0, "up": 1}
 	for tracker, changes := range changesByTrackerState {
 		backup := status("1", since)
 		backup.Routers[0].State = "backup"

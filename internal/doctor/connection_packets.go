@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -204,7 +205,7 @@ func (b *testBuilder) addForwarded(l listener, real config.Real, back string, tr
 	s := l.service
 	what := fmt.Sprintf("packets that service %s forwards to %s", s.Name, real.Address)
 	t := l.test(stageForwarding, what, sentOn(back))
-	if s.Forward == "tun" {
+	if s.Forward == forwarding.TUN {
 		protocol, to := tunnel(s, real, l.at.Addr())
 		from := b.ownAddress(back, real.Address)
 		b.add(t, protocol, from, to)

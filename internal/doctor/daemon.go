@@ -22,7 +22,7 @@ func DaemonOf(s *api.Status) *Daemon {
 	}
 	return &Daemon{
 		Problems: slices.Clone(s.Problems),
-		Outage:   s.Pair.State == "not served",
+		Outage:   s.Pair.State == api.PairNotServed,
 		Next:     nextStep(s),
 	}
 }
@@ -40,7 +40,7 @@ func nextStep(s *api.Status) string {
 			case r.TakenOut() != "" || r.Address.Addr().IsLoopback():
 			case r.Traffic.Fails():
 				return r.Traffic.Remedy
-			case r.Health == "down" || service.Pool.State == "unreached":
+			case r.Health == api.HealthDown || service.Pool.State == api.PoolUnreached:
 				suspects = slicesx.Include(suspects, r.Address.Addr().String())
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -270,7 +271,7 @@ func (b *testBuilder) addDelivered(d serverRole) {
 		at := destination(d, listen)
 		in := d.ifname
 		client := b.unusedAddress(d.ifname, at.Addr())
-		if d.service.Forward == ipvsctl.TUN.String() {
+		if d.service.Forward == forwarding.TUN {
 			outerProtocol, to := tunnel(d.service, d.real, listen.Addr())
 			tunnelled := test{
 				id:        "firewall-service",

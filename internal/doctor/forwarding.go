@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -163,7 +164,7 @@ func (e forwardingRules) acceptRedirects() {
 		if d.real.Address.Is4() {
 			family = "ipv4"
 		}
-		if d.service.Forward != "nat" || e.sourceReplaced(d) {
+		if d.service.Forward != forwarding.NAT || e.sourceReplaced(d) {
 			continue
 		}
 		if !e.firstTime("redirects of "+family, d.ifname) {

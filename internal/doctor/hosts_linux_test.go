@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	configload "github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // clusterText is the configuration of the tests, with IPv4 and IPv6. MODE is a placeholder.
@@ -154,7 +155,7 @@ func bystander(t *testing.T, mode string) *ward {
 }
 
 // setRole sets the state of the virtual routers in the daemon's status.
-func (w *ward) setRole(state string) {
+func (w *ward) setRole(state vrrpstate.State) {
 	w.status = &api.Status{}
 	for _, v := range w.cfg.Routers() {
 		router := api.RouterStatus{Name: v.Name, State: state, Interface: v.Interface, VRID: v.RouterID}

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -165,9 +166,7 @@ func hasFamily(s config.Service, ipv4 bool) bool {
 // configuration or in the kernel.
 func (e *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
 	configured := func(s config.Service) bool {
-		bothNAT := s.NAT() && mode == ipvsctl.NAT // includes source NAT
-		sameMode := s.Forward == mode.String() || bothNAT
-		return sameMode && hasFamily(s, ipv4)
+		return s.Forward.IPVS() == mode && hasFamily(s, ipv4)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
 		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool {
@@ -211,7 +210,7 @@ func (e *examination) blockNamed(name string) (config.VRRP, bool) {
 // isMaster reports whether the daemon is master of a router.
 func (e *examination) isMaster(router string) bool {
 	return e.Status != nil && slices.ContainsFunc(e.Status.Routers, func(r api.RouterStatus) bool {
-		return r.Name == router && r.State == "master"
+		return r.Name == router && r.State == vrrpstate.Master
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -115,7 +116,7 @@ func (r *requirements) addRealServer(d serverRole) {
 	if d.service.Redirect {
 		r.need("redirect of service "+d.service.Name, redirectModules...)
 	}
-	if d.service.Forward != "tun" {
+	if d.service.Forward != forwarding.TUN {
 		return
 	}
 	feature := "TUN service " + d.service.Name

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -125,7 +126,7 @@ func (e *examination) clientInterfaces() []string {
 		}
 	}
 	for _, d := range e.serverRoles {
-		if d.service.Forward == "dr" && d.real.Address.Is4() {
+		if d.service.Forward == forwarding.DR && d.real.Address.Is4() {
 			names = slicesx.Include(names, d.ifname)
 		}
 	}
@@ -158,7 +159,7 @@ func (e *examination) replyPath() {
 			}
 			through := e.throughDirector(from)
 			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", describeRoute))
-			nat := d.service.Forward == "nat"
+			nat := d.service.Forward == forwarding.NAT
 			routeMissing := slices.Contains(used, netif.Route{})
 			switch {
 			case nat && !through && !e.sourceReplaced(d):

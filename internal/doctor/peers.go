@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // peerKinds concern what the other directors report.
@@ -50,7 +51,7 @@ const announcementGrace = 5 * time.Second
 // unheardAnnouncements looks for announcements of this node that the other director did not receive.
 func (e *examination) unheardAnnouncements(d api.DirectorStatus) {
 	for _, r := range e.Status.Routers {
-		if r.State != "master" || r.Interface != d.Interface {
+		if r.State != vrrpstate.Master || r.Interface != d.Interface {
 			continue
 		}
 		for _, a := range r.Addresses {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -37,7 +38,7 @@ func (e *examination) realServersInReach() {
 				evidence := "ip route get " + real.Address.String() + " finds no route"
 				remedy := "add a route to it"
 				e.found("real-unreachable", title, evidence, remedy)
-			case ok && s.Forward == "dr" && route.Gateway.IsValid():
+			case ok && s.Forward == forwarding.DR && route.Gateway.IsValid():
 				title := fmt.Sprintf("real server %s of %s is behind a router, but the service forwards by dr",
 					real.Address, s.Name)
 				evidence := fmt.Sprintf("the route to %s is via %s on %s", real.Address, route.Gateway, route.Interface)

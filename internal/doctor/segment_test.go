@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 var (
@@ -102,7 +103,7 @@ func advertFor(address string) facts.Advert {
 	return a
 }
 
-func status(state string) *api.Status {
+func status(state vrrpstate.State) *api.Status {
 	return &api.Status{Routers: []api.RouterStatus{{Name: "edge", State: state, Interface: "eth0", VRID: 51}}}
 }
 
@@ -290,7 +291,7 @@ func TestAdvertsOfRouterWithoutAddressesAreExamined(t *testing.T) {
 	cfg.VRRP[0].Addresses = nil
 	cfg.Services = nil
 	segment := heard(advertFor("192.0.0.8"))
-	wantByState := map[string][]string{"backup": nil, "master": {"two-masters"}}
+	wantByState := map[vrrpstate.State][]string{"backup": nil, "master": {"two-masters"}}
 	for state, want := range wantByState {
 		host := onSegment(noChange)
 		found := foundIDs(Input{Host: host, Config: cfg, Status: status(state), Segment: segment})

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
@@ -45,7 +46,7 @@ type tunnelRules struct{ *examination }
 
 func (e tunnelRules) tunnels() {
 	for _, d := range e.serverRoles {
-		if d.service.Forward != "tun" || e.Host.Links == nil {
+		if d.service.Forward != forwarding.TUN || e.Host.Links == nil {
 			continue
 		}
 		for _, at := range d.endpoints() {

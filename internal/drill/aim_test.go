@@ -11,13 +11,13 @@ import (
 )
 
 // serving returns a node with a service that has a quorum, and one real server for each health.
-func serving(quorum uint32, health ...string) api.Status {
+func serving(quorum uint32, health ...api.Health) api.Status {
 	s := healthyStatus()
 	web := api.ServiceStatus{Name: "web", Pool: api.PoolStatus{State: "ok", Quorum: quorum}}
 	for i, h := range health {
 		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", 11+i))
 		web.Real = append(web.Real, api.RealStatus{Address: address, Health: h, Configured: 1})
-		if h == "up" {
+		if h == api.HealthUp {
 			web.Pool.Up++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -61,9 +62,9 @@ func Disturbance(before, now api.Status) string {
 		}
 		for _, t := range current.Trackers {
 			wasNotDown := func(old api.TrackerStatus) bool {
-				return old.Name == t.Name && old.State != "down"
+				return old.Name == t.Name && old.State != api.HealthDown
 			}
-			if t.State == "down" && slices.ContainsFunc(was.Trackers, wasNotDown) {
+			if t.State == api.HealthDown && slices.ContainsFunc(was.Trackers, wasNotDown) {
 				return fmt.Sprintf("the tracker %s of %s went down", t.Name, was.Name)
 			}
 		}
@@ -86,7 +87,7 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 				continue
 			}
 			name := config.TrackerOf(e.Subject)
-			healthDown := e.Kind == journal.KindHealth && e.From == "up" && e.To == "down"
+			healthDown := e.Kind == journal.KindHealth && e.From == string(api.HealthUp) && e.To == string(api.HealthDown)
 			transition := e.Kind == journal.KindTransition
 			linkDown := transition && e.Reason == string(vrrp.ReasonLinkDown)
 			byTracker := transition && e.Reason == string(vrrp.ReasonTracker)
@@ -94,7 +95,7 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 			switch {
 			case healthDown && name != "":
 				return fmt.Sprintf("the tracker %s went down on %s", name, node.Node)
-			case byTracker && e.From != vrrp.Init.String():
+			case byTracker && e.From != string(vrrpstate.Init):
 				return fmt.Sprintf("a tracker of %s went down on %s", e.Subject, node.Node)
 			case linkDown && node.Node != d.Plan.Node && !sharedCable:
 				return fmt.Sprintf("the link of %s went down on %s", e.Subject, node.Node)
@@ -134,7 +135,7 @@ func rolesNotRestored(p Plan, before, now api.Status) (unrestored []string) {
 	for _, was := range before.Routers {
 		want := was.State
 		if slices.Contains(p.Stays, was.Name) {
-			want = vrrp.Backup.String()
+			want = vrrpstate.Backup
 		}
 		current, exists := routerStatus(now, was.Name)
 		if exists && current.State != want {

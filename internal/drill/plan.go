@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Plan describes a drill before it starts.
@@ -136,8 +136,8 @@ func preferredIsBackup(t Timers, s api.Status) error {
 	for _, r := range s.Routers {
 		for _, d := range s.Directors {
 			for _, other := range d.Routers {
-				preemptible := r.State == vrrp.Master.String() && t.Preempts[config.Block(r.Name)]
-				backup := !d.Silent && other.Name == r.Name && other.State == vrrp.Backup.String()
+				preemptible := r.State == vrrpstate.Master && t.Preempts[config.Block(r.Name)]
+				backup := !d.Silent && other.Name == r.Name && other.State == vrrpstate.Backup
 				if preemptible && backup && other.Priority > r.Priority {
 					return fmt.Errorf("%s has the higher priority for %s but handed over to this node, "+
 						"possibly for a drill: wait until that ends, or run haldir failback there", d.Node, r.Name)
@@ -152,7 +152,7 @@ func preferredIsBackup(t Timers, s api.Status) error {
 func masterOf(s api.Status) []string {
 	var all []string
 	for _, r := range s.Routers {
-		if r.State == vrrp.Master.String() {
+		if r.State == vrrpstate.Master {
 			all = append(all, r.Name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // report returns the report of a drill with its result.
@@ -63,13 +64,13 @@ var untested = []string{"A power failure, and a network that drops only some pac
 // timeline returns the events of all nodes and the packets of the directors, in order.
 func timeline(node string, f Fault, run runState) []report.Moment {
 	var all []report.Moment
-	addInitialRole := func(node, router, state string) {
+	addInitialRole := func(node, router string, state vrrpstate.State) {
 		all = append(all, report.Moment{
 			At:      run.began,
 			Node:    node,
 			Kind:    report.Role,
 			Subject: router,
-			To:      state,
+			To:      string(state),
 			Text:    fmt.Sprintf("%s is %s.", router, state),
 		})
 	}

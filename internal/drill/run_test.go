@@ -22,6 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // rehearsed simulates lvs1 of a pair.
@@ -270,7 +271,7 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 			if got.Result != test.want || !hasReason {
 				t.Errorf("it is %s: %s; want %s: %s", got.Result, got.Reason, test.want, test.reason)
 			}
-			if r.status.Routers[0].State != "master" {
+			if r.status.Routers[0].State != vrrpstate.Master {
 				t.Errorf("the role is not back: %+v", r.status.Routers[0])
 			}
 			if u, err := history.Underway(d.RunDir); u != nil || err != nil {

@@ -67,14 +67,14 @@ var serverFault = Fault{
 // canSpare reports whether a real server is in service, and its service has enough other real servers without it.
 func canSpare(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slicesx.Filter(s.Real, func(r api.RealStatus) bool {
-		healthy := r.Health == "up" || r.Health == "unchecked"
+		healthy := r.Health.Good()
 		return healthy && r.Configured != 0
 	})
 	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool {
 		return r.Address == real.Address
 	})
 	remaining := s.Pool.Up - float64(real.Configured)
-	keepsQuorum := s.Pool.State == "ok" && remaining >= float64(s.Pool.Quorum)
+	keepsQuorum := s.Pool.State == api.PoolOK && remaining >= float64(s.Pool.Quorum)
 	inService := isUp && len(real.Overrides) == 0
 	return inService && len(up) > 1 && keepsQuorum
 }

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Alike is a group of virtual routers of the sender that have the same state. A message contains such groups if it has
 // no room for all Routers. Only directors with the same configuration can decode the groups.
 type Alike struct {
-	State          string              `json:"state"`
+	State          vrrpstate.State     `json:"state"`
 	Priority       uint8               `json:"priority"`
 	Ineligible     hindrance.Hindrance `json:"bar,omitzero"`
 	Lack           hindrance.Hindrance `json:"lack,omitzero"`

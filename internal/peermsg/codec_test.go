@@ -104,6 +104,23 @@ func TestEntriesThatDoNotFitMakeAPartialMessage(t *testing.T) {
 	}
 }
 
+func TestWordsOfANewerNodeDecode(t *testing.T) {
+	sent := sampleMessage(1)
+	sent.Routers[0].State = "novel"
+	sent.NotUp[0].Status = "novel"
+	datagrams, err := Encode(sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := decode(datagrams[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got.Routers[0].State != "novel" || got.NotUp[0].Status != "novel" {
+		t.Errorf("the words are not kept: %+v, %+v", got.Routers, got.NotUp)
+	}
+}
+
 func TestDecodeRefusesInvalidMessages(t *testing.T) {
 	datagrams, err := Encode(sampleMessage(1))
 	if err != nil {

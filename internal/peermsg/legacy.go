@@ -6,6 +6,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Releases up to 0.4.0 send hindrances only as texts, and decide by these words. The words are therefore part of the
@@ -107,7 +108,7 @@ func fillHindrances(r Router) Router {
 }
 
 // parseOldIneligible reads the reason why a router in the given state cannot become master.
-func parseOldIneligible(text, state string) hindrance.Hindrance {
+func parseOldIneligible(text string, state vrrpstate.State) hindrance.Hindrance {
 	if text == "" {
 		return hindrance.Hindrance{}
 	}
@@ -125,7 +126,7 @@ func parseOldIneligible(text, state string) hindrance.Hindrance {
 	}
 	tracker := firstGroup(oldTracker().FindStringSubmatch(text))
 	switch {
-	case state == "backup":
+	case state == vrrpstate.Backup:
 		return hindrance.Of(hindrance.LastResort, tracker)
 	case tracker == "", text == "link down":
 		return hindrance.Of(hindrance.Absent)

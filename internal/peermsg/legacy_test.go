@@ -5,14 +5,16 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // The texts are those that 0.4.0 sends. Each is read as its kind, and the kind leads back to the same text.
 func TestTextsOfEarlierReleases(t *testing.T) {
 	of := hindrance.Of
 	tests := []struct {
-		state, why, lacks string
-		want              hindrance.Hindrance
+		state      vrrpstate.State
+		why, lacks string
+		want       hindrance.Hindrance
 	}{
 		{"backup", "", "nothing", hindrance.Hindrance{}},
 		{"init", "haldir is stopped", "", of(hindrance.Stopped)},

@@ -12,7 +12,9 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Version is the version of the messages. Other versions are ignored.
@@ -120,8 +122,8 @@ type Connections struct {
 
 // Router is one virtual router of the sender.
 type Router struct {
-	Name  string `json:"name"`
-	State string `json:"state"`
+	Name  string          `json:"name"`
+	State vrrpstate.State `json:"state"`
 	// Priority is the effective priority.
 	Priority uint8 `json:"priority"`
 	// Ineligible is what keeps the sender from becoming master, or makes it the last resort. Lack is what its host lacks
@@ -221,7 +223,7 @@ type Override struct {
 
 // NotUp is the verdict of a health check that is not up.
 type NotUp struct {
-	ID     string `json:"id"`
-	Status string `json:"status"`
-	Reason string `json:"reason,omitempty"`
+	ID     string             `json:"id"`
+	Status healthcheck.Status `json:"status"`
+	Reason string             `json:"reason,omitempty"`
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/ipv4"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -99,7 +100,7 @@ func (m *many) dropped(socket string) string {
 	}
 	sum := map[string]uint64{}
 	for _, r := range status.Routers {
-		if r.State != "master" {
+		if r.State != vrrpstate.Master {
 			m.Errorf("router %s is %s after the flood: %s", r.Name, r.State, r.Reason)
 		}
 		for reason, n := range r.Dropped {

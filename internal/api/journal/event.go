@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Kind is the type of an event.
@@ -90,7 +91,7 @@ func (e Event) String() string {
 		e.Subject = tracker
 	}
 	e.To = cmp.Or(e.Role, e.To)
-	if e.Kind == KindTransition && e.From == "init" { // the status has no such role
+	if e.Kind == KindTransition && e.From == string(vrrpstate.Init) { // the status has no such role
 		e.From = ""
 	}
 

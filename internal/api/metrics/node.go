@@ -17,9 +17,9 @@ var (
 	// connected is the status if it has a verdict on the pair, and this node is not cut off.
 	connected = node.where(func(s *api.Status) bool {
 		hasPairVerdict := s.Pair.State != "" && !s.OnlyAnycast()
-		return hasPairVerdict && s.Pair.State != "cut off"
+		return hasPairVerdict && s.Pair.State != api.PairCutOff
 	})
-	redundancyKnown = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
+	redundancyKnown = connected.where(func(s *api.Status) bool { return s.Pair.State != api.PairUnknown })
 	drills          = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
 	maintenance     = optional(node, func(s *api.Status) *api.Maintenance { return s.Maintenance })
 	connectionTable = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
@@ -120,7 +120,7 @@ func reloadRefused(s *api.Status) float64 {
 }
 
 func redundant(s *api.Status) float64 {
-	return boolean(s.Pair.State == "ok" || s.Pair.State == "differs")
+	return boolean(s.Pair.State == api.PairOK || s.Pair.State == api.PairDiffers)
 }
 
 // newestDirectors returns the newest entry for each director name. After a restart a director is listed twice for some

@@ -105,7 +105,7 @@ func servePairs(t *testing.T) map[string][]string {
 	}
 	master := func(*api.Status) {}
 	backup := func(s *api.Status) { s.Routers[0].State = "backup" }
-	state := func(state string) func(*api.Status) {
+	state := func(state api.PairState) func(*api.Status) {
 		return func(s *api.Status) { s.Pair = api.PairStatus{State: state, Served: true} }
 	}
 	anycast := func(offered bool) func(*api.Status) {

@@ -11,7 +11,7 @@ var (
 	realList   = listed(services, func(s *api.ServiceStatus) []api.RealStatus { return s.Real })
 	reals      = realList.labelled(realLabels, "real")
 	knownReals = reals.where(func(r *api.RealStatus) bool {
-		return r.Health == "up" || r.Health == "unchecked" || r.Health == "down"
+		return r.Health.Good() || r.Health == api.HealthDown
 	})
 	loadedReals = reals.where(func(r *api.RealStatus) bool { return r.Weight != nil })
 	realStats   = optional(reals, func(r *api.RealStatus) *api.Stats { return r.Stats })
@@ -39,7 +39,7 @@ var serviceFamilies = []family{
 		func(s *api.Stats) float64 { return float64(s.OutBytes) }),
 	knownReals.gauge("haldir_real_up",
 		"1 if the real server is up or not checked, 0 if it is down; absent before the first check.",
-		func(r *api.RealStatus) float64 { return boolean(r.Health != "down") }),
+		func(r *api.RealStatus) float64 { return boolean(r.Health != api.HealthDown) }),
 	reals.gauge("haldir_real_stale",
 		"1 if the last check of the real server is older than it should be.",
 		func(r *api.RealStatus) float64 { return boolean(r.Stale) }),

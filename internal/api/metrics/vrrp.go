@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 var (
@@ -17,7 +18,7 @@ var (
 	present     = optional(addresses, func(a *api.AddressStatus) *bool { return a.Present })
 
 	// knownRouters are the routers whose state is known.
-	knownRouters = routers.where(func(r *api.RouterStatus) bool { return r.State != "unknown" })
+	knownRouters = routers.where(func(r *api.RouterStatus) bool { return r.State != vrrpstate.Unknown })
 	transitions  = keyed(knownRouters, transitionCounts, "to")
 	dropped      = keyed(knownRouters, routerDropCounts, "reason")
 	lastAdverts  = optional(knownRouters, func(r *api.RouterStatus) *api.PeerStatus { return r.Peer })
@@ -45,9 +46,9 @@ func interfaceDropCounts(i *api.InterfaceStatus) map[string]uint64 { return i.Dr
 
 // visitStates visits each state that a router can have.
 func visitStates(r *api.RouterStatus, visit visitor[bool]) {
-	for _, state := range []string{"init", "backup", "master", "leaving", "unknown"} {
+	for _, state := range vrrpstate.All() {
 		current := r.State == state
-		visit(current, state)
+		visit(current, string(state))
 	}
 }
 
@@ -121,12 +122,12 @@ var vrrpFamilies = []family{
 func trackersUp(r *api.RouterStatus) map[string]bool {
 	up := make(map[string]bool) // scripts that differ only in secret arguments have one name
 	for _, t := range r.Trackers {
-		if t.State == "unknown" {
+		if t.State == api.HealthUnknown {
 			continue
 		}
 		wasUp, seen := up[t.Name]
 		sameNameIsDown := seen && !wasUp
-		up[t.Name] = t.State == "up" && !sameNameIsDown
+		up[t.Name] = t.State == api.HealthUp && !sameNameIsDown
 	}
 	return up
 }

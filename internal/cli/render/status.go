@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Status shows every detail of a status.
@@ -80,7 +80,7 @@ func Verdict(s api.Status) string { return verdictText(s, noColour) }
 func verdictText(s api.Status, p Paint) string {
 	b := new(strings.Builder)
 	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
-	state := pairverdict.State(s.Pair.State)
+	state := s.Pair.State
 	for i, line := range s.Pair.Lines {
 		rest, saysOK := strings.CutPrefix(line, "OK")
 		warns := saysOK && s.Pair.Well() && hasProblems
@@ -91,7 +91,7 @@ func verdictText(s api.Status, p Paint) string {
 			line += " But " + whyWarning(s) + "."
 		}
 		switch {
-		case warns, state == pairverdict.Unknown, state == pairverdict.Withdrawn:
+		case warns, state == api.PairUnknown, state == api.PairWithdrawn:
 			line = p.warning(line)
 		case s.Pair.Well():
 			line = p.good(line)
@@ -106,7 +106,7 @@ func verdictText(s api.Status, p Paint) string {
 		fmt.Fprintln(b, line)
 	}
 
-	if since := s.Pair.Since; state != pairverdict.OK && !since.IsZero() {
+	if since := s.Pair.Since; state != api.PairOK && !since.IsZero() {
 		age := phrase.Duration(s.At.Sub(since), phrase.InWords)
 		fmt.Fprintf(b, "Since %s, %s ago.\n", since.Format(time.DateTime), age)
 	}
@@ -125,9 +125,9 @@ func verdictText(s api.Status, p Paint) string {
 func renderRouter(b *strings.Builder, r api.RouterStatus, node string, now time.Time, p Paint) {
 	state := strings.ToUpper(roleOf(r, node, r.State))
 	switch r.State {
-	case "master":
+	case vrrpstate.Master:
 		state = p.good(state)
-	case "backup":
+	case vrrpstate.Backup:
 		state = p.warning(state)
 	default:
 		state = p.bad(state)
@@ -143,7 +143,7 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, node string, now time.
 		age := inTwoUnits(peer.Age)
 		checksum := phrase.IfSet(", checksum %s", peer.Checksum)
 		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, age, checksum)
-	} else if r.State != "master" { // a master expects no adverts, because backups send none
+	} else if r.State != vrrpstate.Master { // a master expects no adverts, because backups send none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
 	if m := r.VirtualMAC; m != nil {
@@ -202,10 +202,10 @@ func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Pai
 	}
 	b.WriteByte('\n')
 	switch pool := s.Pool; pool.State {
-	case "ok", "undecided", "": // there is no problem to show
+	case api.PoolOK, api.PoolUndecided, "": // there is no problem to show
 	default:
 		weights := fmt.Sprintf("weight %v of %v is up, quorum %d", pool.Up, pool.All, pool.Quorum)
-		fmt.Fprintf(b, "  %s %s\n", p.bad(pool.State), p.faint(weights))
+		fmt.Fprintf(b, "  %s %s\n", p.bad(string(pool.State)), p.faint(weights))
 	}
 	for _, r := range s.Real {
 		renderReal(b, r, now, p)
@@ -232,7 +232,7 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	})
 	rising := phrase.IfSet("rising to weight %d", r.Rising)
 	notes = append(notes, rising, describeChecked(r.Checked), describeTraffic(r.Traffic))
-	if r.Health == "down" {
+	if r.Health == api.HealthDown {
 		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now))
 	} else if r.Warning {
 		notes = append(notes, r.Reason, r.Detail)

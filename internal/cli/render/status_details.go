@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // renderDirector shows the last report of another director.
@@ -134,10 +135,10 @@ func trackerState(t api.TrackerStatus) string {
 	switch {
 	case t.Follows:
 		return "replica"
-	case t.Leader && t.State == "up":
+	case t.Leader && t.State == api.HealthUp:
 		return "leader"
 	}
-	return t.State
+	return string(t.State)
 }
 
 // paintTracker colours a text by the state of a tracker. On a healthy replica it has no colour.
@@ -150,7 +151,7 @@ func paintTracker(t api.TrackerStatus, text string, p Paint) string {
 
 // trackerProblem returns the result of the last check if that explains a problem.
 func trackerProblem(t api.TrackerStatus) string {
-	healthy := t.State == "up" || t.Follows
+	healthy := t.State == api.HealthUp || t.Follows
 	if healthy && !t.Warning {
 		return ""
 	}
@@ -178,9 +179,9 @@ func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p Pa
 func unitState(u api.UnitStatus, r api.RouterStatus, p Paint) string {
 	state := cmp.Or(u.State, "unknown")
 	switch {
-	case u.State == "active" && r.State == "master":
+	case u.State == "active" && r.State == vrrpstate.Master:
 		return p.good(state)
-	case u.State == "inactive" && r.State != "master":
+	case u.State == "inactive" && r.State != vrrpstate.Master:
 		return p.faint(state)
 	case u.State == "failed":
 		return p.bad(state)

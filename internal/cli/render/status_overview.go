@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -159,7 +160,7 @@ func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
 // nodeRow returns the name, role, priority, age and note of a node.
 func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	name := n.Node
-	role := n.State
+	role := string(n.State)
 	note := n.Hindrance
 	priority := "-"
 	age := "-"
@@ -180,24 +181,24 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	case n.Advert != "":
 		role = p.good(role)
 		note = "by adverts of " + n.Advert
-	case n.State == "master":
+	case n.State == vrrpstate.Master:
 		role = p.good(role)
 	case n.HindranceKind == string(hindrance.Stopped) && !n.Maintenance:
 		role = p.bad("stopped")
 		note = ""
-	case n.State == "unknown" && n.Silent > 0:
+	case n.State == vrrpstate.Unknown && n.Silent > 0:
 		role = p.bad(role)
 		note = "silent for " + phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
-	case n.State == "unknown":
+	case n.State == vrrpstate.Unknown:
 		role = p.warning(role)
 	case n.Maintenance:
 		role = p.warning("maintenance")
 		note = ""
 	case n.HindranceKind == string(hindrance.NotLeader):
 		role, note = "replica", ""
-	case n.State == "init" && note == "":
+	case n.State == vrrpstate.Init && note == "":
 		role = p.warning("starting")
-	case n.State == "init":
+	case n.State == vrrpstate.Init:
 		role = p.bad("ineligible")
 	case n.Wait != nil:
 		note = p.warning(n.Wait.Text)
@@ -236,7 +237,7 @@ func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 			units.add(u.Name, router, s.Node, unitState(u, r, p))
 		}
 		for _, t := range r.Trackers {
-			healthy := t.State == "up" && !t.Warning
+			healthy := t.State == api.HealthUp && !t.Warning
 			if healthy && len(s.Routers) > maxListed {
 				hiddenUp++
 				continue

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // serviceTables shows each service with its real servers. If there are many, a healthy one gets only its heading.
@@ -37,7 +38,7 @@ func serviceTables(s api.Status, p Paint) string {
 func isMaster(s api.Status, service api.ServiceStatus) bool {
 	offers := func(a api.AnycastStatus) bool { return a.Name == service.Router }
 	isMasterRouter := func(r api.RouterStatus) bool {
-		return r.Name == service.Router && r.State == "master"
+		return r.Name == service.Router && r.State == vrrpstate.Master
 	}
 	return slices.ContainsFunc(s.Anycast, offers) || slices.ContainsFunc(s.Routers, isMasterRouter)
 }
@@ -83,7 +84,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) serverRow {
 	row := serverRow{
 		name:   r.Address.String(),
-		state:  r.Health,
+		state:  string(r.Health),
 		paint:  p.good,
 		weight: r.Weight,
 		active: r.Active,
@@ -102,7 +103,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 
 	takenOut := r.TakenOut() != ""
 	switch {
-	case r.Health == "down":
+	case r.Health == api.HealthDown:
 		note := "for " + briefAge(r.HealthSince, now) + phrase.IfSet(": %s", r.Reason)
 		if takenOut {
 			note = "down " + note // the state column shows the override
@@ -111,10 +112,10 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 		}
 		notes = append(notes, note)
 	case takenOut: // the row already shows the override
-	case r.Health != "up" && r.Health != "unchecked":
+	case !r.Health.Good():
 		row.paint = p.warning
 		notes = append(notes, cmp.Or(r.Reason, "not checked yet"))
-	case s.Pool.State == "unreached":
+	case s.Pool.State == api.PoolUnreached:
 		row.state = "failing"
 		row.paint = p.bad
 		notes = append(notes, "no answer at the address")

@@ -210,7 +210,8 @@ func TestOverviewDoesNotContradictItself(t *testing.T) {
 
 func TestOnlyABadVerdictShowsItsAge(t *testing.T) {
 	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	for state, want := range map[string]string{"ok": "", "not served": "Since 2026-01-02 03:04:05, 24 s ago.\n"} {
+	texts := map[api.PairState]string{"ok": "", "not served": "Since 2026-01-02 03:04:05, 24 s ago.\n"}
+	for state, want := range texts {
 		s := api.Status{At: since.Add(24 * time.Second), Pair: api.PairStatus{State: state, Since: since}}
 		if got := Verdict(s); got != want {
 			t.Errorf("%s: %q, want %q", state, got, want)

@@ -53,11 +53,11 @@ func (p Paint) faintf(format string, args ...any) string {
 }
 
 // health returns the text in the colour of a health status: green, yellow or red.
-func (p Paint) health(health, text string) string {
+func (p Paint) health(health api.Health, text string) string {
 	switch health {
-	case "up":
+	case api.HealthUp:
 		return p.good(text)
-	case "down":
+	case api.HealthDown:
 		return p.bad(text)
 	}
 	return p.warning(text)

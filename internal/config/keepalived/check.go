@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -147,7 +148,7 @@ func (svc *service) setCheckPort(b *block, c *statement, port string) {
 	case c.name == "PING_CHECK": // needs no port
 	case c.name != "MISC_CHECK": // connects to a port
 		defaultPort := svc.port // the port of a real server matters only with NAT
-		if svc.forward == "nat" && port != "" {
+		if svc.forward == forwarding.NAT && port != "" {
 			defaultPort = port
 		}
 		at, want := c, port

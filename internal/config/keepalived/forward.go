@@ -6,17 +6,19 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 // method is a forwarding method. The zero value means that a block has none.
 type method struct {
-	forward          string // as in haldir
-	tunnel, checksum string // empty for the defaults
-	port             int    // of GUE
+	forward          forwarding.Mode // as in haldir
+	tunnel, checksum string          // empty for the defaults
+	port             int             // of GUE
 }
 
 func (m method) String() string {
-	return strings.TrimSpace(strings.ToUpper(m.forward) + " " + m.tunnel)
+	return strings.TrimSpace(strings.ToUpper(string(m.forward)) + " " + m.tunnel)
 }
 
 // method returns the method of the last valid line.
@@ -24,8 +26,8 @@ func (t *translator) method(lines []*statement) method {
 	line := t.lastValid(lines, "NAT, DR or TUN", func(line *statement) bool {
 		return slices.Contains([]string{"NAT", "DR", "TUN"}, line.arg(0))
 	})
-	plain := method{forward: strings.ToLower(line.arg(0))}
-	if plain.forward != "tun" {
+	plain := method{forward: forwarding.Mode(strings.ToLower(line.arg(0)))}
+	if plain.forward != forwarding.TUN {
 		return plain
 	}
 	m, valid := parseTunnel(line.args[1:])
@@ -38,7 +40,7 @@ func (t *translator) method(lines []*statement) method {
 
 // parseTunnel reads the options of TUN.
 func parseTunnel(words queue) (m method, valid bool) {
-	m.forward = "tun"
+	m.forward = forwarding.TUN
 	checksums := map[string]string{"nocsum": "", "csum": "full", "remcsum": "remote"}
 	for len(words) > 0 {
 		word := words.next()
@@ -77,7 +79,7 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 	if inherited == (method{}) && slices.ContainsFunc(reals, lacksMethod) {
 		t.notes.todo(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
 	}
-	inherited = cmp.Or(inherited, method{forward: "nat"})
+	inherited = cmp.Or(inherited, method{forward: forwarding.NAT})
 	for _, r := range servers {
 		r.method = cmp.Or(r.method, inherited)
 	}
@@ -103,7 +105,7 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 			continue
 		}
 		setup := chosen.String()
-		if chosen.forward != "nat" && svc.changesPort(r) {
+		if chosen.forward != forwarding.NAT && svc.changesPort(r) {
 			setup += " at the port of the service"
 		}
 		r.comment = fmt.Sprintf("had lvs_method %v: clients fail here until it is set up for %s", r.method, setup)
@@ -114,7 +116,7 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 	}
 
 	svc.forward = chosen.forward
-	svc.text(s.Place, "forward", svc.forward)
+	svc.text(s.Place, "forward", string(svc.forward))
 	if chosen.tunnel == "" {
 		return
 	}

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 // server is a real_server or a sorry_server, as keepalived reads it.
@@ -83,7 +85,7 @@ func (svc *service) destination(r *server) string {
 	switch {
 	case r.local:
 		return "local"
-	case svc.forward == "nat" && svc.changesPort(r):
+	case svc.forward == forwarding.NAT && svc.changesPort(r):
 		return net.JoinHostPort(r.address.String(), r.port)
 	}
 	return r.address.String()
@@ -92,7 +94,7 @@ func (svc *service) destination(r *server) string {
 // setAddress adds a key with the address of a server. It reports a port that clients do not reach.
 func (t *translator) setAddress(b *block, key string, svc *service, r *server) *item {
 	text := svc.destination(r)
-	if svc.forward == "nat" && r.port != "" && !r.local {
+	if svc.forward == forwarding.NAT && r.port != "" && !r.local {
 		text = net.JoinHostPort(r.address.String(), r.port)
 	}
 	it := b.text(r.Place, key, text)
@@ -101,11 +103,11 @@ func (t *translator) setAddress(b *block, key string, svc *service, r *server) *
 	hasOnePort := !svc.byMark && svc.port != allPorts && len(svc.list("listen")) == 1
 	switch {
 	case !svc.changesPort(r):
-	case r.local && r.method.forward == "nat":
+	case r.local && r.method.forward == forwarding.NAT:
 		t.notes.todo(r.Place, r.text(),
 			"became \"local\", the director itself, which gets clients at the port of the service: "+
 				"let the program listen there, or write an address of one director with the port")
-	case r.method.forward != "nat" && hasOnePort:
+	case r.method.forward != forwarding.NAT && hasOnePort:
 		t.notes.todo(r.Place, r.text(),
 			"only NAT changes ports, so keepalived sends clients to port %s too: "+
 				"if the server does not listen there, see receive = \"redirect\" (docs/realserver.md)", svc.port)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -17,7 +18,7 @@ type service struct {
 	*block
 	label    string // its snmp_name, or a name from its group or mark; empty if it has none
 	protocol string
-	forward  string
+	forward  forwarding.Mode
 	port     string // of the first listener
 	real     []*real
 

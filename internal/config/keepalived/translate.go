@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"io/fs"
 	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 // translator translates the statements of one node to tables of haldir.
@@ -144,7 +146,7 @@ func (t *translator) connectionSync(instances []*statement) {
 
 	// The backup needs the services of the connections that it receives.
 	for _, svc := range t.services {
-		neededOnBackup := svc.forward == "tun" || svc.item("persistence") != nil
+		neededOnBackup := svc.forward == forwarding.TUN || svc.item("persistence") != nil
 		if neededOnBackup && svc.item("load") == nil {
 			svc.loadAlways(s.Place)
 		}

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 const maskLegal = `a mask such as "255.255.255.0", or its length: "/24"`
@@ -61,7 +63,7 @@ func (b *serviceBlock) checkAttributes() {
 	}
 	// This is only a warning, because syslog needs no answers. The engine for SIP translates answers without an entry.
 	flowless := b.Attributes.OnePacket && b.Protocol == "udp"
-	needsFlow := b.Forward == "nat" && b.Attributes.PersistenceEngine == ""
+	needsFlow := b.Forward == forwarding.NAT && b.Attributes.PersistenceEngine == ""
 	if flowless && needsFlow {
 		b.found.warn(b.at("one_packet"), problem{
 			message: "with nat no client gets an answer, " +
@@ -70,7 +72,7 @@ func (b *serviceBlock) checkAttributes() {
 		})
 	}
 
-	notDR := b.valid("forward") && b.Forward != "dr"
+	notDR := b.valid("forward") && b.Forward != forwarding.DR
 	if b.child("receive") != nil && notDR {
 		b.found.add(b.at("receive"), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
@@ -86,7 +88,7 @@ func (b *serviceBlock) checkTunnel(t *table) {
 	tunnel := b.Attributes.Tunnel
 	switch {
 	case !t.valid("type"): // already reported
-	case b.valid("forward") && b.Forward != "tun":
+	case b.valid("forward") && b.Forward != forwarding.TUN:
 		t.found.add(t.as(theBlock), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
 			legal:   `only with forward = "tun"`,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 // syncBlock holds the values of [connection_sync], and the place of the key "interface" in the file.
@@ -50,7 +51,7 @@ func (doc *document) checkContinuity(b *serviceBlock) {
 		return
 	}
 	switch {
-	case b.Service.Forward == "tun" && b.valid("forward"):
+	case b.Service.Forward == forwarding.TUN && b.valid("forward"):
 		doc.report.add(b.at("load"), problem{
 			message: "a takeover would break tunnelled connections, " +
 				"because a backup learns them before its kernel has the real servers",

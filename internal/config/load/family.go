@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -58,7 +59,7 @@ func explainIdle(s *config.Service, r *config.Real) problem {
 	served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool {
 		return len(s.At(at).Real) > 0
 	})
-	if s.Forward != "tun" && !served {
+	if s.Forward != forwarding.TUN && !served {
 		prob.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, listenerFamily, serverFamily)
 		prob.legal += `, or forward = "tun"`
 	}
@@ -72,7 +73,7 @@ func explainUnserved(s *config.Service, listener netip.AddrPort) problem {
 		message: fmt.Sprintf("an %s listener, but no real server is %[1]s", listenerFamily),
 		legal:   fmt.Sprintf("an %s real server for it", listenerFamily),
 	}
-	if s.Forward != "tun" {
+	if s.Forward != forwarding.TUN {
 		serverFamily := family(s.Real[0].Address)
 		prob.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, listenerFamily, serverFamily)
 		prob.legal += `, or forward = "tun"`
@@ -84,7 +85,7 @@ func explainUnserved(s *config.Service, listener netip.AddrPort) problem {
 // while a sync daemon runs: "The synchronization protocol is incompatible with mixed family services".
 func (doc *document) checkSyncedFamilies(b *serviceBlock) {
 	s := &b.Service
-	if doc.sync == nil || s.Forward != "tun" {
+	if doc.sync == nil || s.Forward != forwarding.TUN {
 		return
 	}
 	for _, f := range b.listen {

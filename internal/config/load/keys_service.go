@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -73,10 +74,10 @@ var serviceKeys = newSection("[[service]]",
 	},
 	key{
 		name:   "forward",
-		kind:   oneOf{"dr", "tun", "nat", "snat"},
+		kind:   oneOf(forwarding.Names()),
 		preset: `"dr"`,
 		sample: `"snat"`,
-		ptr:    ptrOf(func(s *config.Service) *string { return &s.Forward }),
+		ptr:    ptrOf(func(s *config.Service) *string { return (*string)(&s.Forward) }),
 		help: "How packets reach the real servers. \"dr\" (direct routing): the real servers are on the director's " +
 			"network, have the virtual address too (`haldir realserver run`) and answer clients directly. " +
 			"\"tun\": the same through a tunnel, so they may be anywhere; a tunnel can also carry IPv6 over IPv4 " +
@@ -172,7 +173,7 @@ var serviceKeys = newSection("[[service]]",
 		ptr:    ptrOf(func(s *config.Service) *config.Tunnel { return &s.Attributes.Tunnel }),
 		value: valueOf(func(s *config.Service) any {
 			tunnel := s.Attributes.Tunnel
-			if s.Forward != "tun" {
+			if s.Forward != forwarding.TUN {
 				return map[string]any(nil)
 			}
 			return withoutEmpty(map[string]any{

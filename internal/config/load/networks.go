@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -207,11 +208,11 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 		prob := problem{}
 		switch {
 		case r.Local(): // the director always reaches itself
-		case b.Forward == "dr" && len(networks) > 0:
+		case b.Forward == forwarding.DR && len(networks) > 0:
 			prob = doc.unreachable(r.Address, networks)
 		case b.SNAT():
 			prob = b.remoteSource(r.Address, networks)
-		case b.Forward == "nat":
+		case b.Forward == forwarding.NAT:
 			prob = doc.noReturnPath(b.VRRP, r.Address, networks)
 			if prob.message == "" {
 				prob = doc.unwatchedNetwork(b.VRRP, r.Address, networks)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -51,7 +52,7 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 	b.Service.Attributes.SchedulerFlags = b.schedulerFlags()
 	b.checkAttributes()
 	b.decodeSNAT()
-	if b.Forward != "tun" {
+	if b.Forward != forwarding.TUN {
 		b.Attributes.Tunnel = config.Tunnel{}
 	}
 	checks, baseCheck := l.decodeChecks(t, nil, ofService)
@@ -115,7 +116,7 @@ func (l *loader) finishService(b *serviceBlock) {
 			break
 		}
 	}
-	s.Redirect = s.Redirect && s.Forward == "dr"
+	s.Redirect = s.Redirect && s.Forward == forwarding.DR
 	if s.Stateless && !s.NAT() && b.child("scheduler") == nil {
 		s.Scheduler = statelessScheduler
 	}
@@ -211,7 +212,7 @@ func (b *serviceBlock) inKernel(r config.Real, listen netip.AddrPort) netip.Addr
 
 // portLegal returns what to write instead of a port that is not allowed.
 func (b *serviceBlock) portLegal() string {
-	if b.Service.Forward == "dr" {
+	if b.Service.Forward == forwarding.DR {
 		return `the address without a port, receive = "redirect", or forward = "nat" or "snat"`
 	}
 	return `the address without a port, or forward = "nat" or "snat"`

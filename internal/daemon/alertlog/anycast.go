@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -61,16 +62,16 @@ func (logger *Logger) offerLines(v nodeview.View) (lines []line) {
 		if now.Failed {
 			level = slog.LevelWarn
 		}
-		withdrawnOnPurpose := now.State == nodeview.Withdrawn && !now.Failed
+		withdrawnOnPurpose := now.State == api.AnycastWithdrawn && !now.Failed
 		failureChanged := now.Failed != last.Failed
 		failureIsNews := failureChanged && !withdrawnOnPurpose
 		unchanged := now.State == last.State && !failureIsNews
 		switch {
-		case now.State == nodeview.Starting, unchanged:
+		case now.State == api.AnycastStarting, unchanged:
 			continue
-		case now.State == nodeview.Withdrawn && last.State == nodeview.Offered:
+		case now.State == api.AnycastWithdrawn && last.State == api.AnycastOffered:
 			message = "withdrew from the routers"
-		case now.State == nodeview.Withdrawn:
+		case now.State == api.AnycastWithdrawn:
 			message = "not offering to the routers"
 		case now.Failed:
 			message = "offering to the routers in spite of a failure"
@@ -82,7 +83,7 @@ func (logger *Logger) offerLines(v nodeview.View) (lines []line) {
 		if !v.Config.IsAnycast(name) {
 			last := logger.offers[name]
 			delete(logger.offers, name)
-			if last.State == nodeview.Offered {
+			if last.State == api.AnycastOffered {
 				about := trackerAttrs{cause: "removed from the configuration"}
 				withdrawal := aboutAnycast(last.block, slog.LevelInfo, "withdrew from the routers", about)
 				lines = append(lines, withdrawal)

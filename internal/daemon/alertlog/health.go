@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -68,16 +69,16 @@ func (logger *Logger) checkLines(v nodeview.View) []line {
 }
 
 // poolMessages has the message for each state of a pool that is a failure.
-var poolMessages = map[desired.PoolState]string{
-	desired.PoolBelow:     "too few real servers are up",
-	desired.PoolSorry:     "too few real servers are up; using the sorry server",
-	desired.PoolPanic:     "so many real servers fail their checks that all stay in the pool",
-	desired.PoolUnreached: "no real server answers at the virtual address",
+var poolMessages = map[api.PoolState]string{
+	api.PoolBelow:     "too few real servers are up",
+	api.PoolSorry:     "too few real servers are up; using the sorry server",
+	api.PoolPanic:     "so many real servers fail their checks that all stay in the pool",
+	api.PoolUnreached: "no real server answers at the virtual address",
 }
 
 // Pool records that the pool of a listener has a new state.
 func (logger *Logger) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) {
-	if now.State == desired.PoolUndecided || now.State == "" {
+	if now.State == api.PoolUndecided || now.State == "" {
 		return
 	}
 	level := slog.LevelWarn
@@ -88,7 +89,7 @@ func (logger *Logger) Pool(s *config.Service, listen netip.AddrPort, now desired
 	}
 	cause := fmt.Sprintf("weight %v of %v is up, the quorum is %d",
 		desired.Hundredths(now.Up), desired.Hundredths(now.All), s.Pool.Quorum)
-	if now.State == desired.PoolUnreached {
+	if now.State == api.PoolUnreached {
 		cause = "the servers pass their health checks, but ignore packets for this address"
 	}
 	logger.pools = append(logger.pools, line{

@@ -192,7 +192,7 @@ func TestFailedRealServerIsAWarning(t *testing.T) {
 	logger.wantLine("WARN", "address=192.0.2.100:80 service=web node=lvs2", id, "cause=timeout")
 	logger.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Up})
 	logger.wantLine("INFO", id)
-	logger.Pool(service, service.Listen[0], desired.Pool{State: desired.PoolBelow, All: 200})
+	logger.Pool(service, service.Listen[0], desired.Pool{State: api.PoolBelow, All: 200})
 	logger.wantLine("WARN", "address=192.0.2.100:80", "weight 0 of 2 is up")
 }
 
@@ -242,9 +242,9 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 func TestVerdictHasTheDurationOfThePreviousOne(t *testing.T) {
 	logger := newTestLogger(t)
 	logger.NewVerdict(logger.v, eligibility.Facts{}, pairverdict.Change{
-		Verdict:  pairverdict.Verdict{State: pairverdict.OK},
+		Verdict:  pairverdict.Verdict{State: api.PairOK},
 		Since:    start.Add(24 * time.Second),
-		Previous: pairverdict.Period{State: pairverdict.NotServed, Since: start},
+		Previous: pairverdict.Period{State: api.PairNotServed, Since: start},
 	})
 	logger.wantLine("msg=verdict", `before="Not served for 24 s"`)
 }
@@ -284,16 +284,16 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 	address := netip.MustParseAddr("203.0.113.10")
 	with.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{address}}}
 	logger.v.Index = nodeview.NewIndex(with)
-	offered := nodeview.Offer{State: nodeview.Offered}
-	lastResort := nodeview.Offer{State: nodeview.Offered, Why: "process bird is down", Failed: true}
-	failed := nodeview.Offer{State: nodeview.Withdrawn, Why: "any0 is down", Failed: true}
-	settingUp := nodeview.Offer{State: nodeview.Withdrawn, Why: "the host is being set up"}
-	inMaintenance := nodeview.Offer{State: nodeview.Withdrawn, Why: "it is in maintenance"}
+	offered := nodeview.Offer{State: api.AnycastOffered}
+	lastResort := nodeview.Offer{State: api.AnycastOffered, Why: "process bird is down", Failed: true}
+	failed := nodeview.Offer{State: api.AnycastWithdrawn, Why: "any0 is down", Failed: true}
+	settingUp := nodeview.Offer{State: api.AnycastWithdrawn, Why: "the host is being set up"}
+	inMaintenance := nodeview.Offer{State: api.AnycastWithdrawn, Why: "it is in maintenance"}
 	steps := []struct {
 		nodeview.Offer
 		want []string
 	}{
-		{nodeview.Offer{State: nodeview.Starting}, nil},
+		{nodeview.Offer{State: api.AnycastStarting}, nil},
 		{failed, []string{"WARN", "not offering", "any0 is down"}},
 		{settingUp, nil},
 		{offered, []string{"INFO", "offering", "address=203.0.113.10 node=lvs2 anycast=routed"}},

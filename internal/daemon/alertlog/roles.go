@@ -225,7 +225,7 @@ func (pv *peerView) nodeName(router string, source netip.Addr) string {
 
 // holds reports whether another node is master of a router, or is still handing it over.
 func holds(r peermsg.Router) bool {
-	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+	return r.State.Holds()
 }
 
 // explainTakeover explains why a backup became master. The result known is false if a message of the previous master
@@ -284,7 +284,7 @@ func (pv *peerView) reportedCause(p *peermsg.Peer, router string, reason vrrp.Re
 	var down []string
 	for _, t := range pv.Config.Trackers(*block) {
 		isDown := func(n peermsg.NotUp) bool {
-			return n.ID == peermsg.Printable(t.Target()) && n.Status == string(healthcheck.Down)
+			return n.ID == peermsg.Printable(t.Target()) && n.Status == healthcheck.Down
 		}
 		if n, found := slicesx.Find(p.NotUp, isDown); found {
 			down = append(down, t.Name()+" is down"+phrase.InParentheses(n.Reason))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
@@ -23,7 +24,7 @@ const (
 
 // loggedVerdict is the last verdict in the log.
 type loggedVerdict struct {
-	state pairverdict.State
+	state api.PairState
 	since time.Time
 	// warningDeferred is true if the verdict was logged only as information, because a planned step excused it.
 	// lastExcused is when that excuse last applied.
@@ -36,7 +37,7 @@ func (logger *Logger) NewVerdict(v nodeview.View, f eligibility.Facts, c pairver
 	last := &logger.verdict
 	// A verdict that has only improved is no news to those who were warned.
 	isNews := last.state == "" || c.State.Worse(last.state) || last.warningDeferred
-	alarming := c.State != pairverdict.OK && isNews
+	alarming := c.State != api.PairOK && isNews
 	*last = loggedVerdict{state: c.State, since: v.Now}
 	level := slog.LevelInfo
 	if excused(f, c.Verdict, 0 /* age */) {
@@ -74,9 +75,9 @@ func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level s
 }
 
 // outage reports whether clients may fail in a state.
-func outage(s pairverdict.State) bool { return s.Worse(pairverdict.NotRedundant) }
+func outage(s api.PairState) bool { return s.Worse(api.PairNotRedundant) }
 
-func levelOf(s pairverdict.State) slog.Level {
+func levelOf(s api.PairState) slog.Level {
 	if outage(s) {
 		return slog.LevelError
 	}
@@ -87,12 +88,12 @@ func levelOf(s pairverdict.State) slog.Level {
 func excused(f eligibility.Facts, present pairverdict.Verdict, age time.Duration) bool {
 	young := age < gracePeriod
 	switch present.State {
-	case pairverdict.Differs, pairverdict.Unknown:
+	case api.PairDiffers, api.PairUnknown:
 		return young
-	case pairverdict.NotServed:
+	case api.PairNotServed:
 		noMaster := len(present.By) == 0
 		return young && noMaster && anyNodeStarts(f)
-	case pairverdict.NotRedundant:
+	case api.PairNotRedundant:
 		standby := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool {
 			return !slices.Contains(present.By, n.Name)
 		})
@@ -119,7 +120,7 @@ func anyNodeStarts(f eligibility.Facts) bool {
 }
 
 // concerned returns the routers that a verdict is about.
-func concerned(v nodeview.View, f eligibility.Facts, state pairverdict.State) []eligibility.Router {
+func concerned(v nodeview.View, f eligibility.Facts, state api.PairState) []eligibility.Router {
 	unserved := make(map[string]bool) // by router
 	// Judge each router by itself, and without the unserved services, which would change every verdict.
 	alone := f

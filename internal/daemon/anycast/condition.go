@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -87,7 +88,7 @@ func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Poo
 	for listen, s := range config.Listeners(services) {
 		pool := pools[desired.ServiceKey(*s, listen)]
 		notDown := func(e desired.Entry) bool { return e.Health != healthcheck.Down }
-		servesAnyway := pool.Sorry || pool.State == desired.PoolPanic
+		servesAnyway := pool.Sorry || pool.State == api.PoolPanic
 		if servesAnyway || slices.ContainsFunc(pool.Entries, notDown) {
 			return false
 		}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -82,8 +83,8 @@ func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 		s.record(block, o.Blocks[block.Name], conditions[i], v.Now)
 	}
 	for name, before := range o.Blocks {
-		if _, stays := s.Blocks[name]; !stays && before.State == nodeview.Offered {
-			s.report(name, before, nodeview.Offer{State: nodeview.Withdrawn, Why: "removed from the configuration"})
+		if _, stays := s.Blocks[name]; !stays && before.State == api.AnycastOffered {
+			s.report(name, before, nodeview.Offer{State: api.AnycastWithdrawn, Why: "removed from the configuration"})
 		}
 	}
 	return s
@@ -91,19 +92,19 @@ func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 
 // record derives the state of a block from its addresses.
 func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, now time.Time) {
-	next := nodeview.Offer{State: nodeview.Withdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
-	undecided := before.State == "" || before.State == nodeview.Starting
+	next := nodeview.Offer{State: api.AnycastWithdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
+	undecided := before.State == "" || before.State == api.AnycastStarting
 	if c.pending && undecided {
-		next.State = nodeview.Starting
+		next.State = api.AnycastStarting
 	}
 	for _, address := range block.Addresses {
 		a, accepted := s.find(address)
 		next.Until = desired.Later(next.Until, a.Until)
 		if accepted && a.Offered() {
-			next.State = nodeview.Offered
+			next.State = api.AnycastOffered
 		}
 	}
-	if c.pending && next.State == nodeview.Offered {
+	if c.pending && next.State == api.AnycastOffered {
 		next.Why = before.Why
 		next.Failed = before.Failed
 	}
@@ -113,7 +114,7 @@ func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, 
 	if newState {
 		next.Since = now
 	}
-	if next.State != nodeview.Starting && (newState || newReason) {
+	if next.State != api.AnycastStarting && (newState || newReason) {
 		s.report(block.Name, before, next)
 	}
 	s.Blocks[block.Name] = next
@@ -152,7 +153,7 @@ func (o Offers) LingerEnd() (end time.Time) {
 func (o Offers) Role(block string, stopping bool) desired.Role {
 	state := o.Blocks[block]
 	lingers := !state.Until.IsZero()
-	role := desired.Role{Decided: true, Anycast: state.State == nodeview.Offered || lingers}
+	role := desired.Role{Decided: true, Anycast: state.State == api.AnycastOffered || lingers}
 	if stopping && !role.Anycast {
 		role.Reason = vrrp.ReasonShutdown
 	}

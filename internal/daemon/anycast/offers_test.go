@@ -57,7 +57,7 @@ func newMachine(t *testing.T, text string) *machine {
 func offering(t *testing.T, text string) *machine {
 	m := newMachine(t, text)
 	m.setHealth(healthcheck.Up, m.birdTarget(), rs1, rs2)
-	m.want(nodeview.Offered, "", "address", "route", "service")
+	m.want(api.AnycastOffered, "", "address", "route", "service")
 	return m
 }
 
@@ -93,7 +93,7 @@ func (m *machine) compute() {
 
 // want advances the machine. It checks the state of the block "edge", a part of its reason, and what the host has for
 // its address.
-func (m *machine) want(state nodeview.OfferState, why string, onHost ...string) {
+func (m *machine) want(state api.AnycastState, why string, onHost ...string) {
 	m.Helper()
 	m.compute()
 	m.Step = m.Advance(m.view, m.in)
@@ -121,19 +121,19 @@ func (m *machine) want(state nodeview.OfferState, why string, onHost ...string) 
 
 func TestNothingIsOfferedBeforeItWasChecked(t *testing.T) {
 	m := newMachine(t, block+web)
-	m.want(nodeview.Starting, "process bird has not been checked", "service")
+	m.want(api.AnycastStarting, "process bird has not been checked", "service")
 	m.setHealth(healthcheck.Up, m.birdTarget(), rs1)
-	m.want(nodeview.Starting, "real servers have not been checked", "service")
+	m.want(api.AnycastStarting, "real servers have not been checked", "service")
 	m.in.Trackers.Health[rs2] = healthcheck.Verdict{Status: healthcheck.Up, Known: true}
-	m.want(nodeview.Starting, "real servers have not been checked", "service")
+	m.want(api.AnycastStarting, "real servers have not been checked", "service")
 	m.setHealth(healthcheck.Down, rs2)
 	m.in.Applied = false
-	m.want(nodeview.Starting, "being set up", "service")
+	m.want(api.AnycastStarting, "being set up", "service")
 	if m.Next.IsZero() || len(m.Events) > 0 {
 		t.Errorf("a waiting block has the next turn at %v, and the events %v", m.Next, m.Events)
 	}
 	m.in.Applied = true
-	m.want(nodeview.Offered, "", "address", "route", "service")
+	m.want(api.AnycastOffered, "", "address", "route", "service")
 	if !m.Next.IsZero() || len(m.Events) != 1 {
 		t.Errorf("an offered block has the next turn at %v, and the events %v", m.Next, m.Events)
 	}
@@ -143,7 +143,7 @@ func TestTrackerThatWasNeverUpIsNoLastResort(t *testing.T) {
 	m := newMachine(t, block+web)
 	m.setHealth(healthcheck.Up, rs1, rs2)
 	m.setHealth(healthcheck.Down, m.birdTarget())
-	m.want(nodeview.Withdrawn, "process bird is down", "service")
+	m.want(api.AnycastWithdrawn, "process bird is down", "service")
 }
 
 func TestWithdrawnAddressLingers(t *testing.T) {
@@ -180,7 +180,7 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 			m := offering(t, block+web)
 			test.cause(m)
 			end := m.view.Now.Add(linger)
-			m.want(nodeview.Withdrawn, why, "route", "service")
+			m.want(api.AnycastWithdrawn, why, "route", "service")
 			if len(m.Events) != 1 || m.Events[0].To != "withdrawn" {
 				t.Errorf("got the events %v, want one withdrawal", m.Events)
 			}
@@ -188,12 +188,12 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 				t.Errorf("got %+v, want failed: %v", got, test.failed)
 			}
 			m.view.Now = end.Add(-time.Millisecond)
-			m.want(nodeview.Withdrawn, why, "route", "service")
+			m.want(api.AnycastWithdrawn, why, "route", "service")
 			if !m.Next.Equal(end) {
 				t.Errorf("the next turn is at %v, want %v", m.Next, end)
 			}
 			m.view.Now = end
-			m.want(nodeview.Withdrawn, why, test.left...)
+			m.want(api.AnycastWithdrawn, why, test.left...)
 		})
 	}
 }
@@ -202,44 +202,44 @@ func TestShutdownWithdrawsForALimitedTime(t *testing.T) {
 	m := offering(t, block+web)
 	end := m.view.Now.Add(time.Minute)
 	m.in.ShutdownUntil = end
-	m.want(nodeview.Withdrawn, "the host is shutting down", "route", "service")
+	m.want(api.AnycastWithdrawn, "the host is shutting down", "route", "service")
 	m.view.Now = m.view.Now.Add(linger)
-	m.want(nodeview.Withdrawn, "the host is shutting down", "service")
+	m.want(api.AnycastWithdrawn, "the host is shutting down", "service")
 	if !m.Next.Equal(end) {
 		t.Errorf("the next turn is at %v, want %v", m.Next, end)
 	}
 	m.view.Now = end
-	m.want(nodeview.Offered, "", "address", "route", "service")
+	m.want(api.AnycastOffered, "", "address", "route", "service")
 }
 
 func TestRecoveryEndsTheLinger(t *testing.T) {
 	m := offering(t, block+web)
 	m.setHealth(healthcheck.Down, rs1, rs2)
-	m.want(nodeview.Withdrawn, "all real servers", "route", "service")
+	m.want(api.AnycastWithdrawn, "all real servers", "route", "service")
 	m.setHealth(healthcheck.Up, rs2)
-	m.want(nodeview.Offered, "", "address", "route", "service")
+	m.want(api.AnycastOffered, "", "address", "route", "service")
 	m.view.Now = m.view.Now.Add(linger)
-	m.want(nodeview.Offered, "", "address", "route", "service")
+	m.want(api.AnycastOffered, "", "address", "route", "service")
 }
 
 func TestLingeringAddressIsNotOfferedBeforeItWasChecked(t *testing.T) {
 	m := offering(t, block+web)
 	m.setHealth(healthcheck.Down, m.birdTarget())
-	m.want(nodeview.Withdrawn, "process bird is down", "route", "service")
+	m.want(api.AnycastWithdrawn, "process bird is down", "route", "service")
 	clear(m.in.Trackers.Health) // as in a new director process
-	m.want(nodeview.Withdrawn, "process bird has not been checked", "route", "service")
+	m.want(api.AnycastWithdrawn, "process bird has not been checked", "route", "service")
 }
 
 func TestPoolThatServesWithoutHealthyServersKeepsTheOffer(t *testing.T) {
-	tests := map[desired.PoolState]string{
-		desired.PoolSorry: "sorry = '192.0.2.9'\n",
-		desired.PoolPanic: "panic = '50%'\n",
+	tests := map[api.PoolState]string{
+		api.PoolSorry: "sorry = '192.0.2.9'\n",
+		api.PoolPanic: "panic = '50%'\n",
 	}
 	for state, setting := range tests {
 		t.Run(string(state), func(t *testing.T) {
 			m := offering(t, block+web+setting)
 			m.setHealth(healthcheck.Down, rs1, rs2)
-			m.want(nodeview.Offered, "", "address", "route", "service")
+			m.want(api.AnycastOffered, "", "address", "route", "service")
 			service := m.view.Config.Services[0]
 			key := desired.ServiceKey(service, service.Listen[0])
 			got := m.state.Pools[key].State
@@ -254,7 +254,7 @@ func TestUnknownStatesWithdrawNothing(t *testing.T) {
 	m := offering(t, block+web)
 	clear(m.in.Trackers.Health) // as in a new director process
 	m.in.Applied = false
-	m.want(nodeview.Offered, "", "address", "route", "service")
+	m.want(api.AnycastOffered, "", "address", "route", "service")
 	if len(m.Events) > 0 {
 		t.Errorf("got the events %v", m.Events)
 	}
@@ -263,13 +263,13 @@ func TestUnknownStatesWithdrawNothing(t *testing.T) {
 func TestKeepIfAllDownYieldsOnlyToMaintenance(t *testing.T) {
 	m := offering(t, block+"keep_if_all_down = true\n"+web)
 	m.setHealth(healthcheck.Down, m.birdTarget(), rs1, rs2)
-	m.want(nodeview.Offered, "process bird is down", "address", "route", "service")
+	m.want(api.AnycastOffered, "process bird is down", "address", "route", "service")
 	m.view.Maintenance = &api.Maintenance{}
-	m.want(nodeview.Withdrawn, "maintenance", "route", "service")
+	m.want(api.AnycastWithdrawn, "maintenance", "route", "service")
 }
 
 // removed is the state of a block that is no longer configured.
-const removed nodeview.OfferState = ""
+const removed api.AnycastState = ""
 
 func TestRemovedBlockLingersWithItsServices(t *testing.T) {
 	m := offering(t, block+web)

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -149,7 +151,7 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 	traffic := in.Report.Services[key]
 	pool := in.Pools[key]
 	switch {
-	case pool.State == desired.PoolUnreached:
+	case pool.State == api.PoolUnreached:
 		servers := slicesx.Map(s.Real, func(r config.Real) netip.Addr { return r.Address })
 		return f.Add(Finding{
 			Outage: "no real server of " + s.Name + " answers at " + listen.String(),
@@ -201,7 +203,7 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 // lastTested returns when a server in use last passed a test along the path of clients, or zero. No test takes their
 // path with NAT, where a server answers the director directly, whatever its route to clients is.
 func (in Inputs) lastTested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
-	direct := s.Forward == "dr" || s.Forward == "tun"
+	direct := s.Forward == forwarding.DR || s.Forward == forwarding.TUN
 	if !direct || !s.Checked() {
 		return at
 	}
@@ -236,7 +238,7 @@ func passedLastCheck(v healthcheck.Verdict) bool {
 
 // doubt returns why there is no evidence for a service.
 func (in Inputs) doubt(s config.Service, traffic Service) string {
-	direct := s.Forward == "dr" || s.Forward == "tun"
+	direct := s.Forward == forwarding.DR || s.Forward == forwarding.TUN
 	switch {
 	case in.Report.Unread != nil:
 		return in.Report.Unread.Error()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -23,21 +24,21 @@ func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	case slices.ContainsFunc(servers, netip.Addr.IsLoopback):
 		where = "this director"
 		cause = "its server does not listen on the virtual address"
-	case s.Forward == "nat" && s.Attributes.OnePacket:
+	case s.Forward == forwarding.NAT && s.Attributes.OnePacket:
 		cause = "one_packet keeps the director from translating the answers"
-	case s.Forward == "nat" && o.Nearby && !answersPass:
+	case s.Forward == forwarding.NAT && o.Nearby && !answersPass:
 		return fmt.Sprintf(`use forward = "snat", or test from another network: `+
 			"the failing clients are in the network of %s, so the answers bypass this director", where)
-	case s.Forward == "dr" && o.Routed:
+	case s.Forward == forwarding.DR && o.Routed:
 		return fmt.Sprintf(`use forward = "tun", or put %s into a network of this director: `+
 			"there is a router in between, which dr cannot cross", where)
-	case s.Forward == "nat" && o.Symptom == Unreplied: // the counters do not show where the clients are
+	case s.Forward == forwarding.NAT && o.Symptom == Unreplied: // the counters do not show where the clients are
 		cause = `the route back to clients bypasses this director (clients in the same network need forward = "snat")`
-	case s.Forward == "nat":
+	case s.Forward == forwarding.NAT:
 		cause = "the route back to clients bypasses this director"
-	case s.Forward == "tun":
+	case s.Forward == forwarding.TUN:
 		cause = "the tunnel, the virtual address or the route to clients is missing there"
-	case s.Forward == "dr":
+	case s.Forward == forwarding.DR:
 		cause = "the virtual address or the route to clients is missing there, or the gateway there is this director"
 	}
 	const ignored = "these clients ignore the answers"

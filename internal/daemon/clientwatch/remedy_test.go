@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -71,7 +72,7 @@ func TestRemedyNamesRouterBeforeFailingServer(t *testing.T) {
 		},
 	}
 	k.addRoutes(t.Context(), services)
-	namesRouter := func(forward string, o Outcome) bool {
+	namesRouter := func(forward forwarding.Mode, o Outcome) bool {
 		return strings.Contains(Remedy(config.Service{Forward: forward}, o, far.Address), "a router in between")
 	}
 	if !namesRouter("dr", services[onlyFar].Outcome) || !namesRouter("dr", services[mixed].Servers[far]) {

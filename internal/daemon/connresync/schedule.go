@@ -7,7 +7,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // settleTime is how long the kernel of another node gets to follow its message: to start its daemons, to add its real
@@ -99,7 +98,7 @@ func (s Schedule) Bound(now time.Time, unsettled bool) Schedule {
 func receiverOf(p *peermsg.Peer) receiver {
 	r := receiver{checked: len(p.Unchecked) == 0}
 	for i := range p.Routers {
-		if state := p.Routers[i].State; state == vrrp.Master.String() || state == vrrp.Leaving.String() {
+		if state := p.Routers[i].State; state.Holds() {
 			r.serving++
 		}
 	}

@@ -38,7 +38,7 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 			continue
 		}
 		l := listener{
-			Service:  connsync.Service{Forward: desired.ForwardOf(s), FWMark: s.FWMark, Persistence: s.Persistence},
+			Service:  connsync.Service{Forward: s.Forward.IPVS(), FWMark: s.FWMark, Persistence: s.Persistence},
 			key:      key,
 			protocol: desired.ProtocolOf(s),
 			ranges:   s.RangesAt(listen),

@@ -24,7 +24,7 @@ var (
 // Tunnel returns the encapsulation of packets to a real server. It is the zero value unless the
 // service forwards through tunnels.
 func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
-	if forwardBy(s, real) != "tun" {
+	if forwardBy(s, real) != ipvsctl.TUN {
 		return ipvsctl.Tunnel{}
 	}
 	t := s.Attributes.Tunnel

@@ -13,6 +13,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
@@ -120,7 +121,7 @@ func Compute(in Inputs) State {
 			unreachedSince := in.unreachedSince(&s, listen)
 			clientsGetThrough := in.Completed[key].After(unreachedSince)
 			if clientsGetThrough {
-				pool.State = PoolOK
+				pool.State = api.PoolOK
 			}
 		}
 		d.Pools[key] = pool
@@ -221,7 +222,7 @@ func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Servic
 	add := func(real *config.Real, weight uint32) {
 		out.Dests = append(out.Dests, ipvsctl.Dest{
 			Key:     DestKey(*real, listen),
-			Forward: forwardOf(forwardBy(s, real)),
+			Forward: forwardBy(s, real),
 			Weight:  weight,
 			Upper:   real.Upper,
 			Lower:   real.Lower,
@@ -285,24 +286,12 @@ func ProtocolOf(s *config.Service) ipvsctl.Protocol {
 	return protocol
 }
 
-// ForwardOf returns the method by which IPVS forwards the packets of a service to other hosts.
-func ForwardOf(s *config.Service) ipvsctl.Forward { return forwardOf(forwardBy(s, &config.Real{})) }
-
-// forwardBy returns the name of the method by which IPVS forwards packets to a real server.
-func forwardBy(s *config.Service, real *config.Real) string {
-	switch {
-	case real.Local():
-		return config.Local
-	case s.NAT():
-		return "nat"
+// forwardBy returns the method by which IPVS forwards packets to a real server.
+func forwardBy(s *config.Service, real *config.Real) ipvsctl.Forward {
+	if real.Local() {
+		return ipvsctl.Local
 	}
-	return s.Forward
-}
-
-// forwardOf returns the forwarding method with the given name. The configuration has validated that name.
-func forwardOf(name string) ipvsctl.Forward {
-	method, _ := ipvsctl.ParseForward(name)
-	return method
+	return s.Forward.IPVS()
 }
 
 // dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). It appears in the adverts of a

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -13,7 +14,7 @@ import (
 // packets unchanged, without a tunnel and with the same port.
 func TestTheDirectorIsItsOwnRealServer(t *testing.T) {
 	here := config.Real{Address: netip.MustParseAddr("127.0.0.1"), Weight: 3}
-	for _, forward := range []string{"dr", "tun", "nat"} {
+	for _, forward := range []forwarding.Mode{"dr", "tun", "nat"} {
 		cfg := configtest.Pair("lvs1")
 		s := &cfg.Services[0]
 		s.Forward = forward

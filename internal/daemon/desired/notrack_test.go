@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -22,7 +23,7 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 	withoutRules := NoTrack{Decided: true}
 	stopped := Role{Reason: vrrp.ReasonShutdown, Decided: true}
 	tests := map[string]struct {
-		forward  string
+		forward  forwarding.Mode
 		role     Role
 		firewall Firewall
 		want     NoTrack

@@ -20,14 +20,14 @@ import (
 type path struct {
 	real    netip.Addr
 	port    uint16 // the port that NAT maps to; zero keeps the port
-	forward string // the name of the forwarding method; see forwardBy
+	forward ipvsctl.Forward
 	tunnel  ipvsctl.Tunnel
 }
 
 // pathOf returns the path that a check through the virtual address takes to a real server.
 func pathOf(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) path {
 	p := path{real: real.Address, forward: forwardBy(&s, &real), tunnel: Tunnel(&s, &real)}
-	if p.forward == "nat" {
+	if p.forward == ipvsctl.NAT {
 		p.port = cmp.Or(c.Port, real.Port, listen.Port())
 	}
 	return p
@@ -75,7 +75,7 @@ func (p *Probes) addPaths(cfg *config.Config) {
 			Scheduler: schedulers[checkPath],
 			Dests: []ipvsctl.Dest{{
 				Key:     ipvsctl.DestKey{Address: checkPath.real, Port: checkPath.port},
-				Forward: forwardOf(checkPath.forward),
+				Forward: checkPath.forward,
 				Weight:  1,
 				Tunnel:  checkPath.tunnel,
 			}},

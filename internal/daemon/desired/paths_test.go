@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -17,7 +18,7 @@ import (
 )
 
 // throughVIP returns a pair whose checks go to the virtual address.
-func throughVIP(forward string) *config.Config {
+func throughVIP(forward forwarding.Mode) *config.Config {
 	c := configtest.Pair("lvs1")
 	c.MarkBase = 0x48410000
 	c.Services[0].Forward = forward
@@ -143,7 +144,7 @@ func TestANATPathMapsThePort(t *testing.T) {
 
 func TestAnswersFromTheVirtualAddressAreAccepted(t *testing.T) {
 	accept := netif.Sysctl{Path: "net/ipv4/conf/eth0/accept_local", Value: "1"}
-	for forward, want := range map[string]bool{"dr": true, "tun": true, "nat": false} {
+	for forward, want := range map[forwarding.Mode]bool{"dr": true, "tun": true, "nat": false} {
 		sysctls := Sysctls(throughVIP(forward))
 		if got := slices.Contains(sysctls, accept); got != want {
 			t.Errorf("%s: %v set: %v, want %v", forward, accept, got, want)

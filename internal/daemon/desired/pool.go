@@ -6,28 +6,10 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
-)
-
-// PoolState is the state of a pool.
-type PoolState string
-
-// The states of a pool.
-const (
-	// PoolUndecided: the quorum depends on servers without a verdict.
-	PoolUndecided PoolState = "undecided"
-	PoolOK        PoolState = "ok"
-	// PoolBelow: the quorum is lost. The servers that are up continue to serve.
-	PoolBelow PoolState = "below quorum"
-	// PoolSorry: the quorum is lost, and the sorry server gets the new connections.
-	PoolSorry PoolState = "sorry"
-	// PoolUnreached: the servers are up, but none of them answers at the virtual address.
-	PoolUnreached PoolState = "unreached"
-	// PoolPanic: so many servers are down that the checks are more likely to be wrong than the
-	// servers. Failing servers stay in the pool.
-	PoolPanic PoolState = "panic"
 )
 
 // Quorum is whether a pool has its quorum.
@@ -75,7 +57,7 @@ type Entry struct {
 
 // Pool is the result of applying the policy of a service to its real servers at one listener.
 type Pool struct {
-	State  PoolState
+	State  api.PoolState
 	Quorum Quorum
 	// Up is the total weight of the members that are up, and All is the total weight of all members.
 	// Both are in hundredths. Drained and disabled members do not count.
@@ -110,18 +92,18 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	panics := !p.Sorry && sum.belowPanic(policy)
 	switch {
 	case p.Sorry:
-		p.State = PoolSorry
+		p.State = api.PoolSorry
 	case panics:
-		p.State = PoolPanic
+		p.State = api.PoolPanic
 	case p.Below():
-		p.State = PoolBelow
+		p.State = api.PoolBelow
 	case p.Quorum == QuorumUndecided:
-		p.State = PoolUndecided
+		p.State = api.PoolUndecided
 	case unreached(members):
-		p.State = PoolUnreached
+		p.State = api.PoolUnreached
 		p.Unreached = true
 	default:
-		p.State = PoolOK
+		p.State = api.PoolOK
 	}
 
 	ramp := newRamp(policy.SlowStart, members)
@@ -228,8 +210,8 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
 		state := pools[ServiceKey(*s, listen)].State
-		tooFew := state == PoolBelow || state == PoolSorry
-		if state == PoolUnreached {
+		tooFew := state == api.PoolBelow || state == api.PoolSorry
+		if state == api.PoolUnreached {
 			role := roles[s.Router(listen)]
 			tooFew = role.Holds()
 		}
@@ -244,7 +226,7 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 func Unchecked(c *config.Config, pools map[ipvsctl.ServiceKey]Pool) []string {
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
-		if pools[ServiceKey(*s, listen)].State == PoolUndecided {
+		if pools[ServiceKey(*s, listen)].State == api.PoolUndecided {
 			out = append(out, s.Name)
 		}
 	}

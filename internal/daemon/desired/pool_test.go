@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -52,70 +53,70 @@ func TestPoolPolicy(t *testing.T) {
 		policy  config.Pool
 		members []member
 		before  Quorum
-		state   PoolState
+		state   api.PoolState
 		entries string
 	}{
 		"all up": {
 			policy:  config.Pool{Quorum: 1},
 			members: servers("uu"),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "11",
 		},
 		"down is removed": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1-",
 		},
 		"down is quiesced": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "10",
 		},
 		"not judged is out": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
 			members: servers("u?"),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1-",
 		},
 		"quorum by weight": {
 			policy:  config.Pool{Quorum: 3},
 			members: []member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}},
 			before:  QuorumUndecided,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "21",
 		},
 		"quorum lost": {
 			policy:  config.Pool{Quorum: 2},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolBelow,
+			state:   api.PoolBelow,
 			entries: "1-",
 		},
 		"open at the start": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer},
 			members: servers("u?"),
 			before:  QuorumUndecided,
-			state:   PoolUndecided,
+			state:   api.PoolUndecided,
 			entries: "1-",
 		},
 		"lost at the start": {
 			policy:  config.Pool{Quorum: 2},
 			members: servers("ud?d"),
 			before:  QuorumUndecided,
-			state:   PoolUndecided,
+			state:   api.PoolUndecided,
 			entries: "1---",
 		},
 		"never met": {
 			policy:  config.Pool{Quorum: 3},
 			members: servers("ud?d"),
 			before:  QuorumUndecided,
-			state:   PoolBelow,
+			state:   api.PoolBelow,
 			entries: "1---",
 		},
 
@@ -123,28 +124,28 @@ func TestPoolPolicy(t *testing.T) {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uudd"),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "11--",
 		},
 		"below the hysteresis": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uddd"),
 			before:  QuorumMet,
-			state:   PoolBelow,
+			state:   api.PoolBelow,
 			entries: "1---",
 		},
 		"within the hysteresis, lost": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uuud"),
 			before:  QuorumLost,
-			state:   PoolBelow,
+			state:   api.PoolBelow,
 			entries: "111-",
 		},
 		"above the hysteresis": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uuuu"),
 			before:  QuorumLost,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1111",
 		},
 
@@ -152,56 +153,56 @@ func TestPoolPolicy(t *testing.T) {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, OnFailure: "remove"},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolSorry,
+			state:   api.PoolSorry,
 			entries: "0-",
 		},
 		"sorry comes before panic": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolSorry,
+			state:   api.PoolSorry,
 			entries: "0-",
 		},
 		"panic without a quorum": {
 			policy:  config.Pool{Quorum: 2, Panic: 60},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolPanic,
+			state:   api.PoolPanic,
 			entries: "11",
 		},
 		"panic with a quorum": {
 			policy:  config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer},
 			members: servers("uddd"),
 			before:  QuorumMet,
-			state:   PoolPanic,
+			state:   api.PoolPanic,
 			entries: "1111",
 		},
 		"no panic at the threshold": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: servers("ud"),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1-",
 		},
 		"panic with no server up": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: servers("dd"),
 			before:  QuorumMet,
-			state:   PoolPanic,
+			state:   api.PoolPanic,
 			entries: "11",
 		},
 		"not judged is no panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: servers("???"),
 			before:  QuorumUndecided,
-			state:   PoolUndecided,
+			state:   api.PoolUndecided,
 			entries: "---",
 		},
 		"not judged is out in panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 70},
 			members: servers("?dd"),
 			before:  QuorumMet,
-			state:   PoolPanic,
+			state:   api.PoolPanic,
 			entries: "-11",
 		},
 
@@ -209,42 +210,42 @@ func TestPoolPolicy(t *testing.T) {
 			policy:  config.Pool{Quorum: 1},
 			members: []member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}},
 			before:  QuorumMet,
-			state:   PoolBelow,
+			state:   api.PoolBelow,
 			entries: "0",
 		},
 		"half of each is enough": {
 			policy:  config.Pool{Quorum: 1},
 			members: []member{asksForHalf, asksForHalf},
 			before:  QuorumUndecided,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "11",
 		},
 		"drained": {
 			policy:  config.Pool{Quorum: 1},
 			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "10",
 		},
 		"drained and down": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
 			members: append(servers("u"), drainedAndDown),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1-",
 		},
 		"taken out": {
 			policy:  config.Pool{Quorum: 1},
 			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: excluded}),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1-",
 		},
 		"drained servers are no panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: append(servers("u"), drainedAndDown, drainedAndDown, drainedAndDown),
 			before:  QuorumMet,
-			state:   PoolOK,
+			state:   api.PoolOK,
 			entries: "1---",
 		},
 	}
@@ -253,11 +254,11 @@ func TestPoolPolicy(t *testing.T) {
 		if p.State != c.state || entries(p) != c.entries {
 			t.Errorf("%s: %s with entries %s, want %s with %s", name, p.State, entries(p), c.state, c.entries)
 		}
-		below := c.state == PoolBelow || c.state == PoolSorry
-		if c.state != PoolPanic && p.Below() != below {
+		below := c.state == api.PoolBelow || c.state == api.PoolSorry
+		if c.state != api.PoolPanic && p.Below() != below {
 			t.Errorf("%s: below its quorum: %v in state %s", name, p.Below(), p.State)
 		}
-		wantSorry := c.state == PoolSorry
+		wantSorry := c.state == api.PoolSorry
 		if p.Sorry != wantSorry {
 			t.Errorf("%s: the sorry server serves: %v in state %s", name, p.Sorry, p.State)
 		}
@@ -373,7 +374,7 @@ func TestPoolProperties(t *testing.T) {
 				t.Fatalf("member %d is in the pool: %+v", i, m)
 			case m.mode == draining && entry.Weight > 0:
 				t.Fatalf("member %d drains with weight %d", i, entry.Weight)
-			case m.health == healthcheck.Down && entry.Weight > 0 && p.State != PoolPanic:
+			case m.health == healthcheck.Down && entry.Weight > 0 && p.State != api.PoolPanic:
 				t.Fatalf("member %d is down and has weight %d in state %s", i, entry.Weight, p.State)
 			case p.Sorry && entry.Weight > 0:
 				t.Fatalf("member %d has weight %d in addition to the sorry server", i, entry.Weight)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
 )
 
@@ -27,12 +28,12 @@ func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (h
 	}
 
 	way := vipprobe.Way{}
-	if s.Forward == "tun" {
+	if s.Forward == forwarding.TUN {
 		way = vipprobe.Way{Tunnel: s.Attributes.Tunnel.Type, Port: s.Attributes.Tunnel.Port}
 	}
 	at := netip.AddrPortFrom(dest.Address, dest.Port)
 	return healthcheck.Target{
-		ID:          s.Forward + " " + listen.String() + " to " + at.String(),
+		ID:          string(s.Forward) + " " + listen.String() + " to " + at.String(),
 		Type:        vipprobe.Type,
 		Options:     way.Options(),
 		Address:     listen,

@@ -33,7 +33,7 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 	next = Compute(in)
 	draining := in.stillDraining(next.Pools)
 	kept := slices.DeleteFunc(draining, func(r RemovedDest) bool {
-		panics := next.Pools[r.Service.Key].State == PoolPanic
+		panics := next.Pools[r.Service.Key].State == api.PoolPanic
 		return in.Probes.failed(r.Checks, in.Health) && !panics
 	})
 	newlyRemoved := in.unneededSorry(was, next.Pools)

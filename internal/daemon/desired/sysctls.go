@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -53,7 +54,7 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	// Reject packets that do not fit into a tunnel, and report the size that fits. Otherwise they
 	// are fragmented, and many networks drop fragments.
-	tunnels := func(s config.Service) bool { return s.Forward == "tun" }
+	tunnels := func(s config.Service) bool { return s.Forward == forwarding.TUN }
 	if slices.ContainsFunc(cfg.Services, tunnels) {
 		set("vs/pmtu_disc", "1")
 	}

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -507,7 +508,7 @@ func TestDifferentKeysAreNamed(t *testing.T) {
 		}
 		for name, want := range tests {
 			s, err := p.nodes[name].director.backend.Status(t.Context())
-			if err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
+			if err != nil || s.Pair.State != api.PairTwoMasters || s.Pair.Remedy != want {
 				t.Errorf("%s: %s, remedy %q, %v; want %q", name, s.Pair.Text, s.Pair.Remedy, err, want)
 			}
 		}

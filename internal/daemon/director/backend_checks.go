@@ -82,7 +82,7 @@ func checkRecord(r healthcheck.Record) api.CheckRecord {
 		Last:    r.Last,
 		Count:   r.Count,
 		Outcome: outcome,
-		Health:  string(r.Status),
+		Health:  api.Health(r.Status),
 		Reason:  string(r.Reason),
 		Detail:  r.Detail,
 		Output:  r.Output,

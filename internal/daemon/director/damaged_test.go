@@ -10,7 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // A node with a damaged state file joins the election, and reports the consequence.
@@ -41,7 +41,7 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 					time.Sleep(10 * time.Second)
 					synctest.Wait()
 					status, err := n.director.backend.Status(t.Context())
-					if err != nil || status.Routers[0].State != vrrp.Master.String() {
+					if err != nil || status.Routers[0].State != vrrpstate.Master {
 						t.Fatalf("routers %+v, %v, want a master", status.Routers, err)
 					}
 					if !mentions(status.Problems, path+".damaged") {

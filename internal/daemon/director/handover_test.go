@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -198,7 +199,7 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 			if !asOrdered || !m.Since.Equal(result.Maintenance.Since) {
 				t.Errorf("%s: maintenance %+v, want the maintenance that alice started", when, m)
 			}
-			if r := status.Routers[0]; r.State != "init" || r.Ineligible != "maintenance" {
+			if r := status.Routers[0]; r.State != vrrpstate.Init || r.Ineligible != "maintenance" {
 				t.Errorf("%s: the router is %s, ineligible %q", when, r.State, r.Ineligible)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
@@ -184,7 +185,7 @@ func reportPools(
 	services []config.Service,
 	old, next map[ipvsctl.ServiceKey]desired.Pool,
 ) {
-	undecided := func(s desired.PoolState) bool { return s == "" || s == desired.PoolUndecided }
+	undecided := func(s api.PoolState) bool { return s == "" || s == api.PoolUndecided }
 	for listen, s := range config.Listeners(services) {
 		key := desired.ServiceKey(*s, listen)
 		before, after := old[key], next[key]
@@ -194,7 +195,7 @@ func reportPools(
 		up := desired.Hundredths(after.Up)
 		all := desired.Hundredths(after.All)
 		log.Pool(s, listen, after)
-		startsWell := undecided(before.State) && after.State == desired.PoolOK
+		startsWell := undecided(before.State) && after.State == api.PoolOK
 		if undecided(after.State) || startsWell {
 			continue
 		}

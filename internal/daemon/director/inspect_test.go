@@ -46,7 +46,7 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		if c.Target != configtest.Web1 || !slices.Equal(c.Services, []string{"web"}) {
 			t.Errorf("check %+v, want that of the first server of web", c)
 		}
-		if c.Health != "down" || c.Checked == nil {
+		if c.Health != api.HealthDown || c.Checked == nil {
 			t.Errorf("check %+v, want it checked and down", c)
 		}
 		want := []api.CheckRecord{
@@ -83,7 +83,7 @@ func TestHistoryOfChecksIsUnknownWithoutAChecker(t *testing.T) {
 		defer n.end()
 		report, err := n.director.backend.Checks(t.Context(), "192.0.2.11")
 		testenv.Must(t, err)
-		if report.Unknown == "" || len(report.Checks) != 2 || report.Checks[0].Health != "up" {
+		if report.Unknown == "" || len(report.Checks) != 2 || report.Checks[0].Health != api.HealthUp {
 			t.Errorf("report %+v, want the verdicts of the director, and an unknown history", report)
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
@@ -54,7 +55,7 @@ func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startAlone(t, func(n *testNode) {
 			n.testFirewall = func(_ context.Context, _, next *config.Config) config.Diagnostics {
-				if next.Services[0].Forward == "dr" {
+				if next.Services[0].Forward == forwarding.DR {
 					return config.Diagnostics{{Message: "the firewall drops it"}}
 				}
 				return nil
@@ -84,7 +85,7 @@ func (n *testNode) wantTracking(when string, want bool) {
 	}
 }
 
-func (n *testNode) reloadWithMode(forward string) {
+func (n *testNode) reloadWithMode(forward forwarding.Mode) {
 	next := configtest.Pair(n.config.Node)
 	next.Services[0].Forward = forward
 	n.reload(next)

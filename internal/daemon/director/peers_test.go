@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -89,7 +90,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	if m.Config != configtest.Pair("lvs1").Digest() || m.Targets != 2 {
 		t.Errorf("message %+v, want lvs1's with its configuration", m)
 	}
-	if len(m.Routers) != 1 || m.Routers[0].State != "master" {
+	if len(m.Routers) != 1 || m.Routers[0].State != vrrpstate.Master {
 		t.Errorf("routers %+v, want edge as master", m.Routers)
 	}
 	notUp := peermsg.NotUp{ID: configtest.Web2, Status: "down", Reason: "timeout"}

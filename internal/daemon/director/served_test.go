@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -87,17 +88,20 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 			n.sendVerdict(id, healthcheck.Down)
 		}
 		settle(2 * election)
-		state := func() string {
+		state := func() api.PoolState {
 			s, err := n.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
 			return s.Services[0].Pool.State
 		}
-		if got := state(); got != "unreached" {
+		if got := state(); got != api.PoolUnreached {
 			t.Errorf("without clients the pool is %s", got)
 		}
-		steps := []struct{ connection, pool string }{
+		steps := []struct {
+			connection string
+			pool       api.PoolState
+		}{
 			{"SYN_RECV", "unreached"},
 			{"ESTABLISHED", "ok"},
 		}

@@ -48,11 +48,11 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 			t.Fatalf("trackers %+v, want two", r.Trackers)
 		}
 		first := r.Trackers[0]
-		if first.State != "up" || first.Effect != "" || first.Since.IsZero() {
+		if first.State != api.HealthUp || first.Effect != "" || first.Since.IsZero() {
 			t.Fatalf("tracker %+v, want it up and without an effect", first)
 		}
 		second := r.Trackers[1]
-		downFromStart := second.State == "down" && second.Since.Equal(begin)
+		downFromStart := second.State == api.HealthDown && second.Since.Equal(begin)
 		lowers := second.Effect == "-20" && second.Weight == -20
 		checkedThen := second.Checked != nil && *second.Checked == 500 // milliseconds ago
 		if !downFromStart || !lowers || !checkedThen {

@@ -3,6 +3,7 @@ package director
 import (
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -61,7 +62,7 @@ func (p *peers) saved(v nodeview.View) savedVerdict {
 func (p *peers) resume(saved savedVerdict, now time.Time) {
 	saved.Reported.Since = monotonic(saved.Reported.Since, now)
 	p.verdict.Resume(saved.Reported, now)
-	if saved.Reported.State == pairverdict.Unknown { // in any other state, the partner has been heard since then
+	if saved.Reported.State == api.PairUnknown { // in any other state, the partner has been heard since then
 		p.since = monotonic(saved.Listening, now)
 	}
 	for _, other := range saved.Silent {

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -39,7 +40,7 @@ func (m *masters) read(v nodeview.View) bool {
 			names = v.Config.RouterNames()
 		}
 		for name, r := range p.States(names) {
-			if r.State == vrrp.Master.String() && p.Node != v.Config.Node {
+			if r.State == vrrpstate.Master && p.Node != v.Config.Node {
 				failing := r.Trackers == peermsg.Failing || r.Lack.Exists()
 				m.reports[name] = &policy.Report{Priority: r.Priority, Config: p.Config, Failing: failing}
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // compareAddresses compares the nodes' addresses for a block. If a node's configuration lacks an address that another
@@ -62,7 +62,7 @@ func (in *Inputs) movedAway(block config.VRRP, master string) netip.Addr {
 		}
 		elsewhere := false
 		for name, r := range in.RoutersOf(sender) {
-			if r.State != vrrp.Master.String() {
+			if r.State != vrrpstate.Master {
 				continue
 			}
 			heard := in.Heard[name].IsValid()

@@ -6,6 +6,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -108,7 +109,7 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 func Reported(r peermsg.Router) Hindrances {
 	reported := []hindrance.Hindrance{r.Lack, r.Ineligible}
 	h := Hindrances(slicesx.Filter(reported, hindrance.Hindrance.Exists))
-	isBackup := r.State == vrrp.Backup.String()
+	isBackup := r.State == vrrpstate.Backup
 	absenceExplained := r.Ineligible.MakesIneligible()
 	if !isBackup && !absenceExplained {
 		h = append(h, hindrance.Of(hindrance.Absent))

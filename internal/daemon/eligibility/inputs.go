@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -326,7 +327,7 @@ func (in *Inputs) senderAt(address netip.Addr) *peermsg.Peer {
 // reportsMaster reports whether another director claims to be master of a block's router.
 func (in *Inputs) reportsMaster(sender *peermsg.Peer, block string) bool {
 	routers := in.RoutersOf(sender)
-	master := vrrp.Master.String()
+	master := vrrpstate.Master
 	ipv4 := routers[config.RouterName(block, false)]
 	ipv6 := routers[config.RouterName(block, true)]
 	return ipv4.State == master || ipv6.State == master
@@ -341,7 +342,7 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		Node:        in.Config.Node,
 		Master:      role.Holds() && !preparing,
 		CanTakeOver: role.State == vrrp.Backup,
-		Ineligible:  orStarting(ineligible, role.State.String()),
+		Ineligible:  orStarting(ineligible, vrrpstate.Of(role.State)),
 		Priority:    priority.Priority,
 		Servers:     priority.Servers,
 		Trackers:    priority.Condition(),
@@ -388,7 +389,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 		member.Truncated = sender.Partial
 		return member
 	}
-	member.CanTakeOver = r.State == vrrp.Backup.String()
+	member.CanTakeOver = r.State == vrrpstate.Backup
 	member.Ineligible = orStarting(r.Ineligible, r.State)
 	member.Priority = r.Priority
 	member.Trackers = r.Trackers
@@ -398,8 +399,8 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	member.Closed = r.Closed
 	member.Used = r.Used
 	member.CloudPending = cloudPending(r.Move, in.Now.Sub(sender.At))
-	member.Leaving = r.State == vrrp.Leaving.String()
-	claimsRole := r.State == vrrp.Master.String() || member.Leaving
+	member.Leaving = r.State == vrrpstate.Leaving
+	claimsRole := r.State == vrrpstate.Master || member.Leaving
 	switch {
 	case !claimsRole:
 		return member
@@ -414,7 +415,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	}
 	if !member.Master {
 		member.Silent = in.silentSince(sender, role)
-		member.Ineligible = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + r.State)
+		member.Ineligible = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + string(r.State))
 	}
 	return member
 }
@@ -454,8 +455,8 @@ func (in *Inputs) RoutersOf(sender *peermsg.Peer) map[string]peermsg.Router {
 
 // orStarting returns the value of Member.Ineligible. A router that is outside the election for no reason has just been
 // created.
-func orStarting(ineligible hindrance.Hindrance, state string) hindrance.Hindrance {
-	if !ineligible.Exists() && state == vrrp.Init.String() {
+func orStarting(ineligible hindrance.Hindrance, state vrrpstate.State) hindrance.Hindrance {
+	if !ineligible.Exists() && state == vrrpstate.Init {
 		return hindrance.Of(hindrance.Starting)
 	}
 	return ineligible

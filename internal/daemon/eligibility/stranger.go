@@ -7,7 +7,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // stranger returns the source of the adverts that this backup follows, if the messages of the other nodes show that it
@@ -55,5 +54,5 @@ func (in *Inputs) claimsRole(sender *peermsg.Peer, block config.VRRP) bool {
 		mayHave := func(p netip.Prefix) bool { return !in.Omits(sender.Node, p.Addr()) }
 		return len(block.Addresses) == 0 || slices.ContainsFunc(block.Addresses, mayHave)
 	}
-	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+	return r.State.Holds()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -35,7 +36,8 @@ func TestPartnerIsNotCreditedWithTheAdvertsOfAStranger(t *testing.T) {
 			Master: netip.MustParseAddr(test.adverts),
 			Since:  noon.Add(-test.following),
 		}
-		message := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: test.reported.String()}}}
+		edge := peermsg.Router{Name: "edge", State: vrrpstate.Of(test.reported)}
+		message := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{edge}}
 		in := Inputs{
 			Now:    noon,
 			Config: configtest.Pair("lvs1"),

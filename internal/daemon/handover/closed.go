@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -62,7 +63,7 @@ func (s *Snapshot) masterServesNobody(v config.VRRP, ports []string) bool {
 		r := s.Inputs.RoutersOf(&sender)[v.Name]
 		closed := slices.ContainsFunc(ports, r.Closed.Has)
 		lacks := intact && r.Lack.Is(hindrance.ServerDown) && r.Priority != vrrp.LastResort
-		if (closed || lacks) && r.State == vrrp.Master.String() && s.canTakeBack(v, r.Priority) {
+		if (closed || lacks) && r.State == vrrpstate.Master && s.canTakeBack(v, r.Priority) {
 			return true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -29,7 +30,7 @@ func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 		return others[0]
 	}
 	isMaster := func(r peermsg.Router) bool {
-		return r.Name == v.Name && r.State == vrrp.Master.String()
+		return r.Name == v.Name && r.State == vrrpstate.Master
 	}
 	for _, p := range alive {
 		if slices.ContainsFunc(p.Routers, isMaster) {

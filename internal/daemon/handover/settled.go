@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // settledAfter is how long a peer must have been backup before this node hands over to it. After the peer's link comes
@@ -46,7 +46,7 @@ func untilSettled(now time.Time, router string, others []peermsg.Peer) (left tim
 	found := false
 	for _, p := range others {
 		i := slices.IndexFunc(p.Routers, func(r peermsg.Router) bool {
-			return r.Name == router && r.State == vrrp.Backup.String()
+			return r.Name == router && r.State == vrrpstate.Backup
 		})
 		if i < 0 || p.Silent(now) {
 			continue

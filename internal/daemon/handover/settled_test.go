@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // A node whose link has just come up may lose the packets of the clients that it gets.
 func TestHandoverWaitsForASettledSuccessor(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	other := func(state string, backupFor, heard time.Duration) peermsg.Peer {
+	other := func(state vrrpstate.State, backupFor, heard time.Duration) peermsg.Peer {
 		edge := peermsg.Router{Name: "edge", State: state, For: backupFor.Milliseconds()}
 		return peermsg.Peer{
 			Message: peermsg.Message{Routers: []peermsg.Router{edge}},

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 )
 
 // shutdownTimeout is how long anycast addresses stay withdrawn for a shutdown of the host. If haldir still runs after
@@ -42,7 +41,7 @@ func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) 
 func withdrawn(s Snapshot) bool {
 	for _, offer := range s.Offers {
 		lingers := !offer.Until.IsZero()
-		if offer.State == nodeview.Offered || lingers {
+		if offer.State == api.AnycastOffered || lingers {
 			return false
 		}
 	}

@@ -25,11 +25,11 @@ func (f *fakeAnycast) Withdraw(context.Context, time.Time) error {
 
 func (f *fakeAnycast) Snapshot(context.Context) (Snapshot, error) {
 	end := f.withdrawn.Add(f.linger)
-	offer := nodeview.Offer{State: nodeview.Withdrawn}
+	offer := nodeview.Offer{State: api.AnycastWithdrawn}
 	changed := make(chan struct{})
 	switch {
 	case f.withdrawn.IsZero():
-		offer.State = nodeview.Offered
+		offer.State = api.AnycastOffered
 	case time.Now().Before(end):
 		offer.Until = end
 		time.AfterFunc(time.Until(end), func() { close(changed) })

@@ -55,8 +55,8 @@ type RemovedRouter struct {
 
 // Offer is whether this node offers the addresses of an [[anycast]] block to the routers.
 type Offer struct {
-	State OfferState `json:"state"`
-	Since time.Time  `json:"since"`
+	State api.AnycastState `json:"state"`
+	Since time.Time        `json:"since"`
 	// Why is what keeps the addresses away. If they are offered, it is what would do so without keep_if_all_down.
 	Why string `json:"why,omitempty"`
 	// Failed is true if Why is a failure, and not a plan or a wait.
@@ -64,16 +64,6 @@ type Offer struct {
 	// Until is when the node stops accepting packets for withdrawn addresses. It is zero unless they linger.
 	Until time.Time `json:"until,omitzero"`
 }
-
-// OfferState is the state of an [[anycast]] block.
-type OfferState string
-
-// The states of an [[anycast]] block.
-const (
-	Starting  OfferState = "starting" // nothing is known against an offer, but not all is known yet
-	Offered   OfferState = "offered"
-	Withdrawn OfferState = "withdrawn"
-)
 
 // ErrStopping is the answer to a request that would change a node that stops.
 var ErrStopping = errors.New("haldir is stopping")

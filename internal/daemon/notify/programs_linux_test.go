@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/script"
@@ -66,7 +67,7 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 	m.Run(t, "ip link set lo up; postfix start")
 
 	e := verdictEvent(Subject{Name: "edge", Topic: Verdict}, pairverdict.Change{Verdict: pairverdict.Verdict{
-		State:  pairverdict.NotServed,
+		State:  api.PairNotServed,
 		Text:   "Not served: nobody has 192.0.2.100.",
 		Remedy: "start it",
 	}})

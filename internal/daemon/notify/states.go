@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -64,11 +65,11 @@ func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Eve
 	for _, listen := range s.Listen {
 		pool := pools[desired.ServiceKey(*s, listen)]
 		switch pool.State {
-		case desired.PoolBelow, desired.PoolSorry, desired.PoolUnreached:
+		case api.PoolBelow, api.PoolSorry, api.PoolUnreached:
 			e.State = QuorumLost
 			e.Reason = fmt.Sprintf("%s: %s, weight %v of %v is up",
 				listen, pool.State, desired.Hundredths(pool.Up), desired.Hundredths(pool.All))
-		case desired.PoolUndecided, "":
+		case api.PoolUndecided, "":
 			if e.State != QuorumLost {
 				e.State = ""
 			}

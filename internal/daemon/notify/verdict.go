@@ -3,6 +3,7 @@ package notify
 import (
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
@@ -37,7 +38,7 @@ func (vs *verdicts) record(c pairverdict.Change) {
 	vs.latest = c
 	started := vs.quietUntil.Add(-startGrace)
 	ranBefore := c.Previous.State != "" && c.Previous.Since.Before(started) // as after an upgrade
-	if c.State == pairverdict.OK || ranBefore {
+	if c.State == api.PairOK || ranBefore {
 		vs.quietUntil = time.Time{}
 	}
 	for s := range vs.due {
@@ -54,7 +55,7 @@ func (vs *verdicts) events(v nodeview.View, begun func(Subject) bool) (events []
 		}
 		vs.due[s] = false
 		e := verdictEvent(s, vs.latest)
-		good := e.State == PeerBack || e.State == State(pairverdict.OK)
+		good := e.State == PeerBack || e.State == State(api.PairOK)
 		if !good || begun(s) {
 			events = append(events, e)
 		}
@@ -69,7 +70,7 @@ func verdictEvent(s Subject, c pairverdict.Change) Event {
 		e.State = State(c.State)
 		e.Old = State(c.Previous.State)
 		e.Detail = c.Remedy
-	case c.State.Worse(pairverdict.Differs):
+	case c.State.Worse(api.PairDiffers):
 		e.State = PeerLost
 	default:
 		e.State = PeerBack
@@ -83,7 +84,7 @@ func (e Event) verdictText() string {
 	if e.Moved {
 		text += " A failure has moved the address, which may have interrupted clients."
 	}
-	if e.Subject.Topic == Verdict && e.State != State(pairverdict.OK) { // a node that is cut off sends it late
+	if e.Subject.Topic == Verdict && e.State != State(api.PairOK) { // a node that is cut off sends it late
 		text += " Since " + e.At.Format("15:04:05 MST") + "."
 	}
 	// No full stop follows the remedy, because it may end with a command.
@@ -95,7 +96,7 @@ func (e Event) verdictText() string {
 func verdictHooks(c *config.Config, n *config.Notify) Hooks {
 	hooks := make(Hooks)
 	if hook, exists := hookOf(c, n, "verdict"); exists {
-		for _, state := range pairverdict.States() {
+		for _, state := range api.PairStates() {
 			hooks[State(state)] = []Hook{hook}
 		}
 	}

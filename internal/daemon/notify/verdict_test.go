@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -17,8 +18,8 @@ import (
 )
 
 func TestWhichVerdictsAreSent(t *testing.T) {
-	type states = []pairverdict.State
-	const ok, unknown, notServed = pairverdict.OK, pairverdict.Unknown, pairverdict.NotServed
+	type states = []api.PairState
+	const ok, unknown, notServed = api.PairOK, api.PairUnknown, api.PairNotServed
 	tests := map[string]struct {
 		topic    Topic
 		verdicts states // one after the other, 5 s apart
@@ -28,7 +29,7 @@ func TestWhichVerdictsAreSent(t *testing.T) {
 		"the partner starts later":     {Verdict, states{unknown, ok}, nil},
 		"it does not start":            {Verdict, states{unknown}, []State{"unknown"}},
 		"an outage just after a start": {Verdict, states{ok, notServed, ok}, []State{"not served", "ok"}},
-		"no peer_back by itself":       {Peers, states{ok, pairverdict.Differs}, nil},
+		"no peer_back by itself":       {Peers, states{ok, api.PairDiffers}, nil},
 		"peer_back after peer_lost":    {Peers, states{unknown, ok}, []State{PeerLost, PeerBack}},
 	}
 	for name, test := range tests {
@@ -59,8 +60,8 @@ func TestAnOutageJustAfterAnUpgradeIsSentAtOnce(t *testing.T) {
 	v := nodeview.View{Now: time.Unix(1e9, 0)}
 	vs.configure(map[Subject]Hooks{{Name: "edge", Topic: Verdict}: nil}, v.Now)
 	vs.record(pairverdict.Change{
-		Verdict:  pairverdict.Verdict{State: pairverdict.NotServed},
-		Previous: pairverdict.Period{State: pairverdict.OK, Since: v.Now.Add(-time.Hour)},
+		Verdict:  pairverdict.Verdict{State: api.PairNotServed},
+		Previous: pairverdict.Period{State: api.PairOK, Since: v.Now.Add(-time.Hour)},
 	})
 	got := vs.events(v, func(Subject) bool { return false })
 	if len(got) != 1 || got[0].State != "not served" || got[0].Old != "ok" {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -128,7 +129,7 @@ func (w *Watcher) anycastEvents(v nodeview.View) (events []Event) {
 			Reason:  offer.Why,
 			At:      offer.Since,
 		}
-		if offer.State != nodeview.Starting && w.isNews(e) {
+		if offer.State != api.AnycastStarting && w.isNews(e) {
 			events = append(events, e)
 		}
 	}

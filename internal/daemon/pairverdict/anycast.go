@@ -6,13 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
-
-// Withdrawn is the state of a node that offers no anycast address, although nothing has failed: it starts, stops, or is
-// in maintenance.
-const Withdrawn State = "withdrawn"
 
 // Offer is an [[anycast]] block on this node.
 type Offer struct {
@@ -29,7 +26,7 @@ type Offer struct {
 // JudgeOffers returns the verdict on the [[anycast]] blocks of this node, with a line for each. It says nothing about
 // other nodes. The list must not be empty.
 func JudgeOffers(offers []Offer) Verdict {
-	order := []State{NotServed, Withdrawn, OK}
+	order := []api.PairState{api.PairNotServed, api.PairWithdrawn, api.PairOK}
 	rank := func(o Offer) int { return slices.Index(order, o.state()) }
 	worstFirst := func(a, b Offer) int { return cmp.Compare(rank(a), rank(b)) }
 	offers = slices.Clone(offers)
@@ -40,7 +37,7 @@ func JudgeOffers(offers []Offer) Verdict {
 		Lines:  slicesx.Map(offers, Offer.Line),
 		Remedy: offers[0].Remedy,
 	}
-	v.Served = v.State == OK
+	v.Served = v.State == api.PairOK
 	isOffered := func(o Offer) bool { return o.Offered }
 	if slices.ContainsFunc(offers, isOffered) {
 		v.By = []string{offers[0].Node}
@@ -49,16 +46,16 @@ func JudgeOffers(offers []Offer) Verdict {
 }
 
 // Well reports whether the addresses are offered, and nothing shows that their clients fail.
-func (o Offer) Well() bool { return o.state() == OK }
+func (o Offer) Well() bool { return o.state() == api.PairOK }
 
-func (o Offer) state() State {
+func (o Offer) state() api.PairState {
 	switch {
 	case o.Failed:
-		return NotServed
+		return api.PairNotServed
 	case o.Offered:
-		return OK
+		return api.PairOK
 	}
-	return Withdrawn
+	return api.PairWithdrawn
 }
 
 // Line returns the sentence about a block.

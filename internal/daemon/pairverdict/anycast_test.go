@@ -3,6 +3,8 @@ package pairverdict
 import (
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestWorstOfferIsTheVerdict(t *testing.T) {
@@ -23,18 +25,21 @@ func TestWorstOfferIsTheVerdict(t *testing.T) {
 	kept.Offered = true
 	tests := []struct {
 		offers []Offer
-		state  State
+		state  api.PairState
 		text   string
 	}{
-		{[]Offer{well}, OK, "OK: lvs1 offers 203.0.113.10 to the routers."},
-		{[]Offer{well, planned}, Withdrawn,
+		{[]Offer{well}, api.PairOK, "OK: lvs1 offers 203.0.113.10 to the routers."},
+		{[]Offer{well, planned}, api.PairWithdrawn,
 			"Withdrawn: lvs1 does not offer 203.0.113.11, because it is in maintenance; it still accepts packets for 3 s."},
-		{[]Offer{planned, failed}, NotServed, "Withdrawn: lvs1 does not offer 203.0.113.12, because process bird is down."},
-		{[]Offer{kept}, NotServed, "Not served: lvs1 offers 203.0.113.12 to the routers, but process bird is down."},
+		{
+			[]Offer{planned, failed}, api.PairNotServed,
+			"Withdrawn: lvs1 does not offer 203.0.113.12, because process bird is down.",
+		},
+		{[]Offer{kept}, api.PairNotServed, "Not served: lvs1 offers 203.0.113.12 to the routers, but process bird is down."},
 	}
 	for _, test := range tests {
 		v := JudgeOffers(test.offers)
-		served := test.state == OK
+		served := test.state == api.PairOK
 		if v.Served != served {
 			t.Errorf("%s: served is %v, want %v", test.text, v.Served, served)
 		}

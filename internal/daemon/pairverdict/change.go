@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Period is a state, and when this node first found it.
 type Period struct {
-	State State     `json:"state"`
-	Since time.Time `json:"since"`
+	State api.PairState `json:"state"`
+	Since time.Time     `json:"since"`
 }
 
 // Change is a verdict that has lasted long enough to be reported.

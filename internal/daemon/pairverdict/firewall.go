@@ -1,20 +1,21 @@
 package pairverdict
 
 import (
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
 // firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
-func (f facts) withFirewalls(r eligibility.Router, state State, text string) (State, string) {
+func (f facts) withFirewalls(r eligibility.Router, state api.PairState, text string) (api.PairState, string) {
 	drops := f.droppingFirewalls()
 	hasBackup := len(r.Members) > 1
 	switch {
 	case drops == "": // nothing to add
-	case state == OK && hasBackup:
-		return Differs, text + ", but " + drops
-	case state == Differs, state == TwoMasters:
+	case state == api.PairOK && hasBackup:
+		return api.PairDiffers, text + ", but " + drops
+	case state == api.PairDiffers, state == api.PairTwoMasters:
 		return state, text + ", and " + drops
 	}
 	return state, text

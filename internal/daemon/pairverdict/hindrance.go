@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -14,7 +15,7 @@ const takesNoPart = "does not take part in the election"
 
 // standby reports whether a node could take over, and if not, why. It ignores the services in the list unserved,
 // because the master does not serve them either. It also ignores real servers that still await their first check.
-func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved []string) (State, string) {
+func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved []string) (api.PairState, string) {
 	master := eligibility.Hindrances{hindrance.Of(hindrance.Pools, unserved...)}
 	hindrances := f.Hindrances(r, member).Tolerating(hindrance.Unchecked)
 	for _, h := range hindrances {
@@ -29,22 +30,22 @@ func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved
 		return stateWith(h), f.describe(r, member, h)
 	}
 	if member.Trackers == peermsg.Unsure {
-		return Unknown, f.describe(r, member, hindrance.Of(hindrance.NoResult))
+		return api.PairUnknown, f.describe(r, member, hindrance.Of(hindrance.NoResult))
 	}
-	return OK, member.Node + " waits to take over"
+	return api.PairOK, member.Node + " waits to take over"
 }
 
 // stateWith returns the state of a router whose only backup has a hindrance.
-func stateWith(h hindrance.Hindrance) State {
+func stateWith(h hindrance.Hindrance) api.PairState {
 	switch h.Kind {
 	case hindrance.NotLeader:
-		return OK
+		return api.PairOK
 	case hindrance.OtherConfig:
-		return Differs
+		return api.PairDiffers
 	case hindrance.Unheard, hindrance.Truncated:
-		return Unknown
+		return api.PairUnknown
 	}
-	return NotRedundant
+	return api.PairNotRedundant
 }
 
 // describe returns a clause about a hindrance of a node, with the name of that node.

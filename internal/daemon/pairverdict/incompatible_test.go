@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -16,7 +17,7 @@ func TestDroppedAdvertsAreNamedInsteadOfAPort(t *testing.T) {
 		Why:    "authentication",
 		Remedy: "the same authentication on all nodes",
 	}
-	if got := Judge(f); got.State != OK {
+	if got := Judge(f); got.State != api.PairOK {
 		t.Errorf("a node that reports to be backup: %s", got.Text)
 	}
 

@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -29,7 +31,7 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 		},
 	}
 	got := Judge(known.Facts())
-	if got.State != TwoMasters || !strings.Contains(got.Text, "02:00:00:00:00:07") {
+	if got.State != api.PairTwoMasters || !strings.Contains(got.Text, "02:00:00:00:00:07") {
 		t.Errorf("%s: %s", got.State, got.Text)
 	}
 	// If the MAC address belongs to a director, the verdict names that director.
@@ -49,14 +51,14 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
 	}
 	delete(known.OtherMasters, "edge")
-	if got := Judge(known.Facts()); got.State == TwoMasters {
+	if got := Judge(known.Facts()); got.State == api.PairTwoMasters {
 		t.Errorf("without a peer: %s", got.Text)
 	}
 }
 
 func TestVerdictNamesAStrangerThatHasWonTheElection(t *testing.T) {
 	now := time.Now()
-	backup := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: vrrp.Backup.String()}}}
+	backup := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: vrrpstate.Backup}}}
 	known := eligibility.Inputs{
 		Now:    now,
 		Config: configtest.Pair("lvs1"),
@@ -65,7 +67,7 @@ func TestVerdictNamesAStrangerThatHasWonTheElection(t *testing.T) {
 	}
 	got := Judge(known.Facts())
 	const want = "Another host has 192.0.2.100: 192.0.2.9 has won the election, but is not a node of this pair."
-	if got.State != TwoMasters || got.Text != want || !strings.HasPrefix(got.Remedy, "stop VRRP on 192.0.2.9") {
+	if got.State != api.PairTwoMasters || got.Text != want || !strings.HasPrefix(got.Remedy, "stop VRRP on 192.0.2.9") {
 		t.Errorf("%s: %q; remedy %q", got.State, got.Text, got.Remedy)
 	}
 }
@@ -141,12 +143,12 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 				Message: peermsg.Message{
 					Node:    "lvs2",
 					Config:  c.Digest(),
-					Routers: []peermsg.Router{{Name: "edge", State: vrrp.Backup.String()}},
+					Routers: []peermsg.Router{{Name: "edge", State: vrrpstate.Backup}},
 				},
 			}},
 		}
 		got := Judge(known.Facts())
-		if got.State != TwoMasters || got.Text != test.want {
+		if got.State != api.PairTwoMasters || got.Text != test.want {
 			t.Errorf("%s: %s, %q, want %q", test.name, got.State, got.Text, test.want)
 		}
 		isForeign := strings.HasPrefix(test.want, "Another")
@@ -179,7 +181,7 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 				Message: peermsg.Message{
 					Node:    "lvs3",
 					Run:     "3",
-					Routers: []peermsg.Router{{Name: "edge", State: vrrp.Master.String()}},
+					Routers: []peermsg.Router{{Name: "edge", State: vrrpstate.Master}},
 				},
 			},
 		},
@@ -221,9 +223,9 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 		block.Name = fmt.Sprintf("r%d", i)
 		c.VRRP = append(c.VRRP, block)
 		roles[block.Name] = desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
-		m.Routers = append(m.Routers, peermsg.Router{Name: block.Name, State: vrrp.Backup.String(), Priority: 100})
+		m.Routers = append(m.Routers, peermsg.Router{Name: block.Name, State: vrrpstate.Backup, Priority: 100})
 	}
-	stateByDigest := map[string]State{c.Digest(): OK, "another": Unknown}
+	stateByDigest := map[string]api.PairState{c.Digest(): api.PairOK, "another": api.PairUnknown}
 	for digest, want := range stateByDigest {
 		m.Config = digest
 		datagrams, err := peermsg.Encode(m)
@@ -292,7 +294,7 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.
 	third := peermsg.Router{Name: "third", State: "master"}
 	got := judgeWithReport(edge, master, third)
-	if got.State == NotServed {
+	if got.State == api.PairNotServed {
 		t.Errorf("verdict %q, although another virtual router may have the address", got.Text)
 	}
 }
@@ -318,7 +320,7 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 			theirs := test.lacks[there]
 			report := peermsg.Router{
 				Name:    "edge",
-				State:   states[there].String(),
+				State:   vrrpstate.Of(states[there]),
 				Lack:    theirs.Hindrance,
 				Without: theirs.Address,
 			}

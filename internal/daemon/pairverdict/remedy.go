@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -13,66 +14,66 @@ import (
 )
 
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
-func (f facts) remedy(state State, r eligibility.Router) string {
+func (f facts) remedy(state api.PairState, r eligibility.Router) string {
 	compareFirst := "" // a step that precedes some remedies
 	differs := func(n eligibility.Node) bool { return n.OtherConfig && f.heardLately(n) }
-	if state == TwoMasters && slices.ContainsFunc(f.Nodes, differs) {
+	if state == api.PairTwoMasters && slices.ContainsFunc(f.Nodes, differs) {
 		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
 	misnamed := slices.IndexFunc(r.Members, func(member eligibility.Member) bool {
 		return member.Deaf && len(member.Interfaces) > 0
 	})
-	firewallMatters := state == TwoMasters || state == Differs
+	firewallMatters := state == api.PairTwoMasters || state == api.PairDiffers
 	master, _ := r.Master()
 	switch {
-	case state == TwoMasters && master.Stranger:
+	case state == api.PairTwoMasters && master.Stranger:
 		return fmt.Sprintf("stop VRRP on %s, or give it or this pair another router_id; "+
 			"hmac keeps other hosts out of the election", master.Node)
-	case state == CutOff && misnamed >= 0:
+	case state == api.PairCutOff && misnamed >= 0:
 		const here = true // only this node can be known to be deaf
 		step, _ := repairOf(r, r.Members[misnamed], here)
 		return step
-	case state == NotServed && outageOf(r).Remedy != "":
+	case state == api.PairNotServed && outageOf(r).Remedy != "":
 		return f.moveOr(r, outageOf(r).Remedy)
-	case state == NotRedundant && r.Lost != "" && f.readyBackup(r) != "":
+	case state == api.PairNotRedundant && r.Lost != "" && f.readyBackup(r) != "":
 		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
 			"if the master has lost that network, run haldir failover there", r.Lost)
-	case state == TwoMasters && r.Server != "":
+	case state == api.PairTwoMasters && r.Server != "":
 		return fmt.Sprintf("run haldir realserver apply on %s, "+
 			"which keeps the address there but stops its answers to ARP", r.Server)
-	case state == TwoMasters && r.Station != "":
+	case state == api.PairTwoMasters && r.Station != "":
 		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, "+
 			"or choose a different one for this pair", r.Address)
-	case state == TwoMasters && r.Isolated:
+	case state == api.PairTwoMasters && r.Isolated:
 		return "the nodes reach each other only through the gateway: " +
 			"check the switches between them, for example for port isolation"
-	case state == TwoMasters && f.CopyKey != "":
+	case state == api.PairTwoMasters && f.CopyKey != "":
 		return f.CopyKey
-	case state == CutOff:
+	case state == api.PairCutOff:
 		return "check the cable and the network of this node; the status of the other node shows whether it serves"
 	case firewallMatters && f.droppingFirewalls() != "":
 		return compareFirst + "accept VRRP in that firewall; haldir status on its node prints the command"
-	case state == TwoMasters && f.crashedHolder(r) != "":
+	case state == api.PairTwoMasters && f.crashedHolder(r) != "":
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; "+
 			"if haldir runs there, run haldir doctor on both nodes", f.crashedHolder(r))
-	case state == TwoMasters && f.strayHolder(r) != "":
+	case state == api.PairTwoMasters && f.strayHolder(r) != "":
 		return fmt.Sprintf("if this lasts, the address was probably added by hand on %s; "+
 			"haldir status there shows how to remove it", f.strayHolder(r))
-	case state == TwoMasters:
+	case state == api.PairTwoMasters:
 		return compareFirst + "run haldir doctor on both nodes: it finds what drops VRRP adverts " +
 			"(IP protocol 112), and other hosts with the address"
-	case state == Differs && f.Keyed && f.Unconfirmed:
+	case state == api.PairDiffers && f.Keyed && f.Unconfirmed:
 		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
-	case state == Differs && f.Keyed:
+	case state == api.PairDiffers && f.Keyed:
 		return "run haldir reload --pair on the node with the right file, then haldir confirm"
-	case state == Differs:
+	case state == api.PairDiffers:
 		return "install the same file on both nodes, then run haldir reload on each"
 	}
 	return f.nodeRemedy(state, r)
 }
 
 // nodeRemedy returns the first step that makes one more node able to serve a router. It is empty if none is known.
-func (f facts) nodeRemedy(state State, r eligibility.Router) string {
+func (f facts) nodeRemedy(state api.PairState, r eligibility.Router) string {
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
 	var startServer, endMaintenance, startNode, repair, findLeader []string
@@ -84,7 +85,7 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 		able := member.CanTakeOver && !member.Ineligible.Exists()
 		claimsToLead := member.Leader && able
 		aboutToTakeOver := able || member.Ineligible.Is(hindrance.Starting, hindrance.Outdated)
-		wouldNotServe := state == NotServed && follows // a replica cannot end an outage
+		wouldNotServe := state == api.PairNotServed && follows // a replica cannot end an outage
 		n, known := f.Node(member.Node)
 		everHeard := !n.Heard.IsZero()
 		vanishedAsMaster := !member.Silent.IsZero()
@@ -105,7 +106,7 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 					"if it is, run haldir check --director on both nodes to test their firewalls",
 					n.Name))
 			}
-		case n.Maintenance && state == NotServed && mayLead:
+		case n.Maintenance && state == api.PairNotServed && mayLead:
 			step := fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+
 				"or make another node the leader", n.Name)
 			endMaintenance = append(endMaintenance, step)
@@ -116,10 +117,10 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 			repair = append(repair, fmt.Sprintf("accept the same ports on %s as on the master; "+
 				"haldir check --director there prints the command", n.Name))
 		case intact && follows:
-			if state == NotServed {
+			if state == api.PairNotServed {
 				findLeader = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
 			}
-		case intact && claimsToLead && state == NotRedundant:
+		case intact && claimsToLead && state == api.PairNotRedundant:
 			findLeader = []string{"find out which node is the leader; " +
 				"if only one is, correct the tracker, which must be up only there"}
 		case intact && member.Trackers == peermsg.Unsure:
@@ -137,14 +138,14 @@ func (f facts) nodeRemedy(state State, r eligibility.Router) string {
 			}
 		}
 	}
-	if state == NotServed && len(startServer) > 0 && len(endMaintenance) > 0 {
+	if state == api.PairNotServed && len(startServer) > 0 && len(endMaintenance) > 0 {
 		return startServer[0] + ", or " + endMaintenance[0]
 	}
-	if state == NotServed && len(startServer) > 0 {
+	if state == api.PairNotServed && len(startServer) > 0 {
 		return startServer[0] + cmp.Or(phrase.IfSet(", or %s", f.move(r)), downOnBackups(r))
 	}
 	steps := slices.Concat(startServer, endMaintenance, startNode, repair, findLeader)
-	if state != OK && len(steps) > 0 {
+	if state != api.PairOK && len(steps) > 0 {
 		return steps[0]
 	}
 	return ""
@@ -173,7 +174,7 @@ func outageOf(r eligibility.Router) eligibility.Member {
 func (f facts) readyBackup(r eligibility.Router) string {
 	member, _ := slicesx.Find(r.Members, func(member eligibility.Member) bool {
 		state, _ := f.standby(r, member, nil)
-		canTakeOver := !state.Worse(Differs)
+		canTakeOver := !state.Worse(api.PairDiffers)
 		return !member.Master && canTakeOver
 	})
 	return member.Node

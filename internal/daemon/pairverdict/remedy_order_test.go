@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 )
 
@@ -19,7 +20,7 @@ func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 		},
 	}
 	router := eligibility.Router{Members: []eligibility.Member{{Node: "a"}, {Node: "b"}}}
-	got := (facts{f}).remedy(NotServed, router)
+	got := (facts{f}).remedy(api.PairNotServed, router)
 	if !strings.HasPrefix(got, "run haldir maintenance off on b") {
 		t.Errorf("the remedy is %q", got)
 	}

@@ -8,39 +8,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// State is the verdict in a word.
-type State string
-
-// The states of a pair or of one virtual router, from best to worst.
-const (
-	OK           State = "ok"            // a node serves, and another one can take over
-	Differs      State = "differs"       // like OK, but the configurations differ
-	Unknown      State = "unknown"       // a node serves; whether another one can take over is unknown
-	NotRedundant State = "not redundant" // a node serves, and no other one can take over
-	TwoMasters   State = "two masters"
-	CutOff       State = "cut off" // this node does not serve, and cannot hear whether another one does
-	NotServed    State = "not served"
-)
-
-var severity = []State{OK, Differs, Unknown, NotRedundant, TwoMasters, CutOff, NotServed}
-
-// States returns the states of a pair, from best to worst.
-func States() []State { return slices.Clone(severity) }
-
-func (s State) rank() int { return slices.Index(severity, s) }
-
-// Worse reports whether s is worse than the other state.
-func (s State) Worse(other State) bool { return s.rank() > other.rank() }
-
 // Verdict is the state of the pair.
 type Verdict struct {
-	State State
+	State api.PairState
 	// Text is the first entry in Lines. There is one line for each kind of state, the worst first.
 	Text  string
 	Lines []string
@@ -58,7 +35,7 @@ type facts struct{ eligibility.Facts }
 // Judge returns the verdict. Virtual routers in the same state share one line.
 func Judge(known eligibility.Facts) Verdict {
 	f := facts{known}
-	v := Verdict{State: OK, Served: true}
+	v := Verdict{State: api.PairOK, Served: true}
 	type group struct {
 		finding
 		first            eligibility.Router
@@ -76,10 +53,10 @@ func Judge(known eligibility.Facts) Verdict {
 		}
 
 		found := f.judge(r, masters)
-		if found.state == NotServed && len(masters) > 0 {
+		if found.state == api.PairNotServed && len(masters) > 0 {
 			r.Address = cmp.Or(lackedAddress(masters[0]), r.Address)
 		}
-		if found.state == NotServed || found.state == CutOff {
+		if found.state == api.PairNotServed || found.state == api.PairCutOff {
 			v.Served = false
 		}
 		if len(masters) > 0 && !slices.Contains(v.By, masters[0].Node) {
@@ -96,13 +73,13 @@ func Judge(known eligibility.Facts) Verdict {
 		g.addresses = append(g.addresses, r.Address)
 	}
 
-	worstFirst := func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) }
+	worstFirst := func(a, b *group) int { return b.state.Compare(a.state) }
 	slices.SortStableFunc(groups, worstFirst)
 	services := f.unserved(v.By)
 	outage := !v.Served || len(services) > 0
 	named := len(groups) > 1
 	for _, g := range groups {
-		if g.state != OK || !outage { // an outage is never followed by "OK"
+		if g.state != api.PairOK || !outage { // an outage is never followed by "OK"
 			line := g.sentence(list(g.names), list(g.addresses), named)
 			v.Lines = append(v.Lines, line)
 		}
@@ -115,13 +92,13 @@ func Judge(known eligibility.Facts) Verdict {
 	}
 
 	if len(services) > 0 {
-		v.State = NotServed
+		v.State = api.PairNotServed
 		v.Served = false
 		v.Remedy = f.poolRemedy()
 		first := fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))
 		v.Lines = append([]string{first}, v.Lines...)
 	}
-	clientsMayFail := v.State.Worse(NotRedundant)
+	clientsMayFail := v.State.Worse(api.PairNotRedundant)
 	if f.Unconfirmed && clientsMayFail {
 		remedy := "if the unconfirmed change is the cause, run haldir rollback"
 		if v.Remedy != "" {
@@ -155,7 +132,7 @@ func (f facts) unserved(masters []string) []string {
 
 // finding is the state of a virtual router, and the reason.
 type finding struct {
-	state State
+	state api.PairState
 	text  string
 	// holder names the master if it holds the addresses, but clients are not served or might reach another station.
 	holder string
@@ -166,28 +143,28 @@ func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding
 	oneMaster := len(masters) == 1
 	if oneMaster && r.Server != "" {
 		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node)
-		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
+		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
 	}
 	if oneMaster && r.Station != "" {
 		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node)
-		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
+		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
 	}
 	if oneMaster && masters[0].Stranger {
 		text := masters[0].Node + " has won the election, but is not a node of this pair"
-		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
+		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
 	}
 	holdsAddresses := oneMaster && !masters[0].LackedAddress.IsValid()
 	if holdsAddresses && masters[0].Lack.Exists() {
-		return finding{state: NotServed, text: masters[0].Lack.String(), holder: masters[0].Node}
+		return finding{state: api.PairNotServed, text: masters[0].Lack.String(), holder: masters[0].Node}
 	}
 
 	state, text := f.compare(r, masters)
-	if oneMaster && masters[0].Outage != "" && state != NotServed {
-		return finding{state: NotServed, text: masters[0].Outage, holder: masters[0].Node}
+	if oneMaster && masters[0].Outage != "" && state != api.PairNotServed {
+		return finding{state: api.PairNotServed, text: masters[0].Outage, holder: masters[0].Node}
 	}
-	redundant := !state.Worse(Differs)
+	redundant := !state.Worse(api.PairDiffers)
 	if r.Lost != "" && redundant {
-		state = NotRedundant
+		state = api.PairNotRedundant
 		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
 			masters[0].Node, r.Apart, r.Lost)
 	}
@@ -197,43 +174,44 @@ func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding
 
 // compare derives the state of a virtual router from its masters and the hindrances of its backups. It also returns the
 // reason.
-func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (State, string) {
+func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (api.PairState, string) {
 	serves := "serves"
 	if r.Unverified {
 		serves = "has the address"
 	}
 	if len(masters) == 0 {
 		if member, deaf := f.deaf(r); deaf {
-			return CutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves", member.Ineligible, member.Node)
+			return api.PairCutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves",
+				member.Ineligible, member.Node)
 		}
 		var why []string
 		for _, member := range r.Members {
 			_, reason := f.standby(r, member, nil)
 			why = append(why, reason)
 		}
-		return NotServed, strings.Join(why, ", ")
+		return api.PairNotServed, strings.Join(why, ", ")
 	}
 	if len(masters) > 1 {
 		names := slicesx.Map(masters, func(member eligibility.Member) string { return member.Node })
-		return TwoMasters, join(names) + " are master"
+		return api.PairTwoMasters, join(names) + " are master"
 	}
 
 	master := masters[0]
 	serving := master.Node + " " + serves
 	switch {
 	case master.Lack.Exists():
-		return NotServed, fmt.Sprintf("%s on %s", master.Lack, master.Node)
+		return api.PairNotServed, fmt.Sprintf("%s on %s", master.Lack, master.Node)
 	case master.MissingAddress.Exists():
-		return NotServed, fmt.Sprintf("it %s on %s", master.MissingAddress.Detail, master.Node)
+		return api.PairNotServed, fmt.Sprintf("it %s on %s", master.MissingAddress.Detail, master.Node)
 	case master.CloudPending != "":
-		return NotServed, master.Node + " " + master.CloudPending
+		return api.PairNotServed, master.Node + " " + master.CloudPending
 	case len(r.Members) == 1 && r.Unnamed:
-		return Unknown, serving + ", and no other node has been heard"
+		return api.PairUnknown, serving + ", and no other node has been heard"
 	case len(r.Members) == 1:
-		return OK, serving + "; no other node is configured"
+		return api.PairOK, serving + "; no other node is configured"
 	}
 
-	best := NotServed
+	best := api.PairNotServed
 	why := []string{}
 	bestBackup := ""
 	for _, member := range r.Members {
@@ -253,16 +231,16 @@ func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (Stat
 	follows := r.At(bestBackup).Ineligible.Is(hindrance.NotLeader)
 	masterNode, _ := f.Node(master.Node)
 	switch {
-	case best == OK && masterNode.OtherConfig:
-		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
+	case best == api.PairOK && masterNode.OtherConfig:
+		return api.PairDiffers, fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
 			serving, bestBackup, master.Node)
-	case best == OK && follows:
-		return OK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader",
+	case best == api.PairOK && follows:
+		return api.PairOK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader",
 			master.Node, serves, bestBackup)
-	case best == OK:
-		return OK, fmt.Sprintf("%s, %s can take over", serving, bestBackup)
-	case best == Differs:
-		return Differs, serving + ", " + strings.Join(why, ", ")
+	case best == api.PairOK:
+		return api.PairOK, fmt.Sprintf("%s, %s can take over", serving, bestBackup)
+	case best == api.PairDiffers:
+		return api.PairDiffers, serving + ", " + strings.Join(why, ", ")
 	}
 	return best, serving + ", but " + strings.Join(why, ", ")
 }
@@ -286,25 +264,25 @@ func (f facts) deaf(r eligibility.Router) (here eligibility.Member, deaf bool) {
 func (f facts) heardLately(n eligibility.Node) bool { return f.Now.Sub(n.Heard) <= f.Silence }
 
 // linePrefixes maps a state to the first words of its line in the verdict.
-var linePrefixes = map[State]string{
-	OK:           "OK",
-	Differs:      "Redundant with a difference",
-	Unknown:      "Unknown whether another node can take over",
-	NotRedundant: "Not redundant",
-	TwoMasters:   "Two masters",
-	CutOff:       "Cut off",
-	NotServed:    "Not served",
+var linePrefixes = map[api.PairState]string{
+	api.PairOK:           "OK",
+	api.PairDiffers:      "Redundant with a difference",
+	api.PairUnknown:      "Unknown whether another node can take over",
+	api.PairNotRedundant: "Not redundant",
+	api.PairTwoMasters:   "Two masters",
+	api.PairCutOff:       "Cut off",
+	api.PairNotServed:    "Not served",
 }
 
 // sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes
 // the routers' names.
 func (f finding) sentence(names, addresses string, named bool) string {
 	switch {
-	case f.state == TwoMasters && f.holder != "":
+	case f.state == api.PairTwoMasters && f.holder != "":
 		return fmt.Sprintf("Another host has %s: %s.", addresses, f.text)
-	case f.state == NotServed && f.holder != "":
+	case f.state == api.PairNotServed && f.holder != "":
 		return fmt.Sprintf("Not served: %s has %s, but %s there.", f.holder, addresses, f.text)
-	case f.state == NotServed:
+	case f.state == api.PairNotServed:
 		return fmt.Sprintf("Not served: nobody has %s: %s.", addresses, f.text)
 	case named:
 		return fmt.Sprintf("%s (%s): %s.", linePrefixes[f.state], names, f.text)

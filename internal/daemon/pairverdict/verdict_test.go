@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
@@ -61,13 +62,13 @@ func TestVerdict(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(*eligibility.Facts)
-		state  State
+		state  api.PairState
 		lines  []string
 	}{
 		{
 			name:   "all is well",
 			change: func(*eligibility.Facts) {},
-			state:  OK,
+			state:  api.PairOK,
 			lines:  []string{"OK: lvs1 serves, lvs2 can take over."},
 		},
 		{
@@ -76,7 +77,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Members[1] = eligibility.Member{Node: "lvs2", Ineligible: hindrance.Of(hindrance.NotLeader)}
 			},
-			state: OK,
+			state: api.PairOK,
 			lines: []string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."},
 		},
 		{
@@ -85,7 +86,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Members[1].Leader = true
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."},
 		},
 		{
@@ -99,19 +100,19 @@ func TestVerdict(t *testing.T) {
 					},
 				}}
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."},
 		},
 		{
 			name:   "the standby is dead",
 			change: func(f *eligibility.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) },
-			state:  NotRedundant,
+			state:  api.PairNotRedundant,
 			lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
 		},
 		{
 			name:   "the standby was never heard",
 			change: func(f *eligibility.Facts) { f.Nodes[1].Heard = time.Time{} },
-			state:  Unknown,
+			state:  api.PairUnknown,
 			lines: []string{"Unknown whether another node can take over: lvs1 serves, " +
 				"but lvs2 has not been heard since this node started 1 h ago: " +
 				"it does not run haldir, or UDP port 9513 is filtered."},
@@ -122,7 +123,7 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[1].Heard = time.Time{}
 				f.Since = now.Add(-time.Second)
 			},
-			state: Unknown,
+			state: api.PairUnknown,
 			lines: []string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard yet."},
 		},
 		{
@@ -131,13 +132,13 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[1].Maintenance = true
 				f.Nodes[1].Reason = "new kernel"
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel)."},
 		},
 		{
 			name:   "another configuration",
 			change: func(f *eligibility.Facts) { f.Nodes[1].OtherConfig = true },
-			state:  Differs,
+			state:  api.PairDiffers,
 			lines:  []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but has a different configuration."},
 		},
 		{
@@ -148,7 +149,7 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[0].Heard = now
 				f.Nodes[0].OtherConfig = true
 			},
-			state: Differs,
+			state: api.PairDiffers,
 			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
 				"but lvs1 has a different configuration."},
 		},
@@ -159,7 +160,7 @@ func TestVerdict(t *testing.T) {
 				address := hindrance.Of(hindrance.Address, "192.0.2.103")
 				f.Routers[1].Members[1].MissingAddress = address.Described("is not configured")
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{
 				"Not redundant (inside): lvs1 serves, but 192.0.2.103 is not configured on lvs2.",
 				"Redundant with a difference (edge): lvs1 serves, lvs2 can take over, but has a different configuration.",
@@ -170,7 +171,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[1].Members[0].MissingAddress = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: nobody has 192.0.2.103: it is missing on lvs1."},
 		},
 		{
@@ -179,7 +180,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].Lack = hostFault("eth1 does not exist")
 				f.Routers[1].Members[0].LackedAddress = netip.MustParseAddr("192.0.2.103")
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: nobody has 192.0.2.103: eth1 does not exist on lvs1."},
 		},
 		{
@@ -187,7 +188,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[1].Members[0].Lack = hostFault("ip_vs_mh is missing")
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."},
 		},
 		{
@@ -196,7 +197,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[1].Lack = hostFault("eth1 does not exist")
 				f.Routers[1].Members[1].LackedAddress = netip.MustParseAddr("192.0.2.103")
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{
 				"Not redundant (inside): lvs1 serves, but eth1 does not exist on lvs2.",
 				"OK (edge): lvs1 serves, lvs2 can take over.",
@@ -209,7 +210,7 @@ func TestVerdict(t *testing.T) {
 					f.Routers[i].Members[0].Lack = serversDown("process haproxy")
 				}
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: lvs1 has 192.0.2.100 and 192.0.2.101, but process haproxy is down there."},
 		},
 		{
@@ -217,7 +218,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[1].Members[1].Lack = serversDown("process haproxy")
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{
 				"Not redundant (inside): lvs1 serves, but process haproxy is down on lvs2.",
 				"OK (edge): lvs1 serves, lvs2 can take over.",
@@ -229,7 +230,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Unverified = true
 			},
-			state: OK,
+			state: api.PairOK,
 			lines: []string{"OK: lvs1 has the address, lvs2 can take over."},
 		},
 		{
@@ -238,13 +239,13 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Starting)
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 is still starting."},
 		},
 		{
 			name:   "haldir is stopped on the standby",
 			change: func(f *eligibility.Facts) { f.Nodes[1].Stopped = true },
-			state:  NotRedundant,
+			state:  api.PairNotRedundant,
 			lines:  []string{"Not redundant: lvs1 serves, but haldir was stopped on lvs2 1 s ago."},
 		},
 		{
@@ -253,7 +254,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Members[1] = eligibility.Member{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 400 ms."},
 		},
 		{
@@ -261,7 +262,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[1].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{
 				"Not redundant (inside): lvs1 serves, but tracker uplink is down on lvs2.",
 				"OK (edge): lvs1 serves, lvs2 can take over.",
@@ -273,13 +274,13 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].Master = false
 				f.Routers[1].Members[1].Master = true
 			},
-			state: OK,
+			state: api.PairOK,
 			lines: []string{"OK (edge): lvs1 serves, lvs2 can take over.", "OK (inside): lvs2 serves, lvs1 can take over."},
 		},
 		{
 			name:   "the firewall of the standby drops adverts",
 			change: func(f *eligibility.Facts) { f.Nodes[1].DropsReceived = true },
-			state:  Differs,
+			state:  api.PairDiffers,
 			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
 				"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."},
 		},
@@ -289,7 +290,7 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[0].DropsReceived = true
 				f.Nodes[1].DropsReceived = true
 			},
-			state: Differs,
+			state: api.PairDiffers,
 			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
 				"but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."},
 		},
@@ -299,7 +300,7 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[1].DropsReceived = true
 				f.Nodes[1].Heard = now.Add(-40 * time.Second)
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
 		},
 		{
@@ -309,7 +310,7 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[1].Reason = "patches"
 				f.Nodes[1].Heard = now.Add(-40 * time.Second)
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (patches), and has been silent for 40 s."},
 		},
 		{
@@ -319,20 +320,20 @@ func TestVerdict(t *testing.T) {
 				f.Routers[0].Members[1].Master = true
 				f.Routers[1].Members[1].Master = true
 			},
-			state: TwoMasters,
+			state: api.PairTwoMasters,
 			lines: []string{"Two masters: lvs1 and lvs2 are master, " +
 				"and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name:   "two masters",
 			change: func(f *eligibility.Facts) { f.Routers[0].Members[1].Master = true },
-			state:  TwoMasters,
+			state:  api.PairTwoMasters,
 			lines:  []string{"Two masters (edge): lvs1 and lvs2 are master.", "OK (inside): lvs1 serves, lvs2 can take over."},
 		},
 		{
 			name:   "a printer has an address",
 			change: func(f *eligibility.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" },
-			state:  TwoMasters,
+			state:  api.PairTwoMasters,
 			lines: []string{
 				"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
 				"OK (edge): lvs1 serves, lvs2 can take over.",
@@ -347,7 +348,7 @@ func TestVerdict(t *testing.T) {
 					f.Routers[i].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 				}
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."},
 		},
 		{
@@ -359,7 +360,7 @@ func TestVerdict(t *testing.T) {
 					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, Deaf: true}
 				}
 			},
-			state: CutOff,
+			state: api.PairCutOff,
 			lines: []string{"Cut off: link down on lvs1, which cannot tell whether another node serves."},
 		},
 		{
@@ -371,7 +372,7 @@ func TestVerdict(t *testing.T) {
 					f.Routers[i].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 				}
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."},
 		},
 		{
@@ -380,13 +381,13 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[0].Unserved = []string{"web"}
 				f.Nodes[1].Unserved = []string{"web"}
 			},
-			state: NotServed,
+			state: api.PairNotServed,
 			lines: []string{"Not served: too few real servers of web answer clients."},
 		},
 		{
 			name:   "no real servers on the standby",
 			change: func(f *eligibility.Facts) { f.Nodes[1].Unserved = []string{"web"} },
-			state:  NotRedundant,
+			state:  api.PairNotRedundant,
 			lines: []string{
 				"Not redundant (edge): lvs1 serves, but lvs2 reaches too few real servers of web.",
 				"OK (inside): lvs1 serves, lvs2 can take over.",
@@ -395,7 +396,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name:   "clients fail",
 			change: func(f *eligibility.Facts) { f.Routers[0].Members[0].Outage = "connections to web do not complete" },
-			state:  NotServed,
+			state:  api.PairNotServed,
 			lines:  []string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."},
 		},
 		{
@@ -405,7 +406,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[0].Lost = "eth1"
 				f.Routers[0].Apart = "lvs1 and lvs2"
 			},
-			state: NotRedundant,
+			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."},
 		},
 		{
@@ -414,7 +415,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Server = "192.0.2.11"
 			},
-			state: TwoMasters,
+			state: api.PairTwoMasters,
 			lines: []string{"Another host has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."},
 		},
 		{
@@ -423,7 +424,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers = f.Routers[:1]
 				f.Routers[0].Members = f.Routers[0].Members[:1]
 			},
-			state: OK,
+			state: api.PairOK,
 			lines: []string{"OK: lvs1 serves; no other node is configured."},
 		},
 		{
@@ -434,7 +435,7 @@ func TestVerdict(t *testing.T) {
 					f.Routers[i].Members = append(f.Routers[i].Members, eligibility.Member{Node: "lvs3", CanTakeOver: true})
 				}
 			},
-			state: OK,
+			state: api.PairOK,
 			lines: []string{"OK: lvs1 serves, lvs2 can take over."},
 		},
 	}
@@ -452,7 +453,7 @@ func TestVerdict(t *testing.T) {
 			if v.Text != test.lines[0] {
 				t.Errorf("text %q, want the first line", v.Text)
 			}
-			wantServed := v.State != NotServed && v.State != CutOff
+			wantServed := v.State != api.PairNotServed && v.State != api.PairCutOff
 			if v.Served != wantServed {
 				t.Errorf("served is %v in state %s", v.Served, v.State)
 			}

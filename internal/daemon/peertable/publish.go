@@ -22,6 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -153,7 +154,7 @@ func (t *Table) urgent(v nodeview.View, own *Own) bool {
 		role := v.Roles[published.Name]
 		outOfElection := role.State == vrrp.Init || role.State == vrrp.Leaving
 		matters := role.Led > 0 || outOfElection || role.Reason == vrrp.ReasonLinkUp
-		changed := role.State.String() != published.State || role.Since.After(t.out.sentAt)
+		changed := vrrpstate.Of(role.State) != published.State || role.Since.After(t.out.sentAt)
 		if matters && changed {
 			return true
 		}
@@ -262,7 +263,7 @@ func targetsNotUp(own *Own) (all []peermsg.NotUp) {
 		}
 		all = append(all, peermsg.NotUp{
 			ID:     id,
-			Status: string(cmp.Or(health.Status, healthcheck.Unknown)),
+			Status: cmp.Or(health.Status, healthcheck.Unknown),
 			Reason: string(health.Reason),
 		})
 	}
@@ -278,7 +279,7 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 	lack := own.Lacking[block]
 	r := peermsg.Router{
 		Name:     router.Name,
-		State:    role.State.String(),
+		State:    vrrpstate.Of(role.State),
 		Priority: cmp.Or(effective.Priority, router.Priority),
 		For:      at.Sub(role.Since).Milliseconds(),
 		Without:  lack.Address,

@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -158,7 +159,7 @@ func mayRelaySoon(before, after peermsg.Peer) bool {
 
 func countBackups(p peermsg.Peer) (n int) {
 	for _, r := range p.Routers {
-		if r.State == vrrp.Backup.String() {
+		if r.State == vrrpstate.Backup {
 			n++
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -74,7 +75,7 @@ func TestDirectorWithALingerGetsAReplyWhenItBecomesABackup(t *testing.T) {
 	for _, test := range tests {
 		p := newPublisher()
 		replies := func(seq uint64, state vrrp.State) bool {
-			routers := []peermsg.Router{{Name: "edge", State: state.String()}}
+			routers := []peermsg.Router{{Name: "edge", State: vrrpstate.Of(state)}}
 			m := peermsg.Message{Node: "lvs2", Run: "x", Seq: seq, Routers: routers, Lingers: test.lingers}
 			hear(t, p.Table, m, p.v.Now)
 			p.Advance(p.v.Now)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
@@ -85,7 +86,7 @@ func (w *VerdictWatch) Record(v nodeview.View, present pairverdict.Verdict) (pai
 	mayBeForgotten := w.reported.State.Worse(present.State) && v.Now.Sub(w.replaced) < relearning
 	// A node that has just been cut off still believes the last message of a backup, which may serve by now.
 	outdated := func(p peermsg.Peer) bool { return p.Last.Before(w.latest.Since) && !p.Silent(v.Now) }
-	unconfirmed := present.State == pairverdict.NotServed && slices.ContainsFunc(v.Heard, outdated)
+	unconfirmed := present.State == api.PairNotServed && slices.ContainsFunc(v.Heard, outdated)
 	if !isNews || !steady || mayBeForgotten || unconfirmed {
 		return pairverdict.Change{}, false
 	}

@@ -5,14 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 func TestOnlyLastingVerdictsAreReported(t *testing.T) {
-	ok := pairverdict.Verdict{State: pairverdict.OK, Text: "fine"}
-	differs := pairverdict.Verdict{State: pairverdict.Differs, Text: "other files"}
+	ok := pairverdict.Verdict{State: api.PairOK, Text: "fine"}
+	differs := pairverdict.Verdict{State: api.PairDiffers, Text: "other files"}
 	cfg := newTable().index.Config
 	steady := int(steadyAfter(cfg) / time.Second)
 	tests := []struct {
@@ -73,7 +74,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 }
 
 // lastingChanges gives a watch the same state once a second, and describes the changes that it returns.
-func lastingChanges(w *VerdictWatch, v *nodeview.View, state pairverdict.State, seconds int) (all []string) {
+func lastingChanges(w *VerdictWatch, v *nodeview.View, state api.PairState, seconds int) (all []string) {
 	for range seconds {
 		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}); changed {
 			all = append(all, string(c.State)+"; "+c.Before())
@@ -107,14 +108,14 @@ func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 	for where, upgrade := range upgrades {
 		w := new(VerdictWatch)
 		v := &nodeview.View{Index: newTable().index, Now: noon}
-		lastingChanges(w, v, pairverdict.NotServed, 20)
+		lastingChanges(w, v, api.PairNotServed, 20)
 		upgrade.do(w, v)
-		forgotten := lastingChanges(w, v, pairverdict.OK, 7)
-		foundAgain := lastingChanges(w, v, pairverdict.NotServed, 20)
+		forgotten := lastingChanges(w, v, api.PairOK, 7)
+		foundAgain := lastingChanges(w, v, api.PairNotServed, 20)
 		if since := w.Reported().Since; !since.Equal(noon) {
 			t.Errorf("%s: the outage began at %v, want %v", where, since, noon)
 		}
-		repaired := lastingChanges(w, v, pairverdict.OK, 7)
+		repaired := lastingChanges(w, v, api.PairOK, 7)
 		if got := slices.Concat(forgotten, foundAgain, repaired); !slices.Equal(got, upgrade.want) {
 			t.Errorf("%s: changes %q, want %q", where, got, upgrade.want)
 		}
@@ -126,18 +127,18 @@ func TestANodeThatLosesItsCableReportsNoOutage(t *testing.T) {
 	backup := peermsg.Peer{Last: noon.Add(-time.Millisecond)}
 	v := nodeview.View{Index: newTable().index, Heard: []peermsg.Peer{backup}}
 	v.Config.VRRP[0].Interval = 100 * time.Millisecond
-	var got []pairverdict.State
+	var got []api.PairState
 	for second := range 8 {
 		v.Now = noon.Add(time.Duration(second) * time.Second)
-		present := pairverdict.Verdict{State: pairverdict.NotServed}
+		present := pairverdict.Verdict{State: api.PairNotServed}
 		if backup.Silent(v.Now) {
-			present.State = pairverdict.CutOff
+			present.State = api.PairCutOff
 		}
 		if change, changed := w.Record(v, present); changed {
 			got = append(got, change.State)
 		}
 	}
-	if !slices.Equal(got, []pairverdict.State{pairverdict.CutOff}) {
+	if !slices.Equal(got, []api.PairState{api.PairCutOff}) {
 		t.Errorf("reported %q, want only that it is cut off", got)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
@@ -106,8 +107,8 @@ func stoppedListeners(
 }
 
 // modes returns the forwarding mode of each listener.
-func modes(c *config.Config) map[listener]string {
-	all := make(map[listener]string)
+func modes(c *config.Config) map[listener]forwarding.Mode {
+	all := make(map[listener]forwarding.Mode)
 	for _, s := range c.Services {
 		for _, at := range s.Endpoints() {
 			all[listener{s.Protocol, at}] = s.Forward

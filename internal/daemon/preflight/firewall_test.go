@@ -7,21 +7,25 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 func TestReloadMustNotStopAWorkingService(t *testing.T) {
 	tests := map[string]struct {
-		from, to string
-		blocked  []string // the modes that the firewall stops
+		from, to forwarding.Mode
+		blocked  []forwarding.Mode // the modes that the firewall stops
 		untraced bool
 		want     string
 	}{
-		"stopped": {from: "dr", to: "snat", blocked: []string{"snat"}, want: "because then it drops (remedy: open it)"},
+		"stopped": {
+			from: "dr", to: "snat", blocked: []forwarding.Mode{"snat"},
+			want: "because then it drops (remedy: open it)",
+		},
 
 		"still works":      {from: "dr", to: "snat"},
-		"has never worked": {from: "dr", to: "snat", blocked: []string{"dr", "snat"}},
-		"not known":        {from: "dr", to: "snat", blocked: []string{"snat"}, untraced: true},
+		"has never worked": {from: "dr", to: "snat", blocked: []forwarding.Mode{"dr", "snat"}},
+		"not known":        {from: "dr", to: "snat", blocked: []forwarding.Mode{"snat"}, untraced: true},
 	}
 	for name, c := range tests {
 		running := configtest.Pair("lvs1")

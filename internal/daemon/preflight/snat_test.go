@@ -5,13 +5,14 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 func TestKernelWithoutSourceNATIsAnError(t *testing.T) {
 	tests := []struct {
-		forward        string
+		forward        forwarding.Mode
 		refusal        error
 		errs, warnings string
 	}{

@@ -22,7 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/spelling"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // failedTracker is a tracker that fails on this host now.
@@ -307,7 +307,7 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 	master := make(map[string]bool)
 	for _, r := range status.Routers {
 		block := config.Block(r.Name)
-		if r.State == vrrp.Master.String() {
+		if r.State == vrrpstate.Master {
 			master[block] = true
 		}
 		for _, t := range r.Trackers {

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -102,8 +103,8 @@ func (d *Detector) compareMasterships(v nodeview.View, before []peermsg.Peer) {
 			since := v.Now.Add(-inState)
 			switch {
 			case r == nil: // this node has no role in that router
-			case theirs.State == vrrp.Leaving.String(): // its handover is not over yet
-			case theirs.State != vrrp.Master.String():
+			case theirs.State == vrrpstate.Leaving: // its handover is not over yet
+			case theirs.State != vrrpstate.Master:
 				led := time.Duration(theirs.Led) * time.Millisecond
 				r.recordMastership(since.Add(-led), since)
 				wasMaster := theirs.Led > 0

@@ -9,7 +9,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -26,7 +25,7 @@ func (v *View) addAnycast(s *api.Status) {
 	if s.OnlyAnycast() {
 		judged := pairverdict.JudgeOffers(offers)
 		s.Pair = api.PairStatus{
-			State:    string(judged.State),
+			State:    judged.State,
 			Text:     judged.Text,
 			Lines:    judged.Lines,
 			Remedy:   judged.Remedy,
@@ -50,7 +49,7 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 	o := v.Offers[block.Name]
 	out := api.AnycastStatus{
 		Name:   block.Name,
-		State:  string(cmp.Or(o.State, nodeview.Starting)),
+		State:  cmp.Or(o.State, api.AnycastStarting),
 		Since:  o.Since,
 		Reason: o.Why,
 		Addresses: slicesx.Map(block.Addresses, func(a netip.Addr) api.AddressStatus {
@@ -73,7 +72,7 @@ func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 	clients := v.Clients[a.Name]
 	o := pairverdict.Offer{
 		Node:    v.Config.Node,
-		Offered: state.State == nodeview.Offered,
+		Offered: state.State == api.AnycastOffered,
 		Why:     state.Why,
 		Failed:  state.Failed,
 		Lingers: a.Lingers.Duration(),

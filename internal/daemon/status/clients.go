@@ -19,7 +19,7 @@ import (
 // evidence returns a sentence about the evidence that clients are served, or about why there is none. It is empty if
 // the verdict already reports an outage or two masters, or if nothing is known.
 func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) string {
-	if !judged.Served || judged.State == pairverdict.TwoMasters {
+	if !judged.Served || judged.State == api.PairTwoMasters {
 		return ""
 	}
 	var all clientwatch.Finding

@@ -34,7 +34,7 @@ func (v *View) addChecks(out *api.RealStatus, s config.Service, targets []health
 func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api.CheckStatus {
 	out := api.CheckStatus{
 		Target:   t.ID,
-		Health:   string(cmp.Or(verdict.Status, healthcheck.Unknown)),
+		Health:   api.Health(cmp.Or(verdict.Status, healthcheck.Unknown)),
 		Since:    verdict.Since,
 		Reason:   string(verdict.Reason),
 		Detail:   verdict.Detail,
@@ -72,7 +72,7 @@ func staleAfter(t healthcheck.Target) time.Duration {
 func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	reach := v.Health[id]
 	unreached := id != "" && desired.Answers(reach) == healthcheck.Down
-	if !unreached || out.Health != string(healthcheck.Up) {
+	if !unreached || out.Health != api.HealthUp {
 		return
 	}
 	out.Reason = string(cmp.Or(reach.Reason, healthcheck.ReasonVIP))
@@ -81,6 +81,6 @@ func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 		out.Warning = true // the server stays in the pool
 		return
 	}
-	out.Health = string(healthcheck.Down)
+	out.Health = api.HealthDown
 	out.HealthSince = reach.Since
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // addNodes adds the role of each node to the virtual routers. It uses the facts of the verdict, so that both agree.
@@ -40,16 +40,11 @@ func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
 			if member.Node == v.Config.Node || sameConfig {
 				n.Configured = priorities.For(member.Node)
 			}
-			ceded := n.AwaitsFailback && n.State == vrrp.Backup.String()
+			ceded := n.AwaitsFailback && n.State == vrrpstate.Backup
 			n.AwaitsFailback = ceded && desired.Favourite(priorities) == member.Node
 			r.Nodes = append(r.Nodes, n)
 		}
 	}
-}
-
-// masterOrLeaving reports whether a router has its addresses in the state with this name.
-func masterOrLeaving(state string) bool {
-	return state == vrrp.Master.String() || state == vrrp.Leaving.String()
 }
 
 // ownRole returns the role of this node, as its speaker reports it.
@@ -69,7 +64,7 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	if !r.Since.IsZero() {
 		n.For = api.Since(r.Since, v.Now)
 	}
-	if r.State == vrrp.Backup.String() {
+	if r.State == vrrpstate.Backup {
 		n.Wait = waitOf(v.Waits[r.Name], 0)
 	}
 	return n
@@ -78,21 +73,21 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 // otherRole returns the role of another node according to its messages, or else its adverts. An outdated report counts
 // as unknown.
 func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterStatus) api.NodeRole {
-	n := api.NodeRole{State: "unknown"}
+	n := api.NodeRole{State: vrrpstate.Unknown}
 	p := v.Latest(member.Node)
 	var reported peermsg.Router
 	if p != nil {
 		reported = v.RoutersOf(p)[r.Name]
 		n.Maintenance = p.Maintenance
 	}
-	claimsMaster := masterOrLeaving(reported.State)
+	claimsMaster := reported.State.Holds()
 	current := reported.State != "" && !p.Silent(v.Now) && member.Silent.IsZero()
 	reportsMaster := current && claimsMaster
 	refuted := claimsMaster && !member.Master
 	advertises := v.Heard[r.Name].IsValid() && r.Peer != nil
 	switch {
 	case member.Master && !reportsMaster && advertises:
-		n.State = vrrp.Master.String()
+		n.State = vrrpstate.Master
 		n.Priority = r.Peer.Priority
 		n.Advert = r.Peer.Address
 	case current && !refuted:
@@ -109,7 +104,7 @@ func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterSt
 	case p == nil:
 		n.Hindrance = "no message from it"
 	case current:
-		n.Hindrance = "last reported " + reported.State
+		n.Hindrance = "last reported " + string(reported.State)
 	case !member.Silent.IsZero():
 		n.Silent = api.Since(member.Silent, v.Now)
 	case p.Silent(v.Now):

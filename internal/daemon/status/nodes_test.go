@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -74,7 +75,7 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 			Peers:  test.peers,
 			Roles:  map[string]desired.Role{"edge": test.role},
 		}}
-		routers := []api.RouterStatus{{Name: "edge", State: test.role.State.String()}}
+		routers := []api.RouterStatus{{Name: "edge", State: vrrpstate.Of(test.role.State)}}
 		if test.adverts {
 			v.Heard = map[string]netip.Addr{"edge": from}
 			routers[0].Peer = &api.PeerStatus{Address: from.String(), Priority: 140}

@@ -113,7 +113,7 @@ func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 	for _, id := range slices.Sorted(maps.Keys(v.Health)) {
 		ours := v.Health[id]
 		other, listed := theirs[id]
-		downThere := listed && other.Status == string(healthcheck.Down)
+		downThere := listed && other.Status == healthcheck.Down
 		upThere := !listed && listIsComplete
 		justChanged := v.Now.Sub(ours.Since) < convergeTime
 		switch {
@@ -123,12 +123,12 @@ func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 		case ours.Status == healthcheck.Up && downThere:
 			out = append(out, api.OtherJudgement{
 				Target: id,
-				Ours:   string(ours.Status),
-				Theirs: other.Status,
+				Ours:   api.HealthUp,
+				Theirs: api.HealthDown,
 				Reason: other.Reason,
 			})
 		case ours.Status == healthcheck.Down && upThere:
-			out = append(out, api.OtherJudgement{Target: id, Ours: string(ours.Status), Theirs: string(healthcheck.Up)})
+			out = append(out, api.OtherJudgement{Target: id, Ours: api.HealthDown, Theirs: api.HealthUp})
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -89,7 +90,7 @@ func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceSta
 		if real.Error != "" {
 			addf("%s: %s", what, real.Error)
 		}
-		healthy := real.Health == "up" || real.Health == "unchecked"
+		healthy := real.Health.Good()
 		if healthy && real.TakenOut() == "" {
 			usable++
 		}
@@ -182,14 +183,14 @@ func (v *View) hostNameProblem() string {
 func poolProblem(addf func(string, ...any), what string, s api.ServiceStatus) {
 	pool := s.Pool
 	weights := fmt.Sprintf("weight %v of %v is up, the quorum is %d", pool.Up, pool.All, pool.Quorum)
-	switch desired.PoolState(pool.State) {
-	case desired.PoolBelow:
+	switch pool.State {
+	case api.PoolBelow:
 		addf("%s is below its quorum: %s", what, weights)
-	case desired.PoolSorry:
+	case api.PoolSorry:
 		addf("%s is below its quorum: %s; new connections go to the sorry server %s", what, weights, s.Sorry.Address)
-	case desired.PoolUnreached:
+	case api.PoolUnreached:
 		addf("%s: no real server answers at this address", what)
-	case desired.PoolPanic:
+	case api.PoolPanic:
 		addf("%s is below its panic threshold: weight %v of %v is up; failing servers stay in the pool",
 			what, pool.Up, pool.All)
 	}
@@ -236,7 +237,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 			r.Name, what, second.Evidence, second.Since.Format(time.DateTime))
 	}
 
-	holds := masterOrLeaving(r.State)
+	holds := r.State.Holds()
 	for _, u := range r.Units {
 		if holds && u.State == "failed" {
 			addf("virtual router %q: %s has failed (remedy: journalctl -u %[2]s shows why)", r.Name, u.Name)
@@ -251,7 +252,7 @@ func heardLately(p *api.PeerStatus) bool { return p.Age < silentIntervals*p.Inte
 
 // addressProblems adds the addresses of a router that are missing on this host, or should not be on it.
 func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
-	holds := masterOrLeaving(r.State)
+	holds := r.State.Holds()
 	role := v.Roles[r.Name]
 	moving := role.Release.Pending || role.Arriving
 	for _, a := range r.Addresses {
@@ -262,7 +263,7 @@ func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
 		case holds && !*a.Present:
 			addf("virtual router %q is %s, but %s is not on %s", r.Name, r.State, a.Address, a.Interface)
 		case !holds && *a.Present && moving: // a backup has the address on purpose
-		case !holds && *a.Present && r.State != "unknown":
+		case !holds && *a.Present && r.State != vrrpstate.Unknown:
 			remedy := ""
 			if !a.Ours {
 				remedy = fmt.Sprintf(" (remedy: it was added by hand or by another program, and draws clients away; "+
@@ -275,7 +276,7 @@ func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
 
 // conflictProblems adds the other hosts and programs that compete for the addresses of a router.
 func (v *View) conflictProblems(addf func(string, ...any), r api.RouterStatus) {
-	soleMaster := r.SplitBrain == nil && r.State == vrrp.Master.String()
+	soleMaster := r.SplitBrain == nil && r.State == vrrpstate.Master
 	for _, a := range r.Addresses {
 		// If this node has announced the address after the claim, clients send to this node again.
 		claimed := false

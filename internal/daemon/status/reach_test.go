@@ -23,7 +23,7 @@ const (
 func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 	const up, down, unknown = healthcheck.Up, healthcheck.Down, healthcheck.Unknown
 	type condition struct {
-		health  string
+		health  api.Health
 		warning bool
 	}
 	fine := condition{health: "up"}
@@ -33,15 +33,15 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 	tests := map[string]struct {
 		reach1, reach2, health2 healthcheck.Status
 		in                      int // how many servers are in the pool
-		state                   desired.PoolState
+		state                   api.PoolState
 		first                   condition // of the first server
 	}{
-		"both have it":             {up, up, up, 2, desired.PoolOK, fine},
-		"one lacks it":             {down, up, up, 1, desired.PoolOK, blamed},
-		"both lack it":             {down, down, up, 2, desired.PoolUnreached, suspect},
-		"both unknown":             {unknown, unknown, up, 2, desired.PoolOK, fine},
-		"the other one is unknown": {down, unknown, up, 2, desired.PoolOK, suspect},
-		"the other one is dead":    {down, up, down, 1, desired.PoolUnreached, suspect},
+		"both have it":             {up, up, up, 2, api.PoolOK, fine},
+		"one lacks it":             {down, up, up, 1, api.PoolOK, blamed},
+		"both lack it":             {down, down, up, 2, api.PoolUnreached, suspect},
+		"both unknown":             {unknown, unknown, up, 2, api.PoolOK, fine},
+		"the other one is unknown": {down, unknown, up, 2, api.PoolOK, suspect},
+		"the other one is dead":    {down, up, down, 1, api.PoolUnreached, suspect},
 	}
 	for name, c := range tests {
 		cfg := configtest.Pair("lvs1")
@@ -83,7 +83,7 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 func TestOnlyMasterReportsUnreachedPool(t *testing.T) {
 	cfg := configtest.Pair("lvs1")
 	key := desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])
-	pools := map[ipvsctl.ServiceKey]desired.Pool{key: {State: desired.PoolUnreached}}
+	pools := map[ipvsctl.ServiceKey]desired.Pool{key: {State: api.PoolUnreached}}
 	unservedByState := map[vrrp.State]int{vrrp.Master: 1, vrrp.Backup: 0}
 	for state, want := range unservedByState {
 		got := desired.Unserved(cfg, pools, map[string]desired.Role{"edge": {State: state}})

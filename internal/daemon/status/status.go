@@ -25,6 +25,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -180,7 +181,7 @@ func (v *View) Status() api.Status {
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
 
 	s.Pair = v.pairStatus(s.Routers...)
-	if !s.Pair.Well() && s.Pair.State != string(pairverdict.Unknown) { // an unknown state is no problem
+	if !s.Pair.Well() && s.Pair.State != api.PairUnknown { // an unknown state is no problem
 		s.Problems = append(s.Problems, s.Pair.Lines...)
 	}
 	v.addAnycast(&s)
@@ -201,13 +202,13 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		VRID:      r.RouterID,
 		Priority:  r.Priority,
 		Interval:  api.MillisecondsOf(r.Interval),
-		State:     "unknown",
+		State:     vrrpstate.Unknown,
 
 		UnplannedMoves: v.Unplanned[r.Name].Count,
 	}
 	sameName := func(s vrrp.RouterStatus) bool { return s.Name == r.Name }
 	if live, found := slicesx.Find(v.Speaker.Value.Routers, sameName); found {
-		out.State = live.State.String()
+		out.State = vrrpstate.Of(live.State)
 		out.Since = live.Since
 		out.Reason = string(live.Reason)
 		out.Priority = live.Priority
@@ -327,7 +328,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	pool := v.Pools[key]
 	out.Traffic = v.listenerTraffic(s, listen)
 	out.Pool = api.PoolStatus{
-		State:  string(cmp.Or(pool.State, desired.PoolUndecided)),
+		State:  cmp.Or(pool.State, api.PoolUndecided),
 		Quorum: s.Pool.Quorum,
 		Up:     desired.Hundredths(pool.Up),
 		All:    desired.Hundredths(pool.All),
@@ -339,7 +340,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 		if i < len(pool.Entries) {
 			r.Rising = pool.Entries[i].Full
 			// Clients may get answers although the checks of this node get none.
-			onlyChecksFail := pool.Unreached && pool.State != desired.PoolUnreached
+			onlyChecksFail := pool.Unreached && pool.State != api.PoolUnreached
 			if !onlyChecksFail {
 				reachID := v.Probes.ReachOf(&s, i, listen)
 				v.addReach(&r, reachID, pool.Entries[i].Blamed)
@@ -411,7 +412,7 @@ func (v *View) real(
 	out := api.RealStatus{
 		Address:    netip.AddrPortFrom(key.Address, key.Port),
 		Configured: real.Weight,
-		Health:     "unchecked",
+		Health:     api.HealthUnchecked,
 	}
 	v.addChecks(&out, s, targets)
 	if dest := desired.FindDest(live, key); dest != nil {

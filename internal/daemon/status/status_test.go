@@ -16,12 +16,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -190,7 +190,7 @@ func TestUnknownPeerIsNoProblem(t *testing.T) {
 	v := healthyView()
 	v.Peers = nil
 	s := v.Status()
-	if s.Pair.State != string(pairverdict.Unknown) || len(s.Problems) != 0 {
+	if s.Pair.State != api.PairUnknown || len(s.Problems) != 0 {
 		t.Errorf("state %s, problems %q, want an unknown state without problems", s.Pair.State, s.Problems)
 	}
 }
@@ -395,7 +395,7 @@ func TestUnreadableValuesAreUnknown(t *testing.T) {
 		t.Errorf("unknown %q, want %q", s.Unknown, want)
 	}
 	r := s.Routers[0]
-	if r.State != "unknown" || r.Addresses[0].Present != nil {
+	if r.State != vrrpstate.Unknown || r.Addresses[0].Present != nil {
 		t.Errorf("router %+v, want unknown, not a guess", r)
 	}
 	if service := s.Services[0]; service.Loaded != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -38,7 +37,7 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
 	out := api.TrackerStatus{
 		Name:   t.Name(),
-		State:  f.Status.String(),
+		State:  api.Health(f.Status.String()),
 		Target: t.Target(),
 		Weight: t.Weight,
 		Leader: t.Leader,
@@ -49,7 +48,7 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	change := f.Change()
 	switch {
 	case f.Fails() && anycast:
-		out.Effect = string(nodeview.Withdrawn)
+		out.Effect = string(api.AnycastWithdrawn)
 	case f.Fails():
 		out.Effect = effectOut
 	case f.Lasts():
@@ -113,12 +112,12 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 					what, result(t))
 			case t.Effect == effectLast:
 				addf("%s is down: this node serves only if no better one can", what)
-			case t.State == track.Down.String() && v.onlyPrefers(r.Name, t.Name) && !t.Stale:
-			case t.State == track.Down.String() && !t.Follows:
+			case t.State == api.HealthDown && v.onlyPrefers(r.Name, t.Name) && !t.Stale:
+			case t.State == api.HealthDown && !t.Follows:
 				addf("%s is down (priority %d instead of %d)", what, r.Priority, r.BasePriority)
-			case t.State == track.Unknown.String() && t.Reason != "":
+			case t.State == api.HealthUnknown && t.Reason != "":
 				addf("%s: state unknown: %s, %s", what, t.Reason, t.Detail)
-			case t.State == track.Unknown.String():
+			case t.State == api.HealthUnknown:
 				addf("%s has not been checked yet", what)
 			case v.Tracking.Slow[t.Target]:
 				addf("%s is slow or hangs. A move did not help in the last peak of load, so its timeout is raised to %s "+
@@ -181,7 +180,7 @@ func (v *View) onlyPrefers(router, tracker string) bool {
 
 // result describes a tracker's last check. For a tracker without a check, it describes the state.
 func result(t api.TrackerStatus) string {
-	return cmp.Or(withDetail(t.Reason, t.Detail), "it is "+t.State)
+	return cmp.Or(withDetail(t.Reason, t.Detail), "it is "+string(t.State))
 }
 
 // withDetail adds the detail of a check to its reason, if there is one.
@@ -189,10 +188,10 @@ func withDetail(reason, detail string) string { return strings.TrimSuffix(reason
 
 // trackerState describes a tracker that makes its router ineligible.
 func trackerState(t api.TrackerStatus) string {
-	if t.State == track.Up.String() {
+	if t.State == api.HealthUp {
 		return t.Detail // the number that the tracker has read from its file
 	}
-	return t.State
+	return string(t.State)
 }
 
 // notifyProblem adds the error of a notification, if it has failed. The argument what names its subject.

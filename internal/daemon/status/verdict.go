@@ -38,7 +38,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		remedy = cmp.Or(v.openFirewall(judged.State), remedy)
 	}
 	return api.PairStatus{
-		State:    string(judged.State),
+		State:    judged.State,
 		Since:    v.verdictSince(judged.State),
 		Text:     judged.Text,
 		Lines:    judged.Lines,
@@ -51,7 +51,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 }
 
 // verdictSince returns when a state began, or zero if the director has not found it yet.
-func (v *View) verdictSince(state pairverdict.State) time.Time {
+func (v *View) verdictSince(state api.PairState) time.Time {
 	period, _ := slicesx.Find(v.Verdicts, func(p pairverdict.Period) bool { return p.State == state })
 	return period.Since
 }
@@ -80,7 +80,7 @@ func (v *View) FirewallMatters() bool {
 }
 
 // openFirewall returns how to open the firewall of this node, if that might improve the verdict.
-func (v *View) openFirewall(state pairverdict.State) string {
+func (v *View) openFirewall(state api.PairState) string {
 	command := v.OpenFirewall.Value
 	dropsAdverts := v.Firewall != (vrrp.Blocked{})
 	switch {
@@ -90,7 +90,7 @@ func (v *View) openFirewall(state pairverdict.State) string {
 		return command
 	case v.Firewall.In:
 		return "no rule of nftables or iptables drops the adverts: see net.ipv4.conf.*.rp_filter"
-	case state == pairverdict.Unknown && command != "":
+	case state == api.PairUnknown && command != "":
 		return "if the firewall of this node drops UDP port 9513: " + command
 	}
 	return ""

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -19,7 +20,7 @@ func TestFirewallIsNotOpenedForAStranger(t *testing.T) {
 		v.Now = time.Now()
 		v.Config = configtest.Pair("lvs1")
 		v.Roles = map[string]desired.Role{"edge": {State: vrrp.Backup, Master: netip.MustParseAddr(master)}}
-		backup := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: vrrp.Backup.String()}}}
+		backup := peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{{Name: "edge", State: vrrpstate.Backup}}}
 		v.Peers = []peermsg.Peer{{Message: backup, From: netip.MustParseAddr(partner), Interface: "eth0", Last: v.Now}}
 		v.Firewall.In = true
 		v.OpenFirewall.Value = command

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // virtualMAC returns the state of a router's virtual interface, or nil if the router has none.
@@ -42,13 +43,13 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 // virtualMACProblem returns what is wrong with the virtual interface of a router, or an empty string.
 func virtualMACProblem(r api.RouterStatus, releasing bool) string {
 	m := r.VirtualMAC
-	holds := masterOrLeaving(r.State) || releasing
+	holds := r.State.Holds() || releasing
 	switch {
 	case m == nil:
 		return ""
 	case m.Error != "":
 		return m.Error
-	case m.Up == nil || r.State == "unknown":
+	case m.Up == nil || r.State == vrrpstate.Unknown:
 		return ""
 	case m.MAC == "":
 		return fmt.Sprintf("virtual interface %s does not exist", m.Interface)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -92,13 +93,13 @@ func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 	for _, d := range s.Dests {
 		c := Candidate{
 			Real:     netip.AddrPortFrom(d.Key.Address, d.Key.Port),
-			Forward:  d.Forward.String(),
+			Forward:  forwarding.Of(d.Forward),
 			Weight:   d.Weight,
 			Active:   d.ActiveConns,
 			Inactive: d.InactiveConns,
 		}
 		if snat && d.Forward == ipvsctl.NAT { // IPVS does not know that a rule replaces the source
-			c.Forward = "snat"
+			c.Forward = forwarding.SNAT
 		}
 		connections := d.ActiveConns + d.InactiveConns
 		switch {

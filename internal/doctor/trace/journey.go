@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -63,11 +64,11 @@ type Choice struct {
 
 // Candidate is a real server that the scheduler may choose.
 type Candidate struct {
-	Real     netip.AddrPort `json:"real"`
-	Forward  string         `json:"forward"`
-	Weight   uint32         `json:"weight"`
-	Active   uint32         `json:"active"`
-	Inactive uint32         `json:"inactive"`
+	Real     netip.AddrPort  `json:"real"`
+	Forward  forwarding.Mode `json:"forward"`
+	Weight   uint32          `json:"weight"`
+	Active   uint32          `json:"active"`
+	Inactive uint32          `json:"inactive"`
 	// Out is the reason why the server cannot be chosen; empty if it can.
 	Out string `json:"out,omitempty"`
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -70,7 +71,7 @@ func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 		Name:      "web",
 		Protocol:  "tcp",
 		Scheduler: "wlc",
-		Forward:   forward.String(),
+		Forward:   forwarding.Of(forward),
 		Listen:    []netip.AddrPort{at("192.0.2.100:80")},
 		Real:      []config.Real{{Address: addr("192.0.2.11")}},
 	}}}
@@ -417,7 +418,7 @@ func TestOtherHostCannotKnowRealServer(t *testing.T) {
 }
 
 func TestSourceNATIsCalledThat(t *testing.T) {
-	for _, forward := range []string{"nat", "snat"} {
+	for _, forward := range []forwarding.Mode{"nat", "snat"} {
 		in := master(t, ipvsctl.NAT, 8080)
 		in.Config.Services[0].Forward = forward
 		j := Predict(in)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // drawing shows a part of the timeline as shapes, which are painted in this order. Units are pixels.
@@ -386,7 +387,7 @@ func (w *window) roles(router string, timeline []Moment) {
 		x := w.x(since)
 		width := w.x(until) - x
 		class := "other"
-		if role == "master" || role == "backup" {
+		if state := vrrpstate.State(role); state == vrrpstate.Master || state == vrrpstate.Backup {
 			class = role
 		}
 		w.box("role "+class, rect{x: x, y: w.y, width: width, height: roleHeight}, role)

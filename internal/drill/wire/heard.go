@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -169,20 +170,22 @@ func (r *recorder) handleAdvert(at time.Time, source netip.Addr, mac [6]byte, ou
 	r.masters[router] = node
 	// The journal records the exact roles of this node, unless the fault stopped the node.
 	if !ours || r.ousted[router] {
-		r.addRole(at, node, name, "master")
+		r.addRole(at, node, name, true /* master */)
 	}
 	replacesUs := before == r.Node
 	r.ousted[router] = replacesUs && !hadResigned
 	inJournal := replacesUs && hadResigned
 	if before != "" && !inJournal {
-		r.addRole(at, before, name, "not master")
+		r.addRole(at, before, name, false /* master */)
 	}
 }
 
 // addRole records that a node became master of a router, or stopped being master.
-func (r *recorder) addRole(at time.Time, node, router, to string) {
+func (r *recorder) addRole(at time.Time, node, router string, master bool) {
+	to := string(vrrpstate.Master)
 	text := fmt.Sprintf("This node advertises itself as master of %s.", router)
-	if to != "master" {
+	if !master {
+		to = "not master"
 		text = fmt.Sprintf("Another node advertises itself as master of %s.", router)
 	}
 	r.add(report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: to, Text: text})

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // FullStatus returns a status that prints every kind of line.
@@ -23,7 +25,7 @@ func FullStatus() api.Status {
 		At:      now,
 		Release: "1.2.3 abcdef012345",
 		Pair: api.PairStatus{
-			State:  "not redundant",
+			State:  api.PairNotRedundant,
 			Text:   "Not redundant (edge): lvs2 is in maintenance.",
 			Served: true,
 			By:     []string{"lvs1"},
@@ -63,17 +65,17 @@ func FullStatus() api.Status {
 				Name:           "edge",
 				Interface:      "eth0",
 				VRID:           51,
-				State:          "master",
+				State:          vrrpstate.Master,
 				Since:          ago(25 * time.Hour),
 				Reason:         "master silent",
 				Priority:       110,
 				BasePriority:   150,
 				PriorityReason: "process named down: -40",
 				Trackers: []api.TrackerStatus{
-					{Name: "interface eth1", State: "up", Since: ago(time.Hour)},
+					{Name: "interface eth1", State: api.HealthUp, Since: ago(time.Hour)},
 					{
 						Name:    "process named",
-						State:   "down",
+						State:   api.HealthDown,
 						Since:   ago(time.Minute),
 						Checked: &recent,
 						Reason:  "process not running",
@@ -83,14 +85,14 @@ func FullStatus() api.Status {
 					},
 					{
 						Name:    "gateway 192.0.2.254 by ping",
-						State:   "unknown",
+						State:   api.HealthUnknown,
 						Reason:  "check cannot be made",
 						Detail:  "no socket",
 						Warning: true,
 					},
 					{
 						Name:    "script /uplink",
-						State:   "down",
+						State:   api.HealthDown,
 						Since:   ago(time.Minute),
 						Checked: &recent,
 						Reason:  "timeout",
@@ -119,7 +121,7 @@ func FullStatus() api.Status {
 				Name:      "inner",
 				Interface: "eth1",
 				VRID:      52,
-				State:     "backup",
+				State:     vrrpstate.Backup,
 				Since:     ago(1500 * time.Millisecond),
 				Reason:    "successor heard",
 				Priority:  100,
@@ -137,7 +139,7 @@ func FullStatus() api.Status {
 					Again:     now.Add(4 * time.Second),
 				},
 			},
-			{Name: "lost", Interface: "eth2", VRID: 53, State: "unknown", Interval: api.MillisecondsOf(time.Second)},
+			{Name: "lost", Interface: "eth2", VRID: 53, State: vrrpstate.Unknown, Interval: api.MillisecondsOf(time.Second)},
 		},
 		Interfaces: []api.InterfaceStatus{
 			{
@@ -177,10 +179,10 @@ func FullStatus() api.Status {
 				SameConfig: true,
 				Release:    "1.2.3",
 				Routers: []api.PeerRouter{
-					{Name: "edge", State: "backup", Priority: 100},
-					{Name: "inner", State: "master", Priority: 150},
+					{Name: "edge", State: vrrpstate.Backup, Priority: 100},
+					{Name: "inner", State: vrrpstate.Master, Priority: 150},
 				},
-				Judgements: []api.OtherJudgement{{Target: "web 192.0.2.12:80", Ours: "down", Theirs: "up"}},
+				Judgements: []api.OtherJudgement{{Target: "web 192.0.2.12:80", Ours: api.HealthDown, Theirs: api.HealthUp}},
 			},
 			{
 				Node:    "lvs3",
@@ -197,14 +199,14 @@ func FullStatus() api.Status {
 				Router:    "edge",
 				Protocol:  "tcp",
 				Listen:    "192.0.2.100:80",
-				Forward:   "dr",
+				Forward:   forwarding.DR,
 				Scheduler: "wlc",
 				Loaded:    &yes,
 				Stats:     &api.Stats{Connections: 123456},
-				Pool:      api.PoolStatus{State: "sorry", Quorum: 3, Up: 2.5, All: 7},
+				Pool:      api.PoolStatus{State: api.PoolSorry, Quorum: 3, Up: 2.5, All: 7},
 				Sorry: &api.RealStatus{
 					Address: netip.MustParseAddrPort("192.0.2.9:80"),
-					Health:  "unchecked",
+					Health:  api.HealthUnchecked,
 					Weight:  &two,
 					Active:  3,
 				},
@@ -220,7 +222,7 @@ func FullStatus() api.Status {
 				Real: []api.RealStatus{
 					{
 						Address:  netip.MustParseAddrPort("192.0.2.11:80"),
-						Health:   "up",
+						Health:   api.HealthUp,
 						Checked:  &recent,
 						Weight:   &two,
 						Active:   17,
@@ -228,24 +230,24 @@ func FullStatus() api.Status {
 					},
 					{
 						Address:     netip.MustParseAddrPort("192.0.2.12:80"),
-						Health:      "down",
+						Health:      api.HealthDown,
 						Checked:     &recent,
 						Reason:      "connection refused",
 						HealthSince: ago(5 * time.Minute),
 					},
-					{Address: netip.MustParseAddrPort("192.0.2.13:80"), Health: "unknown"},
-					{Address: netip.MustParseAddrPort("192.0.2.14:80"), Health: "unchecked", Weight: &zero},
+					{Address: netip.MustParseAddrPort("192.0.2.13:80"), Health: api.HealthUnknown},
+					{Address: netip.MustParseAddrPort("192.0.2.14:80"), Health: api.HealthUnchecked, Weight: &zero},
 					{
 						Address: netip.MustParseAddrPort("192.0.2.15:80"),
-						Health:  "up",
+						Health:  api.HealthUp,
 						Checked: &recent,
 						Stale:   true,
 						Weight:  &two,
 					},
-					{Address: netip.MustParseAddrPort("192.0.2.16:80"), Health: "up", Weight: &two, Rising: 100},
+					{Address: netip.MustParseAddrPort("192.0.2.16:80"), Health: api.HealthUp, Weight: &two, Rising: 100},
 					{
 						Address: netip.MustParseAddrPort("192.0.2.17:80"),
-						Health:  "up",
+						Health:  api.HealthUp,
 						Weight:  &zero,
 						Overrides: []api.Override{
 							{What: "weight", Weight: 7, By: "root for alice", At: ago(time.Hour)},
@@ -254,15 +256,15 @@ func FullStatus() api.Status {
 					},
 					{
 						Address: netip.MustParseAddrPort("192.0.2.18:80"),
-						Health:  "up",
+						Health:  api.HealthUp,
 						Overrides: []api.Override{
 							{What: "drain", By: "bob", At: ago(time.Hour), Until: ago(time.Minute), Ended: ago(time.Minute), Left: 1},
 						},
 					},
 				},
 			},
-			{Name: "dns", Protocol: "udp", Listen: "192.0.2.100:53", Forward: "nat", Scheduler: "rr", Loaded: &no},
-			{Name: "mail", Protocol: "tcp", Listen: "192.0.2.100:25", Forward: "tun", Scheduler: "rr"},
+			{Name: "dns", Protocol: "udp", Listen: "192.0.2.100:53", Forward: forwarding.NAT, Scheduler: "rr", Loaded: &no},
+			{Name: "mail", Protocol: "tcp", Listen: "192.0.2.100:25", Forward: forwarding.TUN, Scheduler: "rr"},
 		},
 		Removed: []api.RemovedStatus{{
 			Service: "tcp 192.0.2.100:81",

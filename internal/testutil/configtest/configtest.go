@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -56,7 +57,7 @@ func Pair(node string) *config.Config {
 			VRRP:      "edge",
 			Protocol:  "tcp",
 			Scheduler: "wlc",
-			Forward:   "dr",
+			Forward:   forwarding.DR,
 			Listen:    []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80")},
 			Pool:      config.Pool{Quorum: 1, OnFailure: "remove"},
 			Checks:    []config.Check{{Type: "tcp", Every: 2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3}},

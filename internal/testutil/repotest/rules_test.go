@@ -14,6 +14,7 @@ var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/n
 // groups. A test may also import the helpers of tests, and compare its results with the desired state.
 var groups = []string{
 	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck",
+	"internal/vrrpstate", "internal/forwarding",
 	"internal/hindrance", "internal/peermsg", "internal/supervisor", "internal/linux", "realserver", "internal/track",
 	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon",
 	"internal/testutil", "lab", "internal/cli", "cmd",
