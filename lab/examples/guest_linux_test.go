@@ -78,6 +78,10 @@ func (g *guest) inFolder(script string) {
 	}
 }
 
+// withPriority shields a machine from other work, because it follows the clock of the host. If the scheduler shares time
+// among sessions, only the weight of the session counts.
+const withPriority = `setsid nice -n -10 sh -c 'echo -10 >/proc/self/autogroup; exec "$@"' sh`
+
 // powerOn starts QEMU beside the switches, so that it ends with them. QEMU takes the place of the boot loader.
 func (g *guest) powerOn() {
 	parameters := "root=/dev/vda console=ttyS0 quiet net.ifnames=0 systemd.default_timeout_start_sec=300 " +
@@ -86,7 +90,7 @@ func (g *guest) powerOn() {
 		parameters += fmt.Sprint(" tsc_early_khz=", khz)
 	}
 	command := []string{
-		"setsid", // the scheduler shares time among sessions, so a machine that boots does not starve the others
+		withPriority,
 		"qemu-system-x86_64 -nodefaults -no-user-config -display none",
 		"-accel tcg -machine q35 -m 768 -cpu " + emulation.Processor,
 		fmt.Sprintf("-kernel '%[1]s/vmlinuz' -initrd '%[1]s/initrd.img' -append '%s'", diskFolder, parameters),

@@ -277,11 +277,11 @@ func (p *production) upgrade() {
 		for _, h := range p.nodes() {
 			const release = `haldir status --json | grep -m 1 '"release"'`
 			old := h.run(release)
-			h.run(testenv.Commands(p, "docs/production.md", "apt install"))
-			p.awaitHealth()
+			out := h.run(testenv.Commands(p, "docs/production.md", "apt install"))
 			if running := h.run(release); running == old {
-				p.Errorf("%s still runs %s", h.name, running)
+				p.Fatalf("%s still runs %s, after\n%s", h.name, running, out)
 			}
+			p.awaitHealth()
 			p.Logf("%s is upgraded from %s", h.name, old)
 		}
 	})
