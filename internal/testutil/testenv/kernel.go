@@ -81,10 +81,13 @@ func GuestOnly(tb testing.TB, effect string) {
 	}
 }
 
-// HostOnly skips the test in the lab's guest, which is slow and only for tests that need its kernel.
+// ForHostVariable is set in a guest that also runs the tests for which its host lacks the rights.
+const ForHostVariable = "HALDIR_TEST_FOR_HOST"
+
+// HostOnly skips the test in the lab's guest, which is slow, unless the host lacks the rights to run it.
 func HostOnly(tb testing.TB) {
 	tb.Helper()
-	if InGuest() {
+	if InGuest() && os.Getenv(ForHostVariable) == "" {
 		tb.Skip("needs no special kernel, so it runs only outside the guest")
 	}
 }

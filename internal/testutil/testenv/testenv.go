@@ -72,11 +72,19 @@ func Required(need string) bool {
 	return slices.Contains(required, need)
 }
 
-// Root skips the test unless it runs with user id 0.
+// Rights returns an error unless this process has the rights of root on a whole machine. An ordinary container does not
+// give them to its user 0.
+func Rights() error { return tryRights() }
+
+// RightsAttribute is the attribute of a test that was skipped for lack of these rights.
+const RightsAttribute = "haldir.rights"
+
+// Root skips the test unless it has these rights.
 func Root(tb testing.TB) {
 	tb.Helper()
-	if os.Geteuid() != 0 {
-		skipOrFail(tb, "root", "the effective user id is not 0")
+	if err := Rights(); err != nil {
+		tb.Attr(RightsAttribute, "missing")
+		skipOrFail(tb, "root", err.Error())
 	}
 }
 

@@ -1,4 +1,4 @@
-package capability
+package capability_test
 
 import (
 	"fmt"
@@ -9,30 +9,31 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/capability"
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 func TestConfinedProgramHasOnlyTheKeptCapabilities(t *testing.T) {
 	testenv.Root(t)
-	tests := map[string]func(*Thread){
-		"root":                     func(*Thread) {},
-		"root without CAP_SETPCAP": func(own *Thread) { own.Effective &^= Of(unix.CAP_SETPCAP) },
-		"inheritable capabilities": func(own *Thread) { own.Inheritable = Of(unix.CAP_SETUID) },
+	tests := map[string]func(*capability.Thread){
+		"root":                     func(*capability.Thread) {},
+		"root without CAP_SETPCAP": func(own *capability.Thread) { own.Effective &^= capability.Of(unix.CAP_SETPCAP) },
+		"inheritable capabilities": func(own *capability.Thread) { own.Inheritable = capability.Of(unix.CAP_SETUID) },
 	}
-	keep := Of(unix.CAP_NET_ADMIN, unix.CAP_NET_RAW)
+	keep := capability.Of(unix.CAP_NET_ADMIN, unix.CAP_NET_RAW)
 	for name, prepare := range tests {
 		var status []byte
 		var err error
 		osthread.Do(func() {
-			var own Thread
-			if own, err = Read(); err != nil {
+			var own capability.Thread
+			if own, err = capability.Read(); err != nil {
 				return
 			}
 			prepare(&own)
-			if err = Write(own); err != nil {
+			if err = capability.Write(own); err != nil {
 				return
 			}
-			if err = Confine(keep); err != nil {
+			if err = capability.Confine(keep); err != nil {
 				return
 			}
 			status, err = exec.Command("cat", "/proc/self/status").Output()
