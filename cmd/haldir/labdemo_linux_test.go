@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/capability"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
@@ -39,5 +41,27 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 	text, err := os.ReadFile(page)
 	if err != nil || !strings.Contains(string(text), "<title>2 machines with one address: ") {
 		t.Errorf("the page lacks its title: %v", err)
+	}
+}
+
+func TestDemonstrationWithoutRightsSaysWhyItNeedsAGuest(t *testing.T) {
+	testenv.Root(t)
+	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "lab", "demo")
+	cmd.Env = []string{actVariable + "=1", guest.CacheVariable + "=" + t.TempDir()} // without PATH, no guest starts
+	var out []byte
+	var err error
+	osthread.Do(func() {
+		if err = capability.Confine(capability.Of()); err == nil {
+			out, _ = cmd.CombinedOutput()
+		}
+	})
+	testenv.Must(t, err)
+	for _, want := range []string{"in an emulated guest, because", "unshare: operation not permitted", "no guest started"} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+	if status := cmd.ProcessState.ExitCode(); status != exitUsage {
+		t.Errorf("exit status %d, want %d", status, exitUsage)
 	}
 }

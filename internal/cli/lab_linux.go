@@ -7,10 +7,12 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
@@ -24,17 +26,23 @@ func newLab(out output) *cobra.Command {
 		Short: "Run a whole cluster on this machine, and test faults",
 		Long: `Run a whole cluster on this machine: directors, real servers, a router, and a client
 that records what became of every request. Each has its own network namespace, and a
-bridge connects them. If this kernel has no ip_vs, the lab runs in a guest kernel under
-QEMU, and installs what that needs on Debian.`,
+bridge connects them. Without ip_vs or the rights for that, the lab runs in a guest
+kernel under QEMU, and installs what that needs on Debian.`,
 	}
 	cmd.AddCommand(newLabDemo(out), newLabRun(out))
 	return cmd
 }
 
-// labRunsHere reports whether this kernel has what the lab needs.
+// labRights returns an error if this process lacks the rights for any lab, as in an ordinary container.
+var labRights = sync.OnceValue(privilege.TryNamespaces)
+
+// labRunsHere reports whether this process and this kernel have what the lab needs.
 func labRunsHere(ctx context.Context, spec lab.Spec) bool {
 	if _, inside := guest.Inside(); inside {
 		return true
+	}
+	if labRights() != nil {
+		return false
 	}
 	needsIPVS := spec.Lab.Forward != lab.ForwardNone
 	return !needsIPVS || !guest.Needed(ctx)
@@ -88,10 +96,16 @@ func (l *guestLab) run(ctx context.Context) error {
 			}
 		},
 	}
+	noRights := labRights()
+	if noRights != nil {
+		fmt.Fprintf(os.Stderr, "The lab runs in an emulated guest, because %v.\n", noRights)
+	}
 	results, err := guest.RunAll(ctx, options, steps)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return &statusError{code: exitProblem}
+	case err != nil && noRights != nil && !l.started:
+		return usagef("no guest started, so run the lab as root on a machine, or in a privileged container: %w", err)
 	case err != nil:
 		return err
 	case results[0].ExitStatus() != 0:

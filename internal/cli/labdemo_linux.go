@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
@@ -43,6 +43,7 @@ a table shows the results.
 
 If this kernel has no ip_vs, the second part runs in a guest kernel, which boots during
 the first part. If that is impossible, the demonstration ends after the first part.
+Without the rights for network namespaces, both parts run in the guest.
 
 With --forward, show only that mode.`,
 		Example: `  haldir lab demo
@@ -106,7 +107,7 @@ func (c *labDemoCommand) writeDemo(file string, reports []report.Report) error {
 	return nil
 }
 
-// labDemo shows the parts in order, and returns their reports. If the last part needs a guest, the guest boots while
+// labDemo shows the parts in order, and returns their reports. If the last parts need a guest, the guest boots while
 // the earlier parts run. There are reports only if withReport is set.
 func (c *labDemoCommand) labDemo(
 	ctx context.Context, parts []lab.Spec, withReport bool,
@@ -114,21 +115,18 @@ func (c *labDemoCommand) labDemo(
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	var inGuest *guestDemo
-	last := len(parts) - 1
-	if !labRunsHere(ctx, parts[last]) {
-		background := len(parts) > 1
-		inGuest = bootDemo(ctx, parts[last], withReport, background)
+	needsGuest := func(spec lab.Spec) bool { return !labRunsHere(ctx, spec) }
+	if first := slices.IndexFunc(parts, needsGuest); first >= 0 {
+		background := first > 0
+		inGuest = bootDemo(ctx, parts[first:], withReport, background)
 		defer func() {
 			stop() // ends the guest if an earlier part has failed
 			_ = inGuest.running.Wait()
 		}()
-		parts = parts[:last]
+		parts = parts[:first]
 	}
 
 	for _, spec := range parts {
-		if err := privilege.Check(); err != nil {
-			return nil, usage(err)
-		}
 		options := lab.DemoOptions{Spec: spec, Out: os.Stdout, Kernel: kernelRelease()}
 		if _, inside := guest.Inside(); inside {
 			options.Kernel += " (an emulated guest, which is slow)"
@@ -173,12 +171,12 @@ type guestDemo struct {
 // would delay that handover.
 var lingerModules = []string{"nft_dup_netdev", "nft_dup_ipv4", "tcp_diag"}
 
-// bootDemo boots the guest of a demonstration. If background is set, the guest boots while another demonstration is
-// shown, and starts its own demonstration when the method show is called.
-func bootDemo(ctx context.Context, spec lab.Spec, withReport, background bool) *guestDemo {
+// bootDemo boots a guest for one part of the demonstration, or for both. If background is set, the guest boots while
+// another part is shown, and starts its own when the method show is called.
+func bootDemo(ctx context.Context, parts []lab.Spec, withReport, background bool) *guestDemo {
 	d := &guestDemo{begin: make(chan struct{})}
 	d.lab = guestLab{
-		args:    []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
+		args:    []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String()},
 		files:   guest.Files{},
 		modules: lingerModules,
 		stdout:  os.Stdout,
@@ -187,6 +185,9 @@ func bootDemo(ctx context.Context, spec lab.Spec, withReport, background bool) *
 				guest.ShowProgress(step)
 			}
 		},
+	}
+	if len(parts) == 1 {
+		d.lab.args = append(d.lab.args, "--forward", parts[0].Lab.Forward)
 	}
 	d.shown.Store(!background)
 	if background {

@@ -3,7 +3,6 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
@@ -35,9 +34,6 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 					stdout:   out.stdout,
 				}
 				return inGuest.run(ctx)
-			}
-			if err := privilege.Check(); err != nil {
-				return usage(err)
 			}
 			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: out.stdout, JSON: out.json, HTML: asHTML})
 		},

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
 )
 
 const usage = `usage: %[1]s [flags] -- PROGRAM [ARGUMENT...]
@@ -65,7 +67,7 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 	var err error
 	switch {
 	case c.prepare:
-		if Needed(ctx) {
+		if privilege.TryNamespaces() != nil || Needed(ctx) {
 			_, err = Prepare(ctx, c.options.Kernel, c.options.Progress)
 		}
 	case len(c.packages) > 0:
@@ -135,7 +137,7 @@ func (c *command) flags() *flag.FlagSet {
 	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute,
 		"end the program, or the tests of a package, after this time; 0 means no limit")
 	flags.BoolVar(&c.prepare, "prepare", false,
-		"only install and download what a guest needs, and only if this kernel lacks ip_vs")
+		"only install and download what a guest needs, and only if ip_vs or the rights for namespaces are missing")
 	flags.BoolVar(&c.kernelLog, "kernel-log", false, "show the guest's kernel log")
 	return flags
 }
