@@ -22,7 +22,7 @@ export PATH := $(PATH):/usr/sbin:/sbin
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
 
-# If this kernel has no ip_vs, the demonstration needs a guest kernel, which is fetched during the build.
+# Without ip_vs or the rights for namespaces, the demonstration needs a guest kernel, which is fetched during the build.
 demo:
 	@$(GO) build -o $(dir $(BIN)) ./lab/guest/guestrun
 	@nice -n 19 $(dir $(BIN))guestrun -prepare >/dev/null 2>&1 & $(MAKE) --no-print-directory build
@@ -33,6 +33,7 @@ PACKAGES ?=
 test:
 	@$(GO) run ./lab/testrun $(PACKAGES)
 
+test-all: export HALDIR_TEST_REQUIRE = root
 test-all: test
 	@$(GO) run ./lab/testrun -all $(PACKAGES)
 

@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+env:
+  HALDIR_TEST_REQUIRE: root # Missing rights are a failure.
+
 concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true

@@ -66,11 +66,11 @@ func TestScriptsWorkUnderTheUnitAsInAShell(t *testing.T) {
 	report := filepath.Join(folderIn("/var/log"), "report")
 	const template = `set -e
 date >RAN
-cp /usr/bin/id /run/haldir-unit-id.$$
-trap 'rm -f /run/haldir-unit-id.$$' EXIT
-chmod 4755 /run/haldir-unit-id.$$
+cp /usr/bin/id /var/tmp/haldir-unit-id.$$
+trap 'rm -f /var/tmp/haldir-unit-id.$$' EXIT
+chmod 4755 /var/tmp/haldir-unit-id.$$
 {
-	echo "as root $(setpriv --reuid nobody --clear-groups -- /run/haldir-unit-id.$$ -u)"
+	echo "as root $(setpriv --reuid nobody --clear-groups -- /var/tmp/haldir-unit-id.$$ -u)"
 	cat /proc/self/oom_score_adj
 } >REPORT.new
 mv REPORT.new REPORT

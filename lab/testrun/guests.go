@@ -45,7 +45,11 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done 
 }
 
 // shortJobs shares the short tests between two guests. The stories of the lab take as long as all the others.
-func shortJobs(kernel string, tests []name) (jobs []guestJob) {
+func shortJobs(guest inGuest, tests []name) (jobs []guestJob) {
+	what := "Tests of kernel features"
+	if guest.forHost {
+		what = "Tests that need root"
+	}
 	var stories, others []name
 	for _, t := range tests {
 		if t.pkg == module+"lab" {
@@ -59,8 +63,8 @@ func shortJobs(kernel string, tests []name) (jobs []guestJob) {
 			continue
 		}
 		jobs = append(jobs, guestJob{
-			heading: fmt.Sprintf("Tests of kernel features, on Linux %s, part %d", kernel, len(jobs)+1),
-			guest:   inGuest{kernel: kernel, short: true},
+			heading: fmt.Sprintf("%s, on Linux %s, part %d", what, guest.kernel, len(jobs)+1),
+			guest:   guest,
 			tests:   share,
 		})
 	}

@@ -37,7 +37,7 @@ func TestStoriesGetAGuestOfTheirOwn(t *testing.T) {
 	}
 	for _, test := range tests {
 		var got [][]name
-		for _, job := range shortJobs("6.1", test.tests) {
+		for _, job := range shortJobs(inGuest{}, test.tests) {
 			got = append(got, job.tests)
 		}
 		if !reflect.DeepEqual(got, test.want) {

@@ -15,8 +15,9 @@ import (
 	"gotest.tools/gotestsum/testjson"
 )
 
-// required lists what this machine provides, so that tests cannot skip for lack of it.
-const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound," +
+// required lists what this machine provides, so that tests cannot skip for lack of it. The rights of root
+// come last, if this machine gives them.
+const required = "HALDIR_TEST_REQUIRE=keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound," +
 	"redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping"
 
 // packageTimeout limits how long the tests of one package can run.
@@ -47,7 +48,11 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 		cgo = "CGO_ENABLED=0"
 	}
 	cmd := exec.CommandContext(ctx, "go", r.goTestArgs(mode, tests)...)
-	cmd.Env = append(os.Environ(), cgo, required, "HALDIR_BINARY="+haldir)
+	requirements := required
+	if r.noRights == nil {
+		requirements += ",root"
+	}
+	cmd.Env = append(os.Environ(), cgo, requirements, "HALDIR_BINARY="+haldir)
 	return r.scan(cmd)
 }
 

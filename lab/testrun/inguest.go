@@ -32,10 +32,16 @@ var (
 	guestEnv     = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan"}
 )
 
+// hostPrograms are also copied for the short tests that usually run on this machine's kernel.
+var hostPrograms = []string{
+	"/bin/sh", "cat", "chmod", "choom", "date", "env", "false", "grep", "head", "id", "iptables-legacy-restore", "mv",
+	"rm", "setpriv", "setsid", "sleep", "sort", "sysctl", "tail", "touch", "true", "unshare",
+}
+
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
 var machinePrograms = []string{"cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
 
-// firewallPrograms are also copied for the long tests, with the folder of the extensions that they load at run time.
+// firewallPrograms are also copied for both kinds, with the folder of the extensions that they load at run time.
 var firewallPrograms = []string{"iptables", "iptables-nft-restore"}
 
 const iptablesExtensions = "/usr/lib/*/xtables"
@@ -47,8 +53,9 @@ const guestCPUs = 1
 
 // inGuest runs tests in a guest with a kernel of this series.
 type inGuest struct {
-	kernel string
-	short  bool
+	kernel  string
+	short   bool
+	forHost bool // the guest also runs the tests for which this machine lacks the rights
 }
 
 func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
@@ -63,6 +70,9 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		return nil, err
 	}
 	env := append(guest.Environment(), guestEnv...)
+	if g.forHost {
+		env = append(env, testenv.ForHostVariable+"=1")
+	}
 	if !g.short { // the short tests do not run the last release
 		const guestPath = "/data/last-release"
 		program := filepath.Join(dir, "last-release")
@@ -129,8 +139,14 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 func (g inGuest) programFiles() (guest.Files, error) {
 	files := guest.Files{"/data/haldir": binary}
 	programs := guestPrograms
+	if g.forHost {
+		programs = slices.Concat(programs, hostPrograms)
+	}
 	if !g.short {
-		programs = slices.Concat(programs, otherDaemons, machinePrograms, firewallPrograms)
+		programs = slices.Concat(programs, otherDaemons, machinePrograms)
+	}
+	if g.forHost || !g.short {
+		programs = slices.Concat(programs, firewallPrograms)
 		folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
 		for _, folder := range folders {
 			files[folder] = folder

@@ -1,5 +1,6 @@
 // Command testrun implements make test and, with -all, the rest of make test-all. It installs the tools and tests
 // every package on this kernel. Tests that need a feature of the kernel, or that skip, run again in a guest.
+// In an ordinary container, those are all tests that need root.
 // make test-all also lints, tests the .deb and the .rpm, and tests without root. See CONTRIBUTING.md.
 package main
 
@@ -16,6 +17,7 @@ import (
 
 	"gotest.tools/gotestsum/testjson"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
@@ -32,7 +34,7 @@ func main() {
 	}
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	r := runner{all: *all, packages: flag.Args(), out: os.Stdout}
+	r := runner{all: *all, packages: flag.Args(), noRights: testenv.Rights(), out: os.Stdout}
 	kernels := []string{*kernel}
 	if *all {
 		kernels = append(kernels, strings.Split(*more, ",")...)
@@ -52,6 +54,9 @@ func main() {
 // if the tests could not run. Failed tests are in r.found.
 func (r *runner) run(ctx context.Context, kernels []string) error {
 	r.found = make(outcomes)
+	if err := r.checkRights(); err != nil {
+		return err
+	}
 	r.heading("Tools and build")
 	if err := r.prepare(ctx); err != nil {
 		return err
@@ -63,6 +68,7 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	if err := stage(ctx, kernels); err != nil {
 		return err
 	}
+	r.explainRights()
 	r.found.printSummary(r.out)
 	return nil
 }
@@ -77,7 +83,8 @@ func (r *runner) runShort(ctx context.Context, kernels []string) error {
 	if err != nil {
 		return err
 	}
-	executions, err := r.sideBySide(ctx, shortJobs(kernels[0], forGuests))
+	short := inGuest{kernel: kernels[0], short: true, forHost: r.noRights != nil}
+	executions, err := r.sideBySide(ctx, shortJobs(short, forGuests))
 	if err != nil {
 		return err
 	}
@@ -120,6 +127,7 @@ func (r *runner) onThisKernel(ctx context.Context, kernels []string) (forGuests 
 	if err != nil {
 		return nil, err
 	}
+	r.found.forgetWithoutRights(e)
 	forGuests = guestTests(e)
 	if len(forGuests) > 0 {
 		fetching.Wait()

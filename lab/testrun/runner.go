@@ -23,6 +23,7 @@ const binary = "bin/tested/haldir"
 type runner struct {
 	all      bool     // true for make test-all
 	packages []string // all if empty
+	noRights error    // why tests that need root cannot run on this machine's kernel; nil if they can
 	out      io.Writer
 	mu       sync.Mutex // guards out
 	found    outcomes   // the results of all tests and chores so far
