@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/keepalived"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -28,6 +28,8 @@ var seed = flag.Uint64("seed", 1, "the seed of the virtual servers that TestImpo
 
 // checkSeconds is the interval of the checks.
 const checkSeconds = 3
+
+const theirFile = "/etc/keepalived/keepalived.conf"
 
 // importedRows is a generated keepalived.conf, and its import.
 type importedRows struct {
@@ -158,10 +160,12 @@ type comparison struct {
 func TestImportedVirtualServers(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	oracle := testenv.Program(t, "keepalived", "keepalived")
+	testenv.Program(t, "keepalived", "keepalived")
 	rows := generateRows()
 	t.Logf("%d virtual servers from seed %d", len(rows), *seed)
-	c := &comparison{T: t, theirs: newSite(t), ours: newSite(t), seen: map[string]bool{}, reported: map[int]bool{}}
+	c := &comparison{T: t, seen: map[string]bool{}, reported: map[int]bool{}}
+	c.theirs = newSite(t, "keepalived --dont-fork --log-console --no-syslog --dump-conf --use-file "+theirFile)
+	c.ours = newSite(t, "haldir run")
 	c.install(rows)
 	c.eachSite(func(s *site) {
 		for i, r := range rows {
@@ -173,11 +177,7 @@ func TestImportedVirtualServers(t *testing.T) {
 			s.toggle(server)
 		}
 	})
-	args := testenv.KeepalivedArguments(testenv.KeepalivedChecker, c.theirs.file)
-	args[slices.Index(args, string(testenv.KeepalivedChecker))] = "--dump-conf" // and both processes run
-	c.theirs.start(oracle, args...)
-	dir := t.TempDir()
-	c.ours.start(testenv.Haldir(t), "run", "-c", c.ours.file, "--node", "lvs1", "--run-dir", dir, "--state-dir", dir)
+	c.eachSite(func(s *site) { s.daemon.Start() })
 	c.eachSite(func(s *site) {
 		testenv.Await(t, "a master", func() bool { return slices.Contains(s.addresses(), netip.MustParseAddr(sharedVIP)) })
 	})
@@ -198,7 +198,7 @@ func TestImportedVirtualServers(t *testing.T) {
 		}
 	}
 	c.install(rows)
-	c.play("a reload", func(s *site) { testenv.Must(t, s.daemon.Process.Signal(syscall.SIGHUP)) })
+	c.play("a reload", func(s *site) { s.daemon.Signal(syscall.SIGHUP) })
 
 	for _, a := range allowances {
 		if !c.seen[a.name] && !a.unseen {
@@ -215,8 +215,8 @@ func (c *comparison) eachSite(do func(*site)) {
 // install writes the files of both programs.
 func (c *comparison) install(rows []row) {
 	c.importedRows = importRows(c.T, rows)
-	testenv.Must(c.T, os.WriteFile(c.theirs.file, []byte(c.file), 0o600))
-	testenv.Must(c.T, os.WriteFile(c.ours.file, []byte(c.Text), 0o600))
+	c.theirs.director.Write(theirFile, c.file, 0o600)
+	c.ours.director.Write(testsite.ConfigPath, c.Text, 0o600)
 }
 
 // fail reports the first difference of a row.
@@ -339,7 +339,7 @@ var dumpedCheck = regexp.MustCompile(`(?s)\]:tcp:(\d+) -> \[` + steadyServer + `
 // compareChecks compares the times of checks, which the tables do not show.
 func (c *comparison) compareChecks() {
 	dumped := map[int]string{}
-	for _, m := range dumpedCheck.FindAllStringSubmatch(c.theirs.output(), -1) {
+	for _, m := range dumpedCheck.FindAllStringSubmatch(strings.Join(c.theirs.daemon.Log(), "\n"), -1) {
 		port, _ := strconv.Atoi(m[1])
 		dumped[port] = fmt.Sprintf("every %s us, %s retries after %s us, timeout %s s", m[2], m[3], m[4], m[5])
 	}

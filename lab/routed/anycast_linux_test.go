@@ -3,8 +3,6 @@ package routed
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -32,7 +30,7 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			changes := lvs3.watchAddresses()
 			lvs2.serve()
 			for _, h := range []*host{lvs1, lvs2, lvs3} {
-				config := s.example("proxy-anycast.toml", `process = "bird"`, d.tracker(h))
+				config := s.example("proxy-anycast.toml", `process = "bird"`, fmt.Sprintf("process = %q", d.process))
 				h.startHaldir(config)
 			}
 			s.awaitRoutes(lvs1, lvs2)
@@ -64,8 +62,7 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 				t.Error("an upgrade has changed the addresses")
 			}
 
-			lvs3.signal("haldir", syscall.SIGTERM)
-			lvs3.awaitEnd("haldir")
+			testenv.Must(t, lvs3.haldir.Stop())
 			lvs3.wantNoTraces("a stop")
 			s.awaitRoutes(lvs1, lvs2)
 			client.wantNoLoss("a stop")
@@ -81,21 +78,20 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 
 			s.switchSessions("disable", 3, 4) // those of lvs2
 			lvs2.awaitWithdrawnBecause("bgp-session is down")
-			lvs2.signal(d.process, syscall.SIGKILL)
+			lvs2.routing.Kill()
 			lvs2.awaitWithdrawnBecause("process " + d.process)
 		})
 	}
 }
 
-// loneConfig needs no routing daemon. The arguments are the linger, and the folder with the file that keeps the
-// tracker up.
+// loneConfig needs no routing daemon. The argument is the linger.
 const loneConfig = `
 [[anycast]]
 name      = "edge"
 addresses = ["203.0.113.10", "2001:db8:a::10"]
 interface = "any0"
 linger    = %q
-track     = [{ file = "%s/well", every = "100ms" }]
+track     = [{ file = "/run/well", every = "100ms" }]
 `
 
 // loneNode returns a node that offers the addresses. The router has static routes, so it never learns of a withdrawal.
@@ -106,8 +102,8 @@ func loneNode(t *testing.T, linger, more string) *host {
 	h.addIsland("any0")
 	s.router.ip("route add 203.0.113.10 via 192.0.2.2", "route add 2001:db8:a::10 via 2001:db8::2")
 	h.serve()
-	h.writeFile("well", "")
-	config := fmt.Sprintf(loneConfig, linger, h.dir)
+	h.Write("/run/well", "", 0o644)
+	config := fmt.Sprintf(loneConfig, linger)
 	h.startHaldir(config + more)
 	h.awaitHealthy("OK")
 	return h
@@ -133,27 +129,26 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 	t.Parallel()
 	tests := map[string]func(*host){
 		"tracker": func(h *host) {
-			trackedFile := filepath.Join(h.dir, "well")
-			testenv.Must(h.T, os.Remove(trackedFile))
+			h.Run("rm /run/well")
 			h.awaitVerdict("Withdrawn")
 		},
 		"maintenance": func(h *host) {
 			var done sync.WaitGroup
 			done.Go(func() {
-				_, _ = h.api().Maintenance(h.Context(), api.MaintenanceRequest{On: true})
+				_, _ = h.API().Maintenance(h.Context(), api.MaintenanceRequest{On: true})
 			})
 			h.Cleanup(done.Wait)
 		},
 		"reboot": func(h *host) {
 			var done sync.WaitGroup
 			done.Go(func() {
-				_, _ = h.api().Failover(h.Context(), api.FailoverRequest{Shutdown: true})
+				_, _ = h.API().Failover(h.Context(), api.FailoverRequest{Shutdown: true})
 			})
 			h.Cleanup(done.Wait)
 			h.awaitWithdrawnBecause("the host is shutting down")
 		},
 		"stop": func(h *host) {
-			h.signal("haldir", syscall.SIGTERM)
+			h.haldir.Signal(syscall.SIGTERM)
 			h.awaitWithdrawnBecause("haldir is stopping; it still accepts packets for")
 		},
 	}
@@ -169,9 +164,9 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 	t.Parallel()
 	tests := map[string]func(*host){
-		"supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
+		"supervisor": func(h *host) { h.haldir.Signal(syscall.SIGKILL) },
 		"director after a reload": func(h *host) {
-			h.writeFile("haldir.toml", otherBlock)
+			h.configure(otherBlock)
 			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 10s more")
 			h.kill(supervisor.Director)
 		},
@@ -196,20 +191,20 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 		h.kill(role)
 		h.awaitVerdict("OK: lvs1 offers")
 	}
-	original := fmt.Sprintf(loneConfig, "1m", h.dir)
+	original := fmt.Sprintf(loneConfig, "1m")
 	withNewAddress := strings.Replace(original, `addresses = [`, `addresses = ["203.0.113.11", `, 1)
-	h.writeFile("haldir.toml", withNewAddress)
+	h.configure(withNewAddress)
 	h.command("reload", 0)
 	if has := h.ip("address show any0"); !strings.Contains(has, "203.0.113.11") {
 		t.Errorf("the reload has returned before the new address was offered:\n%s", has)
 	}
 	h.command("failover", 1, "haldir maintenance on withdraws them")
 	slower := strings.Replace(original, "100ms", "200ms", 1)
-	h.writeFile("haldir.toml", slower) // a new tracker has no result yet
+	h.configure(slower) // a new tracker has no result yet
 	h.command("reload", 0)
 	h.awaitVerdict("OK: lvs1 offers")
 	h.command("doctor", 0, "director of edge", "whether the routers have the anycast routes")
-	h.programs["haldir"].killAll()
+	h.haldir.Kill()
 	if seen := changes(); len(seen) > 0 {
 		t.Errorf("the addresses have changed: %q", seen)
 	}
@@ -243,10 +238,9 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	lvs1 := s.member("lvs1", 2)
-	lvs2 := s.host("lvs2", 3)
-	s.router.Connect(t, "eth0", lvs2.Netns)
-	s.router.ip("link set eth0 up", "address add 10.0.2.1/24 dev eth0")
-	lvs2.ip("link set eth0 up", "address add 10.0.2.2/24 dev eth0", "route add default via 10.0.2.1")
+	lvs2 := s.host("lvs2")
+	s.router.Plug("far", "far", "10.0.2.1/24")
+	lvs2.Plug("eth0", "far", "10.0.2.2/24").Route("10.0.2.1")
 	s.startRouter(netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("10.0.2.2"))
 	for _, h := range []*host{lvs1, lvs2} {
 		h.addIsland("routed0")
@@ -266,14 +260,14 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	}
 	awaitServedBy := func(master *host, gateway string) {
 		t.Helper()
-		s.router.await("the route to "+master.name, func() (string, bool) {
+		s.router.await("the route to "+master.Name, func() (string, bool) {
 			routes := s.routes()
 			hops := fmt.Sprint(routes[vips[0]])
 			return hops, hops == "["+gateway+"]"
 		})
 		answer, err := s.ask("tcp", vips[0])
-		if !strings.Contains(answer, master.name) {
-			t.Errorf("got %q, %v, want an answer of %s", answer, err, master.name)
+		if !strings.Contains(answer, master.Name) {
+			t.Errorf("got %q, %v, want an answer of %s", answer, err, master.Name)
 		}
 	}
 	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")

@@ -5,13 +5,8 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
-	"os/exec"
-	"os/user"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -19,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -68,18 +64,14 @@ func (h *host) addresses() []netip.Addr {
 }
 
 func (h *host) startBIRDWith(config string) {
-	bird := testenv.Program(h.T, "bird", "bird")
-	file := h.writeFile("bird.conf", config)
-	h.start("bird", bird, "-f", "-c", file, "-s", filepath.Join(h.dir, "bird.ctl"))
+	testenv.Program(h.T, "bird", "bird")
+	h.Write("/run/bird.conf", config, 0o644)
+	h.routing = h.Start("bird -f -c /run/bird.conf -s /run/bird.ctl")
 }
 
 // birdc runs a command of BIRD, and returns its output.
-func (h *host) birdc(words ...string) string {
-	h.Helper()
-	birdc := testenv.Program(h.T, "bird", "birdc")
-	socket := filepath.Join(h.dir, "bird.ctl")
-	args := append([]string{"-s", socket}, words...)
-	out, _ := h.try(exec.Command(birdc, args...))
+func (h *host) birdc(command string) string {
+	out, _ := h.Try("birdc -s /run/bird.ctl " + command) // the caller reads the output
 	return out
 }
 
@@ -94,45 +86,22 @@ func (h *host) startFRR() {
 	routerID := h.addresses()[0].String()
 	settings := "router-id " + routerID + "\n timers bgp 60 180"
 	text := h.example("anycast-frr.conf", "router-id 192.0.2.2", settings)
-	config := h.writeFile("frr.conf", text)
-	programs := slicesx.Map([]string{"zebra", "bfdd", "bgpd"}, func(name string) string {
-		return testenv.Program(h.T, "frr", "/usr/lib/frr/"+name)
-	})
-	who, err := user.Lookup("frr")
-	testenv.Must(h.T, err)
-	uid, err := strconv.Atoi(who.Uid)
-	testenv.Must(h.T, err)
-	dir := filepath.Join(h.dir, "frr")
-	testenv.Must(h.T, os.Mkdir(dir, 0o755))
-	testenv.Must(h.T, os.Chown(dir, uid, -1))
-	for _, path := range programs {
-		name := filepath.Base(path)
-		file := "/dev/null"
-		if name == "bgpd" {
-			file = config
-		}
-		args := []string{
-			path, "-f", file, "-P", "0",
-			"-i", filepath.Join(dir, name+".pid"),
-			"-z", filepath.Join(dir, "zserv"),
-			"--vty_socket", dir,
-			"--log", "stdout",
-		}
-		if name == "bfdd" {
-			args = append(args, "--bfdctl", filepath.Join(dir, "bfdd.sock"))
-		}
-		h.start(name, args...)
+	h.Write("/run/frr.conf", text, 0o644)
+	// FRR names the files in /var/tmp after its process IDs, which are the same on all hosts.
+	h.Run("mkdir -p -m 777 /run/frr; mount --mkdir -t tmpfs frr /var/tmp/frr")
+	start := func(name, flags string) *testsite.Daemon {
+		const common = "-P 0 -z /run/frr/zserv --vty_socket /run/frr --log stdout"
+		program := testenv.Program(h.T, "frr", "/usr/lib/frr/"+name)
+		d := h.Start(fmt.Sprintf("%s %s -i /run/frr/%s.pid %s", program, flags, name, common))
 		h.await(name, func() (string, bool) {
-			_, err := os.Stat(filepath.Join(dir, name+".vty"))
+			_, err := h.Try("test -e /run/frr/" + name + ".vty")
 			return fmt.Sprint(err), err == nil
 		})
+		return d
 	}
-}
-
-// tracker returns the keys of a tracker of the daemon on one host. All hosts see each other's processes.
-func (d daemon) tracker(h *host) string {
-	config := filepath.Join(h.dir, strings.ToLower(d.name)+".conf")
-	return fmt.Sprintf("process = %q, arguments = %q", d.process, config)
+	start("zebra", "-f /dev/null")
+	start("bfdd", "-f /dev/null --bfdctl /run/frr/bfdd.sock")
+	h.routing = start("bgpd", "-f /run/frr.conf")
 }
 
 // trackersOf returns the key track of a packaged example, with its value.
@@ -147,7 +116,7 @@ func (s *site) switchSessions(command string, numbers ...int) {
 	s.Helper()
 	confirmation := command + "d" // "disabled" or "enabled"
 	for _, n := range numbers {
-		out := s.router.birdc(command, fmt.Sprint("bgp", n))
+		out := s.router.birdc(fmt.Sprint(command, " bgp", n))
 		if !strings.Contains(out, confirmation) {
 			s.Fatalf("birdc %s: %s", command, out)
 		}
@@ -158,13 +127,12 @@ func (s *site) switchSessions(command string, numbers ...int) {
 // added.
 func (s *site) routes() map[netip.Addr][]netip.Addr {
 	var list []netlink.Route
-	var err error
-	s.router.Do(s.T, func() {
+	s.router.Do(func() (err error) {
 		list, err = nldump.Whole(s.Context(), func() ([]netlink.Route, error) {
 			return netlink.RouteList(nil, netlink.FAMILY_ALL)
 		})
+		return err
 	})
-	testenv.Must(s.T, err)
 	all := make(map[netip.Addr][]netip.Addr)
 	for _, r := range list {
 		if r.Protocol != unix.RTPROT_BIRD {
@@ -232,9 +200,7 @@ func (s *site) startDaemons(d daemon, nodes ...*host) {
 // watchAddresses returns a function that lists the changes of the anycast addresses on a host since the previous call.
 func (h *host) watchAddresses() (changes func() []string) {
 	updates := make(chan netlink.AddrUpdate, 1000)
-	var err error
-	h.Do(h.T, func() { err = netlink.AddrSubscribe(updates, h.Context().Done()) })
-	testenv.Must(h.T, err)
+	h.Do(func() error { return netlink.AddrSubscribe(updates, h.Context().Done()) })
 	return func() (all []string) {
 		h.ip("address add 127.0.0.2/32 dev lo", "address del 127.0.0.2/32 dev lo") // marks the end
 		for u := range updates {
@@ -277,7 +243,7 @@ func (h *host) awaitWithdrawal() {
 func (h *host) wantNoTraces(after string) {
 	h.Helper()
 	if left := h.traces(); len(left) > 0 {
-		h.Errorf("after %s, %s still has %q", after, h.name, left)
+		h.Errorf("after %s, %s still has %q", after, h.Name, left)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -32,7 +31,7 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	rs1 := s.member("rs1", 11)
 	rs2 := s.member("rs2", 12)
 	for _, h := range []*host{rs1, rs2} {
-		h.writeFile("haldir.toml", config)
+		h.configure(config)
 		h.command("realserver apply", 0)
 		h.serve()
 		h.startEcho()
@@ -41,11 +40,11 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	withoutSync, _, _ := strings.Cut(config, "[connection_sync]")
 	for _, h := range []*host{lvs1, lvs2} {
 		h.startHaldir(withoutSync)
-		h.awaitVerdict("OK: " + h.name + " offers")
+		h.awaitVerdict("OK: " + h.Name + " offers")
 	}
 	s.wantErrorsThroughAnyDirector()
 	for _, h := range []*host{lvs1, lvs2} {
-		h.writeFile("haldir.toml", config)
+		h.configure(config)
 		h.command("reload", 0)
 	}
 
@@ -56,7 +55,7 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	if seen := changes(); len(seen) > 0 {
 		t.Errorf("the node without real servers had addresses: %q", seen)
 	}
-	lvs3.programs["haldir"].killAll()
+	lvs3.haldir.Kill()
 
 	for _, d := range daemons {
 		s.startDaemons(d, lvs1, lvs2, lvs3)
@@ -77,13 +76,13 @@ func TestRouterFollowsDirectors(t *testing.T) {
 		survives("an addition", lvs1, lvs2, lvs3)
 
 		// The router learns of the withdrawal only later, so the node has to forward without the addresses.
-		s.router.signal("bird", syscall.SIGSTOP)
+		s.router.routing.Suspend()
 		ctx, cancel := context.WithCancel(t.Context())
 		var draining sync.WaitGroup
-		draining.Go(func() { _, _ = lvs1.api().Maintenance(ctx, api.MaintenanceRequest{On: true}) })
+		draining.Go(func() { _, _ = lvs1.API().Maintenance(ctx, api.MaintenanceRequest{On: true}) })
 		lvs1.awaitWithdrawal()
 		survives("the linger", lvs1, lvs2, lvs3)
-		s.router.signal("bird", syscall.SIGCONT)
+		s.router.routing.Resume()
 		survives("a drain", lvs2, lvs3)
 		cancel()
 		draining.Wait()
@@ -95,26 +94,25 @@ func TestRouterFollowsDirectors(t *testing.T) {
 			t.Error("an upgrade has changed the addresses")
 		}
 
-		lvs3.signal("haldir", syscall.SIGTERM)
+		lvs3.haldir.Signal(syscall.SIGTERM)
 		survives("a stop", lvs2)
 		client.stop()
-		lvs3.programs["haldir"].killAll()
+		lvs3.haldir.Kill()
 		lvs3.command("cleanup", 0)
 		lvs3.wantNoTraces("haldir cleanup")
 		lvs3.wantNoDummy("haldir cleanup")
 
 		lvs1.command("maintenance off", 0)
 		for _, h := range []*host{lvs1, lvs2, lvs3} {
-			h.programs[d.process].killAll()
+			h.routing.Kill()
 		}
 		s.awaitRoutes()
 	}
 
 	withoutLinger := strings.Replace(withoutSync, "'1m'", "'0s'", 1)
-	lvs2.writeFile("haldir.toml", withoutLinger)
+	lvs2.configure(withoutLinger)
 	lvs2.command("reload", 0)
-	lvs2.signal("haldir", syscall.SIGTERM)
-	lvs2.awaitEnd("haldir")
+	testenv.Must(t, lvs2.haldir.Stop())
 	lvs2.wantNoTraces("a stop")
 	lvs2.wantNoDummy("a stop")
 }
@@ -122,17 +120,13 @@ func TestRouterFollowsDirectors(t *testing.T) {
 func (h *host) wantNoDummy(after string) {
 	h.Helper()
 	if links := h.ip("link show"); strings.Contains(links, "haldir0") {
-		h.Errorf("after %s, %s still has the dummy:\n%s", after, h.name, links)
+		h.Errorf("after %s, %s still has the dummy:\n%s", after, h.Name, links)
 	}
 }
 
 // startEcho starts a server at port 81 that returns what it receives.
 func (h *host) startEcho() {
-	var listener net.Listener
-	var err error
-	h.Do(h.T, func() { listener, err = net.Listen("tcp", ":81") })
-	testenv.Must(h.T, err)
-	h.Cleanup(func() { _ = listener.Close() })
+	listener := h.Listen(":81")
 	go func() {
 		for {
 			conn, err := listener.Accept()
@@ -187,11 +181,7 @@ func (s *site) wantErrorsThroughAnyDirector() {
 	}
 	routes("add")
 	s.router.ip("rule add from 198.51.100.7 lookup 7")
-	ip := testenv.Program(s.T, "root", "ip")
-	addRule := exec.Command(ip, "-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")
-	if out, status := s.router.try(addRule); status != 0 {
-		s.Fatal(out)
-	}
+	s.router.Batch("ip -6 -batch -", "rule add from 2001:db8:c::7 lookup 7")
 	conns := s.connect(1)
 	if err := exchange(conns, 5000); err != nil {
 		s.Errorf("behind a smaller MTU: %v", err)

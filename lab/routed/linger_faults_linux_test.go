@@ -3,8 +3,6 @@ package routed
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,14 +37,13 @@ func (p *lingerPair) startServing(keys string) {
 func (h *host) awaitLog(level, text string) {
 	h.Helper()
 	h.await(level+" "+text, func() (string, bool) {
-		log, err := os.ReadFile(filepath.Join(h.dir, "haldir.log"))
-		testenv.Must(h.T, err)
-		for line := range strings.Lines(string(log)) {
+		log := h.haldir.Log()
+		for _, line := range log {
 			if strings.Contains(line, level) && strings.Contains(line, text) {
 				return line, true
 			}
 		}
-		return string(log), false
+		return strings.Join(log, "\n"), false
 	})
 }
 
@@ -72,15 +69,9 @@ func (p *lingerPair) losesUplink(weight string) {
 
 // isSwitchedOff hands over by a file. The tracker that fails later stands for a proxy that stops gracefully.
 func (p *lingerPair) isSwitchedOff() {
-	keysOf := func(h *host) string {
-		h.addIsland("uplink")
-		h.startTalker(anyAddress)
-		const track = "track = [{ interface = 'uplink' }, { file = '%s/off', up_when = 'absent' }]"
-		return longLinger + fmt.Sprintf(track, h.dir)
-	}
-	p.start(keysOf(p.one), keysOf(p.two))
+	p.startServing("track = [{ interface = 'uplink' }, { file = '/run/off', up_when = 'absent' }]")
 	old := p.clientsOf("one")
-	p.one.writeFile("off", "")
+	p.one.Write("/run/off", "", 0o644)
 	p.one.awaitLingering(lingering)
 	p.one.ip("link set uplink down")
 	p.one.awaitStatus("the failed tracker", func(s api.Status) bool {
@@ -94,10 +85,10 @@ func (p *lingerPair) isSwitchedOff() {
 func (p *lingerPair) losesLinkForAMoment() {
 	p.startServing("")
 	idle := p.open(talkPort, "one")
-	p.router.ip("link set one down")
+	p.one.PullCable("eth0")
 	p.two.awaitRole("master")
 	recent := p.clientsOf("two")
-	p.router.ip("link set one up")
+	p.one.RestoreCable("eth0")
 	p.one.awaitRole("master")
 	p.two.awaitLingering(lingering)
 	testenv.Must(p.T, askAll(idle))
@@ -105,7 +96,7 @@ func (p *lingerPair) losesLinkForAMoment() {
 }
 
 func (p *lingerPair) hasFilteredPort() {
-	p.router.nft(`table netdev port { chain c { type filter hook ingress device two priority 0;
+	p.Switches.Batch("nft -f -", `table netdev port { chain c { type filter hook ingress device "two.eth0" priority 0;
 		ip saddr 198.51.100.7 drop; ip6 saddr 2001:db8:c::7 drop; }; }`)
 	p.startServing("")
 	old := p.open(talkPort, "one")
@@ -127,13 +118,10 @@ func (p *lingerPair) hasNoRouteBack() {
 }
 
 func (p *lingerPair) answersOnAnotherInterface() {
-	p.router.Connect(p.T, "back", p.one.Netns)
-	p.router.ip("link set back up", "address add 10.9.0.1/24 dev back", "address add fd09::1/64 dev back")
-	p.one.ip("link set back up", "address add 10.9.0.2/24 dev back", "address add fd09::2/64 dev back",
-		"route replace default via 10.9.0.1", "route replace default via fd09::1")
-	var err error
-	p.one.Do(p.T, func() { err = os.WriteFile("/proc/sys/net/ipv4/conf/all/rp_filter", []byte("2"), 0) })
-	testenv.Must(p.T, err)
+	p.router.Plug("back", "back", "10.9.0.1/24", "fd09::1/64")
+	p.one.Plug("back", "back", "10.9.0.2/24", "fd09::2/64")
+	p.one.ip("route replace default via 10.9.0.1", "route replace default via fd09::1")
+	p.one.Sysctl("2", "ipv4/conf/all/rp_filter")
 	p.startServing("")
 	old := p.clientsOf("one")
 	p.one.command("failover", 0)

@@ -38,8 +38,7 @@ func runLingerPairs(t *testing.T, tests map[string]func(*lingerPair)) {
 	testenv.Long(t)
 	testenv.Root(t)
 	testenv.Program(t, "root", "nft")
-	builtOnce := newSite(t).haldir
-	t.Setenv("HALDIR_BINARY", builtOnce)
+	t.Setenv("HALDIR_BINARY", testenv.Haldir(t)) // so that it is built once
 	var running sync.WaitGroup
 	for name, setup := range tests {
 		subtest := func(t *testing.T) {
@@ -81,13 +80,14 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 // p.one must not answer for the virtual addresses, nor name them as the sender of its requests.
 func (p *lingerPair) forgetNeighbours(use func()) {
 	// @th,64,128 is the target address of a neighbour advertisement.
-	p.router.nft(`table bridge watch { counter claims {}; chain in { type filter hook prerouting priority 0;
-		iifname one arp saddr ip 203.0.113.10 counter name claims;
-		iifname one icmpv6 type nd-neighbor-advert @th,64,128 0x20010db8000a00000000000000000010 counter name claims; }; }`)
+	p.Switches.Batch("nft -f -", `table bridge watch { counter claims {}; chain in { type filter hook prerouting priority 0;
+		iifname "one.eth0" arp saddr ip 203.0.113.10 counter name claims;
+		iifname "one.eth0" icmpv6 type nd-neighbor-advert \
+			@th,64,128 0x20010db8000a00000000000000000010 counter name claims; }; }`)
 	p.one.ip("neighbour flush dev eth0")
 	p.router.ip("neighbour flush dev lan")
 	use()
-	out := p.router.nft("list counter bridge watch claims")
+	out := p.Switches.Batch("nft -f -", "list counter bridge watch claims")
 	if !strings.Contains(out, "packets 0 ") {
 		p.Errorf("the old master has claimed an address:\n%s", out)
 	}
@@ -110,19 +110,18 @@ func (p *lingerPair) hasVirtualMAC() {
 // publishesPort puts each server into a namespace behind destination NAT, as Docker does.
 func (p *lingerPair) publishesPort() {
 	for _, h := range []*host{p.one, p.two} {
-		container := p.host("container of "+h.name, 2)
-		h.Connect(p.T, "inner", container.Netns)
-		h.ip("link set inner up", "address add 172.17.0.1/16 dev inner", "address add fd00::1/64 dev inner")
-		container.ip("link set inner up", "address add 172.17.0.2/16 dev inner", "address add fd00::2/64 dev inner",
-			"route add default via 172.17.0.1", "route add default via fd00::1")
-		h.enableSysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding")
+		container := p.host("in-" + h.Name)
+		bridge := "docker-" + h.Name
+		h.Plug("inner", bridge, "172.17.0.1/16", "fd00::1/64")
+		container.Plug("inner", bridge, "172.17.0.2/16", "fd00::2/64").Route("172.17.0.1", "fd00::1")
+		h.Sysctl("1", "ipv4/ip_forward", "ipv6/conf/all/forwarding")
 		h.nft(`table inet docker { chain published { type nat hook prerouting priority dstnat;
 			fib daddr type local tcp dport 81 dnat ip to 172.17.0.2:8080;
 			fib daddr type local tcp dport 81 dnat ip6 to [fd00::2]:8080; }; }`)
 		container.startTalker(":8080")
 	}
 	p.start(longLinger, longLinger)
-	p.thereAndBack("container of one", "container of two")
+	p.thereAndBack("in-one", "in-two")
 }
 
 // stopsBehindFirewall has servers that bind the virtual addresses, and a firewall that accepts no segment of a
@@ -142,11 +141,11 @@ func (p *lingerPair) stopsBehindFirewall() {
 	p.start(longLinger, longLinger)
 	old := p.clientsOf("one")
 	finishConnecting := p.keepConnecting()
-	p.one.signal("haldir", syscall.SIGTERM)
+	p.one.haldir.Signal(syscall.SIGTERM)
 	p.two.awaitRole("master")
 	p.one.awaitLingering(lingering)
 	old.finish()
-	p.one.awaitEnd("haldir")
+	testenv.Must(p, p.one.haldir.Wait())
 	p.one.awaitNoTraces()
 	p.two.awaitNoTraces()
 
@@ -167,16 +166,16 @@ func (p *lingerPair) losesProcesses() {
 	recent := p.clientsOf("two")
 	for _, h := range []*host{p.one, p.two} {
 		h.upgrade()
-		old.survive("an upgrade of " + h.name)
+		old.survive("an upgrade of " + h.Name)
 		for _, role := range []supervisor.Role{supervisor.Director, supervisor.Speaker} {
 			h.kill(role)
-			old.survive(fmt.Sprintf("the death of the %s of %s", role, h.name))
+			old.survive(fmt.Sprintf("the death of the %s of %s", role, h.Name))
 		}
 	}
 	p.one.awaitLingering(lingering)
 	testenv.Must(p.T, old.stop())
 
-	p.one.programs["haldir"].killAll()
+	p.one.haldir.Kill()
 	p.two.awaitNoTraces()
 	if err := askAll(old.idle); err == nil {
 		p.Error("connections are relayed to a silent node")
@@ -192,9 +191,9 @@ func (h *host) kill(role supervisor.Role) {
 	s := h.status()
 	pid := s.Process(role).PID
 	if pid <= 0 {
-		h.Fatalf("%s has no %s", h.name, role)
+		h.Fatalf("%s has no %s", h.Name, role)
 	}
-	testenv.Must(h.T, syscall.Kill(pid, syscall.SIGKILL))
+	h.Run(fmt.Sprint("kill -KILL ", pid))
 	h.awaitStatus("a new "+string(role), func(s api.Status) bool {
 		newPID := s.Process(role).PID
 		return newPID != 0 && newPID != pid
@@ -251,7 +250,7 @@ func (p *lingerPair) hasNoLinger() {
 	server := p.two.startTalker(anyAddress)
 	p.endsBothSides("", "")
 	kept := p.open(talkPort, "two")
-	p.two.enableSysctl("ipv4/conf/all/arp_ignore")
+	p.two.Sysctl("1", "ipv4/conf/all/arp_ignore")
 	p.two.ip(fmt.Sprintf("address add %s/32 dev lo", vips[0]))
 	p.two.command("failback", 0)
 	p.wantReset(kept[1:]) // all but the connection to the address on lo
@@ -269,11 +268,11 @@ func TestLingerBesideIPVS(t *testing.T) {
 	testenv.IPVS(t)
 	p := buildSite(t).lingerPair()
 	real := p.member("real", 11)
-	real.enableSysctl("ipv4/conf/all/arp_ignore")
+	real.Sysctl("1", "ipv4/conf/all/arp_ignore")
 	real.ip(
 		fmt.Sprintf("address add %s/32 dev lo", vips[0]),
 		fmt.Sprintf("address add %s/128 dev lo", vips[1]),
-		"neighbour add 192.0.2.1 lladdr 02:00:00:00:00:01 dev eth0",
+		"neighbour add 192.0.2.1 lladdr 02:00:c0:00:02:01 dev eth0",
 	)
 	real.startTalker(":82")
 	p.one.startTalker(anyAddress)

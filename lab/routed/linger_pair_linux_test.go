@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,7 +36,7 @@ func (s *site) lingerPair() *lingerPair {
 		s.router.ip(fmt.Sprintf("route add %s dev lan", vip))
 	}
 	for _, h := range []*host{p.one, p.two} {
-		h.enableSysctl("ipv4/conf/all/rp_filter")
+		h.Sysctl("1", "ipv4/conf/all/rp_filter")
 	}
 	return p
 }
@@ -67,7 +66,7 @@ func (p *lingerPair) start(keysOfOne, keysOfTwo string) {
 func (h *host) awaitStatus(what string, met func(api.Status) bool) {
 	h.Helper()
 	h.await(what, func() (string, bool) {
-		s, err := h.api().Status(h.Context())
+		s, err := h.API().Status(h.Context())
 		state := fmt.Sprint(s.Pair.Text, s.Lingers, s.Relays, s.Problems, err)
 		return state, err == nil && met(s)
 	})
@@ -101,12 +100,7 @@ func (h *host) awaitLingering(connections int) {
 // nft runs the program nft with a script, and returns its output.
 func (h *host) nft(script string) string {
 	h.Helper()
-	nft := testenv.Program(h.T, "root", "nft")
-	out, status := h.try(exec.Command(nft, script))
-	if status != 0 {
-		h.Fatalf("%s: nft %s: %s", h.name, script, out)
-	}
-	return out
+	return h.Batch("nft -f -", script)
 }
 
 // awaitNoTraces waits until a host has no rule and no route of a linger.
@@ -142,9 +136,10 @@ func (h *host) startTalker(addresses ...string) *talker {
 	t := &talker{}
 	for _, address := range addresses {
 		var listener net.Listener
-		var err error
-		h.Do(h.T, func() { listener, err = free.Listen(h.Context(), "tcp", address) })
-		testenv.Must(h.T, err)
+		h.Do(func() (err error) {
+			listener, err = free.Listen(h.Context(), "tcp", address)
+			return err
+		})
 		h.Cleanup(func() { _ = listener.Close() })
 		go func() {
 			for {
@@ -153,7 +148,7 @@ func (h *host) startTalker(addresses ...string) *talker {
 					return
 				}
 				t.open.Add(1)
-				go t.answer(conn, h.name)
+				go t.answer(conn, h.Name)
 			}
 		}()
 	}

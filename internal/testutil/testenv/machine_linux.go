@@ -69,11 +69,14 @@ func (m *Machine) Enter() []string {
 	return []string{"nsenter", "--target", strconv.Itoa(m.init.Process.Pid), "--mount", "--net", "--pid", "--uts"}
 }
 
+// Root returns the folder in which the test sees the files of the machine.
+func (m *Machine) Root() string { return "/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root" }
+
 // Write writes a file on the machine, and makes its folder. It starts no process, which is slow in the guest.
 func (m *Machine) Write(tb testing.TB, name, text string, mode os.FileMode) {
 	tb.Helper()
 	// Use an os.Root, so that a symbolic link on the machine cannot lead to the files of the host.
-	root, err := os.OpenRoot("/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root")
+	root, err := os.OpenRoot(m.Root())
 	Must(tb, err)
 	defer root.Close()
 	relative := "." + name

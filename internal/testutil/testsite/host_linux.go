@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -69,6 +70,11 @@ func (h *Host) Crash() {
 func (h *Host) Write(name, text string, mode os.FileMode) {
 	h.site.Helper()
 	h.booted().Write(h.site, name, text, mode)
+}
+
+// API returns a client of the haldir that runs on the host.
+func (h *Host) API() *api.Client {
+	return api.NewClient(h.booted().Root() + "/run/haldir/" + api.SocketName)
 }
 
 // Enter returns the command that runs its further arguments on the host.

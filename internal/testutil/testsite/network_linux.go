@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 
@@ -63,6 +65,22 @@ func (h *Host) Sysctl(value string, names ...string) {
 	for _, name := range names {
 		h.Do(func() error { return os.WriteFile("/proc/sys/net/"+name, []byte(value), 0) })
 	}
+}
+
+// Batch runs a program of the network, such as "ip -batch -", with some lines as its input, and returns its output.
+// Unlike Run, it needs no shell and no boot, which are slow in the guest.
+func (h *Host) Batch(command string, lines ...string) string {
+	h.site.Helper()
+	words := strings.Fields(command)
+	cmd := exec.Command(testenv.Program(h.site, "root", words[0]), words[1:]...)
+	cmd.Stdin = strings.NewReader(strings.Join(lines, "\n") + "\n")
+	var out []byte
+	var err error
+	h.Netns.Do(h.site, func() { out, err = cmd.CombinedOutput() })
+	if err != nil {
+		h.site.Fatalf("%s# %s with %q: %v\n%s", h.Name, command, lines, err, out)
+	}
+	return string(out)
 }
 
 // PullCable takes the carrier from an interface.
