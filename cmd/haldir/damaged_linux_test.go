@@ -91,19 +91,8 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 			spoil := func(except ...string) {
 				t.Helper()
 				for name := range files {
-					path := filepath.Join(m.runDir, name)
-					if slices.Contains(except, name) {
-						continue
-					}
-					replace := func() error {
-						return errors.Join(
-							os.RemoveAll(path),
-							os.RemoveAll(path+".damaged"),
-							damage.make(path),
-						)
-					}
-					if err := replace(); err != nil { // a running director restores a missing file once a second
-						testenv.Must(t, replace())
+					if !slices.Contains(except, name) {
+						replaceAtOnce(t, filepath.Join(m.runDir, name), damage.make)
 					}
 				}
 			}
@@ -150,6 +139,22 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 			wantReported("after the death of the supervisor", atStart, live...)
 		})
 	}
+}
+
+// replaceAtOnce replaces a file or folder with a new one, and removes what was set aside under its name. It is never
+// missing, because a running director would then write it again, over the new one.
+func replaceAtOnce(t *testing.T, path string, create func(path string) error) {
+	t.Helper()
+	scratch := t.TempDir()
+	if err := os.Rename(path+".damaged", scratch+"/damaged"); !errors.Is(err, os.ErrNotExist) {
+		testenv.Must(t, err)
+	}
+	next := scratch + "/next"
+	testenv.Must(t, create(next))
+	rename := func(flags uint) error { return unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, path, flags) }
+	testenv.Await(t, "the replacement of "+path, func() bool { // a director's temporary files come and go
+		return rename(unix.RENAME_EXCHANGE) == nil || rename(unix.RENAME_NOREPLACE) == nil
+	})
 }
 
 // A node serves while its disks are full, and reports what it cannot write.
