@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,16 +19,16 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // network is two nodes and a client on one network.
 type network struct {
-	*testing.T
-	hosts   map[string]*testenv.Netns
-	dir     string
-	running map[string]*exec.Cmd // by node
+	*testsite.Site
+	hosts   map[string]*testsite.Host
+	dir     string                      // all hosts see it
+	running map[string]*testsite.Daemon // by node
 	vip     netip.Addr
 	stalls  *testenv.Stalls
 	mayWait bool // see serveUntil
@@ -38,61 +37,37 @@ type network struct {
 // peerOf maps each node of a network to the other one.
 var peerOf = map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}
 
+// newSite returns a site on which a program is haldir. That may be the test binary.
+func newSite(t *testing.T, program string) *testsite.Site {
+	return testsite.NewWith(t, program, actVariable+"=1", "GORACE=atexit_sleep_ms=0")
+}
+
 func newNetwork(t *testing.T, vip string) *network {
+	self, err := os.Executable()
+	testenv.Must(t, err)
 	lan := &network{
-		T:       t,
-		hosts:   map[string]*testenv.Netns{},
+		Site:    newSite(t, self),
+		hosts:   map[string]*testsite.Host{},
 		dir:     t.TempDir(),
-		running: map[string]*exec.Cmd{},
+		running: map[string]*testsite.Daemon{},
 		vip:     netip.MustParseAddr(vip),
 		stalls:  new(testenv.Stalls),
 	}
 	lan.stalls.Watch(t)
-	t.Cleanup(func() {
-		for name := range lan.running {
-			text, _ := os.ReadFile(filepath.Join(lan.dir, name+".log"))
-			if t.Failed() {
-				t.Logf("%s:\n%s", name, text)
-			}
-		}
-	})
-	middle := testenv.NewNetns(t)
-	must := func(err error) { testenv.Must(t, err) }
-	var bridge *netlink.Bridge
-	middle.Do(t, func() {
-		attrs := netlink.NewLinkAttrs()
-		attrs.Name = "middle"
-		bridge = &netlink.Bridge{LinkAttrs: attrs}
-		must(netlink.LinkAdd(bridge))
-		must(netlink.LinkSetUp(bridge))
-	})
 	for i, name := range []string{"lvs1", "lvs2", "client"} {
-		ns := testenv.NewNetns(t)
-		lan.hosts[name] = ns
-		middle.Do(t, func() {
-			attrs := netlink.NewLinkAttrs()
-			attrs.Name = name
-			veth := &netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.Fd())}
-			must(netlink.LinkAdd(veth))
-			must(netlink.LinkSetMaster(veth, bridge))
-			must(netlink.LinkSetUp(veth))
-		})
-		ns.Do(t, func() {
-			address4 := fmt.Sprintf("192.0.2.%d/24", i+1)
-			address6 := fmt.Sprintf("2001:db8::%d/64", i+1)
-			must(testenv.SetUp("eth0", address4, address6))
-		})
+		address4 := fmt.Sprintf("192.0.2.%d/24", i+1)
+		address6 := fmt.Sprintf("2001:db8::%d/64", i+1)
+		lan.hosts[name] = lan.Host(name).Plug("eth0", "lan", address4, address6)
 	}
 	return lan
 }
 
 // holds reports whether a node has the virtual address.
 func (lan *network) holds(node string) (held bool) {
-	lan.hosts[node].Do(lan.T, func() {
+	lan.hosts[node].Do(func() error {
 		link, err := netlink.LinkByName("eth0")
 		if err != nil {
-			lan.Error(err)
-			return
+			return err
 		}
 		list := testenv.List(lan, func() ([]netlink.Addr, error) {
 			return netlink.AddrList(link, netlink.FAMILY_ALL)
@@ -100,6 +75,7 @@ func (lan *network) holds(node string) (held bool) {
 		held = slices.ContainsFunc(list, func(a netlink.Addr) bool {
 			return a.IP.Equal(lan.vip.AsSlice())
 		})
+		return nil
 	})
 	return held
 }
@@ -126,49 +102,26 @@ func (lan *network) awaitHolder(node, other string) {
 }
 
 // replaceDaemon replaces the daemon that runs on a node.
-func (lan *network) replaceDaemon(node string, argv ...string) {
+func (lan *network) replaceDaemon(node, command string) {
 	lan.Helper()
 	if last := lan.running[node]; last != nil {
-		_ = last.Process.Signal(syscall.SIGTERM)
-		_ = last.Wait()
+		testenv.Must(lan, last.Stop())
 	}
-	logPath := filepath.Join(lan.dir, node+".log")
-	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		lan.Fatal(err)
-	}
-	defer log.Close()
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
-	cmd.Stdout, cmd.Stderr = log, log
-	lan.hosts[node].Do(lan.T, func() { err = cmd.Start() })
-	if err != nil {
-		lan.Fatal(err)
-	}
-	if lan.running[node] == nil {
-		lan.Cleanup(func() {
-			_ = lan.running[node].Process.Signal(syscall.SIGTERM)
-			_ = lan.running[node].Wait()
-		})
-	}
-	lan.running[node] = cmd
+	lan.running[node] = lan.hosts[node].Start(command)
 }
 
 func (lan *network) startKeepalived(node, config string) {
 	lan.Helper()
-	file := lan.write(node+".conf", config)
-	lan.replaceDaemon(node, "keepalived", "--dont-fork", "--log-console", "--vrrp",
-		"--use-file", file, "--pid", file+".pid", "--vrrp_pid", file+".vrrp.pid")
+	lan.replaceDaemon(node, "keepalived --dont-fork --log-console --vrrp --use-file "+lan.write(node+".conf", config))
 }
 
 func (lan *network) startHaldir(node, config string) {
 	lan.Helper()
-	run := filepath.Join(lan.dir, node)
-	file := lan.write(node+".toml", config)
-	lan.replaceDaemon(node, "/proc/self/exe", "run", "-c", file, "--node", node,
-		"--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
-	testenv.Await(lan.T, "haldir on "+node, func() bool {
-		_, err := os.Stat(filepath.Join(run, api.SocketName))
+	h := lan.hosts[node]
+	h.Write(testsite.ConfigPath, config, 0o600)
+	lan.replaceDaemon(node, "haldir run --uptime 1h")
+	testenv.Await(lan, "haldir on "+node, func() bool {
+		_, err := h.API().Status(lan.Context())
 		return err == nil
 	})
 }
@@ -176,12 +129,13 @@ func (lan *network) startHaldir(node, config string) {
 // reload writes the configuration of a node and reloads it.
 func (lan *network) reload(node, config string) {
 	lan.Helper()
-	lan.write(node+".toml", config)
-	var out bytes.Buffer
-	status := run([]string{"reload", "--run-dir", filepath.Join(lan.dir, node)}, &out, &out)
-	if status != exitDone {
-		lan.Fatalf("haldir reload: status %d: %s", status, &out)
-	}
+	lan.hosts[node].Write(testsite.ConfigPath, config, 0o600)
+	lan.hosts[node].Run("haldir reload")
+}
+
+// dial opens a TCP connection from the client.
+func (lan *network) dial(address string) (net.Conn, error) {
+	return lan.hosts["client"].Dial(net.Dialer{Timeout: patience}, "tcp", address)
 }
 
 func (lan *network) write(name, text string) string {
@@ -210,11 +164,10 @@ func (lan *network) startPings() func() time.Duration {
 		reply = ipv6.ICMPTypeEchoReply
 	}
 	var conn *icmp.PacketConn
-	var err error
-	lan.hosts["client"].Do(lan.T, func() { conn, err = icmp.ListenPacket(family, wildcard) })
-	if err != nil {
-		lan.Fatal(err)
-	}
+	lan.hosts["client"].Do(func() (err error) {
+		conn, err = icmp.ListenPacket(family, wildcard)
+		return err
+	})
 	answered := make(chan []bool)
 	go func() {
 		got := make([]bool, sequenceNumbers)
@@ -402,7 +355,7 @@ func TestChangingOverCrosswise(t *testing.T) {
 	reload := func(node, config string) func() {
 		return func() {
 			lan.write(node+".conf", config)
-			testenv.Must(t, lan.running[node].Process.Signal(syscall.SIGHUP))
+			lan.running[node].Signal(syscall.SIGHUP)
 		}
 	}
 	steps := []struct {
@@ -418,12 +371,7 @@ func TestChangingOverCrosswise(t *testing.T) {
 			lan.reload("lvs2", config)
 			lan.reload("lvs1", config)
 		}, "lvs1", "lvs2"},
-		{"back: all addresses to lvs1", func() {
-			failover := []string{"failover", "--run-dir", filepath.Join(lan.dir, "lvs2")}
-			if status := run(failover, &report, &report); status != exitDone {
-				t.Errorf("haldir failover: status %d: %s", status, &report)
-			}
-		}, "lvs1", "lvs1"},
+		{"back: all addresses to lvs1", func() { lan.hosts["lvs2"].Run("haldir failover") }, "lvs1", "lvs1"},
 		{"back: keepalived on the backup", func() { lan.startKeepalived("lvs2", conf("250", "250")) }, "lvs2", "lvs2"},
 		{"back: keepalived on the former master", func() { lan.startKeepalived("lvs1", first) }, "lvs2", "lvs2"},
 		{"back: the priorities as they were", reload("lvs2", other), "lvs1", "lvs2"},

@@ -4,16 +4,12 @@ import (
 	"crypto/tls"
 	"encoding/pem"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -85,16 +81,10 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	lan.awaitHolder("lvs1", "lvs2")
 	awaitStatus := func(want string) {
 		t.Helper()
-		var out string
-		defer func() {
-			if t.Failed() {
-				t.Logf("the last status was\n%s", out)
-			}
-		}()
 		for _, node := range []string{"lvs1", "lvs2"} {
-			testenv.Await(t, node+" to report "+want, func() bool {
-				_, out, _ = haldir("status", "--run-dir", filepath.Join(lan.dir, node))
-				return strings.HasPrefix(out, want)
+			lan.Await(node+" to report "+want, func() (string, bool) {
+				out, _ := lan.hosts[node].Try("haldir status") // it fails unless the pair is well
+				return out, strings.HasPrefix(out, want)
 			})
 		}
 	}
@@ -119,9 +109,7 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	end()
 	lan.startHAProxy("lvs1")
 	awaitStatus("OK: lvs2 serves, lvs1 can take over.") // during preempt_delay
-	if status, out, errors := haldir("failback", "--run-dir", filepath.Join(lan.dir, "lvs2")); status != 0 {
-		t.Fatalf("failback exits with %d: %s%s", status, out, errors)
-	}
+	lan.hosts["lvs2"].Run("haldir failback")
 	lan.awaitHolder("lvs1", "lvs2")
 	awaitStatus("OK: lvs1 serves, lvs2 can take over.")
 }
@@ -132,33 +120,12 @@ func TestExampleOfFirewalls(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	lan := newNetwork(t, "192.0.2.100")
-	text, err := os.ReadFile("../../etc/examples/firewall-pair.toml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	folder, err := os.MkdirTemp("/var/lib", "haldir-test-") // only root can write there, unlike in the folders of tests
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = os.RemoveAll(folder) }()
+	text := testenv.Page(t, "etc/examples/firewall-pair.toml")
 	for i, node := range []string{"lvs1", "lvs2"} {
-		lan.hosts[node].Do(t, func() {
-			eth0, err := netlink.LinkByName("eth0")
-			testenv.Must(t, err)
-			attrs := netlink.NewLinkAttrs()
-			attrs.Name = "eth1"
-			attrs.ParentIndex = eth0.Attrs().Index
-			testenv.Must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
-			innerAddress := fmt.Sprintf("10.0.0.%d/24", i+2)
-			testenv.Must(t, testenv.SetUp("eth1", innerAddress))
-		})
-		program := filepath.Join(folder, node)
-		script := fmt.Appendf(nil, "#!/bin/sh\necho $1 >> %s/%s.told\n", lan.dir, node)
-		if err := os.WriteFile(program, script, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		adapt := strings.NewReplacer("fw1 ", "lvs1 ", "fw2 ", "lvs2 ", "/etc/conntrackd/primary-backup.sh", program)
-		lan.startHaldir(node, adapt.Replace(string(text)))
+		h := lan.hosts[node].Plug("eth1", "inner", fmt.Sprintf("10.0.0.%d/24", i+2))
+		script := fmt.Sprintf("#!/bin/sh\necho $1 >> %s/%s.told\n", lan.dir, node)
+		h.Write("/etc/conntrackd/primary-backup.sh", script, 0o700)
+		lan.startHaldir(node, strings.NewReplacer("fw1 ", "lvs1 ", "fw2 ", "lvs2 ").Replace(text))
 	}
 	awaitHook := func(node, last string) {
 		t.Helper()
@@ -170,15 +137,7 @@ func TestExampleOfFirewalls(t *testing.T) {
 	lan.awaitHolder("lvs1", "lvs2")
 	awaitHook("lvs1", "primary")
 	awaitHook("lvs2", "backup")
-	lan.hosts["lvs1"].Do(t, func() {
-		link, err := netlink.LinkByName("eth1")
-		if err == nil {
-			err = netlink.LinkSetDown(link)
-		}
-		if err != nil {
-			t.Error(err)
-		}
-	})
+	lan.hosts["lvs1"].Run("ip link set eth1 down")
 	lan.awaitHolder("lvs2", "lvs1")
 	awaitHook("lvs2", "primary")
 	awaitHook("lvs1", "fault")
@@ -191,13 +150,7 @@ func TestExampleOfACloud(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "curl", "curl")
 	lan := newNetwork(t, "203.0.113.10")
-	text, err := os.ReadFile("../../etc/examples/cloud-pair.toml")
-	testenv.Must(t, err)
-	folder, err := os.MkdirTemp("/var/lib", "haldir-test-") // only root can write there, unlike in the folders of tests
-	testenv.Must(t, err)
-	defer func() { _ = os.RemoveAll(folder) }()
-	testenv.Must(t, os.CopyFS(folder, os.DirFS("../../etc/cloud")))
-
+	text := testenv.Page(t, "etc/examples/cloud-pair.toml")
 	c := &cloud{owner: "null", errors: []int{http.StatusTooManyRequests}}
 	var fail func()
 	for _, node := range []string{"lvs1", "lvs2"} {
@@ -209,17 +162,17 @@ func TestExampleOfACloud(t *testing.T) {
 		if node == "lvs1" {
 			fail = end
 		}
-		settingsFile := lan.write(node+".cloud", settings)
+		lan.hosts[node].Write("/etc/haldir/cloud", settings, 0o600)
+		lan.hosts[node].Run("cp -r '" + testenv.Path(t, "etc/cloud") + "' /var/lib/cloud")
 		adapt := strings.NewReplacer(
 			"web1 ", "lvs1 ",
 			"web2 ", "lvs2 ",
-			"/usr/lib/haldir", folder,
+			"/usr/lib/haldir", "/var/lib/cloud",
 			`"enp7s0"`, `"eth0"`,
 			"10.0.0.2", "192.0.2.1",
 			"10.0.0.3", "192.0.2.2",
-			"/etc/haldir/cloud", settingsFile,
 		)
-		lan.startHaldir(node, adapt.Replace(string(text)))
+		lan.startHaldir(node, adapt.Replace(text))
 	}
 	awaitOwner := func(server string) {
 		t.Helper()
@@ -260,20 +213,8 @@ func (lan *network) startHAProxy(node string) func() {
 
 func (lan *network) runHAProxy(node, config string) func() {
 	lan.Helper()
-	program := testenv.Program(lan, "haproxy", "haproxy")
-	file := lan.write(node+".cfg", config)
-	cmd := exec.Command(program, "-db", "-f", file)
-	var err error
-	lan.hosts[node].Do(lan.T, func() { err = cmd.Start() })
-	if err != nil {
-		lan.Fatal(err)
-	}
-	end := func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}
-	lan.Cleanup(end)
-	return end
+	testenv.Program(lan, "haproxy", "haproxy")
+	return lan.hosts[node].Start("haproxy -db -f " + lan.write(node+".cfg", config)).Kill
 }
 
 // apiServer answers GET /readyz as kube-apiserver does, which accepts no plain HTTP.
@@ -306,11 +247,7 @@ func (lan *network) serve(node, address string, handler http.Handler) *httptest.
 	lan.Helper()
 	server := httptest.NewUnstartedServer(handler)
 	_ = server.Listener.Close()
-	var err error
-	lan.hosts[node].Do(lan.T, func() { server.Listener, err = net.Listen("tcp", address) })
-	if err != nil {
-		lan.Fatal(err)
-	}
+	server.Listener = lan.hosts[node].Listen(address)
 	server.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	lan.Cleanup(server.Close)
 	return server

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -385,14 +384,13 @@ func TestImportedPairs(t *testing.T) {
 	for _, program := range []string{"keepalived", "killall"} {
 		testenv.Program(t, "keepalived", program)
 	}
-	haldir := haldirProgram()
 	var all sync.WaitGroup
 	slots := make(chan struct{}, 8) // the hosts mostly wait
 	for _, c := range importCases {
 		all.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			t.Run(c.name, func(t *testing.T) { c.play(t, haldir) })
+			t.Run(c.name, c.play)
 		})
 	}
 	all.Wait()
@@ -416,32 +414,19 @@ func (c importCase) files() nodeFiles {
 	return files
 }
 
-func (c importCase) play(t *testing.T, haldir string) {
+func (c importCase) play(t *testing.T) {
 	files := c.files()
 	original := newPair(t, "keepalived --dont-fork --log-console --log-detail --vrrp", files)
-	const runArgs = " run -c /etc/keepalived/haldir/haldir.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
-	imported := newPair(t, haldir+runArgs, files)
-	peerFile := imported.hosts[1].dir + "/keepalived.conf"
-	cmd := imported.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + peerFile)
-	var out, report strings.Builder
-	cmd.Stdout = &out
-	cmd.Stderr = &report
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("haldir import: %v\n%s", err, &report)
-	}
-	for _, host := range imported.hosts {
-		path := filepath.Join(host.dir, "haldir/haldir.toml")
-		if err := os.WriteFile(path, []byte(out.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("%s\n%s", &out, &report)
-	check := imported.hosts[0].shell(haldir + " check --director -c /etc/keepalived/haldir/haldir.toml")
-	if text, err := check.CombinedOutput(); err != nil {
-		t.Errorf("haldir check: %v\n%s", err, text)
-	}
+	const file = "/etc/keepalived/haldir/haldir.toml"
+	imported := newPair(t, "haldir run --uptime 1h -c "+file, files)
+	first, second := imported.hosts[0], imported.hosts[1]
+	config, report := imported.importOn(first, "/etc/keepalived/keepalived.conf", second.dir+"/keepalived.conf")
+	first.Write(file, config, 0o600)
+	second.Write(file, config, 0o600)
+	t.Logf("%s\n%s", config, report)
+	first.Run("haldir check --director -c " + file)
 	unexplainedDifference := strings.Contains(c.steps, " but ") && c.report == ""
-	if !strings.Contains(report.String(), c.report) || unexplainedDifference {
+	if !strings.Contains(report, c.report) || unexplainedDifference {
 		t.Errorf("the report lacks %q", c.report)
 	}
 	for line := range strings.Lines(c.steps) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // nodeFiles has the files of /etc/keepalived for each host.
@@ -150,27 +151,19 @@ func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 	p := newPair(t, "keepalived --dont-fork --log-console --no-syslog --vrrp", files)
 	h := p.hosts[ours]
 	other := p.hosts[1-ours]
-	haldir := haldirProgram()
-	h.command = haldir + " run -c /etc/keepalived/imported.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
+	h.daemon = h.Daemon("haldir run --uptime 1h")
 
 	// In /etc/keepalived, the import knows which scripts are missing.
 	for node, own := range files {
 		writeFile(t, filepath.Join(h.dir, node), own["keepalived.conf"], 0o600)
 	}
-	var result, report strings.Builder
-	cmd := h.shell(haldir + " import keepalived lvs1=/etc/keepalived/lvs1 lvs2=/etc/keepalived/lvs2")
-	cmd.Stdout = &result
-	cmd.Stderr = &report
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("haldir import: %v\n%s", err, &report)
-	}
-	routers, _, _ := strings.Cut(result.String(), "\n[[service]]") // this kernel may lack IPVS
-	writeFile(t, filepath.Join(h.dir, "imported.toml"), routers, 0o600)
+	config, report := p.importOn(h, "/etc/keepalived/lvs1", "/etc/keepalived/lvs2")
+	routers, _, _ := strings.Cut(config, "\n[[service]]") // this kernel may lack IPVS
+	h.Write(testsite.ConfigPath, routers, 0o600)
 	p.event("run both")
 	p.event("start both")
-	toDo, _, _ := strings.Cut(report.String(), "Different from keepalived:")
-	socket := fmt.Sprintf("/proc/%d/root/run/haldir/%s", h.init.Process.Pid, api.SocketName)
-	return &mixedPair{T: t, haldir: api.NewClient(socket), keepalived: other, toDo: toDo}
+	toDo, _, _ := strings.Cut(report, "Different from keepalived:")
+	return &mixedPair{T: t, haldir: h.API(), keepalived: other, toDo: toDo}
 }
 
 // awaitElection waits until each virtual router has had one master and one backup for longer than a backup waits. If
@@ -211,8 +204,8 @@ var entering = regexp.MustCompile(`\((\S+)\) Entering (\w+) STATE`)
 // "backup+master".
 func statesOfPair(status api.Status, keepalived *host) []string {
 	theirs := map[string]string{}
-	log, _ := os.ReadFile(filepath.Join(keepalived.dir, "log"))
-	for _, change := range entering.FindAllStringSubmatch(string(log), -1) {
+	log := strings.Join(keepalived.daemon.Log(), "\n")
+	for _, change := range entering.FindAllStringSubmatch(log, -1) {
 		name, state := change[1], change[2]
 		theirs[name] = strings.ToLower(state)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,138 +15,55 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
-// host is a machine in its own namespaces, where dir is mounted at /etc/keepalived.
+// host is a director, on which dir is mounted at /etc/keepalived.
 type host struct {
-	name, dir string
-	command   string   // of the daemon
+	*testsite.Host
+	dir       string
 	addresses []string // its own, on eth0 and eth1
-	ns        *testenv.Netns
-	init      *exec.Cmd // process 1, which ends everything else
-	daemon    *exec.Cmd
+	daemon    *testsite.Daemon
 }
 
 // pair is two directors, lvs1 and lvs2, with a network on eth0 and one on eth1.
 type pair struct {
-	*testing.T
-	hosts  []*host
-	middle *testenv.Netns
+	*testsite.Site
+	hosts []*host
 }
 
-// boot is the script of process 1 of a host. It copies sleep to /run/haproxy, so that an event can start
-// a process for the scripts in the configuration to find.
-const boot = `set -e
-mount --make-rprivate /
-mount -t proc proc /proc
-mount -t tmpfs tmpfs /run
-mount --bind %s /etc/keepalived
-hostname %s
-cp "$(command -v sleep)" /run/haproxy
-touch /etc/keepalived/up
-while :; do sleep 3600 & wait $!; done`
-
+// newPair returns a pair whose daemons have a command, and do not run yet.
 func newPair(t *testing.T, command string, files nodeFiles) *pair {
-	p := &pair{T: t, middle: testenv.NewNetns(t)}
-	for i := range 2 {
-		p.middle.Do(t, func() {
-			attrs := netlink.NewLinkAttrs()
-			attrs.Name = fmt.Sprint("lan", i)
-			off := false
-			testenv.Must(p.T, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: &off}))
-			testenv.Must(p.T, testenv.SetUp(attrs.Name))
-		})
-	}
+	p := &pair{Site: newSite(t, haldirProgram())}
 	for n, name := range []string{"lvs1", "lvs2"} {
 		lastOctet := fmt.Sprint(11 + n)
-		h := &host{
-			name:      name,
-			dir:       t.TempDir(),
-			command:   command,
-			addresses: []string{"192.0.2." + lastOctet, "198.51.100." + lastOctet},
-			ns:        testenv.NewNetns(t),
+		h := &host{Host: p.Host(name), dir: t.TempDir()}
+		h.addresses = []string{"192.0.2." + lastOctet, "198.51.100." + lastOctet}
+		h.Plug("eth0", "lan0", h.addresses[0]+"/24").Plug("eth1", "lan1", h.addresses[1]+"/24")
+		testenv.Must(t, os.Chmod(h.dir, 0o755))
+		// With this copy of sleep, an event can start a process for the scripts in the configuration to find.
+		h.Run("mount --mkdir --bind '" + h.dir + "' /etc/keepalived; cp $(command -v sleep) /run/haproxy")
+		for file, text := range files[name] {
+			mode := os.FileMode(0o644)
+			if strings.HasPrefix(text, "#!") {
+				mode = 0o755
+			}
+			h.Write("/etc/keepalived/"+file, text, mode)
 		}
-		p.installFiles(h, files[name])
-		p.connect(h)
-		p.startInit(h)
+		h.daemon = h.Daemon(command)
 		p.hosts = append(p.hosts, h)
-	}
-	for _, h := range p.hosts {
-		testenv.Await(t, "a host to boot", func() bool {
-			_, err := os.Stat(filepath.Join(h.dir, "up"))
-			return err == nil
-		})
 	}
 	return p
 }
 
-// installFiles writes the files of /etc/keepalived for a host.
-func (p *pair) installFiles(h *host, files map[string]string) {
-	testenv.Must(p.T, os.Chmod(h.dir, 0o755))
-	for file, text := range files {
-		path := filepath.Join(h.dir, file)
-		testenv.Must(p.T, os.MkdirAll(filepath.Dir(path), 0o755))
-		mode := os.FileMode(0o644)
-		if strings.HasPrefix(text, "#!") {
-			mode = 0o755
-		}
-		testenv.Must(p.T, os.WriteFile(path, []byte(text), mode))
-	}
-}
-
-// connect links a host to both networks.
-func (p *pair) connect(h *host) {
-	for i, address := range h.addresses {
-		inner := fmt.Sprint("eth", i)
-		p.middle.Do(p.T, func() {
-			lan, err := netlink.LinkByName(fmt.Sprint("lan", i))
-			testenv.Must(p.T, err)
-			attrs := netlink.NewLinkAttrs()
-			attrs.Name = h.name + inner
-			port := &netlink.Veth{LinkAttrs: attrs, PeerName: inner, PeerNamespace: netlink.NsFd(h.ns.Fd())}
-			testenv.Must(p.T, netlink.LinkAdd(port))
-			testenv.Must(p.T, netlink.LinkSetMaster(port, lan))
-			testenv.Must(p.T, netlink.LinkSetUp(port))
-		})
-		h.ns.Do(p.T, func() { testenv.Must(p.T, testenv.SetUp(inner, address+"/24")) })
-	}
-}
-
-// startInit runs process 1 of a host until the test ends.
-func (p *pair) startInit(h *host) {
-	h.init = exec.Command("/bin/bash", "-c", fmt.Sprintf(boot, h.dir, h.name))
-	h.init.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS,
-	}
-	log, err := os.Create(filepath.Join(h.dir, "log"))
-	testenv.Must(p.T, err)
-	defer log.Close()
-	h.init.Stdout = log
-	h.init.Stderr = log
-	h.ns.Do(p.T, func() { testenv.Must(p.T, h.init.Start()) })
-	p.Cleanup(func() {
-		_ = h.init.Process.Kill()
-		_ = h.init.Wait()
-		if h.daemon != nil {
-			_ = h.daemon.Wait()
-		}
-		if p.Failed() {
-			text, _ := os.ReadFile(filepath.Join(h.dir, "log"))
-			program := strings.Fields(h.command)[0]
-			const tailLen = 6000
-			tailStart := max(0, len(text)-tailLen)
-			tail := text[tailStart:]
-			p.Logf("%s on %s:\n%s", program, h.name, tail)
-		}
-	})
-}
-
-// shell returns a command that runs on a host.
-func (h *host) shell(text string) *exec.Cmd {
-	pid := fmt.Sprint(h.init.Process.Pid)
-	cmd := exec.Command("nsenter", "-t", pid, "-m", "-u", "-n", "-p", "--", "/bin/bash", "-c", text)
-	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
-	return cmd
+// importOn translates the files of lvs1 and lvs2 on a host.
+func (p *pair) importOn(h *host, first, second string) (config, report string) {
+	p.Helper()
+	result := filepath.Join(p.TempDir(), "result")
+	report = h.Run(fmt.Sprintf("haldir import keepalived lvs1='%s' lvs2='%s' >'%s'", first, second, result))
+	text, err := os.ReadFile(result)
+	testenv.Must(p, err)
+	return string(text), report
 }
 
 // events has the shell command of each event.
@@ -156,7 +72,6 @@ var events = map[string]string{
 	"kill": "killall -9 haproxy",
 	"fail": "touch /etc/keepalived/fail",
 	"heal": "rm /etc/keepalived/fail",
-	"stop": "kill $(cat /run/daemon.pid)",
 	// A child that still runs would notice the death of its parent, and clean up.
 	"crash": "all=$(pgrep '^(keepalived|haldir)'); kill -STOP $all; kill -9 $all",
 	"write": "echo %s >/etc/keepalived/number",
@@ -168,34 +83,21 @@ func (p *pair) event(text string) {
 	words := append(strings.Fields(text), "") // the argument is optional
 	name, target, argument := words[0], words[1], words[2]
 	for _, h := range p.hosts {
-		if target != h.name && target != "both" {
+		if target != h.Name && target != "both" {
 			continue
 		}
 		switch name {
 		case "start":
-			if h.daemon != nil {
-				_ = h.daemon.Wait()
-			}
-			// nsenter stops when its child stops, and nothing would continue it. A crash stops the daemon, so
-			// the shell stays between the two.
-			h.daemon = h.shell(h.command + " >>/etc/keepalived/log 2>&1 & echo $! >/run/daemon.pid; wait")
-			testenv.Must(p.T, h.daemon.Start())
-		case "down", "up":
-			p.middle.Do(p.T, func() {
-				port, err := netlink.LinkByName(h.name + "eth" + argument)
-				testenv.Must(p.T, err)
-				if name == "up" {
-					testenv.Must(p.T, netlink.LinkSetUp(port))
-				} else {
-					testenv.Must(p.T, netlink.LinkSetDown(port))
-				}
-			})
+			_ = h.daemon.Wait() // for the end of its last run, whatever has caused it
+			h.daemon.Start()
+		case "stop":
+			h.daemon.Signal(syscall.SIGTERM)
+		case "down":
+			h.PullCable("eth" + argument)
+		case "up":
+			h.RestoreCable("eth" + argument)
 		default:
-			command := strings.ReplaceAll(events[name], "%s", argument)
-			out, err := h.shell(command).CombinedOutput()
-			if err != nil {
-				p.Errorf("%s on %s: %v: %s", text, h.name, err, out)
-			}
+			h.Run(strings.ReplaceAll(events[name], "%s", argument))
 		}
 	}
 }
@@ -210,18 +112,18 @@ func (p *pair) state() (s state) {
 	var holders []string
 	for _, h := range p.hosts {
 		var lines []string
-		h.ns.Do(p.T, func() {
+		h.Netns.Do(p.T, func() {
 			names := p.linkNames()
 			lines = p.addressLines(h, names)
 			if len(lines) > 0 {
-				holders = append(holders, h.name)
+				holders = append(holders, h.Name)
 			}
 			lines = append(lines, p.routeLines(names)...)
 			lines = append(lines, p.ruleLines()...)
 		})
 		lines = append(lines, h.hookLines()...)
 		slices.Sort(lines)
-		s.details += h.name + ":\n  " + strings.Join(lines, "\n  ") + "\n"
+		s.details += h.Name + ":\n  " + strings.Join(lines, "\n  ") + "\n"
 	}
 	s.holders = cmp.Or(strings.Join(holders, "+"), "-")
 	return s

@@ -24,10 +24,8 @@ type keepAliveClient struct {
 
 // newKeepAliveClient returns a client whose connections are closed when the context ends.
 func (lan *network) newKeepAliveClient(connected context.Context, version int) *keepAliveClient {
-	dial := func(_ context.Context, network, address string) (conn net.Conn, err error) {
-		lan.hosts["client"].Do(lan.T, func() {
-			conn, err = net.DialTimeout(network, address, patience)
-		})
+	dial := func(_ context.Context, _, address string) (net.Conn, error) {
+		conn, err := lan.dial(address)
 		if err == nil {
 			context.AfterFunc(connected, func() { _ = conn.Close() })
 		}

@@ -72,7 +72,7 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	awaitUnit(second)
 
 	// Without another node, the shutdown does not wait until systemd gives up.
-	testenv.Must(t, lan.running["lvs2"].Process.Kill())
+	lan.running["lvs2"].Signal(syscall.SIGKILL)
 	second.systemctl("exit", "--no-block")
 	testenv.Await(t, "the end of the shutdown", second.ended)
 	results, err := os.ReadFile(lan.resultsFile())
@@ -104,11 +104,7 @@ func TestRebootWaitsForAnOpenConnection(t *testing.T) {
 		return strings.Contains(node.haldir("status"), "lvs2 can take over")
 	})
 
-	var conn net.Conn
-	var err error
-	lan.hosts["client"].Do(t, func() {
-		conn, err = net.DialTimeout("tcp", "192.0.2.100:80", patience)
-	})
+	conn, err := lan.dial("192.0.2.100:80")
 	testenv.Must(t, err)
 	defer conn.Close()
 	askOver(t, conn)
@@ -195,12 +191,8 @@ func (lan *network) serveUntil(what string, met func() bool) {
 	count := 0
 	cut := false // the previous connection was cut
 	testenv.Await(lan.T, what, func() bool {
-		var conn net.Conn
-		var err error
-		lan.hosts["client"].Do(lan.T, func() {
-			conn, err = net.DialTimeout("tcp", address, patience)
-		})
-		cutWhileDialing := errors.Is(err, syscall.ECONNRESET) // after the handshake, but before DialTimeout returned
+		conn, err := lan.dial(address)
+		cutWhileDialing := errors.Is(err, syscall.ECONNRESET) // after the handshake, but before dial returned
 		if cutWhileDialing && !cut {
 			cut = true
 			return false
@@ -343,9 +335,7 @@ func (lan *network) boot(node, home string) *container {
 	c.cmd.Env = append(os.Environ(), systemdVariables...)
 	c.cmd.Env = append(c.cmd.Env, "XDG_CONFIG_HOME="+home)
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS}
-	var err error
-	lan.hosts[node].Do(lan.T, func() { err = c.cmd.Start() })
-	testenv.Must(lan.T, err)
+	lan.hosts[node].Do(c.cmd.Start)
 	go func() {
 		_ = c.cmd.Wait()
 		close(c.done)

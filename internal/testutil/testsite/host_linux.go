@@ -85,7 +85,7 @@ func (h *Host) Enter() []string { return h.booted().Enter() }
 func (h *Host) command(script string) *exec.Cmd {
 	args := append(h.Enter(), "bash", "-ec", script+"\nexit")
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	cmd.Env = h.site.env
 	return cmd
 }
 

@@ -17,13 +17,22 @@ type Site struct {
 	Patience time.Duration
 	// Switches has a bridge for each switch. Their ports are called HOST.INTERFACE.
 	Switches *Host
+
+	env []string // of all scripts and daemons
 }
 
 // New returns a site without hosts. It builds haldir, unless HALDIR_BINARY names it, and skips the test without root.
 func New(t *testing.T) *Site {
 	t.Helper()
 	testenv.Root(t)
-	s := &Site{T: t, Program: testenv.Haldir(t), Patience: testenv.Patience}
+	return NewWith(t, testenv.Haldir(t))
+}
+
+// NewWith is like New with a given program as haldir, and further variables for all scripts and daemons.
+func NewWith(t *testing.T, program string, env ...string) *Site {
+	t.Helper()
+	const path = "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
+	s := &Site{T: t, Program: program, Patience: testenv.Patience, env: append([]string{path}, env...)}
 	s.Switches = s.Host("switches")
 	return s
 }
