@@ -141,8 +141,8 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 	}
 }
 
-// replaceAtOnce replaces a file or folder with a new one, and removes what was set aside under its name. It is never
-// missing, because a running director would then write it again, over the new one.
+// replaceAtOnce replaces a file or folder with a new one, and removes what was set aside under its name. A running
+// director never finds it missing or half made.
 func replaceAtOnce(t *testing.T, path string, create func(path string) error) {
 	t.Helper()
 	scratch := t.TempDir()
@@ -218,18 +218,45 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 	}
 }
 
-// killEach kills each process except the supervisor. It calls prepare before each kill, and then waits
-// until the node has recovered.
-func (m *machine) killEach(prepare func()) {
+// killEach kills each process except the supervisor, and waits until the node has recovered. It calls meanwhile
+// between the end of a process and the start of its replacement. A living director repeats a write that has failed,
+// and would so undo changes of its files.
+func (m *machine) killEach(meanwhile func()) {
 	m.t.Helper()
 	for _, role := range []string{"speaker", "checker", "director"} {
-		prepare()
-		before := m.awaitPID(role)
-		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
-			m.t.Fatal(err)
-		}
-		m.awaitMaster(hasNewPID(role, before))
+		before := pids(m.awaitMaster(hasPID(role)))
+		m.whileSuspended(before["supervisor"], func() {
+			m.killAndAwait(before[role])
+			meanwhile()
+		})
+		m.awaitMaster(hasNewPID(role, before[role]))
 	}
+}
+
+// whileSuspended does something while a child of the test stands still.
+func (m *machine) whileSuspended(pid int, do func()) {
+	m.t.Helper()
+	testenv.Must(m.t, syscall.Kill(pid, syscall.SIGSTOP))
+	defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
+	testenv.Await(m.t, "a process to stop", func() bool {
+		var info unix.Siginfo
+		err := unix.Waitid(unix.P_PID, pid, &info, unix.WSTOPPED|unix.WNOHANG, nil)
+		return err == nil && info.Signo != 0
+	})
+	do()
+}
+
+// killAndAwait kills a process, and waits until all its threads have ended.
+func (m *machine) killAndAwait(pid int) {
+	m.t.Helper()
+	fd, err := unix.PidfdOpen(pid, 0)
+	testenv.Must(m.t, err)
+	defer unix.Close(fd)
+	testenv.Must(m.t, unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0))
+	testenv.Await(m.t, "a process to end", func() bool {
+		ended, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		return ended == 1
+	})
 }
 
 // startWithoutPrivilegeOverFiles runs haldir until the test ends, as a root that cannot access files of
