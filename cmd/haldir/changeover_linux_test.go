@@ -113,6 +113,10 @@ func (lan *network) replaceDaemon(node, command string) {
 func (lan *network) startKeepalived(node, config string) {
 	lan.Helper()
 	lan.replaceDaemon(node, "keepalived --dont-fork --log-console --vrrp --use-file "+lan.write(node+".conf", config))
+	lan.Await("keepalived on "+node, func() (string, bool) {
+		log := strings.Join(lan.running[node].Log(), "\n")
+		return log, entering.MatchString(log)
+	})
 }
 
 func (lan *network) startHaldir(node, config string) {
