@@ -80,7 +80,8 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 // p.one must not answer for the virtual addresses, nor name them as the sender of its requests.
 func (p *lingerPair) forgetNeighbours(use func()) {
 	// @th,64,128 is the target address of a neighbour advertisement.
-	p.Switches.Batch("nft -f -", `table bridge watch { counter claims {}; chain in { type filter hook prerouting priority 0;
+	p.Switches.Batch("nft -f -", `table bridge watch { counter claims {};
+		chain in { type filter hook prerouting priority 0;
 		iifname "one.eth0" arp saddr ip 203.0.113.10 counter name claims;
 		iifname "one.eth0" icmpv6 type nd-neighbor-advert \
 			@th,64,128 0x20010db8000a00000000000000000010 counter name claims; }; }`)

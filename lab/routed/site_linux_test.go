@@ -48,7 +48,8 @@ func buildSite(t *testing.T) *site {
 	s.router = s.host("router")
 	s.router.Sysctl("1", "ipv4/ip_forward", "ipv6/conf/all/forwarding",
 		"ipv4/fib_multipath_hash_policy", "ipv6/fib_multipath_hash_policy")
-	s.router.Plug("lan", "lan", "192.0.2.1/24", "2001:db8::1/64").Plug("wan", "wan", "198.51.100.1/24", "2001:db8:c::1/64")
+	s.router.Plug("lan", "lan", "192.0.2.1/24", "2001:db8::1/64")
+	s.router.Plug("wan", "wan", "198.51.100.1/24", "2001:db8:c::1/64")
 	s.client = s.host("client")
 	s.client.Plug("wan", "wan", "198.51.100.7/24", "2001:db8:c::7/64").Route("198.51.100.1", "2001:db8:c::1")
 	return s

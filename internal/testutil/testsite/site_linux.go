@@ -50,8 +50,9 @@ func (s *Site) Await(what string, met func() (found string, ok bool)) {
 		if time.Since(began) > s.Patience {
 			s.Fatalf("waited %v for %s, but found\n%s", s.Patience, what, found)
 		}
-		// Leave the processor to the daemons half of the time.
-		<-time.After(max(50*time.Millisecond, time.Since(looked), retry.PollPause(time.Since(looked), time.Since(began))))
+		// Leave the processor to the daemons at least half of the time.
+		took := time.Since(looked)
+		<-time.After(max(50*time.Millisecond, took, retry.PollPause(took, time.Since(began))))
 	}
 }
 
