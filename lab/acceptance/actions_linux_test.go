@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
 
 // victim returns the host whose server fails: a real server, or else the master with its proxy.
@@ -20,6 +23,47 @@ func (s *site) victim() *host {
 func (c *cell) reload(h *host, text string) {
 	h.write("haldir.toml", text)
 	c.run(h, "haldir reload")
+}
+
+// reloadBoth gives both nodes a file.
+func (c *cell) reloadBoth(text string) {
+	c.reload(c.backup, text)
+	c.reload(c.master, text)
+}
+
+// addAddress adds a virtual address, and sends all new connections there.
+func (c *cell) addAddress() {
+	old := c.service.Addr()
+	c.reloadBoth(c.edited(`"`+old.String()+`/24"`, fmt.Sprintf(`$0, "%v/24"`, old.Next())))
+	c.target.Store(new(netip.AddrPortFrom(old.Next(), c.service.Port())))
+}
+
+// takeWeight gives the first real server the weight 0.
+func (c *cell) takeWeight() {
+	address := `address = "` + c.reals[0].addresses[0].String() + `(:\d+)?"`
+	if strings.Contains(c.text, "[[service.real]]") {
+		c.reloadBoth(c.edited(address, "$0\nweight = 0"))
+	} else {
+		c.reloadBoth(c.edited(address, "$0, weight = 0"))
+	}
+}
+
+// edited returns the file of the recipe, in which each match of a regular expression is replaced.
+func (s *site) edited(pattern, replacement string) string {
+	text := regexp.MustCompile(pattern).ReplaceAllString(s.text, replacement)
+	if text == s.text {
+		s.Fatalf("the file has no %q", pattern)
+	}
+	return text
+}
+
+// upgrade installs the program under test. Afterwards, no process of the host may run the last release.
+func (c *cell) upgrade(h *host) {
+	c.run(h, "ln -sf '"+c.current+"' /usr/local/sbin/haldir; haldir upgrade")
+	const listOld = `for exe in /proc/[0-9]*/exe; do if [ $exe -ef '%s' ]; then echo $exe; fi; done`
+	if old := h.Run(fmt.Sprintf(listOld, c.lastRelease)); old != "" {
+		c.step.Omission = "the last release still runs: " + strings.Join(strings.Fields(old), ", ")
+	}
 }
 
 func (c *cell) closePort(h *host) {
@@ -43,8 +87,11 @@ func (c *cell) drill() {
 	defer c.outside.Crash()
 
 	drill := fmt.Sprintf("haldir drill failover --yes --rate 20 --ask http://%s/", c.service.Addr())
-	err := c.attempt(c.master, drill)
+	_, err := c.attempt(c.master, drill)
+	c.expectSuccess(err)
 	const notMeasured = 3
-	c.unmeasured = testsite.ExitStatus(err) == notMeasured
-	c.check(err)
+	if testsite.ExitStatus(err) == notMeasured {
+		const probeTolerates = 40 * time.Millisecond // 50 ms, less a step of the measurement
+		c.recorder.with(func(r *judge.Record) { r.Machine.Tolerance = probeTolerates })
+	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
-	"github.com/haldir-lb/haldir/lab/guest"
 )
 
 const (
@@ -25,62 +24,54 @@ const (
 // cell is a site while an event happens to it.
 type cell struct {
 	*site
-	step       *judge.Step   // the one in progress, or else the last
-	hold       time.Duration // how long that step is watched
-	unmeasured bool          // a drill could not be measured
-}
-
-// outcome is the result of playing a cell.
-type outcome struct {
-	judge.Record
-	Disturbed bool // the machine was too busy for the timers of the recipe
+	step    *judge.Step // the one in progress, or else the last
+	hurried bool        // that step is watched only until its effect is due
 }
 
 // play builds a fresh site, and plays an event on it.
-func play(t *testing.T, p place, versions programs) outcome {
-	s := &site{Site: testsite.New(t), recipe: p.row.read(t), programs: versions, recorder: &recorder{origin: time.Now()}}
+func play(t *testing.T, p place, versions programs) judge.Record {
+	s := &site{Site: testsite.New(t), recipe: p.recipe, programs: versions, recorder: &recorder{origin: time.Now()}}
 	if p.column.old {
-		s.Program = s.lastRelease // which does not know the key verdict
-	} else {
-		s.text += chatTable
+		s.Program = s.lastRelease
 	}
 	s.build()
-	c := &cell{site: s, hold: hold}
+	c := &cell{site: s}
 	if !c.awaitHealth() {
 		t.Fatalf("the pair does not become OK:\n%s", c.record().Timeline())
 	}
-	s.recorder.with(func(r *judge.Record) { r.Ready = s.recorder.now() })
 
-	stalled := c.watchMachine()
+	stopWatching := c.watchMachine()
 	stopClients := s.startClients()
 	defer stopClients()
 	c.pause(warmUp)
 	p.column.play(c)
-	c.awaitHealth()
 	c.watch()
+	stopWatching()
 	stopClients()
 	record := c.record()
 	record.Leftovers = c.stopAll()
-	return outcome{Record: record, Disturbed: c.unmeasured || stalled()}
+	return record
 }
 
-// watchMachine returns a function that reports whether a processor has since stood still for two of three advert
-// intervals. That can cause a takeover.
-func (c *cell) watchMachine() (stalled func() bool) {
-	var processors []*testenv.Stalls
-	if _, inside := guest.Inside(); !inside { // the clock of the guest stands still with it
-		processors = testenv.WatchProcessors(c)
+// watchMachine begins the time that is judged, and measures the stalls in it. stop ends that time.
+func (c *cell) watchMachine() (stop func()) {
+	// The cell has one processor. A stall of two advert intervals can cause a takeover.
+	machine := judge.Machine{Margin: c.margin(), Tolerance: 2 * c.router().Interval}
+	stalls := new(testenv.Stalls)
+	if c.proxies() { // the clock of the guest stands still with it
+		stalls = testenv.WatchProcessors(c)[0]
 	}
-	interval := c.router().Interval
-	began := time.Now()
-	return func() bool {
-		for at := began; at.Before(time.Now()); at = at.Add(interval) {
-			stoodStill := func(s *testenv.Stalls) bool { return s.Within(at, at.Add(3*interval)) > 2*interval }
-			if slices.ContainsFunc(processors, stoodStill) {
-				return true
+	c.recorder.with(func(r *judge.Record) {
+		r.Machine = machine
+		r.Watched.From = c.recorder.now()
+	})
+	return func() {
+		c.recorder.with(func(r *judge.Record) {
+			r.Watched.Until = c.recorder.now()
+			for from, until := range stalls.All() {
+				r.Machine.Stalls = append(r.Machine.Stalls, judge.Period{From: c.recorder.at(from), Until: c.recorder.at(until)})
 			}
-		}
-		return false
+		})
 	}
 }
 
@@ -89,55 +80,65 @@ func (c *cell) record() (record judge.Record) {
 	return record
 }
 
-func (c *cell) planned(name string, action func())  { c.do(name, judge.Planned, 0, action) }
-func (c *cell) slip(name string, action func())     { c.do(name, judge.Slip, 0, action) }
-func (c *cell) blunder(name string, action func())  { c.do(name, judge.Blunder, c.takeover(), action) }
-func (c *cell) recovery(name string, action func()) { c.do(name, judge.Recovery, 0, action) }
-
-func (c *cell) failure(name string, allowed time.Duration, action func()) {
-	c.do(name, judge.Failure, allowed, action)
+func (c *cell) planned(name string, e effect, action func()) {
+	c.do(judge.Step{Name: name, Kind: judge.Planned, Effect: judge.Effect(e)}, action)
 }
 
+func (c *cell) failure(name string, cost judge.Cost, e effect, action func()) {
+	c.do(judge.Step{Name: name, Kind: judge.Failure, Cost: cost, Effect: judge.Effect(e)}, action)
+}
+
+func (c *cell) slip(name string, e effect, action func()) {
+	c.do(judge.Step{Name: name, Kind: judge.Slip, Effect: judge.Effect(e)}, action)
+}
+
+func (c *cell) recovery(name string, e effect, action func()) {
+	c.do(judge.Step{Name: name, Kind: judge.Recovery, Effect: judge.Effect(e)}, action)
+}
+
+// hurry lets the next step follow as soon as the effect of the last one has been seen.
+func (c *cell) hurry() { c.hurried = true }
+
 // do watches the effect of the previous step, and takes the next one.
-func (c *cell) do(name string, kind judge.Kind, allowed time.Duration, action func()) {
+func (c *cell) do(step judge.Step, action func()) {
 	if c.step != nil {
 		c.watch()
 	}
-	c.step = &judge.Step{Name: name, Kind: kind, Allowed: allowed, Began: c.recorder.now()}
+	c.step = &step
+	c.hurried = false
+	if !c.lingers() {
+		step.Cost.MovesBreak = true
+	}
+	step.Began = c.recorder.now()
 	action()
-	c.step.Ended = c.recorder.now()
-	c.recorder.with(func(r *judge.Record) { r.Steps = append(r.Steps, *c.step) })
-}
-
-// run runs a command of the current step, which must succeed.
-func (c *cell) run(h *host, script string) { c.check(c.attempt(h, script)) }
-
-// attempt runs a command of the current step.
-func (c *cell) attempt(h *host, script string) error {
-	out, err := h.Try(script)
-	if out != "" {
-		c.step.Output += out + "\n"
-	}
-	return err
-}
-
-// check notes an error of the current step.
-func (c *cell) check(err error) {
-	if err != nil {
-		c.step.Err = err.Error()
-	}
+	step.Ended = c.recorder.now()
+	c.recorder.with(func(r *judge.Record) { r.Steps = append(r.Steps, step) })
 }
 
 func (c *cell) pause(d time.Duration) { testenv.Must(c, syncx.Sleep(c.Context(), d)) }
 
-// watch takes readings for the time of a hold.
+// watch takes readings until the last step has been watched for long enough.
 func (c *cell) watch() {
 	ticker := time.NewTicker(readingPeriod)
 	defer ticker.Stop()
-	for watched := time.Duration(0); watched < c.hold; watched += readingPeriod {
+	for {
 		<-ticker.C
+		now := c.recorder.now()
 		c.read()
+		if now >= c.endOfWatch() {
+			return
+		}
 	}
+}
+
+func (c *cell) endOfWatch() judge.Moment {
+	due := c.step.Ended + c.step.Effect.Within
+	if c.hurried {
+		return due + c.margin() + time.Second
+	}
+	// Connections and reports need time to show the cost of a late move. A pair that keeps moving must not keep the cell.
+	lastMove := min(c.recorder.lastAddressChange(), due)
+	return max(c.step.Ended+hold, due+judge.Notice, lastMove+judge.Lag)
 }
 
 // awaitHealth waits until both nodes say that the pair is OK with the preferred node as master, and reports whether

@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,14 +35,13 @@ type habit struct {
 
 func (r recipe) habits() []habit {
 	all := []habit{
-		{name: "new"},
 		{name: "young", life: time.Second},
-		{name: "busy", life: r.life},
-		{name: "idle", life: r.life, idle: true},
-		{name: "download", life: r.life, download: true},
+		{name: "busy", life: r.life()},
+		{name: "idle", life: r.life(), idle: true},
+		{name: "download", life: r.life(), download: true},
 	}
 	if r.proxies() {
-		all = append(all, habit{name: "HTTP/2", life: r.life, http2: true})
+		all = append(all, habit{name: "HTTP/2", life: r.life(), http2: true})
 	}
 	return all
 }
@@ -54,11 +54,20 @@ func (r recipe) pace() time.Duration {
 	return 100 * time.Millisecond
 }
 
-// startClients starts two clients with each habit, whose connections overlap, and the flows of a UDP service. stop
-// lets them finish their requests.
+// steadyPeriod returns the time between two connections of the steady client.
+func (r recipe) steadyPeriod() time.Duration {
+	if r.balances() {
+		return 250 * time.Millisecond
+	}
+	return 20 * time.Millisecond
+}
+
+// startClients starts the steady client, two clients with each habit, whose connections overlap, and the flows of a UDP
+// service. stop lets them finish their requests.
 func (s *site) startClients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
+	running.Go(func() { client{site: s, id: judge.Steady}.runSteadily(ctx) })
 	for _, h := range s.habits() {
 		for i, firstLife := range []time.Duration{h.life, h.life / 2} {
 			c := client{site: s, habit: h, id: fmt.Sprint(h.name, " ", i+1)}
@@ -90,6 +99,18 @@ func (c client) run(ctx context.Context, life time.Duration) {
 	}
 }
 
+// runSteadily opens connections with one request each, and does not wait for their answers.
+func (c client) runSteadily(ctx context.Context) {
+	var open sync.WaitGroup
+	defer open.Wait()
+	ticker := time.NewTicker(c.site.steadyPeriod())
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		open.Go(func() { c.useConnection(ctx, 0) })
+		<-ticker.C
+	}
+}
+
 // useConnection opens a connection, and uses it until it fails, its life is over, or the context ends.
 func (c client) useConnection(ctx context.Context, life time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, life)
@@ -114,7 +135,9 @@ func (c client) useConnection(ctx context.Context, life time.Duration) {
 type connection struct {
 	client
 	http   *http.ClientConn
-	body   io.Reader    // of the last answer
+	body   io.Reader // of the last answer
+	server string    // that has answered
+	opened judge.Moment
 	worked judge.Moment // when the last exchange ended
 	// abort ends the exchange that is in progress, and with it the connection.
 	ctx   context.Context
@@ -126,6 +149,7 @@ func (c *connection) exchange(action func() error) bool {
 	r := c.site.recorder
 	e := judge.Exchange{Client: c.id, Opens: c.ctx == nil, Since: c.worked, Began: r.now()}
 	if e.Opens {
+		c.opened = e.Began
 		e.Since = e.Began
 		c.ctx, c.abort = context.WithCancelCause(context.Background())
 	}
@@ -135,6 +159,8 @@ func (c *connection) exchange(action func() error) bool {
 		e.Err = essence(err)
 	}
 	e.Ended = r.now()
+	e.Opened = c.opened
+	e.Server = c.server
 	c.worked = e.Ended
 	r.with(func(record *judge.Record) { record.Exchanges = append(record.Exchanges, e) })
 	return e.Err == ""
@@ -160,7 +186,7 @@ func (c *connection) open() (err error) {
 	transport := http.Transport{
 		Protocols: new(http.Protocols),
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			conn, err := c.site.outside.Dial(dialer, "tcp", c.site.service.String())
+			conn, err := c.site.outside.Dial(dialer, "tcp", c.site.target.Load().String())
 			if err != nil {
 				return nil, err
 			}
@@ -189,6 +215,7 @@ func (c *connection) get(path string) error {
 		return err
 	}
 	c.body = response.Body
+	c.server = cmp.Or(response.Header.Get(serverHeader), c.server)
 	if response.StatusCode != http.StatusOK {
 		return errors.New(response.Status)
 	}

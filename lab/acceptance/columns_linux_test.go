@@ -2,8 +2,9 @@ package acceptance
 
 import (
 	"fmt"
-	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
 
 // column is an event in the life of a pair. It ends with the preferred node as master.
@@ -15,94 +16,107 @@ type column struct {
 	play func(*cell)
 }
 
+func (c column) String() string { return c.name }
+
 // crashes is how often a server dies in a loop.
 const crashes = 6
 
 var columns = []column{
 	{name: "nothing", play: func(c *cell) {
-		c.planned("nothing", func() {})
-		c.planned("still nothing", func() {})
+		c.planned("nothing", c.on(c.master), func() {})
+		c.planned("still nothing", c.on(c.master), func() {})
 	}},
 	{name: "failover", play: func(c *cell) {
-		c.planned("failover", func() { c.run(c.master, "haldir failover") })
-		c.planned("failback", func() { c.run(c.master, "haldir failback") })
+		c.failover()
+		c.failback()
 	}},
 	{name: "maintenance", play: func(c *cell) {
-		c.planned("maintenance on", func() { c.run(c.master, "haldir maintenance on") })
-		c.planned("maintenance off", func() { c.run(c.master, "haldir maintenance off") })
+		c.planned("maintenance on", c.on(c.backup).but(judge.Exposed), c.command(c.master, "haldir maintenance on"))
+		c.planned("maintenance off", c.back(), c.command(c.master, "haldir maintenance off"))
 	}},
 	{name: "restart", play: func(c *cell) {
-		for _, h := range []*host{c.backup, c.master} {
-			c.planned("stop "+h.Name, func() { c.check(h.haldir.Stop()) })
-			c.planned("start "+h.Name, h.haldir.Start)
-		}
+		c.planned("stop the backup", c.on(c.master).but(judge.Exposed), func() { c.expectSuccess(c.backup.haldir.Stop()) })
+		c.planned("start it", c.on(c.master), c.backup.haldir.Start)
+		c.planned("stop the master", c.on(c.backup).but(judge.Exposed), func() { c.expectSuccess(c.master.haldir.Stop()) })
+		c.planned("start it", c.back(), c.master.haldir.Start)
 	}},
 	{name: "upgrade", old: true, play: func(c *cell) {
-		for _, h := range []*host{c.backup, c.master} {
-			install := "ln -sf '" + c.current + "' /usr/local/sbin/haldir"
-			c.planned("upgrade "+h.Name, func() { c.run(h, install+"; haldir upgrade") })
-		}
+		c.planned("upgrade the backup", c.on(c.master), func() { c.upgrade(c.backup) })
+		c.planned("upgrade the master", c.on(c.master), func() { c.upgrade(c.master) })
 	}},
 	{name: "reload", play: func(c *cell) {
-		c.planned("reload both nodes", func() {
-			c.reload(c.backup, c.edited("= 150", "= 160"))
-			c.reload(c.master, c.edited("= 150", "= 160"))
-		})
+		if c.proxies() {
+			c.planned("a reload adds an address, which the clients use", c.on(c.master), c.addAddress)
+		} else {
+			c.planned("a reload gives a server no weight", c.on(c.master).without(c.reals[0]), c.takeWeight)
+		}
 	}},
 	{name: "drain", fits: recipe.balances, play: func(c *cell) {
+		real := c.reals[0]
 		inEachService := func(command, flags string) {
 			for _, service := range c.config.Services {
-				c.run(c.master, fmt.Sprint(command, " ", service.Name, " ", c.reals[0].addresses[0], flags))
+				c.run(c.master, fmt.Sprint(command, " ", service.Name, " ", real.addresses[0], flags))
 			}
 		}
-		c.planned("drain", func() { inEachService("haldir drain", fmt.Sprint(" --timeout ", c.life+hold)) })
-		c.planned("undrain", func() { inEachService("haldir undrain", "") })
+		timeout := fmt.Sprint(" --timeout ", c.life()+hold)
+		c.planned("drain", c.on(c.master).without(real), func() { inEachService("haldir drain", timeout) })
+		c.planned("undrain", c.on(c.master).with(real), func() { inEachService("haldir undrain", "") })
 	}},
 	{name: "drill", play: func(c *cell) {
-		c.planned("drill failover", c.drill)
+		c.planned("drill failover", c.on(c.master).withDetour(2, 2), c.drill)
 	}},
 
 	{name: "crash", play: func(c *cell) {
-		c.failure("the master crashes", c.takeover(), c.master.LosePower)
-		c.recovery("it boots", c.master.boot)
+		c.masterFails("the master crashes", c.master.LosePower)
+		c.recovery("it boots", c.back(), c.master.boot)
 	}},
 	{name: "cable", play: func(c *cell) {
-		c.failure("the master's cable is pulled", c.takeover(), func() { c.master.PullCable("eth0") })
-		c.recovery("it is plugged in", func() { c.master.RestoreCable("eth0") })
+		c.masterFails("the master's cable is pulled", func() { c.master.PullCable("eth0") })
+		c.recovery("it is plugged in", c.back(), func() { c.master.RestoreCable("eth0") })
 	}},
 	{name: "stall", play: func(c *cell) {
-		c.failure("the master stalls for a second", c.takeover(), func() {
+		const name = "the master stalls for a second"
+		stall := func() {
 			c.master.haldir.Suspend()
 			c.pause(time.Second)
 			c.master.haldir.Resume()
-		})
+		}
+		if c.takeover() > time.Second {
+			c.slip(name, c.on(c.master), stall)
+			return
+		}
+		// The kernel of the master may keep the address meanwhile, so that its return is no move.
+		returns := c.on(c.master).withDetour(1, 2).within(c.takeover())
+		c.failure(name, c.lossOf(c.master, c.takeover()), returns, stall)
 	}},
 	{name: "server-dies", play: func(c *cell) {
-		c.failure("a server dies", c.detection(), c.victim().server.Kill)
-		c.recovery("it starts", c.victim().server.Start)
+		c.serverFails("a server dies", c.afterDeath(), c.victim().server.Kill)
+		c.serverReturns("it starts", c.victim().server.Start)
 	}},
 	{name: "server-hangs", play: func(c *cell) {
-		c.failure("a server hangs", c.detection(), c.victim().hang)
-		c.recovery("it continues", c.victim().server.Resume)
+		c.serverFails("a server hangs", c.afterSilence(), c.victim().hang)
+		c.serverReturns("it continues", c.victim().server.Resume)
 	}},
 	{name: "server-off", fits: recipe.balances, play: func(c *cell) { // for a proxy, that is the crash
-		c.failure("a real server loses power", c.detection(), c.victim().LosePower)
-		c.recovery("it boots", c.victim().boot)
+		c.serverFails("a real server loses power", c.afterSilence(), c.victim().LosePower)
+		c.serverReturns("it boots", c.victim().boot)
 	}},
 	{name: "server-loop", fits: recipe.balances, play: func(c *cell) {
-		server := c.victim().server
-		for range crashes {
-			c.failure("a real server dies", c.detection(), server.Kill)
-			c.hold = c.detection()
-			c.recovery("it starts", server.Start)
-			c.hold = readingPeriod
+		real := c.victim()
+		for range crashes - 1 {
+			c.serverFails("a real server dies", c.afterDeath(), real.server.Kill)
+			c.hurry()
+			c.recovery("it starts", c.on(c.master), real.server.Start)
+			c.hurry()
 		}
-		c.hold = hold
+		c.serverFails("it dies for the last time", c.afterDeath(), real.server.Kill)
+		c.hurry()
+		c.recovery("it starts", c.on(c.master).with(real).within(c.dampedRise()), real.server.Start)
 	}},
 	{name: "proxy-loop", fits: recipe.proxies, play: func(c *cell) { // a healthy node has the address by then
 		proxy := c.master.server
-		c.failure("the master's proxy dies", c.detection(), proxy.Kill)
-		c.recovery("it starts and dies again and again, and then stays", func() {
+		c.serverFails("the master's proxy dies", c.afterDeath(), proxy.Kill)
+		c.serverReturns("it starts and dies again and again, and then stays", func() {
 			for range crashes - 1 {
 				proxy.Start()
 				c.pause(1500 * time.Millisecond)
@@ -112,21 +126,41 @@ var columns = []column{
 			proxy.Start()
 		})
 	}},
+	{name: "failover-dies", play: func(c *cell) {
+		c.failover()
+		c.hurry()
+		if c.proxies() {
+			c.proxyFails("the successor's proxy dies", c.backup, c.master, c.afterDeath(), c.backup.server.Kill)
+			c.recovery("it starts", c.on(c.master), c.backup.server.Start)
+			return
+		}
+		real := c.victim()
+		c.realServerFails("a real server dies", c.backup, c.afterDeath(), real.server.Kill)
+		c.recovery("it starts", c.on(c.backup).with(real).within(c.rise()), real.server.Start)
+		c.hurry()
+		c.failback()
+	}},
+	{name: "peak", play: func(c *cell) {
+		if c.proxies() {
+			c.peakAtProxies()
+		} else {
+			c.peakAtRealServers()
+		}
+	}},
 
 	{name: "master-closed", play: func(c *cell) {
-		c.blunder("the port is closed on the master", func() { c.closePort(c.master) })
-		c.recovery("it is opened", func() { c.openPort(c.master) })
+		closed := c.on(c.master).unserved().but(c.withClosedPort())
+		c.failure("the port is closed on the master", c.totalOutage(0), closed, func() { c.closePort(c.master) })
+		c.recovery("it is opened", c.on(c.master), func() { c.openPort(c.master) })
 	}},
 	{name: "backup-closed", play: func(c *cell) {
-		c.slip("the port is closed on the backup", func() { c.closePort(c.backup) })
-		var refusal error
-		c.slip("failover", func() { refusal = c.attempt(c.master, "haldir failover") })
-		c.recovery("the port is opened", func() {
-			c.openPort(c.backup)
-			if refusal == nil {
-				c.run(c.master, "haldir failback")
-			}
-		})
+		stays := c.on(c.master).but(c.withClosedPort())
+		c.slip("the port is closed on the backup", stays, func() { c.closePort(c.backup) })
+		if !c.onlyScript() {
+			c.slip("a failover is refused", stays, func() { c.expectRefusal(c.master, "haldir failover", 1, "80") })
+			c.hurry()
+		}
+		c.recovery("the port is opened", c.on(c.master), func() { c.openPort(c.backup) })
 	}},
 	{name: "backup-blind", fits: recipe.balances, play: func(c *cell) {
 		routes := func(verb string) {
@@ -134,22 +168,14 @@ var columns = []column{
 				c.run(c.backup, fmt.Sprint("ip route ", verb, " unreachable ", real.addresses[0]))
 			}
 		}
-		c.slip("the backup reaches no real server", func() { routes("add") })
-		c.recovery("it reaches them", func() { routes("del") })
+		c.slip("the backup reaches no real server", c.on(c.master).but(judge.Exposed), func() { routes("add") })
+		c.recovery("it reaches them", c.on(c.master), func() { routes("del") })
 	}},
 	{name: "bad-reload", play: func(c *cell) {
-		c.slip("a reload is refused", func() {
+		c.slip("a reload is refused", c.on(c.master).but(judge.Impaired), func() {
 			c.master.write("haldir.toml", c.edited("router_id", "ruoter_id"))
-			c.run(c.master, "haldir reload && exit 1 || true")
+			c.expectRefusal(c.master, "haldir reload", 2, "ruoter_id")
 		})
-		c.recovery("the file is corrected", func() { c.reload(c.master, c.text) })
+		c.recovery("the file is corrected", c.on(c.master), func() { c.reload(c.master, c.text) })
 	}},
-}
-
-// edited returns the file of the recipe with one change.
-func (s *site) edited(old, new string) string {
-	if !strings.Contains(s.text, old) {
-		s.Fatalf("the file has no %q", old)
-	}
-	return strings.Replace(s.text, old, new, 1)
 }

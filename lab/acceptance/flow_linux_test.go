@@ -25,13 +25,17 @@ func (s *site) runFlow(ctx context.Context, id string, to netip.AddrPort) {
 		return
 	}
 	defer conn.Close()
+	server := ""
 	for ctx.Err() == nil {
 		began := s.recorder.now()
-		// Since is not the last success, which would let one failure excuse the flow for ever.
-		e := judge.Exchange{Client: id, Since: began, Began: began}
-		if err := ask(conn); err != nil {
+		// Each datagram stands alone: none is repeated, and one failure must not excuse the flow for ever.
+		e := judge.Exchange{Client: id, Opened: began, Since: began, Began: began}
+		if answer, err := ask(conn); err == nil {
+			server = answer
+		} else {
 			e.Err = essence(err)
 		}
+		e.Server = server
 		e.Ended = s.recorder.now()
 		s.recorder.with(func(record *judge.Record) { record.Exchanges = append(record.Exchanges, e) })
 		_ = syncx.Sleep(ctx, s.pace())
@@ -39,13 +43,14 @@ func (s *site) runFlow(ctx context.Context, id string, to netip.AddrPort) {
 }
 
 // ask sends a datagram, and waits for the answer.
-func ask(conn net.Conn) error {
+func ask(conn net.Conn) (answer string, err error) {
 	if err := conn.SetDeadline(time.Now().Add(datagramTimeout)); err != nil {
-		return err
+		return "", err
 	}
 	if _, err := conn.Write([]byte("?")); err != nil {
-		return err
+		return "", err
 	}
-	_, err := conn.Read(make([]byte, 100))
-	return err
+	buffer := make([]byte, 100)
+	n, err := conn.Read(buffer)
+	return string(buffer[:n]), err
 }

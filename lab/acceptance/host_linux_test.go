@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
@@ -31,6 +33,7 @@ func (h *host) start() {
 	}
 	if h.haldir != nil {
 		h.openChat()
+		h.watchAddress()
 		h.pristine = h.kernelState()
 		h.haldir.Start()
 	}
@@ -40,6 +43,24 @@ func (h *host) start() {
 func (h *host) boot() {
 	h.PowerOn()
 	h.start()
+}
+
+// watchAddress records when the kernel of a node gets or loses the virtual address.
+func (h *host) watchAddress() {
+	if !slices.Contains(h.site.nodes(), h) {
+		return
+	}
+	updates := make(chan netlink.AddrUpdate)
+	h.Do(func() error { return netlink.AddrSubscribe(updates, h.site.Context().Done()) })
+	go func() {
+		has := false
+		for u := range updates {
+			if u.LinkAddress.IP.Equal(h.site.service.Addr().AsSlice()) && u.NewAddr != has {
+				has = u.NewAddr
+				h.site.recorder.addAddressChange(h.Name, has)
+			}
+		}
+	}()
 }
 
 // addHaldir gives the host a packaged unit, whose output belongs to the record.

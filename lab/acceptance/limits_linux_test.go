@@ -50,6 +50,11 @@ var limits = []limit{
 		fits:     func(recipe) bool { return true },
 		footnote: "The address stays with the closed port, and no client connects.",
 	},
+	{
+		columns:  "server-dies server-hangs proxy-loop failover-dies master-closed backup-closed",
+		fits:     recipe.onlyScript,
+		footnote: "With only a script, haldir misses a closed port, and counts on a backup without a proxy.",
+	},
 }
 
 func (l limit) affects(p place) bool {

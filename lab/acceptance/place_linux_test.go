@@ -14,11 +14,11 @@ var (
 
 // place is the position of a cell in the table.
 type place struct {
-	row    row
+	recipe recipe
 	column column
 }
 
-func (p place) String() string { return p.row.name + "/" + p.column.name }
+func (p place) String() string { return p.recipe.name + "/" + p.column.name }
 
 // cells returns the places in which an event fits a recipe, row by row.
 func cells(t *testing.T, rows []row, columns []column) (places []place) {
@@ -26,7 +26,7 @@ func cells(t *testing.T, rows []row, columns []column) (places []place) {
 		recipe := r.read(t)
 		for _, c := range columns {
 			if c.fits == nil || c.fits(recipe) {
-				places = append(places, place{row: r, column: c})
+				places = append(places, place{recipe: recipe, column: c})
 			}
 		}
 	}
@@ -36,8 +36,8 @@ func cells(t *testing.T, rows []row, columns []column) (places []place) {
 // selected returns the cells that the flags select.
 func selected(t *testing.T) []place {
 	places := cells(t,
-		pick(t, rows, *rowsFlag, func(r row) string { return r.name }),
-		pick(t, columns, *columnsFlag, func(c column) string { return c.name }))
+		pick(t, rows, *rowsFlag, row.String),
+		pick(t, columns, *columnsFlag, column.String))
 	if len(places) == 0 {
 		t.Fatal("none of these columns fits one of these rows")
 	}

@@ -16,16 +16,17 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// Each cell is played by a process of its own, on this kernel or in a guest. It prints the outcome, and the table
+// Each cell is played by a process of its own, on this kernel or in a guest. It prints the record, and the table
 // judges that.
 
-var playFlag = flag.Bool("play", false, "play one cell, and print its outcome for the process that judges it")
+var playFlag = flag.Bool("play", false, "play one cell, and print its record for the process that judges it")
 
 const (
-	outcomeMark = "outcome: "
+	recordMark = "record: "
 	// cellTimeout ends a player that hangs.
 	cellTimeout = 10 * time.Minute
 	// sideBySide is how many cells run at the same time on this kernel. They mostly wait.
@@ -43,24 +44,24 @@ func (p programs) environment() []string {
 
 // playerFlags makes these tests a player.
 func playerFlags(p place) []string {
-	return []string{"-test.run=^TestTable$", "-test.v", "-play", "-rows=" + p.row.name, "-columns=" + p.column.name}
+	return []string{"-test.run=^TestTable$", "-test.v", "-play", "-rows=" + p.recipe.name, "-columns=" + p.column.name}
 }
 
 func runPlayer(t *testing.T, p place) {
 	versions := programs{current: testenv.Haldir(t), lastRelease: os.Getenv(testenv.ReleaseVariable)}
 	text, err := json.Marshal(play(t, p, versions))
 	testenv.Must(t, err)
-	fmt.Printf("%s%s\n", outcomeMark, text)
+	fmt.Printf("%s%s\n", recordMark, text)
 }
 
-// parseOutcome finds the outcome in the output of a player that has ended with this error.
-func parseOutcome(output string, ended error) (o outcome, err error) {
-	before, rest, found := strings.Cut(output, outcomeMark)
+// parseRecord finds the record in the output of a player that has ended with this error.
+func parseRecord(output string, ended error) (r judge.Record, err error) {
+	before, rest, found := strings.Cut(output, recordMark)
 	text, after, _ := strings.Cut(rest, "\n")
 	if ended != nil || !found {
-		return o, fmt.Errorf("the cell was not played to its end: %v\n%s%s", ended, before, after)
+		return r, fmt.Errorf("the cell was not played to its end: %v\n%s%s", ended, before, after)
 	}
-	return o, json.Unmarshal([]byte(text), &o)
+	return r, json.Unmarshal([]byte(text), &r)
 }
 
 // playHere plays cells on this kernel, spread over its processors.
@@ -83,34 +84,34 @@ func (tb *table) playHere(places []place) {
 	running.Wait()
 }
 
-// playOn plays a cell on one processor, and enters its outcome.
+// playOn plays a cell on one processor, and enters its record.
 func (tb *table) playOn(cpu int, p place) {
-	o, err := tb.playOnce(cpu, p)
+	r, err := playOnce(tb.Context(), tb.versions, cpu, p)
 	for range attempts - 1 {
-		if o.inconclusive(p) {
-			fmt.Printf("%-26s again, because the machine stalled%s\n", p, firstOfEachRule(o.Breaches()))
-			o, err = tb.playOnce(cpu, p)
+		if err == nil && r.Inconclusive() {
+			fmt.Printf("%-26s again, because the machine stalled%s\n", p, firstOfEachRule(r.Breaches()))
+			r, err = playOnce(tb.Context(), tb.versions, cpu, p)
 		}
 	}
-	tb.enter(p, o, err)
+	tb.enter(p, r, err)
 }
 
 // playOnce gives the player priority, because an interval of 100 ms does not suit a busy machine. It binds the whole
 // cell to one processor, as in a guest. A hypervisor pauses processors one by one, and a process on a paused one looks
 // hung from the others.
-func (tb *table) playOnce(cpu int, p place) (outcome, error) {
-	ctx, cancel := context.WithTimeout(tb.Context(), cellTimeout)
+func playOnce(ctx context.Context, versions programs, cpu int, p place) (judge.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, cellTimeout)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
-		return outcome{}, err
+		return judge.Record{}, err
 	}
 	args := []string{"--cpu-list", strconv.Itoa(cpu), "nice", "-n", "-10", self}
 	player := exec.CommandContext(ctx, "taskset", append(args, playerFlags(p)...)...)
-	player.Env = append(os.Environ(), tb.versions.environment()...)
+	player.Env = append(os.Environ(), versions.environment()...)
 	player.WaitDelay = testenv.Patience
 	output, err := player.CombinedOutput()
-	return parseOutcome(string(output), err)
+	return parseRecord(string(output), err)
 }
 
 var (
@@ -130,11 +131,11 @@ func (tb *table) guestFiles(places []place) (guest.Files, guest.Step) {
 		testenv.Must(tb, files.AddProgram(program))
 	}
 	for _, p := range places {
-		if _, found := p.row.read(tb).udpListener(); found {
+		if _, found := p.recipe.udpListener(); found {
 			files[streamModule] = streamModule
 		}
-		if path := p.row.rulesInGuest(); p.row.firewall != nil && files[path] == "" {
-			files[path] = p.row.recordRules(tb)
+		if path := p.recipe.rulesInGuest(); p.recipe.firewall != nil && files[path] == "" {
+			files[path] = p.recipe.recordRules(tb)
 		}
 	}
 	tests, err := guest.TestStep(tb.Context(), nil, files, ".", tb.TempDir(), nil)
@@ -156,8 +157,8 @@ func (tb *table) playInGuest(places []place, files guest.Files, tests guest.Step
 		if result.ExitStatus() != 0 {
 			ended = fmt.Errorf("%v", result)
 		}
-		o, err := parseOutcome(output.String(), ended)
-		tb.enter(places[0], o, err)
+		r, err := parseRecord(output.String(), ended)
+		tb.enter(places[0], r, err)
 		places = places[1:]
 		output.Reset()
 	}

@@ -20,8 +20,9 @@ func (s *site) read() (readings []judge.Reading) {
 		if !h.haldir.Running() {
 			continue
 		}
-		r := judge.Reading{At: s.recorder.now(), Node: h.Name, Started: h.haldir.Started.Sub(s.recorder.origin)}
+		r := judge.Reading{At: s.recorder.now(), Node: h.Name, Started: s.recorder.at(h.haldir.Started)}
 		r.Status, r.Verdict = h.checkStatus()
+		r.OK = strings.HasPrefix(r.Verdict, "OK")
 		r.Metrics = claimOfMetrics(h.scrape())
 		r.Log = claimOfLog(s.recorder.lastVerdict(h.Name))
 		if s.chats() {

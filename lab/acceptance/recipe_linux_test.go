@@ -1,7 +1,6 @@
 package acceptance
 
 import (
-	"cmp"
 	"net/netip"
 	"regexp"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // recipe is a row as its page stands today.
@@ -21,6 +19,7 @@ type recipe struct {
 	text   string // of the file
 	config *config.Config
 	keyed  bool // the page makes a key for the pair
+	slowed bool // the file has a longer interval than the page
 }
 
 func (r row) read(tb testing.TB) recipe {
@@ -34,14 +33,14 @@ func (r row) read(tb testing.TB) recipe {
 	if !strings.Contains(text, "[api]") { // without it, there would be no metrics to judge
 		text += "\n[api]\nlisten = \"127.0.0.1:9512\"\n"
 	}
+	printed := text
 	if strings.Contains(text, "[[service]]") { // it runs in the guest, which is too slow for shorter intervals
 		text = regexp.MustCompile(`interval *= "\d+ms"`).ReplaceAllString(text, `interval = "1s"`)
 	}
 	parsed, err := load.Texts([]config.Text{{Name: testsite.ConfigPath, Text: text}}, load.Options{Node: "client"})
 	testenv.Must(tb, err)
-	r.life = cmp.Or(r.life, 10*time.Second)
 	keyed := strings.Contains(testenv.Page(tb, r.page), "haldir pair key >")
-	return recipe{row: r, text: text, config: parsed, keyed: keyed}
+	return recipe{row: r, text: text, config: parsed, keyed: keyed, slowed: text != printed}
 }
 
 // balances reports whether the nodes forward with IPVS.
@@ -62,27 +61,46 @@ func (r recipe) udpListener() (netip.AddrPort, bool) {
 
 func (r recipe) router() config.VRRP { return r.config.VRRP[0] }
 
-// margin is added to each timer, for the work that follows it.
-const margin = time.Second
+func (r recipe) lingers() bool { return r.router().Linger > 0 }
+func (r recipe) syncs() bool   { return r.config.Sync != nil }
 
-// takeover returns how long the backup may take to replace a silent master.
-func (r recipe) takeover() time.Duration {
-	v := r.router()
-	return vrrp.MasterDownInterval(v.Priorities.Lowest(), v.Interval) + margin
-}
-
-// detection returns how long the pair may take to replace a proxy or a real server that has failed.
-func (r recipe) detection() time.Duration {
+// checks returns the checks of the real servers, or of the proxy.
+func (r recipe) checks() (all []config.Check) {
 	if r.balances() {
-		return untilDown(r.config.Services[0].Checks[0]) + margin
+		return r.config.Services[0].Checks
 	}
-	return untilDown(*r.router().Track[0].Check) + r.takeover()
+	for _, t := range r.router().Track {
+		all = append(all, *t.Check)
+	}
+	return all
 }
 
-// untilDown returns the longest time from the failure of a server to the verdict of its check.
-func untilDown(c config.Check) time.Duration {
-	repetition := max(cmp.Or(c.EveryDoubt, c.Every), c.Timeout)
-	return c.Every + time.Duration(c.Fall-1)*repetition + c.Timeout
+// check returns the check that finds a failure first.
+func (r recipe) check() config.Check { return r.checks()[0] }
+
+// checksAnswers reports whether that check sends a request, and does not only connect.
+func (r recipe) checksAnswers() bool { return r.check().Type != "tcp" }
+
+// onlyScript reports whether a script is all that watches the proxy. haldir then knows neither its port, nor what a
+// failure of the script means.
+func (r recipe) onlyScript() bool {
+	return r.proxies() && r.router().Track[0].Kind == config.TrackScript
+}
+
+// life returns how long the lasting connections stay open. Only the sync keeps them beyond a linger.
+func (r recipe) life() time.Duration {
+	if r.syncs() {
+		return time.Minute
+	}
+	return 10 * time.Second
+}
+
+// margin returns what is added to each time of the manual. The guest is some 15 times slower.
+func (r recipe) margin() time.Duration {
+	if r.balances() {
+		return time.Second
+	}
+	return 200 * time.Millisecond
 }
 
 // needPrograms skips the test if a program of the recipe is missing.
@@ -90,6 +108,7 @@ func (r recipe) needPrograms(tb testing.TB) {
 	testenv.Program(tb, "nginx", "nginx")
 	if r.proxies() {
 		testenv.Program(tb, "haproxy", "haproxy")
+		testenv.Program(tb, "curl", "curl")
 	}
 	if r.firewall != nil {
 		testenv.Program(tb, "firewall", r.firewall.daemon)

@@ -16,7 +16,8 @@ type recorder struct {
 	record judge.Record
 }
 
-func (r *recorder) now() judge.Moment { return time.Since(r.origin) }
+func (r *recorder) now() judge.Moment           { return r.at(time.Now()) }
+func (r *recorder) at(t time.Time) judge.Moment { return t.Sub(r.origin) }
 
 // with gives a function sole access to the record.
 func (r *recorder) with(use func(*judge.Record)) {
@@ -32,6 +33,22 @@ func (r *recorder) addLine(host, text string) {
 	r.with(func(record *judge.Record) {
 		record.Log = append(record.Log, judge.Line{At: r.now(), Host: host, Text: text})
 	})
+}
+
+func (r *recorder) addAddressChange(node string, has bool) {
+	r.with(func(record *judge.Record) {
+		record.Addresses = append(record.Addresses, judge.AddressChange{At: r.now(), Node: node, Has: has})
+	})
+}
+
+// lastAddressChange returns when a node last got or lost the address.
+func (r *recorder) lastAddressChange() (at judge.Moment) {
+	r.with(func(record *judge.Record) {
+		if n := len(record.Addresses); n > 0 {
+			at = record.Addresses[n-1].At
+		}
+	})
+	return at
 }
 
 // lastVerdict returns the last line with a verdict that a host has logged.

@@ -9,26 +9,18 @@ import (
 	"text/tabwriter"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
 
-func markOf(broken []judge.Rule) string {
-	if len(broken) == 0 {
-		return "ok"
-	}
-	return fmt.Sprint(broken)
-}
-
-// render returns the table, turned so that it fits a terminal, and the reasons of the listed cells.
+// render returns the table, turned so that it fits a terminal, and the footnotes of its limits.
 func render(places []place, mark func(place) string) string {
 	var recipes []string
 	lines := make(map[string]map[string]string) // the marks by column and row
 	for _, p := range places {
-		recipes = append(recipes, p.row.name)
+		recipes = append(recipes, p.recipe.name)
 		if lines[p.column.name] == nil {
 			lines[p.column.name] = make(map[string]string)
 		}
-		lines[p.column.name][p.row.name] = mark(p)
+		lines[p.column.name][p.recipe.name] = mark(p)
 	}
 	recipes = slices.Compact(recipes)
 
@@ -47,9 +39,9 @@ func render(places []place, mark func(place) string) string {
 		fmt.Fprintln(w)
 	}
 	_ = w.Flush() // a Builder does not fail
-	for _, f := range faults {
-		if slices.ContainsFunc(places, f.affects) {
-			fmt.Fprintf(&text, "\n[%d] %s", f.rule, f.reason)
+	for i, l := range limits {
+		if slices.ContainsFunc(places, l.affects) {
+			fmt.Fprintf(&text, "\n%s: %s", letterOf(i), l.footnote)
 		}
 	}
 	return text.String() + "\n"
@@ -58,7 +50,7 @@ func render(places []place, mark func(place) string) string {
 // This also finds a page whose recipe the table can no longer read, without playing a cell.
 func TestPageShowsTheTable(t *testing.T) {
 	const page = "docs/development/reliability.md"
-	want := render(cells(t, rows, columns), func(p place) string { return markOf(listed(p)) })
+	want := render(cells(t, rows, columns), passingMark)
 	if !strings.Contains(testenv.Page(t, page), want) {
 		t.Errorf("%s must contain:\n%s", page, want)
 	}

@@ -1,11 +1,11 @@
 package acceptance
 
 import (
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -19,10 +19,9 @@ type row struct {
 	// file returns the configuration. If it is nil, that is the first one of the page.
 	file     func(testing.TB) string
 	firewall *firewall // nil if the hosts have none
-	// life is how long the lasting connections stay open. If it is zero, they end well within a linger, which is the
-	// limit that the pages state.
-	life time.Duration
 }
+
+func (r row) String() string { return r.name }
 
 const production = "docs/production.md"
 
@@ -30,12 +29,13 @@ var rows = []row{
 	{name: "quick-start", page: "README.md"},
 	{name: "ufw", page: production, variant: "Proxy", firewall: &ufw},
 	{name: "firewalld", page: production, variant: "Proxy", firewall: &firewalld},
+	{name: "imported", page: "docs/keepalived.md", file: importedFile},
 	{name: "balancing", page: "README.md", file: balancingFile},
 	{name: "dr", page: "docs/tutorials/dr.md"},
 	{name: "tun", page: "docs/tutorials/tun.md"},
 	{name: "snat", page: "etc/examples/snat-pair.toml", file: snatFile},
-	{name: "dr-sync", page: production, variant: "DR", firewall: &firewalld, life: time.Minute},
-	{name: "nat-sync", page: production, variant: "NAT", firewall: &firewalld, life: time.Minute},
+	{name: "dr-sync", page: production, variant: "DR", firewall: &firewalld},
+	{name: "nat-sync", page: production, variant: "NAT", firewall: &firewalld},
 }
 
 // blocks returns the blocks of the row's page that are for its variant.
@@ -63,6 +63,15 @@ func balancingFile(tb testing.TB) string {
 	readme := testenv.Blocks(tb, "README.md")
 	quickStart := tomlBlock(tb, readme, "[[vrrp]]")
 	return aboutTheProxy.ReplaceAllString(quickStart, "") + tomlBlock(tb, readme, "[[service]]")
+}
+
+// importedFile translates a keepalived.conf with the program under test.
+func importedFile(tb testing.TB) string {
+	tb.Helper()
+	conf := testenv.Path(tb, "lab/acceptance/testdata/keepalived.conf")
+	text, err := exec.Command(testenv.Haldir(tb), "import", "keepalived", "web1="+conf, "web2=100").Output()
+	testenv.Must(tb, err)
+	return string(text)
 }
 
 func snatFile(tb testing.TB) string { return testenv.Page(tb, "etc/examples/snat-pair.toml") }

@@ -12,8 +12,22 @@ import (
 
 // The pages leave the servers to the reader, or give them a file that closes each connection at once.
 
-// backlog is how many connections wait for a server that hangs.
-const backlog = 32
+const (
+	// serverHeader has the name of the proxy or the real server that has answered.
+	serverHeader = "X-Server"
+	// proxyPlaces is how many connections a proxy serves at a time.
+	proxyPlaces = 100
+	// slowAnswer is how long a real server takes while it has the file slow. That exceeds the timeout of its check.
+	slowAnswer = 1500 * time.Millisecond
+)
+
+// backlog returns how many connections wait for a server. A proxy needs room for a peak, and the guest can fill only a few.
+func (r recipe) backlog() int {
+	if r.balances() {
+		return 32
+	}
+	return 512
+}
 
 const nginxFile = `daemon off;
 master_process off;
@@ -24,7 +38,10 @@ http {
 	access_log off;
 	server {
 		listen %d backlog=%d;%s
-		location / { return 200 "served\n"; }
+		add_header ` + serverHeader + ` $hostname;
+		location / { if (-f /etc/haldir/slow) { rewrite ^ /slow last; } return 200 "served\n"; }
+		location /slow { auth_basic slow; auth_basic_user_file /dev/null; auth_delay %dms; error_page 401 = @served; }
+		location @served { return 200 "served\n"; }
 		location /download { root /etc/haldir; limit_rate 1k; output_buffers 1 1k; }
 	}
 }
@@ -36,13 +53,13 @@ const streamModule = "/usr/lib/nginx/modules/ngx_stream_module.so"
 const nginxWithUDP = `load_module ` + streamModule + `;
 %s
 stream {
-	server { listen %d udp; return served; }
+	server { listen %d udp; return $hostname; }
 }
 `
 
 const haproxyFile = `global
 	nbthread 1
-	maxconn 200
+	maxconn %d
 listen web
 	mode http
 	timeout client 2m
@@ -51,6 +68,7 @@ listen web
 	bind *:80 backlog %d
 	bind *:443
 	monitor-uri /health
+	http-response set-header ` + serverHeader + ` %s
 	server application %s
 `
 
@@ -62,7 +80,7 @@ func (h *host) addNginx(port uint16) {
 			otherPorts += fmt.Sprintf(" listen %d;", listener.Port())
 		}
 	}
-	file := fmt.Sprintf(nginxFile, port, backlog, otherPorts)
+	file := fmt.Sprintf(nginxFile, port, h.site.backlog(), otherPorts, slowAnswer.Milliseconds())
 	if listener, found := h.site.udpListener(); found {
 		file = fmt.Sprintf(nginxWithUDP, file, listener.Port())
 	}
@@ -75,17 +93,20 @@ func (h *host) addNginx(port uint16) {
 }
 
 func (h *host) addHAProxy(application netip.AddrPort) {
-	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, backlog, application))
+	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, proxyPlaces, h.site.backlog(), h.Name, application))
 	h.server = h.Daemon("haproxy -db -f /etc/haldir/haproxy.cfg")
 	h.port = h.site.service.Port()
 }
 
-// hang suspends the server, and fills its backlog, as the clients of a busy site would within a moment. Until then, a
-// check of its port still passes.
+// hang suspends the server. For a check of its port, it also fills the backlog, as the clients of a busy site would
+// within a moment.
 func (h *host) hang() {
 	h.server.Suspend()
+	if h.site.checksAnswers() {
+		return
+	}
 	listener := netip.AddrPortFrom(h.addresses[0], h.port)
-	for range backlog + 1 {
+	for range h.site.backlog() + 1 {
 		conn, err := h.Dial(net.Dialer{Timeout: 200 * time.Millisecond}, "tcp", listener.String())
 		if err != nil {
 			return

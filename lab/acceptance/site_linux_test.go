@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
@@ -21,6 +24,8 @@ type site struct {
 	master, backup *host          // by their priorities, whatever their roles are
 	reals          []*host
 	service        netip.AddrPort
+	target         atomic.Pointer[netip.AddrPort] // of new connections; at first the service
+	old            bool                           // the hosts boot with 0.6.0
 }
 
 var (
@@ -34,6 +39,13 @@ var (
 // build creates the networks, and boots the machines.
 func (s *site) build() {
 	s.service = netip.AddrPortFrom(s.router().VIPs()[0], 80)
+	s.target.Store(&s.service)
+	version, err := exec.Command(s.Program, "version").Output()
+	testenv.Must(s, err)
+	s.old = strings.HasPrefix(string(version), "haldir 0.6.0\n")
+	if !s.old { // which does not know the key verdict
+		s.text += chatTable
+	}
 	s.addRouter()
 	s.outside = s.Host("client")
 	connect(s.outside, clientAddress)
@@ -91,7 +103,7 @@ func (s *site) newNode(name string, number int) *host {
 		h.setup = s.firewall.setup(s.blocks(s))
 	default:
 		h.setup = "nft -f " + s.rulesInGuest() + "\n"
-		if s.Program != s.current && s.config.Services[0].NAT() { // the manual of 0.6.0 asks for this
+		if s.old && s.config.Services[0].NAT() { // the manual of 0.6.0 asks for this
 			h.setup += "sysctl -w net.ipv4.vs.conntrack=1\n"
 		}
 	}

@@ -20,7 +20,8 @@ import (
 var (
 	kernelFlag    = flag.String("kernel", guest.DefaultKernel, "`series` of the kernel for the rows with IPVS")
 	guestsFlag    = flag.Int("guests", runtime.NumCPU(), "`number` of guests that share the rows with IPVS")
-	timelinesFlag = flag.Bool("timelines", false, "also print the timelines of the cells that end as expected")
+	timelinesFlag = flag.Bool("timelines", false, "also print the timelines of the cells that pass")
+	strictFlag    = flag.Bool("strict", false, "fail if a selected cell is skipped")
 )
 
 func TestMain(m *testing.M) {
@@ -32,6 +33,7 @@ func TestMain(m *testing.M) {
 
 // TestTable plays the selected cells, and prints the table. Rows with a proxy run on this kernel, the others in guests.
 func TestTable(t *testing.T) {
+	forbidSkip(t)
 	testenv.Long(t)
 	testenv.Root(t)
 	places := selected(t)
@@ -45,7 +47,7 @@ func TestTable(t *testing.T) {
 	tb := newTable(t, places)
 	var here, inGuests []place
 	for _, p := range tb.places {
-		if p.row.read(t).balances() {
+		if p.recipe.balances() {
 			inGuests = append(inGuests, p)
 		} else {
 			here = append(here, p)
@@ -61,7 +63,7 @@ func TestTable(t *testing.T) {
 	}
 	tb.playHere(here)
 	running.Wait()
-	fmt.Print("\n", render(tb.places, func(p place) string {
+	fmt.Print("\nEach cell shows the longest gap between two answers to new connections, in seconds.\n\n", render(tb.places, func(p place) string {
 		return cmp.Or(tb.marks[p.String()], "FAIL") // its guest has ended
 	}))
 }
@@ -87,7 +89,7 @@ type table struct {
 // newTable finds or builds the programs. In a clone that lacks the last release, it leaves out the cells that need it.
 func newTable(t *testing.T, places []place) *table {
 	for _, p := range places {
-		p.row.read(t).needPrograms(t)
+		p.recipe.needPrograms(t)
 	}
 	tb := &table{T: t, places: places, marks: make(map[string]string)}
 	tb.versions.current = testenv.Haldir(t)
@@ -97,7 +99,10 @@ func newTable(t *testing.T, places []place) *table {
 		program := t.TempDir() + "/haldir"
 		err := testenv.BuildLastRelease(t.Context(), program)
 		if errors.Is(err, testenv.ErrNoRelease) {
-			t.Run("upgrade", func(t *testing.T) { t.Skip(err) })
+			t.Run("upgrade", func(t *testing.T) {
+				forbidSkip(t)
+				t.Skip(err)
+			})
 			tb.places = slices.DeleteFunc(places, old)
 			return tb
 		}
@@ -107,36 +112,42 @@ func newTable(t *testing.T, places []place) *table {
 	return tb
 }
 
-func (o outcome) asListed(p place) bool { return slices.Equal(judge.Broken(o.Breaches()), listed(p)) }
-
-// inconclusive reports whether a busy machine may explain a surprise.
-func (o outcome) inconclusive(p place) bool { return o.Disturbed && !o.asListed(p) }
-
-// enter judges a cell, as a subtest.
-func (tb *table) enter(p place, o outcome, err error) {
-	tb.mu.Lock()
-	defer tb.mu.Unlock()
-	tb.marks[p.String()] = "FAIL" // unless it can be judged
-	defer func() { fmt.Printf("%-26s %s\n", p, tb.marks[p.String()]) }()
-	tb.Run(p.String(), func(t *testing.T) {
-		testenv.Must(t, err)
-		breaches := o.Breaches()
-		broken := judge.Broken(breaches)
-		mark := markOf(broken)
-		if *timelinesFlag || !o.asListed(p) {
-			fmt.Printf("\n%s%s\n%s\n", p, firstOfEachRule(breaches), o.Timeline()) // at once, unlike the log of a test
-		}
-		switch {
-		case o.inconclusive(p) && !slices.Contains(broken, judge.Truthful): // no stall excuses a repeated false report
-			tb.marks[p.String()] = "busy"
-			t.Skip("the machine was too busy for the timers of the recipe")
-		case !o.asListed(p):
-			tb.marks[p.String()] = "FAIL " + mark
-			t.Errorf("the cell breaks the rules %v, but is listed for %v", broken, listed(p))
-		default:
-			tb.marks[p.String()] = mark
+// forbidSkip makes a test fail that skips, if the run has to judge all its cells.
+func forbidSkip(t *testing.T) {
+	t.Cleanup(func() {
+		if *strictFlag && t.Skipped() {
+			t.Error("a selected cell was not judged")
 		}
 	})
+}
+
+// enter judges a cell, as a subtest.
+func (tb *table) enter(p place, r judge.Record, err error) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	mark := "FAIL" // unless it can be judged
+	tb.Run(p.String(), func(t *testing.T) {
+		forbidSkip(t)
+		testenv.Must(t, err)
+		breaches := r.Breaches()
+		broken := judge.Broken(breaches)
+		if *timelinesFlag || len(broken) > 0 {
+			fmt.Printf("\n%s%s\n%s\n", p, firstOfEachRule(breaches), r.Timeline()) // at once, unlike the log of a test
+		}
+		gap := fmt.Sprintf(" %.2f", r.LongestGap().Seconds())
+		switch {
+		case len(broken) == 0:
+			mark = passingMark(p) + gap
+		case r.Inconclusive() && !slices.Contains(broken, judge.Truthful): // no stall excuses a repeated false report
+			mark = "busy"
+			t.Skip("the machine was too busy for the timers of the recipe")
+		default:
+			mark = fmt.Sprint("FAIL ", broken, gap)
+			t.Errorf("the cell breaks the rules %v", broken)
+		}
+	})
+	tb.marks[p.String()] = mark
+	fmt.Printf("%-26s %s\n", p, mark)
 }
 
 // firstOfEachRule lists the first few breaches of each rule.

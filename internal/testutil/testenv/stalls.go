@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"context"
+	"iter"
 	"sync"
 	"testing"
 	"time"
@@ -51,12 +52,24 @@ func (s *Stalls) Add(from, to time.Time) {
 	s.all = append(s.all, stall{from: from, to: to})
 }
 
-// Lengths returns how long each stall has lasted.
-func (s *Stalls) Lengths() (lengths []time.Duration) {
+// All returns the beginning and the end of each stall so far.
+func (s *Stalls) All() iter.Seq2[time.Time, time.Time] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.all {
-		lengths = append(lengths, one.to.Sub(one.from))
+	all := s.all
+	return func(yield func(from, to time.Time) bool) {
+		for _, one := range all {
+			if !yield(one.from, one.to) {
+				return
+			}
+		}
+	}
+}
+
+// Lengths returns how long each stall has lasted.
+func (s *Stalls) Lengths() (lengths []time.Duration) {
+	for from, to := range s.All() {
+		lengths = append(lengths, to.Sub(from))
 	}
 	return lengths
 }

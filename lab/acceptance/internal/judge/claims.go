@@ -8,6 +8,35 @@ import (
 // Lag is how long haldir may take to report what clients see.
 const Lag = 15 * time.Second
 
+// past returns the period whose events a reading need not show yet.
+func (r Reading) past() Period { return Period{From: r.At - Lag, Until: r.At} }
+
+// wrongHealth finds the readings that contradict the effect of a step, once that is due and the Lag is over.
+func (r Record) wrongHealth() (found []Breach) {
+	for _, reading := range r.Readings {
+		s := r.stepAt(reading.At)
+		due := s.Ended + max(Lag, s.Effect.Within+Notice)
+		if reading.At >= due && !r.shows(reading, s.Effect.Health) {
+			const text = "after %q, the pair is %s, but %v"
+			found = append(found, breach(Truthful, reading.past(), text, s.Name, s.Effect.Health, reading))
+		}
+	}
+	return found
+}
+
+func (r Record) shows(reading Reading, health Health) bool {
+	switch health {
+	case Sound:
+		return reading.OK
+	case Impaired:
+		warnsMeanwhile := func(other Reading) bool { return !other.OK && (other.At-reading.At).Abs() < Notice }
+		return reading.Status == Redundant && slices.ContainsFunc(r.Readings, warnsMeanwhile)
+	case Exposed:
+		return reading.Status != Redundant
+	}
+	return true
+}
+
 // falseClaims finds the readings that contradict what the clients have seen for all of the Lag before.
 func (r Record) falseClaims() (found []Breach) {
 	for _, reading := range r.Readings {
@@ -19,10 +48,11 @@ func (r Record) falseClaims() (found []Breach) {
 		green := slices.Contains(claims, Redundant) || slices.Contains(claims, Served)
 		switch {
 		case reading.At-reading.Started < Lag: // the node has not seen all of that
+		case r.stepAt(reading.At).Effect.Health == Unseen:
 		case outage && green:
-			found = append(found, breach(Truthful, reading.At, "no client can connect, but %v", reading))
+			found = append(found, breach(Truthful, reading.past(), "no client can connect, but %v", reading))
 		case calm && slices.Contains(claims, NotServed):
-			found = append(found, breach(Truthful, reading.At, "all clients are served, but %v", reading))
+			found = append(found, breach(Truthful, reading.past(), "all clients are served, but %v", reading))
 		}
 	}
 	return found
@@ -59,7 +89,7 @@ func (r Record) lastingDisagreements() (found []Breach) {
 		case !continues:
 			first[reading.Node] = reading
 		case reading.At-earlier.At > Lag:
-			found = append(found, breach(Truthful, reading.At, "for more than %v, %v", Lag, reading))
+			found = append(found, breach(Truthful, reading.past(), "for more than %v, %v", Lag, reading))
 		}
 	}
 	return found

@@ -1,59 +1,76 @@
 package judge
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
-// Notice is the time in which a client that sends learns that its connection is gone, or gives up opening one.
-const Notice = 4 * time.Second
-
-// excuse is a period in which the service may be down.
-type excuse struct{ from, until Moment }
-
-func (r Record) excuses() (all []excuse) {
-	for i, s := range r.Steps {
-		if s.Kind == Failure {
-			all = append(all, excuse{from: s.Began, until: s.Ended + s.Allowed})
-		}
-		repaired := i+1 < len(r.Steps)
-		if s.Kind == Blunder && repaired {
-			repair := r.Steps[i+1]
-			all = append(all, excuse{from: s.Began, until: repair.Ended + s.Allowed})
-		}
-	}
-	return all
-}
-
-// covers reports whether the connection was open in the period, and has not worked since.
-func (x excuse) covers(e Exchange) bool { return e.Since <= x.until && e.Ended >= x.from }
-
-// deadline returns when a covered exchange must have ended, in one way or the other.
-func (x excuse) deadline(e Exchange) Moment {
-	if e.Began >= x.until {
-		return e.Began + Notice
-	}
-	// TCP doubles its pauses, so the next attempt may take as long as the client has waited already.
-	waited := x.until - max(e.Began, x.from)
-	return x.until + waited + Notice
-}
-
+// harmedClients finds the exchanges that have failed without an excuse, or have taken too long.
 func (r Record) harmedClients() (found []Breach) {
 	excuses := r.excuses()
 	for _, e := range r.Exchanges {
-		var deadline Moment
-		excused := false
+		lastAttempt := e.Began
+		mayFail := false
 		for _, x := range excuses {
 			if x.covers(e) {
-				excused = true
-				deadline = max(deadline, x.deadline(e))
+				lastAttempt = max(lastAttempt, x.lastAttempt(e))
+				mayFail = mayFail || !x.spares(e)
 			}
 		}
+		during := Period{From: e.Since, Until: e.Ended}
+		rule := r.ruleAt(e.Ended)
+		step := r.stepAt(e.Ended).Name
 		switch {
-		case excused && e.Ended > deadline:
-			waited := (e.Ended - e.Began).Round(time.Millisecond)
-			found = append(found, breach(Prompt, e.Ended, "%s has waited for %v", e.Client, waited))
-		case !excused && e.failed():
-			step := r.stepAt(e.Ended).Name
-			found = append(found, breach(r.ruleAt(e.Ended), e.Ended, "after %q, %s: %s", step, e.Client, e.Err))
+		case e.failed() && !mayFail:
+			found = append(found, breach(rule, during, "after %q, %s: %s", step, e.Client, e.Err))
+		case e.Ended > r.Machine.due(lastAttempt, Notice+r.delayIn(during)):
+			found = append(found, breach(rule, during, "after %q, %s has waited for %v", step, e.Client, rounded(e.Ended-e.Began)))
 		}
 	}
 	return found
 }
+
+// gaps returns the periods between the answers to the steady client.
+func (r Record) gaps() (gaps []Period) {
+	answers := []Moment{r.Watched.From, r.Watched.Until}
+	for _, e := range r.Exchanges {
+		if e.Client == Steady && !e.failed() && r.Watched.has(e.Ended) {
+			answers = append(answers, e.Ended)
+		}
+	}
+	slices.Sort(answers)
+	for i, at := range answers[1:] {
+		gaps = append(gaps, Period{From: answers[i], Until: at})
+	}
+	return gaps
+}
+
+// LongestGap returns the longest time for which the steady client got no answer.
+func (r Record) LongestGap() (longest time.Duration) {
+	for _, gap := range r.gaps() {
+		longest = max(longest, gap.length())
+	}
+	return longest
+}
+
+// longGaps finds the gaps that exceed the times of the manual.
+func (r Record) longGaps() (found []Breach) {
+	excuses := r.excuses()
+	for _, gap := range r.gaps() {
+		var allowed time.Duration
+		for _, x := range excuses {
+			if x.overlaps(gap) {
+				allowed = max(allowed, x.outage)
+			}
+		}
+		allowed += r.delayIn(gap)
+		if gap.Until > r.Machine.due(gap.From, allowed) {
+			const text = "after %q, no new connection is answered for %v; the manual allows %v"
+			step := r.stepAt(gap.Until).Name
+			found = append(found, breach(r.ruleAt(gap.Until), gap, text, step, rounded(gap.length()), rounded(allowed)))
+		}
+	}
+	return found
+}
+
+func rounded(d time.Duration) time.Duration { return d.Round(time.Millisecond) }

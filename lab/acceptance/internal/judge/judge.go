@@ -12,35 +12,44 @@ import (
 type Rule int
 
 const (
-	// Harmless: planned work fails no request, logs no warning, and its command succeeds.
+	// Harmless: planned work fails and delays no request, logs no warning, and its command succeeds.
 	Harmless Rule = iota + 1
-	// Prompt: after a failure, clients are served again in time, and the return costs nothing more.
+	// Prompt: after a failure, clients are served again in the time of the manual, and the return costs nothing more.
 	Prompt
-	// Truthful: the status, the metrics, the log and the chat agree with the clients, and with each other.
+	// Truthful: the status, the metrics, the log and the chat agree with the clients, the event and each other.
 	Truthful
 	// Clean: in the end the pair is OK, and a stop leaves nothing on the hosts.
 	Clean
+	// Effective: each step does what it should.
+	Effective
 )
 
 // Breach is one case in which a rule was broken.
 type Breach struct {
-	Rule Rule
-	At   Moment
-	Text string
+	Rule   Rule
+	Period // in which it happened
+	Text   string
 }
 
-func breach(rule Rule, at Moment, format string, args ...any) Breach {
-	return Breach{Rule: rule, At: at, Text: fmt.Sprintf(format, args...)}
+func breach(rule Rule, during Period, format string, args ...any) Breach {
+	return Breach{Rule: rule, Period: during, Text: fmt.Sprintf(format, args...)}
 }
 
 // Breaches returns all breaches of the rules, in the order of time.
 func (r Record) Breaches() []Breach {
 	all := slices.Concat(
-		r.failedCommands(), r.needlessWarnings(), r.harmedClients(),
-		r.falseClaims(), r.lastingDisagreements(), r.untidyEnd(),
+		r.failedCommands(), r.needlessWarnings(), r.harmedClients(), r.longGaps(),
+		r.falseClaims(), r.wrongHealth(), r.lastingDisagreements(), r.untidyEnd(), r.missedEffects(),
 	)
-	slices.SortStableFunc(all, func(a, b Breach) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(all, func(a, b Breach) int { return cmp.Compare(a.Until, b.Until) })
 	return all
+}
+
+// Inconclusive reports whether rules were broken, but only where a stall of the machine may be the cause.
+func (r Record) Inconclusive() bool {
+	breaches := r.Breaches()
+	unexplained := func(b Breach) bool { return !r.Machine.explains(b) }
+	return len(breaches) > 0 && !slices.ContainsFunc(breaches, unexplained)
 }
 
 // Broken returns the rules of the breaches, each once, in their order.
@@ -55,7 +64,7 @@ func Broken(breaches []Breach) (rules []Rule) {
 func (r Record) failedCommands() (found []Breach) {
 	for _, s := range r.Steps {
 		if s.Err != "" {
-			found = append(found, breach(r.ruleAt(s.Began), s.Ended, "%s: %s", s.Name, s.Err))
+			found = append(found, breach(r.ruleAt(s.Began), Period{From: s.Began, Until: s.Ended}, "%s: %s", s.Name, s.Err))
 		}
 	}
 	return found
@@ -69,7 +78,7 @@ func (r Record) ruleAt(at Moment) Rule {
 		case s.Began > at:
 		case s.Kind == Planned, s.Kind == Slip:
 			rule = Harmless
-		case s.Kind == Failure, s.Kind == Blunder:
+		case s.Kind == Failure:
 			rule = Prompt
 		}
 	}
@@ -78,9 +87,9 @@ func (r Record) ruleAt(at Moment) Rule {
 
 func (r Record) needlessWarnings() (found []Breach) {
 	for _, line := range r.Log {
-		planned := line.At >= r.Ready && r.stepAt(line.At).Kind == Planned
+		planned := line.At >= r.Watched.From && r.stepAt(line.At).Kind == Planned
 		if planned && line.warns() {
-			found = append(found, breach(Harmless, line.At, "%s logs %s", line.Host, line.Text))
+			found = append(found, breach(Harmless, instant(line.At), "%s logs %s", line.Host, line.Text))
 		}
 	}
 	return found
@@ -89,20 +98,21 @@ func (r Record) needlessWarnings() (found []Breach) {
 // warns reports whether the line is a warning or an error about the pair.
 func (l Line) warns() bool {
 	aboutTheMachine := strings.Contains(l.Text, "real-time scheduling refused")
+	aboutTheFile := strings.Contains(l.Text, "simple-text authentication") // repeated whenever it is read
 	severe := strings.Contains(l.Text, "level=WARN") || strings.Contains(l.Text, "level=ERROR")
-	return severe && !aboutTheMachine
+	return severe && !aboutTheMachine && !aboutTheFile
 }
 
 func (r Record) untidyEnd() (found []Breach) {
-	var end Moment
+	var end Period
 	last := make(map[string]Reading)
 	for _, reading := range r.Readings {
 		last[reading.Node] = reading
-		end = reading.At
+		end = instant(reading.At)
 	}
 	for _, node := range slices.Sorted(maps.Keys(last)) {
-		if verdict := last[node].Verdict; !strings.HasPrefix(verdict, "OK") {
-			found = append(found, breach(Clean, end, "in the end, %s says %q", node, verdict))
+		if !last[node].OK {
+			found = append(found, breach(Clean, end, "in the end, %s says %q", node, last[node].Verdict))
 		}
 	}
 	for _, leftover := range r.Leftovers {

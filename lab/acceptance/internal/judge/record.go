@@ -10,57 +10,54 @@ import (
 // Moment is the time since the beginning of a cell.
 type Moment = time.Duration
 
-// Record is all that happened in a cell. Steps, Readings and Log are in the order of time.
+// Period is the time between two moments.
+type Period struct{ From, Until Moment }
+
+func instant(at Moment) Period { return Period{From: at, Until: at} }
+
+func (p Period) length() time.Duration  { return p.Until - p.From }
+func (p Period) has(at Moment) bool     { return p.From <= at && at <= p.Until }
+func (p Period) overlaps(q Period) bool { return p.From <= q.Until && q.From <= p.Until }
+
+// Record is all that happened in a cell. Each list but that of the exchanges is in the order of time.
 type Record struct {
-	// Ready is when the pair was first OK. Machines start one after the other, so they may warn until then.
-	Ready     Moment
+	// Watched is the time in which the clients ran. It begins when the pair is first OK. Machines start one after the
+	// other, so they may warn until then.
+	Watched   Period
+	Machine   Machine
 	Steps     []Step
 	Exchanges []Exchange
+	Addresses []AddressChange
 	Readings  []Reading
 	Log       []Line
 	// Leftovers lists how the hosts differ, after the last stop, from their state before the first start.
 	Leftovers []string
 }
 
-// Kind says what a step may cost.
-type Kind int
-
-const (
-	// Planned work costs nothing, logs no warning, and its command succeeds.
-	Planned Kind = iota + 1
-	// A Failure may cost clients the time that the timers allow.
-	Failure
-	// A Blunder is a mistake that may stop the service until the next step repairs it.
-	Blunder
-	// A Slip is a mistake that must not reach the clients.
-	Slip
-	// A Recovery follows a failure or a mistake. It costs nothing more.
-	Recovery
-)
-
-// Step is one action of an operator, or of fate.
-type Step struct {
-	Name         string
-	Kind         Kind
-	Began, Ended Moment
-	// Allowed is how long the timers and checks may take to react to a Failure, or to the repair of a Blunder.
-	Allowed time.Duration
-	Output  string // of its commands
-	Err     string // empty if they succeeded
-}
+// Steady is the name of the client that opens connections at a steady rate, without waiting for the last one.
+const Steady = "steady"
 
 // Exchange is one request of a client, or its wait for the next part of a download.
 type Exchange struct {
 	Client string
+	// Server is the host whose proxy or web server has answered on this connection. It is empty if none has.
+	Server string
 	// Opens is true for the first exchange of a connection.
 	Opens bool
-	// Since is when the connection last worked. If the exchange opens it, that is Began.
-	Since        Moment
-	Began, Ended Moment
-	Err          string // empty if the client was served
+	// Opened is when the connection began, and Since when it last worked. If the exchange opens it, both are Began.
+	Opened, Since Moment
+	Began, Ended  Moment
+	Err           string // empty if the client was served
 }
 
 func (e Exchange) failed() bool { return e.Err != "" }
+
+// AddressChange says that the kernel of a node has got or lost the virtual address.
+type AddressChange struct {
+	At   Moment
+	Node string
+	Has  bool
+}
 
 // Claim is what haldir says about the pair.
 type Claim string
@@ -79,6 +76,7 @@ type Reading struct {
 	Started              Moment // when haldir was started on the node
 	Status, Metrics, Log Claim
 	Chat                 Claim  // of the last notification; empty if none are configured
+	OK                   bool   // the status has no problem either
 	Verdict              string // the first line of the status
 }
 
@@ -102,4 +100,12 @@ func (r Record) stepAt(at Moment) Step {
 		}
 	}
 	return current
+}
+
+// span returns the time from the beginning of the step with this index to that of the next.
+func (r Record) span(i int) Period {
+	if i+1 < len(r.Steps) {
+		return Period{From: r.Steps[i].Began, Until: r.Steps[i+1].Began}
+	}
+	return Period{From: r.Steps[i].Began, Until: r.Watched.Until}
 }

@@ -3,8 +3,10 @@ package judge
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 func (r Reading) String() string {
@@ -13,7 +15,7 @@ func (r Reading) String() string {
 }
 
 func (b Breach) String() string {
-	return fmt.Sprintf("%6.1f s  rule %d: %s", b.At.Seconds(), b.Rule, b.Text)
+	return fmt.Sprintf("%6.1f s  rule %d: %s", b.Until.Seconds(), b.Rule, b.Text)
 }
 
 // entry is a line of the timeline.
@@ -24,7 +26,7 @@ type entry struct {
 
 // Timeline shows the steps, and the results of the clients beside the reports of haldir. It leaves out repetitions.
 func (r Record) Timeline() string {
-	entries := slices.Concat(r.stepEntries(), r.clientEntries(), r.haldirEntries())
+	entries := slices.Concat(r.stepEntries(), r.steadyEntries(), r.clientEntries(), r.hostEntries(), r.haldirEntries())
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
 	var text strings.Builder
 	fmt.Fprintf(&text, "%8s  %-52s | %s\n", "", "steps and clients", "haldir")
@@ -44,14 +46,52 @@ func (r Record) stepEntries() (entries []entry) {
 	return entries
 }
 
-// clientEntries relies on the exchanges of each client being in the order of time.
+// steadyEntries shows the results of the connections that the steady client opens in each second.
+func (r Record) steadyEntries() (entries []entry) {
+	results := make(map[Moment][]string)
+	for _, e := range r.Exchanges {
+		if e.Client == Steady {
+			second := e.Began.Truncate(time.Second)
+			results[second] = append(results[second], cmp.Or(e.Err, e.Server))
+		}
+	}
+	last := ""
+	for _, second := range slices.Sorted(maps.Keys(results)) {
+		slices.Sort(results[second])
+		text := strings.Join(slices.Compact(results[second]), ", ")
+		if text != last {
+			entries = append(entries, entry{at: second, clients: Steady + ": " + text})
+		}
+		last = text
+	}
+	return entries
+}
+
+// clientEntries relies on the exchanges of each other client being in the order of time.
 func (r Record) clientEntries() (entries []entry) {
 	lastErr := make(map[string]string)
 	for _, e := range r.Exchanges {
-		if e.Err != lastErr[e.Client] {
+		if e.Client != Steady && e.Err != lastErr[e.Client] {
 			entries = append(entries, entry{at: e.Ended, clients: e.Client + ": " + cmp.Or(e.Err, "served again")})
 		}
 		lastErr[e.Client] = e.Err
+	}
+	return entries
+}
+
+// hostEntries shows the kernels of the nodes, and the long stalls of the machine.
+func (r Record) hostEntries() (entries []entry) {
+	for _, c := range r.Addresses {
+		verb := " loses"
+		if c.Has {
+			verb = " gets"
+		}
+		entries = append(entries, entry{at: c.At, clients: "-- " + c.Node + verb + " the address"})
+	}
+	for _, s := range r.Machine.Stalls {
+		if s.length() > r.Machine.Tolerance/2 {
+			entries = append(entries, entry{at: s.From, clients: fmt.Sprint("-- the machine stalls for ", rounded(s.length()))})
+		}
 	}
 	return entries
 }
@@ -66,7 +106,7 @@ func (r Record) haldirEntries() (entries []entry) {
 		last[reading.Node] = text
 	}
 	for _, line := range r.Log {
-		if line.At >= r.Ready {
+		if line.At >= r.Watched.From {
 			entries = append(entries, entry{at: line.At, haldir: line.Host + " logs " + line.Text})
 		}
 	}

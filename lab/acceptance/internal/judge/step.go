@@ -1,0 +1,77 @@
+package judge
+
+import "time"
+
+// Step is one action of an operator, or of fate. All its times are those of the manual, without a margin.
+type Step struct {
+	Name         string
+	Kind         Kind
+	Cost         Cost
+	Effect       Effect
+	Began, Ended Moment
+	Output       string // of its commands
+	Err          string // empty if they succeeded
+	Omission     string // what they should have done and have not, apart from the Effect
+}
+
+// Kind says which rule limits the cost of a step.
+type Kind int
+
+const (
+	// Planned work logs no warning, and its command succeeds.
+	Planned Kind = iota + 1
+	// A Failure reaches the clients.
+	Failure
+	// A Slip is a mistake or a failure that must not reach the clients.
+	Slip
+	// A Recovery follows a failure or a slip.
+	Recovery
+)
+
+// Cost is what a step may cost the clients. The zero value allows nothing.
+type Cost struct {
+	// Outage is for how long new connections may fail.
+	Outage time.Duration
+	// UntilRepair is true if nothing but the next step ends the outage. Outage counts from there.
+	UntilRepair bool
+	// Through lists the servers whose open connections pass the failed part. They may wait or break.
+	Through []string
+	// Kept is the age from which such a connection may only wait. If it is zero, the recipe promises to keep none.
+	Kept time.Duration
+	// Delay is how much later each answer may come, up to the end of the next step.
+	Delay time.Duration
+	// MovesBreak is true if each move of the address may break all open connections.
+	MovesBreak bool
+}
+
+// Effect is the state to which a step leads, and which lasts until the next one.
+type Effect struct {
+	// Within is the time from the end of the step to that state.
+	Within time.Duration
+	// Holder is the only node with the address. If it is empty, the address may be on either node.
+	Holder string
+	// Detour is how often the address moves, apart from the one move that takes it to the Holder.
+	Detour Range
+	// Servers are those that may answer new connections.
+	Servers []string
+	// Newcomer is one of them that has to answer in time. A scheduler may leave out each of the others.
+	Newcomer string
+	Health   Health
+}
+
+// Range has the least and the most of a number.
+type Range struct{ Least, Most int }
+
+// Health is what the nodes have to report of the pair.
+type Health string
+
+const (
+	// Sound: all nodes say OK.
+	Sound Health = "OK"
+	// Impaired: all nodes say that the pair is redundant, and one of them warns.
+	Impaired Health = "redundant with a warning"
+	// Exposed: no node says that the pair is redundant.
+	Exposed Health = "not redundant"
+	// Unseen: the manual says that haldir cannot see what has happened.
+	Unseen Health = "unseen"
+)

@@ -1,0 +1,85 @@
+package acceptance
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// These times follow the manual. None comes from a function of the product, where a mistake would widen the bound.
+
+// takeover returns how long the backup may take to replace a silent master.
+func (r recipe) takeover() time.Duration {
+	v := r.router()
+	skew := v.Interval * time.Duration(256-int(v.Priorities.Lowest())) / 256
+	return 3*v.Interval + skew
+}
+
+// afterDeath returns how long the pair may take to replace a proxy or a real server that refuses connections.
+func (r recipe) afterDeath() time.Duration {
+	c := r.check()
+	return c.Every + time.Duration(c.Fall-1)*everyDoubt(c) + r.afterVerdict()
+}
+
+// afterSilence is like afterDeath for one that does not answer.
+func (r recipe) afterSilence() time.Duration {
+	c := r.check()
+	return c.Every + time.Duration(c.Fall-1)*max(everyDoubt(c), c.Timeout) + c.Timeout + r.afterVerdict()
+}
+
+// afterVerdict returns the time from the failure of a check to its effect. Only a weight needs an election.
+func (r recipe) afterVerdict() time.Duration {
+	if r.proxies() && r.router().Track[0].Weight != 0 {
+		return r.takeover()
+	}
+	return 0
+}
+
+// rise returns how long a server that works again may take to pass all its checks.
+func (r recipe) rise() (longest time.Duration) {
+	for _, c := range r.checks() {
+		longest = max(longest, c.Timeout+c.Every+time.Duration(c.Rise-1)*everyDoubt(c))
+	}
+	return longest
+}
+
+// dampedRise is like rise for a real server that keeps failing.
+func (r recipe) dampedRise() time.Duration {
+	const mostDamping = 8
+	c := r.check()
+	return c.Every + time.Duration(mostDamping*c.Rise-1)*everyDoubt(c)
+}
+
+// comeback returns how long the preferred node may take to get the address again, once nothing is wrong with it.
+func (r recipe) comeback() time.Duration { return r.rise() + r.router().PreemptDelay + r.takeover() }
+
+func everyDoubt(c config.Check) time.Duration { return cmp.Or(c.EveryDoubt, c.Every) }
+
+func TestBoundsAreTheTimesOfTheManual(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		row          string
+		bound        func(recipe) time.Duration
+		page, states string
+		most         time.Duration
+	}{
+		{"quick-start", recipe.takeover, "README.md", "a takeover after 0.36 s", 365 * ms},
+		{"quick-start", recipe.afterDeath, "README.md", "a closed port within about a second", 1000 * ms},
+		{"ufw", recipe.takeover, production, "a takeover after 0.36 s", 365 * ms},
+		{"ufw", recipe.afterDeath, production, "a dead proxy within about a second", 1000 * ms},
+		{"ufw", recipe.afterSilence, production, "one that hangs within four", 4000 * ms},
+		{"dr", recipe.takeover, "README.md", "a takeover takes 3.6 s", 3650 * ms},
+		{"dr", recipe.afterSilence, "docs/healthchecks.md", "a dead server leaves within about five seconds", 5000 * ms},
+	} {
+		if !strings.Contains(testenv.Page(t, c.page), c.states) {
+			t.Errorf("%s no longer says %q", c.page, c.states)
+		}
+		if got := c.bound(pick(t, rows, c.row, row.String)[0].read(t)); got > c.most {
+			t.Errorf("%s allows %v, but %s says %q", c.row, got, c.page, c.states)
+		}
+	}
+}
