@@ -283,7 +283,7 @@ type ServiceStatus struct {
 	Router    string          `json:"router"`    // the virtual router or the [[anycast]] block of its address
 	Listen    string          `json:"listen"`    // the address and port, or the firewall mark
 	Protocol  string          `json:"protocol"`  // tcp, udp or sctp
-	Forward   forwarding.Mode `json:"forward"`   // dr, tun or nat
+	Forward   forwarding.Mode `json:"forward"`   // dr, tun, nat or snat
 	Scheduler string          `json:"scheduler"` // the scheduler of IPVS
 	// Loaded is whether the kernel has the service. It is absent if unknown.
 	Loaded *bool        `json:"loaded,omitempty"`
