@@ -57,9 +57,9 @@ test-moves:
 # ROWS and EVENTS select cells, as ROWS=dr,tun EVENTS=crash. docs/development/reliability.md has the table.
 ROWS   ?= all
 EVENTS ?= all
-ACCEPTANCE = HALDIR_TEST_REQUIRE=root,nginx,haproxy,firewall $(GO) test -C lab/acceptance -timeout 3h -run '^TestTable$$'
+ACCEPTANCE = HALDIR_TEST_REQUIRE=root,nginx,haproxy,curl,firewall $(GO) test -C lab/acceptance -timeout 3h -run '^TestTable$$'
 acceptance: tools-all
-	$(ACCEPTANCE) -rows $(ROWS) -columns $(EVENTS) $(FLAGS)
+	$(ACCEPTANCE) -strict -rows $(ROWS) -columns $(EVENTS) $(FLAGS)
 
 # The clock of its guests does not mind a busy machine, so make test-all runs this row beside other tests.
 test-dr-row:
