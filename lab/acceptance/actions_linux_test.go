@@ -57,6 +57,23 @@ func (s *site) edited(pattern, replacement string) string {
 	return text
 }
 
+// drain drains a real server in each service. It waits only for connections that end by themselves.
+func (c *cell) drain(real *host) {
+	for _, service := range c.config.Services {
+		flags := fmt.Sprint("--timeout ", c.life()+hold)
+		if service.Protocol == "udp" {
+			flags = "--timeout 10s --no-wait"
+		}
+		c.run(c.master, fmt.Sprint("haldir drain ", service.Name, " ", real.addresses[0], " ", flags))
+	}
+}
+
+func (c *cell) undrain(real *host) {
+	for _, service := range c.config.Services {
+		c.run(c.master, fmt.Sprint("haldir undrain ", service.Name, " ", real.addresses[0]))
+	}
+}
+
 // upgrade installs the program under test. Afterwards, no process of the host may run the last release.
 func (c *cell) upgrade(h *host) {
 	c.run(h, "ln -sf '"+c.current+"' /usr/local/sbin/haldir; haldir upgrade")

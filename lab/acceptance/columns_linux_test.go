@@ -53,14 +53,8 @@ var columns = []column{
 	}},
 	{name: "drain", fits: recipe.balances, play: func(c *cell) {
 		real := c.reals[0]
-		inEachService := func(command, flags string) {
-			for _, service := range c.config.Services {
-				c.run(c.master, fmt.Sprint(command, " ", service.Name, " ", real.addresses[0], flags))
-			}
-		}
-		timeout := fmt.Sprint(" --timeout ", c.life()+hold)
-		c.planned("drain", c.on(c.master).without(real), func() { inEachService("haldir drain", timeout) })
-		c.planned("undrain", c.on(c.master).with(real), func() { inEachService("haldir undrain", "") })
+		c.planned("drain", c.on(c.master).without(real), func() { c.drain(real) })
+		c.planned("undrain", c.on(c.master).with(real), func() { c.undrain(real) })
 	}},
 	{name: "drill", play: func(c *cell) {
 		c.planned("drill failover", c.on(c.master).withDetour(2, 2), c.drill)

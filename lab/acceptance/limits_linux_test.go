@@ -55,6 +55,11 @@ var limits = []limit{
 		fits:     recipe.onlyScript,
 		footnote: "With only a script, haldir misses a closed port, and counts on a backup without a proxy.",
 	},
+	{
+		columns:  "drain",
+		fits:     recipe.hasUDP,
+		footnote: "A UDP flow has no end, so the drain moves it at its deadline.",
+	},
 }
 
 func (l limit) affects(p place) bool {

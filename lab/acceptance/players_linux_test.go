@@ -131,7 +131,7 @@ func (tb *table) guestFiles(places []place) (guest.Files, guest.Step) {
 		testenv.Must(tb, files.AddProgram(program))
 	}
 	for _, p := range places {
-		if _, found := p.recipe.udpListener(); found {
+		if p.recipe.hasUDP() {
 			files[streamModule] = streamModule
 		}
 		if path := p.recipe.rulesInGuest(); p.recipe.firewall != nil && files[path] == "" {

@@ -59,6 +59,11 @@ func (r recipe) udpListener() (netip.AddrPort, bool) {
 	return netip.AddrPort{}, false
 }
 
+func (r recipe) hasUDP() bool {
+	_, found := r.udpListener()
+	return found
+}
+
 func (r recipe) router() config.VRRP { return r.config.VRRP[0] }
 
 func (r recipe) lingers() bool { return r.router().Linger > 0 }
