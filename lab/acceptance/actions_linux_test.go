@@ -60,17 +60,25 @@ func (s *site) edited(pattern, replacement string) string {
 // drain drains a real server in each service. It waits only for connections that end by themselves.
 func (c *cell) drain(real *host) {
 	for _, service := range c.config.Services {
-		flags := fmt.Sprint("--timeout ", c.life()+hold)
-		if service.Protocol == "udp" {
-			flags = "--timeout 10s --no-wait"
+		command := fmt.Sprint("haldir drain ", service.Name, " ", real.addresses[0])
+		if !c.keyed { // an override then holds on one node only
+			c.run(c.backup, command+" --no-wait")
 		}
-		c.run(c.master, fmt.Sprint("haldir drain ", service.Name, " ", real.addresses[0], " ", flags))
+		if service.Protocol == "udp" {
+			c.run(c.master, command+" --timeout 10s --no-wait")
+		} else {
+			c.run(c.master, fmt.Sprint(command, " --timeout ", c.life()+hold))
+		}
 	}
 }
 
 func (c *cell) undrain(real *host) {
 	for _, service := range c.config.Services {
-		c.run(c.master, fmt.Sprint("haldir undrain ", service.Name, " ", real.addresses[0]))
+		command := fmt.Sprint("haldir undrain ", service.Name, " ", real.addresses[0])
+		if !c.keyed {
+			c.run(c.backup, command)
+		}
+		c.run(c.master, command)
 	}
 }
 
