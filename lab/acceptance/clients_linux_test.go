@@ -24,6 +24,9 @@ const (
 	answerTimeout = 30 * time.Second
 )
 
+// keepAlive lets a client that waits for an answer learn that its server is gone.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second}
+
 // habit is how a client uses its connections. It opens one after the other, and never repeats a request.
 type habit struct {
 	name     string
@@ -120,7 +123,7 @@ func (c client) useConnection(ctx context.Context, life time.Duration) {
 	pause, next := c.site.pace(), conn.request
 	switch {
 	case c.habit.idle:
-		pause = life
+		pause, next = life, conn.wake
 	case c.habit.download:
 		pause, next = 0, conn.receive
 	}
@@ -134,6 +137,7 @@ func (c client) useConnection(ctx context.Context, life time.Duration) {
 // connection is one HTTP connection of a client.
 type connection struct {
 	client
+	tcp    *net.TCPConn
 	http   *http.ClientConn
 	body   io.Reader // of the last answer
 	server string    // that has answered
@@ -180,8 +184,8 @@ func essence(err error) string {
 // open connects, and sends the first request.
 func (c *connection) open() (err error) {
 	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: -1}
-	if !c.habit.idle { // a client that only waits would never learn that its server is gone
-		dialer.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second}
+	if !c.habit.idle {
+		dialer.KeepAliveConfig = keepAlive
 	}
 	transport := http.Transport{
 		Protocols: new(http.Protocols),
@@ -190,6 +194,7 @@ func (c *connection) open() (err error) {
 			if err != nil {
 				return nil, err
 			}
+			c.tcp = conn.(*net.TCPConn)
 			return newOrderedConn(conn), nil
 		},
 	}
@@ -228,6 +233,12 @@ func (c *connection) request() error {
 	}
 	_, err := io.Copy(io.Discard, c.body)
 	return err
+}
+
+// wake sends the request that ends an idle time.
+func (c *connection) wake() error {
+	_ = c.tcp.SetKeepAliveConfig(keepAlive) // the request reports a closed connection
+	return c.request()
 }
 
 // receive waits for the next part of a download.
