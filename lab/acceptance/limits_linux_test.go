@@ -60,6 +60,11 @@ var limits = []limit{
 		fits:     recipe.hasUDP,
 		footnote: "A UDP flow has no end, so the drain moves it at its deadline.",
 	},
+	{
+		columns:  handovers + " crash cable",
+		fits:     recipe.snat,
+		footnote: "A connection can stall for the linger of its second move, so these last only 10 s.",
+	},
 }
 
 func (l limit) affects(p place) bool {

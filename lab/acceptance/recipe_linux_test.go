@@ -92,9 +92,11 @@ func (r recipe) onlyScript() bool {
 	return r.proxies() && r.router().Track[0].Kind == config.TrackScript
 }
 
+func (r recipe) snat() bool { return r.balances() && r.config.Services[0].SNAT() }
+
 // life returns how long the lasting connections stay open. Only the sync keeps them beyond a linger.
 func (r recipe) life() time.Duration {
-	if r.syncs() {
+	if r.syncs() && !r.snat() {
 		return time.Minute
 	}
 	return 10 * time.Second
