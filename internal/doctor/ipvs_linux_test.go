@@ -409,6 +409,6 @@ func TestFaultsOfIPVSAreFound(t *testing.T) {
 	testenv.GuestOnly(t, "sets the clock and limits of the machine")
 	testenv.IPVS(t)
 	for _, f := range ipvsFaults {
-		t.Run(f.name, f.play)
+		t.Run(f.name, func(t *testing.T) { f.play(f.host(t, f.mode)) })
 	}
 }

@@ -30,12 +30,15 @@ type fault struct {
 	title, evidence string
 }
 
+// playAll plays faults that need no ip_vs.
 func playAll(t *testing.T, faults []fault) {
 	t.Helper()
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			f.play(t)
+			w := f.host(t, f.mode)
+			w.withoutIPVS = true
+			f.play(w)
 		})
 	}
 }
@@ -47,8 +50,8 @@ var (
 	lasting = regexp.MustCompile(`/etc/|each (start|boot)|network configuration|file of your firewall`)
 )
 
-func (f fault) play(t *testing.T) {
-	w := f.host(t, f.mode)
+func (f fault) play(w *ward) {
+	t := w.t
 	f.make(w)
 	found := w.expectFindings(f.want...)
 	if len(found) == 0 {

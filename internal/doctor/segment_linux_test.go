@@ -99,7 +99,8 @@ func (w *ward) sendAdverts(source string, change func(*vrrp.Packet)) {
 	own := &net.IPAddr{IP: from.AsSlice()}
 	to := &net.IPAddr{IP: group.AsSlice()}
 	if from.Is6() {
-		own.Zone, to.Zone = "eth0", "eth0"
+		own.Zone = w.far.Zone(w.t, "eth0")
+		to.Zone = own.Zone
 	}
 	var conn net.Conn
 	w.far.Do(w.t, func() { conn, err = net.DialIP(network, own, to) })

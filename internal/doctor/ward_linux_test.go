@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -38,7 +39,9 @@ type ward struct {
 	kernel func() error
 	// look observes the segment for the doctor. If it is nil, the doctor does not observe the segment.
 	look func(facts.Look) *facts.Segment
-	// ipvs and table simulate the IPVS parameters and table, because this kernel has no ip_vs.
+	// withoutIPVS hides the kernel's ip_vs, so that the findings are the same on every kernel.
+	withoutIPVS bool
+	// ipvs and table simulate the IPVS parameters and table.
 	ipvs  map[string]string
 	table ipvsctl.LiveTable
 }
@@ -273,8 +276,14 @@ func (w *ward) examine() []Finding {
 		}
 		in.Host.ReadModules(Modules(in)...)
 	})
+	const ipvsFolder = "net/ipv4/vs/"
+	if w.withoutIPVS {
+		in.Host.HasIPVS = false
+		in.Host.SyncDaemons = nil
+		maps.DeleteFunc(in.Host.Sysctls, func(path, _ string) bool { return strings.HasPrefix(path, ipvsFolder) })
+	}
 	for path, value := range w.ipvs {
-		in.Host.Sysctls["net/ipv4/vs/"+path] = value
+		in.Host.Sysctls[ipvsFolder+path] = value
 	}
 	if w.table != nil {
 		in.Host.Table = w.table

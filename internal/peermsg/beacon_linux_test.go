@@ -35,7 +35,10 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 			host.Do(t, func() {
 				must(t, testenv.SetUp("eth0", "192.0.2.11/24"))
 				testenv.Await(t, "the state of the link", func() bool {
-					return testenv.Running("eth0") == test.carrier
+					// Until the kernel has looked at the carrier, the state is unknown, and the flag is set.
+					link, err := net.InterfaceByName("eth0")
+					flagged := err == nil && link.Flags&net.FlagRunning != 0
+					return flagged == test.carrier && testenv.Running("eth0") == test.carrier
 				})
 				eth0, err := net.InterfaceByName("eth0")
 				testenv.Must(t, err)

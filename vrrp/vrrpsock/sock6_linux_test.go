@@ -74,10 +74,11 @@ func TestIPv6ReceiveShowsHopLimitAndDestination(t *testing.T) {
 	b := s.addHost("b", beta6)
 	to := b.mustOpen6()
 	var conn net.PacketConn
-	a.ns.Do(t, func() { conn, _ = net.ListenPacket("ip6:112", alpha6.String()+"%eth0") })
+	zone := a.ns.Zone(t, "eth0")
+	a.ns.Do(t, func() { conn, _ = net.ListenPacket("ip6:112", alpha6.WithZone(zone).String()) })
 	defer conn.Close()
 	advert := message(t, alpha6, 51)
-	destination := &net.IPAddr{IP: beta6.AsSlice(), Zone: "eth0"}
+	destination := &net.IPAddr{IP: beta6.AsSlice(), Zone: zone}
 	if _, err := conn.WriteTo(advert, destination); err != nil {
 		t.Fatal(err)
 	}

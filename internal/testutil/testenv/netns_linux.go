@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
+	"strconv"
 	"syscall"
 	"testing"
 
@@ -129,6 +130,17 @@ func (n *Netns) Settle(tb testing.TB) {
 		n.Do(tb, func() { addresses, err = nldump.Addresses(nldump.AllInterfaces) })
 		return err == nil && !slices.ContainsFunc(addresses, isPending)
 	})
+}
+
+// Zone returns the IPv6 zone of an interface. The name will not do: package net remembers one index for it, whichever
+// namespace asks.
+func (n *Netns) Zone(tb testing.TB, name string) string {
+	tb.Helper()
+	var link netlink.Link
+	var err error
+	n.Do(tb, func() { link, err = netlink.LinkByName(name) })
+	Must(tb, err)
+	return strconv.Itoa(link.Attrs().Index)
 }
 
 // Fd returns the descriptor of the namespace, valid until the test ends.

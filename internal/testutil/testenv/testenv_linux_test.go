@@ -2,6 +2,7 @@ package testenv_test
 
 import (
 	"net"
+	"slices"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -19,11 +20,9 @@ func TestNetnsHasOnlyALoopbackThatIsUp(t *testing.T) {
 	ns := testenv.NewNetns(t)
 	var links []net.Interface
 	ns.Do(t, func() { links, _ = net.Interfaces() })
-	if len(links) != 1 {
-		t.Fatalf("interfaces of a new namespace = %v, want only lo", links)
-	}
-	up := links[0].Flags&net.FlagUp != 0
-	if links[0].Name != "lo" || !up {
-		t.Errorf("the interface of a new namespace = %v, want lo, up", links[0])
+	// A kernel with tunnel modules adds their interfaces, which are down.
+	links = slices.DeleteFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp == 0 })
+	if len(links) != 1 || links[0].Name != "lo" {
+		t.Errorf("the interfaces that are up in a new namespace = %v, want only lo", links)
 	}
 }
