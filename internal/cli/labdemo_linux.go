@@ -126,7 +126,10 @@ func (c *labDemoCommand) labDemo(
 		parts = parts[:first]
 	}
 
-	for _, spec := range parts {
+	for i, spec := range parts {
+		if i > 0 {
+			fmt.Println()
+		}
 		options := lab.DemoOptions{Spec: spec, Out: os.Stdout, Kernel: kernelRelease()}
 		if _, inside := guest.Inside(); inside {
 			options.Kernel += " (an emulated guest, which is slow)"
