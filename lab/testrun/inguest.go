@@ -34,8 +34,8 @@ var (
 
 // hostPrograms are also copied for the short tests that usually run on this machine's kernel.
 var hostPrograms = []string{
-	"/bin/sh", "cat", "chmod", "choom", "date", "env", "false", "grep", "head", "id", "iptables-legacy-restore", "mv",
-	"rm", "setpriv", "setsid", "sleep", "sort", "sysctl", "tail", "touch", "true", "unshare",
+	"/bin/sh", "cat", "chmod", "choom", "date", "env", "false", "grep", "head", "id", "iptables-legacy-restore",
+	"iptables-nft", "mv", "rm", "setpriv", "setsid", "sleep", "sort", "sysctl", "tail", "touch", "true", "unshare",
 }
 
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.

@@ -84,6 +84,9 @@ func (r *runner) runShort(ctx context.Context, kernels []string) error {
 		return err
 	}
 	short := inGuest{kernel: kernels[0], short: true, forHost: r.noRights != nil}
+	if short.forHost {
+		r.heading(fmt.Sprintf("%d tests are left for the guests, which report when they have ended.", len(forGuests)))
+	}
 	executions, err := r.sideBySide(ctx, shortJobs(short, forGuests))
 	if err != nil {
 		return err
