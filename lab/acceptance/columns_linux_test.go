@@ -85,7 +85,7 @@ var columns = []column{
 	}},
 	{name: "server-dies", play: func(c *cell) {
 		c.serverFails("a server dies", c.afterDeath(), c.victim().server.Kill)
-		c.serverReturns("it starts", c.victim().server.Start)
+		c.serverReturns("it starts", c.victim().startServer)
 	}},
 	{name: "server-hangs", play: func(c *cell) {
 		c.serverFails("a server hangs", c.afterSilence(), c.victim().hang)
@@ -100,12 +100,12 @@ var columns = []column{
 		for range crashes - 1 {
 			c.serverFails("a real server dies", c.afterDeath(), real.server.Kill)
 			c.hurry()
-			c.recovery("it starts", c.on(c.master), real.server.Start)
+			c.recovery("it starts", c.on(c.master), real.startServer)
 			c.hurry()
 		}
 		c.serverFails("it dies for the last time", c.afterDeath(), real.server.Kill)
 		c.hurry()
-		c.recovery("it starts", c.on(c.master).with(real).within(c.dampedRise()), real.server.Start)
+		c.recovery("it starts", c.on(c.master).with(real).within(c.dampedRise()), real.startServer)
 	}},
 	{name: "proxy-loop", fits: recipe.proxies, play: func(c *cell) { // a healthy node has the address by then
 		proxy := c.master.server
@@ -117,7 +117,7 @@ var columns = []column{
 				proxy.Kill()
 				c.pause(3 * time.Second)
 			}
-			proxy.Start()
+			c.master.startServer()
 		})
 	}},
 	{name: "failover-dies", play: func(c *cell) {
@@ -125,12 +125,12 @@ var columns = []column{
 		c.hurry()
 		if c.proxies() {
 			c.proxyFails("the successor's proxy dies", c.backup, c.master, c.afterDeath(), c.backup.server.Kill)
-			c.recovery("it starts", c.on(c.master), c.backup.server.Start)
+			c.recovery("it starts", c.on(c.master), c.backup.startServer)
 			return
 		}
 		real := c.victim()
 		c.realServerFails("a real server dies", c.backup, c.afterDeath(), real.server.Kill)
-		c.recovery("it starts", c.on(c.backup).with(real).within(c.rise()), real.server.Start)
+		c.recovery("it starts", c.on(c.backup).with(real).within(c.rise()), real.startServer)
 		c.hurry()
 		c.failback()
 	}},

@@ -43,6 +43,7 @@ func (h *host) start() {
 func (h *host) boot() {
 	h.PowerOn()
 	h.start()
+	h.awaitServer()
 }
 
 // watchAddress records when the kernel of a node gets or loses the virtual address.

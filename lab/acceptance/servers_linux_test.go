@@ -105,12 +105,27 @@ func (h *host) hang() {
 	if h.site.checksAnswers() {
 		return
 	}
-	listener := netip.AddrPortFrom(h.addresses[0], h.port)
 	for range h.site.backlog() + 1 {
-		conn, err := h.Dial(net.Dialer{Timeout: 200 * time.Millisecond}, "tcp", listener.String())
-		if err != nil {
+		if !h.accepts() {
 			return
 		}
+	}
+}
+
+// startServer returns when the server listens, from which the times of the manual count.
+func (h *host) startServer() {
+	h.server.Start()
+	h.awaitServer()
+}
+
+func (h *host) awaitServer() { testenv.Await(h.site, "the server on "+h.Name, h.accepts) }
+
+// accepts reports whether the kernel accepts a connection for the server.
+func (h *host) accepts() bool {
+	listener := netip.AddrPortFrom(h.addresses[0], h.port)
+	conn, err := h.Dial(net.Dialer{Timeout: 200 * time.Millisecond}, "tcp", listener.String())
+	if err == nil {
 		_ = conn.Close()
 	}
+	return err == nil
 }
