@@ -12,7 +12,7 @@ type stalls struct{ testenv.Stalls }
 
 func watchStalls(t *testing.T) *stalls {
 	s := new(stalls)
-	s.Watch(t)
+	s.WatchThread(t)
 	return s
 }
 

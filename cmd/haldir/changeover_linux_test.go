@@ -53,7 +53,7 @@ func newNetwork(t *testing.T, vip string) *network {
 		vip:     netip.MustParseAddr(vip),
 		stalls:  new(testenv.Stalls),
 	}
-	lan.stalls.Watch(t)
+	lan.stalls.WatchThread(t)
 	for i, name := range []string{"lvs1", "lvs2", "client"} {
 		address4 := fmt.Sprintf("192.0.2.%d/24", i+1)
 		address6 := fmt.Sprintf("2001:db8::%d/64", i+1)

@@ -55,7 +55,10 @@ func (r recipe) dampedRise() time.Duration {
 }
 
 // comeback returns how long the preferred node may take to get the address again, once nothing is wrong with it.
-func (r recipe) comeback() time.Duration { return r.rise() + r.router().PreemptDelay + r.takeover() }
+func (r recipe) comeback() time.Duration {
+	const listening = time.Second // after a boot, or when a link comes up
+	return r.rise() + listening + r.router().PreemptDelay + r.takeover()
+}
 
 func everyDoubt(c config.Check) time.Duration { return cmp.Or(c.EveryDoubt, c.Every) }
 

@@ -1,13 +1,9 @@
 package testenv
 
 import (
-	"context"
 	"iter"
 	"sync"
-	"testing"
 	"time"
-
-	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // Stalls records the periods in which the machine was too busy to run a thread that was due. A test that measures how
@@ -18,32 +14,6 @@ type Stalls struct {
 }
 
 type stall struct{ from, to time.Time }
-
-// shortestStall is the shortest delay that counts as a stall.
-const shortestStall = 3 * time.Millisecond
-
-// Watch measures the stalls until the end of the test.
-func (s *Stalls) Watch(tb testing.TB) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			due := time.Now().Add(shortestStall)
-			if err := syncx.Sleep(ctx, shortestStall); err != nil {
-				return
-			}
-			now := time.Now()
-			late := now.Sub(due)
-			if late > shortestStall {
-				s.Add(due, now)
-			}
-		}
-	})
-	tb.Cleanup(func() {
-		cancel()
-		running.Wait()
-	})
-}
 
 // Add records a stall.
 func (s *Stalls) Add(from, to time.Time) {

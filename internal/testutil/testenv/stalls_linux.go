@@ -28,6 +28,18 @@ func WatchProcessors(tb testing.TB) []*Stalls {
 	return all
 }
 
+// WatchThread records the stalls of one thread that may use every processor, until the end of the test.
+func (s *Stalls) WatchThread(tb testing.TB) {
+	const step = 3 * time.Millisecond
+	var running sync.WaitGroup
+	running.Go(func() {
+		for tb.Context().Err() == nil {
+			StallProbe{Step: step, Least: step}.sleep(s)
+		}
+	})
+	tb.Cleanup(running.Wait)
+}
+
 // Watch measures the stalls of each processor until stop is called, or the test ends.
 func (p StallProbe) Watch(tb testing.TB) (all []*Stalls, stop func()) {
 	var ended atomic.Bool
