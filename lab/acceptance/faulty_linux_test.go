@@ -49,8 +49,11 @@ func TestFaultyProgramsFailTheirCells(t *testing.T) {
 			record, err := playOnce(t.Context(), programs{current: wrapper}, processors[i%len(processors)], p)
 			if err != nil {
 				t.Errorf("%q: %v", f.script, err)
-			} else if breaches := record.Breaches(); !slices.ContainsFunc(breaches, f.causes) {
-				t.Errorf("%q: no breach of rule %d with %q%s\n%s", f.script, f.rule, f.breach, firstOfEachRule(breaches), record.Timeline())
+				return
+			}
+			if breaches := record.Breaches(); !slices.ContainsFunc(breaches, f.causes) {
+				t.Errorf("%q: no breach of rule %d with %q%s\n%s",
+					f.script, f.rule, f.breach, firstOfEachRule(breaches), record.Timeline())
 			}
 		})
 	}

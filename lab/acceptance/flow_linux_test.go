@@ -28,7 +28,7 @@ func (s *site) runFlow(ctx context.Context, id string, to netip.AddrPort) {
 	server := ""
 	for ctx.Err() == nil {
 		began := s.recorder.now()
-		// Each datagram stands alone: none is repeated, and one failure must not excuse the flow for ever.
+		// Each datagram counts as a connection, or one failure would excuse the flow for ever.
 		e := judge.Exchange{Client: id, Opened: began, Since: began, Began: began}
 		if answer, err := ask(conn); err == nil {
 			server = answer

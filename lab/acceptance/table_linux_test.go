@@ -63,7 +63,8 @@ func TestTable(t *testing.T) {
 	}
 	tb.playHere(here)
 	running.Wait()
-	fmt.Print("\nEach cell shows the longest gap between two answers to new connections, in seconds.\n\n", render(tb.places, func(p place) string {
+	fmt.Print("\nEach cell shows the longest gap between two answers to new connections, in seconds.\n\n")
+	fmt.Print(render(tb.places, func(p place) string {
 		return cmp.Or(tb.marks[p.String()], "FAIL") // its guest has ended
 	}))
 }

@@ -24,7 +24,8 @@ func (r Record) harmedClients() (found []Breach) {
 		case e.failed() && !mayFail:
 			found = append(found, breach(rule, during, "after %q, %s: %s", step, e.Client, e.Err))
 		case e.Ended > r.Machine.due(lastAttempt, Notice+r.delayIn(during)):
-			found = append(found, breach(rule, during, "after %q, %s has waited for %v", step, e.Client, rounded(e.Ended-e.Began)))
+			waited := rounded(e.Ended - e.Began)
+			found = append(found, breach(rule, during, "after %q, %s has waited for %v", step, e.Client, waited))
 		}
 	}
 	return found
