@@ -43,7 +43,9 @@ func (h *host) start() {
 func (h *host) boot() {
 	h.PowerOn()
 	h.start()
-	h.awaitServer()
+	if h.server != nil {
+		h.awaitServer()
+	}
 }
 
 // watchAddress records when the kernel of a node gets or loses the virtual address.
