@@ -18,8 +18,13 @@ type column struct {
 
 func (c column) String() string { return c.name }
 
-// crashes is how often a server dies in a loop.
-const crashes = 6
+const (
+	crashes = 6           // how often a server dies in a loop
+	stall   = time.Second // for how long haldir is suspended
+)
+
+// splitsInAStall reports whether the backup takes over while the kernel of the master still has the address.
+func (r recipe) splitsInAStall() bool { return r.takeover() < stall }
 
 var columns = []column{
 	{name: "nothing", play: func(c *cell) {
@@ -70,18 +75,18 @@ var columns = []column{
 	}},
 	{name: "stall", play: func(c *cell) {
 		const name = "the master stalls for a second"
-		stall := func() {
+		pause := func() {
 			c.master.haldir.Suspend()
-			c.pause(time.Second)
+			c.pause(stall)
 			c.master.haldir.Resume()
 		}
-		if c.takeover() > time.Second {
-			c.slip(name, c.on(c.master), stall)
+		if !c.splitsInAStall() {
+			c.slip(name, c.on(c.master), pause)
 			return
 		}
-		// The kernel of the master may keep the address meanwhile, so that its return is no move.
-		returns := c.on(c.master).withDetour(1, 2).within(c.takeover())
-		c.failure(name, c.lossOf(c.master, c.takeover()), returns, stall)
+		splitBrain := judge.Cost{Outage: c.takeover(), Through: c.onEither().Servers}
+		// The kernel of the master may keep the address throughout, so that its return is no move.
+		c.failure(name, splitBrain, c.on(c.master).withDetour(1, 2).within(c.takeover()), pause)
 	}},
 	{name: "server-dies", play: func(c *cell) {
 		c.serverFails("a server dies", c.afterDeath(), c.victim().server.Kill)
