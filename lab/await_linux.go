@@ -9,7 +9,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
-	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // pollEvery is the shortest interval between checks of a condition.
@@ -76,7 +75,7 @@ func inState(status api.Status, state string) error {
 		return errors.New("it has no virtual router")
 	}
 	for _, r := range status.Routers {
-		if r.State != vrrpstate.State(state) {
+		if r.State != state {
 			return fmt.Errorf("router %s is %s (%s) %s", r.Name, r.State, r.Reason, r.Problem)
 		}
 	}

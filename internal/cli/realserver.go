@@ -98,7 +98,7 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 		out := realserver.Service{
 			Name:     service.Name,
 			Protocol: service.Protocol,
-			Forward:  string(service.Forward),
+			Forward:  service.Forward,
 			Listen:   listen,
 			Redirect: service.Redirect,
 			Tunnel:   realserver.Tunnel(service.Attributes.Tunnel),

@@ -67,7 +67,7 @@ var serverFault = Fault{
 // canSpare reports whether a real server is in service, and its service has enough other real servers without it.
 func canSpare(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slicesx.Filter(s.Real, func(r api.RealStatus) bool {
-		healthy := r.Health.Good()
+		healthy := api.Healthy(r.Health)
 		return healthy && r.Configured != 0
 	})
 	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool {

@@ -8,10 +8,9 @@ import (
 
 func TestEachModeHasItsMethodInIPVS(t *testing.T) {
 	methods := map[Mode]ipvsctl.Forward{DR: ipvsctl.DR, TUN: ipvsctl.TUN, NAT: ipvsctl.NAT, SNAT: ipvsctl.NAT}
-	for _, name := range Names() {
-		mode := Mode(name)
+	for _, mode := range Names() {
 		want, listed := methods[mode]
-		if got := mode.IPVS(); got != want || !listed {
+		if got := IPVS(mode); got != want || !listed {
 			t.Errorf("%s uses %s, want %s (listed in this test: %t)", mode, got, want, listed)
 		}
 		if got := Of(want); got != mode && mode != SNAT {

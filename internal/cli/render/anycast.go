@@ -21,7 +21,7 @@ func anycastTable(s api.Status, p Paint) string {
 		if len(addresses) > maxListed {
 			addresses = phrase.Abridge(addresses, maxListed-1)
 		}
-		state := paintAnycast(a, string(a.State), p)
+		state := paintAnycast(a, a.State, p)
 		ifname := a.Addresses[0].Interface
 		age := briefAge(a.Since, s.At)
 		t.add(p.head(a.Name), addresses[0], ifname, s.Node, state, age)
@@ -41,7 +41,7 @@ func paintAnycast(a api.AnycastStatus, text string, p Paint) string {
 
 // renderAnycast shows every detail of an [[anycast]] block.
 func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Paint) {
-	state := paintAnycast(a, strings.ToUpper(string(a.State)), p)
+	state := paintAnycast(a, strings.ToUpper(a.State), p)
 	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n",
 		p.head(a.Name), state, Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
 	for _, address := range a.Addresses {

@@ -142,7 +142,7 @@ func listensAt(s config.Service, port uint16) bool {
 // describeRealServer describes the services of a real server, and the next step there.
 func describeRealServer(serves []config.Service) string {
 	names := slicesx.Map(serves, func(s config.Service) string {
-		return s.Name + " (" + string(s.Forward) + ")"
+		return s.Name + " (" + s.Forward + ")"
 	})
 	next := "haldir realserver apply sets it up; haldir realserver status shows its state."
 	needsSetup := slices.ContainsFunc(serves, func(s config.Service) bool { return !s.SNAT() })

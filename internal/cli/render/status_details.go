@@ -138,7 +138,7 @@ func trackerState(t api.TrackerStatus) string {
 	case t.Leader && t.State == api.HealthUp:
 		return "leader"
 	}
-	return string(t.State)
+	return t.State
 }
 
 // paintTracker colours a text by the state of a tracker. On a healthy replica it has no colour.

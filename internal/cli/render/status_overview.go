@@ -160,7 +160,7 @@ func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
 // nodeRow returns the name, role, priority, age and note of a node.
 func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	name := n.Node
-	role := string(n.State)
+	role := n.State
 	note := n.Hindrance
 	priority := "-"
 	age := "-"

@@ -12,7 +12,7 @@ func roleOf(r api.RouterStatus, node string, state vrrpstate.State) string {
 	n, known := slicesx.Find(r.Nodes, func(n api.NodeRole) bool { return n.Node == node })
 	switch {
 	case !known || state != vrrpstate.Init:
-		return string(state)
+		return state
 	case n.Maintenance:
 		return "maintenance"
 	case n.HindranceKind == string(hindrance.Stopped):

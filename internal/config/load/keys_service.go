@@ -77,7 +77,7 @@ var serviceKeys = newSection("[[service]]",
 		kind:   oneOf(forwarding.Names()),
 		preset: `"dr"`,
 		sample: `"snat"`,
-		ptr:    ptrOf(func(s *config.Service) *string { return (*string)(&s.Forward) }),
+		ptr:    ptrOf(func(s *config.Service) *string { return &s.Forward }),
 		help: "How packets reach the real servers. \"dr\" (direct routing): the real servers are on the director's " +
 			"network, have the virtual address too (`haldir realserver run`) and answer clients directly. " +
 			"\"tun\": the same through a tunnel, so they may be anywhere; a tunnel can also carry IPv6 over IPv4 " +

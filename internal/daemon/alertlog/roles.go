@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -225,7 +226,7 @@ func (pv *peerView) nodeName(router string, source netip.Addr) string {
 
 // holds reports whether another node is master of a router, or is still handing it over.
 func holds(r peermsg.Router) bool {
-	return r.State.Holds()
+	return vrrpstate.Holds(r.State)
 }
 
 // explainTakeover explains why a backup became master. The result known is false if a message of the previous master

@@ -36,7 +36,7 @@ type loggedVerdict struct {
 func (logger *Logger) NewVerdict(v nodeview.View, f eligibility.Facts, c pairverdict.Change) {
 	last := &logger.verdict
 	// A verdict that has only improved is no news to those who were warned.
-	isNews := last.state == "" || c.State.Worse(last.state) || last.warningDeferred
+	isNews := last.state == "" || api.Worse(c.State, last.state) || last.warningDeferred
 	alarming := c.State != api.PairOK && isNews
 	*last = loggedVerdict{state: c.State, since: v.Now}
 	level := slog.LevelInfo
@@ -65,7 +65,7 @@ func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pair
 
 func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level slog.Level, c pairverdict.Change) {
 	s := newSentence(level, "verdict",
-		attr{"state", string(c.State)}, attr{"text", c.Text}, attr{"remedy", c.Remedy}, attr{"before", c.Before()})
+		attr{"state", c.State}, attr{"text", c.Text}, attr{"remedy", c.Remedy}, attr{"before", c.Before()})
 	l := line{sentence: s}
 	for _, r := range concerned(v, f, c.State) {
 		l.routers = append(l.routers, r.Name)
@@ -75,7 +75,7 @@ func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level s
 }
 
 // outage reports whether clients may fail in a state.
-func outage(s api.PairState) bool { return s.Worse(api.PairNotRedundant) }
+func outage(s api.PairState) bool { return api.Worse(s, api.PairNotRedundant) }
 
 func levelOf(s api.PairState) slog.Level {
 	if outage(s) {

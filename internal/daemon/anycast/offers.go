@@ -125,11 +125,11 @@ func (s *Step) report(name string, before, next nodeview.Offer) {
 	e := journal.Event{
 		Kind:    journal.KindAnycast,
 		Subject: name,
-		To:      string(next.State),
+		To:      next.State,
 		Reason:  next.Why,
 	}
 	if before.State != next.State {
-		e.From = string(before.State)
+		e.From = before.State
 	}
 	s.Events = append(s.Events, e)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // settleTime is how long the kernel of another node gets to follow its message: to start its daemons, to add its real
@@ -98,7 +99,7 @@ func (s Schedule) Bound(now time.Time, unsettled bool) Schedule {
 func receiverOf(p *peermsg.Peer) receiver {
 	r := receiver{checked: len(p.Unchecked) == 0}
 	for i := range p.Routers {
-		if state := p.Routers[i].State; state.Holds() {
+		if state := p.Routers[i].State; vrrpstate.Holds(state) {
 			r.serving++
 		}
 	}

@@ -202,12 +202,12 @@ func reportPools(
 		e := journal.Event{
 			Kind:    journal.KindPool,
 			Subject: s.Name,
-			To:      string(after.State),
+			To:      after.State,
 			Reason:  listen.String(),
 			Detail:  fmt.Sprintf("weight %v of %v is up", up, all),
 		}
 		if !undecided(before.State) {
-			e.From = string(before.State)
+			e.From = before.State
 		}
 		env.Record(e)
 	}

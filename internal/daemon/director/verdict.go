@@ -37,8 +37,8 @@ func (d *Director) judgePair(v nodeview.View) {
 	d.alertLog.NewVerdict(v, facts, change)
 	d.record(journal.Event{
 		Kind:   journal.KindPair,
-		From:   string(change.Previous.State),
-		To:     string(change.State),
+		From:   change.Previous.State,
+		To:     change.State,
 		Reason: change.Text,
 		Detail: phrase.IfSet("Before: %s.", change.Before()),
 	})

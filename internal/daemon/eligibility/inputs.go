@@ -415,7 +415,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	}
 	if !member.Master {
 		member.Silent = in.silentSince(sender, role)
-		member.Ineligible = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + string(r.State))
+		member.Ineligible = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + r.State)
 	}
 	return member
 }

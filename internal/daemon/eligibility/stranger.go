@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // stranger returns the source of the adverts that this backup follows, if the messages of the other nodes show that it
@@ -54,5 +55,5 @@ func (in *Inputs) claimsRole(sender *peermsg.Peer, block config.VRRP) bool {
 		mayHave := func(p netip.Prefix) bool { return !in.Omits(sender.Node, p.Addr()) }
 		return len(block.Addresses) == 0 || slices.ContainsFunc(block.Addresses, mayHave)
 	}
-	return r.State.Holds()
+	return vrrpstate.Holds(r.State)
 }

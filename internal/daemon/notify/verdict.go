@@ -70,7 +70,7 @@ func verdictEvent(s Subject, c pairverdict.Change) Event {
 		e.State = State(c.State)
 		e.Old = State(c.Previous.State)
 		e.Detail = c.Remedy
-	case c.State.Worse(api.PairDiffers):
+	case api.Worse(c.State, api.PairDiffers):
 		e.State = PeerLost
 	default:
 		e.State = PeerBack

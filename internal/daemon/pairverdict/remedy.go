@@ -174,7 +174,7 @@ func outageOf(r eligibility.Router) eligibility.Member {
 func (f facts) readyBackup(r eligibility.Router) string {
 	member, _ := slicesx.Find(r.Members, func(member eligibility.Member) bool {
 		state, _ := f.standby(r, member, nil)
-		canTakeOver := !state.Worse(api.PairDiffers)
+		canTakeOver := !api.Worse(state, api.PairDiffers)
 		return !member.Master && canTakeOver
 	})
 	return member.Node

@@ -73,7 +73,7 @@ func Judge(known eligibility.Facts) Verdict {
 		g.addresses = append(g.addresses, r.Address)
 	}
 
-	worstFirst := func(a, b *group) int { return b.state.Compare(a.state) }
+	worstFirst := func(a, b *group) int { return api.ComparePairStates(b.state, a.state) }
 	slices.SortStableFunc(groups, worstFirst)
 	services := f.unserved(v.By)
 	outage := !v.Served || len(services) > 0
@@ -98,7 +98,7 @@ func Judge(known eligibility.Facts) Verdict {
 		first := fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))
 		v.Lines = append([]string{first}, v.Lines...)
 	}
-	clientsMayFail := v.State.Worse(api.PairNotRedundant)
+	clientsMayFail := api.Worse(v.State, api.PairNotRedundant)
 	if f.Unconfirmed && clientsMayFail {
 		remedy := "if the unconfirmed change is the cause, run haldir rollback"
 		if v.Remedy != "" {
@@ -162,7 +162,7 @@ func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding
 	if oneMaster && masters[0].Outage != "" && state != api.PairNotServed {
 		return finding{state: api.PairNotServed, text: masters[0].Outage, holder: masters[0].Node}
 	}
-	redundant := !state.Worse(api.PairDiffers)
+	redundant := !api.Worse(state, api.PairDiffers)
 	if r.Lost != "" && redundant {
 		state = api.PairNotRedundant
 		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
@@ -221,7 +221,7 @@ func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (api.
 		unserved := f.unserved([]string{master.Node})
 		state, reason := f.standby(r, member, unserved)
 		outranks := state == best && member.Priority > r.At(bestBackup).Priority
-		if best.Worse(state) || outranks {
+		if api.Worse(best, state) || outranks {
 			best = state
 			bestBackup = member.Node
 		}

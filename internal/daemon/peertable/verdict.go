@@ -83,7 +83,7 @@ func (w *VerdictWatch) Record(v nodeview.View, present pairverdict.Verdict) (pai
 	differs := present.State != w.reported.State
 	isNews := differs || w.resumed
 	steady := v.Now.Sub(w.latest.Since) >= steadyAfter(v.Config)
-	mayBeForgotten := w.reported.State.Worse(present.State) && v.Now.Sub(w.replaced) < relearning
+	mayBeForgotten := api.Worse(w.reported.State, present.State) && v.Now.Sub(w.replaced) < relearning
 	// A node that has just been cut off still believes the last message of a backup, which may serve by now.
 	outdated := func(p peermsg.Peer) bool { return p.Last.Before(w.latest.Since) && !p.Silent(v.Now) }
 	unconfirmed := present.State == api.PairNotServed && slices.ContainsFunc(v.Heard, outdated)

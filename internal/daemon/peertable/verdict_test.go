@@ -77,7 +77,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 func lastingChanges(w *VerdictWatch, v *nodeview.View, state api.PairState, seconds int) (all []string) {
 	for range seconds {
 		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}); changed {
-			all = append(all, string(c.State)+"; "+c.Before())
+			all = append(all, c.State+"; "+c.Before())
 		}
 		v.Now = v.Now.Add(time.Second)
 	}

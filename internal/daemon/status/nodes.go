@@ -80,7 +80,7 @@ func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterSt
 		reported = v.RoutersOf(p)[r.Name]
 		n.Maintenance = p.Maintenance
 	}
-	claimsMaster := reported.State.Holds()
+	claimsMaster := vrrpstate.Holds(reported.State)
 	current := reported.State != "" && !p.Silent(v.Now) && member.Silent.IsZero()
 	reportsMaster := current && claimsMaster
 	refuted := claimsMaster && !member.Master
@@ -104,7 +104,7 @@ func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterSt
 	case p == nil:
 		n.Hindrance = "no message from it"
 	case current:
-		n.Hindrance = "last reported " + string(reported.State)
+		n.Hindrance = "last reported " + reported.State
 	case !member.Silent.IsZero():
 		n.Silent = api.Since(member.Silent, v.Now)
 	case p.Silent(v.Now):

@@ -90,7 +90,7 @@ func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceSta
 		if real.Error != "" {
 			addf("%s: %s", what, real.Error)
 		}
-		healthy := real.Health.Good()
+		healthy := api.Healthy(real.Health)
 		if healthy && real.TakenOut() == "" {
 			usable++
 		}
@@ -237,7 +237,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 			r.Name, what, second.Evidence, second.Since.Format(time.DateTime))
 	}
 
-	holds := r.State.Holds()
+	holds := vrrpstate.Holds(r.State)
 	for _, u := range r.Units {
 		if holds && u.State == "failed" {
 			addf("virtual router %q: %s has failed (remedy: journalctl -u %[2]s shows why)", r.Name, u.Name)
@@ -252,7 +252,7 @@ func heardLately(p *api.PeerStatus) bool { return p.Age < silentIntervals*p.Inte
 
 // addressProblems adds the addresses of a router that are missing on this host, or should not be on it.
 func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
-	holds := r.State.Holds()
+	holds := vrrpstate.Holds(r.State)
 	role := v.Roles[r.Name]
 	moving := role.Release.Pending || role.Arriving
 	for _, a := range r.Addresses {

@@ -37,7 +37,7 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
 	out := api.TrackerStatus{
 		Name:   t.Name(),
-		State:  api.Health(f.Status.String()),
+		State:  f.Status.String(),
 		Target: t.Target(),
 		Weight: t.Weight,
 		Leader: t.Leader,
@@ -48,7 +48,7 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	change := f.Change()
 	switch {
 	case f.Fails() && anycast:
-		out.Effect = string(api.AnycastWithdrawn)
+		out.Effect = api.AnycastWithdrawn
 	case f.Fails():
 		out.Effect = effectOut
 	case f.Lasts():
@@ -180,7 +180,7 @@ func (v *View) onlyPrefers(router, tracker string) bool {
 
 // result describes a tracker's last check. For a tracker without a check, it describes the state.
 func result(t api.TrackerStatus) string {
-	return cmp.Or(withDetail(t.Reason, t.Detail), "it is "+string(t.State))
+	return cmp.Or(withDetail(t.Reason, t.Detail), "it is "+t.State)
 }
 
 // withDetail adds the detail of a check to its reason, if there is one.
@@ -191,7 +191,7 @@ func trackerState(t api.TrackerStatus) string {
 	if t.State == api.HealthUp {
 		return t.Detail // the number that the tracker has read from its file
 	}
-	return string(t.State)
+	return t.State
 }
 
 // notifyProblem adds the error of a notification, if it has failed. The argument what names its subject.

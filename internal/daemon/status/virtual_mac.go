@@ -43,7 +43,7 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 // virtualMACProblem returns what is wrong with the virtual interface of a router, or an empty string.
 func virtualMACProblem(r api.RouterStatus, releasing bool) string {
 	m := r.VirtualMAC
-	holds := r.State.Holds() || releasing
+	holds := vrrpstate.Holds(r.State) || releasing
 	switch {
 	case m == nil:
 		return ""

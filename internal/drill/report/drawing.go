@@ -387,7 +387,7 @@ func (w *window) roles(router string, timeline []Moment) {
 		x := w.x(since)
 		width := w.x(until) - x
 		class := "other"
-		if state := vrrpstate.State(role); state == vrrpstate.Master || state == vrrpstate.Backup {
+		if role == vrrpstate.Master || role == vrrpstate.Backup {
 			class = role
 		}
 		w.box("role "+class, rect{x: x, y: w.y, width: width, height: roleHeight}, role)

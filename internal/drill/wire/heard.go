@@ -182,7 +182,7 @@ func (r *recorder) handleAdvert(at time.Time, source netip.Addr, mac [6]byte, ou
 
 // addRole records that a node became master of a router, or stopped being master.
 func (r *recorder) addRole(at time.Time, node, router string, master bool) {
-	to := string(vrrpstate.Master)
+	to := vrrpstate.Master
 	text := fmt.Sprintf("This node advertises itself as master of %s.", router)
 	if !master {
 		to = "not master"
