@@ -266,9 +266,6 @@ func (p *production) upgrade() {
 		old := p.copyPackage("old", "web1,web2")
 		p.onEach("web1,web2", "systemctl stop haldir; rm -r /var/lib/haldir; dpkg -i "+old)
 		for _, h := range p.hostsNamed("web1,web2") {
-			if p.variant == "NAT" { // the manual of 0.6.0 asks for this
-				h.run("sysctl -w net.ipv4.vs.conntrack=1")
-			}
 			h.run("systemctl start haldir")
 		}
 	})
