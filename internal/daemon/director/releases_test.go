@@ -21,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/elections"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/peertable"
@@ -77,6 +78,15 @@ import (
 //	ports            a firewall that closes one of two ports, first on the backup and then on the master
 //	insists          a lost link, and a failback without preemption
 //
+// Since 0.7.0, there are also:
+//
+//	handed        a failover, and then a tracker with a weight that fails on the successor
+//	patient       a server that is slow on each master in turn, until its tracker is patient
+//	unsure        a tracker without a result, because its script has become unsafe
+//	stall         two stalls of the master, which then waits for preempt_delay
+//	silent        a partner that has fallen silent, and a hook for the verdict
+//	relay-synced  like relay-services, with a connection sync
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
@@ -117,6 +127,7 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		"verdict.json":         testenv.ReadsWhole[savedVerdict],
 		"linger.json":          testenv.ReadsWhole[linger.Addresses],
 		"orders.json":          testenv.ReadsWhole[desired.Overrides],
+		"policy.json":          testenv.ReadsWhole[elections.Saved],
 		"taken.json":           testenv.ReadsWhole[map[string]resource.Taken],
 	}
 	readAll := func(t *testing.T, folder string) {
@@ -172,6 +183,7 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 		speaker.KindTransition:     testenv.ReadsWhole[vrrp.Transition],
 		speaker.KindForeseen:       testenv.ReadsWhole[vrrp.Transition],
 		speaker.KindBlocked:        testenv.ReadsWhole[speaker.Blocked],
+		speaker.KindMasterPriority: testenv.ReadsWhole[vrrp.MasterPriority],
 		speaker.KindShutdown:       withoutBody,
 		speaker.KindStopped:        withoutBody,
 		checker.KindTargets:        testenv.ReadsWhole[checker.Targets],

@@ -11,7 +11,7 @@ import (
 
 // recorded lists the releases whose files and messages are in testdata/releases, oldest first. The recordings
 // last longer than the modules that a build of these releases needs.
-var recorded = []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"}
+var recorded = []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"}
 
 // Recordings runs a subtest for each release, with the folder of its recording in the package's testdata/releases.
 func Recordings(t *testing.T, test func(t *testing.T, folder string)) {
