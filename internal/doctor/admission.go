@@ -99,23 +99,38 @@ func (e *examination) portsByBlock() map[string]Ports {
 	return all
 }
 
+// Listening has the endpoints at which the servers of a block listen.
+type Listening struct {
+	All     []netip.AddrPort
+	Tracked []netip.AddrPort // those whose port a tracker checks
+}
+
 // listeningByBlock returns the value of Inspection.Listening.
-func (e *examination) listeningByBlock() map[string][]netip.AddrPort {
-	all := make(map[string][]netip.AddrPort)
+func (e *examination) listeningByBlock() map[string]Listening {
+	byBlock := make(map[string]Listening)
 	for _, v := range e.blocks() {
 		for _, s := range trackedServers(e.Config, v) {
 			tracked, others := e.listenedRequests(v, s)
 			if s.protocol != "tcp" || len(others) == 0 {
 				continue
 			}
-			for _, r := range slices.Concat(tracked, others) {
-				if e.hasAddress(r.to.Addr()) {
-					all[v.Name] = slicesx.Include(all[v.Name], r.to)
-				}
-			}
+			l := byBlock[v.Name]
+			l.All = e.includeHeld(l.All, slices.Concat(tracked, others))
+			l.Tracked = e.includeHeld(l.Tracked, tracked)
+			byBlock[v.Name] = l
 		}
 	}
-	return all
+	return byBlock
+}
+
+// includeHeld adds the destinations of some requests to a list, if this host has their addresses.
+func (e *examination) includeHeld(list []netip.AddrPort, requests []request) []netip.AddrPort {
+	for _, r := range requests {
+		if e.hasAddress(r.to.Addr()) {
+			list = slicesx.Include(list, r.to)
+		}
+	}
+	return list
 }
 
 // addServicePorts adds the ports of a service. One is closed if the firewall stops any part of its connections.

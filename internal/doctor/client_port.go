@@ -122,7 +122,7 @@ type Inspection struct {
 	Ports map[string]Ports
 	// Listening has the TCP endpoints at the virtual addresses of this host, by block name. It omits a block with only its
 	// tracked port, because its clients have no choice.
-	Listening map[string][]netip.AddrPort
+	Listening map[string]Listening
 	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be nil.
 	Unclosed error
 	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A

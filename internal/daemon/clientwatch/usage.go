@@ -18,6 +18,8 @@ const (
 	usageShare = 100
 	// busyPause is the pause between two watches on a busy host, because a watch costs the kernel time for each socket.
 	busyPause = time.Minute
+	// minShort is how many short connections make a port used that no tracker checks. A single one may be a scan.
+	minShort = 3
 )
 
 // usage remembers at which ports of the virtual addresses this host has had clients. The zero value is ready to use.
@@ -29,17 +31,31 @@ type usage struct {
 
 // read looks for connections at the endpoints of doctor.Inspection.Listening. It ignores errors: without this
 // evidence, the configuration decides.
-func (u *usage) read(ctx context.Context, now time.Time, listening map[string][]netip.AddrPort) {
-	byBlock := slices.Collect(maps.Values(listening))
-	all := slices.Concat(byBlock...)
-	used := slices.Concat(u.readShort(now, all), u.readOpen(ctx, now, all))
-	for block, endpoints := range listening {
-		for _, at := range endpoints {
+func (u *usage) read(ctx context.Context, now time.Time, listening map[string]doctor.Listening) {
+	needed := neededConnections(listening)
+	all := slices.Collect(maps.Keys(needed))
+	used := slices.Concat(u.readShort(now, needed), u.readOpen(ctx, now, all))
+	for block, l := range listening {
+		for _, at := range l.All {
 			if slices.Contains(used, at) {
 				u.record(now, block, doctor.PortName(at.Port(), "tcp"))
 			}
 		}
 	}
+}
+
+// neededConnections returns how many short connections make each endpoint used.
+func neededConnections(listening map[string]doctor.Listening) map[netip.AddrPort]int {
+	needed := make(map[netip.AddrPort]int)
+	for _, l := range listening {
+		for _, at := range l.All {
+			needed[at] = minShort
+		}
+		for _, at := range l.Tracked {
+			needed[at] = 1
+		}
+	}
+	return needed
 }
 
 // readOpen returns the endpoints that have open connections, if a reading is due.
@@ -55,7 +71,7 @@ func (u *usage) readOpen(ctx context.Context, now time.Time, endpoints []netip.A
 }
 
 // readShort returns the endpoints that have had short connections since its last call, and begins the next watch.
-func (u *usage) readShort(now time.Time, endpoints []netip.AddrPort) (used []netip.AddrPort) {
+func (u *usage) readShort(now time.Time, needed map[netip.AddrPort]int) (used []netip.AddrPort) {
 	busy := false
 	if u.endWatch != nil {
 		used, busy = u.endWatch()
@@ -64,8 +80,8 @@ func (u *usage) readShort(now time.Time, endpoints []netip.AddrPort) (used []net
 	if busy {
 		u.nextWatch = now.Add(busyPause)
 	}
-	if len(endpoints) > 0 && !now.Before(u.nextWatch) {
-		u.endWatch, _ = tcpconn.WatchShort(endpoints)
+	if len(needed) > 0 && !now.Before(u.nextWatch) {
+		u.endWatch, _ = tcpconn.WatchShort(needed)
 	}
 	return used
 }

@@ -85,6 +85,16 @@ func TestShortConnectionsUseAPortButASingleOneDoesNot(t *testing.T) {
 	}
 }
 
+func TestOneShortConnectionUsesATrackedPort(t *testing.T) {
+	d := newDatabase(t)
+	d.usedPorts()
+	// The kernel reports a closed socket a moment later, so that a report can fall between two watches.
+	testenv.Await(t, "the tracked port to be used", func() bool {
+		d.connect(d.client, "192.0.2.100:8404")()
+		return slices.Contains(d.usedPorts(), "8404/tcp")
+	})
+}
+
 func TestWatchPausesOnABusyHost(t *testing.T) {
 	d := newDatabase(t)
 	d.usedPorts()

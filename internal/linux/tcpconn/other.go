@@ -27,4 +27,4 @@ func LacksRoute(Connection) bool { return false }
 func InUse(context.Context, []netip.AddrPort) ([]netip.AddrPort, error) { return nil, errLinux }
 
 // WatchShort requires Linux.
-func WatchShort([]netip.AddrPort) (EndWatch, error) { return nil, errLinux }
+func WatchShort(map[netip.AddrPort]int) (EndWatch, error) { return nil, errLinux }

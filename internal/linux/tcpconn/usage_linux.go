@@ -3,6 +3,7 @@ package tcpconn
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
@@ -11,7 +12,11 @@ import (
 // InUse returns those of some endpoints of this host to which another host is connected. It keeps no socket in memory,
 // because a proxy may have millions.
 func InUse(ctx context.Context, endpoints []netip.AddrPort) ([]netip.AddrPort, error) {
-	t := newTally(endpoints, 1)
+	needed := make(map[netip.AddrPort]int)
+	for _, at := range endpoints {
+		needed[at] = 1
+	}
+	t := newTally(needed)
 	_, err := nldump.TCPSockets(ctx, nldump.Established, func(s nldump.Socket) (none struct{}, keep bool) {
 		t.add(s)
 		return none, false
@@ -22,18 +27,16 @@ func InUse(ctx context.Context, endpoints []netip.AddrPort) ([]netip.AddrPort, e
 	return t.used, nil
 }
 
-// minShort is how many short connections make an endpoint used. A single one may be a test, or a scan.
-const minShort = 3
-
-// WatchShort begins to watch some endpoints for the short connections that InUse misses.
-func WatchShort(endpoints []netip.AddrPort) (EndWatch, error) {
+// WatchShort begins to watch some endpoints for the short connections that InUse misses. The map has the number of
+// connections that make each endpoint used.
+func WatchShort(needed map[netip.AddrPort]int) (EndWatch, error) {
 	queue, err := nldump.QueueClosings()
 	if err != nil {
 		return nil, fmt.Errorf("watching TCP sockets: %w", err)
 	}
 	return func() ([]netip.AddrPort, bool) {
 		closed, overflowed := queue.End()
-		t := newTally(endpoints, minShort)
+		t := newTally(needed)
 		for _, s := range closed {
 			t.add(s)
 		}
@@ -48,12 +51,8 @@ type tally struct {
 	used   []netip.AddrPort
 }
 
-func newTally(endpoints []netip.AddrPort, enough int) *tally {
-	t := &tally{needed: make(map[netip.AddrPort]int), own: make(map[netip.Addr]bool)}
-	for _, at := range endpoints {
-		t.needed[at] = enough
-	}
-	return t
+func newTally(needed map[netip.AddrPort]int) *tally {
+	return &tally{needed: maps.Clone(needed), own: make(map[netip.Addr]bool)}
 }
 
 func (t *tally) add(s nldump.Socket) {
