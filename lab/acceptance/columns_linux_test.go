@@ -18,13 +18,8 @@ type column struct {
 
 func (c column) String() string { return c.name }
 
-const (
-	crashes = 6           // how often a server dies in a loop
-	stall   = time.Second // for how long haldir is suspended
-)
-
-// splitsInAStall reports whether the backup takes over while the kernel of the master still has the address.
-func (r recipe) splitsInAStall() bool { return r.takeover() < stall }
+// crashes is how often a server dies in a loop.
+const crashes = 6
 
 var columns = []column{
 	{name: "nothing", play: func(c *cell) {
@@ -75,18 +70,18 @@ var columns = []column{
 	}},
 	{name: "stall", play: func(c *cell) {
 		const name = "the master stalls for a second"
-		pause := func() {
+		stall := func() {
 			c.master.haldir.Suspend()
-			c.pause(stall)
+			c.pause(time.Second)
 			c.master.haldir.Resume()
 		}
-		if !c.splitsInAStall() {
-			c.slip(name, c.on(c.master), pause)
+		if c.takeover() > time.Second {
+			c.slip(name, c.on(c.master), stall)
 			return
 		}
-		splitBrain := judge.Cost{Outage: c.takeover(), Through: c.onEither().Servers}
-		// The kernel of the master may keep the address throughout, so that its return is no move.
-		c.failure(name, splitBrain, c.on(c.master).withDetour(1, 2).within(c.takeover()), pause)
+		// The kernel of the master may keep the address meanwhile, so that its return is no move.
+		returns := c.on(c.master).withDetour(1, 2).within(c.takeover())
+		c.failure(name, c.lossOf(c.master, c.takeover()), returns, stall)
 	}},
 	{name: "server-dies", play: func(c *cell) {
 		c.serverFails("a server dies", c.afterDeath(), c.victim().server.Kill)

@@ -65,11 +65,6 @@ var limits = []limit{
 		fits:     recipe.snat,
 		footnote: "A connection can stall for the linger of its second move, so these last only 10 s.",
 	},
-	{
-		columns:  "stall",
-		fits:     recipe.splitsInAStall,
-		footnote: "Both nodes have the address, so connections to either can break.",
-	},
 }
 
 func (l limit) affects(p place) bool {

@@ -16,6 +16,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -130,6 +131,8 @@ type Director struct {
 	journal  *journal.Journal
 	alertLog *alertlog.Logger
 	files    files
+	// stalledAt is when the loop last found a heartbeat overdue. It is nil once Sure has verified the roles.
+	stalledAt atomic.Pointer[time.Time]
 
 	// The inputs of the desired state and of the priorities.
 	index       *nodeview.Index  // the running configuration, and values derived from it

@@ -79,6 +79,39 @@ func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 	})
 }
 
+// A question to the speaker would delay a takeover, so only a stall may cause one.
+func TestPunctualAnnouncementWaitsOnlyAfterAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAlone(t, func(n *testNode) { n.pulse = bubblePulse() })
+		defer n.end()
+		settle(2 * election)
+		stall := func() { n.onLoop(func() { time.Sleep(3 * time.Second) }) }
+		asksSpeaker := func() bool {
+			var before, after uint64
+			synctest.Wait()
+			n.onLoop(func() { before = n.director.speaker.last.ID })
+			n.director.Sure(t.Context(), 0 /* late */)
+			n.onLoop(func() { after = n.director.speaker.last.ID })
+			return after != before
+		}
+		if asksSpeaker() {
+			t.Error("it asks without a stall")
+		}
+		stall()
+		if !asksSpeaker() {
+			t.Error("it does not ask after a stall")
+		}
+		if asksSpeaker() {
+			t.Error("it asks twice for one stall")
+		}
+		stall()
+		settle(2 * catchUpTime)
+		if asksSpeaker() {
+			t.Error("it asks long after a stall")
+		}
+	})
+}
+
 // A handover fails if the successor does not add the address. The master then takes it back, whatever preempt says.
 func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
 	tests := map[string]func(*config.VRRP){
