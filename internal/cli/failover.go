@@ -32,9 +32,10 @@ the addresses. If no node takes over, it stays master and nothing is lost. If th
 successor does not answer for an address, this node takes it back where it can.
 With the key linger, open TCP connections finish on this node.
 
-It is refused if the other node would serve clients worse, for example because it
-reaches too few real servers, unless you use --force. Not even --force hands over to
-a node that stays out of the election, as one with a failed tracker does.
+It is refused if the other node might serve clients worse, unless you use --force.
+For example, it may reach too few real servers, or a tracker may be down only there.
+Not even --force hands over to a node that stays out of the election, as one does
+whose failed tracker has no weight.
 
 Afterwards this node is a backup that does not preempt, even with the higher
 priority. It becomes master again only if the other node fails or hands back. After

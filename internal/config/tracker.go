@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Kinds of trackers.
@@ -127,6 +128,19 @@ func (c *Config) DecidesService(v VRRP, t Tracker) bool {
 	}
 	required := func(other Tracker) bool { return other.checksServer() && other.Weight == 0 }
 	return !slices.ContainsFunc(c.Trackers(v), required)
+}
+
+// OnlyPrefers reports whether the named one of a router's trackers has a weight, and asks a server that another one
+// requires. It then tells healthy nodes apart, such as a primary and a replica, so it is normal for it to be down.
+func OnlyPrefers(trackers []Tracker, name string) bool {
+	t, _ := slicesx.Find(trackers, func(t Tracker) bool { return t.Name() == name })
+	if t.Kind != TrackCheck || t.Weight == 0 {
+		return false
+	}
+	return slices.ContainsFunc(trackers, func(other Tracker) bool {
+		required := other.Kind == TrackCheck && other.Weight == 0
+		return required && other.Address == t.Address && other.Check.Port == t.Check.Port
+	})
 }
 
 // checksServer reports whether the tracker sends requests to a server on this host.

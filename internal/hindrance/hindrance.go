@@ -50,6 +50,7 @@ const (
 	Unchecked    Kind = "unchecked"     // the subjects are the services whose real servers it has yet to check
 	Firewall     Kind = "firewall"      // the subjects are the ports that are closed on it, and open on the master
 	NoResult     Kind = "no-result"     // one of its trackers has long had no result, and those of the master pass
+	TrackerDown  Kind = "tracker-down"  // the subjects are its trackers that fail, if it reports their names
 	OtherConfig  Kind = "other-config"  // its configuration differs from that of this node
 	ClaimsToLead Kind = "claims-leader" // its leader tracker is up, although another node is master
 )
@@ -89,7 +90,7 @@ func (h Hindrance) MakesIneligible() bool {
 // IsLack reports whether clients fail, or might, while a node with the hindrance is master.
 func (h Hindrance) IsLack() bool {
 	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore,
-		Address, Pools, Unchecked, Firewall, NoResult)
+		Address, Pools, Unchecked, Firewall, NoResult, TrackerDown)
 }
 
 // String describes the hindrance for people, without the name of its node. It is empty for the zero value.
@@ -109,7 +110,10 @@ func (h Hindrance) String() string {
 		return "the firewall closes " + strings.Join(names, " and ")
 	case NoResult:
 		return "a tracker has no result"
-	case ServerDown:
+	case ServerDown, TrackerDown:
+		if len(names) == 0 {
+			return "a tracker is down"
+		}
 		return withPredicate(names, "is down", "are down")
 	case ServerNeverUp:
 		return withPredicate(names, "was never up", "were never up")

@@ -25,6 +25,7 @@ type Alike struct {
 	Used           hindrance.Names     `json:"used,omitzero"`
 	Ceded          bool                `json:"ceded,omitempty"`
 	Trackers       Condition           `json:"trackers,omitempty"`
+	Down           hindrance.Names     `json:"down,omitzero"`
 	Of             []byte              `json:"of"` // a bit for each virtual router, in the order of their names
 }
 
@@ -44,6 +45,7 @@ func alikeOf(r Router) Alike {
 		Used:           r.Used,
 		Ceded:          r.Ceded,
 		Trackers:       r.Trackers,
+		Down:           r.Down,
 	}
 }
 
@@ -64,6 +66,7 @@ func (a Alike) router(name string) Router {
 		Used:           a.Used,
 		Ceded:          a.Ceded,
 		Trackers:       a.Trackers,
+		Down:           a.Down,
 	}
 }
 

@@ -151,6 +151,8 @@ type Router struct {
 	Ceded bool `json:"ceded,omitempty"`
 	// Trackers is empty if the router has none. Releases up to 0.6.0 omit it.
 	Trackers Condition `json:"trackers,omitempty"`
+	// Down names the trackers that show a fault. Releases up to 0.7.0 omit it.
+	Down hindrance.Names `json:"down,omitzero"`
 	// Wait is set if the sender is a backup with a higher priority than the master. Releases up to 0.6.0 omit it.
 	Wait Wait `json:"wait,omitzero"`
 	// For is how long the router has been in State.

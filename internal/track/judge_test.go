@@ -277,6 +277,7 @@ func TestJudge(t *testing.T) {
 		got := Judge(test.base, test.factors, test.before, test.late)
 		got.Ineligible = hindrance.Hindrance{} // see TestWhyIneligibleNamesKindAndTrackers
 		got.Faulty = false                     // see TestOnlyABrokenPartIsAFault
+		got.Down = hindrance.Names{}           // the same
 		if got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, got, test.want)
 		}
@@ -295,9 +296,10 @@ func TestOnlyABrokenPartIsAFault(t *testing.T) {
 		{Status: Down, Follows: true}:    false,
 	}
 	for f, want := range tests {
+		f.Name = "script"
 		p := Judge(100, []Factor{f}, EffectivePriority{}, stillWaiting)
-		if p.Faulty != want {
-			t.Errorf("%+v: faulty is %t, want %t", f, p.Faulty, want)
+		if p.Faulty != want || p.Down.Has("script") != want {
+			t.Errorf("%+v: faulty is %t by %q, want %t", f, p.Faulty, p.Down.All(), want)
 		}
 	}
 }

@@ -53,6 +53,7 @@ func TestPriorityWithALack(t *testing.T) {
 			Eligible:   true,
 			LastResort: true,
 			Faulty:     true,
+			Down:       hindrance.NamesOf("script"),
 			Why:        "script down: -1, eth1 does not exist",
 		}
 		want.Ineligible = hindrance.Of(hindrance.LastResort).Described(want.Why)

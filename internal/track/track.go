@@ -143,6 +143,8 @@ type EffectivePriority struct {
 	LastResort bool
 	// Faulty is true if a tracker shows that something is broken, whatever its weight, or if the host has a Lack.
 	Faulty bool
+	// Down names the trackers that show a fault.
+	Down hindrance.Names
 	// Unsure is true if a tracker counts as up, but has long had no result.
 	Unsure bool
 	// Why lists the trackers that affect the result, for people; empty if there are none.
@@ -247,6 +249,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
+	p.Down = hindrance.NamesOf(namesOf(factors, Factor.faulty)...)
 	p.Unsure = slices.ContainsFunc(factors, Factor.unsure)
 	p.Why = strings.Join(why, ", ")
 	p.Ineligible = p.whyIneligible(factors, late)

@@ -26,6 +26,8 @@ type Others struct {
 	Master bool // this node is master
 	// Worse says, by node, what clients would lose if that node took over from the master.
 	Worse map[string]string
+	// HealthyMaster is true if the master reports its state, and no fault. Only then does a worse node wait.
+	HealthyMaster bool
 }
 
 // Losses lists what the clients of this node lose when it applies a new configuration, and the roles
@@ -270,7 +272,9 @@ func decideFor(c *config.Config, v config.VRRP, node string, role Role, others O
 	v.Priority = v.Priorities.For(node)
 	s := policy.Healthy(policy.SettingsOf(c, &v))
 	s.Order = role.Order()
-	s.Comparison.Loss = others.Worse[node]
+	if others.HealthyMaster {
+		s.Comparison.Loss = others.Worse[node]
+	}
 	return policy.Decide(s)
 }
 

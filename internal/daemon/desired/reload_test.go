@@ -17,6 +17,8 @@ func TestLosses(t *testing.T) {
 		c.VRRP[0].Peers = []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
 	}
 	twoMasters := []string{`virtual router "edge": two masters until this change is applied on lvs2 as well`}
+	prefersBackup := func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs2"] = 200 }
+	emptyPool := map[string]string{"lvs2": "an empty pool"}
 	tests := map[string]struct {
 		node   string
 		state  vrrp.State
@@ -144,6 +146,26 @@ func TestLosses(t *testing.T) {
 			},
 			others: lvs2,
 			want:   []string{`virtual router "edge": this node gets the highest priority and takes over`},
+		},
+		"a worse backup beside a healthy master": {
+			node:   "lvs2",
+			state:  vrrp.Backup,
+			change: prefersBackup,
+			others: Others{Worse: emptyPool, HealthyMaster: true},
+			want: []string{
+				`virtual router "edge": this node gets the highest priority, but does not take over yet`,
+				`virtual router "edge": an empty pool`,
+			},
+		},
+		"a worse backup beside any other master": {
+			node:   "lvs2",
+			state:  vrrp.Backup,
+			change: prefersBackup,
+			others: Others{Worse: emptyPool},
+			want: []string{
+				`virtual router "edge": this node gets the highest priority and takes over`,
+				`virtual router "edge": an empty pool`,
+			},
 		},
 		"a backup that was already the best": {
 			node:  "lvs1",

@@ -24,7 +24,7 @@ func (d *Director) decideElections(v nodeview.View) {
 func (d *Director) watchTrackers(now time.Time) {
 	v := d.roles.view()
 	v.Now = now
-	if changed := d.elections.Trackers.Watch(v, d.health.verdicts); changed {
+	if changed := d.elections.WatchTrackers(v, d.health.verdicts); changed {
 		d.tracking.stale = true
 	}
 }

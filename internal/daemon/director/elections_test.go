@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -168,6 +169,94 @@ func TestMasterGivesWayEachTimeItsTrackerHasNoResult(t *testing.T) {
 			}
 			s.watch(one.repair)
 			s.watch(one.failback)
+		}
+	})
+}
+
+func TestPeakOfTenMinutesMovesTheAddressThreeTimesAtMost(t *testing.T) {
+	beginnings := map[string]func(*machine){
+		"on the preferred node": func(*machine) {},
+		"on the other node":     (*machine).failover,
+		"after an earlier peak": (*machine).peak,
+	}
+	for name, begin := range beginnings {
+		onSite(t, recipe, func(s *site, one, _ *machine) {
+			s.watch(func() { begin(one) })
+			o := s.watch(func() {
+				s.peak.Store(true)
+				settle(10 * time.Minute)
+				s.peak.Store(false)
+			})
+			if o.moves > 3 || o.unserved > 0 {
+				t.Errorf("%s: %v", name, o)
+			}
+		})
+	}
+}
+
+func TestPatienceWithASlowServerEnds(t *testing.T) {
+	onSite(t, recipe, func(s *site, one, two *machine) {
+		one.peak()
+		one.serverSlow.Store(true)
+		settle(9 * time.Minute)
+		if problems := one.status().Problems; !one.hasAddress() || !mentions(problems, "run haldir failover") {
+			t.Errorf("after nine minutes, %s has the address, and the problems are %q", s.holder(), problems)
+		}
+		one.upgrade()
+		settle(time.Minute)
+		if !two.serves() {
+			t.Errorf("after ten minutes, %s has the address", s.holder())
+		}
+	})
+}
+
+func TestPlannedStepsRefuseASuccessorWhoseScriptFails(t *testing.T) {
+	onSite(t, setup{withScript}, func(s *site, one, two *machine) {
+		const down = "script /bin/true is down"
+		backend := one.node.director.backend
+		wantRefusal := func(step string, all []api.Handover, err error) {
+			testenv.Must(s, err)
+			if len(all) != 1 || !all[0].NeedsForce || !strings.Contains(all[0].Problem, down) {
+				t.Errorf("%s: %+v, want a refusal because %s", step, all, down)
+			}
+		}
+		s.watch(func() { two.serverDead.Store(true) })
+		status := one.status()
+		note := status.Routers[0].Nodes[1].Hindrance
+		if note != down || status.Pair.State != api.PairOK || len(status.Problems) > 0 {
+			t.Errorf("the master says %q, with the note %q and the problems %q", status.Pair.Text, note, status.Problems)
+		}
+		result, err := backend.Failover(s.Context(), api.FailoverRequest{})
+		wantRefusal("failover", result.Handovers, err)
+		maintenance, err := backend.Maintenance(s.Context(), api.MaintenanceRequest{On: true})
+		wantRefusal("maintenance on", maintenance.Handovers, err)
+
+		_, err = backend.Failover(s.Context(), api.FailoverRequest{Force: true})
+		testenv.Must(s, err)
+		settle(time.Minute)
+		if s.holder() != "lvs2" {
+			t.Fatalf("after failover --force, %s has the address", s.holder())
+		}
+
+		two.repair()
+		s.watch(func() { one.serverDead.Store(true) })
+		result, err = backend.Failback(s.Context())
+		wantRefusal("failback", result.Handovers, err)
+	})
+}
+
+func TestOverdueMaintenanceEndsOnceTheMasterFails(t *testing.T) {
+	onSite(t, setup{withNegative, withMinor}, func(s *site, one, two *machine) {
+		briefly := api.MaintenanceRequest{On: true, For: api.MillisecondsOf(time.Minute)}
+		_, err := one.node.director.backend.Maintenance(s.Context(), briefly)
+		testenv.Must(s, err)
+		one.minorDead.Store(true)
+		settle(2 * time.Minute)
+		if one.status().Maintenance == nil {
+			t.Fatal("the maintenance has ended beside a healthy master")
+		}
+		if o := s.watch(func() { two.serverDead.Store(true) }); o.holder != "lvs1" || o.lasting {
+			t.Errorf("after the death of the master's server: %v", o)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
@@ -104,20 +105,26 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 // A tracker that lowers the priority decides who is master. A failback does not undo that.
 func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := trackingPair(t, weighted(uplink, -60))
+		one, two := trackingPair(t, weighted(uplink, -60), weighted(scripted, -5))
 		defer one.end()
 		defer two.end()
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(2 * election)
 		tests := map[*testNode]string{
 			one: "this node has priority 90 now instead of 150: interface eth1 down: -60",
-			two: "lvs1 has priority 90 now, and this node 100",
+			two: "lvs1 cannot take it now: interface eth1 is down there",
 		}
 		for n, want := range tests {
 			result, err := n.director.backend.Failback(t.Context())
 			testenv.Must(t, err)
 			wantFailedHandover(t, result, want)
 		}
+
+		two.sendVerdict(scripted.Target(), healthcheck.Down)
+		settle(election)
+		result, err := two.director.backend.Failback(t.Context())
+		testenv.Must(t, err)
+		wantFailedHandover(t, result, "lvs1 has priority 90 now, and this node 95")
 		if !two.holdsVIP() {
 			t.Error("lvs2 has given its role to a node of a lower priority")
 		}

@@ -20,6 +20,7 @@ const simulatedCheck = "simulated"
 const (
 	usualAnswer = 1300 * time.Microsecond
 	peakAnswer  = 3 * time.Second
+	slowAnswer  = 5 * time.Second // clients do not wait for that
 )
 
 // startChecker starts a checker with a real healthcheck.Runner, whose checks ask the machine instead of a socket.
@@ -70,12 +71,18 @@ func simulated(t healthcheck.Target) healthcheck.Target {
 
 // check implements healthcheck.Checker.
 func (m *machine) check(ctx context.Context, _ time.Time, t healthcheck.Target) healthcheck.Result {
-	answer := m.answerOfPool
-	if config.TrackerOf(t.ID) != "" {
-		answer = m.answerOfServer
+	answer := m.answerOfServer
+	switch config.TrackerOf(t.ID) {
+	case "":
+		answer = m.answerOfPool
+	case minorTracker:
+		answer = m.answerOfMinorServer
 	}
 	result, after := answer()
 	if err := syncx.Sleep(ctx, after); err != nil {
+		if after == peakAnswer {
+			m.failedInPeak.Store(true)
+		}
 		return failedBy(healthcheck.ReasonTimeout)
 	}
 	return result
@@ -94,6 +101,13 @@ func (m *machine) answerOfPool() (result healthcheck.Result, after time.Duration
 	return passedCheck, usualAnswer
 }
 
+func (m *machine) answerOfMinorServer() (result healthcheck.Result, after time.Duration) {
+	if m.minorDead.Load() {
+		return failedBy(healthcheck.ReasonRefused), usualAnswer
+	}
+	return passedCheck, usualAnswer
+}
+
 func (m *machine) answerOfServer() (result healthcheck.Result, after time.Duration) {
 	s := m.site
 	switch {
@@ -105,6 +119,8 @@ func (m *machine) answerOfServer() (result healthcheck.Result, after time.Durati
 		return passedCheck, time.Hour
 	case s.setup.has(withLeader) && s.leader.Load() != m:
 		return failedBy(healthcheck.ReasonUnexpected), usualAnswer
+	case m.serverSlow.Load():
+		return passedCheck, slowAnswer
 	case s.peak.Load() && s.target.Load() == m && m.hasAddress():
 		return passedCheck, peakAnswer
 	}

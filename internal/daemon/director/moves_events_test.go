@@ -53,6 +53,10 @@ var siteEvents = []event{
 
 	{"server dies", onEither, onEither, func(m *machine) { m.serverDead.Store(true) }, hasServer},
 	{"server hangs", 0, onMaster, func(m *machine) { m.serverHangs.Store(true) }, tracksServer},
+	{"slow server", 0, onMaster, func(m *machine) { m.serverSlow.Store(true) }, tracksServer},
+	{"slow twice", 0, onMaster, (*machine).slowTwice, tracksServer},
+	{"minor fault", onEither, onEither, func(m *machine) { m.minorDead.Store(true) }, hasMinorServer},
+	{"old file", onBackup, 0, (*machine).missReload, weighsServer},
 	{"peak", onMaster, onMaster, (*machine).peak, tracksServer},
 	{"empty pool", onEither, onEither, func(m *machine) { m.poolEmpty.Store(true) }, hasPool},
 	{"closed port", onEither, onEither, func(m *machine) { m.portClosed.Store(true) }, always},
@@ -67,14 +71,16 @@ func (e event) isPlanned() bool {
 	return slices.Contains(planned, firstStep)
 }
 
-func always(*machine) bool          { return true }
-func hasMoved(m *machine) bool      { return m.site.target.Load().name != "lvs1" }
-func inMaintenance(m *machine) bool { return m.inMaintenance.Load() }
-func hasPool(m *machine) bool       { return m.site.setup.has(withPool) }
-func tracksServer(m *machine) bool  { return m.site.setup.tracks() }
-func hasServer(m *machine) bool     { return tracksServer(m) || !hasPool(m) }
-func hasReplica(m *machine) bool    { return m.site.setup.has(withLeader) && m.other.serverWorks() }
-func isFaulty(m *machine) bool      { return slices.ContainsFunc(m.faults.all(), (*atomic.Bool).Load) }
+func always(*machine) bool           { return true }
+func hasMoved(m *machine) bool       { return m.site.target.Load().name != "lvs1" }
+func inMaintenance(m *machine) bool  { return m.inMaintenance.Load() }
+func hasPool(m *machine) bool        { return m.site.setup.has(withPool) }
+func tracksServer(m *machine) bool   { return m.site.setup.tracks() }
+func weighsServer(m *machine) bool   { return m.site.setup.weighs() }
+func hasMinorServer(m *machine) bool { return m.site.setup.has(withMinor) }
+func hasServer(m *machine) bool      { return tracksServer(m) || !hasPool(m) }
+func hasReplica(m *machine) bool     { return m.site.setup.has(withLeader) && m.other.serverWorks() }
+func isFaulty(m *machine) bool       { return slices.ContainsFunc(m.faults.all(), (*atomic.Bool).Load) }
 
 // breather is the time between two steps of an event. It is longer than an election, and shorter than preempt_delay.
 const breather = 6071 * time.Millisecond
@@ -123,14 +129,24 @@ func (m *machine) setMaintenance(on bool) {
 
 // reload adds an address, in the file of this machine and then in the other one.
 func (m *machine) reload() {
-	text := strings.Replace(m.site.setup.text(), `/24"]`, `/24", "192.0.2.102/24"]`, 1)
-	for _, n := range []*testNode{m.node, m.other.node} {
-		n.writeConfig(text)
-		result, err := n.director.backend.Reconfigure(m.site.Context(), api.ReconfigureRequest{})
-		n.log.Info("reload", "result", result, "error", err)
-		m.site.record(result.Applied, err)
-		settle(breather)
-	}
+	m.addAddress()
+	m.other.addAddress()
+}
+
+// missReload adds an address only on the other machine. The clients do not use it.
+func (m *machine) missReload() {
+	m.other.addAddress()
+	m.lacksAddress.Store(true)
+}
+
+func (m *machine) addAddress() {
+	n := m.node
+	n.writeConfig(strings.Replace(m.site.setup.text(), `/24"]`, `/24", "192.0.2.102/24"]`, 1))
+	result, err := n.director.backend.Reconfigure(m.site.Context(), api.ReconfigureRequest{})
+	n.log.Info("reload", "result", result, "error", err)
+	m.site.record(result.Applied, err)
+	m.lacksAddress.Store(false)
+	settle(breather)
 }
 
 func (m *machine) restart() {
@@ -167,6 +183,15 @@ func (m *machine) peak() {
 	m.site.peak.Store(true)
 	settle(30 * time.Second)
 	m.site.peak.Store(false)
+}
+
+// slowTwice makes the server of only this machine slow: for a moment, and for good once the address can have returned.
+func (m *machine) slowTwice() {
+	m.serverSlow.Store(true)
+	settle(awayFor)
+	m.serverSlow.Store(false)
+	settle(3 * awayFor)
+	m.serverSlow.Store(true)
 }
 
 // blindTracker makes the checks of the server inconclusive, from now on.

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -43,19 +44,22 @@ type machine struct {
 	killDirector func()
 
 	faults
-	stopped, inMaintenance, unplugged atomic.Bool
+	stopped, inMaintenance, unplugged, lacksAddress, failedInPeak atomic.Bool
 
-	lastAdvert atomic.Pointer[time.Time]
+	adverts    sync.Map                  // the time of the last one, by router ID
+	lastAdvert atomic.Pointer[time.Time] // the oldest of these
 	stallEnds  atomic.Pointer[time.Time]
 }
 
 // faults last until an operator repairs them.
 type faults struct {
-	serverDead, serverHangs, poolEmpty, portClosed, trackerBlind atomic.Bool
+	serverDead, serverHangs, serverSlow, minorDead, poolEmpty, portClosed, trackerBlind atomic.Bool
 }
 
 func (f *faults) all() []*atomic.Bool {
-	return []*atomic.Bool{&f.serverDead, &f.serverHangs, &f.poolEmpty, &f.portClosed, &f.trackerBlind}
+	return []*atomic.Bool{
+		&f.serverDead, &f.serverHangs, &f.serverSlow, &f.minorDead, &f.poolEmpty, &f.portClosed, &f.trackerBlind,
+	}
 }
 
 func newMachine(s *site, name string) *machine {
@@ -181,6 +185,16 @@ func (m *machine) stall(d time.Duration) {
 	m.site.loseMessages(false)
 }
 
+func (m *machine) recordAdvert(f vrrptest.Frame) {
+	routerID := f.Message[1]
+	m.adverts.Store(routerID, f.At)
+	oldest := f.At
+	for _, at := range m.adverts.Range {
+		oldest = desired.Earlier(oldest, at.(time.Time))
+	}
+	m.lastAdvert.Store(&oldest)
+}
+
 func (m *machine) stallLeft() time.Duration { return time.Until(*m.stallEnds.Load()) }
 
 // stallingNetwork gives a speaker a timer that blocks its loop during a stall.
@@ -248,10 +262,10 @@ func (m *machine) hasAddress() bool {
 	return slices.ContainsFunc(all, func(p netif.PresentAddress) bool { return p.Prefix == configtest.VIP.Prefix })
 }
 
-// serverWorks reports whether the machine runs, is connected, and has a server that answers.
+// serverWorks reports whether the machine runs, is connected, and has a server that answers in time.
 func (m *machine) serverWorks() bool {
 	away := m.stopped.Load() || m.unplugged.Load() || m.stallLeft() > 0
-	return !away && !m.serverDead.Load() && !m.serverHangs.Load()
+	return !away && !m.serverDead.Load() && !m.serverHangs.Load() && !m.serverSlow.Load()
 }
 
 // couldServe reports whether clients would get answers if this machine were master.

@@ -14,12 +14,13 @@ type outcome struct {
 	holder   string // who has the address in the end
 	moves    int
 	unserved time.Duration
-	lasting  bool   // clients are still unserved in the end
-	needless bool   // although a machine could serve them
-	advice   string // the command that the status names then
-	failed   bool   // a command was refused, or undone
-	worsened bool   // the address has left a machine that could serve for one that could not
-	dropped  bool   // during planned work, no machine had the address
+	lasting  bool      // clients are still unserved in the end
+	needless bool      // although a machine could serve them
+	state    pairState // only if that is so
+	advice   string    // the command that the status names then
+	failed   bool      // a command was refused, or undone
+	worsened bool      // the address has left a machine that could serve for one that could not
+	dropped  bool      // during planned work, no machine had the address
 }
 
 // The words of a record.
@@ -36,7 +37,7 @@ func (o outcome) String() string {
 	text := "-"
 	switch {
 	case o.needless:
-		text = needlessText + phrase.IfSet(adviceText+"%s", o.advice)
+		text = needlessText + " " + o.state.String() + phrase.IfSet(adviceText+"%s", o.advice)
 	case o.lasting:
 		text = lastingText
 	case o.unserved > 0:
@@ -64,6 +65,7 @@ func parseResult(line string) (between string, o outcome) {
 	o.unserved = time.Duration(seconds * float64(time.Second))
 	o.needless = strings.Contains(line, needlessText)
 	o.lasting = o.needless || strings.Contains(line, lastingText)
+	o.state = parsePairState(line)
 	o.advice = movingCommand.FindString(line)
 	o.failed = strings.Contains(line, failedText)
 	o.worsened = strings.Contains(line, worsenedText)

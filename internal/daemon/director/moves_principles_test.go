@@ -40,23 +40,44 @@ func (l row) has(names ...string) bool {
 	return slices.Contains(names, l.first.name) || slices.Contains(names, l.second.name)
 }
 
-func (l row) weighs() bool { return l.setup.has(withNegative) || l.setup.has(withPositive) }
-
 // exception is a kind of line in which a principle does not hold. docs/moves.md lists them for operators.
 type exception struct {
 	name    string
 	applies func(row) bool
 }
 
+// These exceptions look at the state in which the pair ends, so that they excuse no other fault in the same story.
 var (
-	inAMaintenance = exception{"maintenance", func(l row) bool { return l.has("maintenance") }}
-	nothingTracked = exception{"nothing tracked", func(l row) bool { return l.has("closed port", "empty pool") }}
+	inAMaintenance = exception{"maintenance", func(l row) bool { return l.state.able.hasAny(isMaintained) }}
+	nothingTracked = exception{"nothing tracked", func(l row) bool {
+		return l.state.other.hasAny(hasClosedPort, hasEmptyPool) && !l.state.other.serverFails()
+	}}
 	weightsIgnored = exception{"weights with preempt = false, or for the owner", func(l row) bool {
-		return l.weighs() && (l.setup.has(withNoPreempt) || l.setup.has(withOwner)) && l.has("server dies", "server hangs")
+		cannotMove := l.setup.has(withNoPreempt) || ownerReturns.applies(l)
+		return l.setup.weighs() && cannotMove && l.state.other.serverFails()
 	}}
 	unknownLeader = exception{"a node that cannot tell whether it is the leader", func(l row) bool {
-		return l.setup.has(withLeader) && l.has("no result")
+		return l.setup.has(withLeader) && l.state.able.hasAny(hasNoResult)
 	}}
+	patientTracker = exception{"a slow server, after a peak has made both nodes fail", func(l row) bool {
+		bothFailed := l.state.able.hasAny(hadPeak) && l.state.other.hasAny(hadPeak)
+		return bothFailed && l.state.other.hasAny(isSlow) && !noMessages.applies(l)
+	}}
+	unheardDoubt = exception{"no messages, and a master whose tracker has no result", func(l row) bool {
+		return noMessages.applies(l) && l.state.other.hasAny(hasNoResult)
+	}}
+	unheardDeath = exception{"no messages, and a planned move to a dead server", func(l row) bool {
+		return noMessages.applies(l) && l.state.other.hasAny(isDead) && l.worsened && l.second.isPlanned()
+	}}
+	bothFaulty = exception{"nothing tracked, and another fault on the other node", func(l row) bool {
+		return nothingTracked.applies(l) && l.state.able.hasAny(hasMinorFault, hasOldFile)
+	}}
+	unseenPort = exception{"a closed port, and only a script", func(l row) bool {
+		return l.setup.has(withScript) && nothingTracked.applies(l)
+	}}
+)
+
+var (
 	ownerReturns = exception{"the owner", func(l row) bool { return l.setup.has(withOwner) && l.holder == "lvs1" }}
 	noMessages   = exception{"no messages", func(l row) bool { return l.setup.has(withSilence) }}
 )
@@ -82,20 +103,19 @@ var principles = map[string]principle{
 	"clients are not left unserved beside a node that could serve": {
 		concerns: every,
 		holds:    func(l row) bool { return !l.needless },
-		exceptions: []exception{inAMaintenance, nothingTracked, weightsIgnored, unknownLeader, {
-			"no messages, and a tracker without a result or a planned move to a dead server",
-			func(l row) bool { return noMessages.applies(l) && (l.has("no result") || l.second.isPlanned()) },
-		}},
+		exceptions: []exception{
+			inAMaintenance, nothingTracked, weightsIgnored, unknownLeader, patientTracker, unheardDoubt, unheardDeath,
+		},
 	},
 	"the status then names the command that helps": {
 		concerns:   func(l row) bool { return l.needless },
 		holds:      func(l row) bool { return l.advice != "" },
-		exceptions: []exception{noMessages, unknownLeader},
+		exceptions: []exception{noMessages, unknownLeader, bothFaulty, unseenPort},
 	},
 	"an earlier planned step never makes a failure longer": {
 		concerns:   func(l row) bool { return l.first.isPlanned() && !l.second.isPlanned() && !l.alone.lasting },
-		holds:      func(l row) bool { return !l.lasting && l.unserved <= l.alone.unserved+phaseMargin },
-		exceptions: []exception{inAMaintenance},
+		holds:      takesNoLongerThanAlone,
+		exceptions: []exception{{"maintenance", func(l row) bool { return l.first.name == "maintenance" }}},
 	},
 	"a node whose tracker has no result gives way": {
 		concerns:   func(l row) bool { return l.first.String() == "no result" && !l.setup.has(withLeader) },
@@ -104,13 +124,31 @@ var principles = map[string]principle{
 	},
 	"preference needs a successor that is as good": {
 		// A stop cannot be refused, and in a peak the master's own tracker is down.
-		concerns:   func(l row) bool { return !(l.second.name == "restart" && l.first.on == onBackup) && !l.has("peak") },
-		holds:      func(l row) bool { return !l.worsened },
-		exceptions: []exception{ownerReturns, noMessages, {"the stop of the only node that serves", stopsLastNode}},
+		concerns: func(l row) bool { return !(l.second.name == "restart" && l.first.on == onBackup) && !l.has("peak") },
+		holds:    func(l row) bool { return !l.worsened },
+		exceptions: []exception{
+			ownerReturns, noMessages,
+			{"the stop of the only node that serves", stopsLastNode},
+			{"the owner, until it fails again", func(l row) bool { return l.setup.has(withOwner) && secondIs("slow twice")(l) }},
+			{"a closed port, and only a script", func(l row) bool { return l.setup.has(withScript) && l.has("closed port") }},
+		},
 	},
 	"a peak moves the address three times at most": {
 		concerns: secondIs("peak"),
 		holds:    func(l row) bool { return l.moves <= 3 },
+		// In these cases, the master does not learn that the other node has failed too.
+		exceptions: []exception{
+			noMessages,
+			{"the owner, which returns at once", func(l row) bool { return l.setup.has(withOwner) }},
+			{"a backup whose tracker has no result", func(l row) bool { return l.first.String() == "no result, backup" }},
+		},
+	},
+	"a small fault of the backup never makes a failure longer": {
+		concerns: func(l row) bool {
+			smallFault := l.first.on == onBackup && (l.first.name == "minor fault" || l.first.name == "old file")
+			return smallFault && secondIs("server dies", "server hangs", "slow server")(l) && !l.alone.lasting
+		},
+		holds: takesNoLongerThanAlone,
 	},
 	"a refusal counts at once after a peak": {
 		concerns: func(l row) bool { return l.first.name == "peak" && secondIs("server dies")(l) },
@@ -120,7 +158,7 @@ var principles = map[string]principle{
 		concerns: func(l row) bool { return l.first.name == "peak" && secondIs("server hangs")(l) },
 		holds:    func(l row) bool { return !l.lasting && l.unserved <= 30*time.Second },
 		exceptions: []exception{weightsIgnored, {
-			"weights with preempt_delay", func(l row) bool { return l.weighs() && l.setup.has(withDelay) },
+			"weights with preempt_delay", func(l row) bool { return l.setup.weighs() && l.setup.has(withDelay) },
 		}},
 	},
 	"only the first of three stalls returns at once": {
@@ -147,6 +185,10 @@ var principles = map[string]principle{
 			}},
 		},
 	},
+}
+
+func takesNoLongerThanAlone(l row) bool {
+	return !l.lasting && l.unserved <= l.alone.unserved+phaseMargin
 }
 
 func stopsLastNode(l row) bool { return secondIs("restart")(l) && l.first.name == "server dies" }

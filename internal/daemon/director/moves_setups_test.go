@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -30,13 +31,17 @@ const (
 	withLinger    setting = "linger"
 	withSilence   setting = "silent" // no messages pass, as beside keepalived
 
+	// These vary the trackers of a common file.
+	withScript setting = "script" // like withNegative, but haldir does not know what it tests
+	withMinor  setting = "minor"  // a second tracker with a small weight, for a server that clients can do without
+
 	// These move nothing, so TestMoves does not use them.
 	withVMAC       setting = "vmac"
 	withVerdict    setting = "verdict"
 	withMasterHook setting = "master"
 )
 
-// alternatives lists all settings. Those in one row exclude each other.
+// alternatives lists the settings that have to meet. Those in one row exclude each other.
 var alternatives = [][]setting{
 	{withTracker, withNegative, withPositive, withLeader},
 	{withNoPreempt, withDelay},
@@ -54,6 +59,8 @@ var setups = []setup{
 	{withPool, withLinger},
 	{withTracker, withUnits},
 	{withNegative, withSilence},
+	{withScript},
+	{withNegative, withMinor},
 
 	{withTracker, withOwner, withPool},
 	{withTracker, withNoPreempt, withEqual, withGroup, withLinger, withSilence},
@@ -67,8 +74,10 @@ var setups = []setup{
 }
 
 const (
-	serverCheck = `check = { type = "http", port = 80 }, every = "1s", timeout = "1s", rise = 2, fall = 2`
-	servingUnit = "server.service"
+	checkTiming  = `every = "1s", timeout = "1s", rise = 2, fall = 2`
+	serverCheck  = `check = { type = "http", port = 80 }, ` + checkTiming
+	minorTracker = "tcp 127.0.0.1:8404"
+	servingUnit  = "server.service"
 )
 
 // blockKeys has the keys that a setting adds to each [[vrrp]] block, and edgeKeys those for only the first one.
@@ -81,15 +90,21 @@ var (
 		withLinger:    "linger = \"30s\"\n",
 	}
 	edgeKeys = map[setting]string{
-		withTracker:    "track = [{ " + serverCheck + " }]\n",
-		withNegative:   "track = [{ " + serverCheck + ", weight = -60 }]\n",
-		withPositive:   "track = [{ " + serverCheck + ", weight = 60 }]\n",
-		withLeader:     "track = [{ " + serverCheck + ", leader = true }]\n",
 		withVerdict:    "notify = { verdict = [\"/bin/true\"] }\n",
 		withMasterHook: "notify = { master = [\"/bin/true\"] }\n",
 		withUnits:      "units = [\"" + servingUnit + "\"]\n",
 	}
 )
+
+// trackerKeys has the tracker that a setting adds to the first block.
+var trackerKeys = map[setting]string{
+	withTracker:  serverCheck,
+	withNegative: serverCheck + ", weight = -60",
+	withPositive: serverCheck + ", weight = 60",
+	withLeader:   serverCheck + ", leader = true",
+	withScript:   `script = ["/bin/true"], ` + checkTiming + ", weight = -60",
+	withMinor:    "check = { port = 8404 }, " + checkTiming + ", weight = -5",
+}
 
 const groupTable = `[[sync_group]]
 name = "both"
@@ -105,7 +120,9 @@ real = [{ address = "192.0.2.11" }]
 
 func (s setup) has(one setting) bool { return slices.Contains(s, one) }
 
-func (s setup) tracks() bool { return slices.ContainsFunc(alternatives[0], s.has) }
+func (s setup) tracks() bool { return s.trackers() != "" }
+
+func (s setup) weighs() bool { return s.has(withNegative) || s.has(withPositive) || s.has(withScript) }
 
 func (s setup) String() string {
 	return strings.Join(slicesx.Map(s, func(one setting) string { return string(one) }), "-")
@@ -113,7 +130,7 @@ func (s setup) String() string {
 
 // text returns the configuration file.
 func (s setup) text() string {
-	text := s.block("edge", 100) + s.keys(edgeKeys)
+	text := s.block("edge", 100) + s.trackers() + s.keys(edgeKeys)
 	if s.has(withGroup) {
 		text += s.block("inside", 101) + groupTable
 	}
@@ -140,6 +157,17 @@ addresses = ["192.0.2.%[2]d/24"]
 priority = { lvs1 = %d, lvs2 = 100 }
 `
 	return fmt.Sprintf(head, name, number, priority) + s.keys(blockKeys)
+}
+
+// trackers returns the key track. It is empty if there are none.
+func (s setup) trackers() string {
+	var all []string
+	for _, one := range s {
+		if keys := trackerKeys[one]; keys != "" {
+			all = append(all, "{ "+keys+" }")
+		}
+	}
+	return phrase.IfSet("track = [%s]\n", strings.Join(all, ", "))
 }
 
 func (s setup) keys(all map[setting]string) (text string) {

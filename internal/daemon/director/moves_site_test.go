@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -80,7 +81,7 @@ func (s *site) loseMessages(lose bool) { s.wire.setCut(lose || s.setup.has(withS
 func (s *site) hearAdvert(f vrrptest.Frame) {
 	for _, m := range s.machines {
 		if m.name == f.From {
-			m.lastAdvert.Store(&f.At)
+			m.recordAdvert(f)
 		}
 	}
 }
@@ -138,7 +139,8 @@ func (s *site) watch(steps func()) (o outcome) {
 	if o.needless {
 		status, err := target.node.director.backend.Status(s.Context())
 		testenv.Must(s, err)
-		o.advice = movingCommand.FindString(status.Pair.Remedy)
+		o.advice = movingCommand.FindString(status.Pair.Remedy + strings.Join(status.Problems, "\n"))
+		o.state = s.state()
 	}
 	return o
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -16,6 +17,8 @@ import (
 type masters struct {
 	advertised map[string]vrrp.MasterPriority
 	reports    map[string]*policy.Report
+	// failures has those of the backups too, because a master that fails becomes one.
+	failures failures
 	// messages are those that reports was read from. Most messages only repeat the previous one.
 	messages []messageID
 }
@@ -34,18 +37,26 @@ func (m *masters) read(v nodeview.View) bool {
 	}
 	m.messages = messages
 	m.reports = make(map[string]*policy.Report)
+	down := make(map[string][]hindrance.Names)
 	for _, p := range alive {
+		if p.Node == v.Config.Node {
+			continue
+		}
 		var names []string
 		if len(p.Alike) > 0 && p.Config == v.Config.Digest() {
 			names = v.Config.RouterNames()
 		}
 		for name, r := range p.States(names) {
-			if r.State == vrrpstate.Master && p.Node != v.Config.Node {
+			if r.Trackers == peermsg.Failing {
+				down[name] = append(down[name], r.Down)
+			}
+			if r.State == vrrpstate.Master {
 				failing := r.Trackers == peermsg.Failing || r.Lack.Exists()
 				m.reports[name] = &policy.Report{Priority: r.Priority, Config: p.Config, Failing: failing}
 			}
 		}
 	}
+	m.failures.record(v, down)
 	return true
 }
 

@@ -19,14 +19,18 @@ type Trackers struct {
 	memory   map[string]policy.Tracker
 }
 
-// Watch reads the verdicts. It must be called after each change of a status, and once a second. It reports whether
-// NoResult has changed.
-func (t *Trackers) Watch(v nodeview.View, verdicts map[string]healthcheck.Verdict) (changed bool) {
+// WatchTrackers reads the verdicts. It must be called after each change of a status, and once a second. It reports
+// whether Trackers.NoResult has changed.
+func (e *Set) WatchTrackers(v nodeview.View, verdicts map[string]healthcheck.Verdict) (changed bool) {
 	var next Trackers
 	holds := func(router string) bool { return v.Roles[router].Holds() }
 	for target, check := range v.Checks {
-		master := slices.ContainsFunc(check.Routers, holds)
-		memory := t.memory[target].Next(check.Tracker, verdicts[target], master, v.Now)
+		memory := e.Trackers.memory[target].Next(check.Tracker, policy.Observation{
+			Now:             v.Now,
+			Verdict:         verdicts[target],
+			Master:          slices.ContainsFunc(check.Routers, holds),
+			FailedElsewhere: e.masters.failures.last(target, v.Now),
+		})
 		if memory == (policy.Tracker{}) {
 			continue
 		}
@@ -39,8 +43,8 @@ func (t *Trackers) Watch(v nodeview.View, verdicts map[string]healthcheck.Verdic
 			put(&next.NoResult, target, true)
 		}
 	}
-	changed = !maps.Equal(t.NoResult, next.NoResult)
-	*t = next
+	changed = !maps.Equal(e.Trackers.NoResult, next.NoResult)
+	e.Trackers = next
 	return changed
 }
 

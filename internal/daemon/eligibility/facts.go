@@ -124,6 +124,8 @@ type Member struct {
 	Priority uint8
 	// Trackers is empty if another node does not report them.
 	Trackers peermsg.Condition
+	// Down names the trackers that fail. It is empty if another node does not report their names.
+	Down hindrance.Names
 	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
 	Silent time.Time
 	// Truncated is set if the node has too many virtual routers for its messages, and left out this one.
@@ -162,6 +164,14 @@ func (f Facts) FollowsStranger() bool {
 		master, _ := r.Master()
 		return master.Stranger
 	})
+}
+
+// HasHealthyMaster reports whether the master of a router reports its state, and no fault.
+func (f Facts) HasHealthyMaster(r Router) bool {
+	master, _ := r.Master()
+	n, known := f.Node(master.Node)
+	fails := master.Trackers == peermsg.Failing || master.Lack.Exists()
+	return known && !f.Silent(n) && !fails
 }
 
 // At returns the state of the router on a node. It has only the name if the node takes no part in the election.

@@ -118,7 +118,7 @@ func Reported(r peermsg.Router) Hindrances {
 }
 
 // Objections returns why a planned step must not move a router from one node to another: the successor would not take
-// over, or its clients would be worse off. It tolerates what both nodes lack. It also tolerates what is unknown, as
+// over, or its clients might be worse off. It tolerates what both nodes lack. It also tolerates what is unknown, as
 // only an attempt can show it.
 func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	h := f.Hindrances(r, to)
@@ -133,7 +133,7 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	if to.Ineligible.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Ineligible)
 	}
-	return append(all, f.Losses(r, from, to)...)
+	return slices.Concat(all, f.Losses(r, from, to), r.Risks(from, to))
 }
 
 // Losses returns what clients would lose if a router moved from one node to another.

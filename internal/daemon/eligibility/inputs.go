@@ -346,6 +346,7 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		Priority:    priority.Priority,
 		Servers:     priority.Servers,
 		Trackers:    priority.Condition(),
+		Down:        priority.Down,
 		Open:        hindrance.NamesOf(in.Ports[block.Name].Open...),
 		Closed:      hindrance.NamesOf(in.Ports[block.Name].Closed...),
 		Used:        hindrance.NamesOf(in.Ports[block.Name].Used...),
@@ -393,6 +394,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	member.Ineligible = orStarting(r.Ineligible, r.State)
 	member.Priority = r.Priority
 	member.Trackers = r.Trackers
+	member.Down = r.Down
 	member.Lack = r.Lack
 	member.LackedAddress = r.Without
 	member.Open = r.Open

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
@@ -90,10 +91,13 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 	return refusal
 }
 
-// checkTaking returns what clients would lose if this node took a router from its master. The result has no problem if
+// checkTaking returns what clients might lose if this node took a router from its master. The result has no problem if
 // they would lose nothing. Only the election shows whether this node gets the router.
 func (j judge) checkTaking(v config.VRRP) api.Handover {
 	losses := j.facts.LossesOfTaking(j.MovingWith(v), j.Config.Node)
+	r := j.facts.Router(v.Name) // it has the trackers of its whole group
+	master, _ := r.Master()
+	losses = append(losses, r.Risks(master, r.At(j.Config.Node))...)
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
@@ -114,8 +118,10 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 }
 
 // checkRejoining returns a problem for each router that this node is meant to take from its master after a maintenance,
-// but would serve worse.
+// but would serve worse. Once the time of the maintenance is over, no operator waits to override a refusal. Then only
+// that counts which would also keep a backup from preempting.
 func (j judge) checkRejoining() (problems []api.Handover) {
+	overdue := j.Maintenance != nil && nodeview.Reached(j.Maintenance.Until, j.Now)
 	for _, own := range j.Own {
 		master, _ := j.facts.Router(own.Name).Master() // without a master, the priority is zero
 		s := j.Situation(own.Name)
@@ -127,11 +133,19 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 			continue
 		}
 		router := j.Router(own.Name)
+		if overdue && !j.isWorseThanHealthyMaster(*router) {
+			continue
+		}
 		if refusal := j.checkTaking(*router); refusal.Problem != "" {
 			problems = append(problems, refusal)
 		}
 	}
 	return problems
+}
+
+func (j judge) isWorseThanHealthyMaster(v config.VRRP) bool {
+	losses := j.facts.LossesOfTaking(j.MovingWith(v), j.Config.Node)
+	return len(losses) > 0 && j.facts.HasHealthyMaster(j.facts.Router(v.Name))
 }
 
 // checksPending reports whether a node that could take a router over has yet to check real servers that the master has

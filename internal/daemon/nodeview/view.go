@@ -157,7 +157,7 @@ func (v View) Wait(router string, at time.Time) peermsg.Wait {
 	}
 	// After the delay, the election takes as long as that after a crash.
 	takeover := d.At().Add(3 * v.InForce(router).Interval)
-	return peermsg.Wait{Reason: string(d.Reason), Loss: d.Loss, In: takeover.Sub(at).Milliseconds()}
+	return peermsg.Wait{Reason: string(d.Reason), In: takeover.Sub(at).Milliseconds()}
 }
 
 // Alive returns the peers that are not silent.

@@ -26,11 +26,15 @@ func (f facts) move(r eligibility.Router) string {
 			continue
 		}
 		hindrances := f.Hindrances(r, other)
+		objections := f.Objections(r, master, other)
 		switch {
 		case hindrances.Has(hindrance.Maintenance) && !hindrances.Has(hindrance.Silent):
 			return fmt.Sprintf("run haldir maintenance off on %s and then haldir failover on %s", other.Node, master.Node)
-		case other.CanTakeOver && len(f.Objections(r, master, other)) == 0:
+		case other.CanTakeOver && len(objections) == 0:
 			return "run haldir failover on " + master.Node
+		case other.CanTakeOver && len(objections.Tolerating(hindrance.TrackerDown)) == 0:
+			return fmt.Sprintf("run haldir failover --force on %s if %s can serve although %s",
+				master.Node, other.Node, Objection(objections[0]))
 		}
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
@@ -23,6 +24,11 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 		"a closed port":  {master: member{Closed: web}, backup: member{Open: web}, want: failover},
 		"closed on both": {master: member{Closed: web}, backup: member{Closed: web}},
 		"a replica":      {master: member{Lack: dead}, backup: member{Ineligible: hindrance.Of(hindrance.NotLeader)}},
+		"a failing script": {
+			master: member{Closed: web, Trackers: peermsg.Passing},
+			backup: member{Open: web, Trackers: peermsg.Failing, Down: hindrance.NamesOf("script primary")},
+			want:   "run haldir failover --force on a if b can serve although script primary is down there",
+		},
 		"a maintenance": {
 			master:      member{Lack: dead},
 			maintenance: true,

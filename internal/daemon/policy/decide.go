@@ -1,6 +1,11 @@
 // Package policy decides whether this node replaces a running master, when, and why. Elections, commands, units, the
 // status and haldir check all ask its one function, Decide.
 //
+// A safeguard may warn, refuse a command, or delay a move away from a healthy master. Once the master's tracker fails,
+// the priorities of the file decide. The only exception is the patience of a [Tracker], which needs evidence and has an
+// end. TestFileDecidesBesideAFailingMaster holds Decide to this rule, and names where it does more than compare
+// priorities.
+//
 // The policy never delays the takeover from a master that is silent or resigns. Package vrrp does that by itself, and
 // also runs the timers that a Decision sets.
 package policy

@@ -123,12 +123,11 @@ func TestDecide(t *testing.T) {
 		"the message comes first":  {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
 
 		"a worse node":               {events{worse, later(time.Hour)}, Stay, Worse},
-		"beside a master that fails": {events{worse, advertises(40), later(time.Hour)}, Stay, Worse},
+		"beside a master that fails": {events{worse, advertises(40), later(delay)}, Preempt, Higher},
+		"or reports a failure":       {events{worse, failing, later(delay)}, Preempt, Higher},
 		"the delay begins after it":  {events{worse, later(time.Hour), asGood}, Wait, Higher},
 		"the next process":           {events{worse, forgets}, Wait, NoMessage},
-		"without messages":           {events{silent, worse, later(time.Minute)}, Wait, MaybeWorse},
-		"but not for ever":           {events{silent, worse, later(checksTimeout)}, Preempt, MaybeWorse},
-		"nor if that master fails":   {events{silent, worse, advertises(40), later(delay)}, Preempt, Higher},
+		"without messages":           {events{silent, worse, later(delay)}, Preempt, Higher},
 
 		"an untested port":        {events{untested, later(delay)}, Wait, Untested},
 		"that stays untested":     {events{untested, later(portsTimeout)}, Preempt, Untested},

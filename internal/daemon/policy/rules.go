@@ -12,8 +12,7 @@ const (
 	MessageTimeout = 4 * time.Second
 	// portsTimeout is for the test of the firewall. It needs 4 s to find a port closed, and has no result with some rules.
 	portsTimeout = 10 * time.Second
-	// checksTimeout is for the first verdicts on the real servers, and for a lack that the master may share. Slow
-	// checks need minutes to find a server down.
+	// checksTimeout is for the first verdicts on the real servers. Slow checks need minutes to find a server down.
 	checksTimeout = 5 * time.Minute
 )
 
@@ -43,7 +42,6 @@ const (
 	NoMessage  Reason = "no-message"  // it needs a message of the master
 	Untested   Reason = "untested"    // it needs the test of its firewall
 	Unchecked  Reason = "unchecked"   // it needs the checks of its real servers
-	MaybeWorse Reason = "maybe-worse" // it lacks something, and the master does not report whether it does too
 	Higher     Reason = "higher"      // its priority is higher, so only preempt_delay keeps it waiting
 )
 
@@ -57,7 +55,7 @@ type rule struct {
 	reason  Reason
 }
 
-// byPreference reports whether the rule allows a move that needs a successor as good as the master.
+// byPreference reports whether the rule allows a move that needs a successor as good as a healthy master.
 func (r rule) byPreference() bool {
 	return r.allowed && r.reason != LastResort && r.reason != Owner && r.reason != Ordered
 }
@@ -95,7 +93,7 @@ func (s *Situation) againstLowerMaster() rule {
 		return never(Incomplete)
 	case !s.Settings.Preempt:
 		return never(NoPreemption)
-	case s.Comparison.Loss != "" && s.Master.Report != nil:
+	case s.isWorse():
 		return never(Worse)
 	case s.Memory.Waived:
 		return atOnce(Stalled)
@@ -107,16 +105,21 @@ func (s *Situation) againstLowerMaster() rule {
 	return longest
 }
 
-// awaitUnknown returns the longest wait for what this node does not know. A master that fails ends the
-// comparisons.
-func (s *Situation) awaitUnknown() rule {
-	var c Comparison
-	if !s.masterFails() {
-		c = s.Comparison
+// isWorse reports whether clients of a healthy master would lose something. A master that sends no messages may lack
+// the same as this node.
+func (s *Situation) isWorse() bool { return s.comparison().Loss != "" && s.Master.Report != nil }
+
+// comparison returns what counts against this backup. Beside a failing master, that is nothing.
+func (s *Situation) comparison() Comparison {
+	if s.masterFails() {
+		return Comparison{}
 	}
-	switch {
-	case c.Loss != "": // the master sends no messages, and may lack the same
-		return after(checksTimeout, MaybeWorse)
+	return s.Comparison
+}
+
+// awaitUnknown returns the longest wait for what this node does not know.
+func (s *Situation) awaitUnknown() rule {
+	switch c := s.comparison(); {
 	case c.Unchecked:
 		return after(checksTimeout, Unchecked)
 	case c.Untested:
@@ -162,5 +165,6 @@ func (s *Situation) awaitsMessage() bool {
 	newBackup := s.Node.State == vrrp.Backup && within(MessageTimeout, s.Node.Since, s.Now)
 	returning := s.Node.State == vrrp.Init || newBackup
 	relays := s.Settings.Lingers && returning
-	return s.Master.Report == nil && (relays || s.Memory.WasWorse)
+	compares := s.Memory.WasWorse && !s.masterFails()
+	return s.Master.Report == nil && (relays || compares)
 }

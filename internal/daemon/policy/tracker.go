@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
@@ -10,9 +11,9 @@ import (
 const (
 	// noResultAfter is for how long the checks of a tracker may be inconclusive before its node is unsure.
 	noResultAfter = 30 * time.Second
-	// peakRecovery is how soon a server answers again if only its clients had made it slow.
-	peakRecovery = time.Minute
-	// patienceLasts is for how long a tracker stays patient after the last slow answer.
+	// peakWindow is how far from a timeout the other signs of a peak may be.
+	peakWindow = time.Minute
+	// patienceLasts is for how long a tracker stays patient. Nothing prolongs that.
 	patienceLasts = 10 * time.Minute
 	// hangFoundWithin is how long a patient tracker needs to find a server that hangs. It leaves time for an election.
 	hangFoundWithin = 25 * time.Second
@@ -22,51 +23,76 @@ const (
 
 // Tracker is what the policy remembers of the checks of one tracker. It has to outlive the process.
 //
-// If a master's server times out, and answers again once the clients have left, it was only busy. The move did not help,
-// because the clients make the next server slow. So the tracker becomes patient: its checks get a longer timeout. Any
-// other failure counts as before.
+// In a peak of load, the master's server times out, and answers again once the clients have left. They then make the
+// next server fail, so the move has not helped. A tracker that has seen all of this becomes patient: its checks get a
+// longer timeout. Any other failure counts as before.
 type Tracker struct {
 	// TimedOutAt is when timeouts took the tracker down on this master. It is zero after any other result.
 	TimedOutAt time.Time `json:"timed_out_at,omitzero"`
+	// BusyAt is a recent TimedOutAt after which the server has answered again by itself.
+	BusyAt time.Time `json:"busy_at,omitzero"`
+	// PatientSince is zero unless the tracker is patient.
+	PatientSince time.Time `json:"patient_since,omitzero"`
 	// SlowAt is when a check last took longer than its configured timeout. It is zero unless the tracker is patient.
 	SlowAt time.Time `json:"slow_at,omitzero"`
 	// InconclusiveSince is since when its checks have had no result. It is zero otherwise.
 	InconclusiveSince time.Time `json:"inconclusive_since,omitzero"`
 }
 
-// Next returns the memory of a tracker with a check after a verdict. The argument master is true if this node has the
-// addresses.
-func (m Tracker) Next(t config.Tracker, v healthcheck.Verdict, master bool, now time.Time) Tracker {
-	m.InconclusiveSince = trueSince(m.InconclusiveSince, isInconclusive(v), now)
-	if !mayBeBusy(t) {
-		return m
-	}
+// Observation is what a node knows of a tracker at one moment.
+type Observation struct {
+	Now     time.Time
+	Verdict healthcheck.Verdict
+	Master  bool // this node has the addresses
+	// FailedElsewhere is when the tracker was last down on another node. It is zero if none has reported that.
+	FailedElsewhere time.Time
+}
 
+// Next returns the memory of a tracker with a check after an observation.
+func (m Tracker) Next(t config.Tracker, o Observation) Tracker {
+	m.InconclusiveSince = trueSince(m.InconclusiveSince, isInconclusive(o.Verdict), o.Now)
+	m.PatientSince = cmp.Or(m.PatientSince, m.SlowAt) // release 0.7.0 saves only the latter
+	switch {
+	case !mayBeBusy(t):
+	case m.PatientSince.IsZero():
+		return m.watchForPeak(t, o)
+	case !within(patienceLasts, m.PatientSince, o.Now):
+		return Tracker{InconclusiveSince: m.InconclusiveSince}
+	case o.Verdict.Duration > t.Check.Timeout && o.Verdict.Checked.After(m.SlowAt):
+		m.SlowAt = o.Verdict.Checked
+	}
+	return m
+}
+
+// watchForPeak is Next for a tracker that is not patient.
+func (m Tracker) watchForPeak(t config.Tracker, o Observation) Tracker {
+	v := o.Verdict
 	timedOut := v.Status == healthcheck.Down && v.Reason == healthcheck.ReasonTimeout
 	rising := v.Status == healthcheck.Down && v.Rising > 0
 	switch {
-	case timedOut && master && m.TimedOutAt.IsZero():
-		m.TimedOutAt = now
+	case timedOut && o.Master && m.TimedOutAt.IsZero():
+		m.TimedOutAt = o.Now
 	case timedOut, rising:
-	case v.Status == healthcheck.Up && within(peakRecovery, m.TimedOutAt, now):
-		m.SlowAt = m.TimedOutAt
+	case v.Status == healthcheck.Up && !m.TimedOutAt.IsZero():
+		m.BusyAt = m.TimedOutAt
 		m.TimedOutAt = time.Time{}
 	default:
 		m.TimedOutAt = time.Time{}
 	}
 
+	otherFailed := o.FailedElsewhere.After(m.BusyAt.Add(-peakWindow)) // the peak may have reached that node first
 	switch {
-	case !within(patienceLasts, m.SlowAt, now):
-		m.SlowAt = time.Time{}
-	case v.Duration > t.Check.Timeout && v.Checked.After(m.SlowAt):
-		m.SlowAt = v.Checked
+	case !within(peakWindow, m.BusyAt, o.Now):
+		m.BusyAt = time.Time{}
+	case otherFailed, t.Leader: // a leader tracker is always down on the other nodes
+		return Tracker{PatientSince: o.Now, SlowAt: m.BusyAt, InconclusiveSince: m.InconclusiveSince}
 	}
 	return m
 }
 
 // Timeout returns the timeout for the checks of a tracker.
 func (m Tracker) Timeout(t config.Tracker) time.Duration {
-	if m.SlowAt.IsZero() {
+	if m.PatientSince.IsZero() {
 		return t.Check.Timeout
 	}
 	patient := (hangFoundWithin - t.Check.Every) / time.Duration(t.Check.Fall)

@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"encoding/json"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,8 +21,16 @@ var proxy = config.Tracker{
 type seen struct {
 	after   time.Duration
 	verdict healthcheck.Verdict
-	master  bool
+	where   circumstances
 }
+
+type circumstances struct{ master, otherFails bool }
+
+var (
+	onMaster   = circumstances{master: true}
+	onBackup   = circumstances{}
+	otherFails = circumstances{otherFails: true}
+)
 
 var (
 	timedOut = healthcheck.Verdict{Status: healthcheck.Down, Reason: healthcheck.ReasonTimeout}
@@ -32,22 +42,33 @@ var (
 )
 
 func watch(t config.Tracker, all []seen) (m Tracker, now time.Time) {
-	now = noon
+	o := Observation{Now: noon}
 	for _, s := range all {
-		now = now.Add(s.after)
-		s.verdict.Checked = now
-		m = m.Next(t, s.verdict, s.master, now)
+		o.Now = o.Now.Add(s.after)
+		o.Verdict = s.verdict
+		o.Verdict.Checked = o.Now
+		o.Master = s.where.master
+		if s.where.otherFails {
+			o.FailedElsewhere = o.Now
+		}
+		m = m.Next(t, o)
 	}
-	return m, now
+	return m, o.Now
 }
 
 func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 	const second, usual, patient = time.Second, time.Second, 8 * time.Second
-	peak := func(then ...seen) []seen {
-		return append([]seen{{0, timedOut, true}, {3 * second, rising, false}, {second, passed, false}}, then...)
-	}
-	slowAgain := seen{9 * time.Minute, slow, true}
-	restart := []seen{{0, timedOut, true}, {second, refused, false}, {second, passed, false}}
+	type steps = []seen
+	then := slices.Concat[steps]
+	wait := func(d time.Duration) steps { return steps{{d, passed, onBackup}} }
+	slowAfter := func(d time.Duration) steps { return steps{{d, slow, onMaster}} }
+	hang := steps{{0, timedOut, onMaster}}
+	busy := then(hang, steps{{3 * second, rising, onBackup}}, wait(second))
+	other := steps{{second, passed, otherFails}}
+	peak := then(busy, other)
+	restart := then(hang, steps{{second, refused, onBackup}})
+	leader := proxy
+	leader.Leader = true
 	gateway := proxy
 	gateway.Kind = config.TrackPing
 	tests := map[string]struct {
@@ -56,16 +77,27 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 		timeout time.Duration
 		slow    bool
 	}{
-		"a first hang":            {proxy, []seen{{0, timedOut, true}}, usual, false},
-		"a peak":                  {proxy, peak(), patient, true},
-		"after the peak":          {proxy, peak(seen{time.Minute, passed, true}), patient, false},
-		"long after it":           {proxy, peak(seen{patienceLasts, passed, true}), usual, false},
-		"a peak that continues":   {proxy, peak(slowAgain, slowAgain), patient, true},
-		"a hang that lasts":       {proxy, []seen{{0, timedOut, true}, {peakRecovery, passed, false}}, usual, false},
-		"a restart after a hang":  {proxy, restart, usual, false},
-		"a crash":                 {proxy, []seen{{0, refused, true}, {second, passed, false}}, usual, false},
-		"timeouts on a backup":    {proxy, []seen{{0, timedOut, false}, {second, passed, false}}, usual, false},
-		"timeouts of the gateway": {gateway, peak(), usual, false},
+		"a first hang":           {proxy, hang, usual, false},
+		"a move that has helped": {proxy, busy, usual, false},
+		"and the same again":     {proxy, then(busy, wait(30*second), busy), usual, false},
+
+		"a busy leader":                 {leader, busy, patient, true},
+		"a peak":                        {proxy, peak, patient, true},
+		"that began on the other node":  {proxy, then(other, busy), patient, true},
+		"the other node failed earlier": {proxy, then(other, wait(time.Minute), busy), usual, false},
+		"the other node fails later":    {proxy, then(busy, wait(55*second), other), usual, false},
+
+		"after the peak":        {proxy, then(peak, wait(time.Minute)), patient, false},
+		"a peak that continues": {proxy, then(peak, slowAfter(10*time.Minute-second)), patient, true},
+		"beyond ten minutes":    {proxy, then(peak, slowAfter(9*time.Minute), slowAfter(time.Minute)), usual, false},
+		"failures in that time": {proxy, then(peak, wait(590*second), peak, wait(5*second), wait(0)), usual, false},
+		"the next peak":         {proxy, then(peak, wait(10*time.Minute), peak), patient, true},
+
+		"a hang that lasts":       {proxy, then(other, hang, wait(time.Minute)), usual, false},
+		"a restart after a hang":  {proxy, then(restart, other), usual, false},
+		"a crash":                 {proxy, then(steps{{0, refused, onMaster}}, other), usual, false},
+		"timeouts on a backup":    {proxy, then(steps{{0, timedOut, onBackup}}, other), usual, false},
+		"timeouts of the gateway": {gateway, peak, usual, false},
 	}
 	for name, test := range tests {
 		m, now := watch(test.tracker, test.seen)
@@ -75,10 +107,29 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 	}
 }
 
+func TestPatienceOfRelease070ContinuesAndEnds(t *testing.T) {
+	var m Tracker
+	if err := json.Unmarshal([]byte(`{"slow_at": "2030-01-02T12:00:00Z"}`), &m); err != nil {
+		t.Fatal(err)
+	}
+	patientAfter := func(d time.Duration) bool {
+		o := Observation{Now: noon.Add(d), Verdict: slow, Master: true}
+		o.Verdict.Checked = o.Now
+		m = m.Next(proxy, o)
+		return m.Timeout(proxy) > proxy.Check.Timeout
+	}
+	if !patientAfter(9 * time.Minute) {
+		t.Error("the upgrade has ended the patience")
+	}
+	if patientAfter(10 * time.Minute) {
+		t.Error("it lasts for more than ten minutes")
+	}
+}
+
 func TestPatienceNeverShortensATimeout(t *testing.T) {
 	generous := proxy
 	generous.Check = &config.Check{Every: time.Minute, Timeout: 20 * time.Second, Fall: 3}
-	if got := (Tracker{SlowAt: noon}).Timeout(generous); got != 20*time.Second {
+	if got := (Tracker{PatientSince: noon}).Timeout(generous); got != 20*time.Second {
 		t.Errorf("timeout %v, want the configured 20s", got)
 	}
 }
@@ -91,10 +142,10 @@ func TestTrackerHasNoResultOnlyAfterALongTime(t *testing.T) {
 		seen    []seen
 		want    bool
 	}{
-		"a moment":          {proxy, []seen{{0, cannot, true}, {time.Second, cannot, true}}, false},
-		"half a minute":     {proxy, []seen{{0, cannot, true}, {noResultAfter, cannot, true}}, true},
-		"a result between":  {proxy, []seen{{0, cannot, true}, {0, passed, true}, {noResultAfter, cannot, true}}, false},
-		"one check of many": {rare, []seen{{0, cannot, true}, {noResultAfter, cannot, true}}, false},
+		"a moment":          {proxy, []seen{{0, cannot, onMaster}, {time.Second, cannot, onMaster}}, false},
+		"half a minute":     {proxy, []seen{{0, cannot, onMaster}, {noResultAfter, cannot, onMaster}}, true},
+		"a result between":  {proxy, []seen{{0, cannot, onMaster}, {0, passed, onMaster}, {noResultAfter, cannot, onMaster}}, false},
+		"one check of many": {rare, []seen{{0, cannot, onMaster}, {noResultAfter, cannot, onMaster}}, false},
 	}
 	for name, test := range tests {
 		if m, now := watch(test.tracker, test.seen); m.NoResult(test.tracker, now) != test.want {

@@ -311,7 +311,11 @@ func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others
 	all := make(map[string]desired.Others)
 	for _, r := range facts.Routers {
 		here := r.At(known.Config.Node)
-		others := desired.Others{Master: here.Master, Worse: worseThanMaster(facts, r)}
+		others := desired.Others{
+			Master:        here.Master,
+			Worse:         worseThanMaster(facts, r),
+			HealthyMaster: facts.HasHealthyMaster(r),
+		}
 		for _, member := range r.Members {
 			// A node that would serve badly can be master all the same, so only its ineligibility counts.
 			hindrances := facts.Hindrances(r, member).Ineligible()

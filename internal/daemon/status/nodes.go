@@ -31,9 +31,10 @@ func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
 				n = otherRole(&trusted, member, r)
 			}
 			n.Node = member.Node
-			if member.Trackers == peermsg.Unsure && n.Hindrance == "" {
-				n.Hindrance = hindrance.Of(hindrance.NoResult).String()
-				n.HindranceKind = string(hindrance.NoResult)
+			if n.Hindrance == "" {
+				h := trackerNote(facts.Routers[block], member)
+				n.Hindrance = h.String()
+				n.HindranceKind = string(h.Kind)
 			}
 			p := trusted.Latest(member.Node)
 			sameConfig := p != nil && p.Config == v.Config.Digest()
@@ -45,6 +46,14 @@ func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
 			r.Nodes = append(r.Nodes, n)
 		}
 	}
+}
+
+// trackerNote returns the trackers of a node that fail or have no result. It is zero if all pass.
+func trackerNote(r eligibility.Router, member eligibility.Member) hindrance.Hindrance {
+	if member.Trackers == peermsg.Unsure {
+		return hindrance.Of(hindrance.NoResult)
+	}
+	return r.TrackersDown(member)
 }
 
 // ownRole returns the role of this node, as its speaker reports it.

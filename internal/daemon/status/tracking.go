@@ -120,9 +120,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 			case t.State == api.HealthUnknown:
 				addf("%s has not been checked yet", what)
 			case v.Tracking.Slow[t.Target]:
-				addf("%s is slow or hangs. A move did not help in the last peak of load, so its timeout is raised to %s "+
-					"(remedy: give the server more capacity, such as a higher maxconn)",
-					what, phrase.Duration(v.Tracking.Timeouts[t.Target], phrase.Exact))
+				addf("%s is slow or hangs. %s", what, describePatience(t, v.Tracking.Timeouts[t.Target]))
 			case t.Warning:
 				addf("%s: %s, %s", what, t.Reason, t.Detail)
 			case t.Stale:
@@ -138,6 +136,19 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 		notifyProblem(addf, fmt.Sprintf("sync group %q", g.Name), g.Notified)
 	}
 	alarmProblem(addf, v.Tracking.Reports)
+}
+
+// describePatience explains the longer timeout of a tracker, with a remedy.
+func describePatience(t api.TrackerStatus, timeout time.Duration) string {
+	cause := "It has failed on two nodes within a minute"
+	move := "run haldir failover there"
+	if t.Leader {
+		cause = "It has timed out and recovered"
+		move = "change the leader"
+	}
+	return fmt.Sprintf("%s, as in a peak of load, so its timeout is raised to %s for up to ten minutes "+
+		"(remedy: if only the master is slow, %s; otherwise give the servers more capacity, such as a higher maxconn)",
+		cause, phrase.Duration(timeout, phrase.Exact), move)
 }
 
 // alarmProblem adds the latest failure among the notifications about the pair, services and real servers. It counts the
@@ -163,19 +174,10 @@ func alarmProblem(addf func(string, ...any), reports map[notify.Subject]notify.R
 	addf("%s: notification %q: %s", latest, r.State, text)
 }
 
-// onlyPrefers reports whether a tracker with a weight asks a server which another tracker of the router requires. It
-// then tells healthy nodes apart, such as a primary and a replica, so it is normal for it to be down.
+// onlyPrefers reports whether it is normal for a tracker of a router to be down.
 func (v *View) onlyPrefers(router, tracker string) bool {
 	block, _ := slicesx.Find(v.Config.VRRP, func(b config.VRRP) bool { return b.Name == config.Block(router) })
-	all := v.Config.Trackers(block)
-	t, _ := slicesx.Find(all, func(t config.Tracker) bool { return t.Name() == tracker })
-	if t.Kind != config.TrackCheck || t.Weight == 0 {
-		return false
-	}
-	return slices.ContainsFunc(all, func(other config.Tracker) bool {
-		required := other.Kind == config.TrackCheck && other.Weight == 0
-		return required && other.Address == t.Address && other.Check.Port == t.Check.Port
-	})
+	return config.OnlyPrefers(v.Config.Trackers(block), tracker)
 }
 
 // result describes a tracker's last check. For a tracker without a check, it describes the state.

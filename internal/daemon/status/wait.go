@@ -32,8 +32,6 @@ func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
 		text += " at the latest: it has not yet tested its firewall"
 	case policy.Unchecked:
 		text += " at the latest: it has not yet checked its real servers"
-	case policy.MaybeWorse:
-		text += " at the latest: " + w.Loss
 	}
 	return &api.Wait{Reason: w.Reason, Text: text, Left: api.MillisecondsOf(left)}
 }
