@@ -85,6 +85,11 @@ var columns = []column{
 	}},
 	{name: "server-dies", play: func(c *cell) {
 		c.serverFails("a server dies", c.afterDeath(), c.victim().server.Kill)
+		if c.onlyScript() { // the verdict does not warn the operator
+			stays := c.on(c.backup).but(c.afterProxyFailure())
+			c.slip("a failover is refused", stays, func() { c.expectRefusal(c.backup, "haldir failover", 1, "is down") })
+			c.hurry()
+		}
 		c.serverReturns("it starts", c.victim().startServer)
 	}},
 	{name: "server-hangs", play: func(c *cell) {

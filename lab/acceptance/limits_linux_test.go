@@ -37,7 +37,7 @@ var limits = []limit{
 	},
 	{
 		columns:  "peak",
-		fits:     func(r recipe) bool { return r.checksAnswers() && r.proxies() },
+		fits:     func(r recipe) bool { return r.checksAnswers() && r.proxies() && !r.swingsInAPeak() },
 		footnote: "A peak moves the address up to three times, which resets connections.",
 	},
 	{
@@ -53,7 +53,7 @@ var limits = []limit{
 	{
 		columns:  "server-dies server-hangs proxy-loop failover-dies master-closed backup-closed",
 		fits:     recipe.onlyScript,
-		footnote: "With only a script, haldir misses a closed port, and counts on a backup without a proxy.",
+		footnote: "With only a script, haldir misses a closed port, and its verdict counts on a backup without a proxy.",
 	},
 	{
 		columns:  "drain",
@@ -64,6 +64,11 @@ var limits = []limit{
 		columns:  handovers + " crash cable",
 		fits:     recipe.snat,
 		footnote: "A connection can stall for the linger of its second move, so these last only 10 s.",
+	},
+	{
+		columns:  "peak",
+		fits:     recipe.swingsInAPeak,
+		footnote: "Without preempt_delay, the address can move back and forth throughout, and then counts as flapping.",
 	},
 }
 

@@ -24,6 +24,18 @@ const (
 	slowWarning = 15 * time.Second
 )
 
+// swingsInAPeak reports whether the preferred node can return before the tracker of the other one has failed too.
+func (r recipe) swingsInAPeak() bool {
+	return r.proxies() && r.checksAnswers() && r.router().PreemptDelay == 0
+}
+
+// mostSwings returns how often the timers let the address move in a time. Each round trip takes the timeouts of the
+// tracker and two elections.
+func (r recipe) mostSwings(d time.Duration) int {
+	roundTrip := time.Duration(r.check().Fall)*r.check().Timeout + 2*r.afterVerdict()
+	return 2 * int(1+d/roundTrip)
+}
+
 // peakAtProxies sends more users to the address than a proxy admits.
 func (c *cell) peakAtProxies() {
 	ctx, cancel := context.WithCancel(c.Context())
@@ -40,6 +52,11 @@ func (c *cell) peakAtProxies() {
 		cost.MovesBreak = true
 		during = c.onEither().withDetour(0, 3).within(peakSettles).but(judge.Impaired)
 		after = after.within(max(c.comeback(), slowWarning))
+	}
+	if c.swingsInAPeak() {
+		during = during.withDetour(0, c.mostSwings(peakSettles+judge.Lag)).but(judge.Unsteady)
+		after = after.withDetour(0, 2) // the last failure may still take effect
+		c.mayFlap = true
 	}
 	c.failure("a crowd comes", cost, during, func() {
 		for i := range crowd {

@@ -2,6 +2,7 @@ package acceptance
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
@@ -22,7 +24,7 @@ func (s *site) read() (readings []judge.Reading) {
 		}
 		r := judge.Reading{At: s.recorder.now(), Node: h.Name, Started: s.recorder.at(h.haldir.Started)}
 		r.Status, r.Verdict = h.checkStatus()
-		r.OK = strings.HasPrefix(r.Verdict, "OK")
+		r.OK = strings.HasPrefix(r.Verdict, "OK") || (s.mayFlap && h.onlyFlaps())
 		r.Metrics = claimOfMetrics(h.scrape())
 		r.Log = claimOfLog(s.recorder.lastVerdict(h.Name))
 		if s.chats() {
@@ -49,6 +51,17 @@ func (h *host) checkStatus() (claim judge.Claim, verdict string) {
 		return judge.NotServed, verdict
 	}
 	return judge.Unknown, verdict
+}
+
+// onlyFlaps reports whether flapping is the only problem of a redundant pair.
+func (h *host) onlyFlaps() bool {
+	out, _ := h.Try("haldir status --json") // a problem makes it exit with 1
+	var status api.Status
+	if err := json.NewDecoder(strings.NewReader(out)).Decode(&status); err != nil {
+		return false
+	}
+	oneProblem := status.Pair.State == api.PairOK && len(status.Problems) == 1
+	return oneProblem && strings.Contains(status.Problems[0], "is flapping")
 }
 
 // scrape returns the metrics, or nothing if haldir does not answer.

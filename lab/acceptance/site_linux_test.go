@@ -19,6 +19,8 @@ type site struct {
 	recipe
 	programs
 	recorder *recorder
+	// mayFlap makes a node count as OK if it only warns of flapping. That warning outlasts a cell.
+	mayFlap bool
 
 	outside        *testsite.Host // has the clients
 	master, backup *host          // by their priorities, whatever their roles are

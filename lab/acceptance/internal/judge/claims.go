@@ -31,6 +31,8 @@ func (r Record) shows(reading Reading, health Health) bool {
 	case Impaired:
 		warnsMeanwhile := func(other Reading) bool { return !other.OK && (other.At-reading.At).Abs() < Notice }
 		return reading.Status == Redundant && slices.ContainsFunc(r.Readings, warnsMeanwhile)
+	case Unsteady:
+		return reading.Status == Redundant
 	case Exposed:
 		return reading.Status != Redundant
 	}

@@ -70,6 +70,8 @@ const (
 	Sound Health = "OK"
 	// Impaired: all nodes say that the pair is redundant, and one of them warns.
 	Impaired Health = "redundant with a warning"
+	// Unsteady: all nodes say that the pair is redundant, while warnings come and go.
+	Unsteady Health = "redundant"
 	// Exposed: no node says that the pair is redundant.
 	Exposed Health = "not redundant"
 	// Unseen: the manual says that haldir cannot see what has happened.
