@@ -129,8 +129,12 @@ var principles = map[string]principle{
 		exceptions: []exception{
 			ownerReturns, noMessages,
 			{"the stop of the only node that serves", stopsLastNode},
-			{"the owner, until it fails again", func(l row) bool { return l.setup.has(withOwner) && secondIs("slow twice")(l) }},
-			{"a closed port, and only a script", func(l row) bool { return l.setup.has(withScript) && l.has("closed port") }},
+			{"the owner, until it fails again", func(l row) bool {
+				return l.setup.has(withOwner) && secondIs("slow twice")(l)
+			}},
+			{"a closed port, and only a script", func(l row) bool {
+				return l.setup.has(withScript) && l.has("closed port")
+			}},
 		},
 	},
 	"a peak moves the address three times at most": {

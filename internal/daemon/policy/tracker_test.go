@@ -137,6 +137,7 @@ func TestPatienceNeverShortensATimeout(t *testing.T) {
 func TestTrackerHasNoResultOnlyAfterALongTime(t *testing.T) {
 	rare := proxy
 	rare.Check = &config.Check{Every: time.Minute, Fall: 3}
+	interrupted := []seen{{0, cannot, onMaster}, {0, passed, onMaster}, {noResultAfter, cannot, onMaster}}
 	tests := map[string]struct {
 		tracker config.Tracker
 		seen    []seen
@@ -144,7 +145,7 @@ func TestTrackerHasNoResultOnlyAfterALongTime(t *testing.T) {
 	}{
 		"a moment":          {proxy, []seen{{0, cannot, onMaster}, {time.Second, cannot, onMaster}}, false},
 		"half a minute":     {proxy, []seen{{0, cannot, onMaster}, {noResultAfter, cannot, onMaster}}, true},
-		"a result between":  {proxy, []seen{{0, cannot, onMaster}, {0, passed, onMaster}, {noResultAfter, cannot, onMaster}}, false},
+		"a result between":  {proxy, interrupted, false},
 		"one check of many": {rare, []seen{{0, cannot, onMaster}, {noResultAfter, cannot, onMaster}}, false},
 	}
 	for name, test := range tests {

@@ -110,6 +110,8 @@ func TestStatusShowsTheHealthAfterTheLag(t *testing.T) {
 	expectNone(t, after(Impaired, agreed(25*s, Redundant), warning(Redundant)))
 	expect(t, after(Impaired, agreed(25*s, Redundant)), Truthful, "redundant with a warning")
 	expect(t, after(Impaired, warning(Unknown)), Truthful, "redundant with a warning")
+	expectNone(t, after(Unsteady, agreed(25*s, Redundant)))
+	expect(t, after(Unsteady, warning(Unknown)), Truthful, "is redundant")
 
 	expectNone(t, after(Sound, agreed(25*s, Redundant)))
 	expect(t, after(Sound, warning(Redundant)), Truthful, "the pair is OK")
