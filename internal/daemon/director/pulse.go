@@ -27,12 +27,12 @@ const (
 // works longer than desired.ReleaseTimeout, it has no heartbeat until it is done. In that time the speaker does not
 // become master, because the applier could not add the addresses.
 func (d *Director) heartbeat(now time.Time) time.Duration {
-	if d.missesHeartbeat() { // first, because the next heartbeat hides that
-		d.stalledAt.Store(new(now))
-	}
 	interval := heartbeatInterval(d.index.Interval)
 	timeout := interval * 5 / 2
 	busy, still := d.host.applier.BusyFor(now)
+	if d.missesHeartbeat() { // first, because the next heartbeat hides that
+		d.stalledAt.Store(new(time.Now())) // the argument now may be from before the stall
+	}
 	if still < stuckAfter {
 		d.Pulse.Beat(supervisor.Director, timeout)
 	}
