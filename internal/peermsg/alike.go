@@ -26,6 +26,7 @@ type Alike struct {
 	Ceded          bool                `json:"ceded,omitempty"`
 	Trackers       Condition           `json:"trackers,omitempty"`
 	Down           hindrance.Names     `json:"down,omitzero"`
+	Slow           hindrance.Names     `json:"slow,omitzero"`
 	Of             []byte              `json:"of"` // a bit for each virtual router, in the order of their names
 }
 
@@ -46,6 +47,7 @@ func alikeOf(r Router) Alike {
 		Ceded:          r.Ceded,
 		Trackers:       r.Trackers,
 		Down:           r.Down,
+		Slow:           r.Slow,
 	}
 }
 
@@ -67,6 +69,7 @@ func (a Alike) router(name string) Router {
 		Ceded:          a.Ceded,
 		Trackers:       a.Trackers,
 		Down:           a.Down,
+		Slow:           a.Slow,
 	}
 }
 

@@ -151,8 +151,10 @@ type Router struct {
 	Ceded bool `json:"ceded,omitempty"`
 	// Trackers is empty if the router has none. Releases up to 0.6.0 omit it.
 	Trackers Condition `json:"trackers,omitempty"`
-	// Down names the trackers that show a fault. Releases up to 0.7.0 omit it.
+	// Down names the trackers that show a fault, and Slow those that only their patience keeps up. Releases up to 0.7.0
+	// send neither.
 	Down hindrance.Names `json:"down,omitzero"`
+	Slow hindrance.Names `json:"slow,omitzero"`
 	// Wait is set if the sender is a backup with a higher priority than the master. Releases up to 0.6.0 omit it.
 	Wait Wait `json:"wait,omitzero"`
 	// For is how long the router has been in State.

@@ -76,6 +76,8 @@ type Factor struct {
 	Switch bool
 	// NoResult is true if its checks have long been inconclusive. Status is then the last result.
 	NoResult bool
+	// Slow is true if its checks take longer than the configured timeout, which the policy has raised.
+	Slow bool
 }
 
 // faulty reports whether the tracker shows that something is broken.
@@ -143,8 +145,8 @@ type EffectivePriority struct {
 	LastResort bool
 	// Faulty is true if a tracker shows that something is broken, whatever its weight, or if the host has a Lack.
 	Faulty bool
-	// Down names the trackers that show a fault.
-	Down hindrance.Names
+	// Down names the trackers that show a fault, and Slow those that would with their configured timeout.
+	Down, Slow hindrance.Names
 	// Unsure is true if a tracker counts as up, but has long had no result.
 	Unsure bool
 	// Why lists the trackers that affect the result, for people; empty if there are none.
@@ -250,6 +252,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
 	p.Down = hindrance.NamesOf(namesOf(factors, Factor.faulty)...)
+	p.Slow = hindrance.NamesOf(namesOf(factors, func(f Factor) bool { return f.Slow })...)
 	p.Unsure = slices.ContainsFunc(factors, Factor.unsure)
 	p.Why = strings.Join(why, ", ")
 	p.Ineligible = p.whyIneligible(factors, late)

@@ -26,6 +26,8 @@ type TrackerStates struct {
 	Misdirected map[string]bool
 	// NoResult holds the targets of the trackers whose checks have long been inconclusive.
 	NoResult map[string]bool
+	// Slow holds the targets of the trackers that only their patience keeps up.
+	Slow map[string]bool
 	// Late is true once the trackers have had enough time for a first result. From then on, a weighted tracker counts
 	// as failed while its state is unknown.
 	Late bool
@@ -74,6 +76,7 @@ func (ts TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker
 	f.Status, f.Number = ts.status(c, t)
 	f.Misdirected = len(ts.Misdirected) > 0 && ts.Misdirected[t.Target()] // the first test saves computing the target
 	f.NoResult = len(ts.NoResult) > 0 && ts.NoResult[t.Target()]
+	f.Slow = len(ts.Slow) > 0 && ts.Slow[t.Target()]
 	f.Server = c.DecidesService(v, t) && !f.Misdirected
 	f.NeverUp = !ts.Proven[t.ID()]
 	maybeTypo := f.NeverUp && t.OnlyFindsServer()

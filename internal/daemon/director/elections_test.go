@@ -175,9 +175,10 @@ func TestMasterGivesWayEachTimeItsTrackerHasNoResult(t *testing.T) {
 
 func TestPeakOfTenMinutesMovesTheAddressThreeTimesAtMost(t *testing.T) {
 	beginnings := map[string]func(*machine){
-		"on the preferred node": func(*machine) {},
-		"on the other node":     (*machine).failover,
-		"after an earlier peak": (*machine).peak,
+		"on the preferred node":   func(*machine) {},
+		"on the other node":       (*machine).failover,
+		"after an earlier peak":   (*machine).peak,
+		"beside a patient backup": inTurn((*machine).peak, (*machine).restart),
 	}
 	for name, begin := range beginnings {
 		onSite(t, recipe, func(s *site, one, _ *machine) {

@@ -108,6 +108,7 @@ func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, n
 	}
 	states.Misdirected = t.misdirected
 	states.NoResult = d.elections.Trackers.NoResult
+	states.Slow = d.elections.Trackers.Slow
 	states.Links, next = t.readLinks(now, d.index.Config, &d.links)
 	return states, next
 }

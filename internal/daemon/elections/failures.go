@@ -2,41 +2,51 @@ package elections
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // failures records which trackers of this node fail on the other nodes. The maps are keyed by target.
 type failures struct {
 	present map[string]bool
-	ended   map[string]time.Time // in a peak, a failure may last for only one message
+	// withClients is when a node last reported the failure as master, or just afterwards. In a peak, that may be a
+	// single message. The failure of a backup, such as a restart of its server, means nothing once it is over.
+	withClients map[string]time.Time
 }
 
-// record replaces the present failures. For each router, the map has the peermsg.Router.Down of each node whose
-// trackers fail. A report without names, as from release 0.7.0, counts for each tracker.
-func (f *failures) record(v nodeview.View, down map[string][]hindrance.Names) {
-	for target := range f.present {
-		put(&f.ended, target, v.Now)
-	}
-	maps.DeleteFunc(f.ended, func(target string, _ time.Time) bool { return v.Checks[target].Routers == nil })
-
+// record replaces the present failures. The map has the reports of the other nodes by router.
+func (f *failures) record(v nodeview.View, reports map[string][]peermsg.Router) {
 	f.present = nil
+	maps.DeleteFunc(f.withClients, func(target string, _ time.Time) bool { return v.Checks[target].Routers == nil })
 	for target, check := range v.Checks {
-		mayInclude := func(names hindrance.Names) bool { return names.First() == "" || names.Has(check.Name()) }
-		fails := func(router string) bool { return slices.ContainsFunc(down[router], mayInclude) }
-		if slices.ContainsFunc(check.Routers, fails) {
-			put(&f.present, target, true)
+		for _, router := range check.Routers {
+			for _, r := range reports[router] {
+				if !fails(check.Name(), r) {
+					continue
+				}
+				put(&f.present, target, true)
+				if vrrpstate.Holds(r.State) || r.Led > 0 {
+					put(&f.withClients, target, v.Now)
+				}
+			}
 		}
 	}
 }
 
-// last returns when a tracker was last down on another node. It is zero if none has reported that.
+// fails reports whether a tracker is down in a report, or would be without its patience. A failure without names, as
+// from release 0.7.0, counts for each tracker.
+func fails(tracker string, r peermsg.Router) bool {
+	nameless := r.Trackers == peermsg.Failing && r.Down.First() == ""
+	return nameless || r.Down.Has(tracker) || r.Slow.Has(tracker)
+}
+
+// last returns the value of policy.Observation.FailedElsewhere.
 func (f *failures) last(target string, now time.Time) time.Time {
 	if f.present[target] {
 		return now
 	}
-	return f.ended[target]
+	return f.withClients[target]
 }

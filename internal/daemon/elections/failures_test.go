@@ -7,23 +7,33 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 func TestOnlyTheSameTrackerCountsAsAFailureElsewhere(t *testing.T) {
-	type report = map[string][]hindrance.Names
+	type report = map[string][]peermsg.Router
 	proxy := nodeview.TrackerCheck{Tracker: config.Tracker{Label: "proxy"}, Routers: []string{"edge"}}
 	v := nodeview.View{Now: noon, Index: &nodeview.Index{Checks: map[string]nodeview.TrackerCheck{"target": proxy}}}
-	same := report{"edge": {hindrance.NamesOf("uplink", "proxy")}}
+	both := hindrance.NamesOf("uplink", "proxy")
+	edge := func(r peermsg.Router) report { return report{"edge": {r}} }
+	onBackup := edge(peermsg.Router{Down: both, State: vrrpstate.Backup})
+	onMaster := edge(peermsg.Router{Down: both, State: vrrpstate.Master})
+	onFormerMaster := edge(peermsg.Router{Down: both, State: vrrpstate.Backup, Led: 3000})
+	uplink := edge(peermsg.Router{Trackers: peermsg.Failing, Down: hindrance.NamesOf("uplink")})
 	now := noon.Add(time.Hour)
 	tests := map[string]struct {
 		reports []report
 		want    time.Time
 	}{
-		"it fails":               {[]report{same}, now},
-		"it has recovered":       {[]report{same, nil}, noon},
-		"a report without names": {[]report{{"edge": {{}}}}, now},
-		"another tracker":        {[]report{{"edge": {hindrance.NamesOf("uplink")}}}, time.Time{}},
-		"another router":         {[]report{{"inside": {hindrance.NamesOf("proxy")}}}, time.Time{}},
+		"it fails":               {[]report{onBackup}, now},
+		"it is slow":             {[]report{edge(peermsg.Router{Slow: both})}, now},
+		"a master has recovered": {[]report{onMaster, nil}, noon},
+		"a former master has":    {[]report{onFormerMaster, nil}, noon},
+		"a backup has":           {[]report{onBackup, nil}, time.Time{}},
+		"a report without names": {[]report{edge(peermsg.Router{Trackers: peermsg.Failing})}, now},
+		"another tracker":        {[]report{uplink}, time.Time{}},
+		"another router":         {[]report{{"inside": {{Down: both}}}}, time.Time{}},
 	}
 	for name, test := range tests {
 		var f failures

@@ -6,7 +6,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
-	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -37,7 +36,7 @@ func (m *masters) read(v nodeview.View) bool {
 	}
 	m.messages = messages
 	m.reports = make(map[string]*policy.Report)
-	down := make(map[string][]hindrance.Names)
+	troubled := make(map[string][]peermsg.Router)
 	for _, p := range alive {
 		if p.Node == v.Config.Node {
 			continue
@@ -47,8 +46,8 @@ func (m *masters) read(v nodeview.View) bool {
 			names = v.Config.RouterNames()
 		}
 		for name, r := range p.States(names) {
-			if r.Trackers == peermsg.Failing {
-				down[name] = append(down[name], r.Down)
+			if r.Trackers == peermsg.Failing || r.Slow.First() != "" {
+				troubled[name] = append(troubled[name], r)
 			}
 			if r.State == vrrpstate.Master {
 				failing := r.Trackers == peermsg.Failing || r.Lack.Exists()
@@ -56,7 +55,7 @@ func (m *masters) read(v nodeview.View) bool {
 			}
 		}
 	}
-	m.failures.record(v, down)
+	m.failures.record(v, troubled)
 	return true
 }
 

@@ -20,7 +20,7 @@ type Trackers struct {
 }
 
 // WatchTrackers reads the verdicts. It must be called after each change of a status, and once a second. It reports
-// whether Trackers.NoResult has changed.
+// whether Trackers.NoResult or Slow has changed.
 func (e *Set) WatchTrackers(v nodeview.View, verdicts map[string]healthcheck.Verdict) (changed bool) {
 	var next Trackers
 	holds := func(router string) bool { return v.Roles[router].Holds() }
@@ -43,7 +43,7 @@ func (e *Set) WatchTrackers(v nodeview.View, verdicts map[string]healthcheck.Ver
 			put(&next.NoResult, target, true)
 		}
 	}
-	changed = !maps.Equal(e.Trackers.NoResult, next.NoResult)
+	changed = !maps.Equal(e.Trackers.NoResult, next.NoResult) || !maps.Equal(e.Trackers.Slow, next.Slow)
 	e.Trackers = next
 	return changed
 }

@@ -293,6 +293,7 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 	if v.Tracks(block) {
 		r.Trackers = effective.Condition()
 		r.Down = effective.Down.Within(peermsg.MaxReason)
+		r.Slow = effective.Slow.Within(peermsg.MaxReason)
 	}
 	if at.Sub(role.Since) < ledTime {
 		r.Led = role.Led.Milliseconds()

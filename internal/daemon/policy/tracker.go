@@ -44,7 +44,8 @@ type Observation struct {
 	Now     time.Time
 	Verdict healthcheck.Verdict
 	Master  bool // this node has the addresses
-	// FailedElsewhere is when the tracker was last down on another node. It is zero if none has reported that.
+	// FailedElsewhere is Now while the tracker fails on another node. Otherwise it is when it last failed on another
+	// master, or zero.
 	FailedElsewhere time.Time
 }
 
