@@ -67,7 +67,7 @@ func (d Decision) Replaces() bool { return d.Move != Stay && d.Move != GiveWay }
 
 // Routine reports whether the memory has only what the next advert shows again, so that it need not be saved.
 func (d Decision) Routine() bool {
-	ofMaster := Memory{Best: d.Memory.Best, Config: d.Memory.Config}
+	ofMaster := Memory{Best: d.Memory.Best, Fall: d.Memory.Fall, Config: d.Memory.Config}
 	return d.Memory == ofMaster && d.Standing.Preemption.ReclaimBelow == 0 && d.Reason != Ceded
 }
 

@@ -53,6 +53,12 @@ func ownPriority(p uint8) change   { return func(s *Situation) { s.Node.Priority
 
 func reports(r Report) change { return func(s *Situation) { s.Master.Report = &r } }
 
+func failsAt(priority uint8, digest string) change {
+	return func(s *Situation) {
+		s.Master = Master{Priority: priority, Report: &Report{Priority: priority, Config: digest, Failing: true}}
+	}
+}
+
 // forgets is the start of a director process, which has neither a message nor a test of its firewall.
 func forgets(s *Situation) {
 	asGood(s)
@@ -120,6 +126,8 @@ func TestDecide(t *testing.T) {
 		"the successor fails more": {events{handedOver, ownPriority(140), advertises(40)}, Wait, Higher},
 		"while this node is away":  {events{handedOver, away, advertises(40), rejoins}, Wait, Higher},
 		"a reload lowers it":       {events{handedOver, advertises(90), reloaded}, Stay, Ceded},
+		"a reload while it fails":  {events{handedOver, failsAt(40, "first"), failsAt(40, "second")}, Wait, Higher},
+		"a fault from before":      {events{failing, handedOver, failsAt(90, "second")}, Stay, Ceded},
 		"the message comes first":  {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
 
 		"a worse node":               {events{worse, later(time.Hour)}, Stay, Worse},

@@ -19,6 +19,8 @@ type Memory struct {
 	// An advert does not say whether a low priority is a fault or a preference, but a fall from Best is a fault.
 	Best   uint8  `json:"best,omitempty"`
 	Config string `json:"config,omitempty"`
+	// Fall is how far below Best the master was in its last report of a fault. A reload does not end that fault.
+	Fall uint8 `json:"fall,omitempty"`
 	// WasWorse is true if the last comparison with the master went against this node.
 	WasWorse bool `json:"was_worse,omitempty"`
 	// StalledAt is when this node last came back from a stall. Waived is true while it may return at once from it.
@@ -44,15 +46,28 @@ func (m Memory) observe(s *Situation) Memory {
 	case s.Node.State == vrrp.Init && s.Order == HandedOver: // the successor may fail while this node is away
 	case s.Node.State != vrrp.Backup:
 		m.Best = 0
+		m.Fall = 0
 		m.Config = ""
 	case report == nil:
 		m.Best = max(m.Best, s.Master.Priority)
-	case m.Config != "" && m.Config != report.Config: // a reload may have changed the priority
-		m.Best = report.Priority
-		m.Config = report.Config
 	default:
-		m.Best = max(m.Best, report.Priority)
-		m.Config = report.Config
+		m = m.withReport(*report)
+	}
+	return m
+}
+
+// withReport returns the memory of a backup after a report of its master.
+func (m Memory) withReport(r Report) Memory {
+	if !r.Failing {
+		m.Fall = 0
+	}
+	if m.Config != "" && m.Config != r.Config { // a reload may have changed the priority
+		m.Best = r.Priority + min(m.Fall, vrrp.OwnerPriority-r.Priority)
+	}
+	m.Best = max(m.Best, r.Priority)
+	m.Config = r.Config
+	if r.Failing {
+		m.Fall = m.Best - r.Priority
 	}
 	return m
 }
