@@ -119,9 +119,13 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 
 // checkRejoining returns a problem for each router that this node is meant to take from its master after a maintenance,
 // but would serve worse. Once the time of the maintenance is over, no operator waits to override a refusal. Then only
-// that counts which would also keep a backup from preempting.
+// a known loss counts, and only while no router needs this node.
 func (j judge) checkRejoining() (problems []api.Handover) {
 	overdue := j.Maintenance != nil && nodeview.Reached(j.Maintenance.Until, j.Now)
+	needsThisNode := func(own vrrp.RouterConfig) bool { return !j.facts.HasHealthyMaster(j.facts.Router(own.Name)) }
+	if overdue && slices.ContainsFunc(j.Own, needsThisNode) {
+		return nil
+	}
 	for _, own := range j.Own {
 		master, _ := j.facts.Router(own.Name).Master() // without a master, the priority is zero
 		s := j.Situation(own.Name)
@@ -133,7 +137,7 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 			continue
 		}
 		router := j.Router(own.Name)
-		if overdue && !j.isWorseThanHealthyMaster(*router) {
+		if overdue && len(j.facts.LossesOfTaking(j.MovingWith(*router), j.Config.Node)) == 0 {
 			continue
 		}
 		if refusal := j.checkTaking(*router); refusal.Problem != "" {
@@ -141,11 +145,6 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 		}
 	}
 	return problems
-}
-
-func (j judge) isWorseThanHealthyMaster(v config.VRRP) bool {
-	losses := j.facts.LossesOfTaking(j.MovingWith(v), j.Config.Node)
-	return len(losses) > 0 && j.facts.HasHealthyMaster(j.facts.Router(v.Name))
 }
 
 // checksPending reports whether a node that could take a router over has yet to check real servers that the master has
