@@ -77,6 +77,18 @@ func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 	}
 }
 
+func TestPlanRefusesAMoveToABackupWhoseTrackerFails(t *testing.T) {
+	s := healthyStatus()
+	s.Routers[0].Nodes = []api.NodeRole{{Node: "lvs2", Hindrance: "script proxy is down", HindranceKind: "tracker-down"}}
+	_, err := defaultPlan(failoverFault, Timers{}, s)
+	if err == nil || !strings.Contains(err.Error(), "script proxy is down on lvs2") {
+		t.Errorf("a failover: %v", err)
+	}
+	if _, err := defaultPlan(reloadFault, Timers{}, s); err != nil {
+		t.Errorf("a reload, which moves nothing: %v", err)
+	}
+}
+
 func TestPlanWithoutPreemption(t *testing.T) {
 	notPreempting := Timers{Stays: map[string]bool{"edge": true}}
 	p, err := defaultPlan(failoverFault, notPreempting, healthyStatus())

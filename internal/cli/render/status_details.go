@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -27,7 +28,12 @@ func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterSt
 	fmt.Fprintf(b, "\nnode %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
 	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
 		here, _ := slicesx.Find(own, func(o api.RouterStatus) bool { return o.Name == r.Name })
-		return fmt.Sprintf("%s %s (priority %d)", r.Name, roleOf(here, d.Node, r.State), r.Priority)
+		details := fmt.Sprint("priority ", r.Priority)
+		there, _ := slicesx.Find(here.Nodes, func(n api.NodeRole) bool { return n.Node == d.Node })
+		if there.HindranceKind == string(hindrance.TrackerDown) {
+			details = phrase.Join(details, p.warning(there.Hindrance))
+		}
+		return fmt.Sprintf("%s %s (%s)", r.Name, roleOf(here, d.Node, r.State), details)
 	})
 	PrintLines(b, "  ", phrase.Join(routers...))
 	for _, j := range d.Judgements {

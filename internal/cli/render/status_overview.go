@@ -202,8 +202,8 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role = p.bad("ineligible")
 	case n.Wait != nil:
 		note = p.warning(n.Wait.Text)
-	case n.AwaitsFailback && note == "":
-		note = p.warning("waits for haldir failback")
+	case n.AwaitsFailback && (note == "" || n.HindranceKind == string(hindrance.TrackerDown)):
+		note = phrase.Join(note, p.warning("waits for haldir failback"))
 	}
 	return []string{name, role, priority, age, note}
 }

@@ -24,3 +24,17 @@ func TestDetailsNameARoleAsTheOverviewDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestBothViewsShowATrackerThatIsDownOnTheBackup(t *testing.T) {
+	const down = "script proxy is down"
+	s := healthyPair(2)
+	s.Directors[0].Routers = []api.PeerRouter{{Name: s.Routers[0].Name, State: "backup", Priority: 40}}
+	backup := &s.Routers[0].Nodes[1]
+	backup.Hindrance = down
+	backup.HindranceKind = "tracker-down"
+	backup.AwaitsFailback = true
+	overview, details := Overview(s, noColour), Status(s, noColour)
+	if !strings.Contains(overview, down+", waits for haldir failback") || !strings.Contains(details, down) {
+		t.Errorf("want %q in both\n%s\n%s", down, overview, details)
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -105,7 +106,9 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 // A tracker that lowers the priority decides who is master. A failback does not undo that.
 func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := trackingPair(t, weighted(uplink, -60), weighted(scripted, -5))
+		drainFile := weighted(scripted, -60)
+		drainFile.Kind = config.TrackFile
+		one, two := trackingPair(t, weighted(uplink, -60), drainFile)
 		defer one.end()
 		defer two.end()
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
@@ -120,11 +123,13 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 			wantFailedHandover(t, result, want)
 		}
 
-		two.sendVerdict(scripted.Target(), healthcheck.Down)
+		one.sendVerdict(drainFile.Target(), healthcheck.Down) // which is no fault
+		settle(election)
+		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		settle(election)
 		result, err := two.director.backend.Failback(t.Context())
 		testenv.Must(t, err)
-		wantFailedHandover(t, result, "lvs1 has priority 90 now, and this node 95")
+		wantFailedHandover(t, result, "lvs1 has priority 90 now, and this node 100")
 		if !two.holdsVIP() {
 			t.Error("lvs2 has given its role to a node of a lower priority")
 		}

@@ -19,13 +19,20 @@ func (r Router) TrackersDown(member Member) hindrance.Hindrance {
 	return hindrance.Of(hindrance.TrackerDown, faults...)
 }
 
-// Risks returns the trackers that fail on a successor, if none fails on the node that it would replace. They are no
-// Losses, because a script may test anything. So they stop a planned step, but change no election and no verdict.
+// Risks returns the trackers that fail only on a successor. If others fail on the node that it would replace, the
+// priorities show which of the two is worse off.
+//
+// Risks are no Losses, because a script may test anything. They stop a planned step, but change no election and no
+// verdict.
 func (r Router) Risks(from, to Member) Hindrances {
-	down := r.TrackersDown(to)
-	fromPasses := from.Trackers != "" && !r.TrackersDown(from).Exists()
-	if down.Exists() && fromPasses {
-		return Hindrances{down}
+	before, after := r.TrackersDown(from), r.TrackersDown(to)
+	switch {
+	case !after.Exists(), from.Trackers == "":
+		return nil
+	case !before.Exists():
+		return Hindrances{after}
+	case to.Priority < from.Priority:
+		return Hindrances{after}.Beyond(Hindrances{before})
 	}
 	return nil
 }

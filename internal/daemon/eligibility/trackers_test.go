@@ -14,12 +14,16 @@ func failing(trackers ...string) Member {
 	return Member{Trackers: peermsg.Failing, Down: hindrance.NamesOf(trackers...)}
 }
 
-func TestFailingTrackerIsARiskOnlyIfThoseOfTheMasterPass(t *testing.T) {
+func TestTrackerThatFailsOnlyOnTheSuccessorIsARisk(t *testing.T) {
 	r := Router{Trackers: []config.Tracker{
 		{Label: "proxy", Kind: config.TrackScript, Weight: -60},
 		{Label: "readable", Kind: config.TrackCheck, Check: &config.Check{Port: 8008}},
 		{Label: "replica", Kind: config.TrackCheck, Check: &config.Check{Port: 8008}, Weight: 60},
 	}}
+	at := func(priority uint8, m Member) Member {
+		m.Priority = priority
+		return m
+	}
 	passing := Member{Trackers: peermsg.Passing}
 	tests := map[string]struct {
 		from, to Member
@@ -28,7 +32,10 @@ func TestFailingTrackerIsARiskOnlyIfThoseOfTheMasterPass(t *testing.T) {
 		"all pass":                   {passing, passing, "[]"},
 		"a script":                   {passing, failing("proxy"), "[proxy is down]"},
 		"a report without names":     {passing, failing(), "[a tracker is down]"},
-		"a master that fails too":    {failing("uplink"), failing("proxy"), "[]"},
+		"a master that fails more":   {at(90, failing("proxy")), at(95, failing("uplink")), "[]"},
+		"a master that fails less":   {at(145, failing("uplink")), at(35, failing("uplink", "proxy")), "[proxy is down]"},
+		"the same on both":           {at(145, failing("uplink")), at(95, failing("uplink")), "[]"},
+		"perhaps the same":           {at(145, failing("uplink")), at(95, failing()), "[]"},
 		"a master without messages":  {Member{}, failing("proxy"), "[]"},
 		"a preference":               {passing, failing("replica"), "[]"},
 		"a preference and a script":  {passing, failing("replica", "proxy"), "[proxy is down]"},

@@ -115,7 +115,7 @@ func (f facts) nodeRemedy(state api.PairState, r eligibility.Router) string {
 			endMaintenance = append(endMaintenance, step)
 		case intact && f.Hindrances(r, member).Has(hindrance.Firewall):
 			repair = append(repair, fmt.Sprintf("accept the same ports on %s as on the master; "+
-				"haldir check --director there prints the command", n.Name))
+				"haldir doctor there prints the command", n.Name))
 		case intact && follows:
 			if state == api.PairNotServed {
 				findLeader = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}

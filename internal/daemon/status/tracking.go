@@ -120,7 +120,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 			case t.State == api.HealthUnknown:
 				addf("%s has not been checked yet", what)
 			case v.Tracking.Slow[t.Target]:
-				addf("%s is slow or hangs. %s", what, describePatience(t, v.Tracking.Timeouts[t.Target]))
+				addf("%s is slow or hangs here. %s", what, describePatience(t, v.Tracking.Timeouts[t.Target]))
 			case t.Warning:
 				addf("%s: %s, %s", what, t.Reason, t.Detail)
 			case t.Stale:
