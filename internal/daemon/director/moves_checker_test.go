@@ -20,7 +20,9 @@ const simulatedCheck = "simulated"
 const (
 	usualAnswer = 1300 * time.Microsecond
 	peakAnswer  = 3 * time.Second
-	slowAnswer  = 5 * time.Second // clients do not wait for that
+	slowAnswer  = 5029 * time.Millisecond // clients do not wait for that
+	// An owner begins its adverts with a usualAnswer, so a later one arrives at the same moment as an advert is due.
+	replicaAnswer = 1730 * time.Microsecond
 )
 
 // startChecker starts a checker with a real healthcheck.Runner, whose checks ask the machine instead of a socket.
@@ -118,7 +120,7 @@ func (m *machine) answerOfServer() (result healthcheck.Result, after time.Durati
 	case m.serverHangs.Load():
 		return passedCheck, time.Hour
 	case s.setup.has(withLeader) && s.leader.Load() != m:
-		return failedBy(healthcheck.ReasonUnexpected), usualAnswer
+		return failedBy(healthcheck.ReasonUnexpected), replicaAnswer
 	case m.serverSlow.Load():
 		return passedCheck, slowAnswer
 	case s.peak.Load() && s.target.Load() == m && m.hasAddress():
