@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -258,6 +259,28 @@ func TestOverdueMaintenanceEndsOnceTheMasterFails(t *testing.T) {
 		}
 		if o := s.watch(func() { two.serverDead.Store(true) }); o.holder != "lvs1" || o.lasting {
 			t.Errorf("after the death of the master's server: %v", o)
+		}
+	})
+}
+
+func TestFailingScriptRefusesTheEndOfAMaintenanceButDoesNotProlongIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two := trackingPair(t, weighted(scripted, -5))
+		defer one.end()
+		defer two.end()
+		backend := one.director.backend
+		_, err := backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, For: api.MillisecondsOf(time.Minute)})
+		testenv.Must(t, err)
+		one.sendVerdict(scripted.Target(), healthcheck.Down)
+		settle(election)
+		result, err := backend.Maintenance(t.Context(), api.MaintenanceRequest{})
+		testenv.Must(t, err)
+		if len(result.Handovers) != 1 || !strings.Contains(result.Handovers[0].Problem, "script /uplink is down") {
+			t.Errorf("maintenance off: %+v, want a refusal because of the script", result)
+		}
+		settle(time.Minute + election)
+		if !one.holdsVIP() {
+			t.Error("after the time of its maintenance, lvs1 has not returned")
 		}
 	})
 }

@@ -203,6 +203,9 @@ func TestReloadNamesWhatClientsLoseOnThePreferredNode(t *testing.T) {
 		if len(losses) != 2 {
 			s.fail("the losses are %q, want two", losses)
 		}
+		if !strings.Contains(losses[0], "does not take over yet") {
+			s.fail("beside a healthy master, the reload predicts %q", losses[0])
+		}
 		if !strings.Contains(losses[1], "lvs2") || !strings.Contains(losses[1], "web") {
 			s.fail("the losses are %q", losses)
 		}
