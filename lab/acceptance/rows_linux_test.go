@@ -23,19 +23,22 @@ type row struct {
 
 func (r row) String() string { return r.name }
 
-const production = "docs/production.md"
+const (
+	production    = "docs/production.md"
+	productionLVS = "docs/production-lvs.md"
+)
 
 var rows = []row{
 	{name: "quick-start", page: "README.md"},
-	{name: "ufw", page: production, variant: "Proxy", firewall: &ufw},
-	{name: "firewalld", page: production, variant: "Proxy", firewall: &firewalld},
+	{name: "ufw", page: production, firewall: &ufw},
+	{name: "firewalld", page: production, firewall: &firewalld},
 	{name: "imported", page: "docs/keepalived.md", file: importedFile},
 	{name: "balancing", page: "README.md", file: balancingFile},
 	{name: "dr", page: "docs/tutorials/dr.md"},
 	{name: "tun", page: "docs/tutorials/tun.md"},
 	{name: "snat", page: "etc/examples/snat-pair.toml", file: snatFile},
-	{name: "dr-sync", page: production, variant: "DR", firewall: &firewalld},
-	{name: "nat-sync", page: production, variant: "NAT", firewall: &firewalld},
+	{name: "dr-sync", page: productionLVS, variant: "DR", firewall: &firewalld},
+	{name: "nat-sync", page: productionLVS, variant: "NAT", firewall: &firewalld},
 }
 
 // blocks returns the blocks of the row's page that are for its variant.

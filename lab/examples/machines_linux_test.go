@@ -27,17 +27,15 @@ var (
 	intervalFlag = flag.Duration("interval", 2*time.Second, "the advert interval, from which the timers of checks follow")
 )
 
-const productionPage = "docs/production.md"
-
 // hostFirewall is a firewall of the page.
 type hostFirewall struct {
-	enable string
-	other  string // the command of the other firewall, whose lines are left out
+	enable  string
+	program string // begins its blocks in the page
 }
 
 var hostFirewalls = map[string]hostFirewall{
-	"ufw":       {enable: "ufw allow ssh; ufw --force enable", other: "firewall-cmd"},
-	"firewalld": {enable: "systemctl enable --now firewalld", other: "ufw"},
+	"ufw":       {enable: "ufw allow ssh; ufw --force enable", program: "ufw"},
+	"firewalld": {enable: "systemctl enable --now firewalld", program: "firewall-cmd"},
 }
 
 // TestMachines takes a pair through the production page, an upgrade and a power cut. The nodes and the real servers
@@ -54,7 +52,7 @@ func TestMachines(t *testing.T) {
 				p.leaveToUser()
 				return
 			}
-			p.followPage()
+			p.follow("docs/production-lvs.md")
 			p.upgrade()
 			p.cutPower()
 		})
@@ -201,22 +199,25 @@ func (p *production) copyPackage(version, machines string) string {
 	return name
 }
 
-// followPage does all that the page says. Lasting connections must survive its last step.
-func (p *production) followPage() {
-	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production.md", "apt install"))
-	p.onEach("web1,web2", testenv.Commands(p, "docs/production.md", "cp -rs"))
-	rules := map[string]string{
-		"DR":  testenv.Commands(p, "docs/production.md", "--service=haldir --add-port=8848/udp"),
-		"NAT": testenv.Commands(p, "docs/production.md", "ufw route"),
+// follow does all that the page says. Lasting connections must survive its last step.
+func (p *production) follow(page string) {
+	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production-lvs.md", "apt install"))
+	p.onEach("web1,web2", testenv.Commands(p, "docs/production-lvs.md", "cp -rs"))
+	rules := []string{
+		testenv.Commands(p, "docs/production-lvs.md", "--add-protocol=vrrp"),
+		testenv.Commands(p, "docs/production-lvs.md", "--add-port=8848/udp"),
+		testenv.Commands(p, "docs/production-lvs.md", "--new-policy"),
+		testenv.Commands(p, "docs/production-lvs.md", "proto vrrp"),
+		testenv.Commands(p, "docs/production-lvs.md", "192.0.2.2 to any port 8848"),
+		testenv.Commands(p, "docs/production-lvs.md", "ufw route"),
 	}
-	ignoreOther := p.firewall.other + "() { :; }\n"
-	p.onEach("web1,web2", ignoreOther+testenv.Commands(p, "docs/production.md", "9512")+rules[p.variant])
-
-	client := testenv.Commands(p, "docs/production.md", "while sleep")
-	for _, b := range testenv.Blocks(p, productionPage) {
+	client := testenv.Commands(p, "docs/production-lvs.md", "while sleep")
+	for _, b := range testenv.Blocks(p, page) {
 		b.Text = slowed(b.Text, *intervalFlag)
 		switch {
 		case !b.IsFor(p.variant):
+		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.firewall.program):
+			p.onEach("web1,web2", b.Text)
 		case b.Text == client:
 			p.client = p.monitor.Start("bash -c " + quoted(client))
 		case strings.Contains(b.Text, "web1# reboot"):
@@ -251,7 +252,7 @@ func (p *production) unplanned(work func()) {
 	p.client.Kill()
 	work()
 	p.monitor.expect("curl -fsS -m 5 http://192.0.2.100/health", nil)
-	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
+	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production-lvs.md", "while sleep")))
 }
 
 func (p *production) awaitHealth() {
@@ -274,7 +275,7 @@ func (p *production) upgrade() {
 		for _, h := range p.nodes() {
 			const release = `haldir status --json | grep -m 1 '"release"'`
 			old := h.run(release)
-			out := h.run(testenv.Commands(p, "docs/production.md", "apt install"))
+			out := h.run(testenv.Commands(p, "docs/production-lvs.md", "apt install"))
 			if running := h.run(release); running == old {
 				p.Fatalf("%s still runs %s, after\n%s", h.name, running, out)
 			}

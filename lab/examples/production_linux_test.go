@@ -33,6 +33,14 @@ func TestExampleForProductionIsTheFileOfThePage(t *testing.T) {
 	}
 }
 
+// Only make test-machines runs this client, and takes it from the other page.
+func TestProductionPagesHaveTheSameClient(t *testing.T) {
+	proxies := testenv.Commands(t, "docs/production.md", "while sleep")
+	if lvs := testenv.Commands(t, "docs/production-lvs.md", "while sleep"); proxies != lvs {
+		t.Errorf("the client for proxies is\n%sbut for DR and NAT\n%s", proxies, lvs)
+	}
+}
+
 // TestGoingToProduction follows the page behind ufw, with HAProxy and Prometheus. make test-machines has DR and NAT.
 func TestGoingToProduction(t *testing.T) {
 	t.Parallel()
@@ -41,7 +49,6 @@ func TestGoingToProduction(t *testing.T) {
 	testenv.Program(t, "firewall", "ufw")
 	testenv.Program(t, "prometheus", "prometheus")
 	s := newSite(t)
-	s.variant = "Proxy"
 	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
 	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
 	monitor := s.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
@@ -60,8 +67,7 @@ func TestGoingToProduction(t *testing.T) {
 		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + alerts)
 		h.Write("/etc/haproxy/haproxy.cfg", productionProxy, 0o644)
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
-		const ignoreFirewalld = "firewall-cmd() { :; }\n"
-		h.run(ignoreFirewalld + firewall)
+		h.run(firewall)
 		h.reboot = func() { h.run("systemctl restart haldir") }
 		s.hosts[h.name] = h
 	}

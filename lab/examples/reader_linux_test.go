@@ -33,9 +33,7 @@ const (
 func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
-		if s.variant == "" || b.IsFor(s.variant) {
-			s.followBlock(b)
-		}
+		s.followBlock(b)
 	}
 }
 

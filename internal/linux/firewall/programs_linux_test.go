@@ -140,8 +140,11 @@ func (s site) checkPrintedCommands(program, reset string) {
 		s.Errorf("docs/vrrp.md has\n%sbut the README\n%s", page, readme)
 	}
 	s.run(reset)
-	production := s.printed("docs/production.md", "9512", program)
-	s.checkOpens(production, slices.Concat(adverts, metrics))
+	production := map[string]string{
+		"firewall-cmd": testenv.Commands(s, "docs/production.md", "--add-protocol=vrrp"),
+		"ufw":          testenv.Commands(s, "docs/production.md", "proto vrrp"),
+	}
+	s.checkOpens(production[program], slices.Concat(adverts, metrics))
 	for _, f := range messages {
 		if s.passes(f) {
 			s.Errorf("%v passes from the monitor", f)
