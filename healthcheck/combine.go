@@ -52,7 +52,7 @@ func decisiveVerdict(verdicts []Verdict, status Status) *Verdict {
 }
 
 // include updates the fields that depend on all verdicts: the smallest share of the weight that the server requests,
-// the oldest check, and any warning.
+// the oldest check, any warning, and whether all checks find the machine silent.
 func (v *Verdict) include(other Verdict) {
 	smaller := !v.Share.Asked || other.Share.Percent < v.Share.Percent
 	if other.Share.Asked && smaller {
@@ -60,6 +60,9 @@ func (v *Verdict) include(other Verdict) {
 	}
 	if other.Checked.Before(v.Checked) {
 		v.Checked = other.Checked
+	}
+	if !other.Silent {
+		v.Silent = false
 	}
 	if other.Known {
 		v.Known = true

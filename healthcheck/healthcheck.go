@@ -142,6 +142,8 @@ type Verdict struct {
 	// Warning is true if the last check did not fail, but needs attention: it passed with a warning,
 	// or was inconclusive.
 	Warning bool `json:"warning,omitempty"`
+	// Silent is true if the last Target.Fall checks have all failed with Result.Silent.
+	Silent bool `json:"silent,omitempty"`
 	// Share is the part of its weight that the server requested in the last check that passed.
 	Share Share `json:"share,omitzero"`
 	// Rising and Falling count the consecutive successes or failures that contradict Status.
@@ -183,6 +185,14 @@ type Result struct {
 	// Decided marks the outcome as a decision of the server itself. It takes effect at once, without
 	// Rise and Fall.
 	Decided bool
+	// Silent marks a failure in which the server's machine has not answered at all, not even with a refusal. It is
+	// false if the check cannot tell the machine from the server program.
+	Silent bool
+}
+
+// silence returns the result for a machine that does not answer.
+func silence(reason Reason, detail string) Result {
+	return Result{Outcome: Fail, Reason: reason, Detail: detail, Silent: true}
 }
 
 func failure(reason Reason, detail string) Result {

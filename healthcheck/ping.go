@@ -73,7 +73,7 @@ func (p *pinger) check(ctx context.Context, address netip.Addr, source string) R
 	case <-reply:
 		return Result{Outcome: Pass, Reason: ReasonAnswered}
 	case <-ctx.Done():
-		return failure(ReasonTimeout, "no reply")
+		return silence(ReasonTimeout, "no reply")
 	}
 }
 

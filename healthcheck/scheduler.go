@@ -72,6 +72,7 @@ type entry struct {
 	lastTrouble   time.Time // time of the last check that did not pass
 	history       history
 	unanswered    int    // consecutive failures without an answer, see keepNotLeader
+	silences      int    // consecutive failures with Result.Silent
 	light         bool   // the connector can make the check
 	lane          *lane  // the lane of the running check, or of the last one
 	socket        int    // the socket of the running check, if the connector makes it
@@ -258,6 +259,9 @@ func (s *scheduler) overdueResult(e *entry, detail string) Result {
 	if s.local[e.target.Type] {
 		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: detail}
 	}
+	if e.lane == &s.light { // these checks wait only for the handshake
+		return silence(ReasonTimeout, detail)
+	}
 	return failure(ReasonTimeout, detail)
 }
 
@@ -292,6 +296,7 @@ func (s *scheduler) record(out []Verdict, now time.Time, e *entry, r Result, too
 	before := e.verdict
 	adjusted := e.keepNotLeader(r)
 	v := e.verdictAfter(now, adjusted, took)
+	v.Silent = e.countSilence(r)
 	e.verdict = v
 	if r.Outcome != Pass {
 		e.lastTrouble = now
@@ -318,11 +323,26 @@ func (s *scheduler) record(out []Verdict, now time.Time, e *entry, r Result, too
 	return out
 }
 
+// countSilence records whether the machine has answered a check, and returns the next value of Verdict.Silent. One lost
+// packet does not make a machine silent.
+func (e *entry) countSilence(r Result) bool {
+	switch {
+	case r.Outcome == Fail && r.Silent:
+		e.silences++
+		return e.verdict.Silent || e.silences >= e.target.Fall
+	case r.Outcome == Fail, r.Outcome == Pass:
+		e.silences = 0
+		return false
+	}
+	return e.verdict.Silent
+}
+
 // majorChange reports whether a verdict has changed in a way that must be published at once.
 func majorChange(before, after Verdict) bool {
 	return after.Status != before.Status ||
 		after.Reason != before.Reason ||
 		after.Warning != before.Warning ||
+		after.Silent != before.Silent ||
 		after.Share != before.Share ||
 		after.Known != before.Known
 }

@@ -81,7 +81,7 @@ func connectResult(err error) Result {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Result{Outcome: Fail, Reason: ReasonRefused}
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		return failure(ReasonUnreachable, errnoText(err))
+		return silence(ReasonUnreachable, errnoText(err))
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		return failure(ReasonProhibited, errnoText(err))
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOBUFS),
@@ -91,7 +91,7 @@ func connectResult(err error) Result {
 	case errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, syscall.EAGAIN):
 		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: noPort + errnoText(err)}
 	case timedOut(err), errors.Is(err, syscall.ETIMEDOUT):
-		return Result{Outcome: Fail, Reason: ReasonTimeout}
+		return silence(ReasonTimeout, "")
 	default:
 		return failure(ReasonError, err.Error())
 	}

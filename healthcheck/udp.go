@@ -70,7 +70,7 @@ func overUDP(ctx context.Context, t Target, datagram []byte, receive func(net.Co
 func datagramResult(err error) Result {
 	r := connectResult(err)
 	if r.Reason == ReasonTimeout {
-		r.Detail = "no reply"
+		return failure(ReasonTimeout, "no reply") // a slow server looks the same as a silent machine
 	}
 	return r
 }

@@ -44,6 +44,7 @@ var files = map[string]occasion{
 	"in-force.earlier":     afterADeath,
 	"sysctls.json":         always,
 	"leaving.json":         afterADeath,
+	"failed.json":          afterADeath,
 	"will.json":            never,
 	"will.json.new":        never,
 	"previous.staged":      never,

@@ -369,6 +369,9 @@ type RealStatus struct {
 	Configured uint32 `json:"configured_weight"`
 	// Weight is the weight in the kernel. It is absent if the kernel does not have the server.
 	Weight *uint32 `json:"weight,omitempty"`
+	// DrainsUntil is when a failed server loses its connections, unless it recovers. It is present only while the
+	// kernel has the server for that purpose.
+	DrainsUntil time.Time `json:"drains_until,omitzero"`
 	// Overrides are the overrides of operators for this server.
 	Overrides []Override `json:"overrides,omitempty"`
 	// Notified is the last notification about this server. It is absent before the first one.

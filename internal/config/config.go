@@ -279,18 +279,27 @@ type Pool struct {
 	// Sorry is the fallback server while the quorum is lost. It may be nil. Its weight has no
 	// meaning.
 	Sorry *Real
-	// OnFailure is "remove" to remove a real server that goes down from the kernel, or "quiesce" to set
-	// its weight to 0.
-	OnFailure string
+	// OnFailure is what happens to a real server that goes down.
+	OnFailure OnFailure
 	// SlowStart is the time in which a real server that came up reaches its full weight.
 	SlowStart time.Duration
 	// Panic is a percentage of the total weight. If less weight than that is up, failing servers stay in the
 	// pool. Zero disables this.
 	Panic uint8
 	// Drain limits how long connections to a server may continue after an operator or a reload has
-	// removed it. Zero closes them immediately.
+	// removed it, or after it has failed with DrainOnFailure. Zero closes them immediately.
 	Drain time.Duration
 }
+
+// OnFailure is a way to treat a real server that goes down.
+type OnFailure = string
+
+// The values of OnFailure.
+const (
+	RemoveOnFailure  OnFailure = "remove"  // it leaves the kernel's table, which cuts its connections
+	DrainOnFailure   OnFailure = "drain"   // it has weight 0 for Pool.Drain, and then leaves
+	QuiesceOnFailure OnFailure = "quiesce" // it has weight 0 until it recovers
+)
 
 // Real is one real server of a service.
 type Real struct {

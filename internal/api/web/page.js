@@ -310,7 +310,8 @@ function serverNotes(real, service) {
     undo[o.what] && [". To undo: ", make("code", `haldir ${undo[o.what]} ${service.name} ${real.address}`)]));
   const health = together(real.error, real.stale && "not checked lately", real.traffic?.failed && `${real.traffic.failed} attempts of clients failed`,
     ...(real.health === "down" || real.health === "unknown" || real.warning ? [real.reason, real.detail] : []),
-    real.health === "down" && real.health_since && `for ${duration(elapsed(real.health_since))}`, real.rising_to_weight && `slow start, up to weight ${real.rising_to_weight}`);
+    real.health === "down" && real.health_since && `for ${duration(elapsed(real.health_since))}`,
+    real.drains_until && real.active_connections > 0 && `its connections may finish until ${clock(real.drains_until)}`, real.rising_to_weight && `slow start, up to weight ${real.rising_to_weight}`);
   return (health || overrides.length > 0) && make("div.why", health && make("p", health), overrides);
 }
 
@@ -357,7 +358,7 @@ function serviceCard(service) {
   const down = real.some((r) => serverState(r)[1] === "down");
   return make("article",
     make("div.title", make("h3", service.name), make("span.note", `${service.listen} ${service.protocol}, ${service.forward}, ${service.scheduler}`),
-      mark(kind, `${used} of ${real.length} in use`)),
+      mark(kind, `${used} of ${real.length} ${pool.state === "panic" ? "up" : "in use"}`)),
     remark(service.error), remark(pools[pool.state] && `${pools[pool.state]}: weight ${pool.up_weight} of ${pool.all_weight} is up, the quorum is ${pool.quorum}.`),
     remark(down && [make("b", "Remedy:"), " run ", make("code", "haldir doctor"), " on a server that is down. Its row opens to show the recent checks."]),
     service.stats ? make("div.graphs", measures.map((_, i) => graph(samples.get(key), i))) : make("p.remark.note", "This node does not forward for the service, so it has no traffic to show."),

@@ -83,7 +83,7 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 			"with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward)
 		texts = append(texts, hint)
 	}
-	texts = append(texts, describePorts(cfg.Services))
+	texts = append(texts, describePorts(cfg.Services), poolAdvice(cfg))
 	return sections(texts...)
 }
 

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"fmt"
 	"path"
 	"slices"
 
@@ -28,6 +29,44 @@ func advice(cfg *config.Config, block config.VRRP, o simulate.Outcome) string {
 		keys = append(keys, "keep_if_all_down (the addresses stay if the server is down on all nodes)")
 	}
 	return phrase.IfSet("  Worth setting: %s.\n", phrase.Join(keys...))
+}
+
+// poolAdvice returns a line for each key that web services lack, and with which they would ride out a peak.
+func poolAdvice(cfg *config.Config) string {
+	var cutting, emptying []string
+	for _, s := range cfg.Services {
+		if !servesWeb(s) {
+			continue
+		}
+		if s.Pool.OnFailure == config.RemoveOnFailure {
+			cutting = append(cutting, s.Name)
+		}
+		// A sorry server takes precedence over a panic, and a panic keeps a node from withdrawing an anycast address.
+		if s.Pool.Panic == 0 && s.Pool.Sorry == nil && !cfg.IsAnycast(s.VRRP) {
+			emptying = append(emptying, s.Name)
+		}
+	}
+	line := func(services []string, key string) string {
+		if len(services) == 0 {
+			return ""
+		}
+		return fmt.Sprintf("Worth setting for the web servers of %s: %s.\n", phrase.List(services, maxListed), key)
+	}
+	return line(cutting, `on_failure = "drain" (a slow or stopping server may finish its requests)`) +
+		line(emptying, `panic = "1%" (the servers stay in the pool if all fail their checks)`)
+}
+
+// databasePorts are those of SQL Server, MySQL, PostgreSQL, Redis, PgBouncer and MongoDB. Their leader is often found
+// by an HTTP check, and the others must not get clients.
+var databasePorts = []uint16{1433, 3306, 5432, 6379, 6432, 27017}
+
+// servesWeb reports whether a service has an HTTP check, and nothing suggests that it needs its connections cut.
+func servesWeb(s config.Service) bool {
+	isHTTP := func(c config.Check) bool { return c.Type == "http" || c.Type == "https" }
+	checkedByHTTP := func(r config.Real) bool { return slices.ContainsFunc(s.ChecksOf(r), isHTTP) }
+	isDatabase := slices.ContainsFunc(databasePorts, func(port uint16) bool { return listensAt(s, port) })
+	mayDrain := s.Protocol == "tcp" && s.Pool.Drain > 0
+	return mayDrain && !isDatabase && slices.ContainsFunc(s.Real, checkedByHTTP)
 }
 
 func lingerHelps(cfg *config.Config, block config.VRRP, trackers []config.Tracker) bool {

@@ -233,7 +233,7 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	rising := phrase.IfSet("rising to weight %d", r.Rising)
 	notes = append(notes, rising, describeChecked(r.Checked), describeTraffic(r.Traffic))
 	if r.Health == api.HealthDown {
-		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now))
+		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now), describeFailedDrain(r, now))
 	} else if r.Warning {
 		notes = append(notes, r.Reason, r.Detail)
 	}

@@ -133,12 +133,24 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 		}
 	}
 
+	if note := describeFailedDrain(r, now); note != "" {
+		notes = append(notes, note)
+	}
 	if r.Stale {
 		notes = append(notes, "not checked lately")
 	}
 	row.note = strings.Join(notes, "; ")
 	row.healthy = row.used && len(notes) == 0
 	return row
+}
+
+// describeFailedDrain returns the connections and the time that a failed server has left, or an empty string.
+func describeFailedDrain(r api.RealStatus, now time.Time) string {
+	if r.Active == 0 || !r.DrainsUntil.After(now) {
+		return ""
+	}
+	left := phrase.Duration(r.DrainsUntil.Sub(now), phrase.TwoUnits)
+	return fmt.Sprintf("%s may finish for %s more", phrase.Count(int(r.Active), "connection"), left)
 }
 
 func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint) string {
@@ -152,7 +164,10 @@ func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint)
 		paint = p.warning
 	}
 	how := "in use"
-	if !master {
+	switch {
+	case s.Pool.State == api.PoolPanic: // the others are in use too
+		how = "up"
+	case !master:
 		how = "ready"
 	}
 	count := fmt.Sprintf("%d of %s %s", used, phrase.Count(len(s.Real), "real server"), how)

@@ -219,12 +219,14 @@ var serviceKeys = newSection("[[service]]",
 	},
 	key{
 		name:   "on_failure",
-		kind:   oneOf{"remove", "quiesce"},
+		kind:   oneOf{config.RemoveOnFailure, config.DrainOnFailure, config.QuiesceOnFailure},
 		preset: `"remove"`,
-		sample: `"quiesce"`,
+		sample: `"drain"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Pool.OnFailure }),
-		help: `What happens to a real server that goes down: "remove" ends its connections, ` +
-			`so that clients connect to a different server, and "quiesce" keeps them but sends no new ones.`,
+		help: `What happens to the connections of a real server that goes down. It gets no new ones. ` +
+			`"remove" cuts them, so that clients connect to a different server. ` +
+			`"drain" lets TCP connections continue for the drain time, unless the machine does not answer at all. ` +
+			`"quiesce" keeps them without a limit.`,
 	},
 	key{
 		name:   "slow_start",
@@ -244,6 +246,7 @@ var serviceKeys = newSection("[[service]]",
 		ptr:    ptrOf(func(s *config.Service) *uint8 { return &s.Pool.Panic }),
 		help: "If the servers that are not down have less than this share of all weights, the checks are probably " +
 			"wrong and not the servers, so failing servers stay in the pool. " +
+			`With "1%", that happens only if almost no weight is left. A lost quorum is still reported. ` +
 			"If the quorum is lost too, a sorry server takes precedence.",
 	},
 	key{
@@ -253,7 +256,8 @@ var serviceKeys = newSection("[[service]]",
 		sample: `"1h"`,
 		ptr:    ptrOf(func(s *config.Service) *time.Duration { return &s.Pool.Drain }),
 		help: "How long existing connections to a real server may continue after it was removed from " +
-			"the configuration or by `haldir drain`. It gets no new ones in this time.",
+			"the configuration or by `haldir drain`, or has failed with `on_failure = \"drain\"`. " +
+			"It gets no new ones in this time.",
 	},
 	key{
 		name:   "load",

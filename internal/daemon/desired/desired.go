@@ -38,6 +38,7 @@ type Inputs struct {
 	Completed map[ipvsctl.ServiceKey]time.Time
 	Overrides Overrides
 	Removed   []RemovedDest
+	Failed    FailedDests // of the previous state
 	Lingering map[ipvsctl.ServiceKey]KeptService
 	Anycast   []AnycastAddress
 	Firewall  Firewall
@@ -72,6 +73,8 @@ type State struct {
 	Epochs map[arp.Target]time.Time
 	// Pools holds the pools of all services, whatever the roles are.
 	Pools map[ipvsctl.ServiceKey]Pool
+	// Failed lists the drains of failed servers in these pools. So a backup knows how much time is left.
+	Failed FailedDests
 	// Next is when the state has to be computed again even if no input changes. Zero means never.
 	Next time.Time
 }
@@ -117,7 +120,7 @@ func Compute(in Inputs) State {
 		key := ServiceKey(s, listen)
 		role := in.Roles[router]
 		servers = members(servers, &s, listen, &in)
-		pool := decidePool(s.Pool, servers, in.Pools[key].Quorum, in.Now)
+		pool := decidePool(policyOf(&s), servers, in.Pools[key].Quorum, in.Now)
 		if pool.Unreached {
 			unreachedSince := in.unreachedSince(&s, listen)
 			clientsGetThrough := in.Completed[key].After(unreachedSince)
@@ -126,6 +129,7 @@ func Compute(in Inputs) State {
 			}
 		}
 		d.Pools[key] = pool
+		d.Failed = append(d.Failed, failedDests(&s, listen, pool)...)
 		d.Next = Earlier(d.Next, pool.Next)
 
 		runsHere := !elsewhere[router]
@@ -145,6 +149,7 @@ func Compute(in Inputs) State {
 		}
 	}
 
+	slices.SortFunc(d.Failed, FailedDest.compare)
 	d.addAnycast(&in)
 	d.Table = in.addRemoved(d.Table)
 	for i := range d.Table {
@@ -270,6 +275,10 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 		verdict := JudgeReal(s, targets, in.Health)
 		out[i].health = cmp.Or(verdict.Status, healthcheck.Unknown)
 		out[i].share = verdict.Share
+		out[i].silent = verdict.Silent
+		if len(in.Failed) > 0 {
+			out[i].cutAt = in.Failed.cutAt(ServiceKey(*s, listen), DestKey(s.Real[i], listen))
+		}
 		if id := in.Probes.ReachOf(s, i, listen); id != "" {
 			out[i].reach = Answers(in.Health[id])
 		}

@@ -30,7 +30,15 @@ type member struct {
 	reach  healthcheck.Status // whether it answers at the virtual address; Unknown or empty without a check there
 	risen  time.Time          // when a director saw it come up; zero if no director saw that
 	mode   mode
-	blamed bool // down only because it does not answer at the virtual address
+	blamed bool      // down only because it does not answer at the virtual address
+	silent bool      // its machine does not answer the checks at all
+	cutAt  time.Time // Entry.CutAt in the previous pool
+}
+
+// failed reports whether a member is down. A reload that replaces its check does not end its drain.
+func (m member) failed() bool {
+	awaitsNewCheck := m.health == healthcheck.Unknown && !m.cutAt.IsZero()
+	return m.health == healthcheck.Down || awaitsNewCheck
 }
 
 // mode is what an operator has ordered for a member of the pool.
@@ -53,6 +61,8 @@ type Entry struct {
 	Full uint32
 	// Health is the health that the pool assumes.
 	Health healthcheck.Status
+	// CutAt is when the drain of a failed member ends, or has ended. It is zero for other members.
+	CutAt time.Time
 }
 
 // Pool is the result of applying the policy of a service to its real servers at one listener.
@@ -69,7 +79,7 @@ type Pool struct {
 	// Unreached is true if no server answers this node at the virtual address. If clients get answers there, State is
 	// still PoolOK; see Inputs.Completed.
 	Unreached bool
-	// Next is the time of the next step of a slow start; zero if there is none.
+	// Next is the time of the next step of a slow start, or the end of a drain; zero if there is none.
 	Next time.Time
 }
 
@@ -110,11 +120,12 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	for i, m := range members {
 		p.Entries[i] = ramp.entry(m, now)
 		switch {
-		case m.mode == excluded || m.health == healthcheck.Unknown:
+		case m.mode == excluded:
 			p.Entries[i] = Entry{}
-		case m.health == healthcheck.Down && !panics:
-			keepsEntry := policy.OnFailure == "quiesce" // with weight 0
-			p.Entries[i] = Entry{In: keepsEntry}
+		case m.failed() && !panics:
+			p.Entries[i] = failedEntry(policy, m, now)
+		case m.health == healthcheck.Unknown:
+			p.Entries[i] = Entry{}
 		case m.mode == draining || p.Sorry:
 			p.Entries[i] = Entry{In: true}
 		}
@@ -123,8 +134,35 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 		if p.Entries[i].Full > 0 { // in a slow start
 			p.Next = Earlier(p.Next, ramp.next(m, now))
 		}
+		if p.Entries[i].In {
+			p.Next = Earlier(p.Next, p.Entries[i].CutAt)
+		}
 	}
 	return p
+}
+
+// failedEntry returns the entry of a member that gets no new connections because it has failed. Its drain begins with
+// the first such entry, which after a panic is later than the failure.
+func failedEntry(policy config.Pool, m member, now time.Time) Entry {
+	if policy.OnFailure != config.DrainOnFailure {
+		return Entry{In: policy.OnFailure == config.QuiesceOnFailure}
+	}
+	left := policy.Drain
+	if m.silent {
+		left = 0
+	}
+	cutAt := Earlier(m.cutAt, now.Add(left))
+	return Entry{In: now.Before(cutAt), CutAt: cutAt}
+}
+
+// policyOf returns the policy for the pools of a service. Only TCP drains after a failure: a flow of datagrams has no
+// end to wait for.
+func policyOf(s *config.Service) config.Pool {
+	policy := s.Pool
+	if policy.OnFailure == config.DrainOnFailure && ProtocolOf(s) != ipvsctl.TCP {
+		policy.OnFailure = config.RemoveOnFailure
+	}
+	return policy
 }
 
 // Earlier returns the earlier of two times. Zero means never.
@@ -209,9 +247,9 @@ func (s *weightSums) quorum(policy config.Pool, before Quorum) Quorum {
 func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[string]Role) []string {
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
-		state := pools[ServiceKey(*s, listen)].State
-		tooFew := state == api.PoolBelow || state == api.PoolSorry
-		if state == api.PoolUnreached {
+		pool := pools[ServiceKey(*s, listen)]
+		tooFew := pool.Below()
+		if pool.State == api.PoolUnreached {
 			role := roles[s.Router(listen)]
 			tooFew = role.Holds()
 		}
@@ -220,6 +258,26 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 		}
 	}
 	return out
+}
+
+// Fallback is where the clients of a service go while its quorum is lost.
+type Fallback struct {
+	// Sorry is the sorry server. It is empty in a panic, in which clients go to the failed servers.
+	Sorry string
+}
+
+// Fallbacks returns the fallbacks that are in use, by the name of the service.
+func Fallbacks(c *config.Config, pools map[ipvsctl.ServiceKey]Pool) map[string]Fallback {
+	all := make(map[string]Fallback)
+	for listen, s := range config.Listeners(c.Services) {
+		switch pool := pools[ServiceKey(*s, listen)]; {
+		case pool.Sorry && s.Pool.Sorry != nil:
+			all[s.Name] = Fallback{Sorry: s.Pool.Sorry.String()}
+		case pool.Below() && pool.State == api.PoolPanic:
+			all[s.Name] = Fallback{}
+		}
+	}
+	return all
 }
 
 // Unchecked returns the names of the services whose quorum depends on real servers without a verdict.

@@ -17,6 +17,8 @@ type RemovedChecks struct {
 	// Targets have no IDs, and placeholders for the secrets from files.
 	Targets     []healthcheck.Target `json:"targets"`
 	HealthyWhen string               `json:"healthy_when"`
+	// OnlyIfSilent is true if a failure ends the drain only if the machine does not answer at all.
+	OnlyIfSilent bool `json:"only_if_silent,omitempty"`
 	// Paths lists the services of the checks through the virtual address.
 	Paths []ipvsctl.Service `json:"paths,omitempty"`
 	// Secret is true if the targets have placeholders. The secrets are never saved, so the next director process cannot
@@ -26,17 +28,22 @@ type RemovedChecks struct {
 }
 
 // checksOfRemoved returns the checks of a server of s that the next configuration removes. A sorry server has none, and
-// neither has a server whose connections outlive a failure.
+// neither has a server whose connections outlive every failure.
 func (p *Probes) checksOfRemoved(
 	s config.Service, listen netip.AddrPort, key ipvsctl.DestKey, old, next *config.Config,
 ) RemovedChecks {
 	real, found := slicesx.Find(s.Real, func(r config.Real) bool {
 		return DestKey(r, listen) == key
 	})
-	if !found || s.Pool.OnFailure != "remove" {
+	onFailure := policyOf(&s).OnFailure
+	if !found || onFailure == config.QuiesceOnFailure {
 		return RemovedChecks{}
 	}
-	c := RemovedChecks{HealthyWhen: s.HealthyWhen, secrets: old.Secrets}
+	c := RemovedChecks{
+		HealthyWhen:  s.HealthyWhen,
+		OnlyIfSilent: onFailure == config.DrainOnFailure,
+		secrets:      old.Secrets,
+	}
 	for _, t := range p.TargetsOf(s, real, listen) {
 		t.ID = ""
 		c.Targets = append(c.Targets, t)
@@ -76,7 +83,7 @@ func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 	}
 }
 
-// failed reports whether a removed server is down.
+// failed reports whether the checks of a removed server end its drain.
 func (p *Probes) failed(c RemovedChecks, health map[string]healthcheck.Verdict) bool {
 	if len(c.Targets) == 0 {
 		return false
@@ -85,5 +92,9 @@ func (p *Probes) failed(c RemovedChecks, health map[string]healthcheck.Verdict) 
 		id := p.ids[t]
 		return health[id]
 	})
-	return combine(c.HealthyWhen, verdicts).Status == healthcheck.Down
+	verdict := combine(c.HealthyWhen, verdicts)
+	if c.OnlyIfSilent {
+		return verdict.Silent
+	}
+	return verdict.Status == healthcheck.Down
 }

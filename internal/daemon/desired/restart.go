@@ -10,10 +10,11 @@ import (
 )
 
 // AdoptPool marks a real server as up if it is in the kernel's table and has no verdict yet. Otherwise a restart or a
-// reload would remove it from its pool.
+// reload would remove it from its pool. A failed server that is only there to drain stays without a verdict.
 func (p *Probes) AdoptPool(
 	services []config.Service,
 	live ipvsctl.LiveTable,
+	failed FailedDests,
 	health map[string]healthcheck.Verdict,
 	now time.Time,
 ) {
@@ -21,7 +22,9 @@ func (p *Probes) AdoptPool(
 		s := s.At(listen)
 		service, _ := live.Find(ServiceKey(s, listen))
 		for _, real := range s.Real {
-			if FindDest(service, DestKey(real, listen)) == nil {
+			dest := DestKey(real, listen)
+			drains := !failed.cutAt(service.Key, dest).IsZero()
+			if FindDest(service, dest) == nil || drains {
 				continue
 			}
 			for _, t := range p.TargetsOf(s, real, listen) {

@@ -60,13 +60,14 @@ func (d *Director) begin(ctx context.Context) error {
 		d.roles.followOffers(anycast.Offers{}, d.offers.Offers, false /* stopping */)
 		lingering := d.files.lingers.Load("connections that linger are reset")
 		d.lingers.State = linger.Resume(lingering, time.Now())
+		d.drains.failed = d.files.failed.Load("the drains of failed real servers begin again")
 	}
 	if len(c.Services) > 0 {
 		live, err := d.Host.IPVS().Read(ctx)
 		if err != nil {
 			return err
 		}
-		d.health.adopt(c, live, d.overrides.Active(), time.Now())
+		d.health.adopt(c, live, d.drains.failed, d.overrides.Active(), time.Now())
 	}
 
 	d.resumeTracking()

@@ -16,6 +16,7 @@ import (
 // drains owns the real servers that get no new connections and wait for the end of the open ones.
 type drains struct {
 	removed []desired.RemovedDest // draining servers that are no longer in the configuration
+	failed  desired.FailedDests
 	// services are the services whose connections countDraining counts. A value on the channel wake starts the next
 	// count.
 	services   []ipvsctl.ServiceKey

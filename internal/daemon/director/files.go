@@ -27,6 +27,7 @@ type files struct {
 
 	// The director that follows a crash reads these.
 	removed   *statefile.File[[]desired.RemovedDest]
+	failed    *statefile.File[desired.FailedDests]
 	lacks     *statefile.File[map[string]track.Lack]
 	taken     *statefile.File[map[string]resource.Taken]
 	offers    *statefile.File[anycast.Offers]
@@ -64,6 +65,8 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 
 		removed: statefile.NewFile[[]desired.RemovedDest](run, "leaving.json",
 			unsaved(slog.LevelError, "which removed servers still drain")),
+		failed: statefile.NewFile[desired.FailedDests](run, "failed.json",
+			unsaved(slog.LevelWarn, "which failed servers drain")),
 		lacks: statefile.NewFile[map[string]track.Lack](run, "lacks.json",
 			unsaved(slog.LevelError, "why this node cannot serve")),
 		taken: statefile.NewFile[map[string]resource.Taken](run, "taken.json",
@@ -127,6 +130,7 @@ func (d *Director) syncFiles(v nodeview.View) {
 // syncLateFiles saves what a takeover must not wait for. It follows syncHost.
 func (d *Director) syncLateFiles(v nodeview.View) {
 	d.files.lingers.Set(d.lingers.Addresses)
+	d.files.failed.Set(d.drains.failed)
 	if v.Stopping {
 		d.files.policy.Set(elections.Saved{})
 	} else {

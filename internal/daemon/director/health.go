@@ -74,9 +74,11 @@ func (h *health) configure(
 
 // adopt derives verdicts for the real servers that are in the kernel, and continues their slow starts. A director calls
 // it at its start.
-func (h *health) adopt(c *config.Config, live ipvsctl.LiveTable, overrides desired.Overrides, now time.Time) {
+func (h *health) adopt(
+	c *config.Config, live ipvsctl.LiveTable, failed desired.FailedDests, overrides desired.Overrides, now time.Time,
+) {
 	probes := desired.NewProbes(c)
-	probes.AdoptPool(c.Services, live, h.verdicts, now)
+	probes.AdoptPool(c.Services, live, failed, h.verdicts, now)
 	in := desired.Inputs{
 		Config:    c,
 		Health:    h.verdicts,
@@ -116,7 +118,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 	if cameUp {
 		h.risen[v.ID] = v.Since
 	}
-	if before.Status == v.Status && before.Share == v.Share {
+	if before.Status == v.Status && before.Share == v.Share && before.Silent == v.Silent {
 		wasFollower := before.Reason == healthcheck.ReasonNotLeader
 		isFollower := v.Reason == healthcheck.ReasonNotLeader
 		return newNumber || wasFollower != isFollower

@@ -51,6 +51,7 @@ func (d *Director) deriveState(now time.Time) {
 		Completed: d.clients.report.Completed(),
 		Overrides: d.overrides.Active(),
 		Removed:   d.drains.removed,
+		Failed:    d.drains.failed,
 		Lingering: d.lingers.Host.Services,
 		Directors: d.peerTable.Directors(now),
 		Now:       now,
@@ -64,6 +65,7 @@ func (d *Director) deriveState(now time.Time) {
 	if drainingChanged {
 		d.drains.removed = draining
 	}
+	d.drains.failed = state.Failed
 	d.drains.watch(d.overrides.Draining(d.index.Config))
 	reportPools(d.env, d.alertLog, c.Services, h.desired.Pools, state.Pools)
 

@@ -84,7 +84,7 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, index.Config)
 			probes := desired.NewProbes(index.Config)
-			probes.AdoptPool(changed, next.Live, d.health.verdicts, now)
+			probes.AdoptPool(changed, next.Live, d.drains.failed, d.health.verdicts, now)
 		}
 		return nil
 	})

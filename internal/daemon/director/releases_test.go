@@ -110,6 +110,7 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 	readers := map[string]reader{
 		"connection-sync.json": testenv.ReadsWhole[[]ipvsctl.SyncDaemon],
 		"leaving.json":         testenv.ReadsWhole[[]desired.RemovedDest],
+		"failed.json":          testenv.ReadsWhole[desired.FailedDests],
 		"notify.json":          testenv.ReadsWhole[map[string]notify.State],
 		"services.json":        testenv.ReadsWhole[apply.RecordedServices],
 		"timeouts.json":        testenv.ReadsWhole[ipvsctl.HeldTimeouts],

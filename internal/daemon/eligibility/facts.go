@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -29,6 +30,8 @@ type Facts struct {
 	// Nodes are all configured directors, including this one.
 	Nodes   []Node
 	Routers []Router
+	// Fallbacks has the services that have lost their quorum on this node, and still send their clients somewhere.
+	Fallbacks map[string]desired.Fallback
 }
 
 // Node is one director.

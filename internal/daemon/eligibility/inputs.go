@@ -113,6 +113,9 @@ func (in *Inputs) Facts() Facts {
 	f.Unconfirmed = in.Unconfirmed
 	f.CopyKey = in.CopyKey
 	unserved := desired.Unserved(in.Config, in.Pools, in.Roles)
+	if len(unserved) > 0 {
+		f.Fallbacks = desired.Fallbacks(in.Config, in.Pools)
+	}
 	for _, name := range in.nodes {
 		n := Node{Name: name, Here: name == in.Config.Node}
 		if n.Here {

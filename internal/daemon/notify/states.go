@@ -64,12 +64,12 @@ func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Eve
 	}
 	for _, listen := range s.Listen {
 		pool := pools[desired.ServiceKey(*s, listen)]
-		switch pool.State {
-		case api.PoolBelow, api.PoolSorry, api.PoolUnreached:
+		switch {
+		case pool.Below(), pool.State == api.PoolUnreached:
 			e.State = QuorumLost
 			e.Reason = fmt.Sprintf("%s: %s, weight %v of %v is up",
 				listen, pool.State, desired.Hundredths(pool.Up), desired.Hundredths(pool.All))
-		case api.PoolUndecided, "":
+		case pool.Quorum == desired.QuorumUndecided:
 			if e.State != QuorumLost {
 				e.State = ""
 			}

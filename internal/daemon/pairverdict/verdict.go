@@ -95,7 +95,7 @@ func Judge(known eligibility.Facts) Verdict {
 		v.State = api.PairNotServed
 		v.Served = false
 		v.Remedy = f.poolRemedy()
-		first := fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))
+		first := f.quorumLine(services)
 		v.Lines = append([]string{first}, v.Lines...)
 	}
 	clientsMayFail := api.Worse(v.State, api.PairNotRedundant)

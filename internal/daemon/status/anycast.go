@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
@@ -102,10 +103,28 @@ func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 		o.Why = clients.Outage
 		o.Remedy = clients.Remedy
 		o.Failed = true
+	case o.Offered && !o.Failed && v.offersInPanic(a.Name):
+		o.Why = "too few real servers pass their checks; clients go to the failed servers"
+		o.Failed = true
 	case v.Maintenance != nil:
 		o.Remedy = api.MaintenanceCommand(false /* on */, "")
 	}
 	return o
+}
+
+// offersInPanic reports whether no service of a block has its quorum, and one of them uses its failed servers.
+func (v *View) offersInPanic(block string) (panics bool) {
+	for listen, s := range config.Listeners(v.Config.Services) {
+		if s.Router(listen) != block {
+			continue
+		}
+		pool := v.Pools[desired.ServiceKey(*s, listen)]
+		if !pool.Below() {
+			return false
+		}
+		panics = panics || pool.State == api.PoolPanic
+	}
+	return panics
 }
 
 // anycastProblems adds the problems of a block that its verdict does not have.

@@ -84,3 +84,16 @@ func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	out.Health = api.HealthDown
 	out.HealthSince = reach.Since
 }
+
+// drainsUntil returns when a failed server that is still in the kernel loses its connections, or zero. The drain of an
+// operator may end first.
+func drainsUntil(r api.RealStatus, entry desired.Entry) time.Time {
+	if r.Weight == nil || entry.CutAt.IsZero() {
+		return time.Time{}
+	}
+	until := entry.CutAt
+	for _, o := range r.Overrides {
+		until = desired.Earlier(until, o.Until)
+	}
+	return until
+}

@@ -107,7 +107,7 @@ func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceSta
 
 	trafficProblems(addf, what, service)
 	poolProblem(addf, what, service)
-	if usable == 0 {
+	if usable == 0 && service.Pool.State != api.PoolPanic {
 		addf("%s has no real server for new connections", what)
 	}
 }

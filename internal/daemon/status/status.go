@@ -337,7 +337,9 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	for i, real := range s.Real {
 		targets := v.Probes.TargetsAt(&s, i, listen)
 		r := v.real(s, real, targets, listen, live)
+		r.Overrides = v.Overrides.Of(s.Name, real)
 		if i < len(pool.Entries) {
+			r.DrainsUntil = drainsUntil(r, pool.Entries[i])
 			r.Rising = pool.Entries[i].Full
 			// Clients may get answers although the checks of this node get none.
 			onlyChecksFail := pool.Unreached && pool.State != api.PoolUnreached
@@ -346,7 +348,6 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 				v.addReach(&r, reachID, pool.Entries[i].Blamed)
 			}
 		}
-		r.Overrides = v.Overrides.Of(s.Name, real)
 		r.Notified = v.notified(notify.Subject{Service: true, Name: s.Name, Real: real.String()})
 		out.Real = append(out.Real, r)
 	}

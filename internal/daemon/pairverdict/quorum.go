@@ -1,0 +1,40 @@
+package pairverdict
+
+import (
+	"fmt"
+	"slices"
+)
+
+// quorumLine returns the line about services with too few real servers, with where their clients go in the meantime.
+func (f facts) quorumLine(services []string) string {
+	var inPanic, withSorry, sorryServers []string
+	for _, name := range services {
+		switch fallback, inUse := f.Fallbacks[name]; {
+		case fallback.Sorry != "":
+			withSorry = append(withSorry, name)
+			sorryServers = append(sorryServers, fallback.Sorry)
+		case inUse:
+			inPanic = append(inPanic, name)
+		}
+	}
+	clients := func(of []string, goTo string) string {
+		switch len(of) {
+		case 0:
+			return ""
+		case len(services):
+			return "; clients go to " + goTo
+		}
+		return fmt.Sprintf("; clients of %s go to %s", list(of), goTo)
+	}
+	sorry := "their sorry servers"
+	if len(slices.Compact(sorryServers)) == 1 {
+		sorry = "the sorry server " + sorryServers[0]
+	}
+
+	finding := "answer clients"
+	if len(inPanic) > 0 { // these may still answer
+		finding = "pass their checks"
+	}
+	return fmt.Sprintf("Not served: too few real servers of %s %s%s%s.",
+		list(services), finding, clients(inPanic, "the failed servers"), clients(withSorry, sorry))
+}
