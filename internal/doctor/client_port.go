@@ -128,6 +128,8 @@ type Inspection struct {
 	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A
 	// listener is absent if it makes no difference, or if the test packets do not show it.
 	Exempt map[netip.AddrPort]bool
+	// ExemptTooBig is the same for the ICMP error "packet too big", by virtual address.
+	ExemptTooBig map[netip.Addr]bool
 	// TracksIPVS is true if connection tracking knows the connections of IPVS.
 	TracksIPVS bool
 	// NeedsTracking is true if it does not know them, and haldir has to change that for a service with NAT.
@@ -139,6 +141,7 @@ func Inspect(in Input) Inspection {
 	e := clientPortExamination(in)
 	found := Inspection{
 		Exempt:        e.outcomes().exempt,
+		ExemptTooBig:  e.outcomes().exemptTooBig,
 		TracksIPVS:    e.tracksIPVS(),
 		NeedsTracking: e.trackingMends(),
 		Ports:         e.portsByBlock(),

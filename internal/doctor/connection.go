@@ -25,8 +25,9 @@ type outcomes struct {
 	hypotheticals []outcome
 	// opening has the test with the first packet of each request.
 	opening map[request]outcome
-	// exempt is described at Inspection.Exempt.
-	exempt map[netip.AddrPort]bool
+	// exempt and exemptTooBig are described at Inspection.
+	exempt       map[netip.AddrPort]bool
+	exemptTooBig map[netip.Addr]bool
 }
 
 // outcomes follows the test packets. It omits a client's later packets if the first one does not arrive.
@@ -35,7 +36,7 @@ func (e *examination) outcomes() *outcomes {
 		return e.cachedOutcomes
 	}
 	all := e.traced()
-	result := &outcomes{opening: make(map[request]outcome), exempt: exemptions(all)}
+	result := &outcomes{opening: make(map[request]outcome), exempt: exemptions(all), exemptTooBig: tooBigExemptions(all)}
 	for _, o := range all {
 		if o.stage == stageOpening {
 			result.opening[o.request] = o
@@ -45,6 +46,7 @@ func (e *examination) outcomes() *outcomes {
 			o.packetTrace = o.secondTrace
 		}
 		switch {
+		case o.stage == stageNarrowing: // most clients are served without it
 		case o.continues() && !result.opening[o.request].packetTrace.Arrived(): // the client never sends this packet
 		case o.hypothetical:
 			result.hypotheticals = append(result.hypotheticals, o)
@@ -102,6 +104,21 @@ func exemptions(all []outcome) map[netip.AddrPort]bool {
 			exempt[o.request.to] = false
 		case o.exemptionHelps() && !decided:
 			exempt[o.request.to] = true
+		}
+	}
+	return exempt
+}
+
+// tooBigExemptions decides the same for the error "packet too big" at each virtual address.
+func tooBigExemptions(all []outcome) map[netip.Addr]bool {
+	exempt := make(map[netip.Addr]bool)
+	for _, o := range all {
+		switch {
+		case o.stage != stageNarrowing:
+		case o.exemptionMayHarm():
+			exempt[o.request.to.Addr()] = false
+		case o.exemptionHelps():
+			exempt[o.request.to.Addr()] = true
 		}
 	}
 	return exempt

@@ -296,6 +296,33 @@ COMMIT
 	}
 }
 
+func TestTooBigIsExemptOnlyWhereThatHelps(t *testing.T) {
+	testenv.HostOnly(t)
+	const letTooBig = "icmp type destination-unreachable icmp code 4 accept\n"
+	tests := map[string]struct {
+		firewall func(*ward)
+		want     bool
+	}{
+		"firewalld":             {installed(firewalls.Firewalld), true},
+		"ufw":                   {installed(firewalls.UFW), true},
+		"invalid are dropped":   {rules(dropInputExcept(dropInvalid + letTooBig)), true},
+		"it passes before that": {rules(dropInputExcept(letTooBig + dropInvalid)), false},
+		"untracked are dropped": {rules(dropInputExcept("ct state invalid accept")), false},
+		"no tracking":           {rules(dropInputExcept(letWeb)), false},
+	}
+	for name, c := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := director(t, "dr")
+			w.cfg.Services[0].Protocol = "udp"
+			c.firewall(w)
+			if got := w.inspect().ExemptTooBig[netip.MustParseAddr("192.0.2.100")]; got != c.want {
+				t.Errorf("exempt: %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
 func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 	testenv.HostOnly(t)
 	const inChain = "nft insert rule inet filter "

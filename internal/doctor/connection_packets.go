@@ -23,6 +23,7 @@ const (
 	stageForwarding              // a packet leaves for a real server
 	stageReplying                // a reply passes the director
 	stageResuming                // a reply is the first packet that a new master sees
+	stageNarrowing               // a router reports that a reply is too big
 )
 
 // trackingFlaw is what connection tracking does wrong with the packets of IPVS. A test with such a flaw has a
@@ -140,6 +141,21 @@ func (b *testBuilder) addBalanced() {
 				b.addHealthChecks(l, real, route.Interface)
 			}
 		}
+	}
+	b.addTooBig(listeners)
+}
+
+// addTooBig adds a test for each virtual address, with an ICMP error about a connection that is not tracked.
+func (b *testBuilder) addTooBig(listeners []listener) {
+	tested := make(map[netip.Addr]bool)
+	for _, l := range listeners {
+		if tested[l.at.Addr()] {
+			continue
+		}
+		tested[l.at.Addr()] = true
+		t := l.test(stageNarrowing, "ICMP errors for "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.TooBig})
+		t.trackingFlaw = foundInvalid
+		b.addArriving(l, t)
 	}
 }
 

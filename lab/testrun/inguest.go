@@ -42,7 +42,7 @@ var hostPrograms = []string{
 var machinePrograms = []string{"cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
 
 // firewallPrograms are also copied for both kinds, with the folder of the extensions that they load at run time.
-var firewallPrograms = []string{"iptables", "iptables-nft-restore"}
+var firewallPrograms = []string{"iptables", "iptables-nft-restore", "ip6tables-nft-restore"}
 
 const iptablesExtensions = "/usr/lib/*/xtables"
 

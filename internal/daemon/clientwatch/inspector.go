@@ -82,17 +82,18 @@ const (
 
 // Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
 type Inspector struct {
-	servers    localServers
-	programs   programs
-	usage      usage
-	packets    []nftrace.Packet        // of the last test of the firewall
-	result     *facts.Segment          // of that test; nil before the first one
-	generation uint32                  // of the rules after that test
-	at         time.Time               // when that test ran
-	pause      time.Duration           // the least time from that test to the next one with the same packets
-	closed     bool                    // the last inspection found a client port closed
-	ports      map[string]doctor.Ports // of the last inspection
-	exempt     map[netip.AddrPort]bool // see desired.Firewall
+	servers      localServers
+	programs     programs
+	usage        usage
+	packets      []nftrace.Packet        // of the last test of the firewall
+	result       *facts.Segment          // of that test; nil before the first one
+	generation   uint32                  // of the rules after that test
+	at           time.Time               // when that test ran
+	pause        time.Duration           // the least time from that test to the next one with the same packets
+	closed       bool                    // the last inspection found a client port closed
+	ports        map[string]doctor.Ports // of the last inspection
+	exempt       map[netip.AddrPort]bool // see desired.Firewall
+	exemptTooBig map[netip.Addr]bool
 }
 
 // Inspection is the result of an Inspector.
@@ -100,7 +101,7 @@ type Inspection struct {
 	ClientPorts []doctor.ClientPort
 	Mistakes    []Mistake
 	Ports       map[string]doctor.Ports // by block name
-	Firewall    desired.Firewall        // its map is never changed
+	Firewall    desired.Firewall        // its maps are never changed
 	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
 	Unclosed, Full error
 	Unsafe         UnsafePrograms
@@ -112,9 +113,9 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	unsafe := i.programs.unsafe(c)
 	protocols, needed := doctor.ClientPortProtocols(c)
 	if !needed {
-		i.usage.read(ctx, now, nil) // ends its watch
-		i.addExemptions(nil)        // creates the map, because nil would mean that the firewall is still to be tested
-		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}, Unsafe: unsafe}
+		i.usage.read(ctx, now, nil)             // ends its watch
+		i.exempt = withDecisions(i.exempt, nil) // nil would mean that the firewall is still to be tested
+		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt, ExemptTooBig: i.exemptTooBig}, Unsafe: unsafe}
 	}
 	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
 	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, protocols, servers)}
@@ -141,8 +142,10 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	switch {
 	case noFirewall:
 		i.exempt = make(map[netip.AddrPort]bool)
+		i.exemptTooBig = nil
 	case len(found.Exempt) > 0 || traced:
-		i.addExemptions(found.Exempt)
+		i.exempt = withDecisions(i.exempt, found.Exempt)
+		i.exemptTooBig = withDecisions(i.exemptTooBig, found.ExemptTooBig)
 	}
 
 	result := Inspection{
@@ -150,7 +153,12 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		Ports:       ports,
 		Unclosed:    found.Unclosed,
 		Unsafe:      unsafe,
-		Firewall:    desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS, NeedsTracking: found.NeedsTracking},
+		Firewall: desired.Firewall{
+			Exempt:        i.exempt,
+			ExemptTooBig:  i.exemptTooBig,
+			TracksIPVS:    found.TracksIPVS,
+			NeedsTracking: found.NeedsTracking,
+		},
 	}
 	result.Mistakes = i.servers.examine(ctx, c, result.ClientPorts)
 	if len(c.Services) > 0 {
@@ -159,13 +167,13 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	return result
 }
 
-// addExemptions adds new decisions about exemptions to the earlier ones. These stay while they make no difference, so
+// withDecisions adds new decisions about exemptions to the earlier ones. These stay while they make no difference, so
 // that clients do not notice the moment in which a firewall reloads its rules.
-func (i *Inspector) addExemptions(decided map[netip.AddrPort]bool) {
-	all := make(map[netip.AddrPort]bool)
-	maps.Copy(all, i.exempt)
+func withDecisions[K comparable](earlier, decided map[K]bool) map[K]bool {
+	all := make(map[K]bool)
+	maps.Copy(all, earlier)
 	maps.Copy(all, decided)
-	i.exempt = all
+	return all
 }
 
 // due reports whether the firewall has to be tested now. It also updates the pause between two tests.

@@ -14,10 +14,20 @@ type Firewall struct {
 	// Exempt is true for each TCP listener whose invalid packets have to be untracked to pass. It is nil until the
 	// firewall was tested.
 	Exempt map[netip.AddrPort]bool
+	// ExemptTooBig is true for each virtual address at which the same applies to the ICMP error "packet too big".
+	ExemptTooBig map[netip.Addr]bool
 	// TracksIPVS is true if connection tracking knows the connections of IPVS.
 	TracksIPVS bool
 	// NeedsTracking is true if the services with NAT pass the firewall only if it knows them.
 	NeedsTracking bool
+}
+
+// needs reports whether the packets of a rule pass the firewall only with it.
+func (f Firewall) needs(r notrack.Rule) bool {
+	if r.TooBig {
+		return f.ExemptTooBig[r.From]
+	}
+	return f.Exempt[netip.AddrPortFrom(r.From, r.FromPort)]
 }
 
 // NoTrack holds the rules that let invalid packets pass the firewall.
@@ -28,19 +38,18 @@ type NoTrack struct {
 }
 
 // noTrack returns the rules that a director has in every role, so that a takeover does not wait for them. A service
-// whose replies connection tracking sees has none: its invalid packets are really invalid.
+// whose replies connection tracking sees has none for TCP: its invalid segments are really invalid.
 func (in *Inputs) noTrack() NoTrack {
 	switch {
 	case in.stopped():
 		return NoTrack{Decided: true}
-	case len(in.Firewall.Exempt) == 0:
+	case len(in.Firewall.Exempt) == 0 && len(in.Firewall.ExemptTooBig) == 0:
 		tested := in.Firewall.Exempt != nil
 		return NoTrack{Decided: tested}
 	}
 	var rules []notrack.Rule
 	add := func(r notrack.Rule) {
-		listen := netip.AddrPortFrom(r.From, r.FromPort)
-		if in.Firewall.Exempt[listen] && !slices.Contains(rules, r) {
+		if in.Firewall.needs(r) && !slices.Contains(rules, r) {
 			rules = append(rules, r)
 		}
 	}
@@ -48,11 +57,11 @@ func (in *Inputs) noTrack() NoTrack {
 		slices.ContainsFunc(in.Config.Services, config.Service.SNAT)
 	for listen, s := range config.Listeners(in.Config.Services) {
 		repliesTracked := tracked && s.NAT()
-		if s.Protocol != "tcp" || repliesTracked {
-			continue
-		}
 		for _, r := range s.RangesAt(listen) {
-			add(notrack.Rule{From: r.From, To: r.To, FromPort: r.FromPort, ToPort: r.ToPort})
+			if s.Protocol == "tcp" && !repliesTracked {
+				add(notrack.Rule{From: r.From, To: r.To, FromPort: r.FromPort, ToPort: r.ToPort})
+			}
+			add(notrack.Rule{From: r.From, To: r.To, TooBig: true})
 		}
 	}
 	for _, draining := range in.Removed { // its service may have left the configuration
@@ -60,6 +69,7 @@ func (in *Inputs) noTrack() NoTrack {
 		if key.Protocol == ipvsctl.TCP && draining.Dest.Forward != ipvsctl.NAT {
 			add(notrack.Rule{From: key.Address, To: key.Address, FromPort: key.Port, ToPort: key.Port})
 		}
+		add(notrack.Rule{From: key.Address, To: key.Address, TooBig: true})
 	}
 	return NoTrack{Decided: true, Rules: rules}
 }

@@ -53,3 +53,19 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 		t.Errorf("a removed service that drains has the rules %v, want %v", got, rules)
 	}
 }
+
+func TestTooBigIsExemptOnceForEachAddress(t *testing.T) {
+	cfg := configtest.Pair("lvs1")
+	s := &cfg.Services[0]
+	vip := s.Listen[0].Addr()
+	s.Listen = append(s.Listen, netip.AddrPortFrom(vip, 443), netip.AddrPortFrom(vip.Next(), 443))
+	in := Inputs{Config: cfg, Firewall: Firewall{ExemptTooBig: map[netip.Addr]bool{vip: true, vip.Next(): false}}}
+	want := []notrack.Rule{{From: vip, To: vip, TooBig: true}}
+	for _, s.Protocol = range []string{"tcp", "udp"} {
+		for _, s.Forward = range []forwarding.Mode{"dr", "tun", "nat", "snat"} {
+			if got := in.noTrack().Rules; !slices.Equal(got, want) {
+				t.Errorf("%s with %s: got %v, want %v", s.Protocol, s.Forward, got, want)
+			}
+		}
+	}
+}

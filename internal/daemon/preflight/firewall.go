@@ -28,7 +28,12 @@ func (f Firewall) Needs(ctx context.Context, c *config.Config) desired.Firewall 
 		return desired.Firewall{}
 	}
 	found := doctor.Inspect(in)
-	return desired.Firewall{Exempt: found.Exempt, TracksIPVS: found.TracksIPVS, NeedsTracking: found.NeedsTracking}
+	return desired.Firewall{
+		Exempt:        found.Exempt,
+		ExemptTooBig:  found.ExemptTooBig,
+		TracksIPVS:    found.TracksIPVS,
+		NeedsTracking: found.NeedsTracking,
+	}
 }
 
 // Stopped returns an error for each listener whose connections pass the firewall now, but not with the next

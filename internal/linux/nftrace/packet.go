@@ -15,6 +15,8 @@ const (
 
 	tcpHeaderWords = 0x50 // the data offset of a TCP header without options: five words
 
+	icmpChecksumAt = 2
+
 	solicitation = 135 // the ICMPv6 type of a neighbour solicitation
 	maxHops      = 255 // the TTL that VRRP and neighbour discovery require
 )
@@ -22,7 +24,7 @@ const (
 var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: flagACK, End: flagFIN | flagACK}
 
 // encode returns the packet's Ethernet type and its bytes. The number identifies the packet in a trace; see numberOf.
-// The sequence lets our rules recognise it: all IP packets except ICMPv6 contain it 8 octets after the IP header, and
+// The sequence lets our rules recognise it: all IP packets except ICMP contain it 8 octets after the IP header, and
 // TCP segments also contain it 4 octets after the IP header.
 func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
 	id := uint16(number + 1) // the kernel would replace an IP identification of zero
@@ -47,12 +49,32 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 		TTL:         maxHops,
 		ID:          id,
 	}
+	if p.Part == TooBig {
+		return etherType, p.asTooBig(packet, sequence).Encode()
+	}
 	payload, checksumAt := p.payload(sequence)
 	packet.Payload = payload
 	if checksumAt > 0 {
 		binary.BigEndian.PutUint16(payload[checksumAt:], packet.Checksum())
 	}
 	return etherType, packet.Encode()
+}
+
+// asTooBig turns an IP header into an ICMP error that quotes a reply to p.
+func (p Packet) asTooBig(packet rawip.Packet, sequence uint32) rawip.Packet {
+	reply := Packet{Source: p.Destination, Destination: p.Source, Protocol: p.Protocol, Part: Later}
+	_, quoted := reply.encode(0, sequence)
+	noChecksum := []byte{0, 0}
+	mtu := []byte{0, 0, 0xff, 0xff} // it would narrow no path
+	protocol, typeAndCode := rawip.TooBig(packet.Destination)
+	packet.Protocol = protocol
+	packet.Payload = slices.Concat(typeAndCode, noChecksum, mtu, quoted)
+	checksum := packet.Checksum()
+	if protocol == rawip.ICMP { // it has no pseudo-header
+		checksum = rawip.Checksum(packet.Payload)
+	}
+	binary.BigEndian.PutUint16(packet.Payload[icmpChecksumAt:], checksum)
+	return packet
 }
 
 // numberOf returns the packet number that encode put into a network header, or -1 if the header is too short.
@@ -77,10 +99,9 @@ func numberOf(header []byte) int {
 // For protocols other than TCP, UDP and ICMPv6 the header begins with zeros, which no program accepts.
 func (p Packet) payload(sequence uint32) (b []byte, checksumAt int) {
 	const (
-		tcpChecksumAt  = 16
-		udpChecksumAt  = 6
-		icmpChecksumAt = 2
-		udpLength      = 12 // the header, and the sequence as data
+		tcpChecksumAt = 16
+		udpChecksumAt = 6
+		udpLength     = 12 // the header, and the sequence as data
 	)
 	b = binary.BigEndian.AppendUint16(nil, p.Source.Port())
 	b = binary.BigEndian.AppendUint16(b, p.Destination.Port())

@@ -27,7 +27,7 @@ type Packet struct {
 // Forwarded reports whether the packet passes through this host, as the reply of a real server does.
 func (p Packet) Forwarded() bool { return p.In != "" && p.Out != "" }
 
-// Part is the place of a TCP segment in its connection.
+// Part is the place of a packet in its connection.
 type Part uint8
 
 // The parts of a connection.
@@ -36,6 +36,7 @@ const (
 	Answer             // SYN and ACK
 	Later              // ACK
 	End                // FIN and ACK
+	TooBig             // the ICMP error "packet too big" about a reply, in place of a packet of the protocol
 )
 
 // Tracking is what connection tracking knows of the connection of a packet.

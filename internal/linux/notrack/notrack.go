@@ -1,5 +1,6 @@
 // Package notrack keeps a firewall from dropping the packets of balanced connections as invalid. Connection tracking
-// does not see both directions of these connections, so it rejects their ends, or all packets after the first.
+// does not see both directions of these connections, so it rejects their ends, or all packets after the first. It
+// also rejects the ICMP errors about their replies.
 //
 // The rules follow connection tracking, and turn only the packets that it has found invalid into untracked ones. So the
 // firewall still sees each first packet as new, and its limits and its NAT work as before.
@@ -17,4 +18,6 @@ const TestPriority uint32 = 0x68616c64
 type Rule struct {
 	From, To         netip.Addr
 	FromPort, ToPort uint16
+	// TooBig selects the ICMP error "packet too big" in place of TCP. Such a rule has no ports.
+	TooBig bool
 }

@@ -3,13 +3,14 @@ package notrack
 import (
 	"context"
 	"fmt"
-	"syscall"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 const chainName = "invalid"
@@ -61,8 +62,13 @@ func chainRules(rules []Rule) []nft.Rule {
 	return all
 }
 
-// expressions returns the rule: daddr FROM-TO, tcp dport FROM-TO, counter, notrack.
+// expressions returns the rule: daddr FROM-TO, tcp dport FROM-TO or the ICMP error, counter, notrack.
 func (r Rule) expressions() []expr.Any {
+	untrack := []expr.Any{&expr.Counter{}, &expr.Notrack{}}
+	return slices.Concat(r.matchAddresses(), r.matchTransport(), untrack)
+}
+
+func (r Rule) matchAddresses() []expr.Any {
 	family := nftables.TableFamilyIPv4
 	destination := &expr.Payload{
 		DestRegister: 1,
@@ -75,22 +81,29 @@ func (r Rule) expressions() []expr.Any {
 		destination.Offset = destination6At
 		destination.Len = 16
 	}
-	fromPort := binaryutil.BigEndian.PutUint16(r.FromPort)
-	toPort := binaryutil.BigEndian.PutUint16(r.ToPort)
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
 		nft.Equals([]byte{byte(family)}),
 
 		destination,
 		nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
+	}
+}
 
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
-		nft.Equals([]byte{syscall.IPPROTO_TCP}),
+func (r Rule) matchTransport() []expr.Any {
+	loadProtocol := &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}
+	if r.TooBig {
+		protocol, typeAndCode := rawip.TooBig(r.From)
+		isICMP := []expr.Any{loadProtocol, nft.Equals([]byte{protocol})}
+		return slices.Concat(isICMP, nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, typeAndCode))
+	}
+	fromPort := binaryutil.BigEndian.PutUint16(r.FromPort)
+	toPort := binaryutil.BigEndian.PutUint16(r.ToPort)
+	return []expr.Any{
+		loadProtocol,
+		nft.Equals([]byte{rawip.TCP}),
 
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: destinationPortAt, Len: 2},
 		nft.CompareRange(expr.CmpOpEq, fromPort, toPort),
-
-		&expr.Counter{},
-		&expr.Notrack{},
 	}
 }

@@ -40,6 +40,16 @@ func TestSetChangesOnlyWhatDiffers(t *testing.T) {
 				listed:  "ip6 daddr 2001:db8::100 tcp dport 8000-8009 counter notrack",
 			},
 			{rules: []Rule{four, six}, changed: false, listed: "ct state != invalid accept"},
+			{
+				rules:   []Rule{{From: four.From, To: four.To, TooBig: true}},
+				changed: true,
+				listed:  "192.0.2.103 icmp type destination-unreachable icmp code ",
+			},
+			{
+				rules:   []Rule{{From: six.From, To: six.To, TooBig: true}},
+				changed: true,
+				listed:  "ip6 daddr 2001:db8::100 icmpv6 type packet-too-big",
+			},
 			{rules: nil, changed: true, listed: ""},
 		}
 		for i, step := range steps {

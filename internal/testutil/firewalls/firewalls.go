@@ -17,6 +17,8 @@ var (
 	firewalld string
 	//go:embed testdata/ufw.iptables
 	ufw string
+	//go:embed testdata/ufw.ip6tables
+	ufw6 string
 	//go:embed testdata/docker.iptables
 	docker string
 	//go:embed testdata/strict.nft
@@ -30,6 +32,7 @@ var (
 var (
 	Firewalld = Firewall{Name: "firewalld", Rules: firewalld, Loader: nft}
 	UFW       = Firewall{Name: "ufw", Rules: ufw, Loader: iptables}
+	UFW6      = Firewall{Name: "ufw for IPv6", Rules: ufw6, Loader: []string{"ip6tables-nft-restore"}}
 	Docker    = Firewall{Name: "Docker", Rules: docker, Loader: iptables}
 	Strict    = Firewall{Name: "strict", Rules: strict, Loader: nft}
 )

@@ -14,6 +14,7 @@ const (
 	EtherIPv6 = 0x86dd
 
 	// The numbers of protocols.
+	ICMP   = 1
 	IPIP   = 4
 	TCP    = 6
 	UDP    = 17
@@ -188,4 +189,13 @@ func Fold(sum uint32) uint16 {
 		sum = (sum & 0xffff) + carry
 	}
 	return uint16(sum)
+}
+
+// TooBig returns the protocol and the first two octets of the error "packet too big" in the family of an address. IPv4
+// calls it "fragmentation needed".
+func TooBig(address netip.Addr) (protocol uint8, typeAndCode []byte) {
+	if address.Is4() {
+		return ICMP, []byte{3, 4}
+	}
+	return ICMPv6, []byte{2, 0}
 }
