@@ -75,12 +75,16 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	return append(out, connectionSysctls(cfg)...)
 }
 
-// WithTracking extends the result of Sysctls for a firewall that passes only the tracked connections of NAT.
+// WithTracking extends the result of Sysctls for a firewall that tracks the connections of NAT, or has to.
 func WithTracking(sysctls []netif.Sysctl, cfg *config.Config, firewall Firewall) []netif.Sysctl {
-	if !firewall.NeedsTracking || !TrackingDependsOnFirewall(cfg) {
-		return sysctls
+	switch {
+	case !TrackingDependsOnFirewall(cfg):
+	case firewall.NeedsTracking:
+		return slices.Concat(sysctls, trackingSysctls(cfg))
+	case firewall.TracksIPVS: // the switch belongs to the operator
+		return slices.Concat(sysctls, takeoverSysctls(cfg))
 	}
-	return slices.Concat(sysctls, trackingSysctls(cfg))
+	return sysctls
 }
 
 // TrackingDependsOnFirewall reports whether only a test of the firewall shows if the connections of IPVS have to be
@@ -92,16 +96,23 @@ func TrackingDependsOnFirewall(cfg *config.Config) bool {
 
 // trackingSysctls returns the kernel parameters with which connection tracking follows the connections of IPVS.
 func trackingSysctls(cfg *config.Config) []netif.Sysctl {
-	out := []netif.Sysctl{{Path: netif.IPVSConntrack, Value: "1"}}
+	return append([]netif.Sysctl{{Path: netif.IPVSConntrack, Value: "1"}}, takeoverSysctls(cfg)...)
+}
+
+// LiberalTracking is the kernel parameter that makes connection tracking accept segments outside the window.
+const LiberalTracking = "net/netfilter/nf_conntrack_tcp_be_liberal"
+
+// takeoverSysctls returns the kernel parameters with which tracked connections survive a takeover.
+func takeoverSysctls(cfg *config.Config) []netif.Sysctl {
 	if cfg.Sync == nil {
-		return out
+		return nil
 	}
 	// A new master starts to track a connection in the middle. A master that returns still has its old entry, whose
 	// sequence numbers are out of date.
-	return append(out,
-		netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_loose", Value: "1"},
-		netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_be_liberal", Value: "1"},
-	)
+	return []netif.Sysctl{
+		{Path: "net/netfilter/nf_conntrack_tcp_loose", Value: "1"},
+		{Path: LiberalTracking, Value: "1"},
+	}
 }
 
 // reuseMode returns the value of conn_reuse_mode, which selects the connection states in which a new connection may

@@ -112,6 +112,27 @@ func TestTrackingForNATBeginsBeforeTheElectionAndLastsUntilTheStop(t *testing.T)
 	})
 }
 
+func TestTrackingOfTheOperatorGetsTheSettingsForATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAlone(t, func(n *testNode) {
+			n.config.Services[0].Forward = "nat"
+			n.config.Sync = &config.ConnectionSync{Interface: "eth0", ID: 1}
+			n.needs.TracksIPVS = true
+			n.inspection.Firewall.TracksIPVS = true
+		})
+		defer n.end()
+		settle(election)
+		if !n.host.KeepsSysctl(desired.LiberalTracking) {
+			t.Error("a master that returns would drop the segments of open connections")
+		}
+		n.wantTracking("with the operator's setting", false)
+		n.reloadWithMode("dr")
+		if n.host.KeepsSysctl(desired.LiberalTracking) {
+			t.Error("the setting stays without NAT")
+		}
+	})
+}
+
 // The kernel never tracks a connection that it has learned before.
 func TestStartWaitsForASlowTestOfTheFirewall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
