@@ -32,6 +32,11 @@ var clientPortKinds = []Kind{
 		Severity:    Note,
 		Consequence: "none if clients use another port; otherwise they get no answer although the tracker passes",
 	},
+	{
+		ID:          "one-family",
+		Severity:    Warning,
+		Consequence: "clients of that IP family get no answer from this host",
+	},
 }
 
 // ClientPortState is whether clients get through to a server or a service on a director.
@@ -56,7 +61,7 @@ type ClientPort struct {
 	Remedy string
 	// Target is what the tracker of a tracked server checks. It is empty for a service.
 	Target string
-	// Missed is where the server listens, if that is at a virtual address and not where its tracker asks.
+	// Missed is where the server listens, if that includes a virtual address, but not where its tracker asks.
 	Missed netip.AddrPort
 	// Untested is a virtual address of this host at which only a UDP socket on all addresses listens. Only a request
 	// shows whether the server answers from that address.
@@ -118,6 +123,7 @@ func ClientPortPackets(in Input) []nftrace.Packet {
 type Inspection struct {
 	// ClientPorts has an entry for each tracked server, and for each listener whose clients the firewall stops.
 	ClientPorts []ClientPort
+	FamilyGaps  []FamilyGap
 	// Ports is keyed by block name.
 	Ports map[string]Ports
 	// Listening has the TCP endpoints at the virtual addresses of this host, by block name. It omits a block with only its
@@ -144,6 +150,7 @@ func Inspect(in Input) Inspection {
 		ExemptTooBig:  e.outcomes().exemptTooBig,
 		TracksIPVS:    e.tracksIPVS(),
 		NeedsTracking: e.trackingMends(),
+		FamilyGaps:    e.familyGaps(),
 		Ports:         e.portsByBlock(),
 		Listening:     e.listeningByBlock(),
 	}
@@ -378,9 +385,17 @@ func (e *examination) clientPort(v config.VRRP, s trackedServer) examined {
 	result.Target = s.target
 	listensForTracker := e.listens(s.protocol, s.at)
 	if listensForClients && !listensForTracker {
-		result.Missed = tracked[0].to
+		result.Missed = e.socketFor(tracked[0])
 	}
 	return result
+}
+
+// socketFor returns the address of the socket that a request finds, if that is not at ::.
+func (e *examination) socketFor(r request) netip.AddrPort {
+	if slices.Contains(e.Host.Listeners, facts.Listener{Protocol: r.protocol, At: r.to}) {
+		return r.to
+	}
+	return netip.AddrPortFrom(netip.IPv4Unspecified(), r.to.Port())
 }
 
 // judgeOpenPort judges a tracked server that requests reach at a virtual address.

@@ -53,7 +53,7 @@ var clientPortFaults = []fault{
 		name: "a server on all addresses",
 		host: master,
 		mode: "dr",
-		make: proxy(letWeb, "0.0.0.0:80"),
+		make: proxy(letWeb, "[::]:80"),
 		want: nil,
 	},
 	{
@@ -112,7 +112,7 @@ var clientPortFaults = []fault{
 		host: master,
 		mode: "dr",
 		make: func(w *ward) {
-			proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443")(w)
+			proxy("tcp dport 443 accept\n", "0.0.0.0:80", "[::]:443")(w)
 			both := strings.Replace(trackerText, "[{ check", "[{ check = { port = 443 } }, { check", 1)
 			w.cfg = loadConfig(w.t, "d1", both)
 		},
@@ -123,8 +123,26 @@ var clientPortFaults = []fault{
 		name: "a server for some clients",
 		host: master,
 		mode: "dr",
-		make: proxy("ip saddr 198.51.100.0/24 accept\n", "0.0.0.0:80"),
+		make: proxy("ip saddr 198.51.100.0/24 accept\nip6 saddr 2001:db8:7::/64 accept\n", "[::]:80"),
 		want: nil,
+	},
+	{
+		name:     "a server without IPv6",
+		host:     director,
+		mode:     "dr",
+		make:     proxy("", "0.0.0.0:80"),
+		want:     []string{"one-family"},
+		title:    "port 80/tcp is not served over IPv6: nothing listens on [2001:db8::100]:80",
+		evidence: "0.0.0.0",
+	},
+	{
+		name:     "a port that is closed for IPv6",
+		host:     master,
+		mode:     "dr",
+		make:     proxy("meta nfproto ipv4 "+letWeb, "[::]:80"),
+		want:     []string{"one-family"},
+		title:    "port 80/tcp is not served over IPv6: the firewall drops requests for [2001:db8::100]:80",
+		evidence: "policy",
 	},
 }
 

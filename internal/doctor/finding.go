@@ -73,6 +73,7 @@ func Examine(in Input) []Finding {
 	e.portsInTable()
 	e.listening()
 	e.reportTrackedServers()
+	e.reportFamilyGaps()
 	kernel.modules()
 	kernel.ipvsSysctls()
 	kernel.conntrack()

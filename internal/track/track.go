@@ -312,7 +312,7 @@ func (f Factor) state() string {
 		return fmt.Sprintf("contains %d", f.Number)
 	}
 	if f.Misdirected && f.Status == Down {
-		return "asks the wrong address"
+		return "finds no server at its address"
 	}
 	return f.Status.String()
 }

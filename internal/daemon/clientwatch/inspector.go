@@ -72,6 +72,18 @@ func confirmedPorts(before, now map[string]doctor.Ports) map[string]doctor.Ports
 	return all
 }
 
+// confirmedGaps omits the gaps that were found only just now, because servers and firewalls set up one family after the
+// other.
+func confirmedGaps(before, now []doctor.FamilyGap) (all []Mistake) {
+	for _, gap := range now {
+		same := func(old doctor.FamilyGap) bool { return old.What == gap.What }
+		if slices.ContainsFunc(before, same) {
+			all = append(all, Mistake{Text: gap.What + " (remedy: " + gap.Remedy + ")"})
+		}
+	}
+	return all
+}
+
 // The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the
 // rules keep changing. A firewall that drops requests is also tested again after maxRetest, because a rule may depend
 // on a rate.
@@ -92,6 +104,7 @@ type Inspector struct {
 	pause        time.Duration           // the least time from that test to the next one with the same packets
 	closed       bool                    // the last inspection found a client port closed
 	ports        map[string]doctor.Ports // of the last inspection
+	gaps         []doctor.FamilyGap      // of the last inspection
 	exempt       map[netip.AddrPort]bool // see desired.Firewall
 	exemptTooBig map[netip.Addr]bool
 }
@@ -161,6 +174,8 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		},
 	}
 	result.Mistakes = i.servers.examine(ctx, c, result.ClientPorts)
+	result.Mistakes = append(result.Mistakes, confirmedGaps(i.gaps, found.FamilyGaps)...)
+	i.gaps = found.FamilyGaps
 	if len(c.Services) > 0 {
 		result.Full = conntrack.Read().Full()
 	}

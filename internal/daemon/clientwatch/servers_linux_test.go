@@ -99,3 +99,13 @@ func TestMisdirectedTrackerGetsTheSentenceOfCheck(t *testing.T) {
 		t.Errorf("mistakes %+v", got)
 	}
 }
+
+func TestFamilyGapCountsAtItsSecondInspection(t *testing.T) {
+	gaps := []doctor.FamilyGap{{What: "no IPv6", Remedy: "listen"}}
+	if got := confirmedGaps(nil, gaps); got != nil {
+		t.Errorf("at the first inspection: %+v", got)
+	}
+	if got := confirmedGaps(gaps, gaps); len(got) != 1 || got[0].Text != "no IPv6 (remedy: listen)" {
+		t.Errorf("at the second inspection: %+v", got)
+	}
+}

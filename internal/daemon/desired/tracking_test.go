@@ -254,7 +254,7 @@ func TestMisdirectedTrackerShowsNoOutage(t *testing.T) {
 		Misdirected: map[string]bool{proxy.Target(): true},
 	}
 	got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
-	if got.Servers.Exists() || got.Why != "proxy asks the wrong address" {
+	if got.Servers.Exists() || got.Why != "proxy finds no server at its address" {
 		t.Errorf("%+v", got)
 	}
 }

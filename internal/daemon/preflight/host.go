@@ -150,7 +150,7 @@ const listenFor = 3 * time.Second
 
 // warnedFindings are the findings of the doctor that matter before haldir runs.
 var warnedFindings = []string{
-	"interface-is-port", "not-listening", "not-listening-yet",
+	"interface-is-port", "not-listening", "not-listening-yet", "one-family",
 	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
 	"firewall-takeover",
 }

@@ -160,6 +160,9 @@ func findServer(t config.Tracker, servers []facts.Server) (clue, remedy string) 
 		switch {
 		case s.At.Port() == port && !s.Accepts(t.Address):
 			found := fmt.Sprintf("; %s listens only on %s", cmp.Or(s.Program, "a server"), s.At)
+			if t.Address.Is6() {
+				return found, listenOnIPv6(s.Program, port)
+			}
 			return found, listenEverywhere(s.Program, port)
 		case usualServers[s.Program] && s.Accepts(t.Address):
 			elsewhere = append(elsewhere, fmt.Sprintf("%s on port %d", s.Program, s.At.Port()))
@@ -188,6 +191,17 @@ func listenEverywhere(program string, port uint16) string {
 		return fmt.Sprintf("use %s%d", setting, port)
 	}
 	return "have it listen on all addresses"
+}
+
+// listenOnIPv6 returns the setting that makes a server listen on all addresses of IPv6.
+func listenOnIPv6(program string, port uint16) string {
+	switch program {
+	case "haproxy":
+		return fmt.Sprintf("for IPv6, use bind :::%d v6only", port)
+	case "nginx":
+		return fmt.Sprintf("for IPv6, use listen [::]:%d", port)
+	}
+	return "have it listen on all addresses of IPv6"
 }
 
 // usualServers are programs that often serve clients at a virtual address.

@@ -71,9 +71,10 @@ type Address = netif.PresentAddress
 type Listener struct {
 	Protocol string // "tcp" or "udp"
 	// At is the address and port. The unspecified address stands for all addresses of its
-	// family. With :: the socket usually accepts IPv4 too; the kernel does not show whether
-	// it does.
+	// family. With :: the socket usually accepts IPv4 too.
 	At netip.AddrPort
+	// OnlyIPv6 is true if a socket at :: is known not to accept IPv4. That is read only for TCP.
+	OnlyIPv6 bool
 }
 
 // Managers are programs that configure the network and may undo changes of other programs.

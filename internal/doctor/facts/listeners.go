@@ -35,7 +35,7 @@ func (h *Host) readListeners(protocols ...string) error {
 			return err
 		}
 		for _, s := range sockets {
-			all = append(all, Listener{protocol, s.at})
+			all = append(all, Listener{Protocol: protocol, At: s.at, OnlyIPv6: s.onlyIPv6})
 		}
 	}
 	h.Listeners = slices.Compact(all)
@@ -94,8 +94,9 @@ func readWaiting(path, protocol string) (string, error) {
 
 // socket is a waiting socket. Its inode is empty if the table does not show it.
 type socket struct {
-	at    netip.AddrPort
-	inode string
+	at       netip.AddrPort
+	inode    string
+	onlyIPv6 bool
 }
 
 // parseSockets reads the format of /proc/net/tcp: a line of headings, then

@@ -12,6 +12,6 @@ import (
 func listeningTCP() ([]socket, error) {
 	return nldump.TCPSockets(context.Background(), nldump.Listening, func(s nldump.Socket) (socket, bool) {
 		inode := strconv.FormatUint(uint64(s.Inode), 10)
-		return socket{at: s.Local, inode: inode}, true
+		return socket{at: s.Local, inode: inode, onlyIPv6: s.OnlyIPv6 && s.Local.Addr().IsUnspecified()}, true
 	})
 }

@@ -36,7 +36,8 @@ func TestParseSockets(t *testing.T) {
 			protocol: "tcp",
 			table:    tcpTable,
 			want: []socket{
-				{netip.MustParseAddrPort("0.0.0.0:80"), "1"}, {netip.MustParseAddrPort("192.0.2.11:443"), "2"},
+				{at: netip.MustParseAddrPort("0.0.0.0:80"), inode: "1"},
+				{at: netip.MustParseAddrPort("192.0.2.11:443"), inode: "2"},
 			},
 		},
 		{
@@ -44,7 +45,8 @@ func TestParseSockets(t *testing.T) {
 			protocol: "udp",
 			table:    udp6Table,
 			want: []socket{
-				{netip.MustParseAddrPort("[2001:db8::1]:53"), ""}, {netip.MustParseAddrPort("[::]:53"), ""},
+				{at: netip.MustParseAddrPort("[2001:db8::1]:53"), inode: ""},
+				{at: netip.MustParseAddrPort("[::]:53"), inode: ""},
 			},
 		},
 		{

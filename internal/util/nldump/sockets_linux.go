@@ -42,6 +42,7 @@ type Socket struct {
 	Local, Remote netip.AddrPort
 	State         uint8  // such as unix.BPF_TCP_ESTABLISHED
 	Inode         uint32 // zero if no program has the socket open
+	OnlyIPv6      bool   // it listens, and has the option IPV6_V6ONLY
 
 	family byte
 	id     [idSize]byte
@@ -83,13 +84,21 @@ func decodeSocket(body []byte) Socket {
 	family := body[socketFamilyAt]
 	id := body[socketIDAt:]
 	return Socket{
-		Local:  decodeEndpoint(family, id[localAt:], id[localPortAt:]),
-		Remote: decodeEndpoint(family, id[remoteAt:], id[remotePortAt:]),
-		State:  body[socketStateAt],
-		Inode:  Uint32(body[socketInodeAt:]),
-		family: family,
-		id:     [idSize]byte(id),
+		Local:    decodeEndpoint(family, id[localAt:], id[localPortAt:]),
+		Remote:   decodeEndpoint(family, id[remoteAt:], id[remotePortAt:]),
+		State:    body[socketStateAt],
+		Inode:    Uint32(body[socketInodeAt:]),
+		OnlyIPv6: body[socketStateAt] == unix.BPF_TCP_LISTEN && isOnlyIPv6(body[socketSize:]),
+		family:   family,
+		id:       [idSize]byte(id),
 	}
+}
+
+// isOnlyIPv6 reads the option IPV6_V6ONLY from the attributes of a socket.
+func isOnlyIPv6(attributes []byte) bool {
+	const onlyIPv6 = 11 // INET_DIAG_SKV6ONLY
+	value := Attribute(attributes, onlyIPv6)
+	return len(value) == 1 && value[0] != 0
 }
 
 // decodeEndpoint decodes the address and the port with which the two slices begin.

@@ -1,0 +1,109 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// FamilyGap is a tracked port that clients reach in one IP family of its block, but not in the other.
+type FamilyGap struct{ What, Evidence, Remedy string }
+
+// webPorts are the ports of HTTP and HTTPS.
+var webPorts = []uint16{80, 443}
+
+// familyGaps returns the gaps of all tracked servers, except for those that count as closed anyway.
+func (e *examination) familyGaps() (all []FamilyGap) {
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			gap, found := e.familyGap(v, s)
+			if found && e.clientPort(v, s).State != Closed {
+				all = slicesx.Include(all, gap)
+			}
+		}
+	}
+	return all
+}
+
+func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap FamilyGap, found bool) {
+	vips := e.clientAddresses(v)
+	served := slicesx.Filter(vips, netip.Addr.Is4)
+	unserved := slicesx.Filter(vips, netip.Addr.Is6)
+	if len(served) == 0 || len(unserved) == 0 {
+		return FamilyGap{}, false
+	}
+	port := s.at.Port()
+	if !e.mayServe(s.protocol, served, port) {
+		served, unserved = unserved, served
+	}
+	onlyOne := e.mayServe(s.protocol, served, port) && !e.mayServe(s.protocol, unserved, port)
+	hasWebsite := slices.ContainsFunc(webPorts, func(web uint16) bool { return e.mayServe("tcp", unserved, web) })
+	forMonitoring := hasWebsite && s.protocol == "tcp" && !slices.Contains(webPorts, port)
+	if !onlyOne || forMonitoring {
+		return FamilyGap{}, false
+	}
+	return e.describeGap(s.protocol, unserved, port), true
+}
+
+// mayServe reports whether clients may get through to a port of one of these addresses, now or after a takeover.
+func (e *examination) mayServe(protocol string, vips []netip.Addr, port uint16) bool {
+	return slices.ContainsFunc(vips, func(vip netip.Addr) bool {
+		r := request{protocol: protocol, to: netip.AddrPortFrom(vip, port)}
+		return e.mayFindSocket(r) && e.admissionOf(r).state != Closed
+	})
+}
+
+// mayFindSocket reports whether a socket accepts a request. A server that binds single addresses of the family may also
+// bind the virtual one when that arrives.
+func (e *examination) mayFindSocket(r request) bool {
+	vip := r.to.Addr()
+	return slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
+		bound := l.At.Addr()
+		switch {
+		case l.Protocol != r.protocol || l.At.Port() != r.to.Port():
+			return false
+		case bound.Is4() != vip.Is4():
+			return bound == netip.IPv6Unspecified() && !l.OnlyIPv6
+		}
+		mayBindLater := !bound.IsLoopback() && !e.hasAddress(vip)
+		return bound.IsUnspecified() || bound == vip || mayBindLater
+	})
+}
+
+// describeGap explains why the addresses of one family are not served at a port.
+func (e *examination) describeGap(protocol string, unserved []netip.Addr, port uint16) FamilyGap {
+	family := "IPv6"
+	lines := "bind :::%[1]d v6only in HAProxy, or listen [::]:%[1]d in nginx"
+	if unserved[0].Is4() {
+		family = "IPv4"
+		lines = "bind *:%[1]d in HAProxy, or listen %[1]d in nginx"
+	}
+	what := fmt.Sprintf("port %s is not served over %s: ", PortName(port, protocol), family)
+	for _, vip := range unserved {
+		r := request{protocol: protocol, to: netip.AddrPortFrom(vip, port)}
+		if e.mayFindSocket(r) {
+			closed := e.admissionOf(r)
+			what += "the firewall drops " + closed.what
+			return FamilyGap{What: what, Evidence: closed.evidence, Remedy: closed.remedy}
+		}
+	}
+	gap := FamilyGap{
+		What:     what + "nothing listens on " + netip.AddrPortFrom(unserved[0], port).String(),
+		Evidence: e.listenersAt(protocol, port),
+		Remedy:   "let the server listen on " + family + " too",
+	}
+	if protocol == "tcp" {
+		gap.Remedy += ": add " + fmt.Sprintf(lines, port)
+	}
+	return gap
+}
+
+func (e *examination) reportFamilyGaps() {
+	for _, gap := range e.familyGaps() {
+		e.found("one-family", gap.What, gap.Evidence, gap.Remedy)
+	}
+}
