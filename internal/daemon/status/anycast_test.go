@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -13,7 +13,7 @@ import (
 func TestOfferWithoutAQuorumIsNotWellInAPanic(t *testing.T) {
 	var v View
 	v.Config = configtest.Pair("lvs1")
-	v.Offers = map[string]anycast.Offer{"edge": {State: api.AnycastOffered}}
+	v.Offers = map[string]nodeview.Offer{"edge": {State: api.AnycastOffered}}
 	for quorum, well := range map[desired.Quorum]bool{desired.QuorumMet: true, desired.QuorumLost: false} {
 		v.Pools = map[ipvsctl.ServiceKey]desired.Pool{configtest.WebKey: {State: api.PoolPanic, Quorum: quorum}}
 		if o := v.offer(api.AnycastStatus{Name: "edge"}); o.Well() != well {
