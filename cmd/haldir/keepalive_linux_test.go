@@ -73,6 +73,30 @@ func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
 	}
 }
 
+// The manual allows a reload of the master's proxy without a handover.
+func TestReloadOfHAProxyMovesNothing(t *testing.T) {
+	testenv.Root(t)
+	testenv.Long(t)
+	lan := newNetwork(t, "192.0.2.100")
+	adapt := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", `"100ms"`, `"500ms"`)
+	config := adapt.Replace(blockWith(t, "README.md", "[[vrrp]]"))
+	advice := blockWith(t, "docs/connections.md", "# in the defaults")
+	master := lan.boot("lvs1", lan.writeProxyNode("lvs1", config, advice))
+	master.awaitStatus("lvs1 serves")
+	backup := lan.boot("lvs2", lan.writeProxyNode("lvs2", config, advice))
+	master.awaitStatus("lvs2 can take over")
+	clients := lan.startKeepAliveClients()
+	clients.await("lvs1")
+
+	const newAnswer = " http-request return status 200 content-type text/plain string reloaded\n"
+	lan.write("lvs1.cfg", fmt.Sprintf(tlsProxyText, advice, lan.writeCertificate("lvs1"))+newAnswer)
+	reload := strings.Fields(testenv.Commands(t, "docs/operation.md", "systemctl reload haproxy"))
+	master.systemctl(reload[1:]...)
+	clients.await("reloaded")
+	clients.stop()
+	backup.awaitStatus("OK: lvs1 serves, lvs2 can take over.")
+}
+
 // blockWith returns the first block of a page that contains a text.
 func blockWith(t *testing.T, page, text string) string {
 	t.Helper()
