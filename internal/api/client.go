@@ -135,7 +135,7 @@ func (c *Client) Failback(ctx context.Context) (FailoverResult, error) {
 // Failover hands virtual routers over to other nodes. It can take up to HandoverBound.
 func (c *Client) Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error) {
 	result, err := call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
-	if request.Shutdown && errors.Is(err, errTooOld) { // a shutdown cannot wait for an upgrade
+	if request.Shutdown && errors.Is(err, ErrTooOld) { // a shutdown cannot wait for an upgrade
 		return c.Failover(ctx, FailoverRequest{Routers: request.Routers})
 	}
 	return result, err
@@ -294,8 +294,8 @@ func groupOf(path string) (name string, ok bool) {
 	return group.Name, true
 }
 
-// errTooOld is the error of a request that the daemon does not know.
-var errTooOld = errors.New("the running daemon is too old for this command")
+// ErrTooOld is the error of a request that the daemon does not know.
+var ErrTooOld = errors.New("the running daemon is too old for this command")
 
 // unknownField is the start of the encoding/json error for a field that the daemon does not know.
 const unknownField = "json: unknown field"
@@ -310,7 +310,7 @@ func responseError(name string, response *http.Response, body []byte) error {
 	unknownRequest := response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField)
 	switch {
 	case unknownRequest:
-		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", errTooOld, name)
+		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", ErrTooOld, name)
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)
 	case response.StatusCode == http.StatusBadRequest:

@@ -116,6 +116,9 @@ type Server struct {
 	Overrides []Override `json:"overrides"` // the overrides in effect
 	// Changed is whether the request changed anything. It is set only in the response to a request.
 	Changed bool `json:"changed"`
+	// WasNeeded is true if the request has left the service without its quorum. It is set only in the response to a
+	// request.
+	WasNeeded bool `json:"was_needed,omitempty"`
 	// Loaded counts the listeners at which the kernel has an entry for the server. Listeners counts all listeners at
 	// which the server serves.
 	Loaded    int `json:"loaded"`
@@ -130,6 +133,8 @@ type Server struct {
 	At     time.Time `json:"at"` // when the kernel was read
 	// Others are the other nodes that share overrides. It is set only in the response to a request.
 	Others []Partnership `json:"others,omitempty"`
+	// Members is the server at each listener of the master. Only the commands with --wait add it.
+	Members []Member `json:"members,omitempty"`
 }
 
 // Draining returns the current or completed drain, or nil.

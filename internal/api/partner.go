@@ -21,6 +21,8 @@ type Partner interface {
 	Apply(ctx context.Context, request ReconfigureRequest) (ReloadResult, error)
 	// Keep confirms a change that came with Apply.
 	Keep(ctx context.Context) (ConfirmResult, error)
+	// Members returns the place of real servers in the pools of this director.
+	Members(ctx context.Context, request MembersRequest) (Members, error)
 }
 
 // Change holds configuration files that are not installed yet.
@@ -94,6 +96,7 @@ func ServePartner(ctx context.Context, listener net.Listener, partner Partner, l
 	})
 	a.register("POST /"+Version+"/apply", requestTimeout, withBody(maxExchange, partner.Apply))
 	a.register("POST /"+Version+"/keep", requestTimeout, withoutBody(partner.Keep))
+	a.register("GET /"+Version+"/members", requestTimeout, withMembersRequest(partner.Members))
 	return serveOn(ctx, listener, withHeaderCaller(a), log)
 }
 

@@ -61,6 +61,8 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 	a.register("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
 	a.register("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
 	a.register("POST /"+Version+"/order", requestTimeout, withBody(maxRequest, backend.Order))
+	a.register("POST /"+Version+"/machine", requestTimeout, withBody(maxRequest, backend.Machine))
+	a.register("GET /"+Version+"/members", requestTimeout, withMembersRequest(backend.Members))
 	a.register("POST /"+Version+"/zero", requestTimeout, withBody(maxRequest, backend.Zero))
 	a.register("POST /"+Version+"/drill", requestTimeout, withBody(maxRequest, backend.NoteDrill))
 	a.register("POST /"+Version+"/upgrade", requestTimeout, withoutBody(backend.Upgrade))

@@ -54,6 +54,11 @@ type Backend interface {
 	Upgrade(ctx context.Context) (UpgradeResult, error)
 	// Server reads one real server from the kernel.
 	Server(ctx context.Context, service, real string) (Server, error)
+	// Machine is Order for all services of a machine. If one of them would lose its quorum, that is reported in the
+	// result, not as an error.
+	Machine(ctx context.Context, order MachineOrder) (Machine, error)
+	// Members returns the place of real servers in their pools. With a pair key, a backup asks the master.
+	Members(ctx context.Context, request MembersRequest) (Members, error)
 }
 
 // SocketName is the name of the API socket in the run directory.

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
+
+var optionalArguments = regexp.MustCompile(`\[.*\]\.*`)
 
 // enforceUsage makes a command and its subcommands accept the arguments in their usage lines, and no others. Arguments
 // in brackets are optional. A command that only has subcommands prints its help. An error that has no exit status gets
@@ -25,16 +27,12 @@ func enforceUsage(cmd *cobra.Command) {
 		return withExitStatus(run(cmd, args))
 	}
 
-	required := len(words)
-	isOptional := func(word string) bool { return strings.HasPrefix(word, "[") }
-	if i := slices.IndexFunc(words, isOptional); i >= 0 {
-		required = i
-	}
+	required := strings.Fields(optionalArguments.ReplaceAllString(strings.Join(words, " "), ""))
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		lastRepeats := strings.Contains(cmd.Use, "...")
 		switch {
-		case len(args) < required:
-			firstMissing := words[len(args)]
+		case len(args) < len(required):
+			firstMissing := required[len(args)]
 			return fmt.Errorf("missing argument %s (usage: %s)", firstMissing, usageOf(cmd))
 		case len(args) <= len(words) || lastRepeats:
 			return nil

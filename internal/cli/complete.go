@@ -57,6 +57,9 @@ func completeNames(cmd *cobra.Command) {
 
 // completeArgument completes the argument that follows args.
 func completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if strings.HasSuffix(cmd.Use, serverArguments) {
+		return completions(cmd, serverNames, args, typed)
+	}
 	words := strings.Fields(cmd.Use)[1:] // the names of the arguments
 	position := len(args)
 	lastRepeats := strings.Contains(cmd.Use, "...")
@@ -142,6 +145,20 @@ func statusNames(status api.Status, _ []string) []string {
 		names = append(names, block.Name)
 	}
 	return names
+}
+
+// serverNames returns what can follow in serverArguments.
+func serverNames(status api.Status, earlier []string) []string {
+	services := serviceNames(status, nil)
+	switch {
+	case len(earlier) == 0:
+		return slices.Concat(services, allRealNames(status, nil))
+	case !slices.Contains(services, earlier[0]):
+		return allRealNames(status, nil)
+	case len(earlier) == 1:
+		return realNames(status, earlier)
+	}
+	return nil
 }
 
 // realNames returns the addresses of the real servers of the service that the first argument names.

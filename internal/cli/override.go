@@ -5,66 +5,126 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/cli/render"
-	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// drainPollInterval is how often haldir drain reads the connections that are left.
-const drainPollInterval = 500 * time.Millisecond
-
-// overrideCommand is a command that overrides the configuration of one real server. An order is the request that sets
-// or revokes such an override.
+// overrideCommand is a command that overrides the configuration of real servers. An order is the request that sets or
+// revokes such an override.
 type overrideCommand struct {
 	output
 	daemonFlags
+	order        api.MachineOrder
+	wholeMachine bool // the order is for all services, and not only for the next field
+	service      string
+	weight       uint32
 }
 
-const disableHelp = "Remove a real server from its service and cut its connections. To let them finish,\n" +
-	"use `haldir drain`. The server stays disabled across restarts and reloads, until\n" +
-	"`haldir enable`."
+const (
+	// serverArguments are either a service and one of its real servers, or the addresses of a machine.
+	serverArguments = " [SERVICE] REAL..."
 
-// newOverrides returns the commands that override the configuration of one real server.
+	machineHelp = `
+
+Without SERVICE, the command applies to every service of the server. Give several
+addresses if the machine has several. An unknown one changes nothing (exit status 2).`
+
+	quorumHelp = `
+If a service would lose its quorum, this form refuses (exit status 1). With SERVICE,
+the command only warns.`
+)
+
+// newOverrides returns the commands that override the configuration of real servers.
 func newOverrides(out output) []*cobra.Command {
-	simple := func(action, short, long string) *cobra.Command {
-		c := &overrideCommand{output: out}
-		cmd := &cobra.Command{
-			Use:     action + " SERVICE REAL",
-			Short:   short,
-			Long:    long,
-			Example: "  haldir " + action + " web 192.0.2.11",
-		}
-		return c.newOverride(cmd, func(ctx context.Context, order api.Order, _ []string) error {
-			return c.order(ctx, order)
-		})
-	}
 	return []*cobra.Command{
 		newDrain(out),
-		simple("undrain", "Give a drained real server new connections again", "End a `haldir drain` at once."),
-		simple("disable", "Remove a real server from its service at once", disableHelp),
-		simple("enable", "Return a disabled real server to its service", "End a `haldir disable` at once."),
+		newReturn(out, "undrain", "Give a drained real server new connections again"),
+		newDisable(out),
+		newReturn(out, "enable", "Return a disabled real server to its services"),
 		newWeight(out),
 	}
 }
 
-// newOverride completes a command whose name is the action of an order, and whose first arguments are SERVICE and REAL.
-// The callback send gets the remaining arguments.
-func (c *overrideCommand) newOverride(
-	cmd *cobra.Command, send func(context.Context, api.Order, []string) error,
-) *cobra.Command {
-	order := api.Order{Action: cmd.Name()}
-	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
-	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the override to this node, even if the pair has a key")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		order.Service = args[0]
-		order.Real = args[1]
-		return send(cmd.Context(), order, args[2:])
+// addOrder adds the flags of an order. Its action is the name of the command.
+func (c *overrideCommand) addOrder(cmd *cobra.Command) {
+	c.order.Action = cmd.Name()
+	cmd.Flags().StringVar(&c.order.Reason, "reason", "", "reason to show in haldir status")
+	cmd.Flags().BoolVar(&c.order.Here, "here", false, "limit the override to this node, even with a pair key")
+	if api.TakesOut(c.order.Action) {
+		cmd.Flags().BoolVar(&c.order.Force, "force", false, "without SERVICE: continue even if a service loses its quorum")
 	}
-	return withFlags(cmd, c.addSocket, c.addJSON)
+	withFlags(cmd, c.addSocket, c.addJSON)
+}
+
+// withServers completes a command that takes serverArguments.
+func (c *overrideCommand) withServers(cmd *cobra.Command, run func(context.Context) error) *cobra.Command {
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := c.parseServers(cmd, args); err != nil {
+			return err
+		}
+		return run(cmd.Context())
+	}
+	return withFlags(cmd, c.addOrder)
+}
+
+func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error {
+	if !c.namesService(cmd.Context(), args[0]) {
+		c.wholeMachine = true
+		c.order.Addresses = args
+		return nil
+	}
+	const forms = "(usage: haldir %[2]s SERVICE REAL, or haldir %[2]s ADDRESS... for all services)"
+	switch {
+	case len(args) == 1:
+		return usagef("missing argument REAL: %q is not the address of a real server "+forms, args[0], cmd.Name())
+	case len(args) > 2:
+		return usagef("unexpected argument %q "+forms, args[2], cmd.Name())
+	case c.order.Force:
+		return usagef("--force is not needed with a service: that form only warns of a lost quorum")
+	}
+	c.service = args[0]
+	c.order.Addresses = args[1:]
+	return nil
+}
+
+// namesService reports whether the first argument is meant as a service. A service may be named like an address.
+func (c *overrideCommand) namesService(ctx context.Context, first string) bool {
+	_, err := parseEndpoint(first)
+	_, errWithoutBrackets := parseEndpoint(strings.Trim(first, "[]"))
+	if err != nil && errWithoutBrackets != nil {
+		return true
+	}
+	status, _ := c.status(ctx) // the order reports a daemon that does not answer
+	return slices.Contains(serviceNames(status, nil), first)
+}
+
+func (c *overrideCommand) status(ctx context.Context) (api.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return c.client().Status(ctx)
+}
+
+// subject names the servers of the command as the user has.
+func (c *overrideCommand) subject() string {
+	return strings.TrimSpace(c.service + " " + strings.Join(c.order.Addresses, " "))
+}
+
+func newDisable(out output) *cobra.Command {
+	c := &overrideCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "disable" + serverArguments,
+		Short: "Remove a real server from its services at once",
+		Long: "Remove a real server and cut its connections. To let them finish, use\n" +
+			"`haldir drain`. The server stays disabled across restarts and reloads, until\n" +
+			"`haldir enable`." + machineHelp + quorumHelp,
+		Example: "  haldir disable 192.0.2.11\n  haldir disable web 192.0.2.11",
+	}
+	return c.withServers(cmd, c.sendAndPrint)
 }
 
 func newWeight(out output) *cobra.Command {
@@ -77,46 +137,75 @@ override lasts across restarts and reloads. To return to the configured weight, 
 the word "configured" instead of a number.`,
 		Example: "  haldir weight web 192.0.2.11 5 --reason 'one disk less'\n  haldir weight web 192.0.2.11 configured",
 	}
-	return c.newOverride(cmd, func(ctx context.Context, order api.Order, args []string) error {
-		if args[0] == "configured" {
-			order.Action = "configured"
-			return c.order(ctx, order)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c.service = args[0]
+		c.order.Addresses = args[1:2]
+		if args[2] == "configured" {
+			c.order.Action = "configured"
+			return c.sendAndPrint(cmd.Context())
 		}
-		weight, err := strconv.ParseUint(args[0], 10, 16)
+		weight, err := strconv.ParseUint(args[2], 10, 16)
 		if err != nil {
-			return usagef("weight %q is neither a number from 0 to 65535 nor \"configured\"", args[0])
+			return usagef("weight %q is neither a number from 0 to 65535 nor \"configured\"", args[2])
 		}
-		order.Weight = uint32(weight)
-		return c.order(ctx, order)
-	})
+		c.weight = uint32(weight)
+		return c.sendAndPrint(cmd.Context())
+	}
+	return withFlags(cmd, c.addOrder)
 }
 
-// send sends an order, and warns if there are other nodes to which it does not apply.
-func (c *overrideCommand) send(ctx context.Context, order api.Order) (api.Server, error) {
-	server, err := c.client().Order(ctx, order)
+// send sends the order. It warns of a lost quorum, and of other nodes to which the order does not apply.
+func (c *overrideCommand) send(ctx context.Context) ([]api.Server, error) {
+	servers, err := c.request(ctx)
 	if err != nil {
-		return server, err
+		return nil, err
 	}
-	sentToOthers := len(server.Others) > 0
+	fmt.Fprint(c.stderr, render.LostQuorum(servers))
+	sentToOthers := len(servers[0].Others) > 0
 	if sentToOthers || c.json {
-		return server, nil
+		return servers, nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	if status, err := c.client().Status(bounded); err == nil {
-		fmt.Fprint(c.stderr, render.OnlyHere(status, order.Here))
+	if status, err := c.status(ctx); err == nil {
+		fmt.Fprint(c.stderr, render.OnlyHere(status, c.order.Here))
 	}
-	return server, nil
+	return servers, nil
 }
 
-// order sends an order and prints the state of the server.
-func (c *overrideCommand) order(ctx context.Context, order api.Order) error {
-	server, err := c.send(ctx, order)
+// request sends the order, and returns at least one server.
+func (c *overrideCommand) request(ctx context.Context) ([]api.Server, error) {
+	if !c.wholeMachine {
+		order := c.order.For(c.service, c.order.Addresses[0])
+		order.Weight = c.weight
+		server, err := c.client().Order(ctx, order)
+		return []api.Server{server}, err
+	}
+	machine, err := c.client().Machine(ctx, c.order)
+	if err != nil {
+		return nil, requestError(err)
+	}
+	if len(machine.Refused) > 0 {
+		return nil, c.printResult(machine, "", false, render.NeededBy(c.subject(), machine.Refused))
+	}
+	return machine.Servers, nil
+}
+
+// sendAndPrint sends the order, and prints the state of its servers.
+func (c *overrideCommand) sendAndPrint(ctx context.Context) error {
+	servers, err := c.send(ctx)
 	if err != nil {
 		return err
 	}
-	success := reachedRunningNodes(server.Others)
-	return c.print(server, render.Server(server)+"\n", success)
+	return c.printServers(servers, render.Server)
+}
+
+// printServers prints the result of the order, with one line for each server.
+func (c *overrideCommand) printServers(servers []api.Server, line func(api.Server) string) error {
+	var result any = servers[0]
+	if c.wholeMachine {
+		result = api.Machine{Servers: servers}
+	}
+	text := strings.Join(slicesx.Map(servers, line), "\n") + "\n"
+	return c.print(result, text, reachedRunningNodes(servers[0].Others))
 }
 
 // reachedRunningNodes reports whether a command has reached every other node that runs. A node that is off applies the
@@ -126,95 +215,4 @@ func reachedRunningNodes(others []api.Partnership) bool {
 		return o.Problem != "" && o.Problem != api.PartnerSilent
 	}
 	return !slices.ContainsFunc(others, runsUnreached)
-}
-
-func newDrain(out output) *cobra.Command {
-	c := &overrideCommand{output: out}
-	var timeout time.Duration
-	var noWait bool
-	cmd := &cobra.Command{
-		Use:   "drain SERVICE REAL",
-		Short: "Remove a real server when its connections have ended",
-		Long: `Stop sending new connections to a real server, wait until the open ones have ended,
-and remove it. New connections go to other servers, even if the service is persistent.
-The drain continues if you interrupt this command, and lasts across restarts and
-reloads, until ` + "`haldir undrain`" + `. If the pair has a key (see haldir pair key), it
-holds on both nodes, and this command waits on either. Otherwise drain the server
-on the other node too, or a takeover brings it back.
-
-Exit status 0: the server was removed, and no connection was cut. 1: connections
-were cut at the deadline, another user ended the drain, or the other node runs but
-cannot be reached.`,
-		Example: "  haldir drain web 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
-	}
-	cmd.Flags().DurationVar(&timeout, "timeout", 0,
-		"cut the remaining connections after this time (default: the drain time of the service; negative: never)")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
-	return c.newOverride(cmd, func(ctx context.Context, order api.Order, _ []string) error {
-		order.Timeout = api.MillisecondsOf(timeout)
-		if timeout == 0 && cmd.Flags().Changed("timeout") {
-			order.Timeout = api.MillisecondsOf(time.Microsecond) // zero would mean the drain time of the service
-		}
-		if noWait {
-			return c.order(ctx, order)
-		}
-		return c.drain(ctx, order)
-	})
-}
-
-// drain starts a drain and shows its progress until it ends.
-func (c *overrideCommand) drain(ctx context.Context, order api.Order) error {
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	server, err := c.send(ctx, order)
-	if err != nil {
-		return err
-	}
-
-	defer showProgress(c.stderr, "")
-	others := server.Others // the nodes that the order has reached or missed; the loop replaces server
-	peak := uint32(0)       // the largest number of connections so far
-	for {
-		d := server.Draining()
-		if d == nil {
-			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
-		}
-		onOtherNode := !server.Master && len(server.Others) > 0 // the connections pass through another node
-		ended := !d.Ended.IsZero()
-		waitsForOther := onOtherNode && !ended
-		missed := render.Missed(server.Others)
-		if waitsForOther && missed != "" {
-			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s",
-				server.Service, server.Real, missed)
-		}
-		nothingToWaitFor := !server.Master && !onOtherNode
-		if nothingToWaitFor || ended {
-			showProgress(c.stderr, "")
-			server.Others = others
-			success := d.Left == 0 && reachedRunningNodes(others)
-			return c.print(server, render.Drained(server, *d), success)
-		}
-
-		connections := server.Active + server.Inactive
-		peak = max(peak, connections)
-		if onOtherNode {
-			progress := fmt.Sprintf("draining %s %s: waiting for the connections on the other node",
-				server.Service, server.Real)
-			showProgress(c.stderr, progress)
-		} else {
-			showProgress(c.stderr, render.DrainProgress(server, *d, peak))
-		}
-
-		if syncx.Sleep(ctx, drainPollInterval) != nil {
-			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
-		}
-		next, err := c.client().Server(ctx, order.Service, order.Real)
-		switch {
-		case err == nil:
-			server = next
-		case ctx.Err() != nil: // the next round reports the interrupt
-		default:
-			return fmt.Errorf("%w (the drain continues once haldir runs)", err)
-		}
-	}
 }

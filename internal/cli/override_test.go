@@ -129,11 +129,16 @@ func TestOrderCommands(t *testing.T) {
 
 func TestInvalidOrderCommands(t *testing.T) {
 	tests := map[string]string{
-		"weight web 192.0.2.11 65536": `weight "65536" is neither a number from 0 to 65535 nor "configured"`,
-		"weight web 192.0.2.11 -- -1": `weight "-1" is neither`,
-		"weight web 192.0.2.11 -1":    "-1: negative numbers are not allowed",
-		"weight web 192.0.2.11":       "missing argument WEIGHT (usage: haldir weight SERVICE REAL WEIGHT)",
-		"drain web":                   "missing argument REAL (usage: haldir drain SERVICE REAL)",
+		"weight web 192.0.2.11 65536":   `weight "65536" is neither a number from 0 to 65535 nor "configured"`,
+		"weight web 192.0.2.11 -- -1":   `weight "-1" is neither`,
+		"weight web 192.0.2.11 -1":      "-1: negative numbers are not allowed",
+		"weight web 192.0.2.11":         "missing argument WEIGHT (usage: haldir weight SERVICE REAL WEIGHT)",
+		"drain web":                     `missing argument REAL: "web" is not the address of a real server`,
+		"drain":                         "missing argument REAL",
+		"drain web 192.0.2.11 more":     `unexpected argument "more"`,
+		"drain web 192.0.2.11 --force":  "--force is not needed",
+		"enable ::1 --timeout 1m":       "--timeout needs --wait",
+		"enable ::1 --wait --timeout 0": "must be more than 0",
 	}
 	for line, want := range tests {
 		status, _, stderr, orders := runOrder(t, scriptedBackend{}, strings.Fields(line)...)

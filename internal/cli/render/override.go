@@ -78,7 +78,8 @@ func aboutOther(o api.Partnership, done, missed string) string {
 }
 
 // Drained describes the result of a drain.
-func Drained(server api.Server, d api.Override) string {
+func Drained(server api.Server) string {
+	d := server.Draining()
 	how := "gets no new connections; this node does not have the address, so there are none to wait for"
 	took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits)
 	switch {
@@ -87,7 +88,45 @@ func Drained(server api.Server, d api.Override) string {
 	case !d.Ended.IsZero():
 		how = fmt.Sprintf("removed after %s; no connection was cut", took)
 	}
-	return fmt.Sprintf("%s %s: %s%s\n", server.Service, server.Real, how, Others(server.Others))
+	return fmt.Sprintf("%s %s: %s%s", server.Service, server.Real, how, Others(server.Others))
+}
+
+// Returned describes a server for whose return a command has waited.
+func Returned(server api.Server) string {
+	if len(server.Members) == 0 || len(server.Members[0].TakenOut) > 0 {
+		return Server(server)
+	}
+	m := server.Members[0]
+	check := "has passed its checks"
+	if m.Health == api.HealthUnchecked {
+		check = "has no check to wait for"
+	}
+	clients := m.Node + " sends it clients"
+	switch {
+	case !m.Master:
+		clients = "this node does not have the address"
+	case m.Idle:
+		clients = "it gets no clients, because it has the weight 0 on " + m.Node
+	}
+	missed := slicesx.Filter(server.Others, func(o api.Partnership) bool { return o.Problem != "" })
+	return fmt.Sprintf("%s %s: %s; %s%s", server.Service, server.Real, check, clients, Others(missed))
+}
+
+// LostQuorum returns a warning for each server that an order has taken out although its service needed it.
+func LostQuorum(servers []api.Server) (text string) {
+	for _, s := range servers {
+		if s.WasNeeded {
+			text += fmt.Sprintf("warning: without %s, too few real servers of %s are up, so it has no quorum\n",
+				s.Real, s.Service)
+		}
+	}
+	return text
+}
+
+// NeededBy returns the reason why a machine was not taken out.
+func NeededBy(machine string, services []string) string {
+	return fmt.Sprintf("without %s, too few real servers of %s would be up for the quorum; nothing was changed "+
+		"(remedy: bring the others back, see haldir status; or use --force)", machine, phrase.List(services, maxListed))
 }
 
 // DrainProgress returns the progress line of a drain. The parameter peak is the largest number of connections so far.

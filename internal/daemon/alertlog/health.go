@@ -41,6 +41,7 @@ func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
 	logger.checks = append(logger.checks, line{
 		sentence: newSentence(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
 		services: p.Users[v.ID],
+		check:    v.ID,
 	})
 }
 
@@ -66,6 +67,20 @@ func (logger *Logger) checkLines(v nodeview.View) []line {
 		}
 	}
 	return lines
+}
+
+// ExcuseTakenOut lowers the level of the recorded checks of servers that are drained or disabled. Their restart is
+// planned work.
+func (logger *Logger) ExcuseTakenOut(c *config.Config, p *desired.Probes, overrides desired.Overrides) {
+	if len(logger.checks) == 0 || len(overrides) == 0 {
+		return
+	}
+	inUse := p.OfServersInUse(c, overrides)
+	for i, l := range logger.checks {
+		if !inUse[l.check] {
+			logger.checks[i].level = slog.LevelInfo
+		}
+	}
 }
 
 // poolMessages has the message for each state of a pool that is a failure.

@@ -106,6 +106,7 @@ func newSentence(level slog.Level, message string, attrs ...attr) sentence {
 type line struct {
 	sentence
 	routers, services, addresses []string
+	check                        string // the ID of the health check that the line is about, if any
 }
 
 // about returns a sentence as a line about a virtual router.

@@ -194,6 +194,13 @@ func TestFailedRealServerIsAWarning(t *testing.T) {
 	logger.wantLine("INFO", id)
 	logger.Pool(service, service.Listen[0], desired.Pool{State: api.PoolBelow, All: 200})
 	logger.wantLine("WARN", "address=192.0.2.100:80", "weight 0 of 2 is up")
+
+	for drained, level := range map[string]string{"192.0.2.11": "INFO", "192.0.2.12": "WARN"} {
+		overrides := desired.Overrides{{Service: "web", Real: drained, Override: api.Override{What: "drain"}}}
+		logger.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down})
+		logger.ExcuseTakenOut(logger.v.Config, probes, overrides)
+		logger.wantLine(level, id)
+	}
 }
 
 func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {

@@ -72,10 +72,7 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 	if i := slices.Index(names, name); i >= 0 {
 		return s, s.Real[i], nil
 	}
-	matches := func(r config.Real) bool {
-		return r.Address.String() == name || withListenersPort(s, r, name)
-	}
-	found := slicesx.Filter(s.Real, matches)
+	found := realsNamed(s, name)
 	switch len(found) {
 	case 1:
 		return s, found[0], nil
@@ -85,6 +82,13 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 	}
 	return s, config.Real{}, api.Invalid("service %q has several real servers %s; name one of: %s",
 		service, name, safetext.List(names))
+}
+
+// realsNamed returns all real servers of a service that a result of realName can mean.
+func realsNamed(s config.Service, name string) []config.Real {
+	return slicesx.Filter(s.Real, func(r config.Real) bool {
+		return r.String() == name || r.Address.String() == name || withListenersPort(s, r, name)
+	})
 }
 
 // realName returns the usual spelling of an address that an operator has typed, with or without a port.
@@ -152,7 +156,7 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		o.What = api.OverrideWeight
 		o.Weight = order.Weight
 	case "undrain", "enable", "configured":
-		o.What = revokes[order.Action]
+		o.What = api.RevokedBy(order.Action)
 		o.Revoked = true
 		if !slices.ContainsFunc(all, same) {
 			return all, false, nil
@@ -165,21 +169,14 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 	return append(others, o), true, nil
 }
 
-// revokes maps an action to the override that it ends.
-var revokes = map[string]string{
-	"undrain":    api.OverrideDrain,
-	"enable":     api.OverrideDisable,
-	"configured": api.OverrideWeight,
-}
-
 // Revocation returns the record of an order that ends an override, whether or not this node has that override. For
 // other orders it returns nothing.
 func Revocation(c *config.Config, order api.Order, by string, now time.Time) Overrides {
 	s, real, err := FindReal(c, order.Service, order.Real)
-	if err != nil || revokes[order.Action] == "" {
+	if err != nil || api.RevokedBy(order.Action) == "" {
 		return nil
 	}
-	o := api.Override{What: revokes[order.Action], By: by, At: now.Round(0), Reason: order.Reason}
+	o := api.Override{What: api.RevokedBy(order.Action), By: by, At: now.Round(0), Reason: order.Reason}
 	return Overrides{{Service: s.Name, Real: real.String(), Override: o, Stamp: order.Stamp, Revoked: true}}
 }
 

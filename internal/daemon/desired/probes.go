@@ -254,3 +254,23 @@ func (p *Probes) TargetsOfAddress(cfg *config.Config, wanted netip.AddrPort) []h
 	}
 	return found
 }
+
+// OfServersInUse returns the IDs of the checks of all real servers that no operator has drained or disabled.
+func (p *Probes) OfServersInUse(cfg *config.Config, overrides Overrides) map[string]bool {
+	ids := make(map[string]bool)
+	for listen, s := range config.Listeners(cfg.Services) {
+		s := s.At(listen)
+		for i, real := range s.Real {
+			var m member
+			m.apply(overrides.Of(s.Name, real))
+			if m.mode != serving {
+				continue
+			}
+			ids[p.ReachOf(&s, i, listen)] = true
+			for _, t := range p.TargetsAt(&s, i, listen) {
+				ids[t.ID] = true
+			}
+		}
+	}
+	return ids
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -24,33 +25,25 @@ const (
 	saveTimeout = 5 * time.Second
 )
 
-// Order implements api.Backend. It applies an order before it saves it, so that a disk that does
-// not answer cannot keep a server in the pool.
+// Order implements api.Backend.
 func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error) {
 	d := b.d
-	by := api.CallerOf(ctx).String()
 	order.Reason = safetext.Line(order.Reason, api.MaxReason)
-	changed := false
+	var by string
+	var needed bool
 	var cut []desired.RemovedDest // the removed servers whose drain this order ends
-	err := d.doErr(ctx, func() error {
-		if d.pairSync.Keyed() {
-			by += " on " + d.index.Config.Node
-		}
+	caller := api.CallerOf(ctx)
+	err := d.do(ctx, func() {
+		by = d.operator(caller)
 		cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order)
 		if len(cut) > 0 {
 			d.record(d.overrides.Note(order, by))
 			d.markStale()
-			return nil
+		} else if api.TakesOut(order.Action) {
+			request := api.MembersRequest{Service: order.Service, Addresses: []string{order.Real}}
+			members, _ := d.members(request) // obey reports an unknown server
+			needed = slices.ContainsFunc(members, func(m desired.Member) bool { return m.Needed })
 		}
-		events, err := d.overrides.Apply(d.view(time.Now()), order, by)
-		if err != nil {
-			return err
-		}
-		changed = len(events) > 0
-		for _, e := range events {
-			d.record(e)
-		}
-		return nil
 	})
 	if err != nil {
 		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
@@ -58,19 +51,64 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 	if len(cut) > 0 {
 		return b.awaitCut(ctx, order, by, cut)
 	}
+	servers, err := b.obey(ctx, []api.Order{order})
+	if err != nil {
+		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	servers[0].WasNeeded = needed
+	return servers[0], nil
+}
+
+// operator returns the author of an override.
+func (d *Director) operator(caller api.Caller) string {
+	if d.pairSync.Keyed() {
+		return caller.String() + " on " + d.index.Config.Node
+	}
+	return caller.String()
+}
+
+// obey follows orders that differ only in their servers, and returns the states of these. It applies the orders before
+// it saves them, so that a disk that does not answer cannot keep a server in the pool.
+func (b backend) obey(ctx context.Context, orders []api.Order) ([]api.Server, error) {
+	d := b.d
+	caller := api.CallerOf(ctx)
+	changed := make([]bool, len(orders))
+	err := d.doErr(ctx, func() error {
+		v := d.view(time.Now())
+		for i, order := range orders {
+			events, err := d.overrides.Apply(v, order, d.operator(caller))
+			if err != nil {
+				return err
+			}
+			changed[i] = len(events) > 0
+			for _, e := range events {
+				d.record(e)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
 	var others []api.Partnership
-	if !order.Here {
+	if !orders[0].Here {
 		others = d.pairSync.ExchangeAll(ctx)
 	}
-	if changed {
+	if slices.Contains(changed, true) {
 		if err := b.awaitOverrides(ctx); err != nil {
-			return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+			return nil, err
 		}
 	}
-	server, err := b.Server(ctx, order.Service, order.Real)
-	server.Changed = changed
-	server.Others = others
-	return server, err
+	servers := make([]api.Server, len(orders))
+	for i, order := range orders {
+		servers[i], err = b.Server(ctx, order.Service, order.Real)
+		if err != nil {
+			return nil, err
+		}
+		servers[i].Changed = changed[i]
+		servers[i].Others = others
+	}
+	return servers, nil
 }
 
 // awaitCut waits until the IPVS entries of a removed server that an operator has disabled are deleted.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -22,6 +23,10 @@ type drains struct {
 	services   []ipvsctl.ServiceKey
 	wake       chan struct{}
 	activities desired.Activities // of the servers in these services
+
+	// ordering is held outside the loop, from the test of a quorum until the order is shared. Otherwise two orders at
+	// the same time could each count on the other's server.
+	ordering sync.Mutex
 }
 
 func newDrains() drains {

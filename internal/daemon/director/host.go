@@ -67,6 +67,7 @@ func (d *Director) deriveState(now time.Time) {
 	}
 	d.drains.failed = state.Failed
 	d.drains.watch(d.overrides.Draining(d.index.Config))
+	d.alertLog.ExcuseTakenOut(c, in.Probes, in.Overrides)
 	reportPools(d.env, d.alertLog, c.Services, h.desired.Pools, state.Pools)
 
 	h.generation++

@@ -2,11 +2,16 @@ package director
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // pairSyncNode implements pairsync.Node.
@@ -33,6 +38,30 @@ func (n pairSyncNode) RereadAdvertKeys(ctx context.Context) {
 		}
 		return nil
 	})
+}
+
+func (n pairSyncNode) ReadMembers(ctx context.Context, request api.MembersRequest) ([]api.Member, error) {
+	d := n.d
+	var members []desired.Member
+	err := d.doErr(ctx, func() (err error) {
+		members, err = d.members(request)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	keys := slicesx.Map(members, func(m desired.Member) ipvsctl.ServiceKey { return m.ServiceKey })
+	live, err := readServices(ctx, d.Host, slices.Compact(keys))
+	if err != nil {
+		return nil, fmt.Errorf("reading the servers from the kernel: %w", err)
+	}
+	return slicesx.Map(members, func(m desired.Member) api.Member {
+		service, _ := live.Find(m.ServiceKey)
+		if dest := desired.FindDest(service, m.DestKey); dest != nil {
+			m.Weight = &dest.Weight
+		}
+		return m.Member
+	}), nil
 }
 
 // sharedNumbers shares the sequence numbers of signed adverts. It implements pairsync.Shared.

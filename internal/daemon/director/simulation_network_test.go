@@ -130,6 +130,10 @@ func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	return call(ctx, c, "keep", noRequest, keep)
 }
 
+func (c simulatedClient) Members(ctx context.Context, r api.MembersRequest) (api.Members, error) {
+	return call(ctx, c, "members", r, api.Partner.Members)
+}
+
 // dial returns the link of the other director, if both live and have the same key.
 func (c simulatedClient) dial(ctx context.Context) (to *simulatedLink, err error) {
 	l := c.from

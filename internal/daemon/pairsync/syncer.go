@@ -28,6 +28,8 @@ type Node interface {
 	Visit(ctx context.Context, f func(nodeview.View, *override.Store) error) error
 	// RereadAdvertKeys makes the speaker use a changed key file.
 	RereadAdvertKeys(ctx context.Context)
+	// ReadMembers returns the place of real servers in the pools and the kernel of this node.
+	ReadMembers(ctx context.Context, request api.MembersRequest) ([]api.Member, error)
 }
 
 // Shared is one kind of records in the exchange.

@@ -37,6 +37,10 @@ func (n fakeNode) Visit(_ context.Context, f func(nodeview.View, *override.Store
 
 func (fakeNode) RereadAdvertKeys(context.Context) {}
 
+func (fakeNode) ReadMembers(context.Context, api.MembersRequest) ([]api.Member, error) {
+	return nil, nil
+}
+
 func fakePair(t *testing.T) (*Syncer, fakeNode) {
 	log := slog.New(slog.DiscardHandler)
 	v := nodeview.View{Index: nodeview.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}

@@ -254,3 +254,7 @@ func TestNodeThatWasAwayDoesNotFollowAfterAChangeOfOneNode(t *testing.T) {
 		}
 	})
 }
+
+func (n *testNode) ReadMembers(context.Context, api.MembersRequest) ([]api.Member, error) {
+	return nil, nil
+}

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+const (
+	// drainPollInterval is how often a command reads the connections or the server for which it waits.
+	drainPollInterval = 500 * time.Millisecond
+	// takeoverTimeout is how long a drain waits for this node to replace a master that no longer answers.
+	takeoverTimeout = 15 * time.Second
+)
+
+func newDrain(out output) *cobra.Command {
+	c := &overrideCommand{output: out}
+	var timeout time.Duration
+	var noWait bool
+	cmd := &cobra.Command{
+		Use:   "drain" + serverArguments,
+		Short: "Remove a real server when its connections have ended",
+		Long: `Stop sending new connections to a real server, wait until the open ones have ended,
+and remove it. New connections go to other servers, even if the service is persistent.
+The drain continues if you interrupt this command, and lasts across restarts and
+reloads, until ` + "`haldir undrain`" + `. With a pair key (see haldir pair key), it holds on
+both nodes, and this command waits on either. Otherwise drain the server on the other
+node too, or a takeover brings it back.` + machineHelp + quorumHelp + `
+
+Exit status 0: the server was removed. 1: another user ended the drain, or the other
+node runs but cannot be reached. With SERVICE, also if the deadline cut connections.`,
+		Example: "  haldir drain 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
+	}
+	cmd.Flags().DurationVar(&timeout, "timeout", 0,
+		"cut the remaining connections after this time (default: the drain time of the service; negative: never)")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
+	return c.withServers(cmd, func(ctx context.Context) error {
+		c.order.Timeout = api.MillisecondsOf(timeout)
+		if timeout == 0 && cmd.Flags().Changed("timeout") {
+			c.order.Timeout = api.MillisecondsOf(time.Microsecond) // zero would mean the drain time of the service
+		}
+		if noWait {
+			return c.sendAndPrint(ctx)
+		}
+		return c.drain(ctx)
+	})
+}
+
+// drain starts the drains of all servers together, and waits until each has ended.
+func (c *overrideCommand) drain(ctx context.Context) error {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	servers, err := c.send(ctx)
+	if err != nil {
+		return err
+	}
+	for i, ordered := range servers {
+		servers[i], err = c.awaitDrain(ctx, ordered)
+		if err != nil {
+			return err
+		}
+		servers[i].Others = ordered.Others
+		servers[i].WasNeeded = ordered.WasNeeded
+	}
+	// A machine often has a connection without an end, which must not stop each deployment.
+	success := c.wholeMachine || servers[0].Draining().Left == 0
+	return cmp.Or(c.printServers(servers, render.Drained), failUnless(success))
+}
+
+// awaitDrain shows the progress of a drain until it ends, and returns the last state of its server.
+func (c *overrideCommand) awaitDrain(ctx context.Context, server api.Server) (api.Server, error) {
+	defer showProgress(c.stderr, "")
+	name := server.Service + " " + server.Real
+	var peak uint32        // the largest number of connections so far
+	var informed time.Time // when the node with the connections last answered
+	for pause := time.Duration(0); ; pause = drainPollInterval {
+		d := server.Draining()
+		missed := render.Missed(server.Others)
+		switch {
+		case d == nil:
+			return server, fmt.Errorf("another user ended the drain of %s", name)
+		case !d.Ended.IsZero():
+			return server, nil
+		case server.Master:
+			informed = time.Now()
+			peak = max(peak, server.Active+server.Inactive)
+			showProgress(c.stderr, render.DrainProgress(server, *d, peak))
+		case len(server.Others) == 0: // the drain concerns only this node, which has no connections
+			return server, nil
+		case missed == "":
+			informed = time.Now()
+			showProgress(c.stderr, fmt.Sprintf("draining %s: waiting for the connections on the other node", name))
+		case time.Since(informed) > takeoverTimeout:
+			return server, fmt.Errorf("%s is draining, but this node does not have its connections, and cannot ask %s",
+				name, missed)
+		}
+
+		if syncx.Sleep(ctx, pause) != nil {
+			return server, fmt.Errorf("interrupted; %s is still draining (haldir undrain stops that)", c.subject())
+		}
+		next, err := c.client().Server(ctx, server.Service, server.Real)
+		switch {
+		case err == nil:
+			server = next
+		case ctx.Err() != nil: // the next round reports the interrupt
+		default:
+			return server, fmt.Errorf("%w (the drain continues once haldir runs)", err)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package desired
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+func TestSelectFindsAMachineInAllServices(t *testing.T) {
+	c := configtest.DualStack("lvs1")
+	admin := config.Real{Address: c.Services[0].Real[0].Address, Port: 8080}
+	c.Services = append(c.Services, config.Service{Name: "admin", Real: []config.Real{admin}})
+	for addresses, want := range map[string]int{
+		"192.0.2.11":                2,
+		"192.0.2.11 192.0.2.11":     2,
+		"192.0.2.11:8080":           1,
+		"192.0.2.11 [2001:DB8::11]": 3,
+		"192.0.2.11 192.0.2.99":     0,
+		"":                          0,
+	} {
+		got, err := Select(c, api.MembersRequest{Addresses: strings.Fields(addresses)})
+		if len(got) != want || errors.Is(err, api.ErrInvalid) != (want == 0) {
+			t.Errorf("%q: %v, %v, want %d servers", addresses, got, err, want)
+		}
+	}
+}
+
+func TestPoolNeedsItsFirstServer(t *testing.T) {
+	for _, c := range []struct {
+		policy config.Pool
+		health string
+		needed bool
+	}{
+		{config.Pool{Quorum: 1}, "uu", false},
+		{config.Pool{Quorum: 1}, "ud", true},
+		{config.Pool{Quorum: 1}, "u?", true},
+		{config.Pool{Quorum: 1}, "dd", false},
+		{config.Pool{Quorum: 2}, "uu", true},
+		{config.Pool{Quorum: 2}, "ud", true},
+		{config.Pool{Quorum: 2}, "du", false},
+		{config.Pool{Quorum: 2, Hysteresis: 1}, "uu", false},
+		{config.Pool{Quorum: 1, Sorry: sorryServer}, "u", true},
+		{config.Pool{Quorum: 1, Panic: 1}, "ud", true},
+		{config.Pool{Quorum: 1, Panic: 1}, "dd", false},
+		{config.Pool{Quorum: 1, Panic: 1}, "d", true},
+	} {
+		if got := needs(c.policy, servers(c.health), []int{0}, QuorumMet, noon); got != c.needed {
+			t.Errorf("%s with %+v: needed is %v", c.health, c.policy, got)
+		}
+	}
+}
+
+func TestPassCountsFromTheStartOfTheLastCheck(t *testing.T) {
+	const up = healthcheck.Up
+	passed := healthcheck.Verdict{Status: up, Checked: noon, Duration: time.Second}
+	targets := []healthcheck.Target{{ID: "passed"}, {ID: "other"}}
+	for name, other := range map[string]healthcheck.Verdict{
+		"just stopped": {Status: up, Checked: noon, Falling: 1},
+		"still rising": {Status: healthcheck.Down, Checked: noon, Rising: 1},
+		"remembered":   {Status: up, Checked: noon, Known: true},
+		"inconclusive": {Status: up, Checked: noon, Reason: healthcheck.ReasonResources},
+	} {
+		health := map[string]healthcheck.Verdict{"passed": passed, "other": other}
+		if began := passBegan(lastChecks("all", targets, health)); !began.IsZero() {
+			t.Errorf("%s counts as a pass", name)
+		}
+		if began := passBegan(lastChecks("any", targets, health)); !began.Equal(noon.Add(-time.Second)) {
+			t.Errorf("beside %s, the pass began at %v", name, began)
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package director
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// maxMachineOrders limits the overrides of one order. The loop applies them in one turn, and the other director must
+// learn of each revocation.
+const maxMachineOrders = 500
+
+// Machine implements api.Backend. The checks of the master decide about the quorum or, if that node cannot be asked,
+// those of this node.
+func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machine, error) {
+	takesOut := api.TakesOut(order.Action)
+	if returns := api.TakesOut(api.RevokedBy(order.Action)); !takesOut && !returns {
+		return api.Machine{}, api.Invalid("unknown action %q: drain, undrain, disable, enable", order.Action)
+	}
+	order.Reason = safetext.Line(order.Reason, api.MaxReason)
+	b.d.drains.ordering.Lock()
+	defer b.d.drains.ordering.Unlock()
+	found, err := b.Members(ctx, api.MembersRequest{Addresses: order.Addresses, Here: true})
+	servedElsewhere := slices.ContainsFunc(found.Members, func(m api.Member) bool { return !m.Master })
+	if servedElsewhere && takesOut { // the master does not wait for its backup here
+		found, err = b.Members(ctx, api.MembersRequest{Addresses: order.Addresses, Here: order.Here})
+	}
+	if err != nil {
+		return api.Machine{}, err
+	}
+
+	var orders []api.Order
+	var needing []string // the services that need the machine
+	for _, m := range found.Members {
+		if next := order.For(m.Service, m.Real); !slices.Contains(orders, next) {
+			orders = append(orders, next)
+		}
+		if len(orders) > maxMachineOrders {
+			return api.Machine{}, api.Invalid("one command can change at most %d real servers "+
+				"(remedy: name fewer addresses, or each service)", maxMachineOrders)
+		}
+		if m.Needed && takesOut {
+			needing = append(needing, m.Service)
+		}
+	}
+	if len(orders) == 0 {
+		return api.Machine{}, api.Invalid("no listener uses %s", safetext.List(order.Addresses))
+	}
+	if len(needing) > 0 && !order.Force {
+		return api.Machine{Servers: []api.Server{}, Refused: slices.Compact(needing)}, nil
+	}
+	servers, err := b.obey(ctx, orders)
+	if err != nil {
+		return api.Machine{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	for i, s := range servers {
+		servers[i].WasNeeded = slices.Contains(needing, s.Service)
+	}
+	return api.Machine{Servers: servers}, nil
+}
+
+// Members implements api.Backend.
+func (b backend) Members(ctx context.Context, request api.MembersRequest) (api.Members, error) {
+	return b.d.pairSync.MembersAtMasters(ctx, request)
+}
+
+// members returns the place of real servers in the pools of this node.
+func (d *Director) members(request api.MembersRequest) ([]desired.Member, error) {
+	selected, err := desired.Select(d.index.Config, request)
+	if err != nil {
+		return nil, err
+	}
+	in := desired.Inputs{
+		Config:    d.index.Config,
+		Roles:     d.roles.byName,
+		Health:    d.health.verdicts,
+		Pools:     d.host.desired.Pools,
+		Probes:    d.health.probes,
+		Overrides: d.overrides.Active(),
+		Now:       time.Now(),
+	}
+	return in.Members(selected, d.host.desired.Table), nil
+}

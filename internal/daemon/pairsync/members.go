@@ -1,0 +1,61 @@
+package pairsync
+
+import (
+	"context"
+	"errors"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Members implements api.Partner.
+func (p *Syncer) Members(ctx context.Context, request api.MembersRequest) (api.Members, error) {
+	members, err := p.node.ReadMembers(ctx, request)
+	return api.Members{Members: members}, err
+}
+
+// MembersAtMasters is like Members, but replaces the entries of each listener that a partner serves with its entries.
+func (p *Syncer) MembersAtMasters(ctx context.Context, request api.MembersRequest) (api.Members, error) {
+	all, err := p.Members(ctx, request)
+	if err != nil || request.Here {
+		return all, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	last := p.last.Load()
+	for _, partner := range last.results {
+		other, reached := slicesx.Find(last.reached, func(other peermsg.Peer) bool { return other.Node == partner.Node })
+		if reached {
+			switch theirs, err := p.link.Client(other, "").Members(ctx, request); {
+			case errors.Is(err, api.ErrTooOld):
+				partner.Problem = api.PartnerTooOld
+			case err != nil:
+				partner.Problem = reason(err)
+			default:
+				preferMasters(all.Members, theirs.Members)
+			}
+		}
+		all.Others = append(all.Others, partner)
+	}
+	return all, nil
+}
+
+// preferMasters replaces each of our entries for which only the other node is master. Of the entry that is not used,
+// it keeps the health.
+func preferMasters(ours, theirs []api.Member) {
+	type place struct{ service, listen, real string }
+	byPlace := make(map[place]api.Member, len(theirs))
+	for _, m := range theirs {
+		byPlace[place{m.Service, m.Listen, m.Real}] = m
+	}
+	for i, m := range ours {
+		unused, found := byPlace[place{m.Service, m.Listen, m.Real}]
+		if unused.Master && !m.Master {
+			ours[i], unused = unused, m
+		}
+		if found && !api.Healthy(unused.Health) {
+			ours[i].NotUpOn = append(m.NotUpOn, unused.Node)
+		}
+	}
+}
