@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -262,6 +263,11 @@ func (t *translator) misc(c *statement, b *block) bool {
 	words = t.runnable(line, words, user)
 	if words == nil {
 		return false
+	}
+	if hasStop(words, t.read(words[0])) {
+		t.notes.urgent(line.Place, path.Base(words[0]),
+			"stops keepalived, which no longer moves the addresses: replace that command with `exit 1`, "+
+				`and track the service with { service = "NAME", below = "quorum" }`)
 	}
 	b.text(line.Place, "type", "exec")
 	b.set(line.Place, "command", quoteList(words))

@@ -66,6 +66,9 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 		t.translate()
 		reportUntranslated(t.root, ns)
 	}
+	if len(nodes) == 1 {
+		nodes[0].reportOwnValues(others)
+	}
 	blocks := merge(nodes, others, ns)
 	return finish("keepalived", sources[0].Name, blocks, ns)
 }

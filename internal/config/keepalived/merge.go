@@ -365,6 +365,11 @@ func (t *translator) mergeNonRouters(other *translator) {
 		theirs.remove("name")
 		own.adopt(theirs, other.Node, t.notes, "name")
 	}
+	for _, svc := range t.services {
+		if other.sameService(svc) == nil && svc.leftOut == "" {
+			t.notes.differs(svc.Place, "virtual_server", "is missing on %s, and now applies to all nodes", other.Node)
+		}
+	}
 	for _, svc := range other.services {
 		if own := t.sameService(svc); own != nil {
 			combine(own.block, svc.block)
@@ -381,8 +386,16 @@ func (t *translator) mergeNonRouters(other *translator) {
 			t.groups = append(t.groups, g)
 		}
 	}
-	t.sync = cmp.Or(t.sync, other.sync)
-	t.timeouts = cmp.Or(t.timeouts, other.timeouts)
+	t.sync = t.mergeGlobal(t.sync, other.sync, other.Node)
+	t.timeouts = t.mergeGlobal(t.timeouts, other.timeouts, other.Node)
+}
+
+// mergeGlobal combines a global table with that of another node, and reports different values. Either may be nil.
+func (t *translator) mergeGlobal(own, theirs *block, node string) *block {
+	if own != nil && theirs != nil {
+		own.adopt(theirs, node, t.notes)
+	}
+	return cmp.Or(own, theirs)
 }
 
 // checkPeers ensures that the list of peers contains the addresses of all nodes, or reports that some might be missing.

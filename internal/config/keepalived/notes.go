@@ -44,6 +44,7 @@ type Note struct {
 	Places []Place
 	About  []string // words or values of the files
 	Text   string
+	urgent bool // see notes.urgent
 }
 
 // maxListed is how many places or words a note lists.
@@ -78,7 +79,8 @@ func listed(all []string) string {
 type notes []Note
 
 // add adds a note for a line. The parameter about quotes the word or value of that line to which the text refers.
-func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
+// The result is valid until the next call.
+func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) *Note {
 	text := fmt.Sprintf(format, args...)
 	i := slices.IndexFunc(*ns, func(n Note) bool { return n.Kind == kind && n.Text == text })
 	if i < 0 {
@@ -93,6 +95,13 @@ func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
 	if !slices.Contains(n.About, about) {
 		n.About = append(n.About, about)
 	}
+	return n
+}
+
+// urgent is like todo, for something without which the addresses may never move. The report begins with it.
+func (ns *notes) urgent(at Place, about, format string, args ...any) {
+	n := ns.add(Do, at, about, format, args...)
+	n.urgent = true
 }
 
 // todo adds a note on something that the user has to decide or do.
@@ -105,11 +114,17 @@ func (ns *notes) differs(at Place, about, format string, args ...any) {
 	ns.add(Differs, at, about, format, args...)
 }
 
-// sorted returns the report in the order of kinds, files and lines.
+// sorted returns the report in the order of kinds, files and lines, but the urgent notes first.
 func (ns *notes) sorted() []Note {
+	rank := func(n Note) Kind {
+		if n.urgent {
+			return Do - 1
+		}
+		return n.Kind
+	}
 	return slices.SortedStableFunc(slices.Values(*ns), func(a, b Note) int {
 		return cmp.Or(
-			cmp.Compare(a.Kind, b.Kind),
+			cmp.Compare(rank(a), rank(b)),
 			cmp.Compare(a.Places[0].File, b.Places[0].File),
 			cmp.Compare(a.Places[0].Line, b.Places[0].Line),
 		)

@@ -99,6 +99,7 @@ func (t *translator) onFailure(s *statement, svc *service) {
 		}
 	}
 	if len(cut) == len(svc.real) {
+		t.reportCut(s, svc)
 		return
 	}
 	svc.text(s.Place, "on_failure", "quiesce")
@@ -106,6 +107,17 @@ func (t *translator) onFailure(s *statement, svc *service) {
 		t.notes.todo(r.Place, r.from.text(),
 			"now keeps its connections when it fails, because inhibit_on_failure applies to a whole service: "+
 				"if its clients would hang, remove on_failure")
+	}
+}
+
+// reportCut adds a note for a service whose failed servers lose TCP connections that keepalived might keep.
+func (t *translator) reportCut(s *statement, svc *service) {
+	isTCP := svc.item("protocol") == nil // the default
+	checked := slices.ContainsFunc(svc.real, func(r *real) bool { return len(r.checks) > 0 })
+	if isTCP && checked && t.root != nil {
+		t.notes.differs(s.Place, s.name,
+			"a server that fails its check loses its connections at once, while under keepalived they outlive "+
+				`a short removal. on_failure = "drain" keeps them for the service's drain time`)
 	}
 }
 

@@ -132,12 +132,20 @@ func (t *translator) real(vs *statement, s *server, svc *service) *real {
 		return nil
 	}
 	r := &real{block: newBlock(s.Place, "[[service.real]]"), from: s}
-	if t.isOnlyRealServer(vs) {
+	// To stop keepalived helps only if the other node has a different server.
+	decidesTakeover := len(vs.named("real_server")) == 1 && svc.stopHook != nil
+	switch {
+	case t.isOnlyRealServer(vs):
 		r.text(s.Place, "address", "local")
 		t.notes.todo(s.Place, s.text(),
 			"differs between the nodes, and became \"local\", the node itself: "+
 				"if it is not, list the real servers of all nodes instead")
-	} else {
+	case decidesTakeover && len(t.others) == 0 && !s.local:
+		r.text(s.Place, "address", "local")
+		t.notes.todo(s.Place, s.text(),
+			"is the only real server, and its failure moves the addresses, so it became \"local\", the node itself: "+
+				"if it is not, list the real servers of all nodes instead")
+	default:
 		t.setAddress(r.block, "address", svc, s)
 	}
 

@@ -57,6 +57,14 @@ func (t *translator) virtualServer(s *statement) *service {
 	t.protocol(s, svc)
 	t.leaveOutRepetition(s, svc)
 
+	lost := s.get("quorum_down")
+	down := t.sharedProgram(reals, "notify_down")
+	for _, program := range []*statement{lost, down} {
+		if t.stopsKeepalived(program) {
+			svc.stopHook = program
+		}
+	}
+
 	servers := t.realServers(s, svc)
 	sorry := t.sorryServer(s, svc)
 	t.forwarding(s, svc, servers, sorry)
@@ -70,13 +78,6 @@ func (t *translator) virtualServer(s *statement) *service {
 	}
 	t.pool(s, svc, sorry)
 
-	lost := s.get("quorum_down")
-	down := t.sharedProgram(reals, "notify_down")
-	for _, program := range []*statement{lost, down} {
-		if t.stopsKeepalived(program) {
-			svc.stopHook = program
-		}
-	}
 	t.hooks(s.Place, svc.block, "[service.notify]",
 		hook{"quorum_lost", lost},
 		hook{"quorum_regained", s.get("quorum_up")},

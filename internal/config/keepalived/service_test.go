@@ -68,10 +68,11 @@ func TestVirtualServers(t *testing.T) {
 		},
 		{name: "a keyword without a value", lines: "quorum\n" + first, says: "quorum: has no value"},
 	}
-	_, usual := imported(t, instance, nil)
+	_, usual := importPair(t, instance, instance)
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			text, report := imported(t, instance+directService("192.0.2.1 80", test.lines), nil)
+			file := instance + directService("192.0.2.1 80", test.lines)
+			text, report := importPair(t, file, file)
 			wantAll(t, text, test.want)
 			wantAll(t, report, test.says)
 			if test.not != "" {

@@ -246,10 +246,10 @@ func (t *translator) script(d *statement, tr *tracker) bool {
 	}
 	if t.stopsKeepalived(line) {
 		tr.fall = 1
-		t.notes.todo(line.Place, path.Base(words[0]),
+		t.notes.urgent(line.Place, path.Base(words[0]),
 			"stops keepalived, which no longer moves the addresses: "+
-				"the script must exit with a status other than 0 in this case. "+
-				"When it succeeds again, the node rejoins the election")
+				"replace that command with `exit 1`, or they may stay on a failed node. "+
+				"When the script succeeds again, the node rejoins the election")
 	}
 
 	words = t.runnable(line, words, user)
@@ -367,9 +367,10 @@ func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*track
 	return all
 }
 
-// hasSameSettings reports whether two trackers have the same weight, and fail after the same checks.
+// hasSameSettings reports whether two trackers have the same weight and options, and fail after the same checks.
 func (tr *tracker) hasSameSettings(other *tracker) bool {
-	return tr.weight == other.weight && tr.every == other.every && tr.fall == other.fall
+	sameChecks := tr.every == other.every && tr.fall == other.fall
+	return sameChecks && tr.weight == other.weight && slices.Equal(tr.options, other.options)
 }
 
 // perNodeScript returns a shell command that runs each node's own command. On a node without a command, it does nothing
