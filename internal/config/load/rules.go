@@ -56,6 +56,7 @@ func rules() []rule {
 		forEachRouter((*document).warnAddresses),
 		forEachRouter((*document).warnLabels),
 		forEachRouter((*document).warnNetworks),
+		forEachRouter((*document).warnCaptures),
 		forEachRouter((*document).warnIneffective),
 		forEachRouter((*document).warnDelayedWeights),
 		forEachRouter((*document).warnTrackedUnits),

@@ -150,6 +150,7 @@ func Compute(in Inputs) State {
 	}
 
 	slices.SortFunc(d.Failed, FailedDest.compare)
+	d.Routing.Routes = withBypasses(in.Config, d.Routing.Routes)
 	d.addAnycast(&in)
 	d.Table = in.addRemoved(d.Table)
 	for i := range d.Table {

@@ -94,7 +94,7 @@ func option(isSet bool, name string, value any) string {
 	return fmt.Sprintf(" %s %v", name, value)
 }
 
-// routeKey identifies a route: the kernel keeps only one route for each combination of these fields.
+// routeKey identifies a route: of the routes that agree in these fields, the kernel uses the first.
 type routeKey struct {
 	destination netip.Prefix
 	table       int
@@ -102,6 +102,10 @@ type routeKey struct {
 }
 
 func (r VirtualRoute) key() routeKey { return routeKey{r.Destination, r.Table, r.Metric} }
+
+// goesFirst reports whether r is put before another program's route with the same key. Such a route exists to change
+// the source of a route that the host has. With IPv6, the two would become one multipath route.
+func (r VirtualRoute) goesFirst() bool { return r.Source.Is4() }
 
 // withDefaults returns r with the kernel's defaults filled in.
 func (r VirtualRoute) withDefaults() VirtualRoute {
@@ -205,7 +209,7 @@ type RoutingResult struct {
 func (r RoutingResult) Err() error { return joinFailures(r.Failed) }
 
 var errRouteConflict = errors.New("another program's route has the same destination, table and metric " +
-	"(remedy: use a different metric)")
+	"(remedy: give that route a higher metric, or this one a lower one)")
 
 // routingChange adds, replaces or removes one route or rule.
 type routingChange struct {
@@ -250,7 +254,7 @@ func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals [
 		if exists && current.satisfies(route) {
 			continue
 		}
-		if exists && !current.ours {
+		if exists && !current.ours && !route.goesFirst() {
 			failed = append(failed, &ChangeError{Op: Adding, What: route.label(), Err: errRouteConflict})
 			continue
 		}
@@ -258,13 +262,14 @@ func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals [
 			what:     route.label(),
 			op:       Adding,
 			key:      key,
-			replaces: exists,
-			do:       func(k routingKernel) error { return k.setRoute(route, exists) },
+			replaces: current.ours,
+			do:       func(k routingKernel) error { return k.setRoute(route, current.ours) },
 		})
 	}
 
 	for _, h := range held {
-		if h.ours && !wanted[h.key()] {
+		shadowed := h.goesFirst() && h != inUse[h.key()]
+		if h.ours && (shadowed || !wanted[h.key()]) {
 			removals = append(removals, routingChange{
 				what: h.label(),
 				op:   Removing,
@@ -308,7 +313,7 @@ type routingKernel interface {
 	// slow if the host has many routes.
 	readRoutes(ctx context.Context, contested map[routeKey]bool) ([]heldRoute, error)
 	readRules(ctx context.Context) ([]heldRule, error)
-	// setRoute adds a route, or replaces the one with the same key.
+	// setRoute adds a route, or replaces the first one with the same key.
 	setRoute(r VirtualRoute, replace bool) error
 	removeRoute(r VirtualRoute) error
 	addRule(r VirtualRule) error

@@ -121,8 +121,15 @@ func (hostRouting) setRoute(r VirtualRoute, replace bool) error {
 	if err != nil {
 		return err
 	}
-	if replace {
+	if r.goesFirst() && r.Destination.Bits() == 0 && r.Gateway.IsValid() {
+		// The kernel alternates between default routes of one scope while the ARP entry of their gateway is stale.
+		route.Scope = netlink.SCOPE_SITE
+	}
+	switch {
+	case replace:
 		return netlink.RouteReplace(route)
+	case r.goesFirst():
+		return netlink.RouteAddEcmp(route) // for IPv4, this is "ip route prepend"
 	}
 	return netlink.RouteAdd(route)
 }
@@ -132,6 +139,7 @@ func (hostRouting) removeRoute(r VirtualRoute) error {
 	if err != nil {
 		return err
 	}
+	route.Scope = netlink.SCOPE_NOWHERE // matches any
 	return ignoreGone(netlink.RouteDel(route), unix.ESRCH)
 }
 

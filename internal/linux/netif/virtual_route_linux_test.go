@@ -104,7 +104,7 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 		t.Fatalf("result %+v, want 6 added", result)
 	}
 	tests := map[string]string{
-		"route show table 100":      "default via 192.0.2.254 dev vr0 proto 72 src 192.0.2.1",
+		"route show table 100":      "default via 192.0.2.254 dev vr0 proto 72 scope site src 192.0.2.1",
 		"route show proto 72":       "203.0.113.0/24 dev vr0 scope link metric 2",
 		"route show type blackhole": "blackhole 203.0.113.128/25 proto 72",
 		"-6 route show proto 72":    "2001:db8:1::/48 via 2001:db8::fe dev vr0 metric 1024 pref medium",
@@ -161,6 +161,36 @@ func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 		t.Errorf("route = %q, want %q", got, want)
 	}
 	trySetRouting(t, Routing{})
+}
+
+func TestARouteWithASourceGoesBeforeThatOfTheHost(t *testing.T) {
+	link, _ := newVeth(t, "vq0", "vq1")
+	addForeign(t, link, "192.0.2.1/24")
+	addForeign(t, link, "192.0.2.100/24")
+	addForeign(t, link, "192.0.2.101/24")
+	ip(t, strings.Fields("route add default via 192.0.2.9")...)
+	ip(t, strings.Fields("neighbour add 192.0.2.9 lladdr 02:00:00:00:00:09 dev vq0 nud stale")...)
+	before := ip(t, "route")
+	for _, source := range []string{"src 192.0.2.100", "src 192.0.2.101"} {
+		desired := Routing{Routes: []VirtualRoute{
+			route("0.0.0.0/0 via 192.0.2.9 " + source),
+			route("192.0.2.0/24 dev vq0 " + source),
+		}}
+		NewDirector().AddRouting(t.Context(), Routing{Routes: desired.Routes[:1]})
+		must(t, trySetRouting(t, desired).Err())
+		for _, to := range []string{"203.0.113.7", "203.0.113.8", "192.0.2.7"} {
+			if got := ip(t, "route", "get", to); !strings.Contains(got, source) {
+				t.Errorf("the kernel chooses %q, want %s", got, source)
+			}
+		}
+		if ours := ip(t, "route", "show", "proto", "72"); strings.Count(ours, "src") != 2 {
+			t.Errorf("our routes are %q, want two", ours)
+		}
+	}
+	must(t, trySetRouting(t, Routing{}).Err())
+	if after := ip(t, "route"); after != before {
+		t.Errorf("the routes are %q, want %q", after, before)
+	}
 }
 
 func TestInvalidRouteIsReported(t *testing.T) {
