@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -178,7 +179,7 @@ func (b *serviceBlock) assignToAnycast(block string) {
 		})
 		b.Stateless = false
 	}
-	if b.isSet("load") && b.child("load").Text != "always" {
+	if b.isSet("load") && !strings.EqualFold(b.child("load").Text, "always") {
 		b.found.add(b.at("load"), problem{message: "an anycast address has no master", legal: "leave it out"})
 	}
 }

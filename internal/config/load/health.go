@@ -43,7 +43,7 @@ func baseOf(own, base *table) *table {
 		return nil
 	}
 	baseType := base.textOf("type", defaultCheckType)
-	if own.has("type") && own.textOf("type", "") != baseType {
+	if own.has("type") && !strings.EqualFold(own.textOf("type", ""), baseType) {
 		return nil
 	}
 	return base

@@ -437,7 +437,7 @@ func versionBeside(n *syntax.Node) uint8 {
 	if version == nil {
 		return 3
 	}
-	if i, _ := version.Integer(); i == 2 || i == 3 {
+	if i, ok := wholeNumber(version); ok && (i == 2 || i == 3) {
 		return uint8(i)
 	}
 	return 0

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // kind is the type of a value.
@@ -67,8 +68,17 @@ func (k integer) legal() string { return fmt.Sprintf("%d to %d", k.low, k.high) 
 
 func (k integer) contains(n int64) bool { return k.low <= n && n <= k.high }
 
+// wholeNumber returns the value of a number. Templates often put it in quotes; it must then be plainly decimal.
+func wholeNumber(n *syntax.Node) (int64, bool) {
+	if n.Kind != syntax.String {
+		return n.Integer()
+	}
+	number, err := strconv.ParseInt(n.Text, 10, 64)
+	return number, err == nil && strconv.FormatInt(number, 10) == n.Text
+}
+
 func (k integer) read(v value, into any) problem {
-	n, ok := v.node.Integer()
+	n, ok := wholeNumber(v.node)
 	if !ok {
 		prob := v.typeProblem("a whole number", k.legal(), "")
 		if n, err := strconv.ParseInt(v.string(), 10, 64); err == nil && k.contains(n) {
@@ -88,14 +98,20 @@ func (k integer) read(v value, into any) problem {
 	return problem{}
 }
 
-// oneOf is one of a few words.
+// oneOf is one of a few words, in any case.
 type oneOf []string
 
 func (k oneOf) legal() string { return commaList(k) }
 
+// find returns a word as the list spells it, or "" if the list lacks it.
+func (k oneOf) find(text string) string {
+	word, _ := slicesx.Find(k, func(word string) bool { return strings.EqualFold(word, text) })
+	return word
+}
+
 func (k oneOf) read(v value, into any) problem {
-	if i := slices.Index(k, v.string()); i >= 0 {
-		return store(into, k[i]) // all blocks share the memory of this string
+	if word := k.find(v.string()); word != "" {
+		return store(into, word) // all blocks share the memory of this string
 	}
 	isList := v.node.Kind == syntax.Array && len(v.node.Children) > 0
 	if isList && v.node.Key == "protocol" {
@@ -125,7 +141,7 @@ func (k either) read(v value, into any) problem {
 	if prob := words.read(v, nil); prob.message != "" {
 		return prob
 	}
-	return store(into, v.string() == k[1])
+	return store(into, words.find(v.string()) == k[1])
 }
 
 func (s span) read(v value, into any) problem {

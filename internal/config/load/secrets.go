@@ -41,7 +41,7 @@ func keyIsSecret(n *syntax.Node) bool {
 	}
 	kind := ""
 	if t := n.Parent.Child("type"); t != nil {
-		kind = t.Text
+		kind = strings.ToLower(t.Text)
 	}
 	return partIsSecret(kind, n.Key)
 }

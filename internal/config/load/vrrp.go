@@ -145,8 +145,9 @@ func (t *table) advertisedAddresses() (addresses []field[string], complete bool)
 // because of an error.
 func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 	v, ok := t.get("priority")
+	_, isNumber := wholeNumber(v.node)
 	switch {
-	case !ok || v.node.Kind == syntax.Integer:
+	case !ok || isNumber:
 		f := t.number("priority", 1, 255)
 		if f.valid() {
 			b.Priorities.All = uint8(f.or(defaultPriority))
