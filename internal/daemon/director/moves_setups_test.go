@@ -39,6 +39,7 @@ const (
 	withVMAC       setting = "vmac"
 	withVerdict    setting = "verdict"
 	withMasterHook setting = "master"
+	withStaging    setting = "staging" // a second virtual router, which tracks the minor server
 )
 
 // alternatives lists the settings that have to meet. Those in one row exclude each other.
@@ -133,6 +134,9 @@ func (s setup) text() string {
 	text := s.block("edge", 100) + s.trackers() + s.keys(edgeKeys)
 	if s.has(withGroup) {
 		text += s.block("inside", 101) + groupTable
+	}
+	if s.has(withStaging) {
+		text += s.block("staging", 101) + "track = [{ check = { port = 8404 }, " + checkTiming + " }]\n"
 	}
 	if s.has(withPool) {
 		text += poolTable

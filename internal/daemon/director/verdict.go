@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -24,7 +25,7 @@ func (d *Director) judgePair(v nodeview.View) {
 	pair := d.eligibilityInputs(v)
 	facts := pair.Facts()
 	present := pairverdict.Judge(facts)
-	change, changed := d.peerTable.verdict.Record(v, present)
+	change, changed := d.peerTable.verdict.Record(v, present, pairverdict.Parts(facts, present))
 	d.files.verdict.Set(d.peerTable.saved(v))
 	if !changed {
 		d.alertLog.Verdict(v, facts, present)
@@ -32,8 +33,12 @@ func (d *Director) judgePair(v nodeview.View) {
 	}
 	// The verdict may be computed some seconds after the move. A move belongs to only one change.
 	const lag = 5 * time.Second
-	change.Moved = d.alertLog.MovedSince(desired.Later(change.Since.Add(-lag), d.peerTable.lastChange))
+	change.Moved = d.alertLog.MovedSince(desired.Later(change.Began().Add(-lag), d.peerTable.lastChange))
 	d.peerTable.lastChange = v.Now
+	d.hooks.Verdict(change)
+	if change.News != nil { // the log and the journal follow only the state of the pair
+		return
+	}
 	d.alertLog.NewVerdict(v, facts, change)
 	d.record(journal.Event{
 		Kind:   journal.KindPair,
@@ -42,12 +47,12 @@ func (d *Director) judgePair(v nodeview.View) {
 		Reason: change.Text,
 		Detail: phrase.IfSet("Before: %s.", change.Before()),
 	})
-	d.hooks.Verdict(change)
 }
 
 // savedVerdict is what the next director process needs to reach the same verdict, with the same times.
 type savedVerdict struct {
 	Reported  pairverdict.Period `json:"reported,omitzero"`
+	Troubles  peertable.Troubles `json:"troubles,omitempty"`
 	Listening time.Time          `json:"listening"` // see peers.since
 	// Silent has no living director, because the pause between two processes would count as its silence.
 	Silent []peermsg.Peer `json:"silent,omitempty"`
@@ -55,13 +60,18 @@ type savedVerdict struct {
 
 func (p *peers) saved(v nodeview.View) savedVerdict {
 	silent := func(other peermsg.Peer) bool { return other.Silent(v.Now) }
-	return savedVerdict{Reported: p.verdict.Reported(), Listening: p.since, Silent: slicesx.Filter(v.Peers, silent)}
+	return savedVerdict{
+		Reported:  p.verdict.Reported(),
+		Troubles:  p.verdict.Troubles(),
+		Listening: p.since,
+		Silent:    slicesx.Filter(v.Peers, silent),
+	}
 }
 
 // resume continues where the previous director process ended.
 func (p *peers) resume(saved savedVerdict, now time.Time) {
 	saved.Reported.Since = monotonic(saved.Reported.Since, now)
-	p.verdict.Resume(saved.Reported, now)
+	p.verdict.Resume(saved.Reported, saved.Troubles, now)
 	if saved.Reported.State == api.PairUnknown { // in any other state, the partner has been heard since then
 		p.since = monotonic(saved.Listening, now)
 	}

@@ -170,7 +170,8 @@ func (n *Notifier) Tell(e Event, ready func(context.Context)) {
 		q = &queue{wake: make(chan struct{}, 1)}
 		n.queues[e.Subject] = q
 	}
-	if p := q.pending; p != nil && p.State == e.State {
+	hasNews := e.Again && e.Subject.Topic == Verdict
+	if p := q.pending; p != nil && p.State == e.State && !hasNews {
 		e = p.Event // keep the reason of the change
 	}
 	q.pending = &task{Event: e, hooks: hooks[e.State], ready: ready, done: make(map[string]bool)}

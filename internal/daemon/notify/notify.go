@@ -108,6 +108,7 @@ type Event struct {
 	Reason   string // of the change, as in log and status
 	Detail   string // the trackers that determine the priority, if any; for a verdict, the remedy
 	Failure  string // of the previous master, if it is known to have caused a takeover
+	Good     bool   // see pairverdict.News
 	Moved    bool   // see pairverdict.Change
 	Before   string // see pairverdict.Change.Before
 	At       time.Time

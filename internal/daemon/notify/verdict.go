@@ -19,6 +19,7 @@ type verdicts struct {
 	latest pairverdict.Change // zero before the first one
 	// due has the subjects with hooks for the verdict. It is true for those that have not got the latest one.
 	due        map[Subject]bool
+	hasNews    bool      // latest has News that no hook has got
 	quietUntil time.Time // see startGrace
 }
 
@@ -36,8 +37,12 @@ func (vs *verdicts) configure(hooks map[Subject]Hooks, now time.Time) {
 
 func (vs *verdicts) record(c pairverdict.Change) {
 	vs.latest = c
+	vs.hasNews = c.News != nil
 	started := vs.quietUntil.Add(-startGrace)
 	ranBefore := c.Previous.State != "" && c.Previous.Since.Before(started) // as after an upgrade
+	if c.News != nil {
+		ranBefore = c.Since.Before(started)
+	}
 	if c.State == api.PairOK || ranBefore {
 		vs.quietUntil = time.Time{}
 	}
@@ -48,19 +53,35 @@ func (vs *verdicts) record(c pairverdict.Change) {
 
 // events returns the events that are due. Good news is sent only after bad news, even if that has not arrived.
 func (vs *verdicts) events(v nodeview.View, begun func(Subject) bool) (events []Event) {
+	starting := v.Now.Before(vs.quietUntil)
 	for s, due := range vs.due {
-		quiet := s.Topic == Verdict && v.Now.Before(vs.quietUntil)
+		quiet := s.Topic == Verdict && starting
 		if !due || quiet || v.Stopping {
 			continue
 		}
 		vs.due[s] = false
 		e := verdictEvent(s, vs.latest)
+		if news := vs.latest.News; news != nil && s.Topic == Verdict && begun(s) { // a new hook needs the whole verdict
+			e = e.withNews(news)
+			e.Again = vs.hasNews
+		}
 		good := e.State == PeerBack || e.State == State(api.PairOK)
 		if !good || begun(s) {
 			events = append(events, e)
 		}
 	}
+	vs.hasNews = vs.hasNews && starting
 	return events
+}
+
+// withNews returns the event for a change of only some parts of the verdict.
+func (e Event) withNews(news *pairverdict.News) Event {
+	e.Old = e.State
+	e.Reason = news.Text
+	e.Detail = news.Remedy
+	e.At = news.Since
+	e.Good = news.Good
+	return e
 }
 
 func verdictEvent(s Subject, c pairverdict.Change) Event {
@@ -84,7 +105,8 @@ func (e Event) verdictText() string {
 	if e.Moved {
 		text += " A failure has moved the address, which may have interrupted clients."
 	}
-	if e.Subject.Topic == Verdict && e.State != State(api.PairOK) { // a node that is cut off sends it late
+	bad := e.State != State(api.PairOK) && !e.Good
+	if e.Subject.Topic == Verdict && bad { // a node that is cut off sends it late
 		text += " Since " + e.At.Format("15:04:05 MST") + "."
 	}
 	// No full stop follows the remedy, because it may end with a command.

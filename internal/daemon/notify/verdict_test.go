@@ -100,3 +100,29 @@ func TestARouterThatHasNeverRunReportsThePresentTime(t *testing.T) {
 		t.Errorf("%q at %v, want a maintenance at %v", e.text(), e.At, w.v.Now)
 	}
 }
+
+func TestNewsIsSentOnceAndOnlyToTheHookForVerdicts(t *testing.T) {
+	var vs verdicts
+	v := nodeview.View{Now: time.Unix(1e9, 0)}
+	hooks := map[Subject]Hooks{{Topic: Verdict}: nil, {Topic: Peers}: nil}
+	repeated := func() (reasons []string) {
+		for _, e := range vs.events(v, func(Subject) bool { return true }) {
+			if e.Again {
+				reasons = append(reasons, e.Reason)
+			}
+		}
+		return reasons
+	}
+	vs.configure(hooks, v.Now)
+	vs.record(pairverdict.Change{
+		Verdict: pairverdict.Verdict{State: api.PairNotServed, Text: "staging"},
+		News:    &pairverdict.News{Text: "shop"},
+	})
+	if got := repeated(); !slices.Equal(got, []string{"shop"}) {
+		t.Errorf("sent %q, want the shop", got)
+	}
+	vs.configure(hooks, v.Now)
+	if got := repeated(); got != nil {
+		t.Errorf("a reload sent %q", got)
+	}
+}

@@ -20,8 +20,18 @@ type Change struct {
 	Since time.Time
 	// Previous is zero after a start, and if a new director process repeats the verdict of the last one.
 	Previous Period
-	// Moved is true if a failure has moved an address when the state began.
+	// Moved is true if a failure has moved an address when the change began.
 	Moved bool
+	// News is set if only parts have changed. The pair then has the same State and Since as before.
+	News *News
+}
+
+// Began returns when the change happened.
+func (c Change) Began() time.Time {
+	if c.News != nil {
+		return c.News.Since
+	}
+	return c.Since
 }
 
 // Before says how long the previous state lasted, as in "Not served for 24 s". It is empty if there is none.

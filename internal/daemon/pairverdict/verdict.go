@@ -44,18 +44,8 @@ func Judge(known eligibility.Facts) Verdict {
 	var groups []*group
 	var masters []eligibility.Member // reused for each router
 	for _, r := range f.Routers {
-		masters = append(masters[:0], r.Members...)
-		masters = slices.DeleteFunc(masters, func(member eligibility.Member) bool { return !member.Master })
-		r.Unverified = r.Unverified || r.Lost != ""
-		if !r.Unverified && len(masters) == 1 {
-			unserved := f.unserved([]string{masters[0].Node})
-			r.Unverified = len(unserved) > 0
-		}
-
-		found := f.judge(r, masters)
-		if found.state == api.PairNotServed && len(masters) > 0 {
-			r.Address = cmp.Or(lackedAddress(masters[0]), r.Address)
-		}
+		masters = mastersOf(r, masters)
+		found := f.examine(&r, masters)
 		if found.state == api.PairNotServed || found.state == api.PairCutOff {
 			v.Served = false
 		}
@@ -98,16 +88,38 @@ func Judge(known eligibility.Facts) Verdict {
 		first := f.quorumLine(services)
 		v.Lines = append([]string{first}, v.Lines...)
 	}
-	clientsMayFail := api.Worse(v.State, api.PairNotRedundant)
-	if f.Unconfirmed && clientsMayFail {
-		remedy := "if the unconfirmed change is the cause, run haldir rollback"
-		if v.Remedy != "" {
-			remedy += "; otherwise " + v.Remedy
-		}
-		v.Remedy = remedy
-	}
+	v.Remedy = f.rollbackOr(v.State, v.Remedy)
 	v.Text = v.Lines[0]
 	return v
+}
+
+// mastersOf returns the masters of a router. It reuses the memory of a buffer, which may be nil.
+func mastersOf(r eligibility.Router, buffer []eligibility.Member) []eligibility.Member {
+	buffer = append(buffer[:0], r.Members...)
+	return slices.DeleteFunc(buffer, func(member eligibility.Member) bool { return !member.Master })
+}
+
+// examine judges a router, and sets its Address to the one that the finding is about.
+func (f facts) examine(r *eligibility.Router, masters []eligibility.Member) finding {
+	r.Unverified = r.Unverified || r.Lost != ""
+	if !r.Unverified && len(masters) == 1 {
+		unserved := f.unserved([]string{masters[0].Node})
+		r.Unverified = len(unserved) > 0
+	}
+	found := f.judge(*r, masters)
+	if found.state == api.PairNotServed && len(masters) > 0 {
+		r.Address = cmp.Or(lackedAddress(masters[0]), r.Address)
+	}
+	return found
+}
+
+// rollbackOr puts a rollback before a remedy, if clients may fail after an unconfirmed change.
+func (f facts) rollbackOr(state api.PairState, remedy string) string {
+	clientsMayFail := api.Worse(state, api.PairNotRedundant)
+	if !f.Unconfirmed || !clientsMayFail {
+		return remedy
+	}
+	return "if the unconfirmed change is the cause, run haldir rollback" + phrase.IfSet("; otherwise %s", remedy)
 }
 
 // lackedAddress returns an address that a node does not hold or would not hold, or an empty string.

@@ -22,6 +22,9 @@ const (
 	relearning = 10 * time.Second
 	// idleInterval is how often the verdict is computed while nothing changes.
 	idleInterval = 5 * time.Second
+	// maxWaits limits how long a change waits for further parts to follow, as a multiple of steadyAfter. The trackers
+	// of several virtual routers do not find one failure at the same moment.
+	maxWaits = 3
 )
 
 // VerdictWatch finds each lasting change of the verdict on the pair.
@@ -31,20 +34,26 @@ type VerdictWatch struct {
 	resumed  bool               // the field reported comes from the previous process, and Record has not repeated it yet
 	replaced time.Time          // when a director process of any node was last replaced
 	checked  time.Time          // when the verdict was last computed
+	parts    partWatch
+	relapses relapses
 
 	generation uint64    // of the latest desired state
 	watchUntil time.Time // until then, the verdict is computed every second: the new state might change it
 }
 
 // Resume continues with the verdict that the previous director process has reported.
-func (w *VerdictWatch) Resume(reported pairverdict.Period, now time.Time) {
+func (w *VerdictWatch) Resume(reported pairverdict.Period, troubles Troubles, now time.Time) {
 	w.reported = reported
+	w.parts.reported = troubles
 	w.resumed = true
 	w.replaced = now
 }
 
 // Reported returns the last verdict that has lasted.
 func (w *VerdictWatch) Reported() pairverdict.Period { return w.reported }
+
+// Troubles returns the reported states of the parts. The watch never changes that map.
+func (w *VerdictWatch) Troubles() Troubles { return w.parts.reported }
 
 // Periods returns the last verdict that has lasted, and then the latest one.
 func (w *VerdictWatch) Periods() []pairverdict.Period {
@@ -65,14 +74,25 @@ func (w *VerdictWatch) Due(v nodeview.View, generation uint64, published time.Ti
 		return changed || p.Silent(v.Now)
 	}
 	news := published.After(w.checked) || slices.ContainsFunc(v.Heard, changedOrSilent)
-	mayChange := w.latest.State != w.reported.State || !v.Now.After(w.watchUntil)
+	pending := w.latest.State != w.reported.State || len(w.parts.pending) > 0
+	mayChange := pending || !v.Now.After(w.watchUntil)
 	outdated := v.Now.Sub(w.checked) >= idleInterval
 	return news || mayChange || outdated
 }
 
-// Record records the present verdict. It returns a change if a new verdict has lasted long enough. The first lasting
-// verdict of each process counts as new, because the previous process may have died before its hooks had run.
-func (w *VerdictWatch) Record(v nodeview.View, present pairverdict.Verdict) (pairverdict.Change, bool) {
+// Record records the present verdict and its parts, which it may modify. It returns a change if a new state of the pair
+// or of a part has lasted long enough. The first lasting verdict of each process counts as new, because the previous
+// process may have died before its hooks had run.
+func (w *VerdictWatch) Record(
+	v nodeview.View, present pairverdict.Verdict, parts []pairverdict.Part,
+) (pairverdict.Change, bool) {
+	steady := steadyAfter(v.Config)
+	if w.relapses == nil {
+		w.relapses = make(relapses)
+	}
+	w.relapses.hold(&present, parts, v.Now, steady)
+	w.parts.record(parts, v.Now)
+	spreads := w.parts.changedAfter(w.checked)
 	w.checked = v.Now
 	if present.State != w.latest.State {
 		w.latest = pairverdict.Period{State: present.State, Since: v.Now}
@@ -80,25 +100,68 @@ func (w *VerdictWatch) Record(v nodeview.View, present pairverdict.Verdict) (pai
 	if anyReplaced(v.Heard, v.Now) {
 		w.replaced = v.Now
 	}
+
+	change := pairverdict.Change{Verdict: present, Since: w.reported.Since}
 	differs := present.State != w.reported.State
-	isNews := differs || w.resumed
-	steady := v.Now.Sub(w.latest.Since) >= steadyAfter(v.Config)
-	mayBeForgotten := api.Worse(w.reported.State, present.State) && v.Now.Sub(w.replaced) < relearning
-	// A node that has just been cut off still believes the last message of a backup, which may serve by now.
-	outdated := func(p peermsg.Peer) bool { return p.Last.Before(w.latest.Since) && !p.Silent(v.Now) }
-	unconfirmed := present.State == api.PairNotServed && slices.ContainsFunc(v.Heard, outdated)
-	if !isNews || !steady || mayBeForgotten || unconfirmed {
+	if !differs && !w.resumed {
+		change.News = w.news(v, parts, steady)
+		return change, change.News != nil
+	}
+	waits := spreads && v.Now.Sub(w.latest.Since) < maxWaits*steady
+	if waits || !w.hasLasted(v, w.latest, w.reported.State, steady) {
 		return pairverdict.Change{}, false
 	}
 
-	change := pairverdict.Change{Verdict: present}
 	if differs {
 		change.Previous = w.reported
+		change.Since = w.latest.Since
 		w.reported = w.latest
+		w.parts.reported = nil
 	}
-	change.Since = w.reported.Since
+	if w.parts.reported == nil { // also after an upgrade from a release that saved no parts
+		w.parts.report(parts)
+	}
 	w.resumed = false
 	return change, true
+}
+
+// news returns the lasting changes of parts, and records them as reported. It returns nil if none is due.
+func (w *VerdictWatch) news(v nodeview.View, parts []pairverdict.Part, steady time.Duration) *pairverdict.News {
+	if len(w.parts.pending) == 0 {
+		return nil
+	}
+	var changed, unchanged []pairverdict.Part
+	since := v.Now
+	for _, p := range parts {
+		period, pending := w.parts.pending[p.Name]
+		switch {
+		case p.Implied: // not worth a word
+		case !pending:
+			unchanged = append(unchanged, p)
+		case w.hasLasted(v, period, w.parts.reported.stateOf(p.Name), steady):
+			changed = append(changed, p)
+			if period.Since.Before(since) {
+				since = period.Since
+			}
+		}
+	}
+	waits := len(changed) < len(w.parts.pending) && v.Now.Sub(since) < maxWaits*steady
+	if waits {
+		return nil
+	}
+	w.parts.report(changed)
+	return pairverdict.NewsOf(changed, unchanged, w.reported.State, since)
+}
+
+// hasLasted reports whether a state may replace the reported one.
+func (w *VerdictWatch) hasLasted(
+	v nodeview.View, next pairverdict.Period, reported api.PairState, steady time.Duration,
+) bool {
+	mayBeForgotten := api.Worse(reported, next.State) && v.Now.Sub(w.replaced) < relearning
+	// A node that has just been cut off still believes the last message of a backup, which may serve by now.
+	outdated := func(p peermsg.Peer) bool { return p.Last.Before(next.Since) && !p.Silent(v.Now) }
+	unconfirmed := next.State == api.PairNotServed && slices.ContainsFunc(v.Heard, outdated)
+	return v.Now.Sub(next.Since) >= steady && !mayBeForgotten && !unconfirmed
 }
 
 // anyReplaced reports whether a second director process of a node has just appeared. The list is sorted by node.

@@ -33,7 +33,7 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 			trouble := slices.Repeat([]pairverdict.Verdict{differs}, c.seconds)
 			for _, present := range slices.Concat(calm, trouble, calm) {
 				v.Now = v.Now.Add(time.Second)
-				if e, changed := w.Record(v, present); changed {
+				if e, changed := w.Record(v, present, nil); changed {
 					got = append(got, e.Text)
 				}
 			}
@@ -76,7 +76,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 // lastingChanges gives a watch the same state once a second, and describes the changes that it returns.
 func lastingChanges(w *VerdictWatch, v *nodeview.View, state api.PairState, seconds int) (all []string) {
 	for range seconds {
-		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}); changed {
+		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}, nil); changed {
 			all = append(all, c.State+"; "+c.Before())
 		}
 		v.Now = v.Now.Add(time.Second)
@@ -93,7 +93,7 @@ func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 			do: func(w *VerdictWatch, v *nodeview.View) {
 				saved := w.Reported()
 				*w = VerdictWatch{}
-				w.Resume(saved, v.Now)
+				w.Resume(saved, nil, v.Now)
 			},
 			want: []string{"not served; ", "ok; Not served for 47 s"},
 		},
@@ -134,7 +134,7 @@ func TestANodeThatLosesItsCableReportsNoOutage(t *testing.T) {
 		if backup.Silent(v.Now) {
 			present.State = api.PairCutOff
 		}
-		if change, changed := w.Record(v, present); changed {
+		if change, changed := w.Record(v, present, nil); changed {
 			got = append(got, change.State)
 		}
 	}

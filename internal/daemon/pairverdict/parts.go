@@ -1,0 +1,95 @@
+package pairverdict
+
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+)
+
+// Part is the verdict on one virtual router, service or node. The pair has only the worst of their states.
+type Part struct {
+	Name string // "web" for a virtual router, otherwise "service web" or "node lvs2"
+	// State is never PairDiffers, which every reload passes through.
+	State        api.PairState
+	Text, Remedy string // empty for PairOK
+	// Implied is true for a node while the state of a virtual router shows whether the pair is redundant.
+	Implied bool
+}
+
+// Parts returns the parts of a verdict. It leaves out a service whose state is unknown.
+func Parts(known eligibility.Facts, v Verdict) []Part {
+	f := facts{known}
+	unserved := f.unserved(v.By)
+	allWell := !api.Worse(v.State, api.PairDiffers)
+	anyServed := false
+	var parts []Part
+	for _, r := range f.Routers {
+		router := Part{Name: r.Name, State: api.PairOK}
+		if !allWell {
+			router = f.routerPart(r)
+		}
+		anyServed = anyServed || router.State != api.PairNotServed
+		parts = append(parts, f.serviceParts(r, unserved)...)
+		parts = append(parts, router)
+	}
+	for _, n := range f.Nodes {
+		node := f.nodePart(n)
+		node.Implied = anyServed
+		parts = append(parts, node)
+	}
+	return parts
+}
+
+func (f facts) routerPart(r eligibility.Router) Part {
+	found := f.examine(&r, mastersOf(r, nil))
+	if !api.Worse(found.state, api.PairDiffers) {
+		return Part{Name: r.Name, State: api.PairOK}
+	}
+	return Part{
+		Name:   r.Name,
+		State:  found.state,
+		Text:   found.sentence(r.Name, r.Address, false /* named */),
+		Remedy: f.rollbackOr(found.state, f.remedy(found.state, r)),
+	}
+}
+
+// serviceParts returns the services of a router. The list unserved is sorted.
+func (f facts) serviceParts(r eligibility.Router, unserved []string) (parts []Part) {
+	master, _ := r.Master()
+	node, known := f.Node(master.Node)
+	f.Routers = []eligibility.Router{r} // for the remedy
+	remedy := ""
+	for _, name := range r.Services {
+		part := Part{Name: "service " + name, State: api.PairOK}
+		if _, failed := slices.BinarySearch(unserved, name); failed {
+			if remedy == "" {
+				remedy = f.rollbackOr(api.PairNotServed, f.poolRemedy())
+			}
+			part.State = api.PairNotServed
+			part.Text = f.quorumLine([]string{name})
+			part.Remedy = remedy
+		} else if !known || slices.Contains(node.Unchecked, name) {
+			continue
+		}
+		parts = append(parts, part)
+	}
+	return parts
+}
+
+// nodePart states whether a node is out as a whole.
+func (f facts) nodePart(n eligibility.Node) Part {
+	part := Part{Name: "node " + n.Name, State: api.PairOK}
+	member := eligibility.Member{Node: n.Name}
+	alone := eligibility.Router{Members: []eligibility.Member{member}}
+	for _, h := range f.Hindrances(alone, member) {
+		if h.Is(hindrance.Maintenance, hindrance.Stopped, hindrance.Silent, hindrance.Unheard) {
+			part.State = api.PairNotRedundant
+			part.Text = "A node is out: " + f.describe(alone, member, h) + "."
+			part.Remedy = f.nodeRemedy(part.State, alone)
+			break
+		}
+	}
+	return part
+}

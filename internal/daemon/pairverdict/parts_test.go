@@ -1,0 +1,38 @@
+package pairverdict
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+func TestEachPartHasItsOwnStateAndRemedy(t *testing.T) {
+	f := healthyFacts()
+	f.Routers[0].Services = []string{"web", "mail", "new"}
+	f.Routers[1].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
+	f.Nodes[0].Unchecked = []string{"new"}
+	f.Nodes[1].Unchecked = []string{"new"}
+	f.Nodes[0].Unserved = []string{"web"}
+	f.Nodes[1].Unserved = []string{"web"}
+	f.Nodes[1].OtherConfig = true
+	parts := Parts(f, Judge(f))
+	got := slicesx.Map(parts, func(p Part) string { return p.Name + ": " + p.State })
+	want := []string{
+		"service web: not served", "service mail: ok", "edge: ok", "inside: not served", "node lvs1: ok", "node lvs2: ok",
+	}
+	if !slices.Equal(got, want) {
+		t.Fatalf("parts %q, want %q", got, want)
+	}
+	web := NewsOf(parts[:1], parts[1:], api.PairNotServed, now)
+	const text = "Not served: too few real servers of web answer clients. This concerns service web. " +
+		"Still not served: inside."
+	if web.Text != text || !strings.HasPrefix(web.Remedy, "repair the real servers") {
+		t.Errorf("the news of web is %+v", web)
+	}
+	if remedy := parts[3].Remedy; !strings.HasPrefix(remedy, "start ") {
+		t.Errorf("the remedy for inside is %q", remedy)
+	}
+}

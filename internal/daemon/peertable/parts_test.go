@@ -1,0 +1,99 @@
+package peertable
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+)
+
+// play gives a watch the states of the routers r0, r1 and so on, and returns the texts of the changes. Each character
+// is a second: "." is OK, "b" has no backup, "X" is not served, and " " is not configured. The first one also holds for
+// 20 s before, and the last one to the end.
+func play(w *VerdictWatch, routers ...string) (texts []string) {
+	states := map[byte]api.PairState{'.': api.PairOK, 'b': api.PairNotRedundant, 'X': api.PairNotServed}
+	v := nodeview.View{Index: newTable().index, Now: noon}
+	v.Config.VRRP[0].Interval = time.Second
+	for second := -20; second < 200; second++ {
+		v.Now = v.Now.Add(time.Second)
+		present := pairverdict.Verdict{State: api.PairOK, Text: api.PairOK}
+		var parts []pairverdict.Part
+		for i, course := range routers {
+			state, exists := states[course[min(max(second, 0), len(course)-1)]]
+			if exists {
+				parts = append(parts, pairverdict.Part{Name: fmt.Sprint("r", i), State: state, Text: state + "."})
+			}
+			if api.Worse(state, present.State) {
+				present = pairverdict.Verdict{State: state, Text: state}
+			}
+		}
+		if c, changed := w.Record(v, present, parts); c.News != nil {
+			texts = append(texts, c.News.Text)
+		} else if changed {
+			texts = append(texts, c.Text)
+		}
+	}
+	return texts
+}
+
+func TestWhichChangesOfPartsAreReported(t *testing.T) {
+	times := strings.Repeat
+	var twenty []string // one failure, which their trackers find within 10 s
+	for i := range 20 {
+		twenty = append(twenty, times(".", 1+i/2)+"X")
+	}
+	const (
+		looping = "not served. This comes and goes."
+		still   = " Still not served: r0."
+		second  = "not served. This concerns r1." + still
+	)
+	type list = []string
+	tests := map[string]struct{ routers, want list }{
+		"a second outage": {list{"X", ".XXXXXXXX."}, list{second, "Recovered: r1." + still}},
+		"a short one":     {list{"X", ".XXX."}, nil},
+		"one for another": {list{"X.", ".X"}, list{"not served. This concerns r1. Now ok: r0."}},
+		"a removal":       {list{"X", "X "}, nil},
+		"an addition":     {list{"X", " XXX."}, nil},
+		"20 routers":      {twenty, list{"not served"}},
+		"20 more": {
+			append(list{"X"}, twenty...), list{"not served. This concerns r1, r2, r3 and 17 more." + still},
+		},
+
+		"two blips":             {list{".XXXX...XXXX."}, nil},
+		"three moments":         {list{".X..X..X."}, nil},
+		"rare blips":            {list{times(times(".", 35)+"XXX.", 4)}, nil},
+		"a loop":                {list{times("..XXX.", 20)}, list{looping, "ok"}},
+		"a loop without backup": {list{"." + times("bbXXXb", 20)}, list{looping, "not redundant"}},
+		"an outage in a loop":   {list{times("...XXX", 40), times(".", 60) + "X"}, list{looping, second}},
+		"long outages":          {list{times(".bXXXXXXXb......", 4)}, slices.Repeat(list{"not served", "ok"}, 4)},
+	}
+	for name, test := range tests {
+		afterStart := play(&VerdictWatch{}, test.routers...)[1:]
+		if !slices.Equal(afterStart, test.want) {
+			t.Errorf("%s: reported %q, want %q", name, afterStart, test.want)
+		}
+	}
+}
+
+func TestANewProcessKnowsTheReportedParts(t *testing.T) {
+	tests := map[string]struct {
+		saved Troubles
+		news  int
+	}{
+		"nothing has changed":       {Troubles{"r0": api.PairNotServed, "r1": api.PairNotServed}, 0},
+		"r1 has just failed":        {Troubles{"r0": api.PairNotServed}, 1},
+		"0.7.0 has saved no states": {nil, 0},
+	}
+	for name, test := range tests {
+		var w VerdictWatch
+		w.Resume(pairverdict.Period{State: api.PairNotServed}, test.saved, noon)
+		if got := play(&w, "X", "X")[1:]; len(got) != test.news {
+			t.Errorf("%s: reported %q", name, got)
+		}
+	}
+}
