@@ -26,9 +26,32 @@ func (s *Speaker) Blocked(fn func(router string, now Blocked)) {
 	s.post(func(_ time.Time, l *loop) { l.onBlocked = fn })
 }
 
+// PauseEarly stops or resumes the listening before the firewall for the present masters. That listening makes Linux
+// copy each packet that it forwards, so pause it while this host has no firewall. A router resumes it by itself as soon
+// as it is no longer master.
+func (s *Speaker) PauseEarly(paused bool) {
+	s.post(func(_ time.Time, l *loop) {
+		for _, r := range l.routers {
+			r.arrival.paused = paused && r.state() == Master
+		}
+		for _, lnk := range l.links {
+			lnk.updateFilter()
+		}
+	})
+}
+
+// resumeEarly ends the pause of a router that is no longer master.
+func (r *router) resumeEarly() {
+	if r.arrival.paused && r.state() != Master {
+		r.arrival.paused = false
+		r.link.updateFilter()
+	}
+}
+
 // arrival records whether the adverts of other routers pass the firewall.
 type arrival struct {
 	early        bool      // the port also receives adverts before the firewall
+	paused       bool      // overrides early, see Speaker.PauseEarly
 	passedAt     time.Time // when the last advert passed the firewall
 	droppedSince time.Time // when the first advert after that was dropped; zero if there is none
 }

@@ -50,7 +50,7 @@ func (k *keeper) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	early := earlyFilter{vrids: &k.early}
+	early := earlyFilter{wanted: &k.early}
 	early.update(port)
 
 	ctx, fail := context.WithCancelCause(ctx)
@@ -215,24 +215,34 @@ func (k *keeper) report(ctx context.Context, update linkUpdate) {
 	}
 }
 
-// earlyFilter passes the wanted VRIDs to an EarlyPort, until that fails.
-type earlyFilter struct {
-	vrids   *atomic.Pointer[VRIDs] // the wanted VRIDs, which the loop sets
-	applied VRIDs                  // the VRIDs that were last passed to the port
-	err     error                  // the error of ListenEarly; nil as long as it has not failed
+// earlyRequest describes what a port has to receive before the firewall.
+type earlyRequest struct {
+	vrids  VRIDs
+	paused bool // vrids is empty, and no router needs a quick start of the listening
 }
 
-// update passes changed VRIDs to the port. If that fails, it returns true, and later calls do not try again.
+// earlyFilter passes the requests of the loop to an EarlyPort, until that fails.
+type earlyFilter struct {
+	wanted  *atomic.Pointer[earlyRequest]
+	applied earlyRequest // the last one that was passed to the port
+	err     error        // the error of the port; nil as long as it has not failed
+}
+
+// update passes a changed request to the port. If that fails, it returns true, and later calls do not try again.
 func (f *earlyFilter) update(port Port) (failed bool) {
 	early, ok := port.(EarlyPort)
 	if !ok || f.err != nil {
 		return false
 	}
-	latest := *f.vrids.Load()
+	latest := *f.wanted.Load()
 	if latest == f.applied {
 		return false
 	}
 	f.applied = latest
-	f.err = early.ListenEarly(latest)
+	if pausable, ok := port.(PausablePort); ok && latest.paused {
+		f.err = pausable.PauseEarly()
+	} else {
+		f.err = early.ListenEarly(latest.vrids)
+	}
 	return f.err != nil
 }

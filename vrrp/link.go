@@ -125,8 +125,8 @@ type keeper struct {
 	opened   Port // the first port, if it is already open
 	wanted   atomic.Pointer[wanted]
 	vrids    atomic.Pointer[VRIDs] // the VRIDs to receive
-	early    atomic.Pointer[VRIDs] // the VRIDs to receive before the firewall too
-	kick     chan struct{}         // capacity 1: ends the keeper's pause, see nudge
+	early    atomic.Pointer[earlyRequest]
+	kick     chan struct{} // capacity 1: ends the keeper's pause, see nudge
 	updates  chan<- linkUpdate
 	ready    chan<- *link  // reports that the link has packets to receive
 	received chan received // capacity 1: the loop's answer to a message on the channel ready

@@ -341,6 +341,9 @@ func (l *loop) flush() {
 		}
 		for i := range l.transitions {
 			t := &l.transitions[i]
+			if r := l.routers[t.Router]; r != nil {
+				r.resumeEarly()
+			}
 			l.log.Debug("VRRP transition", "router", t.Router, "from", t.From.String(), "to", t.To.String(),
 				"reason", string(t.Reason), "master", t.Master)
 		}

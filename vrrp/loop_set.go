@@ -235,7 +235,7 @@ func (l *loop) open(key linkKey, port Port) *link {
 		all.Add(uint8(vrid))
 	}
 	lnk.keeper.vrids.Store(&all)
-	lnk.keeper.early.Store(&VRIDs{})
+	lnk.keeper.early.Store(&earlyRequest{})
 
 	ctx, cancel := context.WithCancel(l.ctx)
 	lnk.stopKeeper = cancel
@@ -255,7 +255,8 @@ func (l *loop) discard(lnk *link) {
 
 // updateFilter updates the VRIDs that the port receives, and reports whether the link has routers.
 func (lnk *link) updateFilter() bool {
-	var vrids, early VRIDs
+	var vrids VRIDs
+	early := earlyRequest{paused: true}
 	used := false
 	for vrid, r := range lnk.routers {
 		if lnk.wants(uint8(vrid)) {
@@ -265,8 +266,12 @@ func (lnk *link) updateFilter() bool {
 			continue
 		}
 		used = true
-		if r.arrival.early && !r.cfg.ObeyFirewall {
-			early.Add(uint8(vrid))
+		if r.cfg.ObeyFirewall || r.arrival.paused {
+			continue
+		}
+		early.paused = false
+		if r.arrival.early {
+			early.vrids.Add(uint8(vrid))
 		}
 	}
 

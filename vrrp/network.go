@@ -84,6 +84,14 @@ type EarlyPort interface {
 	ListenEarly(vrids VRIDs) error
 }
 
+// PausablePort is an EarlyPort that slows down the other packets of its interface once it has listened early.
+type PausablePort interface {
+	EarlyPort
+	// PauseEarly ends that cost and the listening, until the next call of ListenEarly. Both this call and that one
+	// may take tens of milliseconds.
+	PauseEarly() error
+}
+
 // Outgoing is a message and its destination.
 type Outgoing struct {
 	To      netip.Addr // zero means the family's multicast group

@@ -15,6 +15,8 @@ import (
 
 // earlySocket is a packet socket that receives adverts as they arrive at the interface, before the firewall. It
 // receives neither fragmented nor encrypted adverts, so it only complements the raw socket.
+//
+// The kernel passes each IP packet to this socket only after IP has handled it, so IP has to work on a copy.
 type earlySocket struct {
 	file     *os.File
 	raw      syscall.RawConn
@@ -30,7 +32,7 @@ func (p *port) ListenEarly(vrids vrrp.VRIDs) error {
 	}
 	program := earlyFilter(vrids, p.family, p.index)
 	if early != nil {
-		return setFilter(early.raw, program)
+		return early.listen(p.family, p.index, program)
 	}
 	early, err := openEarly(p.family, p.index, program)
 	if err != nil {
@@ -42,6 +44,15 @@ func (p *port) ListenEarly(vrids vrrp.VRIDs) error {
 	_ = early.raw.Control(func(fd uintptr) { p.deposit(int(fd)) })
 	p.early.Store(early)
 	return nil
+}
+
+// PauseEarly implements vrrp.PausablePort.
+func (p *port) PauseEarly() error {
+	early := p.early.Load()
+	if early == nil {
+		return nil
+	}
+	return early.pause()
 }
 
 func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*earlySocket, error) {
@@ -61,29 +72,41 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 	if err != nil {
 		return fail(err)
 	}
-	if err := setFilter(s.raw, program); err != nil {
+	if err := setBuffers(fd); err != nil {
 		return fail(err)
 	}
-	buffersErr := setBuffers(fd)
-	bindErr := bind(fd, etherType(family), index)
-	if err := errors.Join(buffersErr, bindErr); err != nil {
+	if err := s.listen(family, index, program); err != nil {
 		return fail(err)
 	}
 	return s, nil
 }
 
-// close closes the socket. If another process holds a duplicate, the kernel would keep passing packets to the socket.
-// So close first binds the socket to a protocol that no interface receives.
+// listen makes the socket receive the packets of an interface that the program accepts.
+func (s *earlySocket) listen(family vrrp.Family, index int, program []bpf.Instruction) error {
+	if err := setFilter(s.raw, program); err != nil {
+		return err
+	}
+	return s.bind(etherType(family), index)
+}
+
+// pause takes the socket off the path of the packets. Linux cannot unbind a socket, so pause binds it to a protocol
+// that the loopback interface never receives.
+func (s *earlySocket) pause() error {
+	const loopbackIndex = 1
+	return s.bind(unix.ETH_P_LOOPBACK, loopbackIndex)
+}
+
+// close closes the socket. It pauses the socket first, because another process may hold a duplicate.
 func (s *earlySocket) close() {
-	_ = s.raw.Control(func(fd uintptr) {
-		_ = bind(int(fd), unix.ETH_P_LOOPBACK, 0)
-	})
+	_ = s.pause()
 	_ = s.file.Close()
 }
 
-func bind(fd int, protocol uint16, index int) error {
+// bind binds the socket. If that changes an earlier binding, it waits for a grace period of the kernel (RCU).
+func (s *earlySocket) bind(protocol uint16, index int) error {
 	address := &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: index}
-	return os.NewSyscallError("bind", unix.Bind(fd, address))
+	err := control(s.raw, func(fd int) error { return unix.Bind(fd, address) })
+	return os.NewSyscallError("bind", err)
 }
 
 // earlyFilter is like the function filter, but for a packet socket on the interface with this index. It accepts only

@@ -218,6 +218,8 @@ func (p *hostPort) Source(rule vrrp.SourceRule) (a netip.Addr, err error) {
 	return a, err
 }
 
+func (p *hostPort) PauseEarly() error { return p.Port.(vrrp.PausablePort).PauseEarly() }
+
 func (p *hostPort) ListenEarly(vrids vrrp.VRIDs) (err error) {
 	early := p.Port.(vrrp.EarlyPort)
 	p.host.ns.Do(p.host.TB, func() { err = early.ListenEarly(vrids) })
