@@ -39,6 +39,7 @@ type Announcer struct {
 	macs    map[string]net.HardwareAddr // this host's MAC addresses by interface, from Renew and Claims
 	wake    chan struct{}
 
+	early  pause                    // see PauseEarly
 	status chan chan []TargetStatus // carries the requests of Status, each a channel for the answer
 
 	// Only for the goroutine of Run.

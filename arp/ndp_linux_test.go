@@ -256,19 +256,19 @@ func TestProbeIgnoresForgedAdvertisements(t *testing.T) {
 	far, _, err := advertisement(hostile.mac, vip6, asRouter)
 	must(t, err)
 	far[hopLimitAt] = 64
-	var conn *packet.Conn
+	var sender *packetPort
 	hostile.ns.Do(t, func() {
 		port, err := Open("eth0")
 		must(t, err)
 		t.Cleanup(func() { _ = port.Close() })
-		conn = port.(*packetPort).conn6
+		sender = port.(*packetPort)
 	})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for _, data := range [][]byte{other, wrongSum, far} {
 			for range 20 {
-				if err := send(conn, to, data); err != nil {
+				if err := send(sender.conn, destination(sender.ifi, etherTypeIPv6, to), data); err != nil {
 					t.Error(err)
 				}
 			}

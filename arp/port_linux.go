@@ -2,6 +2,7 @@ package arp
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
@@ -28,28 +30,23 @@ const (
 // errQueueFull is returned if the queue of an interface stays full for longer than queueTimeout.
 var errQueueFull = errors.New("the queue of the interface is full")
 
-// packetPort has a packet socket for each family; the kernel writes the Ethernet header. Unlike
+// packetPort has a packet socket that only sends; the kernel writes the Ethernet header. Unlike
 // the clients of the arp and ndp libraries, it works on an interface without any address.
 type packetPort struct {
-	conn   *packet.Conn // for ARP
-	conn6  *packet.Conn // for IPv6
+	conn   *packet.Conn
 	ifi    *net.Interface
 	router bool // the interface forwards IPv6
 }
 
 // Open opens the port of an Ethernet interface. It needs CAP_NET_RAW.
 func Open(ifname string) (Port, error) {
+	const noEtherType = 0 // a socket for IPv6 would slow down each IPv6 packet, whatever its filter is
 	sendOnly := []bpf.Instruction{bpf.RetConstant{Val: 0}}
-	conn, ifi, err := listen(ifname, etherTypeARP, sendOnly)
+	conn, ifi, err := listen(ifname, noEtherType, sendOnly)
 	if err != nil {
 		return nil, fmt.Errorf("opening an ARP socket on %s: %w", ifname, err)
 	}
-	conn6, _, err := listen(ifname, etherTypeIPv6, sendOnly)
-	if err != nil {
-		_ = conn.Close()
-		return nil, fmt.Errorf("opening a socket for neighbour advertisements on %s: %w", ifname, err)
-	}
-	return &packetPort{conn: conn, conn6: conn6, ifi: ifi, router: forwards(ifname)}, nil
+	return &packetPort{conn: conn, ifi: ifi, router: forwards(ifname)}, nil
 }
 
 // forwards reports whether the kernel sets the router flag in its neighbour advertisements. It
@@ -94,12 +91,12 @@ func dropVLANFrames(index int) []bpf.Instruction {
 }
 
 func (p *packetPort) Announce(form Form, addr netip.Addr) error {
-	conn := p.conn
+	etherType := etherTypeARP
 	to := broadcast()
 	var data []byte
 	var err error
 	if form == AdvertisementForm {
-		conn = p.conn6
+		etherType = etherTypeIPv6
 		data, to, err = advertisement(p.ifi.HardwareAddr, addr, p.router)
 	} else {
 		data, err = announcement(form, p.ifi.HardwareAddr, addr)
@@ -107,33 +104,49 @@ func (p *packetPort) Announce(form Form, addr netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	if err := send(conn, to, data); err != nil {
+	if err := send(p.conn, destination(p.ifi, etherType, to), data); err != nil {
 		return fmt.Errorf("announcing %s on %s: %w", addr, p.ifi.Name, err)
 	}
 	return nil
 }
 
-func send(conn *packet.Conn, to net.HardwareAddr, data []byte) error {
-	if err := awaitRoom(conn); err != nil {
+// destination returns the address for frames of one EtherType to a station or group.
+func destination(ifi *net.Interface, etherType int, to net.HardwareAddr) *unix.SockaddrLinklayer {
+	networkOrder := binary.BigEndian.AppendUint16(nil, uint16(etherType))
+	address := &unix.SockaddrLinklayer{
+		Protocol: binary.NativeEndian.Uint16(networkOrder),
+		Ifindex:  ifi.Index,
+		Halen:    macLen,
+	}
+	copy(address.Addr[:], to)
+	return address
+}
+
+func send(conn *packet.Conn, to *unix.SockaddrLinklayer, data []byte) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
 		return err
 	}
-	_, err := conn.WriteTo(data, &packet.Addr{HardwareAddr: to})
-	if errors.Is(err, unix.ENETDOWN) {
-		// The socket reports once that its interface was down, even if that was long ago
-		// (packet(7)), so try again.
-		_, err = conn.WriteTo(data, &packet.Addr{HardwareAddr: to})
+	if err := awaitRoom(raw); err != nil {
+		return err
 	}
-	return err
+	var sendErr error
+	writeErr := raw.Write(func(fd uintptr) (done bool) {
+		sendErr = unix.Sendto(int(fd), data, 0, to)
+		if errors.Is(sendErr, unix.ENETDOWN) {
+			// The socket reports once that its interface was down, even if that was long ago
+			// (packet(7)), so try again.
+			sendErr = unix.Sendto(int(fd), data, 0, to)
+		}
+		return !errors.Is(sendErr, unix.EAGAIN)
+	})
+	return errors.Join(writeErr, os.NewSyscallError("sendto", sendErr))
 }
 
 // awaitRoom waits until a write does not block. It does not use a write deadline, which could expire while this thread
 // gets no CPU time, so that the frame would be lost. In contrast, poll(2) checks the queue once more before it reports
 // a timeout.
-func awaitRoom(conn *packet.Conn) error {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return err
-	}
+func awaitRoom(raw syscall.RawConn) error {
 	ready := 0
 	var pollErr error
 	controlErr := raw.Control(func(fd uintptr) {
@@ -163,4 +176,4 @@ func (p *packetPort) Current() bool {
 	return sameMAC && forwards(p.ifi.Name) == p.router
 }
 
-func (p *packetPort) Close() error { return errors.Join(p.conn.Close(), p.conn6.Close()) }
+func (p *packetPort) Close() error { return p.conn.Close() }

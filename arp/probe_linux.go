@@ -13,7 +13,6 @@ import (
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -70,7 +69,7 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 
 	count := cmp.Or(q.Count, probes)
 	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
-		if err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs); err != nil {
+		if err := sendProbes(conn, ifi, q.From, addrs); err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
 		roundEnd := q.Wait * time.Duration(round) / time.Duration(count)
@@ -86,19 +85,21 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 }
 
 // sendProbes sends one probe for each address.
-func sendProbes(conn *packet.Conn, mac net.HardwareAddr, from netip.Addr, addrs []netip.Addr) (err error) {
+func sendProbes(conn *packet.Conn, ifi *net.Interface, from netip.Addr, addrs []netip.Addr) (err error) {
 	for _, addr := range addrs {
 		var data []byte
+		etherType := etherTypeARP
 		to := broadcast()
 		if addr.Is4() {
-			data, err = request(mac, from, addr)
+			data, err = request(ifi.HardwareAddr, from, addr)
 		} else {
-			data, to, err = solicitation(mac, from, addr)
+			etherType = etherTypeIPv6
+			data, to, err = solicitation(ifi.HardwareAddr, from, addr)
 		}
 		if err != nil {
 			return err
 		}
-		if err := send(conn, to, data); err != nil {
+		if err := send(conn, destination(ifi, etherType, to), data); err != nil {
 			return err
 		}
 	}
@@ -168,71 +169,6 @@ func receive(conn *packet.Conn, deadline time.Time, parse parser) (Claim, error)
 	}
 	claim, _ := parse(buf[:n], mac)
 	return claim, nil
-}
-
-// Claims detects address conflicts without sending anything. Until ctx ends, it calls sink for every packet in which
-// another station claims a held address. The callback held reports whether an address is held. Both callbacks are
-// called from two goroutines as packets arrive. Claims returns nil when ctx ends.
-//
-// Claims also keeps the interface open for announcements. If another station requests a held
-// address just after this host announced it, the address is announced once more, because a
-// former master may have answered. Claims needs CAP_NET_RAW.
-func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(Claim)) error {
-	a.Expect(ifname) // this host may have to announce addresses here soon
-	conn, ifi, err := listen(ifname, etherTypeARP, withSender())
-	if err != nil {
-		return fmt.Errorf("listening for ARP on %s: %w", ifname, err)
-	}
-	a.mu.Lock()
-	a.macs[ifname] = ifi.HardwareAddr
-	a.mu.Unlock()
-	conn6, _, err := listen(ifname, etherTypeIPv6, icmpTypesFrom(typeSolicitation))
-	if err != nil {
-		_ = conn.Close()
-		return fmt.Errorf("listening for neighbour advertisements on %s: %w", ifname, err)
-	}
-
-	listeners, ctx := errgroup.WithContext(ctx) // ends at the latest when Wait returns
-	context.AfterFunc(ctx, func() {
-		_ = conn.Close()
-		_ = conn6.Close()
-	})
-	handle := func(c Claim) {
-		claims := c.Address.IsValid() && held(c.Address)
-		asks := c.Asked.IsValid() && held(c.Asked)
-		if !claims && !asks {
-			return
-		}
-		if a.own(ifname, c.MAC) {
-			return
-		}
-		if claims {
-			sink(c)
-		}
-		if asks {
-			a.requestSeen(Target{Interface: ifname, Address: c.Asked})
-		}
-	}
-	listeners.Go(func() error { return listenForClaims(ctx, conn, parseARP, handle) })
-	listeners.Go(func() error { return listenForClaims(ctx, conn6, parseDiscovery, handle) })
-	if err := listeners.Wait(); err != nil {
-		return fmt.Errorf("listening for claims on %s: %w", ifname, err)
-	}
-	return nil
-}
-
-// listenForClaims passes claims to sink until ctx ends.
-func listenForClaims(ctx context.Context, conn *packet.Conn, parse parser, sink func(Claim)) error {
-	for {
-		claim, err := receive(conn, time.Time{}, parse)
-		if ctx.Err() != nil {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		sink(claim)
-	}
 }
 
 // anyARP accepts every ARP packet.

@@ -121,8 +121,9 @@ func TestMalformedFramesDoNotEndAProbe(t *testing.T) {
 	long[4] = 250 // hardware address length; the sender address still matches
 	bad := [][]byte{long, reply[:20], {}, bytes.Repeat([]byte{0xff}, 64)}
 	var conn *packet.Conn
+	var ifi *net.Interface
 	hostile.ns.Do(t, func() {
-		ifi, err := net.InterfaceByName("eth0")
+		ifi, err = net.InterfaceByName("eth0")
 		must(t, err)
 		conn, err = packet.Listen(ifi, packet.Datagram, etherTypeARP, nil)
 		must(t, err)
@@ -134,7 +135,7 @@ func TestMalformedFramesDoNotEndAProbe(t *testing.T) {
 	flood.Go(func() {
 		for ctx.Err() == nil {
 			for _, data := range bad {
-				if err := send(conn, broadcast(), data); err == nil {
+				if err := send(conn, destination(ifi, etherTypeARP, broadcast()), data); err == nil {
 					sent++
 				}
 			}
