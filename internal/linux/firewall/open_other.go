@@ -9,3 +9,6 @@ import (
 
 // HowToOpen requires Linux.
 func HowToOpen(context.Context, ...Path) (string, error) { return "", errors.ErrUnsupported }
+
+// WatchAbsence requires Linux.
+func WatchAbsence(context.Context, <-chan struct{}, func()) {}

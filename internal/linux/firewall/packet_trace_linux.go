@@ -25,16 +25,25 @@ const (
 	destination6At = 24
 )
 
-// ReadTables lists the tables in the network namespace of this thread, except those of haldir. It loads no module.
-func ReadTables() (t Tables, err error) {
+// legacyTables returns the value of Tables.Legacy.
+func legacyTables() (tables []string, _ error) {
 	for _, family := range []string{"ip", "ip6"} {
 		names, err := os.ReadFile("/proc/thread-self/net/" + family + "_tables_names")
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return t, err
+			return tables, err
 		}
 		for _, name := range strings.Fields(string(names)) {
-			t.Legacy = append(t.Legacy, family+" "+name)
+			tables = append(tables, family+" "+name)
 		}
+	}
+	return tables, nil
+}
+
+// ReadTables lists the tables in the network namespace of this thread, except those of haldir. It loads no module.
+func ReadTables() (t Tables, err error) {
+	t.Legacy, err = legacyTables()
+	if err != nil {
+		return t, err
 	}
 	if !netif.NftablesLoaded() {
 		return t, nil
