@@ -134,6 +134,8 @@ func (c *command) flags() *flag.FlagSet {
 		"`series` of the kernel, 5.10, 6.1 or 6.12, or a release of Debian, such as 6.1.0-59")
 	flags.IntVar(&o.Memory, "memory", 0, "memory of the guest in `MiB` (default 2048)")
 	flags.IntVar(&o.CPUs, "cpus", 0, "`number` of CPUs of the guest (default 2)")
+	flags.BoolVar(&o.InstructionClock, "instruction-clock", false,
+		"advance the guest's time by 4 ns for each instruction; needs -cpus 1")
 	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute,
 		"end the program, or the tests of a package, after this time; 0 means no limit")
 	flags.BoolVar(&c.prepare, "prepare", false,
