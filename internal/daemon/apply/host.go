@@ -84,6 +84,11 @@ type Host interface {
 	// Claims reports each ARP packet in which another station claims one of our addresses, until ctx ends. The function
 	// held reports whether an address is ours.
 	Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(arp.Claim)) error
+	// PauseEarly stops or resumes the listening for claims before the firewall. It does not block.
+	PauseEarly(paused bool)
+	// WatchFirewallAbsence calls the function absent if the host has no firewall, and returns as soon as it may have
+	// one; see firewall.WatchAbsence.
+	WatchFirewallAbsence(ctx context.Context, poll <-chan struct{}, absent func())
 	// Claimants looks for stations on the segment that hold the given addresses. The addresses must be of one family.
 	// It returns the hardware addresses of the stations that reply within the duration wait.
 	Claimants(

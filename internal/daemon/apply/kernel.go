@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/connsync"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -117,6 +118,10 @@ func (k *Kernel) WatchSysctl(ctx context.Context, path string, changed func()) e
 
 func (k *Kernel) WatchRules(ctx context.Context, changed func()) error {
 	return nft.Watch(ctx, changed)
+}
+
+func (k *Kernel) WatchFirewallAbsence(ctx context.Context, poll <-chan struct{}, absent func()) {
+	firewall.WatchAbsence(ctx, poll, absent)
 }
 
 func (k *Kernel) SetSysctls(desired []netif.Sysctl) error {

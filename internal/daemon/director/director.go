@@ -169,6 +169,7 @@ type Director struct {
 	speaker   speakerLink
 	checker   checkerLink
 	listeners listeners
+	early     earlyListening
 }
 
 // New returns a director that does nothing until Run.
@@ -182,6 +183,7 @@ func New(o Options) *Director {
 		elections: elections.New(),
 		drains:    newDrains(),
 		copies:    newTableCopies(),
+		early:     earlyListening{poll: make(chan struct{}, 1)},
 	}
 	d.alertLog = alertlog.New(o.Log)
 	d.eventLoop.init(d.record, o.Log)
@@ -246,6 +248,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	err = d.begin(ctx)
 	if err == nil {
 		d.Ready()
+		d.goroutines.Go(func() { d.watchFirewall(background) })
 		d.receive(ctx, orphaned, reload)
 		err = d.loop(ended)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 var (
@@ -41,6 +42,7 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 	var lastPorts map[string]doctor.Ports
 	var hadMistakes bool
 	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
+		syncx.Wake(d.early.poll)
 		found := d.Inspect(ctx, now, c)
 		d.env.Problems.Set(unclosedConnections, found.Unclosed)
 		d.env.Problems.Set(fullConntrack, found.Full)

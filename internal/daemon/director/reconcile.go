@@ -57,6 +57,7 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncHost()
 	d.syncLateFiles(v)
 	d.syncListeners()
+	d.syncEarly(v)
 	d.syncChecker()
 	d.syncPeers(v)
 	if periodic && !v.Stopping {
@@ -71,7 +72,7 @@ func (d *Director) reconcile(now time.Time) {
 
 // outputsDue reports whether an output has work to do even if the desired state stays the same.
 func (d *Director) outputsDue(now time.Time) bool {
-	if len(d.links.unsent) > 0 || d.tracking.stale {
+	if len(d.links.unsent) > 0 || d.tracking.stale || d.early.mustResume(now) {
 		return true
 	}
 	return nodeview.Reached(d.peerTable.Next(), now) ||

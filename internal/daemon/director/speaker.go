@@ -145,6 +145,7 @@ func (d *Director) configureSpeaker(v nodeview.View, settings speakerSettings, d
 	numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
 	message := speaker.Configure{For: s.pid, Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
 	send(d.Speaker, d.Log, speaker.KindConfigure, "", message)
+	d.early.extend(v.Now, pauseDelay) // that message ends a pause
 	s.resume = nil
 	s.configAckID = s.requestState(d.Speaker, d.Log)
 }

@@ -69,5 +69,6 @@ func (d *Director) handleClaims(first arp.Claim) {
 		}
 		d.splitBrain.Suspect(d.index.Holders[c.Address], now)
 	})
+	d.early.recordClaim(now)
 	d.roles.advance(now)
 }

@@ -22,6 +22,8 @@ const (
 	KindReclaim = "reclaim"
 	// KindStanding changes how a router takes part in the election: Standing. Director to speaker.
 	KindStanding = "standing"
+	// KindPauseEarly calls vrrp.Speaker.PauseEarly: bool. KindConfigure ends the pause too. Director to speaker.
+	KindPauseEarly = "pause-early"
 	// KindShutdown requests the final handover of all routers; no body. Director to speaker.
 	KindShutdown = "shutdown"
 	// KindStopped answers KindShutdown; no body.

@@ -178,6 +178,7 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 				s.speaker.Link(name, false /* up */)
 			}
 			s.speaker.Set(c.Routers, c.Resume)
+			s.speaker.PauseEarly(false) // a new director knows nothing of the pause
 			s.configured = true
 			s.beat(beatEvery(c.Routers))
 		})
@@ -194,6 +195,8 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 			}
 			s.speaker.Standing(st.Router, st.Priority, st.Ineligible)
 		})
+	case KindPauseEarly:
+		return supervisor.Handle(m, s.speaker.PauseEarly)
 	case KindStatusRequest:
 		var r StatusRequest
 		if err := m.Decode(&r); err != nil {

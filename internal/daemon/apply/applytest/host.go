@@ -59,6 +59,10 @@ type Host struct {
 	NoAddress func(netif.Address) error
 	// AddTakes is how long the host needs before it adds the first address.
 	AddTakes time.Duration
+	// EarlyPaused is the last argument of PauseEarly.
+	EarlyPaused bool
+	// FirewallStarted is closed to start a firewall. If it is nil, the host never has one.
+	FirewallStarted chan struct{}
 	// HeardOn and AskedOn record the interfaces for which Claims and Claimants were called.
 	HeardOn, AskedOn map[string]bool
 }

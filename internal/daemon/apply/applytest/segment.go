@@ -58,6 +58,27 @@ func (h *Host) Claims(ctx context.Context, ifname string, held func(netip.Addr) 
 	}
 }
 
+// PauseEarly sets EarlyPaused.
+func (h *Host) PauseEarly(paused bool) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.EarlyPaused = paused
+}
+
+// WatchFirewallAbsence follows FirewallStarted.
+func (h *Host) WatchFirewallAbsence(ctx context.Context, _ <-chan struct{}, absent func()) {
+	select {
+	case <-h.FirewallStarted:
+		return
+	default:
+		absent()
+	}
+	select {
+	case <-h.FirewallStarted:
+	case <-ctx.Done():
+	}
+}
+
 // Claimants returns the other hosts on the segment that have the addresses.
 func (h *Host) Claimants(
 	_ context.Context, ifname string, addresses []netip.Addr, _ time.Duration,
