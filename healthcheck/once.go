@@ -11,7 +11,7 @@ import (
 const onceLimit = 256
 
 // Once checks each target once, many at the same time. It calls report with each result as it arrives, one call
-// at a time. It returns after the last result, or with the error of ctx.
+// at a time. It returns after the last result, or with the error of ctx. A nil log means [slog.Default].
 func Once(
 	ctx context.Context,
 	targets []Target,

@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -63,7 +64,9 @@ type report struct {
 // NewRunner returns a Runner without targets. It calls sink with the verdict of a target after its
 // first check and after each change of its status. An unchanged verdict is reported at most once a second. The call
 // comes from the Runner's loop, so sink must not block.
+// A nil log means [slog.Default].
 func NewRunner(sink func(Verdict), log *slog.Logger) *Runner {
+	log = cmp.Or(log, slog.Default())
 	checkers := checkerCache{}
 	return &Runner{
 		sink:     sink,

@@ -3,7 +3,6 @@ package vrrp_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"time"
 
@@ -24,7 +23,7 @@ func ExampleSpeaker() {
 			close(master) // add the virtual address to eth0 and announce it
 		}
 	}
-	speaker := vrrp.NewSpeaker(network, onTransition, slog.New(slog.DiscardHandler))
+	speaker := vrrp.NewSpeaker(network, onTransition, nil) // logs to slog.Default()
 
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error)

@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,18 @@ var ErrStopped = errors.New("the VRRP speaker has stopped")
 
 // Speaker runs the virtual routers of a node. Its methods can be called from any
 // goroutine, before Run too.
+//
+// Most programs need only five of them:
+//
+//   - [Speaker.Run] does the work, in a goroutine that you start.
+//   - [Speaker.Set] gives it the virtual routers.
+//   - [Speaker.Status] returns their states.
+//   - [Speaker.Handover] lets a master resign.
+//   - [Speaker.Shutdown] hands over all routers before you end Run.
+//
+// A Speaker only elects. Add and remove the addresses when the sink of [NewSpeaker] gets a
+// transition. The remaining methods are for a daemon that also watches links, trackers and
+// its own processes.
 //
 // Run owns all state. The other methods queue a function for it and never wait for a
 // socket. Run sends adverts that are due at the same time in one batch for each interface
@@ -41,7 +54,9 @@ type Speaker struct {
 
 // NewSpeaker returns a Speaker without routers. Run calls sink for each transition, in
 // order and after sending the adverts that belong to the transition. The sink must not block.
+// A nil log means [slog.Default].
 func NewSpeaker(net Network, sink func(Transition), log *slog.Logger) *Speaker {
+	log = cmp.Or(log, slog.Default())
 	return &Speaker{
 		net:  net,
 		sink: sink,
