@@ -49,7 +49,7 @@
           changed_when: false
           no_log: true
 
-        - name: Make a key, in case no machine has one
+        - name: Make a pair key, in case no machine has one
           ansible.builtin.command: /usr/sbin/haldir pair key
           register: new_key
           changed_when: false

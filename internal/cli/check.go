@@ -38,14 +38,18 @@ func newCheck(out output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Validate the configuration and show its effect",
-		Long: `Validate the configuration. All errors are listed in one run, with file, line and
+		Long: `Validate the configuration. Without flags, this works on any machine, so a host name
+or an interface that does not fit is only a warning. On a node, use --director, which
+makes these errors, and also tests the firewall. Use --probe to try the health checks.
+
+All errors are listed in one run, with file, line and
 column. The elections of all nodes are simulated: starts, the failure and return of
 each node, handovers and failing trackers. If they end with two masters or none, that
 is an error. Otherwise the output shows which node is master, and how long each
 failover takes.
 
 On a director, a missing interface is a warning, because haldir run waits for it. With
---director it is an error, as is a kernel that lacks something. A missing key is a
+--director it is an error, as is a kernel that lacks something. A missing pair key is a
 warning. Addresses are also compared with the networks of this host. There are
 warnings about virtual addresses and peers outside these networks, about real servers
 that DR cannot reach, and about those whose replies would bypass NAT. With --director
@@ -71,6 +75,7 @@ Exit status 0: the configuration is valid. 1: with --probe, a real server would 
 in its pool; or the running haldir would refuse the file. 2: the configuration is
 invalid.`,
 		Example: "  haldir check\n" +
+			"  haldir check --director\n" +
 			"  haldir check ./haldir.toml --json\n" +
 			"  haldir check --probe\n" +
 			"  haldir check --as conf.d/web.toml ./web.toml",

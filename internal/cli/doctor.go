@@ -24,8 +24,8 @@ func newDoctor(out output) *cobra.Command {
 	c := &doctorCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find the classic LVS mistakes on this host, with remedies",
-		Long: `Find the classic mistakes on LVS hosts: directors, real servers, or both. The command
+		Short: "Find mistakes in this host's network setup, with remedies",
+		Long: `Find mistakes in the network setup of a node or a real server. The command
 reads the kernel, the configuration and the status of the daemon, if it runs. It tests
 the firewall with packets that do not leave this host. It changes no settings, and
 lists what it could not read. It needs root.

@@ -38,14 +38,14 @@ server, lost, refused, reset or wrong. Run the probe on a client, or on the othe
 director if you have none. There it sets accept_local on the interface while it runs, so
 that it also measures what that node itself serves after a takeover.
 
-With a key, ADDRESS is the node on which you run haldir drill, which shows the key. The
+With a drill key, ADDRESS is the node on which you run haldir drill, which shows that key. The
 probe waits for the drill, sends requests to the services in its configuration, and returns
 the results. It contacts no other machine.
 
-Without a key, ADDRESS is a service, such as 192.0.2.100:25 for TCP, http://192.0.2.100/up,
+Without a drill key, ADDRESS is a service, such as 192.0.2.100:25 for TCP, http://192.0.2.100/up,
 or udp://192.0.2.100:53. The probe runs until its time is over or you press Ctrl-C.
 
-Exit status 0: the drill has passed, or without a key, every request was answered and no
+Exit status 0: the drill has passed, or without a drill key, every request was answered and no
 connection broke. 1: that is not so, or nothing could be measured. 2: wrong usage.`,
 		Example: `  haldir drill probe 192.0.2.2 --key k3v7-x2aa-m5qe-7tbn
   haldir drill probe http://192.0.2.100/ --rate 1000 --for 10s`,
@@ -55,7 +55,7 @@ connection broke. 1: that is not so, or nothing could be measured. 2: wrong usag
 			if c.key != "" || c.keyFile != "" {
 				for _, name := range []string{"rate", "for", "lasting", "send", "expect", "host", "who"} {
 					if cmd.Flags().Changed(name) {
-						return usagef("--%s cannot be used with a key, because the drill decides what to send", name)
+						return usagef("--%s cannot be used with a drill key, because the drill decides what to send", name)
 					}
 				}
 				return c.measureDrill(ctx, args[0])
@@ -65,7 +65,7 @@ connection broke. 1: that is not so, or nothing could be measured. 2: wrong usag
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&c.key, "key", "", "key that haldir drill shows")
-	flags.StringVar(&c.keyFile, "key-file", "", "file with the key, for unattended drills")
+	flags.StringVar(&c.keyFile, "key-file", "", "file with the drill key, for unattended drills")
 	flags.IntVar(&c.target.Rate, "rate", 100, fmt.Sprintf("requests per second, 1 to %d", probe.MaxRate))
 	flags.DurationVar(&c.duration, "for", 10*time.Second, fmt.Sprintf("how long to send, at most %v", probe.MaxTime))
 	flags.IntVar(&c.target.Lasting, "lasting", 0, "connections to open at the start and keep until the end")
@@ -87,7 +87,7 @@ func (c *probeCommand) readKey() (probe.Key, error) {
 	}
 	data, err := statefile.Read(c.keyFile, statefile.ReadTimeout)
 	if err != nil {
-		return "", fmt.Errorf("reading the key in %s: %w", c.keyFile, err)
+		return "", fmt.Errorf("reading the drill key in %s: %w", c.keyFile, err)
 	}
 	key, err := probe.ParseKey(string(data))
 	if err != nil {

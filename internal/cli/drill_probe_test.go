@@ -20,7 +20,7 @@ func TestDrillProbeRejectsInvalidArguments(t *testing.T) {
 		{"192.0.2.100:80 --for 1h", "must be 0s to 10m"},
 		{`192.0.2.100:25 --expect \q`, "invalid escape"},
 		{"192.0.2.2 --key abc", "invalid key: expected the one"},
-		{"192.0.2.2 --key-file /nowhere/key", "reading the key in /nowhere/key"},
+		{"192.0.2.2 --key-file /nowhere/key", "reading the drill key in /nowhere/key"},
 		{"192.0.2.2 --key-file key --key " + key, "--key and --key-file cannot be used together"},
 		{"192.0.2.2 --rate 3 --key " + key, "the drill decides what to send"},
 		{"lvs1 --key " + key, `"lvs1": expected the address of a node`},

@@ -25,12 +25,13 @@ func newFailover(out output) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "failover [ROUTER...]",
-		Short: "Hand over to the other node without losing a packet",
+		Short: "Move the addresses to the other node",
 		Long: `Hand over all virtual routers of which this node is master, or only the named
 ones. This node resigns, but continues to serve until its successor has announced
 the addresses. If no node takes over, it stays master and nothing is lost. If the
 successor does not answer for an address, this node takes it back where it can.
-With the key linger, open TCP connections finish on this node.
+With the setting linger, open TCP connections finish on this node. The output shows
+how many were cut instead.
 
 It is refused if the other node might serve clients worse, unless you use --force.
 For example, it may reach too few real servers, or a tracker may be down only there.
@@ -39,8 +40,8 @@ whose failed tracker has no weight.
 
 Afterwards this node is a backup that does not preempt, even with the higher
 priority. It becomes master again only if the other node fails or hands back. After
-that, or after a restart of haldir, it preempts as configured. To keep this node from
-becoming master at all, use haldir maintenance.
+that, or after a reboot or a restart of haldir, it preempts as configured. To keep
+this node from becoming master at all, use haldir maintenance.
 
 Exit status 0: the successor is master and this node has removed the addresses.
 1: not handed over; the message has the reason. 2: no such virtual router.`,
@@ -98,7 +99,7 @@ there was nothing to do; the message has the reason.`,
 // overrides a refusal.
 func (c *failoverCommand) printFailover(result api.FailoverResult, force string) error {
 	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers) + render.Relays(result.Relays)
-	failure := cmp.Or(result.Refused, "the handover failed")
+	failure := cmp.Or(result.Refused, "not handed over")
 	if needsForce(result.Handovers) {
 		failure = "refused, because clients would be worse off (" + force + " ignores that)"
 	}

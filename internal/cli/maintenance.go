@@ -33,10 +33,10 @@ unless you use --force. Maintenance lasts across restarts and reboots, until "of
 until the time given by --for is over. Then this node takes part in elections again.
 If it would become master and serve clients worse, only "off --force" ends it.
 
-With the key linger, "on" returns when the open TCP connections have finished.
+With the setting linger, "on" returns when the open TCP connections have finished.
 Anycast addresses are withdrawn without --force, and "on" returns after their linger.
 
-If the pair has a key (see haldir pair key), NODE can be the other node. It decides as
+With a pair key (see haldir pair key), NODE can be the other node. It decides as
 if you had run the command there. If it is away, it follows when it returns. Until then
 haldir status shows the request, and the opposite command replaces it.
 
@@ -55,6 +55,7 @@ reason.`,
 	on := &cobra.Command{
 		Use:     "on [NODE]",
 		Short:   "Hand over and leave the election",
+		Long:    cmd.Long,
 		Example: `  haldir maintenance on --reason "new kernel"`,
 		RunE:    run,
 	}

@@ -59,7 +59,7 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "failover",
 			backend: operatorBackend{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}},
 			want:    exitDone,
-			stdout:  "edge: handed over to lvs2 in 710ms; it stays there until haldir failback\n",
+			stdout:  "edge: handed over to lvs2 in 710ms; it stays there until haldir failback, or a restart of haldir here\n",
 			asked:   "{Routers:[] Shutdown:false Force:false}",
 		},
 		{
@@ -79,7 +79,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{failover: api.FailoverResult{Handovers: []api.Handover{stays}}},
 			want:    exitProblem,
 			stdout:  "edge: no other node took over within 4s: this node stays master\n",
-			stderr:  "haldir: the handover failed\n",
+			stderr:  "haldir: not handed over\n",
 			asked:   "{Routers:[edge] Shutdown:false Force:false}",
 		},
 		{

@@ -43,7 +43,7 @@ lists every tracker that fails, and the warnings of haldir check about the file.
 anything. With --confirm 2m the previous configuration returns after 2 minutes
 unless you run haldir confirm.
 
---pair applies the files of this node on both nodes, if they have the same key
+--pair applies the files of this node on both nodes, if they have the same pair key
 (see haldir pair key). It checks them on both first, and then applies them in the
 order that the output shows. Both return to their previous configurations after the
 time of --confirm (2m) unless you run haldir confirm on one of them. Only that

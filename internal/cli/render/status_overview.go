@@ -256,7 +256,7 @@ func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 func footer(s api.Status, p Paint) string {
 	var b strings.Builder
 	if m := s.Maintenance; m != nil {
-		fmt.Fprintf(&b, "%s is in %s %s.\n", s.Node, p.warning("maintenance"), describeMaintenance(*m, s.At))
+		fmt.Fprintf(&b, "%s has been in %s %s.\n", s.Node, p.warning("maintenance"), describeMaintenance(*m, s.At))
 	}
 	if d := s.Drill; d != nil {
 		fmt.Fprintln(&b, describeDrills(*d, s.At))

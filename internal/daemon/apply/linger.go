@@ -71,7 +71,10 @@ func (a *Applier) setRelays(ctx context.Context, relays []relay.Relay) error {
 	if err != nil {
 		return err
 	}
-	if changed {
+	switch {
+	case changed && len(relays) == 0:
+		a.log.Info("stopped relaying to the old master")
+	case changed:
 		a.log.Info("relaying to the old master", "addresses", len(relays))
 	}
 	a.linger.relays = relays

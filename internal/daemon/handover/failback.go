@@ -64,7 +64,7 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 		case !belongsHere || role.State.Holds(): // this node has nothing to move
 		case s.resourceFailure(v) != "":
 			h.Problem = "this node cannot take it now: " + s.resourceFailure(v) +
-				" (remedy: mend the cause, then run haldir reload)"
+				" (remedy: fix the cause, then run haldir reload)"
 		case role.Ceded, s.canPreempt(v):
 			h = j.checkTaking(v)
 			if h.Problem == "" {

@@ -31,7 +31,7 @@ var endPostponed = problems.Kind{
 	Log:    "the time of the maintenance is over, but it continues",
 	Level:  slog.LevelWarn,
 	Before: "the time of the maintenance is over, but it continues: ",
-	After:  " (remedy: mend that, or run haldir maintenance off --force)",
+	After:  " (remedy: fix that, or run haldir maintenance off --force)",
 }
 
 // Validate returns a request with a reason that is safe to store, or why the request is wrong.

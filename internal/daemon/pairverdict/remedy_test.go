@@ -83,7 +83,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Lack = hindrance.Of(hindrance.FailedBefore, "a.service")
 			},
-			want: "systemctl status a.service on lvs2 shows the cause; mend it, then run haldir reload there",
+			want: "systemctl status a.service on lvs2 shows the cause; fix it, then run haldir reload there",
 		},
 		"unit that fails on both": {
 			change: func(f *eligibility.Facts) {
@@ -98,7 +98,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Lack = hindrance.Of(hindrance.FailedBefore)
 			},
-			want: "mend the cause on lvs2, then run haldir reload there",
+			want: "fix the cause on lvs2, then run haldir reload there",
 		},
 		"leader in maintenance": {
 			change: func(f *eligibility.Facts) {
@@ -222,13 +222,13 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
 			},
-			want: "start what listens on port 80 on lvs1",
+			want: "start the server for port 80 on lvs1",
 		},
 		"wrong answers": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("http [::1]:8080/health")
 			},
-			want: "start or repair what listens on port 8080 on lvs1",
+			want: "start or repair the server for port 8080 on lvs1",
 		},
 		"named check": {
 			change: func(f *eligibility.Facts) {
@@ -240,7 +240,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80", "process haproxy")
 			},
-			want: "start what listens on port 80 and haproxy on lvs1",
+			want: "start the server for port 80 and haproxy on lvs1",
 		},
 		"this node lacks ipvs": {
 			change: func(f *eligibility.Facts) {

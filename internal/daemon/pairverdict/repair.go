@@ -71,7 +71,7 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 			servers = append(servers, t.Subject)
 			continue
 		case t.Check != nil && t.Check.Port != 0:
-			servers = append(servers, fmt.Sprintf("what listens on port %d", t.Check.Port))
+			servers = append(servers, fmt.Sprintf("the server for port %d", t.Check.Port))
 		default:
 			servers = append(servers, "the server that "+name+" checks")
 		}
@@ -103,10 +103,10 @@ func repairResource(member eligibility.Member) string {
 	case member.Lack.Is(hindrance.UnitFailed):
 		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, member.Node)
 	case member.Lack.Is(hindrance.FailedBefore) && unit != "":
-		return fmt.Sprintf("systemctl status %s on %s shows the cause; mend it, then run haldir reload there",
+		return fmt.Sprintf("systemctl status %s on %s shows the cause; fix it, then run haldir reload there",
 			unit, member.Node)
 	case member.Lack.Is(hindrance.FailedBefore):
-		return fmt.Sprintf("mend the cause on %s, then run haldir reload there", member.Node)
+		return fmt.Sprintf("fix the cause on %s, then run haldir reload there", member.Node)
 	}
 	return ""
 }

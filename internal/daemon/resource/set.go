@@ -74,7 +74,7 @@ func (s *Set) Empty() bool { return len(s.blocks) == 0 }
 // Next returns when Advance has work. Zero means never.
 func (s *Set) Next() time.Time { return s.due }
 
-// Configure replaces the configuration. It forgets earlier failures, because an operator may have mended their cause.
+// Configure replaces the configuration. It forgets earlier failures, because an operator may have fixed their cause.
 func (s *Set) Configure(c *config.Config, now time.Time) {
 	s.due = now
 	old := s.all()
