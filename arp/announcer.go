@@ -1,6 +1,7 @@
 package arp
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -70,7 +71,9 @@ type portState struct {
 
 // NewAnnouncer returns an Announcer that starts to work when Run is called. Use [Open] to
 // announce on real interfaces.
+// A nil log means [slog.Default].
 func NewAnnouncer(open Opener, log *slog.Logger) *Announcer {
+	log = cmp.Or(log, slog.Default())
 	return &Announcer{
 		open:     open,
 		log:      log,
