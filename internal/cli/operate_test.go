@@ -142,7 +142,7 @@ func TestOperatorCommands(t *testing.T) {
 				Handovers: []api.Handover{handover},
 			}},
 			want:   exitDone,
-			stdout: "haldir failback\nin maintenance: this node will not become master until haldir maintenance off\n",
+			stdout: "haldir here\nin maintenance: this node will not become master until haldir maintenance off\n",
 			asked:  "{On:true Reason:disk Force:false For:0 Node:}",
 		},
 		{
