@@ -2,12 +2,15 @@ package acceptance
 
 import (
 	"fmt"
+	"iter"
 	"net"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
@@ -34,13 +37,18 @@ func (c *cell) reloadBoth(text string) {
 // addAddress adds a virtual address, and sends all new connections there.
 func (c *cell) addAddress() {
 	old := c.service.Addr()
-	c.reloadBoth(c.edited(`"`+old.String()+`/24"`, fmt.Sprintf(`$0, "%v/24"`, old.Next())))
+	withNew := "$0"
+	for _, address := range c.inEachFamily(old.Next()) {
+		withNew += fmt.Sprintf(", %q", inNetwork(address))
+	}
+	c.reloadBoth(c.edited(`"`+old.String()+`/24"`, withNew))
 	c.target.Store(new(netip.AddrPortFrom(old.Next(), c.service.Port())))
 }
 
 // takeWeight gives the first real server the weight 0.
 func (c *cell) takeWeight() {
-	address := `address = "` + c.reals[0].addresses[0].String() + `(:\d+)?"`
+	real := c.reals[0].addresses[0]
+	address := fmt.Sprintf(`address = "(%v|%v)(:\d+)?"`, real, twin(real))
 	if strings.Contains(c.text, "[[service.real]]") {
 		c.reloadBoth(c.edited(address, "$0\nweight = 0"))
 	} else {
@@ -57,10 +65,23 @@ func (s *site) edited(pattern, replacement string) string {
 	return text
 }
 
+// memberships returns each service with each address that a real server has in it.
+func (c *cell) memberships(real *host) iter.Seq2[config.Service, netip.Addr] {
+	return func(yield func(config.Service, netip.Addr) bool) {
+		for _, service := range c.config.Services {
+			for _, server := range service.Real {
+				if slices.Contains(real.ownAddresses(), server.Address) && !yield(service, server.Address) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // drain drains a real server in each service. It waits only for connections that end by themselves.
 func (c *cell) drain(real *host) {
-	for _, service := range c.config.Services {
-		command := fmt.Sprint("haldir drain ", service.Name, " ", real.addresses[0])
+	for service, address := range c.memberships(real) {
+		command := fmt.Sprint("haldir drain ", service.Name, " ", address)
 		if !c.keyed { // an override then holds on one node only
 			c.run(c.backup, command+" --no-wait")
 		}
@@ -73,8 +94,8 @@ func (c *cell) drain(real *host) {
 }
 
 func (c *cell) undrain(real *host) {
-	for _, service := range c.config.Services {
-		command := fmt.Sprint("haldir undrain ", service.Name, " ", real.addresses[0])
+	for service, address := range c.memberships(real) {
+		command := fmt.Sprint("haldir undrain ", service.Name, " ", address)
 		if !c.keyed {
 			c.run(c.backup, command)
 		}

@@ -41,7 +41,8 @@ func play(t *testing.T, p place, versions programs) judge.Record {
 	}
 
 	stopWatching := c.watchMachine()
-	stopClients := s.startClients()
+	dropsTooBig := p.column.old && s.balances() && s.firewall != nil // 0.7.0 does
+	stopClients := s.startClients(!dropsTooBig)
 	defer stopClients()
 	c.pause(warmUp)
 	p.column.play(c)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"sync"
 	"syscall"
@@ -34,6 +35,7 @@ type habit struct {
 	idle     bool          // it has a request at its beginning and one at its end, and sends nothing in between
 	download bool
 	http2    bool
+	narrow   bool // it fetches a large file through the narrow path
 }
 
 func (r recipe) habits() []habit {
@@ -65,15 +67,22 @@ func (r recipe) steadyPeriod() time.Duration {
 	return 20 * time.Millisecond
 }
 
-// startClients starts the steady client, two clients with each habit, whose connections overlap, and the flows of a UDP
-// service. stop lets them finish their requests.
-func (s *site) startClients() (stop func()) {
+// startClients starts a steady client and a narrow one in each family, and the flows of a UDP service. Each other habit
+// gets two clients whose connections overlap, if possible in different families. stop lets them finish their requests.
+func (s *site) startClients(narrow bool) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { client{site: s, id: judge.Steady}.runSteadily(ctx) })
+	sources := s.inEachFamily(clientAddress)
+	for _, source := range sources {
+		running.Go(func() { client{site: s, source: source, id: judge.Steady}.runSteadily(ctx) })
+		if narrow {
+			c := client{site: s, source: source, habit: habit{narrow: true}, id: "narrow download"}
+			running.Go(func() { c.run(ctx, 0) })
+		}
+	}
 	for _, h := range s.habits() {
 		for i, firstLife := range []time.Duration{h.life, h.life / 2} {
-			c := client{site: s, habit: h, id: fmt.Sprint(h.name, " ", i+1)}
+			c := client{site: s, source: sources[i%len(sources)], habit: h, id: fmt.Sprint(h.name, " ", i+1)}
 			running.Go(func() { c.run(ctx, firstLife) })
 		}
 	}
@@ -89,9 +98,19 @@ func (s *site) startClients() (stop func()) {
 }
 
 type client struct {
-	site  *site
-	habit habit
-	id    string
+	site   *site
+	habit  habit
+	id     string
+	source netip.Addr
+}
+
+// target returns the destination of a new connection.
+func (c client) target() netip.AddrPort {
+	target := *c.site.target.Load()
+	if c.source.Is6() {
+		return netip.AddrPortFrom(twin(target.Addr()), target.Port())
+	}
+	return target
 }
 
 func (c client) run(ctx context.Context, life time.Duration) {
@@ -151,7 +170,7 @@ type connection struct {
 // exchange records an action, and reports whether it succeeded.
 func (c *connection) exchange(action func() error) bool {
 	r := c.site.recorder
-	e := judge.Exchange{Client: c.id, Opens: c.ctx == nil, Since: c.worked, Began: r.now()}
+	e := judge.Exchange{Client: c.id, IPv6: c.source.Is6(), Opens: c.ctx == nil, Since: c.worked, Began: r.now()}
 	if e.Opens {
 		c.opened = e.Began
 		e.Since = e.Began
@@ -187,10 +206,13 @@ func (c *connection) open() (err error) {
 	if !c.habit.idle {
 		dialer.KeepAliveConfig = keepAlive
 	}
+	if c.habit.narrow {
+		dialer.LocalAddr = net.TCPAddrFromAddrPort(c.site.narrow[c.source].NewSource())
+	}
 	transport := http.Transport{
 		Protocols: new(http.Protocols),
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			conn, err := c.site.outside.Dial(dialer, "tcp", c.site.target.Load().String())
+			conn, err := c.site.outside.Dial(dialer, "tcp", c.target().String())
 			if err != nil {
 				return nil, err
 			}
@@ -228,7 +250,11 @@ func (c *connection) get(path string) error {
 }
 
 func (c *connection) request() error {
-	if err := c.get("/"); err != nil {
+	path := "/"
+	if c.habit.narrow {
+		path = "/large"
+	}
+	if err := c.get(path); err != nil {
 		return err
 	}
 	_, err := io.Copy(io.Discard, c.body)

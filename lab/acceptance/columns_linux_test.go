@@ -164,7 +164,9 @@ var columns = []column{
 	{name: "backup-blind", fits: recipe.balances, play: func(c *cell) {
 		routes := func(verb string) {
 			for _, real := range c.reals {
-				c.run(c.backup, fmt.Sprint("ip route ", verb, " unreachable ", real.addresses[0]))
+				for _, address := range real.ownAddresses() {
+					c.run(c.backup, fmt.Sprint("ip route ", verb, " unreachable ", address))
+				}
 			}
 		}
 		c.slip("the backup reaches no real server", c.on(c.master).but(judge.Exposed), func() { routes("add") })

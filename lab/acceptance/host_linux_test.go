@@ -23,6 +23,9 @@ type host struct {
 	chat      chat
 }
 
+// ownAddresses returns the addresses of eth0.
+func (h *host) ownAddresses() []netip.Addr { return h.site.inEachFamily(h.addresses[0]) }
+
 // start sets the machine up, and starts its daemons.
 func (h *host) start() {
 	if h.setup != "" {
@@ -56,11 +59,13 @@ func (h *host) watchAddress() {
 	updates := make(chan netlink.AddrUpdate)
 	h.Do(func() error { return netlink.AddrSubscribe(updates, h.site.Context().Done()) })
 	go func() {
-		has := false
+		vips := h.site.inEachFamily(h.site.service.Addr())
+		has := make(map[netip.Addr]bool)
 		for u := range updates {
-			if u.LinkAddress.IP.Equal(h.site.service.Addr().AsSlice()) && u.NewAddr != has {
-				has = u.NewAddr
-				h.site.recorder.addAddressChange(h.Name, has)
+			address, _ := netip.AddrFromSlice(u.LinkAddress.IP)
+			if slices.Contains(vips, address) && u.NewAddr != has[address] {
+				has[address] = u.NewAddr
+				h.site.recorder.addAddressChange(h.Name, address, u.NewAddr)
 			}
 		}
 	}()
@@ -77,10 +82,15 @@ func (h *host) write(name, text string) { h.Write("/etc/haldir/"+name, text, 0o6
 
 // kernelState lists what haldir may change in the kernel.
 func (h *host) kernelState() []string {
-	const script = `printf '%s\n' 'address show' 'route show table all' 'rule show' | ip -4 -brief -batch -
+	script := `printf '%s\n' 'address show' 'route show table all' 'rule show' | ip -4 -brief -batch -
 		nft list tables
 		sysctl -e net.ipv4.conf.all net.ipv4.conf.eth0 net.ipv4.vs
 		[ ! -e /proc/net/ip_vs ] || cat /proc/net/ip_vs`
+	if h.site.dualStack {
+		script += `
+			ip -6 -brief address show scope global; ip -6 route show; ip -6 rule show
+			sysctl net.ipv6.conf.all.forwarding net.ipv6.conf.eth0.accept_ra`
+	}
 	return strings.Split(h.Run(script), "\n")
 }
 

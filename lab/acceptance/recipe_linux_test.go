@@ -30,6 +30,9 @@ func (r row) read(tb testing.TB) recipe {
 	} else {
 		text = r.file(tb)
 	}
+	if r.dualStack {
+		text = testenv.WithKeys(tb, text, tomlBlock(tb, r.blocks(tb), "2001:db8::"))
+	}
 	if !strings.Contains(text, "[api]") { // without it, there would be no metrics to judge
 		text += "\n[api]\nlisten = \"127.0.0.1:9512\"\n"
 	}

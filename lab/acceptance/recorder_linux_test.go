@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -35,9 +36,10 @@ func (r *recorder) addLine(host, text string) {
 	})
 }
 
-func (r *recorder) addAddressChange(node string, has bool) {
+func (r *recorder) addAddressChange(node string, address netip.Addr, has bool) {
 	r.with(func(record *judge.Record) {
-		record.Addresses = append(record.Addresses, judge.AddressChange{At: r.now(), Node: node, Has: has})
+		change := judge.AddressChange{At: r.now(), Node: node, Has: has, IPv6: address.Is6()}
+		record.Addresses = append(record.Addresses, change)
 	})
 }
 

@@ -19,6 +19,8 @@ type row struct {
 	// file returns the configuration. If it is nil, that is the first one of the page.
 	file     func(testing.TB) string
 	firewall *firewall // nil if the hosts have none
+	// dualStack adds the section of the page about IPv6.
+	dualStack bool
 }
 
 func (r row) String() string { return r.name }
@@ -41,10 +43,13 @@ var rows = []row{
 	{name: "nat-sync", page: productionLVS, variant: "NAT", firewall: &firewalld},
 }
 
-// blocks returns the blocks of the row's page that are for its variant.
+// blocks returns the blocks of the row's page that are for its variant and its families.
 func (r row) blocks(tb testing.TB) []testenv.Block {
 	tb.Helper()
-	forOthers := func(b testenv.Block) bool { return r.variant != "" && !b.IsFor(r.variant) }
+	forOthers := func(b testenv.Block) bool {
+		otherVariant := r.variant != "" && !b.IsFor(r.variant)
+		return otherVariant || (b.IsForIPv6() && !r.dualStack)
+	}
 	return slices.DeleteFunc(testenv.Blocks(tb, r.page), forOthers)
 }
 

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -17,6 +18,8 @@ const (
 	serverHeader = "X-Server"
 	// proxyPlaces is how many connections a proxy serves at a time.
 	proxyPlaces = 100
+	// largeSize is the size of the download through the narrow path.
+	largeSize = 20_000
 	// slowAnswer is how long a real server takes while it has the file slow. That exceeds the timeout of its check.
 	slowAnswer = 1500 * time.Millisecond
 )
@@ -42,6 +45,7 @@ http {
 		location / { if (-f /etc/haldir/slow) { rewrite ^ /slow last; } return 200 "served\n"; }
 		location /slow { auth_basic slow; auth_basic_user_file /dev/null; auth_delay %dms; error_page 401 = @served; }
 		location @served { return 200 "served\n"; }
+		location /large { root /etc/haldir; }
 		location /download { root /etc/haldir; limit_rate 1k; output_buffers 1 1k; }
 	}
 }
@@ -66,7 +70,7 @@ listen web
 	timeout server 2m
 	timeout connect 5s
 	bind *:80 backlog %d
-	bind *:443
+	bind *:443%s
 	monitor-uri /health
 	http-response set-header ` + serverHeader + ` %s
 	server application %s
@@ -77,7 +81,11 @@ func (h *host) addNginx(port uint16) {
 	otherPorts := ""
 	if h.site.balances() {
 		for _, listener := range h.site.config.Services[0].Listen[1:] {
-			otherPorts += fmt.Sprintf(" listen %d;", listener.Port())
+			all := "*"
+			if listener.Addr().Is6() {
+				all = "[::]"
+			}
+			otherPorts += fmt.Sprintf(" listen %s:%d;", all, listener.Port())
 		}
 	}
 	file := fmt.Sprintf(nginxFile, port, h.site.backlog(), otherPorts, slowAnswer.Milliseconds())
@@ -85,6 +93,7 @@ func (h *host) addNginx(port uint16) {
 		file = fmt.Sprintf(nginxWithUDP, file, listener.Port())
 	}
 	h.write("nginx.conf", file)
+	h.write("large", strings.Repeat("x", largeSize))
 	h.write("download", "")
 	testenv.Must(h.site, os.Truncate(h.Disk+"/etc/download", 1<<20))
 	h.setup += "mkdir /var/lib/nginx\n"
@@ -93,7 +102,11 @@ func (h *host) addNginx(port uint16) {
 }
 
 func (h *host) addHAProxy(application netip.AddrPort) {
-	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, proxyPlaces, h.site.backlog(), h.Name, application))
+	ipv6 := ""
+	if h.site.dualStack {
+		ipv6 = fmt.Sprintf("\n\tbind :::80 v6only backlog %d\n\tbind :::443 v6only", h.site.backlog())
+	}
+	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, proxyPlaces, h.site.backlog(), ipv6, h.Name, application))
 	h.server = h.Daemon("haproxy -db -f /etc/haldir/haproxy.cfg")
 	h.port = h.site.service.Port()
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // site has the machines of a recipe, with the addresses of the manual. The clients are behind a router.
@@ -22,8 +23,9 @@ type site struct {
 	// mayFlap makes a node count as OK if it only warns of flapping. That warning outlasts a cell.
 	mayFlap bool
 
-	outside        *testsite.Host // has the clients
-	master, backup *host          // by their priorities, whatever their roles are
+	outside        *testsite.Host                      // has the clients
+	narrow         map[netip.Addr]*testsite.NarrowPath // by the address of that host
+	master, backup *host                               // by their priorities, whatever their roles are
 	reals          []*host
 	service        netip.AddrPort
 	target         atomic.Pointer[netip.AddrPort] // of new connections; at first the service
@@ -48,13 +50,10 @@ func (s *site) build() {
 	if !s.old { // which does not know the key verdict
 		s.text += chatTable
 	}
-	s.addRouter()
-	s.outside = s.Host("client")
-	connect(s.outside, clientAddress)
-	s.outside.Route(gateway(clientAddress))
+	s.addOutside()
 
 	if s.balances() {
-		for _, real := range s.config.Services[0].Real {
+		for _, real := range s.config.Services[0].At(s.service).Real {
 			s.addRealServer(netip.AddrPortFrom(real.Address, cmp.Or(real.Port, s.service.Port())))
 		}
 	} else {
@@ -76,19 +75,28 @@ func (s *site) build() {
 
 func (s *site) nodes() []*host { return []*host{s.master, s.backup} }
 
-func (s *site) addRouter() {
+// addOutside adds the router, and the machine of the clients.
+func (s *site) addOutside() {
 	router := s.Host("router")
-	connect(router,
+	s.connect(router,
 		netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("198.51.100.1"), netip.MustParseAddr("203.0.113.1"))
-	router.Sysctl("1", "ipv4/ip_forward")
+	router.Sysctl("1", "ipv4/ip_forward", "ipv6/conf/all/forwarding")
 	// With tunnels, the answers come from outside the network of the virtual address.
 	router.Sysctl("2", "ipv4/conf/all/rp_filter")
+
+	s.outside = s.Host("client")
+	s.connect(s.outside, clientAddress)
+	s.narrow = make(map[netip.Addr]*testsite.NarrowPath)
+	for _, address := range s.inEachFamily(clientAddress) {
+		s.outside.Route(gateway(address))
+		s.narrow[address] = testsite.NewNarrowPath(router, s.outside, address)
+	}
 }
 
 func (s *site) newHost(name string, addresses ...netip.Addr) *host {
 	h := &host{Host: s.Host(name), site: s, addresses: addresses}
-	connect(h.Host, addresses...)
-	h.Route(gateway(addresses[0]))
+	s.connect(h.Host, addresses...)
+	h.Route(slicesx.Map(h.ownAddresses(), gateway)...)
 	h.write("haldir.toml", s.text)
 	return h
 }
@@ -126,14 +134,10 @@ func (s *site) addRealServer(address netip.AddrPort) {
 	s.reals = append(s.reals, h)
 }
 
-// connect gives a host an interface for each address. Each network is a /24 with a switch of its own.
-func connect(h *testsite.Host, addresses ...netip.Addr) {
+// connect gives a host an interface for each IPv4 address. Each network has a switch of its own.
+func (s *site) connect(h *testsite.Host, addresses ...netip.Addr) {
 	for i, address := range addresses {
-		h.Plug(fmt.Sprint("eth", i), "sw"+gateway(address), netip.PrefixFrom(address, 24).String())
+		prefixes := slicesx.Map(s.inEachFamily(address), inNetwork)
+		h.Plug(fmt.Sprint("eth", i), "sw"+gateway(address), slicesx.Map(prefixes, netip.Prefix.String)...)
 	}
-}
-
-// gateway returns the first address in the network of an address.
-func gateway(address netip.Addr) string {
-	return netip.PrefixFrom(address, 24).Masked().Addr().Next().String()
 }

@@ -215,7 +215,7 @@ func (p *production) follow(page string) {
 	for _, b := range testenv.Blocks(p, page) {
 		b.Text = slowed(b.Text, *intervalFlag)
 		switch {
-		case !b.IsFor(p.variant):
+		case !b.IsFor(p.variant), b.IsForIPv6():
 		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.firewall.program):
 			p.onEach("web1,web2", b.Text)
 		case b.Text == client:

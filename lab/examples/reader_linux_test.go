@@ -29,11 +29,13 @@ const (
 )
 
 // follow does what a page tells its reader to do: it writes the files and runs the commands, in their order.
-// Commands without a prompt are left to other tests.
+// Commands without a prompt, and the section about IPv6, are left to other tests.
 func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
-		s.followBlock(b)
+		if !b.IsForIPv6() {
+			s.followBlock(b)
+		}
 	}
 }
 

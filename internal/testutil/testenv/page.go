@@ -42,6 +42,7 @@ type Block struct {
 	Text     string // without the indentation and the fences
 	Around   string // the paragraphs before and after it
 	Heading  string // the last one above it, such as "## Ports"; empty if that is the title
+	Section  string // the last heading of the second level
 }
 
 // IsFor reports whether the block is for a variant of its page. A heading of the third level names the variants that
@@ -50,6 +51,9 @@ func (b Block) IsFor(variant string) bool {
 	variants, restricted := strings.CutPrefix(b.Heading, "### ")
 	return !restricted || slices.Contains(strings.Split(variants, " and "), variant)
 }
+
+// IsForIPv6 reports whether the block is in the section that adds IPv6 to the recipe of its page.
+func (b Block) IsForIPv6() bool { return b.Section == "## IPv6" }
 
 // IsCommands reports whether the block contains commands. With the language "console" they have prompts and output.
 func (b Block) IsCommands() bool { return b.Language == "sh" || b.Language == "console" }
@@ -104,8 +108,11 @@ func Blocks(tb testing.TB, page string) []Block {
 			Language: group(fencedLanguage),
 			Around:   before + "\n\n" + after,
 		}
-		if headings := headingPattern.FindAllString(above, -1); len(headings) > 0 {
-			b.Heading = headings[len(headings)-1]
+		for _, heading := range headingPattern.FindAllString(above, -1) {
+			b.Heading = heading
+			if strings.HasPrefix(heading, "## ") {
+				b.Section = heading
+			}
 		}
 		if group(indentedText) != "" {
 			b.Language = "sh"
@@ -131,6 +138,21 @@ func Commands(tb testing.TB, page, containing string) string {
 	}
 	tb.Fatalf("%s has no commands with %q", page, containing)
 	return ""
+}
+
+// WithKeys returns a file of TOML in which some keys replace the first ones with their names.
+func WithKeys(tb testing.TB, file, keys string) string {
+	tb.Helper()
+	const value = ` *= .*\n(?:[ \]].*\n)*` // with the further lines of a list
+	for _, key := range regexp.MustCompile(`(?m)^(\w+)`+value).FindAllStringSubmatch(keys, -1) {
+		lines, name := key[0], key[1]
+		old := regexp.MustCompile(`(?m)^` + name + value).FindString(file)
+		if old == "" {
+			tb.Fatalf("the file has no key %s", name)
+		}
+		file = strings.Replace(file, old, lines, 1)
+	}
+	return file
 }
 
 // InSentence returns the first command between backticks in a page that begins with a text.

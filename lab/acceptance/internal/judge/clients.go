@@ -46,10 +46,12 @@ func (r Record) gaps() (gaps []Period) {
 	return gaps
 }
 
-// LongestGap returns the longest time for which the steady client got no answer.
+// LongestGap returns the longest time for which a steady client got no answer.
 func (r Record) LongestGap() (longest time.Duration) {
-	for _, gap := range r.gaps() {
-		longest = max(longest, gap.length())
+	for _, f := range r.families() {
+		for _, gap := range f.gaps() {
+			longest = max(longest, gap.length())
+		}
 	}
 	return longest
 }

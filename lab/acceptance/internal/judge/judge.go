@@ -37,10 +37,11 @@ func breach(rule Rule, during Period, format string, args ...any) Breach {
 
 // Breaches returns all breaches of the rules, in the order of time.
 func (r Record) Breaches() []Breach {
-	all := slices.Concat(
-		r.failedCommands(), r.needlessWarnings(), r.harmedClients(), r.longGaps(),
-		r.falseClaims(), r.wrongHealth(), r.lastingDisagreements(), r.untidyEnd(), r.missedEffects(),
-	)
+	all := slices.Concat(r.failedCommands(), r.needlessWarnings())
+	for _, f := range r.families() {
+		all = append(all, f.breaches()...)
+	}
+	all = slices.Concat(all, r.wrongHealth(), r.lastingDisagreements(), r.untidyEnd())
 	slices.SortStableFunc(all, func(a, b Breach) int { return cmp.Compare(a.Until, b.Until) })
 	return all
 }

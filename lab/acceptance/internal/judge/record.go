@@ -40,6 +40,7 @@ const Steady = "steady"
 // Exchange is one request of a client, or its wait for the next part of a download.
 type Exchange struct {
 	Client string
+	IPv6   bool
 	// Server is the host whose proxy or web server has answered on this connection. It is empty if none has.
 	Server string
 	// Opens is true for the first exchange of a connection.
@@ -57,6 +58,7 @@ type AddressChange struct {
 	At   Moment
 	Node string
 	Has  bool
+	IPv6 bool
 }
 
 // Claim is what haldir says about the pair.

@@ -26,7 +26,10 @@ type entry struct {
 
 // Timeline shows the steps, and the results of the clients beside the reports of haldir. It leaves out repetitions.
 func (r Record) Timeline() string {
-	entries := slices.Concat(r.stepEntries(), r.steadyEntries(), r.clientEntries(), r.hostEntries(), r.haldirEntries())
+	entries := slices.Concat(r.stepEntries(), r.stallEntries(), r.haldirEntries())
+	for _, f := range r.families() {
+		entries = append(entries, f.entries()...)
+	}
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
 	var text strings.Builder
 	fmt.Fprintf(&text, "%8s  %-52s | %s\n", "", "steps and clients", "haldir")
@@ -79,8 +82,8 @@ func (r Record) clientEntries() (entries []entry) {
 	return entries
 }
 
-// hostEntries shows the kernels of the nodes, and the long stalls of the machine.
-func (r Record) hostEntries() (entries []entry) {
+// addressEntries shows the kernels of the nodes.
+func (r Record) addressEntries() (entries []entry) {
 	for _, c := range r.Addresses {
 		verb := " loses"
 		if c.Has {
@@ -88,6 +91,11 @@ func (r Record) hostEntries() (entries []entry) {
 		}
 		entries = append(entries, entry{at: c.At, clients: "-- " + c.Node + verb + " the address"})
 	}
+	return entries
+}
+
+// stallEntries shows the long stalls of the machine.
+func (r Record) stallEntries() (entries []entry) {
 	for _, s := range r.Machine.Stalls {
 		if s.length() > r.Machine.Tolerance/2 {
 			entries = append(entries, entry{at: s.From, clients: fmt.Sprint("-- the machine stalls for ", rounded(s.length()))})
