@@ -110,6 +110,14 @@ groups:
           summary: "{{ $labels.pair }}: the connections of {{ $labels.instance }} do not reach the other node"
           description: A takeover would break them. haldir doctor finds firewalls that drop the connection sync.
 
+      # A table can fill within a minute, so this alert does not wait.
+      - alert: HaldirConntrackFilling
+        expr: max_over_time(haldir_conntrack_entries[5m]) / haldir_conntrack_limit >= 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pair }}: the conntrack table of {{ $labels.instance }} has been {{ $value | humanizePercentage }} full"
+          description: A full table drops new connections and adverts. Raise nf_conntrack_max; while the load lasts, haldir status prints the command.
+
       - alert: HaldirProcessDied
         expr: increase(haldir_process_restarts_total[10m]) > 0
         labels: {severity: warning}

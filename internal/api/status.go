@@ -77,6 +77,8 @@ type Status struct {
 	Sync *SyncStatus `json:"connection_sync,omitempty"`
 	// ConnectionTable is absent on a node without services, or if it could not be read.
 	ConnectionTable *ConnectionTableStatus `json:"connection_table,omitempty"`
+	// Conntrack is absent if the kernel has no conntrack table with a limit, or if that could not be read.
+	Conntrack *ConntrackStatus `json:"conntrack,omitempty"`
 	// Drift is absent if no other program changed haldir's part of the IPVS table.
 	Drift *DriftStatus `json:"drift,omitempty"`
 	// Foreign lists the IPVS services of other programs.
@@ -468,6 +470,13 @@ type ConnectionTableStatus struct {
 	// A backup without services does not count the connections that it has learned.
 	Entries uint64 `json:"entries"`
 	Buckets uint32 `json:"buckets"` // the size of the hash table
+}
+
+// ConntrackStatus is the load of the table in which the kernel tracks connections for the firewall. It is read every
+// four seconds.
+type ConntrackStatus struct {
+	Entries int `json:"entries"` // nf_conntrack_count
+	Limit   int `json:"limit"`   // nf_conntrack_max
 }
 
 // SyncStatus is the state of the connection sync.

@@ -64,9 +64,6 @@ func (e kernelRules) ipvsSysctls() {
 	}
 }
 
-// The connection tracking table counts as nearly full when it has reached fullPercent of its limit.
-const fullPercent = 80
-
 func (e kernelRules) conntrack() {
 	count, ok := e.Host.Number("net/netfilter/nf_conntrack_count")
 	limit, okLimit := e.Host.Number("net/netfilter/nf_conntrack_max")
@@ -76,15 +73,14 @@ func (e kernelRules) conntrack() {
 	usesNAT := e.forwards(ipvsctl.NAT, forIPv4) || e.forwards(ipvsctl.NAT, forIPv6)
 	hasRole := len(e.serverRoles) > 0 || len(e.blocks()) > 0
 	matters := usesNAT || hasRole
-	nearlyFull := count >= limit*fullPercent/100
-	if !matters || !nearlyFull {
+	table := conntrack.Table{Count: count, Limit: limit}
+	if !matters || table.NearlyFull() == nil {
 		return
 	}
 	percent := count * 100 / limit
 	title := fmt.Sprintf("the kernel tracks %d connections, %d %% of its limit", count, percent)
 	evidence := fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit)
-	remedy := conntrack.RaiseLimit(4*limit) + "; or exclude the services from tracking (nft notrack)"
-	e.found("conntrack-full", title, evidence, remedy)
+	e.found("conntrack-full", title, evidence, table.Remedy())
 }
 
 const (

@@ -77,7 +77,7 @@ var commandInRemedy = regexp.MustCompile(beforeCommand + `(` + commandName + ` [
 const (
 	beforeCommand = `(?:^|, or |pass: )`
 	commandName   = `(?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
-	afterCommand  = `(?:$|;|, | #| &&)`
+	afterCommand  = `(?:$|;|, | #| &&| > )`
 )
 
 // applyRemedies runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks

@@ -60,6 +60,8 @@ type Message struct {
 	// sends.
 	DropsReceived bool `json:"drops_received,omitempty"`
 	DropsSent     bool `json:"drops_sent,omitempty"`
+	// ConntrackFull is set if the conntrack table of the sender is full. Releases up to 0.7.0 omit it.
+	ConntrackFull bool `json:"conntrack_full,omitempty"`
 	// Unserved lists the names of services with too few real servers. Releases up to 0.4.0 send only the first three.
 	Unserved []string `json:"unserved,omitempty"`
 	// MoreUnserved continues Unserved in a datagram. It is empty in a whole message.

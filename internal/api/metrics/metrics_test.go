@@ -36,6 +36,7 @@ func fullStatus() *api.Status {
 			LastReload: &api.ReloadResult{},
 		},
 		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
+		Conntrack:       &api.ConntrackStatus{Entries: 500, Limit: 65536},
 		Sync: &api.SyncStatus{
 			Connections: &api.SyncConnections{Own: 40, Learned: 2},
 			Missing:     []string{"lvs2"},

@@ -23,6 +23,7 @@ var (
 	drills          = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
 	maintenance     = optional(node, func(s *api.Status) *api.Maintenance { return s.Maintenance })
 	connectionTable = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
+	conntrack       = optional(node, func(s *api.Status) *api.ConntrackStatus { return s.Conntrack })
 	passedDrills    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
 	connectionSync = optional(node, func(s *api.Status) *api.SyncStatus { return s.Sync })
@@ -83,6 +84,12 @@ var nodeFamilies = []family{
 	connectionTable.gauge("haldir_ipvs_table_buckets",
 		"Size of the hash table for these entries.",
 		func(t *api.ConnectionTableStatus) float64 { return float64(t.Buckets) }),
+	conntrack.gauge("haldir_conntrack_entries",
+		"Connections that the kernel tracks; absent without connection tracking.",
+		func(t *api.ConntrackStatus) float64 { return float64(t.Entries) }),
+	conntrack.gauge("haldir_conntrack_limit",
+		"Number of these entries at which the kernel drops new connections.",
+		func(t *api.ConntrackStatus) float64 { return float64(t.Limit) }),
 	connectionSync.gauge("haldir_sync_missing",
 		"1 on a master whose lasting connections another node has not learned; absent without the connection sync.",
 		func(s *api.SyncStatus) float64 { return boolean(len(s.Missing) > 0) }),

@@ -97,6 +97,7 @@ type Inspector struct {
 	servers      localServers
 	programs     programs
 	usage        usage
+	conntrack    conntrackWatch
 	packets      []nftrace.Packet        // of the last test of the firewall
 	result       *facts.Segment          // of that test; nil before the first one
 	generation   uint32                  // of the rules after that test
@@ -115,14 +116,22 @@ type Inspection struct {
 	Mistakes    []Mistake
 	Ports       map[string]doctor.Ports // by block name
 	Firewall    desired.Firewall        // its maps are never changed
-	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
+	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full,
+	// or nearly so.
 	Unclosed, Full error
+	Conntrack      Conntrack
 	Unsafe         UnsafePrograms
 }
 
 // Inspect returns what clients find on this host. It sends test packets through the firewall only if its rules or the
 // ports have changed.
 func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) Inspection {
+	found := i.inspectPorts(ctx, now, c)
+	found.Conntrack, found.Full = i.conntrack.judge(now, conntrack.Read())
+	return found
+}
+
+func (i *Inspector) inspectPorts(ctx context.Context, now time.Time, c *config.Config) Inspection {
 	unsafe := i.programs.unsafe(c)
 	protocols, needed := doctor.ClientPortProtocols(c)
 	if !needed {
@@ -176,9 +185,6 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	result.Mistakes = i.servers.examine(ctx, c, result.ClientPorts)
 	result.Mistakes = append(result.Mistakes, confirmedGaps(i.gaps, found.FamilyGaps)...)
 	i.gaps = found.FamilyGaps
-	if len(c.Services) > 0 {
-		result.Full = conntrack.Read().Full()
-	}
 	return result
 }
 

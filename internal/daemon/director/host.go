@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -29,7 +30,8 @@ type host struct {
 	generation uint64      // counts the desired states so far; zero before the first one
 	work       *apply.Work // waits for syncHost to pass it to the applier; nil if the applier has the latest
 
-	firewall desired.Firewall // see Director.recordFirewall
+	firewall  desired.Firewall // see Director.recordFirewall
+	conntrack clientwatch.Conntrack
 
 	stale             bool      // an input has changed since desired was derived; see Director.markStale
 	overridesRevision uint64    // the revision of the operators' overrides from which desired was derived

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -17,7 +18,7 @@ import (
 
 var (
 	unclosedConnections = problems.Kind{Log: "the firewall keeps closed connections open", Level: slog.LevelWarn}
-	fullConntrack       = problems.Kind{Log: "the kernel drops new connections", Level: slog.LevelWarn}
+	fullConntrack       = problems.Kind{Log: "the conntrack table is too small", Level: slog.LevelWarn}
 )
 
 var unsafeCheck = problems.Kind{
@@ -40,6 +41,7 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 	// These are the results of the previous inspection.
 	var lastFirewall desired.Firewall
 	var lastPorts map[string]doctor.Ports
+	var lastConntrack clientwatch.Conntrack
 	var hadMistakes bool
 	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
 		syncx.Wake(d.early.poll)
@@ -55,6 +57,10 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 		if !reflect.DeepEqual(found.Ports, lastPorts) {
 			lastPorts = found.Ports
 			_ = d.do(ctx, func() { d.clients.ports = found.Ports })
+		}
+		if found.Conntrack != lastConntrack {
+			lastConntrack = found.Conntrack
+			_ = d.do(ctx, func() { d.host.conntrack = found.Conntrack })
 		}
 		hasMistakes := len(found.Mistakes) > 0
 		if hadMistakes || hasMistakes {
@@ -73,10 +79,11 @@ func (d *Director) recordFirewall(found desired.Firewall) {
 	d.markStale()
 }
 
-// resumeTracking keeps the tracking that a previous director has turned on for the firewall.
+// resumeTracking keeps the tracking that a previous director has set up for the firewall.
 func (d *Director) resumeTracking() {
 	if desired.TrackingDependsOnFirewall(d.index.Config) {
 		d.host.firewall.NeedsTracking = d.Host.KeepsSysctl(netif.IPVSConntrack)
+		d.host.firewall.TracksIPVS = d.Host.KeepsSysctl(desired.LiberalTracking)
 	}
 }
 
@@ -96,7 +103,7 @@ func (d *Director) beginTracking(ctx context.Context) {
 	d.goroutines.Go(func() { result <- d.FirewallNeeds(ctx, c) })
 	select {
 	case found := <-result:
-		if found.NeedsTracking {
+		if found.NeedsTracking || found.TracksIPVS {
 			d.recordFirewall(found)
 			_ = d.Host.SetSysctls(d.sysctls(d.index)) // the applier repeats this, and reports a failure
 		}

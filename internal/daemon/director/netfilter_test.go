@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
@@ -47,6 +49,23 @@ func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 		calls = n.host.Did()
 		if !slices.Contains(calls, "0 rules for invalid packets") {
 			t.Errorf("a stop is %q, want the rules gone", calls)
+		}
+	})
+}
+
+func TestFullConntrackTableReachesTheStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAlone(t, func(n *testNode) {
+			n.inspection.Conntrack = clientwatch.Conntrack{Table: conntrack.Table{Count: 99, Limit: 100}, Full: true}
+		})
+		defer n.end()
+		settle(election)
+		s, err := n.director.backend.Status(t.Context())
+		if err != nil || !strings.Contains(s.Pair.Text, "conntrack table is full on "+s.Node) {
+			t.Errorf("the verdict is %q, %v", s.Pair.Text, err)
+		}
+		if s.Conntrack == nil || *s.Conntrack != (api.ConntrackStatus{Entries: 99, Limit: 100}) {
+			t.Errorf("the table is %+v", s.Conntrack)
 		}
 	})
 }

@@ -106,6 +106,8 @@ func (d *Director) syncPeers(v nodeview.View) {
 		Clients:   d.clients.findings,
 		Ports:     d.clients.ports,
 		Lingers:   d.lingers.Report,
+
+		ConntrackFull: d.host.conntrack.Full,
 		Events: func(since time.Time) []journal.Event {
 			events, _ := d.journal.After(0, since)
 			return events
@@ -148,6 +150,7 @@ func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
 		Clients:      d.clients.derive(v, &d.health),
 	}
 	partners := d.pairSync.Report()
+	p.ConntrackFull = d.host.conntrack.Full
 	p.Keyed = len(partners.Partners) > 0
 	p.Unconfirmed = partners.OtherWaits || !d.reloader.State().Until.IsZero()
 	_, copyKey := d.peerTable.OtherKey(v.Now)

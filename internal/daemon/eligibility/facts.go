@@ -49,6 +49,8 @@ type Node struct {
 	OtherConfig bool
 	// DropsReceived and DropsSent are set if the node's firewall drops the adverts that the node receives or sends.
 	DropsReceived, DropsSent bool
+	// ConntrackFull is set if its conntrack table is full. The kernel then drops adverts without any rule.
+	ConntrackFull bool
 	// Unserved lists the services for which the node reaches too few real servers.
 	Unserved []string
 	// Unchecked lists those whose real servers it has yet to check.

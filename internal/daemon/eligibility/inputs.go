@@ -66,6 +66,8 @@ type Inputs struct {
 	Lacks func(router config.VRRP) netip.Addr
 	// Firewall is what the firewall of this node drops.
 	Firewall vrrp.Blocked
+	// ConntrackFull is set if its conntrack table is full.
+	ConntrackFull bool
 	// Moves maps block names to the state of the addresses that a cloud moves.
 	Moves map[string]Moved
 	// Interfaces lists the interfaces of this host. It is set only if a router's interface is missing.
@@ -122,6 +124,7 @@ func (in *Inputs) Facts() Facts {
 			n.Unserved = unserved
 			n.DropsReceived = in.Firewall.In
 			n.DropsSent = in.Firewall.Out
+			n.ConntrackFull = in.ConntrackFull
 			n.Unchecked = desired.Unchecked(in.Config, in.Pools)
 			if m := in.Maintenance; m != nil {
 				n.Maintenance = true
@@ -136,6 +139,7 @@ func (in *Inputs) Facts() Facts {
 			n.Reason = sender.Reason
 			n.DropsReceived = sender.DropsReceived
 			n.DropsSent = sender.DropsSent
+			n.ConntrackFull = sender.ConntrackFull
 			for _, r := range in.RoutersOf(sender) {
 				n.Stopped = n.Stopped || r.Ineligible.Is(hindrance.Stopped)
 			}

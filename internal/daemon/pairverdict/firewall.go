@@ -12,6 +12,8 @@ func (f facts) withFirewalls(r eligibility.Router, state api.PairState, text str
 	drops := f.droppingFirewalls()
 	hasBackup := len(r.Members) > 1
 	switch {
+	case drops == "" && state == api.PairOK && f.fullConntrack() != "": // withConntrack adds the reason
+		return api.PairDiffers, text
 	case drops == "": // nothing to add
 	case state == api.PairOK && hasBackup:
 		return api.PairDiffers, text + ", but " + drops
@@ -26,7 +28,7 @@ func (f facts) droppingFirewalls() string {
 	var all []string
 	add := func(what string, drops func(eligibility.Node) bool) {
 		nodes := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool {
-			return drops(n) && !f.Silent(n)
+			return drops(n) && !f.Silent(n) && !n.ConntrackFull
 		})
 		if len(nodes) == 1 {
 			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)

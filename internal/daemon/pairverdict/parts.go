@@ -47,12 +47,8 @@ func (f facts) routerPart(r eligibility.Router) Part {
 	if !api.Worse(found.state, api.PairDiffers) {
 		return Part{Name: r.Name, State: api.PairOK}
 	}
-	return Part{
-		Name:   r.Name,
-		State:  found.state,
-		Text:   found.sentence(r.Name, r.Address, false /* named */),
-		Remedy: f.rollbackOr(found.state, f.remedy(found.state, r)),
-	}
+	text, remedy := f.withConntrack(found.sentence(r.Name, r.Address, false /* named */), f.remedy(found.state, r))
+	return Part{Name: r.Name, State: found.state, Text: text, Remedy: f.rollbackOr(found.state, remedy)}
 }
 
 // serviceParts returns the services of a router. The list unserved is sorted.

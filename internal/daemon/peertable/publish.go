@@ -61,16 +61,17 @@ type outbox struct {
 
 // Own is the state of this director that the others learn, besides the view of the node. Publish does not keep it.
 type Own struct {
-	Release   string
-	Probes    *desired.Probes
-	Health    map[string]healthcheck.Verdict
-	Claims    map[netip.Addr]status.Claim
-	Overrides desired.Overrides
-	Present   []netif.PresentAddress // the addresses of the host
-	Firewall  vrrp.Blocked
-	Count     Count
-	Insists   bool // see peermsg.Message
-	Adding    bool // see peermsg.Message
+	Release       string
+	Probes        *desired.Probes
+	Health        map[string]healthcheck.Verdict
+	Claims        map[netip.Addr]status.Claim
+	Overrides     desired.Overrides
+	Present       []netif.PresentAddress // the addresses of the host
+	Firewall      vrrp.Blocked
+	ConntrackFull bool
+	Count         Count
+	Insists       bool // see peermsg.Message
+	Adding        bool // see peermsg.Message
 	// Examined is true once Lacking is complete. The maps are keyed by block name.
 	Examined bool
 	Lacking  map[string]eligibility.Lack
@@ -199,6 +200,7 @@ func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.M
 		Overrides:     own.Overrides.ForPeers(),
 		DropsReceived: own.Firewall.In,
 		DropsSent:     own.Firewall.Out,
+		ConntrackFull: own.ConntrackFull,
 		Lingers:       own.Lingers,
 		Insists:       own.Insists,
 		Adding:        own.Adding,

@@ -21,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -64,6 +65,7 @@ type View struct {
 	Waits      map[string]peermsg.Wait   // why this node has not replaced the master, by router
 	Tracking   Tracking
 	Traffic    clientwatch.Report
+	Conntrack  conntrack.Table
 
 	Standing       []string // the unresolved problems of the daemon; see problems.Set
 	Overrides      desired.Overrides
@@ -177,6 +179,9 @@ func (v *View) Status() api.Status {
 	s.Sync = v.syncStatus()
 	if v.Table.Err == nil && v.Buckets.Value > 0 {
 		s.ConnectionTable = &api.ConnectionTableStatus{Entries: v.Table.Value.Entries(), Buckets: v.Buckets.Value}
+	}
+	if v.Conntrack.Limit > 0 {
+		s.Conntrack = &api.ConntrackStatus{Entries: v.Conntrack.Count, Limit: v.Conntrack.Limit}
 	}
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
 

@@ -84,6 +84,7 @@ func (v *View) openFirewall(state api.PairState) string {
 	command := v.OpenFirewall.Value
 	dropsAdverts := v.Firewall != (vrrp.Blocked{})
 	switch {
+	case v.ConntrackFull: // the kernel drops packets that the rules accept
 	case dropsAdverts && v.OpenFirewall.Err != nil:
 		return "unknown: " + v.OpenFirewall.Err.Error()
 	case dropsAdverts && command != "":

@@ -1,4 +1,4 @@
-// Package conntrack reports whether the kernel's table of tracked connections is full.
+// Package conntrack reports how full the kernel's table of tracked connections is.
 package conntrack
 
 import (
@@ -34,11 +34,27 @@ func (t Table) Full() error {
 	if t.Limit == 0 || t.Count < threshold {
 		return nil
 	}
-	return fmt.Errorf("the conntrack table of this node is full (remedy: %s)", RaiseLimit(4*t.Limit))
+	return fmt.Errorf("the conntrack table of this node is full (remedy: %s)", t.Remedy())
 }
 
-// RaiseLimit returns the remedy that sets the size of the table.
-func RaiseLimit(limit int) string {
-	return fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d "+
-		"# and set it in /etc/sysctl.d, with nf_conntrack in /etc/modules-load.d", limit)
+// warnedPercent is the share of its limit from which the table is nearly full.
+const warnedPercent = 80
+
+// NearlyFull is like Full for a table that still has some room.
+func (t Table) NearlyFull() error {
+	if t.Limit <= 0 || 100*int64(t.Count) < warnedPercent*int64(t.Limit) {
+		return nil
+	}
+	return fmt.Errorf("the conntrack table of this node has reached %d %% of its %d entries, "+
+		"beyond which the kernel drops new connections (remedy: %s)", warnedPercent, t.Limit, t.Remedy())
+}
+
+// Remedy returns the commands that make the table four times as large, now and at each boot. The parameters exist at a
+// boot only if the module is loaded first.
+func (t Table) Remedy() string {
+	const file = "/etc/sysctl.d/haldir-conntrack.conf"
+	const usualBuckets = 65536
+	buckets := max(t.Limit, usualBuckets)
+	return fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d net.netfilter.nf_conntrack_buckets=%d > %s && "+
+		"echo nf_conntrack > /etc/modules-load.d/haldir-conntrack.conf", 4*t.Limit, buckets, file)
 }

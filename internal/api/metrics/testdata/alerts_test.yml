@@ -157,3 +157,16 @@ tests:
         eval_time: 3m
         exp_samples:
           - {labels: '{alertname="HaldirSyncMissing", pair="closed"}', value: 1}
+
+  - name: the conntrack table of busy has a peak, and that of calm stays below 80 %
+    interval: 15s
+    input_series:
+      - {series: 'haldir_conntrack_entries{job="haldir", pair="busy", instance="b1"}', values: '10x3 80 10x8'}
+      - {series: 'haldir_conntrack_limit{job="haldir", pair="busy", instance="b1"}', values: '100x13'}
+      - {series: 'haldir_conntrack_entries{job="haldir", pair="calm", instance="c1"}', values: '79x13'}
+      - {series: 'haldir_conntrack_limit{job="haldir", pair="calm", instance="c1"}', values: '100x13'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="HaldirConntrackFilling", pair="busy"}', value: 1}

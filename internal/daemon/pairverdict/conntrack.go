@@ -1,0 +1,25 @@
+package pairverdict
+
+import "github.com/haldir-lb/haldir/internal/util/phrase"
+
+// withConntrack adds a full conntrack table to a line and its remedy, because its lost packets can cause any state.
+func (f facts) withConntrack(line, remedy string) (string, string) {
+	nodes := f.fullConntrack()
+	if nodes == "" {
+		return line, remedy
+	}
+	line += " The conntrack table is full on " + nodes + ", so new connections and adverts are dropped."
+	raise := "raise nf_conntrack_max on " + nodes + ", where haldir status prints the command"
+	return line, raise + phrase.IfSet("; if that is not enough: %s", remedy)
+}
+
+// fullConntrack lists the nodes whose conntrack table is full.
+func (f facts) fullConntrack() string {
+	var names []string
+	for _, n := range f.Nodes {
+		if n.ConntrackFull && !f.Silent(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return list(names)
+}
