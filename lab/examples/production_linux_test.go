@@ -71,7 +71,9 @@ func TestGoingToProduction(t *testing.T) {
 		h.reboot = func() { h.run("systemctl restart haldir") }
 		s.hosts[h.name] = h
 	}
+	monitor.serveChat()
 	s.follow("docs/production.md")
+	monitor.expectTestAlarm("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")
 	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' 192.0.2.100", "200")
 	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' http://192.0.2.100:443", "200")
