@@ -107,6 +107,7 @@ func newProduction(t *testing.T, variant string, firewall hostFirewall) *product
 	p.variant = variant
 	p.Patience = 6 * time.Minute
 	p.addMachines()
+	p.monitor.serveChat()
 	for _, g := range p.guests {
 		g.powerOn()
 	}

@@ -13,10 +13,10 @@ import (
 )
 
 // play gives a watch the states of the routers r0, r1 and so on, and returns the texts of the changes. Each character
-// is a second: "." is OK, "b" has no backup, "X" is not served, and " " is not configured. The first one also holds for
+// is a second: "." is OK, "b" has no backup, "#" is not served, and " " is not configured. The first one also holds for
 // 20 s before, and the last one to the end.
 func play(w *VerdictWatch, routers ...string) (texts []string) {
-	states := map[byte]api.PairState{'.': api.PairOK, 'b': api.PairNotRedundant, 'X': api.PairNotServed}
+	states := map[byte]api.PairState{'.': api.PairOK, 'b': api.PairNotRedundant, '#': api.PairNotServed}
 	v := nodeview.View{Index: newTable().index, Now: noon}
 	v.Config.VRRP[0].Interval = time.Second
 	for second := -20; second < 200; second++ {
@@ -45,7 +45,7 @@ func TestWhichChangesOfPartsAreReported(t *testing.T) {
 	times := strings.Repeat
 	var twenty []string // one failure, which their trackers find within 10 s
 	for i := range 20 {
-		twenty = append(twenty, times(".", 1+i/2)+"X")
+		twenty = append(twenty, times(".", 1+i/2)+"#")
 	}
 	const (
 		looping = "not served. This comes and goes."
@@ -54,23 +54,23 @@ func TestWhichChangesOfPartsAreReported(t *testing.T) {
 	)
 	type list = []string
 	tests := map[string]struct{ routers, want list }{
-		"a second outage": {list{"X", ".XXXXXXXX."}, list{second, "Recovered: r1." + still}},
-		"a short one":     {list{"X", ".XXX."}, nil},
-		"one for another": {list{"X.", ".X"}, list{"not served. This concerns r1. Now ok: r0."}},
-		"a removal":       {list{"X", "X "}, nil},
-		"an addition":     {list{"X", " XXX."}, nil},
+		"a second outage": {list{"#", ".########."}, list{second, "Recovered: r1." + still}},
+		"a short one":     {list{"#", ".###."}, nil},
+		"one for another": {list{"#.", ".#"}, list{"not served. This concerns r1. Now ok: r0."}},
+		"a removal":       {list{"#", "# "}, nil},
+		"an addition":     {list{"#", " ###."}, nil},
 		"20 routers":      {twenty, list{"not served"}},
 		"20 more": {
-			append(list{"X"}, twenty...), list{"not served. This concerns r1, r2, r3 and 17 more." + still},
+			append(list{"#"}, twenty...), list{"not served. This concerns r1, r2, r3 and 17 more." + still},
 		},
 
-		"two blips":             {list{".XXXX...XXXX."}, nil},
-		"three moments":         {list{".X..X..X."}, nil},
-		"rare blips":            {list{times(times(".", 35)+"XXX.", 4)}, nil},
-		"a loop":                {list{times("..XXX.", 20)}, list{looping, "ok"}},
-		"a loop without backup": {list{"." + times("bbXXXb", 20)}, list{looping, "not redundant"}},
-		"an outage in a loop":   {list{times("...XXX", 40), times(".", 60) + "X"}, list{looping, second}},
-		"long outages":          {list{times(".bXXXXXXXb......", 4)}, slices.Repeat(list{"not served", "ok"}, 4)},
+		"two blips":             {list{".####...####."}, nil},
+		"three moments":         {list{".#..#..#."}, nil},
+		"rare blips":            {list{times(times(".", 35)+"###.", 4)}, nil},
+		"a loop":                {list{times("..###.", 20)}, list{looping, "ok"}},
+		"a loop without backup": {list{"." + times("bb###b", 20)}, list{looping, "not redundant"}},
+		"an outage in a loop":   {list{times("...###", 40), times(".", 60) + "#"}, list{looping, second}},
+		"long outages":          {list{times(".b#######b......", 4)}, slices.Repeat(list{"not served", "ok"}, 4)},
 	}
 	for name, test := range tests {
 		afterStart := play(&VerdictWatch{}, test.routers...)[1:]
@@ -92,7 +92,7 @@ func TestANewProcessKnowsTheReportedParts(t *testing.T) {
 	for name, test := range tests {
 		var w VerdictWatch
 		w.Resume(pairverdict.Period{State: api.PairNotServed}, test.saved, noon)
-		if got := play(&w, "X", "X")[1:]; len(got) != test.news {
+		if got := play(&w, "#", "#")[1:]; len(got) != test.news {
 			t.Errorf("%s: reported %q", name, got)
 		}
 	}
