@@ -33,13 +33,13 @@ const (
 var rows = []row{
 	{name: "quick-start", page: "README.md"},
 	{name: "ufw", page: production, firewall: &ufw},
-	{name: "firewalld", page: production, firewall: &firewalld},
+	{name: "firewalld", page: production, firewall: &firewalld, dualStack: true},
 	{name: "imported", page: "docs/keepalived.md", file: importedFile},
 	{name: "balancing", page: "README.md", file: balancingFile},
 	{name: "dr", page: "docs/tutorials/dr.md"},
 	{name: "tun", page: "docs/tutorials/tun.md"},
 	{name: "snat", page: "etc/examples/snat-pair.toml", file: snatFile},
-	{name: "dr-sync", page: productionLVS, variant: "DR", firewall: &firewalld},
+	{name: "dr-sync", page: productionLVS, variant: "DR", firewall: &firewalld, dualStack: true},
 	{name: "nat-sync", page: productionLVS, variant: "NAT", firewall: &firewalld},
 }
 
