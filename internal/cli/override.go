@@ -99,14 +99,8 @@ func (c *overrideCommand) namesService(ctx context.Context, first string) bool {
 	if err != nil && errWithoutBrackets != nil {
 		return true
 	}
-	status, _ := c.status(ctx) // the order reports a daemon that does not answer
+	status, _ := c.client().Status(ctx) // the order reports a daemon that does not answer
 	return slices.Contains(serviceNames(status, nil), first)
-}
-
-func (c *overrideCommand) status(ctx context.Context) (api.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	return c.client().Status(ctx)
 }
 
 // subject names the servers of the command as the user has.
@@ -165,7 +159,7 @@ func (c *overrideCommand) send(ctx context.Context) ([]api.Server, error) {
 	if sentToOthers || c.json {
 		return servers, nil
 	}
-	if status, err := c.status(ctx); err == nil {
+	if status, err := c.client().Status(ctx); err == nil {
 		fmt.Fprint(c.stderr, render.OnlyHere(status, c.order.Here))
 	}
 	return servers, nil

@@ -2,15 +2,12 @@ package acceptance
 
 import (
 	"fmt"
-	"iter"
 	"net"
 	"net/netip"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
@@ -63,44 +60,6 @@ func (s *site) edited(pattern, replacement string) string {
 		s.Fatalf("the file has no %q", pattern)
 	}
 	return text
-}
-
-// memberships returns each service with each address that a real server has in it.
-func (c *cell) memberships(real *host) iter.Seq2[config.Service, netip.Addr] {
-	return func(yield func(config.Service, netip.Addr) bool) {
-		for _, service := range c.config.Services {
-			for _, server := range service.Real {
-				if slices.Contains(real.ownAddresses(), server.Address) && !yield(service, server.Address) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// drain drains a real server in each service. It waits only for connections that end by themselves.
-func (c *cell) drain(real *host) {
-	for service, address := range c.memberships(real) {
-		command := fmt.Sprint("haldir drain ", service.Name, " ", address)
-		if !c.keyed { // an override then holds on one node only
-			c.run(c.backup, command+" --no-wait")
-		}
-		if service.Protocol == "udp" {
-			c.run(c.master, command+" --timeout 10s --no-wait")
-		} else {
-			c.run(c.master, fmt.Sprint(command, " --timeout ", c.life()+hold))
-		}
-	}
-}
-
-func (c *cell) undrain(real *host) {
-	for service, address := range c.memberships(real) {
-		command := fmt.Sprint("haldir undrain ", service.Name, " ", address)
-		if !c.keyed {
-			c.run(c.backup, command)
-		}
-		c.run(c.master, command)
-	}
 }
 
 // upgrade installs the program under test. Afterwards, no process of the host may run the last release.

@@ -31,6 +31,7 @@ type cell struct {
 // play builds a fresh site, and plays an event on it.
 func play(t *testing.T, p place, versions programs) judge.Record {
 	s := &site{Site: testsite.New(t), recipe: p.recipe, programs: versions, recorder: &recorder{origin: time.Now()}}
+	s.brief = p.column.brief
 	if p.column.old {
 		s.Program = s.lastRelease
 	}

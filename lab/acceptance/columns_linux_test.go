@@ -12,8 +12,10 @@ type column struct {
 	name string
 	fits func(recipe) bool // nil if it fits all rows
 	// old is true if the hosts begin with the last release.
-	old  bool
-	play func(*cell)
+	old bool
+	// brief is true if no connection lasts more than 10 s, as with the keepalive_time that the manual asks for.
+	brief bool
+	play  func(*cell)
 }
 
 func (c column) String() string { return c.name }
@@ -51,11 +53,10 @@ var columns = []column{
 			c.planned("a reload gives a server no weight", c.on(c.master).without(c.reals[0]), c.takeWeight)
 		}
 	}},
-	{name: "drain", fits: recipe.balances, play: func(c *cell) {
-		real := c.reals[0]
-		c.planned("drain", c.on(c.master).without(real), func() { c.drain(real) })
-		c.planned("undrain", c.on(c.master).with(real), func() { c.undrain(real) })
+	{name: "drain", fits: recipe.balances, brief: true, play: func(c *cell) {
+		c.planned("a rolling deployment", c.on(c.master), c.deploy)
 	}},
+	{name: "server-stops", fits: recipe.drainsFailed, brief: true, play: (*cell).stopGracefully},
 	{name: "drill", play: func(c *cell) {
 		c.planned("drill failover", c.on(c.master).withDetour(2, 2), c.drill)
 	}},
@@ -93,7 +94,10 @@ var columns = []column{
 		c.serverReturns("it starts", c.victim().startServer)
 	}},
 	{name: "server-hangs", play: func(c *cell) {
-		c.serverFails("a server hangs", c.afterSilence(), c.victim().hang)
+		c.serverFails("a server hangs", c.afterSilence(), func() {
+			c.step.Cost.Drains = c.drainsFailed()
+			c.victim().hang()
+		})
 		c.serverReturns("it continues", c.victim().server.Resume)
 	}},
 	{name: "server-off", fits: recipe.balances, play: func(c *cell) { // for a proxy, that is the crash

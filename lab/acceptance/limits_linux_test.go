@@ -41,11 +41,6 @@ var limits = []limit{
 		footnote: "A peak moves the address up to three times, which resets connections.",
 	},
 	{
-		columns:  "peak",
-		fits:     func(r recipe) bool { return r.checksAnswers() && r.balances() },
-		footnote: "The pool is empty while all servers are slower than the check allows.",
-	},
-	{
 		columns:  "master-closed",
 		fits:     func(recipe) bool { return true },
 		footnote: "The address stays with the closed port, and no client connects.",
@@ -69,6 +64,11 @@ var limits = []limit{
 		columns:  "peak",
 		fits:     recipe.swingsInAPeak,
 		footnote: "Without preempt_delay, the address can move back and forth throughout, and then counts as flapping.",
+	},
+	{
+		columns:  "server-hangs",
+		fits:     recipe.drainsFailed,
+		footnote: "The connections of a frozen server hang while it drains.",
 	},
 }
 

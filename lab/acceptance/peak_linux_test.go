@@ -93,8 +93,7 @@ func (c *cell) peakAtRealServers() {
 	cost := judge.Cost{Delay: slowAnswer}
 	during, after := c.on(c.master), c.on(c.master)
 	if c.checksAnswers() {
-		cost = c.totalOutage(c.rise())
-		during = during.unserved().but(judge.Exposed).within(c.afterSilence())
+		during = during.but(judge.Panicking).within(c.afterSilence())
 		after = after.within(c.rise())
 	}
 	c.failure("the servers become slow", cost, during, func() {

@@ -20,6 +20,7 @@ type recipe struct {
 	config *config.Config
 	keyed  bool // the page makes a key for the pair
 	slowed bool // the file has a longer interval than the page
+	brief  bool // see column.brief
 }
 
 func (r row) read(tb testing.TB) recipe {
@@ -99,7 +100,7 @@ func (r recipe) snat() bool { return r.balances() && r.config.Services[0].SNAT()
 
 // life returns how long the lasting connections stay open. Only the sync keeps them beyond a linger.
 func (r recipe) life() time.Duration {
-	if r.syncs() && !r.snat() {
+	if r.syncs() && !r.snat() && !r.brief {
 		return time.Minute
 	}
 	return 10 * time.Second

@@ -43,6 +43,7 @@ http {
 		listen %d backlog=%d;%s
 		add_header ` + serverHeader + ` $hostname;
 		location / { if (-f /etc/haldir/slow) { rewrite ^ /slow last; } return 200 "served\n"; }
+		location /health { if (-f /etc/haldir/stopping) { return 503; } rewrite ^ / last; }
 		location /slow { auth_basic slow; auth_basic_user_file /dev/null; auth_delay %dms; error_page 401 = @served; }
 		location @served { return 200 "served\n"; }
 		location /large { root /etc/haldir; }

@@ -29,7 +29,6 @@ type site struct {
 	reals          []*host
 	service        netip.AddrPort
 	target         atomic.Pointer[netip.AddrPort] // of new connections; at first the service
-	old            bool                           // the hosts boot with 0.6.0
 }
 
 var (
@@ -46,10 +45,10 @@ func (s *site) build() {
 	s.target.Store(&s.service)
 	version, err := exec.Command(s.Program, "version").Output()
 	testenv.Must(s, err)
-	s.old = strings.HasPrefix(string(version), "haldir 0.6.0\n")
-	if !s.old { // which does not know the key verdict
-		s.text += chatTable
+	if strings.HasPrefix(string(version), "haldir 0.7.0\n") { // it does not know this value
+		s.text = strings.ReplaceAll(s.text, `on_failure = "drain"`, "")
 	}
+	s.text += chatTable
 	s.addOutside()
 
 	if s.balances() {
@@ -113,9 +112,6 @@ func (s *site) newNode(name string, number int) *host {
 		h.setup = s.firewall.setup(s.blocks(s))
 	default:
 		h.setup = "nft -f " + s.rulesInGuest() + "\n"
-		if s.old && s.config.Services[0].NAT() { // the manual of 0.6.0 asks for this
-			h.setup += "sysctl -w net.ipv4.vs.conntrack=1\n"
-		}
 	}
 	if s.proxies() {
 		h.addHAProxy(application)

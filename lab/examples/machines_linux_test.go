@@ -38,8 +38,8 @@ var hostFirewalls = map[string]hostFirewall{
 	"firewalld": {enable: "systemctl enable --now firewalld", program: "firewall-cmd"},
 }
 
-// TestMachines takes a pair through the production page, an upgrade and a power cut. The nodes and the real servers
-// are whole machines. scripts/test-machines runs it.
+// TestMachines takes a pair through the production page, an upgrade, a power cut and deployments. The nodes and the
+// real servers are whole machines. scripts/test-machines runs it.
 func TestMachines(t *testing.T) {
 	firewall, found := hostFirewalls[*firewallFlag]
 	if !found {
@@ -55,6 +55,7 @@ func TestMachines(t *testing.T) {
 			p.follow("docs/production-lvs.md")
 			p.upgrade()
 			p.cutPower()
+			p.deploy()
 		})
 	}
 }
@@ -266,6 +267,7 @@ func (p *production) awaitHealth() {
 func (p *production) upgrade() {
 	p.unplanned(func() {
 		old := p.copyPackage("old", "web1,web2")
+		p.onEach("web1,web2", "sed -i 's/^on_failure/#&/' "+testsite.ConfigPath) // 0.7.0 does not know its value
 		p.onEach("web1,web2", "systemctl stop haldir; rm -r /var/lib/haldir; dpkg -i "+old)
 		for _, h := range p.hostsNamed("web1,web2") {
 			h.run("systemctl start haldir")
@@ -283,6 +285,7 @@ func (p *production) upgrade() {
 			p.awaitHealth()
 			p.Logf("%s is upgraded from %s", h.name, old)
 		}
+		p.web1.run("sed -i 's/^#on_failure/on_failure/' " + testsite.ConfigPath + "; haldir reload --pair; haldir confirm")
 	})
 }
 

@@ -35,6 +35,8 @@ func (r Record) shows(reading Reading, health Health) bool {
 		return reading.Status == Redundant
 	case Exposed:
 		return reading.Status != Redundant
+	case Panicking:
+		return reading.Status == NotServed
 	}
 	return true
 }
@@ -48,12 +50,13 @@ func (r Record) falseClaims() (found []Breach) {
 		calm := opened > 0 && failed == 0
 		claims := reading.claims()
 		green := slices.Contains(claims, Redundant) || slices.Contains(claims, Served)
+		panicking := r.stepAt(reading.At).Effect.Health == Panicking || r.stepAt(reading.At-Lag).Effect.Health == Panicking
 		switch {
 		case reading.At-reading.Started < Lag: // the node has not seen all of that
 		case r.stepAt(reading.At).Effect.Health == Unseen:
 		case outage && green:
 			found = append(found, breach(Truthful, reading.past(), "no client can connect, but %v", reading))
-		case calm && slices.Contains(claims, NotServed):
+		case calm && !panicking && slices.Contains(claims, NotServed):
 			found = append(found, breach(Truthful, reading.past(), "all clients are served, but %v", reading))
 		}
 	}

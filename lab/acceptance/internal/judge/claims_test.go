@@ -122,3 +122,15 @@ func TestOutageThatHaldirCannotSeeMayBeGreen(t *testing.T) {
 	r.Steps[0].Effect.Health = Unseen
 	expectNone(t, untruths(r))
 }
+
+func TestPanicIsAnAlarmAlthoughClientsAreServed(t *testing.T) {
+	during := func(reading Reading) []Breach {
+		r := withOutage(reading)
+		r.Exchanges = slices.DeleteFunc(r.Exchanges, Exchange.failed)
+		r.Steps[0].Effect.Health = Panicking
+		return untruths(r)
+	}
+	expectNone(t, during(agreed(25*s, NotServed)))
+	expect(t, during(agreed(40*s, Redundant)), Truthful, "in a panic")
+	expect(t, during(agreed(75*s, NotServed)), Truthful, "all clients are served")
+}

@@ -110,3 +110,11 @@ func TestOnlyStallsWithinAGapAreSubtracted(t *testing.T) {
 	r.Machine.Stalls = []Period{{From: 8 * s, Until: 9 * s}, {From: 14 * s, Until: 15 * s}}
 	expect(t, r.longGaps(), Prompt, "for 3s")
 }
+
+func TestDrainingConnectionsMayWaitForTheRepair(t *testing.T) {
+	steps := []Step{failure("hang", 10*s), step("continue", Recovery, 30*s)}
+	steps[0].Cost.Drains = true
+	expectNone(t, harm(reset(9*s, 10*s, 31*s), steps...))
+	expect(t, harm(reset(9*s, 10*s, 35*s), steps...), Prompt, "has waited for 25s")
+	expect(t, harm(reset(20*s, 20*s, 21*s), steps...), Prompt, "busy: reset")
+}

@@ -11,9 +11,10 @@ const Notice = 4 * time.Second
 // excuse is a period in which the service may be down.
 type excuse struct {
 	Period
-	outage  time.Duration // the longest that the manual allows in it
-	affects func(server string) bool
-	kept    time.Duration // as in Cost
+	outage     time.Duration // the longest that the manual allows in it
+	affects    func(server string) bool
+	kept       time.Duration // as in Cost
+	waitsUntil Moment        // for how long a covered connection may wait beyond the period; see Cost.Drains
 }
 
 func (r Record) excuses() (all []excuse) {
@@ -35,6 +36,9 @@ func (r Record) excuseOfStep(i int) excuse {
 		outage:  s.Cost.Outage,
 		affects: func(server string) bool { return slices.Contains(s.Cost.Through, server) },
 		kept:    s.Cost.Kept,
+	}
+	if s.Cost.Drains {
+		x.waitsUntil = r.repairOf(i)
 	}
 	if s.Cost.UntilRepair {
 		repaired := r.repairOf(i)
@@ -84,9 +88,9 @@ func (x excuse) spares(e Exchange) bool { return x.kept > 0 && !e.Opens && e.Ope
 // lastAttempt returns when a covered exchange gets its first chance after the period.
 func (x excuse) lastAttempt(e Exchange) Moment {
 	if e.Began >= x.Until {
-		return e.Began
+		return max(e.Began, x.waitsUntil)
 	}
 	// TCP doubles its pauses, so the next attempt may take as long as the client has waited already.
 	waited := x.Until - max(e.Began, x.From)
-	return x.Until + waited
+	return max(x.Until+waited, x.waitsUntil)
 }

@@ -38,6 +38,8 @@ type Cost struct {
 	Through []string
 	// Kept is the age from which such a connection may only wait. If it is zero, the recipe promises to keep none.
 	Kept time.Duration
+	// Drains is true if such a connection may also wait for the next step, because the pool does not cut it.
+	Drains bool
 	// Delay is how much later each answer may come, up to the end of the next step.
 	Delay time.Duration
 	// MovesBreak is true if each move of the address may break all open connections.
@@ -74,6 +76,8 @@ const (
 	Unsteady Health = "redundant"
 	// Exposed: no node says that the pair is redundant.
 	Exposed Health = "not redundant"
+	// Panicking: all nodes say "not served", because no server passes its check. Clients may still get late answers.
+	Panicking Health = "not served, in a panic"
 	// Unseen: the manual says that haldir cannot see what has happened.
 	Unseen Health = "unseen"
 )
