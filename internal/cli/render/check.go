@@ -123,6 +123,10 @@ func onlyCheckedPort(s config.Service, r config.Real) (port uint16, differs bool
 		if slices.Contains([]string{"agent", "exec", "file", "ping"}, c.Type) { // these never ask the server's program
 			continue
 		}
+		checksUDP := c.Type == "udp" || c.Type == "dns"
+		if s.Protocol == "udp" && !checksUDP { // a TCP port is no place for its clients
+			continue
+		}
 		if c.Port == 0 || listensAt(s, c.Port) {
 			return 0, false
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
@@ -34,6 +35,18 @@ func TestCheckNamesTheKeysForWebServers(t *testing.T) {
 			if strings.Contains(text, key+" = ") != strings.Contains(c.want, key) {
 				t.Errorf("%s: want the keys %q in:\n%s", name, c.want, text)
 			}
+		}
+	}
+}
+
+func TestCheckSendsNoDatagramsToTheCheckedTCPPort(t *testing.T) {
+	s := configtest.Pair("lvs1").Services[0]
+	s.Forward = forwarding.NAT
+	s.Checks[0].Port = 8080
+	for protocol, want := range map[string]bool{"tcp": true, "udp": false} {
+		s.Protocol = protocol
+		if text := describePorts([]config.Service{s}); strings.Contains(text, ":8080") != want {
+			t.Errorf("with %s: %q", protocol, text)
 		}
 	}
 }

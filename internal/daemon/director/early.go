@@ -86,7 +86,8 @@ func (d *Director) undisputedMaster(v nodeview.View) bool {
 		if v.Roles[name].State != vrrp.Master || d.splitBrain.Ongoing(name) {
 			return false
 		}
-		if inCloud := v.InForce(name).Move != nil; inCloud { // a cloud passes no claims
+		router := v.InForce(name)
+		if router.Move != nil || len(router.Peers) > 0 { // no claim passes a cloud, or a router between the nodes
 			return false
 		}
 	}

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,5 +51,19 @@ func TestOnlyUndisputedMasterWithoutFirewallPauses(t *testing.T) {
 		master.wantPaused(t, "with a new firewall", false)
 		settle(2 * claimDelay)
 		master.wantPaused(t, "with a firewall", false)
+	})
+}
+
+func TestMasterWithUnicastPeersNeverPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAlone(t, func(n *testNode) { n.host.FirewallStarted = make(chan struct{}) })
+		defer n.end()
+		settle(election + 3*pauseDelay)
+		n.wantPaused(t, "with multicast", true)
+		c := configtest.Pair("lvs1")
+		c.VRRP[0].Peers = []netip.Addr{netip.MustParseAddr("198.51.100.2")}
+		n.reload(c)
+		settle(election + 3*pauseDelay)
+		n.wantPaused(t, "with peers", false)
 	})
 }
