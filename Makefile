@@ -17,7 +17,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all test-packages test-machines test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs bench-packets install clean
+.PHONY: build demo test test-all test-packages test-machines test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs bench-packets bench-peaks install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -108,7 +108,7 @@ bench-vrrp: build
 # IPVS: the plan, a reload and the loading of a file on this kernel; then, in the
 # guest, what the kernel takes and keepalived beside haldir: about 20 minutes.
 # HALDIR_BENCH_RELOADS, HALDIR_BENCH_SETTLE and HALDIR_BENCH_ALONE shorten it.
-bench-ipvs: build bench-packets
+bench-ipvs: build bench-packets bench-peaks
 	scripts/install-test-tools
 	$(GO) test -run '^$$' -bench 'Plan|Load$$|Reload' -benchtime 20x ./ipvsctl ./internal/config/load ./internal/daemon/director
 	$(GO) run ./lab/guest/guestrun -timeout 30m -with keepalived -file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
@@ -117,6 +117,13 @@ bench-ipvs: build bench-packets
 	$(GO) run ./lab/guest/guestrun -timeout 30m -test ./lab/ipvsbench -- -test.run '^$$' -test.bench 'SourceNAT|ConnectionTable|TrafficReading' -test.benchtime 1x
 	$(GO) run ./lab/guest/guestrun -timeout 30m -file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
 		-test ./lab/vrrpbench -test ./internal/daemon/apply -- -test.run '^$$' -test.bench 'SNATServices|Sweep' -test.benchtime 1x
+
+# The clients that fail while real servers are slow or dead, beside keepalived: about ten minutes.
+bench-peaks: build
+	scripts/install-test-tools all
+	$(GO) run ./lab/guest/guestrun -timeout 30m -cpus 1 -instruction-clock -with keepalived \
+		-file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
+		-test ./lab/ipvsbench -- -test.run '^$$' -test.bench Peaks -test.benchtime 1x
 
 # The instructions for a forwarded packet, beside keepalived and a bare kernel: about a minute for each kernel.
 bench-packets: build
