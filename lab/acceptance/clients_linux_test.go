@@ -64,6 +64,9 @@ func (r recipe) steadyPeriod() time.Duration {
 	if r.balances() {
 		return 250 * time.Millisecond
 	}
+	if r.dualStack { // it has two such clients
+		return 40 * time.Millisecond
+	}
 	return 20 * time.Millisecond
 }
 
@@ -114,10 +117,14 @@ func (c client) target() netip.AddrPort {
 }
 
 func (c client) run(ctx context.Context, life time.Duration) {
+	pause := c.site.pace()
+	if c.habit.narrow { // each of its requests costs a connection
+		pause *= 3
+	}
 	for ctx.Err() == nil {
 		c.useConnection(ctx, life)
 		life = c.habit.life
-		_ = syncx.Sleep(ctx, c.site.pace())
+		_ = syncx.Sleep(ctx, pause)
 	}
 }
 

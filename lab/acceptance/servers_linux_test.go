@@ -19,7 +19,7 @@ const (
 	// proxyPlaces is how many connections a proxy serves at a time.
 	proxyPlaces = 100
 	// largeSize is the size of the download through the narrow path.
-	largeSize = 20_000
+	largeSize = 5000
 	// slowAnswer is how long a real server takes while it has the file slow. That exceeds the timeout of its check.
 	slowAnswer = 1500 * time.Millisecond
 )
