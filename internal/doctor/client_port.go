@@ -208,6 +208,7 @@ func (e *examination) serverClientPorts() (all []ClientPort) {
 type trackedServer struct {
 	name, target, protocol string
 	at                     netip.AddrPort
+	asksHTTP               bool
 }
 
 // trackedServers returns the tracked servers of a block. A block with services has none, because its clients are
@@ -227,6 +228,7 @@ func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
 	for _, t := range trackers {
 		at := netip.AddrPortFrom(t.Address, t.Check.Port)
 		s := trackedServer{name: t.Name(), target: t.Target(), protocol: "tcp", at: at}
+		s.asksHTTP = t.Check.Type == "http" || t.Check.Type == "https"
 		if t.Check.Type == "udp" || t.Check.Type == "dns" {
 			s.protocol = "udp"
 		}

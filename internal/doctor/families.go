@@ -42,7 +42,8 @@ func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap FamilyGap, 
 	}
 	onlyOne := e.mayServe(s.protocol, served, port) && !e.mayServe(s.protocol, unserved, port)
 	hasWebsite := slices.ContainsFunc(webPorts, func(web uint16) bool { return e.mayServe("tcp", unserved, web) })
-	forMonitoring := hasWebsite && s.protocol == "tcp" && !slices.Contains(webPorts, port)
+	otherTCPPort := s.protocol == "tcp" && !slices.Contains(webPorts, port)
+	forMonitoring := otherTCPPort && (hasWebsite || s.asksHTTP)
 	if !onlyOne || forMonitoring {
 		return FamilyGap{}, false
 	}

@@ -81,8 +81,9 @@ func WithTracking(sysctls []netif.Sysctl, cfg *config.Config, firewall Firewall)
 	case !TrackingDependsOnFirewall(cfg):
 	case firewall.NeedsTracking:
 		return slices.Concat(sysctls, trackingSysctls(cfg))
-	case firewall.TracksIPVS: // the switch belongs to the operator
-		return slices.Concat(sysctls, takeoverSysctls(cfg))
+	case firewall.TracksIPVS && cfg.Sync != nil:
+		// The switch belongs to the operator. So does nf_conntrack_tcp_loose, which is on unless that was a choice.
+		return append(slices.Clip(sysctls), netif.Sysctl{Path: LiberalTracking, Value: "1"})
 	}
 	return sysctls
 }

@@ -144,6 +144,9 @@ func TestTrackingOfTheOperatorGetsTheSettingsForATakeover(t *testing.T) {
 		if !n.host.KeepsSysctl(desired.LiberalTracking) {
 			t.Error("a master that returns would drop the segments of open connections")
 		}
+		if n.host.KeepsSysctl("net/netfilter/nf_conntrack_tcp_loose") {
+			t.Error("a firewall with SYNPROXY loses its setting")
+		}
 		n.wantTracking("with the operator's setting", false)
 		n.reloadWithMode("dr")
 		if n.host.KeepsSysctl(desired.LiberalTracking) {

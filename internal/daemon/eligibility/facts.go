@@ -30,6 +30,8 @@ type Facts struct {
 	// Nodes are all configured directors, including this one.
 	Nodes   []Node
 	Routers []Router
+	// WithPanic lists the services whose failed servers may still answer clients.
+	WithPanic []string
 	// Fallbacks has the services that have lost their quorum on this node, and still send their clients somewhere.
 	Fallbacks map[string]desired.Fallback
 }

@@ -140,12 +140,25 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
 	before := append(f.Hindrances(r, from), from.Servers)
-	losses := after.Beyond(before)
+	losses := after.Beyond(f.apartFromPanic(before, after))
 	knownToFail := from.Outage != "" || len(before.Beyond(after)) > 0 // a doubt is better than that
 	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !knownToFail {
 		losses = append(losses, hindrance.Of(hindrance.NoResult))
 	}
 	return losses
+}
+
+// apartFromPanic removes from the hindrances of a master the pools that its successor has not checked yet, if they may
+// be in a panic. The master then still forwards clients, but the successor would have no server for them.
+func (f Facts) apartFromPanic(master, successor Hindrances) Hindrances {
+	unchecked, _ := slicesx.Find(successor, func(h hindrance.Hindrance) bool { return h.Is(hindrance.Unchecked) })
+	counts := func(name string) bool { return !unchecked.Subjects.Has(name) || !slices.Contains(f.WithPanic, name) }
+	return slicesx.Map(master, func(h hindrance.Hindrance) hindrance.Hindrance {
+		if h.Is(hindrance.Pools) {
+			h.Subjects = hindrance.NamesOf(slicesx.Filter(h.Subjects.All(), counts)...)
+		}
+		return h
+	})
 }
 
 // LossesOfTaking returns what clients would lose if a node replaced the masters of some blocks.

@@ -162,3 +162,19 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		}
 	}
 }
+
+func TestMasterInAPanicIsBetterThanANodeWithoutChecks(t *testing.T) {
+	web := []string{"web"}
+	master, backup := Member{Node: "a", Master: true}, Member{Node: "b", CanTakeOver: true}
+	r := Router{Services: web, Members: []Member{master, backup}}
+	now := time.Now()
+	f := Facts{Now: now, Silence: time.Second}
+	f.Nodes = []Node{{Name: "a", Here: true, Unserved: web}, {Name: "b", Heard: now, Unchecked: web}}
+	if losses := f.Losses(r, master, backup); len(losses) > 0 {
+		t.Errorf("from an empty pool, clients lose %v", losses)
+	}
+	f.WithPanic = web
+	if losses := f.Losses(r, master, backup); !losses.Has(hindrance.Unchecked) {
+		t.Errorf("from a panic, clients lose %v, want the unchecked pool", losses)
+	}
+}

@@ -115,6 +115,11 @@ func (in *Inputs) Facts() Facts {
 	f.Unconfirmed = in.Unconfirmed
 	f.CopyKey = in.CopyKey
 	unserved := desired.Unserved(in.Config, in.Pools, in.Roles)
+	for i := range in.Config.Services {
+		if s := &in.Config.Services[i]; s.Pool.Panic > 0 {
+			f.WithPanic = append(f.WithPanic, s.Name)
+		}
+	}
 	if len(unserved) > 0 {
 		f.Fallbacks = desired.Fallbacks(in.Config, in.Pools)
 	}

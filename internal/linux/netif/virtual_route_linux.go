@@ -121,17 +121,20 @@ func (hostRouting) setRoute(r VirtualRoute, replace bool) error {
 	if err != nil {
 		return err
 	}
+	if !replace {
+		err := netlink.RouteAdd(route)
+		if !errors.Is(err, unix.EEXIST) || !r.goesFirst() {
+			return err
+		}
+	}
 	if r.goesFirst() && r.Destination.Bits() == 0 && r.Gateway.IsValid() {
 		// The kernel alternates between default routes of one scope while the ARP entry of their gateway is stale.
 		route.Scope = netlink.SCOPE_SITE
 	}
-	switch {
-	case replace:
+	if replace {
 		return netlink.RouteReplace(route)
-	case r.goesFirst():
-		return netlink.RouteAddEcmp(route) // for IPv4, this is "ip route prepend"
 	}
-	return netlink.RouteAdd(route)
+	return netlink.RouteAddEcmp(route) // for IPv4, this is "ip route prepend"
 }
 
 func (hostRouting) removeRoute(r VirtualRoute) error {

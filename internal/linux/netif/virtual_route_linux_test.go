@@ -104,7 +104,7 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 		t.Fatalf("result %+v, want 6 added", result)
 	}
 	tests := map[string]string{
-		"route show table 100":      "default via 192.0.2.254 dev vr0 proto 72 scope site src 192.0.2.1",
+		"route show table 100":      "default via 192.0.2.254 dev vr0 proto 72 src 192.0.2.1",
 		"route show proto 72":       "203.0.113.0/24 dev vr0 scope link metric 2",
 		"route show type blackhole": "blackhole 203.0.113.128/25 proto 72",
 		"-6 route show proto 72":    "2001:db8:1::/48 via 2001:db8::fe dev vr0 metric 1024 pref medium",
