@@ -32,10 +32,11 @@ and remove it. New connections go to other servers, even if the service is persi
 The drain continues if you interrupt this command, and lasts across restarts and
 reloads, until ` + "`haldir undrain`" + `. With a pair key (see haldir pair key), it holds on
 both nodes, and this command waits on either. Otherwise drain the server on the other
-node too, or a takeover brings it back.` + machineHelp + quorumHelp + `
+node too, or a takeover brings it back. If the server fails its check in the meantime,
+on_failure may cut its connections before the timeout.` + machineHelp + quorumHelp + `
 
 Exit status 0: the server was removed. 1: another user ended the drain, or the other
-node runs but cannot be reached. With SERVICE, also if the deadline cut connections.`,
+node runs but cannot be reached. With SERVICE, also if connections were cut.`,
 		Example: "  haldir drain 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0,
@@ -66,6 +67,7 @@ func (c *overrideCommand) drain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		servers[i].Changed = ordered.Changed
 		servers[i].Others = ordered.Others
 		servers[i].WasNeeded = ordered.WasNeeded
 	}

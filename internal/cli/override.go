@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -178,7 +180,8 @@ func (c *overrideCommand) request(ctx context.Context) ([]api.Server, error) {
 		return nil, requestError(err)
 	}
 	if len(machine.Refused) > 0 {
-		return nil, c.printResult(machine, "", false, render.NeededBy(c.subject(), machine.Refused))
+		refusal := errors.New(render.NeededBy(c.subject(), machine.Refused))
+		return nil, cmp.Or(c.print(machine, "", true), refusal)
 	}
 	return machine.Servers, nil
 }

@@ -126,7 +126,7 @@ func awaitedCheck(m api.Member, maxAge time.Duration) string {
 	case m.Health == api.HealthUnchecked:
 		return ""
 	case m.Passed == nil:
-		return fmt.Sprintf("its check on %s to pass (last result: %s)", m.Node, m.Result)
+		return fmt.Sprintf("its check on %s (%s)", m.Node, m.Result)
 	case m.Passed.Duration() >= maxAge:
 		return "its next check on " + m.Node
 	}
@@ -185,7 +185,8 @@ func (c *overrideCommand) firstAwaited(found api.Members, asked time.Time, lacks
 	for _, m := range slicesx.Filter(found.Members, c.returns) {
 		awaited := lacks(m, asked)
 		if !m.Master && hasOld {
-			return "", fmt.Errorf("cannot wait for the checks of %s: %s (remedy: upgrade it, or make this node master)",
+			return "", fmt.Errorf("cannot wait for the checks of %s: %s "+
+				"(remedy: upgrade it, make this node master, or test the server yourself and omit --wait)",
 				old.Node, old.Problem)
 		}
 		if !m.Master && len(found.Others) > 0 {

@@ -126,7 +126,8 @@ func LostQuorum(servers []api.Server) (text string) {
 // NeededBy returns the reason why a machine was not taken out.
 func NeededBy(machine string, services []string) string {
 	return fmt.Sprintf("without %s, too few real servers of %s would be up for the quorum; nothing was changed "+
-		"(remedy: bring the others back, see haldir status; or use --force)", machine, phrase.List(services, maxListed))
+		"(remedy: first repair or undrain the others, which haldir status shows; --force accepts the outage)",
+		machine, phrase.List(services, maxListed))
 }
 
 // DrainProgress returns the progress line of a drain. The parameter peak is the largest number of connections so far.

@@ -42,6 +42,7 @@ func (t Traffic) Plus(other Traffic) Traffic {
 type Activity struct {
 	Ended bool
 
+	open    uint32
 	packets uint64
 	busyAt  time.Time // when a connection may last have been in use
 }
@@ -52,6 +53,7 @@ func (a Activity) After(t Traffic, now time.Time) Activity {
 	if first || t.Open > 0 || t.Packets != a.packets {
 		a.busyAt = now
 	}
+	a.open = t.Open
 	a.packets = t.Packets
 	quiet := now.Sub(a.busyAt) >= QuietTime
 	a.Ended = t.Open == 0 && (t.Uncertain == 0 || quiet)
@@ -85,4 +87,12 @@ func (all Activities) ended(s config.Service, real config.Real) bool {
 		}
 	}
 	return len(all) > 0
+}
+
+// open returns the connections of a real server at all its listeners.
+func (all Activities) open(s config.Service, real config.Real) (sum uint32) {
+	for _, listen := range ListenersOf(s, real) {
+		sum += all[tableEntry{ServiceKey(s, listen), DestKey(real, listen)}].open
+	}
+	return sum
 }

@@ -134,7 +134,7 @@ func (in *Inputs) membersAt(s config.Service, listen netip.AddrPort, selected ma
 }
 
 // needs reports whether a pool needs the members at some positions for its quorum. Without a quorum, it needs each
-// member that is up, and the last one that gets clients in a panic. The others may leave, so that they can be repaired.
+// member that is up, or gets clients in a panic: the checks do not show which of those still answers.
 func needs(policy config.Pool, members []member, positions []int, quorum Quorum, now time.Time) bool {
 	remaining := slices.Clone(members)
 	for _, i := range positions {
@@ -147,9 +147,8 @@ func needs(policy config.Pool, members []member, positions []int, quorum Quorum,
 	}
 	before := decidePool(policy, members, quorum, now)
 	after := decidePool(policy, remaining, before.Quorum, now)
-	getsClients := func(e Entry) bool { return e.Weight > 0 }
-	emptied := slices.ContainsFunc(before.Entries, getsClients) && !slices.ContainsFunc(after.Entries, getsClients)
-	return after.Below() && (after.Up < before.Up || emptied)
+	getsClients := slices.ContainsFunc(positions, func(i int) bool { return before.Entries[i].Weight > 0 })
+	return after.Below() && (after.Up < before.Up || getsClients)
 }
 
 // lastChecks returns the verdict that decides since when a server is known to work: that with the oldest pass if all

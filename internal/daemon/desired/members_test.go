@@ -47,8 +47,8 @@ func TestPoolNeedsItsFirstServer(t *testing.T) {
 		{config.Pool{Quorum: 2, Hysteresis: 1}, "uu", false},
 		{config.Pool{Quorum: 1, Sorry: sorryServer}, "u", true},
 		{config.Pool{Quorum: 1, Panic: 1}, "ud", true},
-		{config.Pool{Quorum: 1, Panic: 1}, "dd", false},
-		{config.Pool{Quorum: 1, Panic: 1}, "d", true},
+		{config.Pool{Quorum: 1, Panic: 1}, "dd", true},
+		{config.Pool{Quorum: 1, Panic: 60}, "du", false},
 	} {
 		if got := needs(c.policy, servers(c.health), []int{0}, QuorumMet, noon); got != c.needed {
 			t.Errorf("%s with %+v: needed is %v", c.health, c.policy, got)

@@ -229,6 +229,9 @@ func (all Overrides) EndDrains(
 			open = count.Active
 			idle = idle || r.Activities.ended(s, real)
 		}
+		if count.Dests == 0 { // a failed check has removed the server, with the connections that it had
+			open = r.Before.open(s, real)
+		}
 		drained := countIsComplete && count.Weight == 0 && idle
 		if drained || timedOut {
 			o.Ended = now.Round(0)
@@ -246,6 +249,7 @@ type KernelReading struct {
 	Live       ipvsctl.LiveTable
 	OK         bool       // Live was read without an error
 	Activities Activities // after this reading
+	Before     Activities // after the previous one
 }
 
 // RealCount sums up the entries of one real server at all listeners.

@@ -72,8 +72,9 @@ func (d *Director) countDraining(ctx context.Context) {
 				d.drains.activities = nil
 				return
 			}
-			d.drains.activities = d.drains.activities.After(live, v.Now)
-			reading := desired.KernelReading{Live: live, OK: err == nil, Activities: d.drains.activities}
+			reading := desired.KernelReading{Live: live, OK: err == nil, Before: d.drains.activities}
+			reading.Activities = reading.Before.After(live, v.Now)
+			d.drains.activities = reading.Activities
 			d.overrides.EndDrains(v, reading)
 			if changed := d.drains.dropDrained(counted, reading, v.Now); changed {
 				d.markStale()

@@ -122,3 +122,18 @@ func TestLostQuorumCountsInAPanic(t *testing.T) {
 		}
 	})
 }
+
+func TestDrainReportsTheConnectionsThatAFailureCuts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startDrainableMaster(t)
+		defer n.end()
+		n.setConnections(dest("12"), 3)
+		n.order("drain", "192.0.2.12")
+		settle(2 * time.Second)
+		n.sendVerdict(configtest.Web2, healthcheck.Down)
+		settle(2 * time.Second)
+		if d := only(t, "overrides", n.secondServer().Overrides); d.Ended.IsZero() || d.Left != 3 {
+			t.Errorf("the drain is %+v, want 3 connections cut", d)
+		}
+	})
+}
