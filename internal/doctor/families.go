@@ -78,10 +78,10 @@ func (e *examination) mayFindSocket(r request) bool {
 // describeGap explains why the addresses of one family are not served at a port.
 func (e *examination) describeGap(protocol string, unserved []netip.Addr, port uint16) FamilyGap {
 	family := "IPv6"
-	lines := "bind :::%[1]d v6only in HAProxy, or listen [::]:%[1]d in nginx"
+	nginx := fmt.Sprintf("listen [::]:%d", port)
 	if unserved[0].Is4() {
 		family = "IPv4"
-		lines = "bind *:%[1]d in HAProxy, or listen %[1]d in nginx"
+		nginx = fmt.Sprintf("listen %d", port)
 	}
 	what := fmt.Sprintf("port %s is not served over %s: ", PortName(port, protocol), family)
 	for _, vip := range unserved {
@@ -98,7 +98,7 @@ func (e *examination) describeGap(protocol string, unserved []netip.Addr, port u
 		Remedy:   "let the server listen on " + family + " too",
 	}
 	if protocol == "tcp" {
-		gap.Remedy += ": add " + fmt.Sprintf(lines, port)
+		gap.Remedy += fmt.Sprintf(": use bind :::%d v4v6 in HAProxy, or add %s in nginx", port, nginx)
 	}
 	return gap
 }

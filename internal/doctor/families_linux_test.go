@@ -19,8 +19,8 @@ func TestEachFamilyIsJudgedByItself(t *testing.T) {
 	}{
 		"both":                  {host: master, sockets: all4 + all6},
 		"neither":               {host: master},
-		"only IPv4":             {host: master, sockets: all4, remedy: "bind :::80 v6only"},
-		"only IPv6":             {host: master, sockets: all6, remedy: "bind *:80"},
+		"only IPv4":             {host: master, sockets: all4, remedy: "bind :::80 v4v6"},
+		"only IPv6":             {host: master, sockets: all6, remedy: "listen 80"},
 		"only HTTPS has IPv6":   {host: master, sockets: all4 + "[::]:443", remedy: "listen [::]:80"},
 		"IPv6 on loopback":      {host: director, sockets: all4 + "[::1]:80", remedy: "listen [::]:80"},
 		"it may bind later":     {host: director, sockets: all4 + "[2001:db8::2]:80"},

@@ -21,6 +21,8 @@ import (
 const (
 	// dialTimeout lets a client repeat its SYN once.
 	dialTimeout = 2500 * time.Millisecond
+	// partPeriod is the longest time between two parts of a download.
+	partPeriod = 2 * time.Second
 	// answerTimeout is longer than any wait that the rules allow, so that a client hides none by giving up.
 	answerTimeout = 30 * time.Second
 )
@@ -178,6 +180,10 @@ type connection struct {
 func (c *connection) exchange(action func() error) bool {
 	r := c.site.recorder
 	e := judge.Exchange{Client: c.id, IPv6: c.source.Is6(), Opens: c.ctx == nil, Since: c.worked, Began: r.now()}
+	if c.habit.download && c.source.Is6() && c.site.proxies() {
+		// A socket of IPv6 still sends when its address has left. So the last part does not show that the connection worked.
+		e.Since = max(c.opened, c.worked-partPeriod)
+	}
 	if e.Opens {
 		c.opened = e.Began
 		e.Since = e.Began

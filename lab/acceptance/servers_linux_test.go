@@ -71,7 +71,7 @@ listen web
 	timeout server 2m
 	timeout connect 5s
 	bind *:80 backlog %d
-	bind *:443%s
+	bind *:443
 	monitor-uri /health
 	http-response set-header ` + serverHeader + ` %s
 	server application %s
@@ -103,11 +103,11 @@ func (h *host) addNginx(port uint16) {
 }
 
 func (h *host) addHAProxy(application netip.AddrPort) {
-	ipv6 := ""
+	file := fmt.Sprintf(haproxyFile, proxyPlaces, h.site.backlog(), h.Name, application)
 	if h.site.dualStack {
-		ipv6 = fmt.Sprintf("\n\tbind :::80 v6only backlog %d\n\tbind :::443 v6only", h.site.backlog())
+		file = strings.NewReplacer("*:80", ":::80 v4v6", "*:443", ":::443 v4v6").Replace(file)
 	}
-	h.write("haproxy.cfg", fmt.Sprintf(haproxyFile, proxyPlaces, h.site.backlog(), ipv6, h.Name, application))
+	h.write("haproxy.cfg", file)
 	h.server = h.Daemon("haproxy -db -f /etc/haldir/haproxy.cfg")
 	h.port = h.site.service.Port()
 }

@@ -33,12 +33,13 @@ func TestProxiesWithIPv6DrawNoWarning(t *testing.T) {
 			s := newSite(t)
 			client := s.host("client").plug("eth0", "lan", "2001:db8::7/64")
 			key := client.run("haldir pair key")
-			ipv6 := "\t" + testenv.InSentence(t, "docs/production.md", "bind :::80") + "\tbind :::443 v6only\n"
+			bind := testenv.InSentence(t, "docs/production.md", "bind :::80")
+			proxy := strings.NewReplacer("bind *:80\n", bind, "*:443", ":::443 v4v6").Replace(productionProxy)
 			for i, name := range []string{"web1", "web2"} {
 				h := s.server(name)
 				h.Plug("eth0", "lan", fmt.Sprintf("192.0.2.%d/24", i+2), fmt.Sprintf("2001:db8::%d/64", i+2))
 				h.Write("/etc/haldir/pair.key", key, 0o600)
-				h.Write("/etc/haproxy/haproxy.cfg", productionProxy+ipv6, 0o644)
+				h.Write("/etc/haproxy/haproxy.cfg", proxy, 0o644)
 				h.run("systemctl start haproxy\n" + firewall)
 			}
 			file := fileWithIPv6(t, "docs/production.md", "")

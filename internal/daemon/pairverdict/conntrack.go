@@ -1,16 +1,22 @@
 package pairverdict
 
-import "github.com/haldir-lb/haldir/internal/util/phrase"
+import (
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
 
 // withConntrack adds a full conntrack table to a line and its remedy, because its lost packets can cause any state.
-func (f facts) withConntrack(line, remedy string) (string, string) {
+func (f facts) withConntrack(state api.PairState, line, remedy string) (string, string) {
 	nodes := f.fullConntrack()
 	if nodes == "" {
 		return line, remedy
 	}
 	line += " The conntrack table is full on " + nodes + ", so new connections and adverts are dropped."
 	raise := "raise nf_conntrack_max on " + nodes + ", where haldir status prints the command"
-	return line, raise + phrase.IfSet("; if that is not enough: %s", remedy)
+	if state == api.PairNotServed { // an outage may have a cause of its own
+		raise += phrase.IfSet("; if that is not enough: %s", remedy)
+	}
+	return line, raise
 }
 
 // fullConntrack lists the nodes whose conntrack table is full.

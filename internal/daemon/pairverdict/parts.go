@@ -47,7 +47,8 @@ func (f facts) routerPart(r eligibility.Router) Part {
 	if !api.Worse(found.state, api.PairDiffers) {
 		return Part{Name: r.Name, State: api.PairOK}
 	}
-	text, remedy := f.withConntrack(found.sentence(r.Name, r.Address, false /* named */), f.remedy(found.state, r))
+	line := found.sentence(r.Name, r.Address, false /* named */)
+	text, remedy := f.withConntrack(found.state, line, f.remedy(found.state, r))
 	return Part{Name: r.Name, State: found.state, Text: text, Remedy: f.rollbackOr(found.state, remedy)}
 }
 

@@ -88,7 +88,7 @@ func Judge(known eligibility.Facts) Verdict {
 		first := f.quorumLine(services)
 		v.Lines = append([]string{first}, v.Lines...)
 	}
-	v.Lines[0], v.Remedy = f.withConntrack(v.Lines[0], v.Remedy)
+	v.Lines[0], v.Remedy = f.withConntrack(v.State, v.Lines[0], v.Remedy)
 	v.Remedy = f.rollbackOr(v.State, v.Remedy)
 	v.Text = v.Lines[0]
 	return v

@@ -197,9 +197,9 @@ func listenEverywhere(program string, port uint16) string {
 func listenOnIPv6(program string, port uint16) string {
 	switch program {
 	case "haproxy":
-		return fmt.Sprintf("for IPv6, use bind :::%d v6only", port)
+		return fmt.Sprintf("for IPv6, use bind :::%d v4v6", port)
 	case "nginx":
-		return fmt.Sprintf("for IPv6, use listen [::]:%d", port)
+		return fmt.Sprintf("for IPv6, add listen [::]:%d", port)
 	}
 	return "have it listen on all addresses of IPv6"
 }

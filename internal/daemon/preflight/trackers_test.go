@@ -198,7 +198,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 
 func TestRemedyForATrackerOfIPv6NamesThatFamily(t *testing.T) {
 	tracker := config.Tracker{Kind: config.TrackCheck, Address: netip.IPv6Loopback(), Check: &config.Check{Port: 80}}
-	remedies := map[string]string{"haproxy": "bind :::80 v6only", "nginx": "listen [::]:80", "caddy": "of IPv6"}
+	remedies := map[string]string{"haproxy": "bind :::80 v4v6", "nginx": "listen [::]:80", "caddy": "of IPv6"}
 	for program, want := range remedies {
 		if got := Misdirected(tracker, parseServers(program + " 0.0.0.0:80")[0]); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
