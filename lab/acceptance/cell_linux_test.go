@@ -24,6 +24,7 @@ const (
 // cell is a site while an event happens to it.
 type cell struct {
 	*site
+	column  column
 	step    *judge.Step // the one in progress, or else the last
 	hurried bool        // that step is watched only until its effect is due
 }
@@ -36,7 +37,7 @@ func play(t *testing.T, p place, versions programs) judge.Record {
 		s.Program = s.lastRelease
 	}
 	s.build()
-	c := &cell{site: s}
+	c := &cell{site: s, column: p.column}
 	if !c.awaitHealth() {
 		t.Fatalf("the pair does not become OK:\n%s", c.record().Timeline())
 	}
@@ -111,6 +112,7 @@ func (c *cell) do(step judge.Step, action func()) {
 	if !c.lingers() {
 		step.Cost.MovesBreak = true
 	}
+	step.Cost.MovesFlows = c.column.movesFlows
 	step.Began = c.recorder.now()
 	action()
 	step.Ended = c.recorder.now()

@@ -15,7 +15,9 @@ type column struct {
 	old bool
 	// brief is true if no connection lasts more than 10 s, as with the keepalive_time that the manual asks for.
 	brief bool
-	play  func(*cell)
+	// movesFlows is true if a real server that works leaves the pool of a UDP service.
+	movesFlows bool
+	play       func(*cell)
 }
 
 func (c column) String() string { return c.name }
@@ -53,10 +55,10 @@ var columns = []column{
 			c.planned("a reload gives a server no weight", c.on(c.master).without(c.reals[0]), c.takeWeight)
 		}
 	}},
-	{name: "drain", fits: recipe.balances, brief: true, play: func(c *cell) {
+	{name: "drain", fits: recipe.balances, brief: true, movesFlows: true, play: func(c *cell) {
 		c.planned("a rolling deployment", c.on(c.master), c.deploy)
 	}},
-	{name: "server-stops", fits: recipe.drainsFailed, brief: true, play: (*cell).stopGracefully},
+	{name: "server-stops", fits: recipe.drainsFailed, brief: true, movesFlows: true, play: (*cell).stopGracefully},
 	{name: "drill", play: func(c *cell) {
 		c.planned("drill failover", c.on(c.master).withDetour(2, 2), c.drill)
 	}},
@@ -143,7 +145,7 @@ var columns = []column{
 		c.hurry()
 		c.failback()
 	}},
-	{name: "peak", play: func(c *cell) {
+	{name: "peak", movesFlows: true, play: func(c *cell) {
 		if c.proxies() {
 			c.peakAtProxies()
 		} else {

@@ -26,15 +26,17 @@ func (s *site) runFlow(ctx context.Context, id string, to netip.AddrPort) {
 	}
 	defer conn.Close()
 	server := ""
+	answered := false
 	for ctx.Err() == nil {
 		began := s.recorder.now()
 		// Each datagram counts as a connection, or one failure would excuse the flow for ever.
-		e := judge.Exchange{Client: id, Opened: began, Since: began, Began: began}
+		e := judge.Exchange{Client: id, InFlow: answered, Opened: began, Since: began, Began: began}
 		if answer, err := ask(conn); err == nil {
 			server = answer
 		} else {
 			e.Err = essence(err)
 		}
+		answered = e.Err == ""
 		e.Server = server
 		e.Ended = s.recorder.now()
 		s.recorder.with(func(record *judge.Record) { record.Exchanges = append(record.Exchanges, e) })

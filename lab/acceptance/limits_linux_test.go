@@ -51,9 +51,9 @@ var limits = []limit{
 		footnote: "With only a script, haldir misses a closed port, and its verdict counts on a backup without a proxy.",
 	},
 	{
-		columns:  "drain",
+		columns:  "drain server-stops peak",
 		fits:     recipe.hasUDP,
-		footnote: "A UDP flow has no end, so the drain moves it at its deadline.",
+		footnote: "A UDP flow moves at the deadline of a drain, or when its server fails. That can cost one datagram.",
 	},
 	{
 		columns:  handovers + " crash cable",

@@ -10,7 +10,7 @@ func (r Record) harmedClients() (found []Breach) {
 	excuses := r.excuses()
 	for _, e := range r.Exchanges {
 		lastAttempt := e.Began
-		mayFail := false
+		mayFail := e.InFlow && r.stepAt(e.Began).Cost.MovesFlows
 		for _, x := range excuses {
 			if x.covers(e) {
 				lastAttempt = max(lastAttempt, x.lastAttempt(e))

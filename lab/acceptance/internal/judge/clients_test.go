@@ -118,3 +118,14 @@ func TestDrainingConnectionsMayWaitForTheRepair(t *testing.T) {
 	expect(t, harm(reset(9*s, 10*s, 35*s), steps...), Prompt, "has waited for 25s")
 	expect(t, harm(reset(20*s, 20*s, 21*s), steps...), Prompt, "busy: reset")
 }
+
+func TestFlowThatMovesMayLoseOneDatagram(t *testing.T) {
+	drain := step("drain", Planned, 10*s)
+	lost := reset(11*s, 11*s, 13*s)
+	lost.InFlow = true
+	expect(t, harm(lost, drain), Harmless, "reset")
+	drain.Cost.MovesFlows = true
+	expectNone(t, harm(lost, drain))
+	lost.InFlow = false
+	expect(t, harm(lost, drain), Harmless, "reset")
+}

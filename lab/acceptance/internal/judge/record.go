@@ -45,6 +45,8 @@ type Exchange struct {
 	Server string
 	// Opens is true for the first exchange of a connection.
 	Opens bool
+	// InFlow is true for a datagram whose predecessor was answered.
+	InFlow bool
 	// Opened is when the connection began, and Since when it last worked. If the exchange opens it, both are Began.
 	Opened, Since Moment
 	Began, Ended  Moment

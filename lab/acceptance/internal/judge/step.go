@@ -42,6 +42,8 @@ type Cost struct {
 	Drains bool
 	// Delay is how much later each answer may come, up to the end of the next step.
 	Delay time.Duration
+	// MovesFlows is true if UDP flows change their server, which may cost the datagram that is under way.
+	MovesFlows bool
 	// MovesBreak is true if each move of the address may break all open connections.
 	MovesBreak bool
 }
