@@ -51,7 +51,7 @@ func TestTCPTimesOutAtAServerThatDropsEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	const timeout = 100 * time.Millisecond
-	want := Result{Outcome: Fail, Reason: ReasonTimeout}
+	want := Result{Outcome: Fail, Reason: ReasonTimeout, Silent: true}
 	got, took := checkOnce(t, netip.MustParseAddrPort("198.51.100.2:80"), timeout)
 	if got != want || took < timeout/2 || took > testenv.Patience {
 		t.Errorf("result = %+v after %s, want %+v after %s", got, took, want, timeout)
@@ -63,7 +63,7 @@ func TestTCPUnreachableWithoutAnswerToARP(t *testing.T) {
 	if err := os.WriteFile("/proc/sys/net/ipv4/neigh/near/retrans_time_ms", []byte("20"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "no route to host"}
+	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "no route to host", Silent: true}
 	got, _ := checkOnce(t, netip.MustParseAddrPort("198.51.100.3:80"), 30*time.Second)
 	if got != want {
 		t.Errorf("result = %+v, want %+v", got, want)
@@ -72,7 +72,7 @@ func TestTCPUnreachableWithoutAnswerToARP(t *testing.T) {
 
 func TestTCPUnreachableWithoutARoute(t *testing.T) {
 	addSilentLink(t) // it has no default route
-	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "network is unreachable"}
+	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "network is unreachable", Silent: true}
 	got, _ := checkOnce(t, netip.MustParseAddrPort("203.0.113.1:80"), 30*time.Second)
 	if got != want {
 		t.Errorf("result = %+v, want %+v", got, want)

@@ -63,7 +63,7 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	})
 	tests := map[string]string{
 		"-4 address show dev lan": "inet 198.51.100.7/32 scope global lan:also",
-		"route show table 100":    "default via 192.0.2.254 dev lan proto 72 src 192.0.2.100",
+		"route show table 100":    "default via 192.0.2.254 dev lan proto 72 scope global src 192.0.2.100",
 		"route show proto 72":     "203.0.113.0/24 via 192.0.2.254 dev lan",
 		"rule show":               "1000:\tfrom 192.0.2.100 lookup 100 proto 72",
 	}
