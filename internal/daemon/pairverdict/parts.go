@@ -14,6 +14,7 @@ type Part struct {
 	// State is never PairDiffers, which every reload passes through.
 	State        api.PairState
 	Text, Remedy string // empty for PairOK
+	IsNode       bool
 	// Implied is true for a node while the state of a virtual router shows whether the pair is redundant.
 	Implied bool
 }
@@ -77,7 +78,7 @@ func (f facts) serviceParts(r eligibility.Router, unserved []string) (parts []Pa
 
 // nodePart states whether a node is out as a whole.
 func (f facts) nodePart(n eligibility.Node) Part {
-	part := Part{Name: "node " + n.Name, State: api.PairOK}
+	part := Part{Name: "node " + n.Name, State: api.PairOK, IsNode: true}
 	member := eligibility.Member{Node: n.Name}
 	alone := eligibility.Router{Members: []eligibility.Member{member}}
 	for _, h := range f.Hindrances(alone, member) {

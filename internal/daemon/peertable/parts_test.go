@@ -13,10 +13,12 @@ import (
 )
 
 // play gives a watch the states of the routers r0, r1 and so on, and returns the texts of the changes. Each character
-// is a second: "." is OK, "b" has no backup, "#" is not served, and " " is not configured. The first one also holds for
-// 20 s before, and the last one to the end.
+// is a second: "." is OK, "b" has no backup, "m" has it in maintenance, "#" is not served, and " " is not configured.
+// The first one also holds for 20 s before, and the last one to the end.
 func play(w *VerdictWatch, routers ...string) (texts []string) {
-	states := map[byte]api.PairState{'.': api.PairOK, 'b': api.PairNotRedundant, '#': api.PairNotServed}
+	states := map[byte]api.PairState{
+		'.': api.PairOK, 'b': api.PairNotRedundant, 'm': api.PairNotRedundant, '#': api.PairNotServed,
+	}
 	v := nodeview.View{Index: newTable().index, Now: noon}
 	v.Config.VRRP[0].Interval = time.Second
 	for second := -20; second < 200; second++ {
@@ -24,7 +26,11 @@ func play(w *VerdictWatch, routers ...string) (texts []string) {
 		present := pairverdict.Verdict{State: api.PairOK, Text: api.PairOK}
 		var parts []pairverdict.Part
 		for i, course := range routers {
-			state, exists := states[course[min(max(second, 0), len(course)-1)]]
+			letter := course[min(max(second, 0), len(course)-1)]
+			state, exists := states[letter]
+			if letter == 'm' {
+				parts = append(parts, pairverdict.Part{Name: "node", State: state, IsNode: true, Implied: true})
+			}
 			if exists {
 				parts = append(parts, pairverdict.Part{Name: fmt.Sprint("r", i), State: state, Text: state + "."})
 			}
@@ -68,6 +74,8 @@ func TestWhichChangesOfPartsAreReported(t *testing.T) {
 		"three moments":         {list{".#..#..#."}, nil},
 		"rare blips":            {list{times(times(".", 35)+"###.", 4)}, nil},
 		"a loop":                {list{times("..###.", 20)}, list{looping, "ok"}},
+		"a loop on the backup":  {list{times("..bbb.", 20)}, list{"not redundant. This comes and goes.", "ok"}},
+		"short maintenances":    {list{times("..mmm.", 20)}, nil},
 		"a loop without backup": {list{"." + times("bb###b", 20)}, list{looping, "not redundant"}},
 		"an outage in a loop":   {list{times("...###", 40), times(".", 60) + "#"}, list{looping, second}},
 		"long outages":          {list{times(".b#######b......", 4)}, slices.Repeat(list{"not served", "ok"}, 4)},

@@ -2,6 +2,7 @@ package peertable
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -17,7 +18,7 @@ const (
 
 // levels are the best states that count as a lost backup, and as an outage. They are counted separately, because short
 // outages can happen while the backup is lost for good.
-var levels = []api.PairState{api.PairNotRedundant, api.PairTwoMasters}
+var levels = []api.PairState{api.PairNotRedundant, api.PairNotServed}
 
 // relapses finds crash loops, in which each failure is too short to be reported.
 type relapses map[failure]*series
@@ -41,11 +42,16 @@ type series struct {
 func (r relapses) hold(v *pairverdict.Verdict, parts []pairverdict.Part, now time.Time, steady time.Duration) {
 	calm := max(minCalm, 2*steady)
 	maps.DeleteFunc(r, func(_ failure, s *series) bool { return now.Sub(s.seen) > calm })
+	nodeIsOut := slices.ContainsFunc(parts, func(p pairverdict.Part) bool { return p.IsNode && p.State != api.PairOK })
 	for i, p := range parts {
 		for _, level := range levels {
+			if level == api.PairNotRedundant && nodeIsOut { // neither a maintenance nor a lost message is a crash
+				delete(r, failure{p.Name, level})
+				continue
+			}
 			s := r.record(p, level, now, steady)
 			loops := s != nil && s.count >= loopFailures && s.total > steady
-			if !loops || p.Implied {
+			if !loops {
 				continue
 			}
 			held := s.failed
