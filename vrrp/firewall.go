@@ -28,11 +28,11 @@ func (s *Speaker) Blocked(fn func(router string, now Blocked)) {
 
 // PauseEarly stops or resumes the listening before the firewall for the present masters. That listening makes Linux
 // copy each packet that it forwards, so pause it while this host has no firewall. A router resumes it by itself as soon
-// as it is no longer master.
+// as it is no longer master. It does not pause if the host dropped the last adverts that it heard, as rp_filter can.
 func (s *Speaker) PauseEarly(paused bool) {
 	s.post(func(_ time.Time, l *loop) {
 		for _, r := range l.routers {
-			r.arrival.paused = paused && r.state() == Master
+			r.arrival.paused = paused && r.state() == Master && !r.arrival.wasBlocked
 		}
 		for _, lnk := range l.links {
 			lnk.updateFilter()
@@ -52,6 +52,7 @@ func (r *router) resumeEarly() {
 type arrival struct {
 	early        bool      // the port also receives adverts before the firewall
 	paused       bool      // overrides early, see Speaker.PauseEarly
+	wasBlocked   bool      // Blocked.In has been set since passedAt
 	passedAt     time.Time // when the last advert passed the firewall
 	droppedSince time.Time // when the first advert after that was dropped; zero if there is none
 }
@@ -88,6 +89,7 @@ func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 	case !d.Early:
 		r.arrival.passedAt = now
 		r.arrival.droppedSince = time.Time{}
+		r.arrival.wasBlocked = false
 		blocked.In = false
 		if r.arrival.early {
 			r.arrival.early = false
@@ -96,6 +98,7 @@ func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 	case r.arrival.droppedSince.IsZero():
 		r.arrival.droppedSince = now
 	case now.Sub(r.arrival.droppedSince) >= blockedAfter:
+		r.arrival.wasBlocked = true
 		blocked.In = true
 	}
 	l.setBlocked(r, blocked)

@@ -36,6 +36,8 @@ func (p *walledPort) ListenEarly(vrids vrrp.VRIDs) error {
 	return nil
 }
 
+func (p *walledPort) PauseEarly() error { return p.ListenEarly(vrrp.VRIDs{}) }
+
 func (p *walledPort) Receive(into []vrrp.Datagram) (int, error) {
 	n, err := p.Port.Receive(into)
 	if !p.host.drops.Load() {

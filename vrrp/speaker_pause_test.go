@@ -71,3 +71,39 @@ func TestPortPausesOnlyForMastersAndObeyFirewall(t *testing.T) {
 		w.discardEvents()
 	})
 }
+
+// Without a firewall, rp_filter can drop adverts. Nothing else would end two masters at the end of a partition.
+func TestMasterDoesNotPauseIfItsHostHasDroppedAdverts(t *testing.T) {
+	inBubble(t, func(w *world) {
+		host := &walled{Host: w.lan.Host("worse", "eth0", beta)}
+		host.drops.Store(true)
+		var isMaster atomic.Bool
+		record := func(tr vrrp.Transition) { isMaster.Store(tr.To == vrrp.Master) }
+		worse := vrrp.NewSpeaker(host, record, slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- worse.Run(ctx) }()
+		wantMaster := func(when string, want bool) {
+			time.Sleep(10 * time.Second)
+			if got := isMaster.Load(); got != want {
+				t.Errorf("%s: master = %v, want %v", when, got, want)
+			}
+		}
+
+		better := w.startNode("better", alpha)
+		better.setRouters(config(200))
+		worse.Set([]vrrp.RouterConfig{config(100)}, nil)
+		wantMaster("at the start", false)
+		better.Link("eth0", false)
+		wantMaster("alone", true)
+		worse.PauseEarly(true)
+		better.Link("eth0", true)
+		wantMaster("after the return of the better node", false)
+
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+		w.discardEvents()
+	})
+}
