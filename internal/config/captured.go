@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -16,15 +17,16 @@ type Capture struct {
 	Server netip.Addr
 }
 
-// Captures returns the servers of s for which the most specific of the routes is such a route.
-func (s *Service) Captures(routes []Route) (all []Capture) {
+// Captures returns the servers of s for which the most specific route of v is such a route.
+func (s *Service) Captures(v *VRRP) (all []Capture) {
 	hasSource := func(r Route) bool { return r.Source.Is4() }
-	if !s.ServersHaveVIP() || !slices.ContainsFunc(routes, hasSource) {
+	if !s.ServersHaveVIP() || !slices.ContainsFunc(v.Routes, hasSource) {
 		return nil
 	}
 	virtual := s.Addresses()
+	networks := slices.Concat(v.Addresses, slicesx.Map(v.Also, func(a ExtraAddress) netip.Prefix { return a.Prefix }))
 	for _, server := range s.RemoteServers() {
-		matching := slicesx.Filter(routes, func(r Route) bool {
+		matching := slicesx.Filter(v.Routes, func(r Route) bool {
 			return r.Table == netif.MainTable && r.Destination.Contains(server.Address)
 		})
 		if len(matching) == 0 {
@@ -33,8 +35,9 @@ func (s *Service) Captures(routes []Route) (all []Capture) {
 		best := slices.MaxFunc(matching, func(a, b Route) int {
 			return cmp.Or(cmp.Compare(a.Destination.Bits(), b.Destination.Bits()), cmp.Compare(b.Metric, a.Metric))
 		})
-		if hasSource(best) && slices.Contains(virtual, best.Source) {
-			all = append(all, Capture{Route: best, Server: server.Address})
+		c := Capture{Route: best, Server: server.Address}
+		if hasSource(best) && slices.Contains(virtual, best.Source) && !c.hostHasCloserRoute(s.Forward, networks) {
+			all = append(all, c)
 		}
 	}
 	return all
@@ -48,10 +51,10 @@ func (c Capture) Bypass() Route {
 	return r
 }
 
-// OnLink reports whether the route is for the network of its source. In any other case, the host may well have a more
-// specific route to the server, which Bypass would overrule.
-func (c Capture) OnLink() bool {
-	const widest = 16 // wider routes are usually for several networks
-	to := c.Route.Destination
-	return !c.Route.Gateway.IsValid() && to.Contains(c.Route.Source) && to.Bits() >= widest
+// hostHasCloserRoute reports whether the file shows that the host reaches the server by a more specific route.
+func (c Capture) hostHasCloserRoute(forward forwarding.Mode, networks []netip.Prefix) bool {
+	isDefault := c.Route.Destination.Bits() <= 1 // or one of its halves
+	isNeighbour := forward == forwarding.DR
+	closer := func(p netip.Prefix) bool { return p.Contains(c.Server) && p.Bits() > c.Route.Destination.Bits() }
+	return (isDefault && isNeighbour) || slices.ContainsFunc(networks, closer)
 }

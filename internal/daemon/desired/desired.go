@@ -150,7 +150,7 @@ func Compute(in Inputs) State {
 	}
 
 	slices.SortFunc(d.Failed, FailedDest.compare)
-	d.Routing.Routes = withBypasses(in.Config, d.Routing.Routes)
+	d.Routing.Yielding = capturingRoutes(in.Config)
 	d.addAnycast(&in)
 	d.Table = in.addRemoved(d.Table)
 	for i := range d.Table {

@@ -103,9 +103,9 @@ type routeKey struct {
 
 func (r VirtualRoute) key() routeKey { return routeKey{r.Destination, r.Table, r.Metric} }
 
-// goesFirst reports whether r is put before another program's route with the same key. Such a route exists to change
-// the source of a route that the host has. With IPv6, the two would become one multipath route.
-func (r VirtualRoute) goesFirst() bool { return r.Source.Is4() }
+// mayGoFirst reports whether r can be put before another program's route with the same key. Such a route exists to
+// change the source of a route that the host has. With IPv6, the two would become one multipath route.
+func (r VirtualRoute) mayGoFirst() bool { return r.Source.Is4() }
 
 // withDefaults returns r with the kernel's defaults filled in.
 func (r VirtualRoute) withDefaults() VirtualRoute {
@@ -169,6 +169,8 @@ type heldRule struct {
 type Routing struct {
 	Routes []VirtualRoute
 	Rules  []VirtualRule
+	// Yielding lists routes that must not go before one of the host, although they have a source.
+	Yielding []VirtualRoute
 }
 
 // Empty reports whether there are no routes and rules.
@@ -179,8 +181,9 @@ func (r Routing) Without(other Routing) Routing {
 	lacksRoute := func(route VirtualRoute) bool { return !slices.Contains(other.Routes, route) }
 	lacksRule := func(rule VirtualRule) bool { return !slices.Contains(other.Rules, rule) }
 	return Routing{
-		Routes: slicesx.Filter(r.Routes, lacksRoute),
-		Rules:  slicesx.Filter(r.Rules, lacksRule),
+		Routes:   slicesx.Filter(r.Routes, lacksRoute),
+		Rules:    slicesx.Filter(r.Rules, lacksRule),
+		Yielding: r.Yielding,
 	}
 }
 
@@ -209,7 +212,7 @@ type RoutingResult struct {
 func (r RoutingResult) Err() error { return joinFailures(r.Failed) }
 
 var errRouteConflict = errors.New("another program's route has the same destination, table and metric " +
-	"(remedy: give that route a higher metric, or this one a lower one)")
+	"(remedy: if haldir check warns of this route, do what it says; otherwise give the other route a higher metric)")
 
 // routingChange adds, replaces or removes one route or rule.
 type routingChange struct {
@@ -228,13 +231,13 @@ type routingChange struct {
 func planRouting(
 	desired Routing, routes []heldRoute, rules []heldRule,
 ) (changes []routingChange, failed []*ChangeError) {
-	addRoutes, removeRoutes, failed := planRoutes(desired.Routes, routes)
+	addRoutes, removeRoutes, failed := planRoutes(desired, routes)
 	addRules, removeRules := planRules(desired.Rules, rules)
 	return slices.Concat(removeRules, removeRoutes, addRoutes, addRules), failed
 }
 
 // planRoutes is the part of planRouting for routes. A replacement counts as an addition.
-func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals []routingChange, failed []*ChangeError) {
+func planRoutes(desired Routing, held []heldRoute) (additions, removals []routingChange, failed []*ChangeError) {
 	inUse := make(map[routeKey]heldRoute, len(held))
 	for _, h := range held {
 		if _, seen := inUse[h.key()]; !seen { // the kernel uses the first route with a key
@@ -243,7 +246,8 @@ func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals [
 	}
 
 	wanted := make(map[routeKey]bool)
-	for _, route := range desired {
+	for _, route := range desired.Routes {
+		first := route.mayGoFirst() && !slices.Contains(desired.Yielding, route)
 		route = route.withDefaults()
 		key := route.key()
 		if wanted[key] { // a duplicate
@@ -254,21 +258,22 @@ func planRoutes(desired []VirtualRoute, held []heldRoute) (additions, removals [
 		if exists && current.satisfies(route) {
 			continue
 		}
-		if exists && !current.ours && !route.goesFirst() {
+		if exists && !current.ours && !first {
 			failed = append(failed, &ChangeError{Op: Adding, What: route.label(), Err: errRouteConflict})
 			continue
 		}
+		where := placement{replace: current.ours, first: first}
 		additions = append(additions, routingChange{
 			what:     route.label(),
 			op:       Adding,
 			key:      key,
 			replaces: current.ours,
-			do:       func(k routingKernel) error { return k.setRoute(route, current.ours) },
+			do:       func(k routingKernel) error { return k.setRoute(route, where) },
 		})
 	}
 
 	for _, h := range held {
-		shadowed := h.goesFirst() && h != inUse[h.key()]
+		shadowed := h.mayGoFirst() && h != inUse[h.key()]
 		if h.ours && (shadowed || !wanted[h.key()]) {
 			removals = append(removals, routingChange{
 				what: h.label(),
@@ -307,14 +312,19 @@ func planRules(desired []VirtualRule, held []heldRule) (additions, removals []ro
 	return additions, removals
 }
 
+// placement says what a new route does to those with the same key. By default, they are an error.
+type placement struct {
+	replace bool // it replaces the first one
+	first   bool // it goes before them
+}
+
 // routingKernel is what SetRouting needs from the kernel.
 type routingKernel interface {
 	// readRoutes lists our routes. It also lists those routes of other programs whose key is in contested, which is
 	// slow if the host has many routes.
 	readRoutes(ctx context.Context, contested map[routeKey]bool) ([]heldRoute, error)
 	readRules(ctx context.Context) ([]heldRule, error)
-	// setRoute adds a route, or replaces the first one with the same key.
-	setRoute(r VirtualRoute, replace bool) error
+	setRoute(r VirtualRoute, where placement) error
 	removeRoute(r VirtualRoute) error
 	addRule(r VirtualRule) error
 	removeRule(r VirtualRule) error

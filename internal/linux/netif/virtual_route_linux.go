@@ -116,22 +116,22 @@ func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 	return h, true
 }
 
-func (hostRouting) setRoute(r VirtualRoute, replace bool) error {
+func (hostRouting) setRoute(r VirtualRoute, where placement) error {
 	route, err := kernelRoute(r)
 	if err != nil {
 		return err
 	}
-	if !replace {
+	if !where.replace {
 		err := netlink.RouteAdd(route)
-		if !errors.Is(err, unix.EEXIST) || !r.goesFirst() {
+		if !errors.Is(err, unix.EEXIST) || !where.first {
 			return err
 		}
 	}
-	if r.goesFirst() && r.Destination.Bits() == 0 && r.Gateway.IsValid() {
+	if where.first && r.Destination.Bits() == 0 && r.Gateway.IsValid() {
 		// The kernel alternates between default routes of one scope while the ARP entry of their gateway is stale.
 		route.Scope = netlink.SCOPE_SITE
 	}
-	if replace {
+	if where.replace {
 		return netlink.RouteReplace(route)
 	}
 	return netlink.RouteAddEcmp(route) // for IPv4, this is "ip route prepend"

@@ -193,6 +193,21 @@ func TestARouteWithASourceGoesBeforeThatOfTheHost(t *testing.T) {
 	}
 }
 
+func TestAYieldingRouteLeavesThatOfTheHostInEffect(t *testing.T) {
+	link, _ := newVeth(t, "vy0", "vy1")
+	addForeign(t, link, "192.0.2.1/24")
+	addForeign(t, link, "192.0.2.100/24")
+	routes := []VirtualRoute{route("192.0.2.0/24 dev vy0 src 192.0.2.100")}
+	desired := Routing{Routes: routes, Yielding: routes}
+	NewDirector().AddRouting(t.Context(), desired.Without(Routing{}))
+	if err := trySetRouting(t, desired).Err(); !errors.Is(err, errRouteConflict) {
+		t.Errorf("the error is %v, want a conflict", err)
+	}
+	if got := ip(t, "route", "get", "192.0.2.7"); !strings.Contains(got, "src 192.0.2.1 ") {
+		t.Errorf("the kernel chooses %q", got)
+	}
+}
+
 func TestInvalidRouteIsReported(t *testing.T) {
 	newVeth(t, "vn0", "vn1")
 	tests := map[string]string{

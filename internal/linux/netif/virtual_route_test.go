@@ -28,7 +28,7 @@ func (k *fakeRouting) readRules(context.Context) ([]heldRule, error) {
 	return slices.Clone(k.rules), nil
 }
 
-func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
+func (k *fakeRouting) setRoute(r VirtualRoute, where placement) error {
 	if err := k.refuse[r.String()]; err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
 	i := slices.IndexFunc(k.routes, func(h heldRoute) bool { return h.key() == r.key() })
 	exists := i >= 0
 	switch {
-	case exists && replace:
+	case exists && where.replace:
 		k.routes[i] = heldRoute{VirtualRoute: r, ours: true}
 	case exists:
 		return fs.ErrExist

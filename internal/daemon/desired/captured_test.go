@@ -9,18 +9,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-func TestServersWithTheVirtualAddressBypassARouteFromIt(t *testing.T) {
+func TestARouteYieldsIfAServerCannotAnswerItsSource(t *testing.T) {
 	tests := []struct {
 		forward forwarding.Mode
 		to      string
-		want    []string
+		yields  bool
 	}{
-		{forwarding.DR, "192.0.2.0/24", []string{"192.0.2.11/32 dev eth0 metric 65536"}},
-		{forwarding.DR, "0.0.0.0/0", nil},
-		{forwarding.NAT, "192.0.2.0/24", nil},
+		{forwarding.DR, "192.0.2.0/24", true},
+		{forwarding.DR, "0.0.0.0/0", false},
+		{forwarding.NAT, "192.0.2.0/24", false},
 	}
 	for _, test := range tests {
 		r := config.Route{
@@ -33,10 +32,10 @@ func TestServersWithTheVirtualAddressBypassARouteFromIt(t *testing.T) {
 		c.VRRP[0].Routes = []config.Route{r}
 		c.Services[0].Forward = test.forward
 		c.Services[0].Real = c.Services[0].Real[:1]
-		state := Compute(Inputs{Config: c, Roles: master()})
-		got := slicesx.Map(state.Routing.Routes, netif.VirtualRoute.String)
-		if !slices.Equal(got, append(test.want, r.Text())) {
-			t.Errorf("%+v: routes %q", test, got)
+		got := Compute(Inputs{Config: c, Roles: master()}).Routing
+		onlyConfigured := slices.Equal(got.Routes, []netif.VirtualRoute{netif.VirtualRoute(r)})
+		if !onlyConfigured || slices.Equal(got.Yielding, got.Routes) != test.yields {
+			t.Errorf("%+v: %+v", test, got)
 		}
 	}
 }

@@ -1,0 +1,23 @@
+package desired
+
+import (
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// capturingRoutes returns the routes with which the checks of a real server would fail. See config.Capture.
+func capturingRoutes(c *config.Config) (all []netif.VirtualRoute) {
+	for i := range c.VRRP {
+		v := &c.VRRP[i]
+		if len(v.Routes) == 0 {
+			continue
+		}
+		for j := range c.Services {
+			for _, capture := range c.Services[j].Captures(v) {
+				all = slicesx.Include(all, netif.VirtualRoute(capture.Route))
+			}
+		}
+	}
+	return all
+}
