@@ -105,3 +105,14 @@ func (o ownValues) isHostAddress(text string) bool {
 	a, err := netip.ParseAddr(text)
 	return err == nil && a.IsGlobalUnicast() && !slices.Contains(o.virtual, a)
 }
+
+// mayBeOwn reports whether an address is near a virtual one, as those of the nodes usually are. Many files omit the
+// length of the prefix.
+func (t *translator) mayBeOwn(a netip.Addr) bool {
+	usualLength := 64
+	if a.Is4() {
+		usualLength = 24
+	}
+	near := func(p netip.Prefix) bool { return netip.PrefixFrom(p.Addr(), min(p.Bits(), usualLength)).Contains(a) }
+	return slices.ContainsFunc(t.routers, func(r *router) bool { return slices.ContainsFunc(r.addresses, near) })
+}

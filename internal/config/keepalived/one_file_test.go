@@ -34,7 +34,12 @@ func TestADatabaseFromOneFileIsLocalIfItDecidesTheTakeover(t *testing.T) {
 	wantAll(t, report, `became "local"`)
 
 	second := realServer("192.0.2.12 3306", connects)
-	for _, file := range []string{withDatabase(connects, ""), withDatabase(connects+stopsWhenDown, second)} {
+	at := func(server string) string {
+		return strings.Replace(withDatabase(connects+stopsWhenDown, ""), "192.0.2.11 3306", server, 1)
+	}
+	for _, file := range []string{
+		withDatabase(connects, ""), withDatabase(connects+stopsWhenDown, second), at("10.1.0.11 3306"), at("192.0.2.11 3307"),
+	} {
 		text, _ := importOneOfTwo(t, file)
 		wantNone(t, text, `"local"`)
 	}

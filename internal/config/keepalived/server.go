@@ -140,7 +140,7 @@ func (t *translator) real(vs *statement, s *server, svc *service) *real {
 		t.notes.todo(s.Place, s.text(),
 			"differs between the nodes, and became \"local\", the node itself: "+
 				"if it is not, list the real servers of all nodes instead")
-	case decidesTakeover && len(t.others) == 0 && !s.local:
+	case decidesTakeover && len(t.others) == 0 && !s.local && !svc.changesPort(s) && t.mayBeOwn(s.address):
 		r.text(s.Place, "address", "local")
 		t.notes.todo(s.Place, s.text(),
 			"is the only real server, and its failure moves the addresses, so it became \"local\", the node itself: "+
