@@ -101,8 +101,10 @@ func (e *examination) portsByBlock() map[string]Ports {
 
 // Listening has the endpoints at which the servers of a block listen.
 type Listening struct {
-	All     []netip.AddrPort
-	Tracked []netip.AddrPort // those whose port a tracker checks
+	All []netip.AddrPort
+	// Tracked has those that a tracker checks beside a website, unless it asks by HTTP. Nothing but a client tells them
+	// from a port for health checks.
+	Tracked []netip.AddrPort
 }
 
 // listeningByBlock returns the value of Inspection.Listening.
@@ -116,12 +118,16 @@ func (e *examination) listeningByBlock() map[string]Listening {
 			}
 			l := byBlock[v.Name]
 			l.All = e.includeHeld(l.All, slices.Concat(tracked, others))
-			l.Tracked = e.includeHeld(l.Tracked, tracked)
+			if !s.asksHTTP && slices.ContainsFunc(others, request.isForWeb) {
+				l.Tracked = e.includeHeld(l.Tracked, tracked)
+			}
 			byBlock[v.Name] = l
 		}
 	}
 	return byBlock
 }
+
+func (r request) isForWeb() bool { return slices.Contains(webPorts, r.to.Port()) }
 
 // includeHeld adds the destinations of some requests to a list, if this host has their addresses.
 func (e *examination) includeHeld(list []netip.AddrPort, requests []request) []netip.AddrPort {

@@ -41,9 +41,9 @@ func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap FamilyGap, 
 		served, unserved = unserved, served
 	}
 	onlyOne := e.mayServe(s.protocol, served, port) && !e.mayServe(s.protocol, unserved, port)
-	hasWebsite := slices.ContainsFunc(webPorts, func(web uint16) bool { return e.mayServe("tcp", unserved, web) })
+	servesFamily := func(other uint16) bool { return e.mayServe("tcp", unserved, other) }
 	otherTCPPort := s.protocol == "tcp" && !slices.Contains(webPorts, port)
-	forMonitoring := otherTCPPort && (hasWebsite || s.asksHTTP)
+	forMonitoring := otherTCPPort && (s.asksHTTP || slices.ContainsFunc(e.testedPorts(v, s), servesFamily))
 	if !onlyOne || forMonitoring {
 		return FamilyGap{}, false
 	}

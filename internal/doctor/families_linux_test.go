@@ -29,7 +29,8 @@ func TestEachFamilyIsJudgedByItself(t *testing.T) {
 		"no IPv6 address":       {host: master, old: `, "2001:db8::100/64"`, sockets: all4},
 		"a port for monitoring": {host: master, old: "80", new: "8404", sockets: all4 + all6 + "0.0.0.0:8404"},
 		"an HTTP monitor":       {host: master, old: "80", new: `8404, type = "http"`, sockets: "0.0.0.0:8404"},
-		"beside an exporter":    {host: master, old: "80", new: "25", sockets: "0.0.0.0:25 [::]:9100", remedy: ":::25"},
+		"beside a database":     {host: master, old: "80", new: "8404", sockets: "0.0.0.0:8404 0.0.0.0:5432 [::]:5432"},
+		"beside SSH":            {host: master, old: "80", new: "25", sockets: "0.0.0.0:25 [::]:22", remedy: ":::25"},
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -18,7 +18,7 @@ const (
 	usageShare = 100
 	// busyPause is the pause between two watches on a busy host, because a watch costs the kernel time for each socket.
 	busyPause = time.Minute
-	// minShort is how many short connections make a port used that no tracker checks. A single one may be a scan.
+	// minShort is how many short connections make a port used. A single one may be a scan.
 	minShort = 3
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// database is a master with a tracker for port 8404, which also listens on 5432 and 9100.
+// database is a master with a tracker for port 8404, which also listens on 80, 5432 and 9100.
 type database struct {
 	*testing.T
 	node, client *testenv.Netns
@@ -30,7 +30,7 @@ func newDatabase(t *testing.T) *database {
 	node.Do(t, func() {
 		testenv.Must(t, testenv.SetUp("lo"))
 		testenv.Must(t, testenv.SetUp("eth0", "192.0.2.1/24", "192.0.2.100/24"))
-		for _, port := range []uint16{5432, 8404, 9100} {
+		for _, port := range []uint16{80, 5432, 8404, 9100} {
 			listener, err := net.Listen("tcp", fmt.Sprint(":", port))
 			testenv.Must(t, err)
 			t.Cleanup(func() { _ = listener.Close() })

@@ -1,0 +1,33 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestOneClientCountsOnlyAtAPlainTrackedPortBesideAWebsite(t *testing.T) {
+	testenv.HostOnly(t)
+	tests := map[string]struct {
+		check, other string
+		want         bool
+	}{
+		"beside a website":  {"8404", "0.0.0.0:443", true},
+		"beside a database": {"8404", "0.0.0.0:5432", false},
+		"an HTTP monitor":   {`8404, type = "http"`, "0.0.0.0:443", false},
+	}
+	for name, c := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := master(t, "dr")
+			w.cfg = loadConfig(t, "d1", strings.Replace(trackerText, "80", c.check, 1))
+			w.listenInOneFamily("0.0.0.0:8404")
+			w.listenInOneFamily(c.other)
+			l := w.inspect().Listening[w.cfg.VRRP[0].Name]
+			if len(l.All) != 2 || (len(l.Tracked) > 0) != c.want {
+				t.Errorf("got %+v", l)
+			}
+		})
+	}
+}
