@@ -36,7 +36,7 @@ node too, or a takeover brings it back. If the server fails its check in the mea
 on_failure may cut its connections before the timeout.` + machineHelp + quorumHelp + `
 
 Exit status 0: the server was removed. 1: another user ended the drain, or the other
-node runs but cannot be reached. With SERVICE, also if connections were cut.`,
+node runs but cannot be reached. With SERVICE, also if the timeout cut connections.`,
 		Example: "  haldir drain 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0,
@@ -72,8 +72,13 @@ func (c *overrideCommand) drain(ctx context.Context) error {
 		servers[i].WasNeeded = ordered.WasNeeded
 	}
 	// A machine often has a connection without an end, which must not stop each deployment.
-	success := c.wholeMachine || servers[0].Draining().Left == 0
+	success := c.wholeMachine || !cutAtDeadline(servers[0].Draining())
 	return cmp.Or(c.printServers(servers, render.Drained), failUnless(success))
+}
+
+// cutAtDeadline reports whether a drain has cut connections itself. If it ends earlier, a failed check has cut them.
+func cutAtDeadline(d *api.Override) bool {
+	return d.Left > 0 && !d.Until.IsZero() && !d.Ended.Before(d.Until)
 }
 
 // awaitDrain shows the progress of a drain until it ends, and returns the last state of its server.

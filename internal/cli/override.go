@@ -153,15 +153,17 @@ the word "configured" instead of a number.`,
 // send sends the order. It warns of a lost quorum, and of other nodes to which the order does not apply.
 func (c *overrideCommand) send(ctx context.Context) ([]api.Server, error) {
 	servers, err := c.request(ctx)
-	if err != nil {
-		return nil, err
+	if err != nil || c.json {
+		return servers, err
 	}
 	fmt.Fprint(c.stderr, render.LostQuorum(servers))
 	sentToOthers := len(servers[0].Others) > 0
-	if sentToOthers || c.json {
+	if sentToOthers {
 		return servers, nil
 	}
-	if status, err := c.client().Status(ctx); err == nil {
+	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if status, err := c.client().Status(bounded); err == nil {
 		fmt.Fprint(c.stderr, render.OnlyHere(status, c.order.Here))
 	}
 	return servers, nil

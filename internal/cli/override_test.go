@@ -163,6 +163,8 @@ func TestDrainCommandWaits(t *testing.T) {
 	over.Ended = began.Add(90 * time.Second)
 	late.Ended = began.Add(5 * time.Minute)
 	late.Left = 3
+	failed := over
+	failed.Left = 2
 	elsewhere := realServer(0, 0, going)
 	elsewhere.Master = false
 	tests := map[string]struct {
@@ -179,6 +181,11 @@ func TestDrainCommandWaits(t *testing.T) {
 			servers: []api.Server{realServer(0, 9, going), realServer(0, 0, late)},
 			status:  exitProblem,
 			says:    "web 192.0.2.11: removed after 5m; 3 connections cut\n",
+		},
+		"a failed check": {
+			servers: []api.Server{realServer(0, 9, going), realServer(0, 0, failed)},
+			status:  exitDone,
+			says:    "web 192.0.2.11: removed after 1m30s; 2 connections cut\n",
 		},
 		"not the master": {
 			servers: []api.Server{elsewhere},
@@ -197,5 +204,15 @@ func TestDrainCommandWaits(t *testing.T) {
 		if status != test.status || stdout+stderr != test.says {
 			t.Errorf("%s: status %d, printed %q, want %d and %q", name, status, stdout+stderr, test.status, test.says)
 		}
+	}
+}
+
+func TestLostQuorumIsOnlyInTheJSON(t *testing.T) {
+	last := realServer(0, 0, api.Override{What: api.OverrideDisable})
+	last.WasNeeded = true
+	backend := scriptedBackend{servers: []api.Server{last}}
+	status, stdout, stderr, _ := runOrder(t, backend, "disable", "web", "192.0.2.11", "--json")
+	if status != exitDone || stderr != "" || !strings.Contains(stdout, `"was_needed"`) {
+		t.Errorf("status %d, printed %q and %q", status, stdout, stderr)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
@@ -38,6 +39,7 @@ func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
 		v.Reason = ""
 		v.Detail = ""
 	}
+	logger.excused = slices.DeleteFunc(logger.excused, func(l line) bool { return l.check == v.ID })
 	logger.checks = append(logger.checks, line{
 		sentence: newSentence(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
 		services: p.Users[v.ID],
@@ -70,17 +72,29 @@ func (logger *Logger) checkLines(v nodeview.View) []line {
 }
 
 // ExcuseTakenOut lowers the level of the recorded checks of servers that are drained or disabled. Their restart is
-// planned work.
+// planned work. If a server returns while it still fails, its warning follows then.
 func (logger *Logger) ExcuseTakenOut(c *config.Config, p *desired.Probes, overrides desired.Overrides) {
-	if len(logger.checks) == 0 || len(overrides) == 0 {
+	mayExcuse := len(logger.checks) > 0 && len(overrides) > 0
+	if !mayExcuse && len(logger.excused) == 0 {
 		return
 	}
+	configured := p.OfServersInUse(c, nil)
 	inUse := p.OfServersInUse(c, overrides)
+	var excused []line
+	for _, l := range logger.excused {
+		if inUse[l.check] {
+			logger.checks = append(logger.checks, l)
+		} else if configured[l.check] {
+			excused = append(excused, l)
+		}
+	}
 	for i, l := range logger.checks {
-		if !inUse[l.check] {
+		if configured[l.check] && !inUse[l.check] && l.level > slog.LevelInfo {
+			excused = append(excused, l)
 			logger.checks[i].level = slog.LevelInfo
 		}
 	}
+	logger.excused = excused
 }
 
 // poolMessages has the message for each state of a pool that is a failure.

@@ -37,6 +37,8 @@ type Logger struct {
 	transitions []transition
 	checks      []line
 	pools       []line
+	// excused holds the warnings about servers that an operator has taken out, for as long as they fail.
+	excused []line
 	// states and hostFaults hold the arguments of the last call of Trackers. Advance logs what has changed in them, and
 	// sets states to nil.
 	states     *desired.TrackerStates

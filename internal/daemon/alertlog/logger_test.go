@@ -203,6 +203,31 @@ func TestFailedRealServerIsAWarning(t *testing.T) {
 	}
 }
 
+func TestOnlyAServerThatIsTakenOutIsExcused(t *testing.T) {
+	logger := newTestLogger(t)
+	probes := desired.NewProbes(logger.v.Config)
+	id := probes.Targets[0].ID
+	drained := desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain"}}}
+	failWhileDrained := func() {
+		logger.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down})
+		logger.ExcuseTakenOut(logger.v.Config, probes, drained)
+		logger.wantLine("INFO", id, "fails")
+	}
+	failWhileDrained()
+	logger.ExcuseTakenOut(logger.v.Config, probes, nil)
+	logger.wantLine("WARN", id, "fails")
+
+	failWhileDrained()
+	logger.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Up})
+	logger.ExcuseTakenOut(logger.v.Config, probes, nil)
+	logger.wantLine("INFO", id, "passes")
+
+	const removed = "tcp 192.0.2.99:80" // by a reload, while it still has connections
+	logger.Check(probes, healthcheck.Verdict{ID: removed, Status: healthcheck.Down})
+	logger.ExcuseTakenOut(logger.v.Config, probes, drained)
+	logger.wantLine("WARN", removed)
+}
+
 func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	logger := newTestLogger(t)
 	judge := func(after time.Duration, lasting bool, other eligibility.Node, member eligibility.Member) {

@@ -88,13 +88,14 @@ func TestBackupReportsTheDrainOfTheMaster(t *testing.T) {
 	var notYet time.Time
 	for _, ended := range []time.Time{notYet, n.view.Now} {
 		theirs.Ended = ended
+		theirs.Until = ended
 		theirs.Left = 3
 		exchange := api.Exchange{Node: "lvs2", At: n.view.Now, Overrides: desired.Overrides{theirs}}
 		testenv.Must(t, overrides{p}.Merge(t.Context(), exchange, true /* answered */))
 		got, others := p.DrainElsewhere(ours)
 		hasEnded := !ended.IsZero()
 		hasTheirCount := got.Left == theirs.Left
-		if !got.Ended.Equal(ended) || hasTheirCount != hasEnded {
+		if !got.Ended.Equal(ended) || !got.Until.Equal(ended) || hasTheirCount != hasEnded {
 			t.Errorf("the master has ended it at %v: %+v", ended, got)
 		}
 		if len(others) != 1 {
