@@ -9,7 +9,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -81,9 +80,6 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 	if err := preferredIsBackup(t, s); err != nil {
 		return p, err
 	}
-	if err := backupFails(s); err != nil && losesRole {
-		return p, err
-	}
 	if f.MasterOnly && !p.Master {
 		return p, fmt.Errorf("this node is backup, where clients would not notice the fault: "+
 			"run haldir drill %s on %s, which is master",
@@ -146,21 +142,6 @@ func preferredIsBackup(t Timers, s api.Status) error {
 					return fmt.Errorf("%s has the higher priority for %s but handed over to this node, "+
 						"possibly for a drill: wait until that ends, or run haldir failback there", d.Node, r.Name)
 				}
-			}
-		}
-	}
-	return nil
-}
-
-// backupFails returns an error if a tracker is down on a backup of this node. The verdict does not show that of a
-// script with a weight.
-func backupFails(s api.Status) error {
-	for _, r := range s.Routers {
-		for _, n := range r.Nodes {
-			isOurBackup := r.State == vrrpstate.Master && n.Node != s.Node
-			if isOurBackup && n.HindranceKind == string(hindrance.TrackerDown) {
-				return fmt.Errorf("%s on %s, so a drill could interrupt the service: "+
-					"solve this first (see haldir status there)", n.Hindrance, n.Node)
 			}
 		}
 	}

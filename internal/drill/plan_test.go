@@ -77,15 +77,12 @@ func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 	}
 }
 
-func TestPlanRefusesAMoveToABackupWhoseTrackerFails(t *testing.T) {
+// A script may only express a preference, and a drill cannot be forced.
+func TestPlanAcceptsABackupWhoseScriptFails(t *testing.T) {
 	s := healthyStatus()
-	s.Routers[0].Nodes = []api.NodeRole{{Node: "lvs2", Hindrance: "script proxy is down", HindranceKind: "tracker-down"}}
-	_, err := defaultPlan(failoverFault, Timers{}, s)
-	if err == nil || !strings.Contains(err.Error(), "script proxy is down on lvs2") {
-		t.Errorf("a failover: %v", err)
-	}
-	if _, err := defaultPlan(reloadFault, Timers{}, s); err != nil {
-		t.Errorf("a reload, which moves nothing: %v", err)
+	s.Routers[0].Nodes = []api.NodeRole{{Node: "lvs2", Hindrance: "script primary is down", HindranceKind: "tracker-down"}}
+	if _, err := defaultPlan(failoverFault, Timers{}, s); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -263,6 +263,21 @@ func TestOverdueMaintenanceEndsOnceTheMasterFails(t *testing.T) {
 	})
 }
 
+func TestOverdueMaintenanceLastsBesideARouterThatFailsOnBothNodes(t *testing.T) {
+	onSite(t, setup{withTracker, withOwner, withStaging}, func(s *site, one, two *machine) {
+		briefly := api.MaintenanceRequest{On: true, For: api.MillisecondsOf(time.Minute)}
+		_, err := one.node.director.backend.Maintenance(s.Context(), briefly)
+		testenv.Must(s, err)
+		one.portClosed.Store(true)
+		one.minorDead.Store(true)
+		two.minorDead.Store(true)
+		settle(2 * time.Minute)
+		if one.status().Maintenance == nil {
+			t.Error("the maintenance has ended, although the port of the clients is closed")
+		}
+	})
+}
+
 func TestFailingScriptRefusesTheEndOfAMaintenanceButDoesNotProlongIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := trackingPair(t, weighted(scripted, -5))

@@ -147,6 +147,9 @@ type Member struct {
 	Quiet bool
 }
 
+// Fails reports whether the node is known to have a tracker that is down, or a Lack.
+func (m Member) Fails() bool { return m.Trackers == peermsg.Failing || m.Lack.Exists() }
+
 // Node returns a configured director by its name.
 func (f Facts) Node(name string) (n Node, known bool) {
 	return slicesx.Find(f.Nodes, func(n Node) bool { return n.Name == name })
@@ -177,8 +180,7 @@ func (f Facts) FollowsStranger() bool {
 func (f Facts) HasHealthyMaster(r Router) bool {
 	master, _ := r.Master()
 	n, known := f.Node(master.Node)
-	fails := master.Trackers == peermsg.Failing || master.Lack.Exists()
-	return known && !f.Silent(n) && !fails
+	return known && !f.Silent(n) && !master.Fails()
 }
 
 // At returns the state of the router on a node. It has only the name if the node takes no part in the election.

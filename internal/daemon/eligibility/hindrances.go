@@ -133,7 +133,7 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	if to.Ineligible.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Ineligible)
 	}
-	return slices.Concat(all, f.Losses(r, from, to), r.Risks(from, to))
+	return slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to))
 }
 
 // Losses returns what clients would lose if a router moved from one node to another.
@@ -141,11 +141,17 @@ func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
 	before := append(f.Hindrances(r, from), from.Servers)
 	losses := after.Beyond(f.apartFromPanic(before, after))
-	knownToFail := from.Outage != "" || len(before.Beyond(after)) > 0 // a doubt is better than that
-	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !knownToFail {
+	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !f.knownToFail(r, from, to) {
 		losses = append(losses, hindrance.Of(hindrance.NoResult))
 	}
 	return losses
+}
+
+// knownToFail reports whether a master has an outage, or lacks something that its successor has. A doubt about the
+// successor is better than that.
+func (f Facts) knownToFail(r Router, master, successor Member) bool {
+	own := append(f.Hindrances(r, master), master.Servers)
+	return master.Outage != "" || len(own.Beyond(f.Hindrances(r, successor))) > 0
 }
 
 // apartFromPanic removes from the hindrances of a master the pools that its successor has not checked yet, if they may

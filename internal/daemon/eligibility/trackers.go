@@ -1,6 +1,8 @@
 package eligibility
 
 import (
+	"slices"
+
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -8,31 +10,29 @@ import (
 )
 
 // TrackersDown returns the trackers that fail on a node, whatever their weight. It is zero if there are none, apart
-// from those that are known to be a preference.
+// from those that are known to be a preference. A failure without names, as from release 0.7.0, counts only if neither
+// a preference nor a Lack can explain it.
 func (r Router) TrackersDown(member Member) hindrance.Hindrance {
-	named := member.Down.All()
-	faults := slicesx.Filter(named, func(name string) bool { return !config.OnlyPrefers(r.Trackers, name) })
-	onlyPreferences := len(named) > 0 && len(faults) == 0
-	if member.Trackers != peermsg.Failing || onlyPreferences {
+	if member.Trackers != peermsg.Failing {
+		return hindrance.Hindrance{}
+	}
+	prefers := func(name string) bool { return config.OnlyPrefers(r.Trackers, name) }
+	faults := slicesx.Filter(member.Down.All(), func(name string) bool { return !prefers(name) })
+	hasPreference := slices.ContainsFunc(r.Trackers, func(t config.Tracker) bool { return prefers(t.Name()) })
+	if len(faults) == 0 && (hasPreference || member.Lack.Exists()) {
 		return hindrance.Hindrance{}
 	}
 	return hindrance.Of(hindrance.TrackerDown, faults...)
 }
 
-// Risks returns the trackers that fail only on a successor. If others fail on the node that it would replace, the
-// priorities show which of the two is worse off.
+// Risks returns the trackers that fail on a successor, if the node that it would replace is known to be well.
 //
 // Risks are no Losses, because a script may test anything. They stop a planned step, but change no election and no
 // verdict.
-func (r Router) Risks(from, to Member) Hindrances {
-	before, after := r.TrackersDown(from), r.TrackersDown(to)
-	switch {
-	case !after.Exists(), from.Trackers == "":
+func (f Facts) Risks(r Router, from, to Member) Hindrances {
+	down := r.TrackersDown(to)
+	if !down.Exists() || from.Trackers == "" || r.TrackersDown(from).Exists() || f.knownToFail(r, from, to) {
 		return nil
-	case !before.Exists():
-		return Hindrances{after}
-	case to.Priority < from.Priority:
-		return Hindrances{after}.Beyond(Hindrances{before})
 	}
-	return nil
+	return Hindrances{down}
 }

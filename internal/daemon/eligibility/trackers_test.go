@@ -20,10 +20,6 @@ func TestTrackerThatFailsOnlyOnTheSuccessorIsARisk(t *testing.T) {
 		{Label: "readable", Kind: config.TrackCheck, Check: &config.Check{Port: 8008}},
 		{Label: "replica", Kind: config.TrackCheck, Check: &config.Check{Port: 8008}, Weight: 60},
 	}}
-	at := func(priority uint8, m Member) Member {
-		m.Priority = priority
-		return m
-	}
 	passing := Member{Trackers: peermsg.Passing}
 	tests := map[string]struct {
 		from, to Member
@@ -31,20 +27,26 @@ func TestTrackerThatFailsOnlyOnTheSuccessorIsARisk(t *testing.T) {
 	}{
 		"all pass":                   {passing, passing, "[]"},
 		"a script":                   {passing, failing("proxy"), "[proxy is down]"},
-		"a report without names":     {passing, failing(), "[a tracker is down]"},
-		"a master that fails more":   {at(90, failing("proxy")), at(95, failing("uplink")), "[]"},
-		"a master that fails less":   {at(145, failing("uplink")), at(35, failing("uplink", "proxy")), "[proxy is down]"},
-		"the same on both":           {at(145, failing("uplink")), at(95, failing("uplink")), "[]"},
-		"perhaps the same":           {at(145, failing("uplink")), at(95, failing()), "[]"},
+		"perhaps a preference":       {passing, failing(), "[]"},
+		"a master that fails":        {failing("proxy"), failing("uplink"), "[]"},
+		"a master with an outage":    {Member{Trackers: peermsg.Passing, Outage: "a closed port"}, failing("uplink"), "[]"},
 		"a master without messages":  {Member{}, failing("proxy"), "[]"},
 		"a preference":               {passing, failing("replica"), "[]"},
 		"a preference and a script":  {passing, failing("replica", "proxy"), "[proxy is down]"},
 		"a preference on the master": {failing("replica"), failing("proxy"), "[proxy is down]"},
 	}
 	for name, test := range tests {
-		if got := fmt.Sprint(r.Risks(test.from, test.to)); got != test.want {
+		if got := fmt.Sprint(Facts{}.Risks(r, test.from, test.to)); got != test.want {
 			t.Errorf("%s: %s, want %s", name, got, test.want)
 		}
+	}
+	onlyScript := Router{Trackers: r.Trackers[:1]}
+	if got := fmt.Sprint(Facts{}.Risks(onlyScript, passing, failing())); got != "[a tracker is down]" {
+		t.Errorf("a report without names: %s", got)
+	}
+	failedUnit := Member{Trackers: peermsg.Failing, Lack: hindrance.Of(hindrance.UnitFailed)}
+	if got := onlyScript.TrackersDown(failedUnit); got.Exists() {
+		t.Errorf("a node with only a lack: %s", got)
 	}
 }
 

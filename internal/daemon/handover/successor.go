@@ -97,7 +97,7 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 	losses := j.facts.LossesOfTaking(j.MovingWith(v), j.Config.Node)
 	r := j.facts.Router(v.Name) // it has the trackers of its whole group
 	master, _ := r.Master()
-	losses = append(losses, r.Risks(master, r.At(j.Config.Node))...)
+	losses = append(losses, j.facts.Risks(r, master, r.At(j.Config.Node))...)
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
@@ -122,8 +122,7 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 // a known loss counts, and only while no router needs this node.
 func (j judge) checkRejoining() (problems []api.Handover) {
 	overdue := j.Maintenance != nil && nodeview.Reached(j.Maintenance.Until, j.Now)
-	needsThisNode := func(own vrrp.RouterConfig) bool { return !j.facts.HasHealthyMaster(j.facts.Router(own.Name)) }
-	if overdue && slices.ContainsFunc(j.Own, needsThisNode) {
+	if overdue && slices.ContainsFunc(j.Own, j.needsThisNode) {
 		return nil
 	}
 	for _, own := range j.Own {
@@ -145,6 +144,13 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 		}
 	}
 	return problems
+}
+
+// needsThisNode reports whether a router has no master or a failing one, and this node would win its election.
+func (j judge) needsThisNode(own vrrp.RouterConfig) bool {
+	master, served := j.facts.Router(own.Name).Master()
+	here := j.Priorities[own.Name]
+	return (!served || master.Fails()) && here.Eligible && here.Priority > master.Priority
 }
 
 // checksPending reports whether a node that could take a router over has yet to check real servers that the master has
