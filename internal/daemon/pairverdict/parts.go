@@ -15,6 +15,8 @@ type Part struct {
 	State        api.PairState
 	Text, Remedy string // empty for PairOK
 	IsNode       bool
+	// CheckFails is true if a tracker or the real servers are down, which a start or a lost message does not cause.
+	CheckFails bool
 	// Implied is true for a node while the state of a virtual router shows whether the pair is redundant.
 	Implied bool
 }
@@ -50,7 +52,13 @@ func (f facts) routerPart(r eligibility.Router) Part {
 	}
 	line := found.sentence(r.Name, r.Address, false /* named */)
 	text, remedy := f.withConntrack(found.state, line, f.remedy(found.state, r))
-	return Part{Name: r.Name, State: found.state, Text: text, Remedy: f.rollbackOr(found.state, remedy)}
+	return Part{
+		Name:       r.Name,
+		State:      found.state,
+		Text:       text,
+		Remedy:     f.rollbackOr(found.state, remedy),
+		CheckFails: slices.ContainsFunc(r.Members, eligibility.Member.Fails),
+	}
 }
 
 // serviceParts returns the services of a router. The list unserved is sorted.
@@ -68,6 +76,7 @@ func (f facts) serviceParts(r eligibility.Router, unserved []string) (parts []Pa
 			part.State = api.PairNotServed
 			part.Text = f.quorumLine([]string{name})
 			part.Remedy = remedy
+			part.CheckFails = true
 		} else if !known || slices.Contains(node.Unchecked, name) {
 			continue
 		}

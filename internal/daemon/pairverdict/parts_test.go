@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -34,5 +35,20 @@ func TestEachPartHasItsOwnStateAndRemedy(t *testing.T) {
 	}
 	if remedy := parts[3].Remedy; !strings.HasPrefix(remedy, "start ") {
 		t.Errorf("the remedy for inside is %q", remedy)
+	}
+}
+
+func TestANodeThatStartsHasNoFailedCheck(t *testing.T) {
+	f := healthyFacts()
+	f.Routers[0].Services = nil
+	f.Routers[0].Members[1].CanTakeOver = false
+	f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Starting)
+	f.Routers[1].Members[1].Lack = serversDown("tcp 127.0.0.1:80")
+	parts := Parts(f, Judge(f))
+	if starting := parts[0]; starting.State != api.PairNotRedundant || starting.CheckFails {
+		t.Errorf("with a backup that starts: %+v", starting)
+	}
+	if crashed := parts[1]; !crashed.CheckFails {
+		t.Errorf("with a dead server: %+v", crashed)
 	}
 }

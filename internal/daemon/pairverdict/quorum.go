@@ -32,7 +32,8 @@ func (f facts) quorumLine(services []string) string {
 	}
 
 	finding := "answer clients"
-	if len(inPanic) > 0 { // these may still answer
+	hasPanic := func(name string) bool { return slices.Contains(f.WithPanic, name) }
+	if slices.ContainsFunc(services, hasPanic) { // these may still answer, which a backup cannot see
 		finding = "pass their checks"
 	}
 	return fmt.Sprintf("Not served: too few real servers of %s %s%s%s.",

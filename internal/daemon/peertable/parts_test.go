@@ -13,11 +13,12 @@ import (
 )
 
 // play gives a watch the states of the routers r0, r1 and so on, and returns the texts of the changes. Each character
-// is a second: "." is OK, "b" has no backup, "m" has it in maintenance, "#" is not served, and " " is not configured.
-// The first one also holds for 20 s before, and the last one to the end.
+// is a second: "." is OK, "b" has no backup, "m" has it in maintenance, "#" is not served, "s" is starting, and " " is not
+// configured. The first one also holds for 20 s before, and the last one to the end.
 func play(w *VerdictWatch, routers ...string) (texts []string) {
 	states := map[byte]api.PairState{
 		'.': api.PairOK, 'b': api.PairNotRedundant, 'm': api.PairNotRedundant, '#': api.PairNotServed,
+		's': api.PairNotServed,
 	}
 	v := nodeview.View{Index: newTable().index, Now: noon}
 	v.Config.VRRP[0].Interval = time.Second
@@ -32,7 +33,8 @@ func play(w *VerdictWatch, routers ...string) (texts []string) {
 				parts = append(parts, pairverdict.Part{Name: "node", State: state, IsNode: true, Implied: true})
 			}
 			if exists {
-				parts = append(parts, pairverdict.Part{Name: fmt.Sprint("r", i), State: state, Text: state + "."})
+				router := pairverdict.Part{Name: fmt.Sprint("r", i), State: state, Text: state + ".", CheckFails: letter != 's'}
+				parts = append(parts, router)
 			}
 			if api.Worse(state, present.State) {
 				present = pairverdict.Verdict{State: state, Text: state}
@@ -75,6 +77,8 @@ func TestWhichChangesOfPartsAreReported(t *testing.T) {
 		"rare blips":            {list{times(times(".", 35)+"###.", 4)}, nil},
 		"a loop":                {list{times("..###.", 20)}, list{looping, "ok"}},
 		"a loop on the backup":  {list{times("..bbb.", 20)}, list{"not redundant. This comes and goes.", "ok"}},
+		"a start and two blips": {list{".sss...###...###."}, nil},
+		"a loop with elections": {list{times("..#ss.", 20)}, list{looping, "ok"}},
 		"short maintenances":    {list{times("..mmm.", 20)}, nil},
 		"a loop without backup": {list{"." + times("bb###b", 20)}, list{looping, "not redundant"}},
 		"an outage in a loop":   {list{times("...###", 40), times(".", 60) + "#"}, list{looping, second}},

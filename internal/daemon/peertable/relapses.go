@@ -20,7 +20,7 @@ const (
 // outages can happen while the backup is lost for good.
 var levels = []api.PairState{api.PairNotRedundant, api.PairNotServed}
 
-// relapses finds crash loops, in which each failure is too short to be reported.
+// relapses finds crash loops, in which each failure is too short to be reported. A failure begins with a failed check.
 type relapses map[failure]*series
 
 type failure struct {
@@ -74,11 +74,15 @@ func (r relapses) record(p pairverdict.Part, level api.PairState, now time.Time,
 		}
 		return s
 	}
+	continues := s != nil && !s.began.IsZero()
+	if !continues && !p.CheckFails {
+		return s
+	}
 	if s == nil {
 		s = &series{}
 		r[key] = s
 	}
-	if s.began.IsZero() {
+	if !continues {
 		s.began = now
 	}
 	s.failed = p
