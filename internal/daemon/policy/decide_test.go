@@ -128,13 +128,18 @@ func TestDecide(t *testing.T) {
 		"a reload lowers it":       {events{handedOver, advertises(90), reloaded}, Stay, Ceded},
 		"a reload while it fails":  {events{handedOver, failsAt(40, "first"), failsAt(40, "second")}, Wait, Higher},
 		"a fault from before":      {events{failing, handedOver, failsAt(90, "second")}, Stay, Ceded},
-		"the message comes first":  {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
+		"a reload of a shared fault": {
+			events{handedOver, ownPriority(130), failsAt(80, "first"), failsAt(95, "second"), ownPriority(145)}, Stay, Ceded,
+		},
+		"the message comes first": {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
 
 		"a worse node":               {events{worse, later(time.Hour)}, Stay, Worse},
 		"beside a master that fails": {events{worse, advertises(40), later(delay)}, Preempt, Higher},
 		"or reports a failure":       {events{worse, failing, later(delay)}, Preempt, Higher},
 		"the delay begins after it":  {events{worse, later(time.Hour), asGood}, Wait, Higher},
 		"the next process":           {events{worse, forgets}, Wait, NoMessage},
+		"lost messages":              {events{worse, silent, later(time.Hour)}, Stay, Worse},
+		"and then a failure":         {events{worse, silent, advertises(40), later(delay)}, Preempt, Higher},
 		"without messages":           {events{silent, worse, later(delay)}, Preempt, Higher},
 
 		"an untested port":        {events{untested, later(delay)}, Wait, Untested},

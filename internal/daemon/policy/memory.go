@@ -19,7 +19,8 @@ type Memory struct {
 	// An advert does not say whether a low priority is a fault or a preference, but a fall from Best is a fault.
 	Best   uint8  `json:"best,omitempty"`
 	Config string `json:"config,omitempty"`
-	// Fall is how far below Best the master was in its last report of a fault. A reload does not end that fault.
+	// Fall is how far below Best the master was in its last report of a fault, if this node had not fallen as far. A
+	// reload does not end that fault.
 	Fall uint8 `json:"fall,omitempty"`
 	// WasWorse is true if the last comparison with the master went against this node.
 	WasWorse bool `json:"was_worse,omitempty"`
@@ -51,13 +52,13 @@ func (m Memory) observe(s *Situation) Memory {
 	case report == nil:
 		m.Best = max(m.Best, s.Master.Priority)
 	default:
-		m = m.withReport(*report)
+		m = m.withReport(*report, s.ownFall())
 	}
 	return m
 }
 
 // withReport returns the memory of a backup after a report of its master.
-func (m Memory) withReport(r Report) Memory {
+func (m Memory) withReport(r Report, ownFall uint8) Memory {
 	if !r.Failing {
 		m.Fall = 0
 	}
@@ -66,8 +67,9 @@ func (m Memory) withReport(r Report) Memory {
 	}
 	m.Best = max(m.Best, r.Priority)
 	m.Config = r.Config
-	if r.Failing {
-		m.Fall = m.Best - r.Priority
+	m.Fall = 0
+	if fall := m.Best - r.Priority; r.Failing && fall > ownFall {
+		m.Fall = fall
 	}
 	return m
 }

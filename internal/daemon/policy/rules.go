@@ -106,8 +106,10 @@ func (s *Situation) againstLowerMaster() rule {
 }
 
 // isWorse reports whether clients of a healthy master would lose something. A master that sends no messages may lack
-// the same as this node.
-func (s *Situation) isWorse() bool { return s.comparison().Loss != "" && s.Master.Report != nil }
+// the same as this node, unless its last ones showed otherwise.
+func (s *Situation) isWorse() bool {
+	return s.comparison().Loss != "" && (s.Master.Report != nil || s.Memory.WasWorse)
+}
 
 // comparison returns what counts against this backup. Beside a failing master, that is nothing.
 func (s *Situation) comparison() Comparison {
@@ -142,8 +144,12 @@ func (s *Situation) reclaimBelow() uint8 {
 	if s.Order != HandedOver {
 		return 0
 	}
-	ownFall := max(0, int(s.Settings.Healthy)-int(s.Node.Priority))
-	return uint8(max(0, int(s.Memory.Best)-ownFall))
+	return s.Memory.Best - min(s.Memory.Best, s.ownFall())
+}
+
+// ownFall returns how much the trackers take off the priority of this node.
+func (s *Situation) ownFall() uint8 {
+	return s.Settings.Healthy - min(s.Settings.Healthy, s.Node.Priority)
 }
 
 // mayGiveWay reports whether this master should hand over if there is a successor. A new master stays for a while,

@@ -13,7 +13,7 @@ const (
 	noResultAfter = 30 * time.Second
 	// peakWindow is how far from a timeout the other signs of a peak may be.
 	peakWindow = time.Minute
-	// patienceLasts is for how long a tracker stays patient. Nothing prolongs that.
+	// patienceLasts is for how long a tracker stays patient, if another node could serve instead.
 	patienceLasts = 10 * time.Minute
 	// hangFoundWithin is how long a patient tracker needs to find a server that hangs. It leaves time for an election.
 	hangFoundWithin = 25 * time.Second
@@ -44,8 +44,8 @@ type Observation struct {
 	Now     time.Time
 	Verdict healthcheck.Verdict
 	Master  bool // this node has the addresses
-	// FailedElsewhere is Now while the tracker fails on another node. Otherwise it is when it last failed on another
-	// master, or zero.
+	// FailedElsewhere is Now while the tracker fails on another node, or this node is alone. Otherwise it is when the
+	// tracker last failed on another master, or zero.
 	FailedElsewhere time.Time
 }
 
@@ -57,12 +57,19 @@ func (m Tracker) Next(t config.Tracker, o Observation) Tracker {
 	case !mayBeBusy(t):
 	case m.PatientSince.IsZero():
 		return m.watchForPeak(t, o)
-	case !within(patienceLasts, m.PatientSince, o.Now):
+	case !m.staysPatient(o):
 		return Tracker{InconclusiveSince: m.InconclusiveSince}
 	case o.Verdict.Duration > t.Check.Timeout && o.Verdict.Checked.After(m.SlowAt):
 		m.SlowAt = o.Verdict.Checked
 	}
 	return m
+}
+
+// staysPatient reports whether the patience continues. Slow answers prolong it only while its end would leave the
+// clients without any node.
+func (m Tracker) staysPatient(o Observation) bool {
+	noAlternative := o.FailedElsewhere.Equal(o.Now)
+	return within(patienceLasts, m.PatientSince, o.Now) || (noAlternative && within(patienceLasts, m.SlowAt, o.Now))
 }
 
 // watchForPeak is Next for a tracker that is not patient.

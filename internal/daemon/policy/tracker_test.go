@@ -66,6 +66,7 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 	busy := then(hang, steps{{3 * second, rising, onBackup}}, wait(second))
 	other := steps{{second, passed, otherFails}}
 	peak := then(busy, other)
+	bothSlow := steps{{6 * time.Minute, slow, otherFails}, {6 * time.Minute, slow, otherFails}}
 	restart := then(hang, steps{{second, refused, onBackup}})
 	leader := proxy
 	leader.Leader = true
@@ -92,6 +93,10 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 		"beyond ten minutes":    {proxy, then(peak, slowAfter(9*time.Minute), slowAfter(time.Minute)), usual, false},
 		"failures in that time": {proxy, then(peak, wait(590*second), peak, wait(5*second), wait(0)), usual, false},
 		"the next peak":         {proxy, then(peak, wait(10*time.Minute), peak), patient, true},
+
+		"both nodes stay slow":     {proxy, then(peak, bothSlow), patient, true},
+		"until the other recovers": {proxy, then(peak, bothSlow, slowAfter(second)), usual, false},
+		"or this one does":         {proxy, then(peak, bothSlow, steps{{10 * time.Minute, passed, otherFails}}), usual, false},
 
 		"a hang that lasts":       {proxy, then(other, hang, wait(time.Minute)), usual, false},
 		"a restart after a hang":  {proxy, then(restart, other), usual, false},

@@ -140,13 +140,13 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 
 // describePatience explains the longer timeout of a tracker, with a remedy.
 func describePatience(t api.TrackerStatus, timeout time.Duration) string {
-	cause := "It has failed on two nodes within a minute"
+	cause := "It has timed out while the other node failed too"
 	move := "run haldir failover there"
 	if t.Leader {
 		cause = "It has timed out and recovered"
 		move = "change the leader"
 	}
-	return fmt.Sprintf("%s, as in a peak of load, so its timeout is raised to %s for up to ten minutes "+
+	return fmt.Sprintf("%s, as in a peak of load, so its timeout is raised to %s for now "+
 		"(remedy: if only the master is slow, %s; otherwise give the servers more capacity, such as a higher maxconn)",
 		cause, phrase.Duration(timeout, phrase.Exact), move)
 }
