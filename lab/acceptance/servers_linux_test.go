@@ -119,11 +119,14 @@ func (h *host) hang() {
 	if h.site.checksAnswers() {
 		return
 	}
-	for range h.site.backlog() + 1 {
-		if !h.accepts() {
-			return
+	// The clients wait already, and entering the namespace takes longer than a connection.
+	h.Netns.Do(h.site, func() {
+		for range h.site.backlog() + 1 {
+			if !h.connects() {
+				return
+			}
 		}
-	}
+	})
 }
 
 // startServer returns when the server listens, from which the times of the manual count.
@@ -135,9 +138,15 @@ func (h *host) startServer() {
 func (h *host) awaitServer() { testenv.Await(h.site, "the server on "+h.Name, h.accepts) }
 
 // accepts reports whether the kernel accepts a connection for the server.
-func (h *host) accepts() bool {
+func (h *host) accepts() (accepted bool) {
+	h.Netns.Do(h.site, func() { accepted = h.connects() })
+	return accepted
+}
+
+// connects is accepts for a caller in the namespace of the host.
+func (h *host) connects() bool {
 	listener := netip.AddrPortFrom(h.addresses[0], h.port)
-	conn, err := h.Dial(net.Dialer{Timeout: 200 * time.Millisecond}, "tcp", listener.String())
+	conn, err := net.DialTimeout("tcp", listener.String(), 200*time.Millisecond)
 	if err == nil {
 		_ = conn.Close()
 	}
