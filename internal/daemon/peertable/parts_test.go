@@ -109,3 +109,13 @@ func TestANewProcessKnowsTheReportedParts(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryFromAReportedOutageIsNotDelayedByItsRelapses(t *testing.T) {
+	course := "#" + strings.Repeat("..###", 6)
+	var w VerdictWatch
+	play(&w, course+".")
+	recovered := noon.Add(time.Duration(21+len(course)) * time.Second)
+	if got := w.Reported(); got.State != api.PairOK || !got.Since.Equal(recovered) {
+		t.Errorf("reported %+v, want OK since %v", got, recovered)
+	}
+}

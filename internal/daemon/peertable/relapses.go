@@ -39,19 +39,23 @@ type series struct {
 
 // hold makes a crash loop look like one lasting failure, in the parts and in the verdict. A failure is short if it
 // lasts less than steady.
-func (r relapses) hold(v *pairverdict.Verdict, parts []pairverdict.Part, now time.Time, steady time.Duration) {
+func (r relapses) hold(
+	v *pairverdict.Verdict, parts []pairverdict.Part, reported Troubles, now time.Time, steady time.Duration,
+) {
 	calm := max(minCalm, 2*steady)
 	maps.DeleteFunc(r, func(_ failure, s *series) bool { return now.Sub(s.seen) > calm })
 	nodeIsOut := slices.ContainsFunc(parts, func(p pairverdict.Part) bool { return p.IsNode && p.State != api.PairOK })
 	for i, p := range parts {
 		for _, level := range levels {
-			if level == api.PairNotRedundant && nodeIsOut { // neither a maintenance nor a lost message is a crash
-				delete(r, failure{p.Name, level})
+			key := failure{p.Name, level}
+			noCrash := level == api.PairNotRedundant && nodeIsOut // but a maintenance, or a lost message
+			reportedAnyway := !api.Worse(level, reported.stateOf(p.Name)) && !r[key].loops(steady)
+			if noCrash || reportedAnyway {
+				delete(r, key)
 				continue
 			}
 			s := r.record(p, level, now, steady)
-			loops := s != nil && s.count >= loopFailures && s.total > steady
-			if !loops {
+			if !s.loops(steady) {
 				continue
 			}
 			held := s.failed
@@ -92,6 +96,11 @@ func (r relapses) record(p pairverdict.Part, level api.PairState, now time.Time,
 		s.total = 0
 	}
 	return s
+}
+
+// loops reports whether the failures make a crash loop. The series may be nil.
+func (s *series) loops(steady time.Duration) bool {
+	return s != nil && s.count >= loopFailures && s.total > steady
 }
 
 // isLong reports whether the present failure is reported in the ordinary way. Its end then is too.

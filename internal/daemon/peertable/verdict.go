@@ -90,7 +90,7 @@ func (w *VerdictWatch) Record(
 	if w.relapses == nil {
 		w.relapses = make(relapses)
 	}
-	w.relapses.hold(&present, parts, v.Now, steady)
+	w.relapses.hold(&present, parts, w.parts.reported, v.Now, steady)
 	w.parts.record(parts, v.Now)
 	spreads := w.parts.changedAfter(w.checked)
 	w.checked = v.Now
