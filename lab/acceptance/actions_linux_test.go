@@ -5,9 +5,11 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
@@ -99,4 +101,20 @@ func (c *cell) drill() {
 		const probeTolerates = 40 * time.Millisecond // 50 ms, less a step of the measurement
 		c.recorder.with(func(r *judge.Record) { r.Machine.Tolerance = probeTolerates })
 	}
+}
+
+// startDeadServer starts the server of the victim again. If the pool has kept its connections, the scheduler counts
+// them until their clients notice, and a cell has so few that they can be the majority. So the other servers first get
+// further connections, as they would on a real site.
+func (c *cell) startDeadServer() {
+	const further = 8
+	if c.drainsFailed() {
+		for _, address := range slices.Repeat(c.inEachFamily(c.service.Addr()), further) {
+			service := netip.AddrPortFrom(address, c.service.Port())
+			conn, err := c.outside.Dial(net.Dialer{Timeout: dialTimeout}, "tcp", service.String())
+			testenv.Must(c, err)
+			time.AfterFunc(c.rise()+c.margin(), func() { _ = conn.Close() })
+		}
+	}
+	c.victim().startServer()
 }

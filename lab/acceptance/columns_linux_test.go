@@ -93,7 +93,7 @@ var columns = []column{
 			c.slip("a failover is refused", stays, func() { c.expectRefusal(c.backup, "haldir failover", 1, "is down") })
 			c.hurry()
 		}
-		c.serverReturns("it starts", c.victim().startServer)
+		c.serverReturns("it starts", c.startDeadServer)
 	}},
 	{name: "server-hangs", play: func(c *cell) {
 		c.serverFails("a server hangs", c.afterSilence(), func() {
@@ -141,7 +141,7 @@ var columns = []column{
 		}
 		real := c.victim()
 		c.realServerFails("a real server dies", c.backup, c.afterDeath(), real.server.Kill)
-		c.recovery("it starts", c.on(c.backup).with(real).within(c.rise()), real.startServer)
+		c.recovery("it starts", c.on(c.backup).with(real).within(c.rise()), c.startDeadServer)
 		c.hurry()
 		c.failback()
 	}},
