@@ -104,7 +104,6 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 		}
 	}
 	first := freeAddress()
-	second := freeAddress()
 	serve(first)
 	await("the first address", func() bool { return answers(first) })
 	for range 100 { // clients that send nothing
@@ -117,6 +116,7 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 	if !answers(first) {
 		t.Error("silent clients keep others from their answers")
 	}
+	second := freeAddress() // only now, or it could be the first one, or that of a client
 	serve(second)
 	await("the second address", func() bool { return answers(second) && !answers(first) })
 
