@@ -26,7 +26,8 @@ func (doc *document) warnCaptures(b *vrrpBlock) {
 			f, _ := slicesx.Find(b.routes, func(f listed[config.Route]) bool { return f.parsed == c.Route })
 			doc.report.warn(f.place, problem{
 				message: fmt.Sprintf("if the master reaches real server %s by this route, its checks fail, "+
-					"because that server has %s too: if the status reports this route or that server, %s", c.Server, c.Route.Source, remedy),
+					"because that server has %s too: if the status reports this route or that server, %s",
+					c.Server, c.Route.Source, remedy),
 			})
 		}
 	}
