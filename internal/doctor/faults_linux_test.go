@@ -403,8 +403,7 @@ real = [{ address = "192.0.2.21" }]
 		make: func(w *ward) {
 			w.writeFile("run/NetworkManager/devices/"+w.index("eth0"), "[device]\nmanaged=true\n")
 		},
-		want:  []string{"networkmanager-drops"},
-		title: "NetworkManager manages eth0, which gets virtual addresses",
+		want: nil, // without NetworkManager, the node would have no address after the next boot
 	},
 	{
 		name:  "TUN without a tunnel",

@@ -27,11 +27,6 @@ var machineKinds = []Kind{
 		Consequence: "when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files",
 	},
 	{
-		ID:          "networkmanager-drops",
-		Severity:    Warning,
-		Consequence: "when NetworkManager reactivates the interface, it removes addresses that are not in its profile",
-	},
-	{
 		ID:          "other-director",
 		Severity:    Warning,
 		Consequence: "two programs change the same addresses or the same IPVS table, and undo each other's changes",
@@ -76,7 +71,8 @@ var (
 	systemdFalse = []string{"no", "false", "0", "off"}
 )
 
-// managers reports network managers that would remove haldir's addresses, routes or rules.
+// managers reports settings with which systemd-networkd would remove haldir's addresses, routes or rules.
+// NetworkManager has no such setting, and has to keep the interface, because it also sets the node's own address.
 func (e machineRules) managers() {
 	m := e.Host.Managers
 	keepsRoutes := slices.Contains(systemdFalse, strings.ToLower(m.ForeignRoutes))
@@ -110,14 +106,6 @@ func (e machineRules) managers() {
 			remedy := "ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no " +
 				"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd"
 			e.found("networkd-drops", title, evidence, remedy)
-		}
-
-		if slices.Contains(m.NetworkManager, name) {
-			title := fmt.Sprintf("NetworkManager manages %s, which gets virtual addresses", name)
-			evidence := "NetworkManager reports that it manages " + name
-			remedy := fmt.Sprintf("nmcli device set %s managed no; to make that permanent, "+
-				"unmanaged-devices=interface-name:%s in [keyfile] of NetworkManager.conf", name, name)
-			e.found("networkmanager-drops", title, evidence, remedy)
 		}
 	}
 }

@@ -85,8 +85,6 @@ type Managers struct {
 	// ForeignRoutes and ForeignRules are the systemd-networkd settings ManageForeignRoutes= and
 	// ManageForeignRoutingPolicyRules=. An empty value means the default, which is yes.
 	ForeignRoutes, ForeignRules string
-	// NetworkManager lists the interfaces that NetworkManager manages.
-	NetworkManager []string
 }
 
 // Clock is the state of the system clock.

@@ -12,13 +12,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// The directories in which the programs list the interfaces that they manage, by index.
-const (
-	networkdLinks = "run/systemd/netif/links"
-	nmDevices     = "run/NetworkManager/devices"
-)
+// networkdLinks is the directory in which systemd-networkd lists the interfaces, by index.
+const networkdLinks = "run/systemd/netif/links"
 
-// readManagers reads which interfaces systemd-networkd and NetworkManager manage.
+// readManagers reads which interfaces systemd-networkd manages.
 func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 	m := Managers{Networkd: map[string]string{}}
 	var err error
@@ -42,13 +39,6 @@ func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 			if err != nil {
 				return m, err
 			}
-		}
-		state, err = readSettings(files, fmt.Sprintf("%s/%d", nmDevices, l.Index))
-		if err != nil {
-			return m, err
-		}
-		if state["device.managed"] == "true" {
-			m.NetworkManager = append(m.NetworkManager, l.Name)
 		}
 	}
 	return m, nil

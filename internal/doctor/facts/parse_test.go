@@ -122,19 +122,14 @@ func TestManagers(t *testing.T) {
 		"etc/systemd/network/20.network.d/a.conf": text("[Network]\nKeepConfiguration=static\n"),
 		"run/systemd/network/20.network.d/b.conf": text("[Network]\nKeepConfiguration=yes\n"),
 		"etc/systemd/network/20.network.d/b.conf": text("[Network]\nDHCP=no\n"),
-
-		"run/NetworkManager/devices/4":                  text("[device]\nmanaged=true\n"),
-		"run/NetworkManager/devices/1":                  text("[device]\nmanaged=false\n"),
-		"run/NetworkManager/devices/unrelated/whatever": text(""),
 	}
 	got, err := readManagers(files, links)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := Managers{
-		Networkd:       map[string]string{"eth0": "", "eth1": "static"},
-		ForeignRoutes:  "no",
-		NetworkManager: []string{"eth2"},
+		Networkd:      map[string]string{"eth0": "", "eth1": "static"},
+		ForeignRoutes: "no",
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("managers (-want +got):\n%s", d)
