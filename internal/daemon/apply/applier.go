@@ -352,6 +352,9 @@ func (a *Applier) publish(outcome Outcome) {
 	a.changed = make(chan struct{})
 	a.mu.Unlock()
 
+	for _, address := range outcome.Addresses.Reordered {
+		a.log.Info("moved a virtual address behind the node's own", "address", address.String())
+	}
 	for _, change := range links {
 		a.log.Info("virtual interface", "change", change)
 	}

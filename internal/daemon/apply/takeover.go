@@ -72,6 +72,9 @@ func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.Address
 	if out.AddressErr == nil {
 		out.Addresses, out.AddressErr = change.Finish(ctx)
 	}
+	if len(out.Addresses.Reordered) > 0 {
+		a.staleSync.Store(true) // a daemon that has started in the meantime sends from a virtual address
+	}
 }
 
 // To find our routes, the kernel walks those of all programs. So sweeps spend only 1/routingShare of the time on that,

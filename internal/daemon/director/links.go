@@ -58,7 +58,8 @@ func (c *changedLink) add(e netif.Event) {
 // kernel then drops events, the watcher reads the state of all interfaces again.
 func (d *Director) watchKernel(e netif.Event) {
 	linkLost := e.Kind == netif.LinkDown || e.Kind == netif.LinkGone
-	if e.Link.Virtual && linkLost {
+	mayBeBehindOurs := e.Kind == netif.AddressNew && !e.Address.Ours && e.Address.Ordered()
+	if (e.Link.Virtual && linkLost) || mayBeBehindOurs {
 		d.host.applier.Kick()
 	}
 	switch {

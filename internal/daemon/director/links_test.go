@@ -132,6 +132,21 @@ func TestRemovedAddressIsPutBack(t *testing.T) {
 	})
 }
 
+// It may be the node's own address, which must not stay behind ours until the next sweep.
+func TestNewAddressOfAnotherProgramIsComparedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startMaster(t)
+		defer n.end()
+		settle(time.Millisecond)
+		own := netif.PresentAddress{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}}
+		n.director.watchKernel(netif.Event{Kind: netif.AddressNew, Link: link("eth0"), Address: own})
+		synctest.Wait()
+		if age := time.Since(n.director.host.applier.Outcome().At); age > 0 {
+			t.Errorf("the host was last compared %v ago", age)
+		}
+	})
+}
+
 func TestRemovedRoutingIsRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startAlone(t, func(n *testNode) {

@@ -149,6 +149,7 @@ func (v *View) hostProblems(addf func(string, ...any)) {
 	addError("timeouts of connections", v.Applied.TimeoutErr)
 	addError("routes and rules", errors.Join(v.Applied.RoutingErr, v.Applied.Routing.Err()))
 	addError("addresses", v.Applied.AddressErr)
+	addError("addresses", v.Applied.Addresses.OrderErr)
 	addError("kernel parameters", v.Applied.SysctlErr)
 	for _, what := range slices.Sorted(maps.Keys(v.Applied.RoutingPutBack)) {
 		if times := v.Applied.RoutingPutBack[what]; times >= manyRemovals {

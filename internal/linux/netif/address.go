@@ -60,6 +60,11 @@ type AddressResult struct {
 	Removed []Address // by this call, and verified
 	Failed  []*ChangeError
 	Present []PresentAddress // all addresses at the end, sorted
+
+	// Reordered lists the addresses that were moved behind the host's own. OrderErr is why one could not be moved. It is
+	// not part of Err, because the host has that address.
+	Reordered []Address
+	OrderErr  error
 }
 
 // Err returns all failures as one error, nil if there are none.
@@ -77,6 +82,7 @@ type Addresses struct {
 	kernel addressKernel
 	last   addressTable // the reading with which the last Change finished; the next one may reuse it
 	lastAt time.Time    // when last was read; zero before the first Change has finished
+	own    ownNetworks
 }
 
 // AddressChange is the interface that Change implements.

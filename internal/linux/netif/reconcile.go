@@ -56,6 +56,8 @@ type Change struct {
 
 	added, removed []Address // by this Change so far; result verifies them
 	failed         map[Address]*ChangeError
+	reordered      []Address
+	orderErr       error
 }
 
 // Begin plans the change.
@@ -83,6 +85,7 @@ func (c *Change) read(ctx context.Context) (err error) {
 	c.table, err = c.addresses.read(ctx)
 	c.table.attributes = c.addresses.Attributes
 	c.readAt = time.Now()
+	c.addresses.own.learn(c.table.held)
 	return err
 }
 
@@ -133,6 +136,9 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 			}
 		}
 		round++
+	}
+	if err := c.restoreOrder(ctx); err != nil {
+		return c.result(), err
 	}
 	c.addresses.last = c.table
 	c.addresses.lastAt = c.readAt
@@ -265,7 +271,7 @@ func (c *Change) giveUp() {
 
 // result lists the failures, and those changes that the latest reading confirms.
 func (c *Change) result() AddressResult {
-	result := AddressResult{Present: c.table.present()}
+	result := AddressResult{Present: c.table.present(), Reordered: c.reordered, OrderErr: c.orderErr}
 	exists := make(map[Address]bool)
 	changed := len(c.added) > 0 || len(c.removed) > 0
 	if changed {
