@@ -246,7 +246,7 @@ var serviceKeys = newSection("[[service]]",
 		ptr:    ptrOf(func(s *config.Service) *uint8 { return &s.Pool.Panic }),
 		help: "If the servers that are not down have less than this share of all weights, the checks are probably " +
 			"wrong and not the servers, so failing servers stay in the pool. " +
-			`With "1%", that happens only if almost no weight is left. A lost quorum is still reported. ` +
+			`With "1%", that happens only if no server is up. A lost quorum is still reported. ` +
 			"If the quorum is lost too, a sorry server takes precedence.",
 	},
 	key{

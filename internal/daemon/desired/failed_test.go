@@ -89,3 +89,23 @@ func TestPanicDoesNotHideALostQuorum(t *testing.T) {
 		}
 	}
 }
+
+func TestPanicOfOnePercentMeansThatNoServerIsUp(t *testing.T) {
+	for _, c := range []struct {
+		health  string
+		percent uint8
+		panics  bool
+	}{
+		{"du", 1, false},
+		{strings.Repeat("d", 200) + "u", 1, false},
+		{"dd", 1, true},
+		{"du", 2, true},
+	} {
+		members := servers(c.health)
+		members[0].weight = 100
+		pool := decidePool(config.Pool{Quorum: 1, Panic: c.percent}, members, QuorumMet, noon)
+		if (pool.State == api.PoolPanic) != c.panics {
+			t.Errorf("%s with %d%%: the pool is %s", c.health, c.percent, pool.State)
+		}
+	}
+}

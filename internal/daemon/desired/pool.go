@@ -220,6 +220,9 @@ func (s *weightSums) belowPanic(policy config.Pool) bool {
 	}
 	notDown := s.all - s.down
 	percentNotDown := notDown * 100 / s.all
+	if notDown > 0 { // "1%" means that no server is up, however small the weight of a standby is
+		percentNotDown = max(percentNotDown, 1)
+	}
 	return percentNotDown < uint64(policy.Panic)
 }
 
