@@ -76,6 +76,9 @@ type Member struct {
 	Result  string `json:"result,omitempty"` // the last result of the deciding check
 	// Passed is how long ago the last checks began. It is absent unless they have passed, and the server is up.
 	Passed *Milliseconds `json:"passed_ms_ago,omitempty"`
+	// TestedAtVIP is how long ago the last test at the virtual address began. It is present only with Passed, and only if
+	// a failure of that test would take the server out of the pool.
+	TestedAtVIP *Milliseconds `json:"tested_at_vip_ms_ago,omitempty"`
 	// NotUpOn lists the other nodes whose checks keep the server out of their pools.
 	NotUpOn []string `json:"not_up_on,omitempty"`
 	// TakenOut lists the overrides that keep the server out: "drain", "disable", or both.

@@ -94,6 +94,8 @@ func TestUndrainWaits(t *testing.T) {
 	unchecked := func(m *api.Member) { m.Health = api.HealthUnchecked }
 	loaded := func(m *api.Member) { m.Weight = new(uint32(1)) }
 	lagging := func(m *api.Member) { m.NotUpOn = []string{"lvs2"} }
+	testedNow := func(m *api.Member) { m.TestedAtVIP = new(api.Milliseconds) }
+	testedBefore := func(m *api.Member) { m.TestedAtVIP = new(api.MillisecondsOf(time.Minute)) }
 	backupBeside := func(problem string) api.Members {
 		r := reading(drained, passesNow, func(m *api.Member) { m.Master = false })
 		r.Others = []api.Partnership{{Node: "lvs2", Problem: problem}}
@@ -113,6 +115,15 @@ func TestUndrainWaits(t *testing.T) {
 		"for the backup": {
 			patient, reads(reading(drained, passesNow, lagging), reading(drained, passesNow), reading(loaded)),
 			exitDone, "read, read, " + order, "sends it clients",
+		},
+		"for a test at the virtual address after the check": {
+			patient, reads(
+				reading(drained, passesNow, testedNow),
+				reading(drained, passesNow, testedBefore),
+				reading(drained, passesNow, testedNow),
+				reading(loaded),
+			),
+			exitDone, "read, read, read, " + order, "sends it clients",
 		},
 		"not for a blind one": {brief, reads(reading(passesNow, lagging, loaded)), exitDone, order, "sends it clients"},
 		"not without a check": {patient, reads(reading(unchecked, loaded)), exitDone, order, "has no check"},

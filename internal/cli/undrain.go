@@ -103,12 +103,20 @@ type condition func(m api.Member, asked time.Time) string
 // empty the pool of that node for a moment. A backup that cannot reach the server does not stop a deployment.
 const backupTimeout = 10 * time.Second
 
-// newChecks returns the condition that a server has passed checks that began after a time.
+// newChecks returns the condition that a server has passed checks that began after a time, and then the test at the
+// virtual address. An earlier test proves nothing, because it does not fail while the server's program is stopped.
 func newChecks(after, deadline time.Time) condition {
-	readyAt := make(map[string]time.Time) // by service and server
+	passedAt := make(map[string]time.Time) // by service, listener and server
+	readyAt := make(map[string]time.Time)  // by service and server
 	return func(m api.Member, asked time.Time) string {
+		member := m.Service + " " + m.Listen + " " + m.Real
 		if awaited := awaitedCheck(m, asked.Sub(after)); awaited != "" {
+			delete(passedAt, member)
 			return awaited
+		}
+		passedAt[member] = cmp.Or(passedAt[member], asked)
+		if m.TestedAtVIP != nil && m.TestedAtVIP.Duration() >= asked.Sub(passedAt[member]) {
+			return "its next test at the virtual address on " + m.Node
 		}
 		name := m.Service + " " + m.Real
 		readyAt[name] = cmp.Or(readyAt[name], asked)

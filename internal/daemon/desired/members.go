@@ -67,6 +67,8 @@ type Member struct {
 	api.Member
 	ServiceKey ipvsctl.ServiceKey
 	DestKey    ipvsctl.DestKey
+	// VIPTest is the ID of its test at the virtual address. It is empty unless that could take it out of the pool.
+	VIPTest string
 }
 
 // Members returns the place of some real servers in their pools. The table is the desired one.
@@ -116,21 +118,44 @@ func (in *Inputs) membersAt(s config.Service, listen netip.AddrPort, selected ma
 				m.TakenOut = append(m.TakenOut, o.What)
 			}
 		}
+		vipTest := ""
+		if mayBeBlamed(servers, i) {
+			vipTest = in.Probes.ReachOf(&s, i, listen)
+		}
 		switch targets := in.Probes.TargetsAt(&s, i, listen); {
 		case len(targets) == 0:
 			m.Health = api.HealthUnchecked
 		case servers[i].blamed:
-			m.Result = string(healthcheck.ReasonVIP)
+			m.Result = string(healthcheck.ReasonVIP) + phrase.IfSet(": %s", in.Health[vipTest].Detail)
 		default:
-			last := lastChecks(s.HealthyWhen, targets, in.Health)
-			m.Result = cmp.Or(string(last.Reason), "not checked yet") + phrase.IfSet(": %s", last.Detail)
-			if began := passBegan(last); !began.IsZero() {
-				m.Passed = new(api.Since(began, in.Now))
-			}
+			in.addResults(&m, lastChecks(s.HealthyWhen, targets, in.Health), vipTest)
 		}
-		all = append(all, Member{Member: m, ServiceKey: key, DestKey: DestKey(s.Real[i], listen)})
+		all = append(all, Member{Member: m, ServiceKey: key, DestKey: DestKey(s.Real[i], listen), VIPTest: vipTest})
 	}
 	return all
+}
+
+// addResults adds the results of a member's deciding check, and of its Member.VIPTest. The first failure of that test
+// counts, because the server is still up then. An inconclusive test counts as passed, as it does in the pool.
+func (in *Inputs) addResults(m *api.Member, check healthcheck.Verdict, vipTest string) {
+	m.Result = describeResult(check)
+	began := passBegan(check)
+	if began.IsZero() {
+		return
+	}
+	if vipTest != "" {
+		test := in.Health[vipTest]
+		if test.Checked.IsZero() || test.Reason == healthcheck.ReasonVIP {
+			m.Result = describeResult(test)
+			return
+		}
+		m.TestedAtVIP = new(api.Since(test.Checked.Add(-test.Duration), in.Now))
+	}
+	m.Passed = new(api.Since(began, in.Now))
+}
+
+func describeResult(v healthcheck.Verdict) string {
+	return cmp.Or(string(v.Reason), "not checked yet") + phrase.IfSet(": %s", v.Detail)
 }
 
 // needs reports whether a pool needs the members at some positions for its quorum. Without a quorum, it needs each

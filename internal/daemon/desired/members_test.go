@@ -75,3 +75,35 @@ func TestPassCountsFromTheStartOfTheLastCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestVIPTestHoldsAServerBackOnlyIfAnotherAnswers(t *testing.T) {
+	const up = healthcheck.Up
+	const first, second = "dr 192.0.2.100:80 to 192.0.2.11:80", "dr 192.0.2.100:80 to 192.0.2.12:80"
+	passed := healthcheck.Verdict{Status: up, Checked: noon}
+	failedOnce := healthcheck.Verdict{Status: up, Checked: noon, Reason: healthcheck.ReasonVIP, Falling: 1}
+	down := healthcheck.Verdict{Status: healthcheck.Down, Checked: noon, Reason: healthcheck.ReasonVIP}
+	timedOut := healthcheck.Verdict{Status: healthcheck.Down, Checked: noon, Reason: healthcheck.ReasonTimeout}
+	moot := healthcheck.Verdict{Status: healthcheck.Unknown, Checked: noon}
+	for name, c := range map[string]struct {
+		own, other     healthcheck.Verdict
+		passes, tested bool
+	}{
+		"it answers":             {passed, passed, true, true},
+		"it has failed once":     {failedOnce, passed, false, false},
+		"it is down":             {down, passed, false, false},
+		"it is not tested yet":   {healthcheck.Verdict{}, passed, false, false},
+		"it cannot be tested":    {moot, passed, true, true},
+		"its test has timed out": {timedOut, passed, true, true},
+		"no server answers":      {failedOnce, down, true, false},
+	} {
+		in := Inputs{Config: configtest.Pair("lvs1"), Now: noon}
+		in.Probes = NewProbes(in.Config)
+		in.Health = map[string]healthcheck.Verdict{
+			configtest.Web1: passed, configtest.Web2: passed, first: c.own, second: c.other,
+		}
+		m := in.Members(map[ServerName]bool{{"web", "192.0.2.11"}: true}, nil)[0]
+		if (m.Passed != nil) != c.passes || (m.TestedAtVIP != nil) != c.tested {
+			t.Errorf("%s: %+v, want a pass: %v, with a test: %v", name, m.Member, c.passes, c.tested)
+		}
+	}
+}

@@ -84,8 +84,7 @@ func Answers(v healthcheck.Verdict) healthcheck.Status {
 // blame marks a member as down if it passes its health checks but does not answer at the virtual address. If no member
 // answers there, blame changes nothing: this node may be the cause, and the pool would be empty.
 func blame(members []member) {
-	answers := func(m member) bool { return m.canServe() && m.reach == healthcheck.Up }
-	if !slices.ContainsFunc(members, answers) {
+	if !slices.ContainsFunc(members, member.servesAtVIP) {
 		return
 	}
 	for i := range members {
@@ -95,6 +94,14 @@ func blame(members []member) {
 		}
 	}
 }
+
+// mayBeBlamed reports whether blame would mark the i'th member if it failed at the virtual address.
+func mayBeBlamed(members []member, i int) bool {
+	return slices.ContainsFunc(members[:i], member.servesAtVIP) || slices.ContainsFunc(members[i+1:], member.servesAtVIP)
+}
+
+// servesAtVIP reports whether a member could get new connections, and answers at the virtual address.
+func (m member) servesAtVIP() bool { return m.canServe() && m.reach == healthcheck.Up }
 
 // canServe reports whether a member could get new connections.
 func (m member) canServe() bool {

@@ -151,6 +151,7 @@ type checkerLink struct {
 	requests requests[checker.History]
 	sent     *desired.Probes          // nil while the checker lacks its targets
 	timeouts map[string]time.Duration // the longer timeouts of patient trackers that were sent with them
+	hurried  map[string]time.Time     // until when a test at a virtual address runs often, by target
 }
 
 // syncChecker sends the checker its targets with their last verdicts, unless it has them.
@@ -170,6 +171,7 @@ func (d *Director) syncChecker() {
 	for i := range targets.Targets {
 		t := &targets.Targets[i]
 		t.Timeout = cmp.Or(timeouts[t.ID], t.Timeout)
+		d.checker.pace(t)
 	}
 	send(d.Checker, d.Log, checker.KindTargets, "", targets)
 }

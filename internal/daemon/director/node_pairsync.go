@@ -45,6 +45,11 @@ func (n pairSyncNode) ReadMembers(ctx context.Context, request api.MembersReques
 	var members []desired.Member
 	err := d.doErr(ctx, func() (err error) {
 		members, err = d.members(request)
+		for _, m := range members {
+			if m.VIPTest != "" {
+				d.hurryTest(m.VIPTest, time.Now())
+			}
+		}
 		return err
 	})
 	if err != nil {

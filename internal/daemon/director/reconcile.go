@@ -93,6 +93,7 @@ func (d *Director) runTick(now time.Time) {
 	d.resources.Hear(v)
 	d.roles.otherIsAdding = otherIsAdding(v)
 	d.watchTrackers(now)
+	d.checker.endHurry(now)
 	d.peerTable.Tick(now)
 	d.splitBrain.Tick(v)
 	d.handover.EndOverdue(d.maintenance, now)
