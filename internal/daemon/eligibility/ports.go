@@ -20,13 +20,17 @@ func (r Router) ClientPorts(ports hindrance.Names) []string {
 	return slicesx.Filter(ports.All(), r.isForClients)
 }
 
-// Untested reports whether a port of clients is open on the master, and has no result on another node.
+// Untested reports whether a port of clients may be open on the master and closed on another node, because one of them
+// has no result. The master has none in the first seconds after an upgrade.
 func (r Router) Untested(node string) bool {
 	master, _ := r.Master()
 	other := r.At(node)
-	untested := func(port string) bool { return !other.Open.Has(port) && !other.Closed.Has(port) }
-	return slices.ContainsFunc(r.ClientPorts(master.Open), untested)
+	return slices.ContainsFunc(r.ClientPorts(master.Open), other.lacksResult) ||
+		slices.ContainsFunc(r.ClientPorts(other.Closed), master.lacksResult)
 }
+
+// lacksResult reports whether it is unknown if the firewall of a node closes a port.
+func (m Member) lacksResult(port string) bool { return !m.Open.Has(port) && !m.Closed.Has(port) }
 
 // isForClients reports whether a port, such as "80/tcp", belongs to a service or to the web, or has had clients. A
 // tracked TCP port counts only if clients have no such port, because it may be a port for health checks.

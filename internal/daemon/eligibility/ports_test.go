@@ -76,3 +76,21 @@ func TestOnlyAPortOfClientsWithoutAResultIsUntested(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedPortWaitsForAResultOfTheMaster(t *testing.T) {
+	web := hindrance.NamesOf("80/tcp")
+	for name, c := range map[string]struct {
+		onMaster, onBackup hindrance.Names // the closed ports
+		want               bool
+	}{
+		"a master without a result": {onBackup: web, want: true},
+		"closed on both":            {onMaster: web, onBackup: web},
+		"no port of clients":        {onBackup: hindrance.NamesOf("9100/tcp")},
+		"neither has a result":      {},
+	} {
+		r := Router{Members: []Member{{Node: "a", Master: true, Closed: c.onMaster}, {Node: "b", Closed: c.onBackup}}}
+		if got := r.Untested("b"); got != c.want {
+			t.Errorf("%s: untested is %v", name, got)
+		}
+	}
+}

@@ -40,7 +40,7 @@ const (
 	Ordered    Reason = "ordered"     // an operator's command
 	Stalled    Reason = "stalled"     // the node has stalled once, and its connections survive only if it returns at once
 	NoMessage  Reason = "no-message"  // it needs a message of the master
-	Untested   Reason = "untested"    // it needs the test of its firewall
+	Untested   Reason = "untested"    // it needs the tests of both firewalls
 	Unchecked  Reason = "unchecked"   // it needs the checks of its real servers
 	Higher     Reason = "higher"      // its priority is higher, so only preempt_delay keeps it waiting
 )
@@ -124,7 +124,7 @@ func (s *Situation) awaitUnknown() rule {
 	switch c := s.comparison(); {
 	case c.Unchecked:
 		return after(checksTimeout, Unchecked)
-	case c.Untested:
+	case c.Untested && s.Master.Report != nil: // keepalived never reports a result
 		return after(portsTimeout, Untested)
 	case s.awaitsMessage():
 		return after(MessageTimeout, NoMessage)

@@ -89,7 +89,7 @@ type Comparison struct {
 	Loss string
 	// Unchecked is true if this node has yet to check real servers that the master has checked.
 	Unchecked bool
-	// Untested is true if a port of clients is open on the master, and has no result here.
+	// Untested is true if a port of clients is open on the master or closed here, and the other node has no result.
 	Untested bool
 	// Successor is true if this node is master, and could hand over to a node whose trackers pass.
 	Successor bool

@@ -29,7 +29,7 @@ func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
 	case policy.NoMessage:
 		text += " at the latest: it waits for a message of the master"
 	case policy.Untested:
-		text += " at the latest: it has not yet tested its firewall"
+		text += " at the latest: it waits for the test of the firewalls"
 	case policy.Unchecked:
 		text += " at the latest: it has not yet checked its real servers"
 	}
