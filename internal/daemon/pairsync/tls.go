@@ -125,7 +125,7 @@ func reason(err error) string {
 		}
 	}
 	if isUnreachable(err) {
-		const remedy = "open that port in the firewalls of both nodes"
+		const remedy = "if it still runs, open that port in the firewalls of both nodes"
 		return fmt.Sprintf("it does not answer on TCP port %d (remedy: %s)", peermsg.Port, remedy)
 	}
 	if cause := errors.Unwrap(err); cause != nil {

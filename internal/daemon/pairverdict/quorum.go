@@ -33,8 +33,12 @@ func (f facts) quorumLine(services []string) string {
 
 	finding := "answer clients"
 	hasPanic := func(name string) bool { return slices.Contains(f.WithPanic, name) }
-	if slices.ContainsFunc(services, hasPanic) { // these may still answer, which a backup cannot see
+	switch {
+	case len(inPanic) == len(services):
 		finding = "pass their checks"
+	case slices.ContainsFunc(services, hasPanic):
+		// The master may be in a panic, which a backup cannot see. Or the servers fail only at the virtual address.
+		finding = "are known to work"
 	}
 	return fmt.Sprintf("Not served: too few real servers of %s %s%s%s.",
 		list(services), finding, clients(inPanic, "the failed servers"), clients(withSorry, sorry))

@@ -14,7 +14,7 @@ func TestQuorumLineNamesWhereClientsGo(t *testing.T) {
 	for services, want := range map[string]string{
 		"dns":     "of dns answer clients.",
 		"web":     "of web pass their checks; clients go to the failed servers.",
-		"shop":    "of shop pass their checks.",
+		"shop":    "of shop are known to work.",
 		"db":      "of db answer clients; clients go to the sorry server 192.0.2.12.",
 		"db mail": "of db and mail answer clients; clients go to their sorry servers.",
 		"db web":  "; clients of web go to the failed servers; clients of db go to the sorry server 192.0.2.12.",

@@ -131,7 +131,12 @@ func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 			out = append(out, api.OtherJudgement{Target: id, Ours: api.HealthDown, Theirs: api.HealthUp})
 		}
 	}
-	return out
+	if len(out) == 0 || len(v.Overrides) == 0 {
+		return out
+	}
+	// A server that is taken out gets no clients from either node, and stops and starts in a deployment.
+	inUse := v.Probes.OfServersInUse(v.Config, v.Overrides)
+	return slices.DeleteFunc(out, func(j api.OtherJudgement) bool { return !inUse[j.Target] })
 }
 
 // unsharedOverrides lists the overrides that only one of the two directors has. An override that was just

@@ -334,3 +334,16 @@ func TestTwoOtherDirectorsWithOneNameAreAProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestNodesMayDisagreeAboutADrainedServer(t *testing.T) {
+	v := healthyView()
+	v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: api.OverrideDrain}}}
+	backup := theBackup(v)
+	for _, id := range []string{configtest.Web1, configtest.Web2} {
+		v.Health[id] = healthcheck.Verdict{Status: healthcheck.Up}
+		backup.NotUp = append(backup.NotUp, peermsg.NotUp{ID: id, Status: healthcheck.Down})
+	}
+	if got := v.otherJudgements(backup); len(got) != 1 || got[0].Target != configtest.Web2 {
+		t.Errorf("differences %+v, want only that of the server in use", got)
+	}
+}
