@@ -22,9 +22,9 @@ import (
 
 // The old master is upgraded during a linger. It keeps its connections until the recorded end.
 func TestLingerOfEarlierReleasesIsResumed(t *testing.T) {
-	testenv.RecordingsSince(t, "0.5.0", func(t *testing.T, folder string) {
+	testenv.StorySince(t, "0.5.0", "linger", func(t *testing.T, story string) {
 		synctest.Test(t, func(t *testing.T) {
-			r := resumeStory(t, filepath.Join(folder, "stories", "linger"), "lvs2")
+			r := resumeStory(t, story, "lvs2")
 			addresses := len(r.message.Lingers)
 			wantConnections := func(when string) {
 				t.Helper()
@@ -54,9 +54,9 @@ func TestLingerOfEarlierReleasesIsResumed(t *testing.T) {
 
 // The new master is upgraded during a linger. It relays for as long as the old master reports that linger.
 func TestRelayOfEarlierReleasesIsResumed(t *testing.T) {
-	testenv.RecordingsSince(t, "0.5.0", func(t *testing.T, folder string) {
+	testenv.StorySince(t, "0.5.0", "relay", func(t *testing.T, story string) {
 		synctest.Test(t, func(t *testing.T) {
-			r := resumeStory(t, filepath.Join(folder, "stories", "relay"), "lvs1")
+			r := resumeStory(t, story, "lvs1")
 			var want []string
 			for _, l := range r.message.Lingers {
 				want = append(want, l.Address.String()+" to "+l.MAC)
@@ -85,9 +85,9 @@ func TestRelayOfEarlierReleasesIsResumed(t *testing.T) {
 
 // The new master is upgraded while IPVS services linger. It relays their segments even before the next message.
 func TestRelayOfServicesOfEarlierReleasesIsResumed(t *testing.T) {
-	testenv.RecordingsSince(t, "0.6.0", func(t *testing.T, folder string) {
+	testenv.StorySince(t, "0.6.0", "relay-services", func(t *testing.T, story string) {
 		synctest.Test(t, func(t *testing.T) {
-			r := resumeStory(t, filepath.Join(folder, "stories", "relay-services"), "lvs1")
+			r := resumeStory(t, story, "lvs1")
 			var got, want []netip.Addr
 			for _, l := range r.message.Lingers {
 				want = append(want, l.Via)

@@ -87,6 +87,19 @@ import (
 //	silent        a partner that has fallen silent, and a hook for the verdict
 //	relay-synced  like relay-services, with a connection sync
 //
+// Since 0.8.0, scripts/record-release makes the recordings, and upgrades the pair with IPVS. A release repeats a story
+// only if the formats of its subject have changed. 0.8.0 repeats four stories, and adds five:
+//
+//	handed      ends while lvs1 waits for preempt_delay, and remembers how far the successor has fallen
+//	patient     ends while the server of lvs1 is slow again
+//	many        51 virtual routers have one tracker that is slow, and one that is down
+//	removed     the service has on_failure = "drain"
+//	busy        the first half of patient: only the server of lvs1 was slow
+//	failed      a failed real server that drains, a silent one, and a second service in a panic
+//	crash-loop  a server on the backup with many short failures
+//	conntrack   a full conntrack table on the master
+//	drill       a drill without a probe
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
@@ -181,6 +194,7 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 		speaker.KindHandover:       testenv.ReadsWhole[speaker.Handover],
 		speaker.KindReclaim:        testenv.ReadsWhole[speaker.Handover],
 		speaker.KindStanding:       testenv.ReadsWhole[speaker.Standing],
+		speaker.KindPauseEarly:     testenv.ReadsWhole[bool],
 		speaker.KindTransition:     testenv.ReadsWhole[vrrp.Transition],
 		speaker.KindForeseen:       testenv.ReadsWhole[vrrp.Transition],
 		speaker.KindBlocked:        testenv.ReadsWhole[speaker.Blocked],

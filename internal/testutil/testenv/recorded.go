@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +12,11 @@ import (
 
 // recorded lists the releases whose files and messages are in testdata/releases, oldest first. The recordings
 // last longer than the modules that a build of these releases needs.
-var recorded = []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"}
+var recorded = []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"}
+
+// lastComplete is the last release that has all stories of the earlier ones. A later release repeats a story only if
+// its formats have changed.
+const lastComplete = "0.7.0"
 
 // Recordings runs a subtest for each release, with the folder of its recording in the package's testdata/releases.
 func Recordings(t *testing.T, test func(t *testing.T, folder string)) {
@@ -24,6 +29,20 @@ func RecordingsSince(t *testing.T, first string, test func(t *testing.T, folder 
 	for _, release := range recorded[start:] {
 		folder := filepath.Join("testdata", "releases", release)
 		t.Run(release, func(t *testing.T) { test(t, folder) })
+	}
+}
+
+// StorySince runs a subtest for each release that has recorded a story, with the folder of that story. The release
+// first must have it, and so must the following ones up to 0.7.0.
+func StorySince(t *testing.T, first, story string, test func(t *testing.T, folder string)) {
+	optional := recorded[slices.Index(recorded, lastComplete)+1:]
+	start := slices.Index(recorded, first)
+	for _, release := range recorded[start:] {
+		folder := filepath.Join("testdata", "releases", release, "stories", story)
+		required := release == first || !slices.Contains(optional, release)
+		if _, err := os.Stat(folder); required || !errors.Is(err, os.ErrNotExist) {
+			t.Run(release, func(t *testing.T) { test(t, folder) })
+		}
 	}
 }
 
