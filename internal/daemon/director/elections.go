@@ -22,9 +22,7 @@ func (d *Director) decideElections(v nodeview.View) {
 
 // watchTrackers shows the policy the latest checks of the trackers.
 func (d *Director) watchTrackers(now time.Time) {
-	v := d.roles.view()
-	v.Now = now
-	if changed := d.elections.WatchTrackers(v, d.health.verdicts); changed {
+	if changed := d.elections.WatchTrackers(d.view(now), d.health.verdicts); changed {
 		d.tracking.stale = true
 	}
 }

@@ -74,9 +74,14 @@ func simulated(t healthcheck.Target) healthcheck.Target {
 // check implements healthcheck.Checker.
 func (m *machine) check(ctx context.Context, _ time.Time, t healthcheck.Target) healthcheck.Result {
 	answer := m.answerOfServer
+	if m.site.setup.has(withLeader) {
+		answer = m.answerOfManager
+	}
 	switch config.TrackerOf(t.ID) {
 	case "":
 		answer = m.answerOfPool
+	case databaseTracker:
+		answer = m.answerOfServer
 	case minorTracker:
 		answer = m.answerOfMinorServer
 	}
@@ -110,6 +115,15 @@ func (m *machine) answerOfMinorServer() (result healthcheck.Result, after time.D
 	return passedCheck, usualAnswer
 }
 
+// answerOfManager is the answer to a leader tracker.
+func (m *machine) answerOfManager() (result healthcheck.Result, after time.Duration) {
+	answers := !m.trackerBlind.Load() && !m.serverDead.Load() && !m.serverHangs.Load()
+	if answers && m.site.leader.Load() != m {
+		return failedBy(healthcheck.ReasonUnexpected), replicaAnswer
+	}
+	return m.answerOfServer()
+}
+
 func (m *machine) answerOfServer() (result healthcheck.Result, after time.Duration) {
 	s := m.site
 	switch {
@@ -119,8 +133,6 @@ func (m *machine) answerOfServer() (result healthcheck.Result, after time.Durati
 		return failedBy(healthcheck.ReasonRefused), usualAnswer
 	case m.serverHangs.Load():
 		return passedCheck, time.Hour
-	case s.setup.has(withLeader) && s.leader.Load() != m:
-		return failedBy(healthcheck.ReasonUnexpected), replicaAnswer
 	case m.serverSlow.Load():
 		return passedCheck, slowAnswer
 	case s.peak.Load() && s.target.Load() == m && m.hasAddress():

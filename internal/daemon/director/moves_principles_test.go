@@ -147,6 +147,14 @@ var principles = map[string]principle{
 			{"a backup whose tracker has no result", func(l row) bool { return l.first.String() == "no result, backup" }},
 		},
 	},
+	"a busy master that no node can replace drops its address only once": {
+		concerns: func(l row) bool {
+			leads := l.setup.has(withLeader) && l.first.name == "nothing"
+			isAlone := l.first.String() == "maintenance, backup" && !noMessages.applies(l)
+			return (leads || isAlone) && secondIs("peak")(l)
+		},
+		holds: func(l row) bool { return l.unserved < 10*time.Second },
+	},
 	"a small fault of the backup never makes a failure longer": {
 		concerns: func(l row) bool {
 			smallFault := l.first.on == onBackup && (l.first.name == "minor fault" || l.first.name == "old file")

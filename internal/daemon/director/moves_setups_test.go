@@ -32,8 +32,9 @@ const (
 	withSilence   setting = "silent" // no messages pass, as beside keepalived
 
 	// These vary the trackers of a common file.
-	withScript setting = "script" // like withNegative, but haldir does not know what it tests
-	withMinor  setting = "minor"  // a second tracker with a small weight, for a server that clients can do without
+	withScript   setting = "script"   // like withNegative, but haldir does not know what it tests
+	withMinor    setting = "minor"    // a second tracker with a small weight, for a server that clients can do without
+	withDatabase setting = "database" // a second tracker beside withLeader, which passes on the replica too
 
 	// These move nothing, so TestMoves does not use them.
 	withVMAC       setting = "vmac"
@@ -62,6 +63,7 @@ var setups = []setup{
 	{withNegative, withSilence},
 	{withScript},
 	{withNegative, withMinor},
+	{withLeader, withDatabase},
 
 	{withTracker, withOwner, withPool},
 	{withTracker, withNoPreempt, withEqual, withGroup, withLinger, withSilence},
@@ -75,10 +77,11 @@ var setups = []setup{
 }
 
 const (
-	checkTiming  = `every = "1s", timeout = "1s", rise = 2, fall = 2`
-	serverCheck  = `check = { type = "http", port = 80 }, ` + checkTiming
-	minorTracker = "tcp 127.0.0.1:8404"
-	servingUnit  = "server.service"
+	checkTiming     = `every = "1s", timeout = "1s", rise = 2, fall = 2`
+	serverCheck     = `check = { type = "http", port = 80 }, ` + checkTiming
+	minorTracker    = "tcp 127.0.0.1:8404"
+	databaseTracker = "tcp 127.0.0.1:5432"
+	servingUnit     = "server.service"
 )
 
 // blockKeys has the keys that a setting adds to each [[vrrp]] block, and edgeKeys those for only the first one.
@@ -105,6 +108,7 @@ var trackerKeys = map[setting]string{
 	withLeader:   serverCheck + ", leader = true",
 	withScript:   `script = ["/bin/true"], ` + checkTiming + ", weight = -60",
 	withMinor:    "check = { port = 8404 }, " + checkTiming + ", weight = -5",
+	withDatabase: "check = { port = 5432 }, " + checkTiming,
 }
 
 const groupTable = `[[sync_group]]

@@ -2,19 +2,16 @@ package elections
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // failures records which trackers of this node fail on the other nodes. The maps are keyed by target.
 type failures struct {
 	present map[string]bool
-	alone   bool // then no move can help, as if all trackers failed on the other nodes
 	// withClients is when a node last reported the failure as master, or just afterwards. In a peak, that may be a
 	// single message. The failure of a backup, such as a restart of its server, means nothing once it is over.
 	withClients map[string]time.Time
@@ -23,7 +20,6 @@ type failures struct {
 // record replaces the present failures. The map has the reports of the other nodes by router.
 func (f *failures) record(v nodeview.View, reports map[string][]peermsg.Router) {
 	f.present = nil
-	f.alone = isAlone(v)
 	maps.DeleteFunc(f.withClients, func(target string, _ time.Time) bool { return v.Checks[target].Routers == nil })
 	for target, check := range v.Checks {
 		for _, router := range check.Routers {
@@ -47,18 +43,10 @@ func fails(tracker string, r peermsg.Router) bool {
 	return nameless || r.Down.Has(tracker) || r.Slow.Has(tracker)
 }
 
-// last returns the value of policy.Observation.FailedElsewhere.
+// last returns now while a tracker fails on another node, and otherwise when it last failed on another master.
 func (f *failures) last(target string, now time.Time) time.Time {
-	if f.present[target] || f.alone {
+	if f.present[target] {
 		return now
 	}
 	return f.withClients[target]
-}
-
-// isAlone reports whether the other nodes are in maintenance, or have fallen silent. A node that has never sent a
-// message may be a keepalived that can take over.
-func isAlone(v nodeview.View) bool {
-	others := slicesx.Filter(v.Peers, func(p peermsg.Peer) bool { return p.Node != v.Config.Node })
-	takesPart := func(p peermsg.Peer) bool { return !p.Maintenance && !p.Silent(v.Now) }
-	return len(others) > 0 && !slices.ContainsFunc(others, takesPart)
 }

@@ -45,27 +45,3 @@ func TestOnlyTheSameTrackerCountsAsAFailureElsewhere(t *testing.T) {
 		}
 	}
 }
-
-func TestANodeThatIsOutCountsAsAFailureElsewhere(t *testing.T) {
-	well := peermsg.Peer{Message: peermsg.Message{Node: "lvs2"}, Last: noon}
-	stopped, inMaintenance := well, well
-	stopped.Last = noon.Add(-time.Minute)
-	inMaintenance.Maintenance = true
-	tests := map[string]struct {
-		peers []peermsg.Peer
-		want  time.Time
-	}{
-		"stopped":        {[]peermsg.Peer{stopped}, noon},
-		"in maintenance": {[]peermsg.Peer{inMaintenance}, noon},
-		"restarted":      {[]peermsg.Peer{stopped, well}, time.Time{}},
-		"never heard":    {nil, time.Time{}},
-	}
-	index := &nodeview.Index{Config: &config.Config{Node: "lvs1"}}
-	for name, test := range tests {
-		var f failures
-		f.record(nodeview.View{Now: noon, Index: index, Peers: test.peers}, nil)
-		if got := f.last("target", noon); !got.Equal(test.want) {
-			t.Errorf("%s: it last failed at %v, want %v", name, got, test.want)
-		}
-	}
-}

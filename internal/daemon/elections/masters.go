@@ -17,7 +17,8 @@ type masters struct {
 	advertised map[string]vrrp.MasterPriority
 	reports    map[string]*policy.Report
 	// failures has those of the backups too, because a master that fails becomes one.
-	failures failures
+	failures   failures
+	successors successors
 	// messages are those that reports was read from. Most messages only repeat the previous one.
 	messages []messageID
 }
@@ -36,6 +37,7 @@ func (m *masters) read(v nodeview.View) bool {
 	}
 	m.messages = messages
 	m.reports = make(map[string]*policy.Report)
+	m.successors = make(successors)
 	troubled := make(map[string][]peermsg.Router)
 	for _, p := range alive {
 		if p.Node == v.Config.Node {
@@ -46,6 +48,7 @@ func (m *masters) read(v nodeview.View) bool {
 			names = v.Config.RouterNames()
 		}
 		for name, r := range p.States(names) {
+			m.successors[candidate{p.Run, name}] = !r.Ineligible.MakesIneligible()
 			if r.Trackers == peermsg.Failing || r.Slow.First() != "" {
 				troubled[name] = append(troubled[name], r)
 			}
@@ -57,6 +60,16 @@ func (m *masters) read(v nodeview.View) bool {
 	}
 	m.failures.record(v, troubled)
 	return true
+}
+
+// failedElsewhere returns the value of policy.Observation.FailedElsewhere for the target of a tracker.
+func (m *masters) failedElsewhere(v nodeview.View, target string) time.Time {
+	for _, router := range v.Checks[target].Routers {
+		if !m.successors.exist(v, router) {
+			return v.Now
+		}
+	}
+	return m.failures.last(target, v.Now)
 }
 
 // of returns the master of a router that has been in its present state since a time. Adverts are newer than messages.

@@ -29,7 +29,7 @@ func (e *Set) WatchTrackers(v nodeview.View, verdicts map[string]healthcheck.Ver
 			Now:             v.Now,
 			Verdict:         verdicts[target],
 			Master:          slices.ContainsFunc(check.Routers, holds),
-			FailedElsewhere: e.masters.failures.last(target, v.Now),
+			FailedElsewhere: e.masters.failedElsewhere(v, target),
 		})
 		if memory == (policy.Tracker{}) {
 			continue

@@ -40,9 +40,10 @@ type Index struct {
 	// first use, so that a reload reaches the kernel sooner.
 	Reals func() []netip.Addr
 
-	byName   map[string]int             // positions in Routers
-	settings map[string]policy.Settings // of the routers in Own, by name
-	tracking map[string]bool            // the names of the blocks with trackers
+	byName    map[string]int             // positions in Routers
+	settings  map[string]policy.Settings // of the routers in Own, by name
+	tracking  map[string]bool            // the names of the blocks with trackers
+	following map[string]bool            // the names of the routers with a leader tracker
 }
 
 // TrackerCheck is the check of a tracker, and the routers that depend on it.
@@ -61,6 +62,7 @@ func NewIndex(c *config.Config) *Index {
 		Sysctls:   desired.Sysctls(c),
 		byName:    map[string]int{},
 		settings:  map[string]policy.Settings{},
+		following: map[string]bool{},
 		tracking:  map[string]bool{},
 		Checks:    map[string]TrackerCheck{},
 		ByBlock:   map[string][]string{},
@@ -113,6 +115,9 @@ func NewIndex(c *config.Config) *Index {
 func (x *Index) addTrackers(v config.VRRP) {
 	for _, t := range x.Config.Trackers(v) {
 		x.tracking[config.Block(v.Name)] = true
+		if t.Leader {
+			x.following[v.Name] = true
+		}
 		if target := t.Target(); target != "" {
 			x.Checks[target] = TrackerCheck{Tracker: t, Routers: append(x.Checks[target].Routers, v.Name)}
 		}
@@ -121,6 +126,9 @@ func (x *Index) addTrackers(v config.VRRP) {
 
 // Tracks reports whether a block of this node has trackers.
 func (x *Index) Tracks(block string) bool { return x.tracking[block] }
+
+// FollowsLeader reports whether a virtual router of this node depends on a leader tracker.
+func (x *Index) FollowsLeader(router string) bool { return x.following[router] }
 
 // remoteReals returns the sorted addresses of the real servers, except for the director itself.
 func remoteReals(c *config.Config) (all []netip.Addr) {

@@ -44,8 +44,8 @@ type Observation struct {
 	Now     time.Time
 	Verdict healthcheck.Verdict
 	Master  bool // this node has the addresses
-	// FailedElsewhere is Now while the tracker fails on another node, or this node is alone. Otherwise it is when the
-	// tracker last failed on another master, or zero.
+	// FailedElsewhere is Now while the tracker fails on another node, or no other node could take over. Otherwise it is
+	// when the tracker last failed on another master, or zero.
 	FailedElsewhere time.Time
 }
 
@@ -56,7 +56,7 @@ func (m Tracker) Next(t config.Tracker, o Observation) Tracker {
 	switch {
 	case !mayBeBusy(t):
 	case m.PatientSince.IsZero():
-		return m.watchForPeak(t, o)
+		return m.watchForPeak(o)
 	case !m.staysPatient(o):
 		return Tracker{InconclusiveSince: m.InconclusiveSince}
 	case o.Verdict.Duration > t.Check.Timeout && o.Verdict.Checked.After(m.SlowAt):
@@ -73,7 +73,7 @@ func (m Tracker) staysPatient(o Observation) bool {
 }
 
 // watchForPeak is Next for a tracker that is not patient.
-func (m Tracker) watchForPeak(t config.Tracker, o Observation) Tracker {
+func (m Tracker) watchForPeak(o Observation) Tracker {
 	v := o.Verdict
 	timedOut := v.Status == healthcheck.Down && v.Reason == healthcheck.ReasonTimeout
 	rising := v.Status == healthcheck.Down && v.Rising > 0
@@ -92,7 +92,7 @@ func (m Tracker) watchForPeak(t config.Tracker, o Observation) Tracker {
 	switch {
 	case !within(peakWindow, m.BusyAt, o.Now):
 		m.BusyAt = time.Time{}
-	case otherFailed, t.Leader: // a leader tracker is always down on the other nodes
+	case otherFailed:
 		return Tracker{PatientSince: o.Now, SlowAt: m.BusyAt, InconclusiveSince: m.InconclusiveSince}
 	}
 	return m

@@ -68,8 +68,6 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 	peak := then(busy, other)
 	bothSlow := steps{{6 * time.Minute, slow, otherFails}, {6 * time.Minute, slow, otherFails}}
 	restart := then(hang, steps{{second, refused, onBackup}})
-	leader := proxy
-	leader.Leader = true
 	gateway := proxy
 	gateway.Kind = config.TrackPing
 	tests := map[string]struct {
@@ -82,7 +80,6 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 		"a move that has helped": {proxy, busy, usual, false},
 		"and the same again":     {proxy, then(busy, wait(30*second), busy), usual, false},
 
-		"a busy leader":                 {leader, busy, patient, true},
 		"a peak":                        {proxy, peak, patient, true},
 		"that began on the other node":  {proxy, then(other, busy), patient, true},
 		"the other node failed earlier": {proxy, then(other, wait(time.Minute), busy), usual, false},

@@ -120,7 +120,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 			case t.State == api.HealthUnknown:
 				addf("%s has not been checked yet", what)
 			case v.Tracking.Slow[t.Target]:
-				addf("%s is slow or hangs here. %s", what, describePatience(t, v.Tracking.Timeouts[t.Target]))
+				addf("%s is slow or hangs here. %s", what, describePatience(r.Trackers, v.Tracking.Timeouts[t.Target]))
 			case t.Warning:
 				addf("%s: %s, %s", what, t.Reason, t.Detail)
 			case t.Stale:
@@ -138,17 +138,17 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 	alarmProblem(addf, v.Tracking.Reports)
 }
 
-// describePatience explains the longer timeout of a tracker, with a remedy.
-func describePatience(t api.TrackerStatus, timeout time.Duration) string {
-	cause := "It has timed out while the other node failed too"
+// describePatience explains the longer timeout of one of a router's trackers, with a remedy.
+func describePatience(all []api.TrackerStatus, timeout time.Duration) string {
 	move := "run haldir failover there"
-	if t.Leader {
-		cause = "It has timed out and recovered"
+	if slices.ContainsFunc(all, func(t api.TrackerStatus) bool { return t.Leader }) {
 		move = "change the leader"
 	}
-	return fmt.Sprintf("%s, as in a peak of load, so its timeout is raised to %s for now "+
-		"(remedy: if only the master is slow, %s; otherwise give the servers more capacity, such as a higher maxconn)",
-		cause, phrase.Duration(timeout, phrase.Exact), move)
+	return fmt.Sprintf("It has timed out while no other node could serve instead, as in a peak of load, "+
+		"so its timeout is raised to %s "+
+		"(remedy: if only the master is slow, and another node is ready, %s; "+
+		"otherwise give the servers more capacity, such as a higher maxconn)",
+		phrase.Duration(timeout, phrase.Exact), move)
 }
 
 // alarmProblem adds the latest failure among the notifications about the pair, services and real servers. It counts the
