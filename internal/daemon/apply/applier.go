@@ -352,8 +352,8 @@ func (a *Applier) publish(outcome Outcome) {
 	a.changed = make(chan struct{})
 	a.mu.Unlock()
 
-	for _, address := range outcome.Addresses.Reordered {
-		a.log.Info("moved a virtual address behind the node's own", "address", address.String())
+	if moved := outcome.Addresses.Reordered; len(moved) > 0 {
+		a.log.Info("moved virtual addresses behind the node's own", "count", len(moved), "first", moved[0].String())
 	}
 	for _, change := range links {
 		a.log.Info("virtual interface", "change", change)
