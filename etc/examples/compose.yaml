@@ -2,7 +2,7 @@
 # on both machines. docs/install.md says how to start it, and which rights are for what.
 services:
   haldir:
-    image: localhost/haldir:0.8.0
+    image: localhost/haldir:0.9.0
     container_name: haldir
     network_mode: host
     cap_drop: [ALL]

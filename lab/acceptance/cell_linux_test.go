@@ -43,8 +43,7 @@ func play(t *testing.T, p place, versions programs) judge.Record {
 	}
 
 	stopWatching := c.watchMachine()
-	dropsTooBig := p.column.old && s.balances() && s.firewall != nil // 0.7.0 does
-	stopClients := s.startClients(!dropsTooBig)
+	stopClients := s.startClients()
 	defer stopClients()
 	c.pause(warmUp)
 	p.column.play(c)

@@ -74,16 +74,14 @@ func (r recipe) steadyPeriod() time.Duration {
 
 // startClients starts a steady client and a narrow one in each family, and the flows of a UDP service. Each other habit
 // gets two clients whose connections overlap, if possible in different families. stop lets them finish their requests.
-func (s *site) startClients(narrow bool) (stop func()) {
+func (s *site) startClients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	sources := s.inEachFamily(clientAddress)
 	for _, source := range sources {
 		running.Go(func() { client{site: s, source: source, id: judge.Steady}.runSteadily(ctx) })
-		if narrow {
-			c := client{site: s, source: source, habit: habit{narrow: true}, id: "narrow download"}
-			running.Go(func() { c.run(ctx, 0) })
-		}
+		narrow := client{site: s, source: source, habit: habit{narrow: true}, id: "narrow download"}
+		running.Go(func() { narrow.run(ctx, 0) })
 	}
 	for _, h := range s.habits() {
 		for i, firstLife := range []time.Duration{h.life, h.life / 2} {

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
 
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -43,11 +41,6 @@ var (
 func (s *site) build() {
 	s.service = netip.AddrPortFrom(s.router().VIPs()[0], 80)
 	s.target.Store(&s.service)
-	version, err := exec.Command(s.Program, "version").Output()
-	testenv.Must(s, err)
-	if strings.HasPrefix(string(version), "haldir 0.7.0\n") { // it does not know this value
-		s.text = strings.ReplaceAll(s.text, `on_failure = "drain"`, "")
-	}
 	s.text += chatTable
 	s.addOutside()
 

@@ -267,7 +267,6 @@ func (p *production) awaitHealth() {
 func (p *production) upgrade() {
 	p.unplanned(func() {
 		old := p.copyPackage("old", "web1,web2")
-		p.onEach("web1,web2", "sed -i 's/^on_failure/#&/' "+testsite.ConfigPath) // 0.7.0 does not know its value
 		p.onEach("web1,web2", "systemctl stop haldir; rm -r /var/lib/haldir; dpkg -i "+old)
 		for _, h := range p.hostsNamed("web1,web2") {
 			h.run("systemctl start haldir")
@@ -285,7 +284,6 @@ func (p *production) upgrade() {
 			p.awaitHealth()
 			p.Logf("%s is upgraded from %s", h.name, old)
 		}
-		p.web1.run("sed -i 's/^#on_failure/on_failure/' " + testsite.ConfigPath + "; haldir reload --pair; haldir confirm")
 	})
 }
 
