@@ -173,9 +173,9 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 	for _, n := range []*Node{s.d1, s.d2} {
 		datagrams, err := peermsg.Encode(peermsg.Message{
 			Node:        n.Name,
-			Run:         "made up by " + from.String() + " for " + n.Name,
+			RunID:         "made up by " + from.String() + " for " + n.Name,
 			Seq:         1 << 40,
-			Config:      "another",
+			ConfigDigest:      "another",
 			Maintenance: true,
 			Reason:      "made up",
 			Routers:     []peermsg.Router{{Name: routerName, State: "master", Priority: 254}},

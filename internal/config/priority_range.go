@@ -55,7 +55,7 @@ func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
 // worstEffect returns the text for TrackerEffect.Effect.
 func worstEffect(f track.Factor, base uint8) string {
 	switch {
-	case f.Reads:
+	case f.NumberFromFile:
 		return "-253..+254, or out"
 	case f.Disables():
 		return "out"

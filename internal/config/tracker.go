@@ -102,11 +102,11 @@ func TrackerOf(target string) string {
 // Factor returns the effect of the tracker on a priority, without its state.
 func (t Tracker) Factor() track.Factor {
 	return track.Factor{
-		Name:   t.Name(),
-		Weight: t.Weight,
-		Reads:  t.Kind == TrackNumber,
-		Server: t.OfServer(),
-		Switch: t.Kind == TrackFile || t.Kind == TrackNumber,
+		Name:           t.Name(),
+		Weight:         t.Weight,
+		NumberFromFile: t.Kind == TrackNumber,
+		Server:         t.OfServer(),
+		SetByOperator:  t.Kind == TrackFile || t.Kind == TrackNumber,
 	}
 }
 

@@ -13,24 +13,24 @@ const (
 	pageSize = 1200
 	// maxPages limits a message to some hundred entries. Entries that do not fit are omitted.
 	maxPages = 16
-	// MaxServes is the largest number of addresses in Message.Serves.
-	MaxServes = 8
+	// MaxRealServerAddrs is the largest number of addresses in Message.RealServerAddrs.
+	MaxRealServerAddrs = 8
 	// MaxAddresses is the largest number of addresses in Message.Addresses.
 	MaxAddresses = 256
 	// pageUnserved is the largest number of services in the field Unserved of a datagram. Message.MoreUnserved has the
 	// others, up to maxUnserved in all.
 	pageUnserved = 3
 	maxUnserved  = 200
-	// MaxKeys is the largest number of proofs in Message.Keys.
+	// MaxKeys is the largest number of proofs in Message.KeyProofs.
 	MaxKeys = 4
 	// maxAgo is the maximum age of a connection count, in milliseconds.
 	maxAgo = 3_600_000
 	// MaxReason is the largest length of Message.Reason, in bytes.
 	MaxReason = 150
-	// MaxWants is the longest time for which events can be requested, in milliseconds. MaxEvents is the largest number
-	// of events in an answer.
-	MaxWants  = 15 * 60_000
-	MaxEvents = 60
+	// MaxEventsWantedMS is the longest time for which events can be requested, in milliseconds. MaxEvents is the
+	// largest number of events in an answer.
+	MaxEventsWantedMS = 15 * 60_000
+	MaxEvents         = 60
 )
 
 // page is one datagram of a message. The lists are split across the pages, and all other fields are repeated on each
@@ -53,7 +53,7 @@ func Encode(m Message) ([][]byte, error) {
 	p := &packer{head: m}
 	p.head.Unchecked = nil
 	p.head.Routers = nil
-	p.head.Heard = nil
+	p.head.Announcements = nil
 	p.head.NotUp = nil
 	p.head.Overrides = nil
 	p.head.Events = nil
@@ -64,11 +64,11 @@ func Encode(m Message) ([][]byte, error) {
 	p.room = pageSize - slack - size(emptyPage)
 
 	p.begin()
-	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
+	put(p, groupRouters(m.Routers), func(page *Message) *[]RouterGroup { return &page.RouterGroups })
 	put(p, moreUnserved, func(page *Message) *[]string { return &page.MoreUnserved })
 	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
 	put(p, unchecked, func(page *Message) *[]string { return &page.Unchecked })
-	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
+	put(p, m.Announcements, func(page *Message) *[]Announcement { return &page.Announcements })
 	put(p, m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
 	put(p, m.Sample, func(page *Message) *[]uint32 { return (*[]uint32)(&page.Sample) })
 	put(p, m.Overrides, func(page *Message) *[]Override { return &page.Overrides })
@@ -147,7 +147,7 @@ func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	}
 }
 
-func (c *Connections) hasValidAge() bool { return c.Ago >= 0 && c.Ago <= maxAgo }
+func (c *Connections) hasValidAge() bool { return c.AgeMS >= 0 && c.AgeMS <= maxAgo }
 
 // decode reads one datagram. It rejects values beyond the limits of a message. It never rejects a text, but makes it
 // printable.
@@ -158,28 +158,29 @@ func decode(data []byte) (page, error) {
 	}
 	validCount := p.Pages >= 1 && p.Pages <= maxPages
 	validPage := p.Page >= 0 && p.Page < p.Pages
-	validWants := p.Wants >= 0 && p.Wants <= MaxWants
-	validTells := p.Tells >= 0 && p.Tells <= MaxWants
+	validWanted := p.EventsWantedMS >= 0 && p.EventsWantedMS <= MaxEventsWantedMS
+	validCovered := p.EventsCoveredMS >= 0 && p.EventsCoveredMS <= MaxEventsWantedMS
 	switch {
 	case p.Version != Version:
 		return page{}, fmt.Errorf("reading a peer's message: version %d, want %d", p.Version, Version)
 	case !validCount || !validPage:
 		return page{}, fmt.Errorf("reading a peer's message: page %d of %d", p.Page, p.Pages)
-	case len(p.Serves) > MaxServes:
+	case len(p.RealServerAddrs) > MaxRealServerAddrs:
 		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed",
-			len(p.Serves), MaxServes)
+			len(p.RealServerAddrs), MaxRealServerAddrs)
 	case len(p.Unserved) > pageUnserved:
 		return page{}, fmt.Errorf(
 			"reading a peer's message: %d services without real servers, but at most %d are allowed",
 			len(p.Unserved), pageUnserved)
-	case len(p.Keys) > MaxKeys:
-		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed", len(p.Keys), MaxKeys)
+	case len(p.KeyProofs) > MaxKeys:
+		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed",
+			len(p.KeyProofs), MaxKeys)
 	case p.Connections != nil && !p.Connections.hasValidAge():
-		return page{}, fmt.Errorf("reading a peer's message: connections counted %d ms ago", p.Connections.Ago)
-	case !validWants || !validTells || len(p.Events) > MaxEvents:
+		return page{}, fmt.Errorf("reading a peer's message: connections counted %d ms ago", p.Connections.AgeMS)
+	case !validWanted || !validCovered || len(p.Events) > MaxEvents:
 		return page{}, fmt.Errorf("reading a peer's message: invalid time of events: %d ms, requested %d ms",
-			p.Tells, p.Wants)
-	case p.Node == "" || p.Run == "":
+			p.EventsCoveredMS, p.EventsWantedMS)
+	case p.Node == "" || p.RunID == "":
 		return page{}, errors.New("reading a peer's message: the sender is missing")
 	}
 
@@ -188,10 +189,10 @@ func decode(data []byte) (page, error) {
 	for i, r := range p.Routers {
 		p.Routers[i] = fillHindrances(r)
 	}
-	for i, a := range p.Alike { // a group is translated like one of its members
+	for i, a := range p.RouterGroups { // a group is translated like one of its members
 		member := fillHindrances(a.router(""))
-		p.Alike[i] = alikeOf(member)
-		p.Alike[i].Of = a.Of
+		p.RouterGroups[i] = groupOf(member)
+		p.RouterGroups[i].MemberBits = a.MemberBits
 	}
 	return p, nil
 }

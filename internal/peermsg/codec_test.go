@@ -19,21 +19,23 @@ const hostExamined = true
 
 func sampleMessage(notUp int) Message {
 	edge := Router{
-		Name:     "edge",
-		State:    "backup",
-		Priority: 100,
-		Without:  netip.MustParseAddr("192.0.2.100"),
+		Name:          "edge",
+		State:         "backup",
+		Priority:      100,
+		LackedAddress: netip.MustParseAddr("192.0.2.100"),
 	}
 	lack := hindrance.Of(hindrance.Host, "eth1").Described("eth1 does not exist")
 	edge = edge.Hindered(hindrance.Hindrance{}, lack, hostExamined)
 	m := Message{
-		Node:      "lvs2",
-		Run:       "0123456789abcdef",
-		Seq:       7,
-		Release:   "v1.2.3",
-		Config:    strings.Repeat("ab", 32),
-		Routers:   []Router{edge},
-		Heard:     []Heard{{Address: netip.MustParseAddr("192.0.2.100"), MAC: "02:00:00:00:00:01", Ago: 1500}},
+		Node:         "lvs2",
+		RunID:        "0123456789abcdef",
+		Seq:          7,
+		Release:      "v1.2.3",
+		ConfigDigest: strings.Repeat("ab", 32),
+		Routers:      []Router{edge},
+		Announcements: []Announcement{
+			{Address: netip.MustParseAddr("192.0.2.100"), MAC: "02:00:00:00:00:01", AgeMS: 1500},
+		},
 		Overrides: []Override{{Service: "web", Real: "192.0.2.11", What: "drain"}},
 		Targets:   5000,
 	}
@@ -230,7 +232,7 @@ func TestRoutersThatAllDifferLeaveRoom(t *testing.T) {
 			IneligibleText: fmt.Sprintf("tracker t%d is down", i),
 		})
 	}
-	datagrams, err := Encode(Message{Node: "lvs2", Run: "1", Routers: routers})
+	datagrams, err := Encode(Message{Node: "lvs2", RunID: "1", Routers: routers})
 	if err != nil {
 		t.Fatal(err)
 	}

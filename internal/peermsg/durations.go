@@ -6,7 +6,7 @@ import "time"
 const maxDuration = 50 * 365 * 24 * time.Hour
 
 // HasAge reports whether the field For is meaningful. A router that has never started counts from the year 1.
-func (r *Router) HasAge() bool { return r.For > 0 && r.For < maxDuration.Milliseconds() }
+func (r *Router) HasAge() bool { return r.StateAgeMS > 0 && r.StateAgeMS < maxDuration.Milliseconds() }
 
 // limitDurations makes all durations of a received message lie between zero and maxDuration. Other values come from a
 // sender whose clock was set. They are no reason to ignore that sender.
@@ -17,17 +17,17 @@ func (m *Message) limitDurations() {
 	}
 	for i := range m.Routers {
 		r := &m.Routers[i]
-		if r.For < 0 {
-			r.Led = 0 // the end of that mastership is unknown
+		if r.StateAgeMS < 0 {
+			r.WasMasterMS = 0 // the end of that mastership is unknown
 		}
-		limit(&r.For, time.Millisecond)
-		limit(&r.Led, time.Millisecond)
-		limit(&r.Move.Again, time.Millisecond)
+		limit(&r.StateAgeMS, time.Millisecond)
+		limit(&r.WasMasterMS, time.Millisecond)
+		limit(&r.CloudMove.RetryInMS, time.Millisecond)
 	}
-	for i := range m.Heard {
-		limit(&m.Heard[i].Ago, time.Millisecond)
+	for i := range m.Announcements {
+		limit(&m.Announcements[i].AgeMS, time.Millisecond)
 	}
 	for i := range m.Events {
-		limit(&m.Events[i].Ago, time.Microsecond)
+		limit(&m.Events[i].AgeMicros, time.Microsecond)
 	}
 }

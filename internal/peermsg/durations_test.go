@@ -13,8 +13,10 @@ func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
 		math.MaxInt64: maxDuration.Milliseconds(),
 	}
 	for sent, want := range tests {
-		router := Router{Name: "edge", For: sent, Led: 7, Move: Move{State: Away, Again: sent}}
-		m := Message{Node: "lvs2", Run: "a", Routers: []Router{router}, Heard: []Heard{{Ago: sent}}}
+		router := Router{
+			Name: "edge", StateAgeMS: sent, WasMasterMS: 7, CloudMove: CloudMove{State: Away, RetryInMS: sent},
+		}
+		m := Message{Node: "lvs2", RunID: "a", Routers: []Router{router}, Announcements: []Announcement{{AgeMS: sent}}}
 		datagrams, err := Encode(m)
 		if err != nil {
 			t.Fatal(err)
@@ -24,20 +26,20 @@ func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
 			t.Fatalf("%d ms hide the sender: %v", sent, err)
 		}
 		got := p.Routers[0]
-		if got.For != want || got.Move.Again != want || p.Heard[0].Ago != want {
-			t.Errorf("%d ms became %+v and %+v, want %d ms", sent, got, p.Heard[0], want)
+		if got.StateAgeMS != want || got.CloudMove.RetryInMS != want || p.Announcements[0].AgeMS != want {
+			t.Errorf("%d ms became %+v and %+v, want %d ms", sent, got, p.Announcements[0], want)
 		}
 		ageKnown := sent >= 0
-		hasLed := got.Led != 0
+		hasLed := got.WasMasterMS != 0
 		if hasLed != ageKnown {
-			t.Errorf("after %d ms in its state, the sender has led for %d ms", sent, got.Led)
+			t.Errorf("after %d ms in its state, the sender has led for %d ms", sent, got.WasMasterMS)
 		}
 	}
 }
 
 func TestRouterThatNeverStartedHasNoAge(t *testing.T) {
 	sinceZero := time.Since(time.Time{}).Milliseconds()
-	m := Message{Routers: []Router{{For: sinceZero}, {For: 5}}}
+	m := Message{Routers: []Router{{StateAgeMS: sinceZero}, {StateAgeMS: 5}}}
 	m.limitDurations()
 	if m.Routers[0].HasAge() || !m.Routers[1].HasAge() {
 		t.Errorf("routers %+v, want an age only for the second", m.Routers)

@@ -65,14 +65,15 @@ type Peer struct {
 	Since     time.Time // when the first datagram of this run arrived
 	// Last is when the last datagram of this message arrived. The sender repeats one page while nothing changes.
 	Last time.Time
-	// Lost lists the interfaces on which the director was heard before, but no longer is, although it is heard on others.
-	Lost []string
+	// LostInterfaces lists the interfaces on which the director was heard before, but no longer is, although it is
+	// heard on others.
+	LostInterfaces []string
 }
 
 // Silent reports whether the director has stopped sending.
 func (p *Peer) Silent(now time.Time) bool { return now.Sub(p.Last) > Silence }
 
-// NewInbox returns an empty inbox for a director. The argument self is that director's run (see Message.Run).
+// NewInbox returns an empty inbox for a director. The argument self is that director's run (see Message.RunID).
 func NewInbox(self string) *Inbox {
 	return &Inbox{self: self, peers: make(map[string]*entry)}
 }
@@ -80,11 +81,11 @@ func NewInbox(self string) *Inbox {
 // Hear adds a datagram. It reports whether a message is now complete.
 func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 	p, err := in.decode(d.Payload)
-	if err != nil || p.Run == in.self {
+	if err != nil || p.RunID == in.self {
 		return false // forged, of another version, or our own
 	}
 	in.forget(now)
-	e := in.peers[p.Run]
+	e := in.peers[p.RunID]
 	if e == nil {
 		if d.Watched {
 			return false
@@ -98,7 +99,7 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 		if !in.makeRoom(now, e) {
 			return false
 		}
-		in.peers[p.Run] = e
+		in.peers[p.RunID] = e
 	}
 	e.links[d.Interface] = now
 	if d.Watched {
@@ -109,7 +110,7 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 
 // Restore adds the last message of a silent director, as a previous process has received it.
 func (in *Inbox) Restore(p Peer) {
-	in.peers[p.Run] = &entry{
+	in.peers[p.RunID] = &entry{
 		links:    make(map[string]time.Time),
 		node:     p.Node,
 		expected: in.Expects != nil && in.Expects(p.Node, p.From),
@@ -195,7 +196,8 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	return true
 }
 
-// lost returns the value of Peer.Lost. After a silence on all links, each of them gets some time to work again.
+// lost returns the value of Peer.LostInterfaces. After a silence on all links, each of them gets some time to work
+// again.
 func (e *entry) lost(now time.Time) (all []string) {
 	justResumed := e.heard.Sub(e.resumed) <= lostAfter
 	if justResumed || e.peer.Silent(now) {
@@ -251,8 +253,8 @@ func joinPages(pages []*Message) Message {
 	m.MoreUnserved = nil
 	m.Unchecked = nil
 	m.Routers = nil
-	m.Alike = nil
-	m.Heard = nil
+	m.RouterGroups = nil
+	m.Announcements = nil
 	m.NotUp = nil
 	m.Overrides = nil
 	m.Events = nil
@@ -265,8 +267,8 @@ func joinPages(pages []*Message) Message {
 		m.Unserved = slices.Concat(m.Unserved, p.MoreUnserved)
 		m.Unchecked = append(m.Unchecked, p.Unchecked...)
 		m.Routers = append(m.Routers, p.Routers...)
-		m.Alike = append(m.Alike, p.Alike...)
-		m.Heard = append(m.Heard, p.Heard...)
+		m.RouterGroups = append(m.RouterGroups, p.RouterGroups...)
+		m.Announcements = append(m.Announcements, p.Announcements...)
 		m.NotUp = append(m.NotUp, p.NotUp...)
 		m.Overrides = append(m.Overrides, p.Overrides...)
 		m.Events = append(m.Events, p.Events...)
@@ -304,12 +306,12 @@ func (in *Inbox) Peers(now time.Time) []Peer {
 	var list []Peer
 	for _, e := range in.peers {
 		if !e.peer.At.IsZero() {
-			e.peer.Lost = e.lost(now)
+			e.peer.LostInterfaces = e.lost(now)
 			list = append(list, e.peer)
 		}
 	}
 	slices.SortFunc(list, func(x, y Peer) int {
-		return cmp.Or(cmp.Compare(x.Node, y.Node), cmp.Compare(x.Run, y.Run))
+		return cmp.Or(cmp.Compare(x.Node, y.Node), cmp.Compare(x.RunID, y.RunID))
 	})
 	return list
 }

@@ -14,7 +14,7 @@ import (
 // messageFrom returns a message that fits into one datagram.
 func messageFrom(t *testing.T, node, run string, seq uint64) Datagram {
 	t.Helper()
-	datagrams, err := Encode(Message{Node: node, Run: run, Seq: seq})
+	datagrams, err := Encode(Message{Node: node, RunID: run, Seq: seq})
 	if err != nil || len(datagrams) != 1 {
 		t.Fatalf("encoding: %d datagrams, %v", len(datagrams), err)
 	}
@@ -29,7 +29,7 @@ func messageFrom(t *testing.T, node, run string, seq uint64) Datagram {
 func summarize(peers []Peer) string {
 	text := ""
 	for _, p := range peers {
-		text += fmt.Sprintf("%s/%s#%d ", p.Node, p.Run, p.Seq)
+		text += fmt.Sprintf("%s/%s#%d ", p.Node, p.RunID, p.Seq)
 	}
 	return text
 }
@@ -187,7 +187,7 @@ func TestInventedNamesMakeRoomForDirectors(t *testing.T) {
 		}
 	}
 	has := func(at time.Time, run string) bool {
-		return slices.ContainsFunc(in.Peers(at), func(p Peer) bool { return p.Run == run })
+		return slices.ContainsFunc(in.Peers(at), func(p Peer) bool { return p.RunID == run })
 	}
 	flood(epoch, "n#")
 	in.Hear(epoch, messageFrom(t, "lvs2", "real", 1))
@@ -250,7 +250,7 @@ func TestAnInventedNumberDoesNotSilenceADirector(t *testing.T) {
 func TestAnIncompleteMessageIsNoSignThatTheLastOneHolds(t *testing.T) {
 	in := NewInbox("a")
 	in.Hear(epoch, messageFrom(t, "lvs2", "b", 1))
-	news := Message{Node: "lvs2", Run: "b", Seq: 2}
+	news := Message{Node: "lvs2", RunID: "b", Seq: 2}
 	for i := range 2000 {
 		news.NotUp = append(news.NotUp, NotUp{ID: fmt.Sprintf("tcp 192.0.2.1:%d", i)})
 	}
@@ -329,7 +329,7 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		if p.Interface != "eth0" {
 			t.Errorf("the peer is on %s, which has no adverts", p.Interface)
 		}
-		return p.Lost
+		return p.LostInterfaces
 	}
 	steps := []struct {
 		seconds     int

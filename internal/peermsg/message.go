@@ -23,23 +23,24 @@ const Version = 1
 // Message is the state of a director.
 type Message struct {
 	Node string `json:"node"`
-	// Run identifies one run of the director process, even if two machines have the same name.
-	Run string `json:"run"`
+	// RunID identifies one run of the director process, even if two machines have the same name.
+	RunID string `json:"run"`
 	// Seq is the number of the message within the run.
 	Seq     uint64 `json:"seq"`
 	Release string `json:"release"`
-	// Config is the digest of the running configuration.
-	Config  string   `json:"config"`
-	Routers []Router `json:"routers,omitempty"`
-	// Alike groups virtual routers with the same state. If Routers does not fit into the message, the groups stand in
-	// for some of its entries.
-	Alike []Alike `json:"alike,omitempty"`
-	// Heard lists the announcements of virtual addresses that the sender received from other hosts.
-	Heard []Heard `json:"heard,omitempty"`
+	// ConfigDigest is the digest of the running configuration.
+	ConfigDigest string   `json:"config"`
+	Routers      []Router `json:"routers,omitempty"`
+	// RouterGroups groups virtual routers with the same state. If Routers does not fit into the message, the groups
+	// stand in for some of its entries.
+	RouterGroups []RouterGroup `json:"alike,omitempty"`
+	// Announcements lists the announcements of virtual addresses that the sender received from other hosts.
+	Announcements []Announcement `json:"heard,omitempty"`
 	// Lingers has an entry for each virtual address whose open connections may outlast a handover.
 	Lingers []Linger `json:"lingers,omitempty"`
-	// Serves lists those of the sender's own addresses that are configured as real servers, at most MaxServes.
-	Serves []netip.Addr `json:"serves,omitempty"`
+	// RealServerAddrs lists those of the sender's own addresses that are configured as real servers, at most
+	// MaxRealServerAddrs.
+	RealServerAddrs []netip.Addr `json:"serves,omitempty"`
 	// Addresses are the virtual addresses in the sender's configuration, at most MaxAddresses. They are sent only while
 	// the sender hears a director with a different configuration.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
@@ -50,12 +51,12 @@ type Message struct {
 	// gave.
 	Maintenance bool   `json:"maintenance,omitempty"`
 	Reason      string `json:"reason,omitempty"`
-	// Insists is true while the sender takes routers back on purpose. A master without preemption then yields at once,
-	// instead of waiting as after a partition.
-	Insists bool `json:"insists,omitempty"`
-	// Adding is true while the sender has become master, and is slow to add the addresses. The previous master keeps
-	// them in the meantime. Releases up to 0.6.0 omit it.
-	Adding bool `json:"adding,omitempty"`
+	// FailingBack is true while the sender takes routers back on purpose. A master without preemption then yields at
+	// once, instead of waiting as after a partition.
+	FailingBack bool `json:"insists,omitempty"`
+	// AddingAddresses is true while the sender has become master, and is slow to add the addresses. The previous master
+	// keeps them in the meantime. Releases up to 0.6.0 omit it.
+	AddingAddresses bool `json:"adding,omitempty"`
 	// DropsReceived and DropsSent are set if the firewall of the sender drops the adverts that it receives or
 	// sends.
 	DropsReceived bool `json:"drops_received,omitempty"`
@@ -68,11 +69,12 @@ type Message struct {
 	MoreUnserved []string `json:"more_unserved,omitempty"`
 	// Unchecked lists the names of services whose real servers have too few verdicts yet. Releases up to 0.4.0 omit it.
 	Unchecked []string `json:"unchecked,omitempty"`
-	// Keys holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. Signs is the proof of
-	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. A proof is a
-	// fingerprint that is derived from the key and the node's name, so only a node that has the key can make it.
-	Keys  []string `json:"keys,omitempty"`
-	Signs string   `json:"signs,omitempty"`
+	// KeyProofs holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. SigningKeyProof is
+	// the proof of the key that the sender signs with. Both fields are empty if the sender does not sign adverts. A
+	// proof is a fingerprint that is derived from the key and the node's name, so only a node that has the key can make
+	// it.
+	KeyProofs       []string `json:"keys,omitempty"`
+	SigningKeyProof string   `json:"signs,omitempty"`
 	// Overrides are those that operators have set for real servers.
 	Overrides []Override `json:"orders,omitempty"`
 	// Connections counts the sender's connections. It is nil if connections are not synchronised, or could not be
@@ -81,12 +83,12 @@ type Message struct {
 	// Sample is from the same count as Connections. It is sent only while the sender relays, and not by releases up to
 	// 0.6.0.
 	Sample Sample `json:"sample,omitempty"`
-	// Wants asks the other directors for their recent events. Its value is how far to go back, in milliseconds; 0
-	// requests none. The directors answer in their next messages: Events lists the events, and Tells is how many
-	// milliseconds the list covers.
-	Wants  int64   `json:"wants_ms,omitempty"`
-	Tells  int64   `json:"tells_ms,omitempty"`
-	Events []Event `json:"events,omitempty"`
+	// EventsWantedMS asks the other directors for their recent events. Its value is how far to go back, in
+	// milliseconds; 0 requests none. The directors answer in their next messages: Events lists the events, and
+	// EventsCoveredMS is how many milliseconds the list covers.
+	EventsWantedMS  int64   `json:"wants_ms,omitempty"`
+	EventsCoveredMS int64   `json:"tells_ms,omitempty"`
+	Events          []Event `json:"events,omitempty"`
 	// Partial is true if entries of the lists were omitted.
 	Partial bool `json:"partial,omitempty"`
 }
@@ -96,21 +98,22 @@ func (m *Message) Equal(n *Message) bool {
 	a, b := *m, *n
 	// These two lists can have a thousand entries each, for which reflection is slow. Compare them separately.
 	a.Routers = nil
-	a.Heard = nil
+	a.Announcements = nil
 	b.Routers = nil
-	b.Heard = nil
-	return slices.Equal(m.Routers, n.Routers) && slices.Equal(m.Heard, n.Heard) && reflect.DeepEqual(a, b)
+	b.Announcements = nil
+	sameLists := slices.Equal(m.Routers, n.Routers) && slices.Equal(m.Announcements, n.Announcements)
+	return sameLists && reflect.DeepEqual(a, b)
 }
 
 // Event is an event of the sender, with the fields of its journal.
 type Event struct {
-	Ago     int64  `json:"ago_us"` // how long before the message it happened
-	Kind    string `json:"kind"`
-	Subject string `json:"subject,omitempty"`
-	From    string `json:"from,omitempty"`
-	To      string `json:"to,omitempty"`
-	Reason  string `json:"reason,omitempty"`
-	Detail  string `json:"detail,omitempty"`
+	AgeMicros int64  `json:"ago_us"` // how long before the message it happened
+	Kind      string `json:"kind"`
+	Subject   string `json:"subject,omitempty"`
+	From      string `json:"from,omitempty"`
+	To        string `json:"to,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+	Detail    string `json:"detail,omitempty"`
 }
 
 // Connections counts the connections in the kernel's table.
@@ -118,8 +121,8 @@ type Connections struct {
 	Own     uint32 `json:"own"`     // connections that passed through the sender
 	Learned uint32 `json:"learned"` // connections that other directors synchronised
 	// More is true if the table is too large to count all of it.
-	More bool  `json:"more,omitempty"`
-	Ago  int64 `json:"ago_ms"` // how long before the message they were counted
+	More  bool  `json:"more,omitempty"`
+	AgeMS int64 `json:"ago_ms"` // how long before the message they were counted
 }
 
 // Router is one virtual router of the sender.
@@ -135,38 +138,38 @@ type Router struct {
 	// IneligibleText and LackText carry the details of Ineligible and Lack. Releases up to 0.4.0 send and read only these.
 	IneligibleText string `json:"why,omitempty"`
 	LackText       string `json:"lacks,omitempty"`
-	// Without is the first virtual address that the host cannot hold because of Lack. It is zero if Lack
+	// LackedAddress is the first virtual address that the host cannot hold because of Lack. It is zero if Lack
 	// concerns only the services.
-	Without netip.Addr `json:"without,omitzero"`
-	// Serves is true if the sender is master, and has evidence that clients are served. Outage is the reason why they
-	// are not, if it knows one. Versions without these fields report neither.
-	Serves bool   `json:"serves,omitempty"`
-	Outage string `json:"outage,omitempty"`
-	// Closed lists the ports whose clients the firewall of the sender stops, as in "80/tcp". Open lists those that it
-	// lets pass. Releases up to 0.5.0 send neither.
-	Open   hindrance.Names `json:"open,omitzero"`
-	Closed hindrance.Names `json:"closed,omitzero"`
-	// Used lists the ports at which the sender has lately had clients. Releases up to 0.6.0 omit it.
-	Used hindrance.Names `json:"used,omitzero"`
+	LackedAddress netip.Addr `json:"without,omitzero"`
+	// ClientsServed is true if the sender is master, and has evidence that clients are served. Outage is the reason why
+	// they are not, if it knows one. Versions without these fields report neither.
+	ClientsServed bool   `json:"serves,omitempty"`
+	Outage        string `json:"outage,omitempty"`
+	// ClosedPorts lists the ports whose clients the firewall of the sender stops, as in "80/tcp". OpenPorts lists those
+	// that it lets pass. Releases up to 0.5.0 send neither.
+	OpenPorts   hindrance.Names `json:"open,omitzero"`
+	ClosedPorts hindrance.Names `json:"closed,omitzero"`
+	// UsedPorts lists the ports at which the sender has lately had clients. Releases up to 0.6.0 omit it.
+	UsedPorts hindrance.Names `json:"used,omitzero"`
 	// Ceded is true if the sender is a backup that does not preempt, because it handed over on request. Versions without
 	// this field do not report that.
 	Ceded bool `json:"ceded,omitempty"`
 	// Trackers is empty if the router has none. Releases up to 0.6.0 omit it.
 	Trackers Condition `json:"trackers,omitempty"`
-	// Down names the trackers that show a fault, and Slow those that only their patience keeps up. Releases up to 0.7.0
-	// send neither.
-	Down hindrance.Names `json:"down,omitzero"`
-	Slow hindrance.Names `json:"slow,omitzero"`
+	// DownTrackers names the trackers that show a fault, and SlowTrackers those that only their patience keeps up.
+	// Releases up to 0.7.0 send neither.
+	DownTrackers hindrance.Names `json:"down,omitzero"`
+	SlowTrackers hindrance.Names `json:"slow,omitzero"`
 	// Wait is set if the sender is a backup with a higher priority than the master. Releases up to 0.6.0 omit it.
 	Wait Wait `json:"wait,omitzero"`
-	// For is how long the router has been in State.
-	For int64 `json:"for_ms,omitempty"`
-	// Led is how long the router was master immediately before it entered State. It is 0 if the router was not master
-	// then, or if State began long ago.
-	Led int64 `json:"led_ms,omitempty"`
-	// Move is the state of the addresses that a cloud moves. It is zero if there are no such addresses, and in messages
-	// from versions without this field.
-	Move Move `json:"move,omitzero"`
+	// StateAgeMS is how long the router has been in State.
+	StateAgeMS int64 `json:"for_ms,omitempty"`
+	// WasMasterMS is how long the router was master immediately before it entered State. It is 0 if the router was not
+	// master then, or if State began long ago.
+	WasMasterMS int64 `json:"led_ms,omitempty"`
+	// CloudMove is the state of the addresses that a cloud moves. It is zero if there are no such addresses, and in
+	// messages from versions without this field.
+	CloudMove CloudMove `json:"move,omitzero"`
 	// Units is the state of the units that run only on the master. The value is the constant Here while the units run
 	// on the sender. Otherwise it is Wanted if the sender would replace the master now, and Away if not. It is empty if
 	// there are no such units, and in messages from versions without this field.
@@ -187,23 +190,24 @@ const (
 type Wait struct {
 	Reason string `json:"reason"`         // a policy.Reason
 	Loss   string `json:"loss,omitempty"` // what clients would lose, for people
-	// In is the time from this message to the takeover, in milliseconds. It is zero if none is planned.
-	In int64 `json:"in_ms,omitempty"`
+	// TakeoverInMS is the time from this message to the takeover, in milliseconds. It is zero if none is planned.
+	TakeoverInMS int64 `json:"in_ms,omitempty"`
 }
 
-// Move is the state of the addresses that a cloud moves for a virtual router.
-type Move struct {
+// CloudMove is the state of the addresses that a cloud moves for a virtual router.
+type CloudMove struct {
 	// State is Here or Away.
 	State string `json:"state"`
-	// Asks is the node that the sender, a master, wants to hand over to. That node has to take the addresses first.
-	Asks string `json:"asks,omitempty"`
-	// Problem is the reason why the sender could not take the addresses, if it has tried. Again is the time from this
-	// message to the next attempt, in milliseconds; 0 if an attempt is running.
-	Problem string `json:"problem,omitempty"`
-	Again   int64  `json:"again_ms,omitempty"`
+	// Successor is the node that the sender, a master, wants to hand over to. That node has to take the addresses
+	// first.
+	Successor string `json:"asks,omitempty"`
+	// Problem is the reason why the sender could not take the addresses, if it has tried. RetryInMS is the time from
+	// this message to the next attempt, in milliseconds; 0 if an attempt is running.
+	Problem   string `json:"problem,omitempty"`
+	RetryInMS int64  `json:"again_ms,omitempty"`
 }
 
-// The values of Move.State and Router.Units.
+// The values of CloudMove.State and Router.Units.
 const (
 	Here = "here" // as far as the sender knows, the cloud routes the addresses to it
 	Away = "away"
@@ -212,12 +216,12 @@ const (
 	Wanted = "wanted"
 )
 
-// Heard is the latest announcement of a virtual address that the sender received from another host.
-type Heard struct {
+// Announcement is the latest announcement of a virtual address that the sender received from another host.
+type Announcement struct {
 	Address netip.Addr `json:"address"`
 	MAC     string     `json:"mac"`
-	// Ago is the age of the announcement at the time of the message, in milliseconds.
-	Ago int64 `json:"ago_ms"`
+	// AgeMS is the age of the announcement at the time of the message, in milliseconds.
+	AgeMS int64 `json:"ago_ms"`
 }
 
 // Override is an override of the configuration of a real server.

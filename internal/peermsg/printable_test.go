@@ -14,12 +14,12 @@ import (
 func hostile(text string) Message {
 	address := netip.MustParseAddr("fe80::1").WithZone(text)
 	return Message{
-		Node:     "lvs2",
-		Run:      "x",
-		Unserved: []string{text},
-		Routers:  []Router{{Name: "edge", Outage: text, Move: Move{Problem: text}}},
-		NotUp:    []NotUp{{ID: text}},
-		Heard:    []Heard{{Address: address}},
+		Node:          "lvs2",
+		RunID:         "x",
+		Unserved:      []string{text},
+		Routers:       []Router{{Name: "edge", Outage: text, CloudMove: CloudMove{Problem: text}}},
+		NotUp:         []NotUp{{ID: text}},
+		Announcements: []Announcement{{Address: address}},
 	}
 }
 
@@ -73,7 +73,7 @@ func TestEarlierReleasesAcceptEveryDatagram(t *testing.T) {
 }
 
 func TestMessageNamesAllUnservedServices(t *testing.T) {
-	m := Message{Node: "lvs2", Run: "x", Seq: 1}
+	m := Message{Node: "lvs2", RunID: "x", Seq: 1}
 	for i := range 150 {
 		m.Unserved = append(m.Unserved, fmt.Sprint("service", i))
 	}

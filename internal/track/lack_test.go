@@ -46,15 +46,15 @@ func TestLackCountsAfterAWhile(t *testing.T) {
 func TestPriorityWithALack(t *testing.T) {
 	for _, base := range []uint8{1, 100, Owner} {
 		script := Factor{Name: "script", Weight: -1, Status: Down}
-		before := Judge(base, []Factor{script}, EffectivePriority{}, stillWaiting)
+		before := Effective(base, []Factor{script}, EffectivePriority{}, stillWaiting)
 		got := before.WithLack("eth1 does not exist")
 		want := EffectivePriority{
-			Priority:   LastResort,
-			Eligible:   true,
-			LastResort: true,
-			Faulty:     true,
-			Down:       hindrance.NamesOf("script"),
-			Why:        "script down: -1, eth1 does not exist",
+			Priority:     LastResort,
+			Eligible:     true,
+			LastResort:   true,
+			Faulty:       true,
+			DownTrackers: hindrance.NamesOf("script"),
+			Why:          "script down: -1, eth1 does not exist",
 		}
 		want.Ineligible = hindrance.Of(hindrance.LastResort).Described(want.Why)
 		if got != want {

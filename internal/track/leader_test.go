@@ -7,7 +7,7 @@ import (
 )
 
 func TestReplicaIsOutWithoutAFault(t *testing.T) {
-	replica := Factor{Name: "patroni", Status: Down, Server: true, Follows: true}
+	replica := Factor{Name: "patroni", Status: Down, Server: true, NotLeader: true}
 	tests := []struct {
 		name         string
 		other        Factor
@@ -36,9 +36,9 @@ func TestReplicaIsOutWithoutAFault(t *testing.T) {
 		},
 	}
 	for _, test := range tests {
-		got := Judge(100, []Factor{replica, test.other}, EffectivePriority{Eligible: true}, waitIsOver)
+		got := Effective(100, []Factor{replica, test.other}, EffectivePriority{Eligible: true}, waitIsOver)
 		ineligible := got.IneligibleReason() == vrrp.ReasonNotLeader && !got.LastResort
-		if !ineligible || got.Why != test.why || got.Servers.String() != test.servers {
+		if !ineligible || got.Why != test.why || got.DownServers.String() != test.servers {
 			t.Errorf("%s: %+v", test.name, got)
 		}
 	}

@@ -58,10 +58,10 @@ type Factor struct {
 	// Weight 0 makes the router ineligible while the tracker is down. A negative weight is
 	// added to the priority while the tracker is down, a positive one while it is up.
 	Weight int
-	// Reads is true if the tracker reads Number from a file. Number is then added to the priority, and Weight has no
-	// meaning.
-	Reads  bool
-	Number int
+	// NumberFromFile is true if the tracker reads Number from a file. Number is then added to the priority, and Weight
+	// has no meaning.
+	NumberFromFile bool
+	Number         int
 	// If LastResort is set, a tracker that is down makes the router a last resort instead of ineligible. It has no
 	// effect on a tracker with a weight.
 	LastResort bool
@@ -70,10 +70,10 @@ type Factor struct {
 	Server, NeverUp bool
 	// Misdirected is true if the server listens for clients, but not where the tracker asks.
 	Misdirected bool
-	// Follows is true if the tracker is down only because another node is the leader, or none is. That is no fault.
-	Follows bool
-	// Switch is true if an operator sets the state of the tracker, by a file. If it is down, that is no fault.
-	Switch bool
+	// NotLeader is true if the tracker is down only because another node is the leader, or none is. That is no fault.
+	NotLeader bool
+	// SetByOperator is true if an operator sets the state of the tracker, by a file. If it is down, that is no fault.
+	SetByOperator bool
 	// NoResult is true if its checks have long been inconclusive. Status is then the last result.
 	NoResult bool
 	// Slow is true if its checks take longer than the configured timeout, which the policy has raised.
@@ -81,22 +81,22 @@ type Factor struct {
 }
 
 // faulty reports whether the tracker shows that something is broken.
-func (f Factor) faulty() bool { return f.Status == Down && !f.Follows && !f.Switch }
+func (f Factor) faulty() bool { return f.Status == Down && !f.NotLeader && !f.SetByOperator }
 
 // unsure reports whether the tracker might hide a failure.
-func (f Factor) unsure() bool { return f.Status == Up && f.NoResult && !f.Reads }
+func (f Factor) unsure() bool { return f.Status == Up && f.NoResult && !f.NumberFromFile }
 
 // required reports whether the tracker affects only the eligibility.
-func (f Factor) required() bool { return f.Weight == 0 && !f.Reads }
+func (f Factor) required() bool { return f.Weight == 0 && !f.NumberFromFile }
 
 // Change returns the amount that the tracker currently adds to the priority.
 func (f Factor) Change() int {
 	switch {
-	case f.Reads && f.Status == Up:
+	case f.NumberFromFile && f.Status == Up:
 		return f.Number
 	case f.Status == Up:
 		return f.Best()
-	case f.Status == Down && !f.Reads:
+	case f.Status == Down && !f.NumberFromFile:
 		return f.Worst()
 	}
 	return 0
@@ -104,7 +104,7 @@ func (f Factor) Change() int {
 
 // Worst returns the lowest amount that the tracker can add to the priority.
 func (f Factor) Worst() int {
-	if f.Reads {
+	if f.NumberFromFile {
 		return -MaxWeight
 	}
 	return min(f.Weight, 0)
@@ -112,7 +112,7 @@ func (f Factor) Worst() int {
 
 // Best returns the highest amount that the tracker can add to the priority.
 func (f Factor) Best() int {
-	if f.Reads {
+	if f.NumberFromFile {
 		return MaxWeight
 	}
 	return max(f.Weight, 0)
@@ -120,17 +120,17 @@ func (f Factor) Best() int {
 
 // Fails reports whether the tracker makes the router ineligible now.
 func (f Factor) Fails() bool {
-	if f.Reads {
+	if f.NumberFromFile {
 		return f.Status == Up && f.Number <= -MaxWeight
 	}
 	return f.required() && f.Status == Down && !f.LastResort
 }
 
-// Lasts reports whether the tracker makes the router a last resort now.
-func (f Factor) Lasts() bool { return f.required() && f.Status == Down && f.LastResort }
+// MakesLastResort reports whether the tracker makes the router a last resort now.
+func (f Factor) MakesLastResort() bool { return f.required() && f.Status == Down && f.LastResort }
 
 // Disables reports whether the tracker can make the router ineligible.
-func (f Factor) Disables() bool { return f.required() || f.Reads }
+func (f Factor) Disables() bool { return f.required() || f.NumberFromFile }
 
 // EffectivePriority is the priority and eligibility of a virtual router with its trackers.
 type EffectivePriority struct {
@@ -139,22 +139,23 @@ type EffectivePriority struct {
 	Eligible bool
 	// Waiting is true if the router is ineligible only because a tracker is not checked yet.
 	Waiting bool
-	// Follows is true if this node is known not to be the leader.
-	Follows bool
+	// NotLeader is true if this node is known not to be the leader.
+	NotLeader bool
 	// LastResort is true if the router serves only if no better node can. Priority then equals the constant LastResort.
 	LastResort bool
 	// Faulty is true if a tracker shows that something is broken, whatever its weight, or if the host has a Lack.
 	Faulty bool
-	// Down names the trackers that show a fault, and Slow those that would with their configured timeout.
-	Down, Slow hindrance.Names
+	// DownTrackers names the trackers that show a fault, and SlowTrackers those that would with their configured
+	// timeout.
+	DownTrackers, SlowTrackers hindrance.Names
 	// Unsure is true if a tracker counts as up, but has long had no result.
 	Unsure bool
 	// Why lists the trackers that affect the result, for people; empty if there are none.
 	Why string
 	// Ineligible is what makes the router ineligible or a last resort, if anything does.
 	Ineligible hindrance.Hindrance
-	// Servers names the servers of this host that do not answer, if trackers watch them.
-	Servers hindrance.Hindrance
+	// DownServers names the servers of this host that do not answer, if trackers watch them.
+	DownServers hindrance.Hindrance
 }
 
 // Condition sums the trackers up, for the other nodes.
@@ -173,7 +174,7 @@ func (p EffectivePriority) IneligibleReason() vrrp.Reason {
 	switch {
 	case p.Eligible:
 		return ""
-	case p.Follows:
+	case p.NotLeader:
 		return vrrp.ReasonNotLeader
 	case p.Waiting:
 		return vrrp.ReasonWaiting
@@ -181,14 +182,14 @@ func (p EffectivePriority) IneligibleReason() vrrp.Reason {
 	return vrrp.ReasonTracker
 }
 
-// Judge returns the effective priority of a router with a base priority of 1..255.
+// Effective returns the effective priority of a router with a base priority of 1..255.
 //
 // While a tracker is unknown, the result depends on the argument before, which is the previous result. A router that
 // was eligible stays eligible, and keeps its priority if the tracker has a weight. A last resort stays a last resort if
 // the tracker is required, that is, if it affects only the eligibility. A router that was not eligible waits for the
 // tracker. Once the argument late is true, the router waits only for required trackers: an unknown tracker with a
 // weight then counts at its worst.
-func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) EffectivePriority {
+func Effective(base uint8, factors []Factor, before EffectivePriority, late bool) EffectivePriority {
 	p := EffectivePriority{Eligible: true}
 	sum := int(base)
 	priorityUnknown := false // a tracker that affects the priority is not checked yet
@@ -196,18 +197,18 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 	for _, f := range factors {
 		known := f.Status != Unknown
 		switch {
-		case f.Follows:
-			p.Follows = true
+		case f.NotLeader:
+			p.NotLeader = true
 		case f.Fails():
 			p.Eligible = false
 			why = append(why, f.Name+" "+f.state())
-		case f.Lasts():
+		case f.MakesLastResort():
 			p.LastResort = true
 			why = append(why, f.Name+" "+f.state())
 		case known:
 			change := f.Change()
 			sum += change
-			if change != 0 && f.Reads {
+			if change != 0 && f.NumberFromFile {
 				why = append(why, f.Name+" "+f.state())
 			} else if change != 0 {
 				why = append(why, fmt.Sprintf("%s %s: %+d", f.Name, f.state(), change))
@@ -223,14 +224,14 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 			} else if before.LastResort {
 				p.LastResort = true
 			}
-		case f.Reads: // an unknown number changes nothing
+		case f.NumberFromFile: // an unknown number changes nothing
 		default:
 			sum += f.Worst()
 			why = append(why, fmt.Sprintf("%s not checked in time: %+d", f.Name, f.Worst()))
 		}
 	}
 
-	if p.Follows && p.Eligible {
+	if p.NotLeader && p.Eligible {
 		p.Eligible = false
 		notLeader := hindrance.Of(hindrance.NotLeader)
 		why = []string{notLeader.String()}
@@ -251,18 +252,18 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
-	p.Down = hindrance.NamesOf(namesOf(factors, Factor.faulty)...)
-	p.Slow = hindrance.NamesOf(namesOf(factors, func(f Factor) bool { return f.Slow })...)
+	p.DownTrackers = hindrance.NamesOf(namesOf(factors, Factor.faulty)...)
+	p.SlowTrackers = hindrance.NamesOf(namesOf(factors, func(f Factor) bool { return f.Slow })...)
 	p.Unsure = slices.ContainsFunc(factors, Factor.unsure)
 	p.Why = strings.Join(why, ", ")
 	p.Ineligible = p.whyIneligible(factors, late)
-	p.Servers = serversDown(factors)
+	p.DownServers = serversDown(factors)
 	return p
 }
 
 // whyIneligible returns the value of the field Ineligible.
 func (p EffectivePriority) whyIneligible(factors []Factor, late bool) hindrance.Hindrance {
-	failing := func(f Factor) bool { return f.Fails() && !f.Follows }
+	failing := func(f Factor) bool { return f.Fails() && !f.NotLeader }
 	awaited := func(f Factor) bool {
 		worthWaiting := f.required() || !late
 		return f.Status == Unknown && worthWaiting
@@ -273,16 +274,16 @@ func (p EffectivePriority) whyIneligible(factors []Factor, late bool) hindrance.
 		return hindrance.Of(hindrance.Tracker, trackers...).Described(p.Why)
 	case p.Waiting:
 		return hindrance.Of(hindrance.Starting, namesOf(factors, awaited)...)
-	case p.Follows:
+	case p.NotLeader:
 		return hindrance.Of(hindrance.NotLeader)
 	case p.LastResort && p.Why != "":
-		trackers := namesOf(factors, Factor.Lasts)
+		trackers := namesOf(factors, Factor.MakesLastResort)
 		return hindrance.Of(hindrance.LastResort, trackers...).Described(p.Why)
 	}
 	return hindrance.Hindrance{}
 }
 
-// serversDown returns the value of EffectivePriority.Servers.
+// serversDown returns the value of EffectivePriority.DownServers.
 func serversDown(factors []Factor) hindrance.Hindrance {
 	down := func(f Factor) bool { return f.Server && f.faulty() }
 	wasUp := func(f Factor) bool { return down(f) && !f.NeverUp }
@@ -308,7 +309,7 @@ func namesOf(factors []Factor, matches func(Factor) bool) (names []string) {
 
 // state describes the status.
 func (f Factor) state() string {
-	if f.Reads && f.Status == Up {
+	if f.NumberFromFile && f.Status == Up {
 		return fmt.Sprintf("contains %d", f.Number)
 	}
 	if f.Misdirected && f.Status == Down {

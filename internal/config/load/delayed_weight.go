@@ -53,7 +53,7 @@ func delaysPreemption(c *config.Config, v config.VRRP) bool {
 func failureWeights(c *config.Config, v config.VRRP) []config.Tracker {
 	return slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {
 		preference := t.OfServer() && !c.DecidesService(v, t)
-		return t.Weight != 0 && !t.Factor().Switch && !preference
+		return t.Weight != 0 && !t.Factor().SetByOperator && !preference
 	})
 }
 

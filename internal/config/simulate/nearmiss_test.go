@@ -90,7 +90,7 @@ func (h host) node(text string) *node {
 			factors = append(factors, f)
 		}
 		const late = true
-		effective := track.Judge(r.Priority, factors, track.EffectivePriority{}, late)
+		effective := track.Effective(r.Priority, factors, track.EffectivePriority{}, late)
 		r.Priority = effective.Priority
 		if !effective.Eligible {
 			r.Ineligible = vrrp.ReasonTracker

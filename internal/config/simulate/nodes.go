@@ -157,7 +157,7 @@ func (p *plan) effectivePriority(v config.VRRP, node, down string) track.Effecti
 		}
 	}
 	const late = true
-	return track.Judge(v.Priorities.For(node), factors, track.EffectivePriority{}, late)
+	return track.Effective(v.Priorities.For(node), factors, track.EffectivePriority{}, late)
 }
 
 // distinctTrackers returns the name of the first tracker for each effect that a failure can have. There are only a few

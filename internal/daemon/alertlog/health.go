@@ -20,7 +20,7 @@ import (
 func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
 	level := slog.LevelInfo
 	message := "health of a real server is unknown"
-	atVIP := p.Reached[v.ID]
+	atVIP := p.IsVIPProbe[v.ID]
 	switch {
 	case p.Tracked[v.ID]:
 		return
@@ -177,9 +177,9 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 			f := states.Factor(v.Config, *router, t)
 			key := factorKey{router.Name, t.ID()}
 			last := before[key]
-			now := factor{status: f.Status, follows: f.Follows, number: f.Number}
+			now := factor{status: f.Status, follows: f.NotLeader, number: f.Number}
 			cause := ""
-			if f.Status == track.Down && !f.Follows {
+			if f.Status == track.Down && !f.NotLeader {
 				cause = downCause(t, states)
 				failure := f.Name + " is down" + phrase.InParentheses(cause)
 				logger.failures[router.Name] = phrase.Join(logger.failures[router.Name], failure)
@@ -187,11 +187,11 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 			logger.factors[key] = now
 			switch {
 			case now == last, f.Status == track.Unknown: // nothing new to log
-			case f.Follows:
+			case f.NotLeader:
 				report(slog.LevelInfo, "this node is not the leader", trackerAttrs{tracker: f.Name})
 			case f.Status == track.Down:
 				report(slog.LevelWarn, "tracker is down", trackerAttrs{tracker: f.Name, cause: cause})
-			case f.Reads:
+			case f.NumberFromFile:
 				content := fmt.Sprintf("the file contains %d", f.Number)
 				report(slog.LevelInfo, "tracker has read a number", trackerAttrs{tracker: f.Name, cause: content})
 			default:

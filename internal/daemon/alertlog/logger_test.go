@@ -53,10 +53,10 @@ func newTestLogger(t *testing.T) *testLogger {
 func (logger *testLogger) hear(r peermsg.Router, maintenance bool) {
 	r.Name = "edge"
 	m := peermsg.Message{
-		Node:        "lvs1",
-		Config:      logger.v.Config.Digest(),
-		Routers:     []peermsg.Router{r},
-		Maintenance: maintenance,
+		Node:         "lvs1",
+		ConfigDigest: logger.v.Config.Digest(),
+		Routers:      []peermsg.Router{r},
+		Maintenance:  maintenance,
 	}
 	logger.v.Peers = []peermsg.Peer{{Message: m, From: lvs1, At: logger.v.Now, Last: logger.v.Now}}
 }
@@ -233,7 +233,7 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	judge := func(after time.Duration, lasting bool, other eligibility.Node, member eligibility.Member) {
 		logger.v.Now = logger.v.Now.Add(after)
 		other.Name = "lvs1"
-		other.Heard = logger.v.Now
+		other.LastMessage = logger.v.Now
 		member.Node = "lvs1"
 		states := []eligibility.Member{member, {Node: "lvs2", Master: true}}
 		f := eligibility.Facts{
@@ -284,9 +284,9 @@ func TestVerdictHasTheDurationOfThePreviousOne(t *testing.T) {
 func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 	for _, maintenance := range []bool{false, true} {
 		logger := newTestLogger(t)
-		gone := eligibility.Node{Name: "lvs1", Heard: logger.v.Now, Stopped: true, Maintenance: maintenance}
+		gone := eligibility.Node{Name: "lvs1", LastMessage: logger.v.Now, Stopped: true, Maintenance: maintenance}
 		judge := func(after time.Duration) {
-			logger.v.Now = gone.Heard.Add(after)
+			logger.v.Now = gone.LastMessage.Add(after)
 			states := []eligibility.Member{{Node: "lvs1"}, {Node: "lvs2", Master: true}}
 			f := eligibility.Facts{
 				Now:     logger.v.Now,

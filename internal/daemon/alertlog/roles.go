@@ -164,17 +164,17 @@ type peerView struct {
 
 // router returns what another node reports about a router. It is zero if the message does not have that router.
 func (pv *peerView) router(p *peermsg.Peer, name string) peermsg.Router {
-	if pv.routers[p.Run] == nil {
+	if pv.routers[p.RunID] == nil {
 		var names []string
-		if p.Config == pv.Config.Digest() {
+		if p.ConfigDigest == pv.Config.Digest() {
 			names = slicesx.Map(pv.Routers, func(r config.VRRP) string { return r.Name })
 		}
 		if pv.routers == nil {
 			pv.routers = make(map[string]map[string]peermsg.Router)
 		}
-		pv.routers[p.Run] = p.States(names)
+		pv.routers[p.RunID] = p.States(names)
 	}
-	return pv.routers[p.Run][name]
+	return pv.routers[p.RunID][name]
 }
 
 // findMaster returns the newest message of the node that is or was master of a router, or nil. The source address of
@@ -188,7 +188,7 @@ func (pv *peerView) findMaster(router string, source netip.Addr) *peermsg.Peer {
 	}
 	wasMaster := func(p *peermsg.Peer) bool {
 		r := pv.router(p, router)
-		return holds(r) || r.Led > 0
+		return holds(r) || r.WasMasterMS > 0
 	}
 	if p := pv.newest(wasMaster); p != nil {
 		return p
@@ -308,7 +308,7 @@ func (pv *peerView) reportedCause(p *peermsg.Peer, router string, reason vrrp.Re
 		return p.Node + " has a different configuration", false
 	case r.Ineligible.Exists() || lostByTrackers:
 		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Ineligible.String())), true
-	case reduced && p.Config == pv.Config.Digest():
+	case reduced && p.ConfigDigest == pv.Config.Digest():
 		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
 	case reason == vrrp.ReasonPreempted:
 		return p.Node + " has a lower priority", false

@@ -98,7 +98,7 @@ func excused(f eligibility.Facts, present pairverdict.Verdict, age time.Duration
 			return !slices.Contains(present.By, n.Name)
 		})
 		unexplained := func(n eligibility.Node) bool {
-			rebooting := n.Stopped && f.Now.Sub(n.Heard) < gracePeriod
+			rebooting := n.Stopped && f.Now.Sub(n.LastMessage) < gracePeriod
 			return !rebooting && !n.Maintenance
 		}
 		planned := len(standby) > 0 && !slices.ContainsFunc(standby, unexplained)

@@ -86,7 +86,7 @@ type Arrival struct {
 	// Missing lists the names of these nodes.
 	Missing []string
 
-	lacking map[string]time.Time // by peermsg.Message.Run: since when the node has lacked the flows
+	lacking map[string]time.Time // by peermsg.Message.RunID: since when the node has lacked the flows
 }
 
 // Advance returns the state after a reading of this node's table.
@@ -101,8 +101,8 @@ func (a Arrival) Advance(v nodeview.View, lasting Lasting) Arrival {
 		if p.Silent(v.Now) || !lasting.lackedBy(p.Connections) {
 			continue
 		}
-		since := cmp.Or(a.lacking[p.Run], v.Now)
-		next.lacking[p.Run] = since
+		since := cmp.Or(a.lacking[p.RunID], v.Now)
+		next.lacking[p.RunID] = since
 		if v.Now.Sub(since) >= missingTime {
 			next.Missing = append(next.Missing, p.Node)
 		}

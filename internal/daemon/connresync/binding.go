@@ -26,19 +26,19 @@ type Binding struct {
 	pools     map[ipvsctl.ServiceKey]pool // of the services whose addresses this node holds
 }
 
-// standing is the relation of a real server to the pool of a listener.
-type standing uint8
+// membership is the relation of a real server to the pool of a listener.
+type membership uint8
 
 const (
-	removed   standing = iota // by a reload, or as a sorry server; the previous master may have been draining it
-	unchecked                 // it has no verdict yet
-	failed                    // or disabled
-	loaded                    // the table has it, perhaps with weight 0
+	removed   membership = iota // by a reload, or as a sorry server; the previous master may have been draining it
+	unchecked                   // it has no verdict yet
+	failed                      // or disabled
+	loaded                      // the table has it, perhaps with weight 0
 )
 
 // pool has the real servers of a listener.
 type pool struct {
-	servers map[ipvsctl.DestKey]standing
+	servers map[ipvsctl.DestKey]membership
 	dests   []ipvsctl.Dest
 	drained bool // a drain that began before the takeover is over
 }
@@ -57,7 +57,7 @@ func (s Selection) Bind(v nodeview.View, table ipvsctl.Table) *Binding {
 		}
 		key := desired.ServiceKey(*service, listen)
 		p := pool{
-			servers: make(map[ipvsctl.DestKey]standing),
+			servers: make(map[ipvsctl.DestKey]membership),
 			dests:   dests[key],
 			drained: v.Now.Sub(role.Since) >= service.Pool.Drain,
 		}
@@ -87,7 +87,7 @@ func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 	if !held || !connsync.IsFlow(c) {
 		return l.Service, true
 	}
-	state := p.standingOf(c.Dest)
+	state := p.membershipOf(c.Dest)
 	if state == failed || (state == removed && p.drained) {
 		l.MoveTo = p.choose(c)
 	}
@@ -97,7 +97,7 @@ func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 	return l.Service, true
 }
 
-func (p pool) standingOf(server netip.AddrPort) standing {
+func (p pool) membershipOf(server netip.AddrPort) membership {
 	withPort := ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()}
 	forAllPorts := ipvsctl.DestKey{Address: server.Addr()}
 	return max(p.servers[withPort], p.servers[forAllPorts])

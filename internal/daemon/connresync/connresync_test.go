@@ -31,17 +31,17 @@ func TestCopyFollowsWhenTheOtherTableLacksEntries(t *testing.T) {
 		message peermsg.Message
 		want    bool
 	}{
-		{"it starts", peermsg.Message{Run: "a", Routers: backup, Unchecked: []string{"web"}}, true},
-		{"it has checked its servers", peermsg.Message{Run: "a", Routers: backup}, true},
-		{"nothing happens", peermsg.Message{Run: "a", Routers: backup}, false},
-		{"it takes over", peermsg.Message{Run: "a", Routers: master}, false},
+		{"it starts", peermsg.Message{RunID: "a", Routers: backup, Unchecked: []string{"web"}}, true},
+		{"it has checked its servers", peermsg.Message{RunID: "a", Routers: backup}, true},
+		{"nothing happens", peermsg.Message{RunID: "a", Routers: backup}, false},
+		{"it takes over", peermsg.Message{RunID: "a", Routers: master}, false},
 		{"it lingers", peermsg.Message{
-			Run:     "a",
+			RunID:   "a",
 			Routers: backup,
 			Lingers: []peermsg.Linger{{State: peermsg.LingerLingers}},
 		}, false},
-		{"it removes its services", peermsg.Message{Run: "a", Routers: backup}, true},
-		{"it restarts", peermsg.Message{Run: "b", Routers: backup}, true},
+		{"it removes its services", peermsg.Message{RunID: "a", Routers: backup}, true},
+		{"it restarts", peermsg.Message{RunID: "b", Routers: backup}, true},
 	}
 	v := viewOf(configtest.ConnectionSync("lvs1"), vrrp.Backup)
 	var s Schedule

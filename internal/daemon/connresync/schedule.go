@@ -19,7 +19,7 @@ type Schedule struct {
 	// Due is when the other nodes get the next copy. Zero means that they have missed nothing.
 	Due time.Time
 
-	receivers map[string]receiver // by peermsg.Message.Run
+	receivers map[string]receiver // by peermsg.Message.RunID
 	masters   int                 // of how many routers this node is master
 
 	bindDue   time.Time     // when the copy for this node is repeated; zero means never
@@ -53,8 +53,8 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 			continue
 		}
 		now := receiverOf(p)
-		next.receivers[p.Run] = now
-		before, known := s.receivers[p.Run]
+		next.receivers[p.RunID] = now
+		before, known := s.receivers[p.RunID]
 		hasLoaded := now.checked && !before.checked
 		hasUnloaded := now.serving < before.serving
 		if !known || hasLoaded || hasUnloaded {

@@ -27,10 +27,10 @@ import (
 
 // Inputs is everything that the desired state depends on.
 type Inputs struct {
-	Config *config.Config
-	Roles  map[string]Role                // by the name of the virtual router or the [[anycast]] block
-	Health map[string]healthcheck.Verdict // by target
-	Risen  map[string]time.Time           // by target: when this director saw it come up
+	Config  *config.Config
+	Roles   map[string]Role                // by the name of the virtual router or the [[anycast]] block
+	Health  map[string]healthcheck.Verdict // by target
+	UpSince map[string]time.Time           // by target: when this director saw it come up
 	// Pools holds the previous pools. The quorum of a pool depends on its previous value.
 	Pools map[ipvsctl.ServiceKey]Pool
 	// Completed holds when clients last connected to each service. They may succeed although no real server answers
@@ -284,10 +284,10 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 			out[i].reach = Answers(in.Health[id])
 		}
 		for _, t := range targets {
-			out[i].risen = Later(out[i].risen, in.Risen[t.ID])
+			out[i].upSince = Later(out[i].upSince, in.UpSince[t.ID])
 		}
 	}
-	blame(out)
+	markFailuresAtVIP(out)
 	return out
 }
 
@@ -333,7 +333,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 			ObeyFirewall:   v.ObeyFirewall,
 		}
 		healthy := policy.Healthy(policy.SettingsOf(cfg, &v))
-		policy.Decide(healthy).Standing.Apply(&r)
+		policy.Decide(healthy).Params.Apply(&r)
 		r.Owner = r.Priority == vrrp.OwnerPriority
 		if v.HMAC != "" {
 			r.HMAC = &vrrp.HMAC{Mode: vrrp.HMACMode(v.HMAC)} // the director adds the keys

@@ -119,7 +119,7 @@ func (in *Inputs) membersAt(s config.Service, listen netip.AddrPort, selected ma
 			}
 		}
 		vipTest := ""
-		if mayBeBlamed(servers, i) {
+		if vipTestCounts(servers, i) {
 			vipTest = in.Probes.ReachOf(&s, i, listen)
 		}
 		switch targets := in.Probes.TargetsAt(&s, i, listen); {

@@ -24,15 +24,15 @@ const (
 
 // member is a real server with everything that determines its place in the pool.
 type member struct {
-	weight uint32             // configured, or set by an operator
-	share  healthcheck.Share  // the percentage of its weight that the server asks for, if it does
-	health healthcheck.Status // Up without checks
-	reach  healthcheck.Status // whether it answers at the virtual address; Unknown or empty without a check there
-	risen  time.Time          // when a director saw it come up; zero if no director saw that
-	mode   mode
-	blamed bool      // down only because it does not answer at the virtual address
-	silent bool      // its machine does not answer the checks at all
-	cutAt  time.Time // Entry.CutAt in the previous pool
+	weight  uint32             // configured, or set by an operator
+	share   healthcheck.Share  // the percentage of its weight that the server asks for, if it does
+	health  healthcheck.Status // Up without checks
+	reach   healthcheck.Status // whether it answers at the virtual address; Unknown or empty without a check there
+	upSince time.Time          // when a director saw it come up; zero if no director saw that
+	mode    mode
+	blamed  bool      // down only because it does not answer at the virtual address
+	silent  bool      // its machine does not answer the checks at all
+	cutAt   time.Time // Entry.CutAt in the previous pool
 }
 
 // failed reports whether a member is down. A reload that replaces its check does not end its drain.
@@ -54,9 +54,9 @@ const (
 type Entry struct {
 	// In is true if the table has an entry for the member, even one with weight 0.
 	In bool
-	// Blamed is true if the member is down only because it does not answer at the virtual address.
-	Blamed bool
-	Weight uint32
+	// FailsAtVIP is true if the member is down only because it does not answer at the virtual address.
+	FailsAtVIP bool
+	Weight     uint32
 	// Full is the weight at the end of a slow start; zero if there is none in progress.
 	Full uint32
 	// Health is the health that the pool assumes.
@@ -130,7 +130,7 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 			p.Entries[i] = Entry{In: true}
 		}
 		p.Entries[i].Health = m.health
-		p.Entries[i].Blamed = m.blamed
+		p.Entries[i].FailsAtVIP = m.blamed
 		if p.Entries[i].Full > 0 { // in a slow start
 			p.Next = Earlier(p.Next, ramp.next(m, now))
 		}
@@ -347,10 +347,10 @@ func (r ramp) entry(m member, now time.Time) Entry {
 // step returns how many steps of its ramp a member has made, up to rampSteps. If the clock was set
 // back and the member came up in the future, the ramp starts now.
 func (r ramp) step(m member, now time.Time) int {
-	if r.length == 0 || m.risen.IsZero() {
+	if r.length == 0 || m.upSince.IsZero() {
 		return rampSteps
 	}
-	age := max(0, now.Sub(m.risen))
+	age := max(0, now.Sub(m.upSince))
 	age = min(age, r.length)
 	return int(age * rampSteps / r.length)
 }
@@ -358,7 +358,7 @@ func (r ramp) step(m member, now time.Time) int {
 // next returns when a member makes its next step.
 func (r ramp) next(m member, now time.Time) time.Time {
 	nextStep := r.step(m, now) + 1
-	start := Earlier(m.risen, now)
+	start := Earlier(m.upSince, now)
 	return start.Add(partAfter(nextStep, r.length))
 }
 

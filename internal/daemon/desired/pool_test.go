@@ -269,7 +269,7 @@ func TestSlowStart(t *testing.T) {
 	policy := config.Pool{Quorum: 1, SlowStart: 20 * time.Second}
 	secondCameUp := func(ago time.Duration) []member {
 		m := servers("uu")
-		m[1].risen = noon.Add(-ago)
+		m[1].upSince = noon.Add(-ago)
 		return m
 	}
 	tests := []struct {
@@ -331,7 +331,7 @@ func drawMember(t *rapid.T) member {
 	if rapid.Bool().Draw(t, "rose") {
 		secondsAgo := rapid.IntRange(-10, 100).Draw(t, "seconds ago")
 		ago := time.Duration(secondsAgo) * time.Second
-		m.risen = noon.Add(-ago)
+		m.upSince = noon.Add(-ago)
 	}
 	return m
 }
@@ -413,7 +413,7 @@ func TestRampIsBounded(t *testing.T) {
 		slowStart := rapid.Int64Range(int64(time.Second), int64(time.Hour)).Draw(t, "slow_start")
 		policy := config.Pool{Quorum: 1, SlowStart: time.Duration(slowStart)}
 		weight := rapid.IntRange(1, maxWeight).Draw(t, "weight")
-		m := []member{{weight: uint32(weight), health: healthcheck.Up, risen: noon}}
+		m := []member{{weight: uint32(weight), health: healthcheck.Up, upSince: noon}}
 		now := noon
 		last := uint32(0)
 		for range rampSteps + 1 {
@@ -480,11 +480,11 @@ func TestComputeReturnsTimeOfNextStep(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Pool.SlowStart = 20 * time.Second
 	in := Inputs{
-		Config: c,
-		Roles:  master(),
-		Health: up(configtest.Web1, configtest.Web2),
-		Now:    noon,
-		Risen:  map[string]time.Time{configtest.Web2: noon},
+		Config:  c,
+		Roles:   master(),
+		Health:  up(configtest.Web1, configtest.Web2),
+		Now:     noon,
+		UpSince: map[string]time.Time{configtest.Web2: noon},
 	}
 	got := Compute(in)
 	if w := got.Table[0].Dests; w[0].Weight != 100 || w[1].Weight != 10 {

@@ -20,13 +20,13 @@ type Probes struct {
 	ids     map[healthcheck.Target]string // maps a target, with its ID field empty, to its ID
 	Users   map[string][]string           // names of the services, or of the virtual router, by ID
 	Tracked map[string]bool               // IDs of the trackers of virtual routers
-	// Questions lists the checks that test whether real servers answer at the virtual addresses. Reached holds the IDs
-	// of these checks. The function blame decides whether their verdicts take a server out of its pool.
-	Questions []healthcheck.Target
-	Reached   map[string]bool
-	marks     map[path]uint32            // the firewall mark of each path
-	Paths     []ipvsctl.Service          // one firewall-mark service for each path
-	reals     map[listener][]checkedReal // the real servers of listeners with checks
+	// VIPProbes lists the checks that test whether real servers answer at the virtual addresses. IsVIPProbe holds the
+	// IDs of these checks. The function markFailuresAtVIP decides whether their verdicts take a server out of its pool.
+	VIPProbes  []healthcheck.Target
+	IsVIPProbe map[string]bool
+	marks      map[path]uint32            // the firewall mark of each path
+	Paths      []ipvsctl.Service          // one firewall-mark service for each path
+	reals      map[listener][]checkedReal // the real servers of listeners with checks
 }
 
 // listener is one listener of a service.
@@ -46,11 +46,11 @@ type checkedReal struct {
 // NewProbes returns the Probes of a configuration, and of the servers that are no longer in it but still drain.
 func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	p := &Probes{
-		ids:     make(map[healthcheck.Target]string),
-		Users:   make(map[string][]string),
-		Tracked: make(map[string]bool),
-		Reached: make(map[string]bool),
-		reals:   make(map[listener][]checkedReal),
+		ids:        make(map[healthcheck.Target]string),
+		Users:      make(map[string][]string),
+		Tracked:    make(map[string]bool),
+		IsVIPProbe: make(map[string]bool),
+		reals:      make(map[listener][]checkedReal),
 	}
 	nameUses := make(map[string]int)
 	p.addPaths(cfg)

@@ -54,9 +54,9 @@ func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.Add
 	if !possible {
 		return ""
 	}
-	if !p.Reached[t.ID] {
-		p.Reached[t.ID] = true
-		p.Questions = append(p.Questions, t)
+	if !p.IsVIPProbe[t.ID] {
+		p.IsVIPProbe[t.ID] = true
+		p.VIPProbes = append(p.VIPProbes, t)
 	}
 	p.addUser(t.ID, s.Name)
 	return t.ID
@@ -81,9 +81,10 @@ func Answers(v healthcheck.Verdict) healthcheck.Status {
 	return v.Status
 }
 
-// blame marks a member as down if it passes its health checks but does not answer at the virtual address. If no member
-// answers there, blame changes nothing: this node may be the cause, and the pool would be empty.
-func blame(members []member) {
+// markFailuresAtVIP marks a member as down if it passes its health checks but does not answer at the virtual address.
+// If no member answers there, markFailuresAtVIP changes nothing: this node may be the cause, and the pool would be
+// empty.
+func markFailuresAtVIP(members []member) {
 	if !slices.ContainsFunc(members, member.servesAtVIP) {
 		return
 	}
@@ -95,8 +96,8 @@ func blame(members []member) {
 	}
 }
 
-// mayBeBlamed reports whether blame would mark the i'th member if it failed at the virtual address.
-func mayBeBlamed(members []member, i int) bool {
+// vipTestCounts reports whether markFailuresAtVIP would mark the i'th member if it failed at the virtual address.
+func vipTestCounts(members []member, i int) bool {
 	return slices.ContainsFunc(members[:i], member.servesAtVIP) || slices.ContainsFunc(members[i+1:], member.servesAtVIP)
 }
 

@@ -23,10 +23,10 @@ func TestChecksAtTheVirtualAddress(t *testing.T) {
 		cfg := configtest.Pair("lvs1")
 		c.change(cfg)
 		p := NewProbes(cfg)
-		if len(p.Questions) != c.want {
-			t.Errorf("%s: %d servers are asked, want %d", name, len(p.Questions), c.want)
+		if len(p.VIPProbes) != c.want {
+			t.Errorf("%s: %d servers are asked, want %d", name, len(p.VIPProbes), c.want)
 		}
-		for _, q := range p.Questions {
+		for _, q := range p.VIPProbes {
 			if !p.Has(q.ID) || q.Address != cfg.Services[0].Listen[0] {
 				t.Errorf("%s: %+v", name, q)
 			}

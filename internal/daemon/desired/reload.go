@@ -142,18 +142,19 @@ func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []str
 	return lines
 }
 
-// Deafness is a [[vrrp]] block in which nodes with the old and the new configuration ignore each other's adverts.
-type Deafness struct {
+// AdvertMismatch is a [[vrrp]] block in which nodes with the old and the new configuration ignore each other's adverts.
+type AdvertMismatch struct {
 	Block string
 	// Steps describes how to change the HMAC mode without causing two masters. It is empty if the mode is not the only
 	// reason.
 	Steps    string
-	key      string // the configuration key that causes the deafness
+	key      string // the configuration key that causes the mismatch
 	priority uint8  // this node's new priority; zero if it does not run the block
 }
 
-// Deaf returns the blocks in which nodes with the old and the new configuration ignore each other's adverts.
-func Deaf(old, next *config.Config) (all []Deafness) {
+// AdvertMismatches returns the blocks in which nodes with the old and the new configuration ignore each other's
+// adverts.
+func AdvertMismatches(old, next *config.Config) (all []AdvertMismatch) {
 	for _, now := range next.VRRP {
 		for _, was := range old.VRRP {
 			if was.Name != now.Name {
@@ -162,7 +163,7 @@ func Deaf(old, next *config.Config) (all []Deafness) {
 			was := old.WithPassword(was)
 			now := next.WithPassword(now)
 			if key := differentAdverts(was, now); key != "" {
-				all = append(all, Deafness{
+				all = append(all, AdvertMismatch{
 					Block:    now.Name,
 					Steps:    hmacSteps(was, now),
 					key:      key,
@@ -177,10 +178,10 @@ func Deaf(old, next *config.Config) (all []Deafness) {
 // Splits returns an error for each [[vrrp]] block that would have a second master at once if only this node applied a
 // new configuration.
 func Splits(old, next *config.Config, others map[string]Others) (wrong config.Diagnostics) {
-	for _, deaf := range Deaf(old, next) {
-		o := others[deaf.Block]
+	for _, mismatch := range AdvertMismatches(old, next) {
+		o := others[mismatch.Block]
 		begunElsewhere := len(o.Behind) < len(o.Able) // then the other nodes have to follow
-		if deaf.priority == 0 || len(o.Rivals) == 0 || begunElsewhere {
+		if mismatch.priority == 0 || len(o.Rivals) == 0 || begunElsewhere {
 			continue
 		}
 		rivals := strings.Join(o.Rivals, " and ")
@@ -190,15 +191,15 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 		}
 		inMaintenance := fmt.Sprintf("on %s, run haldir maintenance on; run haldir reload on %s, then on %[1]s; "+
 			"on %[1]s, run haldir maintenance off", backup, master)
-		remedy := cmp.Or(deaf.Steps, inMaintenance)
+		remedy := cmp.Or(mismatch.Steps, inMaintenance)
 		text := fmt.Sprintf("%s and %s would both be master until both have the new %s (remedy: %s)",
-			next.Node, rivals, deaf.key, remedy)
-		wrong = append(wrong, next.AboutVRRP(deaf.Block, text, ""))
+			next.Node, rivals, mismatch.key, remedy)
+		wrong = append(wrong, next.AboutVRRP(mismatch.Block, text, ""))
 	}
 	return wrong
 }
 
-// hmacSteps returns Deafness.Steps.
+// hmacSteps returns AdvertMismatch.Steps.
 func hmacSteps(old, next config.VRRP) string {
 	withOldMode := next
 	withOldMode.HMAC = old.HMAC

@@ -219,7 +219,7 @@ func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 			b := configtest.Pair("lvs1")
 			a.VRRP[0].HMAC = string(old)
 			b.VRRP[0].HMAC = string(next)
-			deaf := Deaf(a, b)
+			deaf := AdvertMismatches(a, b)
 			isDeaf := len(deaf) > 0
 			distance := max(i-k, k-i)
 			skips := distance > 1
@@ -235,7 +235,7 @@ func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 				t.Errorf("from %q to %q: %q, want %q", old, next, steps, want)
 			}
 			b.VRRP[0].RouterID++
-			if deaf := Deaf(a, b); len(deaf) != 1 || deaf[0].Steps != "" {
+			if deaf := AdvertMismatches(a, b); len(deaf) != 1 || deaf[0].Steps != "" {
 				t.Errorf("from %q to %q with another router ID: %+v, want no steps, which would not help",
 					old, next, deaf)
 			}

@@ -45,7 +45,7 @@ func (p *Probes) AdoptPool(
 // ResumeSlowStarts continues the slow starts of a previous director process. It finds the real servers that have less
 // than their full weight in the kernel. The result maps their targets to the time when they came up.
 func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
-	risen := make(map[string]time.Time)
+	upSince := make(map[string]time.Time)
 	for listen, s := range config.Listeners(in.Config.Services) {
 		s := s.At(listen)
 		service, loaded := live.Find(ServiceKey(s, listen))
@@ -59,7 +59,7 @@ func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 			if dest == nil || pool[i].mode != serving {
 				continue
 			}
-			full := ramp.entry(pool[i], in.Now).Weight // in.Risen is still empty, so this is the full weight
+			full := ramp.entry(pool[i], in.Now).Weight // in.UpSince is still empty, so this is the full weight
 			inSlowStart := dest.Weight > 0 && dest.Weight < full
 			if !inSlowStart {
 				continue
@@ -67,12 +67,12 @@ func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 			age := ramp.age(dest.Weight, full)
 			for _, t := range in.Probes.TargetsOf(s, real, listen) {
 				if v, known := KnownVerdict(t, in.Health); known && v.Status == healthcheck.Up {
-					risen[t.ID] = in.Now.Add(-age)
+					upSince[t.ID] = in.Now.Add(-age)
 				}
 			}
 		}
 	}
-	return risen
+	return upSince
 }
 
 // FindDest returns a destination of a service, or nil.

@@ -64,10 +64,10 @@ type Role struct {
 	// MasterSince is when the router became master. A handover without a successor does not
 	// interrupt a mastership. Zero if the router is not master.
 	MasterSince time.Time
-	// Led is how long the router was master immediately before this role. A fault in between is ignored if it was
-	// short, or if the host kept the addresses during it. Led is zero if the router was not master. If Led is set, the
-	// new master announces the addresses again.
-	Led time.Duration
+	// WasMasterFor is how long the router was master immediately before this role. A fault in between is ignored if it
+	// was short, or if the host kept the addresses during it. WasMasterFor is zero if the router was not master. If
+	// WasMasterFor is set, the new master announces the addresses again.
+	WasMasterFor time.Duration
 	// DecidedBy is when Decided becomes true even if no master was heard; see ElectionEnd. It is zero if Decided is
 	// set.
 	DecidedBy time.Time
@@ -144,8 +144,8 @@ type RoleEvent struct {
 	Asked bool
 	// Reports is true if another node reports whether it has taken the addresses from the cloud.
 	Reports bool
-	// Adding is true while another node reports that it is still adding its addresses.
-	Adding bool
+	// AddingAddresses is true while another node reports that it is still adding its addresses.
+	AddingAddresses bool
 	// Units is true until the units that run only on the master have stopped here.
 	Units bool
 	// LinkUp is true when the link of the router works again.
@@ -172,7 +172,7 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.Release = r.releaseAfter(v, e.Announced, now)
 	}
 
-	if e.Adding && r.Release.awaitsAnnouncement() && !r.AwaitsUnits() {
+	if e.AddingAddresses && r.Release.awaitsAnnouncement() && !r.AwaitsUnits() {
 		nextLook := Earlier(now.Add(AddReport), r.Release.Began.Add(AddTimeout))
 		r.Release.Ends = Later(r.Release.Ends, nextLook)
 	}
@@ -238,16 +238,16 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	}
 
 	shortLived := t.At.Sub(r.Since) < shortFault
-	faultIgnored := shortLived || r.Release.Pending // see Role.Led
+	faultIgnored := shortLived || r.Release.Pending // see Role.WasMasterFor
 	switch {
 	case t.To.Holds() && r.State.Holds():
 		next.MasterSince = r.MasterSince
 	case t.To.Holds():
 		next.MasterSince = next.Since
 	case r.State.Holds():
-		next.Led = t.At.Sub(r.MasterSince)
+		next.WasMasterFor = t.At.Sub(r.MasterSince)
 	case r.State == vrrp.Init && faultIgnored:
-		next.Led = r.Led
+		next.WasMasterFor = r.WasMasterFor
 	}
 
 	if r.givesWay() {

@@ -211,7 +211,7 @@ func TestMastershipContinues(t *testing.T) {
 		since := start.Add(step.since)
 		epoch := start.Add(step.epoch)
 		timesMatch := role.Since.Equal(since) && role.Epoch.Equal(epoch) && role.MasterSince.Equal(masterSince)
-		if !timesMatch || role.Led != step.led {
+		if !timesMatch || role.WasMasterFor != step.led {
 			t.Errorf("after %q: %+v, want %+v", step.reason, role, step)
 		}
 		now = now.Add(time.Second)
@@ -222,7 +222,7 @@ func TestMastershipContinues(t *testing.T) {
 }
 
 // If the host still had the addresses when the link came up, other hosts may send to it. The new master learns from
-// Led that it has to announce them again.
+// WasMasterFor that it has to announce them again.
 func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 	v := &configtest.Pair("lvs1").VRRP[0]
 	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -243,8 +243,8 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 			reported := &vrrp.Transition{From: step.from, To: step.to, Reason: step.reason, At: now}
 			role = role.Next(v, RoleEvent{Transition: reported, Held: true, Units: units}, now)
 		}
-		if role.Led != want {
-			t.Errorf("units that stop: %v: the mastership lasted %v, want %v", units, role.Led, want)
+		if role.WasMasterFor != want {
+			t.Errorf("units that stop: %v: the mastership lasted %v, want %v", units, role.WasMasterFor, want)
 		}
 	}
 }
@@ -285,7 +285,7 @@ func TestAddressesStayWhileTheSuccessorAddsThem(t *testing.T) {
 		role := Role{State: vrrp.Master}.Next(v, RoleEvent{Transition: handover, Held: true}, now)
 		for role.Holds() {
 			now = role.Due()
-			role = role.Next(v, RoleEvent{Adding: now.Sub(start) < adds}, now)
+			role = role.Next(v, RoleEvent{AddingAddresses: now.Sub(start) < adds}, now)
 		}
 		if kept := now.Sub(start); kept != want {
 			t.Errorf("the successor adds for %v: the addresses stay for %v, want %v", adds, kept, want)

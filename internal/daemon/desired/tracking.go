@@ -58,7 +58,7 @@ func EffectivePriorities(
 		for _, t := range c.Trackers(v) {
 			factors = append(factors, ts.Factor(c, v, t))
 		}
-		out[v.Name] = track.Judge(v.Priority, factors, before[v.Name], ts.Late)
+		out[v.Name] = track.Effective(v.Priority, factors, before[v.Name], ts.Late)
 	}
 	return out
 }
@@ -87,7 +87,7 @@ func (ts TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker
 		f.NeverUp = false
 		f.LastResort = false
 		serverAnswers := last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0
-		f.Follows = f.Status == track.Down && serverAnswers
+		f.NotLeader = f.Status == track.Down && serverAnswers
 	}
 	return f
 }

@@ -234,7 +234,7 @@ func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 		c := configtest.Pair("lvs1")
 		c.VRRP[0].Track = test.trackers
 		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
-		if got.Servers.Exists() != test.unserved || got.Priority != 90 {
+		if got.DownServers.Exists() != test.unserved || got.Priority != 90 {
 			t.Errorf("with %v: %+v", test.trackers, got)
 		}
 	}
@@ -254,7 +254,7 @@ func TestMisdirectedTrackerShowsNoOutage(t *testing.T) {
 		Misdirected: map[string]bool{proxy.Target(): true},
 	}
 	got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
-	if got.Servers.Exists() || got.Why != "proxy finds no server at its address" {
+	if got.DownServers.Exists() || got.Why != "proxy finds no server at its address" {
 		t.Errorf("%+v", got)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // adding finds out whether the host is slow to follow a takeover. The previous master then keeps the addresses.
 type adding struct {
-	slow       bool      // see peermsg.Message.Adding
+	slow       bool      // see peermsg.Message.AddingAddresses
 	began      time.Time // of the last takeover
 	generation uint64    // the first desired state that includes it
 	due        time.Time // when to look again; zero once the host has followed
@@ -41,5 +41,5 @@ func (d *Director) watchAdding(now time.Time) {
 
 // otherIsAdding reports whether another node is slow to follow its takeover.
 func otherIsAdding(v nodeview.View) bool {
-	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool { return p.Adding && !p.Silent(v.Now) })
+	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool { return p.AddingAddresses && !p.Silent(v.Now) })
 }

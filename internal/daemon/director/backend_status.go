@@ -46,9 +46,9 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.Different = partners.Different
 	keyProblem := cmp.Or(v.KeyProblem, partners.KeyProblem)
 	v.KeyProblem = b.withCredentialNote(keyProblem)
-	v.Standing = d.env.Problems.List()
+	v.OpenProblems = d.env.Problems.List()
 	if err := d.files.state.Stuck(); err != nil {
-		v.Standing = append(v.Standing, err.Error())
+		v.OpenProblems = append(v.OpenProblems, err.Error())
 	}
 	if v.Config.NamedByHost {
 		v.HostName, _ = load.ShortHostname() // without it, a different name is not reported

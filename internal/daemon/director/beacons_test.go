@@ -49,7 +49,7 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 		defer n.end()
 		message := peermsg.Message{
 			Node:    "lvs2",
-			Run:     "x",
+			RunID:   "x",
 			Routers: []peermsg.Router{{Name: "edge", State: "backup"}},
 		}
 		wantNoBeacons := func(when string) {
@@ -128,7 +128,7 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
 		edge := peermsg.Router{Name: "edge", State: "backup"}
-		link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peermsg.Router{edge}})
+		link.hear(t, peermsg.Message{Node: "lvs2", RunID: "x", Seq: 1, Routers: []peermsg.Router{edge}})
 		settle(time.Minute)
 		tests := []struct {
 			from    string
@@ -161,7 +161,7 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
 		edge := peermsg.Router{Name: "edge", State: "backup"}
-		link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peermsg.Router{edge}})
+		link.hear(t, peermsg.Message{Node: "lvs2", RunID: "x", Seq: 1, Routers: []peermsg.Router{edge}})
 		settle(time.Minute)
 		for i := range 3 * maxSenders {
 			forger := fmt.Sprint("198.51.100.", i+1)

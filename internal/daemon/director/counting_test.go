@@ -25,8 +25,8 @@ func TestMessageHasConnectionCounts(t *testing.T) {
 		if got == nil {
 			t.Fatal("the message to the others has no count")
 		}
-		if got.Ago < 0 || got.Ago > peertable.CountInterval.Milliseconds() {
-			t.Errorf("the count is %d ms old, want 0 to %v", got.Ago, peertable.CountInterval)
+		if got.AgeMS < 0 || got.AgeMS > peertable.CountInterval.Milliseconds() {
+			t.Errorf("the count is %d ms old, want 0 to %v", got.AgeMS, peertable.CountInterval)
 		}
 		if got.Own != 1 || got.Learned != 2 || got.More {
 			t.Errorf("the message to the others has %+v, want 1 own and 2 learned connections", got)

@@ -318,7 +318,7 @@ func (d *Director) view(now time.Time) nodeview.View {
 	v.Priorities = d.tracking.priorities
 	v.Decisions = d.elections.Decisions
 	v.Pools = d.host.desired.Pools
-	v.Heard, v.Peers = d.peerTable.Peers(now)
+	v.AllPeers, v.Peers = d.peerTable.Peers(now)
 	v.Masters = d.peerTable.Masters()
 	v.Offers = d.offers.Blocks
 	return v

@@ -60,7 +60,7 @@ func (d *Director) beginStop(reason string) {
 	d.Log.Log(d.env.Background, level, "stopping", "node", d.index.Config.Node, "cause", reason)
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
 	v := d.view(time.Now())
-	snapshot := handover.Snapshot{View: v, Inputs: d.eligibilityInputs(v).Believing()}
+	snapshot := handover.Snapshot{View: v, Inputs: d.eligibilityInputs(v).TrustedOnly()}
 	d.handover.WarnOfLosses(snapshot, v.Routers)
 
 	d.reloader.Stop()

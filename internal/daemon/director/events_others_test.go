@@ -58,7 +58,7 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		}
 
 		settle(5 * time.Second)
-		if m := p.nodes["lvs1"].lastMessage(); m.Tells != 0 || m.Events != nil {
+		if m := p.nodes["lvs1"].lastMessage(); m.EventsCoveredMS != 0 || m.Events != nil {
 			t.Errorf("lvs2 still sends %+v, although no node requests events", m)
 		}
 		p.kill("lvs2")

@@ -23,7 +23,7 @@ import (
 type health struct {
 	probes   *desired.Probes // nil before the first desired state
 	verdicts map[string]healthcheck.Verdict
-	risen    map[string]time.Time // when this director saw the target come up
+	upSince  map[string]time.Time // when this director saw the target come up
 	numbers  map[string]int       // the last number that a check has read
 	changes  uint64               // the number of changed verdicts so far
 
@@ -36,7 +36,7 @@ type health struct {
 func newHealth() health {
 	return health{
 		verdicts: make(map[string]healthcheck.Verdict),
-		risen:    make(map[string]time.Time),
+		upSince:  make(map[string]time.Time),
 		numbers:  make(map[string]int),
 	}
 }
@@ -62,14 +62,14 @@ func (h *health) configure(
 			h.recordNumber(v)
 		}
 	}
-	for _, t := range h.probes.Questions {
+	for _, t := range h.probes.VIPProbes {
 		if v, ok := h.verdicts[t.ID]; ok {
 			known[t.ID] = v
 		}
 	}
 	h.verdicts = known
 	maps.DeleteFunc(h.numbers, func(id string, _ int) bool { return !h.probes.Has(id) })
-	maps.DeleteFunc(h.risen, func(id string, _ time.Time) bool { return !h.probes.Has(id) })
+	maps.DeleteFunc(h.upSince, func(id string, _ time.Time) bool { return !h.probes.Has(id) })
 }
 
 // adopt derives verdicts for the real servers that are in the kernel, and continues their slow starts. A director calls
@@ -86,7 +86,7 @@ func (h *health) adopt(
 		Probes:    probes,
 		Now:       now,
 	}
-	h.risen = in.ResumeSlowStarts(live)
+	h.upSince = in.ResumeSlowStarts(live)
 }
 
 // recordNumber stores the number that a check has read. It reports whether the number has changed.
@@ -116,7 +116,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 	h.verdicts[v.ID] = v
 	cameUp := before.Status != healthcheck.Up && v.Status == healthcheck.Up
 	if cameUp {
-		h.risen[v.ID] = v.Since
+		h.upSince[v.ID] = v.Since
 	}
 	if before.Status == v.Status && before.Share == v.Share && before.Silent == v.Silent {
 		wasFollower := before.Reason == healthcheck.ReasonNotLeader
@@ -128,7 +128,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 	from := cmp.Or(before.Status, healthcheck.Unknown)
 	to := cmp.Or(v.Status, healthcheck.Unknown)
 	// A check at the virtual address is worth an event only when it fails or recovers.
-	atVIP := h.probes.Reached[v.ID]
+	atVIP := h.probes.IsVIPProbe[v.ID]
 	failsOrRecovers := to == healthcheck.Down || from == healthcheck.Down
 	worthEvent := !atVIP || failsOrRecovers
 	if from != to && worthEvent {
@@ -164,7 +164,7 @@ func (d *Director) syncChecker() {
 	d.checker.sent = probes
 	d.checker.timeouts = timeouts
 	targets := checker.Targets{
-		Targets:  slices.Concat(probes.Targets, probes.Questions),
+		Targets:  slices.Concat(probes.Targets, probes.VIPProbes),
 		Known:    d.health.verdicts,
 		Trackers: probes.Tracked,
 	}

@@ -65,7 +65,7 @@ func (d *Director) syncHooks(v nodeview.View, derived bool) {
 	}
 	work := d.hooks.Advance(v, in)
 	for _, e := range work.Removed {
-		notifier.Tell(e, nil)
+		notifier.Enqueue(e, nil)
 	}
 	if work.Hooks != nil {
 		notifier.Set(work.Hooks)
@@ -78,7 +78,7 @@ func (d *Director) syncHooks(v nodeview.View, derived bool) {
 		case notify.Master, notify.Backup, notify.Offered:
 			ready = func(ctx context.Context) { d.awaitSettled(ctx, e.Subject) }
 		}
-		notifier.Tell(e, ready)
+		notifier.Enqueue(e, ready)
 	}
 }
 

@@ -47,7 +47,7 @@ func (d *Director) deriveState(now time.Time) {
 		Config:    c,
 		Roles:     d.roles.byName,
 		Health:    d.health.verdicts,
-		Risen:     d.health.risen,
+		UpSince:   d.health.upSince,
 		Pools:     h.desired.Pools,
 		Probes:    d.health.probes,
 		Completed: d.clients.report.Completed(),

@@ -56,7 +56,7 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		if got := link.sendCount(); got != 1 {
 			t.Fatalf("it sent its state %d times at its start, want once", got)
 		}
-		other := peermsg.Message{Node: "lvs2", Run: "first", Seq: 1}
+		other := peermsg.Message{Node: "lvs2", RunID: "first", Seq: 1}
 		steps := []struct {
 			what          string
 			changeMessage func()
@@ -65,12 +65,12 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			{"a newcomer", func() {}, 2},
 			{"one that is known", func() { other.Seq++ }, 2},
 			{"another run of it", func() {
-				other.Run = "second"
+				other.RunID = "second"
 				other.Seq = 1
 			}, 3},
 			{"an address of its own", func() {
 				other.Seq = 2
-				other.Serves = []netip.Addr{netip.MustParseAddr("2001:db8::2")}
+				other.RealServerAddrs = []netip.Addr{netip.MustParseAddr("2001:db8::2")}
 			}, 4},
 			{"the same address", func() { other.Seq++ }, 4},
 		}
@@ -95,7 +95,7 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			inbox.Hear(time.Now(), peermsg.Datagram{Payload: payload})
 		}
 		got := inbox.Peers(time.Now())
-		if len(got) != 1 || !slices.Equal(got[0].Serves, []netip.Addr{six}) {
+		if len(got) != 1 || !slices.Equal(got[0].RealServerAddrs, []netip.Addr{six}) {
 			t.Errorf("it sent %+v, want the server address %s", got, six)
 		}
 	})

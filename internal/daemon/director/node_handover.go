@@ -24,7 +24,7 @@ func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err er
 		v := d.view(time.Now()).Clone()
 		s = handover.Snapshot{
 			View:      v,
-			Inputs:    d.eligibilityInputs(v).Believing(),
+			Inputs:    d.eligibilityInputs(v).TrustedOnly(),
 			Resources: d.resources.Reports(),
 			Lingers:   d.lingers.State,
 			Announced: make(map[string]time.Time),
@@ -65,14 +65,14 @@ func (n handoverNode) Reclaim(ctx context.Context, routers []string) error {
 	return n.request(ctx, speaker.KindReclaim, routers, record)
 }
 
-func (n handoverNode) Insist(ctx context.Context, routers []string) (relent func(), err error) {
+func (n handoverNode) ForcePreemption(ctx context.Context, routers []string) (undo func(), err error) {
 	d := n.d
 	set := func(routers []string) { d.elections.TakeBack(routers, time.Now()) }
-	relent = func() {
+	undo = func() {
 		d.doUnlessEnded(func() { set(nil) })
 	}
 	err = d.do(ctx, func() { set(routers) })
-	return relent, err
+	return undo, err
 }
 
 // request records a request with the function record, and passes it on to the speaker.

@@ -54,7 +54,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	}
 	err = d.doUnlessStopping(ctx, func() error {
 		v := d.view(time.Now()).Clone()
-		p.Inputs = d.eligibilityInputs(v).Believing()
+		p.Inputs = d.eligibilityInputs(v).TrustedOnly()
 		return nil
 	})
 	return p, err
@@ -79,7 +79,7 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		removed := d.health.probes.Removed(d.host.desired.Table, effectiveBefore, effectiveAfter, d.roles.byName, now)
 		d.drains.removed = slices.Concat(d.drains.removed, removed)
 		if next.Differs() {
-			dropped = d.overrides.Reconfigure(d.view(now), next.Back)
+			dropped = d.overrides.Reconfigure(d.view(now), next.IsRollback)
 		}
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, index.Config)

@@ -370,7 +370,7 @@ func (n *testNode) onLoop(f func()) {
 func (n *testNode) lastMessage() (m peermsg.Message) {
 	n.t.Helper()
 	n.onLoop(func() {
-		heard := n.director.view(time.Now()).Heard
+		heard := n.director.view(time.Now()).AllPeers
 		m = heard[0].Message
 	})
 	return m

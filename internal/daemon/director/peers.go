@@ -35,11 +35,11 @@ var errPortTaken = fmt.Errorf("another program has UDP port %d", peermsg.Port)
 // peers connects the table of the other directors to the network.
 type peers struct {
 	*peertable.Table
-	verdict    peertable.VerdictWatch // detects lasting changes of the verdict on the pair
-	lastChange time.Time              // when it found the last one
-	since      time.Time              // when this director began to listen to the others
-	count      peertable.Count        // the last result of countConnections
-	received   chan peermsg.Datagram  // the datagrams that the loop has not handled yet
+	verdict    peertable.Watch       // detects lasting changes of the verdict on the pair
+	lastChange time.Time             // when it found the last one
+	since      time.Time             // when this director began to listen to the others
+	count      peertable.Count       // the last result of countConnections
+	received   chan peermsg.Datagram // the datagrams that the loop has not handled yet
 }
 
 func (p *peers) init(x *nodeview.Index, log *slog.Logger) {
@@ -89,23 +89,23 @@ func (d *Director) syncPeers(v nodeview.View) {
 
 	facts := d.hostFacts(v)
 	datagrams := d.peerTable.Publish(v, &peertable.Own{
-		Release:   d.Release,
-		Probes:    d.health.probes,
-		Health:    d.health.verdicts,
-		Claims:    d.roles.claims,
-		Overrides: d.overrides.Active(),
-		Present:   facts.outcome.Addresses.Present,
-		Firewall:  d.speaker.firewallDrops(),
-		Count:     d.peerTable.count,
-		Insists:   d.elections.TakesBack(),
-		Adding:    d.adding.slow,
-		Examined:  facts.examined(),
-		Lacking:   d.currentLacks(v),
-		Moves:     d.resources.Moves(),
-		Units:     d.resources.Units(v),
-		Clients:   d.clients.findings,
-		Ports:     d.clients.ports,
-		Lingers:   d.lingers.Report,
+		Release:         d.Release,
+		Probes:          d.health.probes,
+		Health:          d.health.verdicts,
+		Claims:          d.roles.claims,
+		Overrides:       d.overrides.Active(),
+		Present:         facts.outcome.Addresses.Present,
+		Firewall:        d.speaker.firewallDrops(),
+		Count:           d.peerTable.count,
+		FailingBack:     d.elections.TakesBack(),
+		AddingAddresses: d.adding.slow,
+		Examined:        facts.examined(),
+		Lacking:         d.currentLacks(v),
+		CloudMoves:      d.resources.CloudMoves(),
+		Units:           d.resources.Units(v),
+		Clients:         d.clients.findings,
+		Ports:           d.clients.ports,
+		Lingers:         d.lingers.Report,
 
 		ConntrackFull: d.host.conntrack.Full,
 		Events: func(since time.Time) []journal.Event {
@@ -138,14 +138,14 @@ func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
 		Roles:        v.Roles,
 		Priorities:   v.Priorities,
 		Maintenance:  v.Maintenance,
-		Peers:        v.Heard,
+		Peers:        v.AllPeers,
 		Masters:      v.Masters,
 		Pools:        v.Pools,
 		OtherMasters: d.splitBrain.Report(),
 		Offers:       v.Offers,
 		Firewall:     d.speaker.firewallDrops(),
 		Lacking:      d.currentLacks(v),
-		Moves:        d.resources.Moves(),
+		CloudMoves:   d.resources.CloudMoves(),
 		Ports:        d.clients.ports,
 		Clients:      d.clients.derive(v, &d.health),
 	}
@@ -156,7 +156,7 @@ func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
 	_, copyKey := d.peerTable.OtherKey(v.Now)
 	p.CopyKey = d.backend.withCredentialNote(copyKey)
 	if last := d.speaker.last; onlyAdvertsShowMaster(v) && v.Now.Sub(last.At) < speakerStateLifetime {
-		p.Hear(last.Routers, 0) // as of that report, which is renewed every second
+		p.HearAdverts(last.Routers, 0) // as of that report, which is renewed every second
 	}
 
 	lacksLink := func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }
@@ -165,7 +165,7 @@ func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
 		p.Interfaces = slices.DeleteFunc(names, func(name string) bool { return name == "lo" })
 	}
 	applied := d.host.applier.Outcome()
-	p.Lacks = func(block config.VRRP) netip.Addr {
+	p.MissingAddress = func(block config.VRRP) netip.Addr {
 		for _, f := range applied.Addresses.Failed {
 			if slices.Contains(block.Addresses, f.Address.Prefix) {
 				return f.Address.Prefix.Addr()

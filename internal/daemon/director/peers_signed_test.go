@@ -54,7 +54,7 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 			for i := range 20 { // more runs than an inbox keeps
 				datagrams, err := peermsg.Encode(peermsg.Message{
 					Node:    "lvs2",
-					Run:     string(rune('a' + i)),
+					RunID:   string(rune('a' + i)),
 					Seq:     1,
 					Routers: []peermsg.Router{{Name: "edge", State: "backup", Priority: 254, Units: peermsg.Wanted}},
 				})

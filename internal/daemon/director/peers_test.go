@@ -87,7 +87,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	if m.Node != "lvs1" || m.Release != "v1" {
 		t.Errorf("message %+v, want that of lvs1 with release v1", m)
 	}
-	if m.Config != configtest.Pair("lvs1").Digest() || m.Targets != 2 {
+	if m.ConfigDigest != configtest.Pair("lvs1").Digest() || m.Targets != 2 {
 		t.Errorf("message %+v, want lvs1's with its configuration", m)
 	}
 	if len(m.Routers) != 1 || m.Routers[0].State != vrrpstate.Master {
@@ -97,9 +97,9 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	if len(m.NotUp) != 1 || m.NotUp[0] != notUp {
 		t.Errorf("not up %+v, want only %+v", m.NotUp, notUp)
 	}
-	announced := peermsg.Heard{Address: vip, MAC: "02:00:00:00:00:09", Ago: 5000}
-	if len(m.Heard) != 1 || m.Heard[0] != announced {
-		t.Errorf("heard %+v, want only %+v", m.Heard, announced)
+	announced := peermsg.Announcement{Address: vip, MAC: "02:00:00:00:00:09", AgeMS: 5000}
+	if len(m.Announcements) != 1 || m.Announcements[0] != announced {
+		t.Errorf("heard %+v, want only %+v", m.Announcements, announced)
 	}
 	if len(link.paths) != 1 || link.paths[0].Interface != "eth0" || link.paths[0].Peers != nil {
 		t.Errorf("paths %+v, want multicast on eth0", link.paths)
@@ -179,7 +179,7 @@ func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
 		})
 		defer n.end()
 		settle(election)
-		serves := func() []netip.Addr { return link.message().Serves }
+		serves := func() []netip.Addr { return link.message().RealServerAddrs }
 		if got := serves(); len(got) != 1 || got[0] != netip.MustParseAddr("192.0.2.12") {
 			t.Errorf("its message to the others has the servers %v, want only its real address", got)
 		}

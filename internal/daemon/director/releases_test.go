@@ -231,7 +231,7 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 		testenv.Must(t, err)
 		probes := desired.NewProbes(c)
 		for _, recorded := range recordedMessages(t, folder) {
-			recorded.Alike = nil // Encode derives the groups from the routers
+			recorded.RouterGroups = nil // Encode derives the groups from the routers
 			for i, r := range recorded.Routers {
 				// The decoder has turned the recorded texts into hindrances. These must yield the same texts again.
 				examined := r.LackText != ""
@@ -254,8 +254,8 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 				datagram = bytes.ReplaceAll(datagram, longest, fiftyYears)
 				testenv.Contains(t, ours[i], datagram)
 			}
-			if recorded.Config != c.Digest() {
-				t.Errorf("the digest of the configuration is %s, want %s", c.Digest(), recorded.Config)
+			if recorded.ConfigDigest != c.Digest() {
+				t.Errorf("the digest of the configuration is %s, want %s", c.Digest(), recorded.ConfigDigest)
 			}
 			for _, check := range recorded.NotUp {
 				if !probes.Has(check.ID) {

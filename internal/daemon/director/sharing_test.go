@@ -359,11 +359,11 @@ func TestStrangerChangesNothing(t *testing.T) {
 		defer p.end()
 		stranger := netip.MustParseAddr("192.0.2.66")
 		forged, err := peermsg.Encode(peermsg.Message{
-			Node:      "lvs2",
-			Run:       "x",
-			Seq:       1,
-			Config:    "another",
-			Overrides: []peermsg.Override{{Service: "web", Real: "192.0.2.12", What: "disable"}},
+			Node:         "lvs2",
+			RunID:        "x",
+			Seq:          1,
+			ConfigDigest: "another",
+			Overrides:    []peermsg.Override{{Service: "web", Real: "192.0.2.12", What: "disable"}},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -32,9 +32,9 @@ type speakerLink struct {
 	numbers  advertNumbers
 	blocked  map[string]vrrp.Blocked // which adverts this host's firewall drops, by router
 
-	sent      *speakerSettings           // nil while the speaker lacks its configuration
-	standings map[string]policy.Standing // the standings that were last sent, by router
-	resume    map[string]vrrp.Resume     // the roles that a new speaker has to continue
+	sent   *speakerSettings                 // nil while the speaker lacks its configuration
+	params map[string]policy.ElectionParams // the election parameters that were last sent, by router
+	resume map[string]vrrp.Resume           // the roles that a new speaker has to continue
 	// configAckID is the ID of the status request that was sent right after the last configuration. An answer with
 	// this ID or a higher one shows that the speaker has received that configuration.
 	configAckID uint64
@@ -77,17 +77,17 @@ func (d *Director) speakerSettings(v nodeview.View) (next speakerSettings, neede
 	return next, keysChanged
 }
 
-// routersFor returns the virtual routers of this node with their present standings, but without the keys.
+// routersFor returns the virtual routers of this node with their present election parameters, but without the keys.
 func routersFor(v nodeview.View) []vrrp.RouterConfig {
 	routers := slices.Clone(v.Own)
 	for i := range routers {
 		r := &routers[i]
-		v.Decisions[r.Name].Standing.Apply(r)
+		v.Decisions[r.Name].Params.Apply(r)
 	}
 	return routers
 }
 
-// syncSpeaker tells the speaker what has changed: links, then its configuration or single standings, and at last the
+// syncSpeaker tells the speaker what has changed: links, then its configuration or single routers, and at last the
 // stop.
 func (d *Director) syncSpeaker(v nodeview.View) {
 	s := &d.speaker
@@ -106,13 +106,13 @@ func (d *Director) syncSpeaker(v nodeview.View) {
 
 	for i := range v.Own {
 		name := v.Own[i].Name
-		if standing := v.Decisions[name].Standing; standing != s.standings[name] {
-			s.standings[name] = standing
+		if params := v.Decisions[name].Params; params != s.params[name] {
+			s.params[name] = params
 			send(d.Speaker, d.Log, speaker.KindStanding, name, speaker.Standing{
 				Router:     name,
-				Priority:   standing.Priority,
-				Ineligible: standing.Ineligible,
-				Preemption: new(standing.Preemption),
+				Priority:   params.Priority,
+				Ineligible: params.Ineligible,
+				Preemption: new(params.Preemption),
 			})
 		}
 	}
@@ -131,12 +131,12 @@ func (d *Director) syncSpeaker(v nodeview.View) {
 func (d *Director) configureSpeaker(v nodeview.View, settings speakerSettings, down []string) {
 	s := &d.speaker
 	routers := routersFor(v)
-	s.standings = make(map[string]policy.Standing, len(routers))
+	s.params = make(map[string]policy.ElectionParams, len(routers))
 	for i, r := range routers {
 		if r.HMAC != nil {
 			routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
 		}
-		s.standings[r.Name] = v.Decisions[r.Name].Standing
+		s.params[r.Name] = v.Decisions[r.Name].Params
 	}
 	for name, resume := range s.resume {
 		resume.Waited = d.elections.Waited(name, v.Now)

@@ -208,9 +208,9 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 				}
 				message := peermsg.Message{
 					Node:    c.node,
-					Run:     "x",
+					RunID:   "x",
 					Seq:     1,
-					Routers: []peermsg.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}},
+					Routers: []peermsg.Router{{Name: "edge", State: "master", StateAgeMS: c.masterFor.Milliseconds()}},
 				}
 				link.hear(t, message)
 				message.Seq++

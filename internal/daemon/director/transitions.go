@@ -97,7 +97,7 @@ func (d *Director) adopt(s speaker.State) {
 		priorities[r.Name] = track.EffectivePriority{
 			Priority:   r.Priority,
 			LastResort: r.Priority == track.LastResort,
-			Follows:    r.Ineligible == vrrp.ReasonNotLeader,
+			NotLeader:  r.Ineligible == vrrp.ReasonNotLeader,
 			Eligible:   r.Ineligible == "",
 		}
 	}

@@ -42,7 +42,7 @@ func TestForgedMessageExpires(t *testing.T) {
 			t.Fatal("a real server that is up gets nothing")
 		}
 		server := c.Services[0].Real[0].Address
-		link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{server}})
+		link.hear(t, peermsg.Message{Node: "lvs2", RunID: "x", Seq: 1, RealServerAddrs: []netip.Addr{server}})
 		settle(5 * time.Second)
 		if weight() != 0 {
 			t.Error("the other node is a real server, has the table too, and gets new connections")
@@ -66,7 +66,7 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		hear := func(from, run string, seq uint64, edge peermsg.Router) {
 			link.hearFrom(t, from, peermsg.Message{
 				Node:    "lvs2",
-				Run:     run,
+				RunID:   run,
 				Seq:     seq,
 				Routers: []peermsg.Router{edge},
 			})
@@ -109,7 +109,9 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		var latest netip.Addr
 		for i := range 100 * seconds {
 			latest = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-			link.hear(t, peermsg.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{latest}})
+			link.hear(t, peermsg.Message{
+				Node: "lvs2", RunID: "x", Seq: uint64(i + 1), RealServerAddrs: []netip.Addr{latest},
+			})
 			settle(10 * time.Millisecond)
 		}
 		most := (seconds + 1) * (maxReplies + 1) // the replies and the periodic message of each second that has begun

@@ -21,7 +21,7 @@ func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns
 		n.host.Did()
 		message := peermsg.Message{
 			Node:    "lvs2",
-			Run:     "x",
+			RunID:   "x",
 			Seq:     1,
 			Routers: []peermsg.Router{{Name: "edge", State: "backup"}},
 		}

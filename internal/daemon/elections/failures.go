@@ -28,7 +28,7 @@ func (f *failures) record(v nodeview.View, reports map[string][]peermsg.Router) 
 					continue
 				}
 				put(&f.present, target, true)
-				if vrrpstate.Holds(r.State) || r.Led > 0 {
+				if vrrpstate.Holds(r.State) || r.WasMasterMS > 0 {
 					put(&f.withClients, target, v.Now)
 				}
 			}
@@ -39,8 +39,8 @@ func (f *failures) record(v nodeview.View, reports map[string][]peermsg.Router) 
 // fails reports whether a tracker is down in a report, or would be without its patience. A failure without names, as
 // from release 0.7.0, counts for each tracker.
 func fails(tracker string, r peermsg.Router) bool {
-	nameless := r.Trackers == peermsg.Failing && r.Down.First() == ""
-	return nameless || r.Down.Has(tracker) || r.Slow.Has(tracker)
+	nameless := r.Trackers == peermsg.Failing && r.DownTrackers.First() == ""
+	return nameless || r.DownTrackers.Has(tracker) || r.SlowTrackers.Has(tracker)
 }
 
 // last returns now while a tracker fails on another node, and otherwise when it last failed on another master.

@@ -17,23 +17,23 @@ func TestOnlyTheSameTrackerCountsAsAFailureElsewhere(t *testing.T) {
 	v := nodeview.View{Now: noon, Index: &nodeview.Index{Checks: map[string]nodeview.TrackerCheck{"target": proxy}}}
 	both := hindrance.NamesOf("uplink", "proxy")
 	edge := func(r peermsg.Router) report { return report{"edge": {r}} }
-	onBackup := edge(peermsg.Router{Down: both, State: vrrpstate.Backup})
-	onMaster := edge(peermsg.Router{Down: both, State: vrrpstate.Master})
-	onFormerMaster := edge(peermsg.Router{Down: both, State: vrrpstate.Backup, Led: 3000})
-	uplink := edge(peermsg.Router{Trackers: peermsg.Failing, Down: hindrance.NamesOf("uplink")})
+	onBackup := edge(peermsg.Router{DownTrackers: both, State: vrrpstate.Backup})
+	onMaster := edge(peermsg.Router{DownTrackers: both, State: vrrpstate.Master})
+	onFormerMaster := edge(peermsg.Router{DownTrackers: both, State: vrrpstate.Backup, WasMasterMS: 3000})
+	uplink := edge(peermsg.Router{Trackers: peermsg.Failing, DownTrackers: hindrance.NamesOf("uplink")})
 	now := noon.Add(time.Hour)
 	tests := map[string]struct {
 		reports []report
 		want    time.Time
 	}{
 		"it fails":               {[]report{onBackup}, now},
-		"it is slow":             {[]report{edge(peermsg.Router{Slow: both})}, now},
+		"it is slow":             {[]report{edge(peermsg.Router{SlowTrackers: both})}, now},
 		"a master has recovered": {[]report{onMaster, nil}, noon},
 		"a former master has":    {[]report{onFormerMaster, nil}, noon},
 		"a backup has":           {[]report{onBackup, nil}, time.Time{}},
 		"a report without names": {[]report{edge(peermsg.Router{Trackers: peermsg.Failing})}, now},
 		"another tracker":        {[]report{uplink}, time.Time{}},
-		"another router":         {[]report{{"inside": {{Down: both}}}}, time.Time{}},
+		"another router":         {[]report{{"inside": {{DownTrackers: both}}}}, time.Time{}},
 	}
 	for name, test := range tests {
 		var f failures

@@ -31,7 +31,7 @@ type messageID struct {
 // read renews the reports if there is a new message, or if a node has fallen silent. It reports whether it has done so.
 func (m *masters) read(v nodeview.View) bool {
 	alive := v.Alive()
-	messages := slicesx.Map(alive, func(p peermsg.Peer) messageID { return messageID{p.Run, p.Seq} })
+	messages := slicesx.Map(alive, func(p peermsg.Peer) messageID { return messageID{p.RunID, p.Seq} })
 	if slices.Equal(messages, m.messages) {
 		return false
 	}
@@ -44,17 +44,17 @@ func (m *masters) read(v nodeview.View) bool {
 			continue
 		}
 		var names []string
-		if len(p.Alike) > 0 && p.Config == v.Config.Digest() {
+		if len(p.RouterGroups) > 0 && p.ConfigDigest == v.Config.Digest() {
 			names = v.Config.RouterNames()
 		}
 		for name, r := range p.States(names) {
-			m.successors[candidate{p.Run, name}] = !r.Ineligible.MakesIneligible()
-			if r.Trackers == peermsg.Failing || r.Slow.First() != "" {
+			m.successors[candidate{p.RunID, name}] = !r.Ineligible.MakesIneligible()
+			if r.Trackers == peermsg.Failing || r.SlowTrackers.First() != "" {
 				troubled[name] = append(troubled[name], r)
 			}
 			if r.State == vrrpstate.Master {
 				failing := r.Trackers == peermsg.Failing || r.Lack.Exists()
-				m.reports[name] = &policy.Report{Priority: r.Priority, Config: p.Config, Failing: failing}
+				m.reports[name] = &policy.Report{Priority: r.Priority, ConfigDigest: p.ConfigDigest, Failing: failing}
 			}
 		}
 	}

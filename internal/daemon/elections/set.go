@@ -73,8 +73,8 @@ func (e *Set) HearAdvert(p vrrp.MasterPriority, now time.Time) {
 func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Facts) {
 	e.masters.read(v)
 	e.due = time.Time{}
-	insists := func(p peermsg.Peer) bool { return p.Insists && !p.Silent(v.Now) }
-	otherTakesBack := slices.ContainsFunc(v.Peers, insists)
+	failsBack := func(p peermsg.Peer) bool { return p.FailingBack && !p.Silent(v.Now) }
+	otherTakesBack := slices.ContainsFunc(v.Peers, failsBack)
 	comparer := comparer{view: &v, compute: facts}
 
 	for i := range v.Own {
@@ -96,7 +96,7 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 			d = policy.Decide(s)
 		}
 		e.Decisions[name] = d
-		if d.Move == policy.Wait {
+		if d.Action == policy.Wait {
 			e.due = desired.Earlier(e.due, d.At())
 		}
 	}
@@ -110,7 +110,7 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 func (e *Set) GiveWay(v nodeview.View) (routers []config.VRRP) {
 	for i := range v.Own {
 		name := v.Own[i].Name
-		if d := e.Decisions[name]; d.Move == policy.GiveWay {
+		if d := e.Decisions[name]; d.Action == policy.GiveWay {
 			d.Memory.GaveWayAt = v.Now
 			e.Decisions[name] = d
 			routers = append(routers, *v.Router(name))

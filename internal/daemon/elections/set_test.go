@@ -57,7 +57,7 @@ func TestOrdinaryBackupNeitherComparesNorSaves(t *testing.T) {
 		t.Errorf("below its master, it has compared %d times, and saves %v", b.compared, saved)
 	}
 	b.hear(100, noon)
-	if saved := b.Saved(); b.compared != 1 || saved.Routers["edge"].Best != 200 {
+	if saved := b.Saved(); b.compared != 1 || saved.Routers["edge"].MasterPeakPriority != 200 {
 		t.Errorf("above its master, it has compared %d times, and saves %v", b.compared, saved)
 	}
 }
@@ -71,7 +71,7 @@ func TestNextProcessNoticesASuccessorThatFailedInBetween(t *testing.T) {
 		t.Fatalf("after the handover, the reason is %q", d.Reason)
 	}
 	after.Resume(before.Saved())
-	if d := after.hear(40, noon); d.Move != policy.Preempt {
+	if d := after.hear(40, noon); d.Action != policy.Preempt {
 		t.Errorf("it does not preempt, because of %q", d.Reason)
 	}
 }

@@ -31,8 +31,9 @@ func (s successors) takesPart(v nodeview.View, p peermsg.Peer, router string) bo
 	if p.Maintenance || p.Silent(v.Now) {
 		return false
 	}
-	if eligible, reported := s[candidate{p.Run, router}]; reported {
+	if eligible, reported := s[candidate{p.RunID, router}]; reported {
 		return eligible
 	}
-	return p.Partial || p.Config != v.Config.Digest() // it may have left the router out, or have another name for it
+	// It may have left the router out, or have another name for it.
+	return p.Partial || p.ConfigDigest != v.Config.Digest()
 }

@@ -14,10 +14,10 @@ import (
 func TestAnotherNodeCouldTakeOver(t *testing.T) {
 	type peers = []peermsg.Peer
 	c := configtest.Pair("lvs1")
-	withoutRouter := peermsg.Peer{Message: peermsg.Message{Node: "lvs2", Config: c.Digest()}, Last: noon}
+	withoutRouter := peermsg.Peer{Message: peermsg.Message{Node: "lvs2", ConfigDigest: c.Digest()}, Last: noon}
 	hinderedBy := func(kind hindrance.Kind) peermsg.Peer {
 		p := withoutRouter
-		p.Run = string(kind)
+		p.RunID = string(kind)
 		p.Routers = []peermsg.Router{{Name: "edge", Ineligible: hindrance.Of(kind)}}
 		return p
 	}
@@ -27,7 +27,7 @@ func TestAnotherNodeCouldTakeOver(t *testing.T) {
 	inMaintenance.Maintenance = true
 	truncated, otherFile := withoutRouter, withoutRouter
 	truncated.Partial = true
-	otherFile.Config = "different"
+	otherFile.ConfigDigest = "different"
 
 	for name, test := range map[string]struct {
 		peers peers

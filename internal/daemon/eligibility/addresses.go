@@ -65,7 +65,7 @@ func (in *Inputs) movedAway(block config.VRRP, master string) netip.Addr {
 			if r.State != vrrpstate.Master {
 				continue
 			}
-			heard := in.Heard[name].IsValid()
+			heard := in.AdvertSenders[name].IsValid()
 			if !heard || slices.Contains(in.Advertised[name], a) {
 				elsewhere = true
 				break
@@ -91,7 +91,7 @@ func (in *Inputs) configuredIn(block config.VRRP, node string) []netip.Addr {
 func (in *Inputs) configured(node string) []netip.Addr {
 	sender := in.alive(node)
 	known := sender != nil && !sender.Partial
-	if known && sender.Config != in.Config.Digest() {
+	if known && sender.ConfigDigest != in.Config.Digest() {
 		return sender.Addresses
 	}
 	return nil

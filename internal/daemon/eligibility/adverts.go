@@ -7,9 +7,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Hear sets what the adverts of the others show, from a report of the speaker that has the given age.
-func (in *Inputs) Hear(routers []vrrp.RouterStatus, age time.Duration) {
-	in.Heard = make(map[string]netip.Addr)
+// HearAdverts sets what the adverts of the others show, from a report of the speaker that has the given age.
+func (in *Inputs) HearAdverts(routers []vrrp.RouterStatus, age time.Duration) {
+	in.AdvertSenders = make(map[string]netip.Addr)
 	in.Advertised = make(map[string][]netip.Addr)
 	in.Incompatible = make(map[string]*vrrp.Incompatible)
 	for _, r := range routers {
@@ -19,7 +19,7 @@ func (in *Inputs) Hear(routers []vrrp.RouterStatus, age time.Duration) {
 			continue
 		}
 		if h.Age+age < masterDownIntervals*h.Interval {
-			in.Heard[r.Name] = h.From
+			in.AdvertSenders[r.Name] = h.From
 			in.Advertised[r.Name] = r.HeardAddresses
 		}
 	}

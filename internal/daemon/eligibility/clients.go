@@ -25,17 +25,17 @@ func (in *Inputs) addClients(r *Router, block config.VRRP) {
 		if member.Master {
 			router := config.RouterName(block.Name, block.Six())
 			reported := in.RoutersOf(sender)[router]
-			r.Unverified = !reported.Serves
+			r.Unverified = !reported.ClientsServed
 			member.Outage = reported.Outage
 			member.Remedy = "run haldir status on " + member.Node + ", which has the next step"
 		}
 		needed := func(name string) bool { return in.needs(block, name) }
-		name, lost := slicesx.Find(sender.Lost, needed)
-		if lost && sender.Config == in.Config.Digest() {
-			r.Lost = name
+		name, lost := slicesx.Find(sender.LostInterfaces, needed)
+		if lost && sender.ConfigDigest == in.Config.Digest() {
+			r.LostInterface = name
 			nodes := []string{member.Node, in.Config.Node}
 			slices.Sort(nodes)
-			r.Apart = nodes[0] + " and " + nodes[1]
+			r.LostBetween = nodes[0] + " and " + nodes[1]
 		}
 	}
 }

@@ -40,8 +40,8 @@ type Facts struct {
 type Node struct {
 	Name string
 	Here bool // this node
-	// Heard is when the last message from the node arrived, if it is not this node. Zero means never.
-	Heard time.Time
+	// LastMessage is when the last message from the node arrived, if it is not this node. Zero means never.
+	LastMessage time.Time
 	// Maintenance is set while an operator keeps the node from serving. Reason may be empty.
 	Maintenance bool
 	Reason      string
@@ -71,14 +71,14 @@ type Router struct {
 	// names no nodes, so the list might be incomplete.
 	Members []Member
 	Unnamed bool
-	// Station is the MAC address of a device that is not a director, but also uses the virtual address. It is empty if
-	// there is no such device.
-	Station string
-	// Server is the address of the real server that has this MAC address, if it is one.
-	Server string
-	// Lost names an interface of the router on which this node and another one no longer hear each other. Apart names
-	// the two nodes.
-	Lost, Apart string
+	// ConflictMAC is the MAC address of a device that is not a director, but also uses the virtual address. It is empty
+	// if there is no such device.
+	ConflictMAC string
+	// ConflictServer is the address of the real server that has this MAC address, if it is one.
+	ConflictServer string
+	// LostInterface names an interface of the router on which this node and another one no longer hear each other.
+	// LostBetween names the two nodes.
+	LostInterface, LostBetween string
 	// Isolated is set if a second master is heard only through the gateway.
 	Isolated bool
 	// Incompatible is set if this node drops the adverts of another one.
@@ -89,11 +89,12 @@ type Router struct {
 
 // Member is the state of a virtual router on one node. The following always holds:
 //
-//   - If Stranger, Quiet or Outage is set, so is Master.
+//   - If Stranger, AnswersARPOnly or Outage is set, so is Master.
 //   - A member with Stranger has only Node, Master and Leader.
-//   - LackedAddress is set only together with Lack, and Interfaces only together with Deaf.
-//   - Silent is set only together with the hindrance Outdated in Ineligible.
-//   - Servers, Deaf and Interfaces are set only for this node; Leaving, Silent and Truncated only for the others.
+//   - LackedAddress is set only together with Lack, and Interfaces only together with NoAdverts.
+//   - SilentSince is set only together with the hindrance Outdated in Ineligible.
+//   - DownServers, NoAdverts and Interfaces are set only for this node; Leaving, SilentSince and Truncated only
+//     for the others.
 //
 // Master and CanTakeOver do not exclude each other, because adverts may be newer than the last message. If a node is
 // silent or has left the router out, a zero field means "unknown". So decide by Facts.Hindrances, not by single fields.
@@ -110,16 +111,17 @@ type Member struct {
 	// LackedAddress is the address that the node cannot hold because of Lack. It is zero if Lack concerns only the
 	// services.
 	LackedAddress netip.Addr
-	// Servers names the servers on this node that are down, even if Lack has another cause. It is zero for other nodes.
-	Servers hindrance.Hindrance
+	// DownServers names the servers on this node that are down, even if Lack has another cause. It is zero for other
+	// nodes.
+	DownServers hindrance.Hindrance
 	// MissingAddress names an address that the node does not hold although it is master, or would not hold if it became
 	// master. Its detail completes a sentence that begins with the address, as in "is missing".
 	MissingAddress hindrance.Hindrance
 	// Outage describes why the clients of a master are not served, although its host lacks nothing. Remedy is the next
 	// step, which only the node itself knows.
 	Outage, Remedy string
-	// Open, Closed and Used are the node's doctor.Ports. Router.ClientPorts selects those that matter.
-	Open, Closed, Used hindrance.Names
+	// OpenPorts, ClosedPorts and UsedPorts are the node's doctor.Ports. Router.ClientPorts selects those that matter.
+	OpenPorts, ClosedPorts, UsedPorts hindrance.Names
 	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with
 	// the node's name, as in "is taking it".
 	CloudPending string
@@ -131,20 +133,20 @@ type Member struct {
 	Priority uint8
 	// Trackers is empty if another node does not report them.
 	Trackers peermsg.Condition
-	// Down names the trackers that fail. It is empty if another node does not report their names.
-	Down hindrance.Names
-	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
-	Silent time.Time
+	// DownTrackers names the trackers that fail. It is empty if another node does not report their names.
+	DownTrackers hindrance.Names
+	// SilentSince is the time at which the node fell silent, if it was master until then. It is zero otherwise.
+	SilentSince time.Time
 	// Truncated is set if the node has too many virtual routers for its messages, and left out this one.
 	Truncated bool
-	// Deaf is set if the node cannot receive adverts for this router.
-	Deaf bool
+	// NoAdverts is set if the node cannot receive adverts for this router.
+	NoAdverts bool
 	// Interfaces lists the node's interfaces. It is set only if the node lacks this router's interface.
 	Interfaces []string
 	// Leader is set if a tracker of the router has leader = true.
 	Leader bool
-	// Quiet is set if a second master sends no adverts: its host only answers requests for the addresses.
-	Quiet bool
+	// AnswersARPOnly is set if a second master sends no adverts: its host only answers requests for the addresses.
+	AnswersARPOnly bool
 }
 
 // Fails reports whether the node is known to have a tracker that is down, or a Lack.
@@ -157,7 +159,7 @@ func (f Facts) Node(name string) (n Node, known bool) {
 
 // Silent reports whether another node sends no messages.
 func (f Facts) Silent(n Node) bool {
-	unheardFor := f.Now.Sub(n.Heard)
+	unheardFor := f.Now.Sub(n.LastMessage)
 	return !n.Here && unheardFor > f.Silence
 }
 

@@ -63,7 +63,7 @@ func (h Hindrances) concerns(subject string) bool {
 // Hindrances returns what hinders one node of a router. Every decision about a successor begins here.
 func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	n, known := f.Node(member.Node)
-	neverHeard := !n.Here && n.Heard.IsZero()
+	neverHeard := !n.Here && n.LastMessage.IsZero()
 	if !known || neverHeard {
 		return Hindrances{hindrance.Of(hindrance.Unheard)}
 	}
@@ -84,12 +84,13 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
 	master, _ := r.Master()
-	closed := slicesx.Filter(r.ClientPorts(member.Closed), master.Open.Has) // what both nodes lack proves nothing
-	takesPart := member.Master || member.CanTakeOver                        // in the election
+	// What both nodes lack proves nothing.
+	closed := slicesx.Filter(r.ClientPorts(member.ClosedPorts), master.OpenPorts.Has)
+	takesPart := member.Master || member.CanTakeOver // in the election
 	absenceExplained := member.Truncated || member.Ineligible.MakesIneligible()
 	claimsToLead := member.Leader && !member.Master && !replica
 
-	add(!member.Silent.IsZero(), hindrance.Of(hindrance.Vanished))
+	add(!member.SilentSince.IsZero(), hindrance.Of(hindrance.Vanished))
 	add(member.Lack.Exists(), member.Lack)
 	add(member.MissingAddress.Exists(), member.MissingAddress)
 	add(member.Ineligible.Exists() && !replica, member.Ineligible)
@@ -139,7 +140,7 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 // Losses returns what clients would lose if a router moved from one node to another.
 func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
-	before := append(f.Hindrances(r, from), from.Servers)
+	before := append(f.Hindrances(r, from), from.DownServers)
 	losses := after.Beyond(f.apartFromPanic(before, after))
 	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !f.knownToFail(r, from, to) {
 		losses = append(losses, hindrance.Of(hindrance.NoResult))
@@ -150,7 +151,7 @@ func (f Facts) Losses(r Router, from, to Member) Hindrances {
 // knownToFail reports whether a master has an outage, or lacks something that its successor has. A doubt about the
 // successor is better than that.
 func (f Facts) knownToFail(r Router, master, successor Member) bool {
-	own := append(f.Hindrances(r, master), master.Servers)
+	own := append(f.Hindrances(r, master), master.DownServers)
 	return master.Outage != "" || len(own.Beyond(f.Hindrances(r, successor))) > 0
 }
 

@@ -25,15 +25,15 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		},
 		"a port that only the master has open": {
 			change: func(master, backup side) {
-				master.Open = hindrance.NamesOf("80/tcp", "443/tcp")
-				backup.Closed = hindrance.NamesOf("443/tcp", "9100/tcp")
+				master.OpenPorts = hindrance.NamesOf("80/tcp", "443/tcp")
+				backup.ClosedPorts = hindrance.NamesOf("443/tcp", "9100/tcp")
 			},
 			want: Hindrances{of(hindrance.Firewall, "443/tcp")},
 		},
 		"a port that both have closed": {
 			change: func(master, backup side) {
-				master.Closed = hindrance.NamesOf("80/tcp")
-				backup.Closed = hindrance.NamesOf("80/tcp")
+				master.ClosedPorts = hindrance.NamesOf("80/tcp")
+				backup.ClosedPorts = hindrance.NamesOf("80/tcp")
 			},
 		},
 		"a tracker without a result": {
@@ -68,7 +68,7 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		},
 		"silent": {
 			change: func(_, backup side) {
-				backup.Heard = noon.Add(-time.Minute)
+				backup.LastMessage = noon.Add(-time.Minute)
 				backup.Unserved = []string{"web"}
 			},
 		},
@@ -150,7 +150,7 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		},
 	}
 	for name, test := range tests {
-		nodes := []Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: noon}}
+		nodes := []Node{{Name: "lvs1", Here: true}, {Name: "lvs2", LastMessage: noon}}
 		states := []Member{{Node: "lvs1", Master: true}, {Node: "lvs2", CanTakeOver: true}}
 		master := side{&nodes[0], &states[0]}
 		backup := side{&nodes[1], &states[1]}
@@ -169,7 +169,7 @@ func TestMasterInAPanicIsBetterThanANodeWithoutChecks(t *testing.T) {
 	r := Router{Services: web, Members: []Member{master, backup}}
 	now := time.Now()
 	f := Facts{Now: now, Silence: time.Second}
-	f.Nodes = []Node{{Name: "a", Here: true, Unserved: web}, {Name: "b", Heard: now, Unchecked: web}}
+	f.Nodes = []Node{{Name: "a", Here: true, Unserved: web}, {Name: "b", LastMessage: now, Unchecked: web}}
 	if losses := f.Losses(r, master, backup); len(losses) > 0 {
 		t.Errorf("from an empty pool, clients lose %v", losses)
 	}

@@ -48,8 +48,8 @@ type Inputs struct {
 	// Keyed, Unconfirmed and CopyKey are those of Facts.
 	Keyed, Unconfirmed bool
 	CopyKey            string
-	// Heard maps each router to the sender of its recent adverts. The method Hear sets it, and the next two fields.
-	Heard map[string]netip.Addr
+	// AdvertSenders maps each router to the sender of its recent adverts. HearAdverts sets it, and the next two fields.
+	AdvertSenders map[string]netip.Addr
 	// Advertised maps each router to the addresses in these adverts, if they differ from the addresses that the router
 	// has on this node.
 	Advertised map[string][]netip.Addr
@@ -62,14 +62,15 @@ type Inputs struct {
 	unnamed bool
 	// reported caches what the other directors report, by node and router.
 	reported map[string]map[string]peermsg.Router
-	// Lacks returns one of a router's addresses that is missing on this node, or the zero address if none is missing.
-	Lacks func(router config.VRRP) netip.Addr
+	// MissingAddress returns one of a router's addresses that is missing on this node, or the zero address if none is
+	// missing.
+	MissingAddress func(router config.VRRP) netip.Addr
 	// Firewall is what the firewall of this node drops.
 	Firewall vrrp.Blocked
 	// ConntrackFull is set if its conntrack table is full.
 	ConntrackFull bool
-	// Moves maps block names to the state of the addresses that a cloud moves.
-	Moves map[string]Moved
+	// CloudMoves maps block names to the state of the addresses that a cloud moves.
+	CloudMoves map[string]CloudMove
 	// Interfaces lists the interfaces of this host. It is set only if a router's interface is missing.
 	Interfaces []string
 	// Lacking maps block names to what this node lacks to serve the block's routers.
@@ -89,15 +90,15 @@ type Lack struct {
 	Address netip.Addr
 }
 
-// Believing returns a copy of the inputs that has only the messages of Trusted directors.
-func (in Inputs) Believing() Inputs {
+// TrustedOnly returns a copy of the inputs that has only the messages of Trusted directors.
+func (in Inputs) TrustedOnly() Inputs {
 	in.Peers = Trusted(in.Config, in.Masters, in.Peers)
 	return in
 }
 
 // Facts combines the state of this node with the reports of the other nodes.
 func (in *Inputs) Facts() Facts {
-	trusted := in.Believing()
+	trusted := in.TrustedOnly()
 	in = &trusted // work on a copy, so that the Inputs of the caller stays unchanged
 	in.nodes = in.Config.Nodes()
 	if len(in.nodes) == 0 {
@@ -136,8 +137,8 @@ func (in *Inputs) Facts() Facts {
 				n.Reason = m.Reason
 			}
 		} else if sender := in.Latest(name); sender != nil {
-			n.Heard = sender.Last
-			n.OtherConfig = sender.Config != in.Config.Digest()
+			n.LastMessage = sender.Last
+			n.OtherConfig = sender.ConfigDigest != in.Config.Digest()
 			n.Unserved = sender.Unserved
 			n.Unchecked = sender.Unchecked
 			n.Maintenance = sender.Maintenance
@@ -211,7 +212,7 @@ func (in *Inputs) routerFacts(block config.VRRP) Router {
 	out.Incompatible = cmp.Or(in.Incompatible[name], in.Incompatible[ipv6Name])
 
 	role := in.Roles[name]
-	master, stranger := in.masterHeard(block, role, in.Heard[name])
+	master, stranger := in.masterHeard(block, role, in.AdvertSenders[name])
 	remoteMaster := false
 	for _, node := range in.nodes {
 		switch {
@@ -255,9 +256,9 @@ func (in *Inputs) routerFacts(block config.VRRP) Router {
 func (in *Inputs) addSecondMaster(r *Router, block config.VRRP, name string, role desired.Role) {
 	second := in.OtherMasters[name]
 	if role.State == vrrp.Master && in.IsForeign(second) {
-		r.Station = second.With
+		r.ConflictMAC = second.With
 		if second.Server.IsValid() {
-			r.Server = second.Server.String()
+			r.ConflictServer = second.Server.String()
 		}
 		if second.Address.IsValid() {
 			r.Address = second.Address.String()
@@ -271,7 +272,7 @@ func (in *Inputs) addSecondMaster(r *Router, block config.VRRP, name string, rol
 	}
 	if i := r.indexOf(node); i >= 0 {
 		r.Members[i].Master = true
-		r.Members[i].Quiet = second.Evidence == ByARP
+		r.Members[i].AnswersARPOnly = second.Evidence == ByARP
 	} else {
 		r.Members = append(r.Members, Member{Node: node, Master: true})
 	}
@@ -351,21 +352,21 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 	preparing := role.Arriving || role.AwaitsUnits()
 	ineligible := desired.WhyIneligible(in.Config, name, in.Roles, priority)
 	member := Member{
-		Node:        in.Config.Node,
-		Master:      role.Holds() && !preparing,
-		CanTakeOver: role.State == vrrp.Backup,
-		Ineligible:  orStarting(ineligible, vrrpstate.Of(role.State)),
-		Priority:    priority.Priority,
-		Servers:     priority.Servers,
-		Trackers:    priority.Condition(),
-		Down:        priority.Down,
-		Open:        hindrance.NamesOf(in.Ports[block.Name].Open...),
-		Closed:      hindrance.NamesOf(in.Ports[block.Name].Closed...),
-		Used:        hindrance.NamesOf(in.Ports[block.Name].Used...),
-		Deaf:        role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
+		Node:         in.Config.Node,
+		Master:       role.Holds() && !preparing,
+		CanTakeOver:  role.State == vrrp.Backup,
+		Ineligible:   orStarting(ineligible, vrrpstate.Of(role.State)),
+		Priority:     priority.Priority,
+		DownServers:  priority.DownServers,
+		Trackers:     priority.Condition(),
+		DownTrackers: priority.DownTrackers,
+		OpenPorts:    hindrance.NamesOf(in.Ports[block.Name].Open...),
+		ClosedPorts:  hindrance.NamesOf(in.Ports[block.Name].Closed...),
+		UsedPorts:    hindrance.NamesOf(in.Ports[block.Name].Used...),
+		NoAdverts:    role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
 	lacksInterface := len(in.Interfaces) > 0 && !slices.Contains(in.Interfaces, block.Interface)
-	if member.Deaf && lacksInterface {
+	if member.NoAdverts && lacksInterface {
 		absent := hindrance.Of(hindrance.Absent, block.Interface)
 		member.Ineligible = absent.Described(block.Interface + " does not exist")
 		member.Interfaces = in.Interfaces
@@ -376,14 +377,14 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		return member
 	}
 	justTookOver := role.State == vrrp.Master && in.Now.Sub(role.MasterSince) < desired.ReleaseTimeout
-	if member.Master && !justTookOver && in.Lacks != nil { // a new master needs a moment to add its addresses
-		if address := in.Lacks(block); address.IsValid() {
+	if member.Master && !justTookOver && in.MissingAddress != nil { // a new master needs a moment to add its addresses
+		if address := in.MissingAddress(block); address.IsValid() {
 			member.MissingAddress = missingAddress(address, "is missing")
 			return member
 		}
 	}
-	member.Lack = priority.Servers
-	if move, ok := in.Moves[block.Name]; ok {
+	member.Lack = priority.DownServers
+	if move, ok := in.CloudMoves[block.Name]; ok {
 		member.CloudPending = cloudPending(move.Message(in.Now), 0 /* ago */)
 	}
 	return member
@@ -406,13 +407,13 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 	member.Ineligible = orStarting(r.Ineligible, r.State)
 	member.Priority = r.Priority
 	member.Trackers = r.Trackers
-	member.Down = r.Down
+	member.DownTrackers = r.DownTrackers
 	member.Lack = r.Lack
-	member.LackedAddress = r.Without
-	member.Open = r.Open
-	member.Closed = r.Closed
-	member.Used = r.Used
-	member.CloudPending = cloudPending(r.Move, in.Now.Sub(sender.At))
+	member.LackedAddress = r.LackedAddress
+	member.OpenPorts = r.OpenPorts
+	member.ClosedPorts = r.ClosedPorts
+	member.UsedPorts = r.UsedPorts
+	member.CloudPending = cloudPending(r.CloudMove, in.Now.Sub(sender.At))
 	member.Leaving = r.State == vrrpstate.Leaving
 	claimsRole := r.State == vrrpstate.Master || member.Leaving
 	switch {
@@ -428,7 +429,7 @@ func (in *Inputs) remoteState(node, name string, role desired.Role, master strin
 		member.Master = true
 	}
 	if !member.Master {
-		member.Silent = in.silentSince(sender, role)
+		member.SilentSince = in.silentSince(sender, role)
 		member.Ineligible = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + r.State)
 	}
 	return member
@@ -460,7 +461,7 @@ func (in *Inputs) RoutersOf(sender *peermsg.Peer) map[string]peermsg.Router {
 		in.reported = make(map[string]map[string]peermsg.Router)
 	}
 	var names []string
-	if sender.Config == in.Config.Digest() {
+	if sender.ConfigDigest == in.Config.Digest() {
 		names = in.Config.RouterNames()
 	}
 	in.reported[sender.Node] = sender.States(names)

@@ -34,9 +34,9 @@ type situation struct {
 func asMaster() situation {
 	c := configtest.Pair("lvs1")
 	message := peermsg.Message{
-		Node:    "lvs2",
-		Config:  c.Digest(),
-		Routers: []peermsg.Router{{Name: "edge", State: "backup"}},
+		Node:         "lvs2",
+		ConfigDigest: c.Digest(),
+		Routers:      []peermsg.Router{{Name: "edge", State: "backup"}},
 	}
 	in := &Inputs{
 		Now:    noon,
@@ -61,7 +61,7 @@ func (s situation) hear(priority uint8, age time.Duration, addresses ...netip.Ad
 	advert := &vrrp.Heard{From: lvs2Address, Priority: priority, Interval: time.Second, Age: age}
 	status := vrrp.RouterStatus{Heard: advert, HeardAddresses: addresses}
 	status.Name = "edge"
-	s.Hear([]vrrp.RouterStatus{status}, 0 /* age */)
+	s.HearAdverts([]vrrp.RouterStatus{status}, 0 /* age */)
 }
 
 // besideKeepalived makes lvs2 a master that sends no messages, and keeps lvs1 out of the election.
@@ -151,10 +151,10 @@ func TestWhatIsKnownOfTheOtherNode(t *testing.T) {
 			s.report.State = "init"
 		}, Member{Ineligible: hindrance.Of(hindrance.Starting)}},
 		"a closed port": {asMaster, func(s situation) {
-			s.report.Closed = hindrance.NamesOf("80/tcp")
-		}, Member{CanTakeOver: true, Closed: hindrance.NamesOf("80/tcp")}},
+			s.report.ClosedPorts = hindrance.NamesOf("80/tcp")
+		}, Member{CanTakeOver: true, ClosedPorts: hindrance.NamesOf("80/tcp")}},
 		"its configuration lacks the address": {asMaster, func(s situation) {
-			s.message.Config = "another"
+			s.message.ConfigDigest = "another"
 			s.message.Addresses = []netip.Addr{vip}
 			s.Config.VRRP[0].Addresses = append(s.Config.VRRP[0].Addresses, netip.PrefixFrom(otherAddress, 24))
 		}, Member{CanTakeOver: true, MissingAddress: missingAddress(otherAddress, "is not configured")}},
@@ -162,8 +162,8 @@ func TestWhatIsKnownOfTheOtherNode(t *testing.T) {
 			s.report.State = "master"
 			s.message.Last = noon.Add(-2 * time.Second)
 		}, Member{
-			Silent:     noon.Add(-2 * time.Second),
-			Ineligible: hindrance.Of(hindrance.Outdated).Described("last reported that it is master"),
+			SilentSince: noon.Add(-2 * time.Second),
+			Ineligible:  hindrance.Of(hindrance.Outdated).Described("last reported that it is master"),
 		}},
 		"a master with an outage": {asBackup, func(s situation) {
 			s.report.Outage = "port 80 is closed"
@@ -176,7 +176,7 @@ func TestWhatIsKnownOfTheOtherNode(t *testing.T) {
 			Remedy:         seeItsStatus,
 		}},
 		"a master that waits for its cloud": {asBackup, func(s situation) {
-			s.report.Move = Moved{Problem: "quota", Again: noon.Add(1500 * time.Millisecond)}.Message(noon)
+			s.report.CloudMove = CloudMove{Problem: "quota", RetryAt: noon.Add(1500 * time.Millisecond)}.Message(noon)
 		}, Member{Master: true, CloudPending: "could not take it (quota), next try in 2 s", Remedy: seeItsStatus}},
 	}
 	for name, test := range tests {
@@ -197,10 +197,10 @@ func TestOnlyTheMasterHasEvidenceOfClients(t *testing.T) {
 		want   bool
 	}{
 		"nothing is known":      {asMaster, func(situation) {}, false},
-		"the backup claims it":  {asMaster, func(s situation) { s.report.Serves = true }, false},
-		"the master reports it": {asBackup, func(s situation) { s.report.Serves = true }, true},
+		"the backup claims it":  {asMaster, func(s situation) { s.report.ClientsServed = true }, false},
+		"the master reports it": {asBackup, func(s situation) { s.report.ClientsServed = true }, true},
 		"the report is old": {asBackup, func(s situation) {
-			s.report.Serves = true
+			s.report.ClientsServed = true
 			s.message.Last = longAgo
 		}, false},
 		"this master has an outage": {asMaster, func(s situation) {
@@ -218,7 +218,7 @@ func TestOnlyTheMasterHasEvidenceOfClients(t *testing.T) {
 
 func TestMissingAddressOfThisMasterIsAGap(t *testing.T) {
 	s := asMaster()
-	s.Lacks = func(config.VRRP) netip.Addr { return vip }
+	s.MissingAddress = func(config.VRRP) netip.Addr { return vip }
 	if got := s.Facts().Router("edge").At("lvs1").MissingAddress; got != missingAddress(vip, "is missing") {
 		t.Errorf("the gap is %+v", got)
 	}

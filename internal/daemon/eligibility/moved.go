@@ -7,28 +7,28 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
-// Moved is the state of the addresses that a cloud moves to the master of a block.
-type Moved struct {
+// CloudMove is the state of the addresses that a cloud moves to the master of a block.
+type CloudMove struct {
 	Here  bool // the cloud routes the addresses to this node, as far as is known
 	Since time.Time
-	// Problem is the reason why the last program failed, or empty. Again is the time of the next attempt; zero if a
+	// Problem is the reason why the last program failed, or empty. RetryAt is the time of the next attempt; zero if a
 	// program is running.
 	Problem string
-	Again   time.Time
-	// Asks is the node that has to take the addresses before this node hands over, or empty.
-	Asks string
+	RetryAt time.Time
+	// Successor is the node that has to take the addresses before this node hands over, or empty.
+	Successor string
 }
 
 // Message returns the state for the other directors.
-func (m Moved) Message(now time.Time) peermsg.Move {
-	out := peermsg.Move{State: peermsg.Away, Asks: m.Asks}
+func (m CloudMove) Message(now time.Time) peermsg.CloudMove {
+	out := peermsg.CloudMove{State: peermsg.Away, Successor: m.Successor}
 	if m.Here {
 		out.State = peermsg.Here
 		return out
 	}
 	out.Problem = m.Problem
-	if m.Problem != "" && m.Again.After(now) {
-		out.Again = m.Again.Sub(now).Milliseconds()
+	if m.Problem != "" && m.RetryAt.After(now) {
+		out.RetryInMS = m.RetryAt.Sub(now).Milliseconds()
 	}
 	return out
 }
@@ -36,8 +36,8 @@ func (m Moved) Message(now time.Time) peermsg.Move {
 // cloudPending describes a master that does not have its addresses yet. The text is meant to follow the master's name
 // in a sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
 // report.
-func cloudPending(m peermsg.Move, ago time.Duration) string {
-	reportedDelay := time.Duration(m.Again) * time.Millisecond
+func cloudPending(m peermsg.CloudMove, ago time.Duration) string {
+	reportedDelay := time.Duration(m.RetryInMS) * time.Millisecond
 	again := reportedDelay - ago
 	switch {
 	case m.State != peermsg.Away:

@@ -25,18 +25,22 @@ func (r Router) ClientPorts(ports hindrance.Names) []string {
 func (r Router) Untested(node string) bool {
 	master, _ := r.Master()
 	other := r.At(node)
-	return slices.ContainsFunc(r.ClientPorts(master.Open), other.lacksResult) ||
-		slices.ContainsFunc(r.ClientPorts(other.Closed), master.lacksResult)
+	return slices.ContainsFunc(r.ClientPorts(master.OpenPorts), other.lacksResult) ||
+		slices.ContainsFunc(r.ClientPorts(other.ClosedPorts), master.lacksResult)
 }
 
 // lacksResult reports whether it is unknown if the firewall of a node closes a port.
-func (m Member) lacksResult(port string) bool { return !m.Open.Has(port) && !m.Closed.Has(port) }
+func (m Member) lacksResult(port string) bool {
+	return !m.OpenPorts.Has(port) && !m.ClosedPorts.Has(port)
+}
 
 // isForClients reports whether a port, such as "80/tcp", belongs to a service or to the web, or has had clients. A
 // tracked TCP port counts only if clients have no such port, because it may be a port for health checks.
 func (r Router) isForClients(port string) bool {
-	uses := func(m Member) bool { return m.Used.Has(port) }
-	hasOtherPort := func(m Member) bool { return m.Used.First() != "" || slices.ContainsFunc(webPorts, m.Open.Has) }
+	uses := func(m Member) bool { return m.UsedPorts.Has(port) }
+	hasOtherPort := func(m Member) bool {
+		return m.UsedPorts.First() != "" || slices.ContainsFunc(webPorts, m.OpenPorts.Has)
+	}
 	checks := func(t config.Tracker) bool {
 		return t.Kind == config.TrackCheck && port == doctor.PortName(t.Check.Port, "tcp")
 	}
@@ -60,9 +64,9 @@ func (r *Router) compareFirewalls() {
 		return
 	}
 	master := &r.Members[i]
-	closed := r.ClientPorts(master.Closed)
+	closed := r.ClientPorts(master.ClosedPorts)
 	for _, other := range r.Members {
-		if port, found := slicesx.Find(closed, other.Open.Has); found {
+		if port, found := slicesx.Find(closed, other.OpenPorts.Has); found {
 			master.Outage = fmt.Sprintf("port %s, which is open on %s, is closed", port, other.Node)
 			master.Remedy = fmt.Sprintf("accept port %s in the firewall of %s", port, master.Node)
 			return

@@ -28,9 +28,9 @@ func TestOnlyPortsOfClientsAreCompared(t *testing.T) {
 			s := asBackup()
 			s.Config.Services = nil
 			s.Config.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Check: &config.Check{Port: 8404}}}
-			s.report.Open = hindrance.NamesOf(master.Open...)
-			s.report.Closed = hindrance.NamesOf(master.Closed...)
-			s.report.Used = hindrance.NamesOf(test.used)
+			s.report.OpenPorts = hindrance.NamesOf(master.Open...)
+			s.report.ClosedPorts = hindrance.NamesOf(master.Closed...)
+			s.report.UsedPorts = hindrance.NamesOf(test.used)
 			s.Ports = map[string]doctor.Ports{"edge": backup}
 			return s.Facts()
 		}
@@ -53,8 +53,8 @@ func TestOnlyPortsOfClientsAreCompared(t *testing.T) {
 
 func TestPortOfAServiceHindersABackupButOnlyTheMasterReportsAnOutage(t *testing.T) {
 	s := asBackup()
-	s.report.Open = hindrance.NamesOf("25/tcp")
-	s.report.Closed = hindrance.NamesOf("587/tcp")
+	s.report.OpenPorts = hindrance.NamesOf("25/tcp")
+	s.report.ClosedPorts = hindrance.NamesOf("587/tcp")
 	s.Ports = map[string]doctor.Ports{"edge": {Open: []string{"587/tcp"}, Closed: []string{"25/tcp"}}}
 	f := s.Facts()
 	r := f.Router("edge")
@@ -67,9 +67,11 @@ func TestPortOfAServiceHindersABackupButOnlyTheMasterReportsAnOutage(t *testing.
 }
 
 func TestOnlyAPortOfClientsWithoutAResultIsUntested(t *testing.T) {
-	master := Member{Node: "a", Master: true, Open: hindrance.NamesOf("80/tcp", "9100/tcp")}
+	master := Member{Node: "a", Master: true, OpenPorts: hindrance.NamesOf("80/tcp", "9100/tcp")}
 	web := hindrance.NamesOf("80/tcp")
-	r := Router{Members: []Member{master, {Node: "open", Open: web}, {Node: "closed", Closed: web}, {Node: "new"}}}
+	r := Router{Members: []Member{
+		master, {Node: "open", OpenPorts: web}, {Node: "closed", ClosedPorts: web}, {Node: "new"},
+	}}
 	for node, want := range map[string]bool{"open": false, "closed": false, "new": true} {
 		if got := r.Untested(node); got != want {
 			t.Errorf("%s is untested: %v, want %v", node, got, want)
@@ -88,7 +90,9 @@ func TestClosedPortWaitsForAResultOfTheMaster(t *testing.T) {
 		"no port of clients":        {onBackup: hindrance.NamesOf("9100/tcp")},
 		"neither has a result":      {},
 	} {
-		r := Router{Members: []Member{{Node: "a", Master: true, Closed: c.onMaster}, {Node: "b", Closed: c.onBackup}}}
+		r := Router{Members: []Member{
+			{Node: "a", Master: true, ClosedPorts: c.onMaster}, {Node: "b", ClosedPorts: c.onBackup},
+		}}
 		if got := r.Untested("b"); got != c.want {
 			t.Errorf("%s: untested is %v", name, got)
 		}

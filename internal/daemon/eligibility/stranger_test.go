@@ -60,7 +60,7 @@ func TestPartnerWithoutTheAddressIsNotItsMaster(t *testing.T) {
 		s := asBackup()
 		s.Roles["edge"] = desired.Role{State: vrrp.Backup, Master: third, Since: longAgo}
 		s.report.Name = "other"
-		s.message.Config = "different"
+		s.message.ConfigDigest = "different"
 		s.message.Addresses = []netip.Addr{configured}
 		if master, _ := s.Facts().Router("edge").Master(); master.Node != want {
 			t.Errorf("if the partner has configured %s, the master is %q, want %q", configured, master.Node, want)

@@ -17,7 +17,7 @@ func (r Router) TrackersDown(member Member) hindrance.Hindrance {
 		return hindrance.Hindrance{}
 	}
 	prefers := func(name string) bool { return config.OnlyPrefers(r.Trackers, name) }
-	faults := slicesx.Filter(member.Down.All(), func(name string) bool { return !prefers(name) })
+	faults := slicesx.Filter(member.DownTrackers.All(), func(name string) bool { return !prefers(name) })
 	hasPreference := slices.ContainsFunc(r.Trackers, func(t config.Tracker) bool { return prefers(t.Name()) })
 	if len(faults) == 0 && (hasPreference || member.Lack.Exists()) {
 		return hindrance.Hindrance{}

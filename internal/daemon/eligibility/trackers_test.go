@@ -11,7 +11,7 @@ import (
 )
 
 func failing(trackers ...string) Member {
-	return Member{Trackers: peermsg.Failing, Down: hindrance.NamesOf(trackers...)}
+	return Member{Trackers: peermsg.Failing, DownTrackers: hindrance.NamesOf(trackers...)}
 }
 
 func TestTrackerThatFailsOnlyOnTheSuccessorIsARisk(t *testing.T) {
@@ -64,7 +64,7 @@ func TestOnlyAMessageShowsThatTheMasterIsHealthy(t *testing.T) {
 	for name, test := range tests {
 		test.master.Node = "lvs1"
 		test.master.Master = true
-		f := Facts{Now: noon, Silence: time.Second, Nodes: []Node{{Name: "lvs1", Heard: test.heard}}}
+		f := Facts{Now: noon, Silence: time.Second, Nodes: []Node{{Name: "lvs1", LastMessage: test.heard}}}
 		if got := f.HasHealthyMaster(Router{Members: []Member{test.master}}); got != test.want {
 			t.Errorf("%s: healthy: %v", name, got)
 		}

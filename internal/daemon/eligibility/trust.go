@@ -9,18 +9,18 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Proven reports whether an address belongs to a director: it has sent adverts, or it is a
+// IsDirector reports whether an address belongs to a director: it has sent adverts, or it is a
 // configured peer.
-func Proven(c *config.Config, masters []netip.Addr, from netip.Addr) bool {
+func IsDirector(c *config.Config, masters []netip.Addr, from netip.Addr) bool {
 	from = from.Unmap().WithZone("")
 	hasPeer := func(v config.VRRP) bool { return slices.Contains(v.Peers, from) }
 	return slices.Contains(masters, from) || slices.ContainsFunc(c.VRRP, hasPeer)
 }
 
-// Concerns reports whether a director belongs to the same cluster as this one. Independent pairs on the
+// InCluster reports whether a director belongs to the same cluster as this one. Independent pairs on the
 // same link receive each other's messages too.
-func Concerns(c *config.Config, masters []netip.Addr, p peermsg.Peer) bool {
-	return Proven(c, masters, p.From) || related(c, p)
+func InCluster(c *config.Config, masters []netip.Addr, p peermsg.Peer) bool {
+	return IsDirector(c, masters, p.From) || related(c, p)
 }
 
 // related reports whether a director belongs to the same cluster according to its message. If the configuration names
@@ -32,7 +32,7 @@ func related(c *config.Config, p peermsg.Peer) bool {
 	}
 	sentAllAddresses := len(p.Addresses) > 0 && !p.Partial
 	switch {
-	case p.Config == c.Digest(), vrrp.HaveCommon(c.VIPs(), p.Addresses):
+	case p.ConfigDigest == c.Digest(), vrrp.HaveCommon(c.VIPs(), p.Addresses):
 		return true
 	case sentAllAddresses:
 		return false
@@ -43,9 +43,9 @@ func related(c *config.Config, p peermsg.Peer) bool {
 }
 
 // Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the
-// link can send one. A Proven sender is trusted. A backup sends no adverts, so it might not be proven. For each other
-// node without a proven sender, the first sender that used the node's name is therefore trusted. If the configuration
-// names no nodes, only the earliest related sender is trusted.
+// link can send one. A sender that passes IsDirector is trusted. A backup sends no adverts, so it might not. For each
+// other node without a proven sender, the first sender that used the node's name is therefore trusted. If the
+// configuration names no nodes, only the earliest related sender is trusted.
 func Trusted(c *config.Config, masters []netip.Addr, all []peermsg.Peer) []peermsg.Peer {
 	named := c.Nodes()
 	// holders maps each node name to the sender that may use it. No sender may use the name of this node.
@@ -58,7 +58,7 @@ func Trusted(c *config.Config, masters []netip.Addr, all []peermsg.Peer) []peerm
 	}
 	var out, rest []peermsg.Peer
 	for _, p := range all {
-		if Proven(c, masters, p.From) {
+		if IsDirector(c, masters, p.From) {
 			out = append(out, p)
 			holders[nameOf(p)] = p.From
 		} else {

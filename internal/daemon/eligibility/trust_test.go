@@ -15,7 +15,7 @@ var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 func TestTrusted(t *testing.T) {
 	sender := func(node, from string, age time.Duration) peermsg.Peer {
-		m := peermsg.Message{Node: node, Run: node + from, Routers: []peermsg.Router{{Name: "edge"}}}
+		m := peermsg.Message{Node: node, RunID: node + from, Routers: []peermsg.Router{{Name: "edge"}}}
 		return peermsg.Peer{Message: m, From: netip.MustParseAddr(from), Since: noon.Add(-age)}
 	}
 	second := sender("lvs2", "192.0.2.2", time.Minute)
@@ -89,7 +89,7 @@ func TestTrusted(t *testing.T) {
 	}
 	for _, tt := range tests {
 		got := Trusted(tt.config, tt.masters, tt.heard)
-		sameRun := func(a, b peermsg.Peer) bool { return a.Run == b.Run }
+		sameRun := func(a, b peermsg.Peer) bool { return a.RunID == b.RunID }
 		if !slices.EqualFunc(got, tt.want, sameRun) {
 			t.Errorf("%s: believed %+v, want %+v", tt.name, got, tt.want)
 		}
@@ -123,14 +123,14 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 		p := peermsg.Peer{
 			From: netip.MustParseAddr("192.0.2.2"),
 			Message: peermsg.Message{
-				Node:      "x",
-				Config:    "0123",
-				Routers:   []peermsg.Router{{Name: test.router}},
-				Addresses: test.addresses,
-				Partial:   test.partial,
+				Node:         "x",
+				ConfigDigest: "0123",
+				Routers:      []peermsg.Router{{Name: test.router}},
+				Addresses:    test.addresses,
+				Partial:      test.partial,
 			},
 		}
-		if got := Concerns(c, nil, p); got != test.want {
+		if got := InCluster(c, nil, p); got != test.want {
 			t.Errorf("%+v: it concerns this one: %v", test, got)
 		}
 		trusted := Trusted(c, nil, []peermsg.Peer{p})

@@ -24,7 +24,7 @@ func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 	open := make(map[string][]string) // by block name
 	for _, r := range before.Inputs.Facts().Routers {
 		here := r.At(before.Config.Node)
-		open[r.Name] = r.ClientPorts(here.Open)
+		open[r.Name] = r.ClientPorts(here.OpenPorts)
 	}
 	routers = slicesx.Filter(routers, func(v config.VRRP) bool {
 		return len(open[config.Block(v.Name)]) > 0 || len(v.Track) > 0
@@ -58,10 +58,10 @@ func (p *Procedures) watchSuccessor(before *Snapshot, routers []config.VRRP) {
 // masterServesNobody reports whether the master of a router has one of some ports closed, or a server down that is up
 // on this node, and whether this node can replace it. A last resort needs no help: the election replaces it.
 func (s *Snapshot) masterServesNobody(v config.VRRP, ports []string) bool {
-	intact := !s.Priorities[v.Name].Servers.Exists() && !s.Inputs.Lacking[config.Block(v.Name)].Exists()
+	intact := !s.Priorities[v.Name].DownServers.Exists() && !s.Inputs.Lacking[config.Block(v.Name)].Exists()
 	for _, sender := range s.Alive() {
 		r := s.Inputs.RoutersOf(&sender)[v.Name]
-		closed := slices.ContainsFunc(ports, r.Closed.Has)
+		closed := slices.ContainsFunc(ports, r.ClosedPorts.Has)
 		lacks := intact && r.Lack.Is(hindrance.ServerDown) && r.Priority != vrrp.LastResort
 		if (closed || lacks) && r.State == vrrpstate.Master && s.canTakeBack(v, r.Priority) {
 			return true

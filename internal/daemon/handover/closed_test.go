@@ -37,7 +37,9 @@ func TestRoleReturnsFromASuccessorThatServesNobody(t *testing.T) {
 			f.state.Config.Services = nil
 			ports := doctor.Ports{Open: []string{"80/tcp", "5432/tcp", "9100/tcp"}, Used: []string{"5432/tcp"}}
 			f.state.Inputs.Ports = map[string]doctor.Ports{"edge": ports}
-			edge := peermsg.Router{Name: "edge", State: "master", Priority: 100, Closed: hindrance.NamesOf(test.closed)}
+			edge := peermsg.Router{
+				Name: "edge", State: "master", Priority: 100, ClosedPorts: hindrance.NamesOf(test.closed),
+			}
 			edge.Lack = test.lack
 			f.state.Peers = []peermsg.Peer{{
 				Message: peermsg.Message{Node: "lvs2", Routers: []peermsg.Router{edge}},

@@ -81,7 +81,7 @@ func (f *fakeMaster) Resign(context.Context, []string) error {
 	return nil
 }
 
-func (f *fakeMaster) Insist(context.Context, []string) (func(), error) {
+func (f *fakeMaster) ForcePreemption(context.Context, []string) (func(), error) {
 	f.insisting = true
 	return func() { f.insisting = false }, nil
 }

@@ -46,8 +46,9 @@ type Node interface {
 	Resign(ctx context.Context, routers []string) error
 	// Reclaim makes the speaker preempt the master of routers that it has handed over.
 	Reclaim(ctx context.Context, routers []string) error
-	// Insist makes routers preempt without delay, whatever their configuration is, until the function undo is called.
-	Insist(ctx context.Context, routers []string) (undo func(), err error)
+	// ForcePreemption makes routers preempt without delay, whatever their configuration is, until the function undo is
+	// called.
+	ForcePreemption(ctx context.Context, routers []string) (undo func(), err error)
 	// Exclude keeps this node out of all elections. A nil argument ends that.
 	Exclude(ctx context.Context, m *api.Maintenance) error
 	// Withdraw withdraws the anycast addresses until a time, because the host shuts down.

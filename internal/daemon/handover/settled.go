@@ -51,7 +51,7 @@ func untilSettled(now time.Time, router string, others []peermsg.Peer) (left tim
 		if i < 0 || p.Silent(now) {
 			continue
 		}
-		reported := time.Duration(p.Routers[i].For) * time.Millisecond
+		reported := time.Duration(p.Routers[i].StateAgeMS) * time.Millisecond
 		backupFor := reported + now.Sub(p.At)
 		needs := max(0, settledAfter-backupFor)
 		if !found || needs < left {

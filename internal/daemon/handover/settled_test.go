@@ -12,7 +12,7 @@ import (
 func TestHandoverWaitsForASettledSuccessor(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	other := func(state vrrpstate.State, backupFor, heard time.Duration) peermsg.Peer {
-		edge := peermsg.Router{Name: "edge", State: state, For: backupFor.Milliseconds()}
+		edge := peermsg.Router{Name: "edge", State: state, StateAgeMS: backupFor.Milliseconds()}
 		return peermsg.Peer{
 			Message: peermsg.Message{Routers: []peermsg.Router{edge}},
 			At:      now.Add(-heard),

@@ -61,11 +61,11 @@ func (s *Snapshot) canTakeBack(v config.VRRP, successor uint8) bool {
 }
 
 // onOrder returns what this node would do about a master if an operator ordered it to take a router back.
-func (s *Snapshot) onOrder(v config.VRRP, master policy.Master) policy.Move {
+func (s *Snapshot) onOrder(v config.VRRP, master policy.Master) policy.Action {
 	situation := s.Situation(v.Name)
 	situation.Order = policy.TakeBack
 	situation.Master = master
-	return policy.Decide(situation).Move
+	return policy.Decide(situation).Action
 }
 
 // successorOf returns the name of the successor, or else its address.
@@ -130,7 +130,7 @@ func (p *Procedures) preempt(
 		}
 	}
 
-	undo, err := p.node.Insist(ctx, namesOf(routers))
+	undo, err := p.node.ForcePreemption(ctx, namesOf(routers))
 	if err != nil {
 		return nil, fmt.Errorf("taking the addresses back: %w", err)
 	}

@@ -85,7 +85,7 @@ func (m *machine) become(role desired.Role) {
 
 func (m *machine) hear(from *machine) {
 	message := peermsg.Message{Node: from.view.Config.Node, Lingers: from.Report, Sample: from.sample}
-	message.Connections = &peermsg.Connections{Learned: uint32(len(from.sample)), Ago: from.sampleAge.Milliseconds()}
+	message.Connections = &peermsg.Connections{Learned: uint32(len(from.sample)), AgeMS: from.sampleAge.Milliseconds()}
 	m.view.Peers = []peermsg.Peer{{Message: message, At: m.now, Last: m.now}}
 	m.advance()
 }

@@ -71,7 +71,7 @@ func (l loss) grace(v *nodeview.View, router *config.VRRP) time.Duration {
 	priority := v.Priorities[router.Name]
 	byOperator := v.Stopping || v.Maintenance != nil || role.Ceded
 	switch {
-	case l.cause == planned, byOperator, priority.Follows:
+	case l.cause == planned, byOperator, priority.NotLeader:
 		return 0
 	case role.State == vrrp.Init, priority.LastResort: // the fault lasts
 		return recoveryTime

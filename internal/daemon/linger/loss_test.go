@@ -31,7 +31,7 @@ const (
 
 // priorityWith returns the priority of a router with these trackers.
 func priorityWith(factors ...track.Factor) track.EffectivePriority {
-	return track.Judge(150, factors, track.EffectivePriority{}, true /* late */)
+	return track.Effective(150, factors, track.EffectivePriority{}, true /* late */)
 }
 
 // down returns the priority of a router whose tracker is down.
@@ -85,8 +85,8 @@ func (p *pair) wantFate(want fate) {
 func TestFateOfConnectionsFollowsFromWhyTheRoleWasLost(t *testing.T) {
 	healthy := priorityWith()
 	lastResort := priorityWith(track.Factor{Status: track.Down, LastResort: true})
-	follower := priorityWith(track.Factor{Status: track.Down, Follows: true})
-	lowNumber := priorityWith(track.Factor{Status: track.Up, Reads: true, Number: -track.MaxWeight})
+	follower := priorityWith(track.Factor{Status: track.Down, NotLeader: true})
+	lowNumber := priorityWith(track.Factor{Status: track.Up, NumberFromFile: true, Number: -track.MaxWeight})
 	lacking := healthy.WithLack("eth1 has no carrier")
 	tests := []struct {
 		name     string

@@ -37,7 +37,7 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		}
 		r := report{node: p.Node, expires: expires, sample: p.Sample}
 		if p.Connections != nil {
-			age := time.Duration(p.Connections.Ago) * time.Millisecond
+			age := time.Duration(p.Connections.AgeMS) * time.Millisecond
 			r.sampledAt = p.At.Add(-age)
 			r.learned = p.Connections.Learned
 		}

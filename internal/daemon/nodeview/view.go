@@ -37,10 +37,10 @@ type View struct {
 	Stopping    bool
 	Offers      map[string]Offer // by the name of the [[anycast]] block
 
-	// Heard has the last message of each sender whose messages count. Peers has those of them that may influence this
-	// node.
-	Heard, Peers []peermsg.Peer
-	Masters      []netip.Addr // the source addresses of adverts
+	// AllPeers has the last message of each sender whose messages count. Peers has those of them that may influence
+	// this node.
+	AllPeers, Peers []peermsg.Peer
+	Masters         []netip.Addr // the source addresses of adverts
 
 	// Changed is closed when the view may be outdated.
 	Changed <-chan struct{}
@@ -152,12 +152,12 @@ func (v View) Wait(router string, at time.Time) peermsg.Wait {
 	switch {
 	case d.Reason == policy.Worse:
 		return peermsg.Wait{Reason: string(d.Reason), Loss: d.Loss}
-	case d.Move == policy.Stay, d.Move == policy.GiveWay, d.Delay == 0:
+	case d.Action == policy.Stay, d.Action == policy.GiveWay, d.Delay == 0:
 		return peermsg.Wait{}
 	}
 	// After the delay, the election takes as long as that after a crash.
 	takeover := d.At().Add(3 * v.InForce(router).Interval)
-	return peermsg.Wait{Reason: string(d.Reason), In: takeover.Sub(at).Milliseconds()}
+	return peermsg.Wait{Reason: string(d.Reason), TakeoverInMS: takeover.Sub(at).Milliseconds()}
 }
 
 // Alive returns the peers that are not silent.
@@ -168,7 +168,7 @@ func (v View) Alive() []peermsg.Peer {
 // HeardIn reports whether the list contains the same director process as p, in an entry that is not silent.
 func HeardIn(list []peermsg.Peer, p peermsg.Peer, now time.Time) bool {
 	return slices.ContainsFunc(list, func(q peermsg.Peer) bool {
-		return q.Run == p.Run && !q.Silent(now)
+		return q.RunID == p.RunID && !q.Silent(now)
 	})
 }
 

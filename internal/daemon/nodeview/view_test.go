@@ -42,7 +42,7 @@ func TestRemovedRouterIsInForceUntilItHasHandedOver(t *testing.T) {
 
 func TestIneligible(t *testing.T) {
 	eligible := map[string]track.EffectivePriority{"edge": {Eligible: true}}
-	follows := map[string]track.EffectivePriority{"edge": {Follows: true}}
+	follows := map[string]track.EffectivePriority{"edge": {NotLeader: true}}
 	tests := []struct {
 		name string
 		view View
@@ -84,7 +84,7 @@ func TestHeardIn(t *testing.T) {
 	now := time.Unix(1000, 0)
 	heard := func(run string, ago time.Duration) peermsg.Peer {
 		return peermsg.Peer{
-			Message: peermsg.Message{Node: "lvs2", Run: run},
+			Message: peermsg.Message{Node: "lvs2", RunID: run},
 			At:      now.Add(-ago),
 			Last:    now.Add(-ago),
 		}

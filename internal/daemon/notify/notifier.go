@@ -113,7 +113,7 @@ func New(o Options) *Notifier {
 	return n
 }
 
-// Set replaces the hooks. The next call of Tell runs a new hook even if the state was already delivered to the other
+// Set replaces the hooks. The next call of Enqueue runs a new hook even if the state was already delivered to the other
 // hooks. In the first call of Set no hook counts as new, because the hooks of an earlier process are unknown.
 // Set also forgets the alarms that were abandoned.
 func (n *Notifier) Set(hooks map[Subject]Hooks) {
@@ -152,10 +152,10 @@ func (n *Notifier) configured(t *task) []Hook {
 	})
 }
 
-// Tell queues an event. It replaces a waiting event of the same subject. The function ready, if not nil, is called
+// Enqueue queues an event. It replaces a waiting event of the same subject. The function ready, if not nil, is called
 // before the hooks run, and may block until its context ends. If the event's state is the one that was delivered last,
 // it is not delivered again unless Event.Again is set.
-func (n *Notifier) Tell(e Event, ready func(context.Context)) {
+func (n *Notifier) Enqueue(e Event, ready func(context.Context)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	hooks, wanted := n.hooks[e.Subject]
@@ -289,7 +289,7 @@ func (n *Notifier) serve(s Subject, q *queue) {
 			continue
 		}
 
-		report.Again = time.Now().Add(pause)
+		report.RetryAt = time.Now().Add(pause)
 		n.setReport(q, t, report)
 		retry = t
 		n.awaitRetry(q, pause)

@@ -96,7 +96,7 @@ func (r *rig) post(_ context.Context, url string, body []byte) error {
 
 func (r *rig) tell(name string, states ...State) {
 	for _, s := range states {
-		r.Tell(Event{Subject: Subject{Name: name}, State: s, At: time.Now()}, nil)
+		r.Enqueue(Event{Subject: Subject{Name: name}, State: s, At: time.Now()}, nil)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestReasonIsThatOfTheChange(t *testing.T) {
 		settled := make(chan struct{})
 		awaitSettled := func(context.Context) { <-settled }
 		for _, reason := range []string{"master silent", "second master heard"} {
-			r.Tell(Event{Subject: edge, State: Master, Reason: reason}, awaitSettled)
+			r.Enqueue(Event{Subject: edge, State: Master, Reason: reason}, awaitSettled)
 		}
 		close(settled)
 		r.wantRecorded("a takeover that was followed by news", "/master")
@@ -270,7 +270,7 @@ func TestProgramThatFailsIsNotRepeated(t *testing.T) {
 		time.Sleep(time.Hour)
 		r.wantRecorded("in an hour", "/master")
 		got := r.Reports()[edge]
-		if !strings.Contains(got.Problem, "ended badly") || !got.Again.IsZero() {
+		if !strings.Contains(got.Problem, "ended badly") || !got.RetryAt.IsZero() {
 			t.Errorf("report %+v", got)
 		}
 	})
@@ -284,7 +284,7 @@ func TestProgramThatDidNotStartIsTriedAgain(t *testing.T) {
 		time.Sleep(3500 * time.Millisecond)
 		r.wantRecorded("after 0, 1 and 3 seconds", "/master", "/master", "/master")
 		got := r.Reports()[edge]
-		if !strings.Contains(got.Problem, "no such file") || got.Again.IsZero() {
+		if !strings.Contains(got.Problem, "no such file") || got.RetryAt.IsZero() {
 			t.Errorf("report %+v, want another attempt", got)
 		}
 		r.mu.Lock()
@@ -304,7 +304,7 @@ func TestURLIsTriedUntilItAnswers(t *testing.T) {
 		r.wantRecorded("after 0, 1 and 3 seconds", "/program", "unanswered", "unanswered", "unanswered")
 		url := Subject{Name: "url"}
 		got := r.Reports()[url]
-		if got.Problem != "http://host: connection refused" || got.Again.IsZero() {
+		if got.Problem != "http://host: connection refused" || got.RetryAt.IsZero() {
 			t.Errorf("report %+v, want only the host of the URL, and another attempt", got)
 		}
 		time.Sleep(10 * time.Minute)
@@ -411,7 +411,7 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 
 func TestReadyComesBeforeTheHooks(t *testing.T) {
 	withFakeTime(t, func(t *testing.T, r *rig) {
-		r.Tell(Event{Subject: edge, State: Master}, func(context.Context) {
+		r.Enqueue(Event{Subject: edge, State: Master}, func(context.Context) {
 			time.Sleep(time.Second)
 			r.record("ready")
 		})
@@ -480,10 +480,10 @@ func TestAgainRepeatsState(t *testing.T) {
 		r.runTime = time.Second
 		r.tell("edge", Master)
 		synctest.Wait()
-		r.Tell(Event{Subject: edge, State: Master, Again: true}, nil) // while the first one runs
+		r.Enqueue(Event{Subject: edge, State: Master, Again: true}, nil) // while the first one runs
 		time.Sleep(5 * time.Second)
 		r.wantRecorded("during the first run", "/master", "/master")
-		r.Tell(Event{Subject: edge, State: Master, Again: true}, nil)
+		r.Enqueue(Event{Subject: edge, State: Master, Again: true}, nil)
 		time.Sleep(5 * time.Second)
 		r.wantRecorded("after it", "/master")
 	})

@@ -253,9 +253,9 @@ type Report struct {
 	Running bool
 	// Problem is the error of the hooks, or empty.
 	Problem string
-	// Again is the time of the next attempt, or zero.
-	Again time.Time
+	// RetryAt is the time of the next attempt, or zero.
+	RetryAt time.Time
 }
 
 // Abandoned reports whether the delivery has failed, and is not repeated.
-func (r Report) Abandoned() bool { return r.Problem != "" && r.Again.IsZero() }
+func (r Report) Abandoned() bool { return r.Problem != "" && r.RetryAt.IsZero() }

@@ -93,7 +93,7 @@ func realEvents(
 		for i := range min(len(at.Real), len(entries)) {
 			name := at.Real[i].String()
 			why := func() string {
-				if entries[i].Blamed {
+				if entries[i].FailsAtVIP {
 					return string(healthcheck.ReasonVIP)
 				}
 				targets := probes.TargetsOf(at, at.Real[i], listen)

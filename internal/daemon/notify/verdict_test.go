@@ -83,7 +83,7 @@ func TestAnAlarmThatHasNotArrivedNeedsARecoveryToo(t *testing.T) {
 		if n.Begun(s) {
 			t.Error("a delivery has begun without an event")
 		}
-		n.Tell(Event{Subject: s, State: PeerLost}, nil)
+		n.Enqueue(Event{Subject: s, State: PeerLost}, nil)
 		synctest.Wait()
 		if successor := New(options); !n.Begun(s) || !successor.Begun(s) {
 			t.Errorf("begun in this process: %v, in the next one: %v", n.Begun(s), successor.Begun(s))

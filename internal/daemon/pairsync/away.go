@@ -19,9 +19,9 @@ import (
 func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
 	const later = "repeat this when it is back"
 	const alone = later + ", or change each node with haldir reload"
-	causesDeafness := len(desired.Deaf(running, next)) > 0
+	causesMismatch := len(desired.AdvertMismatches(running, next)) > 0
 	sameChannels := slices.Equal(channels(running), channels(next))
-	if causesDeafness || !sameChannels {
+	if causesMismatch || !sameChannels {
 		return "it is away, and would return as a second master, " +
 			"because this change alters how the nodes hear each other (remedy: " + later + ")"
 	}

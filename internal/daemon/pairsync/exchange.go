@@ -167,9 +167,9 @@ func expectedNodes(v nodeview.View, known map[string]partnerInfo) (names []strin
 	if len(v.Nodes) > 0 {
 		return v.Nodes
 	}
-	for _, other := range v.Heard {
+	for _, other := range v.AllPeers {
 		hasProvenKey := known[other.Node].Address.IsValid()
-		if hasProvenKey && eligibility.Concerns(v.Config, v.Masters, other) {
+		if hasProvenKey && eligibility.InCluster(v.Config, v.Masters, other) {
 			names = append(names, other.Node)
 		}
 	}
@@ -178,12 +178,12 @@ func expectedNodes(v nodeview.View, known map[string]partnerInfo) (names []strin
 
 // peersToAsk returns the other directors that are alive and may have the same key.
 func peersToAsk(v nodeview.View) []peermsg.Peer {
-	return slicesx.Filter(v.Heard, func(other peermsg.Peer) bool {
+	return slicesx.Filter(v.AllPeers, func(other peermsg.Peer) bool {
 		if other.Node == v.Config.Node || other.Silent(v.Now) {
 			return false
 		}
 		nameFits := len(v.Nodes) == 0 || slices.Contains(v.Nodes, other.Node)
-		return nameFits && eligibility.Concerns(v.Config, v.Masters, other)
+		return nameFits && eligibility.InCluster(v.Config, v.Masters, other)
 	})
 }
 

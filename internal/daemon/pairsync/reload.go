@@ -215,13 +215,13 @@ func undoAll(ctx context.Context, changed []pairStep, confirmTimeout time.Durati
 func splitBrainErrors(v nodeview.View, store *override.Store, next reload.Candidate) (errorLines []string) {
 	routerElects := func(router string) bool { return v.Roles[router].State != vrrp.Init }
 	nodeElects := func(name string) bool { return !store.MaintenanceOf(name).Followed() }
-	for _, deaf := range desired.Deaf(v.Config, next.Config) {
-		electsHere := slices.ContainsFunc(v.ByBlock[deaf.Block], routerElects)
-		electsThere := slices.ContainsFunc(next.Others[deaf.Block].Behind, nodeElects)
+	for _, mismatch := range desired.AdvertMismatches(v.Config, next.Config) {
+		electsHere := slices.ContainsFunc(v.ByBlock[mismatch.Block], routerElects)
+		electsThere := slices.ContainsFunc(next.Others[mismatch.Block].Behind, nodeElects)
 		if electsHere && electsThere {
 			const format = "virtual router %q would have two masters until all nodes have this change (remedy: %s)"
-			remedy := cmp.Or(deaf.Steps, "haldir maintenance on for one node, until the change is confirmed")
-			errorLines = append(errorLines, fmt.Sprintf(format, deaf.Block, remedy))
+			remedy := cmp.Or(mismatch.Steps, "haldir maintenance on for one node, until the change is confirmed")
+			errorLines = append(errorLines, fmt.Sprintf(format, mismatch.Block, remedy))
 		}
 	}
 	return errorLines

@@ -154,7 +154,7 @@ func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 	p, n := fakePair(t)
 	from := netip.MustParseAddr("192.0.2.9")
 	n.view.Masters = []netip.Addr{from}
-	n.view.Heard = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
+	n.view.AllPeers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
 	p.node = n
 	var o outcome
 	p.exchangeWithAll(t.Context(), &o)
@@ -169,7 +169,7 @@ func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 	longAgo := n.view.Now.Add(-time.Minute)
 	n.view.Nodes = nil
 	n.view.Masters = []netip.Addr{from}
-	n.view.Heard = []peermsg.Peer{
+	n.view.AllPeers = []peermsg.Peer{
 		{Message: peermsg.Message{Node: "lvs2"}, From: from, Last: longAgo},
 		{Message: peermsg.Message{Node: "without a key"}, From: from, Last: longAgo},
 	}

@@ -110,7 +110,7 @@ func (n *testNode) Visit(_ context.Context, f func(nodeview.View, *override.Stor
 	v := nodeview.View{Index: nodeview.NewIndex(running), Now: time.Now()}
 	if !n.other.away {
 		message := peermsg.Message{Node: n.other.name()}
-		v.Heard = []peermsg.Peer{{Message: message, From: netip.MustParseAddr("192.0.2.200"), Last: v.Now}}
+		v.AllPeers = []peermsg.Peer{{Message: message, From: netip.MustParseAddr("192.0.2.200"), Last: v.Now}}
 	}
 	return f(v, override.NewStore(nil, nil, n.env.Log))
 }

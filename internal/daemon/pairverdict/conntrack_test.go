@@ -28,7 +28,7 @@ func TestFullConntrackTableIsNamedInPlaceOfTheFirewall(t *testing.T) {
 func TestConntrackTableOfASilentNodeIsUnknown(t *testing.T) {
 	f := healthyFacts()
 	f.Nodes[1].ConntrackFull = true
-	f.Nodes[1].Heard = now.Add(-time.Minute)
+	f.Nodes[1].LastMessage = now.Add(-time.Minute)
 	if v := Judge(f); strings.Contains(v.Text, "conntrack") {
 		t.Error(v.Text)
 	}

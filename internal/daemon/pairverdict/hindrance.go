@@ -51,7 +51,7 @@ func stateWith(h hindrance.Hindrance) api.PairState {
 // describe returns a clause about a hindrance of a node, with the name of that node.
 func (f facts) describe(r eligibility.Router, member eligibility.Member, h hindrance.Hindrance) string {
 	n, known := f.Node(member.Node)
-	silent := phrase.Duration(f.Now.Sub(n.Heard), phrase.InWords)
+	silent := phrase.Duration(f.Now.Sub(n.LastMessage), phrase.InWords)
 	switch h.Kind {
 	case hindrance.Unheard:
 		if i := r.Incompatible; i != nil {
@@ -71,7 +71,7 @@ func (f facts) describe(r eligibility.Router, member eligibility.Member, h hindr
 	case hindrance.Silent:
 		return fmt.Sprintf("%s has been silent for %s", n.Name, silent)
 	case hindrance.Vanished:
-		vanished := phrase.Duration(f.Now.Sub(member.Silent), phrase.InWords)
+		vanished := phrase.Duration(f.Now.Sub(member.SilentSince), phrase.InWords)
 		return fmt.Sprintf("%s has been silent for %s", n.Name, vanished)
 	case hindrance.Truncated:
 		return n.Name + " has too many virtual routers to report them all"

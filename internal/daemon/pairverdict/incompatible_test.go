@@ -21,7 +21,7 @@ func TestDroppedAdvertsAreNamedInsteadOfAPort(t *testing.T) {
 		t.Errorf("a node that reports to be backup: %s", got.Text)
 	}
 
-	f.Nodes[1].Heard = time.Time{}
+	f.Nodes[1].LastMessage = time.Time{}
 	const want = "Unknown whether another node can take over: lvs1 serves, " +
 		"but lvs2 may be master unnoticed, because the adverts of 192.0.2.2 were dropped: authentication."
 	got := Judge(f)

@@ -45,6 +45,6 @@ func (f facts) servesBetter(r eligibility.Router, other, master eligibility.Memb
 	if len(f.Losses(r, master, other)) > 0 || f.Hindrances(r, other).Has(hindrance.Unheard) {
 		return false
 	}
-	opensPort := slices.ContainsFunc(r.ClientPorts(master.Closed), other.Open.Has)
+	opensPort := slices.ContainsFunc(r.ClientPorts(master.ClosedPorts), other.OpenPorts.Has)
 	return opensPort || len(f.Losses(r, other, master)) > 0
 }

@@ -21,13 +21,15 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 	}{
 		"a dead server":  {master: member{Lack: dead}, want: failover},
 		"on both nodes":  {master: member{Lack: dead}, backup: member{Lack: dead}},
-		"a closed port":  {master: member{Closed: web}, backup: member{Open: web}, want: failover},
-		"closed on both": {master: member{Closed: web}, backup: member{Closed: web}},
+		"a closed port":  {master: member{ClosedPorts: web}, backup: member{OpenPorts: web}, want: failover},
+		"closed on both": {master: member{ClosedPorts: web}, backup: member{ClosedPorts: web}},
 		"a replica":      {master: member{Lack: dead}, backup: member{Ineligible: hindrance.Of(hindrance.NotLeader)}},
 		"a failing script": {
-			master: member{Closed: web, Trackers: peermsg.Passing},
-			backup: member{Open: web, Trackers: peermsg.Failing, Down: hindrance.NamesOf("script primary")},
-			want:   "run haldir failover --force on a if b can serve although script primary is down there",
+			master: member{ClosedPorts: web, Trackers: peermsg.Passing},
+			backup: member{
+				OpenPorts: web, Trackers: peermsg.Failing, DownTrackers: hindrance.NamesOf("script primary"),
+			},
+			want: "run haldir failover --force on a if b can serve although script primary is down there",
 		},
 		"a maintenance": {
 			master:      member{Lack: dead},
@@ -37,7 +39,9 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 	}
 	for name, test := range tests {
 		now := time.Now()
-		nodes := []eligibility.Node{{Name: "a", Here: true}, {Name: "b", Heard: now, Maintenance: test.maintenance}}
+		nodes := []eligibility.Node{
+			{Name: "a", Here: true}, {Name: "b", LastMessage: now, Maintenance: test.maintenance},
+		}
 		master, backup := test.master, test.backup
 		master.Node, master.Master = "a", true
 		backup.Node, backup.CanTakeOver = "b", true

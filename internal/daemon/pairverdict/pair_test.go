@@ -141,9 +141,9 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 			Peers: []peermsg.Peer{{
 				Last: now.Add(-test.silent),
 				Message: peermsg.Message{
-					Node:    "lvs2",
-					Config:  c.Digest(),
-					Routers: []peermsg.Router{{Name: "edge", State: vrrpstate.Backup}},
+					Node:         "lvs2",
+					ConfigDigest: c.Digest(),
+					Routers:      []peermsg.Router{{Name: "edge", State: vrrpstate.Backup}},
 				},
 			}},
 		}
@@ -173,14 +173,14 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 			{
 				Last:    now.Add(-time.Minute),
 				From:    netip.MustParseAddr("192.0.2.1"),
-				Message: peermsg.Message{Node: "lvs1", Run: "1"},
+				Message: peermsg.Message{Node: "lvs1", RunID: "1"},
 			},
 			{
 				Last: now,
 				From: from,
 				Message: peermsg.Message{
 					Node:    "lvs3",
-					Run:     "3",
+					RunID:   "3",
 					Routers: []peermsg.Router{{Name: "edge", State: vrrpstate.Master}},
 				},
 			},
@@ -218,7 +218,7 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 	block := c.VRRP[0]
 	c.VRRP = nil
 	roles := make(map[string]desired.Role)
-	m := peermsg.Message{Node: "lvs2", Run: "1", Seq: 1}
+	m := peermsg.Message{Node: "lvs2", RunID: "1", Seq: 1}
 	for i := range 1000 {
 		block.Name = fmt.Sprintf("r%d", i)
 		c.VRRP = append(c.VRRP, block)
@@ -227,7 +227,7 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 	}
 	stateByDigest := map[string]api.PairState{c.Digest(): api.PairOK, "another": api.PairUnknown}
 	for digest, want := range stateByDigest {
-		m.Config = digest
+		m.ConfigDigest = digest
 		datagrams, err := peermsg.Encode(m)
 		if err != nil {
 			t.Fatal(err)
@@ -274,14 +274,14 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 				Last: now,
 				From: from,
 				Message: peermsg.Message{
-					Node:      "lvs2",
-					Config:    "old",
-					Routers:   routers,
-					Addresses: c.VIPs(),
+					Node:         "lvs2",
+					ConfigDigest: "old",
+					Routers:      routers,
+					Addresses:    c.VIPs(),
 				},
 			}},
-			Heard:      map[string]netip.Addr{"back": from},
-			Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
+			AdvertSenders: map[string]netip.Addr{"back": from},
+			Advertised:    map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
 		}
 		return Judge(known.Facts())
 	}
@@ -319,12 +319,12 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 			c := configtest.Pair(nodes[here])
 			theirs := test.lacks[there]
 			report := peermsg.Router{
-				Name:    "edge",
-				State:   vrrpstate.Of(states[there]),
-				Lack:    theirs.Hindrance,
-				Without: theirs.Address,
+				Name:          "edge",
+				State:         vrrpstate.Of(states[there]),
+				Lack:          theirs.Hindrance,
+				LackedAddress: theirs.Address,
 			}
-			message := peermsg.Message{Node: nodes[there], Config: c.Digest(), Routers: []peermsg.Router{report}}
+			message := peermsg.Message{Node: nodes[there], ConfigDigest: c.Digest(), Routers: []peermsg.Router{report}}
 			known := eligibility.Inputs{
 				Now:     now,
 				Since:   now.Add(-time.Hour),

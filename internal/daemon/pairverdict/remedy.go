@@ -21,7 +21,7 @@ func (f facts) remedy(state api.PairState, r eligibility.Router) string {
 		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
 	misnamed := slices.IndexFunc(r.Members, func(member eligibility.Member) bool {
-		return member.Deaf && len(member.Interfaces) > 0
+		return member.NoAdverts && len(member.Interfaces) > 0
 	})
 	firewallMatters := state == api.PairTwoMasters || state == api.PairDiffers
 	master, _ := r.Master()
@@ -30,18 +30,18 @@ func (f facts) remedy(state api.PairState, r eligibility.Router) string {
 		return fmt.Sprintf("stop VRRP on %s, or give it or this pair another router_id; "+
 			"hmac keeps other hosts out of the election", master.Node)
 	case state == api.PairCutOff && misnamed >= 0:
-		const here = true // only this node can be known to be deaf
+		const here = true // only this node can be known to be cut off
 		step, _ := repairOf(r, r.Members[misnamed], here)
 		return step
 	case state == api.PairNotServed && outageOf(r).Remedy != "":
 		return f.moveOr(r, outageOf(r).Remedy)
-	case state == api.PairNotRedundant && r.Lost != "" && f.readyBackup(r) != "":
+	case state == api.PairNotRedundant && r.LostInterface != "" && f.readyBackup(r) != "":
 		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
-			"if the master has lost that network, run haldir failover there", r.Lost)
-	case state == api.PairTwoMasters && r.Server != "":
+			"if the master has lost that network, run haldir failover there", r.LostInterface)
+	case state == api.PairTwoMasters && r.ConflictServer != "":
 		return fmt.Sprintf("run haldir realserver apply on %s, "+
-			"which keeps the address there but stops its answers to ARP", r.Server)
-	case state == api.PairTwoMasters && r.Station != "":
+			"which keeps the address there but stops its answers to ARP", r.ConflictServer)
+	case state == api.PairTwoMasters && r.ConflictMAC != "":
 		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, "+
 			"or choose a different one for this pair", r.Address)
 	case state == api.PairTwoMasters && r.Isolated:
@@ -87,8 +87,8 @@ func (f facts) nodeRemedy(state api.PairState, r eligibility.Router) string {
 		aboutToTakeOver := able || member.Ineligible.Is(hindrance.Starting, hindrance.Outdated)
 		wouldNotServe := state == api.PairNotServed && follows // a replica cannot end an outage
 		n, known := f.Node(member.Node)
-		everHeard := !n.Heard.IsZero()
-		vanishedAsMaster := !member.Silent.IsZero()
+		everHeard := !n.LastMessage.IsZero()
+		vanishedAsMaster := !member.SilentSince.IsZero()
 		switch {
 		case !known: // nothing to advise
 		case member.Master && intact: // it serves already
@@ -210,7 +210,7 @@ func (f facts) poolRemedy() string {
 func (f facts) crashedHolder(r eligibility.Router) string {
 	for _, member := range r.Members {
 		n, known := f.Node(member.Node)
-		if member.Quiet && known && f.Silent(n) {
+		if member.AnswersARPOnly && known && f.Silent(n) {
 			return member.Node
 		}
 	}
@@ -222,7 +222,7 @@ func (f facts) crashedHolder(r eligibility.Router) string {
 func (f facts) strayHolder(r eligibility.Router) string {
 	for _, member := range r.Members {
 		n, known := f.Node(member.Node)
-		if member.Quiet && known && !f.Silent(n) {
+		if member.AnswersARPOnly && known && !f.Silent(n) {
 			return member.Node
 		}
 	}

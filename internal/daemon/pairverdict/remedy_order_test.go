@@ -15,8 +15,8 @@ func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 		Now:     now,
 		Silence: time.Minute,
 		Nodes: []eligibility.Node{
-			{Name: "a", Stopped: true, Heard: now},
-			{Name: "b", Maintenance: true, Heard: now},
+			{Name: "a", Stopped: true, LastMessage: now},
+			{Name: "b", Maintenance: true, LastMessage: now},
 		},
 	}
 	router := eligibility.Router{Members: []eligibility.Member{{Node: "a"}, {Node: "b"}}}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRemedyIsTheFastestStep(t *testing.T) {
-	silenceBackup := func(f *eligibility.Facts) { f.Nodes[1].Heard = now.Add(-time.Minute) }
+	silenceBackup := func(f *eligibility.Facts) { f.Nodes[1].LastMessage = now.Add(-time.Minute) }
 	barMaster := func(f *eligibility.Facts) {
 		for i := range f.Routers {
 			f.Routers[i].Members[0].Master = false
@@ -31,7 +31,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		},
 		"standby not heard yet": {
 			change: func(f *eligibility.Facts) {
-				f.Nodes[1].Heard = time.Time{}
+				f.Nodes[1].LastMessage = time.Time{}
 				f.Since = now
 			},
 			want: "",
@@ -152,14 +152,14 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				silenceBackup(f)
 				f.Routers[0].Members[1].Master = true
-				f.Routers[0].Members[1].Quiet = true
+				f.Routers[0].Members[1].AnswersARPOnly = true
 			},
 			want: "start haldir on lvs2, or run haldir cleanup there",
 		},
 		"address added by hand on the backup": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Master = true
-				f.Routers[0].Members[1].Quiet = true
+				f.Routers[0].Members[1].AnswersARPOnly = true
 			},
 			want: "if this lasts, the address was probably added by hand on lvs2",
 		},
@@ -170,7 +170,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 					f.Routers[i].Members[0] = eligibility.Member{
 						Node:       "lvs1",
 						Ineligible: hindrance.Of(hindrance.Absent, "ens3"),
-						Deaf:       true,
+						NoAdverts:  true,
 						Interfaces: []string{"eth0", "eth1"},
 					}
 				}

@@ -102,7 +102,7 @@ func mastersOf(r eligibility.Router, buffer []eligibility.Member) []eligibility.
 
 // examine judges a router, and sets its Address to the one that the finding is about.
 func (f facts) examine(r *eligibility.Router, masters []eligibility.Member) finding {
-	r.Unverified = r.Unverified || r.Lost != ""
+	r.Unverified = r.Unverified || r.LostInterface != ""
 	if !r.Unverified && len(masters) == 1 {
 		unserved := f.unserved([]string{masters[0].Node})
 		r.Unverified = len(unserved) > 0
@@ -154,12 +154,13 @@ type finding struct {
 // judge returns the state of one virtual router.
 func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding {
 	oneMaster := len(masters) == 1
-	if oneMaster && r.Server != "" {
-		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node)
+	if oneMaster && r.ConflictServer != "" {
+		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s",
+			r.ConflictServer, masters[0].Node)
 		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
 	}
-	if oneMaster && r.Station != "" {
-		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node)
+	if oneMaster && r.ConflictMAC != "" {
+		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.ConflictMAC, masters[0].Node)
 		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
 	}
 	if oneMaster && masters[0].Stranger {
@@ -176,10 +177,10 @@ func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding
 		return finding{state: api.PairNotServed, text: masters[0].Outage, holder: masters[0].Node}
 	}
 	redundant := !api.Worse(state, api.PairDiffers)
-	if r.Lost != "" && redundant {
+	if r.LostInterface != "" && redundant {
 		state = api.PairNotRedundant
 		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
-			masters[0].Node, r.Apart, r.Lost)
+			masters[0].Node, r.LostBetween, r.LostInterface)
 	}
 	state, text = f.withFirewalls(r, state, text)
 	return finding{state: state, text: text}
@@ -193,7 +194,7 @@ func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (api.
 		serves = "has the address"
 	}
 	if len(masters) == 0 {
-		if member, deaf := f.deaf(r); deaf {
+		if member, cutOff := f.cutOff(r); cutOff {
 			return api.PairCutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves",
 				member.Ineligible, member.Node)
 		}
@@ -258,23 +259,23 @@ func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (api.
 	return best, serving + ", but " + strings.Join(why, ", ")
 }
 
-// deaf reports whether this node receives neither adverts nor messages from another node. If so, it also returns the
+// cutOff reports whether this node receives neither adverts nor messages from another node. If so, it also returns the
 // router's state on this node.
-func (f facts) deaf(r eligibility.Router) (here eligibility.Member, deaf bool) {
+func (f facts) cutOff(r eligibility.Router) (here eligibility.Member, cutOff bool) {
 	for _, member := range r.Members {
 		n, known := f.Node(member.Node)
-		if member.Deaf {
+		if member.NoAdverts {
 			here = member
-			deaf = true
+			cutOff = true
 		} else if known && f.heardLately(n) {
 			return eligibility.Member{}, false
 		}
 	}
-	return here, deaf
+	return here, cutOff
 }
 
 // heardLately reports whether a recent message from a node has arrived.
-func (f facts) heardLately(n eligibility.Node) bool { return f.Now.Sub(n.Heard) <= f.Silence }
+func (f facts) heardLately(n eligibility.Node) bool { return f.Now.Sub(n.LastMessage) <= f.Silence }
 
 // linePrefixes maps a state to the first words of its line in the verdict.
 var linePrefixes = map[api.PairState]string{

@@ -40,7 +40,7 @@ func healthyFacts() eligibility.Facts {
 		Now:     now,
 		Since:   now.Add(-time.Hour),
 		Silence: 3 * time.Second,
-		Nodes:   []eligibility.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
+		Nodes:   []eligibility.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", LastMessage: now.Add(-time.Second)}},
 		Routers: []eligibility.Router{
 			{
 				Name:     "edge",
@@ -105,13 +105,13 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "the standby is dead",
-			change: func(f *eligibility.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) },
+			change: func(f *eligibility.Facts) { f.Nodes[1].LastMessage = now.Add(-40 * time.Second) },
 			state:  api.PairNotRedundant,
 			lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
 		},
 		{
 			name:   "the standby was never heard",
-			change: func(f *eligibility.Facts) { f.Nodes[1].Heard = time.Time{} },
+			change: func(f *eligibility.Facts) { f.Nodes[1].LastMessage = time.Time{} },
 			state:  api.PairUnknown,
 			lines: []string{"Unknown whether another node can take over: lvs1 serves, " +
 				"but lvs2 has not been heard since this node started 1 h ago: " +
@@ -120,7 +120,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "haldir has just begun",
 			change: func(f *eligibility.Facts) {
-				f.Nodes[1].Heard = time.Time{}
+				f.Nodes[1].LastMessage = time.Time{}
 				f.Since = now.Add(-time.Second)
 			},
 			state: api.PairUnknown,
@@ -146,7 +146,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Here = false
 				f.Nodes[1].Here = true
-				f.Nodes[0].Heard = now
+				f.Nodes[0].LastMessage = now
 				f.Nodes[0].OtherConfig = true
 			},
 			state: api.PairDiffers,
@@ -252,7 +252,9 @@ func TestVerdict(t *testing.T) {
 			name: "the previous master is silent",
 			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].Members[1] = eligibility.Member{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
+				f.Routers[0].Members[1] = eligibility.Member{
+					Node: "lvs2", SilentSince: now.Add(-400 * time.Millisecond),
+				}
 			},
 			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 400 ms."},
@@ -298,7 +300,7 @@ func TestVerdict(t *testing.T) {
 			name: "the firewall of a silent standby",
 			change: func(f *eligibility.Facts) {
 				f.Nodes[1].DropsReceived = true
-				f.Nodes[1].Heard = now.Add(-40 * time.Second)
+				f.Nodes[1].LastMessage = now.Add(-40 * time.Second)
 			},
 			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
@@ -308,7 +310,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Nodes[1].Maintenance = true
 				f.Nodes[1].Reason = "patches"
-				f.Nodes[1].Heard = now.Add(-40 * time.Second)
+				f.Nodes[1].LastMessage = now.Add(-40 * time.Second)
 			},
 			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (patches), and has been silent for 40 s."},
@@ -332,7 +334,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name:   "a printer has an address",
-			change: func(f *eligibility.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" },
+			change: func(f *eligibility.Facts) { f.Routers[1].ConflictMAC = "02:00:00:00:00:07" },
 			state:  api.PairTwoMasters,
 			lines: []string{
 				"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
@@ -354,10 +356,10 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "this node hears no other node",
 			change: func(f *eligibility.Facts) {
-				f.Nodes[1].Heard = now.Add(-time.Minute)
+				f.Nodes[1].LastMessage = now.Add(-time.Minute)
 				for i := range f.Routers {
 					linkDown := ineligibleByTracker("link down")
-					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, Deaf: true}
+					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, NoAdverts: true}
 				}
 			},
 			state: api.PairCutOff,
@@ -368,7 +370,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				for i := range f.Routers {
 					linkDown := ineligibleByTracker("link down")
-					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, Deaf: true}
+					f.Routers[i].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: linkDown, NoAdverts: true}
 					f.Routers[i].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 				}
 			},
@@ -403,8 +405,8 @@ func TestVerdict(t *testing.T) {
 			name: "one network is lost",
 			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].Lost = "eth1"
-				f.Routers[0].Apart = "lvs1 and lvs2"
+				f.Routers[0].LostInterface = "eth1"
+				f.Routers[0].LostBetween = "lvs1 and lvs2"
 			},
 			state: api.PairNotRedundant,
 			lines: []string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."},
@@ -413,7 +415,7 @@ func TestVerdict(t *testing.T) {
 			name: "a real server answers ARP",
 			change: func(f *eligibility.Facts) {
 				f.Routers = f.Routers[:1]
-				f.Routers[0].Server = "192.0.2.11"
+				f.Routers[0].ConflictServer = "192.0.2.11"
 			},
 			state: api.PairTwoMasters,
 			lines: []string{"Another host has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."},
@@ -430,7 +432,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "the best of several counts",
 			change: func(f *eligibility.Facts) {
-				f.Nodes = append(f.Nodes, eligibility.Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
+				f.Nodes = append(f.Nodes, eligibility.Node{Name: "lvs3", LastMessage: now.Add(-time.Hour)})
 				for i := range f.Routers {
 					f.Routers[i].Members = append(f.Routers[i].Members, eligibility.Member{Node: "lvs3", CanTakeOver: true})
 				}
@@ -466,7 +468,7 @@ func TestManyRoutersAreOneLine(t *testing.T) {
 	for range 60 {
 		f.Routers = append(f.Routers, f.Routers[0])
 	}
-	f.Nodes[1].Heard = now.Add(-3 * time.Hour)
+	f.Nodes[1].LastMessage = now.Add(-3 * time.Hour)
 	v := Judge(f)
 	if len(v.Lines) != 1 || v.Text != "Not redundant: lvs1 serves, but lvs2 has been silent for 3 h." {
 		t.Errorf("%+v", v)

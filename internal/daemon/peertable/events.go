@@ -29,11 +29,11 @@ var sharedKinds = []journal.Kind{
 
 // WantEvents asks the other directors for their events since the given time, until it is called with the zero time.
 func (t *Table) WantEvents(since, now time.Time) {
-	newRequest := t.out.wants.IsZero() && !since.IsZero()
+	newRequest := t.out.eventsWantedSince.IsZero() && !since.IsZero()
 	if newRequest {
 		t.due = now
 	}
-	t.out.wants = since
+	t.out.eventsWantedSince = since
 }
 
 // EventsOfOthers returns the events that the other directors have sent. They send the age of each event, so that
@@ -41,9 +41,9 @@ func (t *Table) WantEvents(since, now time.Time) {
 func EventsOfOthers(v nodeview.View, asked time.Time) (all []api.OtherEvents, complete bool) {
 	complete = true
 	for _, p := range v.Alive() {
-		answered := p.Tells > 0 && !p.At.Before(asked)
+		answered := p.EventsCoveredMS > 0 && !p.At.Before(asked)
 		complete = complete && answered
-		if p.Tells > 0 {
+		if p.EventsCoveredMS > 0 {
 			all = append(all, api.OtherEvents{Node: p.Node, Events: eventsOf(p)})
 		}
 	}
@@ -54,7 +54,7 @@ func EventsOfOthers(v nodeview.View, asked time.Time) (all []api.OtherEvents, co
 func eventsOf(p peermsg.Peer) []journal.Event {
 	events := []journal.Event{}
 	for _, e := range p.Events {
-		ago := time.Duration(e.Ago) * time.Microsecond
+		ago := time.Duration(e.AgeMicros) * time.Microsecond
 		events = append(events, journal.Event{
 			At:      p.At.Add(-ago),
 			Kind:    journal.Kind(e.Kind),
@@ -68,23 +68,23 @@ func eventsOf(p peermsg.Peer) []journal.Event {
 	return events
 }
 
-// period returns a value for the fields Wants and Tells of a message, in milliseconds. It is never zero, which would
+// period returns a value for the fields EventsWantedMS and EventsCoveredMS of a message. It is never zero, which would
 // mean that the field is not set.
 func period(since, now time.Time) int64 {
 	milliseconds := max(now.Sub(since).Milliseconds(), 1)
-	return min(milliseconds, peermsg.MaxWants)
+	return min(milliseconds, peermsg.MaxEventsWantedMS)
 }
 
 // addEvents adds the events that other directors have requested to a message. It also adds this node's own request for
 // events.
 func (t *Table) addEvents(m *peermsg.Message, v nodeview.View, own *Own, now time.Time) {
-	if since := t.out.wants; !since.IsZero() {
-		m.Wants = period(since, now)
+	if since := t.out.eventsWantedSince; !since.IsZero() {
+		m.EventsWantedMS = period(since, now)
 	}
 	var since time.Time // the earliest time that a director has requested
 	for _, p := range v.Alive() {
-		if p.Wants > 0 {
-			wanted := time.Duration(p.Wants) * time.Millisecond
+		if p.EventsWantedMS > 0 {
+			wanted := time.Duration(p.EventsWantedMS) * time.Millisecond
 			since = desired.Earlier(since, p.At.Add(-wanted))
 		}
 	}
@@ -92,20 +92,20 @@ func (t *Table) addEvents(m *peermsg.Message, v nodeview.View, own *Own, now tim
 		return
 	}
 
-	m.Tells = period(since, now)
+	m.EventsCoveredMS = period(since, now)
 	private := func(e journal.Event) bool { return !slices.Contains(sharedKinds, e.Kind) }
 	events := slices.DeleteFunc(own.Events(since), private)
 	excess := max(0, len(events)-peermsg.MaxEvents)
 	for _, e := range events[excess:] {
 		text := func(s string) string { return safetext.Line(s, peermsg.MaxReason) }
 		m.Events = append(m.Events, peermsg.Event{
-			Ago:     now.Sub(e.At).Microseconds(),
-			Kind:    string(e.Kind),
-			Subject: text(e.Subject),
-			From:    text(e.From),
-			To:      text(e.To),
-			Reason:  text(e.Reason),
-			Detail:  text(e.Detail),
+			AgeMicros: now.Sub(e.At).Microseconds(),
+			Kind:      string(e.Kind),
+			Subject:   text(e.Subject),
+			From:      text(e.From),
+			To:        text(e.To),
+			Reason:    text(e.Reason),
+			Detail:    text(e.Detail),
 		})
 	}
 }

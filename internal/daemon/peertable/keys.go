@@ -30,9 +30,9 @@ type advertKeys struct {
 // forget the previous key, which the other directors still use.
 type SavedKeys struct {
 	Used []vrrp.HMACKey `json:"used"`
-	// Signs replaces Used if the keys come from a credential, which may be encrypted. It holds only the proof of the
-	// signing key (see proofs), so the credential has to contain the previous key until the replacement is over.
-	Signs string `json:"signs,omitempty"`
+	// SigningKeyProof replaces Used if the keys come from a credential, which may be encrypted. It holds only the proof
+	// of the signing key (see proofs), so the credential has to contain the previous key until the replacement is over.
+	SigningKeyProof string `json:"signs,omitempty"`
 }
 
 // read records the keys of the file; there are none if adverts are not signed. The speaker gets them from renew.
@@ -120,8 +120,8 @@ func (k *advertKeys) compare(nodes []string, peers []peermsg.Peer) (lacking []st
 		signsWithFileKey := false
 		for _, p := range peers { // another host may use the name, but it has no valid proofs
 			if p.Node == node {
-				hasFirstKey = hasFirstKey || slices.Contains(p.Keys, expected[0])
-				signsWithFileKey = signsWithFileKey || slices.Contains(expected, p.Signs)
+				hasFirstKey = hasFirstKey || slices.Contains(p.KeyProofs, expected[0])
+				signsWithFileKey = signsWithFileKey || slices.Contains(expected, p.SigningKeyProof)
 			}
 		}
 		if !hasFirstKey {
@@ -135,7 +135,7 @@ func (k *advertKeys) compare(nodes []string, peers []peermsg.Peer) (lacking []st
 
 // acceptsKeyOf reports whether another director signs with one of the keys in use.
 func (k *advertKeys) acceptsKeyOf(p peermsg.Peer) bool {
-	return slices.Contains(proofs(k.used, p.Node), p.Signs)
+	return slices.Contains(proofs(k.used, p.Node), p.SigningKeyProof)
 }
 
 // heardNew reports whether another router signs with the first key of the file. keepalived sends no proofs, so its

@@ -15,7 +15,7 @@ import (
 // play gives a watch the states of the routers r0, r1 and so on, and returns the texts of the changes. Each character
 // is a second: "." is OK, "b" has no backup, "m" has it in maintenance, "#" is not served, "s" is starting, and " " is not
 // configured. The first one also holds for 20 s before, and the last one to the end.
-func play(w *VerdictWatch, routers ...string) (texts []string) {
+func play(w *Watch, routers ...string) (texts []string) {
 	states := map[byte]api.PairState{
 		'.': api.PairOK, 'b': api.PairNotRedundant, 'm': api.PairNotRedundant, '#': api.PairNotServed,
 		's': api.PairNotServed,
@@ -85,7 +85,7 @@ func TestWhichChangesOfPartsAreReported(t *testing.T) {
 		"long outages":          {list{times(".b#######b......", 4)}, slices.Repeat(list{"not served", "ok"}, 4)},
 	}
 	for name, test := range tests {
-		afterStart := play(&VerdictWatch{}, test.routers...)[1:]
+		afterStart := play(&Watch{}, test.routers...)[1:]
 		if !slices.Equal(afterStart, test.want) {
 			t.Errorf("%s: reported %q, want %q", name, afterStart, test.want)
 		}
@@ -102,7 +102,7 @@ func TestANewProcessKnowsTheReportedParts(t *testing.T) {
 		"0.7.0 has saved no states": {nil, 0},
 	}
 	for name, test := range tests {
-		var w VerdictWatch
+		var w Watch
 		w.Resume(pairverdict.Period{State: api.PairNotServed}, test.saved, noon)
 		if got := play(&w, "#", "#")[1:]; len(got) != test.news {
 			t.Errorf("%s: reported %q", name, got)
@@ -112,7 +112,7 @@ func TestANewProcessKnowsTheReportedParts(t *testing.T) {
 
 func TestRecoveryFromAReportedOutageIsNotDelayedByItsRelapses(t *testing.T) {
 	course := "#" + strings.Repeat("..###", 6)
-	var w VerdictWatch
+	var w Watch
 	play(&w, course+".")
 	recovered := noon.Add(time.Duration(21+len(course)) * time.Second)
 	if got := w.Reported(); got.State != api.PairOK || !got.Since.Equal(recovered) {

@@ -35,8 +35,9 @@ const (
 	// maxUrgent is how many messages a second may report a change at once. Further changes, such as those of a
 	// flapping tracker, wait for the next tick.
 	maxUrgent = 20
-	// ledTime is how long a former master keeps reporting the duration of its mastership to the other directors.
-	ledTime = 10 * time.Second
+	// wasMasterExpiry is how long a former master keeps reporting the duration of its mastership to the other
+	// directors.
+	wasMasterExpiry = 10 * time.Second
 	// countExpiry is the greatest age of a count of connections in a message.
 	countExpiry = 3 * CountInterval
 )
@@ -54,32 +55,32 @@ type outbox struct {
 	encoding  retry.LastError // the last error of peermsg.Encode, so that it is logged only once
 	spare     peermsg.Message // its lists are reused for the comparison at each tick
 
-	periodic bool        // a sign of life is due
-	urgent   rateLimiter // limits the messages between two ticks to maxUrgent a second
-	wants    time.Time   // this node asks for the events since then; zero if it does not
+	periodic          bool        // a sign of life is due
+	urgent            rateLimiter // limits the messages between two ticks to maxUrgent a second
+	eventsWantedSince time.Time   // this node asks for the events since then; zero if it does not
 }
 
 // Own is the state of this director that the others learn, besides the view of the node. Publish does not keep it.
 type Own struct {
-	Release       string
-	Probes        *desired.Probes
-	Health        map[string]healthcheck.Verdict
-	Claims        map[netip.Addr]status.Claim
-	Overrides     desired.Overrides
-	Present       []netif.PresentAddress // the addresses of the host
-	Firewall      vrrp.Blocked
-	ConntrackFull bool
-	Count         Count
-	Insists       bool // see peermsg.Message
-	Adding        bool // see peermsg.Message
+	Release         string
+	Probes          *desired.Probes
+	Health          map[string]healthcheck.Verdict
+	Claims          map[netip.Addr]status.Claim
+	Overrides       desired.Overrides
+	Present         []netif.PresentAddress // the addresses of the host
+	Firewall        vrrp.Blocked
+	ConntrackFull   bool
+	Count           Count
+	FailingBack     bool // see peermsg.Message
+	AddingAddresses bool // see peermsg.Message
 	// Examined is true once Lacking is complete. The maps are keyed by block name.
-	Examined bool
-	Lacking  map[string]eligibility.Lack
-	Moves    map[string]eligibility.Moved
-	Units    map[string]string // see peermsg.Router
-	Clients  map[string]clientwatch.Finding
-	Ports    map[string]doctor.Ports
-	Lingers  []peermsg.Linger // never changed, only replaced
+	Examined   bool
+	Lacking    map[string]eligibility.Lack
+	CloudMoves map[string]eligibility.CloudMove
+	Units      map[string]string // see peermsg.Router
+	Clients    map[string]clientwatch.Finding
+	Ports      map[string]doctor.Ports
+	Lingers    []peermsg.Linger // never changed, only replaced
 	// Events returns the events of the journal since a time.
 	Events func(since time.Time) []journal.Event
 }
@@ -139,12 +140,13 @@ func (t *Table) Published() time.Time { return t.out.sentAt }
 // urgent reports whether the last message is outdated in a part that other directors act on.
 func (t *Table) urgent(v nodeview.View, own *Own) bool {
 	sent := &t.out.sent
-	wantsUnsent := sent.Wants == 0 && !t.out.wants.IsZero()
-	reloaded := sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers)
+	wantsUnsent := sent.EventsWantedMS == 0 && !t.out.eventsWantedSince.IsZero()
+	reloaded := sent.ConfigDigest != v.Config.Digest() || len(sent.Routers) != len(v.Routers)
 	if reloaded || wantsUnsent {
 		return true
 	}
-	if sent.Insists != own.Insists || sent.Adding != own.Adding || !slices.Equal(sent.Lingers, own.Lingers) {
+	stepChanged := sent.FailingBack != own.FailingBack || sent.AddingAddresses != own.AddingAddresses
+	if stepChanged || !slices.Equal(sent.Lingers, own.Lingers) {
 		return true
 	}
 	for i := range sent.Routers {
@@ -154,7 +156,7 @@ func (t *Table) urgent(v nodeview.View, own *Own) bool {
 		// that has just come up delays a handover. A successor names the cause of a resignation.
 		role := v.Roles[published.Name]
 		outOfElection := role.State == vrrp.Init || role.State == vrrp.Leaving
-		matters := role.Led > 0 || outOfElection || role.Reason == vrrp.ReasonLinkUp
+		matters := role.WasMasterFor > 0 || outOfElection || role.Reason == vrrp.ReasonLinkUp
 		changed := vrrpstate.Of(role.State) != published.State || role.Since.After(t.out.sentAt)
 		if matters && changed {
 			return true
@@ -165,7 +167,7 @@ func (t *Table) urgent(v nodeview.View, own *Own) bool {
 			return true
 		}
 		// Resources move when the other node reports them.
-		hasResources := published.Units != "" || published.Move.State != ""
+		hasResources := published.Units != "" || published.CloudMove.State != ""
 		if !hasResources {
 			continue
 		}
@@ -188,22 +190,22 @@ func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
 // earlier message. It reuses and overwrites the long lists of the message spare.
 func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.Message) peermsg.Message {
 	m := peermsg.Message{
-		Node:          v.Config.Node,
-		Run:           t.run,
-		Seq:           t.out.seq,
-		Release:       own.Release,
-		Config:        v.Config.Digest(),
-		Routers:       slices.Grow(spare.Routers[:0], len(v.Routers)),
-		Heard:         slices.Grow(spare.Heard[:0], len(own.Claims)),
-		Targets:       len(own.Probes.Users) - len(own.Probes.Reached),
-		Serves:        servesOf(v, own.Present),
-		Overrides:     own.Overrides.ForPeers(),
-		DropsReceived: own.Firewall.In,
-		DropsSent:     own.Firewall.Out,
-		ConntrackFull: own.ConntrackFull,
-		Lingers:       own.Lingers,
-		Insists:       own.Insists,
-		Adding:        own.Adding,
+		Node:            v.Config.Node,
+		RunID:           t.run,
+		Seq:             t.out.seq,
+		Release:         own.Release,
+		ConfigDigest:    v.Config.Digest(),
+		Routers:         slices.Grow(spare.Routers[:0], len(v.Routers)),
+		Announcements:   slices.Grow(spare.Announcements[:0], len(own.Claims)),
+		Targets:         len(own.Probes.Users) - len(own.Probes.IsVIPProbe),
+		RealServerAddrs: servesOf(v, own.Present),
+		Overrides:       own.Overrides.ForPeers(),
+		DropsReceived:   own.Firewall.In,
+		DropsSent:       own.Firewall.Out,
+		ConntrackFull:   own.ConntrackFull,
+		Lingers:         own.Lingers,
+		FailingBack:     own.FailingBack,
+		AddingAddresses: own.AddingAddresses,
 	}
 	for i := range v.Routers {
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
@@ -215,8 +217,8 @@ func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.M
 	}
 	if k := &t.keys; len(k.used) > 0 {
 		shown := min(len(k.file), peermsg.MaxKeys)
-		m.Keys = proofs(k.file[:shown], m.Node)
-		m.Signs = proofOf(k.used[0], m.Node)
+		m.KeyProofs = proofs(k.file[:shown], m.Node)
+		m.SigningKeyProof = proofOf(k.used[0], m.Node)
 	}
 	if v.Maintenance != nil {
 		m.Maintenance = true
@@ -225,8 +227,8 @@ func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.M
 
 	m.Unserved = desired.Unserved(v.Config, v.Pools, v.Roles)
 	m.Unchecked = desired.Unchecked(v.Config, v.Pools)
-	runsOtherConfig := func(p peermsg.Peer) bool { return p.Config != m.Config && !p.Silent(at) }
-	if slices.ContainsFunc(v.Heard, runsOtherConfig) {
+	runsOtherConfig := func(p peermsg.Peer) bool { return p.ConfigDigest != m.ConfigDigest && !p.Silent(at) }
+	if slices.ContainsFunc(v.AllPeers, runsOtherConfig) {
 		if all := v.Config.VIPs(); len(all) <= peermsg.MaxAddresses {
 			m.Addresses = all
 		}
@@ -234,9 +236,10 @@ func (t *Table) message(v nodeview.View, own *Own, at time.Time, spare peermsg.M
 	t.addEvents(&m, v, own, at)
 
 	for address, c := range own.Claims {
-		m.Heard = append(m.Heard, peermsg.Heard{Address: address, MAC: c.MAC, Ago: at.Sub(c.At).Milliseconds()})
+		announcement := peermsg.Announcement{Address: address, MAC: c.MAC, AgeMS: at.Sub(c.At).Milliseconds()}
+		m.Announcements = append(m.Announcements, announcement)
 	}
-	slices.SortFunc(m.Heard, func(a, b peermsg.Heard) int { return a.Address.Compare(b.Address) })
+	slices.SortFunc(m.Announcements, func(a, b peermsg.Announcement) int { return a.Address.Compare(b.Address) })
 
 	m.NotUp = targetsNotUp(own)
 	return m
@@ -252,7 +255,7 @@ func connectionsOf(c Count, at time.Time) *peermsg.Connections {
 		Own:     uint32(c.Own),
 		Learned: uint32(c.Learned),
 		More:    c.More,
-		Ago:     age.Milliseconds(),
+		AgeMS:   age.Milliseconds(),
 	}
 }
 
@@ -260,7 +263,7 @@ func connectionsOf(c Count, at time.Time) *peermsg.Connections {
 func targetsNotUp(own *Own) (all []peermsg.NotUp) {
 	for id := range own.Probes.Users {
 		health := own.Health[id]
-		if health.Status == healthcheck.Up || own.Probes.Reached[id] {
+		if health.Status == healthcheck.Up || own.Probes.IsVIPProbe[id] {
 			continue
 		}
 		all = append(all, peermsg.NotUp{
@@ -280,39 +283,39 @@ func routerOf(v nodeview.View, own *Own, router *config.VRRP, at time.Time) peer
 	block := config.Block(router.Name)
 	lack := own.Lacking[block]
 	r := peermsg.Router{
-		Name:     router.Name,
-		State:    vrrpstate.Of(role.State),
-		Priority: cmp.Or(effective.Priority, router.Priority),
-		For:      at.Sub(role.Since).Milliseconds(),
-		Without:  lack.Address,
-		Units:    own.Units[block],
-		Open:     hindrance.NamesOf(own.Ports[block].Open...),
-		Closed:   hindrance.NamesOf(own.Ports[block].Closed...),
-		Used:     hindrance.NamesOf(own.Ports[block].Used...),
-		Ceded:    role.Ceded && role.State == vrrp.Backup,
-		Wait:     v.Wait(router.Name, at),
+		Name:          router.Name,
+		State:         vrrpstate.Of(role.State),
+		Priority:      cmp.Or(effective.Priority, router.Priority),
+		StateAgeMS:    at.Sub(role.Since).Milliseconds(),
+		LackedAddress: lack.Address,
+		Units:         own.Units[block],
+		OpenPorts:     hindrance.NamesOf(own.Ports[block].Open...),
+		ClosedPorts:   hindrance.NamesOf(own.Ports[block].Closed...),
+		UsedPorts:     hindrance.NamesOf(own.Ports[block].Used...),
+		Ceded:         role.Ceded && role.State == vrrp.Backup,
+		Wait:          v.Wait(router.Name, at),
 	}
 	if v.Tracks(block) {
 		r.Trackers = effective.Condition()
-		r.Down = effective.Down.Within(peermsg.MaxReason)
-		r.Slow = effective.Slow.Within(peermsg.MaxReason)
+		r.DownTrackers = effective.DownTrackers.Within(peermsg.MaxReason)
+		r.SlowTrackers = effective.SlowTrackers.Within(peermsg.MaxReason)
 	}
-	if at.Sub(role.Since) < ledTime {
-		r.Led = role.Led.Milliseconds()
+	if at.Sub(role.Since) < wasMasterExpiry {
+		r.WasMasterMS = role.WasMasterFor.Milliseconds()
 	}
 	if role.State == vrrp.Master {
-		r.For = at.Sub(role.MasterSince).Milliseconds()
+		r.StateAgeMS = at.Sub(role.MasterSince).Milliseconds()
 	}
 	if role.Holds() {
 		found := own.Clients[block]
-		r.Serves = found.Serves()
+		r.ClientsServed = found.Serves()
 		r.Outage = safetext.Line(found.Outage, peermsg.MaxReason)
 	}
-	if move, moves := own.Moves[block]; moves {
-		r.Move = move.Message(at)
+	if move, moves := own.CloudMoves[block]; moves {
+		r.CloudMove = move.Message(at)
 	}
 	ineligible := desired.WhyIneligible(v.Config, router.Name, v.Roles, effective)
-	return r.Hindered(ineligible, cmp.Or(lack.Hindrance, effective.Servers), own.Examined)
+	return r.Hindered(ineligible, cmp.Or(lack.Hindrance, effective.DownServers), own.Examined)
 }
 
 // servesOf returns the addresses of this host that the configuration lists as real servers.
@@ -325,5 +328,5 @@ func servesOf(v nodeview.View, present []netif.PresentAddress) (all []netip.Addr
 		}
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
-	return all[:min(len(all), peermsg.MaxServes)]
+	return all[:min(len(all), peermsg.MaxRealServerAddrs)]
 }

@@ -73,8 +73,8 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 			p.enter(desired.Role{State: vrrp.Master})
 			p.v.Priorities = map[string]track.EffectivePriority{"edge": {Priority: 90}}
 		}, true},
-		{"a slow takeover", func(p *publisher) { p.own.Adding = true }, true},
-		{"the end of a mastership", enters(desired.Role{State: vrrp.Backup, Led: time.Minute}), true},
+		{"a slow takeover", func(p *publisher) { p.own.AddingAddresses = true }, true},
+		{"the end of a mastership", enters(desired.Role{State: vrrp.Backup, WasMasterFor: time.Minute}), true},
 		{"a resignation", enters(desired.Role{State: vrrp.Leaving}), true},
 		{"leaving the election", enters(desired.Role{State: vrrp.Init}), true},
 		{"a link that has come up", enters(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonLinkUp}), true},
@@ -122,7 +122,7 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 		t.Errorf("%d messages within a second, want %d", sent, maxUrgent)
 	}
 	m := p.received(t, p.tick())
-	if m.Routers[0].For != 0 {
+	if m.Routers[0].StateAgeMS != 0 {
 		t.Errorf("the tick reports %+v, want the latest role", m.Routers[0])
 	}
 	if published := flap(time.Second); !published {
@@ -145,7 +145,7 @@ func TestCountOfConnectionsHasItsAge(t *testing.T) {
 			if sent != wantSent {
 				t.Fatalf("connections %+v, want them sent: %v", got, wantSent)
 			}
-			want := peermsg.Connections{Own: 7, Ago: age.Milliseconds()}
+			want := peermsg.Connections{Own: 7, AgeMS: age.Milliseconds()}
 			if sent && *got != want {
 				t.Errorf("connections %+v, want %+v", *got, want)
 			}

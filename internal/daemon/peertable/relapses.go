@@ -20,8 +20,9 @@ const (
 // outages can happen while the backup is lost for good.
 var levels = []api.PairState{api.PairNotRedundant, api.PairNotServed}
 
-// relapses finds crash loops, in which each failure is too short to be reported. A failure begins with a failed check.
-type relapses map[failure]*series
+// crashLoops finds crash loops, in which each failure is too short to be reported. A failure begins with a failed
+// check.
+type crashLoops map[failure]*series
 
 type failure struct {
 	part  string
@@ -39,7 +40,7 @@ type series struct {
 
 // hold makes a crash loop look like one lasting failure, in the parts and in the verdict. A failure is short if it
 // lasts less than steady.
-func (r relapses) hold(
+func (r crashLoops) hold(
 	v *pairverdict.Verdict, parts []pairverdict.Part, reported Troubles, now time.Time, steady time.Duration,
 ) {
 	calm := max(minCalm, 2*steady)
@@ -69,7 +70,7 @@ func (r relapses) hold(
 }
 
 // record adds the present state of a part to its series. It returns nil if the part has not failed recently.
-func (r relapses) record(p pairverdict.Part, level api.PairState, now time.Time, steady time.Duration) *series {
+func (r crashLoops) record(p pairverdict.Part, level api.PairState, now time.Time, steady time.Duration) *series {
 	key := failure{p.Name, level}
 	s := r[key]
 	if api.Worse(level, p.State) {

@@ -24,8 +24,8 @@ func TestSignaturesOfEarlierReleasesAreValid(t *testing.T) {
 		}
 		var m peermsg.Message
 		testenv.Must(t, json.Unmarshal(unsigned, &m))
-		if proof := proofs(saved.Used, m.Node)[0]; proof != m.Signs {
-			t.Errorf("the proof of the key is %s, want %s", proof, m.Signs)
+		if proof := proofs(saved.Used, m.Node)[0]; proof != m.SigningKeyProof {
+			t.Errorf("the proof of the key is %s, want %s", proof, m.SigningKeyProof)
 		}
 	})
 }

@@ -21,7 +21,7 @@ func (t *Table) Keys() []vrrp.HMACKey { return t.keys.used }
 // SavedKeys returns the keys in use, in the form that may be saved. If credential is set, that form has no secret.
 func (t *Table) SavedKeys(credential bool) SavedKeys {
 	if credential && len(t.keys.used) > 0 {
-		return SavedKeys{Signs: proofOf(t.keys.used[0], "")}
+		return SavedKeys{SigningKeyProof: proofOf(t.keys.used[0], "")}
 	}
 	return SavedKeys{Used: t.keys.used}
 }
@@ -37,10 +37,10 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 		k.readErr = err
 		return
 	}
-	signing := slices.Index(proofs(file, ""), saved.Signs)
+	signing := slices.Index(proofs(file, ""), saved.SigningKeyProof)
 	if signing >= 0 {
 		k.used = file[signing : signing+1]
-	} else if saved.Signs != "" {
+	} else if saved.SigningKeyProof != "" {
 		t.log.Warn("the previous pair key is gone: the other nodes need the new one now")
 	}
 	k.read(file, now)
@@ -118,8 +118,8 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 		if p.Node == t.index.Config.Node || p.Silent(now) {
 			continue
 		}
-		hasFirstKey := slices.Contains(p.Keys, proofOf(k.file[0], p.Node))
-		if len(p.Keys) == 0 || hasFirstKey {
+		hasFirstKey := slices.Contains(p.KeyProofs, proofOf(k.file[0], p.Node))
+		if len(p.KeyProofs) == 0 || hasFirstKey {
 			continue
 		}
 		switch {

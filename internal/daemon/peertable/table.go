@@ -63,7 +63,7 @@ func New(run string, x *nodeview.Index, log *slog.Logger) *Table {
 		unproven: peermsg.NewInbox(run),
 	}
 	t.inbox.Expects = func(name string, from netip.Addr) bool {
-		return slices.Contains(t.index.Nodes, name) || eligibility.Proven(t.index.Config, t.masters, from)
+		return slices.Contains(t.index.Nodes, name) || eligibility.IsDirector(t.index.Config, t.masters, from)
 	}
 	t.unproven.Expects = t.inbox.Expects
 	return t
@@ -143,9 +143,9 @@ func (t *Table) Receive(datagram peermsg.Datagram, now time.Time) (before []peer
 // director waits for the other then.
 func needsReply(before, after []peermsg.Peer, now time.Time) bool {
 	unchanged := func(a, b peermsg.Peer) bool {
-		sameSender := a.Run == b.Run && a.From == b.From
-		sameState := a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves)
-		sameKeys := a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
+		sameSender := a.RunID == b.RunID && a.From == b.From
+		sameState := a.Silent(now) == b.Silent(now) && slices.Equal(a.RealServerAddrs, b.RealServerAddrs)
+		sameKeys := a.SigningKeyProof == b.SigningKeyProof && slices.Equal(a.KeyProofs, b.KeyProofs)
 		return sameSender && sameState && sameKeys && !mayRelaySoon(a, b)
 	}
 	return !slices.EqualFunc(before, after, unchanged)
@@ -223,9 +223,9 @@ func (t *Table) Directors(now time.Time) (all []netip.Addr) {
 	_, trusted := t.Peers(now)
 	for _, other := range trusted {
 		heardRecently := now.Sub(other.Last) < silentTimeout
-		if heardRecently || eligibility.Proven(t.index.Config, t.masters, other.From) {
+		if heardRecently || eligibility.IsDirector(t.index.Config, t.masters, other.From) {
 			all = append(all, other.From.Unmap())
-			all = append(all, other.Serves...)
+			all = append(all, other.RealServerAddrs...)
 		}
 	}
 	return all
@@ -238,7 +238,7 @@ func (t *Table) ignored(now time.Time) []peermsg.Peer {
 		if nodeview.HeardIn(counted, p, now) || p.Silent(now) {
 			return true
 		}
-		return !eligibility.Concerns(t.index.Config, t.masters, p)
+		return !eligibility.InCluster(t.index.Config, t.masters, p)
 	})
 }
 

@@ -54,7 +54,7 @@ func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
 func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
 	table := newTable()
 	six := netip.MustParseAddr("2001:db8::2")
-	hear(t, table, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{six}}, noon)
+	hear(t, table, peermsg.Message{Node: "lvs2", RunID: "x", Seq: 1, RealServerAddrs: []netip.Addr{six}}, noon)
 	if got := table.Directors(noon); !slices.Equal(got, []netip.Addr{other, six}) {
 		t.Errorf("directors %v, want where it was heard from, and %s", got, six)
 	}
@@ -76,7 +76,7 @@ func TestDirectorWithALingerGetsAReplyWhenItBecomesABackup(t *testing.T) {
 		p := newPublisher()
 		replies := func(seq uint64, state vrrp.State) bool {
 			routers := []peermsg.Router{{Name: "edge", State: vrrpstate.Of(state)}}
-			m := peermsg.Message{Node: "lvs2", Run: "x", Seq: seq, Routers: routers, Lingers: test.lingers}
+			m := peermsg.Message{Node: "lvs2", RunID: "x", Seq: seq, Routers: routers, Lingers: test.lingers}
 			hear(t, p.Table, m, p.v.Now)
 			p.Advance(p.v.Now)
 			return p.publish() != nil
@@ -94,7 +94,7 @@ func TestRepliesAreLimited(t *testing.T) {
 	replies := 0
 	for i := range 3 * maxReplies {
 		now := noon.Add(time.Duration(i))
-		hear(t, table, peermsg.Message{Node: "lvs2", Run: fmt.Sprint(i), Seq: 1}, now)
+		hear(t, table, peermsg.Message{Node: "lvs2", RunID: fmt.Sprint(i), Seq: 1}, now)
 		if changed := table.Advance(now); changed {
 			replies++
 		}
@@ -118,7 +118,7 @@ func TestNewKeySignsOnceTheOtherNodeHasItUnlessThisOneStops(t *testing.T) {
 		if stops {
 			table.FreezeKeys()
 		}
-		hear(t, table, peermsg.Message{Node: "lvs2", Run: "x", Seq: 1, Keys: proofs(next, "lvs2")}, noon)
+		hear(t, table, peermsg.Message{Node: "lvs2", RunID: "x", Seq: 1, KeyProofs: proofs(next, "lvs2")}, noon)
 		table.Advance(noon)
 		if table.AwaitsNewKey() != stops {
 			t.Errorf("stops: %v, and key %d signs", stops, table.Keys()[0].ID)

@@ -27,22 +27,22 @@ const (
 	maxWaits = 3
 )
 
-// VerdictWatch finds each lasting change of the verdict on the pair.
-type VerdictWatch struct {
-	reported pairverdict.Period // the last verdict that has lasted
-	latest   pairverdict.Period // the last verdict, which may not have lasted long enough yet
-	resumed  bool               // the field reported comes from the previous process, and Record has not repeated it yet
-	replaced time.Time          // when a director process of any node was last replaced
-	checked  time.Time          // when the verdict was last computed
-	parts    partWatch
-	relapses relapses
+// Watch finds each lasting change of the verdict on the pair.
+type Watch struct {
+	reported   pairverdict.Period // the last verdict that has lasted
+	latest     pairverdict.Period // the last verdict, which may not have lasted long enough yet
+	resumed    bool               // reported is from the previous process, and Record has not repeated it yet
+	replaced   time.Time          // when a director process of any node was last replaced
+	checked    time.Time          // when the verdict was last computed
+	parts      partWatch
+	crashLoops crashLoops
 
 	generation uint64    // of the latest desired state
 	watchUntil time.Time // until then, the verdict is computed every second: the new state might change it
 }
 
 // Resume continues with the verdict that the previous director process has reported.
-func (w *VerdictWatch) Resume(reported pairverdict.Period, troubles Troubles, now time.Time) {
+func (w *Watch) Resume(reported pairverdict.Period, troubles Troubles, now time.Time) {
 	w.reported = reported
 	w.parts.reported = troubles
 	w.resumed = true
@@ -50,20 +50,20 @@ func (w *VerdictWatch) Resume(reported pairverdict.Period, troubles Troubles, no
 }
 
 // Reported returns the last verdict that has lasted.
-func (w *VerdictWatch) Reported() pairverdict.Period { return w.reported }
+func (w *Watch) Reported() pairverdict.Period { return w.reported }
 
 // Troubles returns the reported states of the parts. The watch never changes that map.
-func (w *VerdictWatch) Troubles() Troubles { return w.parts.reported }
+func (w *Watch) Troubles() Troubles { return w.parts.reported }
 
 // Periods returns the last verdict that has lasted, and then the latest one.
-func (w *VerdictWatch) Periods() []pairverdict.Period {
+func (w *Watch) Periods() []pairverdict.Period {
 	return []pairverdict.Period{w.reported, w.latest}
 }
 
 // Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired
 // state and the result of Table.Published. While nothing changes, the verdict is computed less often, as there may be a
 // thousand virtual routers.
-func (w *VerdictWatch) Due(v nodeview.View, generation uint64, published time.Time) bool {
+func (w *Watch) Due(v nodeview.View, generation uint64, published time.Time) bool {
 	if generation != w.generation {
 		w.generation = generation
 		settlingTime := steadyAfter(v.Config) + peermsg.Silence
@@ -73,7 +73,7 @@ func (w *VerdictWatch) Due(v nodeview.View, generation uint64, published time.Ti
 		changed := !p.At.Before(w.checked)
 		return changed || p.Silent(v.Now)
 	}
-	news := published.After(w.checked) || slices.ContainsFunc(v.Heard, changedOrSilent)
+	news := published.After(w.checked) || slices.ContainsFunc(v.AllPeers, changedOrSilent)
 	pending := w.latest.State != w.reported.State || len(w.parts.pending) > 0
 	mayChange := pending || !v.Now.After(w.watchUntil)
 	outdated := v.Now.Sub(w.checked) >= idleInterval
@@ -83,21 +83,21 @@ func (w *VerdictWatch) Due(v nodeview.View, generation uint64, published time.Ti
 // Record records the present verdict and its parts, which it may modify. It returns a change if a new state of the pair
 // or of a part has lasted long enough. The first lasting verdict of each process counts as new, because the previous
 // process may have died before its hooks had run.
-func (w *VerdictWatch) Record(
+func (w *Watch) Record(
 	v nodeview.View, present pairverdict.Verdict, parts []pairverdict.Part,
 ) (pairverdict.Change, bool) {
 	steady := steadyAfter(v.Config)
-	if w.relapses == nil {
-		w.relapses = make(relapses)
+	if w.crashLoops == nil {
+		w.crashLoops = make(crashLoops)
 	}
-	w.relapses.hold(&present, parts, w.parts.reported, v.Now, steady)
+	w.crashLoops.hold(&present, parts, w.parts.reported, v.Now, steady)
 	w.parts.record(parts, v.Now)
 	spreads := w.parts.changedAfter(w.checked)
 	w.checked = v.Now
 	if present.State != w.latest.State {
 		w.latest = pairverdict.Period{State: present.State, Since: v.Now}
 	}
-	if anyReplaced(v.Heard, v.Now) {
+	if anyReplaced(v.AllPeers, v.Now) {
 		w.replaced = v.Now
 	}
 
@@ -126,7 +126,7 @@ func (w *VerdictWatch) Record(
 }
 
 // news returns the lasting changes of parts, and records them as reported. It returns nil if none is due.
-func (w *VerdictWatch) news(v nodeview.View, parts []pairverdict.Part, steady time.Duration) *pairverdict.News {
+func (w *Watch) news(v nodeview.View, parts []pairverdict.Part, steady time.Duration) *pairverdict.News {
 	if len(w.parts.pending) == 0 {
 		return nil
 	}
@@ -154,13 +154,13 @@ func (w *VerdictWatch) news(v nodeview.View, parts []pairverdict.Part, steady ti
 }
 
 // hasLasted reports whether a state may replace the reported one.
-func (w *VerdictWatch) hasLasted(
+func (w *Watch) hasLasted(
 	v nodeview.View, next pairverdict.Period, reported api.PairState, steady time.Duration,
 ) bool {
 	mayBeForgotten := api.Worse(reported, next.State) && v.Now.Sub(w.replaced) < relearning
 	// A node that has just been cut off still believes the last message of a backup, which may serve by now.
 	outdated := func(p peermsg.Peer) bool { return p.Last.Before(next.Since) && !p.Silent(v.Now) }
-	unconfirmed := next.State == api.PairNotServed && slices.ContainsFunc(v.Heard, outdated)
+	unconfirmed := next.State == api.PairNotServed && slices.ContainsFunc(v.AllPeers, outdated)
 	return v.Now.Sub(next.Since) >= steady && !mayBeForgotten && !unconfirmed
 }
 

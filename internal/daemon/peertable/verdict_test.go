@@ -26,7 +26,7 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
-			var w VerdictWatch
+			var w Watch
 			var got []string
 			v := nodeview.View{Index: newTable().index, Now: noon}
 			calm := slices.Repeat([]pairverdict.Verdict{ok}, 2*steady)
@@ -64,8 +64,8 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
-			w := VerdictWatch{checked: noon}
-			v := nodeview.View{Index: newTable().index, Now: noon.Add(c.after), Heard: c.heard}
+			w := Watch{checked: noon}
+			v := nodeview.View{Index: newTable().index, Now: noon.Add(c.after), AllPeers: c.heard}
 			if got := w.Due(v, c.generation, c.published); got != c.want {
 				t.Errorf("due: %v, want %v", got, c.want)
 			}
@@ -74,7 +74,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 }
 
 // lastingChanges gives a watch the same state once a second, and describes the changes that it returns.
-func lastingChanges(w *VerdictWatch, v *nodeview.View, state api.PairState, seconds int) (all []string) {
+func lastingChanges(w *Watch, v *nodeview.View, state api.PairState, seconds int) (all []string) {
 	for range seconds {
 		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}, nil); changed {
 			all = append(all, c.State+"; "+c.Before())
@@ -86,27 +86,27 @@ func lastingChanges(w *VerdictWatch, v *nodeview.View, state api.PairState, seco
 
 func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 	upgrades := map[string]struct {
-		do   func(*VerdictWatch, *nodeview.View)
+		do   func(*Watch, *nodeview.View)
 		want []string
 	}{
 		"here": {
-			do: func(w *VerdictWatch, v *nodeview.View) {
+			do: func(w *Watch, v *nodeview.View) {
 				saved := w.Reported()
-				*w = VerdictWatch{}
+				*w = Watch{}
 				w.Resume(saved, nil, v.Now)
 			},
 			want: []string{"not served; ", "ok; Not served for 47 s"},
 		},
 		"on the partner": {
-			do: func(_ *VerdictWatch, v *nodeview.View) {
+			do: func(_ *Watch, v *nodeview.View) {
 				partner := peermsg.Message{Node: "lvs2"}
-				v.Heard = []peermsg.Peer{{Message: partner, Since: noon}, {Message: partner, Since: v.Now}}
+				v.AllPeers = []peermsg.Peer{{Message: partner, Since: noon}, {Message: partner, Since: v.Now}}
 			},
 			want: []string{"ok; Not served for 47 s"},
 		},
 	}
 	for where, upgrade := range upgrades {
-		w := new(VerdictWatch)
+		w := new(Watch)
 		v := &nodeview.View{Index: newTable().index, Now: noon}
 		lastingChanges(w, v, api.PairNotServed, 20)
 		upgrade.do(w, v)
@@ -123,9 +123,9 @@ func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 }
 
 func TestANodeThatLosesItsCableReportsNoOutage(t *testing.T) {
-	var w VerdictWatch
+	var w Watch
 	backup := peermsg.Peer{Last: noon.Add(-time.Millisecond)}
-	v := nodeview.View{Index: newTable().index, Heard: []peermsg.Peer{backup}}
+	v := nodeview.View{Index: newTable().index, AllPeers: []peermsg.Peer{backup}}
 	v.Config.VRRP[0].Interval = 100 * time.Millisecond
 	var got []api.PairState
 	for second := range 8 {

@@ -20,25 +20,25 @@ import (
 // master might not be receiving our messages.
 const handoverTimeout = time.Minute
 
-// Move is what a node does about the master.
-type Move uint8
+// Action is what a node does about the master.
+type Action uint8
 
-// The moves.
+// The actions.
 const (
-	Stay    Move = iota // it leaves the master alone
-	Wait                // it replaces the master at Decision.At
-	Preempt             // it replaces the master now, by the election
-	Ask                 // it asks the master to stop its units and to hand over
-	GiveWay             // it is master, and hands over
+	Stay    Action = iota // it leaves the master alone
+	Wait                  // it replaces the master at Decision.At
+	Preempt               // it replaces the master now, by the election
+	Ask                   // it asks the master to stop its units and to hand over
+	GiveWay               // it is master, and hands over
 )
 
 // Decision is the result of Decide.
 type Decision struct {
-	Standing Standing
-	Move     Move
-	Reason   Reason
-	Delay    time.Duration // from Memory.WaitingSince to the move
-	Loss     string        // what clients would lose; see Comparison
+	Params ElectionParams
+	Action Action
+	Reason Reason
+	Delay  time.Duration // from Memory.WaitingSince to the move
+	Loss   string        // what clients would lose; see Comparison
 	// Compares is true if the result may change once the situation has a Comparison.
 	Compares bool
 	Memory   Memory
@@ -47,28 +47,32 @@ type Decision struct {
 // At returns when the delay ends. It has no meaning if the node stays or gives way.
 func (d Decision) At() time.Time { return d.Memory.WaitingSince.Add(d.Delay) }
 
-// Standing is how a virtual router takes part in the election. It applies to every advert, so it stays right if the
-// master's priority changes before the next decision.
-type Standing struct {
+// ElectionParams is how a virtual router takes part in the election. It applies to every advert, so it stays right if
+// the master's priority changes before the next decision.
+type ElectionParams struct {
 	Priority   uint8
 	Ineligible vrrp.Reason
 	Preemption vrrp.Preemption
 }
 
-// Apply writes the standing into the configuration of a router.
-func (s Standing) Apply(r *vrrp.RouterConfig) {
+// Apply writes the parameters into the configuration of a router.
+func (s ElectionParams) Apply(r *vrrp.RouterConfig) {
 	r.Priority = s.Priority
 	r.Ineligible = s.Ineligible
 	r.SetPreemption(s.Preemption)
 }
 
 // Replaces reports whether the node replaces the master without a further event, now or later.
-func (d Decision) Replaces() bool { return d.Move != Stay && d.Move != GiveWay }
+func (d Decision) Replaces() bool { return d.Action != Stay && d.Action != GiveWay }
 
 // Routine reports whether the memory has only what the next advert shows again, so that it need not be saved.
 func (d Decision) Routine() bool {
-	ofMaster := Memory{Best: d.Memory.Best, Fall: d.Memory.Fall, Config: d.Memory.Config}
-	return d.Memory == ofMaster && d.Standing.Preemption.ReclaimBelow == 0 && d.Reason != Ceded
+	ofMaster := Memory{
+		MasterPeakPriority: d.Memory.MasterPeakPriority,
+		MasterDrop:         d.Memory.MasterDrop,
+		ConfigDigest:       d.Memory.ConfigDigest,
+	}
+	return d.Memory == ofMaster && d.Params.Preemption.ReclaimBelow == 0 && d.Reason != Ceded
 }
 
 // Decide returns what this node does about the master of a virtual router.
@@ -87,21 +91,21 @@ func Decide(s Situation) Decision {
 
 	switch {
 	case s.mayGiveWay() && s.Comparison.Successor:
-		d.Move = GiveWay
+		d.Action = GiveWay
 		d.Reason = NoResult
 	case !rule.allowed:
-		d.Move = Stay
+		d.Action = Stay
 	case s.Now.Before(d.At()):
-		d.Move = Wait
+		d.Action = Wait
 	case asks:
-		d.Move = Ask
+		d.Action = Ask
 	default:
-		d.Move = Preempt
+		d.Action = Preempt
 	}
 
-	d.Standing = Standing{Priority: s.priority(), Ineligible: s.ineligible()}
+	d.Params = ElectionParams{Priority: s.priority(), Ineligible: s.ineligible()}
 	if !asks {
-		d.Standing.Preemption = s.preemption()
+		d.Params.Preemption = s.preemption()
 	}
 	return d
 }

@@ -17,7 +17,7 @@ func returned() Situation {
 		Now:      noon,
 		Settings: Settings{Priority: 150, Healthy: 150, Preempt: true, Delay: delay},
 		Node:     Node{State: vrrp.Backup, Since: noon, Priority: 150},
-		Master:   Master{Priority: 100, Report: &Report{Priority: 100, Config: "first"}},
+		Master:   Master{Priority: 100, Report: &Report{Priority: 100, ConfigDigest: "first"}},
 	}
 }
 
@@ -55,7 +55,7 @@ func reports(r Report) change { return func(s *Situation) { s.Master.Report = &r
 
 func failsAt(priority uint8, digest string) change {
 	return func(s *Situation) {
-		s.Master = Master{Priority: priority, Report: &Report{Priority: priority, Config: digest, Failing: true}}
+		s.Master = Master{Priority: priority, Report: &Report{Priority: priority, ConfigDigest: digest, Failing: true}}
 	}
 }
 
@@ -96,11 +96,11 @@ func TestDecide(t *testing.T) {
 	ambiguous := func(s *Situation) { s.Settings.Ambiguous = true }
 	gaveWay := func(s *Situation) { s.Memory.GaveWayAt = s.Now }
 	alone := func(s *Situation) { s.Comparison.Successor = false }
-	reloaded := reports(Report{Priority: 90, Config: "second"})
-	failing := reports(Report{Priority: 100, Config: "first", Failing: true})
+	reloaded := reports(Report{Priority: 90, ConfigDigest: "second"})
+	failing := reports(Report{Priority: 100, ConfigDigest: "first", Failing: true})
 	tests := map[string]struct {
 		events events
-		move   Move
+		move   Action
 		reason Reason
 	}{
 		"a return":                    {events{nothing}, Wait, Higher},
@@ -167,8 +167,9 @@ func TestDecide(t *testing.T) {
 		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
 	}
 	for name, test := range tests {
-		if d := play(test.events...); d.Move != test.move || d.Reason != test.reason {
-			t.Errorf("%s: move %d because of %q, want %d because of %q", name, d.Move, d.Reason, test.move, test.reason)
+		if d := play(test.events...); d.Action != test.move || d.Reason != test.reason {
+			t.Errorf("%s: move %d because of %q, want %d because of %q",
+				name, d.Action, d.Reason, test.move, test.reason)
 		}
 	}
 }
@@ -190,7 +191,7 @@ func TestStandingHoldsForTheNextAdvert(t *testing.T) {
 		"units on the master": {[]change{runsUnits}, vrrp.Preemption{}},
 	}
 	for name, test := range tests {
-		if got := play(test.events...).Standing.Preemption; got != test.want {
+		if got := play(test.events...).Params.Preemption; got != test.want {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}
 	}
@@ -202,14 +203,14 @@ func TestStandingOfANode(t *testing.T) {
 			s.Node = Node{State: vrrp.Master, Priority: 150, Ineligible: why, StopsUnits: true}
 		}
 	}
-	if got := play(stopsUnits(vrrp.ReasonTracker)).Standing.Ineligible; got != "" {
+	if got := play(stopsUnits(vrrp.ReasonTracker)).Params.Ineligible; got != "" {
 		t.Errorf("it resigns before its units have stopped: %s", got)
 	}
-	if got := play(stopsUnits(vrrp.ReasonNotLeader)).Standing.Ineligible; got != vrrp.ReasonNotLeader {
+	if got := play(stopsUnits(vrrp.ReasonNotLeader)).Params.Ineligible; got != vrrp.ReasonNotLeader {
 		t.Errorf("a replica is ineligible for %q", got)
 	}
 	incomplete := func(s *Situation) { s.Settings.Incomplete = true }
-	if got := play(ownPriority(255), incomplete).Standing.Priority; got != 254 {
+	if got := play(ownPriority(255), incomplete).Params.Priority; got != 254 {
 		t.Errorf("an owner without its whole configuration has priority %d, want 254", got)
 	}
 }

@@ -15,18 +15,19 @@ type Memory struct {
 	WaitingSince time.Time `json:"waiting_since,omitzero"`
 	// RelievingSince is since when this node has been ready to replace a last resort. It is zero otherwise.
 	RelievingSince time.Time `json:"relieving_since,omitzero"`
-	// Best is the highest priority that the master has had with the configuration Config, while this node was backup.
-	// An advert does not say whether a low priority is a fault or a preference, but a fall from Best is a fault.
-	Best   uint8  `json:"best,omitempty"`
-	Config string `json:"config,omitempty"`
-	// Fall is how far below Best the master was in its last report of a fault, if this node had not fallen as far. A
-	// reload does not end that fault.
-	Fall uint8 `json:"fall,omitempty"`
+	// MasterPeakPriority is the highest priority that the master has had with the configuration ConfigDigest, while
+	// this node was backup. An advert does not say whether a low priority is a fault or a preference, but a fall from
+	// MasterPeakPriority is a fault.
+	MasterPeakPriority uint8  `json:"best,omitempty"`
+	ConfigDigest       string `json:"config,omitempty"`
+	// MasterDrop is how far below MasterPeakPriority the master was in its last report of a fault, if this node had not
+	// fallen as far. A reload does not end that fault.
+	MasterDrop uint8 `json:"fall,omitempty"`
 	// WasWorse is true if the last comparison with the master went against this node.
 	WasWorse bool `json:"was_worse,omitempty"`
-	// StalledAt is when this node last came back from a stall. Waived is true while it may return at once from it.
-	StalledAt time.Time `json:"stalled_at,omitzero"`
-	Waived    bool      `json:"waived,omitempty"`
+	// StalledAt is when this node last came back from a stall. DelayWaived is true while it may return at once from it.
+	StalledAt   time.Time `json:"stalled_at,omitzero"`
+	DelayWaived bool      `json:"waived,omitempty"`
 	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it. A result of the tracker ends it.
 	GaveWayAt time.Time `json:"gave_way_at,omitzero"`
 }
@@ -34,7 +35,7 @@ type Memory struct {
 // observe returns the memory with the news of a situation, before a rule is chosen.
 func (m Memory) observe(s *Situation) Memory {
 	if s.Node.Stalled && s.Node.Since.After(m.StalledAt) {
-		m.Waived = !m.stalledLately(s.Node.Since)
+		m.DelayWaived = !m.stalledLately(s.Node.Since)
 		m.StalledAt = s.Node.Since
 	}
 
@@ -46,11 +47,11 @@ func (m Memory) observe(s *Situation) Memory {
 	switch {
 	case s.Node.State == vrrp.Init && s.Order == HandedOver: // the successor may fail while this node is away
 	case s.Node.State != vrrp.Backup:
-		m.Best = 0
-		m.Fall = 0
-		m.Config = ""
+		m.MasterPeakPriority = 0
+		m.MasterDrop = 0
+		m.ConfigDigest = ""
 	case report == nil:
-		m.Best = max(m.Best, s.Master.Priority)
+		m.MasterPeakPriority = max(m.MasterPeakPriority, s.Master.Priority)
 	default:
 		m = m.withReport(*report, s.ownFall())
 	}
@@ -60,16 +61,16 @@ func (m Memory) observe(s *Situation) Memory {
 // withReport returns the memory of a backup after a report of its master.
 func (m Memory) withReport(r Report, ownFall uint8) Memory {
 	if !r.Failing {
-		m.Fall = 0
+		m.MasterDrop = 0
 	}
-	if m.Config != "" && m.Config != r.Config { // a reload may have changed the priority
-		m.Best = r.Priority + min(m.Fall, vrrp.OwnerPriority-r.Priority)
+	if m.ConfigDigest != "" && m.ConfigDigest != r.ConfigDigest { // a reload may have changed the priority
+		m.MasterPeakPriority = r.Priority + min(m.MasterDrop, vrrp.OwnerPriority-r.Priority)
 	}
-	m.Best = max(m.Best, r.Priority)
-	m.Config = r.Config
-	m.Fall = 0
-	if fall := m.Best - r.Priority; r.Failing && fall > ownFall {
-		m.Fall = fall
+	m.MasterPeakPriority = max(m.MasterPeakPriority, r.Priority)
+	m.ConfigDigest = r.ConfigDigest
+	m.MasterDrop = 0
+	if fall := m.MasterPeakPriority - r.Priority; r.Failing && fall > ownFall {
+		m.MasterDrop = fall
 	}
 	return m
 }
@@ -79,7 +80,7 @@ func (m Memory) after(r rule, now time.Time) Memory {
 	m.WaitingSince = trueSince(m.WaitingSince, r.allowed, now)
 	m.RelievingSince = trueSince(m.RelievingSince, r.reason == LastResort, now)
 	if r.reason != NoMaster { // the next advert shows more
-		m.Waived = m.Waived && r.allowed
+		m.DelayWaived = m.DelayWaived && r.allowed
 		m.WasWorse = r.reason == Worse || (m.WasWorse && r.reason == NoMessage)
 	}
 	return m

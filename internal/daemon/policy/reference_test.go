@@ -23,7 +23,7 @@ var (
 // byTheFile is the reference. It knows only the priorities, preempt, preempt_delay and the orders of the operator.
 func byTheFile(s Situation) takeover {
 	ownFall := int(s.Settings.Healthy) - int(s.Node.Priority)
-	masterFall := int(s.Memory.Best) - int(s.Master.Priority)
+	masterFall := int(s.Memory.MasterPeakPriority) - int(s.Master.Priority)
 	switch {
 	case s.Node.Priority <= s.Master.Priority:
 		return noTakeover
@@ -94,17 +94,17 @@ func besideAFailingMaster(r *rand.Rand) Situation {
 		Comparison: Comparison{Loss: oneOf(r, "", "a closed port"), Unchecked: maybe(), Untested: maybe()},
 		Order:      oneOf(r, NoOrder, NoOrder, HandedOver, TakeBack),
 		Memory: Memory{
-			Best:         best,
-			WaitingSince: oneOf(r, time.Time{}, earlier()),
-			WasWorse:     maybe(),
-			StalledAt:    oneOf(r, time.Time{}, earlier()),
+			MasterPeakPriority: best,
+			WaitingSince:       oneOf(r, time.Time{}, earlier()),
+			WasWorse:           maybe(),
+			StalledAt:          oneOf(r, time.Time{}, earlier()),
 		},
 	}
 	outdated := &Report{Priority: best}
 	current := &Report{Priority: s.Master.Priority, Failing: true}
 	s.Master.Report = oneOf(r, nil, outdated, current)
 	if s.Master.Report == current && maybe() { // it had failed before this node started
-		s.Memory.Best = s.Master.Priority
+		s.Memory.MasterPeakPriority = s.Master.Priority
 	}
 	return s
 }

@@ -95,7 +95,7 @@ func (s *Situation) againstLowerMaster() rule {
 		return never(NoPreemption)
 	case s.isWorse():
 		return never(Worse)
-	case s.Memory.Waived:
+	case s.Memory.DelayWaived:
 		return atOnce(Stalled)
 	}
 	longest := after(s.Settings.Delay, Higher)
@@ -134,7 +134,7 @@ func (s *Situation) awaitUnknown() rule {
 
 // masterFails reports whether the master has a fault, according to its adverts or its messages.
 func (s *Situation) masterFails() bool {
-	hasFallen := s.Master.Priority != 0 && s.Master.Priority < s.Memory.Best
+	hasFallen := s.Master.Priority != 0 && s.Master.Priority < s.Memory.MasterPeakPriority
 	return hasFallen || (s.Master.Report != nil && s.Master.Report.Failing)
 }
 
@@ -144,7 +144,7 @@ func (s *Situation) reclaimBelow() uint8 {
 	if s.Order != HandedOver {
 		return 0
 	}
-	return s.Memory.Best - min(s.Memory.Best, s.ownFall())
+	return s.Memory.MasterPeakPriority - min(s.Memory.MasterPeakPriority, s.ownFall())
 }
 
 // ownFall returns how much the trackers take off the priority of this node.

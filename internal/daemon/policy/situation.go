@@ -77,9 +77,9 @@ type Master struct {
 
 // Report holds the state of a master according to its last message.
 type Report struct {
-	Priority uint8  // may be older than that of the adverts
-	Config   string // the digest of its configuration
-	Failing  bool   // a tracker or a server is down there
+	Priority     uint8  // may be older than that of the adverts
+	ConfigDigest string // the digest of its configuration
+	Failing      bool   // a tracker or a server is down there
 }
 
 // Comparison is how this node compares with the others, by the measure of the planned steps. It takes long to compute,

@@ -78,7 +78,7 @@ func tryTrackers(
 		var neverUp desired.TrackerStates
 		effect := neverUp.Factor(cfg, u.router, u.Tracker)
 		effect.Status = track.Down
-		effect.Follows = r.Reason == healthcheck.ReasonNotLeader
+		effect.NotLeader = r.Reason == healthcheck.ReasonNotLeader
 		failed = append(failed, failedTracker{
 			router: u.router.Name,
 			name:   u.Name(),
@@ -307,7 +307,7 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		return withPrograms || t.Check.Type != "exec"
 	}
 	for _, f := range tryTrackers(ctx, cfg, wanted, servers) {
-		if !f.effect.Follows {
+		if !f.effect.NotLeader {
 			warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
 		}
 	}
@@ -342,14 +342,14 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 		return !known[t.Target()] && !known[t.Name()]
 	}
 	for _, f := range tryTrackers(ctx, cfg, isNew, servers) {
-		if f.effect.Follows && !master[f.router] {
+		if f.effect.NotLeader && !master[f.router] {
 			continue
 		}
 		lines = append(lines, f.text)
 		switch {
 		case f.effect.Fails():
 			moves[f.router] = "it gives up its addresses, and no node has them while all have this problem"
-		case f.effect.Lasts() && moves[f.router] == "":
+		case f.effect.MakesLastResort() && moves[f.router] == "":
 			moves[f.router] = "its addresses move to another node if one is ready and does not have this problem"
 		}
 	}

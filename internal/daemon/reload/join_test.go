@@ -59,7 +59,7 @@ func TestReloadJoinsOnlyTheRouterThatAHostAdvertises(t *testing.T) {
 	}
 	for name, test := range tests {
 		p := eligibility.Inputs{Now: time.Now(), Config: running}
-		p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Config: running.Digest()}, Last: p.Now}}
+		p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", ConfigDigest: running.Digest()}, Last: p.Now}}
 		taken := FindTaken(t.Context(), test.network, running, next)
 		advert := vrrp.Packet{Version: 2, VRID: 52, Priority: 200, Interval: time.Second, Addresses: mail.VIPs()[:1]}
 		test.advert(&advert)

@@ -86,8 +86,8 @@ func (r *Reloader) reconfigure(
 type Candidate struct {
 	Config *config.Config
 	Preview
-	Others map[string]desired.Others // what the other directors run, by virtual router; see othersOf
-	Back   bool                      // it is the previous configuration, so this is a rollback
+	Others     map[string]desired.Others // what the other directors run, by virtual router; see othersOf
+	IsRollback bool                      // it is the previous configuration, so this is a rollback
 
 	changes     []string           // its differences from the running configuration, one line each
 	before      *config.Config     // what a rollback returns to; nil if nothing has to be undone
@@ -138,7 +138,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 
 	next.changes = load.Changes(running, next.Config)
-	next.Back = request.Previous
+	next.IsRollback = request.Previous
 	undoesPairChange := s.WaitsOnPair() && request.Previous
 	textsMatter := isFromOtherNode(request, running) || undoesPairChange
 	textsDiffer := textsMatter && !slices.Equal(running.Texts, next.Config.Texts)
@@ -150,7 +150,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 
 	digest := next.Config.DigestAfter(running) // computed and cached here, because it is too slow for the loop
-	passwordFileChanged := digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0
+	passwordFileChanged := digest == running.Digest() && len(desired.AdvertMismatches(running, next.Config)) > 0
 	if passwordFileChanged {
 		digest = "" // no digest shows whether another node has the new password
 	}
@@ -306,7 +306,7 @@ func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others
 	facts := known.Facts()
 	hasDigest := make(map[string]bool) // by node
 	for _, p := range known.Peers {
-		hasDigest[p.Node] = p.Config == digest
+		hasDigest[p.Node] = p.ConfigDigest == digest
 	}
 	all := make(map[string]desired.Others)
 	for _, r := range facts.Routers {

@@ -123,9 +123,9 @@ func (t Taken) refusal(next *config.Config) config.Diagnostic {
 // otherNodeMayHave reports whether another node has an address in its configuration, or has too many to list them.
 func otherNodeMayHave(p eligibility.Inputs, next *config.Config, address netip.Addr) bool {
 	for _, other := range p.Peers {
-		differs := other.Config != p.Config.Digest()
+		differs := other.ConfigDigest != p.Config.Digest()
 		unlisted := len(other.Addresses) == 0 || other.Partial
-		mayHave := other.Config == next.Digest() || unlisted || slices.Contains(other.Addresses, address)
+		mayHave := other.ConfigDigest == next.Digest() || unlisted || slices.Contains(other.Addresses, address)
 		if !other.Silent(p.Now) && differs && mayHave {
 			return true
 		}

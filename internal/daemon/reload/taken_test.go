@@ -51,7 +51,7 @@ func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
 	for name, test := range tests {
 		p := eligibility.Inputs{Now: time.Now(), Config: running}
 		if test.other != "" {
-			p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Config: test.other}, Last: p.Now}}
+			p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", ConfigDigest: test.other}, Last: p.Now}}
 		}
 		taken := FindTaken(t.Context(), test.network, running, next)
 		candidate := Candidate{Config: next, Preview: Preview{Inputs: p, Taken: taken}}

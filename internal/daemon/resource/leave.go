@@ -163,7 +163,7 @@ func (b *block) bestBackup(v nodeview.View) string {
 			// The election does not ask what a node lacks, unless that makes it the last resort.
 			hindrances := eligibility.Reported(r)
 			elected := len(hindrances.Ineligible()) == 0 && !hindrances.Has(hindrance.LastResort)
-			takesResources := r.Move.State != "" || !b.has(Pulled)
+			takesResources := r.CloudMove.State != "" || !b.has(Pulled)
 			isCandidate := config.Block(r.Name) == b.config.Name && elected && takesResources
 			if isCandidate && r.Priority > priority {
 				best = p.Node

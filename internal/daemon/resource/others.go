@@ -43,7 +43,7 @@ func (s *Set) Hear(v nodeview.View) {
 		heard = true
 		for _, r := range p.Routers {
 			name := config.Block(r.Name)
-			reportsResources := r.Move.State != "" || r.Units != ""
+			reportsResources := r.CloudMove.State != "" || r.Units != ""
 			if b := s.blocks[name]; b != nil && reportsResources {
 				all[name] = all[name].with(r, p.Node, v.Config.Node, b.has(Pulled))
 			}
@@ -73,16 +73,16 @@ func (o Others) with(r peermsg.Router, sender, self string, pulled bool) Others 
 		o.wants = true
 	}
 	if pulled {
-		if r.Move.State != "" {
+		if r.CloudMove.State != "" {
 			o.Reports = true
 		}
-		keeps := r.Move.State == peermsg.Here && r.Move.Asks == ""
+		keeps := r.CloudMove.State == peermsg.Here && r.CloudMove.Successor == ""
 		o.Has = o.Has || keeps
 	}
-	if r.Move.Asks == self {
+	if r.CloudMove.Successor == self {
 		o.Asks = true
 	}
-	o.problem = cmp.Or(o.problem, r.Move.Problem)
+	o.problem = cmp.Or(o.problem, r.CloudMove.Problem)
 	return o
 }
 

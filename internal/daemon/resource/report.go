@@ -74,14 +74,16 @@ func (s *Set) Reports() map[string]Report {
 	return all
 }
 
-// Moves returns the state of the pulled resources, by block name.
-func (s *Set) Moves() map[string]eligibility.Moved {
-	all := make(map[string]eligibility.Moved)
+// CloudMoves returns the state of the pulled resources, by block name.
+func (s *Set) CloudMoves() map[string]eligibility.CloudMove {
+	all := make(map[string]eligibility.CloudMove)
 	for name, b := range s.blocks {
 		if r := b.leastAdvanced(); r != nil {
-			m := eligibility.Moved{Here: r.Reached(), Since: r.Since, Problem: r.problem(), Asks: b.successor()}
+			m := eligibility.CloudMove{
+				Here: r.Reached(), Since: r.Since, Problem: r.problem(), Successor: b.successor(),
+			}
 			if r.Running == None {
-				m.Again = r.Due
+				m.RetryAt = r.Due
 			}
 			all[name] = m
 		}
@@ -106,7 +108,7 @@ func (s *Set) Units(v nodeview.View) map[string]string {
 		case !b.has(Exclusive): // it gets no entry
 		case b.running() != nil:
 			all[name] = peermsg.Here
-		case v.Decisions[b.routerName()].Move == policy.Ask:
+		case v.Decisions[b.routerName()].Action == policy.Ask:
 			all[name] = peermsg.Wanted
 		default:
 			all[name] = peermsg.Away

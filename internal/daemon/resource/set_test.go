@@ -81,11 +81,11 @@ func lvs2Reports(router peermsg.Router, at time.Time) []peermsg.Peer {
 // hear makes the backup report where the pulled resource is.
 func (r *rig) hear(move string) {
 	edge := peermsg.Router{
-		Name:     "edge",
-		State:    "backup",
-		Priority: 100,
-		Units:    peermsg.Away,
-		Move:     peermsg.Move{State: move},
+		Name:      "edge",
+		State:     "backup",
+		Priority:  100,
+		Units:     peermsg.Away,
+		CloudMove: peermsg.CloudMove{State: move},
 	}
 	r.view.Peers = lvs2Reports(edge, r.view.Now)
 	r.Hear(r.view)
@@ -121,7 +121,7 @@ func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
 	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
 	r.finishJobs(nil)
 	r.wantLeaveToAwait("lvs2 could not take address within 30s (no answer)", "")
-	if asks := r.Moves()["edge"].Asks; asks != "lvs2" {
+	if asks := r.CloudMoves()["edge"].Successor; asks != "lvs2" {
 		t.Errorf("the master asks %q, want lvs2", asks)
 	}
 	r.hear(peermsg.Here)
@@ -139,7 +139,7 @@ func TestIneligibleBackupIsNoSuccessor(t *testing.T) {
 	r := newRig(t)
 	r.view.Peers[0].Routers[0].Ineligible = hindrance.Of(hindrance.Maintenance)
 	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
-	if asks := r.Moves()["edge"].Asks; asks != "" {
+	if asks := r.CloudMoves()["edge"].Successor; asks != "" {
 		t.Errorf("the master asks %q to take the address", asks)
 	}
 	r.finishJobs(nil, "free unit")
@@ -240,9 +240,9 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 }
 
 func TestBackupWantsTheUnitsOnlyIfThePolicyAsksForThem(t *testing.T) {
-	for move, want := range map[policy.Move]string{policy.Ask: peermsg.Wanted, policy.Wait: peermsg.Away} {
+	for move, want := range map[policy.Action]string{policy.Ask: peermsg.Wanted, policy.Wait: peermsg.Away} {
 		r := newBackup(t)
-		r.view.Decisions = map[string]policy.Decision{"edge": {Move: move}}
+		r.view.Decisions = map[string]policy.Decision{"edge": {Action: move}}
 		if got := r.Units(r.view)["edge"]; got != want {
 			t.Errorf("move %v: it reports %q, want %q", move, got, want)
 		}

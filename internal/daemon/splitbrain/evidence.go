@@ -209,14 +209,15 @@ func (o *otherMaster) gone() bool {
 }
 
 // recordRelease records that the second master may have released the addresses at the given time. It reports whether
-// this node must announce them again, and does so only once for each release. The parameter led is true if the second
-// master reported that it was master until then. The result can be wrong, but a needless announcement does no harm.
-func (o *otherMaster) recordRelease(at time.Time, led bool) bool {
+// this node must announce them again, and does so only once for each release. The parameter reportedMaster is true if
+// the second master reported that it was master until then. The result can be wrong, but a needless announcement does
+// no harm.
+func (o *otherMaster) recordRelease(at time.Time, reportedMaster bool) bool {
 	since := o.graceUntil
 	if o.ongoing() {
 		since = o.Since
 	}
-	wasMaster := o.ongoing() || led
+	wasMaster := o.ongoing() || reportedMaster
 	sameReleaseUntil := o.lastRelease.Add(urgentInterval)
 	isNews := at.After(since) && at.After(sameReleaseUntil)
 	if !o.role.State.Holds() || !wasMaster || !isNews {
@@ -238,8 +239,8 @@ func (o *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	if o.Evidence != eligibility.ByARP || alreadyReleased {
 		return false
 	}
-	const led = false // a query does not show that
-	return o.recordRelease(now, led)
+	const reportedMaster = false // a query does not show that
+	return o.recordRelease(now, reportedMaster)
 }
 
 // takeOverlap returns how long this node and its successor were both master. The parameter since is when the

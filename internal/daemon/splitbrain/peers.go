@@ -29,7 +29,7 @@ import (
 // unnoticedAfter is longer than the announcements after a takeover, so that clients change their master only once.
 const unnoticedAfter = 8 * time.Second
 
-// Message records that a message of another director has just arrived. The list before is View.Heard without that
+// Message records that a message of another director has just arrived. The list before is View.AllPeers without that
 // message.
 func (d *Detector) Message(v nodeview.View, before []peermsg.Peer) {
 	d.compareMasterships(v, before)
@@ -71,11 +71,11 @@ func (d *Detector) announceAfterReturn(v nodeview.View, before []peermsg.Peer) {
 
 // gainedAddresses reports whether a director has changed to our configuration from one with different addresses.
 func gainedAddresses(v nodeview.View, p peermsg.Peer, before []peermsg.Peer) bool {
-	if p.Config != v.Config.Digest() {
+	if p.ConfigDigest != v.Config.Digest() {
 		return false
 	}
 	return slices.ContainsFunc(before, func(old peermsg.Peer) bool {
-		reloaded := old.Run == p.Run && old.Config != p.Config
+		reloaded := old.RunID == p.RunID && old.ConfigDigest != p.ConfigDigest
 		if !reloaded || len(old.Addresses) == 0 {
 			return false
 		}
@@ -99,15 +99,15 @@ func (d *Detector) compareMasterships(v nodeview.View, before []peermsg.Peer) {
 		}
 		for _, theirs := range p.Routers {
 			r := d.mutableOthers()[theirs.Name]
-			inState := time.Duration(theirs.For) * time.Millisecond
+			inState := time.Duration(theirs.StateAgeMS) * time.Millisecond
 			since := v.Now.Add(-inState)
 			switch {
 			case r == nil: // this node has no role in that router
 			case theirs.State == vrrpstate.Leaving: // its handover is not over yet
 			case theirs.State != vrrpstate.Master:
-				led := time.Duration(theirs.Led) * time.Millisecond
-				r.recordMastership(since.Add(-led), since)
-				wasMaster := theirs.Led > 0
+				wasMasterFor := time.Duration(theirs.WasMasterMS) * time.Millisecond
+				r.recordMastership(since.Add(-wasMasterFor), since)
+				wasMaster := theirs.WasMasterMS > 0
 				if mustAnnounce := r.recordRelease(since, wasMaster); mustAnnounce {
 					d.changeRole(theirs.Name, desired.RoleEvent{Reannounce: true}, v.Now)
 				}

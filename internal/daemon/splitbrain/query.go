@@ -149,7 +149,7 @@ func (d *Detector) startQueries(v nodeview.View) {
 
 // directorsOf returns the addresses of other directors in one family.
 func directorsOf(v nodeview.View, ipv4 bool) []netip.Addr {
-	all := slicesx.Map(v.Heard, func(p peermsg.Peer) netip.Addr { return p.From.Unmap() })
+	all := slicesx.Map(v.AllPeers, func(p peermsg.Peer) netip.Addr { return p.From.Unmap() })
 	all = append(all, v.Masters...)
 	slices.SortFunc(all, netip.Addr.Compare)
 	all = slices.Compact(all)

@@ -79,7 +79,7 @@ func (v *View) peerConnections() []api.SyncOther {
 		}
 		out = append(out, api.SyncOther{
 			Node:            p.Node,
-			Age:             presentAge(c.Ago, p.At, v.Now),
+			Age:             presentAge(c.AgeMS, p.At, v.Now),
 			SyncConnections: api.SyncConnections{Own: int(c.Own), Learned: int(c.Learned), More: c.More},
 		})
 	}

@@ -10,11 +10,11 @@ import (
 
 // moved returns the state of a router's moved addresses for the status. It is nil if there are none.
 func (v *View) moved(r config.VRRP) *api.MovedStatus {
-	m, ok := v.Moves[config.Block(r.Name)]
+	m, ok := v.CloudMoves[config.Block(r.Name)]
 	if !ok {
 		return nil
 	}
-	out := &api.MovedStatus{Here: m.Here, Problem: m.Problem, Again: m.Again}
+	out := &api.MovedStatus{Here: m.Here, Problem: m.Problem, Again: m.RetryAt}
 	if m.Here {
 		out.Since = m.Since
 	}

@@ -14,7 +14,7 @@ import (
 
 // addNodes adds the role of each node to the virtual routers. It uses the facts of the verdict, so that both agree.
 func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
-	trusted := v.Believing()
+	trusted := v.TrustedOnly()
 	blocks := make(map[string]int) // the index of each block, in both the configuration and the facts
 	for i, block := range v.Config.VRRP {
 		blocks[block.Name] = i
@@ -37,7 +37,7 @@ func (v *View) addNodes(routers []api.RouterStatus, facts eligibility.Facts) {
 				n.HindranceKind = string(h.Kind)
 			}
 			p := trusted.Latest(member.Node)
-			sameConfig := p != nil && p.Config == v.Config.Digest()
+			sameConfig := p != nil && p.ConfigDigest == v.Config.Digest()
 			if member.Node == v.Config.Node || sameConfig {
 				n.Configured = priorities.For(member.Node)
 			}
@@ -61,7 +61,7 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	priority := v.Priorities[r.Name]
 	ineligible := desired.WhyIneligible(v.Config, r.Name, v.Roles, priority)
 	lack := v.Lacking[config.Block(r.Name)]
-	h := cmp.Or(lack.Hindrance, priority.Servers, ineligible)
+	h := cmp.Or(lack.Hindrance, priority.DownServers, ineligible)
 	n := api.NodeRole{
 		State:          r.State,
 		Priority:       r.Priority,
@@ -90,10 +90,10 @@ func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterSt
 		n.Maintenance = p.Maintenance
 	}
 	claimsMaster := vrrpstate.Holds(reported.State)
-	current := reported.State != "" && !p.Silent(v.Now) && member.Silent.IsZero()
+	current := reported.State != "" && !p.Silent(v.Now) && member.SilentSince.IsZero()
 	reportsMaster := current && claimsMaster
 	refuted := claimsMaster && !member.Master
-	advertises := v.Heard[r.Name].IsValid() && r.Peer != nil
+	advertises := v.AdvertSenders[r.Name].IsValid() && r.Peer != nil
 	switch {
 	case member.Master && !reportsMaster && advertises:
 		n.State = vrrpstate.Master
@@ -108,14 +108,14 @@ func otherRole(v *eligibility.Inputs, member eligibility.Member, r *api.RouterSt
 		n.Hindrance = h.String()
 		n.HindranceKind = string(h.Kind)
 		if reported.HasAge() {
-			n.For = presentAge(reported.For, p.At, v.Now)
+			n.For = presentAge(reported.StateAgeMS, p.At, v.Now)
 		}
 	case p == nil:
 		n.Hindrance = "no message from it"
 	case current:
 		n.Hindrance = "last reported " + reported.State
-	case !member.Silent.IsZero():
-		n.Silent = api.Since(member.Silent, v.Now)
+	case !member.SilentSince.IsZero():
+		n.Silent = api.Since(member.SilentSince, v.Now)
 	case p.Silent(v.Now):
 		n.Silent = api.Since(p.Last, v.Now)
 		if reported.Ineligible.Is(hindrance.Stopped) {

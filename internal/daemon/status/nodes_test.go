@@ -24,7 +24,7 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 			From:    from,
 			Last:    now.Add(-age),
 			At:      now.Add(-age),
-			Message: peermsg.Message{Node: "lvs1", Config: c.Digest(), Routers: []peermsg.Router{r}},
+			Message: peermsg.Message{Node: "lvs1", ConfigDigest: c.Digest(), Routers: []peermsg.Router{r}},
 		}}
 	}
 	master := desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
@@ -53,7 +53,7 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 		},
 		"after a failover": {
 			role:  master,
-			peers: message(time.Second, peermsg.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}),
+			peers: message(time.Second, peermsg.Router{State: "backup", Priority: 150, StateAgeMS: 5000, Ceded: true}),
 			want:  api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true},
 		},
 		"silent": {
@@ -77,7 +77,7 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 		}}
 		routers := []api.RouterStatus{{Name: "edge", State: vrrpstate.Of(test.role.State)}}
 		if test.adverts {
-			v.Heard = map[string]netip.Addr{"edge": from}
+			v.AdvertSenders = map[string]netip.Addr{"edge": from}
 			routers[0].Peer = &api.PeerStatus{Address: from.String(), Priority: 140}
 		}
 		v.addNodes(routers, v.Facts())

@@ -43,8 +43,8 @@ func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 		Silent:      p.Silent(v.Now),
 		Known:       api.Since(p.Since, v.Now),
 		Release:     p.Release,
-		Digest:      p.Config,
-		SameConfig:  p.Config == v.Config.Digest(),
+		Digest:      p.ConfigDigest,
+		SameConfig:  p.ConfigDigest == v.Config.Digest(),
 		Partial:     p.Partial,
 		Maintenance: p.Maintenance,
 		Reason:      p.Reason,
@@ -65,15 +65,15 @@ func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 			Hindrance: cmp.Or(r.Lack, r.Ineligible).String(),
 		}
 		if r.HasAge() {
-			router.For = presentAge(r.For, p.At, p.Last) // as of its last message
+			router.For = presentAge(r.StateAgeMS, p.At, p.Last) // as of its last message
 		}
 		out.Routers = append(out.Routers, router)
 	}
-	for _, h := range p.Heard {
+	for _, h := range p.Announcements {
 		out.Heard = append(out.Heard, api.AnnouncementEar{
 			Address: h.Address.String(),
 			MAC:     h.MAC,
-			Age:     presentAge(h.Ago, p.At, v.Now),
+			Age:     presentAge(h.AgeMS, p.At, v.Now),
 		})
 	}
 	if !out.Silent {
@@ -108,7 +108,7 @@ func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 		theirs[n.ID] = n
 	}
 	// Only a whole message about the same targets shows that an unlisted one is up.
-	listIsComplete := !p.Partial && p.Config == v.Config.Digest()
+	listIsComplete := !p.Partial && p.ConfigDigest == v.Config.Digest()
 	var out []api.OtherJudgement
 	for _, id := range slices.Sorted(maps.Keys(v.Health)) {
 		ours := v.Health[id]
@@ -117,7 +117,7 @@ func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 		upThere := !listed && listIsComplete
 		justChanged := v.Now.Sub(ours.Since) < convergeTime
 		switch {
-		case v.Probes.Tracked[id], v.Probes.Reached[id]: // these depend on the node that checks
+		case v.Probes.Tracked[id], v.Probes.IsVIPProbe[id]: // these depend on the node that checks
 		case ours.Known: // this node has not checked it since a restart
 		case justChanged: // the other node may still follow
 		case ours.Status == healthcheck.Up && downThere:
@@ -170,7 +170,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		if d.Silent {
 			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
 			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
-			senders := slices.Collect(maps.Values(v.Heard))
+			senders := slices.Collect(maps.Values(v.AdvertSenders))
 			advertises := slices.ContainsFunc(senders, isItsAddress)
 			longSilent := d.Age.Duration() > startTime
 			if d.Sharing != nil && longSilent && advertises {

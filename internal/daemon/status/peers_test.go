@@ -21,13 +21,15 @@ import (
 func theBackup(v *View) peermsg.Peer {
 	return peermsg.Peer{
 		Message: peermsg.Message{
-			Node:    "lvs2",
-			Run:     "x",
-			Seq:     9,
-			Config:  v.Config.Digest(),
-			Targets: 2,
-			Routers: []peermsg.Router{{Name: "edge", State: "backup", Priority: 100}},
-			Heard:   []peermsg.Heard{{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:01", Ago: 10_000}},
+			Node:         "lvs2",
+			RunID:        "x",
+			Seq:          9,
+			ConfigDigest: v.Config.Digest(),
+			Targets:      2,
+			Routers:      []peermsg.Router{{Name: "edge", State: "backup", Priority: 100}},
+			Announcements: []peermsg.Announcement{
+				{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:01", AgeMS: 10_000},
+			},
 		},
 		From:      netip.MustParseAddr("192.0.2.2"),
 		Interface: "eth0",
@@ -71,7 +73,7 @@ func TestAPeerThatAgreesIsShownAndNoProblem(t *testing.T) {
 func TestRouterOfAPeerThatNeverStartedHasNoAge(t *testing.T) {
 	v := healthyView()
 	p := theBackup(v)
-	p.Routers[0].For = noon.Sub(time.Time{}).Milliseconds()
+	p.Routers[0].StateAgeMS = noon.Sub(time.Time{}).Milliseconds()
 	v.Peers = []peermsg.Peer{p}
 
 	director := v.Status().Directors[0]
@@ -108,13 +110,13 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		want, unwanted string
 	}{
 		"configuration": {
-			spoil: func(_ *View, p *peermsg.Peer) { p.Config = "0123456789" },
+			spoil: func(_ *View, p *peermsg.Peer) { p.ConfigDigest = "0123456789" },
 			want:  "lvs2 has a different configuration (01234567",
 		},
 		"of an independent pair": {
 			spoil: func(_ *View, p *peermsg.Peer) {
 				p.Node = "db1"
-				p.Config = "0123456789"
+				p.ConfigDigest = "0123456789"
 			},
 		},
 		"same name": {
@@ -179,50 +181,50 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		},
 		"not heard, it has no such address": {
 			spoil: func(_ *View, p *peermsg.Peer) {
-				p.Config = "another"
-				p.Heard = nil
+				p.ConfigDigest = "another"
+				p.Announcements = nil
 				p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.101")}
 			},
 			unwanted: "announcements",
 		},
 		"not heard, it did not tell all": {
 			spoil: func(_ *View, p *peermsg.Peer) {
-				p.Heard = nil
+				p.Announcements = nil
 				p.Partial = true
 			},
 			unwanted: "announcements",
 		},
 		"not heard": {
-			spoil: func(_ *View, p *peermsg.Peer) { p.Heard = nil },
+			spoil: func(_ *View, p *peermsg.Peer) { p.Announcements = nil },
 			want:  "lvs2 has not heard the announcements of 192.0.2.100",
 		},
 		"heard long before": {
-			spoil: func(_ *View, p *peermsg.Peer) { p.Heard[0].Ago = 60_000 },
+			spoil: func(_ *View, p *peermsg.Peer) { p.Announcements[0].AgeMS = 60_000 },
 			want:  "lvs2 has not heard the announcements of 192.0.2.100",
 		},
 		"not heard yet": {
 			spoil: func(v *View, p *peermsg.Peer) {
-				p.Heard = nil
+				p.Announcements = nil
 				announcedAgo(v, 2*time.Second)
 			},
 		},
 		"not heard, another link": {
 			spoil: func(_ *View, p *peermsg.Peer) {
-				p.Heard = nil
+				p.Announcements = nil
 				p.Interface = "eth1"
 			},
 		},
 		"silent": {
 			spoil: func(_ *View, p *peermsg.Peer) {
-				p.Config = "old"
-				p.Heard = nil
+				p.ConfigDigest = "old"
+				p.Announcements = nil
 				p.Last = noon.Add(-time.Minute)
 			},
 			want: "Not redundant: lvs1 has the address, but lvs2 has been silent for 1 min.",
 		},
 		"not heard, it began later": {
 			spoil: func(_ *View, p *peermsg.Peer) {
-				p.Heard = nil
+				p.Announcements = nil
 				p.Since = noon.Add(-10 * time.Second)
 			},
 		},
@@ -255,8 +257,8 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 	for _, name := range []string{"lvs1", "lvs2"} {
 		forged := backup
 		forged.Node = name
-		forged.Run = "x"
-		forged.Config = "another"
+		forged.RunID = "x"
+		forged.ConfigDigest = "another"
 		forged.From = netip.MustParseAddr("192.0.2.66")
 		forged.Since = noon.Add(-time.Minute)
 		v.Peers = []peermsg.Peer{backup, forged}
@@ -270,7 +272,7 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
 	withCounts := peermsg.Message{
 		Node:        "lvs2",
-		Connections: &peermsg.Connections{Own: 3, Learned: 40, More: true, Ago: 2000},
+		Connections: &peermsg.Connections{Own: 3, Learned: 40, More: true, AgeMS: 2000},
 	}
 	silent, withoutCounts := withCounts, withCounts
 	silent.Node = "lvs3"

@@ -54,7 +54,7 @@ func (v *View) problems(s *api.Status) []string {
 	addNonEmpty("events are kept only in memory: %s", v.JournalProblem)
 	addNonEmpty("%s", v.KeyProblem)
 	addNonEmpty("%s", v.Ignored...)
-	addNonEmpty("%s", v.Standing...)
+	addNonEmpty("%s", v.OpenProblems...)
 
 	for _, r := range s.Routers {
 		v.routerProblems(addf, r)

@@ -67,7 +67,7 @@ type View struct {
 	Traffic    clientwatch.Report
 	Conntrack  conntrack.Table
 
-	Standing       []string // the unresolved problems of the daemon; see problems.Set
+	OpenProblems   []string // the unresolved problems of the daemon; see problems.Set
 	Overrides      desired.Overrides
 	Records        desired.Overrides // see desired.Overrides.Split
 	Removed        []desired.RemovedDest
@@ -99,7 +99,7 @@ type View struct {
 // Status builds the report.
 func (v *View) Status() api.Status {
 	v.Peers = slicesx.Filter(v.Peers, func(p peermsg.Peer) bool {
-		return eligibility.Concerns(v.Config, v.Masters, p)
+		return eligibility.InCluster(v.Config, v.Masters, p)
 	})
 	s := api.Status{
 		API:     api.Version,
@@ -350,7 +350,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 			onlyChecksFail := pool.Unreached && pool.State != api.PoolUnreached
 			if !onlyChecksFail {
 				reachID := v.Probes.ReachOf(&s, i, listen)
-				v.addReach(&r, reachID, pool.Entries[i].Blamed)
+				v.addReach(&r, reachID, pool.Entries[i].FailsAtVIP)
 			}
 		}
 		r.Notified = v.notified(notify.Subject{Service: true, Name: s.Name, Real: real.String()})

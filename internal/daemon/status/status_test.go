@@ -343,7 +343,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		"several errors": {
 			spoil: func(v *View) {
 				joined := errors.Join(applytest.ErrTest, applytest.ErrTest)
-				v.Standing = []string{joined.Error()}
+				v.OpenProblems = []string{joined.Error()}
 			},
 			want: "refused by the test; refused by the test",
 		},

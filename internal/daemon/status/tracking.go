@@ -44,14 +44,14 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	}
 	anycast := v.Config.IsAnycast(r.Name)
 	out.NeverUp = f.Status == track.Down && f.NeverUp && !anycast
-	out.Follows = f.Follows
+	out.Follows = f.NotLeader
 	change := f.Change()
 	switch {
 	case f.Fails() && anycast:
 		out.Effect = api.AnycastWithdrawn
 	case f.Fails():
 		out.Effect = effectOut
-	case f.Lasts():
+	case f.MakesLastResort():
 		out.Effect = effectLast
 	case change != 0 && r.Priority != track.Owner:
 		out.Effect = fmt.Sprintf("%+d", change)
@@ -81,7 +81,7 @@ func (v *View) notified(s notify.Subject) *api.NotifyStatus {
 	if !ok {
 		return nil
 	}
-	out := &api.NotifyStatus{State: string(r.State), At: r.At, Problem: r.Problem, Again: r.Again}
+	out := &api.NotifyStatus{State: string(r.State), At: r.At, Problem: r.Problem, Again: r.RetryAt}
 	if !r.Running {
 		out.Took = new(api.MillisecondsOf(r.Took))
 	}

@@ -15,7 +15,9 @@ func TestFailedAlarmsAreOneProblemWithTheirCount(t *testing.T) {
 	for i := range 3 {
 		server := notify.Subject{Service: true, Name: "web", Real: fmt.Sprint("192.0.2.1", i)}
 		at := time.Unix(int64(i), 0)
-		reports[server] = notify.Report{State: notify.RealDown, At: at, Problem: "refused", Again: at.Add(time.Second)}
+		reports[server] = notify.Report{
+			State: notify.RealDown, At: at, Problem: "refused", RetryAt: at.Add(time.Second),
+		}
 	}
 	got := ""
 	alarmProblem(func(format string, args ...any) { got += fmt.Sprintf(format, args...) }, reports)

@@ -21,13 +21,13 @@ const silentIntervals = 3
 
 // pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
 func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
-	v.Hear(v.Speaker.Value.Routers, v.ageNow(0))
+	v.HearAdverts(v.Speaker.Value.Routers, v.ageNow(0))
 	if v.Addresses.Err == nil {
 		present := make(map[netif.Address]bool, len(v.Addresses.Value))
 		for _, p := range v.Addresses.Value {
 			present[p.Address] = true
 		}
-		v.Lacks = func(block config.VRRP) netip.Addr { return missingAddress(block, present) }
+		v.MissingAddress = func(block config.VRRP) netip.Addr { return missingAddress(block, present) }
 	}
 
 	facts := v.Facts()

@@ -20,7 +20,7 @@ func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
 		return &api.Wait{Reason: w.Reason, Text: "does not preempt: " + w.Loss}
 	}
 
-	left := max(time.Duration(w.In)*time.Millisecond-age, time.Second)
+	left := max(time.Duration(w.TakeoverInMS)*time.Millisecond-age, time.Second)
 	inWords := phrase.Duration(left.Round(time.Second), phrase.TwoUnits)
 	text := "takes over in " + inWords
 	switch reason {

@@ -9,50 +9,50 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// Alike is a group of virtual routers of the sender that have the same state. A message contains such groups if it has
-// no room for all Routers. Only directors with the same configuration can decode the groups.
-type Alike struct {
+// RouterGroup is a group of virtual routers of the sender that have the same state. A message contains such groups if
+// it has no room for all Routers. Only directors with the same configuration can decode the groups.
+type RouterGroup struct {
 	State          vrrpstate.State     `json:"state"`
 	Priority       uint8               `json:"priority"`
 	Ineligible     hindrance.Hindrance `json:"bar,omitzero"`
 	Lack           hindrance.Hindrance `json:"lack,omitzero"`
 	IneligibleText string              `json:"why,omitempty"`
 	LackText       string              `json:"lacks,omitempty"`
-	Serves         bool                `json:"serves,omitempty"`
+	ClientsServed  bool                `json:"serves,omitempty"`
 	Outage         string              `json:"outage,omitempty"`
-	Open           hindrance.Names     `json:"open,omitzero"`
-	Closed         hindrance.Names     `json:"closed,omitzero"`
-	Used           hindrance.Names     `json:"used,omitzero"`
+	OpenPorts      hindrance.Names     `json:"open,omitzero"`
+	ClosedPorts    hindrance.Names     `json:"closed,omitzero"`
+	UsedPorts      hindrance.Names     `json:"used,omitzero"`
 	Ceded          bool                `json:"ceded,omitempty"`
 	Trackers       Condition           `json:"trackers,omitempty"`
-	Down           hindrance.Names     `json:"down,omitzero"`
-	Slow           hindrance.Names     `json:"slow,omitzero"`
-	Of             []byte              `json:"of"` // a bit for each virtual router, in the order of their names
+	DownTrackers   hindrance.Names     `json:"down,omitzero"`
+	SlowTrackers   hindrance.Names     `json:"slow,omitzero"`
+	MemberBits     []byte              `json:"of"` // a bit for each virtual router, in the order of their names
 }
 
-// alikeOf returns the state of a router that it can share with others.
-func alikeOf(r Router) Alike {
-	return Alike{
+// groupOf returns the state of a router that it can share with others.
+func groupOf(r Router) RouterGroup {
+	return RouterGroup{
 		State:          r.State,
 		Priority:       r.Priority,
 		Ineligible:     r.Ineligible,
 		Lack:           r.Lack,
 		IneligibleText: r.IneligibleText,
 		LackText:       r.LackText,
-		Serves:         r.Serves,
+		ClientsServed:  r.ClientsServed,
 		Outage:         r.Outage,
-		Open:           r.Open,
-		Closed:         r.Closed,
-		Used:           r.Used,
+		OpenPorts:      r.OpenPorts,
+		ClosedPorts:    r.ClosedPorts,
+		UsedPorts:      r.UsedPorts,
 		Ceded:          r.Ceded,
 		Trackers:       r.Trackers,
-		Down:           r.Down,
-		Slow:           r.Slow,
+		DownTrackers:   r.DownTrackers,
+		SlowTrackers:   r.SlowTrackers,
 	}
 }
 
 // router returns a member of the group.
-func (a Alike) router(name string) Router {
+func (a RouterGroup) router(name string) Router {
 	return Router{
 		Name:           name,
 		State:          a.State,
@@ -61,23 +61,23 @@ func (a Alike) router(name string) Router {
 		Lack:           a.Lack,
 		IneligibleText: a.IneligibleText,
 		LackText:       a.LackText,
-		Serves:         a.Serves,
+		ClientsServed:  a.ClientsServed,
 		Outage:         a.Outage,
-		Open:           a.Open,
-		Closed:         a.Closed,
-		Used:           a.Used,
+		OpenPorts:      a.OpenPorts,
+		ClosedPorts:    a.ClosedPorts,
+		UsedPorts:      a.UsedPorts,
 		Ceded:          a.Ceded,
 		Trackers:       a.Trackers,
-		Down:           a.Down,
-		Slow:           a.Slow,
+		DownTrackers:   a.DownTrackers,
+		SlowTrackers:   a.SlowTrackers,
 	}
 }
 
 // alwaysFit is the number of Routers that always fit into a message.
 const alwaysFit = 50
 
-// groupAlike returns the groups of routers with the same state, or nil if all Routers fit.
-func groupAlike(routers []Router) []Alike {
+// groupRouters returns the groups of routers with the same state, or nil if all Routers fit.
+func groupRouters(routers []Router) []RouterGroup {
 	if len(routers) <= alwaysFit {
 		return nil
 	}
@@ -86,23 +86,23 @@ func groupAlike(routers []Router) []Alike {
 		sorted[i] = &routers[i]
 	}
 	slices.SortFunc(sorted, func(a, b *Router) int { return cmp.Compare(a.Name, b.Name) })
-	var all []Alike
+	var all []RouterGroup
 	for i, r := range sorted {
-		group := alikeOf(*r)
-		// Alike contains a slice and cannot be compared, so compare members without a name.
+		group := groupOf(*r)
+		// A group contains a slice and cannot be compared, so compare members without a name.
 		nameless := group.router("")
-		at := slices.IndexFunc(all, func(a Alike) bool { return a.router("") == nameless })
+		at := slices.IndexFunc(all, func(a RouterGroup) bool { return a.router("") == nameless })
 		if at < 0 {
-			group.Of = newBitmap(len(sorted))
+			group.MemberBits = newBitmap(len(sorted))
 			at = len(all)
 			all = append(all, group)
 		}
-		setBit(all[at].Of, i)
+		setBit(all[at].MemberBits, i)
 	}
 	// Small groups would need more room than their Routers.
 	minMembers := len(sorted) / 16
-	return slices.DeleteFunc(all, func(a Alike) bool {
-		return countBits(a.Of) < minMembers
+	return slices.DeleteFunc(all, func(a RouterGroup) bool {
+		return countBits(a.MemberBits) < minMembers
 	})
 }
 
@@ -140,9 +140,9 @@ func (m *Message) States(names []string) map[string]Router {
 	states := make(map[string]Router, max(len(names), len(m.Routers)))
 	names = slices.Clone(names)
 	slices.Sort(names)
-	for _, a := range m.Alike {
+	for _, a := range m.RouterGroups {
 		for i, name := range names {
-			if hasBit(a.Of, i) {
+			if hasBit(a.MemberBits, i) {
 				states[name] = a.router(name)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
-// The values of the argument late of Judge.
+// The values of the argument late of Effective.
 const (
 	stillWaiting = false
 	waitIsOver   = true
@@ -23,7 +23,7 @@ func TestJudge(t *testing.T) {
 	required := func(s Status) Factor { return Factor{Name: "interface eth1", Status: s} }
 	weighted := func(w int, s Status) Factor { return Factor{Name: "script", Weight: w, Status: s} }
 	file := func(n int, s Status) Factor {
-		return Factor{Name: "file", Reads: true, Number: n, Status: s}
+		return Factor{Name: "file", NumberFromFile: true, Number: n, Status: s}
 	}
 	lastResort := func(s Status) Factor {
 		return Factor{Name: "interface eth1", Status: s, LastResort: true}
@@ -274,10 +274,10 @@ func TestJudge(t *testing.T) {
 		},
 	}
 	for _, test := range tests {
-		got := Judge(test.base, test.factors, test.before, test.late)
+		got := Effective(test.base, test.factors, test.before, test.late)
 		got.Ineligible = hindrance.Hindrance{} // see TestWhyIneligibleNamesKindAndTrackers
 		got.Faulty = false                     // see TestOnlyABrokenPartIsAFault
-		got.Down = hindrance.Names{}           // the same
+		got.DownTrackers = hindrance.Names{}   // the same
 		if got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, got, test.want)
 		}
@@ -286,20 +286,20 @@ func TestJudge(t *testing.T) {
 
 func TestOnlyABrokenPartIsAFault(t *testing.T) {
 	tests := map[Factor]bool{
-		{Status: Up}:                     false,
-		{Status: Unknown}:                false,
-		{Status: Down}:                   true,
-		{Status: Down, Weight: -1}:       true,
-		{Status: Down, Weight: 1}:        true,
-		{Status: Down, LastResort: true}: true,
-		{Status: Down, Switch: true}:     false,
-		{Status: Down, Follows: true}:    false,
+		{Status: Up}:                        false,
+		{Status: Unknown}:                   false,
+		{Status: Down}:                      true,
+		{Status: Down, Weight: -1}:          true,
+		{Status: Down, Weight: 1}:           true,
+		{Status: Down, LastResort: true}:    true,
+		{Status: Down, SetByOperator: true}: false,
+		{Status: Down, NotLeader: true}:     false,
 	}
 	for f, want := range tests {
 		f.Name = "script"
-		p := Judge(100, []Factor{f}, EffectivePriority{}, stillWaiting)
-		if p.Faulty != want || p.Down.Has("script") != want {
-			t.Errorf("%+v: faulty is %t by %q, want %t", f, p.Faulty, p.Down.All(), want)
+		p := Effective(100, []Factor{f}, EffectivePriority{}, stillWaiting)
+		if p.Faulty != want || p.DownTrackers.Has("script") != want {
+			t.Errorf("%+v: faulty is %t by %q, want %t", f, p.Faulty, p.DownTrackers.All(), want)
 		}
 	}
 }
@@ -307,11 +307,11 @@ func TestOnlyABrokenPartIsAFault(t *testing.T) {
 func drawFactors(t *rapid.T) []Factor {
 	factor := rapid.Custom(func(t *rapid.T) Factor {
 		return Factor{
-			Name:   fmt.Sprintf("f%d", rapid.IntRange(0, 99).Draw(t, "name")),
-			Status: Status(rapid.IntRange(0, 2).Draw(t, "status")),
-			Weight: rapid.IntRange(-MaxWeight, MaxWeight).Draw(t, "weight"),
-			Reads:  rapid.Bool().Draw(t, "reads"),
-			Number: rapid.IntRange(-MaxWeight, MaxWeight).Draw(t, "number"),
+			Name:           fmt.Sprintf("f%d", rapid.IntRange(0, 99).Draw(t, "name")),
+			Status:         Status(rapid.IntRange(0, 2).Draw(t, "status")),
+			Weight:         rapid.IntRange(-MaxWeight, MaxWeight).Draw(t, "weight"),
+			NumberFromFile: rapid.Bool().Draw(t, "reads"),
+			Number:         rapid.IntRange(-MaxWeight, MaxWeight).Draw(t, "number"),
 
 			LastResort: rapid.Bool().Draw(t, "last resort"),
 		}
@@ -331,7 +331,7 @@ func TestPriorityStaysInRange(t *testing.T) {
 		}
 		all := drawFactors(t)
 		late := rapid.Bool().Draw(t, "late")
-		got := Judge(base, all, before, late)
+		got := Effective(base, all, before, late)
 		if before.Eligible && before.Priority == 0 {
 			return // no router has priority 0
 		}
@@ -350,15 +350,15 @@ func TestAFailureNeverHelps(t *testing.T) {
 		all := drawFactors(t)
 		for i := range all {
 			all[i].Status = Up
-			all[i].Reads = false
+			all[i].NumberFromFile = false
 		}
-		better := Judge(base, all, EffectivePriority{}, stillWaiting)
+		better := Effective(base, all, EffectivePriority{}, stillWaiting)
 		if len(all) > 0 {
 			all = slices.Clone(all)
 			failing := rapid.IntRange(0, len(all)-1).Draw(t, "which")
 			all[failing].Status = Down
 		}
-		worse := Judge(base, all, EffectivePriority{}, stillWaiting)
+		worse := Effective(base, all, EffectivePriority{}, stillWaiting)
 		becameEligible := worse.Eligible && !better.Eligible
 		if worse.Priority > better.Priority || becameEligible {
 			t.Fatalf("%+v became %+v by a failure", better, worse)
@@ -371,9 +371,9 @@ func TestOrderDecidesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.Uint8Range(1, 255).Draw(t, "base")
 		all := drawFactors(t)
-		a := Judge(base, all, EffectivePriority{}, waitIsOver)
+		a := Effective(base, all, EffectivePriority{}, waitIsOver)
 		slices.Reverse(all)
-		b := Judge(base, all, EffectivePriority{}, waitIsOver)
+		b := Effective(base, all, EffectivePriority{}, waitIsOver)
 		if a.Priority != b.Priority || a.Eligible != b.Eligible || a.Waiting != b.Waiting {
 			t.Fatalf("%+v in one order, %+v in the other", a, b)
 		}
@@ -400,7 +400,7 @@ func TestWhyIneligibleNamesKindAndTrackers(t *testing.T) {
 		awaited  = Factor{Name: "script"}
 		weighted = Factor{Name: "bonus", Status: Up, Weight: 10}
 		excused  = Factor{Name: "proxy", Status: Down, LastResort: true}
-		replica  = Factor{Name: "patroni", Status: Down, Follows: true}
+		replica  = Factor{Name: "patroni", Status: Down, NotLeader: true}
 	)
 	tests := []struct {
 		factors []Factor
@@ -413,7 +413,7 @@ func TestWhyIneligibleNamesKindAndTrackers(t *testing.T) {
 		{[]Factor{excused, replica}, hindrance.Of(hindrance.NotLeader)},
 	}
 	for _, test := range tests {
-		got := Judge(100, test.factors, EffectivePriority{}, stillWaiting).Ineligible
+		got := Effective(100, test.factors, EffectivePriority{}, stillWaiting).Ineligible
 		got.Detail = ""
 		if got != test.want {
 			t.Errorf("%+v: %#v, want %#v", test.factors, got, test.want)
