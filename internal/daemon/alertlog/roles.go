@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -63,7 +64,7 @@ func (logger *Logger) transitionLines(v nodeview.View) (lines []line) {
 			mayWait := stillMaster && v.Now.Before(deadline)
 			if !known && mayWait {
 				logger.transitions = append(logger.transitions, t)
-				logger.due = desired.Earlier(logger.due, deadline)
+				logger.due = timex.Earlier(logger.due, deadline)
 				continue
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -70,11 +71,11 @@ func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 		}
 		if v.Now.Before(a.Until) {
 			s.Addresses = append(s.Addresses, a)
-			s.Next = desired.Earlier(s.Next, a.Until)
+			s.Next = timex.Earlier(s.Next, a.Until)
 		}
 	}
 	if v.Now.Before(in.ShutdownUntil) {
-		s.Next = desired.Earlier(s.Next, in.ShutdownUntil)
+		s.Next = timex.Earlier(s.Next, in.ShutdownUntil)
 	}
 
 	// Record and report the state of each block.
@@ -99,7 +100,7 @@ func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, 
 	}
 	for _, address := range block.Addresses {
 		a, accepted := s.find(address)
-		next.Until = desired.Later(next.Until, a.Until)
+		next.Until = timex.Later(next.Until, a.Until)
 		if accepted && a.Offered() {
 			next.State = api.AnycastOffered
 		}
@@ -144,7 +145,7 @@ func (o Offers) find(address netip.Addr) (desired.AnycastAddress, bool) {
 // lingers.
 func (o Offers) LingerEnd() (end time.Time) {
 	for _, a := range o.Addresses {
-		end = desired.Later(end, a.Until)
+		end = timex.Later(end, a.Until)
 	}
 	return end
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -216,14 +217,14 @@ func (in Inputs) lastTested(s *config.Service, listen netip.AddrPort, pool desir
 		v := in.Health[testID]
 		connected := passedLastCheck(v) && v.Reason == healthcheck.ReasonConnected
 		if s.Protocol == "tcp" && connected {
-			at = later(at, v.Checked)
+			at = timex.Later(at, v.Checked)
 		}
 		for _, t := range in.Probes.TargetsAt(s, i, listen) {
 			v := in.Health[t.ID]
 			answered := passedLastCheck(v) && v.Reason != healthcheck.ReasonNotRefused
 			throughVIP := t.Mark != 0
 			if throughVIP && answered {
-				at = later(at, v.Checked)
+				at = timex.Later(at, v.Checked)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -104,7 +105,7 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 		if steady && c.State == "ESTABLISHED" {
 			longestSilence := 2*next.pause + readEvery
 			overdue := now.Add(longestSilence)
-			s.inUseUntil = later(s.inUseUntil, overdue)
+			s.inUseUntil = timex.Later(s.inUseUntil, overdue)
 		}
 		justOpened := old == nil && ageKnown
 		switch {

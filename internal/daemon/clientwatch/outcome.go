@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -66,9 +67,9 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 			out.Symptom = max(out.Symptom, symptom)
 		}
 		abandoned.add(srv.abandoned)
-		out.Completed = later(out.Completed, srv.completed)
+		out.Completed = timex.Later(out.Completed, srv.completed)
 		out.Full = out.Full && srv.full
-		lastSuccess := later(srv.completed, srv.closed)
+		lastSuccess := timex.Later(srv.completed, srv.closed)
 		succeededLately := now.Sub(lastSuccess) < failureTTL
 		if f.count == 0 && succeededLately {
 			works = true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -118,14 +119,7 @@ func (f *failures) add(other failures) {
 	}
 	f.count += other.count
 	f.nearby += other.nearby
-	f.last = later(f.last, other.last)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
+	f.last = timex.Later(f.last, other.last)
 }
 
 // NeedsSample reports whether the connection table may show something new, given the present counters.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -70,7 +71,7 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 	if tookOver {
 		next.bindPause = 0
 	}
-	work := Work{Send: nodeview.Reached(next.Due, v.Now), Bind: tookOver || nodeview.Reached(next.bindDue, v.Now)}
+	work := Work{Send: timex.Reached(next.Due, v.Now), Bind: tookOver || timex.Reached(next.bindDue, v.Now)}
 	if work.Bind {
 		next.bindDue = time.Time{}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -105,7 +106,7 @@ func Compute(in Inputs) State {
 		handingOver := !end.IsZero()
 		if handingOver && len(in.Directors) > 0 {
 			handovers[v.Name] = true
-			d.Next = Earlier(d.Next, end)
+			d.Next = timex.Earlier(d.Next, end)
 		}
 		d.addLink(v, role)
 		if role.Holds() {
@@ -130,7 +131,7 @@ func Compute(in Inputs) State {
 		}
 		d.Pools[key] = pool
 		d.Failed = append(d.Failed, failedDests(&s, listen, pool)...)
-		d.Next = Earlier(d.Next, pool.Next)
+		d.Next = timex.Earlier(d.Next, pool.Next)
 
 		runsHere := !elsewhere[router]
 		shutDown := role.Reason == vrrp.ReasonShutdown
@@ -284,7 +285,7 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 			out[i].reach = Answers(in.Health[id])
 		}
 		for _, t := range targets {
-			out[i].upSince = Later(out[i].upSince, in.UpSince[t.ID])
+			out[i].upSince = timex.Later(out[i].upSince, in.UpSince[t.ID])
 		}
 	}
 	markFailuresAtVIP(out)

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -132,10 +133,10 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 		p.Entries[i].Health = m.health
 		p.Entries[i].FailsAtVIP = m.blamed
 		if p.Entries[i].Full > 0 { // in a slow start
-			p.Next = Earlier(p.Next, ramp.next(m, now))
+			p.Next = timex.Earlier(p.Next, ramp.next(m, now))
 		}
 		if p.Entries[i].In {
-			p.Next = Earlier(p.Next, p.Entries[i].CutAt)
+			p.Next = timex.Earlier(p.Next, p.Entries[i].CutAt)
 		}
 	}
 	return p
@@ -151,7 +152,7 @@ func failedEntry(policy config.Pool, m member, now time.Time) Entry {
 	if m.silent {
 		left = 0
 	}
-	cutAt := Earlier(m.cutAt, now.Add(left))
+	cutAt := timex.Earlier(m.cutAt, now.Add(left))
 	return Entry{In: now.Before(cutAt), CutAt: cutAt}
 }
 
@@ -163,25 +164,6 @@ func policyOf(s *config.Service) config.Pool {
 		policy.OnFailure = config.RemoveOnFailure
 	}
 	return policy
-}
-
-// Earlier returns the earlier of two times. Zero means never.
-func Earlier(a, b time.Time) time.Time {
-	if a.IsZero() {
-		return b
-	}
-	if !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// Later returns the later of two times.
-func Later(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
 }
 
 // weightSums sums up the weights of a pool by health, in hundredths. Drained and disabled members do
@@ -358,7 +340,7 @@ func (r ramp) step(m member, now time.Time) int {
 // next returns when a member makes its next step.
 func (r ramp) next(m member, now time.Time) time.Time {
 	nextStep := r.step(m, now) + 1
-	start := Earlier(m.upSince, now)
+	start := timex.Earlier(m.upSince, now)
 	return start.Add(partAfter(nextStep, r.length))
 }
 

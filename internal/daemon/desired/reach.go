@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // reachTarget returns a health check that sends a real server packets addressed to a listener's virtual address. The
@@ -126,7 +127,7 @@ func unreached(members []member) bool {
 func (in *Inputs) unreachedSince(s *config.Service, listen netip.AddrPort) (since time.Time) {
 	for i := range s.Real {
 		id := in.Probes.ReachOf(s, i, listen)
-		since = Later(since, in.Health[id].Since)
+		since = timex.Later(since, in.Health[id].Since)
 	}
 	return since
 }

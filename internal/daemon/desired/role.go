@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -173,8 +174,8 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	}
 
 	if e.AddingAddresses && r.Release.awaitsAnnouncement() && !r.AwaitsUnits() {
-		nextLook := Earlier(now.Add(AddReport), r.Release.Began.Add(AddTimeout))
-		r.Release.Ends = Later(r.Release.Ends, nextLook)
+		nextLook := timex.Earlier(now.Add(AddReport), r.Release.Began.Add(AddTimeout))
+		r.Release.Ends = timex.Later(r.Release.Ends, nextLook)
 	}
 
 	due := r.Due()
@@ -200,7 +201,7 @@ func (r Role) releaseAfter(v *config.VRRP, announced, now time.Time) Release {
 	if release.Announced.IsZero() {
 		release.Announced = now
 		lingerEnd := now.Add(r.releaseDelay(v))
-		release.Ends = Earlier(release.Ends, lingerEnd)
+		release.Ends = timex.Earlier(release.Ends, lingerEnd)
 		return release
 	}
 	earliestRepetition := release.Announced.Add(ReleaseDelay)
@@ -264,7 +265,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		if t.Reason == vrrp.ReasonStalled {
 			timeout += 4 * v.Interval // if there is no other master, this node is master again before that
 		}
-		next.Release.Ends = Earlier(r.Release.Ends, now.Add(timeout))
+		next.Release.Ends = timex.Earlier(r.Release.Ends, now.Add(timeout))
 	}
 	return next
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // adding finds out whether the host is slow to follow a takeover. The previous master then keeps the addresses.
@@ -21,13 +22,13 @@ type adding struct {
 func (a *adding) begin(h *host, now time.Time) {
 	a.began = now
 	a.generation = h.generation + 1
-	a.due = desired.Earlier(a.due, now.Add(desired.AddReport))
+	a.due = timex.Earlier(a.due, now.Add(desired.AddReport))
 }
 
 // watchAdding looks whether the host has followed the last takeover, if that is due.
 func (d *Director) watchAdding(now time.Time) {
 	a := &d.adding
-	if !nodeview.Reached(a.due, now) {
+	if !timex.Reached(a.due, now) {
 		return
 	}
 	behind := d.host.applier.Outcome().Generation < a.generation

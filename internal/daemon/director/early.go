@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -28,7 +28,7 @@ type earlyListening struct {
 
 // extend makes the node listen early for at least the given time.
 func (e *earlyListening) extend(now time.Time, d time.Duration) {
-	e.until = desired.Later(e.until, now.Add(d))
+	e.until = timex.Later(e.until, now.Add(d))
 }
 
 // watchFirewall records whether this host has a firewall, until ctx ends. It must not run on the loop.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 const (
@@ -72,7 +72,7 @@ type cacheSchedule struct {
 func (s *cacheSchedule) due(now time.Time, changes uint64, writeTook time.Duration, writeErr error) bool {
 	pause := max(cacheInterval, cacheShare*writeTook)
 	pause = min(pause, cacheRefresh)
-	pauseBegan := desired.Later(s.startedAt, s.savedAt)
+	pauseBegan := timex.Later(s.startedAt, s.savedAt)
 	if now.Sub(pauseBegan) < pause {
 		return false
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -79,9 +80,9 @@ func (l lackRecords) update(h hostFacts, now time.Time) (next time.Time) {
 		}
 		record.See(now, found, gracePeriod)
 		due, _ := record.Deadline()
-		next = desired.Earlier(next, due)
+		next = timex.Earlier(next, due)
 		if found.Tried && h.RoleOf(v).Holds() {
-			next = desired.Earlier(next, now.Add(retryInterval))
+			next = timex.Earlier(next, now.Add(retryInterval))
 		}
 	}
 	return next

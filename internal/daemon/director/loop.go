@@ -7,10 +7,10 @@ import (
 	"os"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // loop is the one goroutine that owns the director's state. It has one timer. Everything else reaches it as a
@@ -26,8 +26,8 @@ func (d *Director) loop(ended <-chan error) error {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for {
-		periodic := desired.Earlier(d.nextTick, nextHeartbeat)
-		wakeAt := desired.Earlier(periodic, d.nextDeadline(now))
+		periodic := timex.Earlier(d.nextTick, nextHeartbeat)
+		wakeAt := timex.Earlier(periodic, d.nextDeadline(now))
 		timer.Set(wakeAt)
 		var c command // stays zero if the timer starts this turn
 		select {
@@ -53,7 +53,7 @@ func (d *Director) loop(ended <-chan error) error {
 		case d.speaker.linkErr != nil || d.handedOver():
 			finishErr := d.finish()
 			return errors.Join(d.speaker.linkErr, finishErr)
-		case nodeview.Reached(d.stop.deadline, now):
+		case timex.Reached(d.stop.deadline, now):
 			d.Log.Error("the speaker did not hand over in time")
 			return d.finish()
 		}
@@ -89,7 +89,7 @@ func (d *Director) nextDeadline(now time.Time) (next time.Time) {
 		d.alertLog.Next(),
 	}
 	for _, at := range deadlines {
-		next = desired.Earlier(next, at)
+		next = timex.Earlier(next, at)
 	}
 	return next
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -24,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -190,7 +190,7 @@ func (m *machine) recordAdvert(f vrrptest.Frame) {
 	m.adverts.Store(routerID, f.At)
 	oldest := f.At
 	for _, at := range m.adverts.Range {
-		oldest = desired.Earlier(oldest, at.(time.Time))
+		oldest = timex.Earlier(oldest, at.(time.Time))
 	}
 	m.lastAdvert.Store(&oldest)
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
@@ -75,7 +75,7 @@ func (e wireEnd) Send(_ []peermsg.Path, datagrams [][]byte) {
 		return
 	}
 	// The order of timers for the same moment is random, so each message gets its own.
-	e.arrives = desired.Later(time.Now().Add(e.delay), e.arrives.Add(time.Nanosecond))
+	e.arrives = timex.Later(time.Now().Add(e.delay), e.arrives.Add(time.Nanosecond))
 	time.AfterFunc(time.Until(e.arrives), func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()

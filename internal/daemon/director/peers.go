@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
+	"github.com/haldir-lb/haldir/internal/daemon/verdictwatch"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -35,7 +36,7 @@ var errPortTaken = fmt.Errorf("another program has UDP port %d", peermsg.Port)
 // peers connects the table of the other directors to the network.
 type peers struct {
 	*peertable.Table
-	verdict    peertable.Watch       // detects lasting changes of the verdict on the pair
+	verdict    verdictwatch.Watch    // detects lasting changes of the verdict on the pair
 	lastChange time.Time             // when it found the last one
 	since      time.Time             // when this director began to listen to the others
 	count      peertable.Count       // the last result of countConnections

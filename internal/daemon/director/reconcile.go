@@ -3,8 +3,8 @@ package director
 import (
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // reconcile ends each turn of the loop. It derives what follows from the recorded facts, and then makes each output
@@ -12,16 +12,16 @@ import (
 // turn again.
 func (d *Director) reconcile(now time.Time) {
 	// First advance the inputs that depend on the time.
-	periodic := nodeview.Reached(d.nextTick, now)
+	periodic := timex.Reached(d.nextTick, now)
 	if periodic {
 		d.nextTick = now.Add(peermsg.Every)
 		d.runTick(now)
 	}
-	addingDue := nodeview.Reached(d.adding.due, now)
+	addingDue := timex.Reached(d.adding.due, now)
 	d.watchAdding(now)
 	d.watchSplitBrain(now)
-	resourcesDue := nodeview.Reached(d.resources.Next(), now)
-	if resourcesDue || nodeview.Reached(d.roles.due, now) {
+	resourcesDue := timex.Reached(d.resources.Next(), now)
+	if resourcesDue || timex.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
 	due := addingDue || resourcesDue || d.outputsDue(now)
@@ -75,12 +75,12 @@ func (d *Director) outputsDue(now time.Time) bool {
 	if len(d.links.unsent) > 0 || d.tracking.stale || d.early.mustResume(now) {
 		return true
 	}
-	return nodeview.Reached(d.peerTable.Next(), now) ||
-		nodeview.Reached(d.elections.Next(), now) ||
-		nodeview.Reached(d.offers.due, now) ||
-		nodeview.Reached(d.alertLog.Next(), now) ||
-		nodeview.Reached(d.copies.Due, now) ||
-		nodeview.Reached(d.lingers.Next, now)
+	return timex.Reached(d.peerTable.Next(), now) ||
+		timex.Reached(d.elections.Next(), now) ||
+		timex.Reached(d.offers.due, now) ||
+		timex.Reached(d.alertLog.Next(), now) ||
+		timex.Reached(d.copies.Due, now) ||
+		timex.Reached(d.lingers.Next, now)
 }
 
 // runTick is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
@@ -113,5 +113,5 @@ func (d *Director) markStale() { d.host.stale = true }
 // stale reports whether the desired state has to be derived again.
 func (d *Director) stale(now time.Time) bool {
 	changed := d.host.stale || d.roles.stale || d.overrides.Revision() != d.host.overridesRevision
-	return changed || nodeview.Reached(d.host.due, now) || nodeview.Reached(d.tracking.due, now)
+	return changed || timex.Reached(d.host.due, now) || timex.Reached(d.tracking.due, now)
 }

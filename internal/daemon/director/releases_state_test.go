@@ -11,7 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/elections"
-	"github.com/haldir-lb/haldir/internal/daemon/peertable"
+	"github.com/haldir-lb/haldir/internal/daemon/verdictwatch"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -58,7 +58,7 @@ func TestTroublesOfEarlierReleasesAreResumed(t *testing.T) {
 			var recorded savedVerdict
 			testenv.Must(t, json.Unmarshal(testenv.Recorded(t, story, "run", "verdict.json"), &recorded))
 			n, _ := resumeNode(t, story, "verdict.json")
-			var got peertable.Troubles
+			var got verdictwatch.Troubles
 			n.onLoop(func() { got = n.director.peerTable.verdict.Troubles() })
 			if len(got) == 0 || !maps.Equal(got, recorded.Troubles) {
 				t.Errorf("the reported troubles are %v, want %v", got, recorded.Troubles)

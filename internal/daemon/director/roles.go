@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -56,7 +57,7 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	e.Units = resources.Running
 	e.AddingAddresses = r.otherIsAdding
 	role := before.Next(v, e, now)
-	r.due = desired.Earlier(r.due, role.Due())
+	r.due = timex.Earlier(r.due, role.Due())
 	if role == before {
 		return // this does not add a router that had no role
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -123,7 +124,7 @@ func (d *Director) syncSpeaker(v nodeview.View) {
 		timeout := resignTimeout(d.roles.effective())
 		resignedBy := v.Now.Add(timeout + desired.AddTimeout)
 		lingeredBy := d.offers.LingerEnd().Add(stopSlack)
-		d.stop.deadline = desired.Later(resignedBy, lingeredBy)
+		d.stop.deadline = timex.Later(resignedBy, lingeredBy)
 	}
 }
 

@@ -6,14 +6,14 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // watchSplitBrain does the work of the detector, if it has any.
 func (d *Director) watchSplitBrain(now time.Time) {
-	if !nodeview.Reached(d.splitBrain.Next(), now) {
+	if !timex.Reached(d.splitBrain.Next(), now) {
 		return
 	}
 	work := d.splitBrain.Advance(d.view(now))

@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // tracking owns the states of the trackers and the effective priorities that follow from them.
@@ -50,7 +51,7 @@ func (d *Director) derivePriorities(now time.Time) {
 	before := t.priorities
 	facts := d.hostFacts(d.roles.view())
 	lacksDue := t.lacks.update(facts, now)
-	next = desired.Earlier(next, lacksDue)
+	next = timex.Earlier(next, lacksDue)
 	t.priorities = desired.EffectivePriorities(index.Config, index.Routers, states, before)
 	lacking := t.applyLacks(index)
 
@@ -59,7 +60,7 @@ func (d *Director) derivePriorities(now time.Time) {
 		p := t.priorities[name]
 		if p.Waiting && !states.Late {
 			waitEnds := t.loadedAt.Add(firstCheckTimeout)
-			next = desired.Earlier(next, waitEnds)
+			next = timex.Earlier(next, waitEnds)
 		}
 		last, known := before[name]
 		if p.Faulty != last.Faulty || p.LastResort != last.LastResort {
@@ -137,7 +138,7 @@ func (t *tracking) readLinks(
 			}
 			states[key] = link.Status()
 			due, _ := link.Deadline()
-			next = desired.Earlier(next, due)
+			next = timex.Earlier(next, due)
 		}
 	}
 	t.links = used

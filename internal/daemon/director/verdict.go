@@ -5,13 +5,13 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
-	"github.com/haldir-lb/haldir/internal/daemon/peertable"
+	"github.com/haldir-lb/haldir/internal/daemon/verdictwatch"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
@@ -33,7 +33,7 @@ func (d *Director) judgePair(v nodeview.View) {
 	}
 	// The verdict may be computed some seconds after the move. A move belongs to only one change.
 	const lag = 5 * time.Second
-	change.Moved = d.alertLog.MovedSince(desired.Later(change.Began().Add(-lag), d.peerTable.lastChange))
+	change.Moved = d.alertLog.MovedSince(timex.Later(change.Began().Add(-lag), d.peerTable.lastChange))
 	d.peerTable.lastChange = v.Now
 	d.hooks.Verdict(change)
 	if change.News != nil { // the log and the journal follow only the state of the pair
@@ -51,9 +51,9 @@ func (d *Director) judgePair(v nodeview.View) {
 
 // savedVerdict is what the next director process needs to reach the same verdict, with the same times.
 type savedVerdict struct {
-	Reported  pairverdict.Period `json:"reported,omitzero"`
-	Troubles  peertable.Troubles `json:"troubles,omitempty"`
-	Listening time.Time          `json:"listening"` // see peers.since
+	Reported  pairverdict.Period    `json:"reported,omitzero"`
+	Troubles  verdictwatch.Troubles `json:"troubles,omitempty"`
+	Listening time.Time             `json:"listening"` // see peers.since
 	// Silent has no living director, because the pause between two processes would count as its silence.
 	Silent []peermsg.Peer `json:"silent,omitempty"`
 }

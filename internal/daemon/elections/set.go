@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -97,7 +97,7 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 		}
 		e.Decisions[name] = d
 		if d.Action == policy.Wait {
-			e.due = desired.Earlier(e.due, d.At())
+			e.due = timex.Earlier(e.due, d.At())
 		}
 	}
 	if len(e.Decisions) > len(v.Own) {

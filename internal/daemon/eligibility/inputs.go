@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -444,7 +445,7 @@ func (in *Inputs) silentSince(sender *peermsg.Peer, role desired.Role) time.Time
 	if tookOver && !heardAfterwards {
 		waited := masterDownIntervals * role.Interval
 		lastAdvert := role.MasterSince.Add(-waited) // at the latest
-		return desired.Later(since, lastAdvert)
+		return timex.Later(since, lastAdvert)
 	}
 	if in.Now.Sub(since) <= reportDelay {
 		return time.Time{}

@@ -12,12 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -118,7 +118,7 @@ func (s *Snapshot) isAnyMaster() bool { return slices.ContainsFunc(s.Routers, s.
 // EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a
 // failed or refused attempt is repeated.
 func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
-	overdue := m != nil && nodeview.Reached(m.Until, now)
+	overdue := m != nil && timex.Reached(m.Until, now)
 	if !overdue || p.Busy() {
 		return
 	}

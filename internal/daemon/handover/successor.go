@@ -10,12 +10,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -121,7 +121,7 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 // but would serve worse. Once the time of the maintenance is over, no operator waits to override a refusal. Then only
 // a known loss counts, and only while no router needs this node.
 func (j judge) checkRejoining() (problems []api.Handover) {
-	overdue := j.Maintenance != nil && nodeview.Reached(j.Maintenance.Until, j.Now)
+	overdue := j.Maintenance != nil && timex.Reached(j.Maintenance.Until, j.Now)
 	if overdue && slices.ContainsFunc(j.Own, j.needsThisNode) {
 		return nil
 	}

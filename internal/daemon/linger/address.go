@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -152,7 +153,7 @@ func (s situation) handedOver() bool {
 func (l Linger) advance(s situation) (Linger, ending) {
 	for _, r := range s.others {
 		if r.RelaysTo == s.Config.Node {
-			l.Expires = desired.Later(l.Expires, r.expires)
+			l.Expires = timex.Later(l.Expires, r.expires)
 			l.receiver = l.receiver.hear(r.RelayedIn, s.Now)
 			if r.sampledAt.After(l.Since) { // before that, the node may still have removed entries with its services
 				l.receipt = l.receipt.hear(r)
@@ -171,9 +172,9 @@ func (l Linger) advance(s situation) (Linger, ending) {
 		return Linger{}, undelivered
 	case l.unroutable.IsValid():
 		return Linger{}, unanswerable
-	case nodeview.Reached(l.Until, s.Now):
+	case timex.Reached(l.Until, s.Now):
 		return Linger{}, overdue
-	case nodeview.Reached(l.Expires, s.Now):
+	case timex.Reached(l.Expires, s.Now):
 		return Linger{}, unrelayed
 	}
 	return l, ""
@@ -207,7 +208,7 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 	case heard && old.State == peermsg.LingerReady:
 		return Relay{}, false
 	case heard && old.State == peermsg.LingerLingers:
-		r.Expires = desired.Later(r.Expires, old.expires)
+		r.Expires = timex.Later(r.Expires, old.expires)
 		r.sender = r.sender.hear(old.Lull, s.Now)
 	}
 	return r, s.Now.Before(r.Expires)

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // A network may drop the relayed segments, because they have the source addresses of the clients. To the old master
@@ -59,7 +59,7 @@ func (r receiver) count(received uint64, at time.Time) receiver {
 		return receiver{received: received}
 	}
 	r.lull = received + 1 // never zero, and the same for a new director process
-	r.lost = nodeview.Reached(r.dueAt, at)
+	r.lost = timex.Reached(r.dueAt, at)
 	return r
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 const (
@@ -85,7 +86,7 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 		step.losses[router.Name] = loss
 		gone := loss.isFinal(v.Now)
 		if !gone {
-			step.Next = desired.Earlier(step.Next, loss.resetAt)
+			step.Next = timex.Earlier(step.Next, loss.resetAt)
 		}
 		here := situation{View: &v, router: router, role: v.Roles[router.Name], cause: loss.cause, balancing: balancing}
 		for _, ip := range router.VIPs() {
@@ -144,8 +145,8 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 			hidden.Kept = desired.ServicePorts(s.Lingering, ip)
 		}
 		step.Host.Hidden = append(step.Host.Hidden, hidden)
-		end := desired.Earlier(a.Linger.Until, a.Linger.Expires)
-		step.Next = desired.Earlier(step.Next, end)
+		end := timex.Earlier(a.Linger.Until, a.Linger.Expires)
+		step.Next = timex.Earlier(step.Next, end)
 	}
 	if a.relays() {
 		r := relay.Relay{
@@ -159,7 +160,7 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 			r.IPVS = relay.Unknown{Via: a.Relay.Via, Ports: desired.ServicePorts(s.Lingering, ip)}
 		}
 		step.Host.Relays = append(step.Host.Relays, r)
-		step.Next = desired.Earlier(step.Next, a.Relay.Expires)
+		step.Next = timex.Earlier(step.Next, a.Relay.Expires)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -63,7 +64,7 @@ func (l loss) advance(v *nodeview.View, router *config.VRRP, in Inputs) loss {
 }
 
 // isFinal reports whether the connections no longer wait for the addresses to return.
-func (l loss) isFinal(now time.Time) bool { return nodeview.Reached(l.resetAt, now) }
+func (l loss) isFinal(now time.Time) bool { return timex.Reached(l.resetAt, now) }
 
 // grace returns how long the connections wait for the addresses to return.
 func (l loss) grace(v *nodeview.View, router *config.VRRP) time.Duration {

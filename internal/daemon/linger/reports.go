@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // report is what another node reports about one address.
@@ -31,7 +32,7 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		replaced := slices.ContainsFunc(v.Peers, func(q peermsg.Peer) bool {
 			return q.Node == p.Node && q.Last.After(p.Last)
 		})
-		silent := nodeview.Reached(expires, v.Now)
+		silent := timex.Reached(expires, v.Now)
 		if replaced || silent || p.Node == v.Config.Node {
 			continue
 		}

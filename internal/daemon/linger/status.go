@@ -10,10 +10,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // blocks returns the lingers, summed up for each block.
@@ -22,7 +22,7 @@ func (all Addresses) blocks() map[string]Linger {
 	for _, a := range all {
 		if a.lingers() {
 			sum := sums[a.Block]
-			sum.Until = desired.Later(sum.Until, a.Linger.Until)
+			sum.Until = timex.Later(sum.Until, a.Linger.Until)
 			sum.Connections += a.Linger.Connections
 			sum.Balanced += a.Linger.Balanced
 			sum.Reported = sum.Reported || a.Linger.Reported

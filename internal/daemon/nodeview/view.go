@@ -171,6 +171,3 @@ func HeardIn(list []peermsg.Peer, p peermsg.Peer, now time.Time) bool {
 		return q.RunID == p.RunID && !q.Silent(now)
 	})
 }
-
-// Reached reports whether a deadline has come. A zero deadline never comes.
-func Reached(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }

@@ -6,10 +6,10 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // sharedKinds are the kinds of events that other directors can request. These are the events that can affect clients.
@@ -85,7 +85,7 @@ func (t *Table) addEvents(m *peermsg.Message, v nodeview.View, own *Own, now tim
 	for _, p := range v.Alive() {
 		if p.EventsWantedMS > 0 {
 			wanted := time.Duration(p.EventsWantedMS) * time.Millisecond
-			since = desired.Earlier(since, p.At.Add(-wanted))
+			since = timex.Earlier(since, p.At.Add(-wanted))
 		}
 	}
 	if since.IsZero() {

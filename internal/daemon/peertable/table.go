@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -87,7 +88,7 @@ func (t *Table) Tick(now time.Time) {
 // Advance draws the conclusions from the messages so far. It reports whether the other directors have changed, as far
 // as the desired state and the exchange of overrides depend on them.
 func (t *Table) Advance(now time.Time) (changed bool) {
-	if !nodeview.Reached(t.due, now) {
+	if !timex.Reached(t.due, now) {
 		return false
 	}
 	if t.news {

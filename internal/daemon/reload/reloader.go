@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -133,7 +134,7 @@ func (r *Reloader) Stop() { r.stopping.Store(true) }
 // Tick starts the work that is due, in the background. It must be called once a second, and never blocks.
 func (r *Reloader) Tick(now time.Time) {
 	s := r.State()
-	if nodeview.Reached(s.Until, now) {
+	if timex.Reached(s.Until, now) {
 		r.betweenReloads(r.undoUnconfirmed) // an operator may be confirming it
 	}
 	if r.stopping.Load() {

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // Rollback holds the previous configuration, and the time at which it is restored.
@@ -101,7 +102,7 @@ func (r *Reloader) Confirm(
 // undoUnconfirmed returns to the previous configuration, because the last change was not confirmed in time. Only the
 // holder of the turn calls it.
 func (r *Reloader) undoUnconfirmed() {
-	if !nodeview.Reached(r.State().Until, time.Now()) {
+	if !timex.Reached(r.State().Until, time.Now()) {
 		return // confirmed at the last moment
 	}
 	r.env.Log.Warn("the last change was not confirmed: returning to the previous configuration")

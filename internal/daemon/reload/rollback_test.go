@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 func TestChangeIsDueAfterItsTime(t *testing.T) {
@@ -14,13 +14,13 @@ func TestChangeIsDueAfterItsTime(t *testing.T) {
 	confirm := api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)}
 	var r Rollback
 	r.changed(now, confirm, nil)
-	if nodeview.Reached(r.Until, now.Add(time.Hour)) {
+	if timex.Reached(r.Until, now.Add(time.Hour)) {
 		t.Errorf("a reload that changed nothing is undone: %+v", r)
 	}
 	r.changed(now, confirm, &config.Config{})
 	until := now.Add(time.Minute)
 	justBefore := until.Add(-time.Nanosecond)
-	if nodeview.Reached(r.Until, justBefore) || !nodeview.Reached(r.Until, until) {
+	if timex.Reached(r.Until, justBefore) || !timex.Reached(r.Until, until) {
 		t.Errorf("%+v, want it undone after a minute", r)
 	}
 }

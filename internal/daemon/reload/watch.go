@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config/load"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // The files are watched between reloads, because the next start reads them as they are.
@@ -103,7 +103,7 @@ func (r *Reloader) judgeFiles(stamp string, now time.Time) {
 		r.env.Problems.Set(unstartable, nil)
 		return
 	}
-	steady := nodeview.Reached(w.judgeAt, now)
+	steady := timex.Reached(w.judgeAt, now)
 	mayBeCorrected := changed && r.env.Problems.Err(unstartable) != nil
 	if !steady && !mayBeCorrected {
 		return

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -236,7 +237,7 @@ func (s *Set) startJob(jobs []Job, v nodeview.View, b *block, r *resource) []Job
 // wakeAt makes Advance due at the given time, unless that time has passed.
 func (s *Set) wakeAt(at, now time.Time) {
 	if now.Before(at) {
-		s.due = desired.Earlier(s.due, at)
+		s.due = timex.Earlier(s.due, at)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -106,7 +107,7 @@ func (d *Detector) watchBeacons(v nodeview.View) {
 			own.Routers++
 		}
 		if role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown {
-			overdue = desired.Later(overdue, role.MasterSince) // the previous master might still be master
+			overdue = timex.Later(overdue, role.MasterSince) // the previous master might still be master
 		}
 	}
 
@@ -142,7 +143,7 @@ func (b *beacons) missed(trusted []peermsg.Peer, overdue time.Time) map[Location
 	}
 	for _, p := range trusted {
 		sender := b.from[p.Node]
-		expectedSince := desired.Later(overdue, sender.first)
+		expectedSince := timex.Later(overdue, sender.first)
 		if !p.Last.Before(expectedSince) {
 			delete(missed, sender.Location)
 			delete(missed, Location{p.Interface, p.From})

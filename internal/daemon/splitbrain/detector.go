@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -73,13 +74,13 @@ func (d *Detector) mutableOthers() map[string]*otherMaster {
 
 // Next returns when Advance has work. Zero means never.
 func (d *Detector) Next() time.Time {
-	next := desired.Earlier(d.workSince, d.beacons.due)
-	return desired.Earlier(next, d.nextQuery())
+	next := timex.Earlier(d.workSince, d.beacons.due)
+	return timex.Earlier(next, d.nextQuery())
 }
 
 // Advance ends the split brains that are over, and returns all work that is due.
 func (d *Detector) Advance(v nodeview.View) Work {
-	if nodeview.Reached(d.nextQuery(), v.Now) {
+	if timex.Reached(d.nextQuery(), v.Now) {
 		for name, r := range d.mutableOthers() {
 			role, exists := v.Roles[name]
 			d.endIfOver(name, r, role, v.Now)
@@ -89,7 +90,7 @@ func (d *Detector) Advance(v nodeview.View) Work {
 		}
 		d.startQueries(v)
 	}
-	if nodeview.Reached(d.beacons.due, v.Now) {
+	if timex.Reached(d.beacons.due, v.Now) {
 		d.watchBeacons(v)
 	}
 	for _, l := range d.lines {
@@ -145,7 +146,7 @@ func (d *Detector) AwaitRelease(now time.Time) {
 	released := now.Add(desired.AddReport + desired.ReleaseTimeout + releaseSlack)
 	for _, r := range d.mutableOthers() {
 		if now.Before(r.graceUntil) && r.role.State == vrrp.Master {
-			r.graceUntil = desired.Later(r.graceUntil, released)
+			r.graceUntil = timex.Later(r.graceUntil, released)
 			r.queryAt = r.graceUntil
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -54,7 +55,7 @@ func (r *rig) advanceBy(t *testing.T, d time.Duration) Work {
 	t.Helper()
 	r.v.Now = r.v.Now.Add(d)
 	work := r.Advance(r.v)
-	if nodeview.Reached(r.Next(), r.v.Now) {
+	if timex.Reached(r.Next(), r.v.Now) {
 		t.Errorf("work is still due at %v after Advance at %v", r.Next(), r.v.Now)
 	}
 	return work

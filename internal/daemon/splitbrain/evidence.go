@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -98,7 +99,7 @@ func (o *otherMaster) grace(reason vrrp.Reason) time.Duration {
 // suspect starts a query soon, because another host has claimed an address.
 func (o *otherMaster) suspect(now time.Time) {
 	delay := max(minWait, o.interval/2)
-	soon := desired.Later(now.Add(delay), o.graceUntil)
+	soon := timex.Later(now.Add(delay), o.graceUntil)
 	plannedLater := !o.queryAt.IsZero() && soon.Before(o.queryAt)
 	if o.role.State.Holds() && plannedLater {
 		o.queryAt = soon
@@ -175,8 +176,8 @@ func (o *otherMaster) recordMastership(from, until time.Time) {
 	if !contested || !from.Before(until) {
 		return
 	}
-	bothMasterSince := desired.Later(from, o.role.MasterSince)
-	o.Since = desired.Earlier(o.Since, bothMasterSince)
+	bothMasterSince := timex.Later(from, o.role.MasterSince)
+	o.Since = timex.Earlier(o.Since, bothMasterSince)
 	o.ended = until
 }
 
@@ -194,7 +195,7 @@ func (o *otherMaster) endTime(now time.Time) time.Time {
 
 // expiry returns when a second master counts as gone if it gives no further sign.
 func (o *otherMaster) expiry() time.Time {
-	last := desired.Later(o.Seen, o.graceUntil) // earlier signs do not count
+	last := timex.Later(o.Seen, o.graceUntil) // earlier signs do not count
 	silence := max(forgetAfter, 2*o.interval)
 	if !o.ended.IsZero() {
 		silence = max(endedForgetAfter, o.interval)
@@ -247,7 +248,7 @@ func (o *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 // successor became master. The result is zero if the overlap was no longer than a normal takeover. Further calls for
 // the same mastership also return zero.
 func (o *otherMaster) takeOverlap(since time.Time) time.Duration {
-	bothMasterSince := desired.Later(since, o.ledFrom)
+	bothMasterSince := timex.Later(since, o.ledFrom)
 	overlap := o.ledUntil.Sub(bothMasterSince)
 	unknown := o.ledUntil.IsZero()
 	o.ledFrom = time.Time{}
@@ -281,5 +282,5 @@ func (o *otherMaster) next() time.Time {
 	case !o.ongoing():
 		return o.queryAt
 	}
-	return desired.Earlier(o.queryAt, o.expiry())
+	return timex.Earlier(o.queryAt, o.expiry())
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -97,7 +98,7 @@ func (d *Detector) nextQuery() (next time.Time) {
 	}
 	if d.soonest == nil { // each turn of the director's loop asks, and there may be a thousand routers
 		for _, r := range d.others {
-			next = desired.Earlier(next, r.next())
+			next = timex.Earlier(next, r.next())
 		}
 		d.soonest = new(next)
 	}
@@ -108,7 +109,7 @@ func (d *Detector) nextQuery() (next time.Time) {
 func (d *Detector) startQueries(v nodeview.View) {
 	var due []Query
 	for name, r := range d.mutableOthers() {
-		if !nodeview.Reached(r.queryAt, v.Now) {
+		if !timex.Reached(r.queryAt, v.Now) {
 			continue
 		}
 		router := v.InForce(name)

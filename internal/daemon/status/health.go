@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 // addChecks fills in the results of a real server's checks. A server without checks keeps the status "unchecked".
@@ -93,7 +94,7 @@ func drainsUntil(r api.RealStatus, entry desired.Entry) time.Time {
 	}
 	until := entry.CutAt
 	for _, o := range r.Overrides {
-		until = desired.Earlier(until, o.Until)
+		until = timex.Earlier(until, o.Until)
 	}
 	return until
 }

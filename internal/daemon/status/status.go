@@ -60,7 +60,7 @@ type View struct {
 	Applied    apply.Outcome
 	Ours       func(ipvsctl.ServiceKey) bool // reports whether an IPVS service belongs to haldir; may be nil
 	Claims     map[netip.Addr]Claim
-	Verdicts   []pairverdict.Period      // see peertable.VerdictWatch.Periods
+	Verdicts   []pairverdict.Period      // see verdictwatch.Watch.Periods
 	Unplanned  map[string]alertlog.Moves // by router
 	Waits      map[string]peermsg.Wait   // why this node has not replaced the master, by router
 	Tracking   Tracking

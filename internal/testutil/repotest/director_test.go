@@ -12,6 +12,7 @@ var stateMachines = []string{
 	"internal/daemon/splitbrain", "internal/daemon/resource", "internal/daemon/anycast",
 	"internal/daemon/peertable", "internal/daemon/override", "internal/daemon/linger", "internal/daemon/alertlog",
 	"internal/daemon/elections", "internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
+	"internal/daemon/verdictwatch",
 }
 
 func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {

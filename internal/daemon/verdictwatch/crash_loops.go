@@ -1,4 +1,4 @@
-package peertable
+package verdictwatch
 
 import (
 	"maps"
@@ -40,22 +40,22 @@ type series struct {
 
 // hold makes a crash loop look like one lasting failure, in the parts and in the verdict. A failure is short if it
 // lasts less than steady.
-func (r crashLoops) hold(
+func (c crashLoops) hold(
 	v *pairverdict.Verdict, parts []pairverdict.Part, reported Troubles, now time.Time, steady time.Duration,
 ) {
 	calm := max(minCalm, 2*steady)
-	maps.DeleteFunc(r, func(_ failure, s *series) bool { return now.Sub(s.seen) > calm })
+	maps.DeleteFunc(c, func(_ failure, s *series) bool { return now.Sub(s.seen) > calm })
 	nodeIsOut := slices.ContainsFunc(parts, func(p pairverdict.Part) bool { return p.IsNode && p.State != api.PairOK })
 	for i, p := range parts {
 		for _, level := range levels {
 			key := failure{p.Name, level}
 			noCrash := level == api.PairNotRedundant && nodeIsOut // but a maintenance, or a lost message
-			reportedAnyway := !api.Worse(level, reported.stateOf(p.Name)) && !r[key].loops(steady)
+			reportedAnyway := !api.Worse(level, reported.stateOf(p.Name)) && !c[key].loops(steady)
 			if noCrash || reportedAnyway {
-				delete(r, key)
+				delete(c, key)
 				continue
 			}
-			s := r.record(p, level, now, steady)
+			s := c.record(p, level, now, steady)
 			if !s.loops(steady) {
 				continue
 			}
@@ -70,9 +70,9 @@ func (r crashLoops) hold(
 }
 
 // record adds the present state of a part to its series. It returns nil if the part has not failed recently.
-func (r crashLoops) record(p pairverdict.Part, level api.PairState, now time.Time, steady time.Duration) *series {
+func (c crashLoops) record(p pairverdict.Part, level api.PairState, now time.Time, steady time.Duration) *series {
 	key := failure{p.Name, level}
-	s := r[key]
+	s := c[key]
 	if api.Worse(level, p.State) {
 		if s != nil && !s.began.IsZero() {
 			s.end(now, steady)
@@ -85,7 +85,7 @@ func (r crashLoops) record(p pairverdict.Part, level api.PairState, now time.Tim
 	}
 	if s == nil {
 		s = &series{}
-		r[key] = s
+		c[key] = s
 	}
 	if !continues {
 		s.began = now

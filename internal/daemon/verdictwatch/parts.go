@@ -1,4 +1,4 @@
-package peertable
+package verdictwatch
 
 import (
 	"cmp"

@@ -1,4 +1,9 @@
-package peertable
+// Package verdictwatch decides when the verdict on the pair is logged and sent to hooks: once it has lasted, or once
+// short failures add up to a crash loop. Package pairverdict computes the verdict. docs/decisions/verdict.md has the
+// reasons for the rules and their times.
+//
+// The Watch is a state machine: it has no goroutine, clock or file.
+package verdictwatch
 
 import (
 	"slices"
@@ -6,11 +11,11 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 const (
@@ -61,8 +66,8 @@ func (w *Watch) Periods() []pairverdict.Period {
 }
 
 // Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired
-// state and the result of Table.Published. While nothing changes, the verdict is computed less often, as there may be a
-// thousand virtual routers.
+// state and the result of peertable.Table.Published. While nothing changes, the verdict is computed less often, as
+// there may be a thousand virtual routers.
 func (w *Watch) Due(v nodeview.View, generation uint64, published time.Time) bool {
 	if generation != w.generation {
 		w.generation = generation
@@ -167,7 +172,7 @@ func (w *Watch) hasLasted(
 // anyReplaced reports whether a second director process of a node has just appeared. The list is sorted by node.
 func anyReplaced(heard []peermsg.Peer, now time.Time) bool {
 	for i := 1; i < len(heard); i++ {
-		appeared := desired.Later(heard[i-1].Since, heard[i].Since)
+		appeared := timex.Later(heard[i-1].Since, heard[i].Since)
 		if heard[i-1].Node == heard[i].Node && now.Sub(appeared) <= peermsg.Silence {
 			return true
 		}

@@ -1,4 +1,4 @@
-package peertable
+package verdictwatch
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func play(w *Watch, routers ...string) (texts []string) {
 		'.': api.PairOK, 'b': api.PairNotRedundant, 'm': api.PairNotRedundant, '#': api.PairNotServed,
 		's': api.PairNotServed,
 	}
-	v := nodeview.View{Index: newTable().index, Now: noon}
+	v := nodeview.View{Index: pairIndex(), Now: noon}
 	v.Config.VRRP[0].Interval = time.Second
 	for second := -20; second < 200; second++ {
 		v.Now = v.Now.Add(time.Second)

@@ -1,4 +1,4 @@
-package peertable
+package verdictwatch
 
 import (
 	"slices"
@@ -9,12 +9,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+func pairIndex() *nodeview.Index { return nodeview.NewIndex(configtest.Pair("lvs1")) }
 
 func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 	ok := pairverdict.Verdict{State: api.PairOK, Text: "fine"}
 	differs := pairverdict.Verdict{State: api.PairDiffers, Text: "other files"}
-	cfg := newTable().index.Config
+	cfg := pairIndex().Config
 	steady := int(steadyAfter(cfg) / time.Second)
 	tests := []struct {
 		name    string
@@ -28,7 +33,7 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var w Watch
 			var got []string
-			v := nodeview.View{Index: newTable().index, Now: noon}
+			v := nodeview.View{Index: pairIndex(), Now: noon}
 			calm := slices.Repeat([]pairverdict.Verdict{ok}, 2*steady)
 			trouble := slices.Repeat([]pairverdict.Verdict{differs}, c.seconds)
 			for _, present := range slices.Concat(calm, trouble, calm) {
@@ -65,7 +70,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			w := Watch{checked: noon}
-			v := nodeview.View{Index: newTable().index, Now: noon.Add(c.after), AllPeers: c.heard}
+			v := nodeview.View{Index: pairIndex(), Now: noon.Add(c.after), AllPeers: c.heard}
 			if got := w.Due(v, c.generation, c.published); got != c.want {
 				t.Errorf("due: %v, want %v", got, c.want)
 			}
@@ -107,7 +112,7 @@ func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 	}
 	for where, upgrade := range upgrades {
 		w := new(Watch)
-		v := &nodeview.View{Index: newTable().index, Now: noon}
+		v := &nodeview.View{Index: pairIndex(), Now: noon}
 		lastingChanges(w, v, api.PairNotServed, 20)
 		upgrade.do(w, v)
 		forgotten := lastingChanges(w, v, api.PairOK, 7)
@@ -125,7 +130,7 @@ func TestAnUpgradeNeitherEndsNorShortensAnOutage(t *testing.T) {
 func TestANodeThatLosesItsCableReportsNoOutage(t *testing.T) {
 	var w Watch
 	backup := peermsg.Peer{Last: noon.Add(-time.Millisecond)}
-	v := nodeview.View{Index: newTable().index, AllPeers: []peermsg.Peer{backup}}
+	v := nodeview.View{Index: pairIndex(), AllPeers: []peermsg.Peer{backup}}
 	v.Config.VRRP[0].Interval = 100 * time.Millisecond
 	var got []api.PairState
 	for second := range 8 {
