@@ -20,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/timex"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -27,7 +28,7 @@ import (
 const (
 	// lackIntervals is how many advertisement intervals a lack has to last before it changes the priority. A
 	// backup waits as long for a silent master.
-	lackIntervals = 3
+	lackIntervals = vrrpstate.MasterDownIntervals
 	// retryInterval is how often a master finds out whether it still lacks something. The applier retries at the same
 	// rate.
 	retryInterval = time.Second

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -18,7 +19,7 @@ func (in *Inputs) HearAdverts(routers []vrrp.RouterStatus, age time.Duration) {
 		if h == nil || h.Priority == 0 { // a master resigns with priority 0
 			continue
 		}
-		if h.Age+age < masterDownIntervals*h.Interval {
+		if h.Age+age < vrrpstate.MasterDownIntervals*h.Interval {
 			in.AdvertSenders[r.Name] = h.From
 			in.Advertised[r.Name] = r.HeardAddresses
 		}

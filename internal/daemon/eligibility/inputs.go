@@ -29,9 +29,6 @@ import (
 // few intervals, so it is normal for a state to last less than that.
 const SteadyIntervals = 5
 
-// masterDownIntervals is for how many advertisement intervals a backup has heard no master when it takes over.
-const masterDownIntervals = 3
-
 // reportDelay is how outdated the role in a message from another director may be.
 const reportDelay = peermsg.Every + peermsg.Every/2
 
@@ -443,7 +440,7 @@ func (in *Inputs) silentSince(sender *peermsg.Peer, role desired.Role) time.Time
 	tookOver := role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown
 	heardAfterwards := since.After(role.MasterSince)
 	if tookOver && !heardAfterwards {
-		waited := masterDownIntervals * role.Interval
+		waited := vrrpstate.MasterDownIntervals * role.Interval
 		lastAdvert := role.MasterSince.Add(-waited) // at the latest
 		return timex.Later(since, lastAdvert)
 	}

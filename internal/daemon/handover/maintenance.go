@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/timex"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -243,8 +244,9 @@ const (
 	// shortFailure is how long awaitElection waits for a failed link to come back. After that this node
 	// cannot become master, so it is not needed.
 	shortFailure = 3 * time.Second
-	// silentIntervals is after how many advert intervals without an advert a master counts as silent.
-	silentIntervals = 4
+	// replacedIntervals is after how many advert intervals every backup has replaced a silent master. The additional
+	// interval covers the longest skew time.
+	replacedIntervals = vrrpstate.MasterDownIntervals + 1
 )
 
 // awaitElection returns the state of the node once the elections are over, or at once if force is set. Just after a
@@ -294,8 +296,8 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 		if r.Heard == nil {
 			continue
 		}
-		silentAfter := silentIntervals * r.Heard.Interval
-		if r.Heard.Age <= silentAfter {
+		replacedAfter := replacedIntervals * r.Heard.Interval
+		if r.Heard.Age <= replacedAfter {
 			s.Masters = append(s.Masters, r.Heard.From)
 		}
 	}

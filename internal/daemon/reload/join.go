@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -55,7 +56,7 @@ func withoutJoined(ctx context.Context, hear HearAdverts, all []Taken, next Cand
 
 // awaitMaster listens until a master of a router advertises some of the taken addresses, and records what it hears.
 func awaitMaster(ctx context.Context, hear HearAdverts, router *vrrp.RouterConfig, taken []*Taken) {
-	timeout := max(3*router.Interval, minAdvertTimeout)
+	timeout := max(vrrpstate.MasterDownIntervals*router.Interval, minAdvertTimeout)
 	ctx, stop := context.WithTimeout(ctx, min(timeout, maxAdvertTimeout))
 	defer stop()
 	record := func(a facts.Advert, d vrrp.Datagram) {

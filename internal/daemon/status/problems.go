@@ -249,7 +249,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 }
 
 // heardLately reports whether the sender of an advert does not count as silent yet.
-func heardLately(p *api.PeerStatus) bool { return p.Age < silentIntervals*p.Interval }
+func heardLately(p *api.PeerStatus) bool { return p.Age < vrrpstate.MasterDownIntervals*p.Interval }
 
 // addressProblems adds the addresses of a router that are missing on this host, or should not be on it.
 func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
@@ -308,7 +308,7 @@ func (v *View) conflictProblems(addf func(string, ...any), r api.RouterStatus) {
 		return
 	}
 	advertises := p.Priority > 0 && heardLately(p)
-	electionTime := silentIntervals * p.Interval.Duration()
+	electionTime := vrrpstate.MasterDownIntervals * p.Interval.Duration()
 	electionOver := v.Now.Sub(r.Since) > electionTime
 	if advertises && electionOver {
 		addf("virtual router %q: %s is also master (last advert %.0f ms ago)", r.Name, p.Address, float64(p.Age))

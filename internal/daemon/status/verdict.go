@@ -16,9 +16,6 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// silentIntervals is after how many advert intervals without an advert a master counts as silent.
-const silentIntervals = 3
-
 // pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
 func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	v.HearAdverts(v.Speaker.Value.Routers, v.ageNow(0))
