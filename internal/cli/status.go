@@ -308,9 +308,10 @@ func (c *statusCommand) checks(ctx context.Context) error {
 }
 
 // filterByName reduces a status to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has
-// two entries, such as "edge" and "edge/ipv6", and the first name selects both. The second result lists the names that
-// match nothing.
+// two entries, such as "edge" and "edge/ipv6", and the first name selects both. The name of this node selects all its
+// objects, unless one of them has that name too. The second result lists the names that match nothing.
 func filterByName(s api.Status, names []string) (api.Status, []string) {
+	whole := s
 	found := map[string]bool{}
 	// wanted also records in found which name has matched.
 	wanted := func(name string) bool {
@@ -335,7 +336,14 @@ func filterByName(s api.Status, names []string) (api.Status, []string) {
 	s.Sync = nil
 	s.ConnectionTable = nil
 	s.Drift = nil
+	if slices.Contains(names, s.Node) && !found[s.Node] {
+		whole.Directors = s.Directors
+		s = whole
+	}
 
-	unknown := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
+	// Of a node that was never heard, the verdict has all that is known.
+	unknown := slicesx.Filter(names, func(n string) bool {
+		return !found[n] && n != s.Node && !slices.Contains(s.Pair.Nodes, n)
+	})
 	return s, unknown
 }
