@@ -41,6 +41,9 @@ type Status struct {
 	// Pair is the verdict on all nodes together.
 	Pair PairStatus `json:"pair"`
 
+	// LastFailure is absent if the events of this node show no failure of a master in the last 24 hours.
+	LastFailure *Failure `json:"last_failure,omitempty"`
+
 	// Maintenance is set while an operator keeps this node from becoming master.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 
@@ -87,6 +90,12 @@ type Status struct {
 	Problems []string `json:"problems"`
 	// Unknown lists parts that could not be read, with the reason.
 	Unknown []string `json:"unknown,omitempty"`
+}
+
+// Failure is a failure that has cost a master its role.
+type Failure struct {
+	At   time.Time `json:"at"`   // when this node recorded it
+	Text string    `json:"text"` // which node took over and why, as far as this node knows
 }
 
 // ConfigStatus is the running configuration.
@@ -185,6 +194,8 @@ type RouterStatus struct {
 	// UnplannedMoves counts how often a failure made this node take over or give up the role, since the director
 	// process started.
 	UnplannedMoves uint64 `json:"unplanned_moves,omitempty"`
+	// Flapping is set if three of these moves happened within the last ten minutes.
+	Flapping bool `json:"flapping,omitempty"`
 
 	// Priority is the effective priority that the speaker uses. BasePriority is the configured one, and
 	// PriorityReason explains the difference.

@@ -89,7 +89,7 @@ func TestPageInABrowser(t *testing.T) {
 		"outage": {
 			answers: math.MaxInt64,
 			outage:  true,
-			want:    []string{"This began 2 h", "backup to ineligible"},
+			want:    []string{"This began 2 h", "Last failure: ", "2 h ago: lvs1 took over.", "backup to ineligible"},
 		},
 		"dead": {
 			answers: 1,
@@ -110,6 +110,7 @@ func TestPageInABrowser(t *testing.T) {
 					if test.outage {
 						s.Pair.State = "not served"
 						s.Pair.Since = now.Add(-2 * time.Hour)
+						s.LastFailure = &api.Failure{At: s.Pair.Since, Text: "lvs1 took over"}
 					}
 					return s, nil
 				},

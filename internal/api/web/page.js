@@ -149,25 +149,30 @@ function problemItem(text) {
 
 // whyWarning returns the reason for a warning about a pair that is well, as haldir status does.
 function whyWarning() {
+  if (status.routers?.some((r) => r.flapping)) return "an address is flapping";
   const servers = (status.services ?? []).flatMap((s) => s.real);
   const count = (some) => new Set(some.map((r) => r.address)).size;
   const [all, down] = [count(servers), count(servers.filter((r) => serverState(r)[1] === "down"))];
   if (down > 0 && all > 1) return `${down} of ${all} real servers ${down === 1 ? "is" : "are"} down`;
-  return (status.problems ?? []).length + (status.unknown ?? []).length > 1 ? "there are problems" : "there is a problem";
+  if (status.config.until) return "the last change is not confirmed";
+  return (status.problems ?? []).length + (status.unknown ?? []).length > 1 ? "see the problems below" : "see the problem below";
 }
+
+const lastFailure = (f) => f && note(`Last failure: ${clock(f.at)}, ${duration(elapsed(f.at))} ago: ${f.text}.`);
 
 function renderVerdict() {
   const { pair } = status;
   const kind = severity(status);
-  const [text, ...lines] = pair.lines.map((line) => (pair.state === "ok" && kind !== "good" ? line.replace(/^OK/, "Warning") : line));
-  const but = text.startsWith("Warning") ? ` But ${whyWarning()}.` : "";
+  const warns = pair.state === "ok" && kind !== "good";
+  const [text, ...lines] = pair.lines.map((line) => (warns ? line.replace(/^OK/, "Warning") : line));
+  const but = warns ? ` But ${whyWarning()}.` : "";
   const problems = [...lines, ...(status.problems ?? []).filter((p) => !pair.lines.includes(p)), ...(status.unknown ?? []).map((u) => `unknown: ${u}`)];
   const show = (some) => make("ul", some.map(problemItem));
   const shown = problems.length > 5 ? 3 : 5;
   announce(`${text.split(":")[0]}: ${status.node}`);
   const age = pair.state !== "ok" && pair.since ? `This began ${duration(elapsed(pair.since))} ago.` : undefined;
   return make(`header.${kind}`, make("h1", text + but), next(pair.remedy), note(age),
-    show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show), note(pair.evidence));
+    show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show), lastFailure(status.last_failure), note(pair.evidence));
 }
 
 // Virtual routers.
@@ -214,10 +219,10 @@ function nodeNotes(router, node) {
 function nodeRow(router, node) {
   const lowered = node.priority && node.configured_priority && node.priority !== node.configured_priority;
   const kind = node.state === "master" && router.split_brain ? "bad" : roles[roleOf(node)] ?? "warn";
-  const notes = nodeNotes(router, node);
+  const notes = together(nodeNotes(router, node), lowered && `normally priority ${node.configured_priority}`);
   return make("div.row.node", make("span", node.node, node.node === status.node && make("span.note", " this node")),
     mark(kind, roleOf(node)),
-    figure(node.priority && `${node.priority}${lowered ? ` of ${node.configured_priority}` : ""}`, "priority ", ""),
+    figure(node.priority && `${node.priority}`, "priority ", ""),
     figure(node.for_ms && duration(node.for_ms), "for ", ""), notes && make("span.why", notes));
 }
 

@@ -16,7 +16,7 @@ import (
 // Status shows every detail of a status.
 func Status(s api.Status, p Paint) string {
 	var b strings.Builder
-	if text := verdictText(s, p); text != "" {
+	if text := verdictText(s, p) + lastFailure(s); text != "" {
 		b.WriteString(text + "\n")
 	}
 	read := s.At.Format(time.RFC3339)
@@ -81,11 +81,10 @@ func verdictText(s api.Status, p Paint) string {
 	b := new(strings.Builder)
 	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
 	state := s.Pair.State
+	warns := s.Pair.Well() && hasProblems
 	for i, line := range s.Pair.Lines {
-		rest, saysOK := strings.CutPrefix(line, "OK")
-		warns := saysOK && s.Pair.Well() && hasProblems
 		if warns { // "OK" would contradict the exit status
-			line = "Warning" + rest
+			line = "Warning" + strings.TrimPrefix(line, "OK")
 		}
 		if warns && i == 0 {
 			line += " But " + whyWarning(s) + "."
@@ -120,6 +119,16 @@ func verdictText(s api.Status, p Paint) string {
 	}
 	PrintLines(b, p.warning("Unknown:")+" ", s.Unknown...)
 	return b.String()
+}
+
+// lastFailure returns the line about the last failure, or an empty string if there was none.
+func lastFailure(s api.Status) string {
+	f := s.LastFailure
+	if f == nil {
+		return ""
+	}
+	age := phrase.Duration(s.At.Sub(f.At), phrase.InWords)
+	return fmt.Sprintf("Last failure: %s, %s ago: %s.\n", f.At.Format(time.TimeOnly), age, f.Text)
 }
 
 func renderRouter(b *strings.Builder, r api.RouterStatus, node string, now time.Time, p Paint) {
@@ -191,7 +200,8 @@ func priorityOf(r api.RouterStatus) string {
 	if r.BasePriority == 0 || r.BasePriority == r.Priority {
 		return fmt.Sprintf("priority %d", r.Priority)
 	}
-	return fmt.Sprintf("priority %d of %d (%s)", r.Priority, r.BasePriority, cmp.Or(r.PriorityReason, "reason unknown"))
+	why := cmp.Or(r.PriorityReason, "reason unknown")
+	return fmt.Sprintf("priority %d (normally %d; %s)", r.Priority, r.BasePriority, why)
 }
 
 func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Paint) {

@@ -37,7 +37,7 @@ func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterSt
 	})
 	PrintLines(b, "  ", phrase.Join(routers...))
 	for _, j := range d.Judgements {
-		disagreement := fmt.Sprintf("finds %s %s, here it is %s", j.Target, j.Theirs, j.Ours)
+		disagreement := fmt.Sprintf("%s is %s there, but %s here", j.Target, j.Theirs, j.Ours)
 		fmt.Fprintf(b, "  %s\n", p.warning(disagreement))
 	}
 }

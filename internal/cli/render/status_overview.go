@@ -30,7 +30,7 @@ func Overview(s api.Status, p Paint) string {
 		s.Pair.Evidence = ""
 	}
 	return sections(
-		verdictText(s, p),
+		verdictText(s, p)+lastFailure(s),
 		nodeTable(s, showNames, p),
 		lingerNotes(s),
 		anycastTable(s, p),
@@ -170,7 +170,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	if n.Priority != 0 {
 		priority = fmt.Sprint(n.Priority)
 		if n.Configured != n.Priority {
-			priority += phrase.IfSet(" of %d", n.Configured)
+			priority += phrase.IfSet(" (normally %d)", n.Configured)
 		}
 	}
 	if n.For > 0 {

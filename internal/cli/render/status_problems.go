@@ -28,14 +28,18 @@ func whyWarning(s api.Status) string {
 	}
 	problems := len(s.Problems) + len(s.Unknown)
 	switch {
+	case slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Flapping }):
+		return "an address is flapping"
 	case len(down) == 1 && len(all) > 1:
 		return fmt.Sprintf("1 of %d real servers is down", len(all))
 	case len(down) > 1:
 		return fmt.Sprintf("%d of %d real servers are down", len(down), len(all))
+	case s.Config.Until != nil:
+		return "the last change is not confirmed"
 	case problems > 1:
-		return "there are problems"
+		return "see the problems below"
 	}
-	return "there is a problem"
+	return "see the problem below"
 }
 
 // downServer is a real server that is down.

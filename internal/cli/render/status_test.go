@@ -218,3 +218,29 @@ func TestOnlyABadVerdictShowsItsAge(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningNamesItsReason(t *testing.T) {
+	tests := map[string]api.Status{
+		"an address is flapping":           {Routers: []api.RouterStatus{{Flapping: true}}},
+		"the last change is not confirmed": {Config: api.ConfigStatus{Until: new(time.Time)}},
+	}
+	for want, s := range tests {
+		if got := whyWarning(s); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestLastFailureIsShownButNotToMonitoring(t *testing.T) {
+	at := time.Date(2026, 1, 2, 2, 47, 3, 0, time.UTC)
+	s := api.Status{At: at.Add(5 * time.Hour), LastFailure: &api.Failure{At: at, Text: "lvs2 took over"}}
+	const want = "Last failure: 02:47:03, 5 h ago: lvs2 took over.\n"
+	for _, got := range []string{Overview(s, noColour), Status(s, noColour)} {
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+	if got := Verdict(s); got != "" {
+		t.Errorf("monitoring gets %q", got)
+	}
+}
