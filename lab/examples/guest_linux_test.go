@@ -40,16 +40,10 @@ var diskFolder = os.Getenv("HALDIR_TEST_DISK")
 func (s *site) addGuest(name string, admin host, files map[string]string, cables ...cable) *guest {
 	g := &guest{site: s, name: name, cables: cables, folder: s.TempDir(), admin: admin}
 	g.inFolder("cp --sparse=always '" + diskFolder + "/disk' .")
-	interfaces := ""
 	for i, c := range cables {
 		s.Switches.Run(fmt.Sprintf("ip tuntap add %[1]s mode tap; ip link set %[1]s master %s up", g.port(i), c.lan))
-		interfaces += fmt.Sprintf("auto eth%[1]d\niface eth%[1]d inet static\n\taddress %s/24\n", i, c.address)
-		if c.gateway != "" {
-			interfaces += "\tgateway " + c.gateway + "\n"
-		}
 	}
 	g.addFile("/etc/hostname", name+"\n")
-	g.addFile("/etc/network/interfaces.d/static", interfaces)
 	for path, text := range files {
 		g.addFile(path, text)
 	}
@@ -59,11 +53,12 @@ func (s *site) addGuest(name string, admin host, files map[string]string, cables
 
 func (g *guest) port(number int) string { return fmt.Sprint(g.name, ".eth", number) }
 
-// addFile writes a new file to the disk. Only root may read the files in its home.
+// addFile writes a new file to the disk. Only root may read it, as SSH and the network managers require, except for
+// the names of hosts.
 func (g *guest) addFile(path, text string) {
-	mode := os.FileMode(0o644)
-	if strings.HasPrefix(path, "/root/") {
-		mode = 0o600
+	mode := os.FileMode(0o600)
+	if path == "/etc/hosts" || path == "/etc/hostname" {
+		mode = 0o644
 	}
 	testenv.Must(g.site, os.WriteFile(g.folder+"/file", []byte(text), mode))
 	// debugfs succeeds even if its request fails.
@@ -146,6 +141,3 @@ func (g *guest) logEnd() {
 	journal, _ := g.Try("journalctl --no-pager --output short-precise --lines 60 --unit 'haldir*'")
 	g.site.Logf("%s:\n%s\n%s", g.name, console, journal)
 }
-
-// quoted returns a text as one word for a shell.
-func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

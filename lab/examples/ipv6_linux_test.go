@@ -79,7 +79,7 @@ func fileWithIPv6(t *testing.T, page, variant string) (file string) {
 		case b.Language != "toml" || !b.IsFor(variant):
 		case b.IsForIPv6():
 			file = testenv.WithKeys(t, file, b.Text)
-		default:
+		case fileHeading.MatchString(b.Text):
 			file = b.Text
 		}
 	}

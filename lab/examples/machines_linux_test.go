@@ -5,6 +5,7 @@ package examples
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"os/signal"
@@ -23,36 +24,26 @@ import (
 var (
 	bareFlag     = flag.Bool("bare", false, "only boot the machines, to try the page by hand")
 	keepFlag     = flag.Bool("keep", false, "leave the machines of a failed test running")
-	firewallFlag = flag.String("firewall", "ufw", "the firewall of the nodes: ufw or firewalld")
+	swapFlag     = flag.Bool("swap", false, "give DR the hosts with netplan, and NAT those with NetworkManager")
 	intervalFlag = flag.Duration("interval", 2*time.Second, "the advert interval, from which the timers of checks follow")
 )
 
-// hostFirewall is a firewall of the page.
-type hostFirewall struct {
-	enable  string
-	program string // begins its blocks in the page
-}
-
-var hostFirewalls = map[string]hostFirewall{
-	"ufw":       {enable: "ufw allow ssh; ufw --force enable", program: "ufw"},
-	"firewalld": {enable: "systemctl enable --now firewalld", program: "firewall-cmd"},
-}
-
-// TestMachines takes a pair through the production page, an upgrade, a power cut and deployments. The nodes and the
-// real servers are whole machines. scripts/test-machines runs it.
+// TestMachines takes a pair through the production page, the routine commands of its hosts, an upgrade, a power cut and
+// deployments. The nodes and the real servers are whole machines. scripts/test-machines runs it.
 func TestMachines(t *testing.T) {
-	firewall, found := hostFirewalls[*firewallFlag]
-	if !found {
-		t.Fatalf("-firewall is %q, want ufw or firewalld", *firewallFlag)
+	systems := []system{withNetworkManager, withNetplan}
+	if *swapFlag {
+		slices.Reverse(systems)
 	}
-	for _, variant := range []string{"DR", "NAT"} {
+	for i, variant := range []string{"DR", "NAT"} {
 		t.Run(variant, func(t *testing.T) {
-			p := newProduction(t, variant, firewall)
+			p := newProduction(t, variant, systems[i])
 			if *bareFlag {
 				p.leaveToUser()
 				return
 			}
 			p.follow("docs/production-lvs.md")
+			p.administer()
 			p.upgrade()
 			p.cutPower()
 			p.deploy()
@@ -63,7 +54,7 @@ func TestMachines(t *testing.T) {
 // production has the machines that the page asks for.
 type production struct {
 	*site
-	firewall   hostFirewall
+	system     system
 	monitor    host             // also the client
 	client     *testsite.Daemon // of the page
 	guests     []*guest
@@ -101,10 +92,10 @@ stream {
 `
 )
 
-// newProduction boots the machines. Each has the package in the home of root. The real servers run nginx, and the nodes
-// a firewall that accepts only SSH.
-func newProduction(t *testing.T, variant string, firewall hostFirewall) *production {
-	p := &production{site: newSite(t), firewall: firewall}
+// newProduction boots the machines. Each has the package in the home of root, and a firewall that accepts SSH. The real
+// servers run nginx, whose ports are open too.
+func newProduction(t *testing.T, variant string, system system) *production {
+	p := &production{site: newSite(t), system: system}
 	p.variant = variant
 	p.Patience = 6 * time.Minute
 	p.addMachines()
@@ -122,7 +113,8 @@ func newProduction(t *testing.T, variant string, firewall hostFirewall) *product
 	}
 	p.copyPackage("new", "web1,web2,rs1,rs2")
 	p.web1, p.web2 = p.hosts["web1"], p.hosts["web2"]
-	p.onEach("web1,web2", firewall.enable+"; test ! -e /sys/module/ip_vs")
+	p.onEach("web1,web2,rs1,rs2", system.enableFirewall+"; test ! -e /sys/module/ip_vs")
+	p.onEach("rs1,rs2", system.openWebPorts)
 	p.onEach("rs1,rs2", "echo "+quoted(webServer)+" >/etc/nginx/nginx.conf\n"+
 		"truncate --size 1G /srv/download; systemctl enable --now nginx")
 	t.Log("the machines are ready")
@@ -181,6 +173,7 @@ func (p *production) addMachines() {
 			"/root/.ssh/id_ed25519":      p.monitor.run("cat /root/.ssh/id_ed25519") + "\n",
 			"/root/.ssh/authorized_keys": p.monitor.run("cat /root/.ssh/id_ed25519.pub") + "\n",
 		}
+		maps.Copy(files, p.system.files(cables[name]))
 		p.guests = append(p.guests, p.addGuest(name, p.monitor, files, cables[name]...))
 	}
 }
@@ -215,15 +208,22 @@ func (p *production) follow(page string) {
 	}
 	client := testenv.Commands(p, "docs/production-lvs.md", "while sleep")
 	for _, b := range testenv.Blocks(p, page) {
-		b.Text = slowed(b.Text, *intervalFlag)
+		b.Text = slowed(b.Text)
 		switch {
 		case !b.IsFor(p.variant), b.IsForIPv6():
-		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.firewall.program):
+		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.system.firewall):
 			p.onEach("web1,web2", b.Text)
+		case strings.Contains(b.Text, "haldir check --director"):
+			p.expectSilentCheck()
+			p.followBlock(b)
 		case b.Text == client:
 			p.client = p.monitor.Start("bash -c " + quoted(client))
+		case strings.Contains(b.Text, "web1,web2# haldir doctor"):
+			p.followBlock(b)
+			p.planned("the remedies", p.followAdvice)
 		case strings.Contains(b.Text, "web1# reboot"):
 			p.planned("the reboots", func() { p.followBlock(b) })
+			p.expectNoWarning()
 		default:
 			p.followBlock(b)
 		}
@@ -231,12 +231,14 @@ func (p *production) follow(page string) {
 }
 
 // slowed gives a file timers that an emulated machine can keep.
-func slowed(file string, interval time.Duration) string {
+func slowed(file string) string {
 	return strings.NewReplacer(
-		`interval  = "100ms"`, fmt.Sprintf("interval  = %q", interval),
-		`path = "/health" }`, fmt.Sprintf(`path = "/health", every = %[1]q, timeout = %[1]q }`, 2*interval),
+		`interval  = "100ms"`, fmt.Sprintf("interval  = %q", *intervalFlag),
+		`path = "/health" }`, fmt.Sprintf(`path = "/health", every = %[1]q, timeout = %[1]q }`, checkInterval()),
 	).Replace(file)
 }
+
+func checkInterval() time.Duration { return 2 * *intervalFlag }
 
 // planned does work that must cost no client anything, and has not until now.
 func (p *production) planned(name string, work func()) {

@@ -73,6 +73,7 @@ func TestGoingToProduction(t *testing.T) {
 	}
 	monitor.serveChat()
 	s.follow("docs/production.md")
+	web2.expect("cat /etc/haldir/haldir.toml", []string{`preempt_delay = "10s"`})
 	monitor.expectTestAlarm("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")
 	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' 192.0.2.100", "200")

@@ -14,6 +14,8 @@ var (
 	prompt = regexp.MustCompile(`^([a-z][a-z0-9,]*)# +(.*)`)
 	// fileHeading matches the first line of a file, as "# /etc/haldir/haldir.toml on lvs1, lvs2 and rs1".
 	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
+	// editHeading matches the first line of keys for a table, as "# in [[vrrp]] of /etc/haldir/haldir.toml on lvs1".
+	editHeading = regexp.MustCompile(`^# in (\S+) of (/\S+) on (.*)\n`)
 	// readOnly matches commands that change nothing. Like a reader, the test repeats them until the output is right.
 	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|` +
 		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
@@ -46,12 +48,35 @@ func (s *site) followBlock(b testenv.Block) {
 		for _, h := range s.hostsNamed(machines) {
 			h.shell.Write(path, b.Text, 0o644)
 		}
+	} else if m := editHeading.FindStringSubmatch(b.Text); m != nil {
+		heading, table, path, machines := m[0], m[1], m[2], m[3]
+		for _, h := range s.hostsNamed(machines) {
+			h.setKeys(path, table, strings.TrimPrefix(b.Text, heading))
+		}
 	} else if b.Language == "console" {
 		s.play(b.Text)
 	} else if !b.IsCommands() && !b.Untested() {
 		s.Fatalf("line %d: this block is neither a file nor commands", b.Line)
 	}
 }
+
+// setKeys edits a file of TOML. Each line replaces the key of its name, or is added to the table.
+func (h host) setKeys(path, table, lines string) {
+	h.site.Helper()
+	file := h.run("cat "+path) + "\n"
+	for line := range strings.Lines(lines) {
+		key, _, _ := strings.Cut(line, " ")
+		if strings.Contains(file, "\n"+key+" ") {
+			file = testenv.WithKeys(h.site, file, line)
+		} else {
+			file = strings.Replace(file, table+"\n", table+"\n"+line, 1)
+		}
+	}
+	h.run("printf %s " + quoted(file) + " >" + path) // keeps the mode of the file
+}
+
+// quoted returns a text as one word for a shell.
+func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // hostsNamed returns the machines of a list such as "lvs1, lvs2 and rs1".
 func (s *site) hostsNamed(list string) (hosts []host) {
@@ -126,8 +151,8 @@ func missingLines(out string, want []string) (missing []string) {
 		if line == "" || line == "…" {
 			continue
 		}
-		quoted := regexp.QuoteMeta(essence(line))
-		withWildcards := strings.ReplaceAll(quoted, "…", ".*")
+		literal := regexp.QuoteMeta(essence(line))
+		withWildcards := strings.ReplaceAll(literal, "…", ".*")
 		pattern := regexp.MustCompile("^" + withWildcards + "$")
 		matches := func(printed string) bool { return pattern.MatchString(essence(printed)) }
 		i := slices.IndexFunc(got, matches)

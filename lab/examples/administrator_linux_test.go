@@ -1,0 +1,78 @@
+//go:build machines
+
+package examples
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// administer gives the master and one real server the routine commands of their system, and holds the manual to its
+// table of these commands.
+func (p *production) administer() {
+	for _, command := range p.system.routine {
+		if p.needsMaintenance(command) {
+			p.runUnprepared(command)
+			p.runInMaintenance(command)
+		} else {
+			p.runHarmless(command)
+		}
+	}
+}
+
+// needsMaintenance looks a command up in the table.
+func (p *production) needsMaintenance(command string) bool {
+	for line := range strings.Lines(testenv.Page(p, "docs/operation.md")) {
+		if strings.HasPrefix(line, "|") && strings.Contains(line, "`"+command+"`") {
+			return strings.Contains(line, "`haldir maintenance on`")
+		}
+	}
+	p.Fatalf("the table in docs/operation.md lacks %s", command)
+	return false
+}
+
+// runHarmless runs a command that must move nothing, and cost no client anything.
+func (p *production) runHarmless(command string) {
+	const transitions = "curl -fsS --noproxy '*' http://web{1,2}:9512/metrics | grep ^haldir_vrrp_transitions_total"
+	before := p.monitor.run(transitions)
+	p.planned(command, func() {
+		p.onEach("web1,rs1", command)
+		p.expectLastingService()
+	})
+	if after := p.monitor.run(transitions); after != before {
+		p.Fatalf("%s has changed a role. Before:\n%s\nAfter:\n%s", command, before, after)
+	}
+}
+
+// runUnprepared runs a command against the advice of the manual. The pair must recover by itself.
+func (p *production) runUnprepared(command string) {
+	p.unplanned(func() {
+		p.onEach("web1,rs1", command)
+		p.awaitHealth()
+	})
+	p.expectLastingService()
+}
+
+// runInMaintenance runs a command as the manual advises.
+func (p *production) runInMaintenance(command string) {
+	rs1 := p.withOwnServers("192.0.2.11")
+	p.web1.run("haldir drain --timeout 10s " + rs1)
+	p.planned(command+" in maintenance", func() {
+		p.web1.run("haldir maintenance on")
+		p.onEach("web1,rs1", command)
+		p.web1.run("haldir maintenance off; haldir undrain --wait " + rs1)
+		p.expectLastingService()
+	})
+}
+
+// expectLastingService opens connections for as long as a health check needs to fail, because until then the status may
+// describe the past. Then it waits until the status is OK.
+func (p *production) expectLastingService() {
+	const fall = 3
+	requests := (fall + 1) * checkInterval().Seconds()
+	p.monitor.run(fmt.Sprintf("curl -fsS --noproxy '*' -m 10 --fail-early --rate 1/s -H 'Connection: close' "+
+		"'http://192.0.2.100/?[1-%.f]'", requests))
+	p.awaitHealth()
+}
