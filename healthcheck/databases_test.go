@@ -231,6 +231,20 @@ func TestPostgreSQL(t *testing.T) {
 			detail:  "error 28000: no role",
 		},
 		{
+			name:    "not in the HBA file of a newer PgBouncer",
+			manner:  follows(t, turn{hear: login, say: fails("C08P01\x00Mno authentication method is found\x00\x00")}),
+			outcome: Pass,
+			reason:  ReasonLogin,
+			detail:  "error 08P01: no authentication method is found",
+		},
+		{
+			name:    "a full PgBouncer",
+			manner:  follows(t, turn{hear: login, say: fails("C08P01\x00Mno more connections allowed\x00\x00")}),
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "error 08P01: no more connections allowed",
+		},
+		{
 			name:    "no database",
 			manner:  follows(t, turn{hear: login, say: fails("C3D000\x00\x00")}),
 			outcome: Pass,

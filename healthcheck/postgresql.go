@@ -121,8 +121,7 @@ func postgresError(message []byte) Result {
 	}
 
 	refusedByServer := strings.HasPrefix(code, "28") || code == "3D000"
-	aboutLogin := strings.HasPrefix(text, "no such ") || strings.HasSuffix(text, " authentication failed")
-	refusedByBouncer := code == "08P01" && aboutLogin
+	refusedByBouncer := code == "08P01" && isBouncerRefusal(text)
 	detail := shorten("error " + code + ": " + text)
 	switch {
 	case refusedByServer, refusedByBouncer:
@@ -131,4 +130,15 @@ func postgresError(message []byte) Result {
 		return failure(ReasonMalformed, "an error without a code")
 	}
 	return failure(ReasonUnexpected, detail)
+}
+
+// isBouncerRefusal reports whether an error text of PgBouncer concerns only this login, and not its other clients.
+func isBouncerRefusal(text string) bool {
+	switch text {
+	case "SSL required":
+		return true
+	case "login rejected", "no authentication method is found": // no line of the HBA file admits the check
+		return true
+	}
+	return strings.HasPrefix(text, "no such ") || strings.HasSuffix(text, " authentication failed")
 }

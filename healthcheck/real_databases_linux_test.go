@@ -266,30 +266,50 @@ func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
 		Fail, ReasonUnexpected, "error 53300: remaining connection slots are reserved")
 }
 
-// PgBouncer refuses everything with the same error code.
-func TestPostgreSQLAgainstPgBouncer(t *testing.T) {
+// servePgBouncer starts a PgBouncer with the user "known", the database "app", a certificate, an HBA file that admits
+// only TLS, and further settings.
+func servePgBouncer(t *testing.T, settings string) netip.AddrPort {
+	t.Helper()
 	address := freePort(t)
 	users := writeFile(t, "users", `"known" ""`+"\n")
+	rules := writeFile(t, "hba", "hostssl all all 0.0.0.0/0 trust\n")
 	folder := filepath.Dir(users)
-	settings := filepath.Join(folder, "pgbouncer.ini")
+	pair, _ := certificate(t, time.Now(), time.Now().Add(time.Hour), "db.example.org")
+	writePair(t, folder, pair)
+	cert := filepath.Join(folder, "cert.pem")
+	key := filepath.Join(folder, "key.pem")
 	text := fmt.Sprintf(`[databases]
 app = host=127.0.0.1 port=1
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = %s
 unix_socket_dir =
-auth_type = trust
 auth_file = %s
-`, portOf(address), users)
-	testenv.Must(t, os.WriteFile(settings, []byte(text), 0o644))
-	// PgBouncer refuses to run as root, so its user must be able to reach the folder.
-	testenv.Must(t, os.Chmod(filepath.Dir(folder), 0o755))
-	serve(t, address, "pgbouncer", "--user=nobody", settings)
-	check := func(spec PostgreSQL, reason Reason, outcome Outcome, detail string) {
+auth_hba_file = %s
+client_tls_cert_file = %s
+client_tls_key_file = %s
+%s
+`, portOf(address), users, rules, cert, key, settings)
+	// PgBouncer refuses to run as root, so its user must be able to read the files.
+	for _, name := range []string{filepath.Dir(folder), cert, key} {
+		testenv.Must(t, os.Chmod(name, 0o755))
+	}
+	serve(t, address, "pgbouncer", "--user=nobody", writeFile(t, "pgbouncer.ini", text))
+	return address
+}
+
+// PgBouncer refuses everything with the same error code.
+func TestPostgreSQLAgainstPgBouncer(t *testing.T) {
+	wantRefusal := func(address netip.AddrPort, spec PostgreSQL, text string) {
 		t.Helper()
 		got := probe(t, spec, address, 5*time.Second)
-		wantResult(t, got, outcome, reason, detail)
+		wantResult(t, got, Pass, ReasonLogin, "error 08P01: "+text)
 	}
-	check(PostgreSQL{}, ReasonLogin, Pass, `error 08P01: "trust" authentication failed`)
-	check(PostgreSQL{User: "known", Database: "absent"}, ReasonLogin, Pass, "error 08P01: no such database")
+	trusting := servePgBouncer(t, "auth_type = trust")
+	wantRefusal(trusting, PostgreSQL{}, `"trust" authentication failed`)
+	wantRefusal(trusting, PostgreSQL{User: "known", Database: "absent"}, "no such database")
+
+	known := PostgreSQL{User: "known", Database: "app"}
+	wantRefusal(servePgBouncer(t, "client_tls_sslmode = require"), known, "SSL required")
+	wantRefusal(servePgBouncer(t, "auth_type = hba"), known, "") // the text depends on the version
 }
