@@ -20,3 +20,7 @@ func (s *Service) SchedulerBits() ipvsctl.SchedFlags {
 	}
 	return bits
 }
+
+// AvoidsDrained reports whether a scheduler can send the new clients of a server with weight 0 to other servers. The
+// kernel has no such fallback for dh, which refuses them.
+func AvoidsDrained(scheduler string) bool { return scheduler != "dh" }

@@ -86,6 +86,19 @@ func (doc *document) warnWeights(b *serviceBlock) {
 	}
 }
 
+// warnRefusedClients warns if a failed server stays in the kernel, and the scheduler keeps choosing it.
+func (doc *document) warnRefusedClients(b *serviceBlock) {
+	drains := b.Pool.OnFailure == config.DrainOnFailure && b.Protocol == "tcp" && b.Pool.Drain > 0
+	stays := drains || b.Pool.OnFailure == config.QuiesceOnFailure
+	if stays && !config.AvoidsDrained(b.Scheduler) {
+		doc.report.warn(b.at("on_failure"), problem{
+			message: fmt.Sprintf("scheduler %s keeps choosing a failed server, "+
+				"so new clients are refused although other servers work", b.Scheduler),
+			legal: `on_failure = "remove", or scheduler = "lblc"`,
+		})
+	}
+}
+
 // slowStartSchedulers returns the schedulers that give a server connections in proportion to its weight.
 func slowStartSchedulers() []string {
 	return []string{"wrr", "wlc", "lblc", "lblcr", "sed", "nq", "twos"}

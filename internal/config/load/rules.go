@@ -77,6 +77,7 @@ func rules() []rule {
 		forEachService((*document).warnSilentChecks),
 		forEachService((*document).checkSNAT),
 		forEachService((*document).warnWeights),
+		forEachService((*document).warnRefusedClients),
 	}
 }
 

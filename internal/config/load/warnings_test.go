@@ -45,3 +45,35 @@ track = [{ process = "` + process + `" }]
 		}
 	}
 }
+
+func TestSchedulerThatKeepsChoosingAFailedServerIsWarnedOf(t *testing.T) {
+	const service = `[[vrrp]]
+name = "web"
+interface = "eth0"
+router_id = 100
+addresses = ["192.0.2.100/24"]
+[[service]]
+name = "cache"
+listen = ["192.0.2.100:80"]
+check = { type = "ping" }
+real = [{ address = "192.0.2.11" }, { address = "192.0.2.12" }]
+`
+	tests := map[string]bool{
+		`scheduler = "dh"; on_failure = "drain"`:                   true,
+		`scheduler = "dh"; on_failure = "quiesce"`:                 true,
+		`scheduler = "dh"; on_failure = "drain"; drain = "0s"`:     false,
+		`scheduler = "dh"; on_failure = "drain"; protocol = "udp"`: false,
+		`scheduler = "dh"; on_failure = "remove"`:                  false,
+		`scheduler = "lblc"; on_failure = "drain"`:                 false,
+		`scheduler = "sh"; on_failure = "drain"`:                   false,
+	}
+	for keys, want := range tests {
+		c, err := Texts(oneFile(service+strings.ReplaceAll(keys, "; ", "\n")), testHost())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Warnings.Error(); strings.Contains(got, "new clients are refused") != want {
+			t.Errorf("with %s, the warnings are %q", keys, got)
+		}
+	}
+}
