@@ -48,6 +48,11 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 			t.notes.todo(at, text, "there is no such service before this line")
 		default:
 			serviceByKey[service].block = append(serviceByKey[service].block, s)
+			if s.get("weight").arg(0) == "0" {
+				t.notes.todo(at, s.arg(0),
+					"has weight 0, so it never gets clients: "+
+						"if it was only down or drained when the table was saved, set its usual weight")
+			}
 		}
 	}
 	if len(services) == 0 {

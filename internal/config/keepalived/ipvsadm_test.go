@@ -117,3 +117,16 @@ func TestLargeInputIsRefused(t *testing.T) {
 		t.Errorf("a large included file: %v", err)
 	}
 }
+
+func TestServerWithoutWeightIsReported(t *testing.T) {
+	const table = `-A -t 192.0.2.100:80 -s wlc
+-a -t 192.0.2.100:80 -r 192.0.2.11:80 -g -w 0
+-a -t 192.0.2.100:80 -r 192.0.2.12:80 -g -w 1
+`
+	result, err := ImportIPVS("table", strings.NewReader(table))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantAll(t, result.Text, "weight = 0")
+	wantAll(t, reportOf(result), "table:2: 192.0.2.11: has weight 0")
+}

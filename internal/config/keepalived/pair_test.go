@@ -337,3 +337,16 @@ func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
 		t.Errorf("want both nodes in the second virtual router:\n%s", result.Text)
 	}
 }
+
+func TestPositiveWeightOfOnlyOneNodeIsReported(t *testing.T) {
+	raising := trackedBy("/bin/ask\"\nweight \"20")
+	lowering := trackedBy("/bin/ask\"\nweight \"-20")
+	_, report := importPair(t, raising, instance)
+	wantAll(t, report, "script ask: did not count on lvs2", "lower the priority of lvs2 by 20")
+	_, report = importPair(t, instance, raising)
+	wantAll(t, report, "lower the priority of lvs1 by 20")
+	_, report = importPair(t, raising, raising)
+	wantNone(t, report, "lower the priority")
+	_, report = importPair(t, lowering, instance)
+	wantNone(t, report, "lower the priority")
+}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
 )
 
 // maxWeight is the highest weight of haldir.
@@ -114,11 +116,16 @@ func (t *translator) onFailure(s *statement, svc *service) {
 func (t *translator) reportCut(s *statement, svc *service) {
 	isTCP := svc.item("protocol") == nil // the default
 	checked := slices.ContainsFunc(svc.real, func(r *real) bool { return len(r.checks) > 0 })
-	if isTCP && checked && t.root != nil {
-		t.notes.differs(s.Place, s.name,
-			"a server that fails its check loses its connections at once, while under keepalived they outlive "+
-				`a short removal. on_failure = "drain" keeps them for the service's drain time`)
+	if !isTCP || !checked || t.root == nil {
+		return
 	}
+	advice := ""
+	if config.AvoidsDrained(svc.scheduler) {
+		advice = `. on_failure = "drain" keeps them for the service's drain time`
+	}
+	t.notes.differs(s.Place, s.name,
+		"a server that fails its check loses its connections at once, while under keepalived they outlive "+
+			"a short removal%s", advice)
 }
 
 // setSorry adds the sorry server. The argument keeps is true if keepalived lets it keep its connections when the real

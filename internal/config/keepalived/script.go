@@ -28,11 +28,7 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 	if len(words) == 0 {
 		return false
 	}
-	script := words[0]
-	hasFileArgument := len(words) > 1 && !strings.HasPrefix(words[1], "-")
-	if isShell(script) && hasFileArgument {
-		script = words[1]
-	}
+	script := scriptOf(words)
 	text := t.read(script)
 	isCustom := path.IsAbs(script) && !slices.Contains(searchPath, path.Dir(script))
 	if text == nil && isCustom {
@@ -41,6 +37,15 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 				"or copy the script next to it")
 	}
 	return hasStop(words, text)
+}
+
+// scriptOf returns the file that a command runs: its program, or the argument of a shell.
+func scriptOf(command []string) string {
+	hasFileArgument := len(command) > 1 && !strings.HasPrefix(command[1], "-")
+	if isShell(command[0]) && hasFileArgument {
+		return command[1]
+	}
+	return command[0]
 }
 
 // hasStop reports whether a command, or the text of its script, stops keepalived.
@@ -75,6 +80,11 @@ func (t *translator) runnable(line *statement, words []string, user string) []st
 	text := strings.Join(line.args, " ")
 	if openTest().MatchString(text) {
 		return []string{"/bin/sh", "-c", text}
+	}
+	if needsShell(text) { // bash is the sh of RHEL 7, and dash misreads [[ and &>
+		t.notes.urgent(line.Place, text,
+			"needs a shell, which keepalived 1 used, but keepalived 2 and haldir do not: "+
+				`write it as "/bin/bash -c 'COMMAND'", and import again`)
 	}
 	program := words[0]
 	if !path.IsAbs(program) {
@@ -112,6 +122,18 @@ var (
 	openTest    = lazyregexp.New(`^<\s*/`) // "</path", a command that tests whether a file can be opened
 	programName = lazyregexp.New(`^\w[\w.+-]*$`)
 )
+
+// shellSyntax matches the words that only a shell understands. Inside a word, most of their characters may belong to a
+// pattern or a URL.
+var shellSyntax = lazyregexp.New(`(?:^|\s)(?:[|&;<>\x60]|[12]>|\$\(|\[\[\s)|` + // at the start of a word
+	`\w[;|]\s|` + // at its end
+	`\|e?grep\s|>/`) // inside it
+
+// needsShell reports whether a command has the syntax of a shell outside of quotes.
+func needsShell(command string) bool {
+	unquoted := inQuotes().ReplaceAllString(command, "text")
+	return shellSyntax().MatchString(unquoted)
+}
 
 // isExecutable reports whether a file on this machine is an executable program.
 func (t *translator) isExecutable(name string) bool {

@@ -66,7 +66,6 @@ func TestScripts(t *testing.T) {
 		{"pidof nginx haproxy", `{ script = ["/usr/bin/pidof", "nginx", "haproxy"], `},
 		{"killall -0 haproxy\"\n\tuser \"nobody", `{ script = ["/usr/bin/killall", "-0", "haproxy"], `},
 		{"timeout 2 pidof nginx", `{ script = ["/usr/bin/timeout", "2", "pidof", "nginx"], `},
-		{"killall -0 haproxy || exit 1", `{ script = ["/usr/bin/killall", "-0", "haproxy", "||", "exit", "1"], `},
 		{"/bin/sh -c 'killall -0 haproxy'", `{ script = ["/bin/sh", "-c", "killall -0 haproxy"], `},
 		{"</dev/tcp/127.0.0.1/80", `{ script = ["/bin/sh", "-c", "</dev/tcp/127.0.0.1/80"], `},
 		{"/opt/ask.sh", `{ script = ["/opt/ask.sh"], every = "1s", fall = 1, rise = 1, user = "root" }`},
@@ -201,4 +200,49 @@ func TestHookThatStopsKeepalivedOnlyInACommentIsNotReported(t *testing.T) {
 			t.Errorf("for the script %q, the report is\n%s", script, report)
 		}
 	}
+}
+
+func TestShellSyntaxIsReported(t *testing.T) {
+	tests := map[string]bool{
+		"/bin/ask -ltn | grep :80":             true,
+		"/bin/ask -ef|grep nginx":              true,
+		"killall -0 nginx && exit 0 || exit 1": true,
+		"pidof nginx > /dev/null":              true,
+		"pidof nginx>/dev/null":                true,
+		"pidof nginx 2>&1":                     true,
+		"/bin/ask; exit 0":                     true,
+		"test $(pgrep -c nginx) -gt 0":         true,
+		"test `pgrep -c nginx` -gt 0":          true,
+		"[[ -f /etc/keepalived/down ]]":        true,
+		"/bin/sh /opt/ask.sh &":                true,
+
+		"/bin/bash -c '/bin/ask -ltn | grep :80'": false,
+		"/bin/ask --expect '<html>'":              false,
+		"/bin/ask http://localhost/?a=1&b=2;csv":  false,
+		"pgrep nginx|haproxy":                     false,
+		"pgrep [[:alpha:]]d":                      false,
+		"</dev/tcp/127.0.0.1/80":                  false,
+	}
+	for command, want := range tests {
+		check := realServer("192.0.2.11 80", "MISC_CHECK {\nmisc_path \""+command+"\"\n}\n")
+		files := []string{
+			trackedBy(command),
+			withLines(instance, `notify_master "`+command+`"`),
+			instance + directService("192.0.2.1 80", check),
+		}
+		for _, file := range files {
+			_, report := imported(t, file, nil)
+			if strings.Contains(report, command+": needs a shell") != want {
+				t.Errorf("for the file\n%sthe report is\n%s", file, report)
+			}
+		}
+	}
+}
+
+func TestCommandGetsAShellOnlyIfItNamesOne(t *testing.T) {
+	text, _ := imported(t, trackedBy("killall -0 haproxy || exit 1"), nil)
+	wantAll(t, text, `{ script = ["/usr/bin/killall", "-0", "haproxy", "||", "exit", "1"], `)
+	bash := map[string]string{"/bin/bash": ""}
+	text, _ = imported(t, trackedBy("/bin/bash -c 'killall -0 haproxy || exit 1'"), bash)
+	wantAll(t, text, `{ script = ["/bin/bash", "-c", "killall -0 haproxy || exit 1"], `)
 }

@@ -16,11 +16,12 @@ import (
 // service is a virtual_server as a [[service]] table.
 type service struct {
 	*block
-	label    string // its snmp_name, or a name from its group or mark; empty if it has none
-	protocol string
-	forward  forwarding.Mode
-	port     string // of the first listener
-	real     []*real
+	label     string // its snmp_name, or a name from its group or mark; empty if it has none
+	protocol  string
+	scheduler string // empty for the default
+	forward   forwarding.Mode
+	port      string // of the first listener
+	real      []*real
 
 	byDestination map[string]*real // see destination
 
@@ -289,6 +290,7 @@ func (t *translator) scheduling(s *statement, svc *service) {
 	})
 	svc.copy("scheduler", scheduler)
 	name := scheduler.arg(0)
+	svc.scheduler = name
 	for _, owner := range []string{"sh", "mh"} {
 		var lines []*statement
 		if name == owner {

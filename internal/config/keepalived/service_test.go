@@ -106,3 +106,11 @@ func TestLeftoverOfTheSampleTakesNoAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainIsNotAdvisedForDestinationHashing(t *testing.T) {
+	_, report := imported(t, withDatabase(connects, "lvs_sched sh\n"), nil)
+	wantAll(t, report, `on_failure = "drain"`)
+	_, report = imported(t, withDatabase(connects, "lvs_sched dh\n"), nil)
+	wantAll(t, report, "loses its connections at once")
+	wantNone(t, report, "drain")
+}

@@ -17,6 +17,7 @@ type tracker struct {
 	id      string   // the kind and the name in keepalived
 	subject string   // the TOML key that names what is tracked, such as `process = "haproxy"`
 	command []string // a command that succeeds while the subject is up; nil if there is none
+	process string   // the name of the process that it looks for; empty for other trackers
 	options []string // further TOML keys, such as `at_least = 2`
 
 	every, timeout time.Duration // zero if the tracker has no checks
@@ -58,6 +59,13 @@ func (tr *tracker) String() string {
 
 // quoteDuration returns a duration as a TOML string.
 func quoteDuration(d time.Duration) string { return quote(readable(d)) }
+
+// setProcess makes the tracker look for a process, as the command does.
+func (tr *tracker) setProcess(name string, command ...string) {
+	tr.process = name
+	tr.command = command
+	tr.subject = "process = " + quote(name)
+}
 
 // setScript makes the tracker run a command.
 func (tr *tracker) setScript(command ...string) {
@@ -206,7 +214,7 @@ const noWeight = "keepalived ignores this tracker, " +
 // does not support its weight.
 func (t *translator) withWeight(s *statement, kind string, tr *tracker, use, definition *statement) *tracker {
 	at, weight, reverse := t.weight(use, definition, 0)
-	if weight == 0 && strings.HasPrefix(tr.subject, "process = ") {
+	if weight == 0 && tr.process != "" {
 		t.notes.differs(tr.Place, use.name,
 			"until this was up once on a node, its failure may be a mistake in the tracker, "+
 				"so the node still serves if no better one can. With keepalived, no node would have the addresses")
@@ -239,8 +247,7 @@ func (t *translator) script(d *statement, tr *tracker) bool {
 	user := t.user(d.get("user"), 0)
 
 	if name := processOf(words, user); name != "" {
-		tr.subject = "process = " + quote(name)
-		tr.command = words
+		tr.setProcess(name, words...)
 		t.reportPidof(line, words)
 		return true
 	}
@@ -286,8 +293,7 @@ func (t *translator) process(d *statement, tr *tracker) {
 		tr.setScript("/bin/sh", "-c", script)
 		return
 	}
-	tr.subject = "process = " + quote(name)
-	tr.command = []string{"pgrep", "-x", name}
+	tr.setProcess(name, "pgrep", "-x", name)
 	if len(words) > 1 {
 		arguments := strings.Join(words[1:], " ")
 		tr.options = append(tr.options, "arguments = "+quote(arguments))
@@ -341,6 +347,7 @@ func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*track
 				theirs := findTracker(other, tr.id)
 				if theirs == nil {
 					differ = true
+					tr.reportAddedWeight(nodes[i], ns)
 					continue
 				}
 				if theirs.subject != tr.subject {
@@ -365,6 +372,15 @@ func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*track
 		}
 	}
 	return all
+}
+
+// reportAddedWeight adds a note if the tracker raises the priority of a node that did not have it in keepalived.
+func (tr *tracker) reportAddedWeight(node string, ns *notes) {
+	if tr.weight > 0 {
+		ns.urgent(tr.Place, tr.id,
+			"did not count on %[1]s, but its weight now does, so a different node may be master: "+
+				"lower the priority of %[1]s by %[2]d for each tracker named here", node, tr.weight)
+	}
 }
 
 // hasSameSettings reports whether two trackers have the same weight and options, and fail after the same checks.

@@ -50,6 +50,7 @@ func (t *translator) translate() {
 	for _, g := range groups {
 		t.group(g)
 	}
+	t.reportMasterOnly()
 	for _, s := range t.root.all("virtual_server") {
 		if t.isLeftover(s) {
 			t.leftover(s)
