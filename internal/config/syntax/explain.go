@@ -66,18 +66,25 @@ const (
 	invisibleLegal = "delete it, or type an ordinary space"
 )
 
+// tomlExample describes a configuration to a user who has given a different kind of file.
+const tomlExample = `[[vrrp]], then a line name = "edge" and so on; see man haldir.toml`
+
 // otherFormat returns an error if the text is the configuration of another program, YAML or JSON, and otherwise nil.
 func otherFormat(text string) *Error {
 	match := otherProgram().FindStringSubmatchIndex(text)
 	for i, program := range []string{"keepalived", "HAProxy", "nginx"} {
 		group := 2 * (i + 1) // the match has two offsets for the whole text, and then two for each program
 		if match != nil && match[group] >= 0 {
+			legal := tomlExample
+			if program == "keepalived" {
+				legal = "TOML; haldir import keepalived FILE translates it"
+			}
 			return &Error{
 				Start: match[group],
 				End:   match[group+1],
 				Cause: Cause{
 					Message: "this is a configuration of " + program + ", not of haldir",
-					Legal:   "TOML, as in etc/haldir.toml; docs/keepalived.md explains how to translate it",
+					Legal:   legal,
 				},
 			}
 		}
@@ -89,7 +96,7 @@ func otherFormat(text string) *Error {
 			return &Error{
 				Cause: Cause{
 					Message: "this is " + name + ", not TOML",
-					Legal:   `[[vrrp]], then a line name = "edge" and so on, as in etc/haldir.toml`,
+					Legal:   tomlExample,
 				},
 			}
 		}
