@@ -234,7 +234,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
 		help: "Whether this node ignores adverts that its own firewall drops. " +
-			"By default they count, because a node that misses the adverts of the master becomes a second one.",
+			"By default they count, because a node that misses the adverts of the master becomes a second one. " +
+			"It also stops a master from sending its adverts past that firewall during a reload of the rules.",
 	},
 	key{
 		name:  "garp",
