@@ -1,6 +1,7 @@
 package realserver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -11,13 +12,15 @@ import (
 type ForeignAddressError struct {
 	Want Address
 	Has  netif.PresentAddress
+
+	removal string // how to remove Has
 }
 
 func (e *ForeignAddressError) Error() string {
 	vip := e.Want.Prefix.Addr()
 	return fmt.Sprintf("another program has already added %s to %s, as %s; nothing was changed "+
-		"(remedy: find that program and stop it, then: ip address del %s dev %s)",
-		vip, e.Has.Interface, e.Has.Prefix, e.Has.Prefix, e.Has.Interface)
+		"(remedy: find that program and stop it, then: %s)",
+		vip, e.Has.Interface, e.Has.Prefix, cmp.Or(e.removal, "remove the address"))
 }
 
 // checkForeign returns an error for each VIP that another program added. It allows VIPs that a director on this host
@@ -34,7 +37,8 @@ func checkForeign(state State, present []netif.PresentAddress) error {
 				continue
 			}
 			seen[has.Address] = true
-			errs = append(errs, &ForeignAddressError{Want: want, Has: has})
+			removal := netif.HowToRemove(has.Address, present)
+			errs = append(errs, &ForeignAddressError{Want: want, Has: has, removal: removal})
 		}
 	}
 	return errors.Join(errs...)

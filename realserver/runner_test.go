@@ -181,7 +181,8 @@ func TestForeignAddressStopsApplyBeforeAnyChange(t *testing.T) {
 			name: "on the interface",
 			has:  present("eth0", "192.0.2.100/24", untagged),
 			want: "setting up the real server: another program has already added 192.0.2.100 to eth0, as 192.0.2.100/24; " +
-				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev eth0)",
+				"nothing was changed (remedy: find that program and stop it, then: " +
+				"sysctl -w net.ipv4.conf.eth0.promote_secondaries=1 && ip address del 192.0.2.100/24 dev eth0)",
 		},
 	}
 	for _, tt := range tests {

@@ -131,7 +131,8 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 			f.Remedy = ""
 		case exists:
 			f.Got = byOthers
-			f.Remedy = "stop the program that added it, then: " + deleteCommand(want.Address) + " and " + reapply
+			f.Remedy = "stop the program that added it, then: " +
+				netif.HowToRemove(want.Address, present) + " and " + reapply
 		}
 		all = append(all, f)
 	}
@@ -158,16 +159,11 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 			f.Remedy = "this host answers ARP for an address that a director did not remove: run haldir cleanup"
 		default:
 			f.Remedy = "this host answers ARP for the VIP instead of the director; " +
-				"stop the program that added it, then: " + deleteCommand(p.Address)
+				"stop the program that added it, then: " + netif.HowToRemove(p.Address, present)
 		}
 		all = append(all, f)
 	}
 	return all, nil
-}
-
-// deleteCommand returns the shell command that removes an address.
-func deleteCommand(a netif.Address) string {
-	return fmt.Sprintf("ip address del %s dev %s", a.Prefix, a.Interface)
 }
 
 // portFindings checks that the ports receive GUE.

@@ -78,7 +78,8 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 			f.OK = true
 		}
 		if !f.OK {
-			f.Remedy = "replies must leave through the director: " +
+			f.Remedy = "replies must leave through the director, which also reroutes SSH: " +
+				"if you log in from another network, first add a route to it through the present gateway; then, " +
 				"in the network configuration of the system, set the default route to the " +
 				`address of the director in the network of this host; or use forward = "snat"`
 		}

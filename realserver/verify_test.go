@@ -94,7 +94,9 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 	const firstVIP = 2 // the index of the first address that Apply has added
 	const replies = "way of replies from 192.0.2.11 to clients"
 	const via = "via 10.0.0.1 or 192.0.2.100 or 192.0.2.101"
-	const redirect = "replies must leave through the director: " +
+	const redirect = "replies must leave through the director, which also reroutes SSH: " +
+		"if you log in from another network, first add a route to it through the present gateway; " +
+		"then, " +
 		"in the network configuration of the system, set the default route to the " +
 		"address of the director in the network of this host; or use forward = \"snat\""
 	tests := []struct {
@@ -171,7 +173,8 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 				Want: "absent",
 				Got:  byOthers,
 				Remedy: "this host answers ARP for the VIP instead of the director; " +
-					"stop the program that added it, then: ip address del 192.0.2.100/24 dev eth0",
+					"stop the program that added it, then: " +
+					"sysctl -w net.ipv4.conf.eth0.promote_secondaries=1 && ip address del 192.0.2.100/24 dev eth0",
 			},
 		},
 		{
