@@ -115,7 +115,7 @@ func (e *examination) realServerAddresses() {
 			title := fmt.Sprintf("%s is not on this host", vip)
 			evidence := fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
 				vip, service.Name, service.Forward)
-			remedy := applyRealServer
+			remedy := e.applyRealServer()
 			e.found("vip-missing", title, evidence, remedy)
 		}
 		for _, a := range owned {
@@ -138,15 +138,12 @@ func (e *examination) hiddenAddress(a facts.Address) {
 		// This is right for a director. directorAddresses checks the rest.
 	case answersARP(link):
 		title := fmt.Sprintf("%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
-		remedy := fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
-			"then haldir realserver apply",
-			a.Prefix, a.Interface)
+		remedy := e.removeForGood(a) + "; then haldir realserver apply"
 		e.found("vip-on-segment", title, evidence, remedy+keptByUnit)
 	case !a.Prefix.IsSingleIP():
 		title := fmt.Sprintf("%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
-		remedy := fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
-			"then haldir realserver apply, which sets /%d",
-			a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
+		remedy := fmt.Sprintf("%s; then haldir realserver apply, which sets /%d",
+			e.removeForGood(a), a.Prefix.Addr().BitLen())
 		e.found("vip-mask", title, evidence, remedy+keptByUnit)
 	}
 }
@@ -192,9 +189,11 @@ func (e *examination) directorAddress(a facts.Address) {
 		// reported as vip-on-segment
 	case !addedByHaldir(a):
 		title := fmt.Sprintf("%s is on %s, but haldir did not add it", a.Prefix.Addr(), a.Interface)
-		remedy := fmt.Sprintf("find what added it (the system's network configuration, "+
-			"keepalived, a script) and stop that; then ip address del %s dev %s",
-			a.Prefix, a.Interface)
+		remedy := "find what added it (the system's network configuration, keepalived, a script) and stop that; " +
+			"then " + netif.HowToRemove(a.Address, e.Host.Addresses)
+		if e.beforeSwitch() {
+			remedy = replaceKeepalived
+		}
 		e.found("vip-foreign", title, evidence, remedy)
 	case e.Status == nil:
 		title := fmt.Sprintf("%s is left on %s from a haldir that no longer runs", a.Prefix.Addr(), a.Interface)

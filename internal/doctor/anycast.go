@@ -104,8 +104,7 @@ func (e *examination) anycastAddress(block config.Anycast, a facts.Address) {
 		e.found("anycast-stuck", title, evidence, remedy)
 	case !addedByHaldir(a):
 		title := fmt.Sprintf("%s is on %s, but haldir did not add it", address, a.Interface)
-		remedy := fmt.Sprintf("ip address del %s dev %s, "+
-			"and remove it from the system's network configuration", a.Prefix, a.Interface)
+		remedy := e.removeForGood(a)
 		e.found("anycast-stuck", title, evidence, remedy)
 	case e.Status == nil && a.Interface == block.Interface:
 		title := fmt.Sprintf("%s is left on %s from a haldir that no longer runs", address, a.Interface)

@@ -80,7 +80,7 @@ func (e arpRules) hiding() {
 			title := fmt.Sprintf("arp_announce is %d on %s, so ARP requests can have %s as sender",
 				announce, link.Name, hidden[0].Prefix.Addr())
 			evidence := e.sysctlEvidence(link.Name, "arp_announce")
-			remedy := sysctlRemedy(link.Name, "arp_announce", announceOwn)
+			remedy := e.sysctlRemedy(link.Name, "arp_announce", announceOwn)
 			e.found("arp-announce", title, evidence, remedy)
 		}
 	}
@@ -89,7 +89,7 @@ func (e arpRules) hiding() {
 // ignore checks that the value of arp_ignore on an interface hides the given addresses, and does not turn ARP off.
 func (e arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	evidence := e.sysctlEvidence(link.Name, "arp_ignore")
-	remedy := sysctlRemedy(link.Name, "arp_ignore", answerOwn)
+	remedy := e.sysctlRemedy(link.Name, "arp_ignore", answerOwn)
 	switch ignore {
 	case answerNone:
 		title := fmt.Sprintf("arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
@@ -120,9 +120,9 @@ func (e *examination) sysctlEvidence(name, key string) string {
 }
 
 // sysctlRemedy returns the remedy that sets a kernel parameter for "all" and for one interface.
-func sysctlRemedy(name, key string, value int) string {
-	return fmt.Sprintf("haldir realserver apply, or sysctl -w %s=%d %s=%d",
-		confName("ipv4", "all", key), value, confName("ipv4", name, key), value) + keptByUnit
+func (e arpRules) sysctlRemedy(name, key string, value int) string {
+	settings := fmt.Sprintf("%s=%d %s=%d", confName("ipv4", "all", key), value, confName("ipv4", name, key), value)
+	return e.setOnRealServer(settings)
 }
 
 // flux looks for ARP flux: two interfaces in the same segment that answer for each other's addresses.

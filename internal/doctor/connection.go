@@ -224,7 +224,7 @@ func (t test) path() firewall.Path {
 
 // acceptCommand returns the command that makes the firewall accept packets like this one.
 func (o outcome) acceptCommand() string {
-	return o.packetTrace.Blocker.Command(o.path(), matchOf(o.packet))
+	return o.packetTrace.Blocker.Command(o.path(), o.match())
 }
 
 // trackIPVS makes connection tracking know the connections of IPVS.
@@ -302,13 +302,14 @@ func (e *examination) obstructed() (all []Blocked) {
 	return all
 }
 
-// replyMatch returns a match for the replies from a port. If their connections are tracked, it matches only established
-// ones, so that the rule accepts no other packets from that port.
-func replyMatch(protocol string, p nftrace.Packet) firewall.Match {
-	m := firewall.FromPort(protocol, p.Source.Port())
-	if p.Tracking == nftrace.Established {
-		m.NFT += " ct state established"
-		m.IPTables += " -m conntrack --ctstate ESTABLISHED"
+// replyMatch returns a match for the replies from a port. Any host can send from that port, so it matches only
+// established connections if they are tracked, and otherwise only the network of the real servers.
+func (t test) replyMatch(protocol string) firewall.Match {
+	if t.packet.Tracking != nftrace.Established {
+		return t.replies.Match(protocol)
 	}
+	m := firewall.FromPort(protocol, t.replies.Port)
+	m.NFT += " ct state established"
+	m.IPTables += " -m conntrack --ctstate ESTABLISHED"
 	return m
 }

@@ -111,7 +111,7 @@ var connectionFaults = []fault{
 		mode:     "nat",
 		make:     installed(firewalls.Firewalld),
 		want:     []string{"ipvs-conntrack"},
-		title:    "the firewall drops " + natReplies,
+		title:    "the firewall drops " + natReplies + " and others", // those of IPv6
 		evidence: "of table inet firewalld",
 	},
 	{

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -256,6 +257,7 @@ func (b *testBuilder) addReply(l listener, server netip.AddrPort, back string, t
 	packet := nftrace.Packet{In: back, Out: l.front, Source: server, Part: nftrace.Answer}
 	what := fmt.Sprintf("replies of %s (service %s)", server, l.service.Name)
 	t := l.test(stageReplying, what, packet)
+	t.replies = firewall.Replies{In: back, Out: l.front, From: b.networkOf(back, server.Addr()), Port: server.Port()}
 	t.trackingFlaw = hiddenByIPVS
 	if tracked {
 		t.packet = t.second()
@@ -268,8 +270,18 @@ func (b *testBuilder) addReply(l listener, server netip.AddrPort, back string, t
 	if b.Config.Sync != nil && l.protocol == rawip.TCP && !l.service.SNAT() {
 		packet.Part = nftrace.Later
 		resuming := test{id: "firewall-takeover", what: what + " after a takeover", stage: stageResuming, packet: packet}
+		resuming.replies = t.replies
 		b.add(resuming, l.protocol, l.client, client)
 	}
+}
+
+// networkOf returns the network of an interface that contains a server, or else only that server.
+func (e *examination) networkOf(ifname string, server netip.Addr) netip.Prefix {
+	network := e.ownPrefix(ifname, server).Masked()
+	if !network.Contains(server) {
+		return netip.PrefixFrom(server, server.BitLen())
+	}
+	return network
 }
 
 // addHealthChecks adds tests with the health checks of a real server.

@@ -354,6 +354,31 @@ real = [{ address = "192.0.2.21" }]
 		title: "this real server of web has no default route for IPv4",
 	},
 	{
+		name: "the virtual address is the first one of its network",
+		host: director,
+		mode: "dr",
+		make: func(w *ward) {
+			w.sysctl("net/ipv4/conf/all/promote_secondaries", "0")
+			w.sysctl("net/ipv4/conf/eth0/promote_secondaries", "0")
+			w.removeAddress("eth0", "192.0.2.2/24")
+			w.addAddress("eth0", "192.0.2.100/24")
+			w.addAddress("eth0", "192.0.2.2/24")
+			w.setGateway("192.0.2.1", "eth0")
+		},
+		want:  []string{"vip-foreign"},
+		title: "192.0.2.100 is on eth0, but haldir did not add it",
+	},
+	{
+		name: "NAT replies by an IPv6 route with the metric of a network manager",
+		host: realServer,
+		mode: "nat",
+		make: func(w *ward) {
+			w.do(func() error { return netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP("2001:db8::1"), Priority: 100}) })
+		},
+		want:  []string{"nat-bypass"},
+		title: "replies of NAT service web bypass the director",
+	},
+	{
 		name: "DR across a router",
 		host: director,
 		mode: "dr",
@@ -374,25 +399,24 @@ real = [{ address = "192.0.2.21" }]
 		title: "there is no route to real server 192.0.2.11 of web",
 	},
 	{
+		name: "systemd-networkd and a virtual route",
+		host: director,
+		mode: "dr",
+		make: func(w *ward) {
+			w.writeFile("run/systemd/netif/links/"+w.index("eth0"),
+				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
+			w.cfg.VRRP[0].Routes = make([]config.Route, 1)
+		},
+		want:  []string{"networkd-drops"},
+		title: "systemd-networkd removes the routes and rules of virtual addresses on eth0",
+	},
+	{
 		name: "systemd-networkd on the interface",
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
 			w.writeFile("run/systemd/netif/links/"+w.index("eth0"),
 				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
-			w.writeFile("etc/systemd/network/lan.network", "[Network]\nDHCP=no\n")
-		},
-		want:  []string{"networkd-drops"},
-		title: "systemd-networkd manages eth0, which gets virtual addresses",
-	},
-	{
-		name: "systemd-networkd that keeps the settings of other programs",
-		host: director,
-		mode: "dr",
-		make: func(w *ward) {
-			w.writeFile("run/systemd/netif/links/"+w.index("eth0"),
-				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
-			w.writeFile("etc/systemd/network/lan.network", "[Network]\nKeepConfiguration=yes\n")
 		},
 		want: nil,
 	},

@@ -2,13 +2,11 @@ package doctor
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
-	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -140,13 +138,17 @@ func (e *examination) drops() {
 				d.remedy = all.remedy(o)
 			}
 		}
+		if dropped && o.id == "firewall-sync" && o.anySource {
+			d.remedy = "these packets can be forged, so accept only the other node, as in docs/production-lvs.md; " +
+				"or, in a network that you trust: %s"
+		}
 		key := d.id + o.id + by.String() + d.remedy // packets with the same key share one finding
 		if drops[key] == nil {
 			d.path = o.path()
 			drops[key] = &d
 			order = append(order, key)
 		}
-		drops[key].accept = slicesx.Include(drops[key].accept, matchOf(o.packet))
+		drops[key].accept = slicesx.Include(drops[key].accept, o.match())
 	}
 	for _, key := range order {
 		d := drops[key]
@@ -168,20 +170,9 @@ func (e *examination) unresumed() {
 	by, _ := dropped[0].packetTrace.Dropped()
 	evidence := by.String() + " drops packets of connections that connection tracking does not know, " +
 		"and the connection sync copies only those of IPVS"
-	commands := slicesx.Map(dropped, e.acceptReplies)
-	e.found("firewall-takeover", "the firewall drops "+dropped[0].what, evidence, firewall.Join(commands...))
-}
-
-// acceptReplies returns the command that accepts a reply, and those of the other real servers in its network.
-func (e *examination) acceptReplies(o outcome) string {
-	p := o.packet
-	server := p.Source.Addr()
-	network := e.ownPrefix(p.In, server).Masked()
-	if !network.Contains(server) {
-		network = netip.PrefixFrom(server, server.BitLen())
-	}
-	replies := firewall.Replies{In: p.In, Out: p.Out, From: network, Port: p.Source.Port()}
-	return o.packetTrace.Blocker.AcceptReplies(replies)
+	commands := slicesx.Map(dropped, func(o outcome) string { return o.packetTrace.Blocker.AcceptReplies(o.replies) })
+	remedy := dropped[0].packetTrace.Blocker.RiskOfReplies() + firewall.Join(commands...)
+	e.found("firewall-takeover", "the firewall drops "+dropped[0].what, evidence, remedy)
 }
 
 // unforwarded adds a finding if a reply cannot be tested because haldir has not enabled forwarding yet. While haldir
@@ -190,7 +181,7 @@ func (e *examination) unforwarded(t test) {
 	if !e.active() && e.firstTime("firewall-untested", nil) {
 		title := fmt.Sprintf("the firewall may drop %s", t.what)
 		evidence := "this host does not forward packets from " + t.packet.In + " until haldir runs"
-		remedy := "start haldir, and then run haldir doctor"
+		remedy := "start haldir, which then tests these packets and warns in its status"
 		e.found("firewall-untested", title, evidence, remedy)
 	}
 }
@@ -235,8 +226,9 @@ func (e *examination) standsFor(t test, w firewall.PacketTrace) bool {
 	return sameVRID && !e.sendsForeignAdverts(source, t.router)
 }
 
-// matchOf returns a match for packets like this one.
-func matchOf(p nftrace.Packet) firewall.Match {
+// match returns a match for the packets that the test stands for.
+func (t test) match() firewall.Match {
+	p := t.packet
 	name := "tcp"
 	if p.Protocol == rawip.UDP {
 		name = "udp"
@@ -254,7 +246,7 @@ func matchOf(p nftrace.Packet) firewall.Match {
 			IPTables: fmt.Sprintf("-p %d", p.Protocol),
 		}
 	case p.Forwarded():
-		return replyMatch(name, p)
+		return t.replyMatch(name)
 	}
 	return firewall.ToPort(name, p.Destination.Port())
 }

@@ -300,7 +300,7 @@ var firewallFaults = []fault{
 		mode:     "nat",
 		make:     rules(chain("forward", "accept", "ct state invalid drop")),
 		want:     []string{"ipvs-conntrack"},
-		title:    "the firewall drops " + natReplies,
+		title:    "the firewall drops " + natReplies + " and others", // those of IPv6
 		evidence: "net.ipv4.vs.conntrack = 0, and rule",
 	},
 	{

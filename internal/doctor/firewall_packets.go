@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -30,6 +31,7 @@ type test struct {
 	stage        stage
 	trackingFlaw trackingFlaw
 	packet       nftrace.Packet
+	replies      firewall.Replies // zero unless the packet is the reply of a real server
 	// anySource is true if the real packets can have other sources.
 	anySource bool
 	// toOwnAddress is true if the packet goes to this host's own address in place of the virtual address, which a backup

@@ -54,7 +54,7 @@ func (e forwardingRules) routing() {
 		if global != 0 && len(e.served) > 0 {
 			title := "this director routes IPv4, but no service needs that"
 			evidence := fmt.Sprintf("net.ipv4.ip_forward = %d", global)
-			remedy := "sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons" + keptBySysctlFile
+			remedy := stopRouting("net.ipv4.ip_forward")
 			e.found("forwarding-needless", title, evidence, remedy)
 		}
 		return
@@ -68,6 +68,12 @@ func (e forwardingRules) routing() {
 			e.found("forwarding-off", title, evidence, remedy)
 		}
 	}
+}
+
+// stopRouting returns the remedy that sets a kernel parameter for forwarding to 0.
+func stopRouting(name string) string {
+	return "none if this host routes for containers, virtual machines, a VPN or other hosts, which would be cut off; " +
+		"otherwise: sysctl -w " + name + "=0" + keptBySysctlFile
 }
 
 // routing6 checks IPv6 forwarding. There is a global setting and, since Linux 6.17, also a setting for each interface.
@@ -98,7 +104,7 @@ func (e forwardingRules) routing6() {
 	case !needed && global != 0:
 		title := "this director routes IPv6, but no service needs that"
 		evidence := fmt.Sprintf("%s = %d", path, global)
-		remedy := "sysctl -w " + path + "=0, unless this host is a router for other reasons" + keptBySysctlFile
+		remedy := stopRouting(path)
 		e.found("forwarding-needless", title, evidence, remedy)
 	}
 
@@ -181,8 +187,8 @@ func (e forwardingRules) acceptRedirects() {
 		ownPath := confName(family, d.ifname, "accept_redirects")
 		title := fmt.Sprintf("this real server of NAT service %s accepts redirects on %s", d.service.Name, d.ifname)
 		evidence := fmt.Sprintf("%s = %d, %s = %d", allPath, all, ownPath, own)
-		remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=0 %s=0", allPath, ownPath)
-		e.found("accept-redirects", title, evidence, remedy+keptByUnit)
+		remedy := e.setOnRealServer(fmt.Sprintf("%s=0 %s=0", allPath, ownPath))
+		e.found("accept-redirects", title, evidence, remedy)
 	}
 }
 

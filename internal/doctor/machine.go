@@ -24,7 +24,7 @@ var machineKinds = []Kind{
 	{
 		ID:          "networkd-drops",
 		Severity:    Warning,
-		Consequence: "when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files",
+		Consequence: "when systemd-networkd restarts, packets take other routes until haldir has restored its own",
 	},
 	{
 		ID:          "other-director",
@@ -65,35 +65,17 @@ func (e machineRules) time() {
 	}
 }
 
-// The spellings of true and false in systemd settings.
-var (
-	systemdTrue  = []string{"yes", "true", "1", "on"}
-	systemdFalse = []string{"no", "false", "0", "off"}
-)
+// systemdFalse lists the spellings of false in systemd settings.
+var systemdFalse = []string{"no", "false", "0", "off"}
 
-// managers reports settings with which systemd-networkd would remove haldir's addresses, routes or rules.
-// NetworkManager has no such setting, and has to keep the interface, because it also sets the node's own address.
+// managers reports settings with which systemd-networkd would remove haldir's routes or rules. Network managers also
+// remove virtual addresses, but haldir restores these before clients repeat a lost packet.
 func (e machineRules) managers() {
 	m := e.Host.Managers
 	keepsRoutes := slices.Contains(systemdFalse, strings.ToLower(m.ForeignRoutes))
 	keepsRules := slices.Contains(systemdFalse, strings.ToLower(m.ForeignRules))
 	for _, name := range e.interfaces() {
-		setting, managed := m.Networkd[name]
-		setting = strings.ToLower(setting)
-		// networkd does not count haldir's IPv6 addresses as static, because they are deprecated.
-		hasIPv6 := slices.ContainsFunc(e.routersByFamily(), func(v config.VRRP) bool {
-			return v.Six() && slices.Contains(v.Interfaces(), name)
-		})
-		keepsAsStatic := setting == "static" && !hasIPv6
-		keepsAddresses := slices.Contains(systemdTrue, setting) || keepsAsStatic
-		if managed && !keepsAddresses {
-			title := fmt.Sprintf("systemd-networkd manages %s, which gets virtual addresses", name)
-			evidence := fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting)
-			remedy := fmt.Sprintf("find the .network file with `networkctl status %s`, "+
-				"set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name)
-			e.found("networkd-drops", title, evidence, remedy)
-		}
-
+		managed := slices.Contains(m.Networkd, name)
 		losesRouting := slices.ContainsFunc(e.routers, func(v config.VRRP) bool {
 			dropsRoutes := len(v.Routes) > 0 && !keepsRoutes
 			dropsRules := len(v.Rules) > 0 && !keepsRules
@@ -103,8 +85,8 @@ func (e machineRules) managers() {
 			title := fmt.Sprintf("systemd-networkd removes the routes and rules of virtual addresses on %s", name)
 			evidence := fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s",
 				m.ForeignRoutes, m.ForeignRules)
-			remedy := "ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no " +
-				"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd"
+			remedy := "set ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no " +
+				"in [Network] of /etc/systemd/networkd.conf; they apply from the next start of systemd-networkd"
 			e.found("networkd-drops", title, evidence, remedy)
 		}
 	}
@@ -118,7 +100,19 @@ func (e machineRules) rivals() {
 	names := strings.Join(e.Host.Rivals, ", ")
 	title := fmt.Sprintf("%s also runs on this director", names)
 	evidence := "running in this network namespace: " + names
-	remedy := "systemctl disable --now " + e.Host.Rivals[0] +
-		", or remove the addresses and services that it manages from haldir's configuration"
+	remedy := fmt.Sprintf("remove the addresses and services of %[1]s from haldir's configuration; "+
+		"or, when it no longer serves clients here: systemctl disable --now %[1]s", e.Host.Rivals[0])
+	if e.beforeSwitch() {
+		remedy = replaceKeepalived
+	}
 	e.found("other-director", title, evidence, remedy)
 }
+
+// beforeSwitch reports whether keepalived still does the work of haldir on this host.
+func (e *examination) beforeSwitch() bool {
+	return e.Status == nil && slices.Contains(e.Host.Rivals, "keepalived")
+}
+
+// replaceKeepalived is the remedy before the switch.
+const replaceKeepalived = "stopping keepalived on the master interrupts clients: " +
+	"to replace it, follow docs/keepalived.md, which begins with the backup"

@@ -77,9 +77,8 @@ func (e *examination) reversePath() {
 			title := fmt.Sprintf("rp_filter is strict on %s, which receives packets for %s",
 				a.Interface, a.Prefix.Addr())
 			evidence := e.sysctlEvidence(a.Interface, "rp_filter")
-			remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2",
-				confName("ipv4", a.Interface, "rp_filter"))
-			e.found("rp-filter-tunnel", title, evidence, remedy+keptByUnit)
+			remedy := e.setOnRealServer(confName("ipv4", a.Interface, "rp_filter") + "=2")
+			e.found("rp-filter-tunnel", title, evidence, remedy)
 		}
 	}
 
@@ -194,7 +193,7 @@ func (e *examination) replyPath() {
 // bypassRemedy returns the commands that lead the replies from a virtual address past the director.
 func bypassRemedy(vip netip.Addr) string {
 	flag := familyFlag(vip.Is4())
-	return fmt.Sprintf("ip%s route replace default via ROUTER, "+
+	return fmt.Sprintf("this also reroutes SSH: ip%s route replace default via ROUTER, "+
 		"and the same in the system's network configuration; with NAT services on this host, "+
 		"only for this address: ip%s route add default via ROUTER table 100; "+
 		"ip%s rule add from %s lookup 100",
@@ -299,9 +298,31 @@ func (e *examination) natRemedy(d serverRole, vips []netip.Addr) string {
 	if !found {
 		gateway = near[0]
 	}
-	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; "+
-		"or use forward = \"snat\", which clients in this network need",
-		familyFlag(d.real.Address.Is4()), gateway)
+	return e.replaceGateway(gateway) + keptByNetwork + `; or use forward = "snat", which clients in this network need`
+}
+
+// replaceGateway returns the commands that change the default gateway, but keep the route to the operator.
+func (e *examination) replaceGateway(gateway netip.Addr) string {
+	ip := "ip" + familyFlag(gateway.Is4())
+	replace := fmt.Sprintf("%s route replace default via %s", ip, gateway)
+	routes := preferredRoutes(e.Host.Routes, gateway)
+	if len(routes) == 0 {
+		return replace
+	}
+	present := routes[0]
+	if gateway.Is6() { // the default metric of IPv6 would lose against that of a network manager
+		replace += fmt.Sprintf(" metric %d", present.Metric)
+	}
+	return fmt.Sprintf("this also reroutes SSH, so if you log in from another network, "+
+		"first run %s route add NETWORK %s; then %s", ip, routeArguments(present), replace)
+}
+
+// routeArguments formats a route for ip(8).
+func routeArguments(r netif.Route) string {
+	if !r.Gateway.IsValid() {
+		return "dev " + r.Interface
+	}
+	return fmt.Sprintf("via %s dev %s", r.Gateway, r.Interface)
 }
 
 func describeRoute(r netif.Route) string { return cmp.Or(r.String(), "none") }

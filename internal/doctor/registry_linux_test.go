@@ -7,15 +7,12 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // fault is a fault on an otherwise healthy host, caused on a real kernel.
@@ -68,89 +65,7 @@ func (f fault) play(w *ward) {
 			t.Errorf("%s lacks evidence, consequence or remedy: %+v", finding.ID, finding)
 		}
 	}
-	w.applyRemedies(found)
-}
-
-// commandInRemedy matches a command that an operator can paste. Its only group is the command.
-var commandInRemedy = regexp.MustCompile(beforeCommand + `(` + commandName + ` [^;]*?)` + afterCommand)
-
-const (
-	beforeCommand = `(?:^|, or |pass: )`
-	commandName   = `(?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh))`
-	afterCommand  = `(?:$|;|, | #| &&| > )`
-)
-
-// applyRemedies runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks
-// that these findings are gone.
-func (w *ward) applyRemedies(found []Finding) {
-	w.t.Helper()
-	const maxRounds = 12
-	for range maxRounds {
-		done := map[string]string{} // the commands that ran, by the ID of their finding
-		for _, f := range found {
-			match := commandInRemedy.FindStringSubmatch(f.Remedy)
-			if match == nil || done[f.ID] != "" {
-				continue
-			}
-			command := match[1]
-			if strings.Contains(command, "ROUTER") { // a placeholder
-				continue
-			}
-			ran := w.run(command)
-			if ran {
-				done[f.ID] = command
-			}
-		}
-		if len(done) == 0 {
-			return
-		}
-		before := found
-		found = w.examine()
-		for _, f := range found {
-			command, treated := done[f.ID]
-			unchanged := slices.Contains(before, f)
-			if treated && unchanged {
-				w.t.Errorf("after %q there is still %+v", command, f)
-				return
-			}
-		}
-	}
-	w.t.Errorf("remedies without end: %+v", found)
-}
-
-// run runs a command in the namespace. It returns false if the program is not installed.
-func (w *ward) run(command string) bool {
-	w.t.Helper()
-	words := strings.Fields(command)
-	if words[0] == "sysctl" {
-		for _, setting := range words[2:] { // after "sysctl -w"
-			key, value, _ := strings.Cut(setting, "=")
-			path := strings.NewReplacer(".", "/", "/", ".").Replace(key) // sysctl(8) swaps dots and slashes
-			set := func() error { return netif.WriteSysctl(path, value) }
-			name, ofIPVS := strings.CutPrefix(key, "net.ipv4.vs.")
-			switch {
-			case ofIPVS && w.ipvs != nil:
-				w.ipvs[name] = value
-			case strings.HasPrefix(key, "net.netfilter."):
-				w.inInitialNamespace(set) // a global parameter
-			default:
-				w.do(set)
-			}
-		}
-		return true
-	}
-	path, err := exec.LookPath(words[0])
-	if err != nil {
-		return false
-	}
-	w.do(func() error {
-		out, err := exec.Command(path, words[1:]...).CombinedOutput()
-		if err != nil {
-			w.t.Logf("%s: %s", command, out)
-		}
-		return err
-	})
-	return true
+	w.checkRemedies(found)
 }
 
 // clusterFaults is the file with the tests of faults that need a whole cluster.

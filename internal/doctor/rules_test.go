@@ -229,28 +229,23 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 	}
 }
 
-func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
+func TestNetworkdMustKeepVirtualRoutes(t *testing.T) {
 	oneRoute := make([]config.Route, 1)
-	six := netip.MustParsePrefix("2001:db8::100/64")
 	tests := []struct {
-		keep, foreign string
-		address       netip.Prefix
-		routes        []config.Route
-		want          []string
+		foreign string
+		routes  []config.Route
+		want    []string
 	}{
-		{keep: "static", address: netip.PrefixFrom(vip, 24)},
-		{keep: "static", address: six, want: []string{"networkd-drops"}},
-		{keep: "yes", address: six},
-		{keep: "yes", address: six, routes: oneRoute, want: []string{"networkd-drops"}},
-		{keep: "yes", foreign: "no", address: six, routes: oneRoute},
+		{routes: nil},
+		{routes: oneRoute, want: []string{"networkd-drops"}},
+		{routes: oneRoute, foreign: "no"},
 	}
 	for _, tt := range tests {
 		cfg := cluster("dr")
 		cfg.Services = nil
-		cfg.VRRP[0].Addresses = []netip.Prefix{tt.address}
 		cfg.VRRP[0].Routes = tt.routes
 		host := directorFacts(func(h *facts.Host) {
-			h.Managers = facts.Managers{Networkd: map[string]string{"eth0": tt.keep}, ForeignRoutes: tt.foreign}
+			h.Managers = facts.Managers{Networkd: []string{"eth0"}, ForeignRoutes: tt.foreign}
 		})
 		got := foundIDs(Input{Host: host, Config: cfg})
 		if d := cmp.Diff(tt.want, got); d != "" {

@@ -54,7 +54,7 @@ func (e tunnelRules) tunnels() {
 			if !e.hasLinkUp(devices[name].kind) && e.firstTime("tunnel", name) {
 				title := fmt.Sprintf("this real server of TUN service %s has no tunnel", d.service.Name)
 				evidence := "no interface of type " + devices[name].kind + " is up"
-				remedy := applyRealServer
+				remedy := e.applyRealServer()
 				e.found("tunnel-missing", title, evidence, remedy)
 			}
 			e.portOfGUE(d)
@@ -82,7 +82,7 @@ func (e tunnelRules) portOfGUE(d serverRole) {
 		title := fmt.Sprintf("this real server of TUN service %s does not receive GUE on port %d",
 			d.service.Name, at.Port())
 		evidence := e.listenersAt("udp", at.Port())
-		remedy := applyRealServer
+		remedy := e.applyRealServer()
 		e.found("tunnel-missing", title, evidence, remedy)
 	}
 }
@@ -132,16 +132,8 @@ func (e tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 		evidence := fmt.Sprintf("the default route allows clients to send packets of %d bytes; "+
 			"with the tunnel's %d they have %d, but the MTU of %s is %d",
 			largest, overhead, tunnelled, d.ifname, link.MTU)
-		remedy := fmt.Sprintf("ip%s route change default %s advmss %d, or a larger MTU between director and real server",
-			familyFlag(vip.Is4()), routeArguments(used[0]), fittingMSS)
-		e.found("tunnel-mtu", title, evidence, remedy+keptByNetwork)
+		remedy := fmt.Sprintf("raise the MTU between director and real server, or lower the MSS to %d: %s",
+			fittingMSS, e.applyRealServer())
+		e.found("tunnel-mtu", title, evidence, remedy)
 	}
-}
-
-// routeArguments formats a route for ip(8).
-func routeArguments(r netif.Route) string {
-	if !r.Gateway.IsValid() {
-		return "dev " + r.Interface
-	}
-	return fmt.Sprintf("via %s dev %s", r.Gateway, r.Interface)
 }

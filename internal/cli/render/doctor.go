@@ -30,13 +30,13 @@ func Doctor(e Examination, p Paint) string {
 	detail := func(label, text string) {
 		fmt.Fprintf(&b, "         %s  %s\n", p.faintf("%-11s", label), text)
 	}
-	faults := 0
+	counts := make(map[doctor.Severity]int)
 	for _, f := range e.Findings {
+		counts[f.Severity]++
 		mark := p.faint("note   ")
 		switch f.Severity {
 		case doctor.Fault:
 			mark = p.bad("FAULT  ")
-			faults++
 		case doctor.Warning:
 			mark = p.warning("warning")
 		}
@@ -58,15 +58,19 @@ func Doctor(e Examination, p Paint) string {
 	}
 
 	switch {
-	case faults > 0:
-		fmt.Fprintf(&b, "%s\n", p.bad(phrase.Count(faults, "fault")))
+	case counts[doctor.Fault] > 0:
+		fmt.Fprintf(&b, "%s\n", p.bad(phrase.Count(counts[doctor.Fault], "fault")))
 	case e.Daemon != nil:
 		reported := phrase.Count(len(e.Daemon.Problems), "problem")
 		fmt.Fprintf(&b, "%s\n", p.warning("no faults on this host, but the daemon reports "+reported))
-	case len(e.Findings) > 0:
-		fmt.Fprintf(&b, "%s, but %d to consider\n", p.good("no faults"), len(e.Findings))
 	default:
-		fmt.Fprintf(&b, "%s\n", p.good("no faults"))
+		summary := p.good("no faults")
+		for _, severity := range []doctor.Severity{doctor.Warning, doctor.Note} {
+			if counts[severity] > 0 {
+				summary += ", " + phrase.Count(counts[severity], string(severity))
+			}
+		}
+		fmt.Fprintln(&b, summary)
 	}
 	return b.String()
 }

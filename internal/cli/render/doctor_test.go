@@ -133,7 +133,7 @@ func sickDirector(t *testing.T) doctor.Input {
 				{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: 8080}, Forward: ipvsctl.DR}},
 			},
 		}},
-		Managers: facts.Managers{Networkd: map[string]string{"eth0": "no"}},
+		Managers: facts.Managers{Networkd: []string{"eth0"}},
 		Rivals:   []string{"keepalived"},
 	})
 	in.Status = &api.Status{

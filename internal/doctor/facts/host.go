@@ -79,9 +79,8 @@ type Listener struct {
 
 // Managers are programs that configure the network and may undo changes of other programs.
 type Managers struct {
-	// Networkd maps each interface that systemd-networkd manages to its KeepConfiguration= setting. An empty value
-	// means the default.
-	Networkd map[string]string
+	// Networkd lists the interfaces that systemd-networkd manages.
+	Networkd []string
 	// ForeignRoutes and ForeignRules are the systemd-networkd settings ManageForeignRoutes= and
 	// ManageForeignRoutingPolicyRules=. An empty value means the default, which is yes.
 	ForeignRoutes, ForeignRules string

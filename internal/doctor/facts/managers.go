@@ -17,7 +17,7 @@ const networkdLinks = "run/systemd/netif/links"
 
 // readManagers reads which interfaces systemd-networkd manages.
 func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
-	m := Managers{Networkd: map[string]string{}}
+	var m Managers
 	var err error
 	m.ForeignRoutes, err = systemdSetting(files, "networkd.conf", "ManageForeignRoutes")
 	if err != nil {
@@ -32,13 +32,8 @@ func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 		if err != nil {
 			return m, err
 		}
-		file := state["NETWORK_FILE"]
-		if file != "" && state["ADMIN_STATE"] != "unmanaged" {
-			_, relative, _ := strings.Cut(file, "systemd/")
-			m.Networkd[l.Name], err = systemdSetting(files, relative, "KeepConfiguration")
-			if err != nil {
-				return m, err
-			}
+		if state["NETWORK_FILE"] != "" && state["ADMIN_STATE"] != "unmanaged" {
+			m.Networkd = append(m.Networkd, l.Name)
 		}
 	}
 	return m, nil

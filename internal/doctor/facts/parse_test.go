@@ -114,21 +114,18 @@ func TestManagers(t *testing.T) {
 		"run/systemd/netif/links/2": text("ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/10-lan.network\n"),
 		"run/systemd/netif/links/3": text("ADMIN_STATE=configured\nNETWORK_FILE=/run/systemd/network/20.network\n"),
 
-		"etc/systemd/networkd.conf":          text("[Network]\nManageForeignRoutes=no\n"),
-		"etc/systemd/network/10-lan.network": text("[Match]\nName=eth0\n\n[Network]\n; KeepConfiguration=yes\nDHCP=no\n"),
-
 		// The b.conf in etc hides the one in run, so a.conf decides.
-		"run/systemd/network/20.network":          text("[Network]\nKeepConfiguration = no\n"),
-		"etc/systemd/network/20.network.d/a.conf": text("[Network]\nKeepConfiguration=static\n"),
-		"run/systemd/network/20.network.d/b.conf": text("[Network]\nKeepConfiguration=yes\n"),
-		"etc/systemd/network/20.network.d/b.conf": text("[Network]\nDHCP=no\n"),
+		"etc/systemd/networkd.conf":          text("[Network]\nManageForeignRoutes=yes\n"),
+		"etc/systemd/networkd.conf.d/a.conf": text("[Network]\nManageForeignRoutes = no\n"),
+		"run/systemd/networkd.conf.d/b.conf": text("[Network]\nManageForeignRoutes=yes\n"),
+		"etc/systemd/networkd.conf.d/b.conf": text("[Network]\n; ManageForeignRoutingPolicyRules=no\n"),
 	}
 	got, err := readManagers(files, links)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := Managers{
-		Networkd:      map[string]string{"eth0": "", "eth1": "static"},
+		Networkd:      []string{"eth0", "eth1"},
 		ForeignRoutes: "no",
 	}
 	if d := cmp.Diff(want, got); d != "" {

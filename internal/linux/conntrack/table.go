@@ -50,11 +50,12 @@ func (t Table) NearlyFull() error {
 }
 
 // Remedy returns the commands that make the table four times as large, now and at each boot. The parameters exist at a
-// boot only if the module is loaded first.
+// boot only if the module is loaded first. In a container with its own network, they are read-only.
 func (t Table) Remedy() string {
 	const file = "/etc/sysctl.d/haldir-conntrack.conf"
 	const usualBuckets = 65536
 	buckets := max(t.Limit, usualBuckets)
 	return fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d net.netfilter.nf_conntrack_buckets=%d > %s && "+
-		"echo nf_conntrack > /etc/modules-load.d/haldir-conntrack.conf", 4*t.Limit, buckets, file)
+		"echo nf_conntrack > /etc/modules-load.d/haldir-conntrack.conf # on the host, not in a container",
+		4*t.Limit, buckets, file)
 }

@@ -106,8 +106,8 @@ const (
 // acceptCommand returns the command that makes the chain accept the packets of one match.
 func (b Blocker) acceptCommand(p Path, m Match) string {
 	switch b.Program {
-	case "firewalld":
-		return fmt.Sprintf("firewall-cmd --permanent%s %s", b.Zone, m.Firewalld)
+	case "firewalld": // a reload would drop packets for a moment, and discard the rules that are not permanent
+		return fmt.Sprintf("firewall-cmd%[1]s %[2]s && firewall-cmd --permanent%[1]s %[2]s", b.Zone, m.Firewalld)
 	case "ufw":
 		direction := "in"
 		if p.Out {
@@ -142,9 +142,6 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 				all = slicesx.Include(all, b.acceptCommand(p, m))
 			}
 		}
-	}
-	if programs["firewalld"] {
-		all = append(all, "firewall-cmd --reload")
 	}
 
 	comment := ""

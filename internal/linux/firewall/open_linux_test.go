@@ -53,10 +53,11 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 	const byUFW = "ufw allow in on eth0 proto vrrp && ufw allow in on eth0 to any port 9513" +
 		" # before ufw 0.36.2, replace proto vrrp by: from ADDRESS of the other node"
 	inZone := func(zone string) string {
-		call := "firewall-cmd --permanent --zone=" + zone
-		return call + " --add-protocol=vrrp && " +
-			call + " --add-port=9513/udp && " +
-			call + " --add-port=9513/tcp && firewall-cmd --reload"
+		add := func(what string) string {
+			options := "--zone=" + zone + " --add-" + what
+			return "firewall-cmd " + options + " && firewall-cmd --permanent " + options
+		}
+		return add("protocol=vrrp") + " && " + add("port=9513/udp") + " && " + add("port=9513/tcp")
 	}
 	eth0 := Path{Interface: "eth0"}
 	tests := []struct {
@@ -190,8 +191,10 @@ func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 	}{
 		{
 			blocker: Blocker{Program: "firewalld", Zone: " --zone=public"},
-			want: "firewall-cmd --permanent --zone=public --add-port=80/tcp && " +
-				"firewall-cmd --permanent --zone=public --add-port=53/udp && firewall-cmd --reload",
+			want: "firewall-cmd --zone=public --add-port=80/tcp && " +
+				"firewall-cmd --permanent --zone=public --add-port=80/tcp && " +
+				"firewall-cmd --zone=public --add-port=53/udp && " +
+				"firewall-cmd --permanent --zone=public --add-port=53/udp",
 		},
 		{
 			blocker: Blocker{Program: "ufw"},
@@ -205,13 +208,13 @@ func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 	}
 }
 
-func TestFirewalldReloadsAfterAllZones(t *testing.T) {
+func TestFirewalldOpensAllZones(t *testing.T) {
 	blockers := map[Path][]Blocker{
 		{Interface: "eth0"}: {{Program: "firewalld", Zone: " --zone=public"}},
 		{Interface: "eth1"}: {{Program: "firewalld", Zone: " --zone=internal"}},
 	}
 	got := commandLine(blockers, Adverts)
-	if !strings.HasSuffix(got, "--zone=internal --add-protocol=vrrp && firewall-cmd --reload") {
+	if !strings.Contains(got, "--zone=public ") || !strings.Contains(got, "--zone=internal ") {
 		t.Error(got)
 	}
 }

@@ -129,10 +129,8 @@ func (s site) printed(page, containing, program string) (script string) {
 	return script
 }
 
-// checkPrintedCommands checks that the remedy and the commands in the documents open the firewall. The script reset
-// closes it again.
+// checkPrintedCommands checks that the commands in the documents open the firewall. The script reset closes it.
 func (s site) checkPrintedCommands(program, reset string) {
-	s.checkOpens(s.remedy(program), directors)
 	s.run(reset)
 	readme := s.printed("README.md", "vrrp", program)
 	s.checkOpens(readme, directors)
@@ -181,6 +179,15 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 	if !strings.Contains(remedy, " --zone=work ") {
 		t.Errorf("the remedy does not name the zone of the interface: %s", remedy)
 	}
+	s.run("firewall-cmd --add-port=2222/tcp")
+	s.checkOpens(remedy, directors)
+	testenv.Await(t, "the port that was open only at run time", func() bool {
+		return s.passes(flow{"tcp", "192.0.2.2:2222"})
+	})
+	if s.passes(metrics[0]) {
+		t.Error("the remedy has opened another port")
+	}
+	s.run("grep vrrp /etc/firewalld/zones/work.xml && grep 9513 /etc/firewalld/zones/work.xml")
 	s.checkPrintedCommands("firewall-cmd",
 		`sed -i '/<port\|<protocol/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
 }
@@ -195,6 +202,7 @@ func TestCommandsOpenUFW(t *testing.T) {
 	s.checkOpens(testenv.Commands(t, "docs/vrrp.md", "ufw allow in on eth0 from"), directors)
 	s.renumberNeighbour("192.0.2.50/24")
 	s.run(reset)
+	s.checkOpens(s.remedy("ufw"), directors)
 	s.checkPrintedCommands("ufw", reset)
 }
 

@@ -6,18 +6,40 @@ import (
 	"strings"
 )
 
-// Replies are the TCP segments of real servers that this host forwards to clients.
+// Replies are the packets of real servers that this host forwards to clients.
 type Replies struct {
 	In, Out string       // the interfaces
 	From    netip.Prefix // the servers
 	Port    uint16
 }
 
-// AcceptReplies returns a command line that makes the chain accept replies in every state.
-func (b Blocker) AcceptReplies(r Replies) string {
-	family, nftFamily := "ipv4", "ip"
+// Match matches the replies of a protocol in every state.
+func (r Replies) Match(protocol string) Match {
+	family := "ip"
 	if r.From.Addr().Is6() {
-		family, nftFamily = "ipv6", "ip6"
+		family = "ip6"
+	}
+	fromPort := FromPort(protocol, r.Port)
+	return Match{
+		NFT:      fmt.Sprintf("iifname %s %s saddr %s %s", r.In, family, r.From, fromPort.NFT),
+		IPTables: fmt.Sprintf("-i %s -s %s %s", r.In, r.From, fromPort.IPTables),
+	}
+}
+
+// RiskOfReplies returns the warning that belongs before the commands of AcceptReplies. It is empty if there is none.
+func (b Blocker) RiskOfReplies() string {
+	if b.Program != "firewalld" {
+		return ""
+	}
+	return "a new policy needs a reload, which drops packets for a moment and discards rules that are not permanent, " +
+		"so run this while the node is backup: "
+}
+
+// AcceptReplies returns a command line that makes the chain accept TCP replies in every state.
+func (b Blocker) AcceptReplies(r Replies) string {
+	family := "ipv4"
+	if r.From.Addr().Is6() {
+		family = "ipv6"
 	}
 	switch b.Program {
 	case "ufw":
@@ -36,8 +58,5 @@ func (b Blocker) AcceptReplies(r Replies) string {
 			"firewall-cmd --reload",
 		}, " && ")
 	}
-	return b.Command(Path{Interface: r.In}, Match{
-		NFT:      fmt.Sprintf("iifname %s %s saddr %s tcp sport %d", r.In, nftFamily, r.From, r.Port),
-		IPTables: fmt.Sprintf("-i %s -s %s -p tcp --sport %d", r.In, r.From, r.Port),
-	})
+	return b.Command(Path{Interface: r.In}, r.Match("tcp"))
 }
