@@ -6,7 +6,7 @@ version: ${RELEASE}
 section: net
 maintainer: ${MAINTAINER}
 description: |
-  One address for two Linux machines: VRRP, IPVS and health checks.
+  Virtual IP failover (VRRP) for proxies and databases, and an LVS load balancer
   Haldir elects a master by VRRP, holds the virtual addresses, keeps the kernel's
   IPVS table by health checks, and sets up the real servers. Installing it starts
   nothing: see haldir(8) and haldir.toml(5).
