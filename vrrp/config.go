@@ -71,7 +71,8 @@ type RouterConfig struct {
 	// direct cable between two nodes, which loses the carrier when either node is switched off.
 	WithoutCarrier bool `json:"without_carrier,omitempty"`
 	// ObeyFirewall makes the router ignore adverts that the firewall of this host drops. By default, the router uses
-	// those adverts too.
+	// those adverts too, and a master sends its multicast adverts past a firewall that has closed less than a second
+	// ago.
 	ObeyFirewall bool `json:"obey_firewall,omitempty"`
 	// Addresses are the virtual addresses, 1..255 of one family. Adverts list them in this order, but begin with a
 	// link-local one if there is any. The addresses determine the router's family, so IPv4 and IPv6 with the same

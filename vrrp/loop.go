@@ -318,6 +318,7 @@ func (l *loop) queueTransition(r *router, t *Transition) {
 	}
 	if !t.To.Holds() { // it stops sending, so it could not notice that the firewall is open again
 		l.setBlocked(r, Blocked{In: r.blocked.In})
+		r.bypassLeft = 0
 	}
 	if t.To == Init || t.From == Leaving {
 		l.needsCleanup = true
@@ -360,9 +361,8 @@ func (l *loop) flush() {
 func (l *loop) send(lnk *link) {
 	if lnk.port != nil {
 		l.sendAll(lnk, lnk.multicastSenders, func(i int) (int, error) {
-			from := lnk.multicastSenders[i].source
 			end := i + countSameSource(lnk.multicastSenders[i:])
-			return lnk.port.Send(from, lnk.multicast[i:end])
+			return l.sendMulticast(lnk, lnk.multicastSenders[i:end], lnk.multicast[i:end])
 		})
 		l.sendAll(lnk, lnk.directedSenders, func(i int) (int, error) {
 			from := lnk.directedSenders[i].source

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -125,4 +126,31 @@ func TestFirewallThatDropsSentAdvertsIsReported(t *testing.T) {
 	testenv.Await(t, "the end of the report", func() bool {
 		return !master.status().Blocked.Out
 	})
+}
+
+// The backup accepts the adverts that bypass the master's firewall, and takes over once they have ended.
+func TestAdvertsBypassAFirewallThatHasJustClosed(t *testing.T) {
+	for family, addresses := range map[string][]netip.Addr{"IPv4": {vip}, "IPv6": {local6, vip6}} {
+		t.Run(family, func(t *testing.T) {
+			t.Parallel()
+			configFor := func(priority uint8) vrrp.RouterConfig {
+				cfg := config(priority, fast)
+				cfg.Addresses = addresses
+				return cfg
+			}
+			s := newSegment(t)
+			a := s.addHost("a", alpha, alpha6)
+			b := s.addHost("b", beta, beta6)
+			master, backup := elect(a, b, configFor(200), configFor(100))
+			before := backup.status().Received
+			a.setFirewall("output", "drop")
+			testenv.Await(t, "the takeover from a master that cannot send", func() bool {
+				return master.status().Blocked.Out && backup.status().State == vrrp.Master
+			})
+			const inOneSecond = uint64(time.Second / fast)
+			if got := backup.status().Received - before; got < inOneSecond {
+				t.Errorf("the backup has received %d further adverts, want at least %d", got, inOneSecond)
+			}
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/netip"
+	"os"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -12,13 +13,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// frames sends adverts through the interface of a virtual MAC address. That interface has no IP
-// address to send from, so the IP header is built here; the kernel builds the Ethernet header.
+// frames sends adverts without the IP layer: through the interface of a virtual MAC address, which has no IP address
+// to send from, or past the firewall. The IP header is built here; the kernel builds the Ethernet header.
 //
 // The packet socket is not opened until the first advert is sent.
 type frames struct {
-	family  vrrp.Family
-	deposit func(fd int) // see Network.Deposit
+	family    vrrp.Family
+	deposit   func(fd int) // see Network.Deposit
+	namespace string       // of the port
 
 	mu      sync.Mutex     // close may be called while another goroutine sends
 	fd      int            // guarded by mu; -1 while the socket is not open
@@ -26,9 +28,20 @@ type frames struct {
 	indices map[string]int // guarded by mu; caches the index of each interface, by name
 }
 
-// open opens the socket if necessary, and reports whether it is open.
+func (f *frames) init(family vrrp.Family, deposit func(fd int)) {
+	*f = frames{family: family, deposit: deposit, namespace: threadNamespace(), fd: -1, indices: map[string]int{}}
+}
+
+// threadNamespace identifies the network namespace of this thread. It returns "" without /proc.
+func threadNamespace() string {
+	name, _ := os.Readlink("/proc/thread-self/ns/net")
+	return name
+}
+
+// open opens the socket if necessary, and reports whether it is open. It fails outside the port's namespace, where an
+// interface with the same name belongs to another network.
 func (f *frames) open() bool {
-	if f.fd < 0 && !f.closed {
+	if f.fd < 0 && !f.closed && threadNamespace() == f.namespace {
 		// Protocol 0: it receives nothing.
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		if err == nil {

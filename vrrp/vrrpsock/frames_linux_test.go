@@ -12,8 +12,10 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
 )
 
 // Offsets in an Ethernet frame.
@@ -188,5 +190,24 @@ func TestGroupsAreJoined(t *testing.T) {
 	h.mustOpen6()
 	if four, six := joined(); !four || !six {
 		t.Errorf("IPv4 joined: %v, IPv6: %v, want both", four, six)
+	}
+}
+
+func TestFramesStayInTheNamespaceOfTheirPort(t *testing.T) {
+	s := newSegment(t)
+	a := s.addHost("a", alpha)
+	to := s.addHost("b", beta).mustOpen()
+	elsewhere := newSegment(t).addHost("c", alpha)
+	var from vrrp.Port
+	var err error
+	a.ns.Do(t, func() { from, err = vrrpsock.Network{}.Open("eth0") })
+	testenv.Must(t, err)
+	defer from.Close()
+
+	advert := vrrp.Outgoing{Via: "eth0", Message: message(t, alpha, 51)}
+	elsewhere.ns.Do(t, func() { _, err = from.SendTo(alpha, []vrrp.Outgoing{advert}) })
+	testenv.Must(t, err)
+	if got := receive(t, to); len(got) != 1 {
+		t.Errorf("the neighbour of the port has received %d adverts, want 1", len(got))
 	}
 }

@@ -149,7 +149,7 @@ func (p *port) prepare(conn *net.IPConn) (err error) {
 			return fmt.Errorf("%s: %w", o.name, err)
 		}
 	}
-	p.frames = frames{family: p.family, deposit: p.deposit, fd: -1, indices: map[string]int{}}
+	p.frames.init(p.family, p.deposit)
 
 	// All options are set, so the socket can leave the runtime's poller.
 	if p.socket, err = newRawSocket(conn, p.raw); err != nil {

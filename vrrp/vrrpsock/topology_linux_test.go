@@ -218,6 +218,11 @@ func (p *hostPort) Source(rule vrrp.SourceRule) (a netip.Addr, err error) {
 	return a, err
 }
 
+func (p *hostPort) SendTo(source netip.Addr, messages []vrrp.Outgoing) (n int, err error) {
+	p.host.ns.Do(p.host.TB, func() { n, err = p.Port.SendTo(source, messages) })
+	return n, err
+}
+
 func (p *hostPort) PauseEarly() error { return p.Port.(vrrp.PausablePort).PauseEarly() }
 
 func (p *hostPort) ListenEarly(vrids vrrp.VRIDs) (err error) {
