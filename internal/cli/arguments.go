@@ -70,26 +70,36 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 	text := fmt.Sprintf("unknown command %q for %q", name, cmd.CommandPath())
 	cmd.SuggestionsMinimumDistance = 2
 	near := cmd.SuggestionsFor(name)
-	isSystemctlVerb := name == "start" || name == "stop" || name == "restart"
+	hint := hintFor(name)
 	switch {
-	case isSystemctlVerb && !cmd.HasParent():
-		text += fmt.Sprintf(": use systemctl %s haldir", name)
+	case hint != "" && !cmd.HasParent():
+		text += ": " + hint
 	case len(near) > 0:
 		text += fmt.Sprintf(": did you mean %s?", near[0])
 	}
 	return errors.New(text)
 }
 
-// explainFlag replaces the error about an unknown flag that is really a negative number.
-func explainFlag(_ *cobra.Command, err error) error {
+// explainFlag explains an unknown flag that is really a negative number, or that other tools have.
+func explainFlag(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return err
+	}
+	if before := cmd.Flags().Args(); len(before) > 0 && !cmd.HasParent() { // as in haldir logs -f
+		return unknownCommand(cmd, before[0])
 	}
 	names := unknown.GetSpecifiedShortnames()
 	isNumber := names != "" && strings.Trim(names, "0123456789") == ""
 	if isNumber {
 		return fmt.Errorf("-%s: negative numbers are not allowed", names)
+	}
+	flag := "--" + unknown.GetSpecifiedName()
+	if names != "" {
+		flag = "-" + unknown.GetSpecifiedName()
+	}
+	if hint := hintFor(flag); hint != "" && !cmd.HasParent() {
+		return fmt.Errorf("unknown flag %s: %s", flag, hint)
 	}
 	return err
 }

@@ -1,0 +1,47 @@
+package cli_test
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWordsOfOtherToolsAreErrorsWithAHint(t *testing.T) {
+	tests := map[string][]string{
+		"systemctl restart haldir":               {"restart"},
+		"haldir failover":                        {"handover", "switchover web"},
+		"haldir maintenance on":                  {"standby"},
+		"haldir maintenance off":                 {"unstandby"},
+		"haldir status":                          {"list", "show", "dump", "-Ln", "--list"},
+		"haldir check FILE":                      {"-t", "-c -f haldir.toml", "validate", "configtest", "config"},
+		"haldir events, or journalctl -u haldir": {"log", "logs", "logs -f", "history"},
+	}
+	for want, lines := range tests {
+		for _, line := range lines {
+			got, stdout, stderr := haldir(strings.Fields(line)...)
+			if got != exitUsage || stdout != "" || !strings.Contains(stderr, ": use "+want) {
+				t.Errorf("haldir %s: exit status %d, %q, %q; want a hint of %s", line, got, stdout, stderr, want)
+			}
+		}
+	}
+}
+
+func TestWordsAfterACommandGetNoHint(t *testing.T) {
+	for _, line := range []string{"realserver show", "events -t"} {
+		if _, _, stderr := haldir(strings.Fields(line)...); strings.Contains(stderr, ": use ") {
+			t.Errorf("haldir %s: %q", line, stderr)
+		}
+	}
+}
+
+func TestCheckOfAKeepalivedFileNamesTheImport(t *testing.T) {
+	tests := map[string]bool{
+		"vrrp_instance VI_1 {\n\tinterface eth0\n}\n": true,
+		"frontend web\n\tbind *:80\n":                 false,
+	}
+	for text, want := range tests {
+		got, _, stderr := haldir("check", writeConfig(t, text))
+		if got != exitUsage || strings.Contains(stderr, "haldir import keepalived FILE") != want {
+			t.Errorf("%q: exit status %d, %q", text, got, stderr)
+		}
+	}
+}
