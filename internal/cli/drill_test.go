@@ -73,7 +73,7 @@ func TestRefusedDrillHasReason(t *testing.T) {
 			name: "the plan",
 			args: "--dry-run",
 			want: exitDone,
-			says: "What clients may notice: Open connections are cut",
+			says: "Expected: Open connections are cut",
 		},
 		{
 			name: "the plan of a silent node",

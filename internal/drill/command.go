@@ -14,7 +14,7 @@ var failoverFault = Fault{
 	Short: "Hand over to the other node, then take the role back",
 	What:  "This node hands over to the other node, as haldir failover does.",
 	Moves: true,
-	Untested: "Whether all clients follow the address, because a node that lingers or forwards serves those that " +
+	Untested: "Whether all clients switch to the new master. After a handover, the old one may still serve those that " +
 		"do not. haldir drill node tests that.",
 	HandsOver:  true,
 	MasterOnly: true,

@@ -138,8 +138,12 @@ func rolesNotRestored(p Plan, before, now api.Status) (unrestored []string) {
 			want = vrrpstate.Backup
 		}
 		current, exists := routerStatus(now, was.Name)
-		if exists && current.State != want {
-			text := fmt.Sprintf("%s is %s on this node instead of %s", was.Name, current.State, want)
+		switch {
+		case !exists || current.State == want:
+		case current.State == vrrpstate.Init:
+			unrestored = append(unrestored, fmt.Sprintf("%s has not rejoined the election for %s", now.Node, was.Name))
+		default:
+			text := fmt.Sprintf("%s is %s for %s, but should be %s", now.Node, current.State, was.Name, want)
 			unrestored = append(unrestored, text)
 		}
 	}

@@ -51,7 +51,7 @@ var Faults = []Fault{
 	failoverFault,
 	reloadFault,
 	upgradeFault,
-	killFault(supervisor.Checker, "Until its restart real servers keep their health status."),
+	killFault(supervisor.Checker, "Until its restart, real servers keep their health status."),
 	killFault(supervisor.Director, "Addresses and connections stay."),
 	killFault(supervisor.Speaker, "Its successor sends adverts before the other node would take over."),
 	serverFault,

@@ -98,7 +98,7 @@ func TestPlanWithoutPreemption(t *testing.T) {
 		t.Errorf("the other node stays master as planned, but Left returns %q", unrestored)
 	}
 	unrestored := Left(Plan{}, healthyStatus(), after)
-	if !strings.Contains(unrestored, "edge is backup") {
+	if !strings.Contains(unrestored, "lvs1 is backup for edge, but should be master") {
 		t.Errorf("the role did not return, and Left returns %q", unrestored)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -159,9 +160,20 @@ func probeOptions(cfg *config.Config, r Request) (o probe.Options, untested []st
 		return o, untested, nil
 	}
 	if len(o.Targets) == 0 {
-		return o, untested, errors.New("the configuration has no service that a probe can test: " +
-			"name one, such as --ask http://192.0.2.100/up")
+		return o, untested, fmt.Errorf("name what the probe should request, such as --ask %s", exampleURL(cfg))
 	}
 	o, err = o.Checked()
 	return o, untested, err
+}
+
+// exampleURL returns the URL of a web server at the first virtual address.
+func exampleURL(cfg *config.Config) string {
+	for _, v := range cfg.VRRP {
+		for _, p := range v.Addresses {
+			if !p.Addr().IsLinkLocalUnicast() {
+				return fmt.Sprintf("http://%s/", netip.AddrPortFrom(p.Addr(), 80))
+			}
+		}
+	}
+	return "http://ADDRESS/"
 }

@@ -107,7 +107,7 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 					Kind:    report.Role,
 					Subject: r.Name,
 					To:      "dead",
-					Text:    fmt.Sprintf("haldir is not running for %s on this node.", r.Name),
+					Text:    fmt.Sprintf("haldir was killed, so %s no longer runs here.", r.Name),
 				})
 			}
 		}
@@ -145,7 +145,7 @@ func (p Plan) Announced() report.Announced {
 	if p.Breaks != "" {
 		parts = append(parts, p.Breaks)
 	}
-	text := "nothing"
+	text := "no effect on clients"
 	if len(parts) > 0 {
 		text = strings.Join(parts, "; ")
 	}

@@ -278,7 +278,8 @@ func (d *Drill) rescueClients(run *runState) {
 	ctx, cancel := context.WithTimeout(context.Background(), d.Timers.Return+answerTimeout)
 	defer cancel()
 	if result, err := d.Client.Failback(ctx); err == nil && result.Done {
-		d.Say("The addresses were taken back, because clients got no answer. Perhaps a router ignores announcements.")
+		d.Say("The addresses were taken back, because clients got no answer. " +
+			"Perhaps a router ignores gratuitous ARP.")
 		d.Plan.Stays = nil
 	}
 }
@@ -301,7 +302,7 @@ func readMoments(output io.Reader, moments chan<- Moment) {
 
 // awaitRecovery waits until the pair is as it was before the drill.
 func (d *Drill) awaitRecovery(run *runState) {
-	lastPrinted := ""
+	var progress recoveryProgress
 	begun := time.Now()
 	until := begun.Add(d.Timers.Return + settleTimeout)
 	for {
@@ -325,9 +326,8 @@ func (d *Drill) awaitRecovery(run *runState) {
 		if recovered || invalid || time.Now().After(until) {
 			break
 		}
-		if run.unrestored != lastPrinted {
-			lastPrinted = run.unrestored
-			d.Say("Waiting for the pair to recover: %s.", strings.TrimSuffix(lastPrinted, "."))
+		if line := progress.next(s, run.unrestored); line != "" {
+			d.Say("%s", line)
 		}
 		time.Sleep(pollInterval)
 	}

@@ -18,7 +18,7 @@ func DrillPlan(p drill.Plan, b report.Budget, measured bool) string {
 	peers := strings.Join(p.Peers, " or ")
 	fmt.Fprintf(&text, "Drill %s on %s, while %s can take over:\n", fault, p.Node, peers)
 	addf("%s", p.What)
-	addf("What clients may notice: %s", p.Announced().Text)
+	addf("Expected: %s", p.Announced().Text)
 	if measured {
 		lost := phrase.Count(int(b.MaxLost), "lost request")
 		addf("It passes with an outage of at most %s and at most %s.", report.Duration(b.MaxOutage), lost)

@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // width is the maximum number of columns, unless a single word is longer.
@@ -128,7 +130,7 @@ func (p *page) summary(r Report) {
 	}
 	p.heading("Drill " + r.ID)
 	p.add("  Fault", summaryIndent, r.Fault.Text)
-	p.add("  Announced", summaryIndent, r.Announced.Text)
+	p.add("  Expected", summaryIndent, r.Announced.Text)
 	p.add("  When", summaryIndent, moment(r.From)+", on "+r.Node)
 	p.add("  By", summaryIndent, r.By)
 	if r.Why != "" {
@@ -308,24 +310,43 @@ type Row struct {
 	times int // how many equal events the row stands for
 }
 
-// rows returns the timeline with offsets from the fault. Repeated adverts and announcements between two other events
-// are merged into one row.
+// series identifies the moments that may repeat each other.
+type series struct {
+	node, subject string
+	kind          Kind
+}
+
+// endedBy reports whether the next moment of the series needs a new row after the moment m. Packets are sent all the
+// time, so only a fault or the end of their sender's role interrupts them.
+func (s series) endedBy(m Moment) bool {
+	if !s.kind.isPacket() {
+		return !m.Kind.isPacket()
+	}
+	lostRole := m.Kind == Role && m.Node == s.node && m.To != vrrpstate.Master
+	return lostRole || m.Kind == Injected
+}
+
+func (k Kind) isPacket() bool { return k == Advert || k == Announcement }
+
+// rows returns the timeline with offsets from the fault. Repetitions are counted in the row of the first one.
 func (r Report) rows() []Row {
+	type first struct {
+		row  int // the index in rows
+		text string
+	}
 	var rows []Row
-	repeats := make(map[Moment]int) // the index in rows of each event that can still repeat, without its time
+	open := make(map[series]first)
 	for _, m := range r.Timeline {
 		at := offset(m.At.Sub(r.origin()))
-		timeless := m
-		timeless.At = time.Time{}
-		if i, again := repeats[timeless]; again {
-			rows[i].times++
-			rows[i].Text = fmt.Sprintf("%s, %d times until %s", strings.TrimSuffix(m.Text, "."), rows[i].times, at)
+		own := series{node: m.Node, subject: m.Subject, kind: m.Kind}
+		if f, begun := open[own]; begun && f.text == m.Text {
+			row := &rows[f.row]
+			row.times++
+			row.Text = fmt.Sprintf("%s, %d times until %s", strings.TrimSuffix(m.Text, "."), row.times, at)
 			continue
 		}
-		if m.Kind != Advert && m.Kind != Announcement {
-			clear(repeats)
-		}
-		repeats[timeless] = len(rows)
+		maps.DeleteFunc(open, func(s series, _ first) bool { return s.endedBy(m) })
+		open[own] = first{row: len(rows), text: m.Text}
 		rows = append(rows, Row{Offset: at, Moment: m, times: 1})
 	}
 	return rows

@@ -43,6 +43,27 @@ func TestTimelineMergesRepetitions(t *testing.T) {
 	}
 }
 
+func TestTimelineShowsAnAdvertOnlyAfterAChange(t *testing.T) {
+	advert := Moment{Node: "lvs1", Kind: Advert, Text: "Priority 150."}
+	tests := map[string]struct {
+		between Moment
+		rows    int
+	}{
+		"a notification":            {Moment{Node: "lvs1", Kind: Notification}, 2},
+		"its sender becomes master": {Moment{Node: "lvs1", Kind: Role, To: "master"}, 2},
+		"another node gives way":    {Moment{Node: "lvs2", Kind: Role, To: "backup"}, 2},
+		"its sender gives way":      {Moment{Node: "lvs1", Kind: Role, To: "backup"}, 3},
+		"a different priority":      {Moment{Node: "lvs1", Kind: Advert, Text: "Priority 90."}, 3},
+		"the fault":                 {Moment{Node: "lvs2", Kind: Injected}, 3},
+	}
+	for name, test := range tests {
+		r := Report{Timeline: []Moment{advert, test.between, advert}}
+		if rows := r.rows(); len(rows) != test.rows {
+			t.Errorf("%s: the timeline is %+v, want %d rows", name, rows, test.rows)
+		}
+	}
+}
+
 // With times relative to the fault, a reader can find an outage in the timeline.
 func TestTimesAreRelativeToFault(t *testing.T) {
 	text := sample().Text()

@@ -183,10 +183,10 @@ func (r *recorder) handleAdvert(at time.Time, source netip.Addr, mac [6]byte, ou
 // addRole records that a node became master of a router, or stopped being master.
 func (r *recorder) addRole(at time.Time, node, router string, master bool) {
 	to := vrrpstate.Master
-	text := fmt.Sprintf("This node advertises itself as master of %s.", router)
+	text := fmt.Sprintf("The adverts show that %s is master of %s.", node, router)
 	if !master {
 		to = "not master"
-		text = fmt.Sprintf("Another node advertises itself as master of %s.", router)
+		text = fmt.Sprintf("The adverts show that %s is no longer master of %s.", node, router)
 	}
 	r.add(report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: to, Text: text})
 }
