@@ -88,8 +88,8 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 				c.hinder(p.nodes["lvs1"])
 				settle(10 * time.Second)
 				refusals := map[string]string{
-					"lvs1": "this node cannot take it now: " + c.why,
-					"lvs2": "lvs1 cannot take it now: " + c.why,
+					"lvs1": "this node cannot take over: " + c.why,
+					"lvs2": "lvs1 cannot take over: " + c.why,
 				}
 				for asked, want := range refusals {
 					result, err := p.nodes[asked].director.backend.Failback(t.Context())
@@ -115,7 +115,7 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 		settle(2 * election)
 		tests := map[*testNode]string{
 			one: "this node has priority 90 now instead of 150: interface eth1 down: -60",
-			two: "lvs1 cannot take it now: interface eth1 is down there",
+			two: "lvs1 cannot take over: interface eth1 is down there",
 		}
 		for n, want := range tests {
 			result, err := n.director.backend.Failback(t.Context())
@@ -149,7 +149,7 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 		began := time.Now()
 		master := p.nodes["lvs1"]
 		_, since := master.role()
-		const want = "lvs2 cannot take it now: maintenance"
+		const want = "lvs2 cannot take over: maintenance"
 		failover, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
 		testenv.Must(t, err)
 		wantFailedHandover(t, failover, want)

@@ -159,6 +159,10 @@ func TestFailoverRefusals(t *testing.T) {
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), unknown) {
 			t.Errorf("an unknown router: %v", err)
 		}
+		_, err = master.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"lvs2"}})
+		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "lvs2 is a node, not a virtual router") {
+			t.Errorf("the name of a node: %v", err)
+		}
 		single := configtest.Pair("lvs1")
 		single.VRRP[0].Priorities.ByNode = map[string]uint8{"lvs1": 150}
 		master.reload(single)

@@ -370,7 +370,7 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		alice := asUser(t.Context(), "alice")
 		result, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{})
 		testenv.Must(t, err)
-		wantFailedHandover(t, result, "lvs2 cannot take it now: 192.0.2.103 is not configured there")
+		wantFailedHandover(t, result, "lvs2 cannot take over: 192.0.2.103 is not configured there")
 		forced := api.MaintenanceRequest{On: true, Force: true}
 		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, forced); err != nil {
 			t.Fatal(err)

@@ -89,7 +89,7 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		}
 		hear("192.0.2.2", "a", 2, ineligible("link down"))
 		got := tryFailover()
-		if len(got) != 1 || got[0].Problem != "lvs2 cannot take it now: link down" {
+		if len(got) != 1 || got[0].Problem != "lvs2 cannot take over: link down" {
 			t.Errorf("after a message of the node itself: %+v, want the problem that its link is down", got)
 		}
 	})

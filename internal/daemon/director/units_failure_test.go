@@ -47,7 +47,7 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 
 		result, err := one.director.backend.Failback(t.Context())
 		testenv.Must(t, err)
-		const tooEarly = "this node cannot take it now: the last start failed"
+		const tooEarly = "this node cannot take over: the last start failed"
 		if result.Done || !strings.HasPrefix(result.Handovers[0].Problem, tooEarly) {
 			t.Errorf("failback just after the failure: %+v", result)
 		}

@@ -63,7 +63,7 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 			}
 		case !belongsHere || role.State.Holds(): // this node has nothing to move
 		case s.resourceFailure(v) != "":
-			h.Problem = "this node cannot take it now: " + s.resourceFailure(v) +
+			h.Problem = "this node cannot take over: " + s.resourceFailure(v) +
 				" (remedy: fix the cause, then run haldir reload)"
 		case role.Ceded, s.canPreempt(v):
 			h = j.checkTaking(v)
@@ -133,7 +133,7 @@ func (s *Snapshot) whyOutranked(v config.VRRP, other string) string {
 func (s *Snapshot) whyNotMaster(v config.VRRP) string {
 	effective := s.Priorities[v.Name]
 	if ineligible := desired.WhyIneligible(s.Config, v.Name, s.Roles, effective); ineligible.Exists() {
-		return "this node cannot take it now: " + ineligible.String()
+		return "this node cannot take over: " + ineligible.String()
 	}
 	if effective.Priority < v.Priority && effective.Why != "" {
 		return fmt.Sprintf("this node has priority %d now instead of %d: %s",
@@ -211,7 +211,7 @@ func (s *Snapshot) missingResource(v config.VRRP) string {
 		return "this node is master, but " + r.Failure
 	case has && !r.Settled:
 		return fmt.Sprintf("this node is master, "+
-			"but its units or the addresses of its cloud have not followed within %v (see haldir status)",
+			"but its units or cloud addresses were not ready within %v (see haldir status)",
 			desired.MoveTimeout)
 	}
 	return ""

@@ -135,7 +135,12 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 	wanted := make(map[string]bool)
 	for _, name := range names {
 		known := s.Router(name) != nil || s.ByBlock[name] != nil
-		if !known {
+		switch {
+		case known:
+		case slices.Contains(s.Nodes, name):
+			return nil, "", fmt.Errorf("%w: %s is a node, not a virtual router: "+
+				"run haldir failover on the master, without a name", api.ErrInvalid, name)
+		default:
 			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)",
 				api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
 		}

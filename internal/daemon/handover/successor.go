@@ -85,7 +85,7 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 		onlyLacks := len(objections.Lacks()) == len(objections)
 		refusal.NeedsForce = refusal.NeedsForce || onlyLacks
 		why := pairverdict.Objection(objections[0])
-		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, why))
+		all = append(all, fmt.Sprintf("%s cannot take over: %s", name, why))
 	}
 	refusal.Problem = strings.Join(all, "; ") + remedy
 	return refusal
@@ -101,7 +101,7 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
-	problem := fmt.Sprintf("%s cannot take it now: %s", j.Config.Node, pairverdict.Objection(losses[0]))
+	problem := fmt.Sprintf("%s cannot take over: %s", j.Config.Node, pairverdict.Objection(losses[0]))
 	return api.Handover{Router: v.Name, Problem: problem, NeedsForce: true}
 }
 
