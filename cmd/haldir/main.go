@@ -1,5 +1,6 @@
-// Command haldir turns two Linux machines into one highly available load balancer. On the directors it manages VRRP,
-// virtual addresses, IPVS and health checks. On the real servers it manages loopback addresses and ARP settings.
+// Command haldir provides virtual IP failover for proxies and databases, and an LVS load balancer. On the directors it
+// manages VRRP, virtual addresses, IPVS and health checks. On the real servers it manages loopback addresses and ARP
+// settings.
 //
 // The commands are in internal/cli. Only this package exits the process.
 //

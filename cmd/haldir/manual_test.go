@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/haldir-lb/haldir/internal/cli"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -26,6 +28,9 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	}
 	first, err := os.ReadFile(filepath.Join(folder, "haldir.8"))
 	testenv.Must(t, err)
+	if description := cli.New("", io.Discard, io.Discard).Short; !strings.Contains(string(first), description) {
+		t.Errorf("haldir(8) lacks the first line of the help, %q", description)
+	}
 	if !strings.Contains(string(first), "[[vrrp]]") {
 		t.Error("haldir(8) lacks the quick start of the README")
 	}

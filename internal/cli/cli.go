@@ -14,6 +14,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// description is haldir in one line. The help, the manual page, the packages and the image all have it.
+const description = "Virtual IP failover (VRRP) for proxies and databases, and an LVS load balancer"
+
 // Run executes one command line and returns its exit status. The parameter release is the version of this program.
 func Run(ctx context.Context, release string, args []string, stdout, stderr io.Writer) int {
 	asJSON := asksForJSON(args)
@@ -54,7 +57,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	rawStdout := output{stdout: raw.stdout, stderr: out.stderr}
 	root := &cobra.Command{
 		Use:           "haldir",
-		Short:         "Highly available load balancing with VRRP, IPVS and health checks",
+		Short:         description,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       release,

@@ -30,8 +30,8 @@ func newDrain(out output) *cobra.Command {
 		Long: `Stop sending new connections to a real server, wait until the open ones have ended,
 and remove it. New connections go to other servers, even if the service is persistent.
 The drain continues if you interrupt this command, and lasts across restarts and
-reloads, until ` + "`haldir undrain`" + `. With a pair key (see haldir pair key), it holds on
-both nodes, and this command waits on either. Otherwise drain the server on the other
+reloads, until ` + "`haldir undrain`" + `. With a pair key (see haldir pair key), it applies to
+both nodes, and you can run it on either. Otherwise drain the server on the other
 node too, or a takeover brings it back. If the server fails its check in the meantime,
 on_failure may cut its connections before the timeout.` + machineHelp + quorumHelp + `
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -28,6 +29,7 @@ type eventsCommand struct {
 	daemonFlags
 	since   string
 	follows bool
+	table   render.EventTable // for a terminal
 }
 
 func newEvents(out output) *cobra.Command {
@@ -38,9 +40,15 @@ func newEvents(out output) *cobra.Command {
 		Long: `Print the events of this node, oldest first: VRRP state changes with their reason,
 health, changes of the IPVS table, notifications, reloads, crashed processes, split
 brains, addresses that other programs changed, drills, and requests of operators.
-While haldir is not running, print the events that it has stored.`,
+While haldir is not running, print the events that it has stored.
+
+Times are local, also those of --since. A time of day means the last time that the
+clock showed it. A terminal gets columns, and one line for each past move. A pipe
+gets one line for each event, with its date.`,
 		Example: "  haldir events\n" +
 			"  haldir events --since 1h\n" +
+			"  haldir events --since 02:45\n" +
+			"  haldir events --since 'yesterday 22:00'\n" +
 			"  haldir events --since 2030-01-02T12:00:00Z --json\n" +
 			"  haldir events --follow",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -55,25 +63,10 @@ While haldir is not running, print the events that it has stored.`,
 			return c.events(cmd.Context(), request)
 		},
 	}
-	cmd.Flags().StringVar(&c.since, "since", "",
-		"show only events since this time: an age such as 90s or 1h, or a time such as 2030-01-02T12:00:00Z")
+	cmd.Flags().StringVar(&c.since, "since", "", "show only events since this time: "+sinceForms)
 	cmd.Flags().BoolVarP(&c.follows, "follow", "f", false, "wait for new events until interrupted")
 	cmd.Flags().BoolVar(&c.json, "json", false, "print JSON, one event per line")
 	return withFlags(cmd, c.addSocket, c.addStateDir)
-}
-
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
-		return now.Add(-age), nil
-	}
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return at, fmt.Errorf("--since %q: expected an age such as 90s or 1h, or a time such as 2030-01-02T12:00:00Z", text)
-	}
-	return at, nil
 }
 
 func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) error {
@@ -130,6 +123,10 @@ func (c *eventsCommand) follow(ctx context.Context, request api.EventsRequest) e
 func (c *eventsCommand) printEvents(events []journal.Event) error {
 	byTime := slices.Clone(events)
 	slices.SortStableFunc(byTime, func(a, b journal.Event) int { return a.At.Compare(b.At) })
+	if width := terminalWidth(c.stdout); width > 0 && !c.json {
+		_, err := fmt.Fprint(render.Raw(c.stdout), c.table.Add(byTime, width, c.paint()))
+		return err
+	}
 	for _, e := range byTime {
 		at := e.At.Local().Format("2006-01-02 15:04:05.000")
 		text := fmt.Sprintf("%s  %s\n", at, e)

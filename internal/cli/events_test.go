@@ -82,8 +82,8 @@ func TestEventsArePrinted(t *testing.T) {
 	if err != nil || e.ID != 7 {
 		t.Errorf("as JSON: the first line is %q (%v), want event 7", first, err)
 	}
-	got, _, stderr = haldir("events", "--run-dir", dir, "--since", "yesterday")
-	if got != exitUsage || !strings.Contains(stderr, `"yesterday": expected an age`) {
+	got, _, stderr = haldir("events", "--run-dir", dir, "--since", "lately")
+	if got != exitUsage || !strings.Contains(stderr, `"lately": expected an age`) {
 		t.Errorf("a wrong time: exit status %d, %q", got, stderr)
 	}
 }

@@ -35,13 +35,13 @@ how many were cut instead.
 
 It is refused if the other node might serve clients worse, unless you use --force.
 For example, it may reach too few real servers, or a tracker may be down only there.
-Not even --force hands over to a node that stays out of the election, as one does
-whose failed tracker has no weight.
+Even --force does not help if the other node is in maintenance, or if haldir status
+shows it as ineligible.
 
-Afterwards this node is a backup that does not preempt, even with the higher
-priority. It becomes master again only if the other node fails or hands back. After
-that, or after a reboot or a restart of haldir, it preempts as configured. To keep
-this node from becoming master at all, use haldir maintenance.
+Afterwards this node stays backup, even with the higher priority. That ends with
+haldir failback, when the other node fails or hands back, and when this node or its
+daemon restarts. To keep this node from becoming master at all, use
+haldir maintenance.
 
 Exit status 0: the successor is master and this node has removed the addresses.
 1: not handed over; the message has the reason. 2: no such virtual router.`,
@@ -98,11 +98,17 @@ there was nothing to do; the message has the reason.`,
 // printFailover prints the result of a request that moves virtual routers. The parameter force says how an operator
 // overrides a refusal.
 func (c *failoverCommand) printFailover(result api.FailoverResult, force string) error {
-	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers) + render.Relays(result.Relays)
+	listed := result.Handovers
 	failure := cmp.Or(result.Refused, "not handed over")
-	if needsForce(result.Handovers) {
+	oneProblem := len(listed) == 1 && listed[0].Problem != ""
+	switch {
+	case needsForce(listed):
 		failure = "refused, because clients would be worse off (" + force + " ignores that)"
+	case oneProblem && listed[0].Connections == api.HandedConnections{}: // one line is enough
+		failure = listed[0].Router + " was not handed over: " + listed[0].Problem
+		listed = nil
 	}
+	text := render.Handovers(listed) + render.Lingers(result.Lingers) + render.Relays(result.Relays)
 	return c.printResult(result, text, result.Done, failure)
 }
 

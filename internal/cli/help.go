@@ -25,8 +25,7 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	width := cmp.Or(terminalWidth(w), helpWidth)
-	description := cmp.Or(cmd.Long, cmd.Short)
-	description = render.Paragraphs(description, min(width, helpWidth))
+	about := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))
 	usage := render.Fit(cmd.UsageString(), width)
-	_, _ = io.WriteString(w, description+"\n\n"+usage)
+	_, _ = io.WriteString(w, about+"\n\n"+usage)
 }

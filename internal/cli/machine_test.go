@@ -68,7 +68,7 @@ func TestCommandsForAMachine(t *testing.T) {
 		{"drain 192.0.2.11 ::2", drained, exitDone, "drain[192.0.2.11 ::2] false", "2 connections cut"},
 		{"drain 192.0.2.11 --json", drained, exitDone, "drain[192.0.2.11] false", `"servers"`},
 		{"drain 192.0.2.99", drained, exitUsage, "", "no service has it"},
-		{"drain 192.0.2.11", refusing, exitProblem, "drain[192.0.2.11] false", "nothing was changed"},
+		{"drain 192.0.2.11", refusing, exitProblem, "drain[192.0.2.11] false", "working real servers; nothing was"},
 		{"disable 192.0.2.11 --json", refusing, exitProblem, "disable[192.0.2.11] false", `"refused"`},
 		{"disable 192.0.2.11 --force", drained, exitDone, "disable[192.0.2.11] true", "warning: without 192.0.2.11"},
 		{"disable web 192.0.2.11", drained, exitDone, "disable in web", "warning: without 192.0.2.11"},

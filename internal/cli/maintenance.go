@@ -26,12 +26,15 @@ func newMaintenance(out output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "maintenance on|off",
 		Short: "Keep a node from becoming master, across restarts and reboots",
-		Long: `"on" hands over all virtual routers, as haldir failover does, and then leaves the
-election: this node does not become master even if the other one fails. It is
-refused if no other node can take over, or if that node would serve clients worse,
-unless you use --force. Maintenance lasts across restarts and reboots, until "off" or
-until the time given by --for is over. Then this node takes part in elections again.
-If it would become master and serve clients worse, only "off --force" ends it.
+		Long: `Keep a node from becoming master, across restarts and reboots.
+
+"on" hands over all virtual routers, as haldir failover does. Afterwards this node
+does not become master, even if the other one fails. Without --force, "on" is refused
+if no other node can take over, or if that node would serve clients worse.
+
+Maintenance ends with "off", or after the time of --for. If this node would then
+become master and serve clients worse, it stays in maintenance until you run
+haldir maintenance off --force.
 
 With the setting linger, "on" returns when the open TCP connections have finished.
 Anycast addresses are withdrawn without --force, and "on" returns after their linger.
@@ -113,8 +116,8 @@ func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result
 	case result.Refused != "":
 		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
 	case !result.Done:
-		return errors.New("maintenance was switched, " +
-			"but some virtual routers or addresses have not followed yet: see haldir status")
+		return errors.New("the request was accepted, " +
+			"but some virtual routers or addresses are not in their new state yet: see haldir status")
 	case request.On:
 		until := api.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {

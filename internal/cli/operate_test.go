@@ -45,7 +45,7 @@ func TestOperatorCommands(t *testing.T) {
 		Took:           api.MillisecondsOf(710 * time.Millisecond),
 	}
 	stays := api.Handover{Router: "edge", Problem: "no other node took over within 4s: this node stays master"}
-	worse := []api.Handover{{Router: "edge", Problem: "lvs2 cannot take it now", NeedsForce: true}}
+	worse := []api.Handover{{Router: "edge", Problem: "lvs2 cannot take over", NeedsForce: true}}
 	tests := []struct {
 		name           string
 		args           string
@@ -77,6 +77,14 @@ func TestOperatorCommands(t *testing.T) {
 			name:    "not handed over",
 			args:    "failover edge",
 			backend: operatorBackend{failover: api.FailoverResult{Handovers: []api.Handover{stays}}},
+			want:    exitProblem,
+			stderr:  "haldir: edge was not handed over: no other node took over within 4s: this node stays master\n",
+			asked:   "{Routers:[edge] Shutdown:false Force:false}",
+		},
+		{
+			name:    "partly handed over",
+			args:    "failover edge",
+			backend: operatorBackend{failover: api.FailoverResult{Handovers: []api.Handover{stays, handover}}},
 			want:    exitProblem,
 			stdout:  "edge: no other node took over within 4s: this node stays master\n",
 			stderr:  "haldir: not handed over\n",
@@ -256,7 +264,7 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "maintenance off",
 			backend: operatorBackend{},
 			want:    exitProblem,
-			stderr:  "haldir: maintenance was switched, but",
+			stderr:  "haldir: the request was accepted, but",
 			asked:   "{On:false Reason: Force:false For:0 Node:}",
 		},
 	}

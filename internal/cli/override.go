@@ -37,8 +37,8 @@ Without SERVICE, the command applies to every service of the server. Give severa
 addresses if the machine has several. An unknown one changes nothing (exit status 2).`
 
 	quorumHelp = `
-If a service would lose its quorum, this form refuses (exit status 1). With SERVICE,
-the command only warns.`
+The command is refused (exit status 1) if a service would have no working server left, or
+less than its quorum. With SERVICE, that is only a warning.`
 )
 
 // newOverrides returns the commands that override the configuration of real servers.

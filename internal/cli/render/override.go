@@ -116,8 +116,7 @@ func Returned(server api.Server) string {
 func LostQuorum(servers []api.Server) (text string) {
 	for _, s := range servers {
 		if s.WasNeeded {
-			text += fmt.Sprintf("warning: without %s, too few real servers of %s are up, so it has no quorum\n",
-				s.Real, s.Service)
+			text += fmt.Sprintf("warning: without %s, %s has too few working real servers\n", s.Real, s.Service)
 		}
 	}
 	return text
@@ -125,8 +124,8 @@ func LostQuorum(servers []api.Server) (text string) {
 
 // NeededBy returns the reason why a machine was not taken out.
 func NeededBy(machine string, services []string) string {
-	return fmt.Sprintf("without %s, too few real servers of %s would be up for the quorum; nothing was changed "+
-		"(remedy: first repair or undrain the others, which haldir status shows; --force accepts the outage)",
+	return fmt.Sprintf("without %s, %s would have too few working real servers; nothing was changed "+
+		"(remedy: first add a server, or repair or undrain one that haldir status lists; --force accepts the outage)",
 		machine, phrase.List(services, maxListed))
 }
 
