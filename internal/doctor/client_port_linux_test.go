@@ -48,7 +48,49 @@ const (
 	notAccepted  = "the firewall drops requests for 192.0.2.100:80, but tracker tcp 127.0.0.1:80 checks that port"
 )
 
+// published returns a function that gives a director these trackers, and lets docker-proxy listen on port 80.
+func published(trackers string) func(*ward) {
+	return func(w *ward) {
+		w.cfg = loadConfig(w.t, "d1", strings.Replace(trackerText, "{ check = { port = 80 } }", trackers, 1))
+		w.listen("[::]:80")
+		w.listen("[::]:8080")
+		socket, err := w.listeners[0].(*net.TCPListener).File()
+		testenv.Must(w.t, err)
+		defer socket.Close()
+		w.runAs("docker-proxy", socket)
+		testenv.Await(w.t, "the name of the process", func() (named bool) {
+			w.do(func() error {
+				ports, err := facts.PublishedPorts()
+				named = len(ports) > 0
+				return err
+			})
+			return named
+		})
+	}
+}
+
 var clientPortFaults = []fault{
+	{
+		name: "a tracker that connects to a published port",
+		host: master,
+		mode: "dr",
+		make: published(`{ check = { port = 80 } }`),
+		want: []string{"tracker-docker-proxy"},
+		title: "tracker tcp 127.0.0.1:80 reaches only docker-proxy, " +
+			"which accepts connections even if the server in the container is dead",
+	},
+	{
+		name: "a second tracker that sends a request to a published port",
+		host: master,
+		mode: "dr",
+		make: published(`{ check = { port = 80 } }, { check = { type = "http", port = 80 } }`),
+	},
+	{
+		name: "a tracker that awaits a greeting from a published port, and one of another port",
+		host: master,
+		mode: "dr",
+		make: published(`{ check = { port = 80, expect_hex = "32" } }, { check = { port = 8080 } }`),
+	},
 	{
 		name: "a server on all addresses",
 		host: master,

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -15,6 +16,9 @@ type Daemon struct {
 	Next     string   `json:"next,omitempty"` // the next step
 }
 
+// examineDirector is a step in some remedies of the daemon. The user of the doctor has just taken it.
+const examineDirector = "run haldir doctor on this director; "
+
 // DaemonOf returns the problems in a status, or nil if there are none. The status may be nil.
 func DaemonOf(s *api.Status) *Daemon {
 	if s == nil || len(s.Problems) == 0 {
@@ -23,7 +27,7 @@ func DaemonOf(s *api.Status) *Daemon {
 	return &Daemon{
 		Problems: slices.Clone(s.Problems),
 		Outage:   s.Pair.State == api.PairNotServed,
-		Next:     nextStep(s),
+		Next:     strings.Replace(nextStep(s), examineDirector, "", 1),
 	}
 }
 

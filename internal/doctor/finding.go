@@ -41,7 +41,7 @@ type Kind struct {
 // Kinds returns all kinds of findings, in the order of the examination.
 func Kinds() []Kind {
 	return slices.Concat(
-		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, clientPortKinds, kernelKinds,
+		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, clientPortKinds, publishedKinds, kernelKinds,
 		firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds,
 	)
 }
@@ -74,6 +74,7 @@ func Examine(in Input) []Finding {
 	e.listening()
 	e.reportTrackedServers()
 	e.reportFamilyGaps()
+	e.publishedPorts()
 	kernel.modules()
 	kernel.ipvsSysctls()
 	kernel.conntrack()

@@ -91,6 +91,26 @@ func TestEveryKindHasATestThatMakesTheFault(t *testing.T) {
 	}
 }
 
+// The status advises the doctor, so the doctor must advise neither. Only on a real server does it find more.
+func TestNoRemedyLeadsInACircle(t *testing.T) {
+	if _, err := os.Stat("../../go.mod"); errors.Is(err, fs.ErrNotExist) {
+		t.Skip("this test binary runs outside the source tree")
+	}
+	circular := regexp.MustCompile(`haldir (doctor|status)`)
+	onward := regexp.MustCompile(`haldir doctor on (that )?real server`)
+	files, _ := filepath.Glob("*.go")
+	for _, name := range files {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		for _, text := range literals(t, name) {
+			if text != examineDirector && circular.MatchString(onward.ReplaceAllString(text, "")) {
+				t.Errorf("%s has the advice %q", name, text)
+			}
+		}
+	}
+}
+
 // literals returns the string literals in a Go file.
 func literals(t *testing.T, name string) []string {
 	t.Helper()

@@ -114,7 +114,7 @@ func (e *examination) segment() {
 			name, ok := e.segmentOf(v, prefix.Addr())
 			question := facts.Question{Interface: name, Address: prefix.Addr()}
 			if _, asked := e.Segment.Owners[question]; ok && asked {
-				e.owners(name, prefix.Addr(), directory)
+				e.owners(v, name, prefix.Addr(), directory)
 			}
 		}
 		e.adverts(v)
@@ -123,7 +123,7 @@ func (e *examination) segment() {
 }
 
 // owners examines the stations that answered for a virtual address.
-func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
+func (e *examination) owners(v config.VRRP, ifname string, vip netip.Addr, directory *Directory) {
 	all := e.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
 	// Another station that answers for this host's own address is an ARP proxy.
 	own, _ := e.ownQuestion(ifname, vip)
@@ -139,6 +139,7 @@ func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	ownAnswerSeen := len(stations) < len(all)
 	here := ownAnswerSeen || slices.ContainsFunc(e.Host.Has(vip), answersHere)
 	var holders []string
+	byRealServer := false
 	if here {
 		holders = append(holders, "this host")
 	}
@@ -152,8 +153,8 @@ func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory
 		if e.onlyRealServers(directory.machines[s.MAC.String()]) {
 			title := fmt.Sprintf("%s answers for %s", name, vip)
 			evidence := fmt.Sprintf("on %s, %s answers for %s", ifname, text, vip)
-			remedy := "run haldir doctor on that real server"
-			e.found("vip-answered-by-real-server", title, evidence, remedy)
+			e.found("vip-answered-by-real-server", title, evidence, silenceRealServer)
+			byRealServer = true
 		}
 	}
 
@@ -161,13 +162,15 @@ func (e *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	case len(holders) > 1:
 		title := fmt.Sprintf("%d hosts have %s", len(holders), vip)
 		evidence := "hosts on " + ifname + ": " + strings.Join(holders, " and ")
-		remedy := "run haldir status on the nodes and haldir doctor on the other hosts; " +
-			"remove the address where it does not belong"
+		remedy := e.duplicateRemedy(v)
+		if byRealServer {
+			remedy = silenceRealServer
+		}
 		e.found("duplicate-vip", title, evidence, remedy)
 	case len(holders) == 0:
 		title := fmt.Sprintf("no host has %s", vip)
 		evidence := fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, e.Segment.Listened)
-		remedy := "run haldir status on the nodes"
+		remedy := "start haldir on the nodes; if it runs, its status there shows why no node is master"
 		e.found("vip-unanswered", title, evidence, remedy)
 	case !here:
 		mac := e.Host.Neighbours[vip]
@@ -193,17 +196,8 @@ func (e *examination) onlyRealServers(machines []Machine) bool {
 
 // adverts examines the adverts that were received with the VRID of a router.
 func (e *examination) adverts(v config.VRRP) {
-	var masters []string
-	if e.isMaster(v.Name) {
-		masters = append(masters, "this host")
-	}
 	own := addressesOf(v)
-	for _, a := range e.Segment.Adverts {
-		sameRouter := a.Interface == v.Interface && a.VRID == v.RouterID
-		sameFamily := a.Source.Is4() == own[0].Is4()
-		if !sameRouter || !sameFamily {
-			continue
-		}
+	for _, a := range e.advertsWithIDOf(v) {
 		evidence := fmt.Sprintf("heard on %s: %s, version %d, priority %d, every %s, addresses %s",
 			a.Interface, a.Source, a.Version, a.Priority, a.Interval, anyOf(a.Addresses))
 		switch {
@@ -213,7 +207,6 @@ func (e *examination) adverts(v config.VRRP) {
 			evidence += "; the configuration has " + anyOf(own)
 			remedy := "use another router_id for one of the two clusters, or the same configuration on both nodes"
 			e.found("vrid-duplicate", title, evidence, remedy)
-			continue
 		case a.Version != v.Version || a.Interval != v.Interval:
 			title := fmt.Sprintf("the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 			evidence += fmt.Sprintf("; the configuration has version %d, every %s", v.Version, v.Interval)
@@ -221,16 +214,34 @@ func (e *examination) adverts(v config.VRRP) {
 				"keepalived calls them vrrp_version and advert_int"
 			e.found("vrrp-mismatch", title, evidence, remedy)
 		}
-		if a.Priority != 0 { // a master that resigns sends priority 0
-			masters = slicesx.Include(masters, a.Source.String())
-		}
 	}
-	if len(masters) > 1 {
+	if masters := e.masters(v); len(masters) > 1 {
 		title := fmt.Sprintf("%s has %d masters", v.Name, len(masters))
 		evidence := "within " + e.Segment.Listened.String() + " adverts came from " + strings.Join(masters, " and ")
-		remedy := "run haldir doctor on both: a firewall, a switch or a wrong configuration blocks their adverts"
-		e.found("two-masters", title, evidence, remedy)
+		e.found("two-masters", title, evidence, e.duplicateRemedy(v))
 	}
+}
+
+// advertsWithIDOf returns the received adverts that have the interface, the VRID and the IP family of a router.
+func (e *examination) advertsWithIDOf(v config.VRRP) []facts.Advert {
+	ipv4 := addressesOf(v)[0].Is4()
+	return slicesx.Filter(e.Segment.Adverts, func(a facts.Advert) bool {
+		return a.Interface == v.Interface && a.VRID == v.RouterID && a.Source.Is4() == ipv4
+	})
+}
+
+// masters names the hosts that are known to be master of a router.
+func (e *examination) masters(v config.VRRP) (names []string) {
+	if e.isMaster(v.Name) {
+		names = append(names, "this host")
+	}
+	for _, a := range e.advertsWithIDOf(v) {
+		resigns := a.Priority == 0
+		if !resigns && sameAddresses(addressesOf(v), a.Addresses) {
+			names = slicesx.Include(names, a.Source.String())
+		}
+	}
+	return names
 }
 
 // addressesOf returns the addresses in the adverts of a router. A router without addresses advertises the IPv4 dummy

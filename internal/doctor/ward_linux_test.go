@@ -193,8 +193,8 @@ func (w *ward) removeGateway6() {
 	})
 }
 
-// runAs runs a process with this name in the namespace until the test ends.
-func (w *ward) runAs(name string) {
+// runAs runs a process with this name in the namespace until the test ends. It holds the files open.
+func (w *ward) runAs(name string, files ...*os.File) {
 	w.t.Helper()
 	path := filepath.Join(w.t.TempDir(), name)
 	if err := os.Symlink("/proc/self/exe", path); err != nil {
@@ -202,6 +202,7 @@ func (w *ward) runAs(name string) {
 	}
 	cmd := exec.Command(path)
 	cmd.Env = append(os.Environ(), idleVariable+"=1")
+	cmd.ExtraFiles = files
 	hold, err := cmd.StdinPipe()
 	if err != nil {
 		w.t.Fatal(err)

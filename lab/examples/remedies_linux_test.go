@@ -57,7 +57,7 @@ func TestRemediesMendANode(t *testing.T) {
 	master := lvs1.Start("haldir run")
 	lvs2.Start("haldir run")
 	lvs2.await("haldir status", "OK: lvs1")
-	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir status", `ip address del [^)]+`)
+	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir status", `sysctl -w [^)]+`)
 	lvs2.checkRemedy("ip address add 192.0.2.100/24 dev eth0", "haldir doctor --no-probe", `sysctl -w [^\n]+`)
 	master.Kill()
 	lvs1.checkRemedy("true", "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -255,5 +256,17 @@ func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
 	s.Services[0].Traffic = &api.TrafficStatus{Failed: 3, Remedy: "open the firewall"}
 	if got := doctor.DaemonOf(s).Next; got != "open the firewall" {
 		t.Errorf("if all clients fail, the next step is %q", got)
+	}
+	undelivered := clientwatch.Outcome{Symptom: clientwatch.Undelivered}
+	s.Services[0].Traffic.Remedy = clientwatch.Remedy(config.Service{}, undelivered)
+	if got := doctor.DaemonOf(s).Next; strings.Contains(got, "doctor") || !strings.Contains(got, "no route") {
+		t.Errorf("if the status advises the doctor on this host, the next step is %q", got)
+	}
+}
+
+func TestDoctorCountsWarningsAndNotes(t *testing.T) {
+	found := []doctor.Finding{{Severity: doctor.Warning}, {Severity: doctor.Note}, {Severity: doctor.Note}}
+	if got := Doctor(Examination{Findings: found}, noColour); !strings.HasSuffix(got, "no faults, 1 warning, 2 notes\n") {
+		t.Errorf("got:\n%s", got)
 	}
 }

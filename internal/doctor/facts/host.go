@@ -32,6 +32,7 @@ type Host struct {
 	Sysctls   map[string]string
 	Modules   map[string]netif.ModuleState // those that ReadModules looked up
 	Listeners []Listener
+	Published []Server // the result of PublishedPorts
 	// Table is the IPVS table. HasIPVS is true if IPVS is available.
 	Table   ipvsctl.LiveTable
 	HasIPVS bool

@@ -81,8 +81,8 @@ func LookAround(ctx context.Context, want Look) *Segment {
 // maxAdvertSize is how many bytes of an advert are captured.
 const maxAdvertSize = 2048
 
-// maxAdverts limits the memory that a hostile segment can use.
-const maxAdverts = 64
+// maxAdverts limits the memory that a hostile segment can use. It allows for two masters of each VRID.
+const maxAdverts = 512
 
 // listenVRRP collects the adverts on an interface. It drops repetitions.
 func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.Duration) ([]Advert, error) {
@@ -90,7 +90,7 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	defer cancel()
 	var heard []Advert
 	err := HearAdverts(listening, name, family, func(a Advert, _ vrrp.Datagram) {
-		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
+		known := slices.ContainsFunc(heard, func(h Advert) bool { return h.VRID == a.VRID && reflect.DeepEqual(h, a) })
 		if !known && len(heard) < maxAdverts {
 			heard = append(heard, a)
 		}

@@ -43,6 +43,10 @@ func Read(ctx context.Context, want Wants) *Host {
 	h.try("the neighbour table", func() error { return h.readNeighbours(ctx) })
 	h.try("kernel parameters", h.readSysctls)
 	h.try("listening sockets", func() error { return h.readListeners("tcp", "udp") })
+	h.try("the published ports of Docker", func() (err error) {
+		h.Published, err = PublishedPorts()
+		return err
+	})
 	h.try("the IPVS table", func() error { return h.readTable(ctx) })
 	h.try("the kernel's release", func() (err error) {
 		h.Kernel, err = netif.ReadSysctl("kernel/osrelease")

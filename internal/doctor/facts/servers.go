@@ -27,12 +27,35 @@ func (s Server) Accepts(a netip.Addr) bool {
 }
 
 // Servers returns the servers in the caller's network namespace, sorted by port.
-func Servers() ([]Server, error) {
+func Servers() ([]Server, error) { return serversOf(processes()) }
+
+// processes returns the folder of each process.
+func processes() []string {
+	folders, _ := filepath.Glob("/proc/[1-9]*") // fails only for an invalid pattern
+	return folders
+}
+
+// PublishedPorts returns the sockets at which Docker accepts connections for the ports of containers.
+func PublishedPorts() ([]Server, error) {
+	const program = "docker-proxy"
+	proxies := slicesx.Filter(processes(), func(folder string) bool {
+		comm, _ := os.ReadFile(filepath.Join(folder, "comm")) // the process may have ended
+		return strings.TrimSpace(string(comm)) == program
+	})
+	if len(proxies) == 0 {
+		return nil, nil
+	}
+	servers, err := serversOf(proxies)
+	return slicesx.Filter(servers, func(s Server) bool { return s.Program == program }), err
+}
+
+// serversOf is like Servers, but names only the programs of the processes with these folders.
+func serversOf(folders []string) ([]Server, error) {
 	sockets, err := waitingSockets("tcp")
 	if err != nil {
 		return nil, err
 	}
-	owners := socketOwners("/proc")
+	owners := socketOwners(folders)
 	servers := slicesx.Map(sockets, func(s socket) Server {
 		return Server{Program: owners[s.inode], At: s.at}
 	})
@@ -51,9 +74,8 @@ const maxProgramName = 64
 
 // socketOwners returns the name of a process for each socket, by inode. It omits processes that have ended or
 // that this user may not read.
-func socketOwners(proc string) map[string]string {
+func socketOwners(folders []string) map[string]string {
 	owners := make(map[string]string)
-	folders, _ := filepath.Glob(filepath.Join(proc, "[1-9]*"))
 	for _, folder := range folders {
 		name := ""
 		files, _ := os.ReadDir(filepath.Join(folder, "fd"))

@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// silenceRealServer is the remedy for a real server that answers ARP for a virtual address.
+const silenceRealServer = "run haldir doctor on that real server, which prints the commands that stop its answers"
+
+// duplicateRemedy returns the remedy if several hosts have the addresses of a router.
+func (e *examination) duplicateRemedy(v config.VRRP) string {
+	const remove = "remove the address from the host that is not master, or choose a different one for this pair"
+	network := e.lostAdverts(v).Remedy()
+	masters := e.masters(v)
+	onlyOtherMaster := len(masters) == 1 && !e.isMaster(v.Name)
+	switch {
+	case onlyOtherMaster: // its adverts arrive, and those of a second one would too
+		return remove
+	case slices.ContainsFunc(e.findings, func(f Finding) bool { return f.ID == "firewall-vrrp" }):
+		return "follow the remedy of firewall-vrrp; if the other host is no node, " + remove
+	case len(masters) > 1:
+		return "adverts arrive here, so give all nodes the same configuration and pair key, " +
+			"and accept VRRP in their firewalls; if two masters remain, " + network
+	}
+	return "if both are nodes and master, " + network + "; otherwise " + remove
+}
+
+// lostAdverts returns what this host knows about the nodes of a router.
+func (e *examination) lostAdverts(router config.VRRP) LostAdverts {
+	block, _ := slicesx.Find(e.Config.VRRP, func(v config.VRRP) bool { return v.Name == config.Block(router.Name) })
+	nodes := slices.Sorted(maps.Keys(block.Priorities.ByNode))
+	_, director := e.blockNamed(block.Name)
+	switch {
+	case len(nodes) > 1:
+	case director:
+		nodes = []string{e.Config.Node, "THE OTHER NODE"}
+	default:
+		nodes = []string{"ONE NODE", "THE OTHER NODE"}
+	}
+	own := []netip.Addr{
+		e.ownAddress(block.Interface, netip.IPv4Unspecified()),
+		e.ownAddress(block.Interface, netip.MustParseAddr("fe80::")),
+	}
+	return LostAdverts{Block: block, Nodes: nodes, Known: map[string][]netip.Addr{e.Config.Node: own}}
+}
