@@ -55,7 +55,9 @@ warnings about virtual addresses and peers outside these networks, about real se
 that DR cannot reach, and about those whose replies would bypass NAT. With --director
 the command also listens for three seconds. It proposes a free router_id if an unrelated
 virtual router uses the configured one, and names the command that opens the firewall if
-test packets show that it drops adverts or messages of the other nodes.
+test packets show that it drops adverts or messages of the other nodes. It warns if
+another host has a virtual address and no master is heard, unless the interval is 3s or
+more. It also warns of a tcp tracker that reaches only docker-proxy.
 
 On a director, each tracker of a process or a server is tried once, and there is a
 warning if it fails. If a usual server listens there, but no tracker checks it, a

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -152,12 +153,12 @@ const listenFor = 3 * time.Second
 var warnedFindings = []string{
 	"interface-is-port", "not-listening", "not-listening-yet", "one-family",
 	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
-	"firewall-takeover",
+	"firewall-takeover", "tracker-docker-proxy",
 }
 
 // warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, if this
 // node's firewall drops packets between the directors, or if an interface is a port of a bridge. It also
-// warns if clients would be stopped on this host.
+// warns if clients would be stopped on this host, or if another host has a virtual address.
 func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	wants := facts.Wants{WaysTo: doctor.RealServers(cfg)}
 	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, wants)}
@@ -172,8 +173,18 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 		return nil
 	}
 
+	surveys := planSurveys(cfg, in.Host)
+	var asking sync.WaitGroup
+	for _, s := range surveys {
+		asking.Go(func() { s.ask(ctx) })
+	}
 	in.Segment = facts.LookAround(ctx, look)
+	asking.Wait()
+
 	found := usedRouterIDs(cfg, in.Segment.Adverts)
+	if len(in.Segment.Unknown) == 0 { // otherwise a master may be unheard
+		found = append(found, usedAddresses(cfg, surveys, in.Segment.Adverts)...)
+	}
 	for _, f := range doctor.Examine(in) {
 		if slices.Contains(warnedFindings, f.ID) {
 			found = append(found, config.Diagnostic{
@@ -187,7 +198,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 	}
 	for _, u := range in.Segment.Unknown {
-		text := fmt.Sprintf("cannot read %s, so a router_id may be in use: %s", u.What, u.Reason)
+		text := fmt.Sprintf("cannot read %s, so an address or a router_id may be in use: %s", u.What, u.Reason)
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 	}
 	return found
