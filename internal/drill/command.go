@@ -14,8 +14,8 @@ var failoverFault = Fault{
 	Short: "Hand over to the other node, then take the role back",
 	What:  "This node hands over to the other node, as haldir failover does.",
 	Moves: true,
-	Untested: "Whether all clients switch to the new master. After a handover, the old one may still serve those that " +
-		"do not. haldir drill node tests that.",
+	Untested: "Whether all clients switch to the new master. After a handover, the old one may still serve " +
+		"those that do not. haldir drill node tests that.",
 	HandsOver:  true,
 	MasterOnly: true,
 	do: func(ctx context.Context, n *Node, _ Record) error {

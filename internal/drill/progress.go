@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // recoveryProgress explains what a drill waits for after its fault.
@@ -16,6 +17,10 @@ type recoveryProgress struct {
 
 // next returns a line of progress, or "" if there is nothing new. The parameter unrestored is the result of Left.
 func (p *recoveryProgress) next(s api.Status, unrestored string) string {
+	age := s.At.Sub(s.Process(supervisor.Director).Since)
+	if !s.At.IsZero() && age < hearingTimeout { // it may not know yet that the other node serves
+		unrestored = "haldir is starting on " + s.Node
+	}
 	changed := unrestored != p.unrestored
 	p.unrestored = unrestored
 	left := delayLeft(s).Round(time.Second)

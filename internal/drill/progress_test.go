@@ -33,3 +33,12 @@ func TestRecoveryNamesEachWaitOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryOmitsTheVerdictOfAStartingNode(t *testing.T) {
+	s := healthyStatus()
+	s.Processes[0].Since = s.At
+	const want = "Waiting for the pair to recover: haldir is starting on lvs1."
+	if got := new(recoveryProgress).next(s, "lvs2 is silent"); got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
