@@ -38,7 +38,7 @@ func poolAdvice(cfg *config.Config) string {
 		if !servesWeb(s) {
 			continue
 		}
-		if s.Pool.OnFailure == config.RemoveOnFailure {
+		if s.Pool.OnFailure == config.RemoveOnFailure && config.AvoidsDrained(s.Scheduler) {
 			cutting = append(cutting, s.Name)
 		}
 		// A sorry server takes precedence over a panic, and a panic keeps a node from withdrawing an anycast address.

@@ -21,6 +21,7 @@ func TestCheckNamesTheKeysForWebServers(t *testing.T) {
 		"neither key":         {func(*config.Service) {}, "on_failure panic"},
 		"with panic":          {func(s *config.Service) { s.Pool.Panic = 50 }, "on_failure"},
 		"with quiesce":        {func(s *config.Service) { s.Pool.OnFailure = config.QuiesceOnFailure }, "panic"},
+		"the scheduler dh":    {func(s *config.Service) { s.Scheduler = "dh" }, "panic"},
 		"a sorry server":      {func(s *config.Service) { s.Pool.Sorry = &s.Real[0] }, "on_failure"},
 		"a check of the port": {func(s *config.Service) { s.Checks[0].Type = "tcp" }, ""},
 		"no drain time":       {func(s *config.Service) { s.Pool.Drain = 0 }, ""},
