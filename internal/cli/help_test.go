@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var update = flag.Bool("update", false, "rewrite the files in testdata")
@@ -48,4 +50,17 @@ func TestHelpFitsEightyColumns(t *testing.T) {
 		}
 	}
 	visit(New("1.2.3", io.Discard, io.Discard))
+}
+
+func TestPackagesAndImageHaveTheDescriptionOfTheHelp(t *testing.T) {
+	line, _, _ := strings.Cut(help(t), "\n")
+	places := map[string]string{
+		"etc/package/nfpm.yaml": "\ndescription: |\n  " + line + "\n",
+		"scripts/image/main.go": `"` + line + `"`,
+	}
+	for file, want := range places {
+		if !strings.Contains(testenv.Page(t, file), want) {
+			t.Errorf("%s lacks %q", file, want)
+		}
+	}
 }
