@@ -24,7 +24,3 @@ func Of(s vrrp.State) State { return s.String() }
 
 // Holds reports whether a router in this state holds the addresses.
 func Holds(s State) bool { return s == Master || s == Leaving }
-
-// MasterDownIntervals is after how many advert intervals without an advert a master counts as silent (RFC 9568, 6.1).
-// A backup takes over its skew time later, which is less than one more interval.
-const MasterDownIntervals = 3
