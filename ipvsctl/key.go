@@ -152,8 +152,9 @@ func (k ServiceKey) Compare(o ServiceKey) int {
 
 // DestKey identifies a destination (real server) within its service.
 type DestKey struct {
-	Address netip.Addr
-	Port    uint16 // zero keeps the port of the packet; only in firewall-mark services and services with port 0
+	Address netip.Addr `json:"Address"`
+	// Port zero keeps the port of the packet. Only firewall-mark services and services with port 0 allow that.
+	Port uint16 `json:"Port"`
 }
 
 // String returns "198.51.100.1:8080".

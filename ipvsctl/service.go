@@ -12,39 +12,40 @@ const DefaultScheduler = "wlc"
 
 // Service is the desired state of a virtual service.
 type Service struct {
-	Key ServiceKey
+	Key ServiceKey `json:"Key"`
 
 	// Scheduler is the name of a scheduler in the kernel, at most 15 bytes. The default is wlc.
-	Scheduler string
+	Scheduler string `json:"Scheduler"`
 
 	// Persistence is how long a client stays on its real server after its last connection: whole
 	// seconds from 1 s to 31 days. Zero disables persistence.
-	Persistence time.Duration
+	Persistence time.Duration `json:"Persistence"`
 	// Engine is the name of a persistence engine, such as "sip", at most 15 bytes. If it is empty,
 	// clients are recognised by their addresses. It requires Persistence.
-	Engine string
+	Engine string `json:"Engine"`
 	// PersistencePrefix is a prefix length, up to 32 or 128. Persistence treats all clients of such a
 	// network as one. Zero means that each address is a client of its own. It requires Persistence.
-	PersistencePrefix uint8
+	PersistencePrefix uint8 `json:"PersistencePrefix"`
 
-	Flags SchedFlags
+	Flags SchedFlags `json:"Flags"`
 
 	// OnePacket schedules each datagram separately. It requires UDP or a firewall mark.
-	OnePacket bool
+	OnePacket bool `json:"OnePacket"`
 
-	Dests []Dest
+	Dests []Dest `json:"Dests"`
 }
 
 // Dest is one destination (real server) of a service.
 type Dest struct {
-	Key     DestKey
-	Forward Forward
-	Weight  uint32 // up to MaxWeight; zero means no new connections
+	Key     DestKey `json:"Key"`
+	Forward Forward `json:"Forward"`
+	Weight  uint32  `json:"Weight"` // up to MaxWeight; zero means no new connections
 	// Upper and Lower are connection thresholds. A destination that reaches Upper gets no new connections until it
 	// falls below Lower. If Upper is zero, there is no limit. Lower must not exceed Upper, and defaults to three
 	// quarters of Upper.
-	Upper, Lower uint32
-	Tunnel       Tunnel // requires TUN
+	Upper  uint32 `json:"Upper"`
+	Lower  uint32 `json:"Lower"`
+	Tunnel Tunnel `json:"Tunnel"` // requires TUN
 }
 
 // MaxWeight is the largest weight.
@@ -81,9 +82,9 @@ func ParseForward(s string) (Forward, error) {
 
 // Tunnel is the encapsulation of packets with TUN. The zero value is IP in IP.
 type Tunnel struct {
-	Type  TunnelType
-	Port  uint16 // UDP port of the destination; required for GUE, and zero for other types
-	Flags TunnelFlags
+	Type  TunnelType  `json:"Type"`
+	Port  uint16      `json:"Port"` // UDP port of the destination; required for GUE, and zero for other types
+	Flags TunnelFlags `json:"Flags"`
 }
 
 // TunnelType is an encapsulation.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -58,6 +59,9 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	_, newest, _ := strings.Cut(read("CHANGELOG.md"), "\n## ")
 	if !strings.HasPrefix(newest, number+"\n") {
 		t.Errorf("the changelog does not begin with %s", number)
+	}
+	if formats.Unreleased != number {
+		t.Errorf("formats.Unreleased is %s, want %s", formats.Unreleased, number)
 	}
 	packages := regexp.MustCompile(`haldir[_:-](\d+\.\d+\.\d+)`)
 	names := []string{

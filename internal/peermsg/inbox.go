@@ -59,15 +59,15 @@ type entry struct {
 // Peer is the last complete message of another director.
 type Peer struct {
 	Message
-	From      netip.Addr
-	Interface string
-	At        time.Time // when the message was complete
-	Since     time.Time // when the first datagram of this run arrived
+	From      netip.Addr `json:"From"`
+	Interface string     `json:"Interface"`
+	At        time.Time  `json:"At"`    // when the message was complete
+	Since     time.Time  `json:"Since"` // when the first datagram of this run arrived
 	// Last is when the last datagram of this message arrived. The sender repeats one page while nothing changes.
-	Last time.Time
+	Last time.Time `json:"Last"`
 	// LostInterfaces lists the interfaces on which the director was heard before, but no longer is, although it is
 	// heard on others.
-	LostInterfaces []string
+	LostInterfaces []string `json:"Lost"`
 }
 
 // Silent reports whether the director has stopped sending.

@@ -1,8 +1,6 @@
 package director
 
 import (
-	"encoding"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -20,11 +18,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-var update = flag.Bool("update", false, "write testdata/protocol.txt anew")
+var update = flag.Bool("update", false, "write the lists of fields and the record of moves")
 
 // During an upgrade, processes of two versions exchange messages, and the new version reads the files in the run
 // directory.
@@ -43,7 +42,9 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	}
 	for _, message := range messages {
 		typ := reflect.TypeOf(message)
-		addFields(typ.String(), typ, present)
+		for _, shape := range formats.Shapes(typ.String(), typ) {
+			present[shape] = true
+		}
 	}
 	addNames(t, present)
 	const file = "testdata/protocol.txt"
@@ -100,42 +101,6 @@ func addNames(t *testing.T, all map[string]bool) {
 					all[folder+" "+singleSpaced] = true
 				}
 			}
-		}
-	}
-}
-
-// addFields adds a line for each field in the JSON of a type.
-func addFields(path string, typ reflect.Type, all map[string]bool) {
-	marshalsJSON := typ.Implements(reflect.TypeFor[json.Marshaler]())
-	marshalsText := typ.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-	switch {
-	case marshalsJSON || marshalsText:
-		all[path+" "+typ.String()] = true
-		return
-	case typ.Kind() == reflect.Pointer:
-		addFields(path, typ.Elem(), all)
-		return
-	case typ.Kind() == reflect.Slice || typ.Kind() == reflect.Array:
-		addFields(path+"[]", typ.Elem(), all)
-		return
-	case typ.Kind() == reflect.Map:
-		addFields(path+"{}", typ.Elem(), all)
-		return
-	case typ.Kind() != reflect.Struct:
-		all[path+" "+typ.Kind().String()] = true
-		return
-	}
-	for field := range typ.Fields() {
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		private := !field.IsExported() && !field.Anonymous
-		switch {
-		case name == "-" || private: // not in the JSON
-		case field.Anonymous && name == "":
-			addFields(path, field.Type, all)
-		case name == "":
-			addFields(path+"."+field.Name, field.Type, all)
-		default:
-			addFields(path+"."+name, field.Type, all)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -34,6 +35,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -119,36 +121,56 @@ func forEachRecordingWith(t *testing.T, name string, test func(t *testing.T, fol
 	})
 }
 
-func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
-	readers := map[string]reader{
-		"connection-sync.json": testenv.ReadsWhole[[]ipvsctl.SyncDaemon],
-		"leaving.json":         testenv.ReadsWhole[[]desired.RemovedDest],
-		"failed.json":          testenv.ReadsWhole[desired.FailedDests],
-		"notify.json":          testenv.ReadsWhole[map[string]notify.State],
-		"services.json":        testenv.ReadsWhole[apply.RecordedServices],
-		"timeouts.json":        testenv.ReadsWhole[ipvsctl.HeldTimeouts],
-		"will.json":            testenv.ReadsWhole[apply.CleanupPlan],
-		"health.json":          testenv.ReadsWhole[healthCache],
-		"maintenance.json":     testenv.ReadsWhole[api.Maintenance],
-		"overrides.json":       testenv.ReadsWhole[desired.Overrides],
-		"advert-keys.json":     testenv.ReadsWhole[peertable.SavedKeys],
-		"anycast.json":         testenv.ReadsWhole[anycast.Offers],
-		"backups.json":         testenv.ReadsWhole[load.Backups],
-		"confirmed.json":       testenv.ReadsWhole[api.Confirmed],
-		"directors.json":       testenv.ReadsWhole[map[string]splitbrain.Location],
-		"drills.json":          testenv.ReadsWhole[history.History],
-		"lacks.json":           testenv.ReadsWhole[map[string]track.Lack],
-		"verdict.json":         testenv.ReadsWhole[savedVerdict],
-		"linger.json":          testenv.ReadsWhole[linger.Addresses],
-		"orders.json":          testenv.ReadsWhole[desired.Overrides],
-		"policy.json":          testenv.ReadsWhole[elections.Saved],
-		"taken.json":           testenv.ReadsWhole[map[string]resource.Taken],
+// stateFormat is the JSON of a state file.
+type stateFormat struct {
+	typ  reflect.Type
+	read reader
+}
+
+func formatOf[T any]() stateFormat { return stateFormat{reflect.TypeFor[T](), testenv.ReadsWhole[T]} }
+
+var stateFormats = map[string]stateFormat{
+	"connection-sync.json": formatOf[[]ipvsctl.SyncDaemon](),
+	"leaving.json":         formatOf[[]desired.RemovedDest](),
+	"failed.json":          formatOf[desired.FailedDests](),
+	"notify.json":          formatOf[map[string]notify.State](),
+	"services.json":        formatOf[apply.RecordedServices](),
+	"timeouts.json":        formatOf[ipvsctl.HeldTimeouts](),
+	"will.json":            formatOf[apply.CleanupPlan](),
+	"health.json":          formatOf[healthCache](),
+	"maintenance.json":     formatOf[api.Maintenance](),
+	"overrides.json":       formatOf[desired.Overrides](),
+	"advert-keys.json":     formatOf[peertable.SavedKeys](),
+	"anycast.json":         formatOf[anycast.Offers](),
+	"backups.json":         formatOf[load.Backups](),
+	"confirmed.json":       formatOf[api.Confirmed](),
+	"directors.json":       formatOf[map[string]splitbrain.Location](),
+	"drills.json":          formatOf[history.History](),
+	"lacks.json":           formatOf[map[string]track.Lack](),
+	"verdict.json":         formatOf[savedVerdict](),
+	"linger.json":          formatOf[linger.Addresses](),
+	"orders.json":          formatOf[desired.Overrides](),
+	"policy.json":          formatOf[elections.Saved](),
+	"taken.json":           formatOf[map[string]resource.Taken](),
+}
+
+func TestFormatsKeepTheirFields(t *testing.T) {
+	types := formats.Types{
+		"events.jsonl":   reflect.TypeFor[journal.Event](),
+		"drills/ID.json": reflect.TypeFor[report.Report](),
 	}
+	for name, format := range stateFormats {
+		types[name] = format.typ
+	}
+	formats.Check(t, *update, types)
+}
+
+func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 	readAll := func(t *testing.T, folder string) {
 		run, _ := filepath.Glob(filepath.Join(folder, "run", "*.json"))
 		state, _ := filepath.Glob(filepath.Join(folder, "state", "*.json"))
 		for _, path := range slices.Concat(run, state) {
-			read := readers[filepath.Base(path)]
+			read := stateFormats[filepath.Base(path)].read
 			read(t, testenv.Recorded(t, path))
 		}
 		drills, _ := filepath.Glob(filepath.Join(folder, "state", "drills", "*.json"))

@@ -15,15 +15,19 @@ import (
 
 // Rule marks the packets of a protocol to addresses and ports.
 type Rule struct {
-	Mark     uint32 // not zero
-	Protocol uint8  // IP protocol number
+	Mark     uint32 `json:"Mark"`     // not zero
+	Protocol uint8  `json:"Protocol"` // IP protocol number
 	// FromPort and ToPort are inclusive.
-	FromPort, ToPort uint16
-	Addresses        []Span
+	FromPort  uint16 `json:"FromPort"`
+	ToPort    uint16 `json:"ToPort"`
+	Addresses []Span `json:"Addresses"`
 }
 
 // Span is an inclusive range of addresses of one family.
-type Span struct{ From, To netip.Addr }
+type Span struct {
+	From netip.Addr `json:"From"`
+	To   netip.Addr `json:"To"`
+}
 
 // ofFamily returns the rules with only their IPv6 or only their IPv4 addresses.
 func ofFamily(rules []Rule, ipv6 bool) []Rule {

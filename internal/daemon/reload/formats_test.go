@@ -1,0 +1,19 @@
+package reload
+
+import (
+	"flag"
+	"reflect"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
+)
+
+var update = flag.Bool("update", false, "add new fields to the list of package formats")
+
+func TestFormatsKeepTheirFields(t *testing.T) {
+	formats.Check(t, *update, formats.Types{
+		"in-force":          reflect.TypeFor[[]textHeader](),
+		"in-force/rollback": reflect.TypeFor[rollbackHeader](),
+		"undo.json":         reflect.TypeFor[Rollback](),
+	})
+}

@@ -1,0 +1,18 @@
+package netif
+
+import (
+	"flag"
+	"reflect"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
+)
+
+var update = flag.Bool("update", false, "add new fields to the list of package formats")
+
+func TestFormatsKeepTheirFields(t *testing.T) {
+	formats.Check(t, *update, formats.Types{
+		"sysctls.json":            reflect.TypeFor[undoRecord](),
+		"realserver-sysctls.json": reflect.TypeFor[undoRecord](),
+	})
+}

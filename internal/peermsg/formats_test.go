@@ -1,0 +1,17 @@
+package peermsg
+
+import (
+	"flag"
+	"reflect"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
+)
+
+var update = flag.Bool("update", false, "add new fields to the list of package formats")
+
+func TestFormatsKeepTheirFields(t *testing.T) {
+	formats.Check(t, *update, formats.Types{
+		"datagram": reflect.TypeFor[page](),
+	})
+}
