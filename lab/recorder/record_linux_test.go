@@ -13,13 +13,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var release = flag.String("release", "", "the `number` of the release in HALDIR_BINARY")
-
-// mainStory is recorded at the top of the release's folder, and the others below it.
-const mainStory = "main"
 
 // A story for certain fields waits for them, so it fails if the release does not write them.
 var stories = map[string]func(*pair){
@@ -36,14 +34,18 @@ var stories = map[string]func(*pair){
 	"removed":    playRemoved,
 }
 
-// TestRecord plays the stories that the arguments name, or all of them.
+// TestRecord plays the stories that the arguments name, or those that the release needs.
 func TestRecord(t *testing.T) {
 	testenv.GuestOnly(t, "limits the conntrack table")
 	testenv.IPVS(t)
 	known := slices.Sorted(maps.Keys(stories))
 	selected := flag.Args()
 	if len(selected) == 0 {
-		selected = known
+		var withoutStory []string
+		selected, withoutStory = storiesOf(*release, formats.Listed())
+		for _, line := range withoutStory {
+			t.Logf("%s is new, and the subject of no story: write one, unless main or drill records it", line)
+		}
 	}
 	for _, name := range selected {
 		if stories[name] == nil {

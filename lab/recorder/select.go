@@ -1,0 +1,55 @@
+package recorder
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/testutil/formats"
+)
+
+// mainStory is recorded at the top of the release's folder, and the others below it.
+const mainStory = "main"
+
+// ofEachRelease are the stories that also have what the list of fields does not describe: the digest of the
+// configuration, the names of checks, the status, and the messages between processes.
+var ofEachRelease = []string{mainStory, "drill", "refused"}
+
+// subjects has the beginnings of the lines that each other story is about, in the list of package formats.
+var subjects = map[string][]string{
+	"handed":     {"policy.json $.routers", "datagram $.routers[].wait"},
+	"busy":       {"policy.json $.trackers"},
+	"patient":    {"policy.json $.trackers"},
+	"many":       {"datagram $.alike"},
+	"crash-loop": {"verdict.json"},
+	"conntrack":  {"datagram $.conntrack"},
+	"failed":     {"failed.json", "health.json"},
+	"removed":    {"leaving.json"},
+}
+
+// storiesOf returns the stories that a release needs. It also returns its new fields that are the subject of none.
+func storiesOf(release string, listed []formats.Field) (names, withoutStory []string) {
+	names = slices.Clone(ofEachRelease)
+	for _, field := range listed {
+		if field.Release != release {
+			continue
+		}
+		line := field.Format + " " + field.Shape
+		about := storiesAbout(line)
+		names = append(names, about...)
+		if len(about) == 0 {
+			withoutStory = append(withoutStory, line)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), withoutStory
+}
+
+func storiesAbout(line string) (names []string) {
+	begins := func(subject string) bool { return strings.HasPrefix(line, subject) }
+	for name, list := range subjects {
+		if slices.ContainsFunc(list, begins) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
