@@ -1,7 +1,7 @@
 // Package desired computes the desired state of a host from the configuration, the roles of its
 // virtual routers, the health of the real servers, the overrides of operators, and the time.
 //
-// It has no side effects, and reads no clock, file or kernel.
+// It has no side effects, and reads no clock, file or kernel. docs/decisions/linger.md explains the rules for drains.
 package desired
 
 import (

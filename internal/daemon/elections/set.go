@@ -1,5 +1,5 @@
 // Package elections gathers what package policy needs to know about each virtual router of this node, and keeps its
-// decisions. It has no rules of its own.
+// decisions. It has no rules of its own. docs/decisions/moves.md explains those of the policy.
 package elections
 
 import (

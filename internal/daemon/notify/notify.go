@@ -2,7 +2,7 @@
 // both. Each subject has a queue that delivers one event at a time. Only the latest waiting event is kept, and the last
 // state is always delivered.
 //
-// Callers never wait for a hook.
+// Callers never wait for a hook. docs/decisions/verdict.md explains which verdicts are sent.
 package notify
 
 import (

@@ -8,6 +8,8 @@
 //
 // The policy never delays the takeover from a master that is silent or resigns. Package vrrp does that by itself, and
 // also runs the timers that a Decision sets.
+//
+// docs/decisions/moves.md has the case behind each rule, and the origin of its time.
 package policy
 
 import (
@@ -56,10 +58,10 @@ type ElectionParams struct {
 }
 
 // Apply writes the parameters into the configuration of a router.
-func (s ElectionParams) Apply(r *vrrp.RouterConfig) {
-	r.Priority = s.Priority
-	r.Ineligible = s.Ineligible
-	r.SetPreemption(s.Preemption)
+func (p ElectionParams) Apply(r *vrrp.RouterConfig) {
+	r.Priority = p.Priority
+	r.Ineligible = p.Ineligible
+	r.SetPreemption(p.Preemption)
 }
 
 // Replaces reports whether the node replaces the master without a further event, now or later.
@@ -104,7 +106,7 @@ func Decide(s Situation) Decision {
 	}
 
 	d.Params = ElectionParams{Priority: s.priority(), Ineligible: s.ineligible()}
-	if !asks {
+	if !asks { // a preemption by the speaker would let the units run on both nodes
 		d.Params.Preemption = s.preemption()
 	}
 	return d

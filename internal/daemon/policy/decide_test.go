@@ -175,7 +175,7 @@ func TestDecide(t *testing.T) {
 }
 
 // The speaker has to be right before the director hears of the next advert.
-func TestStandingHoldsForTheNextAdvert(t *testing.T) {
+func TestParamsHoldForTheNextAdvert(t *testing.T) {
 	usual := vrrp.Preemption{Preempt: true, PreemptDelay: delay, LastResort: true}
 	ceded, stalled := usual, usual
 	ceded.ReclaimBelow = 100
@@ -197,7 +197,7 @@ func TestStandingHoldsForTheNextAdvert(t *testing.T) {
 	}
 }
 
-func TestStandingOfANode(t *testing.T) {
+func TestParamsOfANode(t *testing.T) {
 	stopsUnits := func(why vrrp.Reason) change {
 		return func(s *Situation) {
 			s.Node = Node{State: vrrp.Master, Priority: 150, Ineligible: why, StopsUnits: true}

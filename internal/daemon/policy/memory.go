@@ -28,7 +28,8 @@ type Memory struct {
 	// StalledAt is when this node last came back from a stall. DelayWaived is true while it may return at once from it.
 	StalledAt   time.Time `json:"stalled_at,omitzero"`
 	DelayWaived bool      `json:"waived,omitempty"`
-	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it. A result of the tracker ends it.
+	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it, and a result of the tracker
+	// clears it.
 	GaveWayAt time.Time `json:"gave_way_at,omitzero"`
 }
 

@@ -74,9 +74,9 @@ func (s *Situation) againstThisMaster() rule {
 		return never(NoMaster)
 	case s.priority() <= s.Master.Priority:
 		return never(NotHigher)
-	case s.Master.Priority == vrrp.LastResort && s.relievesLastResort():
+	case s.Master.Priority == vrrp.LastResort && s.relievesLastResort(): // any delay would prolong an outage
 		return atOnce(LastResort)
-	case s.Order == HandedOver && s.Master.Priority >= s.reclaimBelow():
+	case s.Order == HandedOver && s.Master.Priority >= s.reclaimBelow(): // a preemption would undo the failover
 		return never(Ceded)
 	case s.priority() == vrrp.OwnerPriority:
 		return atOnce(Owner)
@@ -89,7 +89,7 @@ func (s *Situation) againstLowerMaster() rule {
 	switch {
 	case s.Order == TakeBack, s.Order == GiveBack: // without preemption, a master would hold out for three intervals
 		return atOnce(Ordered)
-	case s.Settings.Incomplete:
+	case s.Settings.Incomplete: // it would take the address without some of its services
 		return never(Incomplete)
 	case !s.Settings.Preempt:
 		return never(NoPreemption)
@@ -111,7 +111,8 @@ func (s *Situation) isWorse() bool {
 	return s.comparison().Loss != "" && (s.Master.Report != nil || s.Memory.WasWorse)
 }
 
-// comparison returns what counts against this backup. Beside a failing master, that is nothing.
+// comparison returns what counts against this backup. Beside a failing master, that is nothing: otherwise a small
+// lack here would keep the address on a dead proxy.
 func (s *Situation) comparison() Comparison {
 	if s.masterFails() {
 		return Comparison{}

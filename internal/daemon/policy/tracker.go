@@ -80,11 +80,11 @@ func (m Tracker) watchForPeak(o Observation) Tracker {
 	switch {
 	case timedOut && o.Master && m.TimedOutAt.IsZero():
 		m.TimedOutAt = o.Now
-	case timedOut, rising:
+	case timedOut, rising: // the server may still recover by itself
 	case v.Status == healthcheck.Up && !m.TimedOutAt.IsZero():
 		m.BusyAt = m.TimedOutAt
 		m.TimedOutAt = time.Time{}
-	default:
+	default: // a refusal or a reset shows a restart, so the timeouts were a hang and no peak
 		m.TimedOutAt = time.Time{}
 	}
 

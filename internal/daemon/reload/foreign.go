@@ -85,7 +85,8 @@ func (r *Reloader) installFiles(files []config.Text) error {
 	return err
 }
 
-// install does the work of Install. Only the holder of the turn calls it.
+// install writes the configuration that another node has sent to the files of this one. The caller has taken the
+// turn, so no reload runs at the same time.
 func (r *Reloader) install(installed func(Installed)) {
 	s := r.State()
 	if s.From == "" {

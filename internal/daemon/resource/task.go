@@ -135,8 +135,8 @@ func (t *task) Doubt(now time.Time) {
 	}
 }
 
-// Retake is Doubt, but always begins with Apply. It is for a thing that another node has probably taken, because a
-// Check may get an outdated answer.
+// Retake makes the task acquire its resource again, because another node has probably taken it. Unlike Doubt, it does
+// not check first: a cloud may still answer that the address is here.
 func (t *task) Retake(now time.Time) {
 	t.Doubt(now)
 	if t.goal == Here {
