@@ -43,18 +43,21 @@ func (a *agenda) set(now time.Time, targets map[Target]Schedule) {
 		}
 	}
 
-	for _, t := range slices.SortedFunc(maps.Keys(targets), compareTargets) {
-		schedule := targets[t]
-		e, known := a.entries[t]
-		switch {
-		case !known:
-			e = &entry{target: t, schedule: schedule}
-			a.entries[t] = e
-			a.begin(now, e)
-		case e.schedule != schedule:
-			e.schedule = schedule
-			a.resume(now, e)
+	var changed []Target
+	for t, schedule := range targets {
+		if e, known := a.entries[t]; !known || e.schedule != schedule {
+			changed = append(changed, t)
 		}
+	}
+	slices.SortFunc(changed, compareTargets)
+	for _, t := range changed {
+		e, known := a.entries[t]
+		if !known {
+			e = &entry{target: t}
+			a.entries[t] = e
+		}
+		e.schedule = targets[t]
+		a.resume(now, e)
 	}
 }
 
@@ -78,7 +81,7 @@ func (a *agenda) begin(now time.Time, e *entry) {
 	a.schedule(e, due)
 }
 
-// resume continues an entry with a changed schedule.
+// resume continues an entry with a changed schedule, or begins it if nothing was sent yet.
 func (a *agenda) resume(now time.Time, e *entry) {
 	p := &e.progress
 	started := !p.sent.IsZero()

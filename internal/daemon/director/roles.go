@@ -44,6 +44,17 @@ func (r *roles) advance(now time.Time) {
 	}
 }
 
+// advanceClaimed is like advance, for the routers whose addresses another host has claimed. The master of a thousand
+// routers sends thousands of announcements, so each of them must cost little.
+func (r *roles) advanceClaimed(claimed map[string]bool, now time.Time) {
+	for name := range claimed {
+		r.change(name, desired.RoleEvent{}, now)
+	}
+	for _, removed := range r.removed { // the index no longer has their addresses
+		r.change(removed.Router.Name, desired.RoleEvent{}, now)
+	}
+}
+
 // change applies an event to the role of a router.
 func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	v := r.router(name)

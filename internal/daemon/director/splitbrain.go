@@ -62,13 +62,18 @@ func findClaimants(ctx context.Context, host apply.Host, q splitbrain.Query) spl
 // the first one.
 func (d *Director) handleClaims(first arp.Claim) {
 	now := time.Now()
+	claimed := make(map[string]bool) // by router
 	handleBatch(first, d.listeners.claims.received, func(c arp.Claim) {
 		// Only an announcement counts. A reply redirects a single neighbour, and the others still send to this node.
 		if c.Announced {
 			d.roles.claims[c.Address] = status.Claim{MAC: c.MAC.String(), At: now}
 		}
-		d.splitBrain.Suspect(d.index.Holders[c.Address], now)
+		holders := d.index.Holders[c.Address]
+		d.splitBrain.Suspect(holders, now)
+		for _, name := range holders {
+			claimed[name] = true
+		}
 	})
 	d.early.recordClaim(now)
-	d.roles.advance(now)
+	d.roles.advanceClaimed(claimed, now)
 }

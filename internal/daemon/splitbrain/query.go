@@ -85,8 +85,13 @@ type Answer struct {
 // Suspect schedules a query for each of these routers, because another host has claimed one of their addresses.
 func (d *Detector) Suspect(routers []string, now time.Time) {
 	for _, name := range routers {
-		if r := d.mutableOthers()[name]; r != nil {
-			r.suspect(now)
+		r := d.others[name]
+		if r == nil {
+			continue
+		}
+		r.suspect(now)
+		if d.soonest != nil { // a query can only become earlier, so the other routers need no new look
+			*d.soonest = timex.Earlier(*d.soonest, r.next())
 		}
 	}
 }
