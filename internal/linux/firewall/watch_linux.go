@@ -2,7 +2,6 @@ package firewall
 
 import (
 	"context"
-	"os"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -40,7 +39,7 @@ func WatchAbsence(ctx context.Context, poll <-chan struct{}, absent func()) {
 			}
 		case <-poll:
 			legacy, err := legacyTables()
-			justLoaded := !loaded && hasNftablesModule()
+			justLoaded := !loaded && netif.NftablesLoaded()
 			if err != nil || len(legacy) > 0 || justLoaded {
 				return
 			}
@@ -52,10 +51,4 @@ func WatchAbsence(ctx context.Context, poll <-chan struct{}, absent func()) {
 func mayExist() bool {
 	t, err := ReadTables()
 	return err != nil || len(t.NFT) > 0 || len(t.Legacy) > 0
-}
-
-// hasNftablesModule is much cheaper than netif.NftablesLoaded, but misses nftables that is built into the kernel.
-func hasNftablesModule() bool {
-	_, err := os.Stat("/sys/module/nf_tables")
-	return err == nil
 }

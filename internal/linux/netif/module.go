@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"sync/atomic"
 )
 
 // ModuleState is whether the kernel has a module.
@@ -30,6 +31,36 @@ func Module(name string) (ModuleState, error) {
 		return "", fmt.Errorf("looking for kernel module %s: %w", name, err)
 	}
 	return state, nil
+}
+
+// polledModule is a module that is looked for every few seconds. It reads the kernel's lists on the disk only once,
+// because they have thousands of lines.
+type polledModule struct {
+	name string
+	// unloaded is its state while it is not loaded. It is nil until that has been seen.
+	unloaded atomic.Pointer[ModuleState]
+}
+
+// mayBeLoaded reports whether the module is loaded or built in, or whether that is unknown.
+func (m *polledModule) mayBeLoaded(root fs.FS) bool {
+	if _, err := fs.Stat(root, "sys/module/"+m.name); err == nil {
+		return true
+	}
+	if m.unloaded.Load() == nil {
+		state, err := findModule(root, m.name)
+		if err != nil || state == ModuleLoaded {
+			return true
+		}
+		m.unloaded.Store(&state)
+	}
+	if state := *m.unloaded.Load(); state == ModuleBuiltIn || state == ModuleUnknown {
+		return true
+	}
+	if _, err := fs.Stat(root, "sys/module"); err == nil {
+		return false
+	}
+	loaded, _ := listed(root, "proc/modules", m.name) // a container may lack /sys
+	return loaded
 }
 
 func findModule(root fs.FS, name string) (ModuleState, error) {

@@ -55,3 +55,29 @@ func TestFindModule(t *testing.T) {
 		})
 	}
 }
+
+func TestPolledModuleReadsTheListsOnce(t *testing.T) {
+	for other, proof := range map[string]string{
+		"sys/module/other/refcnt": "sys/module/nf_tables/refcnt",
+		"proc/modules":            "proc/modules",
+	} {
+		const list = "lib/modules/6.1.0/modules.dep"
+		host := fstest.MapFS{
+			"proc/sys/kernel/osrelease": {Data: []byte("6.1.0\n")},
+			list:                        {Data: []byte("kernel/net/netfilter/nf_tables.ko:\n")},
+			other:                       {},
+		}
+		m := polledModule{name: "nf_tables"}
+		if m.mayBeLoaded(host) {
+			t.Error("a module that is only on the disk counts as loaded")
+		}
+		delete(host, list) // a second reading would make the state unknown
+		if m.mayBeLoaded(host) {
+			t.Error("the list was read again")
+		}
+		host[proof] = &fstest.MapFile{Data: []byte("nf_tables 1 0\n")}
+		if !m.mayBeLoaded(host) {
+			t.Errorf("the module is loaded according to %s, but does not count", proof)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/netip"
+	"os"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -71,11 +72,9 @@ func (t ruleTable[T]) load(ctx context.Context) (Rules[T], error) {
 }
 
 // NftablesLoaded reports whether the kernel may have rules. If it has none, any request would load the module.
-func NftablesLoaded() bool {
-	state, err := Module("nf_tables")
-	notLoaded := state == ModuleAvailable || state == ModuleAbsent
-	return err != nil || !notLoaded
-}
+func NftablesLoaded() bool { return nftablesModule.mayBeLoaded(os.DirFS("/")) }
+
+var nftablesModule = polledModule{name: "nf_tables"}
 
 // decode decodes a rule. It returns false unless encoding the result gives the same expressions again.
 func (t ruleTable[T]) decode(exprs []expr.Any) (T, bool) {
