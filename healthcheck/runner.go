@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -37,7 +38,8 @@ type Runner struct {
 	connect  *connector                             // owned by the loop; nil until it is needed
 	digests  func(Digest)                           // nil unless Digest was called
 	review   func(time.Time, Target, Result) Result // nil unless Review was called
-	flushed  time.Time                              // when the last digest was sent; owned by the loop
+	newTimer func() alarm.Timer
+	flushed  time.Time // when the last digest was sent; owned by the loop
 
 	results chan report
 	queries chan func(*scheduler)
@@ -76,6 +78,7 @@ func NewRunner(sink func(Verdict), log *slog.Logger) *Runner {
 		prepare:  checkers.prepare,
 		isLight:  connectorCanCheck,
 		local:    map[string]bool{"file": true},
+		newTimer: alarm.Runtime,
 		results:  make(chan report, 64),
 		queries:  make(chan func(*scheduler)),
 		wake:     make(chan struct{}, 1),
@@ -113,6 +116,10 @@ func (r *Runner) Digest(fn func(Digest)) { r.digests = fn }
 // Review makes the Runner pass each failure to fn, and record the result of fn in its place. So the caller can make a
 // failure inconclusive if it knows of a cause on this host. Call it before Run, whose loop calls fn. It must not block.
 func (r *Runner) Review(fn func(now time.Time, t Target, failure Result) Result) { r.review = fn }
+
+// UseKernelTimer makes the Runner wait with a timer of the kernel, which needs less CPU time than one of the Go
+// runtime. It does not follow the fake time of package synctest. Call it before Run.
+func (r *Runner) UseKernelTimer() { r.newTimer = alarm.Kernel }
 
 // Set replaces the set of targets. It never blocks, and may be called at any time, even before Run:
 //
@@ -188,7 +195,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer func() { r.connect.close() }()
 	stopped := make(chan struct{})
 	defer close(stopped)
-	timer := time.NewTimer(time.Hour)
+	timer := r.newTimer()
 	defer timer.Stop()
 
 	for {
@@ -208,9 +215,7 @@ func (r *Runner) Run(ctx context.Context) error {
 
 		next, scheduled := r.flushDigest(sched, time.Now())
 		if scheduled {
-			timer.Reset(time.Until(next))
-		} else {
-			timer.Stop()
+			timer.Set(next)
 		}
 		select {
 		case <-ctx.Done():
@@ -226,7 +231,7 @@ func (r *Runner) Run(ctx context.Context) error {
 			fn(sched)
 		case <-r.connect.ready():
 			r.connect.woken()
-		case <-timer.C:
+		case <-timer.C():
 		}
 	}
 }
