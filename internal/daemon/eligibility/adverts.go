@@ -13,7 +13,9 @@ func (in *Inputs) HearAdverts(routers []vrrp.RouterStatus, age time.Duration) {
 	in.AdvertSenders = make(map[string]netip.Addr)
 	in.Advertised = make(map[string][]netip.Addr)
 	in.Incompatible = make(map[string]*vrrp.Incompatible)
+	in.Sources = make(map[string]netip.Addr)
 	for _, r := range routers {
+		in.Sources[r.Name] = r.Source
 		in.Incompatible[r.Name] = r.Incompatible
 		h := r.Heard
 		if h == nil || h.Priority == 0 { // a master resigns with priority 0

@@ -32,6 +32,9 @@ type Facts struct {
 	Routers []Router
 	// WithPanic lists the services whose failed servers may still answer clients.
 	WithPanic []string
+	// Unreached lists the services whose real servers do not answer this node at the virtual address. Backups do not
+	// report that to other nodes.
+	Unreached []string
 	// Fallbacks has the services that have lost their quorum on this node, and still send their clients somewhere.
 	Fallbacks map[string]desired.Fallback
 }
@@ -81,6 +84,10 @@ type Router struct {
 	LostInterface, LostBetween string
 	// Isolated is set if a second master is heard only through the gateway.
 	Isolated bool
+	// HearsSecondMaster is set if this node is master, and receives the adverts of a second one.
+	HearsSecondMaster bool
+	// NetworkRemedy is what to do if the network loses the adverts. It is set only if there are two masters.
+	NetworkRemedy string
 	// Incompatible is set if this node drops the adverts of another one.
 	Incompatible *vrrp.Incompatible
 	// Unverified is set if the master has no evidence that clients are served.

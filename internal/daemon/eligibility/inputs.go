@@ -46,13 +46,15 @@ type Inputs struct {
 	// Keyed, Unconfirmed and CopyKey are those of Facts.
 	Keyed, Unconfirmed bool
 	CopyKey            string
-	// AdvertSenders maps each router to the sender of its recent adverts. HearAdverts sets it, and the next two fields.
+	// AdvertSenders maps each router to the sender of its recent adverts. HearAdverts sets it, and the next three fields.
 	AdvertSenders map[string]netip.Addr
 	// Advertised maps each router to the addresses in these adverts, if they differ from the addresses that the router
 	// has on this node.
 	Advertised map[string][]netip.Addr
 	// Incompatible maps each router to the sender whose adverts it drops.
 	Incompatible map[string]*vrrp.Incompatible
+	// Sources maps each router to the address from which this node sends its adverts.
+	Sources map[string]netip.Addr
 	// nodes are the directors that the configuration names. If it names none, the flag unnamed is set, and the list
 	// contains this node and the directors that were heard. The method Facts computes both fields once, not for each of
 	// a thousand routers.
@@ -117,6 +119,11 @@ func (in *Inputs) Facts() Facts {
 	for i := range in.Config.Services {
 		if s := &in.Config.Services[i]; s.Pool.Panic > 0 {
 			f.WithPanic = append(f.WithPanic, s.Name)
+		}
+	}
+	for listen, s := range config.Listeners(in.Config.Services) {
+		if in.Pools[desired.ServiceKey(*s, listen)].State == api.PoolUnreached {
+			f.Unreached = append(f.Unreached, s.Name)
 		}
 	}
 	if len(unserved) > 0 {
@@ -238,6 +245,11 @@ func (in *Inputs) routerFacts(block config.VRRP) Router {
 	masterUnlisted := master != "" && out.indexOf(master) < 0
 	if masterUnlisted {
 		out.Members = append(out.Members, Member{Node: master, Master: true, Stranger: stranger}) // not a configured director
+	}
+
+	if out.hasTwoMasters() {
+		out.HearsSecondMaster = in.OtherMasters[name].Evidence == ByAdverts
+		out.NetworkRemedy = in.lostAdverts(block).Remedy()
 	}
 
 	in.compareAddresses(block, out.Members)

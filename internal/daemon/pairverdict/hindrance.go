@@ -138,7 +138,7 @@ func phraseOf(h hindrance.Hindrance) string {
 	return h.String()
 }
 
-// Objection describes a hindrance in words that follow "lvs2 cannot take it now:".
+// Objection describes a hindrance in words that follow "lvs2 cannot take over:".
 func Objection(h hindrance.Hindrance) string {
 	if predicate := predicateOf(h); predicate != "" {
 		return "it " + predicate

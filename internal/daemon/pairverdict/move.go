@@ -18,7 +18,7 @@ func (f facts) moveOr(r eligibility.Router, repair string) string {
 // known.
 func (f facts) move(r eligibility.Router) string {
 	master, served := r.Master()
-	if !served {
+	if !served || f.unreached(r) {
 		return ""
 	}
 	for _, other := range r.Members {
@@ -38,6 +38,12 @@ func (f facts) move(r eligibility.Router) string {
 		}
 	}
 	return ""
+}
+
+// unreached reports whether the real servers of a router's service do not answer at the virtual address. The cause is
+// usually on these servers, so a move would not help.
+func (f facts) unreached(r eligibility.Router) bool {
+	return slices.ContainsFunc(f.Unreached, func(name string) bool { return slices.Contains(r.Services, name) })
 }
 
 // servesBetter reports whether a node has something that the master lacks, and lacks nothing else.

@@ -50,6 +50,11 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	if got.Text != want || !strings.HasPrefix(got.Remedy, remedy) {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
 	}
+	known.Peers[0].Interface = "eth0"
+	known.Sources = map[string]netip.Addr{"edge": director.Prev()}
+	if got := Judge(known.Facts()).Remedy; !strings.Contains(got, `peers = ["192.0.2.1", "192.0.2.2"]`) {
+		t.Errorf("the remedy lacks the addresses of the nodes: %s", got)
+	}
 	delete(known.OtherMasters, "edge")
 	if got := Judge(known.Facts()); got.State == api.PairTwoMasters {
 		t.Errorf("without a peer: %s", got.Text)

@@ -13,22 +13,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+const acceptVRRP = "accept VRRP in that firewall; haldir status on its node prints the command"
+
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
 func (f facts) remedy(state api.PairState, r eligibility.Router) string {
-	compareFirst := "" // a step that precedes some remedies
-	differs := func(n eligibility.Node) bool { return n.OtherConfig && f.heardLately(n) }
-	if state == api.PairTwoMasters && slices.ContainsFunc(f.Nodes, differs) {
-		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
-	}
 	misnamed := slices.IndexFunc(r.Members, func(member eligibility.Member) bool {
 		return member.NoAdverts && len(member.Interfaces) > 0
 	})
-	firewallMatters := state == api.PairTwoMasters || state == api.PairDiffers
-	master, _ := r.Master()
 	switch {
-	case state == api.PairTwoMasters && master.Stranger:
-		return fmt.Sprintf("stop VRRP on %s, or give it or this pair another router_id; "+
-			"hmac keeps other hosts out of the election", master.Node)
+	case state == api.PairTwoMasters:
+		return f.twoMastersRemedy(r)
 	case state == api.PairCutOff && misnamed >= 0:
 		const here = true // only this node can be known to be cut off
 		step, _ := repairOf(r, r.Members[misnamed], here)
@@ -38,30 +32,10 @@ func (f facts) remedy(state api.PairState, r eligibility.Router) string {
 	case state == api.PairNotRedundant && r.LostInterface != "" && f.readyBackup(r) != "":
 		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
 			"if the master has lost that network, run haldir failover there", r.LostInterface)
-	case state == api.PairTwoMasters && r.ConflictServer != "":
-		return fmt.Sprintf("run haldir realserver apply on %s, "+
-			"which keeps the address there but stops its answers to ARP", r.ConflictServer)
-	case state == api.PairTwoMasters && r.ConflictMAC != "":
-		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, "+
-			"or choose a different one for this pair", r.Address)
-	case state == api.PairTwoMasters && r.Isolated:
-		return "the nodes reach each other only through the gateway: " +
-			"check the switches between them, for example for port isolation"
-	case state == api.PairTwoMasters && f.CopyKey != "":
-		return f.CopyKey
 	case state == api.PairCutOff:
 		return "check the cable and the network of this node; the status of the other node shows whether it serves"
-	case firewallMatters && f.droppingFirewalls() != "":
-		return compareFirst + "accept VRRP in that firewall; haldir status on its node prints the command"
-	case state == api.PairTwoMasters && f.crashedHolder(r) != "":
-		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; "+
-			"if haldir runs there, run haldir doctor on both nodes", f.crashedHolder(r))
-	case state == api.PairTwoMasters && f.strayHolder(r) != "":
-		return fmt.Sprintf("if this lasts, the address was probably added by hand on %s; "+
-			"haldir status there shows how to remove it", f.strayHolder(r))
-	case state == api.PairTwoMasters:
-		return compareFirst + "run haldir doctor on both nodes: it finds what drops VRRP adverts " +
-			"(IP protocol 112), and other hosts with the address"
+	case state == api.PairDiffers && f.droppingFirewalls() != "":
+		return acceptVRRP
 	case state == api.PairDiffers && f.Keyed && f.Unconfirmed:
 		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
 	case state == api.PairDiffers && f.Keyed:
@@ -157,7 +131,7 @@ func downOnBackups(r eligibility.Router) string {
 		return !member.Master && member.Lack.Is(hindrance.ServerDown)
 	})
 	names := slicesx.Map(down, func(member eligibility.Member) string { return member.Node })
-	return phrase.IfSet("; a server is down on %s too", list(names))
+	return phrase.IfSet("; a tracked program is down on %s too", list(names))
 }
 
 // outageOf returns the master of a router if nothing but an outage keeps it from serving, and otherwise the zero value.
@@ -192,7 +166,7 @@ func (f facts) poolRemedy() string {
 			return member.Master && f.Hindrances(r, member).Has(hindrance.Pools)
 		})
 		ready := f.readyBackup(r)
-		if found && ready != "" {
+		if found && ready != "" && !f.unreached(r) {
 			return fmt.Sprintf("%s reaches them: run haldir failover on %s", ready, master.Node)
 		}
 	}
@@ -203,30 +177,6 @@ func (f facts) poolRemedy() string {
 		}
 	}
 	return repair
-}
-
-// crashedHolder returns the node whose haldir has probably died without removing the addresses of a router, or an empty
-// string.
-func (f facts) crashedHolder(r eligibility.Router) string {
-	for _, member := range r.Members {
-		n, known := f.Node(member.Node)
-		if member.AnswersARPOnly && known && f.Silent(n) {
-			return member.Node
-		}
-	}
-	return ""
-}
-
-// strayHolder returns the node whose host answers for the addresses of a router, although it reports that it is not
-// master. It is empty if there is none.
-func (f facts) strayHolder(r eligibility.Router) string {
-	for _, member := range r.Members {
-		n, known := f.Node(member.Node)
-		if member.AnswersARPOnly && known && !f.Silent(n) {
-			return member.Node
-		}
-	}
-	return ""
 }
 
 // lacksNothing reports whether the host of a node has all that it needs to serve a router, including the addresses.

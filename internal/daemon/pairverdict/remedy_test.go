@@ -1,15 +1,23 @@
 package pairverdict
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
-func TestRemedyIsTheFastestStep(t *testing.T) {
+// fault is a change of healthyFacts.
+type fault struct {
+	change func(*eligibility.Facts)
+	want   string // begins the remedy
+}
+
+func faults() map[string]fault {
 	silenceBackup := func(f *eligibility.Facts) { f.Nodes[1].LastMessage = now.Add(-time.Minute) }
 	barMaster := func(f *eligibility.Facts) {
 		for i := range f.Routers {
@@ -17,10 +25,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			f.Routers[i].Members[0].Ineligible = ineligibleByTracker("tcp 127.0.0.1:80 is down")
 		}
 	}
-	tests := map[string]struct {
-		change func(*eligibility.Facts)
-		want   string // begins the remedy
-	}{
+	return map[string]fault{
 		"healthy": {
 			change: func(*eligibility.Facts) {},
 			want:   "",
@@ -180,7 +185,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		},
 		"two masters": {
 			change: func(f *eligibility.Facts) { f.Routers[0].Members[1].Master = true },
-			want:   "run haldir doctor",
+			want:   "the network probably drops multicast",
 		},
 		"two masters with different keys": {
 			change: func(f *eligibility.Facts) {
@@ -194,6 +199,30 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 				f.Nodes[0].Unserved = []string{"web"}
 			},
 			want: "lvs2 reaches them: run haldir failover on lvs1",
+		},
+		"no answer at the virtual address": {
+			change: func(f *eligibility.Facts) {
+				f.Nodes[0].Unserved = []string{"web"}
+				f.Unreached = []string{"web"}
+			},
+			want: "repair the real servers",
+		},
+		"real server that answers ARP": {
+			change: func(f *eligibility.Facts) { f.Routers[0].ConflictServer = "192.0.2.11" },
+			want:   "run haldir doctor on real server 192.0.2.11",
+		},
+		"second master that was never heard": {
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1] = eligibility.Member{Node: "the host 02:00:00:00:00:07", Master: true}
+			},
+			want: "if that host is a node of this pair, the network probably drops multicast",
+		},
+		"second master whose adverts arrive": {
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Members[1].Master = true
+				f.Routers[0].HearsSecondMaster = true
+			},
+			want: "adverts are lost in only one direction",
 		},
 		"too few on both": {
 			change: func(f *eligibility.Facts) {
@@ -222,25 +251,25 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
 			},
-			want: "start the server for port 80 on lvs1",
+			want: "start the program for port 80 on lvs1",
 		},
 		"wrong answers": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("http [::1]:8080/health")
 			},
-			want: "start or repair the server for port 8080 on lvs1",
+			want: "start or repair the program for port 8080 on lvs1",
 		},
 		"named check": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("the shop")
 			},
-			want: "start or repair the server that the shop checks on lvs1",
+			want: "start or repair the program that the shop checks on lvs1",
 		},
 		"two servers down": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80", "process haproxy")
 			},
-			want: "start the server for port 80 and haproxy on lvs1",
+			want: "start the program for port 80 and haproxy on lvs1",
 		},
 		"this node lacks ipvs": {
 			change: func(f *eligibility.Facts) {
@@ -254,7 +283,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 				f.Nodes[1].OtherConfig = true
 			},
 			want: "compare the configuration files of the nodes, such as their router_id; " +
-				"if two masters remain, run haldir doctor",
+				"if two masters remain, the network probably drops multicast",
 		},
 		"no master, one silent": {
 			change: func(f *eligibility.Facts) {
@@ -293,13 +322,36 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			want: "run haldir maintenance off on lvs2",
 		},
 	}
-	for name, test := range tests {
+}
+
+func TestRemedyIsTheFastestStep(t *testing.T) {
+	for name, test := range faults() {
 		f := healthyFacts()
+		f.Routers[0].NetworkRemedy = doctor.LostAdverts{}.Remedy()
 		test.change(&f)
 		v := Judge(f)
 		unwanted := test.want == "" && v.Remedy != ""
 		if unwanted || !strings.HasPrefix(v.Remedy, test.want) {
 			t.Errorf("%s: %s Remedy: %q, want %q", name, v.Text, v.Remedy, test.want)
+		}
+	}
+}
+
+// Both haldir status and haldir doctor print the remedy, so it may send the operator to them only on another host.
+func TestNoRemedyLeadsBackToItself(t *testing.T) {
+	referral := regexp.MustCompile(`(?:run|see) haldir (?:status|doctor)( on lvs2| on real server)?`)
+	for first, one := range faults() {
+		for second, other := range faults() {
+			f := healthyFacts()
+			f.Routers[0].NetworkRemedy = doctor.LostAdverts{}.Remedy()
+			one.change(&f)
+			other.change(&f)
+			remedy := Judge(f).Remedy
+			for _, match := range referral.FindAllStringSubmatch(remedy, -1) {
+				if otherHost := match[1]; otherHost == "" {
+					t.Errorf("%s and %s: %s", first, second, remedy)
+				}
+			}
 		}
 	}
 }

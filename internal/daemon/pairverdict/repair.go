@@ -71,9 +71,9 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 			servers = append(servers, t.Subject)
 			continue
 		case t.Check != nil && t.Check.Port != 0:
-			servers = append(servers, fmt.Sprintf("the server for port %d", t.Check.Port))
+			servers = append(servers, fmt.Sprintf("the program for port %d", t.Check.Port))
 		default:
-			servers = append(servers, "the server that "+name+" checks")
+			servers = append(servers, "the program that "+name+" checks")
 		}
 		if t.Check == nil || t.Check.Type != "tcp" {
 			verb = "start or repair " // the server might be running, but give wrong answers

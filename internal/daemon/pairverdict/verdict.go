@@ -1,5 +1,7 @@
 // Package pairverdict states whether clients are served, by which node, and whether another node could
 // take over now. It is a pure function of what is known about each node.
+//
+// docs/decisions/verdict.md has the reasons for the rules.
 package pairverdict
 
 import (

@@ -1,0 +1,86 @@
+package pairverdict
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+)
+
+// twoMastersRemedy returns the first step if more than one host has the addresses of a router.
+func (f facts) twoMastersRemedy(r eligibility.Router) string {
+	master, _ := r.Master()
+	switch {
+	case master.Stranger:
+		return fmt.Sprintf("stop VRRP on %s, or give it or this pair another router_id; "+
+			"hmac keeps other hosts out of the election", master.Node)
+	case r.ConflictServer != "":
+		return fmt.Sprintf("run haldir doctor on real server %s, which shows how to hide the address from ARP",
+			r.ConflictServer)
+	case r.ConflictMAC != "":
+		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, "+
+			"or choose a different one for this pair", r.Address)
+	case r.Isolated:
+		return "the nodes reach each other only through the gateway: if a ping between them works, " +
+			r.NetworkRemedy + "; if it fails, check the switches between them, for example for port isolation"
+	case f.CopyKey != "":
+		return f.CopyKey
+	case f.droppingFirewalls() != "":
+		return f.compareFirst(r) + acceptVRRP
+	case f.crashedHolder(r) != "":
+		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; if haldir runs there, %s",
+			f.crashedHolder(r), r.NetworkRemedy)
+	case f.strayHolder(r) != "":
+		return fmt.Sprintf("if this lasts, the address was probably added by hand on %s; "+
+			"haldir status there shows how to remove it", f.strayHolder(r))
+	case f.hasUnknownMaster(r):
+		return fmt.Sprintf("%sif that host is a node of this pair, %s; if it is not, choose an address other than %s",
+			f.compareFirst(r), r.NetworkRemedy, r.Address)
+	}
+	return f.compareFirst(r) + r.NetworkRemedy
+}
+
+// compareFirst returns the beginning of a remedy if the settings of the nodes may be the cause, or an empty string.
+func (f facts) compareFirst(r eligibility.Router) string {
+	differs := func(n eligibility.Node) bool { return n.OtherConfig && f.heardLately(n) }
+	switch {
+	case r.Incompatible != nil || slices.ContainsFunc(f.Nodes, differs):
+		return "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
+	case r.HearsSecondMaster && f.droppingFirewalls() == "":
+		return "adverts are lost in only one direction, so check the firewall and the VRRP settings " +
+			"of the other master; if two masters remain, "
+	}
+	return ""
+}
+
+// hasUnknownMaster reports whether a master is known only by its address. It may be a node that was never heard.
+func (f facts) hasUnknownMaster(r eligibility.Router) bool {
+	return slices.ContainsFunc(r.Members, func(member eligibility.Member) bool {
+		_, known := f.Node(member.Node)
+		return member.Master && !known
+	})
+}
+
+// crashedHolder returns the node whose haldir has probably died without removing the addresses of a router, or an empty
+// string.
+func (f facts) crashedHolder(r eligibility.Router) string {
+	for _, member := range r.Members {
+		n, known := f.Node(member.Node)
+		if member.AnswersARPOnly && known && f.Silent(n) {
+			return member.Node
+		}
+	}
+	return ""
+}
+
+// strayHolder returns the node whose host answers for the addresses of a router, although it reports that it is not
+// master. It is empty if there is none.
+func (f facts) strayHolder(r eligibility.Router) string {
+	for _, member := range r.Members {
+		n, known := f.Node(member.Node)
+		if member.AnswersARPOnly && known && !f.Silent(n) {
+			return member.Node
+		}
+	}
+	return ""
+}
