@@ -106,6 +106,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 
 	var inspector clientwatch.Inspector
 	ownFirewall := preflight.Firewall{OriginalSysctl: host.OriginalSysctl}
+	statusLine := systemd.StatusLine{Socket: os.Getenv("NOTIFY_SOCKET")}
 	process := director.New(director.Options{
 		Path:            d.Config.Path,
 		Load:            loadFiles,
@@ -139,6 +140,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		Listen:          api.Listen,
 		Ready:           ready,
 		Reloading:       func() { NotifySystemd(log, sd.SdNotifyReloading) },
+		ShowVerdict:     statusLine.Show,
 		Release:         d.Release,
 		Log:             log,
 	})

@@ -103,11 +103,12 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 			"run haldir reload first"
 		return result, nil
 	}
+	older := d.NextIsOlder(ctx)
 	lingers, err := b.hostLingers(ctx)
 	if err != nil {
 		return result, err
 	}
-	if lingers && d.NextIsOlder(ctx) {
+	if lingers && older {
 		result.Refused = "an address lingers, and an older version could leave its rules and routes behind " +
 			"(remedy: wait until haldir status shows no linger or relay, then run haldir upgrade)"
 		return result, nil
@@ -117,7 +118,12 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 	if _, err := d.speakerState(ctx, speakerTimeout); err != nil {
 		return result, err
 	}
-	requestUpgrade := func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }
+	requestUpgrade := func() error {
+		if older {
+			d.ShowVerdict("") // that version may never replace it
+		}
+		return d.Supervisor.Send(supervisor.KindUpgrade, "", nil)
+	}
 	if err := d.doUnlessStopping(ctx, requestUpgrade); err != nil {
 		return result, err
 	}

@@ -64,6 +64,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	b.viewHost(kernel, &v, paths)
 	v.Applied = d.host.applier.Outcome()
 	v.Ours = d.host.applier.Owned()
+	v.Events, _ = d.journal.After(0, time.Time{})
 	v.JournalProblem, v.EventsLost = d.journal.Trouble()
 	fetching.Wait()
 

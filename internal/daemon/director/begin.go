@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -145,7 +146,7 @@ func describeStart(replacement bool) string {
 	case replacement:
 		return "director process restarted after its death"
 	}
-	return "started"
+	return status.NodeStarted
 }
 
 // awaitStates waits for the states of the speaker and the checker. If the speaker is already configured,

@@ -109,8 +109,11 @@ type Options struct {
 	NextIsOlder func(context.Context) bool
 	// Ready is called after the start and after each reload. Reloading is called before each reload.
 	Ready, Reloading func()
-	Release          string // the version of the binary, for the status
-	Log              *slog.Logger
+	// ShowVerdict passes the verdict to the service manager, or removes it if the text is empty. It must not wait,
+	// because the loop calls it.
+	ShowVerdict func(text string)
+	Release     string // the version of the binary, for the status
+	Log         *slog.Logger
 }
 
 // flushTimeout is how long the journal and the state files may take to be written at the end.
@@ -251,6 +254,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 		d.goroutines.Go(func() { d.watchFirewall(background) })
 		d.receive(ctx, orphaned, reload)
 		err = d.loop(ended)
+		d.ShowVerdict("") // systemd would show it even after the stop
 	}
 
 	d.hooks.close(d.index.Config, d.stop.begun)

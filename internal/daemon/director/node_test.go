@@ -48,6 +48,8 @@ type testNode struct {
 	needsDelay   time.Duration                               // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 
+	verdict atomic.Value // the string that systemd would show
+
 	t          testing.TB
 	host       *applytest.Host
 	peers      peermsg.Link       // nil is none
@@ -278,9 +280,11 @@ func (n *testNode) startDirector() {
 		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
 			return fmt.Sprint("open ", paths), nil
 		},
-		Ready:     func() {},
-		Reloading: func() {},
-		Log:       cmp.Or(n.log, discardLog()),
+		Ready:       func() {},
+		Reloading:   func() {},
+		ShowVerdict: func(text string) { n.verdict.Store(text) },
+		NextIsOlder: func(context.Context) bool { return false },
+		Log:         cmp.Or(n.log, discardLog()),
 	})
 	if n.peers != nil {
 		n.director.Peers = mortalPeers{n.peers, dead}

@@ -60,8 +60,10 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncEarly(v)
 	d.syncChecker()
 	d.syncPeers(v)
+	if periodic {
+		d.judge(v)
+	}
 	if periodic && !v.Stopping {
-		d.judgePair(v)
 		d.offerRoles(v)
 		d.listeners.socket.restore() // another program may have emptied the run directory
 	}

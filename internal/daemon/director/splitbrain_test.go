@@ -67,7 +67,7 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 			if second.Evidence != "arp" || second.With != "02:00:00:00:00:99" {
 				t.Errorf("split brain %+v, want it by arp", second)
 			}
-			if !mentions(problems, "split brain: 02:00:00:00:00:99 is also master") {
+			if !mentions(problems, "split brain: 02:00:00:00:00:99 also answers for") {
 				t.Errorf("problems %q", problems)
 			}
 		}

@@ -73,11 +73,11 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		if r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
 			t.Errorf("ineligible %q, tracker %+v", r.Ineligible, r.Trackers[0])
 		}
-		wantProblem(`virtual router "edge": interface eth1 is down: not eligible`, true)
+		wantProblem(`virtual router "edge": interface eth1 is down, so this node cannot be master`, true)
 		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		one.sendVerdict(scripted.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
-		wantProblem(`virtual router "edge": interface eth1 is down: not eligible`, false)
+		wantProblem(`virtual router "edge": interface eth1 is down, so this node cannot be master`, false)
 		wantProblem(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, false)
 	})
 }

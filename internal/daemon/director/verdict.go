@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/daemon/verdictwatch"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -14,9 +15,24 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
+// judge passes on the verdict that suits this node.
+func (d *Director) judge(v nodeview.View) {
+	switch {
+	case v.Stopping:
+		d.ShowVerdict("Stopping.")
+	case len(v.Config.VRRP) > 0:
+		d.judgePair(v)
+	case len(v.Config.Anycast) > 0:
+		d.ShowVerdict(status.JudgeAnycast(d.eligibilityInputs(v)).Text)
+	default:
+		d.ShowVerdict("")
+	}
+}
+
+// judgePair passes the verdict on the pair to systemd and the log, and a lasting change also to the journal and the
+// hooks.
 func (d *Director) judgePair(v nodeview.View) {
-	if d.Peers == nil || len(v.Config.VRRP) == 0 {
+	if d.Peers == nil {
 		return
 	}
 	if !d.peerTable.verdict.Due(v, d.host.generation, d.peerTable.Published()) {
@@ -25,6 +41,7 @@ func (d *Director) judgePair(v nodeview.View) {
 	pair := d.eligibilityInputs(v)
 	facts := pair.Facts()
 	present := pairverdict.Judge(facts)
+	d.ShowVerdict(present.Text)
 	change, changed := d.peerTable.verdict.Record(v, present, pairverdict.Parts(facts, present))
 	d.files.verdict.Set(d.peerTable.saved(v))
 	if !changed {

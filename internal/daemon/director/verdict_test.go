@@ -188,3 +188,42 @@ func TestAPlannedReturnIsNoFailure(t *testing.T) {
 		}
 	})
 }
+
+func TestSystemdShowsTheVerdict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, _ := startWithChat(t)
+		wantShown := func(want string) {
+			t.Helper()
+			settle(5 * time.Second)
+			if got := one.node.verdict.Load(); got != want {
+				t.Errorf("systemd shows %q, want %q", got, want)
+			}
+		}
+		wantShown("OK: lvs1 serves, lvs2 can take over.")
+		one.upgrade()
+		two.setMaintenance(true)
+		wantShown("Not redundant: lvs1 serves, but lvs2 is in maintenance.")
+	})
+}
+
+func TestBothNodesShowTheLastFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, _ := startWithChat(t)
+		inTurn((*machine).failover, (*machine).failback, (*machine).upgrade)(one)
+		settle(5 * time.Second)
+		if one.status().LastFailure != nil || two.status().LastFailure != nil {
+			t.Error("a planned step counts as a failure")
+		}
+		one.serverDead.Store(true)
+		settle(15 * time.Second)
+		for _, m := range []*machine{one, two} {
+			s := m.status()
+			if s.LastFailure == nil || !strings.HasPrefix(s.LastFailure.Text, "lvs2 took over, because on lvs1, ") {
+				t.Errorf("%s shows %+v", s.Node, s.LastFailure)
+			}
+			if len(s.Problems) != 1 {
+				t.Errorf("%s has the problems %q, want only the verdict", s.Node, s.Problems)
+			}
+		}
+	})
+}

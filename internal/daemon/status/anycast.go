@@ -30,7 +30,7 @@ func (v *View) addAnycast(s *api.Status) {
 			Text:     judged.Text,
 			Lines:    judged.Lines,
 			Remedy:   judged.Remedy,
-			Evidence: v.evidence(judged, eligibility.Facts{}),
+			Evidence: v.withLimit(v.evidence(judged, eligibility.Facts{})),
 			Served:   judged.Served,
 			By:       append([]string{}, judged.By...), // never null in JSON
 			Nodes:    []string{s.Node},
@@ -44,6 +44,18 @@ func (v *View) addAnycast(s *api.Status) {
 			s.Pair.Lines = append(s.Pair.Lines, o.Line())
 		}
 	}
+}
+
+// JudgeAnycast returns the verdict of a node that has only [[anycast]] blocks. Unlike the status, it does not compare
+// their addresses with those in the kernel.
+func JudgeAnycast(in eligibility.Inputs) pairverdict.Verdict {
+	v := View{Inputs: in}
+	offers := slicesx.Map(in.Config.Anycast, func(block config.Anycast) pairverdict.Offer {
+		o := v.offer(api.AnycastStatus{Name: block.Name})
+		o.Addresses = slicesx.Map(block.Addresses, netip.Addr.String)
+		return o
+	})
+	return pairverdict.JudgeOffers(offers)
 }
 
 func (v *View) anycast(block config.Anycast) api.AnycastStatus {

@@ -202,7 +202,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			addf("%s does not share overrides: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
-			addf("%s finds %s %s, here it is %s", d.Node, j.Target, j.Theirs, j.Ours)
+			addf("the check %s is %s on %s, but %s here", j.Target, j.Theirs, d.Node, j.Ours)
 		}
 		for _, o := range d.Orders {
 			overrideProblem(addf, d, o)

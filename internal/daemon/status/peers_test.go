@@ -153,7 +153,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			spoil: func(_ *View, p *peermsg.Peer) {
 				p.NotUp = []peermsg.NotUp{{ID: configtest.Web1, Status: "down", Reason: "timeout"}}
 			},
-			want: "lvs2 finds " + configtest.Web1 + " down, here it is up",
+			want: configtest.Web1 + " is down on lvs2, but up here",
 		},
 		"unknown there": {
 			spoil: func(_ *View, p *peermsg.Peer) {
@@ -162,7 +162,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		},
 		"down here alone": {
 			spoil: func(v *View, _ *peermsg.Peer) { v.Health[configtest.Web1] = down },
-			want:  "lvs2 finds " + configtest.Web1 + " up, here it is down",
+			want:  configtest.Web1 + " is up on lvs2, but down here",
 		},
 		"down here, it did not tell all": {
 			spoil: func(v *View, p *peermsg.Peer) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -201,10 +206,10 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	if r.Problem != "" {
 		addf("virtual router %q: %s", r.Name, r.Problem)
 	}
-	if moves := v.Unplanned[r.Name]; moves.Flapping(v.Now) {
+	if r.Flapping {
 		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s "+
 			"(remedy: haldir events shows each cause; a longer preempt_delay or preempt = false damps the moves)",
-			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), moves.Cause)
+			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), v.Unplanned[r.Name].Cause)
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
@@ -225,17 +230,8 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		addf("virtual router %q: %s", r.Name, what)
 	}
 	if second := r.SplitBrain; second != nil {
-		other := v.OtherMasters[r.Name]
-		who := second.With
-		if other.Server.IsValid() {
-			who += " (real server " + other.Server.String() + ")"
-		}
-		what := fmt.Sprintf("split brain: %s is also master", who)
-		if v.IsForeign(other) {
-			what = fmt.Sprintf("the host %s has the virtual address too", who)
-		}
-		addf("virtual router %q: %s, according to %s (since %s)",
-			r.Name, what, second.Evidence, second.Since.Format(time.DateTime))
+		what := v.describeSecondMaster(v.OtherMasters[r.Name])
+		addf("virtual router %q: %s (since %s)", r.Name, what, second.Since.Format(time.DateTime))
 	}
 
 	holds := vrrpstate.Holds(r.State)
@@ -246,6 +242,21 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	}
 	v.addressProblems(addf, r)
 	v.conflictProblems(addf, r)
+}
+
+// describeSecondMaster returns what this node has seen of a second master.
+func (v *View) describeSecondMaster(other eligibility.OtherMaster) string {
+	who := other.With + phrase.IfSet(" (real server %s)", other.Server)
+	address := cmp.Or(AddressText(other.Address), "the virtual address")
+	switch {
+	case v.IsForeign(other):
+		return fmt.Sprintf("the host %s also answers for %s", who, address)
+	case other.Evidence == eligibility.ByARP:
+		return fmt.Sprintf("split brain: %s also answers for %s", who, address)
+	case other.Evidence == eligibility.ByBeacons:
+		return fmt.Sprintf("split brain: %s is also master, and is heard only through the gateway", who)
+	}
+	return fmt.Sprintf("split brain: %s is also master, and its adverts arrive here", who)
 }
 
 // heardLately reports whether the sender of an advert does not count as silent yet.
@@ -263,16 +274,27 @@ func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
 		case a.Present == nil: // the addresses could not be read
 		case holds && !*a.Present:
 			addf("virtual router %q is %s, but %s is not on %s", r.Name, r.State, a.Address, a.Interface)
-		case !holds && *a.Present && moving: // a backup has the address on purpose
-		case !holds && *a.Present && r.State != vrrpstate.Unknown:
-			remedy := ""
-			if !a.Ours {
-				remedy = fmt.Sprintf(" (remedy: it was added by hand or by another program, and draws clients away; "+
-					"run ip address del %s dev %s)", a.Address, a.Interface)
+		case holds, r.State == vrrpstate.Unknown:
+		case moving: // a backup has the address on purpose
+		case a.Ours:
+			addf("virtual router %q is %s, but %s is on %s", r.Name, r.State, a.Address, a.Interface)
+		case !*a.Present && r.Moved != nil: // the cloud decides where clients go, and may have added its own copy
+		default:
+			for _, stray := range v.foreignCopies(a) {
+				addf("virtual router %q is %s, but %s is on %s "+
+					"(remedy: it was added by hand or by another program, and draws clients away: %s)",
+					r.Name, r.State, stray.Prefix, stray.Interface, netif.HowToRemove(stray.Address, v.Addresses.Value))
 			}
-			addf("virtual router %q is %s, but %s is on %s%s", r.Name, r.State, a.Address, a.Interface, remedy)
 		}
 	}
+}
+
+// foreignCopies returns the copies of a virtual address that others have put on its interface, with any prefix length.
+func (v *View) foreignCopies(a api.AddressStatus) []netif.PresentAddress {
+	configured, _ := netip.ParsePrefix(a.Address) // View.address has formatted it
+	return slicesx.Filter(v.Addresses.Value, func(p netif.PresentAddress) bool {
+		return !p.Ours && p.Interface == a.Interface && p.Prefix.Addr() == configured.Addr()
+	})
 }
 
 // conflictProblems adds the other hosts and programs that compete for the addresses of a router.

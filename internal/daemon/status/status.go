@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
@@ -75,6 +76,7 @@ type View struct {
 	Ignored        []string            // problems with senders whose messages do not count
 	Partners       []api.Partnership   // empty without a pair key
 	Different      map[string][]string // how the configurations of partners differ, by node
+	Events         []journal.Event     // the oldest first
 	JournalProblem string
 	EventsLost     uint64
 
@@ -114,6 +116,7 @@ func (v *View) Status() api.Status {
 			Until:      OptionalTime(v.UndoneAt),
 			RolledBack: OptionalTime(v.RolledBack),
 		},
+		LastFailure: v.lastFailure(),
 		Maintenance: v.Maintenance,
 		Problems:    []string{},
 		EventsLost:  v.EventsLost,
@@ -210,6 +213,7 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		State:     vrrpstate.Unknown,
 
 		UnplannedMoves: v.Unplanned[r.Name].Count,
+		Flapping:       v.Unplanned[r.Name].Flapping(v.Now),
 	}
 	sameName := func(s vrrp.RouterStatus) bool { return s.Name == r.Name }
 	if live, found := slicesx.Find(v.Speaker.Value.Routers, sameName); found {

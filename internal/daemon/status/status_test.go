@@ -267,7 +267,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 				v.Speaker.Value.Routers[0].State = vrrp.Backup
 				v.Addresses.Value[0].Ours = false
 			},
-			want: "by hand or by another program, and draws clients away; run ip address del 192.0.2.100/24 dev eth0)",
+			want: "by hand or by another program, and draws clients away: choose a different virtual address",
 		},
 		"service missing": {
 			spoil: func(v *View) { v.Table.Value = nil },
@@ -407,3 +407,19 @@ func TestUnreadableValuesAreUnknown(t *testing.T) {
 }
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+func TestLeftoverAddressIsShownWithItsOwnPrefix(t *testing.T) {
+	// On lo, the address is that of a real server on the same machine.
+	for ifname, shown := range map[string]bool{"eth0": true, "lo": false} {
+		v := healthyView()
+		v.Speaker.Value.Routers[0].State = vrrp.Backup
+		v.Addresses.Value = []netif.PresentAddress{
+			{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
+			{Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix("192.0.2.100/32")}},
+		}
+		problems := strings.Join(v.Status().Problems, "\n")
+		if strings.Contains(problems, "ip address del 192.0.2.100/32") != shown {
+			t.Errorf("on %s: %q", ifname, problems)
+		}
+	}
+}

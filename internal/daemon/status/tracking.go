@@ -105,13 +105,14 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 			switch {
 			case t.Follows && !t.Stale: // it is normal not to be the leader
 			case t.Effect == effectOut && !t.Follows:
-				addf("%s is %s: not eligible", what, trackerState(t))
+				addf("%s is %s, so this node cannot be master", what, trackerState(t))
 			case t.Effect == effectLast && t.NeverUp:
 				addf("%s was never up here (%s): "+
-					"is it configured correctly? This node serves only if no better one can",
+					"is it configured correctly? This node serves only if no other node can",
 					what, result(t))
+			case t.Effect == effectLast && v.verdictNames(s.Pair, r.Name, t.Name):
 			case t.Effect == effectLast:
-				addf("%s is down: this node serves only if no better one can", what)
+				addf("%s is down: this node serves only if no other node can", what)
 			case t.State == api.HealthDown && v.onlyPrefers(r.Name, t.Name) && !t.Stale:
 			case t.State == api.HealthDown && !t.Follows:
 				addf("%s is down (priority %d instead of %d)", what, r.Priority, r.BasePriority)
@@ -136,6 +137,14 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 		notifyProblem(addf, fmt.Sprintf("sync group %q", g.Name), g.Notified)
 	}
 	alarmProblem(addf, v.Tracking.Reports)
+}
+
+// verdictNames reports whether the verdict or its remedy already reports that a tracked server of this node is down.
+func (v *View) verdictNames(pair api.PairStatus, router, tracker string) bool {
+	aboutFailures := pair.State == api.PairNotRedundant || pair.State == api.PairNotServed
+	otherCause := v.Maintenance != nil || v.Lacking[config.Block(router)].Exists()
+	isServer := v.Priorities[router].DownServers.Subjects.Has(tracker)
+	return aboutFailures && !otherCause && isServer
 }
 
 // describePatience explains the longer timeout of one of a router's trackers, with a remedy.

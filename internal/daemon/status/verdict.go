@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -40,11 +41,44 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		Text:     judged.Text,
 		Lines:    judged.Lines,
 		Remedy:   remedy,
-		Evidence: v.evidence(judged, facts),
+		Evidence: v.withLimit(v.evidence(judged, facts)),
 		Served:   judged.Served,
 		By:       append([]string{}, judged.By...), // never null in JSON
 		Nodes:    slicesx.Map(facts.Nodes, func(n eligibility.Node) string { return n.Name }),
 	}
+}
+
+// withLimit adds a sentence to the evidence if that of a block is only an open port.
+func (v *View) withLimit(evidence string) string {
+	if evidence == "" {
+		return ""
+	}
+	anycast := slicesx.Map(v.Config.Anycast, config.Anycast.Block)
+	for _, block := range slices.Concat(v.Config.VRRP, anycast) {
+		port := portWithoutRequest(v.Config.Trackers(block))
+		if port == 0 || !v.Clients[block.Name].Serves() {
+			continue
+		}
+		ofBlock := func(s config.Service) bool { return s.VRRP == block.Name }
+		if !slices.ContainsFunc(v.Config.Services, ofBlock) {
+			return fmt.Sprintf("%s No request was sent to port %d, so a program that hangs would pass.", evidence, port)
+		}
+	}
+	return evidence
+}
+
+// portWithoutRequest returns the first port to which a tracker only connects. It is zero if there is none, or if
+// another tracker may send a request.
+func portWithoutRequest(trackers []config.Tracker) (port uint16) {
+	for _, t := range trackers {
+		switch {
+		case t.Kind == config.TrackCheck && t.OnlyFindsServer():
+			port = cmp.Or(port, t.Check.Port)
+		case t.Kind == config.TrackCheck, t.Kind == config.TrackScript:
+			return 0
+		}
+	}
+	return port
 }
 
 // verdictSince returns when a state began, or zero if the director has not found it yet.
