@@ -71,6 +71,14 @@ const (
 
 var connectionFaults = []fault{
 	{
+		name:  "NAT on a host with containers",
+		host:  master,
+		mode:  "nat",
+		make:  installed(firewalls.Docker),
+		want:  []string{"firewall-service"},
+		title: "the firewall drops replies of 192.0.2.11:80 (service web)",
+	},
+	{
 		name: "DR behind firewalld",
 		host: untrackedDirector,
 		mode: "dr",

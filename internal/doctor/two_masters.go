@@ -42,9 +42,8 @@ func (e *examination) lostAdverts(router config.VRRP) LostAdverts {
 	default:
 		nodes = []string{"ONE NODE", "THE OTHER NODE"}
 	}
-	own := []netip.Addr{
-		e.ownAddress(block.Interface, netip.IPv4Unspecified()),
-		e.ownAddress(block.Interface, netip.MustParseAddr("fe80::")),
-	}
+	vip4, _ := slicesx.Find(block.VIPs(), netip.Addr.Is4)
+	linkLocal := netip.MustParseAddr("fe80::")
+	own := []netip.Addr{e.ownAddress(block.Interface, vip4), e.ownAddress(block.Interface, linkLocal)}
 	return LostAdverts{Block: block, Nodes: nodes, Known: map[string][]netip.Addr{e.Config.Node: own}}
 }

@@ -22,7 +22,7 @@ import (
 type survey struct {
 	ifname string
 	vips   []netip.Addr
-	// nodes are the own addresses of this host and of its peers. A host that answers for one of them is a node, or
+	// nodes are the permanent addresses of this host and of its peers. A host that answers for one of them is a node, or
 	// answers for every address, as the network of some clouds does.
 	nodes []netip.Addr
 
