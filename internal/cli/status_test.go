@@ -48,6 +48,7 @@ func TestStatusForMonitoring(t *testing.T) {
 	const served, notServed = true, false
 	const ok, warning, critical, unknown = 0, 1, 2, 3 // the exit statuses of monitoring plugins
 	troubled := pair("ok", served)
+	troubled.Pair.Lines = []string{"OK: lvs1 serves."}
 	troubled.Problems = []string{"something"}
 	tests := []struct {
 		status api.Status
@@ -55,7 +56,7 @@ func TestStatusForMonitoring(t *testing.T) {
 		stdout string
 	}{
 		{pair("ok", served), ok, "the verdict\n"},
-		{troubled, warning, "the verdict\nProblem: something\n"},
+		{troubled, warning, "Warning: lvs1 serves. But see the problem below.\nProblem: something\n"},
 		{pair("unknown", served), warning, "the verdict\n"},
 		{pair("two masters", served), warning, "the verdict\n"},
 		{pair("not served", notServed), critical, "the verdict\n"},
