@@ -3,6 +3,7 @@ package pairverdict
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
@@ -146,5 +147,9 @@ func Objection(h hindrance.Hindrance) string {
 	if h.IsLack() {
 		return phraseOf(h) + " there"
 	}
-	return phraseOf(h)
+	text := phraseOf(h)
+	for _, tracker := range h.Subjects.All() { // messages keep the terse form, which older versions parse
+		text = strings.Replace(text, tracker+" down", tracker+" is down", 1)
+	}
+	return text
 }

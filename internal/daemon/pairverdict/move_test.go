@@ -51,3 +51,10 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 		}
 	}
 }
+
+func TestObjectionIsASentence(t *testing.T) {
+	h := hindrance.Of(hindrance.LastResort, "process nginx").Described("process nginx down")
+	if got, want := Objection(h), "process nginx is down"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
