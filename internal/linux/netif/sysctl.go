@@ -44,6 +44,10 @@ func WriteSysctl(path, value string) error {
 		return fmt.Errorf("writing sysctl %q: %w", path, err)
 	}
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if errors.Is(err, syscall.EROFS) {
+		return fmt.Errorf("writing sysctl %s: /proc/sys is mounted read-only, as in an unprivileged container "+
+			"(remedy: set %v on the host): %w", path, Sysctl{Path: path, Value: value}, syscall.EROFS)
+	}
 	if err != nil {
 		return fmt.Errorf("writing sysctl %s: %w", path, explainSysctl(err))
 	}
@@ -70,9 +74,6 @@ func explainSysctl(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("this kernel or interface does not have it: %w", err)
-	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("/proc/sys is mounted read-only, as in an unprivileged container "+
-			"(remedy: set it on the host): %w", err)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w (%w)", err, errPrivilege)
 	}

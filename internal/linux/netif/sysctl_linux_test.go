@@ -197,6 +197,9 @@ func TestReadOnlyProcSysIsReported(t *testing.T) {
 	if !errors.Is(err, syscall.EROFS) || !strings.Contains(err.Error(), "/proc/sys is mounted read-only") {
 		t.Errorf("error %v, want one about a read-only file system", err)
 	}
+	if want := "set net/ipv4/conf/lo/arp_ignore = 1 on the host"; err != nil && !strings.Contains(err.Error(), want) {
+		t.Errorf("error %v, want the remedy %q", err, want)
+	}
 	if value, err := ReadSysctl("net/ipv4/conf/lo/arp_ignore"); err != nil || value != "0" {
 		t.Errorf("arp_ignore = %q, %v, want 0", value, err)
 	}
