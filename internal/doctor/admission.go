@@ -34,6 +34,9 @@ func (e *examination) admissionOf(r request) admission {
 		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
 	case traced && o.dropped():
 		return doubt(fmt.Sprintf("the firewall accepts port %d only for certain addresses", r.to.Port()))
+	case traced && o.packetTrace.TranslatedTo.IsValid():
+		return doubt(fmt.Sprintf("the test of the firewall does not cover a published port, and NAT passes port %d on to %v",
+			r.to.Port(), o.packetTrace.TranslatedTo))
 	case e.Segment != nil && e.Segment.Untraced != "":
 		return doubt("the firewall cannot be tested: " + e.Segment.Untraced)
 	}

@@ -31,3 +31,22 @@ func TestOneClientCountsOnlyAtAPlainTrackedPortBesideAWebsite(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAPortThatLeavesTheHostCountsAsPublished(t *testing.T) {
+	testenv.HostOnly(t)
+	tests := map[string]string{
+		"dnat ip to 192.0.2.77": "does not cover a published port, and NAT passes port 80 on to 192.0.2.77",
+		"redirect":              "a server listened on 192.0.2.100:80",
+	}
+	for action, want := range tests {
+		t.Run(action, func(t *testing.T) {
+			t.Parallel()
+			w := master(t, "dr")
+			proxy("", "0.0.0.0:80")(w)
+			w.nft("table inet nat { chain c { type nat hook prerouting priority -100; tcp dport 80 " + action + "; }; }")
+			if got := w.inspect().ClientPorts; len(got) != 1 || !strings.Contains(got[0].What, want) {
+				t.Errorf("got %+v, want %q", got, want)
+			}
+		})
+	}
+}

@@ -62,6 +62,8 @@ type Trace struct {
 	In, Out            int
 	Network, Transport []byte // the first bytes of the headers
 	Steps              []Step
+	// TranslatedTo is the address that destination NAT has given the packet; zero if it has kept its destination.
+	TranslatedTo netip.Addr
 }
 
 // Step is a rule that matched, or the policy at the end of a chain.
@@ -136,9 +138,19 @@ func (t Trace) Ends() (protocol uint8, source, destination netip.Addr) {
 // event is a message of the kernel about one step.
 type event struct {
 	id uint32 // identifies the packet; later packets can reuse the ID
-	// Only the first event at each hook has the interfaces and headers.
+	// Only the first event in each base chain has the interfaces and headers.
 	packet Trace
 	step   Step
+}
+
+// add adds the next event of the packet.
+func (t *Trace) add(e event) {
+	t.Steps = append(t.Steps, e.step)
+	_, _, original := t.Ends()
+	_, _, current := e.packet.Ends()
+	if current.IsValid() && current != original {
+		t.TranslatedTo = current
+	}
 }
 
 // assemble joins the events of each packet. A packet begins in one of our first chains.
@@ -160,7 +172,7 @@ func assemble(events []event) []Trace {
 			traces = append(traces, e.packet)
 		}
 		if i, known := current[e.id]; known {
-			traces[i].Steps = append(traces[i].Steps, e.step)
+			traces[i].add(e)
 		}
 		inFirstChain[e.id] = first
 	}
