@@ -2,12 +2,15 @@ package director
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -67,8 +70,21 @@ func (b backend) Failover(ctx context.Context, request api.FailoverRequest) (api
 		failover = b.Procedures.ShutDown
 	}
 	result, err := failover(ctx, request)
+	explainNoLinger(result.Handovers, b.d.Host.TryLinger)
 	result.Lingers = b.countedLingers(ctx)
 	return result, err
+}
+
+// explainNoLinger replaces the reason why a linger has not begun, if this node can never linger. Its state machine may
+// not know that, because the successor sets its rules first.
+func explainNoLinger(handovers []api.Handover, try func() error) {
+	try = sync.OnceValue(try)
+	for i := range handovers {
+		c := &handovers[i].Connections
+		if c.NoLinger != "" && errors.Is(try(), relay.ErrForbidden) {
+			c.NoLinger = relay.ErrForbidden.Error()
+		}
+	}
 }
 
 // Failback implements api.Backend.

@@ -5,8 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -35,4 +37,15 @@ func TestMasterWithAFailedTrackerAsksForNoRelayAtOnce(t *testing.T) {
 			t.Errorf("the faulty master reports %q, want %q", got, peermsg.LingerReady)
 		}
 	})
+}
+
+func TestHandoverNamesAContainerThatCannotLinger(t *testing.T) {
+	const other = "another reason"
+	for refusal, want := range map[error]string{nil: other, relay.ErrForbidden: relay.ErrForbidden.Error()} {
+		handovers := []api.Handover{{Connections: api.HandedConnections{NoLinger: other}}, {Router: "without a linger"}}
+		explainNoLinger(handovers, func() error { return refusal })
+		if handovers[0].Connections.NoLinger != want || handovers[1].Connections.NoLinger != "" {
+			t.Errorf("got %+v, want %q for only the first", handovers, want)
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // The keys that keep connections.
@@ -91,6 +92,7 @@ func CutElsewhere(v nodeview.View, router config.VRRP) api.HandedConnections {
 
 // whyNoLinger returns why the linger of a router has not begun. It is empty if it has, or if there is none.
 func (s State) whyNoLinger(v nodeview.View, router *config.VRRP, covered coverage) string {
+	differs := func(p peermsg.Peer) bool { return p.ConfigDigest != v.Config.Digest() }
 	switch {
 	case router.Linger == 0 || covered != nothing:
 		return ""
@@ -100,8 +102,10 @@ func (s State) whyNoLinger(v nodeview.View, router *config.VRRP, covered coverag
 		return "the kernel has refused the rules"
 	case len(v.Alive()) == 0:
 		return "the successor sends no messages, and only haldir relays"
+	case slices.ContainsFunc(v.Alive(), differs):
+		return "the successor does not relay, and its configuration differs; it needs the key linger too"
 	}
-	return "the successor does not relay; it needs the key linger too"
+	return "the successor does not relay (remedy: run haldir check --director there)"
 }
 
 // canLinger reports whether a local route can stand in for an address.

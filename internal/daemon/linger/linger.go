@@ -5,6 +5,8 @@
 // Each node acts only while the messages of the other one confirm its part. So both return to their usual state if the
 // other node dies, fails to set its rules, or runs a program without this feature. Only a preemption waits for a
 // message; see policy.MessageTimeout.
+//
+// docs/decisions/linger.md has the reasons for the rules and their times.
 package linger
 
 import (

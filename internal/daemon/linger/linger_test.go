@@ -305,3 +305,15 @@ func TestConnectionsStayUntilAnotherNodeHasTheAddress(t *testing.T) {
 	p.old.become(desired.EndedRole(vrrp.ReasonShutdown, p.now))
 	p.old.want("at a stop", "reset")
 }
+
+func TestOnlyADifferentFileIsBlamedForAMissingRelay(t *testing.T) {
+	p := newPair(t, longest, 0)
+	p.handOver()
+	v := p.old.view
+	for digest, want := range map[string]string{v.Config.Digest(): "check --director", "different": "the key linger"} {
+		v.Peers[0].ConfigDigest = digest
+		if got := p.old.Cut(v, &v.Routers[0], Open{}).NoLinger; !strings.Contains(got, want) {
+			t.Errorf("with the digest %q: %q, want %q", digest, got, want)
+		}
+	}
+}

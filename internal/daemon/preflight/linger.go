@@ -8,10 +8,12 @@ import (
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 )
 
 // LacksLinger returns an error if a virtual router of this node has a linger, and the function try shows that the
-// kernel does not support that. Without the privilege to try, it returns a warning instead.
+// kernel does not support that. Without the privilege to try, it returns a warning instead. It also only warns in a
+// container that cannot linger, which must still start after an update of its host.
 func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Diagnostics) {
 	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool {
 		runsHere := v.Priority != 0
@@ -32,6 +34,9 @@ func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Di
 	}
 	if len(cfg.Files) > 0 {
 		found.File = cfg.Files[0]
+	}
+	if errors.Is(err, relay.ErrForbidden) {
+		return nil, config.Diagnostics{found}
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		found.Message = "cannot tell whether this kernel supports a linger: " + found.Message

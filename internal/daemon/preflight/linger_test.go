@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
@@ -20,6 +21,7 @@ func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 		{linger: time.Second},
 		{linger: time.Second, refusal: lack, errs: 1},
 		{linger: time.Second, refusal: fs.ErrPermission, warnings: 1},
+		{linger: time.Second, refusal: relay.ErrForbidden, warnings: 1},
 	}
 	for _, c := range tests {
 		cfg := configtest.Pair("lvs1")

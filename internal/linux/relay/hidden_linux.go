@@ -14,14 +14,30 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// requestPolicy is what becomes of an ARP request that has a hidden address as its sender.
+type requestPolicy uint8
+
+const (
+	// probeRequests makes it a probe (RFC 5227), which gets an answer, and from which neighbours learn nothing.
+	probeRequests requestPolicy = iota
+	// dropRequests changes no packet; see ErrForbidden. The host then reaches only the neighbours that it knows, which is
+	// enough to send resets, but not to linger.
+	dropRequests
+)
+
 // Hide replaces the hidden addresses in one transaction, and reports whether that changed anything.
 func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 	want, err = spareRealServer(want)
 	if err != nil {
 		return false, err
 	}
-	arp, inet := hiddenTables(want)
+	arp, inet := hiddenTables(want, probeRequests)
 	changed, err = syncTables(ctx, arp, inet)
+	receives := slices.ContainsFunc(want, func(h Hidden) bool { return h.In != "" })
+	if !receives && isForbidden(err) {
+		arp, inet = hiddenTables(want, dropRequests)
+		changed, err = syncTables(ctx, arp, inet)
+	}
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables tables %s: %w", HiddenTable, explain(err))
 	}
@@ -55,12 +71,12 @@ func spareRealServer(all []Hidden) ([]Hidden, error) {
 }
 
 // hiddenTables returns the tables for some hidden addresses.
-func hiddenTables(all []Hidden) (arp, inet nft.Table) {
+func hiddenTables(all []Hidden, requests requestPolicy) (arp, inet nft.Table) {
 	arp = nft.Table{Family: nftables.TableFamilyARP, Name: HiddenTable}
 	inet = nft.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}
 	for _, h := range all {
 		if h.Address.Is4() {
-			arp.Chains = append(arp.Chains, h.silenceChain())
+			arp.Chains = append(arp.Chains, h.silenceChain(requests))
 		}
 		if len(h.Services) > 0 {
 			inet.Chains = append(inet.Chains, h.dropChain())
@@ -74,10 +90,8 @@ func hiddenTables(all []Hidden) (arp, inet nft.Table) {
 	return arp, inet
 }
 
-// silenceChain drops the kernel's ARP replies for an address. A request that has the address as its sender becomes a
-// probe (RFC 5227), from which neighbours learn nothing. The request is not dropped, because the host needs the answer
-// to reach the client.
-func (h Hidden) silenceChain() nft.Chain {
+// silenceChain drops the kernel's ARP replies for an address.
+func (h Hidden) silenceChain(requests requestPolicy) nft.Chain {
 	const (
 		arpOutput = 1 // NF_ARP_OUT
 		header    = expr.PayloadBaseNetworkHeader
@@ -94,15 +108,16 @@ func (h Hidden) silenceChain() nft.Chain {
 	fromAddress := slices.Concat(ipv4OverEthernet, hasSender)
 	isRequest := nft.MatchBytes(header, opcodeAt, be16(request))
 	clearSender := store(header, senderAt, make([]byte, 4))
+	var rules []nft.Rule
+	if requests == probeRequests {
+		rules = append(rules, slices.Concat(fromAddress, isRequest, clearSender))
+	}
 	return nft.Chain{
 		Name:     chainName(h.Address),
 		Type:     nftables.ChainTypeFilter,
 		Hook:     arpOutput,
 		Priority: *nftables.ChainPriorityFilter,
-		Rules: []nft.Rule{
-			slices.Concat(fromAddress, isRequest, clearSender),
-			slices.Concat(fromAddress, verdict(expr.VerdictDrop)),
-		},
+		Rules:    append(rules, slices.Concat(fromAddress, verdict(expr.VerdictDrop))),
 	}
 }
 

@@ -2,8 +2,10 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/fnv"
+	"io/fs"
 	"net/netip"
 	"slices"
 
@@ -28,24 +30,37 @@ func syncTables(ctx context.Context, tables ...nft.Table) (changed bool, err err
 	return nft.Sync(ctx, tables...)
 }
 
+// example is the address in rules that are only tried.
+var example = netip.AddrFrom4([4]byte{192, 0, 2, 1})
+
 // Try returns an error if this kernel lacks something that a linger needs. It changes nothing.
 func Try() error {
 	if _, err := tcpconn.List(nil); err != nil {
 		return err
 	}
-	example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
 	services := Ports{{Protocol: tcp, From: 1, To: 2}}
 	relay, err := newRelayChain(Relay{Address: example, In: "lo", Out: "lo", Services: services})
 	if err != nil {
 		return err
 	}
 	relays := relayTable([]relayChain{relay}, relayChain.allRules)
-	arp, inet := hiddenTables([]Hidden{{Address: example, Services: services, In: "lo"}})
+	arp, inet := hiddenTables([]Hidden{{Address: example, Services: services, In: "lo"}}, probeRequests)
 	return explain(nft.Try(relays, arp, inet))
 }
 
-// explain adds the cause if the kernel lacks a feature.
+// isForbidden reports whether an error of nftables has the cause of ErrForbidden.
+func isForbidden(err error) bool {
+	if !errors.Is(err, fs.ErrPermission) {
+		return false
+	}
+	return nft.Try(hiddenTables([]Hidden{{Address: example}}, dropRequests)) == nil
+}
+
+// explain adds the cause if the kernel lacks or forbids a feature.
 func explain(err error) error {
+	if isForbidden(err) {
+		return ErrForbidden
+	}
 	if !nft.LacksFeature(err) {
 		return err
 	}
