@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/tls"
-	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -38,8 +37,6 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 			adapt := strings.NewReplacer(
 				test.nodes[0]+" ", "lvs1 ",
 				test.nodes[1]+" ", "lvs2 ",
-				"/etc/kubernetes/pki/ca.crt", filepath.Join(lan.dir, "ca.crt"),
-				`"kubernetes"`, `"example.com"`,
 			)
 			file := adapt.Replace(string(text))
 			fail := test.serve(lan, "lvs1")
@@ -220,9 +217,7 @@ func (lan *network) runHAProxy(node, config string) func() {
 // apiServer answers GET /readyz as kube-apiserver does, which accepts no plain HTTP.
 func (lan *network) apiServer(node string) func() {
 	server := lan.server(node, 6443, "/readyz")
-	server.StartTLS() // its certificate is for example.com
-	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	lan.write("ca.crt", string(certificate))
+	server.StartTLS()
 	return server.Close
 }
 
