@@ -3,6 +3,7 @@
 # make test-all   every test, on four kernels, and the linters
 # make acceptance every recipe of the manual through every event, with real clients
 # make test-machines  the production page on whole, emulated machines
+# make test-containers  the recipe for containers, with Docker and Podman
 # make            build bin/haldir
 # make dist       build the packages
 
@@ -17,7 +18,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all test-packages test-machines test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs bench-packets bench-peaks install clean
+.PHONY: build demo test test-all test-packages test-machines test-containers test-sequences test-moves test-dr-row acceptance tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs bench-packets bench-peaks install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -45,6 +46,12 @@ PAIRS ?=
 test-machines:
 	scripts/install-test-tools machines
 	GO=$(GO) scripts/test-machines -run '^TestMachines$$/$(PAIRS)' $(FLAGS)
+
+# ENGINES selects, as ENGINES=Podman. FLAGS=-bare only boots the hosts, to try the recipe by hand.
+ENGINES ?=
+test-containers:
+	scripts/install-test-tools containers
+	GO=$(GO) scripts/test-containers -run '^TestContainers$$/$(ENGINES)' $(FLAGS)
 
 # The random sequences of commands and faults, without the race detector. make test has the first 50 of 1,000.
 test-sequences:
@@ -150,6 +157,7 @@ install: build
 
 # Builds the packages and a container image in dist/. VERSION replaces the number in cmd/haldir/version.go.
 # MAINTAINER="Jane Doe <jane@example.org>" is who answers for them, and PLACE the URL where they will be.
+# ARCHITECTURES selects, as ARCHITECTURES=amd64.
 .PHONY: dist
 dist:
 	GO=$(GO) MAINTAINER='$(MAINTAINER)' PLACE='$(PLACE)' scripts/dist $(VERSION)

@@ -1,5 +1,5 @@
-# The same as compose.yaml, for `podman kube play pod.yaml`, or as a static pod of
-# Kubernetes in /etc/kubernetes/manifests.
+# Haldir with the configuration in /etc/haldir/haldir.toml, as a static pod of Kubernetes in
+# /etc/kubernetes/manifests, or for `podman kube play pod.yaml`. See docs/install.md.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -17,7 +17,7 @@ spec:
         seLinuxOptions: {type: spc_t} # SELinux would deny access to the directories of the host
         capabilities:
           drop: [ALL]
-          add: [NET_ADMIN, NET_RAW]
+          add: [NET_ADMIN, NET_RAW, SYS_NICE]
       volumeMounts:
         - {name: configuration, mountPath: /etc/haldir, readOnly: true}
         - {name: run, mountPath: /run/haldir}
