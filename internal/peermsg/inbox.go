@@ -41,13 +41,13 @@ type Inbox struct {
 type entry struct {
 	node     string
 	expected bool // what Inbox.Expects returned for the first datagram
-	peer     Peer // the last complete message; peermsg.At is zero before the first one
+	peer     Peer // the last complete message; peer.At is zero before the first one
 
 	// These are the arrival times of datagrams.
 	since   time.Time            // the first one
 	heard   time.Time            // the last one
 	resumed time.Time            // the first one after a silence
-	onLink  time.Time            // the last one on peermsg.Interface
+	onLink  time.Time            // the last one on peer.Interface
 	links   map[string]time.Time // the last one on each interface
 
 	// These fields hold the message that is being assembled.

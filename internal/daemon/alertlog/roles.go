@@ -159,7 +159,7 @@ func initiatorOf(v nodeview.View, router string, reason vrrp.Reason) (string, vr
 // peerView is a view with the routers that the other nodes report.
 type peerView struct {
 	nodeview.View
-	// routers caches the routers of each message, by peermsg.Peer.Run and then by the name of the router.
+	// routers caches the routers of each message, by peermsg.Message.RunID and then by the name of the router.
 	routers map[string]map[string]peermsg.Router
 }
 

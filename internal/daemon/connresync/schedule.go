@@ -15,7 +15,7 @@ import (
 // servers, or to delete the entries of the services that it has removed, which takes a second.
 const settleTime = 2 * time.Second
 
-// Schedule finds the moments at which a table lacks entries. It is immutable.
+// Schedule decides when IPVS connections are copied again, because a node may have missed some. It is immutable.
 type Schedule struct {
 	// Due is when the other nodes get the next copy. Zero means that they have missed nothing.
 	Due time.Time

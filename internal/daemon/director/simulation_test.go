@@ -139,7 +139,7 @@ type simulation struct {
 	story    []string
 	versions map[string]version // all that were written, by their text
 	intended version            // confirmed for the pair, and not taken back
-	// orders has the overrides of the second server by their kind: their text, or "" if they have ended. A kind is
+	// overrides has the overrides of the second server by their kind: their text, or "" if they have ended. A kind is
 	// missing if both results are right.
 	overrides map[string]string
 }
@@ -303,7 +303,7 @@ func (s *simulation) checkMaintenance(n *simulatedNode) {
 	}
 }
 
-// overridesOn returns the overrides of the second server on a node, in the form of simulation.orders.
+// overridesOn returns the overrides of the second server on a node, in the form of simulation.overrides.
 func (s *simulation) overridesOn(n *simulatedNode) map[string]string {
 	all := map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""}
 	n.onLoop(func() {

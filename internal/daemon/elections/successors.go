@@ -10,7 +10,7 @@ import (
 // successors records whether the other nodes report that they take part in an election.
 type successors map[candidate]bool
 
-// candidate is a virtual router of another node, which the run of its director identifies.
+// candidate identifies a virtual router on another node, by the RunID of that node and the name of the router.
 type candidate struct{ run, router string }
 
 // exist reports whether another node could take over if this one gave up a router. In doubt it could, so that the

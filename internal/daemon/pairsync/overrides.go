@@ -63,7 +63,7 @@ func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Par
 			hasEnded := o.Stamp >= drain.Stamp && !o.Ended.IsZero()
 			if sameServer && hasEnded {
 				drain.Ended = o.Ended
-				drain.Until = o.Until // by the same clock, so that the two can be compared
+				drain.Until = o.Until // from the same node as Ended, so that both times are of one clock
 				drain.Left = max(drain.Left, o.Left)
 			}
 		}

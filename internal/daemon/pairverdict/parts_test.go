@@ -52,3 +52,15 @@ func TestANodeThatStartsHasNoFailedCheck(t *testing.T) {
 		t.Errorf("with a dead server: %+v", crashed)
 	}
 }
+
+func TestNodeIsImpliedWhileARouterIsServed(t *testing.T) {
+	f := healthyFacts()
+	for i, want := range []bool{true, false} {
+		f.Routers[i].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
+		for _, p := range Parts(f, Judge(f)) {
+			if p.IsNode && p.Implied != want {
+				t.Errorf("with %d of 2 routers down, %s is implied: %v", i+1, p.Name, p.Implied)
+			}
+		}
+	}
+}

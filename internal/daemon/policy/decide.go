@@ -2,7 +2,7 @@
 // status and haldir check all ask its one function, Decide.
 //
 // A safeguard may warn, refuse a command, or delay a move away from a healthy master. Once the master's tracker fails,
-// the priorities of the file decide. The only exception is the patience of a [Tracker], which needs evidence and has an
+// the priorities of the file decide. Only the patience of a [Tracker] delays that failure; it needs evidence and has an
 // end. TestFileDecidesBesideAFailingMaster holds Decide to this rule, and names where it does more than compare
 // priorities.
 //

@@ -87,7 +87,7 @@ func (s *Situation) againstThisMaster() rule {
 // againstLowerMaster returns the rule for any master of lower priority. The first case that applies decides.
 func (s *Situation) againstLowerMaster() rule {
 	switch {
-	case s.Order == TakeBack, s.Order == GiveBack: // without preemption, a master would hold out for three intervals
+	case s.Order == TakeBack, s.Order == GiveBack: // a master with preempt = false would need 3 intervals to yield
 		return atOnce(Ordered)
 	case s.Settings.Incomplete: // it would take the address without some of its services
 		return never(Incomplete)

@@ -82,7 +82,7 @@ type Report struct {
 	Failing      bool   // a tracker or a server is down there
 }
 
-// Comparison is how this node compares with the others, by the measure of the planned steps. It takes long to compute,
+// Comparison is how this node compares with the others, by the checks of haldir failover. It takes long to compute,
 // so leave it zero unless Decision.Compares is set.
 type Comparison struct {
 	// Loss describes what clients would lose if this node replaced the master. It is empty if nothing is known.

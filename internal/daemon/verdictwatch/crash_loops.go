@@ -49,7 +49,7 @@ func (c crashLoops) hold(
 	for i, p := range parts {
 		for _, level := range levels {
 			key := failure{p.Name, level}
-			noCrash := level == api.PairNotRedundant && nodeIsOut // but a maintenance, or a lost message
+			noCrash := level == api.PairNotRedundant && nodeIsOut // a maintenance or a lost message explains it
 			reportedAnyway := !api.Worse(level, reported.stateOf(p.Name)) && !c[key].loops(steady)
 			if noCrash || reportedAnyway {
 				delete(c, key)

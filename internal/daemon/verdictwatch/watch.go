@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// minSteady is the minimum time that a verdict must last before it is reported: roles change in steps, and an
-	// election takes several intervals.
+	// minSteady is the minimum time that a verdict must last before it is reported: with short advert intervals, the
+	// messages about a handover take longer than its election.
 	minSteady = 2 * peermsg.Every
 	// relearning is how long a new director process may need to find a fault that the last one knew, such as a closed
 	// port. In that time, a better verdict is no recovery.
