@@ -5,8 +5,10 @@ package examples
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // followAdvice pastes the remedy of each warning of the doctor into the shell of its machine.
@@ -22,7 +24,9 @@ func (p *production) followAdvice() {
 
 // expectNoWarning examines the machines that the page has rebooted.
 func (p *production) expectNoWarning() {
-	p.expectSilentCheck()
+	if warnings := p.checkWarnings(); len(warnings) > 0 {
+		p.Fatalf("after the reboots, haldir check warns: %q", warnings)
+	}
 	for _, h := range p.hostsNamed("web1,web2,rs1") {
 		if warnings := h.doctorWarnings(); len(warnings) > 0 {
 			p.Fatalf("after its reboot, %s has the warnings %+v", h.name, warnings)
@@ -30,14 +34,25 @@ func (p *production) expectNoWarning() {
 	}
 }
 
-// expectSilentCheck requires that the steps of the page leave haldir check nothing to advise.
-func (p *production) expectSilentCheck() {
-	for _, h := range p.nodes() {
-		out := h.run("haldir check --director --json")
-		if len(missingLines(out, []string{`"warnings": [],`})) > 0 {
-			p.Fatalf("haldir check warns on %s:\n%s", h.name, out)
+// expectOnlyAdviceToStart requires that haldir check advises nothing but the next steps of the page.
+func (p *production) expectOnlyAdviceToStart() {
+	for _, warning := range p.checkWarnings() {
+		if !strings.Contains(warning, "(remedy: start haldir") {
+			p.Fatalf("haldir check warns: %s", warning)
 		}
 	}
+}
+
+// checkWarnings returns the warnings of haldir check on both nodes.
+func (p *production) checkWarnings() (warnings []string) {
+	for _, h := range p.nodes() {
+		var report struct{ Warnings []struct{ Message string } }
+		testenv.Must(p, json.Unmarshal([]byte(h.run("haldir check --director --json")), &report))
+		for _, w := range report.Warnings {
+			warnings = append(warnings, h.name+": "+w.Message)
+		}
+	}
+	return warnings
 }
 
 // doctorWarnings returns the faults and warnings that the doctor finds.

@@ -214,7 +214,7 @@ func (p *production) follow(page string) {
 		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.system.firewall):
 			p.onEach("web1,web2", b.Text)
 		case strings.Contains(b.Text, "haldir check --director"):
-			p.expectSilentCheck()
+			p.expectOnlyAdviceToStart()
 			p.followBlock(b)
 		case b.Text == client:
 			p.client = p.monitor.Start("bash -c " + quoted(client))
@@ -284,6 +284,7 @@ func (p *production) upgrade() {
 				p.Fatalf("%s still runs %s, after\n%s", h.name, running, out)
 			}
 			p.awaitHealth()
+			h.await("systemctl show --value -p StatusText haldir | grep -o OK:", "OK:")
 			p.Logf("%s is upgraded from %s", h.name, old)
 		}
 	})
