@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
 	"syscall"
 
@@ -40,14 +39,7 @@ import (
 // RunSpeaker runs the speaker process. The parameter booted is set if the host has just booted.
 func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted bool) error {
 	go memory.Trim(ctx, alarm.Kernel())
-	allProcessors := runtime.GOMAXPROCS(0)
-	oneProcessor := func(one bool) {
-		if one {
-			runtime.GOMAXPROCS(1)
-		} else {
-			runtime.GOMAXPROCS(allProcessors)
-		}
-	}
+	oneProcessor := processorSwitch()
 	network := vrrpsock.Network{Deposit: in.Deposit}
 	director := in.Links[supervisor.Director]
 	return speaker.Run(ctx, director, network, booted, in.Orphaned, in.Pulse, oneProcessor, d.Log.Logger)
@@ -62,7 +54,13 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 		cancel()
 	}()
 	go memory.Trim(ctx, alarm.Kernel())
-	return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, d.Log.Logger)
+	return checker.Run(ctx, checker.Options{
+		Director:     in.Links[supervisor.Director],
+		Pulse:        in.Pulse,
+		KernelTimer:  true,
+		OneProcessor: processorSwitch(),
+		Log:          d.Log.Logger,
+	})
 }
 
 // RunDirector runs the director process. The parameter next is the program to run after an upgrade. If the first
@@ -141,6 +139,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		Ready:           ready,
 		Reloading:       func() { NotifySystemd(log, sd.SdNotifyReloading) },
 		ShowVerdict:     statusLine.Show,
+		OneProcessor:    processorSwitch(),
 		Release:         d.Release,
 		Log:             log,
 	})

@@ -29,6 +29,7 @@ const justBooted = time.Minute
 // node does not start, the error is a RefusedError, or supervisor.ErrRefused after the director has printed the
 // reason.
 func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
+	processors := runtime.GOMAXPROCS(0)
 	runtime.GOMAXPROCS(1) // the supervisor computes nothing, and a second thread would wake up for each of its checks
 	booted := uptime < justBooted && !supervisor.Upgraded()
 	log := d.Log.Logger
@@ -60,7 +61,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 
 	err = supervisor.Run(supervisor.Config{
 		RunDir:  d.RunDir,
-		Command: d.childCommands(next, booted),
+		Command: d.childCommands(next, booted, processors),
 		Become: func(variable string) error {
 			_ = d.Log.Flush() // a blocked log is no reason to undo the upgrade
 			setWatchdog(0)    // the new program may be an earlier version, which sends no heartbeats to systemd
@@ -90,7 +91,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 
 // childCommands returns the function that makes the command of each child. The parameter next is the program to run
 // after an upgrade, and booted is set if the host has just booted.
-func (d Daemon) childCommands(next string, booted bool) func(role supervisor.Role, upgraded bool) *exec.Cmd {
+func (d Daemon) childCommands(next string, booted bool, processors int) func(supervisor.Role, bool) *exec.Cmd {
 	return func(role supervisor.Role, upgraded bool) *exec.Cmd {
 		args := []string{RoleCommand(role)}
 		if role == supervisor.Director {
@@ -108,6 +109,7 @@ func (d Daemon) childCommands(next string, booted bool) func(role supervisor.Rol
 		cmd := exec.Command(path, args...)
 		cmd.Args[0] = os.Args[0]
 		cmd.Env = append(os.Environ(), memory.SmallPages())
+		cmd.Env = append(cmd.Env, processorEnvironment(processors)...)
 		cmd.Stdout = d.Stdout
 		cmd.Stderr = d.Stderr
 		return cmd

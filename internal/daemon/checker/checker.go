@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -25,16 +26,31 @@ const (
 	beatTimeout = beatEvery * 5 / 2
 )
 
+// fewTargets is up to how many checks do not delay each other on one processor.
+const fewTargets = 16
+
+// Options is what the checker needs of its process.
+type Options struct {
+	Director     supervisor.Link
+	Pulse        *supervisor.Pulse // gets the heartbeats; may be nil
+	KernelTimer  bool              // see healthcheck.Runner.UseKernelTimer
+	OneProcessor func(bool)        // sets or lifts a limit of one processor for the process
+	Log          *slog.Logger
+}
+
 // Run checks the targets that the director sends, until ctx ends.
-func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse, log *slog.Logger) error {
-	s := &server{director: director, log: log, overload: overload{read: conntrack.Read}}
-	s.runner = healthcheck.NewRunner(func(v healthcheck.Verdict) { s.send(KindVerdict, v.ID, v) }, log)
+func Run(ctx context.Context, o Options) error {
+	s := &server{Options: o, overload: overload{read: conntrack.Read}}
+	s.runner = healthcheck.NewRunner(func(v healthcheck.Verdict) { s.send(KindVerdict, v.ID, v) }, o.Log)
 	s.runner.Digest(func(d healthcheck.Digest) { s.send(KindDigest, "", d) })
 	s.runner.Review(s.overload.review)
 	types := track.Types()
 	maps.Copy(types, vipprobe.Types())
 	s.runner.Extend(types)
 	s.runner.Local(track.TypeProcess, track.TypeNumber)
+	if o.KernelTimer {
+		s.runner.UseKernelTimer()
+	}
 
 	loop, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -43,7 +59,7 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 
 	// The director answers a hello with the targets.
 	s.send(supervisor.KindHello, "", supervisor.NewHello())
-	beat := pulse.Timer()
+	beat := o.Pulse.Timer()
 	defer beat.Stop()
 	for {
 		select {
@@ -52,16 +68,16 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 		case <-beat.C():
 			beat.Set(time.Now().Add(beatEvery))
 			if s.runnerResponds(loop) {
-				pulse.Beat(supervisor.Checker, beatTimeout)
+				o.Pulse.Beat(supervisor.Checker, beatTimeout)
 			}
-		case m, ok := <-director.Receive():
+		case m, ok := <-o.Director.Receive():
 			if !ok {
 				cancel()
 				<-ended
 				return fmt.Errorf("receiving from the director process: %w", supervisor.ErrClosed)
 			}
 			if err := s.handle(loop, m); err != nil {
-				log.Warn("invalid message from the director process", "kind", m.Kind, "error", err)
+				o.Log.Warn("invalid message from the director process", "kind", m.Kind, "error", err)
 			}
 		}
 	}
@@ -69,9 +85,8 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 
 // server handles the messages of the director.
 type server struct {
+	Options
 	runner   *healthcheck.Runner
-	director supervisor.Link
-	log      *slog.Logger
 	overload overload
 }
 
@@ -95,6 +110,7 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		s.send(KindVerdicts, "", all)
 	case KindTargets:
 		return supervisor.Handle(m, func(t Targets) {
+			s.OneProcessor(fitsOneProcessor(t.Targets))
 			s.overload.trackers.Store(&t.Trackers)
 			s.runner.Set(t.Targets, t.Known)
 		})
@@ -115,8 +131,15 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 	return nil
 }
 
+// fitsOneProcessor reports whether some checks need only one processor. A program needs a second one, because the
+// runtime keeps the first until the kernel has found that program on the disk.
+func fitsOneProcessor(targets []healthcheck.Target) bool {
+	runsProgram := func(t healthcheck.Target) bool { return t.Type == "exec" }
+	return len(targets) <= fewTargets && !slices.ContainsFunc(targets, runsProgram)
+}
+
 func (s *server) send(kind, key string, body any) {
-	if err := s.director.Send(kind, key, body); err != nil {
-		s.log.Warn("sending a message to the director process failed", "kind", kind, "error", err)
+	if err := s.Director.Send(kind, key, body); err != nil {
+		s.Log.Warn("sending a message to the director process failed", "kind", kind, "error", err)
 	}
 }

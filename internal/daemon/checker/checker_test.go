@@ -9,8 +9,10 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -29,6 +31,8 @@ const patience = 20 * time.Second
 
 // rig is a checker with the director's end of its link.
 type rig struct {
+	oneProcessor atomic.Bool
+
 	t        *testing.T
 	director supervisor.Link
 	stop     context.CancelFunc
@@ -60,7 +64,7 @@ func startChecker(t *testing.T) *rig {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &rig{t: t, director: director, stop: stop, ended: make(chan error, 1), log: &journal{}}
 	log := slog.New(slog.NewTextHandler(r.log, nil))
-	go func() { r.ended <- Run(ctx, link, nil /* pulse */, log) }()
+	go func() { r.ended <- Run(ctx, Options{Director: link, OneProcessor: r.oneProcessor.Store, Log: log}) }()
 	t.Cleanup(func() {
 		stop()
 		_ = r.awaitEnd()
@@ -367,4 +371,28 @@ func TestEnd(t *testing.T) {
 			t.Errorf("Run = %v, want %v", err, supervisor.ErrClosed)
 		}
 	})
+}
+
+func TestOnlyAFewChecksWithoutProgramsShareOneProcessor(t *testing.T) {
+	address, _ := servers(t)
+	var many []healthcheck.Target
+	for i := range fewTargets + 1 {
+		many = append(many, target(strconv.Itoa(i), address))
+	}
+	program := target("program", address)
+	program.Type = "exec"
+	r := startChecker(t)
+	for _, step := range []struct {
+		targets []healthcheck.Target
+		one     bool
+	}{
+		{many[1:], true}, {many, false}, {nil, true}, {[]healthcheck.Target{program}, false},
+	} {
+		r.send(KindTargets, Targets{Targets: step.targets})
+		r.send(KindHistoryRequest, HistoryRequest{})
+		r.next(KindHistory)
+		if got := r.oneProcessor.Load(); got != step.one {
+			t.Errorf("with %d targets, the limit of one processor is %v", len(step.targets), got)
+		}
+	}
 }

@@ -109,6 +109,8 @@ type Options struct {
 	NextIsOlder func(context.Context) bool
 	// Ready is called after the start and after each reload. Reloading is called before each reload.
 	Ready, Reloading func()
+	// OneProcessor sets or lifts a limit of one processor for the process. It may be nil.
+	OneProcessor func(bool)
 	// ShowVerdict passes the verdict to the service manager, or removes it if the text is empty. It must not wait,
 	// because the loop calls it.
 	ShowVerdict func(text string)
@@ -303,6 +305,9 @@ func (d *Director) prepare(c *config.Config) {
 
 // configure records a new configuration.
 func (d *Director) configure(index *nodeview.Index, now time.Time) {
+	if d.OneProcessor != nil {
+		d.OneProcessor(fitsOneProcessor(index.Config))
+	}
 	d.index = index
 	d.roles.index = index
 	d.tracking.loadedAt = now

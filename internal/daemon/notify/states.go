@@ -159,6 +159,19 @@ func hookOf(c *config.Config, n *config.Notify, key string) (Hook, bool) {
 	}, true
 }
 
+// RunsPrograms reports whether any hook on this node is a program.
+func RunsPrograms(c *config.Config) bool {
+	isProgram := func(h Hook) bool { return len(h.Command) > 0 }
+	for _, byState := range hooksOf(c) {
+		for _, hooks := range byState {
+			if slices.ContainsFunc(hooks, isProgram) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // hooksOf returns the hooks of all subjects on this node.
 func hooksOf(c *config.Config) map[Subject]Hooks {
 	out := make(map[Subject]Hooks)
