@@ -2,59 +2,144 @@ package vrrpbench
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// BenchmarkIdle measures what a pair with one address costs while nothing happens. The pairs of both programs run at
-// the same time, so that they meet the same conditions.
+// idleSetup is what an idle pair does. Without a page, it only elects a master.
+type idleSetup struct {
+	name     string
+	interval time.Duration
+	page     string // whose first TOML block haldir uses
+	script   string // with which keepalived checks the same proxy
+}
+
+var idleSetups = []idleSetup{
+	{name: "bare-1s", interval: time.Second},
+	{name: "bare-100ms", interval: 100 * time.Millisecond},
+	{"quick-start", 100 * time.Millisecond, "README.md", "/usr/bin/killall -0 haproxy"},
+	{"production", 100 * time.Millisecond, "docs/production.md", "/usr/bin/curl -fsm 1 http://127.0.0.1/health"},
+}
+
+// BenchmarkIdle measures what a pair with one address costs while nothing happens. The pairs of all programs run at the
+// same time, so that they meet the same conditions. A cell of haldir has this version and the last release. One of
+// keepalived has its script every 2 s, and every second.
 func BenchmarkIdle(b *testing.B) {
 	haldir, keepalived := needsBoth(b)
-	for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
-		b.Run(interval.String(), func(b *testing.B) {
+	versions := []string{haldir, testenv.LastRelease(b)}
+	for _, setup := range idleSetups {
+		b.Run(setup.name, func(b *testing.B) {
 			for b.Loop() {
-				h := newSingle(b, interval)
-				k := newSingle(b, interval)
-				atH := watchAdverts(b, h.b, h.links, interval)
-				atK := watchAdverts(b, k.b, k.links, interval)
-				masters := [2]*program{h.startHaldir(haldir, "a"), k.startKeepalived(keepalived, "a")}
-				atH.awaitAll(1)
-				atK.awaitAll(1)
-				backups := [2]*program{h.startHaldir(haldir, "b"), k.startKeepalived(keepalived, "b")}
+				ours := slicesx.Map(versions, func(binary string) *idlePair { return setup.startHaldir(b, binary) })
+				theirs := []*idlePair{setup.startKeepalived(b, keepalived, 2*time.Second)}
+				if setup.script != "" {
+					theirs = append(theirs, setup.startKeepalived(b, keepalived, time.Second))
+				}
 				letRun(15 * time.Second) // let the start and the announcements finish
-				recordMasters := startMeter(masters)
-				recordBackups := startMeter(backups)
-				letRun(span(20 * time.Second))
-				recordMasters(fmt.Sprintf("idle master at %v", interval))
-				recordBackups(fmt.Sprintf("idle backup at %v", interval))
+				recordMasters := startMeters(ours, theirs, func(p *idlePair) *program { return p.master })
+				recordBackups := startMeters(ours, theirs, func(p *idlePair) *program { return p.backup })
+				letRun(span(time.Minute))
+				recordMasters("idle master, " + setup.name)
+				recordBackups("idle backup, " + setup.name)
 			}
 		})
 	}
 }
 
-// startMeter starts to measure a node of haldir and one of keepalived. The returned function records the results.
-func startMeter(nodes [2]*program) func(name string) {
-	since := time.Now()
-	cpu := [2]time.Duration{nodes[0].cpu(), nodes[1].cpu()}
-	wakeUps := [2]int64{nodes[0].wakeUps(), nodes[1].wakeUps()}
+type idlePair struct{ master, backup *program }
+
+func (s idleSetup) startHaldir(b *testing.B, binary string) *idlePair {
+	m := s.newHosts(b)
+	if s.page == "" {
+		return m.startIdle(func(node string) *program { return m.startHaldir(binary, node) })
+	}
+	block, _ := slicesx.Find(testenv.Blocks(b, s.page), func(block testenv.Block) bool {
+		return block.Language == "toml"
+	})
+	onTheseHosts := strings.NewReplacer("eth0", linkName(0), "web1", "a", "web2", "b",
+		"192.0.2.100/24", "10.0.1.1/16", "router_id = 100", "router_id = 1")
+	text := onTheseHosts.Replace(block.Text)
+	if strings.Contains(text, "hmac") {
+		key, err := exec.Command(binary, "pair", "key").Output()
+		testenv.Must(b, err)
+		testenv.Must(b, os.WriteFile(filepath.Join(m.dir, "pair.key"), key, 0o600))
+	}
+	return m.startIdle(func(node string) *program { return m.startHaldirWith(binary, node, text) })
+}
+
+func (s idleSetup) startKeepalived(b *testing.B, binary string, every time.Duration) *idlePair {
+	m := s.newHosts(b)
+	if s.script != "" {
+		m.preamble = fmt.Sprintf("vrrp_script proxy {\n script %q\n interval %v\n}\n", s.script, every.Seconds())
+		m.extra = "track_script {\n proxy\n }"
+		_, err := os.Stat(strings.Fields(s.script)[0]) // keepalived would run without a missing script
+		testenv.Must(b, err)
+	}
+	return m.startIdle(func(node string) *program { return m.startKeepalived(binary, node) })
+}
+
+// newHosts returns two hosts, with HAProxy if the setup checks one.
+func (s idleSetup) newHosts(b *testing.B) *many {
+	m := newSingle(b, s.interval)
+	if s.page == "" {
+		return m
+	}
+	haproxy := testenv.Program(b, "haproxy", "haproxy")
+	config := filepath.Join(m.dir, "haproxy.cfg")
+	m.writeFile(config, haproxyConfig+"  bind *:443\n")
+	for _, node := range []string{"a", "b"} {
+		m.inside(node)(func() { testenv.Must(b, testenv.SetUp("lo")) })
+		startProgram(b, m.inside(node), m.logPath("haproxy"), haproxy, "-db", "-f", config)
+	}
+	return m
+}
+
+// startIdle starts node a, and node b once that is master.
+func (m *many) startIdle(start func(node string) *program) *idlePair {
+	adverts := watchAdverts(m.B, m.b, m.links, m.interval)
+	master := start("a")
+	adverts.awaitAll(1)
+	return &idlePair{master: master, backup: start("b")}
+}
+
+// meter has the counters of a node at the start of a measurement.
+type meter struct {
+	node    *program
+	since   time.Time
+	cpu     time.Duration
+	wakeUps int64
+}
+
+// startMeters starts to measure one node of each pair. The returned function records the results.
+func startMeters(ours, theirs []*idlePair, nodeOf func(*idlePair) *program) func(name string) {
+	start := func(p *idlePair) meter {
+		node := nodeOf(p)
+		return meter{node: node, since: time.Now(), cpu: node.cpu(), wakeUps: node.wakeUps()}
+	}
+	ofHaldir := slicesx.Map(ours, start)
+	ofKeepalived := slicesx.Map(theirs, start)
 	return func(name string) {
-		elapsed := time.Since(since)
-		row := func(what, unit, format string, value func(i int) float64) {
-			ofHaldir := fmt.Sprintf(format, value(0))
-			ofKeepalived := fmt.Sprintf(format, value(1))
-			record(name+": "+what, unit, ofHaldir, ofKeepalived, "-")
+		row := func(what, unit, format string, value func(meter) float64) {
+			cell := func(meters []meter) string {
+				values := slicesx.Map(meters, func(m meter) string { return fmt.Sprintf(format, value(m)) })
+				return strings.Join(values, " / ")
+			}
+			record(name+": "+what, unit, cell(ofHaldir), cell(ofKeepalived), "-")
 		}
-		row("wake-ups", "a second", "%.0f", func(i int) float64 {
-			count := nodes[i].wakeUps() - wakeUps[i]
-			return float64(count) / elapsed.Seconds()
+		row("wake-ups, without scripts", "a second", "%.0f", func(m meter) float64 {
+			return float64(m.node.wakeUps()-m.wakeUps) / time.Since(m.since).Seconds()
 		})
-		row("CPU", "% of a core", "%.2f", func(i int) float64 {
-			used := nodes[i].cpu() - cpu[i]
-			return percentOfCore(used, elapsed)
+		row("CPU", "% of a core", "%.2f", func(m meter) float64 {
+			return percentOfCore(m.node.cpu()-m.cpu, time.Since(m.since))
 		})
-		row("memory (PSS)", "MB", "%.1f", func(i int) float64 { return nodes[i].pss() })
-		row("of that, not backed by files", "MB", "%.1f", func(i int) float64 {
-			return nodes[i].memory("Pss_Anon")
-		})
+		row("memory (PSS)", "MB", "%.1f", func(m meter) float64 { return m.node.pss() })
+		row("of that, private", "MB", "%.1f", func(m meter) float64 { return m.node.memory("Pss_Anon") })
 	}
 }

@@ -109,10 +109,28 @@ func (p *program) threadSum(file, label string) (sum int64) {
 	return sum
 }
 
-// cpu returns the CPU time of all processes, in user and kernel mode.
+// cpu returns the CPU time of all processes, in user and kernel mode. It includes children that have ended.
 func (p *program) cpu() time.Duration {
-	nanoseconds := p.threadSum("schedstat", "") // the first number, which has no label
-	return time.Duration(nanoseconds)
+	total := time.Duration(p.threadSum("schedstat", "")) // the first number, which has no label
+	for _, pid := range p.tree() {
+		total += cpuOfEndedChildren(pid)
+	}
+	return total
+}
+
+// cpuOfEndedChildren returns the sum of cutime and cstime; see proc_pid_stat(5).
+func cpuOfEndedChildren(pid int) (total time.Duration) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, afterName, found := strings.Cut(string(text), ") ")
+	if !found {
+		return 0
+	}
+	const cutime, tick = 13, 10 * time.Millisecond
+	for _, field := range strings.Fields(afterName)[cutime : cutime+2] {
+		ticks, _ := strconv.Atoi(field)
+		total += time.Duration(ticks) * tick
+	}
+	return total
 }
 
 // wakeUps returns how often the threads of all processes have gone to sleep.

@@ -22,6 +22,7 @@ type many struct {
 	links    int
 	interval time.Duration
 	extra    string // a further setting of each virtual router, in the syntax of the program
+	preamble string // for keepalived: blocks before the virtual routers
 }
 
 func linkName(i int) string { return fmt.Sprint("link", i) }
@@ -142,7 +143,8 @@ func (m *many) startKeepalived(binary, node string) *program {
 	}
 	var text strings.Builder
 	// By default it sends five announcements of an address before it turns to the next one. haldir spreads its own.
-	text.WriteString(keepalivedGlobals(node, "vrrp_garp_master_repeat 1"))
+	text.WriteString(keepalivedGlobals(node, "vrrp_garp_master_repeat 1", "script_user root"))
+	text.WriteString(m.preamble)
 	m.eachRouter(func(link, vrid int, address netip.Prefix) {
 		fmt.Fprintf(&text, `vrrp_instance r%d_%d {
   version 3
