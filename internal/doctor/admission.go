@@ -35,8 +35,8 @@ func (e *examination) admissionOf(r request) admission {
 	case traced && o.dropped():
 		return doubt(fmt.Sprintf("the firewall accepts port %d only for certain addresses", r.to.Port()))
 	case traced && o.packetTrace.TranslatedTo.IsValid():
-		return doubt(fmt.Sprintf("the test of the firewall does not cover a published port, and NAT passes port %d on to %v",
-			r.to.Port(), o.packetTrace.TranslatedTo))
+		return doubt(fmt.Sprintf("the test of the firewall does not cover a published port, "+
+			"and NAT passes port %d on to %v", r.to.Port(), o.packetTrace.TranslatedTo))
 	case e.Segment != nil && e.Segment.Untraced != "":
 		return doubt("the firewall cannot be tested: " + e.Segment.Untraced)
 	}

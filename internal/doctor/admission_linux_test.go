@@ -43,7 +43,8 @@ func TestOnlyAPortThatLeavesTheHostCountsAsPublished(t *testing.T) {
 			t.Parallel()
 			w := master(t, "dr")
 			proxy("", "0.0.0.0:80")(w)
-			w.nft("table inet nat { chain c { type nat hook prerouting priority -100; tcp dport 80 " + action + "; }; }")
+			rule := "tcp dport 80 " + action
+			w.nft("table inet nat { chain c { type nat hook prerouting priority -100; " + rule + "; }; }")
 			if got := w.inspect().ClientPorts; len(got) != 1 || !strings.Contains(got[0].What, want) {
 				t.Errorf("got %+v, want %q", got, want)
 			}

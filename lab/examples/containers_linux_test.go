@@ -35,12 +35,14 @@ tar c -C proxy . | docker import --change 'CMD ["/bin/busybox", "sh", "/start"]'
 // Docker: web2 always has Podman. scripts/test-containers runs it.
 func TestContainers(t *testing.T) {
 	t.Run("Podman", func(t *testing.T) {
+		t.Parallel()
 		p := newContainerPair(t)
 		p.web1 = p.podmanHost("web1", "192.0.2.2")
 		p.followRecipe(p.web1, p.web2)
 		p.runPods()
 	})
 	t.Run("Docker", func(t *testing.T) {
+		t.Parallel()
 		p := newContainerPair(t)
 		p.web1 = p.dockerHost("web1", "192.0.2.2", p.client)
 		p.slowTimers()
@@ -74,7 +76,8 @@ func (p *containerPair) onBoth(script string) {
 
 // slowTimers gives the example timers that an emulated machine can keep.
 func (p *containerPair) slowTimers() {
-	p.onBoth(fmt.Sprintf(`sed -i 's/"1s"/"%v"/; s/"[13]00ms"/"%v"/' container-pair.toml`, *intervalFlag*5, *intervalFlag))
+	timeout := *intervalFlag * 5
+	p.onBoth(fmt.Sprintf(`sed -i 's/"1s"/"%v"/; s/"[13]00ms"/"%v"/' container-pair.toml`, timeout, *intervalFlag))
 }
 
 // sentence returns the command in a sentence of the page.
@@ -149,10 +152,11 @@ func withNextVersion(command string) string {
 }
 
 func (p *containerPair) update() {
+	const version = `docker inspect --format '{{index .Config.Labels "org.opencontainers.image.version"}}' haldir`
 	for _, h := range []host{p.web2, p.web1} {
 		p.web2.await(p.sentence("docker exec haldir"), "OK")
 		h.run(withNextVersion(testenv.Commands(p, "docs/install.md", "s,localhost/haldir")))
-		h.await(`docker inspect --format '{{index .Config.Labels "org.opencontainers.image.version"}}' haldir`, "99.1.0")
+		h.await(version, "99.1.0")
 	}
 }
 

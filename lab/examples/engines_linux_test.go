@@ -28,7 +28,10 @@ func (s *site) dockerHost(name, address string, admin host) host {
 	g.awaitBoot()
 	admin.run("scp /run/files/* " + name + ":")
 	s.Logf("a shell on %s: %s ssh %[1]s", name, strings.Join(admin.Enter(), " "))
-	return s.hosts[name]
+	h := s.hosts[name]
+	// A real reboot takes minutes. For the containers it is a new start of Docker, without their files in /run.
+	h.reboot = func() { h.run("systemctl stop docker; rm -r /run/haldir; systemctl start docker") }
+	return h
 }
 
 // bootPodmanSystem runs as process 1 of new namespaces. It starts systemd on a copy of the system $1, with the files of
@@ -65,7 +68,7 @@ umount --lazy /mnt
 mount --make-rshared /
 container=other exec /sbin/init`
 
-// podmanSystem is a Debian with systemd and Podman. It runs in namespaces, on a host that gives it its network and name.
+// podmanSystem is a Debian with systemd and Podman. It runs in namespaces, with the network and name of a host.
 type podmanSystem struct {
 	outer *testsite.Host
 	init  *testsite.Daemon
@@ -78,8 +81,9 @@ func (s *site) podmanHost(name, address string) host {
 	h := s.host(name).plug("eth0", "lan", address+"/24")
 	cgroup := h.run("mount --mkdir -t cgroup2 cgroup2 /run/cgroup; mktemp -d -p /run/cgroup")
 	h.Write("/run/boot", bootPodmanSystem, 0o644)
-	boot := fmt.Sprintf("echo $$ >%s/cgroup.procs; exec unshare --mount --pid --ipc --cgroup --fork bash -e /run/boot %s %s",
-		cgroup, quoted(diskFolder+"/podman"), quoted(containerFiles))
+	const unshare = "unshare --mount --pid --ipc --cgroup --fork"
+	boot := fmt.Sprintf("echo $$ >%s/cgroup.procs; exec %s bash -e /run/boot %s %s",
+		cgroup, unshare, quoted(diskFolder+"/podman"), quoted(containerFiles))
 	system := podmanSystem{outer: h.Host, init: h.Start("sh -ec " + quoted(boot))}
 	outer := h
 	s.Cleanup(func() {

@@ -49,7 +49,7 @@ type Linger struct {
 type Relay struct {
 	Node string     `json:"node"` // the old master
 	MAC  [6]byte    `json:"mac"`
-	Via  netip.Addr `json:"via,omitzero"` // zero unless the IPVS services linger too; see peer.Linger
+	Via  netip.Addr `json:"via,omitzero"` // zero unless the IPVS services linger too; see peermsg.Linger
 	// Expires is when the relay ends unless the old master confirms that it lingers.
 	Expires time.Time `json:"-"`
 

@@ -20,8 +20,8 @@ type requestPolicy uint8
 const (
 	// probeRequests makes it a probe (RFC 5227), which gets an answer, and from which neighbours learn nothing.
 	probeRequests requestPolicy = iota
-	// dropRequests changes no packet; see ErrForbidden. The host then reaches only the neighbours that it knows, which is
-	// enough to send resets, but not to linger.
+	// dropRequests changes no packet; see ErrForbidden. The host then reaches only the neighbours that it knows,
+	// which is enough to send resets, but not to linger.
 	dropRequests
 )
 

@@ -5,13 +5,14 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// inUserNamespace reports whether the test runs in a user namespace. If not, it runs the test again in one, with further
-// flags of unshare.
+// inUserNamespace reports whether the test runs in a user namespace. If not, it runs the test again in one,
+// with further flags of unshare.
 func inUserNamespace(t *testing.T, flags ...string) bool {
 	const variable = "HALDIR_TEST_IN_USER_NAMESPACE"
 	if os.Getenv(variable) != "" {
@@ -19,8 +20,7 @@ func inUserNamespace(t *testing.T, flags ...string) bool {
 	}
 	testenv.HostOnly(t)
 	unshare := func(command ...string) ([]byte, error) {
-		cmd := exec.Command("unshare", "--user", "--map-root-user")
-		cmd.Args = append(append(cmd.Args, flags...), command...)
+		cmd := exec.Command("unshare", slices.Concat([]string{"--user", "--map-root-user"}, flags, command)...)
 		cmd.Env = append(os.Environ(), variable+"=1")
 		return cmd.CombinedOutput()
 	}
