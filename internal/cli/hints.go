@@ -6,7 +6,7 @@ func hintFor(word string) string {
 	switch word {
 	case "start", "stop", "restart":
 		return "use systemctl " + word + " haldir"
-	case "handover", "switchover":
+	case "handover", "switchover", "takeover", "move", "promote":
 		return "use haldir failover on the master"
 	case "standby":
 		return "use haldir maintenance on"
@@ -14,7 +14,7 @@ func hintFor(word string) string {
 		return "use haldir maintenance off"
 	case "list", "show", "dump", "-L", "-l", "--list":
 		return "use haldir status"
-	case "validate", "configtest", "config", "-t", "--config-test":
+	case "validate", "configtest", "test", "config", "-t", "--config-test":
 		return "use haldir check FILE"
 	case "-c", "-f":
 		return "use haldir check FILE, or haldir run -c FILE for the daemon"

@@ -8,7 +8,7 @@ import (
 func TestWordsOfOtherToolsAreErrorsWithAHint(t *testing.T) {
 	tests := map[string][]string{
 		"systemctl restart haldir":               {"restart"},
-		"haldir failover":                        {"handover", "switchover web"},
+		"haldir failover":                        {"handover", "switchover web", "takeover", "move", "promote"},
 		"haldir maintenance on":                  {"standby"},
 		"haldir maintenance off":                 {"unstandby"},
 		"haldir status":                          {"list", "show", "dump", "-Ln", "--list"},

@@ -189,7 +189,8 @@ func (e *examination) directorAddress(a facts.Address) {
 		// reported as vip-on-segment
 	case !addedByHaldir(a):
 		title := fmt.Sprintf("%s is on %s, but haldir did not add it", a.Prefix.Addr(), a.Interface)
-		remedy := "find what added it (the system's network configuration, keepalived, a script) and stop that; " +
+		remedy := "if it is this host's own address, choose a different virtual one; otherwise " +
+			"find what added it (the system's network configuration, keepalived, a script) and stop that; " +
 			"then " + netif.HowToRemove(a.Address, e.Host.Addresses)
 		if e.beforeSwitch() {
 			remedy = replaceKeepalived

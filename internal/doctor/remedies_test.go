@@ -49,7 +49,7 @@ func TestMulticastThatArrivesIsNotBlamed(t *testing.T) {
 	segment := answered(peerMAC, []byte{2, 0, 0, 0, 0, 9})
 	segment.Adverts = []facts.Advert{peerAdvert()}
 	in := Input{Host: onSegment(noChange), Config: cluster("dr"), Status: status("backup"), Segment: segment}
-	if got := remedyOf(in, "duplicate-vip"); !strings.HasPrefix(got, "remove the address") {
+	if got := remedyOf(in, "duplicate-vip"); !strings.HasPrefix(got, "choose a different address") {
 		t.Errorf("the remedy is %q", got)
 	}
 }

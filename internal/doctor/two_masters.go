@@ -14,7 +14,8 @@ const silenceRealServer = "run haldir doctor on that real server, which prints t
 
 // duplicateRemedy returns the remedy if several hosts have the addresses of a router.
 func (e *examination) duplicateRemedy(v config.VRRP) string {
-	const remove = "remove the address from the host that is not master, or choose a different one for this pair"
+	const remove = "choose a different address for this pair, " +
+		"or remove it from the host that is not master, unless it is that host's own"
 	network := e.lostAdverts(v).Remedy()
 	masters := e.masters(v)
 	onlyOtherMaster := len(masters) == 1 && !e.isMaster(v.Name)

@@ -122,8 +122,8 @@ func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) 
 		for _, mac := range slices.Sorted(maps.Keys(used)) {
 			const maxNamed = 3
 			text := fmt.Sprintf("address in use: %s answers for %s, and no master was heard; "+
-				"haldir would take the address from that host (remedy: choose a free address; "+
-				"if that host is the other node, %s)", mac, phrase.List(used[mac], maxNamed), advertRemedy(v))
+				"haldir would take the address from that host (remedy: if it is the other node, %s; "+
+				"otherwise choose a free address)", mac, phrase.List(used[mac], maxNamed), advertRemedy(v))
 			found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 		}
 	}
@@ -156,5 +156,5 @@ func advertRemedy(v config.VRRP) string {
 	if len(v.Peers) > 0 {
 		return "check the addresses in peers, and let IP protocol 112 pass"
 	}
-	return "the network may drop multicast, so list the nodes in peers"
+	return "the network may drop multicast, so list the IP addresses of the nodes in peers"
 }

@@ -239,7 +239,11 @@ func proposeTracker(cfg *config.Config, v config.VRRP, servers []facts.Server) s
 	}
 
 	port := s.At.Port()
-	addTracker := fmt.Sprintf(`add track = [{ check = { port = %d }, every = "300ms" }]`, port)
+	tracker := fmt.Sprintf(`{ check = { port = %d }, every = "300ms" }`, port)
+	addTracker := "add track = [" + tracker + "]"
+	if len(v.Track) > 0 { // a second key would be an error
+		addTracker = "add " + tracker + " to track"
+	}
 	if s.Accepts(loopback) {
 		return fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: %s",
 			s.Program, port, addTracker)

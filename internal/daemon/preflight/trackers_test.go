@@ -159,13 +159,13 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			name:    "only its process",
 			change:  process("nginx"),
 			servers: parseServers("nginx 0.0.0.0:80"),
-			want:    "nothing tells haldir whether it answers: add track",
+			want:    `whether it answers: add { check = { port = 80 }, every = "300ms" } to track`,
 		},
 		{
 			name:    "a process on its own address",
 			change:  process("haproxy"),
 			servers: parseServers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
-			want:    "haproxy listens only on 192.0.2.1:80: use bind *:80, and add track = [{ check = { port = 80 }",
+			want:    "haproxy listens only on 192.0.2.1:80: use bind *:80, and add { check = { port = 80 }",
 		},
 		{
 			name:    "a process on the virtual address",
