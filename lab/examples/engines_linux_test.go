@@ -44,6 +44,7 @@ mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 cd root
 cp -n "$2"/* root/
 echo 127.0.0.1 localhost >etc/hosts
+ln -sf /dev/null etc/systemd/system/systemd-modules-load.service
 install /dev/stdin usr/local/bin/crun <<'END'
 #!/bin/bash
 exec /usr/bin/crun "${@/#--systemd-cgroup/--cgroup-manager=disabled}"
