@@ -318,7 +318,7 @@ func (l *loop) queueTransition(r *router, t *Transition) {
 	}
 	if !t.To.Holds() { // it stops sending, so it could not notice that the firewall is open again
 		l.setBlocked(r, Blocked{In: r.blocked.In})
-		r.bypassLeft = 0
+		r.bypass = bypassCredit{}
 	}
 	if t.To == Init || t.From == Leaving {
 		l.needsCleanup = true

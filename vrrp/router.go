@@ -34,9 +34,9 @@ type router struct {
 	deadline time.Time // when the machine's timer expires, as of the last loop.schedule
 	batch    int       // with which its adverts are sent, see loop.spread
 
-	arrival    arrival
-	blocked    Blocked
-	bypassLeft time.Duration // for how much longer its adverts may bypass the firewall, see maxBypass
+	arrival arrival
+	blocked Blocked
+	bypass  bypassCredit
 
 	// previousAddresses holds the addresses from before the latest change. It is cleared when another router advertises
 	// one of the new addresses.

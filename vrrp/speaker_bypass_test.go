@@ -89,7 +89,7 @@ func TestMasterBypassesItsFirewallForOneSecond(t *testing.T) {
 					t.Errorf("%s: %d adverts have bypassed the firewall in round %d, want %d",
 						name, got, round, test.want)
 				}
-				time.Sleep(2 * cfg.Interval)
+				time.Sleep(2 * time.Second)
 			}
 		})
 	}
@@ -103,6 +103,21 @@ func TestNewMasterDoesNotBypassItsFirewall(t *testing.T) {
 		speaker.Link("eth0", true)
 		if got := host.closeFor(time.Minute); got > 0 {
 			t.Errorf("%d adverts have bypassed the firewall", got)
+		}
+	})
+}
+
+func TestFirewallThatKeepsDroppingSomeAdvertsIsBypassedOnce(t *testing.T) {
+	cfg := config(200)
+	cfg.Interval = 100 * time.Millisecond
+	withGatedMaster(t, cfg, func(host *gated, _ *vrrp.Speaker) {
+		var bypassed int32
+		for range 100 {
+			bypassed += host.closeFor(3 * cfg.Interval)
+			time.Sleep(2 * cfg.Interval)
+		}
+		if bypassed != 10 {
+			t.Errorf("%d adverts have bypassed the firewall, want 10", bypassed)
 		}
 	})
 }

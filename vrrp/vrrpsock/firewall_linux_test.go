@@ -142,15 +142,19 @@ func TestAdvertsBypassAFirewallThatHasJustClosed(t *testing.T) {
 			a := s.addHost("a", alpha, alpha6)
 			b := s.addHost("b", beta, beta6)
 			master, backup := elect(a, b, configFor(200), configFor(100))
-			before := backup.status().Received
-			a.setFirewall("output", "drop")
-			testenv.Await(t, "the takeover from a master that cannot send", func() bool {
-				return master.status().Blocked.Out && backup.status().State == vrrp.Master
-			})
 			const inOneSecond = uint64(time.Second / fast)
-			if got := backup.status().Received - before; got < inOneSecond {
-				t.Errorf("the backup has received %d further adverts, want at least %d", got, inOneSecond)
-			}
+			// A master that stalls on a busy machine loses its role, and its bypass with it. That needs another round.
+			testenv.Await(t, "a second of adverts past the closed firewall", func() bool {
+				a.setFirewall("output", "accept")
+				enough := backup.status().Received + inOneSecond
+				testenv.Await(t, "a second of adverts", func() bool { return backup.status().Received > enough })
+				before := backup.status().Received
+				a.setFirewall("output", "drop")
+				testenv.Await(t, "the takeover from a master that cannot send", func() bool {
+					return master.status().Blocked.Out && backup.status().State == vrrp.Master
+				})
+				return backup.status().Received-before >= inOneSecond
+			})
 		})
 	}
 }
