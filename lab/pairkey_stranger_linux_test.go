@@ -172,14 +172,14 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 	rs2 := host(ipv4.segment, hostReal+1)
 	for _, n := range []*Node{s.d1, s.d2} {
 		datagrams, err := peermsg.Encode(peermsg.Message{
-			Node:        n.Name,
-			RunID:         "made up by " + from.String() + " for " + n.Name,
-			Seq:         1 << 40,
-			ConfigDigest:      "another",
-			Maintenance: true,
-			Reason:      "made up",
-			Routers:     []peermsg.Router{{Name: routerName, State: "master", Priority: 254}},
-			Overrides:   []peermsg.Override{{Service: "udp", Real: rs2.String(), What: "disable"}},
+			Node:         n.Name,
+			RunID:        "made up by " + from.String() + " for " + n.Name,
+			Seq:          1 << 40,
+			ConfigDigest: "another",
+			Maintenance:  true,
+			Reason:       "made up",
+			Routers:      []peermsg.Router{{Name: routerName, State: "master", Priority: 254}},
+			Overrides:    []peermsg.Override{{Service: "udp", Real: rs2.String(), What: "disable"}},
 		})
 		s.must(err)
 		for _, d := range datagrams {

@@ -14,7 +14,7 @@ const fewAddresses = 16
 func fitsOneProcessor(c *config.Config) bool {
 	addresses := 0
 	for _, block := range c.Blocks() {
-		if block.Move != nil {
+		if block.Move != nil || len(block.Units) > 0 {
 			return false
 		}
 		addresses += len(block.Addresses)

@@ -24,6 +24,7 @@ func TestOnlyShortWorkFitsOneProcessor(t *testing.T) {
 		"a webhook":    {withHook(config.NotifyHook{URL: "http://127.0.0.1/"}), true},
 		"a program":    {withHook(config.NotifyHook{Command: secret.Command{"/bin/true"}}), false},
 		"a cloud":      {func(c *config.Config) { c.VRRP[0].Move = &config.Move{} }, false},
+		"units":        {func(c *config.Config) { c.VRRP[0].Units = []string{"a.service"} }, false},
 		"a service":    {func(c *config.Config) { c.Services = services }, false},
 		"many routers": {func(c *config.Config) { c.VRRP = slices.Repeat(c.VRRP, fewAddresses+1) }, false},
 	}
