@@ -5,21 +5,48 @@ package examples
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // administer gives the master and one real server the routine commands of their system, and holds the manual to its
 // table of these commands.
 func (p *production) administer() {
 	for _, command := range p.system.routine {
-		if p.needsMaintenance(command) {
-			p.runUnprepared(command)
-			p.runInMaintenance(command)
-		} else {
-			p.runHarmless(command)
+		run := func() {
+			for _, h := range p.hostsNamed("web1,rs1") {
+				h.expect(command, nil)
+			}
+		}
+		switch {
+		case p.needsMaintenance(command):
+			p.runUnprepared(run)
+			p.runInMaintenance(command, run)
+		case command == reloadFirewalld:
+			p.runHarmless(command, func() { p.withSlowFirewalld(run) })
+		default:
+			p.runHarmless(command, run)
 		}
 	}
+}
+
+// withSlowFirewalld allows for emulation, in which a reload closes the firewall for up to 10 s instead of 0.2 s. The
+// advert interval grows by the same factor, and new connections may time out.
+func (p *production) withSlowFirewalld(reload func()) {
+	const slowdown = 50
+	p.onEach("web1,rs1", "renice -n -15 -p $(systemctl show --value -p MainPID firewalld)")
+	p.setInterval(slowdown * 100 * time.Millisecond)
+	p.unplanned(reload)
+	p.setInterval(*intervalFlag)
+}
+
+func (p *production) setInterval(interval time.Duration) {
+	p.awaitHealth()
+	p.web1.setKeys(testsite.ConfigPath, "[[vrrp]]", fmt.Sprintf("interval = %q\n", interval))
+	p.web1.run("haldir reload --pair; haldir confirm")
+	p.expectLastingService()
 }
 
 // needsMaintenance looks a command up in the table.
@@ -34,11 +61,11 @@ func (p *production) needsMaintenance(command string) bool {
 }
 
 // runHarmless runs a command that must move nothing, and cost no client anything.
-func (p *production) runHarmless(command string) {
+func (p *production) runHarmless(command string, run func()) {
 	const transitions = "curl -fsS --noproxy '*' http://web{1,2}:9512/metrics | grep ^haldir_vrrp_transitions_total"
 	before := p.monitor.run(transitions)
 	p.planned(command, func() {
-		p.onEach("web1,rs1", command)
+		run()
 		p.expectLastingService()
 	})
 	if after := p.monitor.run(transitions); after != before {
@@ -47,21 +74,21 @@ func (p *production) runHarmless(command string) {
 }
 
 // runUnprepared runs a command against the advice of the manual. The pair must recover by itself.
-func (p *production) runUnprepared(command string) {
+func (p *production) runUnprepared(run func()) {
 	p.unplanned(func() {
-		p.onEach("web1,rs1", command)
+		run()
 		p.awaitHealth()
 	})
 	p.expectLastingService()
 }
 
 // runInMaintenance runs a command as the manual advises.
-func (p *production) runInMaintenance(command string) {
+func (p *production) runInMaintenance(command string, run func()) {
 	rs1 := p.withOwnServers("192.0.2.11")
 	p.web1.run("haldir drain --timeout 10s " + rs1)
 	p.planned(command+" in maintenance", func() {
 		p.web1.run("haldir maintenance on")
-		p.onEach("web1,rs1", command)
+		run()
 		p.web1.run("haldir maintenance off; haldir undrain --wait " + rs1)
 		p.expectLastingService()
 	})

@@ -43,7 +43,6 @@ func TestMachines(t *testing.T) {
 				return
 			}
 			p.follow("docs/production-lvs.md")
-			p.administer()
 			p.upgrade()
 			p.cutPower()
 			p.deploy()
@@ -55,7 +54,7 @@ func TestMachines(t *testing.T) {
 type production struct {
 	*site
 	system     system
-	monitor    host             // also the client
+	monitor    host             // also the client and the default gateway
 	client     *testsite.Daemon // of the page
 	guests     []*guest
 	web1, web2 host
@@ -139,7 +138,9 @@ func (p *production) onEach(machines, script string) {
 func (p *production) nodes() []host { return []host{p.web2, p.web1} }
 
 func (p *production) addMachines() {
-	outer := func(n byte) cable { return cable{lan: "lan", address: netip.AddrFrom4([4]byte{192, 0, 2, n})} }
+	outer := func(n byte) cable {
+		return cable{lan: "lan", address: netip.AddrFrom4([4]byte{192, 0, 2, n}), gateway: "192.0.2.50"}
+	}
 	inner := func(n byte) cable { return cable{lan: "inner", address: netip.AddrFrom4([4]byte{10, 1, 0, n})} }
 	cables := map[string][]cable{"web1": {outer(2)}, "web2": {outer(3)}, "rs1": {outer(11)}, "rs2": {outer(12)}}
 	p.monitor = p.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
@@ -194,7 +195,7 @@ func (p *production) copyPackage(version, machines string) string {
 	return name
 }
 
-// follow does all that the page says. Lasting connections must survive its last step.
+// follow does all that the page says, and the work of an administrator. Lasting connections must survive the reboots.
 func (p *production) follow(page string) {
 	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production-lvs.md", "apt install"))
 	p.onEach("web1,web2", testenv.Commands(p, "docs/production-lvs.md", "cp -rs"))
@@ -222,6 +223,7 @@ func (p *production) follow(page string) {
 			p.followBlock(b)
 			p.planned("the remedies", p.followAdvice)
 		case strings.Contains(b.Text, "web1# reboot"):
+			p.administer() // the reboots enlarge the table of IPVS, which an emulated machine is slow to read
 			p.planned("the reboots", func() { p.followBlock(b) })
 			p.expectNoWarning()
 		default:
@@ -280,6 +282,11 @@ func (p *production) upgrade() {
 			const release = `haldir status --json | grep -m 1 '"release"'`
 			old := h.run(release)
 			out := h.run(testenv.Commands(p, "docs/production-lvs.md", "apt install"))
+			if strings.Contains(out, "the new speaker was not ready within") { // no key adapts this limit to emulation
+				p.Logf("%s has undone the upgrade; trying once more", h.name)
+				p.awaitHealth()
+				out = h.run("haldir upgrade")
+			}
 			if running := h.run(release); running == old {
 				p.Fatalf("%s still runs %s, after\n%s", h.name, running, out)
 			}

@@ -16,6 +16,8 @@ type system struct {
 	routine []string
 }
 
+const reloadFirewalld = "firewall-cmd --reload"
+
 // withNetworkManager resembles RHEL.
 var withNetworkManager = system{
 	files:          networkManagerFiles,
@@ -23,9 +25,10 @@ var withNetworkManager = system{
 	enableFirewall: "systemctl enable --now firewalld",
 	openWebPorts:   "firewall-cmd --permanent --add-port={80/tcp,443/tcp,443/udp}; firewall-cmd --reload",
 	routine: []string{
-		"nmcli device reapply eth0", "systemctl restart NetworkManager", "nmcli connection up eth0",
-		"firewall-cmd --reload", "systemctl restart firewalld",
+		"nmcli device reapply eth0", "systemctl restart NetworkManager",
+		reloadFirewalld, "systemctl restart firewalld",
 		"sysctl --system", "systemctl daemon-reexec",
+		"nmcli connection up eth0",
 	},
 }
 
