@@ -14,7 +14,7 @@ import (
 // administer gives the master and one real server the routine commands of their system, and holds the manual to its
 // table of these commands.
 func (p *production) administer() {
-	for _, command := range p.system.routine {
+	for _, command := range append([]string{p.system.reloadFirewall}, p.system.routine...) {
 		run := func() {
 			for _, h := range p.hostsNamed("web1,rs1") {
 				h.expect(command, nil)
@@ -24,19 +24,19 @@ func (p *production) administer() {
 		case p.needsMaintenance(command):
 			p.runUnprepared(run)
 			p.runInMaintenance(command, run)
-		case command == reloadFirewalld:
-			p.runHarmless(command, func() { p.withSlowFirewalld(run) })
+		case command == p.system.reloadFirewall:
+			p.runHarmless(command, func() { p.withSlowFirewall(run) })
 		default:
 			p.runHarmless(command, run)
 		}
 	}
 }
 
-// withSlowFirewalld allows for emulation, in which a reload closes the firewall for up to 10 s instead of 0.2 s. The
+// withSlowFirewall allows for emulation, in which a reload closes the firewall for up to 10 s instead of 0.2 s. The
 // advert interval grows by the same factor, and new connections may time out.
-func (p *production) withSlowFirewalld(reload func()) {
+func (p *production) withSlowFirewall(reload func()) {
 	const slowdown = 50
-	p.onEach("web1,rs1", "renice -n -15 -p $(systemctl show --value -p MainPID firewalld)")
+	p.onEach("web1,rs1", "pgrep -x firewalld | xargs -r renice -n -15 -p") // firewall-cmd waits only 25 s for it
 	p.setInterval(slowdown * 100 * time.Millisecond)
 	p.unplanned(reload)
 	p.setInterval(*intervalFlag)

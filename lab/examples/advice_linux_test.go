@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // followAdvice pastes the remedy of each warning of the doctor into the shell of its machine.
@@ -43,12 +42,12 @@ func (p *production) expectOnlyAdviceToStart() {
 	}
 }
 
-// checkWarnings returns the warnings of haldir check on both nodes.
+// checkWarnings returns the errors and warnings of haldir check on both nodes.
 func (p *production) checkWarnings() (warnings []string) {
 	for _, h := range p.nodes() {
-		var report struct{ Warnings []struct{ Message string } }
-		testenv.Must(p, json.Unmarshal([]byte(h.run("haldir check --director --json")), &report))
-		for _, w := range report.Warnings {
+		var report struct{ Errors, Warnings []struct{ Message string } }
+		h.readReport("haldir check --director --json", &report)
+		for _, w := range slices.Concat(report.Errors, report.Warnings) {
 			warnings = append(warnings, h.name+": "+w.Message)
 		}
 	}
@@ -57,10 +56,15 @@ func (p *production) checkWarnings() (warnings []string) {
 
 // doctorWarnings returns the faults and warnings that the doctor finds.
 func (h host) doctorWarnings() []doctor.Finding {
-	out, status := h.shell.Try("haldir doctor --json") // fails if there is a fault
 	var report struct{ Findings []doctor.Finding }
-	if err := json.Unmarshal([]byte(out), &report); err != nil {
-		h.site.Fatalf("%s# haldir doctor: %v, %v\n%s", h.name, status, err, out)
-	}
+	h.readReport("haldir doctor --json", &report)
 	return slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Note })
+}
+
+// readReport decodes the JSON of a command, whatever its exit status. While the daemon tests the firewall, the command
+// cannot, and advises waiting.
+func (h host) readReport(command string, report any) {
+	h.repeatUntil(command, "a report with a test of the firewall", func(out string, _ error) bool {
+		return !strings.Contains(out, "wait until it ends") && json.Unmarshal([]byte(out), report) == nil
+	})
 }

@@ -12,11 +12,10 @@ type system struct {
 	firewall       string
 	enableFirewall string
 	openWebPorts   string
-	// routine has the commands by which an administrator applies changes.
+	reloadFirewall string
+	// routine has the other commands by which an administrator applies changes.
 	routine []string
 }
-
-const reloadFirewalld = "firewall-cmd --reload"
 
 // withNetworkManager resembles RHEL.
 var withNetworkManager = system{
@@ -24,9 +23,10 @@ var withNetworkManager = system{
 	firewall:       "firewall-cmd",
 	enableFirewall: "systemctl enable --now firewalld",
 	openWebPorts:   "firewall-cmd --permanent --add-port={80/tcp,443/tcp,443/udp}; firewall-cmd --reload",
+	reloadFirewall: "firewall-cmd --reload",
 	routine: []string{
 		"nmcli device reapply eth0", "systemctl restart NetworkManager",
-		reloadFirewalld, "systemctl restart firewalld",
+		"systemctl restart firewalld",
 		"sysctl --system", "systemctl daemon-reexec",
 		"nmcli connection up eth0",
 	},
@@ -38,9 +38,10 @@ var withNetplan = system{
 	firewall:       "ufw",
 	enableFirewall: "ufw allow ssh; ufw --force enable",
 	openWebPorts:   "ufw allow 80/tcp; ufw allow 443",
+	reloadFirewall: "ufw reload",
 	routine: []string{
 		"netplan apply", "systemctl restart systemd-networkd",
-		"ufw reload", "systemctl restart ufw",
+		"systemctl restart ufw",
 		"sysctl --system", "systemctl daemon-reexec",
 	},
 }
