@@ -74,11 +74,14 @@ var (
 // installation matches the paragraph of the README on building the packages, and the command that installs one.
 var installation = regexp.MustCompile("(?m)^.*`make dist`.*\n\n    apt install .*\n")
 
+var picture = regexp.MustCompile(`(?m)^!\[.*\n`)
+
 // firstPage returns haldir(8): the quick start of the README without the installation, and a list of the commands.
 func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
 	_, guide, _ := strings.Cut(readme, "\n## Quick start")
 	guide, _, _ = strings.Cut(guide, "\n## ")
 	guide = installation.ReplaceAllString(guide, "")
+	guide = picture.ReplaceAllString(guide, "")
 	var b strings.Builder
 	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n"+
 		"# NAME\nhaldir - %s\n"+

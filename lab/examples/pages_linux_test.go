@@ -64,11 +64,12 @@ func TestREADMEMakesAPair(t *testing.T) {
 	commands := testenv.Commands(t, "README.md", "systemctl enable --now haldir")
 	check, rest, _ := strings.Cut(commands, "\n")
 	_, status, _ := strings.Cut(rest, "\n")
-	web1 := s.host("web1").plug("eth0", "lan", "192.0.2.1/24")
-	web2 := s.host("web2").plug("eth0", "lan", "192.0.2.2/24")
+	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.1/24")
+	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.2/24")
 	for _, h := range []host{web1, web2} {
-		h.Write("/run/proxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
-		h.run("haproxy -D -f /run/proxy.cfg")
+		const proxy = "frontend web\n mode http\n bind *:80\n http-request return status 200\n"
+		h.Write("/etc/haproxy/haproxy.cfg", proxy, 0o644)
+		h.run("systemctl start haproxy")
 		h.Write(testsite.ConfigPath, config, 0o644)
 		h.run(check)
 		h.Start("haldir run")
@@ -83,4 +84,12 @@ func TestREADMEMakesAPair(t *testing.T) {
 	remedy := web2.run(printRemedy)
 	web2.run(remedy)
 	web2.await(status, "OK: web1 serves, web2 can take over.")
+	web2.run("nft delete table inet filter")
+
+	web1.run("printf %s " + quoted(strings.Replace(config, `"100ms"`, "100", 1)) + " >new.toml")
+	for _, b := range testenv.Blocks(t, "README.md") {
+		if b.Language == "console" {
+			s.play(b.Text)
+		}
+	}
 }
