@@ -87,9 +87,6 @@ func TestREADMEMakesAPair(t *testing.T) {
 	web2.run("nft delete table inet filter")
 
 	web1.run("printf %s " + quoted(strings.Replace(config, `"100ms"`, "100", 1)) + " >new.toml")
-	for _, b := range testenv.Blocks(t, "README.md") {
-		if b.Language == "console" {
-			s.play(b.Text)
-		}
-	}
+	s.play(testenv.Commands(t, "README.md", "haldir check new.toml"))
+	s.play(testenv.Commands(t, "README.md", "systemctl stop haproxy"))
 }
