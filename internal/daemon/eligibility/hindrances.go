@@ -84,7 +84,7 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
 	master, _ := r.Master()
-	// What both nodes lack proves nothing.
+	// A port that is closed on both nodes does not count against this one.
 	closed := slicesx.Filter(r.ClientPorts(member.ClosedPorts), master.OpenPorts.Has)
 	takesPart := member.Master || member.CanTakeOver // in the election
 	absenceExplained := member.Truncated || member.Ineligible.MakesIneligible()
