@@ -48,7 +48,7 @@ func (m *masters) read(v nodeview.View) bool {
 			names = v.Config.RouterNames()
 		}
 		for name, r := range p.States(names) {
-			m.successors[candidate{p.RunID, name}] = !r.Ineligible.MakesIneligible()
+			m.successors[candidate{p.RunID, name}] = mayTakeOver(r.Ineligible)
 			if r.Trackers == peermsg.Failing || r.SlowTrackers.First() != "" {
 				troubled[name] = append(troubled[name], r)
 			}
@@ -65,7 +65,9 @@ func (m *masters) read(v nodeview.View) bool {
 // failedElsewhere returns the value of policy.Observation.FailedElsewhere for the target of a tracker.
 func (m *masters) failedElsewhere(v nodeview.View, target string) time.Time {
 	for _, router := range v.Checks[target].Routers {
-		if !m.successors.exist(v, router) {
+		// A replica has no address that patience could keep.
+		isReplica := v.Priorities[router].NotLeader
+		if !isReplica && !m.successors.exist(v, router) {
 			return v.Now
 		}
 	}

@@ -1,6 +1,7 @@
 package elections
 
 import (
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -36,4 +37,10 @@ func (s successors) takesPart(v nodeview.View, p peermsg.Peer, router string) bo
 	}
 	// It may have left the router out, or have another name for it.
 	return p.Partial || p.ConfigDigest != v.Config.Digest()
+}
+
+// mayTakeOver reports whether a node with this hindrance counts as a successor. One that restarts does, or each restart
+// after a hang would delay the next takeover. If it stays stopped, it falls silent.
+func mayTakeOver(h hindrance.Hindrance) bool {
+	return !h.MakesIneligible() || h.Is(hindrance.Stopped, hindrance.Starting)
 }

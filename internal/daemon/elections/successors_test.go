@@ -1,6 +1,7 @@
 package elections
 
 import (
+	"github.com/haldir-lb/haldir/internal/track"
 	"testing"
 	"time"
 
@@ -37,6 +38,8 @@ func TestAnotherNodeCouldTakeOver(t *testing.T) {
 		"a last resort":           {peers{hinderedBy(hindrance.LastResort)}, true},
 		"a third node":            {peers{hinderedBy(hindrance.Tracker), well}, true},
 		"a restarted node":        {peers{silent, well}, true},
+		"a node that stops":       {peers{hinderedBy(hindrance.Stopped)}, true},
+		"a node that starts":      {peers{hinderedBy(hindrance.Starting)}, true},
 		"never heard":             {nil, true},
 		"a truncated message":     {peers{truncated}, true},
 		"a different file":        {peers{otherFile}, true},
@@ -61,5 +64,20 @@ func TestLeaderNeedsNoMessageToKnowThatItHasNoSuccessor(t *testing.T) {
 	var none successors
 	if none.exist(nodeview.View{Now: noon, Index: nodeview.NewIndex(c)}, "edge") {
 		t.Error("a replica counts as a successor")
+	}
+}
+
+// The replica may have another address with the same tracker, such as one for readers.
+func TestOnlyTheLeaderLacksASuccessor(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackScript, Leader: true}}
+	v := nodeview.View{Now: noon, Index: nodeview.NewIndex(c)}
+	v.Checks = map[string]nodeview.TrackerCheck{"database": {Routers: []string{"edge"}}}
+	for replica, want := range map[bool]time.Time{false: noon, true: {}} {
+		v.Priorities = map[string]track.EffectivePriority{"edge": {NotLeader: replica}}
+		var m masters
+		if got := m.failedElsewhere(v, "database"); !got.Equal(want) {
+			t.Errorf("replica %v: %v, want %v", replica, got, want)
+		}
 	}
 }
