@@ -139,12 +139,13 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 	alarmProblem(addf, v.Tracking.Reports)
 }
 
-// verdictNames reports whether the verdict or its remedy already reports that a tracked server of this node is down.
+// verdictNames reports whether the verdict already reports that a tracked server of this node is down.
 func (v *View) verdictNames(pair api.PairStatus, router, tracker string) bool {
 	aboutFailures := pair.State == api.PairNotRedundant || pair.State == api.PairNotServed
 	otherCause := v.Maintenance != nil || v.Lacking[config.Block(router)].Exists()
 	isServer := v.Priorities[router].DownServers.Subjects.Has(tracker)
-	return aboutFailures && !otherCause && isServer
+	printed := strings.Contains(strings.Join(pair.Lines, "\n"), tracker) // a line has only its gravest cause
+	return aboutFailures && !otherCause && isServer && printed
 }
 
 // describePatience explains the longer timeout of one of a router's trackers, with a remedy.
