@@ -35,7 +35,7 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done 
 	jobs = nil
 	for _, kernel := range kernels[1:] {
 		jobs = append(jobs, guestJob{
-			heading: "The short ones of these tests, and the tests of addresses, on Linux " + kernel,
+			heading: "The short ones of these tests, and some others, on Linux " + kernel,
 			guest:   inGuest{kernel: kernel, short: true},
 			tests:   r.onEveryKernel(tests),
 		})
@@ -124,14 +124,15 @@ func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) (executions []
 	return executions, nil
 }
 
-// aboutAddresses lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be
+// kernelSensitive lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be
 // a regular expression.
-var aboutAddresses = []name{
+var kernelSensitive = []name{
 	{module + "cmd/haldir", "TestCleanup.*"},
+	{module + "internal/doctor/facts", "TestKernel.*"},
 	{module + "internal/linux/netif", "TestKernel.*"},
 }
 
-// onEveryKernel returns the tests for the other kernels: the tests of kernel features, and the tests of addresses in
+// onEveryKernel returns the tests for the other kernels: the tests of kernel features, and those of kernelSensitive in
 // the packages that have run.
 func (r *runner) onEveryKernel(ofFeatures []name) []name {
 	hasRun := make(map[string]bool)
@@ -139,7 +140,7 @@ func (r *runner) onEveryKernel(ofFeatures []name) []name {
 		hasRun[t.pkg] = true
 	}
 	tests := slices.Clone(ofFeatures)
-	for _, t := range aboutAddresses {
+	for _, t := range kernelSensitive {
 		if hasRun[t.pkg] {
 			tests = append(tests, t)
 		}

@@ -12,8 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/conntrack"
-	"github.com/haldir-lb/haldir/internal/linux/nft"
-	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -84,26 +82,13 @@ func confirmedGaps(before, now []doctor.FamilyGap) (all []Mistake) {
 	return all
 }
 
-// The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the
-// rules keep changing. A firewall that drops requests is also tested again after maxRetest, because a rule may depend
-// on a rate.
-const (
-	minRetest = 4 * time.Second
-	maxRetest = time.Minute
-)
-
 // Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
 type Inspector struct {
 	servers      localServers
 	programs     programs
 	usage        usage
 	conntrack    conntrackWatch
-	packets      []nftrace.Packet        // of the last test of the firewall
-	result       *facts.Segment          // of that test; nil before the first one
-	generation   uint32                  // of the rules after that test
-	at           time.Time               // when that test ran
-	pause        time.Duration           // the least time from that test to the next one with the same packets
-	closed       bool                    // the last inspection found a client port closed
+	firewall     firewallTest
 	ports        map[string]doctor.Ports // of the last inspection
 	gaps         []doctor.FamilyGap      // of the last inspection
 	exempt       map[netip.AddrPort]bool // see desired.Firewall
@@ -142,19 +127,11 @@ func (i *Inspector) inspectPorts(ctx context.Context, now time.Time, c *config.C
 	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
 	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, protocols, servers)}
 	if packets := doctor.ClientPortPackets(in); len(packets) > 0 {
-		generation, _ := nft.Generation() // after an error, the test reports the cause
-		if i.due(now, packets, generation) {
-			i.result = facts.LookAtFirewall(ctx, packets)
-			i.packets = packets
-			i.at = now
-			i.generation, _ = nft.Generation() // the test adds and removes rules
-		}
-		in.Segment = i.result
+		in.Segment = i.firewall.resultFor(ctx, now, packets)
 	}
 
 	found := doctor.Inspect(in)
-	isClosed := func(e doctor.ClientPort) bool { return e.State == doctor.Closed }
-	i.closed = found.Unclosed != nil || slices.ContainsFunc(found.ClientPorts, isClosed)
+	i.firewall.noteFindings(found)
 	ports := confirmedPorts(i.ports, found.Ports)
 	i.ports = found.Ports
 	i.usage.read(ctx, now, found.Listening)
@@ -195,21 +172,4 @@ func withDecisions[K comparable](earlier, decided map[K]bool) map[K]bool {
 	maps.Copy(all, earlier)
 	maps.Copy(all, decided)
 	return all
-}
-
-// due reports whether the firewall has to be tested now. It also updates the pause between two tests.
-func (i *Inspector) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
-	waited := now.Sub(i.at)
-	switch {
-	case !slices.Equal(packets, i.packets):
-		return true
-	case waited < i.pause:
-		return false
-	case generation != i.generation || i.result.Untraced != "": // the rules have changed, or the last test failed
-		doubled := max(2*i.pause, minRetest)
-		i.pause = min(doubled, maxRetest)
-		return true
-	}
-	i.pause = 0
-	return i.closed && waited >= maxRetest
 }

@@ -1,6 +1,16 @@
 package facts
 
-import "testing"
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
 
 func TestFirewallThatChangesDuringATestIsTestedAgain(t *testing.T) {
 	cases := []struct {
@@ -23,4 +33,29 @@ func TestFirewallThatChangesDuringATestIsTestedAgain(t *testing.T) {
 			t.Errorf("%+v: %d tests, with the doubt %q", c, tests, s.Untraced)
 		}
 	}
+}
+
+func TestKernelShowsAChangeAtTheEndOfATest(t *testing.T) {
+	testenv.Root(t)
+	local := netip.MustParseAddrPort("127.0.0.1:80")
+	packets := []nftrace.Packet{{Out: "lo", Protocol: unix.IPPROTO_UDP, Source: local, Destination: local}}
+	testenv.NewNetns(t).Do(t, func() {
+		testenv.Must(t, testenv.SetUp("lo"))
+		administrator, err := nft.New()
+		testenv.Must(t, err)
+		for _, changes := range []bool{false, true} {
+			var s Segment
+			finish := s.observeFirewall(t.Context(), packets)
+			if changes {
+				administrator.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: "filter"})
+				testenv.Must(t, administrator.Flush())
+			}
+			finish()
+			generation, err := nft.Generation()
+			testenv.Must(t, err)
+			if outdated := generation != s.Generation; outdated != changes {
+				t.Errorf("changes: %v, but the kernel has generation %d, and the test %+v", changes, generation, s)
+			}
+		}
+	})
 }

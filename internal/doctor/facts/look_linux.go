@@ -150,6 +150,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 	session, err := nftrace.Start()
 	if err != nil {
 		s.Untraced = err.Error()
+		s.Busy = errors.Is(err, nftrace.ErrBusy)
 		return func() {}
 	}
 	before, _ := nft.Generation() // after an error, the session reports the cause
@@ -171,6 +172,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 	s.Disturbed = after != before
 	return func() {
 		traces, stopErr := session.Stop()
+		s.Generation = after + session.Removals() // a new reading would hide what others have changed meanwhile
 		rules, readErr := firewall.ReadRules(ctx)
 		for _, t := range traces {
 			s.PacketTraces = append(s.PacketTraces, rules.PacketTrace(t))

@@ -29,6 +29,10 @@ type Segment struct {
 	Clock *Clock
 	// Disturbed is true if the rules changed between the test packets, so that some have met outdated rules.
 	Disturbed bool
+	// Busy is true if no test packet was sent, because another process was testing the firewall.
+	Busy bool
+	// Generation is what nft.Generation returns for as long as the rules are those that the test packets have met.
+	Generation uint32
 	// PacketTraces are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
 	PacketTraces []firewall.PacketTrace
 	Untraced     string

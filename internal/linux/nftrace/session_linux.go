@@ -27,6 +27,7 @@ type Session struct {
 	receivers map[string]*receiver // by the interface on which packets seem to arrive
 	refused   map[string]error     // by interface: why no receiver could be created
 	lock      int                  // the descriptor of the socket that is bound to lockName
+	removals  uint32               // the transactions that have removed our tables
 }
 
 // lockName names an abstract Unix socket. The name is local to the network namespace, and is released when the process
@@ -35,6 +36,9 @@ const lockName = "@haldir-doctor"
 
 // lockTimeout is how long a session waits for another one. A session of the daemon is much shorter.
 const lockTimeout = 2 * time.Second
+
+// ErrBusy means that another session is running.
+var ErrBusy = errors.New("another haldir process is testing this firewall (remedy: wait until it ends)")
 
 // takeLock prevents a second session, which would replace the rules of the first one. Any user can take the name, but
 // only a session has rules. So the lock does not count if its holder has none.
@@ -54,7 +58,7 @@ func (s *Session) takeLock() (err error) {
 		time.Sleep(lockTimeout / 100)
 	}
 	if tableExists() {
-		return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")
+		return ErrBusy
 	}
 	return nil
 }
@@ -209,6 +213,10 @@ func (s *Session) Stop() ([]Trace, error) {
 	return traces, err
 }
 
+// Removals returns by how much Stop has raised the generation of the rules. A table that disappears with its connection
+// does not raise it.
+func (s *Session) Removals() uint32 { return s.removals }
+
 // collectTimeout limits the time for reading events.
 const collectTimeout = 5 * time.Second
 
@@ -246,7 +254,9 @@ func (s *Session) close() {
 	}
 	if s.rules != nil {
 		for _, family := range tableFamilies {
-			_ = remove(s.rules, family)
+			if err := remove(s.rules, family); err == nil {
+				s.removals++
+			}
 		}
 		_ = s.rules.CloseLasting()
 	}

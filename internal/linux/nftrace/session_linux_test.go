@@ -330,7 +330,7 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 			t.Errorf("%d tables and interfaces during the session, want two tables and an interface", n)
 		}
 		_, err := Start()
-		if err == nil || !strings.Contains(err.Error(), "another haldir doctor") {
+		if err == nil || !strings.Contains(err.Error(), "another haldir process") {
 			t.Errorf("a second session: %v", err)
 		}
 		if n := leftovers(t); n != 3 {
@@ -377,7 +377,7 @@ func TestHolderOfTheNameWithoutRulesStopsNoSession(t *testing.T) {
 			t.Error(err)
 			return
 		}
-		if _, err := Start(); err == nil || !strings.Contains(err.Error(), "another haldir doctor") {
+		if _, err := Start(); err == nil || !strings.Contains(err.Error(), "another haldir process") {
 			t.Errorf("a second session: %v", err)
 		}
 		if _, err := session.Stop(); err != nil {

@@ -210,7 +210,7 @@ func remove(conn *nftables.Conn, family nftables.TableFamily) error {
 	nft.Remove(conn, &nftables.Table{Family: family, Name: tableName})
 	err := conn.Flush()
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("table %s belongs to another process (remedy: wait until the other haldir doctor ends): %w",
+		return fmt.Errorf("table %s belongs to another process (remedy: wait until its test ends): %w",
 			tableName, err)
 	}
 	return err
