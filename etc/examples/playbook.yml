@@ -71,7 +71,7 @@
     - name: Stop if this machine cannot run with it
       ansible.builtin.assert:
         that: check.rc == 0
-        success_msg: "{{ check.stderr_lines or 'no warnings' }}"
+        success_msg: "{{ check.stdout_lines | select('match', 'warning: ') | list or 'no warnings' }}"
         fail_msg: "{{ check.stderr_lines }}"
 
     - name: Write the configuration
