@@ -2,14 +2,14 @@ package clientwatch
 
 import (
 	"context"
-	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the

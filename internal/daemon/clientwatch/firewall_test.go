@@ -1,10 +1,10 @@
 package clientwatch
 
 import (
-	"github.com/haldir-lb/haldir/internal/doctor"
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 )

@@ -1,10 +1,10 @@
 package elections
 
 import (
-	"github.com/haldir-lb/haldir/internal/hindrance"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 

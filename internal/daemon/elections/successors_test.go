@@ -1,7 +1,6 @@
 package elections
 
 import (
-	"github.com/haldir-lb/haldir/internal/track"
 	"testing"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 func TestAnotherNodeCouldTakeOver(t *testing.T) {
