@@ -33,7 +33,7 @@ func (c *Config) Trackers(v VRRP) []Tracker {
 	}
 	all := slices.Clone(group.Track)
 	for _, member := range c.VRRP {
-		if slices.Contains(group.Members, Block(member.Name)) {
+		if len(member.Track) > 0 && slices.Contains(group.Members, Block(member.Name)) {
 			all = append(all, member.Track...)
 		}
 	}
