@@ -16,9 +16,8 @@ import (
 func (p *production) administer() {
 	for _, command := range append([]string{p.system.reloadFirewall}, p.system.routine...) {
 		run := func() {
-			for _, h := range p.hostsNamed("web1,rs1") {
-				h.expect(command, nil)
-			}
+			p.onEach("web1,rs1", command)
+			p.Logf("web1,rs1# %s", command)
 		}
 		switch {
 		case p.needsMaintenance(command):

@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // followAdvice pastes the remedy of each warning of the doctor into the shell of its machine.
 func (p *production) followAdvice() {
-	for _, h := range p.hostsNamed("web1,web2,rs1,rs2") {
-		for _, warning := range h.doctorWarnings() {
-			p.Logf("%s: %s", h.name, warning.Title)
-			h.expect(warning.Remedy, nil)
+	for name, warnings := range p.doctorWarnings("web1,web2,rs1,rs2") {
+		for _, warning := range warnings {
+			p.Logf("%s: %s", name, warning.Title)
+			p.hosts[name].expect(warning.Remedy, nil)
 		}
 	}
 	p.awaitHealth()
@@ -26,10 +27,8 @@ func (p *production) expectNoWarning() {
 	if warnings := p.checkWarnings(); len(warnings) > 0 {
 		p.Fatalf("after the reboots, haldir check warns: %q", warnings)
 	}
-	for _, h := range p.hostsNamed("web1,web2,rs1") {
-		if warnings := h.doctorWarnings(); len(warnings) > 0 {
-			p.Fatalf("after its reboot, %s has the warnings %+v", h.name, warnings)
-		}
+	if warnings := p.doctorWarnings("web1,web2,rs1"); len(warnings) > 0 {
+		p.Fatalf("after the reboots, the doctor warns: %+v", warnings)
 	}
 }
 
@@ -44,27 +43,38 @@ func (p *production) expectOnlyAdviceToStart() {
 
 // checkWarnings returns the errors and warnings of haldir check on both nodes.
 func (p *production) checkWarnings() (warnings []string) {
-	for _, h := range p.nodes() {
-		var report struct{ Errors, Warnings []struct{ Message string } }
-		h.readReport("haldir check --director --json", &report)
-		for _, w := range slices.Concat(report.Errors, report.Warnings) {
-			warnings = append(warnings, h.name+": "+w.Message)
+	type report struct{ Errors, Warnings []struct{ Message string } }
+	for name, r := range reports[report](p, "web1,web2", "haldir check --director --json") {
+		for _, w := range slices.Concat(r.Errors, r.Warnings) {
+			warnings = append(warnings, name+": "+w.Message)
 		}
 	}
 	return warnings
 }
 
-// doctorWarnings returns the faults and warnings that the doctor finds.
-func (h host) doctorWarnings() []doctor.Finding {
-	var report struct{ Findings []doctor.Finding }
-	h.readReport("haldir doctor --json", &report)
-	return slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Note })
+// doctorWarnings returns the faults and warnings that the doctor finds, by machine.
+func (p *production) doctorWarnings(machines string) map[string][]doctor.Finding {
+	type report struct{ Findings []doctor.Finding }
+	warnings := make(map[string][]doctor.Finding)
+	for name, r := range reports[report](p, machines, "haldir doctor --json") {
+		for _, f := range r.Findings {
+			if f.Severity != doctor.Note {
+				warnings[name] = append(warnings[name], f)
+			}
+		}
+	}
+	return warnings
 }
 
-// readReport decodes the JSON of a command, whatever its exit status. While the daemon tests the firewall, the command
-// cannot, and advises waiting.
-func (h host) readReport(command string, report any) {
-	h.repeatUntil(command, "a report with a test of the firewall", func(out string, _ error) bool {
-		return !strings.Contains(out, "wait until it ends") && json.Unmarshal([]byte(out), report) == nil
-	})
+// reports returns the JSON of a command by machine, whatever its exit status. While the daemon tests the firewall, the
+// command cannot, and advises waiting.
+func reports[T any](p *production, machines, command string) map[string]T {
+	p.onEach(machines, "while "+command+" >/run/report.json; grep -q 'wait until it ends' /run/report.json; do :; done")
+	all := make(map[string]T)
+	for _, h := range p.hostsNamed(machines) {
+		var report T
+		testenv.Must(p, json.Unmarshal([]byte(h.run("cat /run/report.json")), &report))
+		all[h.name] = report
+	}
+	return all
 }

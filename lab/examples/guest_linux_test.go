@@ -77,16 +77,27 @@ func (g *guest) inFolder(script string) {
 // among sessions, only the weight of the session counts.
 const withPriority = `setsid nice -n -10 sh -c 'echo -10 >/proc/self/autogroup; exec "$@"' sh`
 
+// idleUnits have no bearing on the network, but take a fifth of an emulated boot.
+var idleUnits = []string{
+	"dev-hugepages.mount", "dev-mqueue.mount", "sys-fs-fuse-connections.mount",
+	"sys-kernel-config.mount", "sys-kernel-debug.mount", "sys-kernel-tracing.mount",
+	"getty.target", "modprobe@.service", "systemd-binfmt.service", "systemd-random-seed.service",
+	"systemd-sysusers.service", "systemd-update-utmp.service",
+}
+
 // powerOn starts QEMU beside the switches, so that it ends with them. QEMU takes the place of the boot loader.
 func (g *guest) powerOn() {
 	parameters := "root=/dev/vda console=ttyS0 quiet net.ifnames=0 systemd.default_timeout_start_sec=300 " +
-		emulation.KernelParameters
+		emulation.KernelParameters + " " + emulation.CoarseTimers
 	if khz, known := tsc.KHz(); known {
 		parameters += fmt.Sprint(" tsc_early_khz=", khz)
 	}
+	for _, unit := range idleUnits {
+		parameters += " systemd.mask=" + unit
+	}
 	command := []string{
 		withPriority,
-		"qemu-system-x86_64 -nodefaults -no-user-config -display none",
+		"qemu-system-x86_64 -nodefaults -no-user-config -display none -no-reboot",
 		"-accel tcg -machine q35 -m 768 -cpu " + emulation.Processor,
 		fmt.Sprintf("-kernel '%[1]s/vmlinuz' -initrd '%[1]s/initrd.img' -append '%s'", diskFolder, parameters),
 		fmt.Sprintf("-drive 'file=%[1]s/disk,format=raw,if=virtio,cache=unsafe' -serial 'file:%[1]s/console'", g.folder),
@@ -114,13 +125,12 @@ func (g *guest) awaitBoot() {
 	g.site.hosts[g.name].await("systemctl is-system-running --wait || systemctl --failed", "running")
 }
 
+// reboot starts a new QEMU, because the old one would need a minute to discard the code that it has translated.
 func (g *guest) reboot() {
-	h := g.site.hosts[g.name]
-	const bootID = "/proc/sys/kernel/random/boot_id"
-	previous := h.run("cat " + bootID)
-	h.run("reboot")
+	g.site.hosts[g.name].run("reboot")
 	g.disconnect()
-	h.await("! grep "+previous+" "+bootID, "")
+	testenv.Must(g.site, g.qemu.Wait())
+	g.powerOn()
 	g.awaitBoot()
 	g.site.Logf("%s has rebooted", g.name)
 }

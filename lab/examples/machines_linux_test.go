@@ -112,8 +112,8 @@ func newProduction(t *testing.T, variant string, system system) *production {
 	}
 	p.copyPackage("new", "web1,web2,rs1,rs2")
 	p.web1, p.web2 = p.hosts["web1"], p.hosts["web2"]
-	p.onEach("web1,web2,rs1,rs2", system.enableFirewall+"; test ! -e /sys/module/ip_vs")
 	p.onEach("rs1,rs2", system.openWebPorts)
+	p.onEach("web1,web2,rs1,rs2", system.enableFirewall+"; test ! -e /sys/module/ip_vs")
 	p.onEach("rs1,rs2", "echo "+quoted(webServer)+" >/etc/nginx/nginx.conf\n"+
 		"truncate --size 1G /srv/download; systemctl enable --now nginx")
 	t.Log("the machines are ready")
@@ -281,12 +281,7 @@ func (p *production) upgrade() {
 		for _, h := range p.nodes() {
 			const release = `haldir status --json | grep -m 1 '"release"'`
 			old := h.run(release)
-			out := h.run(testenv.Commands(p, "docs/production-lvs.md", "apt install"))
-			if strings.Contains(out, "the new speaker was not ready within") { // no key adapts this limit to emulation
-				p.Logf("%s has undone the upgrade; trying once more", h.name)
-				p.awaitHealth()
-				out = h.run("haldir upgrade")
-			}
+			out := h.installUpgrade()
 			if running := h.run(release); running == old {
 				p.Fatalf("%s still runs %s, after\n%s", h.name, running, out)
 			}
@@ -295,6 +290,22 @@ func (p *production) upgrade() {
 			p.Logf("%s is upgraded from %s", h.name, old)
 		}
 	})
+}
+
+// installUpgrade installs the package, and returns the last output. A new speaker must start within 2 s, which no key
+// changes. That can fail while QEMU first translates the program, and the package then advises haldir upgrade.
+func (h host) installUpgrade() string {
+	const retries = 2
+	out := h.run(testenv.Commands(h.site, "docs/production-lvs.md", "apt install"))
+	for range retries {
+		if !strings.Contains(out, "the new speaker was not ready within") {
+			break
+		}
+		h.site.Logf("%s has undone the upgrade", h.name)
+		h.expect("haldir status", []string{"Warning: web1 …, web2 can take over. …"})
+		out, _ = h.shell.Try("haldir upgrade") // the caller looks at the version
+	}
+	return out
 }
 
 // cutPower lets the master crash and return. The sync must keep the lasting connections.

@@ -11,7 +11,7 @@ type system struct {
 	// firewall is the program that begins its blocks in the page.
 	firewall       string
 	enableFirewall string
-	openWebPorts   string
+	openWebPorts   string // before the firewall is enabled
 	reloadFirewall string
 	// routine has the other commands by which an administrator applies changes.
 	routine []string
@@ -22,7 +22,7 @@ var withNetworkManager = system{
 	files:          networkManagerFiles,
 	firewall:       "firewall-cmd",
 	enableFirewall: "systemctl enable --now firewalld",
-	openWebPorts:   "firewall-cmd --permanent --add-port={80/tcp,443/tcp,443/udp}; firewall-cmd --reload",
+	openWebPorts:   "firewall-offline-cmd --add-port={80/tcp,443/tcp,443/udp}",
 	reloadFirewall: "firewall-cmd --reload",
 	routine: []string{
 		"nmcli device reapply eth0", "systemctl restart NetworkManager",

@@ -46,7 +46,7 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 	}
 	if o.CoarseTimers {
-		kernelParameters = append(kernelParameters, "highres=off")
+		kernelParameters = append(kernelParameters, emulation.CoarseTimers)
 	}
 	command := []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",

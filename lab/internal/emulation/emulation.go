@@ -17,6 +17,10 @@ const noHardening = "init_on_alloc=0 hardened_usercopy=off randomize_kstack_offs
 // rep movsb and rep stosb, which QEMU emulates byte by byte.
 const Processor = "max,erms=off"
 
+// CoarseTimers is the kernel parameter that lets timers expire only at a tick. The runtime of a busy Go program sleeps
+// for 20 µs again and again, which otherwise takes a third of its time.
+const CoarseTimers = "highres=off"
+
 // fixedAddresses loads programs and libraries at the same addresses each time. QEMU translates code again for each
 // new address.
 const fixedAddresses = "norandmaps"
