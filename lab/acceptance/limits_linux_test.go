@@ -70,6 +70,21 @@ var limits = []limit{
 		fits:     recipe.drainsFailed,
 		footnote: "The connections of a frozen server hang while it drains.",
 	},
+	{
+		columns:  "server-dies failover-dies",
+		fits:     recipe.drainsFailed,
+		footnote: "wlc still counts the connections of a crashed server, so the table loads the other one before it returns.",
+	},
+	{
+		columns:  "drain server-stops",
+		fits:     recipe.balances,
+		footnote: "Connections that outlast a drain break, so these last only 10 s.",
+	},
+	{
+		columns:  "crash cable stall server-dies server-hangs proxy-loop failover-dies peak",
+		fits:     func(r recipe) bool { return r.dualStack && r.proxies() },
+		footnote: "An IPv6 socket still sends when its address has left, so the last 2 s of a download prove nothing.",
+	},
 }
 
 func (l limit) affects(p place) bool {
