@@ -29,6 +29,9 @@ demo:
 	@nice -n 19 $(dir $(BIN))guestrun -prepare >/dev/null 2>&1 & $(MAKE) --no-print-directory build
 	$(BIN) lab demo --html $(dir $(BIN))demo.html
 
+# The compiler and the linker are faster if they collect their garbage only at a limit. The tests do not inherit that.
+test test-all: GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+
 # CONTRIBUTING.md says which test is in which. PACKAGES selects, as PACKAGES=./realserver.
 PACKAGES ?=
 test:
@@ -53,9 +56,9 @@ test-containers:
 	scripts/install-test-tools containers
 	GO=$(GO) scripts/test-containers -run '^TestContainers$$/$(ENGINES)' $(FLAGS)
 
-# The random sequences of commands and faults, without the race detector. make test has the first 50 of 1,000.
+# The random sequences of commands and faults, without the race detector. make test has the first 20 of 1,000.
 test-sequences:
-	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 50 -sequences 950
+	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 20 -sequences 980
 
 # Every line of the record of moves. make test has a sample.
 test-moves:

@@ -27,10 +27,6 @@ const packageTimeout = 30 * time.Minute
 // the tests wait more than they compute.
 var parallelism = strconv.Itoa(2 * runtime.NumCPU())
 
-// lazyTools is a flag of the go command. The compiler and the linker then collect their garbage only at a limit, which
-// saves about a fifth of their time. The tests do not inherit that.
-const lazyTools = "-toolexec=env GOGC=off GOMEMLIMIT=1GiB"
-
 // longestFirst selects all packages, in the order that ends soonest.
 var longestFirst = []string{
 	"./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./lab/acceptance", "./...",
@@ -72,7 +68,6 @@ func (withoutRoot) run(ctx context.Context, r *runner, tests []name) (*testjson.
 // goTestArgs returns the arguments of the go command that runs the tests, or all if the list is empty.
 func (r *runner) goTestArgs(mode string, tests []name) []string {
 	args := []string{"test", "-json", "-vet=off", "-p=" + parallelism, "-timeout=" + packageTimeout.String(), mode}
-	args = append(args, lazyTools)
 	if len(tests) == 0 {
 		packages := r.packages
 		if len(packages) == 0 {

@@ -56,7 +56,7 @@ func (r *runner) prepare(ctx context.Context) error {
 	var both sync.WaitGroup
 	both.Go(func() { installErr = r.runTool(ctx, "make", tools) })
 	both.Go(func() {
-		buildErr = r.runTool(ctx, "go", "build", "-p="+parallelism, lazyTools, "-ldflags=-w", "-o", binary, "./cmd/haldir")
+		buildErr = r.runTool(ctx, "go", "build", "-p="+parallelism, "-ldflags=-w", "-o", binary, "./cmd/haldir")
 	})
 	both.Wait()
 	return errors.Join(installErr, buildErr)

@@ -48,7 +48,8 @@ type testNode struct {
 	needsDelay   time.Duration                               // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 
-	verdict atomic.Value // the string that systemd would show
+	verdict      atomic.Value // the string that systemd would show
+	oneProcessor atomic.Bool
 
 	t          testing.TB
 	host       *applytest.Host
@@ -260,6 +261,7 @@ func (n *testNode) startDirector() {
 		Listen:          n.listen,
 		RunProgram:      n.run,
 		Drivers:         n.drivers,
+		OneProcessor:    n.oneProcessor.Store,
 		DropRefusals: func(addresses []netip.Addr) error {
 			n.waiting.Store(len(addresses) > 0)
 			return nil

@@ -3,6 +3,7 @@ package director
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -36,4 +37,21 @@ func TestOnlyShortWorkFitsOneProcessor(t *testing.T) {
 			t.Errorf("%s: fits is %v", name, got)
 		}
 	}
+}
+
+func TestReloadSetsAndLiftsTheLimitOfOneProcessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startMaster(t)
+		defer n.end()
+		for _, small := range []bool{true, false} {
+			c := configtest.Pair("lvs1")
+			if small {
+				c.Services = nil
+			}
+			n.reload(c)
+			if got := n.oneProcessor.Load(); got != small {
+				t.Errorf("with %d services, one processor: %v", len(c.Services), got)
+			}
+		}
+	})
 }

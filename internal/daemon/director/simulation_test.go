@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -29,7 +27,7 @@ import (
 
 // make test-sequences continues after the default seeds.
 var (
-	sequences = flag.Int("sequences", 50, "how many sequences TestSimulatedPairs draws")
+	sequences = flag.Int("sequences", 20, "how many sequences TestSimulatedPairs draws")
 	firstSeed = flag.Int("seed", 0, "the seed of the first sequence of TestSimulatedPairs")
 )
 
@@ -47,7 +45,6 @@ var (
 // The name of a subtest is its seed; -seed NAME -sequences 1 repeats it. The seed does not fix the order of
 // goroutines that are ready at the same moment, so a failure that depends on it needs -count too.
 func TestSimulatedPairs(t *testing.T) {
-	speedUpSimulations(t)
 	for i := range *sequences {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -61,20 +58,6 @@ func TestSimulatedPairs(t *testing.T) {
 			})
 		})
 	}
-}
-
-// speedUpSimulations tunes the process for many pairs in fake time, until the test ends.
-func speedUpSimulations(t *testing.T) {
-	if memory, err := os.MkdirTemp("/dev/shm", "haldir"); err == nil { // fsync costs nothing there
-		t.Cleanup(func() { _ = os.RemoveAll(memory) })
-		t.Setenv("TMPDIR", memory)
-	}
-	processors := runtime.GOMAXPROCS(1) // the goroutines take turns, so a second processor would only spin
-	gcPercent := debug.SetGCPercent(400)
-	t.Cleanup(func() {
-		runtime.GOMAXPROCS(processors)
-		debug.SetGCPercent(gcPercent)
-	})
 }
 
 // hmacSteps are the values of hmac, in the order in which a pair goes through them.
