@@ -48,7 +48,7 @@ func (f *firewallTest) resultFor(ctx context.Context, now time.Time, packets []n
 
 // due reports whether the firewall has to be tested now. It also updates the pause between two tests.
 func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
-	if !slices.Equal(packets, f.packets) || f.postponed > 0 {
+	if !slices.Equal(packets, f.packets) || f.postponed > 0 || f.result.Busy {
 		return true
 	}
 	changed := generation != f.result.Generation

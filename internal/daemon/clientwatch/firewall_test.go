@@ -55,7 +55,7 @@ func TestLastResultStandsInForAWhileBesideADoctor(t *testing.T) {
 		}
 	}
 	f.noteResult(epoch, packets, busy)
-	if f.result != busy {
-		t.Error("the last result stands in for ever")
+	if f.result != busy || !f.due(epoch, packets, busy.Generation) {
+		t.Errorf("%+v, want no result in the end, and a test at the next inspection", f)
 	}
 }
