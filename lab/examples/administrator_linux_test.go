@@ -4,6 +4,7 @@ package examples
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 // administer gives the master and one real server the routine commands of their system, and holds the manual to its
 // table of these commands.
 func (p *production) administer() {
-	for _, command := range append([]string{p.system.reloadFirewall}, p.system.routine...) {
+	for _, command := range slices.Concat(p.system.reloads, p.system.routine) {
 		run := func() {
 			p.onEach("web1,rs1", command)
 			p.Logf("web1,rs1# %s", command)
@@ -23,7 +24,7 @@ func (p *production) administer() {
 		case p.needsMaintenance(command):
 			p.runUnprepared(run)
 			p.runInMaintenance(command, run)
-		case command == p.system.reloadFirewall:
+		case slices.Contains(p.system.reloads, command):
 			p.runHarmless(command, func() { p.withSlowFirewall(run) })
 		default:
 			p.runHarmless(command, run)
@@ -31,7 +32,7 @@ func (p *production) administer() {
 	}
 }
 
-// withSlowFirewall allows for emulation, in which a reload closes the firewall for up to 10 s instead of 0.2 s. The
+// withSlowFirewall allows for emulation, in which a reload closes the firewall for about 10 s instead of 0.2 s. The
 // advert interval grows by the same factor, and new connections may time out.
 func (p *production) withSlowFirewall(reload func()) {
 	const slowdown = 50

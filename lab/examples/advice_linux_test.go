@@ -13,6 +13,7 @@ import (
 
 // followAdvice pastes the remedy of each warning of the doctor into the shell of its machine.
 func (p *production) followAdvice() {
+	p.awaitEndOfRelay()
 	for name, warnings := range p.doctorWarnings("web1,web2,rs1,rs2") {
 		for _, warning := range warnings {
 			p.Logf("%s: %s", name, warning.Title)
@@ -24,12 +25,18 @@ func (p *production) followAdvice() {
 
 // expectNoWarning examines the machines that the page has rebooted.
 func (p *production) expectNoWarning() {
+	p.awaitEndOfRelay()
 	if warnings := p.checkWarnings(); len(warnings) > 0 {
 		p.Fatalf("after the reboots, haldir check warns: %q", warnings)
 	}
 	if warnings := p.doctorWarnings("web1,web2,rs1"); len(warnings) > 0 {
 		p.Fatalf("after the reboots, the doctor warns: %+v", warnings)
 	}
+}
+
+// awaitEndOfRelay waits until the master has all connections. Until then, it relays some test packets too.
+func (p *production) awaitEndOfRelay() {
+	p.web1.await(`! haldir status --json | grep '"relays"'`, "")
 }
 
 // expectOnlyAdviceToStart requires that haldir check advises nothing but the next steps of the page.

@@ -12,7 +12,8 @@ type system struct {
 	firewall       string
 	enableFirewall string
 	openWebPorts   string // before the firewall is enabled
-	reloadFirewall string
+	// reloads has the commands that close the firewall for a moment.
+	reloads []string
 	// routine has the other commands by which an administrator applies changes.
 	routine []string
 }
@@ -23,7 +24,7 @@ var withNetworkManager = system{
 	firewall:       "firewall-cmd",
 	enableFirewall: "systemctl enable --now firewalld",
 	openWebPorts:   "firewall-offline-cmd --add-port={80/tcp,443/tcp,443/udp}",
-	reloadFirewall: "firewall-cmd --reload",
+	reloads:        []string{"firewall-cmd --reload"},
 	routine: []string{
 		"nmcli device reapply eth0", "systemctl restart NetworkManager",
 		"systemctl restart firewalld",
@@ -38,10 +39,9 @@ var withNetplan = system{
 	firewall:       "ufw",
 	enableFirewall: "ufw allow ssh; ufw --force enable",
 	openWebPorts:   "ufw allow 80/tcp; ufw allow 443",
-	reloadFirewall: "ufw reload",
+	reloads:        []string{"ufw reload", "systemctl restart ufw"},
 	routine: []string{
 		"netplan apply", "systemctl restart systemd-networkd",
-		"systemctl restart ufw",
 		"sysctl --system", "systemctl daemon-reexec",
 	},
 }
