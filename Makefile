@@ -29,8 +29,9 @@ demo:
 	@nice -n 19 $(dir $(BIN))guestrun -prepare >/dev/null 2>&1 & $(MAKE) --no-print-directory build
 	$(BIN) lab demo --html $(dir $(BIN))demo.html
 
-# The compiler and the linker are faster if they collect their garbage only at a limit. The tests do not inherit that.
-test test-all: GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+# Inlining and debug information take half of the compiler's time, so make test leaves them to make test-all. Go's runtime,
+# with the internal packages of the standard library, would be too slow without inlining.
+test: GOFLAGS += '-gcflags=all=-l -dwarf=false' -gcflags=runtime=-dwarf=false -gcflags=internal/...=-dwarf=false
 
 # CONTRIBUTING.md says which test is in which. PACKAGES selects, as PACKAGES=./realserver.
 PACKAGES ?=

@@ -20,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -177,6 +178,7 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 // A changed key file takes effect by itself. In whatever order the files change, each node accepts the adverts of the
 // other.
 func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
+	testenv.Long(t)
 	type step struct {
 		node string
 		keys []secret.Key

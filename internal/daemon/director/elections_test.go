@@ -175,6 +175,7 @@ func TestMasterGivesWayEachTimeItsTrackerHasNoResult(t *testing.T) {
 }
 
 func TestPeakOfTenMinutesMovesTheAddressThreeTimesAtMost(t *testing.T) {
+	testenv.Long(t)
 	beginnings := map[string]func(*machine){
 		"on the preferred node":   func(*machine) {},
 		"on the other node":       (*machine).failover,

@@ -17,10 +17,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/web"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // A load balancer in front of the pair never finds two masters while the role moves.
 func TestOneNodeAnswersAsMaster(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairOn(t, &applytest.Segment{})
 		defer p.end()
