@@ -73,7 +73,7 @@ var limits = []limit{
 	{
 		columns:  "server-dies failover-dies",
 		fits:     recipe.drainsFailed,
-		footnote: "wlc still counts the connections of a crashed server, so the table loads the other one before it returns.",
+		footnote: "wlc still counts a crashed server's connections, so the other one gets more before it returns.",
 	},
 	{
 		columns:  "drain server-stops",

@@ -68,7 +68,7 @@ func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation u
 	return f.stopsClients && waited >= maxRetest
 }
 
-// noteResult keeps the result of a test. A doctor that runs at that moment must not make this node forget a closed port.
+// noteResult keeps the result of a test. A running doctor must not make this node forget a closed port.
 func (f *firewallTest) noteResult(now time.Time, packets []nftrace.Packet, result *facts.Segment) {
 	if result.Busy && slices.Equal(packets, f.packets) && f.postponed < maxPostponed {
 		f.postponed++
