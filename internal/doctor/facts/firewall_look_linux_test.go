@@ -59,3 +59,16 @@ func TestKernelShowsAChangeAtTheEndOfATest(t *testing.T) {
 		}
 	})
 }
+
+func TestFirewallIsBusyDuringAnotherTest(t *testing.T) {
+	testenv.Root(t)
+	testenv.NewNetns(t).Do(t, func() {
+		other, err := nftrace.Start()
+		testenv.Must(t, err)
+		if s := LookAtFirewall(t.Context(), []nftrace.Packet{{}}); !s.Busy {
+			t.Errorf("%+v, want it busy", s)
+		}
+		_, err = other.Stop()
+		testenv.Must(t, err)
+	})
+}
