@@ -33,6 +33,7 @@ func (c *Config) Trackers(v VRRP) []Tracker {
 	}
 	all := slices.Clone(group.Track)
 	for _, member := range c.VRRP {
+		// The search is slow in a large group, and most members have no trackers.
 		if len(member.Track) > 0 && slices.Contains(group.Members, Block(member.Name)) {
 			all = append(all, member.Track...)
 		}
