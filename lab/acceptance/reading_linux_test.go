@@ -37,7 +37,7 @@ func (s *site) read() (readings []judge.Reading) {
 }
 
 func (h *host) checkStatus() (claim judge.Claim, verdict string) {
-	out, err := h.Try("haldir status --check")
+	out, err := h.TryProgram("haldir", "status", "--check")
 	verdict, _, _ = strings.Cut(out, "\n")
 	verdict, _, _ = strings.Cut(verdict, " | ") // the performance data follow
 	const warning, critical = 1, 2
@@ -55,7 +55,7 @@ func (h *host) checkStatus() (claim judge.Claim, verdict string) {
 
 // onlyFlaps reports whether flapping is the only problem of a redundant pair.
 func (h *host) onlyFlaps() bool {
-	out, _ := h.Try("haldir status --json") // a problem makes it exit with 1
+	out, _ := h.TryProgram("haldir", "status", "--json") // a problem makes it exit with 1
 	var status api.Status
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&status); err != nil {
 		return false

@@ -83,7 +83,11 @@ func (h *Host) Enter() []string { return h.booted().Enter() }
 // command prepares a script, for which a shell stays the child of nsenter. nsenter would stop for good with a child
 // that is suspended.
 func (h *Host) command(script string) *exec.Cmd {
-	args := append(h.Enter(), "bash", "-ec", script+"\nexit")
+	return h.program("bash", "-ec", script+"\nexit")
+}
+
+func (h *Host) program(argv ...string) *exec.Cmd {
+	args := append(h.Enter(), argv...)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = h.site.env
 	return cmd
@@ -91,10 +95,15 @@ func (h *Host) command(script string) *exec.Cmd {
 
 // Try runs a script, and returns its output. The script ends at the first error. If it hangs, Try ends all processes
 // of the host.
-func (h *Host) Try(script string) (string, error) {
+func (h *Host) Try(script string) (string, error) { return h.output(h.command(script)) }
+
+// TryProgram is like Try for one program. It needs no shell, which is slow in the guest.
+func (h *Host) TryProgram(argv ...string) (string, error) { return h.output(h.program(argv...)) }
+
+func (h *Host) output(cmd *exec.Cmd) (string, error) {
 	watchdog := time.AfterFunc(h.site.hangTimeout(), h.booted().Crash)
 	defer watchdog.Stop()
-	out, err := h.command(script).CombinedOutput()
+	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
