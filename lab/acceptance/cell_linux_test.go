@@ -33,6 +33,7 @@ type cell struct {
 func play(t *testing.T, p place, versions programs) judge.Record {
 	s := &site{Site: testsite.New(t), recipe: p.recipe, programs: versions, recorder: &recorder{origin: time.Now()}}
 	s.brief = p.column.brief
+	s.hangs = p.column.hangs
 	if p.column.old {
 		s.Program = s.lastRelease
 	}

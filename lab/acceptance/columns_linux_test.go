@@ -15,6 +15,8 @@ type column struct {
 	old bool
 	// brief is true if no connection lasts more than 10 s, as with the keepalive_time that the manual asks for.
 	brief bool
+	// hangs is true if a server is suspended.
+	hangs bool
 	// movesFlows is true if a real server that works leaves the pool of a UDP service.
 	movesFlows bool
 	play       func(*cell)
@@ -95,7 +97,7 @@ var columns = []column{
 		}
 		c.serverReturns("it starts", c.startDeadServer)
 	}},
-	{name: "server-hangs", play: func(c *cell) {
+	{name: "server-hangs", hangs: true, play: func(c *cell) {
 		c.serverFails("a server hangs", c.afterSilence(), func() {
 			c.step.Cost.Drains = c.drainsFailed()
 			c.victim().hang()

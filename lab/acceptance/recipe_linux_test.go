@@ -21,6 +21,7 @@ type recipe struct {
 	keyed  bool // the page makes a key for the pair
 	slowed bool // the file has a longer interval than the page
 	brief  bool // see column.brief
+	hangs  bool // see column.hangs
 }
 
 func (r row) read(tb testing.TB) recipe {

@@ -24,9 +24,11 @@ const (
 	slowAnswer = 1500 * time.Millisecond
 )
 
-// backlog returns how many connections wait for a server. A proxy needs room for a peak, and the guest can fill only a few.
+// backlog returns how many connections wait for a server. A proxy needs room for a peak. A backlog that hang fills must
+// be short, because that time counts as a part of the outage.
 func (r recipe) backlog() int {
-	if r.balances() {
+	filled := r.hangs && !r.checksAnswers()
+	if r.balances() || filled {
 		return 32
 	}
 	return 512
