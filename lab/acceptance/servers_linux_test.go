@@ -24,8 +24,8 @@ const (
 	slowAnswer = 1500 * time.Millisecond
 )
 
-// backlog returns how many connections wait for a server. A proxy needs room for a peak. A backlog that hang fills must
-// be short, because that time counts as a part of the outage.
+// backlog returns how many connections wait for a server. A proxy needs room for a peak. The backlog is short in the
+// slow guest, and if host.hang fills it, because the time for that counts as a part of the outage.
 func (r recipe) backlog() int {
 	filled := r.hangs && !r.checksAnswers()
 	if r.balances() || filled {
