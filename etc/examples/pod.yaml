@@ -12,7 +12,7 @@ spec:
   terminationGracePeriodSeconds: 300
   containers:
     - name: haldir
-      image: localhost/haldir:0.9.0
+      image: localhost/haldir:0.10.0
       securityContext:
         seLinuxOptions: {type: spc_t} # SELinux would deny access to the directories of the host
         capabilities:

@@ -140,6 +140,8 @@ func TestVersionOfTheNextProgram(t *testing.T) {
 		{"0.6.0", "echo haldir 0.5.0 d1c5c7bdb5cd", true},
 		{"0.6.0 ffffffffffff", "echo haldir 0.6.0 000000000000", false},
 		{"0.6.0", "echo haldir v0.10.0-rc1", false},
+		{"0.9.0", "echo haldir 0.10.0", false},
+		{"0.10.0", "echo haldir 0.9.0", true},
 		{"0.6.1", "echo haldir 0.6.0", true},
 		{"0.6.0", "echo haldir development", true},
 		{"0.6.0", "exit 2", true},

@@ -131,3 +131,19 @@ func playDrill(p *pair) {
 	p.lvs1.awaitFile("state/drills.json")
 	p.saveAll(isWell)
 }
+
+// playMembers records the answer for undrain --wait. A partner gets the same one as the API socket, but encrypted.
+func playMembers(p *pair) {
+	p.startRealServer("web1", "192.0.2.11")
+	p.startRealServer("web2", "192.0.2.12")
+	p.start(edge + `
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+check = { type = "tcp" }
+real = [{ address = "192.0.2.11" }, { address = "192.0.2.12" }]
+`)
+	p.lvs1.awaitStatus(isWell)
+	p.lvs1.Run("haldir drain web 192.0.2.11")
+	p.save("members.json", p.lvs1.awaitAnswer("members?addresses=192.0.2.11&here=true", `"tested_at_vip_ms_ago"`))
+}

@@ -3,6 +3,9 @@
 package recorder
 
 import (
+	"context"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
@@ -102,6 +106,25 @@ func (n *node) awaitStatus(texts ...string) string {
 		return status + "\n"
 	}
 	return n.pair.awaitText("the status of "+n.Name, read, texts)
+}
+
+// awaitAnswer returns the answer of the API to a request, once it contains all texts.
+func (n *node) awaitAnswer(request string, texts ...string) string {
+	n.pair.Helper()
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("unix", filepath.Join(n.Disk, "run", api.SocketName))
+	}
+	client := http.Client{Transport: &http.Transport{DialContext: dial}}
+	defer client.CloseIdleConnections()
+	read := func() string {
+		response, err := client.Get("http://haldir/" + api.Version + "/" + request)
+		testenv.Must(n.pair, err)
+		defer response.Body.Close()
+		answer, err := io.ReadAll(response.Body)
+		testenv.Must(n.pair, err)
+		return string(answer)
+	}
+	return n.pair.awaitText("the answer of "+n.Name, read, texts)
 }
 
 // awaitMessage returns the last message to the other director, once it contains all texts.

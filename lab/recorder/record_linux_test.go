@@ -32,6 +32,7 @@ var stories = map[string]func(*pair){
 	"conntrack":  playConntrack,
 	"failed":     playFailed,
 	"removed":    playRemoved,
+	"members":    playMembers,
 }
 
 // TestRecord plays the stories that the arguments name, or those that the release needs.

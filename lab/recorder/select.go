@@ -24,6 +24,7 @@ var subjects = map[string][]string{
 	"conntrack":  {"datagram $.conntrack"},
 	"failed":     {"failed.json", "health.json"},
 	"removed":    {"leaving.json"},
+	"members":    {"partner/Members"},
 }
 
 // storiesOf returns the stories that a release needs. It also returns its new fields that are the subject of none.

@@ -102,6 +102,10 @@ import (
 //	conntrack   a full conntrack table on the master
 //	drill       a drill without a probe
 //
+// 0.9.0 adds:
+//
+//	members  the answer to a partner that waits for a drained server with DR
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
@@ -197,6 +201,12 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 func TestStatusKeepsTheFieldsOfEarlierReleases(t *testing.T) {
 	forEachRecordingWith(t, "status.json", func(t *testing.T, folder string) {
 		testenv.ReadsWhole[api.Status](t, testenv.Recorded(t, folder, "status.json"))
+	})
+}
+
+func TestMembersOfEarlierReleasesAreUnderstood(t *testing.T) {
+	testenv.StorySince(t, "0.9.0", "members", func(t *testing.T, story string) {
+		testenv.ReadsWhole[api.Members](t, testenv.Recorded(t, story, "members.json"))
 	})
 }
 
