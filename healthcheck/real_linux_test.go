@@ -114,6 +114,7 @@ func serve(t *testing.T, address netip.AddrPort, name string, args ...string) *j
 // namespace.
 func freePort(t *testing.T) netip.AddrPort {
 	t.Helper()
+	testenv.Long(t)
 	testenv.Root(t)
 	return refusing(t)
 }

@@ -39,8 +39,8 @@ func TestDemonstrationOfBalancing(t *testing.T) {
 }
 
 func TestDemonstrationOfAPair(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	var page strings.Builder
 	spec := forSlowMachine(DefaultSpec(ForwardNone))
 	terminal := runDemo(t, DemoOptions{Spec: spec, HTML: &page},

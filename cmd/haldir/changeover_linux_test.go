@@ -242,8 +242,8 @@ func (lan *network) longestGap(sent []time.Time, answered []bool) time.Duration 
 // TestChangingOver takes a pair from keepalived to haldir and back, by the steps of
 // docs/keepalived.md, while a client asks for the address.
 func TestChangingOver(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	testenv.Program(t, "keepalived", "keepalived")
 	const file = `vrrp_instance VI_1 {
 	state STATE
@@ -318,8 +318,8 @@ func TestChangingOver(t *testing.T) {
 
 // TestChangingOverCrosswise repeats the steps on a pair in which each node is master of one address.
 func TestChangingOverCrosswise(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	testenv.Program(t, "keepalived", "keepalived")
 	lan := newNetwork(t, "192.0.2.100")
 	second := *lan // the same network, with the other address

@@ -51,7 +51,7 @@ func TestCheckDirectorWarnsOfAMissingKey(t *testing.T) {
 func TestCheckNamesTheClosedFirewall(t *testing.T) {
 	testenv.Root(t)
 	m := newMachine(t)
-	nft := testenv.Program(t, "firewall", "nft")
+	nft := testenv.Tool(t, "nft")
 	cmd := exec.Command(nft, "-f", "-")
 	cmd.Stdin = strings.NewReader("table inet filter {\n" +
 		"chain mine { type filter hook input priority 0; policy drop; udp dport 9513 accept\n" +

@@ -15,8 +15,8 @@ import (
 // TestCredentialsOfSystemd runs a node to which systemd passes the URL of a webhook and the key of the pair. haldir
 // must use both, and nothing that others can read may contain them.
 func TestCredentialsOfSystemd(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	const path = "/hooks/S3CR3T"
 	called := make(chan string, 1)

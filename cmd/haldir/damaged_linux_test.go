@@ -56,8 +56,8 @@ var files = map[string]occasion{
 // A node serves without its damaged files, and reports them: after a start, and after the death of each
 // process.
 func TestNodeRunsWithDamagedFiles(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	fileWith := func(text string) func(string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
@@ -160,8 +160,8 @@ func replaceAtOnce(t *testing.T, path string, create func(path string) error) {
 
 // A node serves while its disks are full, and reports what it cannot write.
 func TestNodeRunsWithFullDisks(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	mount := func(t *testing.T, dir string, flags uintptr) {
 		t.Helper()
 		testenv.Must(t, os.MkdirAll(dir, 0o755))

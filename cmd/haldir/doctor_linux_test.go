@@ -143,7 +143,7 @@ func TestDoctorWithoutProbes(t *testing.T) {
 }
 
 func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
-	nft := testenv.Program(t, "firewall", "nft")
+	nft := testenv.Tool(t, "nft")
 	s := newSegment(t, routerOn("br0"))
 	s.addStation(0x22, "192.0.2.3/24") // for a carrier
 	const dropAll = "add table inet filter; " +

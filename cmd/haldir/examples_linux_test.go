@@ -16,8 +16,8 @@ import (
 // TestExamplesFollowTheirServer runs each packaged example for a pair without IPVS, on nodes called lvs1 and
 // lvs2. The address must move to the second node when the server of the first one fails.
 func TestExamplesFollowTheirServer(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	tests := map[string]struct {
 		nodes []string
 		serve func(lan *network, node string) (fail func())
@@ -63,8 +63,8 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 // first node, but listens only on that node's own address, so that clients are refused. When HAProxy dies on the
 // second node too, the address stays, and the status names what to start.
 func TestREADMEFollowsAnsweringProxy(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	text, err := os.ReadFile("../../README.md")
 	testenv.Must(t, err)
@@ -114,8 +114,8 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 // TestExampleOfFirewalls moves both addresses when the inner link of the first firewall fails, and runs the
 // program that changes the role of conntrackd.
 func TestExampleOfFirewalls(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	text := testenv.Page(t, "etc/examples/firewall-pair.toml")
 	for i, node := range []string{"lvs1", "lvs2"} {
@@ -143,8 +143,8 @@ func TestExampleOfFirewalls(t *testing.T) {
 // TestExampleOfACloud runs the packaged example with an imitated cloud, which refuses the first request. The floating
 // IP must move to the second node when HAProxy ends on the first one.
 func TestExampleOfACloud(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	testenv.Program(t, "curl", "curl")
 	lan := newNetwork(t, "203.0.113.10")
 	text := testenv.Page(t, "etc/examples/cloud-pair.toml")

@@ -379,8 +379,8 @@ func haldirProgram() string {
 // TestImportedPairs plays the same events on a pair with keepalived and on one with the imported file. The
 // addresses, routes, rules and hooks must be the same, except where the report names the difference.
 func TestImportedPairs(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	for _, program := range []string{"keepalived", "killall"} {
 		testenv.Program(t, "keepalived", program)
 	}

@@ -45,8 +45,8 @@ var warning = regexp.MustCompile(`cannot switch node by node|on all nodes before
 // TestMixedPairs runs each configuration of the tests with keepalived on one node, and its import on the other. They
 // must elect one master, unless the report warns. A warning must be true too.
 func TestMixedPairs(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	for _, program := range []string{"keepalived", "killall"} {
 		testenv.Program(t, "keepalived", program)
 	}

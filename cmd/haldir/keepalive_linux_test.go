@@ -18,8 +18,8 @@ import (
 // TestHAProxyRecipeLosesNoRequest follows the section "Keep-alive connections" of the manual, with the file of the
 // quick start and the unit of HAProxy's package. In each handover, HAProxy must send all clients to the new master.
 func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	const page = "docs/connections.md"
 	// The longer times keep a busy machine from causing a takeover.
@@ -75,8 +75,8 @@ func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
 
 // The manual allows a reload of the master's proxy without a handover.
 func TestReloadOfHAProxyMovesNothing(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	adapt := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", `"100ms"`, `"500ms"`)
 	config := adapt.Replace(blockWith(t, "README.md", "[[vrrp]]"))

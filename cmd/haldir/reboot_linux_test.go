@@ -25,8 +25,8 @@ import (
 // their units say. A client connects to the address all the time. Another unit runs only on the master, and must not
 // stop before the handover.
 func TestRebootLosesNoRequest(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	// A virtual router with units cannot linger.
 	config := strings.Replace(proxyExample(t), "linger = \"30s\"\n", "", 1)
@@ -90,8 +90,8 @@ func proxyExample(t *testing.T) string {
 
 // TestRebootWaitsForAnOpenConnection checks that systemd keeps HAProxy running until the last connection has ended.
 func TestRebootWaitsForAnOpenConnection(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	units := lan.writeUnits("lvs1", proxyExample(t))
 	patientProxy := strings.Replace(haproxyText, "timeout client 1s", "timeout client 10m", 1)
@@ -138,8 +138,8 @@ func askOver(t *testing.T, conn net.Conn) {
 // TestRebootWithTheProxyAsAUnit reboots a node whose proxy may run only on the master. No node runs it for a moment, so
 // a client has to wait. But it is not refused.
 func TestRebootWithTheProxyAsAUnit(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	const config = `[[vrrp]]
 name = "web"

@@ -10,6 +10,7 @@ import (
 // TestPairWithLastRelease runs this version and the last release as a pair, hands over in both directions, and
 // upgrades each node to the other version and back.
 func TestPairWithLastRelease(t *testing.T) {
+	testenv.Long(t)
 	testenv.Root(t)
 	old := testenv.LastRelease(t)
 	lan := newNetwork(t, "192.0.2.100")

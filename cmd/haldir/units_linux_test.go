@@ -26,8 +26,8 @@ echo NODE $1 $at >>MOMENTS
 // If a master stalls for three intervals, another node takes over without a handover, and both may run the unit for a
 // while. So the interval is long enough for a busy machine.
 func TestUnitsFollowTheAddress(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	const config = `[[vrrp]]
 name = "web"

@@ -22,7 +22,7 @@ func (w *ward) nft(rules string) { w.loadRules(rules, "nft", "-f", "-") }
 func (w *ward) loadRules(rules, program string, args ...string) {
 	w.t.Helper()
 	testenv.Root(w.t)
-	path := testenv.Program(w.t, "firewall", program)
+	path := testenv.Tool(w.t, program)
 	w.do(func() error {
 		cmd := exec.Command(path, args...)
 		cmd.Stdin = strings.NewReader(rules)

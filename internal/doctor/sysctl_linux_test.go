@@ -1,9 +1,8 @@
 package doctor
 
 import (
-	"errors"
+	"os"
 	"os/exec"
-	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
@@ -17,10 +16,7 @@ func TestConfIsAsSysctlWantsIt(t *testing.T) {
 	if got != "net.ipv4.conf.eth0/100.rp_filter" {
 		t.Errorf("confName = %s", got)
 	}
-	program, err := exec.LookPath("sysctl")
-	if errors.Is(err, exec.ErrNotFound) {
-		t.Skip("there is no sysctl to ask")
-	}
+	program := testenv.Tool(t, "sysctl")
 	testenv.Root(t)
 	testenv.NewNetns(t).Do(t, func() {
 		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0.100"}, PeerName: "other"}
@@ -29,8 +25,11 @@ func TestConfIsAsSysctlWantsIt(t *testing.T) {
 			return
 		}
 		out, err := exec.Command(program, "-w", got+"=2").CombinedOutput()
-		if err != nil || !strings.Contains(string(out), "= 2") {
+		if err != nil {
 			t.Errorf("sysctl: %v, %s", err, out)
+		}
+		if value, err := os.ReadFile("/proc/sys/net/ipv4/conf/eth0.100/rp_filter"); string(value) != "2\n" {
+			t.Errorf("the kernel has %q, %v, want 2", value, err)
 		}
 	})
 }

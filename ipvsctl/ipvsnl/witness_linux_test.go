@@ -49,7 +49,7 @@ const rules = `
 
 func ipvsadm(t *testing.T, ns *testenv.Netns, stdin string, args ...string) string {
 	t.Helper()
-	cmd := exec.Command(testenv.Program(t, "ipvsadm", "ipvsadm"), args...)
+	cmd := exec.Command(testenv.Tool(t, "ipvsadm"), args...)
 	cmd.Stdin = strings.NewReader(stdin)
 	var out []byte
 	var err error

@@ -169,6 +169,7 @@ func (tb *table) playInGuest(places []place, files guest.Files, tests guest.Step
 		InstructionClock: true,
 		Files:            files,
 		Env:              guestVersions.environment(),
+		BootTimeout:      cellTimeout, // make test-all runs these guests with the lowest priority
 		Timeout:          cellTimeout,
 		Stdout:           &output,
 		Stderr:           &output,

@@ -208,7 +208,10 @@ func TestBootTimeout(t *testing.T) {
 	steps := []guest.Step{program(t, "true", nil)}
 	_, err := guest.RunAll(t.Context(), o, steps)
 	if !errors.Is(err, guest.ErrBoot) || !strings.HasPrefix(err.Error(), "guest did not boot within 50ms") {
-		t.Errorf("RunAll = %v, want ErrBoot and the time", err)
+		t.Fatalf("RunAll = %v, want ErrBoot and the time", err)
+	}
+	if !strings.Contains(err.Error(), "\nQEMU emulator version ") {
+		t.Errorf("RunAll = %v, want the version of QEMU", err)
 	}
 }
 

@@ -22,7 +22,8 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 		"after two panics":    {boots: []boot{panicked, panicked, fine}, tried: 3},
 		"always a panic":      {boots: []boot{panicked, panicked, panicked, fine}, tried: 3, want: ErrPanic},
 		"a panic of programs": {boots: []boot{panickedLater, fine}, tried: 1, want: ErrPanic},
-		"after it hung":       {boots: []boot{{err: ErrBoot}, fine}, tried: 2},
+		"out of time":         {boots: []boot{{err: errBootTimeout}, fine}, tried: 1, want: ErrBoot},
+		"after QEMU ended":    {boots: []boot{{err: ErrBoot}, fine}, tried: 2},
 		"another failure":     {boots: []boot{{err: ErrClock}, fine}, tried: 1, want: ErrClock},
 	}
 	for name, test := range tests {

@@ -34,7 +34,7 @@ func TerminalOf(f *os.File) *Terminal {
 }
 
 // Progress is called at the beginning of each step of the preparation, which can take minutes:
-// "downloading linux-image-…". It may be nil.
+// "downloading linux-image-…". RunAll repeats a long step every 30 seconds, as "still downloading …". It may be nil.
 type Progress func(step string)
 
 func (p Progress) begin(step string) {

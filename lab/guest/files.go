@@ -35,6 +35,11 @@ func lookProgram(name string) (string, error) {
 	return "", exec.ErrNotFound
 }
 
+func hasProgram(name string) bool {
+	_, err := lookProgram(name)
+	return err == nil
+}
+
 func (f Files) addProgram(name string) error {
 	path, err := lookProgram(name)
 	if err != nil {

@@ -47,6 +47,7 @@ func realPaths(t *testing.T, files []string) []string {
 }
 
 func TestAddProgramFindsWhatLddFinds(t *testing.T) {
+	needSupport(t)
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		t.Skip("needs bash")
@@ -64,6 +65,7 @@ func TestAddProgramFindsWhatLddFinds(t *testing.T) {
 }
 
 func TestAddProgramTakesAScriptsInterpreter(t *testing.T) {
+	needSupport(t)
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		t.Skip("needs bash")

@@ -35,6 +35,7 @@ func fakeKernel(t *testing.T) Kernel {
 }
 
 func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
+	needSupport(t)
 	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

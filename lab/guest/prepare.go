@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -31,7 +30,11 @@ const cacheVersion = "v2"
 
 const qemuProgram = "qemu-system-x86_64"
 
-// ErrUnprepared means that the guest lacks something that could not be installed. The message includes the remedy.
+// supported is true if the guest can run the programs of this machine.
+const supported = runtime.GOOS == "linux" && runtime.GOARCH == "amd64"
+
+// ErrUnprepared means that the guest lacks something that could not be installed. The first line of the message names
+// that, and further lines have the details. Remedy returns the command that helps.
 var ErrUnprepared = errors.New("guest kernel cannot be prepared")
 
 // Kernel is an unpacked kernel.
@@ -43,13 +46,13 @@ type Kernel struct {
 
 // Prepare ensures that QEMU and kmod are installed and that the cache contains a kernel of the given series, such as
 // "6.1"; an empty series means DefaultKernel. If the cache has none, it downloads the newest one in the machine's
-// package lists. An interrupted download leaves no partial kernel. As root on Debian, Prepare installs the packages
-// qemu-system-x86 and kmod if they are missing. It never installs a kernel. RunAll calls Prepare.
+// package sources, or else that of Debian. An interrupted download leaves no partial kernel. As root, Prepare installs
+// the packages qemu-system-x86 and kmod if they are missing. It never installs a kernel. RunAll calls Prepare.
 func Prepare(ctx context.Context, series string, progress Progress) (Kernel, error) {
 	series = cmp.Or(series, DefaultKernel)
-	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
-		return Kernel{}, fmt.Errorf("%w: this is %s/%s, but the guest runs x86-64 Linux programs of the host; "+
-			"use an x86-64 machine, or any Linux machine whose kernel has ip_vs", ErrUnprepared, runtime.GOOS, runtime.GOARCH)
+	if !supported {
+		return Kernel{}, fmt.Errorf("%w: this is %s/%s, but the guest runs x86-64 Linux programs of the host",
+			ErrUnprepared, runtime.GOOS, runtime.GOARCH)
 	}
 	unlock := lock(ctx, progress)
 	defer unlock()
@@ -144,21 +147,19 @@ func openKernel(dir string) (Kernel, error) {
 }
 
 // prepareProgram installs the Debian package pkg if the program is missing. On systems without apt-get it returns an
-// error that tells the user to install the software.
+// error that names the software.
 func prepareProgram(ctx context.Context, progress Progress, program, pkg, software string) error {
-	if _, err := lookProgram(program); err == nil {
+	if hasProgram(program) {
 		return nil
 	}
-	installCommand := "apt-get install --no-install-recommends " + pkg
-	if _, err := exec.LookPath("apt-get"); err != nil {
-		return fmt.Errorf("%w: %s is not installed; install %s with this system's package manager",
-			ErrUnprepared, program, software)
+	if !hasProgram("apt-get") {
+		return fmt.Errorf("%w: this system has no apt-get to install %s", ErrUnprepared, software)
 	}
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: %s is not installed, and only root can install it: %s", ErrUnprepared, program, installCommand)
+		return fmt.Errorf("%w: only root can install the package %s", ErrUnprepared, pkg)
 	}
 	if err := install(ctx, progress, pkg); err != nil {
-		return fmt.Errorf("%w: %s is missing; %s: %w", ErrUnprepared, program, installCommand, err)
+		return fmt.Errorf("%w: apt could not install %s\n%w", ErrUnprepared, pkg, err)
 	}
 	return nil
 }
@@ -166,8 +167,8 @@ func prepareProgram(ctx context.Context, progress Progress, program, pkg, softwa
 // fetchKernel downloads a kernel to cache/PACKAGE and links cache/SERIES to it.
 func fetchKernel(ctx context.Context, cache, series string, progress Progress) error {
 	for _, program := range []string{"apt-get", "apt-cache", "dpkg-deb"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%w: no kernel in %s, and this system has no %s to fetch one from Debian; "+
+		if !hasProgram(program) {
+			return fmt.Errorf("%w: no kernel in %s, and this system has no %s to fetch one from Debian\n"+
 				"copy that directory from a Debian machine, or use a kernel with ip_vs",
 				ErrUnprepared, filepath.Join(cache, series), program)
 		}
@@ -184,7 +185,7 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 
 	name, file, err := download(ctx, work, series, progress)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrUnprepared, err)
+		return fmt.Errorf("%w: apt could not download Linux %s\n%w", ErrUnprepared, series, err)
 	}
 	progress.begin("unpacking " + name)
 	tree := filepath.Join(work, "tree")

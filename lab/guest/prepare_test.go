@@ -8,11 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // debian is a machine with a fake apt, dpkg and QEMU. These scripts write their command lines to a
@@ -28,7 +29,9 @@ case "${0##*/} $1" in
 	for word; do case $word in Dir::Etc::SourceList=*) source=${word#*=} ;; esac; done
 	[ "$source" ] && read -r line < "$source"
 	[ -e "$FAKE/archived" ] && case $line in *//deb.*) echo "E: no Release file" >&2; exit 100 ;; esac
-	: > "$FAKE/updated" ;;
+	[ -e "$FAKE/other-release" ] && case $line in *bookworm*) ;; *) exit 0 ;; esac
+	: > "$FAKE/updated"
+	[ ! -e "$FAKE/broken-source" ] ;;
 "apt-cache show")
 	[ -e "$FAKE/updated" ] || { echo "N: Unable to locate package $3" >&2; exit 100; }
 	case "$3" in
@@ -46,11 +49,16 @@ case "${0##*/} $1" in
 esac
 `
 
+func needSupport(t *testing.T) {
+	t.Helper()
+	if !supported {
+		testenv.Missing(t, "guest", "guests are for x86-64 Linux")
+	}
+}
+
 func newDebian(t *testing.T) *debian {
 	t.Helper()
-	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
-		t.Skip("guests are for x86-64 Linux")
-	}
+	needSupport(t)
 	d := &debian{dir: t.TempDir(), cache: t.TempDir()}
 	for _, program := range []string{"apt-get", "apt-cache", "dpkg-deb", "depmod", qemuProgram} {
 		d.write(t, program, script)
@@ -131,7 +139,7 @@ func signed(module, signature string) string {
 func (d *debian) needsRoot(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("only root refreshes package lists")
+		testenv.Missing(t, "root", "only root installs packages")
 	}
 }
 
@@ -266,7 +274,7 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 		if err := os.Mkdir(lists, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := downloadLists(t.Context(), dir, "5.10"); err != nil {
+		if err := useRelease(t.Context(), dir, "bullseye", "/keys"); err != nil {
 			t.Fatal(err)
 		}
 		sourcesFile := filepath.Join(dir, sourcesName)
@@ -286,12 +294,39 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 	}
 	d.write(t, "refuse-apt-get-update", "")
 	_, err := refresh(t.Context(), t.TempDir(), "5.10")
-	const noMirror = "kernel 5.10 is in Debian's release bullseye, which no mirror has"
+	const noMirror = "no mirror has sent the package lists of Debian's release bullseye"
 	if err == nil {
 		t.Fatal("without any mirror: no error")
 	}
 	if !strings.Contains(err.Error(), noMirror) || !strings.Contains(err.Error(), "E: refused") {
 		t.Errorf("without any mirror: %v, want an error with the release and the output of apt", err)
+	}
+}
+
+func TestKernelIsFoundWhateverSourcesTheMachineHas(t *testing.T) {
+	for _, situation := range []string{"other-release", "broken-source"} {
+		newDebian(t).write(t, situation, "")
+		if _, err := Prepare(t.Context(), "", nil); err != nil {
+			t.Errorf("%s: %v", situation, err)
+		}
+	}
+}
+
+func TestMissingKeyringIsUnpackedButNotInstalled(t *testing.T) {
+	d := newDebian(t)
+	d.pack(t, map[string]string{keyringFile: "the keys"})
+	dir := t.TempDir()
+	ubuntu := t.TempDir()
+	keyring, err := findKeyring(t.Context(), dir, ubuntu)
+	testenv.Must(t, err)
+	if keys, err := os.ReadFile(keyring); string(keys) != "the keys" {
+		t.Errorf("the keyring has %q, %v", keys, err)
+	}
+	if diff := cmp.Diff([]string{"apt-get download", "dpkg-deb --extract"}, d.takeCommands(t)); diff != "" {
+		t.Errorf("unexpected commands (-want +got)\n%s", diff)
+	}
+	if left, _ := filepath.Glob(filepath.Join(dir, "*.deb")); left != nil {
+		t.Errorf("%v would be taken for the kernel", left)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 	"github.com/haldir-lb/haldir/lab/internal/emulation"
@@ -31,7 +32,7 @@ const (
 
 // qemuCommand returns QEMU's command line. QEMU's stdin carries the steps, and its stdout carries the frames.
 func (o Options) qemuCommand(kernel Kernel) []string {
-	verbosity := "quiet loglevel=5"
+	verbosity := "loglevel=7" // shows where a boot hangs; the init process lowers it
 	if o.KernelLog != nil {
 		verbosity = "ignore_loglevel"
 	}
@@ -40,7 +41,7 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 		// A panic resets the machine, and -no-reboot then ends QEMU. The console stays on during a
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
-		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
+		"console=ttyS0 earlyprintk=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
 		verbosity, emulation.KernelParameters, panicIfStuck, clock.tscParameter(),
 		wire.MarkVariable + "=" + kernel.Release,
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
@@ -59,6 +60,18 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 		"-append", strings.Join(kernelParameters, " "),
 	}
 	return append(command, clock.qemuFlags...)
+}
+
+// qemuVersion returns a line with the version of QEMU, for an error.
+func qemuVersion(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	out, err := run(ctx, "", qemuProgram, "--version")
+	if err != nil {
+		return "the version of QEMU is unknown: " + err.Error()
+	}
+	version, _, _ := strings.Cut(out, "\n")
+	return version
 }
 
 // machine is one run of QEMU.

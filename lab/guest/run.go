@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
@@ -36,14 +39,15 @@ type Options struct {
 	// idle. Its programs then cannot notice that the host is slow, busy or paused. It needs CPUs to be 1.
 	InstructionClock bool
 
-	BootTimeout time.Duration // until the first program can start; default 5 minutes
+	// BootTimeout limits the boot, with its repetitions; default 100 seconds. The time before Begin does not count.
+	BootTimeout time.Duration
 	// Begin delays the first program until the channel is closed. Until then the guest is prepared and booted with the
 	// lowest priority, so that it does not disturb other programs. If Begin is nil, there is no delay, and the guest
 	// boots with normal priority.
 	Begin <-chan struct{}
 
 	Stdout, Stderr io.Writer // get the programs' output immediately; nil discards it
-	KernelLog      io.Writer // gets a verbose kernel log; if nil, the log is short, and errors quote its end
+	KernelLog      io.Writer // gets a verbose kernel log; if nil, the log is short after the boot
 	Progress       Progress
 	OnStart        func(Step)   // called when a step begins
 	OnResult       func(Result) // called when a step has ended
@@ -86,6 +90,12 @@ func Run(ctx context.Context, o Options) (Result, error) {
 // state of the kernel. When a program ends, its remaining processes are killed. A Result shows whether a program
 // failed. If the guest fails, RunAll returns the results so far, and an error.
 func RunAll(ctx context.Context, o Options, steps []Step) (results []Result, err error) {
+	return RunSeq(ctx, o, slices.Values(steps))
+}
+
+// RunSeq is like RunAll, but takes a step from the sequence only when the guest is ready for it. So several guests can
+// share one queue.
+func RunSeq(ctx context.Context, o Options, steps iter.Seq[Step]) (results []Result, err error) {
 	if o.Begin == nil {
 		return runAll(ctx, o, steps)
 	}
@@ -93,11 +103,14 @@ func RunAll(ctx context.Context, o Options, steps []Step) (results []Result, err
 	return results, err
 }
 
-func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
+func runAll(ctx context.Context, o Options, steps iter.Seq[Step]) ([]Result, error) {
 	o, err := o.withDefaults()
 	if err != nil {
 		return nil, err
 	}
+	progress := &reminder{progress: o.Progress}
+	defer progress.stop()
+	o.Progress = progress.begin
 	kernel, err := Prepare(ctx, o.Kernel, o.Progress)
 	if err != nil {
 		return nil, err
@@ -115,8 +128,9 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
 
+	bootDeadline := sync.OnceValue(func() time.Time { return time.Now().Add(o.BootTimeout) })
 	return untilBooted(func() (bool, []Result, error) {
-		s := &session{options: o, steps: steps, kernel: kernel}
+		s := &session{options: o, steps: steps, kernel: kernel, bootDeadline: bootDeadline, booted: progress.stop}
 		results, err := s.run(ctx, initrd)
 		return s.ready, results, err
 	})
@@ -126,16 +140,18 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 // kernel fails each time.
 const maxBootAttempts = 3
 
-// untilBooted repeats boot if the kernel panics or hangs before it is ready.
+// errBootTimeout is the ErrBoot of a guest that has used up its time, which follows in the message.
+var errBootTimeout = fmt.Errorf("%w within", ErrBoot)
+
+// untilBooted repeats boot if the kernel panics or QEMU ends before the guest is ready.
 func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Result, error) {
 	for attempt := 1; ; attempt++ {
 		ready, results, err := boot()
-		panickedOrHung := errors.Is(err, ErrPanic) || errors.Is(err, ErrBoot)
-		bootFailed := !ready && panickedOrHung
-		if !bootFailed {
+		guestFailed := errors.Is(err, ErrPanic) || errors.Is(err, ErrBoot)
+		if ready || !guestFailed {
 			return results, err
 		}
-		if attempt == maxBootAttempts {
+		if attempt == maxBootAttempts || errors.Is(err, errBootTimeout) {
 			return results, err // give up
 		}
 	}
@@ -144,7 +160,7 @@ func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Resul
 func (o Options) withDefaults() (Options, error) {
 	o.Memory = cmp.Or(o.Memory, 2048)
 	o.CPUs = cmp.Or(o.CPUs, 2)
-	o.BootTimeout = cmp.Or(o.BootTimeout, 5*time.Minute)
+	o.BootTimeout = cmp.Or(o.BootTimeout, 100*time.Second)
 	o.Stdout = cmp.Or(o.Stdout, io.Discard)
 	o.Stderr = cmp.Or(o.Stderr, io.Discard)
 	if o.OnStart == nil {

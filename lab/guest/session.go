@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"math"
 	"os"
 	"slices"
@@ -23,11 +24,14 @@ const stepGrace = 30 * time.Second
 // session is one boot: it reads the guest's frames and ends a guest that is silent for too long.
 type session struct {
 	options Options
-	steps   []Step
+	steps   iter.Seq[Step]
 	kernel  Kernel
 	end     context.CancelCauseFunc // ends the guest
 	ended   <-chan struct{}         // closed by end
 	begin   func()                  // gives QEMU normal priority after Options.Begin
+
+	bootDeadline func() time.Time // the first call of any attempt starts Options.BootTimeout
+	booted       func()           // called before the first step
 
 	started time.Time // taken before QEMU starts, so the guest's clock cannot be older
 	ready   bool      // the guest has booted
@@ -53,29 +57,27 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 		return s.results, fmt.Errorf("running the guest: %w", context.Cause(parent))
 	}
 	cause := cmp.Or(context.Cause(ctx), err)
-	return s.results, m.explain(cause, s.ready)
+	return s.results, fmt.Errorf("%w\n%s", m.explain(cause, s.ready), qemuVersion(parent))
 }
 
 // converse waits for the guest to boot, and makes it run each step. It returns io.EOF if the guest ends too early.
 func (s *session) converse(to io.Writer, from io.Reader) error {
 	steps := gob.NewEncoder(to)
 	frames := gob.NewDecoder(from)
-	notBooted := fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout)
-	if _, err := s.awaitFrame(frames, s.options.BootTimeout, notBooted); err != nil {
+	if err := s.waitForBegin(); err != nil { // with the lowest priority, a boot can take any time
 		return err
 	}
-	s.ready = true
-	if err := s.waitForBegin(); err != nil {
+	if err := s.awaitBoot(frames); err != nil {
 		return err
 	}
 
-	for _, step := range s.steps {
+	for step := range s.steps {
 		step.Env = slices.Concat(s.options.Env, step.Env)
 		step.Timeout = cmp.Or(step.Timeout, s.options.Timeout)
+		s.options.OnStart(step) // first, so that the caller knows each step that has left its sequence
 		if err := steps.Encode(step); err != nil {
 			return fmt.Errorf("%w: sending it a program: %w", ErrStopped, err)
 		}
-		s.options.OnStart(step)
 
 		timeout := step.Timeout
 		if timeout > 0 {
@@ -131,6 +133,18 @@ func (s *session) awaitFrame(frames *gob.Decoder, timeout time.Duration, hung er
 	}
 }
 
+// awaitBoot waits for the first frame.
+func (s *session) awaitBoot(frames *gob.Decoder) error {
+	late := fmt.Errorf("%w %v", errBootTimeout, s.options.BootTimeout)
+	remaining := max(time.Until(s.bootDeadline()), time.Nanosecond) // zero would mean no limit
+	if _, err := s.awaitFrame(frames, remaining, late); err != nil {
+		return err
+	}
+	s.ready = true
+	s.booted()
+	return nil
+}
+
 // waitForBegin waits for Options.Begin, if there is one.
 func (s *session) waitForBegin() error {
 	if s.options.Begin == nil {
@@ -171,6 +185,8 @@ func (m *machine) explain(err error, ready bool) error {
 	text := quote(m.stderr.String(), logLines)
 	if log := quote(m.log.String(), logLines); log != "" {
 		text += "\nthe end of its kernel log:" + log
+	} else {
+		text += "\nits kernel has printed nothing"
 	}
 	return fmt.Errorf("%w%s", err, text)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -42,7 +43,14 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 		t.Fatal(err)
 	}
 	steps := []Step{{Args: []string{"first"}}, {Args: []string{"second"}, Timeout: time.Second}}
-	return &session{options: o, steps: steps, end: func(error) {}, started: time.Now()}
+	return &session{
+		options:      o,
+		steps:        slices.Values(steps),
+		end:          func(error) {},
+		bootDeadline: func() time.Time { return time.Now().Add(o.BootTimeout) },
+		booted:       func() {},
+		started:      time.Now(),
+	}
 }
 
 func TestConverseCollectsOutputAndResults(t *testing.T) {
@@ -64,7 +72,7 @@ func TestConverseCollectsOutputAndResults(t *testing.T) {
 		t.Errorf("unexpected results (-want +got)\n%s", diff)
 	}
 	received := gob.NewDecoder(&steps)
-	for _, want := range s.steps {
+	for want := range s.steps {
 		var got Step
 		err := received.Decode(&got)
 		if err != nil || !cmp.Equal(want, got) {
@@ -174,7 +182,9 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 			_, _ = m.log.Write([]byte(test.log))
 			_, _ = m.stderr.Write([]byte("qemu: a word\n"))
 			want := test.text + "\n\tqemu: a word"
-			if test.log != "" {
+			if test.log == "" {
+				want += "\nits kernel has printed nothing"
+			} else {
 				want += "\nthe end of its kernel log:"
 				endsLine := func(r rune) bool { return r == '\n' || r == '\r' }
 				for line := range strings.FieldsFuncSeq(test.log, endsLine) {
@@ -209,6 +219,23 @@ func TestSilentGuestIsEnded(t *testing.T) {
 		}
 		if took := time.Since(started); took != time.Second+stepGrace {
 			t.Errorf("ended after %v, want %v", took, time.Second+stepGrace)
+		}
+	})
+}
+
+func TestGuestThatDoesNotBootIsEndedWithinTwoMinutesOfBegin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, frames := newSilentGuest(t)
+		begin := make(chan struct{})
+		time.AfterFunc(time.Hour, func() { close(begin) })
+		s.options.Begin = begin
+		var begun time.Time
+		s.begin = func() { begun = time.Now() }
+		if err := s.converse(io.Discard, frames); !errors.Is(err, errBootTimeout) {
+			t.Errorf("converse = %v, want a timeout of the boot", err)
+		}
+		if took := time.Since(begun); took < time.Minute || took >= 2*time.Minute {
+			t.Errorf("ended %v after Begin", took)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package routed
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -37,7 +36,7 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 func runLingerPairs(t *testing.T, tests map[string]func(*lingerPair)) {
 	testenv.Long(t)
 	testenv.Root(t)
-	testenv.Program(t, "root", "nft")
+	testenv.Tool(t, "nft")
 	t.Setenv("HALDIR_BINARY", testenv.Haldir(t)) // so that it is built once
 	var running sync.WaitGroup
 	for name, setup := range tests {
@@ -88,10 +87,8 @@ func (p *lingerPair) forgetNeighbours(use func()) {
 	p.one.ip("neighbour flush dev eth0")
 	p.router.ip("neighbour flush dev lan")
 	use()
-	out := p.Switches.Batch("nft -f -", "list counter bridge watch claims")
-	if !strings.Contains(out, "packets 0 ") {
-		p.Errorf("the old master has claimed an address:\n%s", out)
-	}
+	claims := p.Switches.Batch("nft --json list counter bridge watch claims")
+	testenv.HasObject(p.T, claims, `{"name": "claims", "packets": 0}`)
 }
 
 func (p *lingerPair) failsBack() {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -31,6 +32,7 @@ type lingerPair struct {
 const talkPort = 81
 
 func (s *site) lingerPair() *lingerPair {
+	testenv.Needs(s.T, "relay", relay.Try())
 	p := &lingerPair{site: s, one: s.member("one", 2), two: s.member("two", 3)}
 	for _, vip := range vips {
 		s.router.ip(fmt.Sprintf("route add %s dev lan", vip))

@@ -10,8 +10,8 @@ import (
 	"gotest.tools/gotestsum/testjson"
 )
 
-// longGuests is the number of guests that share the long tests.
-const longGuests = 2
+// parallelGuests is the number of guests that share the tests of one kernel.
+const parallelGuests = 2
 
 // runInGuests runs tests in guests with these kernels. On the first kernel it leaves out those that are done.
 func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done []name) error {
@@ -21,14 +21,14 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done 
 	isDone := func(t name) bool { return slices.Contains(done, t) }
 	long := slices.DeleteFunc(slices.Clone(tests), isDone)
 	var jobs []guestJob
-	for i, share := range deal(long, longGuests) {
+	for i, share := range deal(long, parallelGuests) {
 		jobs = append(jobs, guestJob{
 			heading: fmt.Sprintf("Long tests of kernel features, on Linux %s, part %d", kernels[0], i+1),
-			guest:   inGuest{kernel: kernels[0]},
+			guest:   inGuest{kernel: kernels[0], guests: 1},
 			tests:   share,
 		})
 	}
-	if _, err := r.sideBySide(ctx, jobs); err != nil {
+	if err := r.sideBySide(ctx, jobs); err != nil {
 		return err
 	}
 
@@ -36,39 +36,11 @@ func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done 
 	for _, kernel := range kernels[1:] {
 		jobs = append(jobs, guestJob{
 			heading: "The short ones of these tests, and some others, on Linux " + kernel,
-			guest:   inGuest{kernel: kernel, short: true},
+			guest:   inGuest{kernel: kernel, short: true, guests: 1},
 			tests:   r.onEveryKernel(tests),
 		})
 	}
-	_, err := r.sideBySide(ctx, jobs)
-	return err
-}
-
-// shortJobs shares the short tests between two guests. The stories of the lab take as long as all the others.
-func shortJobs(guest inGuest, tests []name) (jobs []guestJob) {
-	what := "Tests of kernel features"
-	if guest.forHost {
-		what = "Tests that need root"
-	}
-	var stories, others []name
-	for _, t := range tests {
-		if t.pkg == module+"lab" {
-			stories = append(stories, t)
-		} else {
-			others = append(others, t)
-		}
-	}
-	for _, share := range [][]name{others, stories} {
-		if len(share) == 0 { // an empty list would mean all tests
-			continue
-		}
-		jobs = append(jobs, guestJob{
-			heading: fmt.Sprintf("%s, on Linux %s, part %d", what, guest.kernel, len(jobs)+1),
-			guest:   guest,
-			tests:   share,
-		})
-	}
-	return jobs
+	return r.sideBySide(ctx, jobs)
 }
 
 // deal distributes tests among at most n shares, in turn. No share is empty, because an empty list means all tests.
@@ -96,13 +68,13 @@ type guestResult struct {
 }
 
 // sideBySide runs guests at the same time, because each uses only one processor. It prints their output afterwards, one
-// guest at a time, and returns the first run of each job.
-func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) (executions []*testjson.Execution, err error) {
+// guest at a time.
+func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 	results := make([]guestResult, len(jobs))
 	var running sync.WaitGroup
 	for i, job := range jobs {
 		result := &results[i]
-		buffered := &runner{out: &result.output}
+		buffered := &runner{out: &result.output, lacks: r.lacks, activity: r.activity}
 		running.Go(func() {
 			result.execution, result.err = job.guest.run(ctx, buffered, job.tests)
 		})
@@ -114,14 +86,13 @@ func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) (executions []
 		r.heading(job.heading)
 		r.printf("%s", &result.output)
 		if result.err != nil {
-			return nil, result.err
+			return result.err
 		}
 		if err := r.record(ctx, job.guest, job.tests, result.execution); err != nil {
-			return nil, err
+			return err
 		}
-		executions = append(executions, result.execution)
 	}
-	return executions, nil
+	return nil
 }
 
 // kernelSensitive lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be

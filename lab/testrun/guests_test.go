@@ -24,28 +24,6 @@ func TestEachTestIsDealtToOneGuest(t *testing.T) {
 	}
 }
 
-func TestStoriesGetAGuestOfTheirOwn(t *testing.T) {
-	story := name{module + "lab", "TestStory"}
-	other := name{module + "lab/routed", "TestOther"}
-	tests := []struct {
-		tests []name
-		want  [][]name
-	}{
-		{[]name{story}, [][]name{{story}}},
-		{[]name{other}, [][]name{{other}}},
-		{[]name{story, other}, [][]name{{other}, {story}}},
-	}
-	for _, test := range tests {
-		var got [][]name
-		for _, job := range shortJobs(inGuest{}, test.tests) {
-			got = append(got, job.tests)
-		}
-		if !reflect.DeepEqual(got, test.want) {
-			t.Errorf("the guests for %v run %v, want %v", test.tests, got, test.want)
-		}
-	}
-}
-
 func TestOtherKernelsGetTheAddressTestsOfTheSelectedPackages(t *testing.T) {
 	const netif = module + "internal/linux/netif"
 	tunnel := name{netif, "TestTunnel"}

@@ -15,11 +15,6 @@ import (
 	"gotest.tools/gotestsum/testjson"
 )
 
-// required lists what this machine provides, so that tests cannot skip for lack of it. The rights of root
-// come last, if this machine gives them.
-const required = "HALDIR_TEST_REQUIRE=keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound," +
-	"redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping"
-
 // packageTimeout limits how long the tests of one package can run.
 const packageTimeout = 30 * time.Minute
 
@@ -48,11 +43,7 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 		cgo = "CGO_ENABLED=0"
 	}
 	cmd := exec.CommandContext(ctx, "go", r.goTestArgs(mode, tests)...)
-	requirements := required
-	if r.noRights == nil {
-		requirements += ",root"
-	}
-	cmd.Env = append(os.Environ(), cgo, requirements, "HALDIR_BINARY="+haldir)
+	cmd.Env = append(os.Environ(), cgo, r.requiredHere(), "HALDIR_BINARY="+haldir)
 	return r.scan(cmd)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"os"
 	"os/exec"
@@ -21,29 +22,19 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// guestPrograms are copied to the guest, where tests always run without the race detector.
-var (
-	guestPrograms = []string{
-		"ipvsadm", "ip", "nft",
-		"bash", "nsenter", "mount", "mkdir", "cp", "ln", // a host of package testsite boots with these
-	}
-	// otherDaemons are only for long tests.
-	otherDaemons = []string{"keepalived", "bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"}
-	guestEnv     = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan"}
-)
-
-// hostPrograms are also copied for the short tests that usually run on this machine's kernel.
-var hostPrograms = []string{
-	"/bin/sh", "cat", "chmod", "choom", "date", "env", "false", "grep", "head", "id", "iptables-legacy-restore",
-	"iptables-nft", "mv", "rm", "setpriv", "setsid", "sleep", "sort", "sysctl", "tail", "touch", "true", "unshare",
+// basePrograms are the programs of a bare Debian that tests run. A guest gets them, and testenv.Tools.
+var basePrograms = []string{
+	"/bin/sh", "bash", "cat", "chmod", "choom", "cp", "date", "env", "false", "grep", "head", "id", "ln", "mkdir",
+	"mount", "mv", "nsenter", "rm", "setpriv", "setsid", "sleep", "sort", "tail", "touch", "true", "unshare",
 }
 
-// machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
-var machinePrograms = []string{"cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
+// longPrograms are also copied for the long tests.
+var longPrograms = []string{
+	"curl", "nginx", "haproxy", "keepalived",
+	"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd",
+}
 
-// firewallPrograms are also copied for both kinds, with the folder of the extensions that they load at run time.
-var firewallPrograms = []string{"iptables", "iptables-nft-restore", "ip6tables-nft-restore"}
-
+// iptablesExtensions matches the folder with the libraries that iptables loads at run time.
 const iptablesExtensions = "/usr/lib/*/xtables"
 
 // guestCPUs is one, because QEMU 7.2 can hang a guest with several. The kernel changes its own code with the help of a
@@ -51,11 +42,11 @@ const iptablesExtensions = "/usr/lib/*/xtables"
 // code at the moment, QEMU keeps the breakpoint for ever.
 const guestCPUs = 1
 
-// inGuest runs tests in a guest with a kernel of this series.
+// inGuest runs tests in guests with a kernel of this series, always without the race detector.
 type inGuest struct {
-	kernel  string
-	short   bool
-	forHost bool // the guest also runs the tests for which this machine lacks the rights
+	kernel string
+	short  bool
+	guests int // so many share the packages
 }
 
 func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
@@ -69,8 +60,8 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	if err != nil {
 		return nil, err
 	}
-	env := append(guest.Environment(), guestEnv...)
-	if g.forHost {
+	env := append(guest.Environment(), "HALDIR_BINARY=/data/haldir")
+	if r.lacks.rights != nil {
 		env = append(env, testenv.ForHostVariable+"=1")
 	}
 	if !g.short { // the short tests do not run the last release
@@ -86,22 +77,18 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		}
 	}
 
-	steps, testFiles, err := g.buildTests(ctx, r.progress, tests, dir)
+	kernel, err := guest.Prepare(ctx, g.kernel, r.progress)
+	if err != nil {
+		return nil, err
+	}
+	r.progress("building the tests")
+	steps, testFiles, err := g.buildTests(ctx, tests, dir)
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(files, testFiles)
-
-	// Go compiles this tool at its first use. Do that before the guest starts.
-	test2json, err := exec.CommandContext(ctx, "go", "tool", "-n", "test2json").Output()
-	if err != nil {
-		return nil, fmt.Errorf("building test2json: %w", err)
-	}
-	events, output := io.Pipe()
-	c := &converter{
-		ctx:     ctx,
-		program: strings.TrimSpace(string(test2json)),
-		events:  output,
+	for i := range steps {
+		steps[i].Env = []string{r.lacks.requiredInGuest()}
 	}
 	options := guest.Options{
 		Kernel:           g.kernel,
@@ -111,19 +98,13 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		Files:            files,
 		Env:              env,
 		Timeout:          packageTimeout,
-		Stdout:           c,
-		Stderr:           c,
-		Progress:         r.progress,
-		OnStart:          c.begin,
-		OnResult:         c.end,
-	}
-	runGuest := func(steps []guest.Step) ([]guest.Result, error) {
-		return guest.RunAll(ctx, options, steps)
 	}
 
+	r.progress("booting Linux " + kernel.Release)
+	events, output := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- c.follow(steps, runGuest, r.printf)
+		ended <- g.share(ctx, r, options, newQueue(steps), output)
 		output.Close()
 	}()
 	e, scanErr := testjson.ScanTestOutput(testjson.ScanConfig{
@@ -135,22 +116,38 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	return e, errors.Join(scanErr, guestErr)
 }
 
+// share runs the steps in the guests, and writes the events of their tests. If one guest does not boot, all end.
+func (g inGuest) share(ctx context.Context, r *runner, options guest.Options, steps queue, events io.Writer) error {
+	// Go compiles this tool at its first use. Do that before the guests start.
+	test2json, err := exec.CommandContext(ctx, "go", "tool", "-n", "test2json").Output()
+	if err != nil {
+		return fmt.Errorf("building test2json: %w", err)
+	}
+	running, ctx := errgroup.WithContext(ctx)
+	for range min(g.guests, len(steps)) {
+		c := &converter{ctx: ctx, program: strings.TrimSpace(string(test2json)), events: events}
+		own := options
+		own.Stdout = c
+		own.Stderr = c
+		own.OnStart = c.begin
+		own.OnResult = c.end
+		runGuest := func(steps iter.Seq[guest.Step]) ([]guest.Result, error) { return guest.RunSeq(ctx, own, steps) }
+		running.Go(func() error { return c.follow(steps, runGuest, r.printf) })
+	}
+	return running.Wait()
+}
+
 // programFiles returns the files of haldir and of the other programs that the tests run.
 func (g inGuest) programFiles() (guest.Files, error) {
 	files := guest.Files{"/data/haldir": binary}
-	programs := guestPrograms
-	if g.forHost {
-		programs = slices.Concat(programs, hostPrograms)
+	folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
+	for _, folder := range folders {
+		files[folder] = folder
 	}
+	tools, _ := findTools() // a test skips without its tool
+	programs := slices.Concat(basePrograms, tools)
 	if !g.short {
-		programs = slices.Concat(programs, otherDaemons, machinePrograms)
-	}
-	if g.forHost || !g.short {
-		programs = slices.Concat(programs, firewallPrograms)
-		folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
-		for _, folder := range folders {
-			files[folder] = folder
-		}
+		programs = append(programs, longPrograms...)
 	}
 	for _, program := range programs {
 		if err := files.AddProgram(program); err != nil {
@@ -161,9 +158,7 @@ func (g inGuest) programFiles() (guest.Files, error) {
 }
 
 // buildTests builds the test binaries in dir. It returns a step for each package, and the files that the steps need.
-func (g inGuest) buildTests(
-	ctx context.Context, progress guest.Progress, tests []name, dir string,
-) ([]guest.Step, guest.Files, error) {
+func (g inGuest) buildTests(ctx context.Context, tests []name, dir string) ([]guest.Step, guest.Files, error) {
 	packages := byPackage(tests)
 	steps := make([]guest.Step, len(packages))
 	packageFiles := make([]guest.Files, len(packages)) // one map for each package, because they are built concurrently
@@ -178,7 +173,7 @@ func (g inGuest) buildTests(
 		packageFiles[i] = make(guest.Files)
 		building.Go(func() (err error) {
 			buildDir := filepath.Join(dir, strconv.Itoa(i))
-			steps[i], err = guest.TestStep(buildCtx, progress, packageFiles[i], pkg, buildDir, flags)
+			steps[i], err = guest.TestStep(buildCtx, nil, packageFiles[i], pkg, buildDir, flags)
 			return err
 		})
 	}
@@ -205,97 +200,4 @@ func byPackage(tests []name) [][]name {
 		groups[last] = append(groups[last], t)
 	}
 	return groups
-}
-
-// converter turns the output of test binaries into events. The binaries run one after another.
-type converter struct {
-	ctx     context.Context
-	program string // the path of test2json
-	events  io.Writer
-	begun   int            // the number of steps that have started in the current guest
-	cmd     *exec.Cmd      // test2json for the current package; nil between packages
-	stdin   io.WriteCloser // the standard input of cmd
-}
-
-// guestFunc runs steps in a new guest.
-type guestFunc func([]guest.Step) ([]guest.Result, error)
-
-// follow runs all steps. If the guest ends early, the current package has failed, and the remaining
-// packages run in a new guest.
-func (c *converter) follow(steps []guest.Step, run guestFunc, printf func(string, ...any)) error {
-	for {
-		c.begun = 0
-		_, err := run(steps)
-		if err == nil {
-			return nil
-		}
-		if c.ctx.Err() != nil || c.begun == 0 { // interrupted, or the guest failed before its first step
-			return err
-		}
-		steps = steps[c.begun:]
-		printf("The guest ended early; %d packages are left for a new one. %v\n", len(steps), err)
-		const packageFailed = true
-		c.finish(packageFailed, "their guest ended, for the reason above")
-		if len(steps) == 0 {
-			return nil
-		}
-	}
-}
-
-// begin starts test2json for the package of a step.
-func (c *converter) begin(s guest.Step) {
-	c.begun++
-	cmd := exec.CommandContext(c.ctx, c.program, "-t", "-p", s.Name)
-	cmd.Stdout = c.events
-	cmd.Stderr = os.Stderr
-	stdin, err := cmd.StdinPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "testrun: converting the output of the tests:", err)
-		return
-	}
-	c.cmd, c.stdin = cmd, stdin
-}
-
-// Write receives the output of a test binary.
-func (c *converter) Write(p []byte) (int, error) {
-	if c.cmd != nil {
-		_, _ = c.stdin.Write(p) // if test2json has ended, finish reports it
-	}
-	return len(p), nil
-}
-
-// end finishes the package of a step that has ended.
-func (c *converter) end(result guest.Result) {
-	why := ""
-	if result.ExitStatus() > 1 { // status 1 only means that tests failed
-		why = result.String()
-	}
-	packageFailed := result.ExitStatus() != 0
-	c.finish(packageFailed, why)
-}
-
-// finish ends the events of the current package, if any. If the test binary did not end by itself, the parameter why
-// gives the reason.
-func (c *converter) finish(failed bool, why string) {
-	if c.cmd == nil {
-		return
-	}
-	// The byte \x16 marks a line of the testing package for test2json.
-	if why != "" {
-		// The empty name assigns the line to the package, not to the current test.
-		fmt.Fprintf(c, "\n\x16=== NAME  \n%s%s\n", crashMark, why)
-	}
-	if failed {
-		fmt.Fprint(c, "\x16FAIL\n")
-	}
-	_ = c.stdin.Close()
-	err := c.cmd.Wait()
-	interrupted := c.ctx.Err() != nil
-	if err != nil && !interrupted {
-		fmt.Fprintln(os.Stderr, "testrun: converting the output of the tests:", err)
-	}
-	c.cmd = nil
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -47,8 +45,9 @@ func short(pkg string) string { return strings.TrimPrefix(pkg, module) }
 type outcome int
 
 const (
-	leftToTestAll outcome = iota // a long test that make test skips, and make test-all runs
-	skipped                      // skipped because this machine or kernel lacks something
+	lacking       outcome = iota // it or a subtest lacks a requirement, so any result of a guest replaces this one
+	leftToTestAll                // a long test that make test skips, and make test-all runs
+	skipped                      // does not apply to this machine or kernel
 	passed
 	flaky // failed, then passed alone
 	failed
@@ -62,7 +61,10 @@ func outcomesOf(e *testjson.Execution) outcomes {
 	found := skips(e)
 	for _, pkg := range e.Packages() {
 		for _, t := range e.Package(pkg).Passed {
-			found[nameOf(t)] = passed
+			n := nameOf(t)
+			if how, hasSkips := found[n]; !hasSkips || how != lacking {
+				found[n] = passed
+			}
 		}
 		if endedEarly(e.Package(pkg)) {
 			found[name{pkg: pkg}] = failed
@@ -80,7 +82,7 @@ func nameOf(t testjson.TestCase) name {
 	return name{pkg: t.Package, test: root}
 }
 
-// skips returns the results of the tests that skipped, or some of whose subtests skipped.
+// skips returns the results of the tests that skipped, or some of whose subtests skipped. A lack hides other reasons.
 func skips(e *testjson.Execution) outcomes {
 	found := make(outcomes)
 	for _, t := range e.Skipped() {
@@ -90,6 +92,11 @@ func skips(e *testjson.Execution) outcomes {
 		}
 		n := nameOf(t)
 		found[n] = max(found[n], how)
+	}
+	for _, t := range e.Skipped() {
+		if t.Attributes[testenv.MissingAttribute] != "" {
+			found[nameOf(t)] = lacking
+		}
 	}
 	return found
 }
@@ -117,7 +124,8 @@ func packageLog(p *testjson.Package) []string { return p.OutputLines(testjson.Te
 // guestTests returns the tests to run in guests: those that need a feature of the kernel, even if this kernel has it,
 // and those that skipped because something is missing, which a guest might provide. A subtest counts for its test.
 func guestTests(e *testjson.Execution) []name {
-	tests := skips(e).of(skipped)
+	found := skips(e)
+	tests := slices.Concat(found.of(lacking), found.of(skipped))
 	for _, pkg := range e.Packages() {
 		p := e.Package(pkg)
 		for _, t := range slices.Concat(p.Passed, p.Failed) {
@@ -168,23 +176,4 @@ func (o outcomes) mergeRepetition(n name, again outcomes) {
 			o[t] = flaky
 		}
 	}
-}
-
-// printSummary prints the results. Other programs also read the last line of this output.
-func (o outcomes) printSummary(w io.Writer) {
-	fmt.Fprintln(w)
-	if n := o.count(leftToTestAll); n > 0 {
-		fmt.Fprintf(w, "make test-all runs %d tests more.\n", n)
-	}
-	for _, n := range o.of(skipped) {
-		fmt.Fprintf(w, "skipped %s\n", n)
-	}
-	for _, n := range o.of(flaky) {
-		fmt.Fprintf(w, "*** FLAKY *** %s failed, and passed when it was repeated alone: a bug to fix\n", n)
-	}
-	for _, n := range o.of(failed) {
-		fmt.Fprintf(w, "FAILED %s\n", n)
-	}
-	passedInTheEnd := o.count(passed) + o.count(flaky)
-	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", passedInTheEnd, o.count(failed), o.count(skipped))
 }

@@ -104,7 +104,8 @@ func TestTheLastLineCountsEachTestOnce(t *testing.T) {
 	}
 	here.merge(outcomes{{"p", "B"}: passed, {"p", "A"}: skipped})
 	var out bytes.Buffer
-	here.printSummary(&out)
+	r := runner{found: here, out: &out}
+	r.printSummary()
 	const want = `
 make test-all runs 1 tests more.
 skipped p C
@@ -144,7 +145,7 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 	testenv.Long(t)
 	t.Setenv("STORY_MARK", filepath.Join(t.TempDir(), "mark"))
 	var out bytes.Buffer
-	r := runner{all: true, out: &out, found: make(outcomes)}
+	r := newRunner(&out)
 	story := []name{{pkg: "./testdata/story"}}
 	if _, err := r.runAndRecord(t.Context(), here{}, story); err != nil {
 		t.Fatalf("%v\n%s", err, &out)

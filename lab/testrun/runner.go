@@ -22,12 +22,28 @@ const binary = "bin/tested/haldir"
 // runner runs make test or make test-all.
 type runner struct {
 	all      bool     // true for make test-all
+	strict   bool     // missing tools and a missing guest are errors
 	packages []string // all if empty
-	noRights error    // why tests that need root cannot run on this machine's kernel; nil if they can
-	out      io.Writer
-	mu       sync.Mutex // guards out
-	found    outcomes   // the results of all tests and chores so far
-	chores   chores
+	lacks    lacks
+
+	found      outcomes // the results of all tests and chores so far
+	whySkipped map[name]string
+	chores     chores
+	activity   *activity
+
+	mu         sync.Mutex // guards the fields below
+	out        io.Writer
+	lastOutput time.Time
+}
+
+func newRunner(out io.Writer) *runner {
+	return &runner{
+		found:      make(outcomes),
+		whySkipped: make(map[name]string),
+		activity:   new(activity),
+		out:        out,
+		lastOutput: time.Now(),
+	}
 }
 
 func (r *runner) printf(format string, args ...any) { fmt.Fprintf(r, format, args...) }
@@ -36,6 +52,9 @@ func (r *runner) printf(format string, args ...any) { fmt.Fprintf(r, format, arg
 func (r *runner) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if len(p) > 0 {
+		r.lastOutput = time.Now()
+	}
 	return r.out.Write(p)
 }
 
@@ -48,13 +67,9 @@ func (r *runner) printResult(verdict, what string, took time.Duration) {
 
 // prepare installs the tools and builds haldir at the same time.
 func (r *runner) prepare(ctx context.Context) error {
-	tools := "tools"
-	if r.all {
-		tools = "tools-all"
-	}
 	var installErr, buildErr error
 	var both sync.WaitGroup
-	both.Go(func() { installErr = r.runTool(ctx, "make", tools) })
+	both.Go(func() { installErr = r.installTools(ctx) })
 	both.Go(func() {
 		buildErr = r.runTool(ctx, "go", "build", "-p="+parallelism, "-ldflags=-w", "-o", binary, "./cmd/haldir")
 	})
@@ -62,11 +77,29 @@ func (r *runner) prepare(ctx context.Context) error {
 	return errors.Join(installErr, buildErr)
 }
 
-// fetchKernels downloads the kernels of the guests. It ignores errors, because starting a guest reports them.
-func (r *runner) fetchKernels(ctx context.Context, kernels []string) {
-	for _, kernel := range kernels {
-		_, _ = guest.Prepare(ctx, kernel, r.progress)
+// installTools installs what it can, and records which tools are missing.
+func (r *runner) installTools(ctx context.Context) error {
+	cmd := exec.CommandContext(ctx, "scripts/install-test-tools")
+	if r.all {
+		cmd.Args = append(cmd.Args, "all")
 	}
+	cmd.Stderr = r // has the reason for a failure
+	err := cmd.Run()
+	if err != nil {
+		err = fmt.Errorf("installing packages: %w", err)
+	}
+	_, r.lacks.tools = findTools()
+	return r.refuseIfStrict(errors.Join(err, r.lacks.tools))
+}
+
+// prepareGuests downloads the kernels of the guests.
+func (r *runner) prepareGuests(ctx context.Context, kernels []string) error {
+	for _, kernel := range kernels {
+		if _, err := guest.Prepare(ctx, kernel, r.progress); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // progress prints the steps of preparing the guest.

@@ -29,6 +29,9 @@ func (s show) Event(event testjson.TestEvent, e *testjson.Execution) error {
 	if event.Action == testjson.ActionBuild { // a build error
 		s.printf("      %s", event.Output)
 	}
+	if event.Action.IsTerminal() && !event.PackageEvent() {
+		s.activity.ended.Add(1)
+	}
 	pkg := e.Package(event.Package)
 	packageFailed := event.PackageEvent() && event.Action == testjson.ActionFail
 	if !packageFailed {

@@ -23,7 +23,7 @@ icmpv6 type 133-137 accept
 // setFirewall replaces all rules of a host by one chain, which has the given hook and policy.
 func (h *host) setFirewall(hook, policy string) {
 	h.Helper()
-	nft := testenv.Program(h.TB, "firewall", "nft")
+	nft := testenv.Tool(h.TB, "nft")
 	h.ns.Do(h.TB, func() {
 		cmd := exec.Command(nft, "-f", "-")
 		cmd.Stdin = strings.NewReader(fmt.Sprintf(rulesetFormat, hook, policy))

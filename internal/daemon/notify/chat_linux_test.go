@@ -14,6 +14,7 @@ import (
 )
 
 func TestChatProgramQuotesItsTextAndReadsTheAnswer(t *testing.T) {
+	testenv.Long(t)
 	testenv.HostOnly(t)
 	testenv.Program(t, "curl", "curl")
 	testenv.Program(t, "jq", "jq")

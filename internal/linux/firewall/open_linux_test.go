@@ -38,7 +38,7 @@ func chainsAt(hook, policy, rules string) string {
 
 func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 	testenv.Root(t)
-	nft := testenv.Program(t, "firewall", "nft")
+	nft := testenv.Tool(t, "nft")
 	saved := func(name string) string {
 		text, err := os.ReadFile("testdata/" + name + ".nft")
 		if err != nil {

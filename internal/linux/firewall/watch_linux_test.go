@@ -27,7 +27,7 @@ func wantAbsenceToEnd(t *testing.T, poll <-chan struct{}, start func()) {
 
 func TestAbsenceEndsWithAForeignTable(t *testing.T) {
 	testenv.Root(t)
-	program := testenv.Program(t, "firewall", "nft")
+	program := testenv.Tool(t, "nft")
 	nft := func(command string) { testenv.Must(t, exec.Command(program, command).Run()) }
 	defer nft("delete table inet haldir; delete table inet foreign")
 	nft("add table inet haldir")
@@ -35,7 +35,7 @@ func TestAbsenceEndsWithAForeignTable(t *testing.T) {
 }
 
 func TestAbsenceEndsWithATableOfTheOldIptables(t *testing.T) {
-	program := testenv.Program(t, "firewall", "iptables-legacy-restore")
+	program := testenv.Tool(t, "iptables-legacy-restore")
 	var err error
 	addTable := func() {
 		cmd := exec.Command(program, "--wait")

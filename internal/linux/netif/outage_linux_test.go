@@ -47,7 +47,7 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 			"-6 -o address show scope global",
 		}
 		for _, args := range queries {
-			out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput()
+			out, err := exec.Command(testenv.Tool(t, "ip"), strings.Fields(args)...).CombinedOutput()
 			if err != nil {
 				t.Fatalf("ip %s: %v: %s", args, err, out)
 			}

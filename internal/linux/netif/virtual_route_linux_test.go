@@ -12,18 +12,26 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // ip runs the ip command, to verify the kernel without our code.
 func ip(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := exec.Command("ip", args...).CombinedOutput()
+	out, err := exec.Command(testenv.Tool(t, "ip"), args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("ip %s: %v: %s", strings.Join(args, " "), err, out)
 	}
 	words := strings.Fields(string(out))
 	return strings.Join(words, " ")
+}
+
+// ipShows checks that a query of the ip command finds an object with some fields, which are in JSON.
+func ipShows(t *testing.T, query, fields string) {
+	t.Helper()
+	args := strings.Fields("-json " + query)
+	testenv.HasObject(t, ip(t, args...), fields)
 }
 
 // route parses a route in the syntax of the ip command.
@@ -104,18 +112,18 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 		t.Fatalf("result %+v, want 6 added", result)
 	}
 	tests := map[string]string{
-		"route show table 100":      "default via 192.0.2.254 dev vr0 proto 72 src 192.0.2.1",
-		"route show proto 72":       "203.0.113.0/24 dev vr0 scope link metric 2",
-		"route show type blackhole": "blackhole 203.0.113.128/25 proto 72",
-		"-6 route show proto 72":    "2001:db8:1::/48 via 2001:db8::fe dev vr0 metric 1024 pref medium",
-		"rule show pref 1000":       "1000: from 192.0.2.100 lookup 100 proto 72",
-		"-6 rule show pref 1001":    "1001: from all to 2001:db8:2::/48 fwmark 0x7 lookup 100 proto 72",
+		"route show table 100": `{"dst": "default", "gateway": "192.0.2.254", "dev": "vr0", "protocol": "72",
+			"prefsrc": "192.0.2.1"}`,
+		"route show proto 72":       `{"dst": "203.0.113.0/24", "dev": "vr0", "scope": "link", "metric": 2}`,
+		"route show type blackhole": `{"type": "blackhole", "dst": "203.0.113.128/25", "protocol": "72"}`,
+		"-6 route show proto 72": `{"dst": "2001:db8:1::/48", "gateway": "2001:db8::fe", "dev": "vr0", "metric": 1024,
+			"pref": "medium"}`,
+		"rule show pref 1000": `{"src": "192.0.2.100", "table": "100", "protocol": "72"}`,
+		"-6 rule show pref 1001": `{"src": "all", "dst": "2001:db8:2::", "dstlen": 48, "fwmark": "0x7", "table": "100",
+			"protocol": "72"}`,
 	}
-	for args, want := range tests {
-		got := ip(t, strings.Fields(args)...)
-		if !strings.Contains(got, want) {
-			t.Errorf("ip %s = %q, want %q", args, got, want)
-		}
+	for query, want := range tests {
+		ipShows(t, query, want)
 	}
 	again := trySetRouting(t, desired)
 	if len(again.Added) > 0 || len(again.Removed) > 0 || len(again.Failed) > 0 {
@@ -156,10 +164,8 @@ func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 	if !slices.Equal(result.Added, []string{"route 203.0.114.0/24 via 192.0.2.254"}) {
 		t.Errorf("added %q, want the other one", result.Added)
 	}
-	want := "203.0.113.0/24 via 192.0.2.9 dev vf0"
-	if got := ip(t, "route", "show", "203.0.113.0/24"); got != want {
-		t.Errorf("route = %q, want %q", got, want)
-	}
+	onlyTheirs := `[{"gateway": "192.0.2.9", "dev": "vf0", "protocol": null}]`
+	testenv.Contains(t, []byte(ip(t, "-json", "route", "show", "203.0.113.0/24")), []byte(onlyTheirs))
 	trySetRouting(t, Routing{})
 }
 
@@ -171,19 +177,17 @@ func TestARouteWithASourceGoesBeforeThatOfTheHost(t *testing.T) {
 	ip(t, strings.Fields("route add default via 192.0.2.9")...)
 	ip(t, strings.Fields("neighbour add 192.0.2.9 lladdr 02:00:00:00:00:09 dev vq0 nud stale")...)
 	before := ip(t, "route")
-	for _, source := range []string{"src 192.0.2.100", "src 192.0.2.101"} {
+	for _, source := range []string{"192.0.2.100", "192.0.2.101"} {
 		desired := Routing{Routes: []VirtualRoute{
-			route("0.0.0.0/0 via 192.0.2.9 " + source),
-			route("192.0.2.0/24 dev vq0 " + source),
+			route("0.0.0.0/0 via 192.0.2.9 src " + source),
+			route("192.0.2.0/24 dev vq0 src " + source),
 		}}
 		NewDirector().AddRouting(t.Context(), Routing{Routes: desired.Routes[:1]})
 		must(t, trySetRouting(t, desired).Err())
 		for _, to := range []string{"203.0.113.7", "203.0.113.8", "192.0.2.7"} {
-			if got := ip(t, "route", "get", to); !strings.Contains(got, source) {
-				t.Errorf("the kernel chooses %q, want %s", got, source)
-			}
+			ipShows(t, "route get "+to, `{"prefsrc": "`+source+`"}`)
 		}
-		if ours := ip(t, "route", "show", "proto", "72"); strings.Count(ours, "src") != 2 {
+		if ours := ip(t, "-json", "route", "show", "proto", "72"); strings.Count(ours, `"prefsrc"`) != 2 {
 			t.Errorf("our routes are %q, want two", ours)
 		}
 	}
@@ -203,9 +207,7 @@ func TestAYieldingRouteLeavesThatOfTheHostInEffect(t *testing.T) {
 	if err := trySetRouting(t, desired).Err(); !errors.Is(err, errRouteConflict) {
 		t.Errorf("the error is %v, want a conflict", err)
 	}
-	if got := ip(t, "route", "get", "192.0.2.7"); !strings.Contains(got, "src 192.0.2.1 ") {
-		t.Errorf("the kernel chooses %q", got)
-	}
+	ipShows(t, "route get 192.0.2.7", `{"prefsrc": "192.0.2.1"}`)
 }
 
 func TestInvalidRouteIsReported(t *testing.T) {

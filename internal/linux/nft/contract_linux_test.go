@@ -96,7 +96,7 @@ func TestEachOwnerRepairsItsTables(t *testing.T) {
 	testenv.Root(t)
 	for name, set := range owners {
 		t.Run(name, func(t *testing.T) {
-			k := kernel{T: t, ns: testenv.NewNetns(t), program: testenv.Program(t, "root", "nft")}
+			k := kernel{T: t, ns: testenv.NewNetns(t), program: testenv.Tool(t, "nft")}
 			k.set(set, addresses)
 			intact := k.nft("list ruleset")
 			if changed := k.set(set, addresses); changed {
@@ -143,7 +143,7 @@ func (k kernel) set(set owner, addresses []netip.Addr) (changed bool) {
 		after, errs[2] = nft.Generation()
 	})
 	if nft.LacksFeature(errs[1]) {
-		testenv.Lacks(k.T, "firewall", errs[1])
+		testenv.Needs(k.T, "relay", errs[1]) // its rules need the most features
 	}
 	for _, err := range errs {
 		testenv.Must(k.T, err)

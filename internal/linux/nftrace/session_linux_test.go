@@ -205,8 +205,8 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 			want: "of chain output",
 		},
 	}
+	nft := testenv.Tool(t, "nft")
 	ns.Do(t, func() {
-		nft := testenv.Program(t, "firewall", "nft")
 		cmd := exec.Command(nft, "-f", "-")
 		cmd.Stdin = strings.NewReader(rules)
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -245,11 +245,13 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		if mark, by := traces[1].Mark(); mark != 7 || by.Chain != "ssh" {
 			t.Errorf("mark %d by %s, want 7 by chain ssh", mark, by)
 		}
-		list := exec.Command(nft, "list", "chain", "inet", "filter", "leave")
+		list := exec.Command(nft, "--json", "list", "chain", "inet", "filter", "leave")
 		out, err := list.CombinedOutput()
-		if err != nil || !strings.Contains(string(out), "packets 0 ") {
-			t.Errorf("%v, packets left the host: %s", err, out)
+		if err != nil {
+			t.Errorf("nft: %v: %s", err, out)
+			return
 		}
+		testenv.HasObject(t, string(out), `{"counter": {"packets": 0}}`) // no packet has left the host
 	})
 }
 
@@ -292,8 +294,7 @@ func TestPacketWithoutTraceFailsTheSession(t *testing.T) {
 }
 
 // leftovers counts our tables and interfaces.
-func leftovers(t *testing.T) int {
-	nft := testenv.Program(t, "firewall", "nft")
+func leftovers(t *testing.T, nft string) int {
 	tables, err := exec.Command(nft, "list", "tables").Output()
 	if err != nil {
 		t.Error(err)
@@ -310,6 +311,7 @@ func leftovers(t *testing.T) int {
 // The kernel removes what a killed process leaves. Before Linux 5.12, the next session removes the tables.
 func TestKilledProcessLeavesNothing(t *testing.T) {
 	ns := newHost(t)
+	nft := testenv.Tool(t, "nft")
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), holdVariable+"=1")
 	cmd.Stderr = os.Stderr
@@ -326,26 +328,26 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	ns.Do(t, func() {
-		if n := leftovers(t); n != 3 {
+		if n := leftovers(t, nft); n != 3 {
 			t.Errorf("%d tables and interfaces during the session, want two tables and an interface", n)
 		}
 		_, err := Start()
 		if err == nil || !strings.Contains(err.Error(), "another haldir process") {
 			t.Errorf("a second session: %v", err)
 		}
-		if n := leftovers(t); n != 3 {
+		if n := leftovers(t, nft); n != 3 {
 			t.Errorf("%d tables and interfaces after the second session was refused, want those of the first one", n)
 		}
 	})
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
 	testenv.Await(t, "the kernel removed the tables and the interface", func() (gone bool) {
-		ns.Do(t, func() { gone = leftovers(t) == 0 })
+		ns.Do(t, func() { gone = leftovers(t, nft) == 0 })
 		return gone
 	})
 	ns.Do(t, func() {
 		const addLeftover = "add table inet " + tableName + "; add chain inet " + tableName + " old"
-		if out, err := exec.Command("nft", addLeftover).CombinedOutput(); err != nil {
+		if out, err := exec.Command(nft, addLeftover).CombinedOutput(); err != nil {
 			t.Errorf("nft: %v: %s", err, out)
 			return
 		}
@@ -357,7 +359,7 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 		if _, err := session.Stop(); err != nil {
 			t.Error(err)
 		}
-		if n := leftovers(t); n > 0 {
+		if n := leftovers(t, nft); n > 0 {
 			t.Errorf("%d tables and interfaces are left", n)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestSetChangesOnlyWhatDiffers(t *testing.T) {
-	nft := testenv.Program(t, "firewall", "nft")
+	nft := testenv.Tool(t, "nft")
 	addr := netip.MustParseAddr
 	four := Rule{From: addr("192.0.2.100"), To: addr("192.0.2.103"), FromPort: 80, ToPort: 80}
 	six := Rule{

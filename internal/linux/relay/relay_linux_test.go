@@ -28,6 +28,9 @@ type segment struct {
 
 func newSegment(t *testing.T) *segment {
 	s := &segment{T: t, client: testenv.NewNetns(t), servers: map[byte]*testenv.Netns{}}
+	var trial error
+	s.client.Do(t, func() { trial = Try() })
+	testenv.Needs(t, "relay", trial)
 	s.run(s.client, "ip", "link add lan up type bridge\naddress add 192.0.2.9/24 dev lan")
 	for _, number := range []byte{1, 2} {
 		server := testenv.NewNetns(t)
@@ -80,7 +83,7 @@ func (s *segment) mustIn(n *testenv.Netns, do func() error) {
 func (s *segment) run(n *testenv.Netns, program, script string) (out string) {
 	s.Helper()
 	scriptFlags := map[string]string{"ip": "-batch", "nft": "-f"}
-	path := testenv.Program(s.T, "root", program)
+	path := testenv.Tool(s.T, program)
 	cmd := exec.Command(path, scriptFlags[program], "/dev/stdin")
 	cmd.Stdin = strings.NewReader(script + "\n")
 	s.mustIn(n, func() error {
@@ -182,13 +185,13 @@ func TestSegmentOfNoServerIsRefusedInsteadOfCircling(t *testing.T) {
 	s.sendTo(2)
 	orphan := s.connect()
 	s.run(s.servers[2], "ip", fmt.Sprintf("route del local %s dev lo", vip))
+	var resetErr error
 	s.mustIn(s.servers[2], func() error {
 		sockets, err := tcpconn.Stranded([]netip.Addr{vip})
-		if err != nil {
-			return err
-		}
-		return tcpconn.Reset(sockets) // without the route, the client learns nothing
+		resetErr = tcpconn.Reset(sockets) // without the route, the client learns nothing
+		return err
 	})
+	testenv.Needs(t, "relay", resetErr)
 	s.relay(1, 2)
 	s.relay(2, 1)
 	if err := roundTrip(orphan); !errors.Is(err, syscall.ECONNRESET) {

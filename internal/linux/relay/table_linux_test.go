@@ -35,7 +35,7 @@ func inUserNamespace(t *testing.T, flags ...string) bool {
 
 // It depends on the kernel whether such a container may change packets, so the program nft finds that out.
 func TestUnprivilegedContainerKnowsWhetherItCanLinger(t *testing.T) {
-	nft := testenv.Program(t, "firewall", "nft")
+	nft := testenv.Tool(t, "nft")
 	if !inUserNamespace(t, "--net") {
 		return
 	}

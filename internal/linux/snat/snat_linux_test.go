@@ -63,7 +63,7 @@ func TestOnlyTCPHasRulesAgainstStrays(t *testing.T) {
 // TestRulesAreKeptAndRemoved reads the rules with nft. The stories of the lab send packets through them.
 func TestRulesAreKeptAndRemoved(t *testing.T) {
 	testenv.Root(t)
-	program := testenv.Program(t, "firewall", "nft")
+	program := testenv.Tool(t, "nft")
 	nft := func(command string) string {
 		t.Helper()
 		out, err := exec.Command(program, "-s", command).CombinedOutput()

@@ -11,7 +11,7 @@ import (
 
 func TestOnlyAMissingRouteToThePeerCounts(t *testing.T) {
 	host := testenv.NewNetns(t)
-	setUp := exec.Command(testenv.Program(t, "root", "ip"), "-batch", "-")
+	setUp := exec.Command(testenv.Tool(t, "ip"), "-batch", "-")
 	setUp.Stdin = strings.NewReader(`route add local 192.0.2.100 dev lo
 route add local 2001:db8::100 dev lo
 route add 10.1.0.0/16 dev lo

@@ -20,7 +20,7 @@ func Kernel(tb testing.TB, need, feature string, present bool) {
 	tb.Helper()
 	tb.Attr(KernelAttribute, need)
 	if !present {
-		skipOrFail(tb, need, "this kernel has no "+feature)
+		Missing(tb, need, "this kernel has no "+feature)
 	}
 }
 
@@ -77,6 +77,7 @@ func InGuest() bool { return os.Getenv("HALDIR_GUEST") != "" }
 func GuestOnly(tb testing.TB, effect string) {
 	tb.Helper()
 	if !InGuest() {
+		tb.Attr(MissingAttribute, "guest")
 		tb.Skipf("%s, so it runs only in the guest", effect)
 	}
 }

@@ -3,7 +3,6 @@ package testenv
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -66,40 +65,4 @@ func ReadsWhole[T any](tb testing.TB, data []byte) {
 	written, err := json.Marshal(value)
 	Must(tb, err)
 	Contains(tb, written, data)
-}
-
-// Contains checks that the JSON text all has every field of the JSON text part, with the same value.
-func Contains(tb testing.TB, all, part []byte) {
-	tb.Helper()
-	var got, want any
-	Must(tb, json.Unmarshal(all, &got))
-	Must(tb, json.Unmarshal(part, &want))
-	for _, difference := range differences("", got, want) {
-		tb.Errorf("%s in %.80s", difference, part)
-	}
-}
-
-// differences describes the values in want that got lacks.
-func differences(path string, got, want any) (found []string) {
-	switch want := want.(type) {
-	case map[string]any:
-		table, _ := got.(map[string]any)
-		for key, value := range want {
-			found = append(found, differences(path+"."+key, table[key], value)...)
-		}
-		return found
-	case []any:
-		if list, ok := got.([]any); ok && len(list) == len(want) {
-			for i := range want {
-				element := fmt.Sprintf("%s[%d]", path, i)
-				found = append(found, differences(element, list[i], want[i])...)
-			}
-			return found
-		}
-	default:
-		if got == want {
-			return nil
-		}
-	}
-	return []string{fmt.Sprintf("%s is %v, want %v", path, got, want)}
 }

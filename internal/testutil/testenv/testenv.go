@@ -9,7 +9,6 @@ package testenv
 import (
 	"context"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -54,21 +53,33 @@ func List[T any](tb testing.TB, read func() ([]T, error)) []T {
 	return list
 }
 
-// requireVariable names the environment variable that turns skips into failures.
-const requireVariable = "HALDIR_TEST_REQUIRE"
+// RequireVariable names the environment variable that turns skips into failures.
+const RequireVariable = "HALDIR_TEST_REQUIRE"
 
-// skipOrFail skips the test, or fails it if HALDIR_TEST_REQUIRE lists the given requirement.
-func skipOrFail(tb testing.TB, need, reason string) {
+// MissingAttribute is the attribute of a test that was skipped for lack of a requirement, which is its value.
+const MissingAttribute = "haldir.missing"
+
+// Missing skips the test, or fails it if HALDIR_TEST_REQUIRE lists the given requirement.
+func Missing(tb testing.TB, need, reason string) {
 	tb.Helper()
 	if Required(need) {
-		tb.Fatalf("%s is required here (%s=%s): %s", need, requireVariable, os.Getenv(requireVariable), reason)
+		tb.Fatalf("%s is required here (%s=%s): %s", need, RequireVariable, os.Getenv(RequireVariable), reason)
 	}
+	tb.Attr(MissingAttribute, need)
 	tb.Skipf("needs %s: %s", need, reason)
+}
+
+// Needs calls Missing if the trial of a requirement has returned an error.
+func Needs(tb testing.TB, need string, trial error) {
+	tb.Helper()
+	if trial != nil {
+		Missing(tb, need, trial.Error())
+	}
 }
 
 // Required reports whether HALDIR_TEST_REQUIRE lists the given requirement.
 func Required(need string) bool {
-	required := strings.Split(os.Getenv(requireVariable), ",")
+	required := strings.Split(os.Getenv(RequireVariable), ",")
 	return slices.Contains(required, need)
 }
 
@@ -76,27 +87,8 @@ func Required(need string) bool {
 // give them to its user 0.
 func Rights() error { return tryRights() }
 
-// RightsAttribute is the attribute of a test that was skipped for lack of these rights.
-const RightsAttribute = "haldir.rights"
-
 // Root skips the test unless it has these rights.
 func Root(tb testing.TB) {
 	tb.Helper()
-	if err := Rights(); err != nil {
-		tb.Attr(RightsAttribute, "missing")
-		skipOrFail(tb, "root", err.Error())
-	}
-}
-
-// Program returns the path of a program. It also searches /usr/sbin, which is not in an ordinary user's PATH on Debian.
-// It skips the test if the program is missing. The argument need names the requirement, as in HALDIR_TEST_REQUIRE.
-func Program(tb testing.TB, need, name string) string {
-	tb.Helper()
-	for _, candidate := range []string{name, "/usr/sbin/" + name} {
-		if path, err := exec.LookPath(candidate); err == nil {
-			return path
-		}
-	}
-	skipOrFail(tb, need, name+" is not installed")
-	return ""
+	Needs(tb, "root", Rights())
 }

@@ -72,7 +72,7 @@ func (h *Host) Sysctl(value string, names ...string) {
 func (h *Host) Batch(command string, lines ...string) string {
 	h.site.Helper()
 	words := strings.Fields(command)
-	cmd := exec.Command(testenv.Program(h.site, "root", words[0]), words[1:]...)
+	cmd := exec.Command(testenv.Tool(h.site, words[0]), words[1:]...)
 	cmd.Stdin = strings.NewReader(strings.Join(lines, "\n") + "\n")
 	var out []byte
 	var err error

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/guest/internal/cpio"
 )
 
@@ -56,14 +57,8 @@ func TestWriterWritesTheseBytes(t *testing.T) {
 }
 
 func TestCpioProgramAgrees(t *testing.T) {
-	argv := []string{"cpio", "-t"}
-	if _, err := exec.LookPath("cpio"); err != nil {
-		if _, err := exec.LookPath("busybox"); err != nil {
-			t.Skip("neither cpio nor busybox is installed")
-		}
-		argv = []string{"busybox", "cpio", "-t"}
-	}
-	cmd := exec.Command(argv[0], argv[1:]...)
+	testenv.Long(t)
+	cmd := exec.Command(testenv.Program(t, "cpio", "cpio"), "-t")
 	cmd.Stdin = bytes.NewReader(archive(t))
 	got, err := cmd.Output()
 	if err != nil {

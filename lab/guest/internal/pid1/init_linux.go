@@ -43,6 +43,10 @@ func run() error {
 	if err != nil {
 		return err
 	}
+	const upToWarnings = "5" // the console is slow
+	if err := os.WriteFile("/proc/sys/kernel/printk", []byte(upToWarnings), 0); err != nil {
+		return err
+	}
 
 	steps := gob.NewDecoder(port)
 	host := gob.NewEncoder(port)

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"os/exec"
 	"strings"
 	"testing"
@@ -24,13 +25,11 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 		events:  &events,
 	}
 	var guests [][]string
-	runGuest := func(steps []guest.Step) ([]guest.Result, error) {
-		var names []string
-		for _, s := range steps {
-			names = append(names, s.Name)
-		}
-		guests = append(guests, names)
-		for _, s := range steps {
+	runGuest := func(steps iter.Seq[guest.Step]) ([]guest.Result, error) {
+		this := len(guests)
+		guests = append(guests, nil)
+		for s := range steps {
+			guests[this] = append(guests[this], s.Name)
 			c.begin(s)
 			fmt.Fprint(c, "\x16=== RUN   TestOne\n")
 			if s.Name == "b" {
@@ -43,11 +42,11 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 	}
 	printf := func(format string, args ...any) { fmt.Fprintf(&printed, format, args...) }
 	steps := []guest.Step{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}
-	err = c.follow(steps, runGuest, printf)
+	err = c.follow(newQueue(steps), runGuest, printf)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantGuests := [][]string{{"a", "b", "c", "d"}, {"c", "d"}}
+	wantGuests := [][]string{{"a", "b"}, {"c", "d"}}
 	if diff := cmp.Diff(wantGuests, guests); diff != "" {
 		t.Errorf("unexpected packages in the guests (-want +got)\n%s", diff)
 	}
@@ -69,9 +68,21 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 
 func TestGuestThatRunsNothingIsAnError(t *testing.T) {
 	c := &converter{ctx: t.Context()}
-	neverBoots := func([]guest.Step) ([]guest.Result, error) { return nil, guest.ErrBoot }
-	err := c.follow([]guest.Step{{Name: "a"}}, neverBoots, t.Logf)
+	neverBoots := func(iter.Seq[guest.Step]) ([]guest.Result, error) { return nil, guest.ErrBoot }
+	err := c.follow(newQueue([]guest.Step{{Name: "a"}}), neverBoots, t.Logf)
 	if err != guest.ErrBoot {
 		t.Errorf("follow = %v, want ErrBoot", err)
+	}
+}
+
+func TestLinesOfTwoGuestsDoNotMix(t *testing.T) {
+	var events bytes.Buffer
+	one := &wholeLines{to: &events}
+	two := &wholeLines{to: &events}
+	fmt.Fprint(one, "first\nthi")
+	fmt.Fprint(two, "second\n")
+	fmt.Fprint(one, "rd\n")
+	if want := "first\nsecond\nthird\n"; events.String() != want {
+		t.Errorf("the events are %q, want %q", &events, want)
 	}
 }

@@ -1,0 +1,27 @@
+package guest
+
+import "os"
+
+// Remedy returns a line for the shell that repeats a command, which could not install a guest or other packages. A
+// comment names what has to change first.
+func Remedy(command string) string {
+	this := system{root: os.Geteuid() == 0, sudo: hasProgram("sudo"), apt: hasProgram("apt-get"), supported: supported}
+	return this.remedy(command)
+}
+
+// system is what a machine offers for an installation.
+type system struct{ root, sudo, apt, supported bool }
+
+func (s system) remedy(command string) string {
+	switch {
+	case !s.root && s.sudo:
+		return "sudo " + command
+	case !s.root:
+		return command + "   # as root"
+	case !s.supported:
+		return command + "   # on an x86-64 machine"
+	case !s.apt:
+		return command + "   # on Debian, or in a container with Debian"
+	}
+	return command + "   # once apt can download and install packages"
+}
