@@ -14,8 +14,8 @@ import (
 )
 
 func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
-	testenv.Root(t)
 	testenv.Long(t)
+	testenv.Root(t)
 	if !guest.Needed(t.Context()) {
 		t.Skip("this kernel has ip_vs, so that no guest is needed")
 	}
@@ -33,10 +33,10 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 	if err != nil {
 		t.Errorf("the demonstration failed: %v", err)
 	}
-	const want = "lab demo --forward dr\n"
+	const want = "lab demo --forward dr   # on Debian"
 	hasFirstPart := strings.Contains(string(out), "d1 has removed the address")
 	if !hasFirstPart || strings.Count(string(out), want) != 1 {
-		t.Errorf("the output lacks the first part, or one line that ends in %q:\n%s", want, out)
+		t.Errorf("the output lacks the first part, or one line with %q:\n%s", want, out)
 	}
 	text, err := os.ReadFile(page)
 	if err != nil || !strings.Contains(string(text), "<title>2 machines with one address: ") {
@@ -56,7 +56,10 @@ func TestDemonstrationWithoutRightsSaysWhyItNeedsAGuest(t *testing.T) {
 		}
 	})
 	testenv.Must(t, err)
-	for _, want := range []string{"in an emulated guest, because", "unshare: operation not permitted", "no guest started"} {
+	wanted := []string{
+		"in an emulated guest, because", "unshare: operation not permitted", "\nTo run the lab: /proc/self/exe lab demo ",
+	}
+	for _, want := range wanted {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}

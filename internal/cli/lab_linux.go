@@ -7,13 +7,10 @@ import (
 	"io"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/linux/privilege"
-	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
@@ -33,23 +30,9 @@ kernel under QEMU, and installs what that needs on Debian.`,
 	return cmd
 }
 
-// labRights returns an error if this process lacks the rights for any lab, as in an ordinary container.
-var labRights = sync.OnceValue(privilege.TryNamespaces)
-
-// labRunsHere reports whether this process and this kernel have what the lab needs.
-func labRunsHere(ctx context.Context, spec lab.Spec) bool {
-	if _, inside := guest.Inside(); inside {
-		return true
-	}
-	if labRights() != nil {
-		return false
-	}
-	needsIPVS := spec.Lab.Forward != lab.ForwardNone
-	return !needsIPVS || !guest.Needed(ctx)
-}
-
 // guestLab is a lab in a guest kernel.
 type guestLab struct {
+	reason   error    // why the lab cannot run on this kernel
 	args     []string // the arguments for this program in the guest
 	files    guest.Files
 	modules  []string // see guest.Options
@@ -96,16 +79,18 @@ func (l *guestLab) run(ctx context.Context) error {
 			}
 		},
 	}
-	noRights := labRights()
-	if noRights != nil {
-		fmt.Fprintf(os.Stderr, "The lab runs in an emulated guest, because %v.\n", noRights)
+	if l.begin == nil {
+		fmt.Fprintf(os.Stderr, "The lab has to run in an emulated guest, because %v.\n", l.reason)
 	}
 	results, err := guest.RunAll(ctx, options, steps)
+	if errors.Is(err, guest.ErrUnprepared) {
+		err = fmt.Errorf("%w\nTo run the lab: %s", err, guestRemedy(os.Args...))
+	}
 	switch {
 	case errors.Is(err, context.Canceled):
 		return &statusError{code: exitProblem}
-	case err != nil && noRights != nil && !l.started:
-		return usagef("no guest started, so run the lab as root on a machine, or in a privileged container: %w", err)
+	case err != nil && labRights() != nil && !l.started:
+		return usage(err)
 	case err != nil:
 		return err
 	case results[0].ExitStatus() != 0:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,10 +28,11 @@ const guestInterval = 500 * time.Millisecond
 // labDemoCommand is haldir lab demo.
 type labDemoCommand struct {
 	output
+	host labHost
 }
 
 func newLabDemo(out output) *cobra.Command {
-	c := &labDemoCommand{output: out}
+	c := &labDemoCommand{output: out, host: thisLabHost()}
 	var forward, htmlFile string
 	interval := lab.DefaultSpec(lab.ForwardNone).Lab.Interval
 	cmd := &cobra.Command{
@@ -42,8 +44,9 @@ servers. A client sends a thousand requests per second, or fewer on a slow machi
 a table shows the results.
 
 If this kernel has no ip_vs, the second part runs in a guest kernel, which boots during
-the first part. If that is impossible, the demonstration ends after the first part.
-Without the rights for network namespaces, both parts run in the guest.
+the first part. If no guest can be installed, the demonstration ends after the first
+part. Without the rights for network namespaces, or on a kernel that cannot relay open
+connections, both parts run in the guest.
 
 With --forward, show only that mode.`,
 		Example: `  haldir lab demo
@@ -58,7 +61,7 @@ With --forward, show only that mode.`,
 			for _, mode := range modes {
 				spec := lab.DefaultSpec(mode)
 				spec.Lab.Interval = interval
-				if !cmd.Flags().Changed("interval") && !labRunsHere(cmd.Context(), spec) {
+				if !cmd.Flags().Changed("interval") && c.host.tryDemo(cmd.Context(), spec) != nil {
 					spec.Lab.Interval = guestInterval
 				}
 				if err := spec.Validate(); err != nil {
@@ -115,10 +118,10 @@ func (c *labDemoCommand) labDemo(
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	var inGuest *guestDemo
-	needsGuest := func(spec lab.Spec) bool { return !labRunsHere(ctx, spec) }
+	needsGuest := func(spec lab.Spec) bool { return c.host.tryDemo(ctx, spec) != nil }
 	if first := slices.IndexFunc(parts, needsGuest); first >= 0 {
 		background := first > 0
-		inGuest = bootDemo(ctx, parts[first:], withReport, background)
+		inGuest = c.bootDemo(ctx, parts[first:], withReport, background)
 		defer func() {
 			stop() // ends the guest if an earlier part has failed
 			_ = inGuest.running.Wait()
@@ -150,12 +153,10 @@ func (c *labDemoCommand) labDemo(
 		return reports, nil
 	}
 	more, err := inGuest.show()
-	noGuest := err != nil && !inGuest.lab.started && ctx.Err() == nil
-	if noGuest && len(parts) > 0 {
-		reason, _, _ := strings.Cut(err.Error(), "\n")
-		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). "+
-			"To try again: %s lab demo --forward %s\n",
-			reason, os.Args[0], lab.ForwardDR)
+	if errors.Is(err, guest.ErrUnprepared) && len(parts) > 0 {
+		withoutDetails, _, _ := strings.Cut(err.Error(), "\n")
+		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because %v (%s).\n  To see it: %s\n",
+			inGuest.lab.reason, withoutDetails, guestRemedy(os.Args[0], "lab", "demo", "--forward", lab.ForwardDR))
 		return reports, nil
 	}
 	return append(reports, more...), err
@@ -176,9 +177,10 @@ var lingerModules = []string{"nft_dup_netdev", "nft_dup_ipv4", "tcp_diag"}
 
 // bootDemo boots a guest for one part of the demonstration, or for both. If background is set, the guest boots while
 // another part is shown, and starts its own when the method show is called.
-func bootDemo(ctx context.Context, parts []lab.Spec, withReport, background bool) *guestDemo {
+func (c *labDemoCommand) bootDemo(ctx context.Context, parts []lab.Spec, withReport, background bool) *guestDemo {
 	d := &guestDemo{begin: make(chan struct{})}
 	d.lab = guestLab{
+		reason:  c.host.tryDemo(ctx, parts[0]),
 		args:    []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String()},
 		files:   guest.Files{},
 		modules: lingerModules,

@@ -26,8 +26,9 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 			}
 			ctx, stop := interruptible(cmd.Context())
 			defer stop()
-			if !labRunsHere(ctx, spec) {
+			if reason := thisLabHost().tryLab(ctx, spec); reason != nil {
 				inGuest := guestLab{
+					reason:   reason,
 					args:     labArguments(args[0]),
 					files:    guest.Files{labFile: args[0]},
 					progress: guest.ShowProgress,
