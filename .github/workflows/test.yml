@@ -25,6 +25,9 @@ jobs:
         include:
           - name: short
             run: make test
+          - name: newest
+            image: golang:latest # the newest Go on the current Debian
+            run: make demo test lint
           - name: lint
             run: make lint-all
           - name: sequences
@@ -45,7 +48,7 @@ jobs:
     timeout-minutes: 40
     # The tests install Debian's packages, need root for network namespaces, and load modules of the runner's kernel.
     container:
-      image: golang:1.26-bookworm
+      image: ${{ matrix.image || 'golang:1.26-bookworm' }}
       options: --privileged --init
       volumes:
         - /lib/modules:/lib/modules:ro
