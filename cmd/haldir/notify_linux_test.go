@@ -12,6 +12,7 @@ import (
 
 // The program is safe when haldir loads the configuration. Later its folder becomes writable for everyone.
 func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
+	testenv.Tool(t, "ip")
 	m := newMachine(t)
 	folder := safeFolder(t)
 	program := filepath.Join(folder, "told")

@@ -56,6 +56,7 @@ func (m *machine) awaitRouters(want map[string]string) api.Status {
 }
 
 func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
+	testenv.Tool(t, "ip")
 	m := newMachine(t)
 	m.appendConfig(inside)
 	cmd, output := m.startDaemon()

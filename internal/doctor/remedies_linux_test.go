@@ -160,9 +160,8 @@ func (w *ward) applyRemedies(found []Finding) {
 				continue
 			}
 			for _, command := range commandsOf(f) {
-				if w.run(command) {
-					done[f.ID] = command
-				}
+				w.run(command)
+				done[f.ID] = command
 			}
 		}
 		if len(done) == 0 {
@@ -182,8 +181,8 @@ func (w *ward) applyRemedies(found []Finding) {
 	w.t.Errorf("remedies without end: %+v", found)
 }
 
-// run runs a command in the namespace. It returns false if the program is not installed.
-func (w *ward) run(command string) bool {
+// run runs a command in the namespace.
+func (w *ward) run(command string) {
 	w.t.Helper()
 	words := strings.Fields(command)
 	if words[0] == "sysctl" {
@@ -201,12 +200,9 @@ func (w *ward) run(command string) bool {
 				w.do(set)
 			}
 		}
-		return true
+		return
 	}
-	path, err := exec.LookPath(words[0])
-	if err != nil {
-		return false
-	}
+	path := testenv.Tool(w.t, words[0])
 	w.do(func() error {
 		out, err := exec.Command(path, words[1:]...).CombinedOutput()
 		if err != nil {
@@ -214,5 +210,4 @@ func (w *ward) run(command string) bool {
 		}
 		return err
 	})
-	return true
 }

@@ -11,6 +11,8 @@ import (
 
 // Each rule accepts one source. The real programs write it, and the kernel drops a request for TCP port 80.
 func TestOnlyRulesForThePortMakeADropDependOnTheSource(t *testing.T) {
+	testenv.Tool(t, "nft")
+	testenv.Tool(t, "iptables-nft")
 	const (
 		nft = "nft add table inet f; nft add chain inet f in '{ type filter hook input priority 0; policy drop; }'; " +
 			"nft add rule inet f in ip saddr 198.51.100.1 "

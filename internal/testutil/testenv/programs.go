@@ -11,7 +11,7 @@ import (
 // bare Debian.
 var Tools = []string{
 	"ip", "ipvsadm", "nft", "sysctl",
-	"iptables", "iptables-nft", "iptables-nft-restore", "ip6tables-nft-restore", "iptables-legacy-restore",
+	"iptables", "ip6tables", "iptables-nft", "iptables-nft-restore", "ip6tables-nft-restore", "iptables-legacy-restore",
 }
 
 // Tool returns the path of one of the Tools. It skips the test if that is missing. The requirement is called "tools".

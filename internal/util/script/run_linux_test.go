@@ -119,9 +119,7 @@ func TestProgramIsNotProtectedFromOOMKiller(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(own, []byte("-900"), 0); err != nil {
-		t.Skipf("needs CAP_SYS_RESOURCE: %v", err)
-	}
+	testenv.Needs(t, "CAP_SYS_RESOURCE", os.WriteFile(own, []byte("-900"), 0))
 	t.Cleanup(func() { _ = os.WriteFile(own, before, 0) })
 	awaitZero := "until /bin/grep -qx 0 " + own + "; do :; done"
 	got, _, err := shell(t, testenv.Patience, awaitZero)
