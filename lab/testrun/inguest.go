@@ -61,7 +61,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		return nil, err
 	}
 	env := append(guest.Environment(), "HALDIR_BINARY=/data/haldir")
-	if r.lacks.rights != nil {
+	if r.lacks.rights != nil || r.lacks.tools != nil {
 		env = append(env, testenv.ForHostVariable+"=1")
 	}
 	if !g.short { // the short tests do not run the last release

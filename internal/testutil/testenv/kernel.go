@@ -82,10 +82,10 @@ func GuestOnly(tb testing.TB, effect string) {
 	}
 }
 
-// ForHostVariable is set in a guest that also runs the tests for which its host lacks the rights.
+// ForHostVariable is set in a guest that also runs the tests for which its host lacks the rights or the tools.
 const ForHostVariable = "HALDIR_TEST_FOR_HOST"
 
-// HostOnly skips the test in the lab's guest, which is slow, unless the host lacks the rights to run it.
+// HostOnly skips the test in the lab's guest, which is slow, unless the host may be unable to run it.
 func HostOnly(tb testing.TB) {
 	tb.Helper()
 	if InGuest() && os.Getenv(ForHostVariable) == "" {
