@@ -378,7 +378,7 @@ func TestKernelKeepsVIPOfAnotherProgram(t *testing.T) {
 func TestKernelWithoutIPIPChangesNothing(t *testing.T) {
 	testenv.Root(t)
 	if hasIPIP(t) {
-		t.Skip("this kernel has ipip: TestKernelTUNHidesVIPAndIsUndone takes it from here")
+		t.Skip("applies only to a kernel without ipip")
 	}
 	segment(t)
 	r, state := runnerOnHost(t, service("web", "tun", "192.0.2.100:80", "192.0.2.11"))

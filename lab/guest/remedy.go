@@ -5,14 +5,27 @@ import "os"
 // Remedy returns a line for the shell that repeats a command, which could not install a guest or other packages. A
 // comment names what has to change first.
 func Remedy(command string) string {
-	this := system{root: os.Geteuid() == 0, sudo: hasProgram("sudo"), apt: hasProgram("apt-get"), supported: supported}
+	this := system{
+		root:      os.Geteuid() == 0,
+		bySudo:    os.Getenv("SUDO_USER") != "",
+		sudo:      hasProgram("sudo"),
+		apt:       hasProgram("apt-get"),
+		supported: supported,
+	}
 	return this.remedy(command)
 }
 
 // system is what a machine offers for an installation.
-type system struct{ root, sudo, apt, supported bool }
+type system struct {
+	root, bySudo bool // how this process runs
+	sudo, apt    bool // the programs that exist
+	supported    bool
+}
 
 func (s system) remedy(command string) string {
+	if s.root && s.bySudo {
+		command = "sudo " + command
+	}
 	switch {
 	case !s.root && s.sudo:
 		return "sudo " + command

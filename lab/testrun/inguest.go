@@ -88,7 +88,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	}
 	maps.Copy(files, testFiles)
 	for i := range steps {
-		steps[i].Env = []string{r.lacks.requiredInGuest()}
+		steps[i].Env = []string{requiredInGuest()}
 	}
 	options := guest.Options{
 		Kernel:           g.kernel,

@@ -55,6 +55,15 @@ func (r *runner) refuseIfStrict(lack error) error {
 	return fmt.Errorf("with make test-all or %s, no test may be left out: %w", testenv.RequireVariable, lack)
 }
 
+// refuseLackingTests returns an error if a strict run has found no place for a test.
+func (r *runner) refuseLackingTests() error {
+	var all []error
+	for _, n := range r.found.of(lacking) {
+		all = append(all, fmt.Errorf("%s: %s", n, r.whySkipped[n]))
+	}
+	return r.refuseIfStrict(errors.Join(all...))
+}
+
 // continueWithoutGuest takes an error of guest.Prepare, and returns an error if the run has to fail.
 func (r *runner) continueWithoutGuest(cause error) error {
 	if !errors.Is(cause, guest.ErrUnprepared) {
@@ -82,13 +91,14 @@ func (r *runner) checkRights() error {
 	return nil
 }
 
-// requiredIfStrict lists what a strict run expects of this machine, besides root.
-const requiredIfStrict = "tools,relay,guest,keepalived,frr,bird,firewall,nginx,haproxy,systemd,unbound,redis-server," +
+// requiredIfStrict lists what a strict run expects of this machine, besides root and the tools.
+const requiredIfStrict = "relay,guest,keepalived,frr,bird,firewall,nginx,haproxy,systemd,unbound,redis-server," +
 	"postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping,cpio"
 
-// requiredHere returns the variable that keeps tests on this machine's kernel from skipping.
+// requiredHere returns the variable that keeps tests on this machine's kernel from skipping. It changes when a tool
+// is installed, so that Go does not repeat a skip from its cache.
 func (r *runner) requiredHere() string {
-	var needs []string
+	needs, _ := findTools()
 	if r.strict {
 		needs = append(needs, requiredIfStrict)
 	}
@@ -99,10 +109,8 @@ func (r *runner) requiredHere() string {
 }
 
 // requiredInGuest is like requiredHere for a guest.
-func (l lacks) requiredInGuest() string {
-	needs := "root,ipvs,vlan,relay"
-	if l.tools == nil {
-		needs += ",tools"
-	}
-	return testenv.RequireVariable + "=" + needs
+func requiredInGuest() string {
+	needs, _ := findTools()
+	needs = append(needs, "root", "ipvs", "vlan", "relay")
+	return testenv.RequireVariable + "=" + strings.Join(needs, ",")
 }

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
@@ -119,5 +122,26 @@ To run them: ` + guest.Remedy("make test"),
 		if diff := cmp.Diff(want, out.String()); diff != "" {
 			t.Errorf("%s: unexpected end (-want +got)\n%s", name, diff)
 		}
+	}
+}
+
+func TestStrictRunFailsForAnyRequirement(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		r := runner{strict: strict, found: outcomes{{"p", "TestVRF"}: lacking, {"p", "TestWithoutIPVS"}: skipped}}
+		text := fmt.Sprint(r.refuseLackingTests())
+		if strings.Contains(text, "TestVRF") != strict || strings.Contains(text, "TestWithoutIPVS") {
+			t.Errorf("strict %t: the error is %s", strict, text)
+		}
+	}
+}
+
+func TestInstalledToolIsRequired(t *testing.T) {
+	folder := t.TempDir()
+	testenv.Must(t, os.WriteFile(filepath.Join(folder, "nft"), nil, 0o755))
+	t.Setenv("PATH", folder)
+	variable, needs, _ := strings.Cut(newRunner(io.Discard).requiredHere(), "=")
+	t.Setenv(variable, needs)
+	if !testenv.Required("nft") || testenv.Required("guest") {
+		t.Errorf("the requirements are %s, want nft, but no guest", needs)
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +75,7 @@ func (r *runner) prepare(ctx context.Context) error {
 		buildErr = r.runTool(ctx, "go", "build", "-p="+parallelism, "-ldflags=-w", "-o", binary, "./cmd/haldir")
 	})
 	both.Wait()
-	return errors.Join(installErr, buildErr)
+	return cmp.Or(ctx.Err(), errors.Join(installErr, buildErr))
 }
 
 // installTools installs what it can, and records which tools are missing.

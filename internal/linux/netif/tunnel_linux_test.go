@@ -18,7 +18,7 @@ import (
 func TestKernelWithoutTunnelsIsReported(t *testing.T) {
 	testenv.Root(t)
 	if hasIPIP(t) {
-		t.Skip("this kernel has ipip")
+		t.Skip("applies only to a kernel without ipip")
 	}
 	err := realServer.EnsureTunnel(t.Context(), "tunl0", 0)
 	var unsupported *UnsupportedError

@@ -42,7 +42,7 @@ func IPVS(tb testing.TB) {
 func NoIPVS(tb testing.TB) {
 	tb.Helper()
 	if loadModule("ip_vs", "IPVS") {
-		tb.Skip("this kernel has ip_vs")
+		tb.Skip("applies only to a kernel without ip_vs")
 	}
 }
 

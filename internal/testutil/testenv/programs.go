@@ -14,14 +14,14 @@ var Tools = []string{
 	"iptables", "ip6tables", "iptables-nft", "iptables-nft-restore", "ip6tables-nft-restore", "iptables-legacy-restore",
 }
 
-// Tool returns the path of one of the Tools. It skips the test if that is missing. The requirement is called "tools".
+// Tool returns the path of one of the Tools. It skips the test if that is missing. The requirement has the same name.
 func Tool(tb testing.TB, name string) string {
 	tb.Helper()
 	if !slices.Contains(Tools, name) {
 		tb.Fatalf("make test does not install %s: call testenv.Long and testenv.Program", name)
 	}
 	path, err := FindProgram(name)
-	Needs(tb, "tools", err)
+	Needs(tb, name, err)
 	return path
 }
 
