@@ -36,6 +36,7 @@ type guestLab struct {
 	args     []string // the arguments for this program in the guest
 	files    guest.Files
 	modules  []string // see guest.Options
+	ownClock bool     // the guest counts instructions, so that a slow host cannot make haldir miss its timers
 	progress guest.Progress
 	stdout   io.Writer
 	report   io.Writer       // receives the content of the guest's file labReport; may be nil
@@ -62,16 +63,21 @@ func (l *guestLab) run(ctx context.Context) error {
 	out := &redirectable{l.stdout}
 	errOut := &redirectable{os.Stderr}
 	options := guest.Options{
-		CPUs:     1, // QEMU 7.2 can hang a guest with several, when its kernel patches its own code
-		Env:      guest.Environment(),
-		Files:    l.files,
-		Modules:  l.modules,
-		Begin:    l.begin,
-		Stdout:   out,
-		Stderr:   errOut,
-		Progress: l.progress,
-		Timeout:  labTimeout,
+		CPUs:             1, // QEMU 7.2 can hang a guest with several, when its kernel patches its own code
+		InstructionClock: l.ownClock,
+		CoarseTimers:     l.ownClock,
+		Env:              guest.Environment(),
+		Files:            l.files,
+		Modules:          l.modules,
+		Begin:            l.begin,
+		Stdout:           out,
+		Stderr:           errOut,
+		Progress:         l.progress,
+		Timeout:          labTimeout,
 		OnStart: func(step guest.Step) {
+			if l.ownClock && !l.started {
+				fmt.Fprintln(l.stdout, "The times below are by the guest's own clock, which counts its instructions.")
+			}
 			l.started = true
 			if step.Name == labReport { // a failed demonstration writes no report
 				out.Writer = l.report

@@ -180,11 +180,12 @@ var lingerModules = []string{"nft_dup_netdev", "nft_dup_ipv4", "tcp_diag"}
 func (c *labDemoCommand) bootDemo(ctx context.Context, parts []lab.Spec, withReport, background bool) *guestDemo {
 	d := &guestDemo{begin: make(chan struct{})}
 	d.lab = guestLab{
-		reason:  c.host.tryDemo(ctx, parts[0]),
-		args:    []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String()},
-		files:   guest.Files{},
-		modules: lingerModules,
-		stdout:  os.Stdout,
+		reason:   c.host.tryDemo(ctx, parts[0]),
+		args:     []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String()},
+		files:    guest.Files{},
+		modules:  lingerModules,
+		ownClock: true,
+		stdout:   os.Stdout,
 		progress: func(step string) {
 			if d.shown.Load() {
 				guest.ShowProgress(step)
