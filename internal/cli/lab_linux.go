@@ -45,15 +45,37 @@ type guestLab struct {
 }
 
 func (l *guestLab) run(ctx context.Context) error {
+	if l.begin == nil {
+		fmt.Fprintf(os.Stderr, "The lab has to run in an emulated guest, because %v.\n", l.reason)
+	}
+	results, err := l.runGuest(ctx)
+	if errors.Is(err, guest.ErrUnprepared) {
+		err = fmt.Errorf("%w\nTo run the lab: %s", err, guestRemedy(os.Args...))
+	}
+	switch {
+	case errors.Is(err, context.Canceled):
+		return &statusError{code: exitProblem}
+	case err != nil && labRights() != nil && !l.started:
+		return usage(err)
+	case err != nil:
+		return err
+	case results[0].ExitStatus() != 0:
+		return &statusError{code: results[0].ExitStatus()}
+	}
+	return nil
+}
+
+// runGuest boots the guest. The first result is that of the lab.
+func (l *guestLab) runGuest(ctx context.Context) ([]guest.Result, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("finding this program: %w", err)
+		return nil, fmt.Errorf("finding this program: %w", err)
 	}
 	command := append([]string{guest.Self(self)}, l.args...)
 	steps := []guest.Step{{Args: command}}
 	if l.report != nil {
-		if err := l.files.AddProgram("cat"); err != nil {
-			return err
+		if err := l.files.AddProgram("cat"); err != nil { // as on arm64
+			return nil, fmt.Errorf("%w: %w", guest.ErrUnprepared, err)
 		}
 		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
 	}
@@ -85,24 +107,7 @@ func (l *guestLab) run(ctx context.Context) error {
 			}
 		},
 	}
-	if l.begin == nil {
-		fmt.Fprintf(os.Stderr, "The lab has to run in an emulated guest, because %v.\n", l.reason)
-	}
-	results, err := guest.RunAll(ctx, options, steps)
-	if errors.Is(err, guest.ErrUnprepared) {
-		err = fmt.Errorf("%w\nTo run the lab: %s", err, guestRemedy(os.Args...))
-	}
-	switch {
-	case errors.Is(err, context.Canceled):
-		return &statusError{code: exitProblem}
-	case err != nil && labRights() != nil && !l.started:
-		return usage(err)
-	case err != nil:
-		return err
-	case results[0].ExitStatus() != 0:
-		return &statusError{code: results[0].ExitStatus()}
-	}
-	return nil
+	return guest.RunAll(ctx, options, steps)
 }
 
 // labFile and labReport are paths in the guest: the description of the lab, and the report that the lab writes.
