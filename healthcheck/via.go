@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"syscall"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // directCheckTimeout is the timeout for the second check, which runs if a server does not answer at the virtual
@@ -41,9 +43,9 @@ func throughVIP(check Checker) Checker {
 			return r
 		}
 
-		r.Detail = fmt.Sprintf("%s for %s, but %s answers (remedy: run haldir realserver verify there, "+
-			"which checks the virtual address and the route of replies)",
-			r.Reason, t.Address, t.Real)
+		r.Detail = fmt.Sprintf("%s for %s, but %s answers%s", r.Reason, t.Address, t.Real,
+			phrase.Remedy("run haldir realserver verify there, "+
+				"which checks the virtual address and the route of replies"))
 		r.Reason = ReasonVIP
 		return r
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -154,8 +155,8 @@ func ReconcileSync(
 
 // foreignDaemonError explains that the wanted daemon cannot start, because a foreign one with its role is running.
 func foreignDaemonError(wanted, foreign SyncDaemon) error {
-	return fmt.Errorf("starting %v: another program has started %v (remedy: ipvsadm --stop-daemon %v)",
-		wanted, foreign, foreign.Role)
+	return fmt.Errorf("starting %v: another program has started %v%s",
+		wanted, foreign, phrase.Remedyf("ipvsadm --stop-daemon %v", foreign.Role))
 }
 
 // SyncSetting is a kernel parameter in net/ipv4/vs for the synchronisation of connections.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -225,7 +226,8 @@ func notTakenError(op Op, live LiveTable) error {
 		return d.Key == op.Dest.Key && d.Tunnel != op.Dest.Tunnel
 	}
 	if slices.ContainsFunc(service.Dests, otherTunnel) {
-		return fmt.Errorf("%w: %v (remedy: ipip without a checksum, or Linux 5.3 or newer)", ErrNoTunnel, op.Dest.Tunnel.Type)
+		return fmt.Errorf("%w: %v%s",
+			ErrNoTunnel, op.Dest.Tunnel.Type, phrase.Remedy("ipip without a checksum, or Linux 5.3 or newer"))
 	}
 	return ErrNotTaken
 }

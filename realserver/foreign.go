@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // ForeignAddressError means that another program has put a VIP on this host.
@@ -18,9 +19,9 @@ type ForeignAddressError struct {
 
 func (e *ForeignAddressError) Error() string {
 	vip := e.Want.Prefix.Addr()
-	return fmt.Sprintf("another program has already added %s to %s, as %s; nothing was changed "+
-		"(remedy: find that program and stop it, then: %s)",
-		vip, e.Has.Interface, e.Has.Prefix, cmp.Or(e.removal, "remove the address"))
+	return fmt.Sprintf("another program has already added %s to %s, as %s; nothing was changed%s",
+		vip, e.Has.Interface, e.Has.Prefix,
+		phrase.Remedyf("find that program and stop it, then: %s", cmp.Or(e.removal, "remove the address")))
 }
 
 // checkForeign returns an error for each VIP that another program added. It allows VIPs that a director on this host

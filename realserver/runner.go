@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -206,7 +207,7 @@ func (r *Runner) readBack(ctx context.Context, state State) error {
 	var errs []error
 	for _, f := range findings {
 		if !f.OK {
-			errs = append(errs, fmt.Errorf("%s is %s instead of %s (remedy: %s)", f.Item, f.Got, f.Want, f.Remedy))
+			errs = append(errs, fmt.Errorf("%s is %s instead of %s%s", f.Item, f.Got, f.Want, phrase.Remedy(f.Remedy)))
 		}
 	}
 	return errors.Join(errs...)

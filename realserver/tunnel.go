@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
@@ -160,8 +161,8 @@ func (r *Runner) restoreTunnel(ctx context.Context, before changedTunnel, presen
 	for _, p := range present {
 		goesDown := !before.Up && p.Interface == before.Name
 		if goesDown && !netif.ByKernel(p.Address) {
-			return fmt.Errorf("setting %s down: another program added %s to it "+
-				"(remedy: ip address del %s dev %s, or keep the device)", before.Name, p.Prefix, p.Prefix, before.Name)
+			return fmt.Errorf("setting %s down: another program added %s to it%s", before.Name, p.Prefix,
+				phrase.Remedyf("ip address del %s dev %s, or keep the device", p.Prefix, before.Name))
 		}
 	}
 	if err := r.kernel().RestoreTunnel(ctx, before.Tunnel, before.Ours...); err != nil {
@@ -202,9 +203,8 @@ func (r *Runner) saveTunnels(undo tunnelUndo) error {
 		err = statefile.Replace(r.file(tunnelRecord), data)
 	}
 	if err != nil {
-		return fmt.Errorf("writing the undo record %s failed, so nothing was changed "+
-			"(remedy: free space in %s, and make it writable for root): %w",
-			r.file(tunnelRecord), r.StateDir, err)
+		return fmt.Errorf("writing the undo record %s failed, so nothing was changed%s: %w",
+			r.file(tunnelRecord), phrase.Remedyf("free space in %s, and make it writable for root", r.StateDir), err)
 	}
 	return nil
 }

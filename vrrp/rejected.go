@@ -94,13 +94,12 @@ func (rej *rejected) incompatible(cfg *RouterConfig) *Incompatible {
 func (rej *rejected) problem(cfg *RouterConfig) string {
 	i := rej.incompatible(cfg)
 	if i == nil {
-		const format = "router_id %d is also used by %s for %s: ignored " +
-			"(remedy: a router_id that is free in this network)"
-		return fmt.Sprintf(format, cfg.VRID, rej.from, rej.foreignUse(cfg))
+		return fmt.Sprintf("router_id %d is also used by %s for %s: ignored%s",
+			cfg.VRID, rej.from, rej.foreignUse(cfg), phrase.Remedy("a router_id that is free in this network"))
 	}
 	text := fmt.Sprintf("the adverts of %s are dropped: %s", i.From, i.Why)
 	if i.Remedy != "" {
-		text += " (remedy: " + i.Remedy + ")"
+		text += phrase.Remedy(i.Remedy)
 	}
 	return text
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/timeheap"
 )
 
@@ -102,11 +103,10 @@ func (r *router) recordMismatch(from netip.Addr, p *Packet) bool {
 		mismatch = from.String() + " advertises a different interval: " + p.Interval.String()
 	case p.Checksum == ChecksumGroup:
 		mismatch = from.String() + " sends the checksums of keepalived up to 1.3.6, " +
-			"which drops the adverts of this node (remedy: version = 2 on both, or a newer keepalived)"
+			"which drops the adverts of this node" + phrase.Remedy("version = 2 on both, or a newer keepalived")
 	case p.Checksum != "" && p.Checksum != ownChecksum:
-		mismatch = fmt.Sprintf("%s uses a different form of checksums, "+
-			"and may drop the adverts of this node (remedy: checksum = %q)",
-			from, p.Checksum)
+		mismatch = fmt.Sprintf("%s uses a different form of checksums, and may drop the adverts of this node%s",
+			from, phrase.Remedyf("checksum = %q", p.Checksum))
 	case p.signatureFailure == DropUnsigned && !r.cfg.HMAC.signs(): // no node signs yet
 	case p.signatureFailure != Accepted:
 		mismatch = fmt.Sprintf("the adverts of %s would be dropped with hmac = %q: %s",

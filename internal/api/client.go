@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -252,7 +253,7 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 // explain replaces a connection error with a clearer one if the cause is known.
 func (c *Client) explain(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("%w (remedy: run this as root%s)", fs.ErrPermission, orAsMember(c.path))
+		return fmt.Errorf("%w%s", fs.ErrPermission, phrase.Remedyf("run this as root%s", orAsMember(c.path)))
 	}
 	if !isNoListener(err) {
 		return err
@@ -310,7 +311,7 @@ func responseError(name string, response *http.Response, body []byte) error {
 	unknownRequest := response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField)
 	switch {
 	case unknownRequest:
-		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", ErrTooOld, name)
+		return fmt.Errorf("%w (%s); nothing was changed%s", ErrTooOld, name, phrase.Remedy("haldir upgrade"))
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)
 	case response.StatusCode == http.StatusBadRequest:

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // api routes the requests that a server handles.
@@ -93,7 +95,8 @@ func authorize(backend Backend, next http.Handler) http.Handler {
 			group, err := backend.Readers(r.Context())
 			readOnly := err != nil || group != "" // if the group is unknown, refuse
 			if readOnly {
-				reason := fmt.Sprintf("members of the group %s can only read (remedy: run this as root)", group)
+				reason := fmt.Sprintf("members of the group %s can only read%s",
+					group, phrase.Remedy("run this as root"))
 				refuse(w, http.StatusForbidden, reason)
 				return
 			}

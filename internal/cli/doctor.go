@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // doctorCommand is haldir doctor.
@@ -52,7 +53,7 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	unprivileged := privilege.Check() != nil
 	otherError := err != nil && !errors.Is(err, fs.ErrPermission)
 	if unprivileged && !otherError {
-		return usagef("the doctor needs root (remedy: sudo haldir doctor)")
+		return usagef("the doctor needs root%s", phrase.Remedy("sudo haldir doctor"))
 	}
 	if err != nil {
 		return usage(err)

@@ -27,6 +27,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -275,8 +276,8 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 
 	if unattended {
 		var cancel context.CancelFunc
-		noProbe := fmt.Errorf("no probe connected within %v (remedy: start it, and let the firewall accept TCP port %d)",
-			arrivalTimeout, probe.Port)
+		noProbe := fmt.Errorf("no probe connected within %v%s",
+			arrivalTimeout, phrase.Remedyf("start it, and let the firewall accept TCP port %d", probe.Port))
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, noProbe)
 		defer cancel()
 	}

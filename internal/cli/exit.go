@@ -90,6 +90,6 @@ func explainNotRunning(err error) error {
 	if !errors.Is(err, api.ErrNotRunning) {
 		return err
 	}
-	return fmt.Errorf("%w (remedy: start haldir; "+
-		"if it does not start, haldir check says whether the configuration is valid)", err)
+	return fmt.Errorf("%w%s", err,
+		phrase.Remedy("start haldir; if it does not start, haldir check says whether the configuration is valid"))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/realserver"
 )
@@ -79,7 +80,7 @@ func (c *realserverCommand) state(ctx context.Context) (realserver.State, error)
 	state, err := realserver.Desired(realserverCluster(cfg), host)
 	if errors.Is(err, realserver.ErrNoService) {
 		if applied, _ := c.runner().Applied(ctx); applied {
-			err = fmt.Errorf("%w; an earlier setup still exists (remedy: haldir realserver remove)", err)
+			err = fmt.Errorf("%w; an earlier setup still exists%s", err, phrase.Remedy("haldir realserver remove"))
 		}
 		return state, usage(err)
 	}
@@ -180,8 +181,8 @@ func (c *realserverCommand) lock() (unlock func(), err error) {
 	}
 	lock, err := supervisor.LockAs(c.runDir, realserverLock)
 	if errors.Is(err, supervisor.ErrLocked) {
-		return nil, usage(errors.New("haldir realserver run, or another command, is managing this host " +
-			"(remedy: systemctl reload or stop haldir-realserver)"))
+		return nil, usage(errors.New("haldir realserver run, or another command, is managing this host" +
+			phrase.Remedy("systemctl reload or stop haldir-realserver")))
 	}
 	if err != nil {
 		return nil, err

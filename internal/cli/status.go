@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -130,8 +131,8 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	status, err := c.client().Status(bounded)
 	if errors.Is(err, api.ErrNotRunning) {
 		if ours, _ := c.heldAddresses(ctx); len(ours) > 0 {
-			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)",
-				err, safetext.List(ours))
+			return status, fmt.Errorf("%w, but this host still has %s%s",
+				err, safetext.List(ours), phrase.Remedy("start haldir, or run haldir cleanup"))
 		}
 		return status, c.explainRefusal(err)
 	}
@@ -223,9 +224,9 @@ func (c *statusCommand) realServerStatus(ctx context.Context) error {
 		role = "and haldir run is not running here"
 	}
 	nodes := strings.Join(cfg.Nodes(), " or ")
-	return fmt.Errorf("this host is a real server of %s, %s (remedy: run haldir status on %s; "+
-		"here, haldir realserver status and haldir doctor test this host)",
-		safetext.List(names), role, cmp.Or(nodes, "a node"))
+	return fmt.Errorf("this host is a real server of %s, %s%s", safetext.List(names), role,
+		phrase.Remedyf("run haldir status on %s; here, haldir realserver status and haldir doctor test this host",
+			cmp.Or(nodes, "a node")))
 }
 
 // Exit statuses of monitoring plugins.

@@ -59,8 +59,8 @@ func (c *overrideCommand) returnWhenReady(ctx context.Context, timeout time.Dura
 		return fmt.Errorf("%w%s", err, c.staysOut(members))
 	}
 	if !slices.ContainsFunc(members, c.returns) {
-		return fmt.Errorf("%s would get no clients, because a haldir %s keeps it out (remedy: end that first, without --wait)",
-			c.subject(), c.otherOverride(members[0]))
+		return fmt.Errorf("%s would get no clients, because a haldir %s keeps it out%s",
+			c.subject(), c.otherOverride(members[0]), phrase.Remedy("end that first, without --wait"))
 	}
 
 	servers, err := c.send(ctx)
@@ -193,9 +193,8 @@ func (c *overrideCommand) firstAwaited(found api.Members, asked time.Time, lacks
 	for _, m := range slicesx.Filter(found.Members, c.returns) {
 		awaited := lacks(m, asked)
 		if !m.Master && hasOld {
-			return "", fmt.Errorf("cannot wait for the checks of %s: %s "+
-				"(remedy: upgrade it, make this node master, or test the server yourself and omit --wait)",
-				old.Node, old.Problem)
+			return "", fmt.Errorf("cannot wait for the checks of %s: %s%s", old.Node, old.Problem,
+				phrase.Remedy("upgrade it, make this node master, or test the server yourself and omit --wait"))
 		}
 		if !m.Master && len(found.Others) > 0 {
 			awaited = "a master" + phrase.InParentheses(render.Missed(found.Others))

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -187,7 +188,7 @@ func describeUnclosed(all []Blocked) error {
 	}
 	remedies := slicesx.Map(all, func(b Blocked) string { return b.Remedy })
 	remedy := firewall.Join(remedies...)
-	return fmt.Errorf("%s, so they stay open (remedy: %s)", what, remedy)
+	return fmt.Errorf("%s, so they stay open%s", what, phrase.Remedy(remedy))
 }
 
 // serverClientPorts returns an entry for each tracked server.

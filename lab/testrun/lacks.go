@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
@@ -84,8 +85,8 @@ func (r *runner) checkRights() error {
 		return nil
 	}
 	if r.all || testenv.Required("root") {
-		return fmt.Errorf("make test-all and HALDIR_TEST_REQUIRE=root need the rights of root, but %w "+
-			"(remedy: run as root on a machine, or in a privileged container)", r.lacks.rights)
+		return fmt.Errorf("make test-all and HALDIR_TEST_REQUIRE=root need the rights of root, but %w%s",
+			r.lacks.rights, phrase.Remedy("run as root on a machine, or in a privileged container"))
 	}
 	r.heading(fmt.Sprintf("Tests that need root can run only in emulated guests, because %v.", r.lacks.rights))
 	return nil

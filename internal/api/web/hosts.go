@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // OnlyFor refuses requests for a host that is no IP address, localhost or one of the names. Otherwise a web site
@@ -26,8 +28,8 @@ func OnlyFor(names func() []string, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		const reason = "this page answers only to an IP address, localhost and the name of its node " +
-			"(remedy: add other names to hosts in [api])"
+		reason := "this page answers only to an IP address, localhost and the name of its node" +
+			phrase.Remedy("add other names to hosts in [api]")
 		http.Error(w, reason, http.StatusMisdirectedRequest)
 	})
 }

@@ -46,15 +46,15 @@ func OnlyHere(s api.Status, intended bool) string {
 	others := strings.Join(otherNodes, " and ")
 	mayHaveUnknownNodes := others == "" && len(s.Anycast) > 0
 	if mayHaveUnknownNodes && !intended {
-		return fmt.Sprintf("warning: this applies only to %s "+
-			"(remedy: repeat the command on each node that offers the address)\n", s.Node)
+		return fmt.Sprintf("warning: this applies only to %s%s\n",
+			s.Node, phrase.Remedy("repeat the command on each node that offers the address"))
 	}
 	if others == "" {
 		return ""
 	}
 	text := fmt.Sprintf("warning: this applies only to %s, not to %s, which may take over", s.Node, others)
 	if !intended {
-		text += " (remedy: repeat the command there; with a key from haldir pair key, one command applies to both)"
+		text += phrase.Remedy("repeat the command there; with a key from haldir pair key, one command applies to both")
 	}
 	return text + "\n"
 }
@@ -124,9 +124,10 @@ func LostQuorum(servers []api.Server) (text string) {
 
 // NeededBy returns the reason why a machine was not taken out.
 func NeededBy(machine string, services []string) string {
-	return fmt.Sprintf("without %s, %s would have too few working real servers; nothing was changed "+
-		"(remedy: first add a server, or repair or undrain one that haldir status lists; --force accepts the outage)",
-		machine, phrase.List(services, maxListed))
+	return fmt.Sprintf("without %s, %s would have too few working real servers; nothing was changed%s",
+		machine, phrase.List(services, maxListed),
+		phrase.Remedy("first add a server, or repair or undrain one that haldir status lists; "+
+			"--force accepts the outage"))
 }
 
 // DrainProgress returns the progress line of a drain. The parameter peak is the largest number of connections so far.

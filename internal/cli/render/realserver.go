@@ -79,7 +79,7 @@ func Findings(findings []realserver.Finding, p Paint) string {
 		wrong := ""
 		if !f.OK {
 			mark = p.bad("WRONG")
-			wrong = fmt.Sprintf(", want %s (remedy: %s)", f.Want, f.Remedy)
+			wrong = fmt.Sprintf(", want %s%s", f.Want, phrase.Remedy(f.Remedy))
 		}
 		services := ""
 		if names := strings.Join(f.Services, ", "); names != "" {

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Screen is a terminal. It fits the text of each write to its width.
@@ -74,21 +75,7 @@ func cutRemedy(line string) (rest, remedy string) {
 	if before, after, found := strings.Cut(line, " Remedy: "); found {
 		return before, after
 	}
-	before, after, _ := strings.Cut(line, " (remedy: ")
-	depth := 0
-	for i, r := range after {
-		switch {
-		case r == '(':
-			depth++
-		case r == ')' && depth == 0:
-			rest = before + after[i+1:]
-			remedy = after[:i]
-			return rest, remedy
-		case r == ')':
-			depth--
-		}
-	}
-	return line, ""
+	return phrase.CutRemedy(line)
 }
 
 // narrowestColumn is the minimum width for wrapping within the last column of a table.

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/conntrack"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -76,7 +77,7 @@ func confirmedGaps(before, now []doctor.FamilyGap) (all []Mistake) {
 	for _, gap := range now {
 		same := func(old doctor.FamilyGap) bool { return old.What == gap.What }
 		if slices.ContainsFunc(before, same) {
-			all = append(all, Mistake{Text: gap.What + " (remedy: " + gap.Remedy + ")"})
+			all = append(all, Mistake{Text: gap.What + phrase.Remedy(gap.Remedy)})
 		}
 	}
 	return all

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -69,10 +70,10 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, clientPort
 			s.failures[e.Untested] = before.failures[e.Untested] + 1
 		}
 		if s.failures[e.Untested] >= misansweredAfter {
-			const text = "the server that %s checks gives no answer from %s: " +
-				"it probably answers from another address, " +
-				"which clients ignore (remedy: let it bind that address; in Unbound, set interface-automatic: yes)"
-			all = append(all, Mistake{Target: e.Target, Text: fmt.Sprintf(text, t.Name(), e.Untested)})
+			text := fmt.Sprintf("the server that %s checks gives no answer from %s: "+
+				"it probably answers from another address, which clients ignore", t.Name(), e.Untested)
+			text += phrase.Remedy("let it bind that address; in Unbound, set interface-automatic: yes")
+			all = append(all, Mistake{Target: e.Target, Text: text})
 		}
 	}
 	return all

@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -60,9 +61,9 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 					addf("address %s is removed: this node no longer answers for it", address)
 				case movesToBackup && len(behind) > 0:
 					first = append(first, behind...)
-					addf("address %s moves to virtual router %q, of which this node is not master: no node answers "+
-						"for it until this change is applied on %s as well (remedy: reload there first)",
-						address, to, strings.Join(behind, " and "))
+					addf("address %s moves to virtual router %q, of which this node is not master: "+
+						"no node answers for it until this change is applied on %s as well%s",
+						address, to, strings.Join(behind, " and "), phrase.Remedy("reload there first"))
 				}
 			}
 		}
@@ -192,8 +193,8 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 		inMaintenance := fmt.Sprintf("on %s, run haldir maintenance on; run haldir reload on %s, then on %[1]s; "+
 			"on %[1]s, run haldir maintenance off", backup, master)
 		remedy := cmp.Or(mismatch.Steps, inMaintenance)
-		text := fmt.Sprintf("%s and %s would both be master until both have the new %s (remedy: %s)",
-			next.Node, rivals, mismatch.key, remedy)
+		text := fmt.Sprintf("%s and %s would both be master until both have the new %s%s",
+			next.Node, rivals, mismatch.key, phrase.Remedy(remedy))
 		wrong = append(wrong, next.AboutVRRP(mismatch.Block, text, ""))
 	}
 	return wrong
@@ -244,7 +245,7 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 		line := fmt.Sprintf("two masters until this change is applied on %s as well",
 			strings.Join(others.Behind, " and "))
 		if steps := hmacSteps(old, next); steps != "" {
-			line += " (remedy: " + steps + ")"
+			line += phrase.Remedy(steps)
 		}
 		return line
 	case role.State == vrrp.Master && routerStops && len(others.Able) > 0:

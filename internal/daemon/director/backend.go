@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
@@ -109,8 +110,8 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 		return result, err
 	}
 	if lingers && older {
-		result.Refused = "an address lingers, and an older version could leave its rules and routes behind " +
-			"(remedy: wait until haldir status shows no linger or relay, then run haldir upgrade)"
+		result.Refused = "an address lingers, and an older version could leave its rules and routes behind" +
+			phrase.Remedy("wait until haldir status shows no linger or relay, then run haldir upgrade")
 		return result, nil
 	}
 	// Messages to the speaker must not be lost with this director. When the speaker answers a request, it has received

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
@@ -41,8 +42,8 @@ func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machi
 			orders = append(orders, next)
 		}
 		if len(orders) > maxMachineOrders {
-			return api.Machine{}, api.Invalid("one command can change at most %d real servers "+
-				"(remedy: name fewer addresses, or each service)", maxMachineOrders)
+			return api.Machine{}, api.Invalid("one command can change at most %d real servers%s",
+				maxMachineOrders, phrase.Remedy("name fewer addresses, or each service"))
 		}
 		if m.Needed && takesOut {
 			needing = append(needing, m.Service)

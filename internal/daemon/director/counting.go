@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/peertable"
 	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -59,9 +60,9 @@ func (d *Director) judgeArrival(lasting connresync.Lasting) {
 	var err error
 	missing := d.copies.arrival.Missing
 	if daemons := desired.SyncDaemons(d.index.Config); len(daemons) > 0 && len(missing) > 0 {
-		err = fmt.Errorf("%s has learned no connection, so a takeover would break them "+
-			"(remedy: let UDP port %d pass on %s; haldir doctor on both nodes tests their firewalls)",
-			safetext.List(missing), daemons[0].Port, daemons[0].Interface)
+		err = fmt.Errorf("%s has learned no connection, so a takeover would break them%s", safetext.List(missing),
+			phrase.Remedyf("let UDP port %d pass on %s; haldir doctor on both nodes tests their firewalls",
+				daemons[0].Port, daemons[0].Interface))
 	}
 	d.env.Problems.Set(syncMissing, err)
 }

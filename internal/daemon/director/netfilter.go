@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -25,14 +26,14 @@ var unsafeCheck = problems.Kind{
 	Log:    "a check runs a program as root that another user can change",
 	Level:  slog.LevelWarn,
 	Before: "a check runs an unsafe program as root: ",
-	After:  " (remedy: let only root change it, or set another user in the check)",
+	After:  phrase.Remedy("let only root change it, or set another user in the check"),
 }
 
 var unsafeScript = problems.Kind{
 	Log:    "a tracker runs a script that another user can change",
 	Level:  slog.LevelWarn,
 	Before: "a tracker runs an unsafe script: ",
-	After:  " (remedy: let only root change it; until then, haldir refuses to start, reload or upgrade)",
+	After:  phrase.Remedy("let only root change it; until then, haldir refuses to start, reload or upgrade"),
 }
 
 // inspectHost returns the function that inspects this host for an clientwatch.Watcher. It passes the findings about

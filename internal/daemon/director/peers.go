@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/daemon/verdictwatch"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -27,8 +28,8 @@ import (
 
 // portTaken has no message for the log, because the link reports its own errors.
 var portTaken = problems.Kind{
-	After: ": it can cut off the messages between the nodes, or forge unsigned ones " +
-		"(remedy: end that program, which ss -ulpn names)",
+	After: ": it can cut off the messages between the nodes, or forge unsigned ones" +
+		phrase.Remedy("end that program, which ss -ulpn names"),
 }
 
 var errPortTaken = fmt.Errorf("another program has UDP port %d", peermsg.Port)

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -64,7 +65,7 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 		case !belongsHere || role.State.Holds(): // this node has nothing to move
 		case s.resourceFailure(v) != "":
 			h.Problem = "this node cannot take over: " + s.resourceFailure(v) +
-				" (remedy: fix the cause, then run haldir reload)"
+				phrase.Remedy("fix the cause, then run haldir reload")
 		case role.Ceded, s.canPreempt(v):
 			h = j.checkTaking(v)
 			if h.Problem == "" {

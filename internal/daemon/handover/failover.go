@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -126,8 +127,8 @@ func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error
 }
 
 // onlyAnycast is the reason to refuse a failover or a failback on a node without virtual routers.
-const onlyAnycast = "this node has only anycast addresses, which have no master " +
-	"(remedy: haldir maintenance on withdraws them)"
+var onlyAnycast = "this node has only anycast addresses, which have no master" +
+	phrase.Remedy("haldir maintenance on withdraws them")
 
 // mastersToHandOver returns the routers for which this node is master. If any names are given, it returns only those
 // routers. If they cannot be handed over, it returns the reason.

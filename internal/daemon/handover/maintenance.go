@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -32,7 +33,7 @@ var endPostponed = problems.Kind{
 	Log:    "the time of the maintenance is over, but it continues",
 	Level:  slog.LevelWarn,
 	Before: "the time of the maintenance is over, but it continues: ",
-	After:  " (remedy: fix that, or run haldir maintenance off --force)",
+	After:  phrase.Remedy("fix that, or run haldir maintenance off --force"),
 }
 
 // Validate returns a request with a reason that is safe to store, or why the request is wrong.

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/timex"
@@ -80,7 +81,7 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 			return api.Handover{Router: v.Name}
 		}
 		if objections[0].Is(hindrance.NotLeader) {
-			remedy = " (remedy: change the leader in the program that chooses it, and the addresses follow)"
+			remedy = phrase.Remedy("change the leader in the program that chooses it, and the addresses follow")
 		}
 		onlyLacks := len(objections.Lacks()) == len(objections)
 		refusal.NeedsForce = refusal.NeedsForce || onlyLacks

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -77,8 +78,8 @@ func (s *Snapshot) howToReturn(v config.VRRP, h api.Handover) string {
 	if s.preferredNode(v) == s.Config.Node {
 		command = "failback"
 	}
-	return fmt.Sprintf("; it stays on %s (remedy: if clients get no answer, run haldir %s there)",
-		successorOf(h), command)
+	return fmt.Sprintf("; it stays on %s%s",
+		successorOf(h), phrase.Remedyf("if clients get no answer, run haldir %s there", command))
 }
 
 // takeBack makes this node master of the lost routers again, and of those that move with them. It adds the outcome to
@@ -111,9 +112,9 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 			h.Problem += s.howToReturn(routers[i], *h)
 			continue
 		}
-		h.Problem += fmt.Sprintf("; this node has taken it back "+
-			"(remedy: run haldir doctor on %s, and allow the address in its switch or hypervisor)",
-			successorOf(*h))
+		h.Problem += fmt.Sprintf("; this node has taken it back%s",
+			phrase.Remedyf("run haldir doctor on %s, and allow the address in its switch or hypervisor",
+				successorOf(*h)))
 	}
 	return nil
 }

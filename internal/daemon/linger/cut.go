@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // The keys that keep connections.
@@ -105,7 +106,7 @@ func (s State) whyNoLinger(v nodeview.View, router *config.VRRP, covered coverag
 	case slices.ContainsFunc(v.Alive(), differs):
 		return "the successor does not relay, and its configuration differs; it needs the key linger too"
 	}
-	return "the successor does not relay (remedy: run haldir check --director there)"
+	return "the successor does not relay" + phrase.Remedy("run haldir check --director there")
 }
 
 // canLinger reports whether a local route can stand in for an address.

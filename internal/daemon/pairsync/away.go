@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -23,16 +24,16 @@ func whyNotFollowed(running, next *config.Config, theirs string, replaced []stri
 	sameChannels := slices.Equal(channels(running), channels(next))
 	if causesMismatch || !sameChannels {
 		return "it is away, and would return as a second master, " +
-			"because this change alters how the nodes hear each other (remedy: " + later + ")"
+			"because this change alters how the nodes hear each other" + phrase.Remedy(later)
 	}
 	digestHidesChange := running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0
 	if digestHidesChange {
-		return "it is away, and would not notice a change of only [api] or [checks] (remedy: " + alone + ")"
+		return "it is away, and would not notice a change of only [api] or [checks]" + phrase.Remedy(alone)
 	}
 	wouldRunNext := theirs == next.Digest() || slices.Contains(replaced, theirs)
 	if !wouldRunNext {
 		return "it is away, and would not follow, " +
-			"because it is not known to run a configuration that this change replaces (remedy: " + alone + ")"
+			"because it is not known to run a configuration that this change replaces" + phrase.Remedy(alone)
 	}
 	return ""
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -101,7 +102,7 @@ func (p *Syncer) withdrawOffer() (warnings []string) {
 	for _, o := range p.last.Load().results {
 		if o.Problem != "" && p.configs.state().missedBy(o.Node) {
 			warnings = append(warnings, o.Node+" will no longer follow the last confirmed change, "+
-				"and may take over with its old configuration (remedy: copy the files there before haldir starts)")
+				"and may take over with its old configuration"+phrase.Remedy("copy the files there before haldir starts"))
 		}
 	}
 	p.configs.handle(changedAlone{})

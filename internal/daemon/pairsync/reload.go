@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -52,7 +53,7 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 		return p.Reloader.Refuse(ctx, request, err)
 	}
 	if !p.Keyed() {
-		why := p.whyNoKey("this node has no pair key (remedy: see haldir pair key --help)")
+		why := p.whyNoKey("this node has no pair key" + phrase.Remedy("see haldir pair key --help"))
 		return api.ReloadResult{}, api.Invalid("%s", why)
 	}
 	steps := []pairStep{{NodeReload: api.NodeReload{Node: next.Config.Node}, apply: p.Apply}}
@@ -219,9 +220,9 @@ func splitBrainErrors(v nodeview.View, store *override.Store, next reload.Candid
 		electsHere := slices.ContainsFunc(v.ByBlock[mismatch.Block], routerElects)
 		electsThere := slices.ContainsFunc(next.Others[mismatch.Block].Behind, nodeElects)
 		if electsHere && electsThere {
-			const format = "virtual router %q would have two masters until all nodes have this change (remedy: %s)"
+			const format = "virtual router %q would have two masters until all nodes have this change"
 			remedy := cmp.Or(mismatch.Steps, "haldir maintenance on for one node, until the change is confirmed")
-			errorLines = append(errorLines, fmt.Sprintf(format, mismatch.Block, remedy))
+			errorLines = append(errorLines, fmt.Sprintf(format, mismatch.Block)+phrase.Remedy(remedy))
 		}
 	}
 	return errorLines

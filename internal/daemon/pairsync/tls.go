@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -121,12 +122,12 @@ func reason(err error) string {
 		err = secret.ErrOtherKey
 		noKey := tls.AlertError(peermsg.AlertNoKey)
 		if remote.Err.Error() == noKey.Error() {
-			err = errors.New("it has no usable pair key (remedy: copy pair.key there, with mode 600)")
+			err = errors.New("it has no usable pair key" + phrase.Remedy("copy pair.key there, with mode 600"))
 		}
 	}
 	if isUnreachable(err) {
 		const remedy = "if it still runs, open that port in the firewalls of both nodes"
-		return fmt.Sprintf("it does not answer on TCP port %d (remedy: %s)", peermsg.Port, remedy)
+		return fmt.Sprintf("it does not answer on TCP port %d%s", peermsg.Port, phrase.Remedy(remedy))
 	}
 	if cause := errors.Unwrap(err); cause != nil {
 		return cause.Error()
@@ -158,7 +159,8 @@ func (l *tlsLink) Client(other peermsg.Peer, by string) api.Partner {
 		}
 		if err != nil {
 			const remedy = "if it runs, copy the pair key there, and open the port in its firewall"
-			return nil, fmt.Errorf("it does not accept connections on TCP port %d (remedy: %s)", peermsg.Port, remedy)
+			return nil, fmt.Errorf("it does not accept connections on TCP port %d%s",
+				peermsg.Port, phrase.Remedy(remedy))
 		}
 		secured := tls.Client(conn, config)
 		if err := secured.HandshakeContext(ctx); err != nil {

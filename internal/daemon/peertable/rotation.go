@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -147,14 +148,13 @@ func (t *Table) KeyProblem(unsaved error, now time.Time) string {
 		lacking, _, _ := k.compare(t.otherNodes(now))
 		nodes := cmp.Or(strings.Join(lacking, " and "), "the other node")
 		return fmt.Sprintf("adverts are signed with the previous pair key, "+
-			"because the new one has not been shown by %s (remedy: copy pair.key to %s)",
-			nodes, nodes)
+			"because the new one has not been shown by %s%s", nodes, phrase.Remedyf("copy pair.key to %s", nodes))
 	case unsaved != nil:
 		return "do not replace the pair key now, because a restart would forget the previous one: " + unsaved.Error()
 	}
 	if name, remedy := t.OtherKey(now); name != "" {
-		return fmt.Sprintf("%s has a different pair key, but signed adverts need the same one (remedy: %s)",
-			name, remedy)
+		return fmt.Sprintf("%s has a different pair key, but signed adverts need the same one%s",
+			name, phrase.Remedy(remedy))
 	}
 	return ""
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -249,13 +250,12 @@ func (t *Table) IgnoredProblems(now time.Time) []string {
 		from := status.AddressText(p.From)
 		if t.keys.acceptsKeyOf(p) {
 			return fmt.Sprintf("%s at %s does not receive the messages of this node, "+
-				"so its own may be recordings and are ignored "+
-				"(remedy: open UDP port %d there; haldir check --director shows how)",
-				p.Node, from, peermsg.Port)
+				"so its own may be recordings and are ignored%s", p.Node, from,
+				phrase.Remedyf("open UDP port %d there; haldir check --director shows how", peermsg.Port))
 		}
 		return fmt.Sprintf("messages from %s in the name of %s are ignored, "+
-			"because they are not signed with the pair key "+
-			"(remedy: if that is a node, check its pair.key and hmac)", from, p.Node)
+			"because they are not signed with the pair key%s",
+			from, p.Node, phrase.Remedy("if that is a node, check its pair.key and hmac"))
 	})
 	return slices.Compact(problems)
 }

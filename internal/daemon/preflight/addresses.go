@@ -122,8 +122,8 @@ func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) 
 		for _, mac := range slices.Sorted(maps.Keys(used)) {
 			const maxNamed = 3
 			text := fmt.Sprintf("address in use: %s answers for %s, and no master was heard; "+
-				"haldir would take the address from that host (remedy: if it is the other node, %s; "+
-				"otherwise choose a free address)", mac, phrase.List(used[mac], maxNamed), advertRemedy(v))
+				"haldir would take the address from that host%s", mac, phrase.List(used[mac], maxNamed),
+				phrase.Remedyf("if it is the other node, %s; otherwise choose a free address", advertRemedy(v)))
 			found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 		}
 	}

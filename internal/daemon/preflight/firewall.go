@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Firewall tests what a configuration would do to the connections through the firewall of this host.
@@ -103,9 +104,10 @@ func stoppedListeners(
 			continue
 		}
 		errs = append(errs, config.Diagnostic{
-			File:    next.Files[0],
-			Path:    fmt.Sprintf("service %q", b.Service),
-			Message: fmt.Sprintf("this change would stop the service, because then %s (remedy: %s)", b.What, b.Remedy),
+			File: next.Files[0],
+			Path: fmt.Sprintf("service %q", b.Service),
+			Message: fmt.Sprintf("this change would stop the service, because then %s%s",
+				b.What, phrase.Remedy(b.Remedy)),
 		})
 	}
 	return errs

@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -76,7 +77,7 @@ func checkIPVS(
 		return config.Diagnostics{found}, nil
 	case state == netif.ModuleAvailable:
 		supports = func(ipvsctl.Tunnel) (bool, error) {
-			return false, errors.New("ip_vs is not loaded (remedy: modprobe ip_vs)")
+			return false, errors.New("ip_vs is not loaded" + phrase.Remedy("modprobe ip_vs"))
 		}
 	}
 	tunnelErrs, warnings := checkTunnels(cfg, supports)
@@ -189,7 +190,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 		if slices.Contains(warnedFindings, f.ID) {
 			found = append(found, config.Diagnostic{
 				File:    cfg.Files[0],
-				Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy),
+				Message: f.Title + phrase.Remedy(f.Remedy),
 			})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -13,8 +14,8 @@ func AdvertKeys(folder string) ([]secret.Key, error) {
 	keys, err := secret.ReadAdvertKeys(folder)
 	if err == nil && len(keys) == 0 {
 		path := filepath.Join(folder, secret.PairKey)
-		err = fmt.Errorf("hmac needs the pair key, and %s does not exist "+
-			"(remedy: copy it from another node; on the first node, run haldir pair key > %s)", path, path)
+		err = fmt.Errorf("hmac needs the pair key, and %s does not exist%s",
+			path, phrase.Remedyf("copy it from another node; on the first node, run haldir pair key > %s", path))
 	}
 	return keys, err
 }

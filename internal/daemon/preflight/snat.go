@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // LacksSNAT returns an error if a service has source NAT, and the function try shows that the kernel refuses its rules.
@@ -44,7 +45,8 @@ func trySNAT(rules []snat.Rule) error {
 	ipvsLoaded := err == nil
 	_, err = netif.ReadSysctl(netif.IPVSConntrack)
 	if ipvsLoaded && errors.Is(err, fs.ErrNotExist) {
-		return errors.New("the IPVS of this kernel lacks connection tracking (remedy: a kernel with CONFIG_IP_VS_NFCT)")
+		return errors.New("the IPVS of this kernel lacks connection tracking" +
+			phrase.Remedy("a kernel with CONFIG_IP_VS_NFCT"))
 	}
 	return snat.Try(rules)
 }

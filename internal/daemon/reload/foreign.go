@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -32,9 +33,8 @@ func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*conf
 	if change.Digest != "" && change.Digest != next.Digest() {
 		references := slices.Sorted(maps.Keys(next.Secrets))
 		places := slicesx.Map(references, secret.Where)
-		return next, fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s "+
-			"(remedy: make it the same on both nodes)",
-			change.From, strings.Join(places, ", or in "))
+		return next, fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s%s",
+			change.From, strings.Join(places, ", or in "), phrase.Remedy("make it the same on both nodes"))
 	}
 	if change.From != running.Node {
 		return next, r.checkUnedited(change.From, running, next.Texts)
@@ -47,7 +47,8 @@ func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*conf
 // configuration, the texts that were last loaded from them, or the texts in the parameter known.
 func (r *Reloader) checkUnedited(from string, running *config.Config, known []config.Text) error {
 	if err := load.Unloaded(r.Path, running.Texts, r.State().fileTexts, known); err != nil {
-		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
+		return fmt.Errorf("%w%s",
+			err, phrase.Remedyf("run haldir reload on %s, or copy the file of %s there", running.Node, from))
 	}
 	return nil
 }

@@ -125,9 +125,8 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 			next.filesDiffer = r.filesDifferFrom(next.Config, running)
 		}
 	case unconfirmed && !request.DryRun:
-		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s "+
-			"(remedy: haldir confirm or haldir rollback)",
-			api.ErrInvalid, s.Until.Format(time.TimeOnly))
+		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s%s",
+			api.ErrInvalid, s.Until.Format(time.TimeOnly), phrase.Remedy("haldir confirm or haldir rollback"))
 	case request.Change != nil:
 		next.Config, err = r.loadChange(running, request.Change)
 	default:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
@@ -24,7 +25,7 @@ var unstartable = problems.Kind{
 	Log:    "the next start would not accept the configuration files",
 	Level:  slog.LevelWarn,
 	Before: "the next start would not accept the configuration files: ",
-	After:  " (remedy: correct them, and run haldir check)",
+	After:  phrase.Remedy("correct them, and run haldir check"),
 }
 
 // fileWatch is what a Reloader knows about its files. All strings are results of Reloader.stamp.

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -91,7 +92,7 @@ func (v *View) traffic(s config.Service, o clientwatch.Outcome, servers ...netip
 // trafficProblems adds the real servers at which the attempts of clients fail, and a service without room for them.
 func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus) {
 	if s.Traffic != nil && s.Traffic.Full {
-		addf("%s: all real servers have reached their upper limit (remedy: %s)", what, clientwatch.FullRemedy)
+		addf("%s: all real servers have reached their upper limit%s", what, phrase.Remedy(clientwatch.FullRemedy))
 	}
 	servers := slices.Clone(s.Real)
 	if s.Sorry != nil {
@@ -103,7 +104,8 @@ func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus
 	}
 	for _, r := range servers {
 		if r.Traffic.Fails() {
-			addf("%s: real server %s: %d %s (remedy: %s)", what, r.Address, r.Traffic.Failed, failure, r.Traffic.Remedy)
+			addf("%s: real server %s: %d %s%s",
+				what, r.Address, r.Traffic.Failed, failure, phrase.Remedy(r.Traffic.Remedy))
 		}
 	}
 }

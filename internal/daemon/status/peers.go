@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -174,9 +175,8 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			advertises := slices.ContainsFunc(senders, isItsAddress)
 			longSilent := d.Age.Duration() > startTime
 			if d.Sharing != nil && longSilent && advertises {
-				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared "+
-					"(remedy: open UDP port %d; haldir check --director shows how)",
-					d.Node, peermsg.Port)
+				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared%s",
+					d.Node, phrase.Remedyf("open UDP port %d; haldir check --director shows how", peermsg.Port))
 			}
 			continue
 		}
@@ -226,7 +226,7 @@ func (v *View) silentNodeProblems(addf func(string, ...any)) {
 		heard := last != nil && !last.Silent(v.Now)
 		announced := last != nil && last.Maintenance
 		if name != v.Config.Node && !heard && !announced {
-			addf("%s sends no messages (remedy: make sure that it is on, connected and runs haldir)", name)
+			addf("%s sends no messages%s", name, phrase.Remedy("make sure that it is on, connected and runs haldir"))
 		}
 	}
 }
@@ -237,8 +237,8 @@ func (v *View) configProblems(addf func(string, ...any), d api.DirectorStatus) {
 	if d.Sharing != nil {
 		remedy = "run haldir reload --pair on the node that has the right files"
 	}
-	addf("%s has a different configuration (%.8s, here %.8s) (remedy: %s)",
-		d.Node, d.Digest, v.Config.Digest(), remedy)
+	addf("%s has a different configuration (%.8s, here %.8s)%s",
+		d.Node, d.Digest, v.Config.Digest(), phrase.Remedy(remedy))
 	for i, line := range d.Differences {
 		if i == maxDifferences {
 			addf("%s differs from this node: %d more differences (haldir status --json has all)",
@@ -266,8 +266,8 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 	if d.Sharing != nil {
 		remedy = "set or end it again, without --here"
 	}
-	addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)",
-		o.What, o.Real, o.Service, where, remedy)
+	addf("the override %q of real server %s of service %q is set %s: a takeover changes it%s",
+		o.What, o.Real, o.Service, where, phrase.Remedy(remedy))
 }
 
 // waitingMaintenance lists the requests that wait until the node they concern can be reached.

@@ -134,9 +134,8 @@ func (v *View) reloadProblems(addf func(string, ...any)) {
 			since.Format(time.DateTime), v.Path, applies, reload)
 	}
 	if v.Refusal != "" {
-		addf("the last reload was refused, and the next start will read the files as they are now: %s "+
-			"(remedy: correct them, and reload again)",
-			v.Refusal)
+		addf("the last reload was refused, and the next start will read the files as they are now: %s%s",
+			v.Refusal, phrase.Remedy("correct them, and reload again"))
 	}
 }
 
@@ -181,9 +180,9 @@ func (v *View) hostNameProblem() string {
 	case takesPart(v.HostName):
 		return "" // the priorities apply to any node
 	}
-	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s "+
-		"(remedy: the old host name, --node %[2]s, or [node] name = %[2]q in a file that only this host has)",
-		v.HostName, v.Config.Node, effect)
+	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s", v.HostName, v.Config.Node, effect) +
+		phrase.Remedyf("the old host name, --node %s, or [node] name = %[1]q in a file that only this host has",
+			v.Config.Node)
 }
 
 func poolProblem(addf func(string, ...any), what string, s api.ServiceStatus) {
@@ -207,17 +206,17 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		addf("virtual router %q: %s", r.Name, r.Problem)
 	}
 	if r.Flapping {
-		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s "+
-			"(remedy: haldir events shows each cause; a longer preempt_delay or preempt = false damps the moves)",
-			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), v.Unplanned[r.Name].Cause)
+		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s%s",
+			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), v.Unplanned[r.Name].Cause,
+			phrase.Remedy("haldir events shows each cause; a longer preempt_delay or preempt = false damps the moves"))
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
 		window := vrrp.ClockWindow(r.Interval.Duration())
 		if ahead.Abs() > window/2 {
-			addf("virtual router %q: the clock of %s differs by %v: keepalived drops the adverts of this node "+
-				"if the difference is %v or more (remedy: synchronise the clocks)",
-				r.Name, p.Address, ahead.Abs(), window)
+			addf("virtual router %q: the clock of %s differs by %v: "+
+				"keepalived drops the adverts of this node if the difference is %v or more%s",
+				r.Name, p.Address, ahead.Abs(), window, phrase.Remedy("synchronise the clocks"))
 		}
 	}
 	m := r.Moved
@@ -237,7 +236,8 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	holds := vrrpstate.Holds(r.State)
 	for _, u := range r.Units {
 		if holds && u.State == "failed" {
-			addf("virtual router %q: %s has failed (remedy: journalctl -u %[2]s shows why)", r.Name, u.Name)
+			addf("virtual router %q: %s has failed%s",
+				r.Name, u.Name, phrase.Remedyf("journalctl -u %s shows why", u.Name))
 		}
 	}
 	v.addressProblems(addf, r)
@@ -281,9 +281,9 @@ func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
 		case !*a.Present && r.Moved != nil: // the cloud decides where clients go, and may have added its own copy
 		default:
 			for _, stray := range v.foreignCopies(a) {
-				addf("virtual router %q is %s, but %s is on %s "+
-					"(remedy: it was added by hand or by another program, and draws clients away: %s)",
-					r.Name, r.State, stray.Prefix, stray.Interface, netif.HowToRemove(stray.Address, v.Addresses.Value))
+				addf("virtual router %q is %s, but %s is on %s%s", r.Name, r.State, stray.Prefix, stray.Interface,
+					phrase.Remedyf("it was added by hand or by another program, and draws clients away: %s",
+						netif.HowToRemove(stray.Address, v.Addresses.Value)))
 			}
 		}
 	}

@@ -155,10 +155,9 @@ func describePatience(all []api.TrackerStatus, timeout time.Duration) string {
 		move = "change the leader"
 	}
 	return fmt.Sprintf("It has timed out while no other node could serve instead, as in a peak of load, "+
-		"so its timeout is raised to %s "+
-		"(remedy: if only the master is slow, and another node is ready, %s; "+
-		"otherwise give the servers more capacity, such as a higher maxconn)",
-		phrase.Duration(timeout, phrase.Exact), move)
+		"so its timeout is raised to %s%s", phrase.Duration(timeout, phrase.Exact),
+		phrase.Remedyf("if only the master is slow, and another node is ready, %s; "+
+			"otherwise give the servers more capacity, such as a higher maxconn", move))
 }
 
 // alarmProblem adds the latest failure among the notifications about the pair, services and real servers. It counts the
@@ -179,7 +178,7 @@ func alarmProblem(addf func(string, ...any), reports map[notify.Subject]notify.R
 	r := reports[latest]
 	text := r.Problem + phrase.IfSet("; %d more failed", len(failed)-1)
 	if r.Abandoned() {
-		text += " (remedy: repair the program; haldir reload then ends this report)"
+		text += phrase.Remedy("repair the program; haldir reload then ends this report")
 	}
 	addf("%s: notification %q: %s", latest, r.State, text)
 }

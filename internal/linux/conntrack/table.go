@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // The kernel parameters that show the size of the table.
@@ -34,7 +35,7 @@ func (t Table) Full() error {
 	if t.Limit == 0 || t.Count < threshold {
 		return nil
 	}
-	return fmt.Errorf("the conntrack table of this node is full (remedy: %s)", t.Remedy())
+	return fmt.Errorf("the conntrack table of this node is full%s", phrase.Remedy(t.Remedy()))
 }
 
 // warnedPercent is the share of its limit from which the table is nearly full.
@@ -46,7 +47,7 @@ func (t Table) NearlyFull() error {
 		return nil
 	}
 	return fmt.Errorf("the conntrack table of this node has reached %d %% of its %d entries, "+
-		"beyond which the kernel drops new connections (remedy: %s)", warnedPercent, t.Limit, t.Remedy())
+		"beyond which the kernel drops new connections%s", warnedPercent, t.Limit, phrase.Remedy(t.Remedy()))
 }
 
 // Remedy returns the commands that make the table four times as large, now and at each boot. The parameters exist at a

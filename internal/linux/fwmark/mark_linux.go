@@ -9,6 +9,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // TableName is the name of our tables in the families ip and ip6.
@@ -72,9 +73,8 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 // explain adds the remedy if the kernel lacks nftables.
 func explain(err error) error {
 	if nft.Unsupported(err) {
-		return fmt.Errorf("this kernel has no nftables "+
-			"(remedy: modprobe nf_tables, and list it in /etc/modules-load.d; for a container, on its host): %w",
-			err)
+		return fmt.Errorf("this kernel has no nftables%s: %w",
+			phrase.Remedy("modprobe nf_tables, and list it in /etc/modules-load.d; for a container, on its host"), err)
 	}
 	return err
 }

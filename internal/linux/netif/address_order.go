@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // The first IPv4 address of a network on an interface is its primary address, and the source of the host's connections.
@@ -78,7 +80,8 @@ func (c *Change) moveToEnd(held heldAddress) (err error) {
 	kernel := c.addresses.kernel
 	undo, err := kernel.promote(held.Interface)
 	if err != nil {
-		return fmt.Errorf("%w (remedy: on the host, run sysctl -w net.ipv4.conf.all.promote_secondaries=1)", err)
+		return fmt.Errorf("%w%s",
+			err, phrase.Remedy("on the host, run sysctl -w net.ipv4.conf.all.promote_secondaries=1"))
 	}
 	defer func() { err = errors.Join(err, undo()) }()
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -59,7 +60,7 @@ type UnsupportedError struct {
 }
 
 func (e *UnsupportedError) Error() string {
-	s := fmt.Sprintf("this kernel does not support %s (remedy: %s)", e.Feature, e.Remedy)
+	s := fmt.Sprintf("this kernel does not support %s%s", e.Feature, phrase.Remedy(e.Remedy))
 	if e.Err != nil {
 		s += ": " + e.Err.Error()
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // GUEPorts lists the ports that receive GUE, sorted. A kernel without the module fou has
@@ -70,8 +72,8 @@ func (s RealServer) AddGUEPort(ctx context.Context, port netip.AddrPort) error {
 			Err: err,
 		}
 	case errors.Is(err, unix.EADDRINUSE), errors.Is(err, fs.ErrExist):
-		err = fmt.Errorf("another program uses the port "+
-			"(remedy: find it with ss -ulpn or ip fou show, and stop it): %w", err)
+		err = fmt.Errorf("another program uses the port%s: %w",
+			phrase.Remedy("find it with ss -ulpn or ip fou show, and stop it"), err)
 	}
 	return describe(err, "receiving GUE at UDP port %s", port)
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -260,11 +261,13 @@ func (c *Change) checkTags() {
 // giveUp records all changes that are still planned as failures.
 func (c *Change) giveUp() {
 	for _, addr := range c.plan.add {
-		err := fmt.Errorf("added %d times, but another program removes it (remedy: stop that program)", reconcileRounds)
+		err := fmt.Errorf("added %d times, but another program removes it%s",
+			reconcileRounds, phrase.Remedy("stop that program"))
 		c.fail(Adding, addr, err)
 	}
 	for _, held := range c.plan.remove {
-		err := fmt.Errorf("removed %d times, but another program adds it (remedy: stop that program)", reconcileRounds)
+		err := fmt.Errorf("removed %d times, but another program adds it%s",
+			reconcileRounds, phrase.Remedy("stop that program"))
 		c.fail(Removing, held.Address, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Offsets in the headers of IPv4, IPv6 and TCP. UDP and SCTP have their ports in the same places as TCP.
@@ -116,7 +117,7 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 		return err
 	}
 	if !current.Are(want) {
-		return errors.New("another program changes it too (remedy: stop that program)")
+		return errors.New("another program changes it too" + phrase.Remedy("stop that program"))
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // sysctlRoot is the directory of the sysctls. The sysctls below net/ belong to the network namespace of the thread that
@@ -45,8 +47,8 @@ func WriteSysctl(path, value string) error {
 	}
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("writing sysctl %s: /proc/sys is mounted read-only, as in an unprivileged container "+
-			"(remedy: set %v on the host): %w", path, Sysctl{Path: path, Value: value}, syscall.EROFS)
+		return fmt.Errorf("writing sysctl %s: /proc/sys is mounted read-only, as in an unprivileged container%s: %w",
+			path, phrase.Remedyf("set %v on the host", Sysctl{Path: path, Value: value}), syscall.EROFS)
 	}
 	if err != nil {
 		return fmt.Errorf("writing sysctl %s: %w", path, explainSysctl(err))

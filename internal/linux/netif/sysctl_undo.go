@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -118,9 +119,8 @@ func (u undo) load() (*undoRecord, error) {
 	r, err := decodeRecord(data)
 	if err != nil {
 		return nil, fmt.Errorf("the undo record %s is damaged, so the previous values are unknown; "+
-			"nothing was changed "+
-			"(remedy: check the sysctls by hand, then delete it): %w",
-			u.record, &statefile.Damaged{Path: u.record, Err: err})
+			"nothing was changed%s: %w", u.record,
+			phrase.Remedy("check the sysctls by hand, then delete it"), &statefile.Damaged{Path: u.record, Err: err})
 	}
 	if r.Boot != boot {
 		return &undoRecord{Version: recordVersion, Boot: boot}, nil
@@ -134,9 +134,8 @@ func (u undo) save(r *undoRecord) error {
 		return fmt.Errorf("encoding the undo record: %w", err)
 	}
 	if err := u.sys.replace(u.record, append(data, '\n')); err != nil {
-		return fmt.Errorf("writing the undo record %s failed, so nothing was changed "+
-			"(remedy: free space in %s, and make it writable for root): %w",
-			u.record, path.Dir(u.record), err)
+		return fmt.Errorf("writing the undo record %s failed, so nothing was changed%s: %w",
+			u.record, phrase.Remedyf("free space in %s, and make it writable for root", path.Dir(u.record)), err)
 	}
 	return nil
 }

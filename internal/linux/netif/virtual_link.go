@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -118,13 +119,13 @@ type virtualKernel interface {
 }
 
 var (
-	errNameTaken = errors.New("another program added an interface with that name " +
-		"(remedy: delete it with ip link delete, or use a different router_id)")
-	errARPFilter = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses " +
-		"(remedy: set it to 0, and arp_filter to 1 only for the interfaces that need it)")
+	errNameTaken = errors.New("another program added an interface with that name" +
+		phrase.Remedy("delete it with ip link delete, or use a different router_id"))
+	errARPFilter = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses" +
+		phrase.Remedy("set it to 0, and arp_filter to 1 only for the interfaces that need it"))
 	errOnMacvlan = errors.New("its parent is a macvlan, " +
-		"which would not receive the adverts of a second master with the same MAC address " +
-		"(remedy: use the interface below, or vmac = false)")
+		"which would not receive the adverts of a second master with the same MAC address" +
+		phrase.Remedy("use the interface below, or vmac = false"))
 )
 
 // PrepareLinks adds the desired links, removes those of our links that are not desired, and sets links down that should

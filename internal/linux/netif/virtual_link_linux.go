@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // kernelLinks manages links in the network namespace of this process.
@@ -48,8 +50,8 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 			Err: err,
 		}
 	case errors.Is(err, unix.EBUSY):
-		return fmt.Errorf("%s belongs to a bridge, a bond or the like "+
-			"(remedy: use that as the interface of the virtual router): %w", parent.Name, err)
+		return fmt.Errorf("%s belongs to a bridge, a bond or the like%s: %w",
+			parent.Name, phrase.Remedy("use that as the interface of the virtual router"), err)
 	case err != nil:
 		return err
 	}
@@ -92,7 +94,8 @@ func (kernelLinks) setUp(index int, up bool) error {
 	}
 	err := netlink.LinkSetUp(device(index))
 	if errors.Is(err, unix.EBUSY) || errors.Is(err, unix.EADDRINUSE) {
-		return fmt.Errorf("another interface here has the MAC address (remedy: stop the other VRRP program): %w", err)
+		return fmt.Errorf("another interface here has the MAC address%s: %w",
+			phrase.Remedy("stop the other VRRP program"), err)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -211,8 +212,9 @@ type RoutingResult struct {
 // Err returns all failures as one error, nil if there are none.
 func (r RoutingResult) Err() error { return joinFailures(r.Failed) }
 
-var errRouteConflict = errors.New("another program's route has the same destination, table and metric " +
-	"(remedy: if haldir check warns of this route, do what it says; otherwise give the other route a higher metric)")
+var errRouteConflict = errors.New("another program's route has the same destination, table and metric" +
+	phrase.Remedy("if haldir check warns of this route, do what it says; "+
+		"otherwise give the other route a higher metric"))
 
 // routingChange adds, replaces or removes one route or rule.
 type routingChange struct {

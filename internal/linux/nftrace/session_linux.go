@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -38,7 +39,7 @@ const lockName = "@haldir-doctor"
 const lockTimeout = 2 * time.Second
 
 // ErrBusy means that another session is running.
-var ErrBusy = errors.New("another haldir process is testing this firewall (remedy: wait until it ends)")
+var ErrBusy = errors.New("another haldir process is testing this firewall" + phrase.Remedy("wait until it ends"))
 
 // takeLock prevents a second session, which would replace the rules of the first one. Any user can take the name, but
 // only a session has rules. So the lock does not count if its holder has none.

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -210,8 +211,8 @@ func remove(conn *nftables.Conn, family nftables.TableFamily) error {
 	nft.Remove(conn, &nftables.Table{Family: family, Name: tableName})
 	err := conn.Flush()
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("table %s belongs to another process (remedy: wait until its test ends): %w",
-			tableName, err)
+		return fmt.Errorf("table %s belongs to another process%s: %w",
+			tableName, phrase.Remedy("wait until its test ends"), err)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/util/capability"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Check returns an error unless this process may change addresses and open raw sockets.
@@ -23,8 +24,8 @@ func Check() error {
 		missing = append(missing, "CAP_NET_RAW")
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("not enough privilege: missing %s (remedy: run haldir as root or with these capabilities)",
-			strings.Join(missing, " and "))
+		return fmt.Errorf("not enough privilege: missing %s%s",
+			strings.Join(missing, " and "), phrase.Remedy("run haldir as root or with these capabilities"))
 	}
 	return nil
 }

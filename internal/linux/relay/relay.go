@@ -9,6 +9,8 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // The names of our nftables tables.
@@ -66,7 +68,8 @@ var ErrNoCounter = errors.New("no rule counts the segments")
 // ErrForbidden means that the kernel accepts rules from this process, but none that changes a packet. New kernels treat
 // all processes in a user namespace like that.
 var ErrForbidden = errors.New("this unprivileged container cannot linger, " +
-	"because Linux does not let it change packets (remedy: remove linger, or use a privileged container)")
+	"because Linux does not let it change packets" +
+	phrase.Remedy("remove linger, or use a privileged container"))
 
 // PortRange is a range of ports of one IP protocol, including both ends.
 type PortRange struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // chainName returns a name that differs for each value.
@@ -65,7 +66,7 @@ func explain(err error) error {
 		return err
 	}
 	return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, the expression dup, "+
-		"or the lookup in dynamic sets of Linux 5.4 (remedy: modprobe -a nft_dup_netdev "+
-		"nft_dup_ipv4 nft_dup_ipv6, and list them in /etc/modules-load.d, for a container on its host; "+
-		"on an older kernel, remove linger): %w", err)
+		"or the lookup in dynamic sets of Linux 5.4%s: %w",
+		phrase.Remedy("modprobe -a nft_dup_netdev nft_dup_ipv4 nft_dup_ipv6, "+
+			"and list them in /etc/modules-load.d, for a container on its host; on an older kernel, remove linger"), err)
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // family holds the parts of rules that depend on the address family.
@@ -44,9 +45,9 @@ func explain(err error) error {
 	if !nft.LacksFeature(err) {
 		return err
 	}
-	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking "+
-		"(remedy: modprobe -a nft_ct nft_nat nft_chain_nat, and list them in /etc/modules-load.d; "+
-		"for a container, on its host): %w", err)
+	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking%s: %w",
+		phrase.Remedy("modprobe -a nft_ct nft_nat nft_chain_nat, and list them in /etc/modules-load.d; "+
+			"for a container, on its host"), err)
 }
 
 // tables returns our table of each family.

@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Survivors returns a warning about the services that a unit starts, and that may still run after systemctl has stopped
@@ -35,5 +37,5 @@ func (s Systemd) Survivors(ctx context.Context, unit string, stopped []string) s
 	slices.Sort(left)
 	left = slices.Compact(left)
 	return "stopping this unit does not wait for the end of " + strings.Join(left, ", ") +
-		", which could run on both nodes in a handover (remedy: list each service in units too)"
+		", which could run on both nodes in a handover" + phrase.Remedy("list each service in units too")
 }

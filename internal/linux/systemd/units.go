@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
@@ -160,8 +161,8 @@ func (s Systemd) Problem(ctx context.Context, unit string) string {
 	case strings.Contains(text, "LoadState=masked"):
 		return "this unit is masked, so it cannot start"
 	case strings.Contains(text, "UnitFileState=enabled"):
-		return "systemd starts this unit at boot, also if another node is master " +
-			"(remedy: systemctl disable " + unit + ")"
+		return "systemd starts this unit at boot, also if another node is master" +
+			phrase.Remedy("systemctl disable "+unit)
 	}
 	return ""
 }

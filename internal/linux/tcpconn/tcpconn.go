@@ -4,6 +4,8 @@ package tcpconn
 import (
 	"errors"
 	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Connection is an open TCP connection, as its packets appear on the network.
@@ -19,8 +21,8 @@ type Socket struct {
 }
 
 // ErrCannotReset means that the kernel cannot close the sockets of other programs.
-var ErrCannotReset = errors.New("this kernel cannot close the sockets of other programs " +
-	"(remedy: a kernel with CONFIG_INET_DIAG_DESTROY)")
+var ErrCannotReset = errors.New("this kernel cannot close the sockets of other programs" +
+	phrase.Remedy("a kernel with CONFIG_INET_DIAG_DESTROY"))
 
 // EndWatch ends WatchShort, and must be called once. It returns the endpoints that other hosts have used in the
 // meantime. The result busy is true if this host has closed too many sockets to see all of them.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Type is the type of these checks. The Address of a target is the virtual address, and its Real field is the server's
@@ -96,8 +97,8 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 	case got.virtual == refused && got.own == refused: // the server has the address, but no TCP socket on the port
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
 	case got.virtual == refused:
-		detail := fmt.Sprintf("%s refuses connections to %s, but accepts those to its own address "+
-			"(remedy: configure its program to listen on all addresses)", real, virtual)
+		detail := fmt.Sprintf("%s refuses connections to %s, but accepts those to its own address%s",
+			real, virtual, phrase.Remedy("configure its program to listen on all addresses"))
 		return healthcheck.Result{
 			Outcome: healthcheck.Fail,
 			Reason:  healthcheck.ReasonVIP,
@@ -106,8 +107,8 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 	case got.routed || got.fromOther || got.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
-	detail := fmt.Sprintf("%s does not accept packets for %s, probably because it lacks that address "+
-		"(remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)
+	detail := fmt.Sprintf("%s does not accept packets for %s, probably because it lacks that address%s",
+		real, virtual, phrase.Remedy("start haldir-realserver there, or run haldir realserver apply"))
 	return healthcheck.Result{
 		Outcome: healthcheck.Fail,
 		Reason:  healthcheck.ReasonVIP,

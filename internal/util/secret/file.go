@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/haldir-lb/haldir/internal/util/fileowner"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
@@ -48,11 +49,13 @@ func readFile(path string, private bool) (Text, error) {
 		user, _ := fileowner.Of(info)
 		trustedOwner := user == 0 || int(user) == os.Geteuid()
 		if !trustedOwner {
-			return "", fmt.Errorf("%s belongs to another user, so it is not used (remedy: chown root %s)", path, path)
+			return "", fmt.Errorf("%s belongs to another user, so it is not used%s",
+				path, phrase.Remedyf("chown root %s", path))
 		}
 		const groupAndOthers = 0o077
 		if info.Mode().Perm()&groupAndOthers != 0 {
-			return "", fmt.Errorf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path)
+			return "", fmt.Errorf("other users can access %s, so it is not used%s",
+				path, phrase.Remedyf("chmod 600 %s", path))
 		}
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))

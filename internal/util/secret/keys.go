@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Key is one of the keys that two directors share. Anyone who has the key can control both directors.
@@ -103,7 +105,7 @@ func readKeys(dir string) ([]Key, error) {
 		}
 		keys, err := parseKeys(string(text))
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w (remedy: copy the file from the other node)", path, err)
+			return nil, fmt.Errorf("%s: %w%s", path, err, phrase.Remedy("copy the file from the other node"))
 		}
 		return keys, nil
 	}

@@ -10,10 +10,12 @@ import (
 	"math/big"
 	"slices"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // ErrOtherKey is the reason to refuse the other side of a connection.
-var ErrOtherKey = errors.New("it has a different pair key (remedy: copy pair.key from one node to the other)")
+var ErrOtherKey = errors.New("it has a different pair key" + phrase.Remedy("copy pair.key from one node to the other"))
 
 // TLS returns the configuration for both sides of a connection for one purpose. A key pair is derived from each key,
 // and each side proves that it holds one of these pairs. This node uses the first key. Names and dates in the

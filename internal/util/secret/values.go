@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // ErrNoCredential means that systemd does not pass a credential to haldir.service, or that the service is not running.
@@ -66,8 +68,8 @@ func resolve(text string, private bool) (string, error) {
 	found, err := readFile(path, private)
 	switch {
 	case credential && errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("%w (remedy: add LoadCredential=%s:FILE to the unit, then run systemctl restart haldir)",
-			ErrNoCredential, name)
+		return "", fmt.Errorf("%w%s", ErrNoCredential,
+			phrase.Remedyf("add LoadCredential=%s:FILE to the unit, then run systemctl restart haldir", name))
 	case err != nil:
 		return "", err
 	}
