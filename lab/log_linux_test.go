@@ -98,7 +98,7 @@ func TestLogWarnsOnlyOfFailures(t *testing.T) {
 	p.awaitState(p.d2, "backup")
 
 	do(p.d1, "crash")
-	awaitLine(d2, "WARN", "took over", `from=d1 cause="d1 sent no advert for 1.2\d*s"`)
+	awaitLine(d2, "WARN", "took over", `from=d1 cause="no advert of d1 arrived for 1.2\d*s"`)
 	if testing.Verbose() {
 		printLogs(t, c)
 	}

@@ -80,7 +80,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }}: failures have moved {{ $labels.router }} three times or more within an hour"
-          description: haldir events shows each cause. A longer preempt_delay damps the moves.
+          description: haldir events shows each cause. If adverts were missed, look for packet loss and pauses, or raise interval. Otherwise a longer preempt_delay damps the moves.
 
       - alert: HaldirRedundancyUnknown
         expr: haldir_info unless on (job, instance) haldir_redundant unless on (job, instance) (haldir_anycast_offered unless on (job, instance) haldir_vrrp_state)
@@ -88,7 +88,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }}: Unknown whether another node can take over, according to {{ $labels.instance }}"
-          description: The other node has sent no message. It may not run haldir, or a firewall drops UDP port 9513.
+          description: No message of the other node has arrived. It may not run haldir, or a firewall drops UDP port 9513.
 
       - alert: HaldirProblem
         expr: |

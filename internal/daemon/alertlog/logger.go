@@ -88,10 +88,11 @@ func (logger *Logger) Advance(v nodeview.View) []journal.Event {
 
 // sentence is what a line reports, apart from the routers that it concerns.
 type sentence struct {
-	level   slog.Level
-	message string
-	attrs   [4]attr
-	failure string // the cause of an unplanned move, if the sentence reports one
+	level         slog.Level
+	message       string
+	attrs         [4]attr
+	failure       string // the cause of an unplanned move, if the sentence reports one
+	missedAdverts bool   // see Moves
 }
 
 // attr is an attribute of a line. It is left out if its value is empty.

@@ -21,13 +21,15 @@ const (
 type Moves struct {
 	Count uint64
 	Cause string // of the last move
+	// MissedAdverts is set if the last move happened because the adverts of the master did not arrive in time.
+	MissedAdverts bool
 
 	latest [FlappingMoves]time.Time // the newest first; zero where there were fewer moves
 }
 
 // After returns the moves with one more.
-func (m Moves) After(cause string, now time.Time) Moves {
-	next := Moves{Count: m.Count + 1, Cause: cause}
+func (m Moves) After(cause string, missedAdverts bool, now time.Time) Moves {
+	next := Moves{Count: m.Count + 1, Cause: cause, MissedAdverts: missedAdverts}
 	next.latest[0] = now
 	copy(next.latest[1:], m.latest[:])
 	return next
@@ -53,9 +55,10 @@ func (logger *Logger) MovedSince(t time.Time) bool {
 }
 
 // unplannedMove returns the warning about a move that a failure has caused.
-func unplannedMove(message string, otherNode attr, cause string) sentence {
+func unplannedMove(message string, otherNode attr, reason vrrp.Reason, cause string) sentence {
 	s := newSentence(slog.LevelWarn, message, otherNode, attr{"cause", cause})
 	s.failure = cause
+	s.missedAdverts = reason == vrrp.ReasonMasterDown || reason == vrrp.ReasonStalled
 	return s
 }
 

@@ -27,6 +27,9 @@ func TestOnlyFailuresCountAsUnplannedMoves(t *testing.T) {
 		if got := logger.Moves()["edge"].Count; got != test.want {
 			t.Errorf("%s: %d moves, want %d", name, got, test.want)
 		}
+		if got := logger.Moves()["edge"].MissedAdverts; got != (name == "takeover") {
+			t.Errorf("%s: MissedAdverts is %v", name, got)
+		}
 	}
 }
 
@@ -44,7 +47,7 @@ func TestFlapping(t *testing.T) {
 	for name, test := range tests {
 		var moves Moves
 		for _, ago := range test.minutesAgo {
-			moves = moves.After("a failure", start.Add(-ago*time.Minute))
+			moves = moves.After("a failure", false /* missedAdverts */, start.Add(-ago*time.Minute))
 		}
 		if got := moves.Flapping(start); got != test.want {
 			t.Errorf("%s: flapping is %v", name, got)

@@ -22,7 +22,7 @@ import (
 )
 
 // causeTimeout is how long a new master waits for the previous one to report why it gave up the role. After that
-// time, a node that has sent nothing counts as silent.
+// time, a node that was not heard counts as silent.
 const causeTimeout = peermsg.Silence + peermsg.Every/10
 
 // transition is a change of a router's state, with its role before the change.
@@ -69,7 +69,7 @@ func (logger *Logger) transitionLines(v nodeview.View) (lines []line) {
 			}
 		}
 		if s.failure != "" {
-			logger.moves[t.Router] = logger.moves[t.Router].After(s.failure, t.seen)
+			logger.moves[t.Router] = logger.moves[t.Router].After(s.failure, s.missedAdverts, t.seen)
 		}
 		lines = append(lines, s.about(v, t.Router))
 	}
@@ -103,7 +103,7 @@ func (logger *Logger) explainResignation(pv *peerView, t transition) sentence {
 	case t.To == vrrp.Master:
 		return newSentence(slog.LevelInfo, "handover cancelled; staying master", attr{"cause", string(t.Reason)})
 	case failed:
-		return unplannedMove("gave up the master role", successor, cause)
+		return unplannedMove("gave up the master role", successor, reason, cause)
 	case !t.Master.IsValid():
 		return newSentence(slog.LevelInfo, "resigned; no successor was heard", attr{"cause", cause})
 	}
@@ -255,7 +255,7 @@ func (pv *peerView) explainTakeover(t transition) (s sentence, known bool) {
 		own := vrrp.RouterConfig{Version: pv.InForce(router).Version, Priority: pv.Priorities[router].Priority}
 		advertInterval := cmp.Or(t.before.Interval, t.MasterInterval)
 		silence := own.MasterDownInterval(advertInterval)
-		cause = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond))
+		cause = fmt.Sprintf("no advert of %s arrived for %v", from, silence.Round(time.Millisecond))
 		failed = true
 	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted: // the reason is the whole cause
 	case p == nil: // just after a start, the previous master may still be unknown
@@ -263,7 +263,7 @@ func (pv *peerView) explainTakeover(t transition) (s sentence, known bool) {
 	case p.Silent(t.seen): // its last message is too old to explain the transition
 	case holds(pv.router(p, router)) && p.Silent(pv.Now): // as after a crash, when haldir cleanup resigns
 		from = p.Node
-		cause = p.Node + " stopped sending adverts and messages without a planned stop"
+		cause = "the adverts and messages of " + p.Node + " stopped arriving without a planned stop"
 		failed = true
 	default:
 		r := pv.router(p, router)
@@ -274,7 +274,7 @@ func (pv *peerView) explainTakeover(t transition) (s sentence, known bool) {
 		cause, failed = pv.reportedCause(p, router, reason)
 	}
 	if failed {
-		return unplannedMove("took over", attr{"from", from}, cause), known
+		return unplannedMove("took over", attr{"from", from}, reason, cause), known
 	}
 	return newSentence(slog.LevelInfo, "became master", attr{"from", from}, attr{"cause", cause}), known
 }

@@ -152,7 +152,7 @@ func TestATakeoverAfterAFailureReadsDifferentlyFromAPlannedOne(t *testing.T) {
 		text, event string // on lvs2
 	}{
 		"failover":    {setup{}, (*machine).failover, `lvs2: edge is master \(master resigned\)`, ""},
-		"power cut":   {setup{}, (*machine).powerOff, afterFailure + "lvs1 sent no advert.*", "lvs1 sent no advert"},
+		"power cut":   {setup{}, (*machine).powerOff, afterFailure + "no advert of lvs1.*", "no advert of lvs1"},
 		"resignation": {setup{withTracker}, killServer, "lvs2: edge is master .*", deadServer}, // the cause may come later
 		"priority 1":  {setup{withTracker, withKeep}, killServer, afterFailure + deadServer, deadServer},
 	}

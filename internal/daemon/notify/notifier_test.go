@@ -530,3 +530,10 @@ func TestTextOfAnEvent(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedMasterEventClaimsNoTakeover(t *testing.T) {
+	e := Event{Subject: edge, Node: "lvs1", State: Master, Reason: "master silent", Again: true}
+	if got, want := e.text(), "lvs1: edge stays master after a split brain"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -229,6 +229,8 @@ func (e Event) text() string {
 		return text + "is in maintenance"
 	case e.State == Backup && e.Reason == string(vrrp.ReasonNotLeader):
 		return text + "is a replica (" + e.Reason + ")"
+	case e.State == Master && e.Again: // the reason is that of an earlier takeover
+		return text + "stays master after a split brain"
 	case e.State == Master && e.Failure != "":
 		return text + "is master after a failure: " + e.Failure
 	}

@@ -13,6 +13,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// FindLoss is the remedy if the adverts of a running master are missed from time to time.
+const FindLoss = "look for packet loss and pauses of a virtual machine, or raise interval"
+
 const acceptVRRP = "accept VRRP in that firewall; haldir status on its node prints the command"
 
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
@@ -77,8 +80,8 @@ func (f facts) nodeRemedy(state api.PairState, r eligibility.Router) string {
 					"start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if everHeard || listenedLongEnough {
 				startNode = append(startNode, fmt.Sprintf("make sure that %s is on, connected and runs haldir; "+
-					"if it is, run haldir check --director on both nodes to test their firewalls",
-					n.Name))
+					"if it is, run haldir check --director on both nodes to test their firewalls, "+
+					"and look for packet loss", n.Name))
 			}
 		case n.Maintenance && state == api.PairNotServed && mayLead:
 			step := fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+

@@ -166,7 +166,8 @@ func faults() map[string]fault {
 				f.Routers[0].Members[1].Master = true
 				f.Routers[0].Members[1].AnswersARPOnly = true
 			},
-			want: "if this lasts, the address was probably added by hand on lvs2",
+			want: "if this lasts, the address was probably added by hand or by another program on lvs2, " +
+				"and haldir doctor there",
 		},
 		"missing interface": {
 			change: func(f *eligibility.Facts) {

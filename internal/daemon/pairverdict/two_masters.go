@@ -31,8 +31,8 @@ func (f facts) twoMastersRemedy(r eligibility.Router) string {
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; if haldir runs there, %s",
 			f.crashedHolder(r), r.NetworkRemedy)
 	case f.strayHolder(r) != "":
-		return fmt.Sprintf("if this lasts, the address was probably added by hand on %s; "+
-			"haldir status there shows how to remove it", f.strayHolder(r))
+		return fmt.Sprintf("if this lasts, the address was probably added by hand or by another program on %s, "+
+			"and haldir doctor there shows what to do; if it comes and goes, %s", f.strayHolder(r), FindLoss)
 	case f.hasUnknownMaster(r):
 		return fmt.Sprintf("%sif that host is a node of this pair, %s; if it is not, choose an address other than %s",
 			f.compareFirst(r), r.NetworkRemedy, r.Address)
@@ -48,7 +48,7 @@ func (f facts) compareFirst(r eligibility.Router) string {
 		return "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	case r.HearsSecondMaster && f.droppingFirewalls() == "":
 		return "adverts are lost in only one direction, so check the firewall and the VRRP settings " +
-			"of the other master; if two masters remain, "
+			"of the other master, and look for packet loss; if two masters remain, "
 	}
 	return ""
 }

@@ -47,7 +47,7 @@ func TestSilentThirdNodeIsAProblem(t *testing.T) {
 		third.Maintenance = test.maintenance
 		v.Peers = []peermsg.Peer{theBackup(v), third}
 		problems := v.Status().Problems
-		got := slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "lvs3 sends no messages") })
+		got := slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "no messages of lvs3") })
 		if got != test.want {
 			t.Errorf("%s: the problems are %q", name, problems)
 		}
@@ -77,10 +77,24 @@ func TestWeightedCheckOfARequiredServerOnlyPrefersANode(t *testing.T) {
 	}
 }
 
+func TestTheRemedyForFlappingFollowsItsCause(t *testing.T) {
+	for missedAdverts, want := range map[bool]string{true: "packet loss", false: "preempt_delay"} {
+		var moves alertlog.Moves
+		for range alertlog.FlappingMoves {
+			moves = moves.After("a failure", missedAdverts, noon)
+		}
+		v := healthyView()
+		v.Unplanned = map[string]alertlog.Moves{"edge": moves}
+		if got := strings.Join(v.Status().Problems, "\n"); !strings.Contains(got, want) {
+			t.Errorf("the problems are %q, want %q", got, want)
+		}
+	}
+}
+
 func TestFlappingIsAProblemOfAHealthyPair(t *testing.T) {
 	var moves alertlog.Moves
 	for range alertlog.FlappingMoves {
-		moves = moves.After("eth0 is down", noon)
+		moves = moves.After("eth0 is down", false /* missedAdverts */, noon)
 	}
 	v := healthyView()
 	v.Unplanned = map[string]alertlog.Moves{"edge": moves}

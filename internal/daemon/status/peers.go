@@ -214,7 +214,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 	}
 }
 
-// silentNodeProblems adds the nodes that send no messages, if there are more than two. The verdict names such a node
+// silentNodeProblems adds the nodes that are not heard, if there are more than two. The verdict names such a node
 // only if no other one can take over.
 func (v *View) silentNodeProblems(addf func(string, ...any)) {
 	nodes := v.Config.Nodes()
@@ -226,7 +226,8 @@ func (v *View) silentNodeProblems(addf func(string, ...any)) {
 		heard := last != nil && !last.Silent(v.Now)
 		announced := last != nil && last.Maintenance
 		if name != v.Config.Node && !heard && !announced {
-			addf("%s sends no messages%s", name, phrase.Remedy("make sure that it is on, connected and runs haldir"))
+			addf("no messages of %s arrive%s",
+				name, phrase.Remedy("make sure that it is on, connected and runs haldir"))
 		}
 	}
 }

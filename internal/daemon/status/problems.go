@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -206,9 +207,14 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		addf("virtual router %q: %s", r.Name, r.Problem)
 	}
 	if r.Flapping {
+		moves := v.Unplanned[r.Name]
+		remedy := "a longer preempt_delay or preempt = false damps the moves"
+		if moves.MissedAdverts {
+			remedy = "if the master kept running, " + pairverdict.FindLoss
+		}
 		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s%s",
-			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), v.Unplanned[r.Name].Cause,
-			phrase.Remedy("haldir events shows each cause; a longer preempt_delay or preempt = false damps the moves"))
+			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), moves.Cause,
+			phrase.Remedy("haldir events shows each cause; "+remedy))
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
