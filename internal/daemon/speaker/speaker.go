@@ -98,6 +98,7 @@ func Run(
 				log.Warn("invalid message from the director process", "kind", m.Kind, "error", err)
 			}
 			s.handling.Store(nil)
+			s.renewBeat()
 		}
 	}
 }
@@ -159,6 +160,10 @@ func (s *server) beat(every time.Duration) {
 		}
 	})
 }
+
+// renewBeat makes the loop send a heartbeat now. A slow message has used up the time of the last one, and a speaker
+// that sleeps with an overdue heartbeat counts as hung.
+func (s *server) renewBeat() { s.speaker.Call(func() {}) }
 
 func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 	switch m.Kind {

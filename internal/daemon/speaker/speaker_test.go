@@ -59,9 +59,13 @@ type rig struct {
 type journal struct {
 	mu   sync.Mutex
 	text strings.Builder
+	gate atomic.Pointer[chan struct{}] // if set, a write waits until it is closed
 }
 
 func (j *journal) Write(p []byte) (int, error) {
+	if gate := j.gate.Load(); gate != nil {
+		<-*gate
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.text.Write(p)
@@ -531,5 +535,23 @@ func TestConfigurationOfThePredecessorDoesNotEndTheRole(t *testing.T) {
 			Resume:  map[string]vrrp.Resume{"edge": master},
 		})
 		r.wantTransition(vrrp.Master, vrrp.ReasonReplaced)
+	})
+}
+
+func TestHeartbeatIsOverdueDuringASlowMessageAndNotAfterIt(t *testing.T) {
+	withSpeakerAndPulse(t, bubblePulse, func(r *rig) {
+		const overdue = 10 * time.Millisecond
+		slow := make(chan struct{})
+		r.log.gate.Store(&slow)
+		r.send("a kind that is logged as unknown", nil)
+		time.Sleep(slowestBeat*5/2 + overdue)
+		if late := r.pulse.Late(supervisor.Speaker); late != overdue {
+			t.Errorf("during the message, the heartbeat is %v late, want %v", late, overdue)
+		}
+		close(slow)
+		synctest.Wait()
+		if late := r.pulse.Late(supervisor.Speaker); late > 0 {
+			t.Errorf("the speaker sleeps with a heartbeat that is %v late", late)
+		}
 	})
 }
