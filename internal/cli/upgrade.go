@@ -57,7 +57,7 @@ func (c *upgradeCommand) run(ctx context.Context) error {
 	}
 	report := daemon.JudgeUpgrade(before, after)
 	silence := report.Silent.Duration().Round(time.Millisecond)
-	text := fmt.Sprintf("now running haldir %s, previously %s\nno speaker for %s; %s kept unchanged\n",
+	text := fmt.Sprintf("now running haldir %s, previously %s\nno adverts for %s; %s kept unchanged\n",
 		report.To, report.From, silence, phrase.Count(report.Adopted, "IPVS object"))
 	unchanged := len(report.Changed) == 0
 	failure := "changed in the meantime: " + strings.Join(report.Changed, "; ")

@@ -15,7 +15,7 @@ import (
 type UpgradeReport struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Silent is how long no speaker process was running.
+	// Silent is how long the node could send no adverts: from the end of the old speaker until the routers ran again.
 	Silent api.Milliseconds `json:"silent_ms"`
 	// Adopted counts the services and real servers that stayed in the IPVS table, as their connection counters prove.
 	Adopted int `json:"ipvs_adopted"`

@@ -146,7 +146,6 @@ func (s *supervisor) handleExit(e exit) error {
 	if c.replaced {
 		c.PID = 0
 		c.Since = e.at
-		c.died = e.at
 		return s.startAgain(e.role)
 	}
 	status, exited := errors.AsType[*exec.ExitError](e.err)

@@ -92,6 +92,7 @@ func (s *supervisor) advanceUpgrade() {
 	switch {
 	case next != nil:
 		next.replaced = true
+		next.died = time.Now() // it does no more work, although its exit may take long
 		if next.Role == Speaker && s.upgrading() {
 			s.speakerDeadline = time.After(s.speakerTimeout)
 		}

@@ -98,4 +98,6 @@ type State struct {
 	Routers    []vrrp.RouterStatus `json:"routers"`
 	Links      []vrrp.LinkStatus   `json:"links"`
 	Lateness   vrrp.Lateness       `json:"lateness"` // of sent adverts
+	// Down is the time from the end of the previous speaker until its routers ran again; zero if there were none.
+	Down time.Duration `json:"down_ns,omitempty"`
 }

@@ -39,6 +39,8 @@ func Run(
 	log *slog.Logger,
 ) error {
 	s := &server{director: director, log: log, pulse: pulse, oneProcessor: oneProcessor}
+	hello := supervisor.NewHello()
+	s.downtime = newDowntime(hello.Down, time.Now())
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
 	s.speaker.Blocked(func(router string, now vrrp.Blocked) {
 		s.send(KindBlocked, router, Blocked{Router: router, Blocked: now})
@@ -61,7 +63,7 @@ func Run(
 		return errors.Join(err, <-ended)
 	}
 
-	s.send(supervisor.KindHello, "", supervisor.NewHello())
+	s.send(supervisor.KindHello, "", hello)
 	var grace <-chan time.Time
 	s.beat(slowestBeat)
 	for {
@@ -141,6 +143,7 @@ type server struct {
 	pulse        *supervisor.Pulse
 	oneProcessor func(bool)
 	handling     atomic.Pointer[time.Time] // since when a message is being handled; nil if none is
+	downtime     *downtime
 	log          *slog.Logger
 }
 
@@ -182,6 +185,7 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 			for _, name := range c.Down {
 				s.speaker.Link(name, false /* up */)
 			}
+			s.speaker.Call(func() { s.downtime.await(c.Resume) })
 			s.speaker.Set(c.Routers, c.Resume)
 			s.speaker.PauseEarly(false) // a new director knows nothing of the pause
 			s.configured = true
@@ -260,6 +264,7 @@ func (s *server) sendState(ctx context.Context, kind string, id uint64) error {
 		Routers:    routers,
 		Links:      links,
 		Lateness:   lateness,
+		Down:       s.downtime.duration(),
 	})
 	return nil
 }
@@ -267,6 +272,7 @@ func (s *server) sendState(ctx context.Context, kind string, id uint64) error {
 // transition reports a change of state. If From and To are equal, it is an update about the current
 // state. Updates have a separate key, so that they do not replace an undelivered change.
 func (s *server) transition(t vrrp.Transition) {
+	s.downtime.record(t.Router, time.Now())
 	key := t.Router
 	if t.From == t.To {
 		key += " " + t.To.String()

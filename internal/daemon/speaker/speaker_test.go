@@ -555,3 +555,25 @@ func TestHeartbeatIsOverdueDuringASlowMessageAndNotAfterIt(t *testing.T) {
 		}
 	})
 }
+
+func TestDowntimeLastsUntilTheFirstAdvert(t *testing.T) {
+	const start, waitForDirector = 5 * time.Millisecond, 300 * time.Millisecond
+	bubbleBegins := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	variable, died, _ := strings.Cut(supervisor.DiedEnvironment(bubbleBegins.Add(-start)), "=")
+	t.Setenv(variable, died)
+	withSpeaker(t, func(r *rig) {
+		time.Sleep(waitForDirector)
+		r.send(KindConfigure, Configure{
+			Routers: []vrrp.RouterConfig{router(200)},
+			Resume:  map[string]vrrp.Resume{"edge": {State: vrrp.Master, Silent: start, Replaced: true}},
+		})
+		r.wantTransition(vrrp.Master, vrrp.ReasonReplaced)
+		time.Sleep(time.Minute)
+		r.send(KindHandover, Handover{Routers: []string{"edge"}})
+		r.next(KindTransition) // a later one does not count
+		r.send(KindStatusRequest, StatusRequest{})
+		if got, want := receive[State](r, KindStatus).Down, start+waitForDirector; got != want {
+			t.Errorf("down for %v, want %v", got, want)
+		}
+	})
+}

@@ -132,6 +132,9 @@ func (v *View) Status() api.Status {
 		})
 	}
 	for _, c := range v.Children.Children {
+		if c.PID == v.Speaker.Value.PID { // the supervisor counts only until it has started the process
+			c.Down = max(c.Down, v.Speaker.Value.Down)
+		}
 		s.Processes = append(s.Processes, api.ProcessStatus{
 			Role:       string(c.Role),
 			PID:        c.PID,

@@ -226,6 +226,19 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 	}
 }
 
+func TestSpeakerIsDownUntilItsRoutersRun(t *testing.T) {
+	v := healthyView()
+	v.Children.Children[0].Down = 5 * time.Millisecond
+	v.Speaker.Value.Down = 300 * time.Millisecond
+	const running, previous = 8, 6
+	for pid, want := range map[int]api.Milliseconds{running: 300, previous: 5} {
+		v.Speaker.Value.PID = pid
+		if got := v.Status().Process(supervisor.Speaker).Down; got != want {
+			t.Errorf("with the report of process %d: down for %v ms, want %v", pid, got, want)
+		}
+	}
+}
+
 func TestStatusShowsWhatVRRPDropped(t *testing.T) {
 	v := healthyView()
 	v.Speaker.Value.Links = []vrrp.LinkStatus{{
