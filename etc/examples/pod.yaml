@@ -8,11 +8,16 @@ spec:
   hostNetwork: true
   # Podman before 4.8 needs the host name of this machine:
   # hostname: web1
+  # Without a priority, haldir is the first victim of the OOM killer. A kubelet reads both the name and the number.
+  priorityClassName: system-node-critical
+  priority: 2000001000
   restartPolicy: Always
   terminationGracePeriodSeconds: 300
   containers:
     - name: haldir
       image: localhost/haldir:0.10.0
+      resources:
+        requests: {cpu: 25m, memory: 64Mi} # no limits, which would delay adverts
       securityContext:
         seLinuxOptions: {type: spc_t} # SELinux would deny access to the directories of the host
         capabilities:
