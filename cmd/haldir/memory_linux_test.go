@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/daemon"
+	"github.com/haldir-lb/haldir/internal/linux/memlock"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -30,4 +33,33 @@ func TestHeapsHaveNoHugePages(t *testing.T) {
 			t.Errorf("the heap of the %s may get huge pages", role)
 		}
 	}
+}
+
+// awaitLocked waits until the kernel keeps the whole program of a process in memory.
+func awaitLocked(t *testing.T, pid int) {
+	t.Helper()
+	program, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
+	testenv.Must(t, err)
+	testenv.Await(t, "the program to be locked in memory", func() bool {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		testenv.Must(t, err)
+		_, value, _ := strings.Cut(string(status), "VmLck:")
+		var kib int64
+		_, err = fmt.Sscan(value, &kib)
+		testenv.Must(t, err)
+		return kib<<10 >= program.Size()
+	})
+}
+
+func TestProgramIsLockedAlsoAfterAnUpgrade(t *testing.T) {
+	m := newMachine(t)
+	testenv.Needs(t, "memlock", memlock.Lock(daemon.RunningProgram))
+	m.startAsMaster()
+	pid := m.awaitPIDs()["supervisor"]
+	awaitLocked(t, pid)
+	_, text := m.run(nil, "upgrade", "--run-dir", m.runDir)
+	if !strings.Contains(text, "no adverts for") {
+		t.Fatalf("haldir upgrade: %q, want a report", text)
+	}
+	awaitLocked(t, pid)
 }

@@ -40,6 +40,7 @@ func asUnit(t *testing.T, path string) []string {
 			}
 		case key == "NoNewPrivileges" && value == "yes":
 			args = append(args, "--no-new-privs")
+		case key == "MemorySwapMax": // it refuses no call and no allocation
 		case sandboxing.MatchString(key):
 			t.Fatalf("%s has %s, which scripts may trip over and this test does not imitate", path, line[0])
 		}

@@ -10,11 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/linux/memlock"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/alarm"
@@ -55,8 +57,11 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 			NotifySystemd(log, fmt.Sprintf("WATCHDOG_USEC=%d", timeout.Microseconds()))
 		}
 	}
+	// Reading the whole program any earlier would compete with the start for the disk.
+	ready := sync.OnceFunc(func() { go d.lockProgram() })
 	if supervisor.Upgraded() {
 		setWatchdog(watchdog) // the previous program turned it off
+		ready()
 	}
 
 	err = supervisor.Run(supervisor.Config{
@@ -69,6 +74,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 			return signals.Exec(next, os.Args, append(os.Environ(), variable))
 		},
 		Cleanup:    func(ctx context.Context) error { return d.cleanHost(ctx, log) },
+		Ready:      ready,
 		Alive:      func() { NotifySystemd(log, sd.SdNotifyWatchdog) },
 		AliveEvery: watchdog / 3,
 
@@ -87,6 +93,13 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 		return RefusedError{err}
 	}
 	return err
+}
+
+// lockProgram keeps the program in memory, so that no process of the node waits for the disk to deliver its code.
+func (d Daemon) lockProgram() {
+	if err := memlock.Lock(RunningProgram); err != nil {
+		d.Log.Logger.Info("the program is not locked in memory", "reason", err)
+	}
 }
 
 // childCommands returns the function that makes the command of each child. The parameter next is the program to run

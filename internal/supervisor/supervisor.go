@@ -37,6 +37,8 @@ type Config struct {
 	// Cleanup removes from the host what a director left there. It is called after all processes
 	// have ended, and only if the director did not stop properly.
 	Cleanup func(context.Context) error
+	// Ready is called whenever the director reports that it and the speaker are at work. It may be nil.
+	Ready func()
 	// Alive is called at the interval AliveEvery while the supervisor works. It is never called if AliveEvery is 0.
 	Alive      func()
 	AliveEvery time.Duration

@@ -135,6 +135,9 @@ func (s *supervisor) handleReady(m Message) {
 		director.knowsRoles = true
 		speaker.knowsRoles = true
 		s.speakerDeadline = nil
+		if s.Ready != nil {
+			s.Ready()
+		}
 	}
 }
 

@@ -139,7 +139,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
 		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
-		"internal/linux/relay", "internal/linux/tcpconn",
+		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {
