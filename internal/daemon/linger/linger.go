@@ -24,8 +24,11 @@ import (
 )
 
 const (
-	// confirmTimeout is how long the other node may take to confirm its part. It allows for one lost message.
-	confirmTimeout = peermsg.Every * 3 / 2
+	// confirmTimeout is how long the other node may take to confirm its part. It allows for two lost messages.
+	confirmTimeout = peermsg.Every * 5 / 2
+	// reportLifetime is how long the last message of a node counts. It allows for three lost ones, because the end of a
+	// linger cannot be undone.
+	reportLifetime = peermsg.Every * 9 / 2
 	// failurePause is how long a node takes no part after its kernel has refused the rules.
 	failurePause = 10 * time.Second
 )
@@ -171,12 +174,12 @@ func Resume(saved Addresses, now time.Time) State {
 	s := State{Addresses: Addresses{}, losses: make(map[string]loss)}
 	for ip, a := range saved {
 		if a.lingers() {
-			a.Linger.Expires = now.Add(peermsg.Silence)
+			a.Linger.Expires = now.Add(reportLifetime)
 			router := config.RouterName(a.Block, ip.Is6())
 			s.losses[router] = loss{cause: planned}
 		}
 		if a.relays() {
-			a.Relay.Expires = now.Add(peermsg.Silence)
+			a.Relay.Expires = now.Add(reportLifetime)
 		}
 		s.Addresses[ip] = a
 	}

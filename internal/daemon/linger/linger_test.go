@@ -146,6 +146,13 @@ func (p *pair) pass(d time.Duration) {
 	}
 }
 
+// passUnheard lets time pass, in which no message arrives.
+func (p *pair) passUnheard(d time.Duration) {
+	p.now = p.now.Add(d)
+	p.old.advance()
+	p.successor.advance()
+}
+
 func (m *machine) release() {
 	m.giveWay(vrrp.ReasonSuccessor)
 }
@@ -176,7 +183,7 @@ func TestSuccessorRelaysBeforeTheOldMasterReports(t *testing.T) {
 	if !r.Services.HasTCP(80) || r.Services.HasTCP(443) {
 		t.Errorf("relay %+v, want one that leaves out only the port of the service", r)
 	}
-	p.pass(2 * time.Second)
+	p.pass(confirmTimeout)
 	p.successor.want("without a confirmation")
 }
 
@@ -217,15 +224,30 @@ func TestBothNodesGiveUpIfTheOtherFallsSilent(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
 	for _, m := range []*machine{p.old, p.successor} {
-		if want := p.now.Add(peermsg.Silence); !m.Next.Equal(want) {
+		if want := p.now.Add(reportLifetime); !m.Next.Equal(want) {
 			t.Errorf("the next step is due at %v, want %v", m.Next, want)
 		}
 	}
-	p.now = p.now.Add(peermsg.Silence)
-	p.old.advance()
-	p.successor.advance()
+	p.passUnheard(reportLifetime)
 	p.old.want("after the silence", "reset")
 	p.successor.want("after the silence")
+}
+
+func TestLingerSurvivesThreeLostMessages(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.passUnheard(4 * peermsg.Every)
+	p.old.want("just before the fourth message", "hide")
+	p.successor.want("just before the fourth message", "relay")
+}
+
+func TestLingerWaitsForTheThirdConfirmation(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
+	p.old.release()
+	p.passUnheard(2 * peermsg.Every)
+	p.old.want("after two lost messages", "hide")
+	p.successor.want("after two lost messages", "relay")
 }
 
 func TestNothingLingersUnlessBothNodesTakePart(t *testing.T) {
@@ -284,7 +306,7 @@ func TestRefusedRulesEndTheLingerOnBothNodes(t *testing.T) {
 	p.successor.in.Failed = errors.New("no memory")
 	p.successor.advance()
 	p.successor.in.Failed = nil
-	p.pass(3 * time.Second)
+	p.pass(reportLifetime)
 	p.successor.want("after the failure")
 	p.old.want("after the failure", "reset")
 	events := p.successor.events

@@ -28,7 +28,7 @@ type report struct {
 func readReports(v nodeview.View) map[netip.Addr][]report {
 	reports := make(map[netip.Addr][]report)
 	for _, p := range v.Peers {
-		expires := p.Last.Add(peermsg.Silence)
+		expires := p.Last.Add(reportLifetime)
 		replaced := slices.ContainsFunc(v.Peers, func(q peermsg.Peer) bool {
 			return q.Node == p.Node && q.Last.After(p.Last)
 		})
