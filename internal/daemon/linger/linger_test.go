@@ -193,6 +193,14 @@ func TestTakeoverAfterSilenceHasNoRules(t *testing.T) {
 	p.successor.want("at the takeover")
 }
 
+func TestSuccessorRelaysIfOnlyTheResignationWasLost(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.become(desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonHandover})
+	p.exchange()
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
+	p.successor.want("at the takeover", "relay")
+}
+
 func TestLingerEndsWithItsLastConnection(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()

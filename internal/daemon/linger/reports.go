@@ -23,6 +23,9 @@ type report struct {
 	sampledAt time.Time // zero if there is no sample
 }
 
+// holds reports whether the node is a healthy master.
+func (r report) holds() bool { return r.State == peermsg.LingerHolds }
+
 // readReports returns the reports of the living nodes, by address. After a restart of a node's director process, only
 // the new process counts.
 func readReports(v nodeview.View) map[netip.Addr][]report {

@@ -1,0 +1,88 @@
+package linger
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Relay is the state of the new master, which passes the segments of older connections on to the old master.
+type Relay struct {
+	Node string     `json:"node"` // the old master
+	MAC  [6]byte    `json:"mac"`
+	Via  netip.Addr `json:"via,omitzero"` // zero unless the IPVS services linger too; see peermsg.Linger
+	// Expires is when the relay ends unless the old master confirms that it lingers.
+	Expires time.Time `json:"-"`
+
+	sender sender
+}
+
+// nextRelay returns the relay of an address that this node holds.
+func (a Address) nextRelay(s situation) Relay {
+	if relay, continues := a.Relay.advance(s); continues {
+		return relay
+	}
+	switch {
+	case s.role.State != vrrp.Master:
+		return Relay{}
+	case a.Held: // this node had the address before this step
+		return s.relayTo(peermsg.LingerLingers)
+	case s.followsSilence():
+		return s.relayAfterSilence()
+	}
+	// The rules must exist before the announcement, so the old master may not have reported its handover yet.
+	return s.relayTo(peermsg.LingerHolds, peermsg.LingerLingers)
+}
+
+// advance returns the relay, and whether it continues. After a failback it continues until this node has removed the
+// address, because segments arrive here until the clients have followed.
+func (r Relay) advance(s situation) (next Relay, continues bool) {
+	old, heard := slicesx.Find(s.others, func(other report) bool {
+		return other.node == r.Node
+	})
+	switch {
+	case heard && old.State == peermsg.LingerReady:
+		return Relay{}, false
+	case heard && old.State == peermsg.LingerLingers:
+		r.Expires = timex.Later(r.Expires, old.expires)
+		r.sender = r.sender.hear(old.Lull, s.Now)
+	}
+	return r, s.Now.Before(r.Expires)
+}
+
+// relayAfterSilence returns the relay of a node that has just taken over because no advert arrived.
+func (s situation) relayAfterSilence() Relay {
+	if !slices.ContainsFunc(s.others, report.holds) {
+		return s.relayTo(peermsg.LingerLingers) // if there is a handover, its resignation was lost
+	}
+	return Relay{}
+}
+
+// relayTo returns a new relay to a node in one of the states, of which the first is preferred. It returns zero if there
+// is no such node.
+func (s situation) relayTo(states ...peermsg.LingerState) Relay {
+	for _, state := range states {
+		for _, r := range s.others {
+			if mac, known := parseMAC(r.MAC); known && r.State == state {
+				relay := Relay{Node: r.node, MAC: mac, Expires: s.Now.Add(confirmTimeout)}
+				if s.relaysServices() {
+					relay.Via = r.Via
+				}
+				return relay
+			}
+		}
+	}
+	return Relay{}
+}
+
+// followsSilence reports whether this node took over because the master of the router, or of its group, fell silent.
+func (s situation) followsSilence() bool {
+	silent := func(router string) bool { return s.Roles[router].Reason == vrrp.ReasonMasterDown }
+	group := s.ByGroup[s.router.Group]
+	return silent(s.router.Name) || slices.ContainsFunc(group, silent)
+}
