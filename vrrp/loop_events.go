@@ -303,6 +303,7 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 		}
 	}
 	signed := l.packet.number != 0
+	repeated := false
 	switch {
 	case reason != Accepted: // the first failed check counts
 	case d.Source == r.source:
@@ -311,6 +312,7 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 		reason = DropStranger
 	case signed:
 		l.packet.signatureFailure = l.checkNumber(now, r, d, l.packet.number)
+		repeated = l.packet.signatureFailure == DropReplay
 		if r.cfg.HMAC.enforced() {
 			reason = l.packet.signatureFailure
 		}
@@ -318,9 +320,16 @@ func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 	if d.Early && reason == DropReplay {
 		return // a busy host reads the duplicate later than duplicateSpan
 	}
+	harmless := repeated && l.isDuplicate(now, r, d.Source, l.packet.number)
+	if harmless {
+		l.packet.signatureFailure = Accepted // it is no mismatch either
+	}
 	if reason != Accepted {
 		lnk.dropped[reason]++
 		r.dropped[reason]++
+		if harmless {
+			return
+		}
 		if reason != DropOwn {
 			r.rejected.reject(d, reason, now)
 		}

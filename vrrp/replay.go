@@ -84,6 +84,15 @@ func (l *loop) isLive(r *router, s *signer, number uint64) bool {
 	return isNewer(number, s.challenge)
 }
 
+// isDuplicate reports whether the network explains an advert whose number does not grow, by doubling or reordering it.
+// That is so if the sender has signed it shortly before one that this router has just accepted.
+func (l *loop) isDuplicate(now time.Time, r *router, sender netip.Addr, number uint64) bool {
+	const longestDelay = time.Second
+	justHeard := r.heard.From == sender && now.Sub(r.heard.at) < longestDelay
+	behind := timeAhead(l.signerOf(r, sender).newest.Load(), number)
+	return justHeard && behind.Abs() < longestDelay
+}
+
 // ClockWindow returns how far the clocks of keepalived and another node may differ before keepalived drops signed
 // adverts. The result is keepalived's default for this interval.
 func ClockWindow(interval time.Duration) time.Duration {

@@ -3,6 +3,8 @@ package vrrp
 import (
 	"log/slog"
 	"net/netip"
+	"reflect"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,30 +28,84 @@ func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
 	}
 }
 
-func TestLateCopyFromBeforeTheFirewallIsNotCounted(t *testing.T) {
-	now := time.Now()
-	source := netip.MustParseAddr("192.0.2.1")
-	cfg := &RouterConfig{
+// signedSender sends signed adverts to a router that enforces signatures.
+type signedSender struct {
+	source netip.Addr
+	loop   loop
+	link   link
+	router router
+	log    strings.Builder
+}
+
+func newSignedSender() *signedSender {
+	s := &signedSender{source: netip.MustParseAddr("192.0.2.1")}
+	s.router.cfg = &RouterConfig{
 		VRID:      1,
 		Interval:  time.Second,
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
 		HMAC:      &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: 1, Secret: make([]byte, 32)}}},
 	}
+	s.link.routers[1] = &s.router
+	s.loop.numberStorage = unsavedNumber
+	s.loop.log = slog.New(slog.NewTextHandler(&s.log, nil))
+	return s
+}
+
+// advertAt returns the advert that the sender signs at a time.
+func (s *signedSender) advertAt(t *testing.T, at time.Time) *Datagram {
+	cfg := s.router.cfg
 	group := cfg.Family().Group()
-	unsigned, err := advert(cfg, source, group, 100)
+	unsigned, err := advert(cfg, s.source, group, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
-	payload := cfg.HMAC.sign(unsigned, source, group, numberAt(now))
-	l := loop{numberStorage: unsavedNumber, log: slog.New(slog.DiscardHandler)}
-	r := &router{cfg: cfg}
-	l.signerOf(r, source).newest.Store(numberAt(now)) // it has passed the firewall
-	var lnk link
-	lnk.routers[cfg.VRID] = r
+	payload := cfg.HMAC.sign(unsigned, s.source, group, numberAt(at))
+	return &Datagram{Source: s.source, Destination: group, TTL: 255, Payload: payload}
+}
+
+// wasAccepted records that the router has accepted the advert of a time.
+func (s *signedSender) wasAccepted(at time.Time) {
+	s.loop.signerOf(&s.router, s.source).newest.Store(numberAt(at))
+	s.router.recordHeard(at, s.source, &Packet{})
+}
+
+func TestLateCopyFromBeforeTheFirewallIsNotCounted(t *testing.T) {
+	now := time.Now()
+	s := newSignedSender()
+	s.wasAccepted(now) // it has passed the firewall
 	for _, early := range []bool{true, false} {
-		l.handleDatagram(now, &lnk, &Datagram{Source: source, Destination: group, TTL: 255, Payload: payload, Early: early})
-		if counted := r.dropped[DropReplay] > 0; counted == early {
-			t.Errorf("before the firewall: %v; dropped: %v", early, r.dropped.byName())
+		d := s.advertAt(t, now)
+		d.Early = early
+		s.loop.handleDatagram(now, &s.link, d)
+		if counted := s.router.dropped[DropReplay] > 0; counted == early {
+			t.Errorf("before the firewall: %v; dropped: %v", early, s.router.dropped.byName())
+		}
+	}
+}
+
+func TestDuplicateIsOnlyCounted(t *testing.T) {
+	tests := []struct {
+		name           string
+		signed, arrive time.Duration // after the last accepted advert
+		warns          bool
+	}{
+		{name: "doubled", arrive: time.Millisecond},
+		{name: "reordered", signed: -100 * time.Millisecond, arrive: time.Millisecond},
+		{name: "recording beside a living master", signed: -time.Minute, arrive: time.Millisecond, warns: true},
+		{name: "last advert of a dead master", arrive: 2 * time.Second, warns: true},
+	}
+	for _, test := range tests {
+		accepted := time.Now()
+		s := newSignedSender()
+		s.wasAccepted(accepted)
+		s.loop.handleDatagram(accepted.Add(test.arrive), &s.link, s.advertAt(t, accepted.Add(test.signed)))
+		if s.router.dropped[DropReplay] != 1 || s.router.received != 1 {
+			t.Errorf("%s: dropped %v, want one repetition", test.name, s.router.dropped.byName())
+		}
+		inLog := strings.Contains(s.log.String(), "WARN")
+		inStatus := !reflect.ValueOf(s.router.rejected).IsZero()
+		if inLog != test.warns || inStatus != test.warns {
+			t.Errorf("%s: warns in the log: %v, in the status: %v; want %v", test.name, inLog, inStatus, test.warns)
 		}
 	}
 }
