@@ -33,6 +33,8 @@ const (
 	// reorderWindow is how much earlier than its first advert the announcements of a new master may be handled.
 	// keepalived sends them all at once, directly after that advert.
 	reorderWindow = 50 * time.Millisecond
+	// RivalTimeout is how long a master with a linger waits for the message of a second master; see Role.ReannounceBy.
+	RivalTimeout = 400 * time.Millisecond
 	// shortFault is how long a link may fail before the other nodes notice the silence.
 	shortFault = 3 * time.Second
 	// electionMargin is added to the time that a backup waits for a silent master.
@@ -42,7 +44,7 @@ const (
 // Role is the state of one virtual router, as far as the host depends on it. Next preserves these invariants:
 //
 //   - Decided never becomes false again.
-//   - Arriving is set only on a backup.
+//   - Arriving is set only on a backup, and ReannounceBy only on a master.
 //   - Release.Pending is set only while State does not hold the addresses, and always with Release.Ends. So no node
 //     keeps the addresses of a role that it has lost without a deadline.
 type Role struct {
@@ -53,6 +55,9 @@ type Role struct {
 	// Epoch is when the announcements last had to start over: at a takeover, or because
 	// of a second master.
 	Epoch time.Time
+	// ReannounceBy is set while a master with a linger waits for the message of a second master, before it announces
+	// again. Without that message it cannot relay, and would reset the connections of the clients that it wins back.
+	ReannounceBy time.Time
 	// Interval is the master's advertisement interval.
 	Interval time.Duration
 	// Ceded is true during a requested handover, and after it until the router is master again.
@@ -119,7 +124,7 @@ func (r Role) Due() time.Time {
 	if r.Release.Pending {
 		return r.Release.Ends
 	}
-	return r.DecidedBy
+	return timex.Earlier(r.DecidedBy, r.ReannounceBy)
 }
 
 // ElectionEnd returns when a backup that has heard no master may assume that a master exists. Without one, the backup
@@ -141,6 +146,10 @@ type RoleEvent struct {
 	Announced time.Time
 	// Reannounce makes a master announce its addresses again.
 	Reannounce bool
+	// Rival is like Reannounce, for a second master that may have connections.
+	Rival bool
+	// Message is true if a message of another node has just arrived.
+	Message bool
 	// Asked is true while the master wants to hand over, and asks this node to take the addresses from the cloud first.
 	Asked bool
 	// Reports is true if another node reports whether it has taken the addresses from the cloud.
@@ -159,8 +168,8 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r = r.afterTransition(v, e, now)
 	}
 	r.Arriving = e.Asked && r.State == vrrp.Backup
-	if e.Reannounce && r.State == vrrp.Master {
-		r.Epoch = now
+	if r.State == vrrp.Master {
+		r = r.reannounce(v, e, now)
 	}
 
 	waitIsOver := !e.Units || e.LinkUp // the units have stopped, or there may be a new master
@@ -184,6 +193,24 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.Release.Pending = false
 		r.Decided = true
 		r.DecidedBy = time.Time{}
+	}
+	return r
+}
+
+// reannounce returns the role of a master, whose announcements may have to start over.
+func (r Role) reannounce(v *config.VRRP, e RoleEvent, now time.Time) Role {
+	rival := e.Rival || (e.Transition != nil && e.Transition.Reason == vrrp.ReasonRival)
+	waits := !r.ReannounceBy.IsZero()
+	switch {
+	case waits:
+		if e.Message || timex.Reached(r.ReannounceBy, now) {
+			r.ReannounceBy = time.Time{}
+			r.Epoch = now
+		}
+	case rival && v.Linger > 0:
+		r.ReannounceBy = now.Add(RivalTimeout)
+	case rival, e.Reannounce:
+		r.Epoch = now
 	}
 	return r
 }
@@ -231,8 +258,11 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	if t.From == t.To || resumesState {
 		next.Since = r.Since // the same mastership continues
 	}
-	if t.Reason.Resumes() {
+	if t.Reason.Resumes() || t.Reason == vrrp.ReasonRival {
 		next.Epoch = r.Epoch
+	}
+	if t.To == vrrp.Master {
+		next.ReannounceBy = r.ReannounceBy
 	}
 	if t.Reason == vrrp.ReasonRival {
 		next.Reason = r.Reason // a second master is no reason for this mastership

@@ -292,3 +292,39 @@ func TestAddressesStayWhileTheSuccessorAddsThem(t *testing.T) {
 		}
 	}
 }
+
+func TestMasterWithALingerAwaitsTheMessageOfARival(t *testing.T) {
+	began := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	heard := began.Add(time.Minute)
+	advert := RoleEvent{Transition: &vrrp.Transition{
+		From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: heard,
+	}}
+	const soon = 10 * time.Millisecond
+	tests := []struct {
+		name        string
+		linger      time.Duration
+		first, then RoleEvent
+		after       time.Duration
+		want        time.Time // the start of the announcements
+	}{
+		{name: "no linger", first: advert, after: soon, want: heard},
+		{name: "no message yet", linger: time.Minute, first: advert, after: soon, want: began},
+		{name: "rival of the group", linger: time.Minute, first: RoleEvent{Rival: true}, after: soon, want: began},
+		{"another reason to announce", time.Minute, advert, RoleEvent{Reannounce: true}, soon, began},
+		{"message", time.Minute, advert, RoleEvent{Message: true}, soon, heard.Add(soon)},
+		{"keepalived", time.Minute, advert, RoleEvent{}, RivalTimeout, heard.Add(RivalTimeout)},
+		{"further adverts", time.Minute, advert, advert, RivalTimeout, heard.Add(RivalTimeout)},
+	}
+	for _, test := range tests {
+		v := &config.VRRP{Linger: test.linger}
+		role := Role{State: vrrp.Master, Since: began, Epoch: began, Decided: true}
+		role = role.Next(v, test.first, heard)
+		if test.linger > 0 && !role.Due().Equal(heard.Add(RivalTimeout)) {
+			t.Errorf("%s: the wait ends at %v", test.name, role.Due())
+		}
+		role = role.Next(v, test.then, heard.Add(test.after))
+		if !role.Epoch.Equal(test.want) {
+			t.Errorf("%s: the announcements start at %v, want %v", test.name, role.Epoch, test.want)
+		}
+	}
+}

@@ -65,6 +65,7 @@ func (d *Director) handleDatagram(datagram peermsg.Datagram, now time.Time) {
 	if !complete {
 		return
 	}
+	d.roles.hearMessage(now)
 	v := d.view(now)
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)

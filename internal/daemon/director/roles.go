@@ -55,6 +55,15 @@ func (r *roles) advanceClaimed(claimed map[string]bool, now time.Time) {
 	}
 }
 
+// hearMessage passes the arrival of another node's message to the roles that wait for one.
+func (r *roles) hearMessage(now time.Time) {
+	for name, role := range r.byName {
+		if !role.ReannounceBy.IsZero() {
+			r.change(name, desired.RoleEvent{Message: true}, now)
+		}
+	}
+}
+
 // change applies an event to the role of a router.
 func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	v := r.router(name)

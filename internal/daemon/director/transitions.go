@@ -140,7 +140,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		// A second master of one router is also a second master of every router in its sync group.
 		group := d.roles.router(t.Router).Group
 		for _, name := range d.index.ByGroup[group] {
-			d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
+			d.roles.change(name, desired.RoleEvent{Rival: true}, now)
 		}
 	}
 	after := d.roles.byName[t.Router]

@@ -1,6 +1,7 @@
 package linger
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -23,7 +24,9 @@ type Address struct {
 	Linger Linger `json:"linger,omitzero"` // zero unless this node is the old master
 	Relay  Relay  `json:"relay,omitzero"`  // zero unless this node is the new master
 
-	covered coverage
+	covered    coverage
+	master     bool      // this node is master
+	rivalSince time.Time // since when another node reports that it is master too; zero if none does
 }
 
 // Linger is the state of the old master, which lets its connections at an address finish until the time Until.
@@ -84,7 +87,10 @@ type situation struct {
 
 // advance returns the next state of an address. If a linger ends, it also returns the reason.
 func (a Address) advance(s situation) (Address, ending) {
-	next := Address{Block: config.Block(s.router.Name), Held: s.role.Holds()}
+	next := Address{Block: config.Block(s.router.Name), Held: s.role.Holds(), master: s.role.State == vrrp.Master}
+	if next.master && slices.ContainsFunc(s.others, s.isRival) {
+		next.rivalSince = cmp.Or(a.rivalSince, s.Now)
+	}
 	if next.Held {
 		next.Relay = a.nextRelay(s)
 	} else {

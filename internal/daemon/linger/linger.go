@@ -181,6 +181,7 @@ func Resume(saved Addresses, now time.Time) State {
 		if a.relays() {
 			a.Relay.Expires = now.Add(reportLifetime)
 		}
+		a.master = a.Held
 		s.Addresses[ip] = a
 	}
 	return s

@@ -79,6 +79,7 @@ func (m *machine) advance() {
 
 func (m *machine) become(role desired.Role) {
 	role.Since = m.now
+	role.MasterSince = m.now
 	m.view.Roles["edge"] = role
 	m.advance()
 }
@@ -183,7 +184,7 @@ func TestSuccessorRelaysBeforeTheOldMasterReports(t *testing.T) {
 	if !r.Services.HasTCP(80) || r.Services.HasTCP(443) {
 		t.Errorf("relay %+v, want one that leaves out only the port of the service", r)
 	}
-	p.pass(confirmTimeout)
+	p.passUnheard(confirmTimeout)
 	p.successor.want("without a confirmation")
 }
 
@@ -191,6 +192,8 @@ func TestTakeoverAfterSilenceHasNoRules(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
 	p.successor.want("at the takeover")
+	p.passUnheard(time.Second)
+	p.successor.want("while the last message of the dead master counts")
 }
 
 func TestSuccessorRelaysIfOnlyTheResignationWasLost(t *testing.T) {
@@ -199,6 +202,28 @@ func TestSuccessorRelaysIfOnlyTheResignationWasLost(t *testing.T) {
 	p.exchange()
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
 	p.successor.want("at the takeover", "relay")
+}
+
+func TestTwoMastersRelayToEachOtherForTheTimeOfALinger(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
+	p.pass(longest)
+	p.old.want("in a split brain", "relay")
+	p.successor.want("in a split brain", "relay")
+	p.pass(2 * confirmTimeout)
+	p.old.want("in a lasting split brain")
+	p.successor.giveWay(vrrp.ReasonHigherPriority)
+	p.exchange()
+	p.old.want("at its end", "relay")
+}
+
+func TestRelayStaysUntilTheAddressIsReleased(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
+	release := desired.Release{Pending: true, Ends: p.now.Add(2 * confirmTimeout)}
+	p.successor.become(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, Release: release})
+	p.passUnheard(confirmTimeout)
+	p.successor.want("while clients still send here", "relay")
 }
 
 func TestLingerEndsWithItsLastConnection(t *testing.T) {

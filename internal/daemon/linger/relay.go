@@ -30,13 +30,13 @@ func (a Address) nextRelay(s situation) Relay {
 	switch {
 	case s.role.State != vrrp.Master:
 		return Relay{}
-	case a.Held: // this node had the address before this step
-		return s.relayTo(peermsg.LingerLingers)
+	case a.master:
+		return a.relayAsMaster(s)
 	case s.followsSilence():
 		return s.relayAfterSilence()
 	}
 	// The rules must exist before the announcement, so the old master may not have reported its handover yet.
-	return s.relayTo(peermsg.LingerHolds, peermsg.LingerLingers)
+	return s.relayTo(report.holds, report.lingers)
 }
 
 // advance returns the relay, and whether it continues. After a failback it continues until this node has removed the
@@ -48,9 +48,12 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 	switch {
 	case heard && old.State == peermsg.LingerReady:
 		return Relay{}, false
-	case heard && old.State == peermsg.LingerLingers:
+	case heard && old.lingers():
 		r.Expires = timex.Later(r.Expires, old.expires)
 		r.sender = r.sender.hear(old.Lull, s.Now)
+	}
+	if s.role.Release.Pending {
+		r.Expires = timex.Later(r.Expires, s.role.Release.Ends)
 	}
 	return r, s.Now.Before(r.Expires)
 }
@@ -58,17 +61,32 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 // relayAfterSilence returns the relay of a node that has just taken over because no advert arrived.
 func (s situation) relayAfterSilence() Relay {
 	if !slices.ContainsFunc(s.others, report.holds) {
-		return s.relayTo(peermsg.LingerLingers) // if there is a handover, its resignation was lost
+		return s.relayTo(report.lingers) // if there is a handover, its resignation was lost
 	}
 	return Relay{}
 }
 
-// relayTo returns a new relay to a node in one of the states, of which the first is preferred. It returns zero if there
-// is no such node.
-func (s situation) relayTo(states ...peermsg.LingerState) Relay {
-	for _, state := range states {
+// relayAsMaster returns a new relay of a node that was master before this step. A second master gets one before it
+// gives way, because any announcement moves its clients here. That ends after the time of a linger, so that a lasting
+// split brain does not fill the record of connections.
+func (a Address) relayAsMaster(s situation) Relay {
+	lasting := !a.rivalSince.IsZero() && s.Now.Sub(a.rivalSince) >= s.router.Linger
+	if lasting {
+		return s.relayTo(report.lingers)
+	}
+	return s.relayTo(report.lingers, s.isRival)
+}
+
+// isRival reports whether a node is master beside this one. A report from before the takeover may be that of a dead
+// node.
+func (s situation) isRival(r report) bool { return r.holds() && r.heardAt.After(s.role.MasterSince) }
+
+// relayTo returns a new relay to a node that meets one of the conditions, of which the first is preferred. It returns
+// zero if there is no such node.
+func (s situation) relayTo(conditions ...func(report) bool) Relay {
+	for _, meets := range conditions {
 		for _, r := range s.others {
-			if mac, known := parseMAC(r.MAC); known && r.State == state {
+			if mac, known := parseMAC(r.MAC); known && meets(r) {
 				relay := Relay{Node: r.node, MAC: mac, Expires: s.Now.Add(confirmTimeout)}
 				if s.relaysServices() {
 					relay.Via = r.Via

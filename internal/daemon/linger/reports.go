@@ -16,6 +16,7 @@ import (
 type report struct {
 	peermsg.Linger
 	node    string
+	heardAt time.Time
 	expires time.Time // when the node counts as silent
 
 	sample    peermsg.Sample
@@ -25,6 +26,9 @@ type report struct {
 
 // holds reports whether the node is a healthy master.
 func (r report) holds() bool { return r.State == peermsg.LingerHolds }
+
+// lingers reports whether the node hands over, or has done so and still has connections.
+func (r report) lingers() bool { return r.State == peermsg.LingerLingers }
 
 // readReports returns the reports of the living nodes, by address. After a restart of a node's director process, only
 // the new process counts.
@@ -39,7 +43,7 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		if replaced || silent || p.Node == v.Config.Node {
 			continue
 		}
-		r := report{node: p.Node, expires: expires, sample: p.Sample}
+		r := report{node: p.Node, heardAt: p.Last, expires: expires, sample: p.Sample}
 		if p.Connections != nil {
 			age := time.Duration(p.Connections.AgeMS) * time.Millisecond
 			r.sampledAt = p.At.Add(-age)
