@@ -59,6 +59,8 @@ type Offer struct {
 	Since time.Time        `json:"since"`
 	// Why is what keeps the addresses away. If they are offered, it is what would do so without keep_if_all_down.
 	Why string `json:"why,omitempty"`
+	// Cause is the kind of Why.
+	Cause api.Cause `json:"cause,omitempty"`
 	// Failed is true if Why is a failure, and not a plan or a wait.
 	Failed bool `json:"failed,omitempty"`
 	// Until is when the node stops accepting packets for withdrawn addresses. It is zero unless they linger.
