@@ -18,7 +18,7 @@ const (
 )
 
 // unheard is why the fate of connections is unknown beside a node such as keepalived.
-const unheard = "the other node sends no messages, so it may not synchronise them"
+const unheard = "no messages of the other node arrive, so it may not synchronise them"
 
 // Open counts the open TCP connections of a virtual router.
 type Open struct {
@@ -80,7 +80,7 @@ func (s State) Cut(v nodeview.View, router *config.VRRP, open Open) (result api.
 // CutElsewhere returns what a node that has taken a router back knows of the connections on the other node.
 func CutElsewhere(v nodeview.View, router config.VRRP) api.HandedConnections {
 	if len(v.Alive()) == 0 { // it neither lingers nor copies its table
-		return api.HandedConnections{Uncounted: "they were on the other node, which sends no messages"}
+		return api.HandedConnections{Uncounted: "they were on the other node, whose messages do not arrive"}
 	}
 	c := v.Config
 	breaks := func(s config.Service) bool { return s.Protocol == "tcp" && !s.Stateless && c.Sync == nil }
@@ -102,7 +102,7 @@ func (s State) whyNoLinger(v nodeview.View, router *config.VRRP, covered coverag
 	case !s.pausedUntil.IsZero() && len(s.Addresses) == 0:
 		return "the kernel has refused the rules"
 	case len(v.Alive()) == 0:
-		return "the successor sends no messages, and only haldir relays"
+		return "no messages of the successor arrive, and only haldir relays"
 	case slices.ContainsFunc(v.Alive(), differs):
 		return "the successor does not relay, and its configuration differs; it needs the key linger too"
 	}
