@@ -209,7 +209,7 @@ func (p *production) follow(page string) {
 	}
 	client := testenv.Commands(p, "docs/production-lvs.md", "while sleep")
 	for _, b := range testenv.Blocks(p, page) {
-		b.Text = slowed(b.Text)
+		b.Text = withSingleAddress(slowed(b.Text))
 		switch {
 		case !b.IsFor(p.variant), b.IsForIPv6():
 		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.system.firewall):
@@ -238,6 +238,11 @@ func slowed(file string) string {
 		`interval  = "100ms"`, fmt.Sprintf("interval  = %q", *intervalFlag),
 		`path = "/health" }`, fmt.Sprintf(`path = "/health", every = %[1]q, timeout = %[1]q }`, checkInterval()),
 	).Replace(file)
+}
+
+// withSingleAddress gives the file for DR a /32, as the import does. The file for NAT keeps its networks.
+func withSingleAddress(file string) string {
+	return strings.Replace(file, `["192.0.2.100/24"]`, `["192.0.2.100/32"]`, 1)
 }
 
 func checkInterval() time.Duration { return 2 * *intervalFlag }

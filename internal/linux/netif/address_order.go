@@ -14,7 +14,8 @@ import (
 
 // The first IPv4 address of a network on an interface is its primary address, and the source of the host's connections.
 // If a network manager removes the host's own address and adds it again, a virtual address is first. A real server
-// of DR has that address too, and so cannot answer the health checks. This file restores the order.
+// of DR has that address too, and so cannot answer the health checks. Multicast leaves from the first primary address
+// of the whole interface, and the other node's firewall may drop that of a virtual one. This file restores both orders.
 
 // ownNetworks has the IPv4 networks in which the host has had a primary address of its own. In any other network, an
 // address behind ours may be the virtual address of another program.
@@ -54,9 +55,38 @@ func (own ownNetworks) misplaced(held []heldAddress) (all []heldAddress) {
 	return all
 }
 
-// restoreOrder moves the misplaced addresses behind the host's own. It fails only if it cannot read the result.
+// aheadOnInterface returns our primary addresses that come before the host's own on their interface. A /32 of another
+// program is probably virtual too. Only global addresses count, because the kernel keeps narrower scopes in front.
+func aheadOnInterface(held []heldAddress) (all []heldAddress) {
+	ahead := make(map[string][]heldAddress)
+	ownFound := make(map[string]bool)
+	for _, h := range held {
+		maySend := h.Prefix.Addr().Is4() && !h.secondary && h.Scope == "global"
+		switch {
+		case !maySend || ownFound[h.Interface]:
+		case h.Ours:
+			ahead[h.Interface] = append(ahead[h.Interface], h)
+		case h.Ordered():
+			ownFound[h.Interface] = true
+			all = append(all, ahead[h.Interface]...)
+		}
+	}
+	return all
+}
+
+// restoreOrder moves our addresses behind the host's own. It fails only if it cannot read the result. The networks
+// are first, because the kernel puts a promoted address behind the other primary ones.
 func (c *Change) restoreOrder(ctx context.Context) error {
-	for _, held := range c.addresses.own.misplaced(c.table.held) {
+	if err := c.moveAll(ctx, c.addresses.own.misplaced(c.table.held)); err != nil {
+		return err
+	}
+	return c.moveAll(ctx, aheadOnInterface(c.table.held))
+}
+
+// moveAll moves addresses to the end until one fails, and reads the result.
+func (c *Change) moveAll(ctx context.Context, addresses []heldAddress) error {
+	before := len(c.reordered)
+	for _, held := range addresses {
 		if c.failed[held.Address] != nil {
 			continue
 		}
@@ -67,31 +97,33 @@ func (c *Change) restoreOrder(ctx context.Context) error {
 		}
 		c.reordered = append(c.reordered, held.Address)
 	}
-	if len(c.reordered) == 0 {
+	if len(c.reordered) == before {
 		return nil
 	}
 	return c.read(ctx)
 }
 
-// moveToEnd removes an address and adds it again. In the meantime the interface has it as a /32, or the kernel would
-// drop its packets, and delete the routes that have it as their source. If a step fails, the next Change removes
-// that copy.
+// moveToEnd removes an address and adds it again. In the meantime the interface has it with another prefix length, or
+// the kernel would drop its packets, and delete the routes that have it as their source. If a step fails, the next
+// Change removes that copy.
 func (c *Change) moveToEnd(held heldAddress) (err error) {
 	kernel := c.addresses.kernel
-	undo, err := kernel.promote(held.Interface)
-	if err != nil {
-		return fmt.Errorf("%w%s",
-			err, phrase.Remedy("on the host, run sysctl -w net.ipv4.conf.all.promote_secondaries=1"))
+	if held.Ordered() {
+		undo, promoteErr := kernel.promote(held.Interface)
+		if promoteErr != nil {
+			const remedy = "on the host, run sysctl -w net.ipv4.conf.all.promote_secondaries=1"
+			return fmt.Errorf("%w%s", promoteErr, phrase.Remedy(remedy))
+		}
+		defer func() { err = errors.Join(err, undo()) }()
 	}
-	defer func() { err = errors.Join(err, undo()) }()
 
 	link := c.table.links[held.Interface]
 	tag := c.table.tag()
-	single := held
-	single.Prefix = netip.PrefixFrom(held.Prefix.Addr(), 32)
-	err = kernel.add(link, single.Prefix, Attributes{}, tag)
-	hadSingle := errors.Is(err, fs.ErrExist)
-	if err != nil && !hadSingle {
+	standIn := held
+	standIn.Prefix = withOtherLength(held.Prefix)
+	err = kernel.add(link, standIn.Prefix, Attributes{NoRoute: true}, tag)
+	hadStandIn := errors.Is(err, fs.ErrExist)
+	if err != nil && !hadStandIn {
 		return err
 	}
 
@@ -101,8 +133,16 @@ func (c *Change) moveToEnd(held heldAddress) (err error) {
 	if err := kernel.add(link, held.Prefix, c.table.attributes[held.Address], tag); err != nil {
 		return err
 	}
-	if hadSingle {
+	if hadStandIn {
 		return nil
 	}
-	return ignoreGone(kernel.remove(single), syscall.EADDRNOTAVAIL)
+	return ignoreGone(kernel.remove(standIn), syscall.EADDRNOTAVAIL)
+}
+
+// withOtherLength returns an IPv4 address with the longest prefix that it does not have.
+func withOtherLength(p netip.Prefix) netip.Prefix {
+	if p.IsSingleIP() {
+		return netip.PrefixFrom(p.Addr(), 31)
+	}
+	return netip.PrefixFrom(p.Addr(), 32)
 }

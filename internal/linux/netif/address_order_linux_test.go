@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 func TestKernelOwnAddressStaysTheSource(t *testing.T) {
@@ -48,6 +50,64 @@ func TestKernelOwnAddressStaysTheSource(t *testing.T) {
 			}
 			if again := reconcileWith(t, a, firstVIP, secondVIP); len(again.Reordered) > 0 {
 				t.Errorf("%v moved again", again.Reordered)
+			}
+		})
+	}
+}
+
+func TestKernelOwnAddressStaysTheSourceOfMulticast(t *testing.T) {
+	for name, prefixes := range map[string][]string{
+		"single":          {"192.0.2.100/32"},
+		"neighbours":      {"192.0.2.100/32", "192.0.2.101/32", "192.0.2.3/32"},
+		"another network": {"198.51.100.1/24", "198.51.100.2/24"},
+		"mixed":           {"192.0.2.100/24", "192.0.2.101/32", "198.51.100.1/31"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			link, _ := newVeth(t, "eth0", "eth0p")
+			vips := slicesx.Map(prefixes, func(p string) Address { return address("eth0", p) })
+			own := ownAddress.Prefix.String()
+			a := NewAddresses()
+			addForeign(t, link, own)
+			reconcileWith(t, a, vips...)
+			before := kernelPrefixes(t, link)
+
+			must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: ipNet(own)}))
+			reconcileWith(t, a, vips...)
+			addForeign(t, link, own)
+			fromVIP := &netlink.Route{Dst: ipNet("10.0.0.0/24"), Gw: net.ParseIP("192.0.2.1"), Src: ipNet(prefixes[0]).IP}
+			must(t, netlink.RouteAdd(fromVIP))
+			must(t, reconcileWith(t, a, vips...).OrderErr)
+
+			routes, err := netlink.RouteGetWithOptions(net.ParseIP("224.0.0.18"), &netlink.RouteGetOptions{Oif: "eth0"})
+			if err != nil || routes[0].Src.String() != "192.0.2.2" {
+				t.Errorf("the route of multicast is %v (%v), want the source 192.0.2.2", routes, err)
+			}
+			must(t, netlink.RouteDel(fromVIP)) // it exists only if its source was never gone
+			if after := kernelPrefixes(t, link); !slices.Equal(after, before) {
+				t.Errorf("addresses %v, want %v", after, before)
+			}
+			if again := reconcileWith(t, a, vips...); len(again.Reordered) > 0 {
+				t.Errorf("%v moved again", again.Reordered)
+			}
+		})
+	}
+}
+
+func TestKernelOrderStaysIfAMoveWouldNotHelp(t *testing.T) {
+	for name, c := range map[string]struct{ scope, foreign string }{
+		"only virtual addresses":    {"global", "192.0.2.200/32"},
+		"only a link-local address": {"global", "fe80::2/64"},
+		"a narrow scope":            {"link", "192.0.2.2/24"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			link, _ := newVeth(t, "eth0", "eth0p")
+			vip := address("eth0", "192.0.2.100/32")
+			a := NewAddresses()
+			a.Attributes = map[Address]Attributes{vip: {Scope: c.scope}}
+			reconcileWith(t, a, vip)
+			addForeign(t, link, c.foreign)
+			if moved := reconcileWith(t, a, vip).Reordered; len(moved) > 0 {
+				t.Errorf("%v moved", moved)
 			}
 		})
 	}
