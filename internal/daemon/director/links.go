@@ -92,6 +92,9 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 		} else if len(e.Link.MAC) > 0 {
 			d.links.macs[e.Link.Name] = e.Link.MAC.String()
 		}
+		if e.Kind == netif.AddressGone && len(d.index.Holders[e.Address.Prefix.Addr()]) > 0 {
+			d.host.applier.Kick() // a master may have used this address of another program instead of its own
+		}
 		link := latest[e.Link.Name]
 		link.add(e)
 		latest[e.Link.Name] = link

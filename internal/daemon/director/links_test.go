@@ -132,6 +132,20 @@ func TestRemovedAddressIsPutBack(t *testing.T) {
 	})
 }
 
+func TestVirtualAddressOfAnotherProgramIsReplacedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startMaster(t)
+		defer n.end()
+		n.host.Mu.Lock()
+		n.host.Present = nil
+		n.host.Mu.Unlock()
+		gone := netif.PresentAddress{Address: configtest.VIP}
+		n.director.watchKernel(netif.Event{Kind: netif.AddressGone, Link: link("eth0"), Address: gone})
+		synctest.Wait()
+		wantCalls(t, n.host, "after another program removed its address", "add 192.0.2.100/24", "read back")
+	})
+}
+
 // It may be the node's own address, which must not stay behind ours until the next sweep.
 func TestNewAddressOfAnotherProgramIsComparedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
