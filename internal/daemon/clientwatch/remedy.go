@@ -19,6 +19,7 @@ const FullRemedy = "raise upper, which also counts closed connections for two mi
 func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	where := safetext.List(slicesx.Map(servers, netip.Addr.String))
 	cause := "a firewall drops requests or answers"
+	const forged = "a router drops the answers as forged" // the doctor cannot see that
 	answersPass := o.Symptom == Refused || o.Symptom == Undelivered
 	switch {
 	case slices.ContainsFunc(servers, netip.Addr.IsLoopback):
@@ -37,9 +38,10 @@ func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	case s.Forward == forwarding.NAT:
 		cause = "the route back to clients bypasses this director"
 	case s.Forward == forwarding.TUN:
-		cause = "the tunnel, the virtual address or the route to clients is missing there"
+		cause = "the tunnel, the virtual address or the route to clients is missing there, or " + forged
 	case s.Forward == forwarding.DR:
-		cause = "the virtual address or the route to clients is missing there, or the gateway there is this director"
+		cause = "the virtual address or the route to clients is missing there, or the gateway there is this director, " +
+			"or " + forged
 	}
 	const ignored = "these clients ignore the answers"
 	either := func(where, fault, harmless string) string {

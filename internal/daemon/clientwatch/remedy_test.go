@@ -27,6 +27,16 @@ func TestRemedyNamesBothReadings(t *testing.T) {
 	}
 }
 
+// The doctor on a real server cannot find that cause.
+func TestRemedyNamesARouterThatDropsDirectAnswers(t *testing.T) {
+	for mode, want := range map[forwarding.Mode]bool{forwarding.DR: true, forwarding.TUN: true, forwarding.NAT: false} {
+		got := Remedy(config.Service{Forward: mode}, Outcome{}, servers[0].Address)
+		if strings.Contains(got, "a router drops the answers as forged") != want {
+			t.Errorf("the remedy for %s is %q", mode, got)
+		}
+	}
+}
+
 func TestRemedyNamesClientsInTheNetworkOfTheServers(t *testing.T) {
 	neighbour := netip.MustParseAddr("192.0.2.7")
 	tests := map[string]struct {
