@@ -19,8 +19,20 @@ type Diagnostic struct {
 	Legal      string `json:"legal,omitempty"`      // the legal values
 	Suggestion string `json:"suggestion,omitempty"` // what the user probably meant
 
-	Rank int `json:"-"` // the position of File in the order of reading, from 0
+	Rank int  `json:"-"` // the position of File in the order of reading, from 0
+	Risk Risk `json:"-"` // empty unless the doctor repeats this warning
 }
+
+// Risk is a kind of outage that a warning predicts from the networks of a director. Its value is the ID of the
+// doctor's finding.
+type Risk string
+
+// The risks.
+const (
+	RiskReturnPath Risk = "return-path"       // the replies of real servers do not follow the master
+	RiskUnwatched  Risk = "network-unwatched" // a master that loses the real servers stays master
+	RiskMismatch   Risk = "network-mismatch"  // an address, route, peer or interface does not fit this host
+)
 
 // Error formats d on one line:
 // "file:line:column: path = value: message (allowed: …; did you mean …?)".

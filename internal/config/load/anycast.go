@@ -157,6 +157,7 @@ func (doc *document) checkOutsideNetworks(f listed[netip.Addr]) {
 				"and do not follow the routes",
 				localNetworks[0].Interface.Name),
 			legal: legal,
+			risk:  config.RiskMismatch,
 		})
 	}
 }

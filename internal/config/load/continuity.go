@@ -132,6 +132,10 @@ func (doc *document) checkPresent(at place, name string) {
 		})
 	case doc.mayWaitFor(name):
 		prob.message += " now: haldir waits for it"
+		carriesBlock := slices.ContainsFunc(doc.config.Blocks(), func(v config.VRRP) bool { return v.Interface == name })
+		if !carriesBlock { // otherwise the doctor has a finding of its own
+			prob.risk = config.RiskMismatch
+		}
 		doc.report.warn(at, prob)
 	default:
 		doc.report.add(at, prob)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
 )
 
 // expectOnHost records that a director should have the interface or address in f.
@@ -25,6 +27,7 @@ func (doc *document) warnIfMissing(at place, name, consequence string) {
 			doc.report.warn(at, problem{
 				message: "this host does not have this address: " + consequence,
 				legal:   "the name of an interface, which works on all nodes",
+				risk:    config.RiskMismatch,
 			})
 		}
 	} else if !slices.Contains(doc.interfaces, name) {
@@ -32,6 +35,7 @@ func (doc *document) warnIfMissing(at place, name, consequence string) {
 			message:    fmt.Sprintf("this host has no interface %q now: %s until it exists", name, consequence),
 			legal:      alternatives(doc.interfaces),
 			suggestion: nearestQuoted(name, doc.interfaces),
+			risk:       config.RiskMismatch,
 		})
 	}
 }

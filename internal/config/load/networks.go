@@ -64,6 +64,7 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 			doc.report.warn(f.place, problem{
 				message: fmt.Sprintf("this network is on %s, but the address would be on %s", meant, iface),
 				legal:   fmt.Sprintf(`interface = %q, or "%s dev %s"`, meant, f.parsed.Prefix, meant),
+				risk:    config.RiskMismatch,
 			})
 		}
 	}
@@ -83,6 +84,7 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 					"but adverts are sent on %s and do not reach it",
 					localNetworks[0].Interface.Name, b.VRRP.Interface),
 				legal: "the address of the other node on " + b.VRRP.Interface,
+				risk:  config.RiskMismatch,
 			})
 		}
 	}
@@ -102,6 +104,7 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 			message: fmt.Sprintf("the kernel refuses the gateway %s, because it is not in a network of this host",
 				gateway),
 			legal: "a gateway in " + describe(networks) + "; or onlink",
+			risk:  config.RiskMismatch,
 		})
 	case source.IsValid() && doc.host.isUnknownAddress(source):
 		doc.report.warn(f.place, problem{
@@ -109,6 +112,7 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 				"because it is neither a virtual address nor an address of this host",
 				source),
 			legal: "an address of this block as src",
+			risk:  config.RiskMismatch,
 		})
 	}
 }
@@ -133,7 +137,7 @@ func (doc *document) warnPrefixLength(f listed[config.ExtraAddress], here []Host
 	default: // the kernel never chooses a virtual IPv6 address as source
 		return
 	}
-	prob := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits())}
+	prob := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits()), risk: config.RiskMismatch}
 	if !isTemplate(f.value) {
 		meant := f.parsed
 		meant.Prefix = netip.PrefixFrom(prefix.Addr(), own.Bits())
@@ -159,6 +163,7 @@ func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 			doc.report.warn(f.place, problem{
 				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address", iface, network),
 				legal:   fmt.Sprintf("an address in %s, unless %s is on this link too", network, prefix.Masked()),
+				risk:    config.RiskMismatch,
 			})
 			return
 		}
@@ -191,8 +196,8 @@ func (doc *document) checkTrackedAddress(b *vrrpBlock) {
 	}
 }
 
-// warnUnreachableReals warns of real servers that DR cannot reach, and of NAT real servers whose replies do not return
-// through the master. Each service gets only one warning.
+// warnUnreachableReals warns of real servers that DR cannot reach, whose replies do not return through the master, or
+// whose loss would move no address. Each service gets only one warning.
 func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	networks := doc.networks
 	reals := b.real
@@ -208,6 +213,11 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 		prob := problem{}
 		switch {
 		case r.Local(): // the director always reaches itself
+		case b.Forward == forwarding.DR && doc.behindOtherInterface(b.VRRP, r.Address):
+			prob = doc.unwatchedNetwork(b.VRRP, r.Address, networks)
+			if prob.message != "" && doc.directsAndServes() {
+				return // the link may be a cable between the nodes, whose tracker would fail with the other node
+			}
 		case b.Forward == forwarding.DR && len(networks) > 0:
 			prob = doc.unreachable(r.Address, networks)
 		case b.SNAT():
@@ -223,6 +233,17 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 			return
 		}
 	}
+}
+
+// behindOtherInterface reports whether a real server is in a network of this host, but on an interface that has neither
+// the adverts nor an address of a virtual router or its group.
+func (doc *document) behindOtherInterface(router string, real netip.Addr) bool {
+	localNetworks := containing(doc.networks, real)
+	leadsToReal := func(iface string) bool { return slices.ContainsFunc(localNetworks, onInterface(iface)) }
+	sharesInterface := func(b *vrrpBlock) bool {
+		return doc.moveTogether(b.VRRP.Name, router) && slices.ContainsFunc(b.VRRP.Interfaces(), leadsToReal)
+	}
+	return len(localNetworks) > 0 && !slices.ContainsFunc(doc.vrrp, sharesInterface)
 }
 
 // unreachable returns the problem of a real server behind a router, which DR cannot reach.
@@ -266,6 +287,7 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 				"which may have a different master than vrrp %q",
 				other, router),
 			legal: fmt.Sprintf("a [[sync_group]] with members = [%q, %q]", router, other),
+			risk:  config.RiskReturnPath,
 		}
 	case len(localNetworks) > 0:
 		network := localNetworks[0].Prefix.Masked()
@@ -274,9 +296,10 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 			message: fmt.Sprintf("no virtual address is in its network %s: "+
 				"with nat its answers return through the same director, even if the other one is master",
 				network),
-			legal: fmt.Sprintf("in vrrp %q an address of that network, such as also = [\"%s dev %s\"], "+
+			legal: fmt.Sprintf("in vrrp %q a free address of that network, such as also = [\"%s dev %s\"], "+
 				"as its default gateway",
 				router, firstHost, localNetworks[0].Interface.Name),
+			risk: config.RiskReturnPath,
 		}
 	}
 	return problem{}
@@ -304,12 +327,17 @@ func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks [
 	if !routerFound {
 		return problem{}
 	}
+	towardsReal := "eth1" // an example
+	if len(localNetworks) > 0 {
+		towardsReal = localNetworks[0].Interface.Name
+	}
 	return problem{
 		message: fmt.Sprintf("no address or tracker of vrrp %q is in its network: "+
 			"a master that loses that network stays master",
 			router),
-		legal: `an address of that network with "dev", ` +
-			`or track = [{ interface = "eth1" }] with the interface towards the real servers`,
+		legal: fmt.Sprintf(`an address of that network with "dev", `+
+			`or track = [{ interface = %q }] with the interface towards the real servers`, towardsReal),
+		risk: config.RiskUnwatched,
 	}
 }
 

@@ -122,6 +122,19 @@ func TestNetworksAreCompared(t *testing.T) {
 		},
 		"dr on the other network": {
 			text: pairWith(usualAddress, usualListen, "10.0.0.11"),
+			want: `track = [{ interface = "eth1" }]`,
+		},
+		"dr on a tracked network": {
+			text: pairWith(usualAddress+"\ntrack = [{ interface = \"eth1\" }]", usualListen, "10.0.0.11"),
+		},
+		"dr with another network on the same link": {
+			text: pairWith(`addresses = ["203.0.113.1/32"]`, `listen = ["203.0.113.1:80"]`, "192.0.2.11"),
+		},
+		"dr on the link of a further address": {
+			text: pairWith(`addresses = ["192.0.2.100/24", "203.0.113.1/32 dev eth1"]`, usualListen, "10.0.0.11"),
+		},
+		"dr between the nodes": {
+			text: pairWith(usualAddress, usualListen, "10.0.0.1", "10.0.0.2"),
 		},
 		"tun behind a router": {
 			text: pairWith(usualAddress, usualListen+"\nforward = \"tun\"", "10.9.9.12"),
@@ -260,6 +273,25 @@ func TestEachCheckAtAWrongPortGetsItsOwnWarning(t *testing.T) {
 	for i, want := range wanted {
 		if !strings.Contains(said[i].Error(), want) {
 			t.Errorf("got %v, want %q", said[i], want)
+		}
+	}
+}
+
+func TestWarningsOfAnOutageHaveARisk(t *testing.T) {
+	const usual = usualAddress + "\n"
+	for router, want := range map[string]config.Risk{
+		`addresses = ["192.0.2.100/16"]`:                         config.RiskMismatch,
+		`addresses = ["192.0.2.100/24", "10.7.0.1/24 dev eth7"]`: config.RiskMismatch,
+		usual + `also = ["10.7.0.1/24 dev eth7"]`:                config.RiskMismatch,
+		usual + `peers = ["192.0.2.1", "10.0.0.2"]`:              config.RiskMismatch,
+		usual + `routes = ["203.0.113.0/24 via 10.77.0.1"]`:      config.RiskMismatch,
+		`addresses = ["192.0.2.100/24 label web"]`:               "",
+	} {
+		opt := twoNetworks()
+		opt.Awaited = func(string) bool { return true }
+		said := complaints(tryLoadText(t, pairWith(router, usualListen, "192.0.2.11"), opt))
+		if len(said) != 1 || said[0].Risk != want {
+			t.Errorf("%s: got %#v, want one warning with the risk %q", router, said, want)
 		}
 	}
 }

@@ -171,6 +171,7 @@ func (b *serviceBlock) remoteSource(real netip.Addr, networks []HostAddress) pro
 					"its replies need a route to that address through the master",
 					source, realNetworks[0].Prefix.Masked()),
 				legal: fmt.Sprintf("snat_source with a virtual address of that network on %s", ifname),
+				risk:  config.RiskReturnPath,
 			}
 		}
 	}

@@ -96,9 +96,10 @@ type finding struct {
 
 // problem describes an error in a value, without its place. The zero value means that there is none.
 type problem struct {
-	message    string // what is wrong; empty if nothing is
-	legal      string // what is allowed instead; may be empty
-	suggestion string // the text that the user probably meant; may be empty
+	message    string      // what is wrong; empty if nothing is
+	legal      string      // what is allowed instead; may be empty
+	suggestion string      // the text that the user probably meant; may be empty
+	risk       config.Risk // the outage that a warning predicts on this host; may be empty
 }
 
 type findings []finding
@@ -160,6 +161,7 @@ func (f finding) diagnostic() config.Diagnostic {
 		Legal:      f.legal,
 		Suggestion: f.suggestion,
 		Rank:       f.src.rank,
+		Risk:       f.risk,
 	}
 	if f.src.readErr == nil {
 		d.Line, d.Column = f.src.Position(f.offset())

@@ -192,6 +192,7 @@ func (doc *document) warnSource(b *vrrpBlock) {
 					"so it cannot become master",
 					family(p.Addr())),
 				legal: "an interface with an address of its own",
+				risk:  config.RiskMismatch,
 			})
 			return
 		}
