@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
@@ -66,6 +68,7 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 		})
 	}
 
+	in.Warnings = c.directorWarnings(in.Config)
 	look := doctor.Look(in)
 	if c.noProbe {
 		in.Segment = facts.LookAtFirewall(ctx, look.Packets)
@@ -93,4 +96,19 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	outage := e.Daemon != nil && e.Daemon.Outage
 	success := !faulty && !outage
 	return c.print(e, render.Doctor(e, c.paint()), success)
+}
+
+// directorWarnings returns the warnings with which a director would start on this host. If none could, they are those
+// for any host. The configuration may be nil.
+func (c *doctorCommand) directorWarnings(cfg *config.Config) config.Diagnostics {
+	if cfg == nil {
+		return nil
+	}
+	options := c.config.DirectorOptions(nil)
+	options.Ahead = true
+	asDirector, err := load.Texts(cfg.Texts, options)
+	if err != nil {
+		return cfg.Warnings
+	}
+	return asDirector.Warnings
 }

@@ -39,6 +39,14 @@ var addressKinds = []Kind{
 	},
 }
 
+// A real server that was set up by hand may work by rules that the doctor does not read. These texts end the evidence
+// of the findings that would then be wrong.
+const (
+	unlessRedirected  = "; this is no fault if a firewall rule redirects the packets, which the doctor cannot see"
+	unlessARPFiltered = "; this is no fault if a filter such as arptables hides the address here, " +
+		"which the doctor cannot see: test that with haldir arp on another host"
+)
+
 func (e *examination) interfacesDown() {
 	for _, v := range e.absent {
 		title := fmt.Sprintf("virtual router %s is on %s, which does not exist", v.Name, v.Interface)
@@ -116,7 +124,7 @@ func (e *examination) realServerAddresses() {
 			evidence := fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
 				vip, service.Name, service.Forward)
 			remedy := e.applyRealServer()
-			e.found("vip-missing", title, evidence, remedy)
+			e.found("vip-missing", title, evidence+unlessRedirected, remedy)
 		}
 		for _, a := range owned {
 			e.hiddenAddress(a)
@@ -139,7 +147,7 @@ func (e *examination) hiddenAddress(a facts.Address) {
 	case answersARP(link):
 		title := fmt.Sprintf("%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
 		remedy := e.removeForGood(a) + "; then haldir realserver apply"
-		e.found("vip-on-segment", title, evidence, remedy+keptByUnit)
+		e.found("vip-on-segment", title, evidence+unlessARPFiltered, remedy+keptByUnit)
 	case !a.Prefix.IsSingleIP():
 		title := fmt.Sprintf("%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
 		remedy := fmt.Sprintf("%s; then haldir realserver apply, which sets /%d",
@@ -181,7 +189,7 @@ func (e *examination) directorAddresses() {
 func (e *examination) directorAddress(a facts.Address) {
 	link, ok := e.Host.Link(a.Interface)
 	if !ok || !answersARP(link) {
-		return // on lo or a tunnel, where a real server has it
+		return // arpRules.hiding checks such an address
 	}
 	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, describeTag(a))
 	switch {

@@ -15,8 +15,8 @@ var arpKinds = []Kind{
 	{
 		ID:       "arp-ignore",
 		Severity: Fault,
-		Consequence: "this host answers ARP for the virtual address on its loopback or tunnel, " +
-			"so some clients bypass the director",
+		Consequence: "this host answers ARP for the virtual address on another of its interfaces, " +
+			"so some clients bypass the master",
 	},
 	{
 		ID:          "arp-ignore-deaf",
@@ -62,14 +62,13 @@ func speaksARP(link netif.Link) bool { return link.Up && answersARP(link) && lin
 // arpRules examine for which addresses this host answers ARP requests.
 type arpRules struct{ *examination }
 
-// hiding checks that this host does not reveal virtual addresses on lo or a tunnel.
+// hiding checks that this host does not reveal virtual addresses on lo, a tunnel or a dummy interface.
 func (e arpRules) hiding() {
-	hidden := e.presentHiddenIPv4()
-	if len(hidden) == 0 {
-		return
-	}
+	ofRealServer := e.presentHiddenIPv4()
+	copies := e.foreignCopies()
 	for _, link := range e.Host.Links {
-		if !speaksARP(link) {
+		hidden := slices.Concat(ofRealServer, copies[link.Name])
+		if len(hidden) == 0 || !speaksARP(link) {
 			continue
 		}
 		if ignore, ok := e.Host.Larger(link.Name, "arp_ignore"); ok {
@@ -81,9 +80,34 @@ func (e arpRules) hiding() {
 				announce, link.Name, hidden[0].Prefix.Addr())
 			evidence := e.sysctlEvidence(link.Name, "arp_announce")
 			remedy := e.sysctlRemedy(link.Name, "arp_announce", announceOwn)
-			e.found("arp-announce", title, evidence, remedy)
+			e.found("arp-announce", title, evidence+e.filterCaveat(), remedy)
 		}
 	}
+}
+
+// foreignCopies returns the virtual IPv4 addresses that another program, such as kube-proxy, has put on an interface
+// of this director without ARP. The key is the interface on which only the master may answer for them.
+func (e arpRules) foreignCopies() map[string][]facts.Address {
+	copies := make(map[string][]facts.Address)
+	isForeignCopy := func(a facts.Address) bool {
+		link, known := e.Host.Link(a.Interface)
+		return known && !answersARP(link) && !addedByHaldir(a)
+	}
+	for _, v := range e.routers {
+		for _, vip := range slicesx.Filter(v.VIPs(), netip.Addr.Is4) {
+			ifname := v.InterfaceOf(vip)
+			copies[ifname] = append(copies[ifname], slicesx.Filter(e.Host.Has(vip), isForeignCopy)...)
+		}
+	}
+	return copies
+}
+
+// filterCaveat returns the end of the evidence that this host reveals an address.
+func (e arpRules) filterCaveat() string {
+	if e.setUpByHand() {
+		return unlessARPFiltered
+	}
+	return ""
 }
 
 // ignore checks that the value of arp_ignore on an interface hides the given addresses, and does not turn ARP off.
@@ -102,12 +126,12 @@ func (e arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope",
 				link.Name, a.Prefix.Addr())
 			evidence += fmt.Sprintf("; %s has scope %s", a.Address, a.Scope)
-			e.found("arp-ignore", title, evidence, remedy)
+			e.found("arp-ignore", title, evidence+e.filterCaveat(), remedy)
 		}
 	default:
 		title := fmt.Sprintf("arp_ignore is %d on %s, so it answers for %s on %s",
 			ignore, link.Name, hidden[0].Prefix.Addr(), hidden[0].Interface)
-		e.found("arp-ignore", title, evidence, remedy)
+		e.found("arp-ignore", title, evidence+e.filterCaveat(), remedy)
 	}
 }
 
@@ -122,6 +146,9 @@ func (e *examination) sysctlEvidence(name, key string) string {
 // sysctlRemedy returns the remedy that sets a kernel parameter for "all" and for one interface.
 func (e arpRules) sysctlRemedy(name, key string, value int) string {
 	settings := fmt.Sprintf("%s=%d %s=%d", confName("ipv4", "all", key), value, confName("ipv4", name, key), value)
+	if len(e.hidden) == 0 { // only a director
+		return "sysctl -w " + settings + keptBySysctlFile + "; for kube-proxy, set strictARP instead"
+	}
 	return e.setOnRealServer(settings)
 }
 

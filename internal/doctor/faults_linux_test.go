@@ -81,16 +81,29 @@ var hostFaults = []fault{
 			w.removeAddress("lo", "192.0.2.100/32")
 			w.addAddress("eth0", "192.0.2.100/32")
 		},
-		want:  []string{"vip-on-segment"},
-		title: "192.0.2.100 is on eth0, which answers ARP for it",
+		want:     []string{"vip-on-segment"},
+		title:    "192.0.2.100 is on eth0, which answers ARP for it",
+		evidence: unlessARPFiltered,
 	},
 	{
-		name:  "no VIP on a real server",
-		host:  realServer,
-		mode:  "dr",
-		make:  func(w *ward) { w.removeAddress("lo", "192.0.2.100/32") },
-		want:  []string{"vip-missing"},
-		title: "192.0.2.100 is not on this host",
+		name: "the VIP on lo of a backup",
+		host: director,
+		mode: "dr",
+		make: func(w *ward) {
+			w.addAddress("lo", "192.0.2.100/32")
+			w.addCable("eth1", "10.1.0.2/24") // no client asks there
+		},
+		want:  []string{"arp-ignore", "arp-announce"},
+		title: "arp_ignore is 0 on eth0, so it answers for 192.0.2.100 on lo",
+	},
+	{
+		name:     "no VIP on a real server",
+		host:     realServer,
+		mode:     "dr",
+		make:     func(w *ward) { w.removeAddress("lo", "192.0.2.100/32") },
+		want:     []string{"vip-missing"},
+		title:    "192.0.2.100 is not on this host",
+		evidence: unlessRedirected,
 	},
 	{
 		name: "a VIP that a dead haldir left",

@@ -41,8 +41,8 @@ type Kind struct {
 // Kinds returns all kinds of findings, in the order of the examination.
 func Kinds() []Kind {
 	return slices.Concat(
-		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, clientPortKinds, publishedKinds, kernelKinds,
-		firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds,
+		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, networkKinds, clientPortKinds, publishedKinds,
+		kernelKinds, firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds,
 	)
 }
 
@@ -72,6 +72,7 @@ func Examine(in Input) []Finding {
 	e.realServersInReach()
 	e.portsInTable()
 	e.listening()
+	e.networks()
 	e.reportTrackedServers()
 	e.reportFamilyGaps()
 	e.publishedPorts()

@@ -20,6 +20,8 @@ type Input struct {
 	Host *facts.Host
 	// Config is the cluster's configuration; nil if this host has none.
 	Config *config.Config
+	// Warnings are those about the configuration, if this host reads it as a director.
+	Warnings config.Diagnostics
 	// Status is the status of the daemon; nil if it does not answer.
 	Status *api.Status
 	// Segment holds the observations of the segment; nil if it was not observed.

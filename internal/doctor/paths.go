@@ -73,7 +73,8 @@ func (e *examination) filtersStrictly(ifname string) bool {
 func (e *examination) reversePath() {
 	for _, a := range e.presentHiddenIPv4() {
 		link, _ := e.Host.Link(a.Interface)
-		if !link.Loopback && e.filtersStrictly(a.Interface) {
+		receives := !link.Loopback && link.Type != "dummy"
+		if receives && e.filtersStrictly(a.Interface) {
 			title := fmt.Sprintf("rp_filter is strict on %s, which receives packets for %s",
 				a.Interface, a.Prefix.Addr())
 			evidence := e.sysctlEvidence(a.Interface, "rp_filter")

@@ -79,7 +79,7 @@ func TestEveryKindHasATestThatMakesTheFault(t *testing.T) {
 	made := literals(t, clusterFaults)
 	allFaults := slices.Concat(
 		hostFaults, ipv6Faults, anycastFaults, clientPortFaults, firewallFaults, connectionFaults,
-		segmentFaults, machineFaults, kernelFaults, markFaults, ipvsFaults,
+		segmentFaults, machineFaults, kernelFaults, markFaults, ipvsFaults, networkFaults,
 	)
 	for _, f := range allFaults {
 		made = append(made, f.want...)

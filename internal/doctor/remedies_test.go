@@ -54,6 +54,17 @@ func TestMulticastThatArrivesIsNotBlamed(t *testing.T) {
 	}
 }
 
+func TestDuplicateOnARealServerAllowsForAnARPFilter(t *testing.T) {
+	in := Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Segment: answered(peerMAC)}
+	in.Config.VRRP[0].Priority = 0 // this host is no director
+	in.Host.Addresses[0].Prefix = netip.PrefixFrom(real, 24)
+	in.Host.Addresses[1].Proto = 0
+	f, _ := slicesx.Find(Examine(in), func(f Finding) bool { return f.ID == "duplicate-vip" })
+	if !strings.HasSuffix(f.Evidence, unlessARPFiltered) {
+		t.Errorf("the evidence is %q", f.Evidence)
+	}
+}
+
 func remedyOf(in Input, id string) string {
 	f, _ := slicesx.Find(Examine(in), func(f Finding) bool { return f.ID == id })
 	return f.Remedy

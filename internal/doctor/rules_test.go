@@ -227,6 +227,13 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 			t.Errorf("all = %s, tunl0 = %s (-want +got):\n%s", tt.all, tt.own, d)
 		}
 	}
+
+	withDummy := host("1", "1")
+	withDummy.Links[1].Type = "dummy"
+	cfg.Services[0].Forward = "dr"
+	if got := foundIDs(Input{Host: withDummy, Config: cfg}); len(got) > 0 {
+		t.Errorf("findings %q, want none: a dummy interface receives no packets", got)
+	}
 }
 
 func TestNetworkdMustKeepVirtualRoutes(t *testing.T) {

@@ -166,6 +166,10 @@ func (e *examination) owners(v config.VRRP, ifname string, vip netip.Addr, direc
 		if byRealServer {
 			remedy = silenceRealServer
 		}
+		onlyPresumed := here && !ownAnswerSeen && len(stations) == 1
+		if onlyPresumed && e.setUpByHand() {
+			evidence += unlessARPFiltered
+		}
 		e.found("duplicate-vip", title, evidence, remedy)
 	case len(holders) == 0:
 		title := fmt.Sprintf("no host has %s", vip)

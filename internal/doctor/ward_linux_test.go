@@ -32,6 +32,7 @@ type ward struct {
 	ns        *testenv.Netns
 	far       *testenv.Netns // the other ends of its cables
 	cfg       *config.Config
+	warnings  config.Diagnostics
 	status    *api.Status
 	files     fstest.MapFS
 	listeners []net.Listener
@@ -263,7 +264,7 @@ func (w *ward) examine() []Finding {
 	w.t.Helper()
 	w.ns.Settle(w.t)
 	w.far.Settle(w.t)
-	in := Input{Config: w.cfg, Status: w.status}
+	in := Input{Config: w.cfg, Warnings: w.warnings, Status: w.status}
 	w.ns.Do(w.t, func() {
 		in.Host = facts.Read(w.t.Context(), facts.Wants{
 			WaysTo: []netip.Addr{netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")},
