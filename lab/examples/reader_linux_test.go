@@ -168,15 +168,16 @@ func missingLines(out string, want []string) (missing []string) {
 // systemctl stands in for systemd, which cannot run in the guest. It runs the ExecStart line of a unit in /etc/units.
 const systemctl = `#!/bin/bash
 unit=${!#} # the last argument
-case $1 in enable | start | stop | restart) ;; *) exit 2 ;; esac
-if [[ $1 == stop || $1 == restart ]] && [ -s /run/$unit.main ]; then
+case $1 in enable | disable | start | stop | restart) ;; *) exit 2 ;; esac
+[[ $1 == @(enable|disable) && $2 != --now ]] && exit
+if [[ $1 == @(disable|stop|restart) ]] && [ -s /run/$unit.main ]; then
 	read -r pid </run/$unit.main
 	kill $pid
 	while [ -e /proc/$pid ]; do sleep 0.3; done
 	: >/run/$unit.main
 fi
-[[ $1 == stop ]] && exit
-[[ $1 == enable && $2 != --now ]] && exit
+[[ $1 == disable && $unit == haldir-realserver ]] && exec haldir realserver remove # as its ExecStopPost does
+[[ $1 == @(disable|stop) ]] && exit
 [[ -s /run/$unit.main ]] && exit # it runs already
 while IFS== read -r key command; do
 	[ "$key" = ExecStart ] || continue
