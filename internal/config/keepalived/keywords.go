@@ -34,6 +34,7 @@ var keywords = map[string]map[string]string{
 			lvs_notify_fifo_script fifo_write_vrrp_states_on_reload vrrp_notify_priority_changes`,
 		todo + noStartup: "startup_script startup_script_timeout shutdown_script shutdown_script_timeout",
 		noDelay:          "vrrp_startup_delay vrrp_delay_after_boot",
+		noSwap:           "vrrp_no_swap checker_no_swap",
 		noRepeat:         "vrrp_garp_master_refresh_repeat",
 		noLowerGARP:      "vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat",
 		noSpacing:        "vrrp_gna_interval",
@@ -43,7 +44,7 @@ var keywords = map[string]map[string]string{
 			vrrp_skip_check_adv_addr vrrp_check_unicast_src vrrp_garp_extra_if vrrp_vmac_garp_intvl
 			vrrp_owner_ignore_adverts lvs_flush lvs_flush_on_stop lvs_flush_onstop dynamic_interfaces
 			reload_check_config include_check reload_time_file reload_repeat reload_file max_auto_priority
-			min_auto_priority_delay vrrp_priority checker_priority bfd_priority vrrp_no_swap checker_no_swap
+			min_auto_priority_delay vrrp_priority checker_priority bfd_priority
 			bfd_no_swap vrrp_cpu_affinity checker_cpu_affinity bfd_cpu_affinity vrrp_rt_priority checker_rt_priority
 			bfd_rt_priority vrrp_rlimit_rttime checker_rlimit_rttime bfd_rlimit_rttime vrrp_rlimit_rtime
 			checker_rlimit_rtime bfd_rlimit_rtime nftables nftables_priority nftables_counters nftables_ifindex
@@ -142,7 +143,12 @@ const (
 	noFIFO    = "haldir has no FIFO: set a program with the key any in [vrrp.notify] instead"
 	noGroup   = "haldir uses only the standard multicast group: " +
 		"remove this from keepalived on all nodes before you switch"
-	noDelay     = "haldir takes part in elections as soon as its trackers have passed"
+	noDelay = "haldir takes part in elections as soon as its trackers have passed. " +
+		"If the delay is for a switch port that spanning tree blocks after a boot, set portfast on that port, " +
+		`or add { gateway = "ROUTER", by = "arp", interface = "INTERFACE" } to track. ` +
+		"But while that tracker fails on both nodes, no other tracker moves the address"
+	noSwap = "needs no setting: with enough memory, haldir locks its program there, " +
+		"and its systemd unit keeps it out of swap (docs/reference/host.md)"
 	noSpacing   = "spacing in [vrrp.garp] applies to each virtual router"
 	noRepeat    = "each refresh sends one announcement"
 	noLowerGARP = "after a second master has disappeared, haldir announces the addresses as after a takeover"

@@ -27,6 +27,25 @@ func TestImportReportsWhatItCannotKeep(t *testing.T) {
 			not:  "secret",
 		},
 		{
+			name: "a delay at the start",
+			text: "global_defs {\nvrrp_startup_delay 30\n}\n" + instanceWith("1", ""),
+			want: "spanning tree blocks after a boot, set portfast",
+			not:  "unknown",
+		},
+		{
+			name: "no swap",
+			text: "global_defs {\nvrrp_no_swap\n}\n" + instanceWith("1", ""),
+			want: "vrrp_no_swap: needs no setting",
+			not:  "unknown",
+		},
+		{
+			name: "the retries of HTTP in another check",
+			text: instanceWith("1", "") +
+				"virtual_server 192.0.2.1 80 {\nreal_server 192.0.2.11 80 {\nTCP_CHECK {\nnb_get_retry 3\n}\n}\n}\n",
+			want: "write retry",
+			not:  "brace",
+		},
+		{
 			name: "one key",
 			text: instanceWith("1", signedBy("1", "secret1", "")) + instanceWith("2", signedBy("1", "secret1", "")),
 			want: "write its keys",

@@ -85,6 +85,12 @@ func parse(lines []line, ns *notes) *statement {
 
 // reportUnknown reports a word that is not a keyword of the block.
 func (s *statement) reportUnknown(c *statement, ns *notes) {
+	_, takesRetry := s.known["retry"]
+	if c.name == "nb_get_retry" && takesRetry {
+		ns.todo(c.Place, c.name,
+			"keepalived ignores this outside HTTP_GET and SSL_GET: if it should count, write retry, and import again")
+		return
+	}
 	for _, known := range keywords {
 		if _, ok := known[c.name]; ok {
 			ns.todo(c.Place, c.name,
