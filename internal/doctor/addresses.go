@@ -44,7 +44,7 @@ var addressKinds = []Kind{
 const (
 	unlessRedirected  = "; this is no fault if a firewall rule redirects the packets, which the doctor cannot see"
 	unlessARPFiltered = "; this is no fault if a filter such as arptables hides the address here, " +
-		"which the doctor cannot see: test that with haldir arp on another host"
+		"which the doctor cannot see"
 )
 
 func (e *examination) interfacesDown() {

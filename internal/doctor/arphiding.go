@@ -94,7 +94,7 @@ func (e arpRules) foreignCopies() map[string][]facts.Address {
 		return known && !answersARP(link) && !addedByHaldir(a)
 	}
 	for _, v := range e.routers {
-		for _, vip := range slicesx.Filter(v.VIPs(), netip.Addr.Is4) {
+		for _, vip := range slicesx.Filter(slicesx.Map(v.Addresses, netip.Prefix.Addr), netip.Addr.Is4) {
 			ifname := v.InterfaceOf(vip)
 			copies[ifname] = append(copies[ifname], slicesx.Filter(e.Host.Has(vip), isForeignCopy)...)
 		}
