@@ -37,25 +37,37 @@ func TestMoveFromScriptsAndBack(t *testing.T) {
 	lvs1.Write("/etc/init.d/lvs", directorScript, 0o755)
 	lvs1.run("mkdir -p /etc/haldir; /etc/init.d/lvs start")
 
-	lasting, err := client.connect()
-	testenv.Must(t, err)
+	move{s, client}.follow("docs/scripts.md")
+	client.expectService()
+	client.expectService() // by the other real server
+}
+
+// move is a site whose client keeps working while the scripts are replaced.
+type move struct {
+	*site
+	client echoClient
+}
+
+// follow does what the page says. An open connection must last until the handover, and new ones must work until the
+// last step of the way back.
+func (m move) follow(page string) {
+	lasting, err := m.client.connect()
+	testenv.Must(m, err)
 	defer lasting.Close()
-	stopClient := client.keepConnecting()
+	stopClient := m.client.keepConnecting()
 	defer stopClient()
-	for _, b := range testenv.Blocks(t, "docs/scripts.md") {
+	for _, b := range testenv.Blocks(m, page) {
 		switch {
 		case b.Language == "toml":
-			lvs1.expectLinesWithoutComment(b.Text)
+			m.hosts["lvs1"].expectLinesWithoutComment(b.Text)
 		case strings.Contains(b.Text, "haldir failover"):
-			testenv.Must(t, echo(lasting))
+			testenv.Must(m, echo(lasting))
 			lasting.Close()
 		case strings.Contains(b.Text, "/etc/init.d/lvs start"):
 			stopClient()
 		}
-		s.followBlock(b)
+		m.followBlock(b)
 	}
-	client.expectService()
-	client.expectService() // by the other real server
 }
 
 // expectLinesWithoutComment requires that the configuration already has those lines of a file that have no comment.
