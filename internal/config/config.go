@@ -148,6 +148,9 @@ type VRRP struct {
 	KeepIfAllDown bool
 	// Linger is how long open TCP connections may finish on this node after it has handed over. Zero means not at all.
 	Linger time.Duration
+	// MaxPause is for how long the master may be frozen or cut off without losing its connections. Zero means that only
+	// the backup's timer protects them.
+	MaxPause time.Duration
 	// Units lists the systemd units that run only on the master, in the order in which they start.
 	Units []string
 	// Move holds the programs that move cloud addresses to the master. It may be nil.

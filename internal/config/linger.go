@@ -1,6 +1,35 @@
 package config
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// RelayTimeout is how long the takeover from a master that may only pause waits for the rules of the relay.
+	RelayTimeout = 50 * time.Millisecond
+	// wakeTimeout is how long a node may need after a pause, until the other one hears it.
+	wakeTimeout = 500 * time.Millisecond
+)
+
+// PauseTimeout returns the longest time after a master's last advert that MaxPause explains. It is zero without that
+// key.
+func (v *VRRP) PauseTimeout() time.Duration {
+	if v.MaxPause == 0 {
+		return 0
+	}
+	return v.Interval + v.MaxPause + wakeTimeout
+}
+
+// PauseAfterTakeover returns for how long after a takeover a paused master may still be heard again. It is zero if no
+// pause within MaxPause causes a takeover.
+func (v *VRRP) PauseAfterTakeover() time.Duration {
+	shortestWait := 3 * v.Interval // of a backup, after the last advert
+	if v.Interval+v.MaxPause <= shortestWait {
+		return 0
+	}
+	return v.PauseTimeout() - shortestWait
+}
 
 // LingerObstacle returns why the connections of a virtual router cannot finish on the old master, whatever its key
 // linger says. The result is empty if they can.

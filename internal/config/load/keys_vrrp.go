@@ -105,6 +105,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Interval }),
 		help: `The time between adverts, the same on all nodes. A backup takes over from a crashed master after 3 ` +
 			`intervals and (256 - priority) / 256 of an interval: 3.6 s with the defaults, and 0.36 s with "100ms". ` +
+			`A pause of the master for that long then causes a takeover too; docs/vrrp.md has the trade. ` +
 			`With version = 2, the interval is 1 to 255 whole seconds, and the fraction is of a second.`,
 	},
 	key{
@@ -126,7 +127,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | omitPreset,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
 		help: "How long a node with a higher priority waits before it takes over from a working master. " +
-			"A master that has stalled returns without it, once in ten minutes.",
+			"A master that has stalled returns without it, once in ten minutes, " +
+			"and always within `max_pause`.",
 	},
 	key{
 		name:   "addresses",
@@ -276,6 +278,18 @@ var vrrpKeys = newSection("[[vrrp]]",
 			"master (docs/connections.md). The nodes have to be on one Ethernet segment. " +
 			"Not with `units`, `move` or a " +
 			"tracker with `leader`.",
+	},
+	key{
+		name:   "max_pause",
+		kind:   span{high: 10 * time.Second},
+		preset: `"0s"`,
+		sample: `"2s"`,
+		traits: omitEmpty | omitPreset | addedLater,
+		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.MaxPause }),
+		with:   `linger = "30s"`,
+		help: "How long the master may be frozen or cut off, as by a snapshot, without losing its open TCP connections " +
+			"(docs/connections.md). New connections still go to the backup after the usual time. " +
+			"After a real crash, open ones get their reset later. It needs a longer `linger`.",
 	},
 	key{
 		name:   "units",

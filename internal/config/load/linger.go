@@ -1,10 +1,44 @@
 package load
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
+
+// checkMaxPause refuses a max_pause without the linger that it needs, and warns if a sync group has it only in part.
+func (doc *document) checkMaxPause(b *vrrpBlock) {
+	if b.MaxPause == 0 {
+		return
+	}
+	if why := doc.config.LingerObstacle(b.VRRP); why != "" {
+		doc.report.add(b.at("max_pause"), problem{
+			message: "connections cannot continue on a master that was replaced: " + why,
+			legal:   "no max_pause in this block, and a longer interval if the master pauses",
+		})
+		return
+	}
+	if b.Linger <= b.MaxPause {
+		doc.report.add(b.at("max_pause"), problem{
+			message: "it needs a longer linger, by which the connections of a paused master continue",
+			legal:   `linger = "30s" in this block, or no max_pause`,
+		})
+		return
+	}
+	group := doc.config.GroupOf(b.Name)
+	if group == nil {
+		return
+	}
+	hasLess := func(v config.VRRP) bool { return v.MaxPause < b.MaxPause && slices.Contains(group.Members, v.Name) }
+	if other, found := slicesx.Find(doc.config.VRRP, hasLess); found {
+		doc.report.warn(b.at("max_pause"), problem{
+			message: fmt.Sprintf("vrrp %q moves with this block, so a pause can still break connections", other.Name),
+			legal:   "the same max_pause in all blocks of the sync group",
+		})
+	}
+}
 
 // checkLinger refuses a linger that cannot work, and warns of one that might not.
 func (doc *document) checkLinger(b *vrrpBlock) {

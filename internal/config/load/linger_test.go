@@ -31,6 +31,34 @@ func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
 	}
 }
 
+func TestMaxPauseSaysWhatItNeeds(t *testing.T) {
+	const pause = "max_pause = \"2s\"\n"
+	tests := map[string]string{
+		pause:                            `linger = "30s" in this block`,
+		pause + `linger = "2s"`:          "a longer linger",
+		pause + `units = ["wg.service"]`: "no max_pause in this block",
+		`max_pause = "11s"`:              `up to "10s"`,
+	}
+	for keys, want := range tests {
+		_, err := tryLoadText(t, lingerBlock+keys, testHost())
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want an error with %q", keys, err, want)
+		}
+	}
+}
+
+func TestMaxPauseInPartOfAGroupCausesWarning(t *testing.T) {
+	const keys = "linger = \"30s\"\nmax_pause = \"2s\"\n"
+	const group = "[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inner\"]\n"
+	inner := strings.NewReplacer("edge", "inner", "51", "52", ".100", ".101").Replace(lingerBlock)
+	for rest, want := range map[string]bool{group: true, keys + group: false, "": false} {
+		c := loadText(t, lingerBlock+keys+inner+rest, testHost())
+		if warns := strings.Contains(fmt.Sprint(c.Warnings), `"inner" moves with this block`); warns != want {
+			t.Errorf("with %q, the warnings are %v", rest, c.Warnings)
+		}
+	}
+}
+
 func TestLingerThatMightNotWorkCausesWarning(t *testing.T) {
 	tests := map[string]string{
 		`peers = ["192.0.2.1", "192.0.2.2"]`:                    "one Ethernet segment",

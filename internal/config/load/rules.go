@@ -63,6 +63,7 @@ func rules() []rule {
 		forEachRouter((*document).warnLowPriorities),
 		forEachRouter((*document).warnPreemptedLeader),
 		forEachRouter((*document).checkLinger),
+		forEachRouter((*document).checkMaxPause),
 		forEachService((*document).checkListenVIPs),
 		forEachService((*document).warnReals),
 		forEachService((*document).checkMark),

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
@@ -22,6 +25,8 @@ const resetBatch = 500
 type lingerState struct {
 	relays []relay.Relay  // the relays that were last set in the kernel
 	hidden []relay.Hidden // the hidden addresses that were last set in the kernel
+	// relayChange is nil except between beginLinger and endLinger.
+	relayChange *relayChange
 	// clean is true if the kernel is known to have none of these rules. A previous process may have left some.
 	clean bool
 	// cleared has the addresses of desired.Lingering.Gone at which no socket is left.
@@ -33,17 +38,60 @@ type lingerState struct {
 func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	notRelayed := func(r relay.Relay) bool { return !a.linger.hasRelay(r.Address) }
 	if slices.ContainsFunc(w.Lingering.Relays, notRelayed) {
-		out.LingerErr = a.setRelays(ctx, w.Lingering.Relays)
+		a.beginRelays(ctx, w.Lingering)
 	}
 	notHidden := func(h relay.Hidden) bool { return !a.linger.hides(h) }
 	if slices.ContainsFunc(w.Lingering.Hidden, notHidden) {
-		err := a.acceptHidden(ctx, w.State.Routing, w.Lingering.Hidden)
-		out.LingerErr = errors.Join(out.LingerErr, err)
+		out.LingerErr = a.acceptHidden(ctx, w.State.Routing, w.Lingering.Hidden)
 	}
+}
+
+// relayChange is a call of Host.SetRelays in a goroutine of its own.
+type relayChange struct {
+	late    bool          // the addresses have not waited for it
+	done    chan struct{} // closed when the next fields have the result
+	changed bool
+	err     error
+}
+
+// beginRelays sets the relays. If they are urgent and take too long, it leaves the wait to finishRelays.
+func (a *Applier) beginRelays(ctx context.Context, l desired.Lingering) {
+	change := &relayChange{done: make(chan struct{})}
+	a.linger.relayChange = change
+	var timeout <-chan time.Time
+	if l.Urgent {
+		timeout = time.After(config.RelayTimeout)
+	}
+	go func() {
+		defer close(change.done)
+		change.changed, change.err = a.host.SetRelays(ctx, l.Relays)
+	}()
+	select {
+	case <-change.done:
+	case <-timeout:
+		change.late = true
+	}
+}
+
+// finishRelays waits for the change that beginRelays has begun, if there is one.
+func (a *Applier) finishRelays(relays []relay.Relay) error {
+	change := a.linger.relayChange
+	if change == nil {
+		return nil
+	}
+	<-change.done
+	a.linger.relayChange = nil
+	if change.late {
+		a.log.Warn("the takeover did not wait for the rules of max_pause, so connections may have been reset",
+			"waited", config.RelayTimeout)
+	}
+	return a.recordRelays(relays, change.changed, change.err)
 }
 
 // endLinger resets the connections that cannot continue, and removes the rules that are no longer desired.
 func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
+	relayErr := a.finishRelays(w.Lingering.Relays)
+	out.LingerErr = errors.Join(relayErr, out.LingerErr)
 	a.resetStranded(ctx, w)
 	err := a.setLingerRules(w)
 	if out.LingerErr == nil {
@@ -66,8 +114,13 @@ func (a *Applier) setLingerRules(w Work) error {
 }
 
 func (a *Applier) setRelays(ctx context.Context, relays []relay.Relay) error {
-	a.linger.clean = false
 	changed, err := a.host.SetRelays(ctx, relays)
+	return a.recordRelays(relays, changed, err)
+}
+
+// recordRelays records the result of Host.SetRelays, and returns its error.
+func (a *Applier) recordRelays(relays []relay.Relay, changed bool, err error) error {
+	a.linger.clean = false
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,14 @@
 package apply
 
 import (
+	"context"
 	"errors"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
@@ -58,6 +61,39 @@ func TestRulesOfALingerComeFirstAndGoLast(t *testing.T) {
 	f.wantChanges(withAddress, relays, "1 relays", "add")
 	f.wantChanges(withoutAddress, hidden, "1 hidden", "1 routes", "remove", "0 relays")
 	f.wantChanges(withAddress, desired.Lingering{}, "add", "0 routes", "0 hidden")
+}
+
+// slowRelays is a host on which the rules of a relay take some time.
+type slowRelays struct {
+	*applytest.Host
+	takes time.Duration
+}
+
+func (h slowRelays) SetRelays(ctx context.Context, relays []relay.Relay) (bool, error) {
+	<-time.After(h.takes)
+	return h.Host.SetRelays(ctx, relays)
+}
+
+func TestOnlyATakeoverOvertakesSlowRules(t *testing.T) {
+	tests := map[string]struct {
+		urgent bool
+		takes  time.Duration
+		want   []string
+	}{
+		"handover":              {false, time.Second, []string{"1 relays", "add"}},
+		"takeover, quick rules": {true, 49 * time.Millisecond, []string{"1 relays", "add"}},
+		"takeover, slow rules":  {true, 51 * time.Millisecond, []string{"add", "1 relays"}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newLingerFixture(t, applytest.NewHost())
+				f.applier.host = slowRelays{f.host, test.takes}
+				l := desired.Lingering{Relays: []relay.Relay{{Address: moving.Prefix.Addr()}}, Urgent: test.urgent}
+				f.wantChanges(withAddress, l, test.want...)
+			})
+		})
+	}
 }
 
 func TestHandoverContinuesWithoutRefusedRules(t *testing.T) {

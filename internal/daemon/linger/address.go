@@ -68,6 +68,7 @@ const (
 	finished     ending = "no connection is left"
 	overdue      ending = "its time is over"
 	regained     ending = "this node is master again"
+	faulty       ending = "this node has a fault"
 	unrelayed    ending = "no master relays the connections"
 	undelivered  ending = "the relayed segments do not arrive"
 	unanswerable ending = "this node has no route to a client"
@@ -80,7 +81,8 @@ type situation struct {
 	router    *config.VRRP
 	role      desired.Role
 	cause     cause
-	others    []report   // what the other living nodes report about the address
+	reports   []report   // what the other nodes have last reported about the address
+	others    []report   // the reports of the living nodes
 	via       netip.Addr // see peermsg.Linger
 	balancing bool       // see Addresses.balancing
 }
@@ -102,7 +104,7 @@ func (a Address) advance(s situation) (Address, ending) {
 		linger, ended := a.Linger.advance(s)
 		next.Linger = linger
 		return next, ended
-	case released && s.cause == planned && s.handedOver():
+	case released && s.mayLinger():
 		next.Linger = Linger{
 			Since:    s.Now,
 			Until:    s.Now.Add(s.router.Linger),
@@ -120,15 +122,26 @@ func (a Address) advance(s situation) (Address, ending) {
 // part returns the state that this node reports for an address. A faulty master asks for no relay, so that its
 // successor sets no rules.
 func (a Address) part(s situation) peermsg.LingerState {
-	handsOver := a.Held && s.cause == planned
+	handsOver := a.Held && (s.cause == planned || s.cause == paused)
 	healthyMaster := s.role.State == vrrp.Master && !s.Priorities[s.router.Name].Faulty
 	switch {
+	case s.cause == cutOff: // a message on another link must not prolong the relay
+		return peermsg.LingerHolds
 	case handsOver || a.lingers():
 		return peermsg.LingerLingers
 	case healthyMaster:
 		return peermsg.LingerHolds
 	}
 	return peermsg.LingerReady
+}
+
+// mayLinger reports whether a linger begins at an address that this node has just released. After a pause, it has
+// missed what the successor has announced and reported.
+func (s situation) mayLinger() bool {
+	if s.cause.isPause() {
+		return len(s.reports) > 0
+	}
+	return s.cause == planned && s.handedOver()
 }
 
 // handedOver reports whether the address has gone to a node on this segment that can relay. Its announcement shows
@@ -154,12 +167,18 @@ func (l Linger) advance(s situation) (Linger, ending) {
 			}
 		}
 	}
+	if s.cause == cutOff { // without its link, this node has neither routes nor messages
+		l.unroutable = netip.Addr{}
+		l.Expires = s.Now.Add(confirmTimeout)
+	}
 	if l.Connections > 0 {
 		l.Reported = true
 	}
 	switch {
 	case s.role.Holds():
 		return Linger{}, regained
+	case s.cause == fault:
+		return Linger{}, faulty
 	case l.Counted && l.Connections == l.Balanced && !s.balancing:
 		return Linger{}, finished
 	case l.receiver.lost:

@@ -99,7 +99,7 @@ func (s State) whyNoLinger(v nodeview.View, router *config.VRRP, covered coverag
 		return ""
 	case s.losses[router.Name].cause != planned:
 		return "this node has a fault, such as a tracker that is down"
-	case !s.pausedUntil.IsZero() && len(s.Addresses) == 0:
+	case !s.suspendedUntil.IsZero() && len(s.Addresses) == 0:
 		return "the kernel has refused the rules"
 	case len(v.Alive()) == 0:
 		return "no messages of the successor arrive, and only haldir relays"

@@ -1,10 +1,11 @@
 // Package linger decides what becomes of open TCP connections when a virtual address changes its master. After a
-// planned handover they finish on the old master, to which the new master relays their segments. After a fault they
-// wait a few seconds for the address to return. Connections that cannot continue are reset.
+// planned handover they finish on the old master, to which the new master relays their segments. With max_pause, they
+// also do so if the old master was only frozen or cut off. After a fault they wait a few seconds for the address to
+// return. Connections that cannot continue are reset.
 //
 // Each node acts only while the messages of the other one confirm its part. So both return to their usual state if the
-// other node dies, fails to set its rules, or runs a program without this feature. Only a preemption waits for a
-// message; see policy.MessageTimeout.
+// other node dies, fails to set its rules, or runs a program without this feature. Only a preemption and the end of a
+// split brain wait for a message; see policy.MessageTimeout and desired.RivalTimeout.
 //
 // docs/decisions/linger.md has the reasons for the rules and their times.
 package linger
@@ -38,9 +39,9 @@ type State struct {
 	// Addresses has the addresses of the blocks with a linger. The director that follows a crash resumes them.
 	Addresses Addresses
 
-	losses      map[string]loss // by the name of the router
-	pausedUntil time.Time       // until then this node neither lingers nor relays; see failurePause
-	copied      bool            // see Inputs.Copied
+	losses         map[string]loss // by the name of the router
+	suspendedUntil time.Time       // until then this node neither lingers nor relays; see failurePause
+	copied         bool            // see Inputs.Copied
 }
 
 // Inputs are the facts that the view lacks.
@@ -67,18 +68,18 @@ type Step struct {
 // Advance returns the state that follows from the roles, the messages of the other nodes and the time.
 func (s State) Advance(v nodeview.View, in Inputs) Step {
 	step := Step{State: State{
-		Addresses:   Addresses{},
-		losses:      make(map[string]loss, len(v.Routers)),
-		pausedUntil: s.pausedUntil,
-		copied:      in.Copied,
+		Addresses:      Addresses{},
+		losses:         make(map[string]loss, len(v.Routers)),
+		suspendedUntil: s.suspendedUntil,
+		copied:         in.Copied,
 	}}
 	if in.Failed != nil && s.Addresses.active() {
-		step.pausedUntil = v.Now.Add(failurePause)
+		step.suspendedUntil = v.Now.Add(failurePause)
 		step.Events = append(step.Events, failureEvent(v, in.Failed))
 	}
-	paused := v.Now.Before(step.pausedUntil)
+	suspended := v.Now.Before(step.suspendedUntil)
 
-	others := readReports(v)
+	reports := readReports(v)
 	own := ownAddresses(&v, in.Present)
 	balancing := s.Addresses.balancing()
 	endings := make(map[string]ending) // by block
@@ -93,15 +94,17 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 		if !gone {
 			step.Next = timex.Earlier(step.Next, loss.resetAt)
 		}
+		step.Next = timex.Earlier(step.Next, loss.faultAt)
 		here := situation{View: &v, router: router, role: v.Roles[router.Name], cause: loss.cause, balancing: balancing}
 		for _, ip := range router.VIPs() {
 			if !canLinger(ip) {
 				continue
 			}
 			var next Address
-			if router.Linger > 0 && !paused {
+			if router.Linger > 0 && !suspended {
 				var ended ending
-				here.others = others[ip]
+				here.reports = reports[ip]
+				here.others = livingAt(here.reports, v.Now)
 				here.via = own[segment{ifname: router.InterfaceOf(ip), ipv6: ip.Is6()}]
 				next, ended = s.Addresses[ip].advance(here)
 				if ended != "" {
@@ -165,6 +168,7 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 			r.IPVS = relay.Unknown{Via: a.Relay.Via, Ports: desired.ServicePorts(s.Lingering, ip)}
 		}
 		step.Host.Relays = append(step.Host.Relays, r)
+		step.Host.Urgent = step.Host.Urgent || a.Relay.awaitsReturn
 		step.Next = timex.Earlier(step.Next, a.Relay.Expires)
 	}
 }

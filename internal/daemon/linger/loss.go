@@ -1,6 +1,7 @@
 package linger
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -29,14 +30,23 @@ const (
 	none
 	// planned: a healthy node has given way. Its connections linger, or are reset at once.
 	planned
+	// cutOff: with max_pause, a healthy node has lost its link. Its connections linger, but only for that time.
+	cutOff
+	// paused: with max_pause, a healthy node is back from a stall or from cutOff. Its connections linger.
+	paused
 	// fault: the node may be master again soon. Its connections do not linger, and are reset if the address stays away.
 	fault
 )
 
+// isPause reports whether max_pause keeps the connections.
+func (c cause) isPause() bool { return c == cutOff || c == paused }
+
 // loss is how this node has lost the role of a router.
 type loss struct {
-	// cause is decided once, when the mastership ends. So a proxy that stops after a handover does not make it a fault.
+	// cause is decided when the mastership ends, and only a pause can turn into something else. So a proxy that stops
+	// after a handover does not make it a fault.
 	cause   cause
+	faultAt time.Time // when cutOff becomes a fault; zero with any other cause
 	takenAt time.Time // when this node learned that another one has the addresses; zero until then
 	resetAt time.Time // when the connections that do not linger are reset; zero until takenAt
 }
@@ -51,14 +61,34 @@ func (l loss) advance(v *nodeview.View, router *config.VRRP, in Inputs) loss {
 	if l.cause == none || adoptedHandover {
 		l.cause = causeOf(v, router)
 	}
+	if l.cause.isPause() {
+		l = l.advancePause(v, router)
+	}
 	if role.Holds() {
-		return loss{cause: l.cause}
+		return loss{cause: l.cause, faultAt: l.faultAt}
 	}
 	if l.takenAt.IsZero() && isElsewhere(router, role, in) {
 		l.takenAt = v.Now
 	}
 	if !l.takenAt.IsZero() && !l.isFinal(v.Now) {
 		l.resetAt = l.takenAt.Add(l.grace(v, router))
+	}
+	return l
+}
+
+// advancePause returns the loss of a node that is cut off, or has paused.
+func (l loss) advancePause(v *nodeview.View, router *config.VRRP) loss {
+	faultAt := cmp.Or(l.faultAt, v.Now.Add(router.PauseTimeout()))
+	l.faultAt = time.Time{}
+	switch {
+	case v.Priorities[router.Name].Faulty:
+		l.cause = fault
+	case l.cause == paused, v.Roles[router.Name].State == vrrp.Backup:
+		l.cause = paused
+	case timex.Reached(faultAt, v.Now):
+		l.cause = fault
+	default:
+		l.faultAt = faultAt
 	}
 	return l
 }
@@ -92,16 +122,26 @@ func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
 
 // causeOf returns why a router has just ceased to be master. Routers that move together share their faults.
 func causeOf(v *nodeview.View, router *config.VRRP) cause {
-	failed := func(name string) bool {
-		role := v.Roles[name]
-		return role.State != vrrp.Master && !isOrderly(role.Reason)
+	var failures []vrrp.Reason
+	for _, name := range slices.Concat([]string{router.Name}, v.ByGroup[router.Group]) {
+		if role := v.Roles[name]; role.State != vrrp.Master && !isOrderly(role.Reason) {
+			failures = append(failures, role.Reason)
+		}
 	}
-	trackerDown := v.Priorities[router.Name].Faulty // this includes the trackers of the group
-	group := v.ByGroup[router.Group]
-	if trackerDown || failed(router.Name) || slices.ContainsFunc(group, failed) {
+	switch {
+	case v.Priorities[router.Name].Faulty: // this includes the trackers of the group
 		return fault
+	case len(failures) == 0:
+		return planned
+	case router.MaxPause > 0 && slices.ContainsFunc(failures, mayBePause):
+		return cutOff // until advancePause finds the router in the election
 	}
-	return planned
+	return fault
+}
+
+// mayBePause reports whether a reason says only that a master was not heard for a while.
+func mayBePause(reason vrrp.Reason) bool {
+	return reason == vrrp.ReasonStalled || reason == vrrp.ReasonLinkDown || reason == vrrp.ReasonLinkUp
 }
 
 // isOrderly reports whether a healthy master can lose its role for a reason. The speaker may report only the last

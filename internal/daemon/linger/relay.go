@@ -19,7 +19,8 @@ type Relay struct {
 	// Expires is when the relay ends unless the old master confirms that it lingers.
 	Expires time.Time `json:"-"`
 
-	sender sender
+	awaitsReturn bool // the old master has not been heard since the takeover, and may have crashed
+	sender       sender
 }
 
 // nextRelay returns the relay of an address that this node holds.
@@ -52,6 +53,9 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 		r.Expires = timex.Later(r.Expires, old.expires)
 		r.sender = r.sender.hear(old.Lull, s.Now)
 	}
+	if heard && old.heardAt.After(s.role.MasterSince) {
+		r.awaitsReturn = false
+	}
 	if s.role.Release.Pending {
 		r.Expires = timex.Later(r.Expires, s.role.Release.Ends)
 	}
@@ -60,10 +64,20 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 
 // relayAfterSilence returns the relay of a node that has just taken over because no advert arrived.
 func (s situation) relayAfterSilence() Relay {
-	if !slices.ContainsFunc(s.others, report.holds) {
+	silence := electionIntervals * s.router.Interval
+	beforeSilence := s
+	beforeSilence.others = livingAt(s.reports, s.Now.Add(-silence))
+	if !slices.ContainsFunc(beforeSilence.others, report.holds) {
 		return s.relayTo(report.lingers) // if there is a handover, its resignation was lost
 	}
-	return Relay{}
+	relay := beforeSilence.relayTo(report.holds)
+	pause := s.router.PauseAfterTakeover()
+	if relay.Node == "" || pause == 0 {
+		return Relay{}
+	}
+	relay.Expires = s.Now.Add(pause)
+	relay.awaitsReturn = true
+	return relay
 }
 
 // relayAsMaster returns a new relay of a node that was master before this step. A second master gets one before it

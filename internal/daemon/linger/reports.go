@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/internal/util/timex"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // report is what another node reports about one address.
@@ -30,8 +30,13 @@ func (r report) holds() bool { return r.State == peermsg.LingerHolds }
 // lingers reports whether the node hands over, or has done so and still has connections.
 func (r report) lingers() bool { return r.State == peermsg.LingerLingers }
 
-// readReports returns the reports of the living nodes, by address. After a restart of a node's director process, only
-// the new process counts.
+// livingAt returns the reports that had not expired at a time.
+func livingAt(all []report, at time.Time) []report {
+	return slicesx.Filter(all, func(r report) bool { return at.Before(r.expires) })
+}
+
+// readReports returns the last reports of the other nodes, by address. After a restart of a node's director process,
+// only the new process counts.
 func readReports(v nodeview.View) map[netip.Addr][]report {
 	reports := make(map[netip.Addr][]report)
 	for _, p := range v.Peers {
@@ -39,8 +44,7 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		replaced := slices.ContainsFunc(v.Peers, func(q peermsg.Peer) bool {
 			return q.Node == p.Node && q.Last.After(p.Last)
 		})
-		silent := timex.Reached(expires, v.Now)
-		if replaced || silent || p.Node == v.Config.Node {
+		if replaced || p.Node == v.Config.Node {
 			continue
 		}
 		r := report{node: p.Node, heardAt: p.Last, expires: expires, sample: p.Sample}

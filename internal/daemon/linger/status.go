@@ -60,7 +60,7 @@ func (all Addresses) Lingers(now time.Time) (list []api.LingerStatus) {
 // Relays returns the blocks whose connections finish on another node.
 func (all Addresses) Relays() (list []api.RelayStatus) {
 	for _, a := range all {
-		if a.relays() {
+		if a.relays() && !a.Relay.awaitsReturn {
 			list = slicesx.Include(list, api.RelayStatus{Router: a.Block, To: a.Relay.Node})
 		}
 	}
