@@ -60,6 +60,8 @@ type Role struct {
 	ReannounceBy time.Time
 	// Interval is the master's advertisement interval.
 	Interval time.Duration
+	// Silent is for how long a master that has stalled had sent no advert. It is zero if that is unknown.
+	Silent time.Duration
 	// Ceded is true during a requested handover, and after it until the router is master again.
 	Ceded bool
 	// Displaced is the silent master from which this node took over.
@@ -249,6 +251,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		Epoch:     t.At,
 		Reason:    t.Reason,
 		Interval:  t.MasterInterval,
+		Silent:    t.Silent,
 		Ceded:     t.Ceded,
 		Displaced: t.Displaced,
 		Decided:   r.Decided || decides(t.To, t.Master, t.Reason),

@@ -142,6 +142,7 @@ func (v View) Situation(router string) policy.Situation {
 			Priority:   cmp.Or(v.Priorities[router].Priority, settings.Priority),
 			Ineligible: v.Ineligible(router),
 			Stalled:    role.Reason == vrrp.ReasonStalled,
+			Silent:     role.Silent,
 			Unsure:     v.Priorities[router].Unsure,
 		},
 	}

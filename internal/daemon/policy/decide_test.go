@@ -80,6 +80,18 @@ func becomesBackup(s *Situation) {
 	s.Master = returned().Master
 }
 
+// pauses is a stall of a master with max_pause, a minute after it has become master.
+func pauses(silent time.Duration) change {
+	return func(s *Situation) {
+		becomesMaster(s)
+		s.Memory = Decide(*s).Memory
+		s.Now = s.Now.Add(time.Minute)
+		s.Settings.PauseTimeout = 2 * time.Second
+		s.Node.Silent = silent
+		stallsAsMaster(s)
+	}
+}
+
 func stallsAsMaster(s *Situation) {
 	becomesBackup(s)
 	stalls(s)
@@ -158,6 +170,11 @@ func TestDecide(t *testing.T) {
 		"a second stall":           {events{stalls, becomesMaster, later(time.Minute), stallsAsMaster}, Wait, Higher},
 		"a stall much later":       {events{stalls, becomesMaster, later(stallMemory), stallsAsMaster}, Preempt, Stalled},
 		"a stall, and then a flap": {events{stalls, ownPriority(90), ownPriority(150)}, Wait, Higher},
+		"a second pause":           {events{pauses(time.Second), pauses(time.Second)}, Preempt, Stalled},
+		"a pause after a stall":    {events{pauses(time.Minute), pauses(time.Second)}, Preempt, Stalled},
+		"a stall after a pause":    {events{pauses(time.Second), pauses(time.Minute)}, Preempt, Stalled},
+		"two stalls beyond it":     {events{pauses(time.Minute), pauses(time.Minute)}, Wait, Higher},
+		"a pause, and then a flap": {events{pauses(time.Second), ownPriority(90), ownPriority(150)}, Wait, Higher},
 		"a stall of a worse node":  {events{stalls, worse}, Stay, Worse},
 
 		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},

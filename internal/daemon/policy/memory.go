@@ -3,6 +3,7 @@ package policy
 import (
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -28,6 +29,8 @@ type Memory struct {
 	// StalledAt is when this node last came back from a stall. DelayWaived is true while it may return at once from it.
 	StalledAt   time.Time `json:"stalled_at,omitzero"`
 	DelayWaived bool      `json:"waived,omitempty"`
+	// PausedAt replaces StalledAt for a stall within max_pause, from which the node returns at once each time.
+	PausedAt time.Time `json:"paused_at,omitzero"`
 	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it, and a result of the tracker
 	// clears it.
 	GaveWayAt time.Time `json:"gave_way_at,omitzero"`
@@ -35,9 +38,9 @@ type Memory struct {
 
 // observe returns the memory with the news of a situation, before a rule is chosen.
 func (m Memory) observe(s *Situation) Memory {
-	if s.Node.Stalled && s.Node.Since.After(m.StalledAt) {
-		m.DelayWaived = !m.stalledLately(s.Node.Since)
-		m.StalledAt = s.Node.Since
+	lastStall := timex.Later(m.StalledAt, m.PausedAt)
+	if s.Node.Stalled && s.Node.Since.After(lastStall) {
+		m = m.withStall(s)
 	}
 
 	if !s.Node.Unsure {
@@ -56,6 +59,18 @@ func (m Memory) observe(s *Situation) Memory {
 	default:
 		m = m.withReport(*report, s.ownFall())
 	}
+	return m
+}
+
+// withStall returns the memory of a node that has just come back from a stall.
+func (m Memory) withStall(s *Situation) Memory {
+	if s.Node.Silent > 0 && s.Node.Silent <= s.Settings.PauseTimeout {
+		m.DelayWaived = true
+		m.PausedAt = s.Node.Since
+		return m
+	}
+	m.DelayWaived = !m.stalledLately(s.Node.Since)
+	m.StalledAt = s.Node.Since
 	return m
 }
 

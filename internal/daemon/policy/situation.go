@@ -25,6 +25,8 @@ type Settings struct {
 	Preempt  bool
 	Delay    time.Duration // preempt_delay
 	Lingers  bool
+	// PauseTimeout is the longest stall that max_pause allows; see config.VRRP.PauseTimeout.
+	PauseTimeout time.Duration
 	// Incomplete is true if this node has left out a part of the configuration.
 	Incomplete bool
 	// Ambiguous is true if a node has the configured priority vrrp.LastResort. Adverts then do not show whether their
@@ -35,13 +37,14 @@ type Settings struct {
 // SettingsOf returns the settings of a virtual router in a configuration.
 func SettingsOf(c *config.Config, v *config.VRRP) Settings {
 	return Settings{
-		Priority:   v.Priority,
-		Healthy:    c.PriorityRange(*v, v.Priority).Healthy,
-		Preempt:    v.Preempt,
-		Delay:      v.PreemptDelay,
-		Lingers:    v.Linger > 0,
-		Incomplete: c.LeftOut != "",
-		Ambiguous:  v.Priorities.Lowest() <= vrrp.LastResort,
+		Priority:     v.Priority,
+		Healthy:      c.PriorityRange(*v, v.Priority).Healthy,
+		Preempt:      v.Preempt,
+		Delay:        v.PreemptDelay,
+		Lingers:      v.Linger > 0,
+		PauseTimeout: v.PauseTimeout(),
+		Incomplete:   c.LeftOut != "",
+		Ambiguous:    v.Priorities.Lowest() <= vrrp.LastResort,
 	}
 }
 
@@ -61,8 +64,9 @@ type Node struct {
 	// Priority and Ineligible follow from its trackers, its host and its maintenance.
 	Priority   uint8
 	Ineligible vrrp.Reason
-	Stalled    bool // it has become backup because it was silent for too long
-	Unsure     bool // a tracker has long had no result
+	Stalled    bool          // it has become backup because it was silent for too long
+	Silent     time.Duration // for how long; zero if that is unknown
+	Unsure     bool          // a tracker has long had no result
 	// StopsUnits is true while a master that has become ineligible waits for its units to stop.
 	StopsUnits bool
 }
