@@ -75,6 +75,8 @@ type Timers struct {
 	Forgets bool
 	// Linger is how long such connections may finish on this node after a handover. It is the minimum of the routers.
 	Linger time.Duration
+	// Pause is for how long this node may be silent, with max_pause, and keep some of them. It is zero without that key.
+	Pause time.Duration
 	// Preempts contains the [[vrrp]] blocks in which the preferred node always takes over.
 	Preempts map[string]bool
 	// Stays contains the [[vrrp]] blocks in which this node does not become master again.

@@ -55,6 +55,8 @@ func (p *Plan) predictConnections(f Fault, lasts time.Duration, t Timers) {
 	switch {
 	case !losesRole || !t.Forgets:
 		p.Breaks = f.Breaks
+	case !f.HandsOver && lasts <= t.Pause:
+		p.Breaks = "open connections are cut, unless this node returns within max_pause"
 	case !f.HandsOver || t.Linger == 0:
 		p.Breaks = "open connections are cut, because the other node does not know them"
 	case t.Linger < lasts+countingTime:

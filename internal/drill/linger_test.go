@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -32,6 +33,22 @@ func TestPlanForeseesTheLinger(t *testing.T) {
 		}
 		if got.Breaks == p.Lingers {
 			t.Errorf("%s with a linger of %v: %+v, want that connections either break or linger", c.fault.Name, c.linger, p)
+		}
+	}
+}
+
+func TestPlanKnowsMaxPause(t *testing.T) {
+	block := config.VRRP{Interval: 100 * time.Millisecond, Linger: time.Minute, MaxPause: 2 * time.Second}
+	election := simulate.Outcome{Nodes: []simulate.Node{{Crash: 361 * time.Millisecond}}}
+	timers := timersOf(&config.Config{VRRP: []config.VRRP{block}}, []simulate.Outcome{election})
+	if want := 411 * time.Millisecond; timers.Crash != want {
+		t.Errorf("a crash may take %v, want %v with the wait for the rules", timers.Crash, want)
+	}
+	for lasts, want := range map[time.Duration]string{time.Second: "unless", time.Minute: "does not know them"} {
+		p := Plan{Master: true}
+		p.predictConnections(interfaceFault, lasts, timers)
+		if !strings.Contains(p.Breaks, want) {
+			t.Errorf("after a fault of %v: %q, want %q", lasts, p.Breaks, want)
 		}
 	}
 }

@@ -122,14 +122,19 @@ func (n *Node) checkRestart(ctx context.Context, status api.Status, installed st
 func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 	timers := Timers{Stays: map[string]bool{}, Preempts: map[string]bool{}}
 	for i, o := range elections {
+		var untilRelay time.Duration
+		if cfg.VRRP[i].PauseAfterTakeover() > 0 {
+			untilRelay = config.RelayTimeout
+		}
 		for _, n := range o.Nodes {
 			if n.Node != "" && n.Node != cfg.Node {
 				continue
 			}
-			timers.Crash = max(timers.Crash, simulate.RoundUp(n.Crash))
+			timers.Crash = max(timers.Crash, simulate.RoundUp(n.Crash)+untilRelay)
 			untilPreemption := n.MasterDown + cfg.VRRP[i].PreemptDelay
 			timers.Return = max(timers.Return, untilPreemption)
 		}
+		timers.Pause = max(timers.Pause, cfg.VRRP[i].PauseTimeout())
 		timers.Preempts[o.VRRP] = !o.FirstStays
 		timers.Stays[o.VRRP] = o.FirstStays || o.Winner != cfg.Node
 	}

@@ -68,7 +68,7 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool {
 			return v.Name == config.Block(o.VRRP)
 		})
-		texts = append(texts, describeElection(o, cfg.Trackers(block)), advice(cfg, block, o))
+		texts = append(texts, describeElection(o, cfg.Trackers(block)), describePause(block), advice(cfg, block, o))
 	}
 	for _, a := range cfg.Anycast {
 		texts = append(texts, describeAnycast(cfg, a))
@@ -182,6 +182,20 @@ func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 	nodes := head + t.text(noColour) + "  " + normalMaster(o) + "\n"
 	const noLeader = ""
 	return sections(nodes, trackerEffects(o, noLeader))
+}
+
+// describePause shows what max_pause gains and costs.
+func describePause(block config.VRRP) string {
+	if block.MaxPause == 0 {
+		return ""
+	}
+	survive := fmt.Sprintf("  Open connections survive a pause of the master of up to %v", block.MaxPause)
+	relay := block.PauseAfterTakeover()
+	if relay == 0 {
+		return survive + ", even without max_pause at this interval.\n"
+	}
+	return fmt.Sprintf("%s.\n  If it fails, their reset comes at least %v after the takeover, "+
+		"and new ones wait up to %v longer.\n", survive, relay, config.RelayTimeout)
 }
 
 // normalMaster describes which node is master while all nodes are up.

@@ -1,0 +1,21 @@
+package render
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+func TestCheckNamesThePriceOfMaxPause(t *testing.T) {
+	byInterval := map[time.Duration]string{
+		100 * time.Millisecond: "their reset comes at least 2.3s after the takeover",
+		time.Second:            "even without max_pause",
+	}
+	for interval, want := range byInterval {
+		if got := describePause(config.VRRP{Interval: interval, MaxPause: 2 * time.Second}); !strings.Contains(got, want) {
+			t.Errorf("at an interval of %v: %q, want %q", interval, got, want)
+		}
+	}
+}
