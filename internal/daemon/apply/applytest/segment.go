@@ -105,6 +105,8 @@ type Segment struct {
 	QueryTakes time.Duration
 	// Tap, if it is not nil, gets each announcement. It must not call methods of a Host.
 	Tap func(from *Host, c arp.Claim)
+	// Loses, if it is not nil, reports whether an announcement is lost. It must not call methods of a Host.
+	Loses func(from *Host) bool
 
 	mu        sync.Mutex
 	listeners map[*Host]chan arp.Claim
@@ -133,6 +135,9 @@ func (s *Segment) others(except *Host) map[*Host]chan arp.Claim {
 func (s *Segment) Announce(from *Host, c arp.Claim) {
 	if s.Tap != nil {
 		s.Tap(from, c)
+	}
+	if s.Loses != nil && s.Loses(from) {
+		return
 	}
 	for _, heard := range s.others(from) {
 		select {
