@@ -29,7 +29,7 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	// A virtual router with units cannot linger.
-	config := strings.Replace(proxyExample(t), "linger = \"30s\"\n", "", 1)
+	config := strings.NewReplacer(`linger = "30s"`, "", `max_pause = "2s"`, "").Replace(proxyExample(t))
 	units := lan.writeUnits("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
 	const held = "[Service]\nExecStart=/bin/sleep infinity\n"
 	writeFile(t, filepath.Join(units, "systemd/user/held.service"), held, 0o644)

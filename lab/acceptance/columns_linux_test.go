@@ -86,7 +86,9 @@ var columns = []column{
 		}
 		// The kernel of the master may keep the address meanwhile, so that its return is no move.
 		returns := c.on(c.master).withDetour(1, 2).within(c.takeover())
-		c.failure(name, c.lossOf(c.master, c.takeover()), returns, stall)
+		cost := c.lossOf(c.master, c.takeover())
+		cost.Kept = time.Nanosecond // a connection of any age may wait, but must not break
+		c.failure(name, cost, returns, stall)
 	}},
 	{name: "server-dies", play: func(c *cell) {
 		c.serverFails("a server dies", c.afterDeath(), c.victim().server.Kill)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var (
@@ -23,8 +25,12 @@ func (p place) String() string { return p.recipe.name + "/" + p.column.name }
 // cells returns the places in which an event fits a recipe, row by row.
 func cells(t *testing.T, rows []row, columns []column) (places []place) {
 	for _, r := range rows {
-		recipe := r.read(t)
+		printed := r.read(t)
 		for _, c := range columns {
+			recipe := printed
+			if c.old {
+				recipe.text = testenv.ForLastRelease(recipe.text)
+			}
 			if c.fits == nil || c.fits(recipe) {
 				places = append(places, place{recipe: recipe, column: c})
 			}
