@@ -20,7 +20,8 @@ jobs:
     name: ${{ matrix.name }}
     strategy:
       fail-fast: false
-      # Together these jobs do the work of .ci/run. With PACKAGES, testrun leaves out the targets of chores.go.
+      # Together these jobs do the work of .ci/run, and of test-sequences and test-dr-row.
+      # With PACKAGES, testrun leaves out the targets of chores.go.
       matrix:
         include:
           - name: short

@@ -9,11 +9,9 @@ import (
 type chore string
 
 const (
-	lint          chore = "lint-all"
-	testSequences chore = "test-sequences"
-	testMoves     chore = "test-moves"
-	testPackages  chore = "test-packages"
-	testDRRow     chore = "test-dr-row"
+	lint         chore = "lint-all"
+	testMoves    chore = "test-moves"
+	testPackages chore = "test-packages"
 )
 
 // chores are the chores that run beside the tests.
