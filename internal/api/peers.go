@@ -48,6 +48,10 @@ type PairStatus struct {
 	// take over.
 	// A node with only [[anycast]] blocks speaks of itself: "ok", "not served" after a failure, and otherwise "withdrawn".
 	State PairState `json:"state"`
+	// Cause is why the state is not "ok", in a word such as "maintenance" or "tracker". More words may follow.
+	Cause Cause `json:"cause,omitempty"`
+	// CauseNode is the node on which to look for the cause. Like Cause, it is absent only if the state is "ok".
+	CauseNode string `json:"cause_node,omitempty"`
 	// Since is when this node found that state. It is absent in the first moments, and without virtual routers.
 	Since time.Time `json:"since,omitzero"`
 	// Text is the first element of Lines.

@@ -13,6 +13,7 @@ var (
 	node    = objects[*api.Status]{each: visitStatus}
 	release = node.labelled(releaseLabels, "node", "release")
 	digest  = node.labelled(digestLabels, "digest")
+	verdict = node.labelled(verdictLabels, "state", "cause", "cause_node")
 
 	// connected is the status if it has a verdict on the pair, and this node is not cut off.
 	connected = node.where(func(s *api.Status) bool {
@@ -44,11 +45,18 @@ func digestLabels(s *api.Status) []string         { return []string{s.Config.Dig
 func processLabels(p *api.ProcessStatus) []string { return []string{p.Role} }
 func peerLabels(d *api.DirectorStatus) []string   { return []string{d.Node} }
 
+func verdictLabels(s *api.Status) []string {
+	return []string{s.Pair.State, s.Pair.Cause, s.Pair.CauseNode}
+}
+
 var nodeFamilies = []family{
 	release.gauge("haldir_info", "Always 1.", one),
 	node.gauge("haldir_problems",
 		"Number of problems that haldir status shows.",
 		func(s *api.Status) float64 { return float64(len(s.Problems)) }),
+	verdict.gauge("haldir_verdict_info",
+		"Always 1. The labels are the verdict of haldir status; cause and cause_node are empty if its state is ok.",
+		one),
 	connected.gauge("haldir_served",
 		"1 while every virtual address is held by a node whose trackers of servers are up, "+
 			"and every service has enough real servers; "+

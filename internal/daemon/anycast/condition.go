@@ -28,10 +28,11 @@ type Inputs struct {
 
 // condition is whether this node can serve the clients of a block. The zero value means that it can.
 type condition struct {
-	why        string // what keeps the node from serving; empty if nothing does
-	pending    bool   // nothing is known to be wrong, and why names a fact that is still missing
-	failed     bool   // why is a failure
-	lastResort bool   // the node offers the addresses in spite of the failure
+	why        string    // what keeps the node from serving; empty if nothing does
+	cause      api.Cause // the kind of why
+	pending    bool      // nothing is known to be wrong, and why names a fact that is still missing
+	failed     bool      // why is a failure
+	lastResort bool      // the node offers the addresses in spite of the failure
 }
 
 // offers reports whether the node offers the addresses in this condition.
@@ -41,29 +42,31 @@ func (c condition) offers() bool { return c.why == "" || c.lastResort }
 func (in Inputs) judge(v nodeview.View, block config.Anycast) condition {
 	services := v.Config.ServicesOf(block.Name)
 	down, unknown := in.trackers(v.Config, block)
+	cause := api.CauseTracker
 	if len(down) == 0 && len(services) > 0 && allDown(services, v.Pools) {
 		down = []string{"all real servers are down"}
+		cause = api.CauseRealServers
 	}
 	lack, known := in.Lack(block)
 	switch {
 	case v.Stopping:
-		return condition{why: "haldir is stopping"}
+		return condition{why: "haldir is stopping", cause: api.CauseStopped}
 	case v.Now.Before(in.ShutdownUntil):
-		return condition{why: "the host is shutting down"}
+		return condition{why: "the host is shutting down", cause: api.CauseStopped}
 	case v.Maintenance != nil:
-		return condition{why: "it is in maintenance"}
+		return condition{why: "it is in maintenance", cause: api.CauseMaintenance}
 	case lack != "":
-		return condition{why: lack, failed: true}
+		return condition{why: lack, cause: api.CauseHost, failed: true}
 	case len(down) > 0 && !block.KeepIfAllDown:
-		return condition{why: strings.Join(down, ", "), failed: true}
+		return condition{why: strings.Join(down, ", "), cause: cause, failed: true}
 	case unknown != "":
-		return condition{why: unknown + " has not been checked yet", pending: true}
+		return condition{why: unknown + " has not been checked yet", cause: api.CauseStarting, pending: true}
 	case !in.checked(services, v.Pools):
-		return condition{why: "the real servers have not been checked yet", pending: true}
+		return condition{why: "the real servers have not been checked yet", cause: api.CauseStarting, pending: true}
 	case !known || !in.Applied:
-		return condition{why: "the host is being set up", pending: true}
+		return condition{why: "the host is being set up", cause: api.CauseStarting, pending: true}
 	case len(down) > 0:
-		return condition{why: strings.Join(down, ", "), failed: true, lastResort: true}
+		return condition{why: strings.Join(down, ", "), cause: cause, failed: true, lastResort: true}
 	}
 	return condition{}
 }

@@ -93,7 +93,7 @@ func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 
 // record derives the state of a block from its addresses.
 func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, now time.Time) {
-	next := nodeview.Offer{State: api.AnycastWithdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
+	next := nodeview.Offer{State: api.AnycastWithdrawn, Since: before.Since, Why: c.why, Cause: c.cause, Failed: c.failed}
 	undecided := before.State == "" || before.State == api.AnycastStarting
 	if c.pending && undecided {
 		next.State = api.AnycastStarting
@@ -107,6 +107,7 @@ func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, 
 	}
 	if c.pending && next.State == api.AnycastOffered {
 		next.Why = before.Why
+		next.Cause = before.Cause
 		next.Failed = before.Failed
 	}
 

@@ -67,6 +67,9 @@ func TestACrashLoopIsOneOutage(t *testing.T) {
 			settle(3 * time.Second)
 		}
 		chat.want(t, "the loop", "Not served: .* This comes and goes.* Remedy: .*")
+		if got := chat.variable("HALDIR_CAUSE") + " on " + chat.variable("HALDIR_CAUSE_NODE"); got != "tracker on lvs1" {
+			t.Errorf("the cause of the loop is %s", got)
+		}
 		settle(10 * time.Second)
 		chat.want(t, "its end", "Not redundant: .* Before: Not served .*")
 	})

@@ -18,18 +18,27 @@ import (
 type chat struct {
 	mu    sync.Mutex
 	texts []string
-	exit  int // of the program
+	last  []string // the environment of the last program
+	exit  int      // of the program
 }
 
 func (c *chat) receive(command script.Command) script.Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.last = command.Env
 	for _, variable := range command.Env {
 		if text, found := strings.CutPrefix(variable, "HALDIR_TEXT="); found {
 			c.texts = append(c.texts, text)
 		}
 	}
 	return script.Result{Exit: c.exit}
+}
+
+// variable returns a value from the environment of the last program.
+func (c *chat) variable(name string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return strings.TrimPrefix(strings.Join(withPrefix(c.last, name+"="), ""), name+"=")
 }
 
 // want waits for as long as a message may take, and matches the new ones with a regular expression.
@@ -71,6 +80,38 @@ func TestEachChangeOfTheVerdictIsSent(t *testing.T) {
 		}
 		two.setMaintenance(true)
 		chat.want(t, "a maintenance", `Not redundant: lvs1 serves, but lvs2 is in maintenance.*`)
+	})
+}
+
+func TestAFaultThatOutlastsAMaintenanceIsSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two, _ := startWithChat(t)
+		bothSend := func(after, pattern string) {
+			t.Helper()
+			settle(5 * time.Second)
+			one.chat.want(t, after, pattern)
+			two.chat.want(t, after, pattern)
+		}
+		breakInMaintenance := func() {
+			two.setMaintenance(true)
+			bothSend("a maintenance", "Not redundant: .* is in maintenance.*")
+			two.serverDead.Store(true)
+			one.upgrade()
+			two.upgrade()
+			bothSend("the work", "")
+			two.setMaintenance(false)
+		}
+		breakInMaintenance()
+		settle(5 * time.Second)
+		two.repair()
+		bothSend("a slow return", "OK: .*")
+
+		breakInMaintenance()
+		bothSend("a lasting fault", "Not redundant: .* is down on lvs2.* Remedy: .*port 80 on lvs2")
+		if got := one.chat.variable("HALDIR_CAUSE"); got != api.CauseTracker {
+			t.Errorf("the cause is %q", got)
+		}
+		bothSend("more time", "")
 	})
 }
 

@@ -177,14 +177,6 @@ func (f Facts) Router(name string) Router {
 	return r
 }
 
-// FollowsStranger reports whether the master of any router is none of the nodes.
-func (f Facts) FollowsStranger() bool {
-	return slices.ContainsFunc(f.Routers, func(r Router) bool {
-		master, _ := r.Master()
-		return master.Stranger
-	})
-}
-
 // HasHealthyMaster reports whether the master of a router reports its state, and no fault.
 func (f Facts) HasHealthyMaster(r Router) bool {
 	master, _ := r.Master()

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -49,6 +51,29 @@ func TestChatProgramQuotesItsTextAndReadsTheAnswer(t *testing.T) {
 		}
 		if got.Text.Content != text+"< @all>" {
 			t.Errorf("the chat shows %q", got.Text.Content)
+		}
+	}
+}
+
+func TestPagingProgramSkipsOnlyAHarmlessMaintenance(t *testing.T) {
+	program := testenv.Commands(t, "docs/notify.md", "HALDIR_CAUSE")
+	tests := []struct {
+		state api.PairState
+		cause api.Cause
+		want  string
+	}{
+		{api.PairNotRedundant, api.CauseMaintenance, ""},
+		{api.PairNotRedundant, api.CauseTracker, "paged\n"},
+		{api.PairNotServed, api.CauseMaintenance, "paged\n"},
+		{api.PairOK, "", "paged\n"},
+	}
+	for _, test := range tests {
+		verdict := pairverdict.Verdict{State: test.state, Cause: pairverdict.Cause{Name: test.cause}}
+		e := verdictEvent(Subject{Topic: Verdict}, pairverdict.Change{Verdict: verdict})
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", program, "haldir-unless-planned", "sh", "-c", "echo paged")
+		cmd.Env = append(e.environment(), "PATH="+os.Getenv("PATH"))
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != test.want {
+			t.Errorf("%+v: %q, %v", test, out, err)
 		}
 	}
 }

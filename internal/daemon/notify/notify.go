@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -112,6 +114,8 @@ type Event struct {
 	Moved    bool   // see pairverdict.Change
 	Before   string // see pairverdict.Change.Before
 	At       time.Time
+	// Cause is set for a verdict that is not OK, and for an [[anycast]] block that is not well.
+	Cause pairverdict.Cause
 	// Again repeats the hooks even if this state was the last one delivered.
 	Again bool
 }
@@ -161,6 +165,9 @@ func (e Event) environment() []string {
 		"HALDIR_TIME=" + e.At.UTC().Format(time.RFC3339Nano),
 		"HALDIR_TEXT=" + e.text(),
 	}
+	if e.Subject.Topic == Verdict || e.Subject.Anycast {
+		environment = append(environment, "HALDIR_CAUSE="+e.Cause.Name, "HALDIR_CAUSE_NODE="+e.Cause.Node)
+	}
 	if e.Subject.Real != "" {
 		environment = append(environment, "HALDIR_REAL="+e.Subject.Real)
 	}
@@ -169,35 +176,39 @@ func (e Event) environment() []string {
 
 // Body is the JSON that a URL receives.
 type Body struct {
-	Version  int       `json:"version"` // 1
-	Type     string    `json:"type"`    // instance, group, anycast, service or real
-	Name     string    `json:"name"`
-	Real     string    `json:"real,omitempty"` // the real server of the service
-	Node     string    `json:"node"`
-	Old      State     `json:"old_state,omitempty"`
-	State    State     `json:"state"`
-	Priority uint8     `json:"priority"`
-	Reason   string    `json:"reason"`
-	Detail   string    `json:"detail,omitempty"`
-	Time     time.Time `json:"time"`
+	Version   int       `json:"version"` // 1
+	Type      string    `json:"type"`    // instance, group, anycast, service or real
+	Name      string    `json:"name"`
+	Real      string    `json:"real,omitempty"` // the real server of the service
+	Node      string    `json:"node"`
+	Old       State     `json:"old_state,omitempty"`
+	State     State     `json:"state"`
+	Priority  uint8     `json:"priority"`
+	Reason    string    `json:"reason"`
+	Detail    string    `json:"detail,omitempty"`
+	Cause     api.Cause `json:"cause,omitempty"`
+	CauseNode string    `json:"cause_node,omitempty"`
+	Time      time.Time `json:"time"`
 	// Text is the event in one line. Slack and Mattermost show it.
 	Text string `json:"text"`
 }
 
 func (e Event) body() Body {
 	return Body{
-		Version:  1,
-		Type:     strings.ToLower(e.Subject.kind()),
-		Name:     e.Subject.Name,
-		Real:     e.Subject.Real,
-		Node:     e.Node,
-		Old:      e.Old,
-		State:    e.State,
-		Priority: e.Priority,
-		Reason:   e.Reason,
-		Detail:   e.Detail,
-		Time:     e.At.UTC(),
-		Text:     escapes.Replace(e.text()),
+		Version:   1,
+		Type:      strings.ToLower(e.Subject.kind()),
+		Name:      e.Subject.Name,
+		Real:      e.Subject.Real,
+		Node:      e.Node,
+		Old:       e.Old,
+		State:     e.State,
+		Priority:  e.Priority,
+		Reason:    e.Reason,
+		Detail:    e.Detail,
+		Cause:     e.Cause.Name,
+		CauseNode: e.Cause.Node,
+		Time:      e.At.UTC(),
+		Text:      escapes.Replace(e.text()),
 	}
 }
 

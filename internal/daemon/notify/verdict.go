@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -79,6 +80,7 @@ func (e Event) withNews(news *pairverdict.News) Event {
 	e.Old = e.State
 	e.Reason = news.Text
 	e.Detail = news.Remedy
+	e.Cause = cmp.Or(news.Cause, e.Cause)
 	e.At = news.Since
 	e.Good = news.Good
 	return e
@@ -91,6 +93,7 @@ func verdictEvent(s Subject, c pairverdict.Change) Event {
 		e.State = State(c.State)
 		e.Old = State(c.Previous.State)
 		e.Detail = c.Remedy
+		e.Cause = c.Cause
 	case api.Worse(c.State, api.PairDiffers):
 		e.State = PeerLost
 	default:

@@ -22,6 +22,8 @@ type Watcher struct {
 	latest   map[Subject]State // the state in the last event of each subject
 	stopped  bool              // Advance has returned the events for the stop of the node
 	verdicts verdicts
+	// maintenances is about [[anycast]] blocks. Package verdictwatch does the same for the pair.
+	maintenances pairverdict.Maintenances
 
 	// These fields hold what was recorded since the last call of Advance.
 	transitions []vrrp.Transition
@@ -48,7 +50,9 @@ type Work struct {
 }
 
 // NewWatcher returns a watcher that has seen nothing.
-func NewWatcher() *Watcher { return &Watcher{latest: make(map[Subject]State)} }
+func NewWatcher() *Watcher {
+	return &Watcher{latest: make(map[Subject]State), maintenances: make(pairverdict.Maintenances)}
+}
 
 // Transition records a change of state of a virtual router.
 func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.transitions, t) }
@@ -129,7 +133,15 @@ func (w *Watcher) anycastEvents(v nodeview.View) (events []Event) {
 			Reason:  offer.Why,
 			At:      offer.Since,
 		}
-		if offer.State != api.AnycastStarting && w.isNews(e) {
+		if offer.Cause != "" {
+			e.Cause = pairverdict.Cause{Name: offer.Cause, Node: v.Config.Node}
+		}
+		if ended, outlasted := w.maintenances.Record(a.Name, offer.Cause, v.Now); outlasted {
+			e.Again = true
+			e.At = ended
+		}
+		if offer.State != api.AnycastStarting && (e.Again || w.isNews(e)) {
+			w.maintenances.Forget(a.Name)
 			events = append(events, e)
 		}
 	}
@@ -168,6 +180,7 @@ func removedEvents(old *config.Config, v nodeview.View) (events []Event) {
 				Subject: Subject{Anycast: true, Name: a.Name},
 				State:   Withdrawn,
 				Reason:  string(vrrp.ReasonRemoved),
+				Cause:   pairverdict.Cause{Name: api.CauseConfiguration, Node: v.Config.Node},
 				At:      v.Now,
 			})
 		}

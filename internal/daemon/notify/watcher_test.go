@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
@@ -155,5 +156,23 @@ func TestCostOfASyncGroupIsLinear(t *testing.T) {
 	many := allocated(1000)
 	if many > 30*few {
 		t.Errorf("a turn allocates %d bytes for 100 members, and %d for 1000", few, many)
+	}
+}
+
+func TestAWithdrawalIsRepeatedIfAFaultOutlastsItsMaintenance(t *testing.T) {
+	w := newWatched(&config.Config{Node: "lvs1", Anycast: []config.Anycast{{Name: "dns"}}})
+	var got []string
+	for _, cause := range []api.Cause{api.CauseMaintenance, api.CauseTracker} {
+		w.v.Offers = map[string]nodeview.Offer{"dns": {State: api.AnycastWithdrawn, Cause: cause}}
+		for range 30 {
+			w.v.Now = w.v.Now.Add(time.Second)
+			for _, e := range w.Advance(w.v, w.in).Events {
+				got = append(got, fmt.Sprintf("%s on %s, again: %v", e.body().Cause, e.body().CauseNode, e.Again))
+			}
+		}
+	}
+	want := []string{"maintenance on lvs1, again: false", "tracker on lvs1, again: true"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

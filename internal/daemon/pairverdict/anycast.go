@@ -18,6 +18,7 @@ type Offer struct {
 	Offered   bool
 	// Why is the reason why the addresses are withdrawn, or why their clients are not served.
 	Why     string
+	Cause   api.Cause     // the kind of Why
 	Failed  bool          // Why is a failure
 	Lingers time.Duration // how much longer this node accepts packets for the withdrawn addresses
 	Remedy  string
@@ -38,6 +39,9 @@ func JudgeOffers(offers []Offer) Verdict {
 		Remedy: offers[0].Remedy,
 	}
 	v.Served = v.State == api.PairOK
+	if !v.Served {
+		v.Cause = Cause{Name: offers[0].Cause, Node: offers[0].Node}
+	}
 	isOffered := func(o Offer) bool { return o.Offered }
 	if slices.ContainsFunc(offers, isOffered) {
 		v.By = []string{offers[0].Node}

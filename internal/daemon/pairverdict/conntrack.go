@@ -7,7 +7,7 @@ import (
 
 // withConntrack adds a full conntrack table to a line and its remedy, because its lost packets can cause any state.
 func (f facts) withConntrack(state api.PairState, line, remedy string) (string, string) {
-	nodes := f.fullConntrack()
+	nodes := list(f.fullConntrack())
 	if nodes == "" {
 		return line, remedy
 	}
@@ -19,13 +19,21 @@ func (f facts) withConntrack(state api.PairState, line, remedy string) (string, 
 	return line, raise
 }
 
+// conntrackOr returns the cause that goes with the remedy of withConntrack.
+func (f facts) conntrackOr(state api.PairState, cause Cause) Cause {
+	nodes := f.fullConntrack()
+	if len(nodes) == 0 || state == api.PairOK || state == api.PairNotServed {
+		return cause
+	}
+	return Cause{Name: api.CauseHost, Node: nodes[0]}
+}
+
 // fullConntrack lists the nodes whose conntrack table is full.
-func (f facts) fullConntrack() string {
-	var names []string
+func (f facts) fullConntrack() (names []string) {
 	for _, n := range f.Nodes {
 		if n.ConntrackFull && !f.Silent(n) {
 			names = append(names, n.Name)
 		}
 	}
-	return list(names)
+	return names
 }

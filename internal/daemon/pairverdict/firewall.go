@@ -8,28 +8,35 @@ import (
 
 // withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
 // firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
-func (f facts) withFirewalls(r eligibility.Router, state api.PairState, text string) (api.PairState, string) {
+func (f facts) withFirewalls(r eligibility.Router, found finding) finding {
 	drops := f.droppingFirewalls()
+	dropping, _ := slicesx.Find(f.Nodes, f.firewallDrops)
+	cause := Cause{Name: api.CauseFirewall, Node: dropping.Name}
 	hasBackup := len(r.Members) > 1
 	switch {
-	case drops == "" && state == api.PairOK && f.fullConntrack() != "": // withConntrack adds the reason
-		return api.PairDiffers, text
+	case drops == "" && found.state == api.PairOK && len(f.fullConntrack()) > 0: // the caller adds the cause
+		found.state = api.PairDiffers
 	case drops == "": // nothing to add
-	case state == api.PairOK && hasBackup:
-		return api.PairDiffers, text + ", but " + drops
-	case state == api.PairDiffers, state == api.PairTwoMasters:
-		return state, text + ", and " + drops
+	case found.state == api.PairOK && hasBackup:
+		return finding{state: api.PairDiffers, cause: cause, text: found.text + ", but " + drops}
+	case found.state == api.PairDiffers:
+		return finding{state: api.PairDiffers, cause: cause, text: found.text + ", and " + drops}
+	case found.state == api.PairTwoMasters:
+		found.text += ", and " + drops
 	}
-	return state, text
+	return found
+}
+
+// firewallDrops reports whether the rules of a node are known to drop adverts.
+func (f facts) firewallDrops(n eligibility.Node) bool {
+	return (n.DropsReceived || n.DropsSent) && !f.Silent(n) && !n.ConntrackFull
 }
 
 // droppingFirewalls lists the firewalls that drop adverts.
 func (f facts) droppingFirewalls() string {
 	var all []string
 	add := func(what string, drops func(eligibility.Node) bool) {
-		nodes := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool {
-			return drops(n) && !f.Silent(n) && !n.ConntrackFull
-		})
+		nodes := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool { return drops(n) && f.firewallDrops(n) })
 		if len(nodes) == 1 {
 			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {

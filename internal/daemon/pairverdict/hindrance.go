@@ -16,7 +16,7 @@ const takesNoPart = "does not take part in the election"
 
 // standby reports whether a node could take over, and if not, why. It ignores the services in the list unserved,
 // because the master does not serve them either. It also ignores real servers that still await their first check.
-func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved []string) (api.PairState, string) {
+func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved []string) finding {
 	master := eligibility.Hindrances{hindrance.Of(hindrance.Pools, unserved...)}
 	hindrances := f.Hindrances(r, member).Tolerating(hindrance.Unchecked)
 	for _, h := range hindrances {
@@ -28,12 +28,17 @@ func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved
 			}
 			h = more[0]
 		}
-		return stateWith(h), f.describe(r, member, h)
+		return f.hindered(r, member, h)
 	}
 	if member.Trackers == peermsg.Unsure {
-		return api.PairUnknown, f.describe(r, member, hindrance.Of(hindrance.NoResult))
+		return f.hindered(r, member, hindrance.Of(hindrance.NoResult))
 	}
-	return api.PairOK, member.Node + " waits to take over"
+	return finding{state: api.PairOK, text: member.Node + " waits to take over"}
+}
+
+// hindered returns the finding for a router whose only backup has a hindrance.
+func (f facts) hindered(r eligibility.Router, member eligibility.Member, h hindrance.Hindrance) finding {
+	return finding{state: stateWith(h), cause: f.causeOf(h, member.Node), text: f.describe(r, member, h)}
 }
 
 // stateWith returns the state of a router whose only backup has a hindrance.
@@ -43,7 +48,7 @@ func stateWith(h hindrance.Hindrance) api.PairState {
 		return api.PairOK
 	case hindrance.OtherConfig:
 		return api.PairDiffers
-	case hindrance.Unheard, hindrance.Truncated:
+	case hindrance.Unheard, hindrance.Truncated, hindrance.NoResult:
 		return api.PairUnknown
 	}
 	return api.PairNotRedundant

@@ -13,6 +13,7 @@ import (
 // News describes parts that have changed, while the pair has kept its state.
 type News struct {
 	Text, Remedy string
+	Cause        Cause // zero for good news
 	Since        time.Time
 	Good         bool // all these parts have recovered
 }
@@ -23,8 +24,10 @@ func NewsOf(changed, unchanged []Part, pair api.PairState, since time.Time) *New
 		inState := slicesx.Filter(parts, func(p Part) bool { return p.State == state })
 		return list(slicesx.Map(inState, func(p Part) string { return p.Name }))
 	}
-	worst := slices.MaxFunc(changed, func(a, b Part) int { return api.ComparePairStates(a.State, b.State) })
-	news := &News{Remedy: worst.Remedy, Since: since, Good: worst.State == api.PairOK}
+	worst := slices.MaxFunc(changed, func(a, b Part) int {
+		return compareFindings(finding{state: a.State, cause: a.Cause}, finding{state: b.State, cause: b.Cause})
+	})
+	news := &News{Cause: worst.Cause, Remedy: worst.Remedy, Since: since, Good: worst.State == api.PairOK}
 	if news.Good {
 		news.Text = fmt.Sprintf("Recovered: %s.", names(changed, api.PairOK))
 	} else {

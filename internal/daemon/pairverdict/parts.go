@@ -1,6 +1,7 @@
 package pairverdict
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -13,6 +14,7 @@ type Part struct {
 	Name string // "web" for a virtual router, otherwise "service web" or "node lvs2"
 	// State is never PairDiffers, which every reload passes through.
 	State        api.PairState
+	Cause        Cause
 	Text, Remedy string // empty for PairOK
 	IsNode       bool
 	// CheckFails is true if a tracker or the real servers are down, which a start or a lost message does not cause.
@@ -51,10 +53,11 @@ func (f facts) routerPart(r eligibility.Router) Part {
 		return Part{Name: r.Name, State: api.PairOK}
 	}
 	line := found.sentence(r.Name, r.Address, false /* named */)
-	text, remedy := f.withConntrack(found.state, line, f.remedy(found.state, r))
+	text, remedy := f.withConntrack(found.state, line, f.remedy(found, r))
 	return Part{
 		Name:       r.Name,
 		State:      found.state,
+		Cause:      f.conntrackOr(found.state, found.cause),
 		Text:       text,
 		Remedy:     f.rollbackOr(found.state, remedy),
 		CheckFails: slices.ContainsFunc(r.Members, eligibility.Member.Fails),
@@ -74,6 +77,7 @@ func (f facts) serviceParts(r eligibility.Router, unserved []string) (parts []Pa
 				remedy = f.rollbackOr(api.PairNotServed, f.poolRemedy())
 			}
 			part.State = api.PairNotServed
+			part.Cause = Cause{Name: api.CauseRealServers, Node: cmp.Or(master.Node, f.here())}
 			part.Text = f.quorumLine([]string{name})
 			part.Remedy = remedy
 			part.CheckFails = true
@@ -93,6 +97,7 @@ func (f facts) nodePart(n eligibility.Node) Part {
 	for _, h := range f.Hindrances(alone, member) {
 		if h.Is(hindrance.Maintenance, hindrance.Stopped, hindrance.Silent, hindrance.Unheard) {
 			part.State = api.PairNotRedundant
+			part.Cause = f.causeOf(h, n.Name)
 			part.Text = "A node is out: " + f.describe(alone, member, h) + "."
 			part.Remedy = f.nodeRemedy(part.State, alone)
 			break

@@ -3,7 +3,19 @@ package pairverdict
 import (
 	"fmt"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
+
+// poolCause returns the cause for a service of which one of the masters reaches too few real servers.
+func (f facts) poolCause(service string, masters []string) Cause {
+	n, _ := slicesx.Find(f.Nodes, func(n eligibility.Node) bool {
+		return slices.Contains(masters, n.Name) && slices.Contains(n.Unserved, service)
+	})
+	return Cause{Name: api.CauseRealServers, Node: n.Name}
+}
 
 // quorumLine returns the line about services with too few real servers, with where their clients go in the meantime.
 func (f facts) quorumLine(services []string) string {

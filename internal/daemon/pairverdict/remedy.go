@@ -19,34 +19,47 @@ const FindLoss = "look for packet loss and pauses of a virtual machine, or raise
 const acceptVRRP = "accept VRRP in that firewall; haldir status on its node prints the command"
 
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
-func (f facts) remedy(state api.PairState, r eligibility.Router) string {
-	misnamed := slices.IndexFunc(r.Members, func(member eligibility.Member) bool {
-		return member.NoAdverts && len(member.Interfaces) > 0
-	})
+func (f facts) remedy(found finding, r eligibility.Router) string {
+	cause := found.cause
+	member := r.At(cause.Node)
 	switch {
-	case state == api.PairTwoMasters:
+	case cause.Name == api.CauseSplitBrain, cause.Name == api.CauseAddressConflict:
 		return f.twoMastersRemedy(r)
-	case state == api.PairCutOff && misnamed >= 0:
-		const here = true // only this node can be known to be cut off
-		step, _ := repairOf(r, r.Members[misnamed], here)
-		return step
-	case state == api.PairNotServed && outageOf(r).Remedy != "":
-		return f.moveOr(r, outageOf(r).Remedy)
-	case state == api.PairNotRedundant && r.LostInterface != "" && f.readyBackup(r) != "":
-		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
-			"if the master has lost that network, run haldir failover there", r.LostInterface)
-	case state == api.PairCutOff:
-		return "check the cable and the network of this node; the status of the other node shows whether it serves"
-	case state == api.PairDiffers && f.droppingFirewalls() != "":
+	case cause.Name == api.CauseTraffic && member.Remedy != "":
+		return f.moveOr(r, member.Remedy)
+	case cause.Name == api.CauseNetwork && !cause.Hindrance.Exists():
+		return networkRemedy(r, member)
+	case cause.dropsAdverts():
 		return acceptVRRP
-	case state == api.PairDiffers && f.Keyed && f.Unconfirmed:
-		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
-	case state == api.PairDiffers && f.Keyed:
-		return "run haldir reload --pair on the node with the right file, then haldir confirm"
-	case state == api.PairDiffers:
-		return "install the same file on both nodes, then run haldir reload on each"
+	case cause.Name == api.CauseConfiguration && found.state == api.PairDiffers:
+		return f.configRemedy()
 	}
-	return f.nodeRemedy(state, r)
+	return f.nodeRemedy(found.state, r) // any able node ends the other causes
+}
+
+// networkRemedy returns the first step for a node that is cut off, or may have lost one of its networks.
+func networkRemedy(r eligibility.Router, member eligibility.Member) string {
+	switch {
+	case len(member.Interfaces) > 0:
+		const here = true // only this node can be known to be cut off
+		step, _ := repairOf(r, member, here)
+		return step
+	case member.NoAdverts:
+		return "check the cable and the network of this node; the status of the other node shows whether it serves"
+	}
+	return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
+		"if the master has lost that network, run haldir failover there", r.LostInterface)
+}
+
+// configRemedy returns how to give all nodes the same configuration.
+func (f facts) configRemedy() string {
+	switch {
+	case f.Keyed && f.Unconfirmed:
+		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
+	case f.Keyed:
+		return "run haldir reload --pair on the node with the right file, then haldir confirm"
+	}
+	return "install the same file on both nodes, then run haldir reload on each"
 }
 
 // nodeRemedy returns the first step that makes one more node able to serve a router. It is empty if none is known.
@@ -150,7 +163,7 @@ func outageOf(r eligibility.Router) eligibility.Member {
 // string.
 func (f facts) readyBackup(r eligibility.Router) string {
 	member, _ := slicesx.Find(r.Members, func(member eligibility.Member) bool {
-		state, _ := f.standby(r, member, nil)
+		state := f.standby(r, member, nil).state
 		canTakeOver := !api.Worse(state, api.PairDiffers)
 		return !member.Master && canTakeOver
 	})

@@ -20,7 +20,7 @@ func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 		},
 	}
 	router := eligibility.Router{Members: []eligibility.Member{{Node: "a"}, {Node: "b"}}}
-	got := (facts{f}).remedy(api.PairNotServed, router)
+	got := (facts{f}).nodeRemedy(api.PairNotServed, router)
 	if !strings.HasPrefix(got, "run haldir maintenance off on b") {
 		t.Errorf("the remedy is %q", got)
 	}

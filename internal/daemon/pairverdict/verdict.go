@@ -20,6 +20,7 @@ import (
 // Verdict is the state of the pair.
 type Verdict struct {
 	State api.PairState
+	Cause Cause // of the first line
 	// Text is the first entry in Lines. There is one line for each kind of state, the worst first.
 	Text  string
 	Lines []string
@@ -55,7 +56,7 @@ func Judge(known eligibility.Facts) Verdict {
 			v.By = append(v.By, masters[0].Node)
 		}
 
-		i := slices.IndexFunc(groups, func(g *group) bool { return g.finding == found })
+		i := slices.IndexFunc(groups, func(g *group) bool { return g.sharesLineWith(found) })
 		if i < 0 {
 			i = len(groups)
 			groups = append(groups, &group{finding: found, first: r})
@@ -65,7 +66,7 @@ func Judge(known eligibility.Facts) Verdict {
 		g.addresses = append(g.addresses, r.Address)
 	}
 
-	worstFirst := func(a, b *group) int { return api.ComparePairStates(b.state, a.state) }
+	worstFirst := func(a, b *group) int { return compareFindings(b.finding, a.finding) }
 	slices.SortStableFunc(groups, worstFirst)
 	services := f.unserved(v.By)
 	outage := !v.Served || len(services) > 0
@@ -80,16 +81,19 @@ func Judge(known eligibility.Facts) Verdict {
 		v.Lines = []string{"OK: no virtual router is configured."}
 	} else {
 		v.State = groups[0].state
-		v.Remedy = f.remedy(groups[0].state, groups[0].first)
+		v.Cause = groups[0].cause
+		v.Remedy = f.remedy(groups[0].finding, groups[0].first)
 	}
 
 	if len(services) > 0 {
 		v.State = api.PairNotServed
 		v.Served = false
+		v.Cause = f.poolCause(services[0], v.By)
 		v.Remedy = f.poolRemedy()
 		first := f.quorumLine(services)
 		v.Lines = append([]string{first}, v.Lines...)
 	}
+	v.Cause = f.conntrackOr(v.State, v.Cause)
 	v.Lines[0], v.Remedy = f.withConntrack(v.State, v.Lines[0], v.Remedy)
 	v.Remedy = f.rollbackOr(v.State, v.Remedy)
 	v.Text = v.Lines[0]
@@ -148,117 +152,180 @@ func (f facts) unserved(masters []string) []string {
 // finding is the state of a virtual router, and the reason.
 type finding struct {
 	state api.PairState
+	cause Cause
 	text  string
 	// holder names the master if it holds the addresses, but clients are not served or might reach another station.
 	holder string
 }
 
-// judge returns the state of one virtual router.
-func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding {
-	oneMaster := len(masters) == 1
-	if oneMaster && r.ConflictServer != "" {
-		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s",
-			r.ConflictServer, masters[0].Node)
-		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
-	}
-	if oneMaster && r.ConflictMAC != "" {
-		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.ConflictMAC, masters[0].Node)
-		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
-	}
-	if oneMaster && masters[0].Stranger {
-		text := masters[0].Node + " has won the election, but is not a node of this pair"
-		return finding{state: api.PairTwoMasters, text: text, holder: masters[0].Node}
-	}
-	holdsAddresses := oneMaster && !masters[0].LackedAddress.IsValid()
-	if holdsAddresses && masters[0].Lack.Exists() {
-		return finding{state: api.PairNotServed, text: masters[0].Lack.String(), holder: masters[0].Node}
-	}
-
-	state, text := f.compare(r, masters)
-	if oneMaster && masters[0].Outage != "" && state != api.PairNotServed {
-		return finding{state: api.PairNotServed, text: masters[0].Outage, holder: masters[0].Node}
-	}
-	redundant := !api.Worse(state, api.PairDiffers)
-	if r.LostInterface != "" && redundant {
-		state = api.PairNotRedundant
-		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
-			masters[0].Node, r.LostBetween, r.LostInterface)
-	}
-	state, text = f.withFirewalls(r, state, text)
-	return finding{state: state, text: text}
+// sharesLineWith reports whether two findings read the same.
+func (f finding) sharesLineWith(other finding) bool {
+	other.cause = f.cause
+	return f == other
 }
 
-// compare derives the state of a virtual router from its masters and the hindrances of its backups. It also returns the
-// reason.
-func (f facts) compare(r eligibility.Router, masters []eligibility.Member) (api.PairState, string) {
+// compareFindings orders findings from best to worst.
+func compareFindings(a, b finding) int {
+	return cmp.Or(api.ComparePairStates(a.state, b.state), cmp.Compare(a.cause.gravity(), b.cause.gravity()))
+}
+
+// judge returns the state of one virtual router.
+func (f facts) judge(r eligibility.Router, masters []eligibility.Member) finding {
+	switch len(masters) {
+	case 0:
+		return f.withoutMaster(r)
+	case 1:
+		return f.withMaster(r, masters[0])
+	}
+	names := slicesx.Map(masters, func(member eligibility.Member) string { return member.Node })
+	other, _ := slicesx.Find(names, func(name string) bool { return name != f.here() })
+	cause := Cause{Name: api.CauseSplitBrain, Node: other}
+	return f.withFirewalls(r, finding{state: api.PairTwoMasters, cause: cause, text: join(names) + " are master"})
+}
+
+// withoutMaster judges a virtual router of which no master is known.
+func (f facts) withoutMaster(r eligibility.Router) finding {
+	if member, cutOff := f.cutOff(r); cutOff {
+		text := fmt.Sprintf("%s on %s, which cannot tell whether another node serves", member.Ineligible, member.Node)
+		return finding{state: api.PairCutOff, cause: Cause{Name: api.CauseNetwork, Node: member.Node}, text: text}
+	}
+	var cause Cause
+	var why []string
+	for _, member := range r.Members {
+		found := f.standby(r, member, nil)
+		cause = graver(cause, found.cause)
+		why = append(why, found.text)
+	}
+	election := Cause{Name: api.CauseStarting, Node: f.here()}
+	return finding{state: api.PairNotServed, cause: cmp.Or(cause, election), text: strings.Join(why, ", ")}
+}
+
+// withMaster judges a virtual router that has one master.
+func (f facts) withMaster(r eligibility.Router, master eligibility.Member) finding {
+	if text := conflict(r, master); text != "" {
+		cause := Cause{Name: api.CauseAddressConflict, Node: master.Node}
+		return finding{state: api.PairTwoMasters, cause: cause, text: text, holder: master.Node}
+	}
+	if found, fails := f.outage(master); fails {
+		return found
+	}
+	found := f.compare(r, master)
+	redundant := !api.Worse(found.state, api.PairDiffers)
+	if r.LostInterface != "" && redundant {
+		text := fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
+			master.Node, r.LostBetween, r.LostInterface)
+		return finding{state: api.PairNotRedundant, cause: Cause{Name: api.CauseNetwork, Node: master.Node}, text: text}
+	}
+	return f.withFirewalls(r, found)
+}
+
+// conflict describes a host that has the address of a router, but is no node. It is empty if there is none.
+func conflict(r eligibility.Router, master eligibility.Member) string {
+	switch {
+	case r.ConflictServer != "":
+		return fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.ConflictServer, master.Node)
+	case r.ConflictMAC != "":
+		return fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.ConflictMAC, master.Node)
+	case master.Stranger:
+		return master.Node + " has won the election, but is not a node of this pair"
+	}
+	return ""
+}
+
+// outage reports whether the clients of a master fail, and why.
+func (f facts) outage(master eligibility.Member) (found finding, fails bool) {
+	found.state = api.PairNotServed
+	switch {
+	case master.LackedAddress.IsValid() && master.Lack.Exists():
+		found.cause = f.causeOf(master.Lack, master.Node)
+		found.text = fmt.Sprintf("%s on %s", master.Lack, master.Node)
+	case master.Lack.Exists():
+		found.cause = f.causeOf(master.Lack, master.Node)
+		found.text = master.Lack.String()
+		found.holder = master.Node
+	case master.MissingAddress.Exists():
+		found.cause = f.causeOf(master.MissingAddress, master.Node)
+		found.text = fmt.Sprintf("it %s on %s", master.MissingAddress.Detail, master.Node)
+	case master.CloudPending != "":
+		found.cause = Cause{Name: api.CauseResource, Node: master.Node}
+		found.text = master.Node + " " + master.CloudPending
+	case master.Outage != "":
+		found.cause = Cause{Name: api.CauseTraffic, Node: master.Node}
+		found.text = master.Outage
+		found.holder = master.Node
+	default:
+		return finding{}, false
+	}
+	return found, true
+}
+
+// compare derives the state of a virtual router whose master serves from the hindrances of its backups.
+func (f facts) compare(r eligibility.Router, master eligibility.Member) finding {
 	serves := "serves"
 	if r.Unverified {
 		serves = "has the address"
 	}
-	if len(masters) == 0 {
-		if member, cutOff := f.cutOff(r); cutOff {
-			return api.PairCutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves",
-				member.Ineligible, member.Node)
-		}
-		var why []string
-		for _, member := range r.Members {
-			_, reason := f.standby(r, member, nil)
-			why = append(why, reason)
-		}
-		return api.PairNotServed, strings.Join(why, ", ")
-	}
-	if len(masters) > 1 {
-		names := slicesx.Map(masters, func(member eligibility.Member) string { return member.Node })
-		return api.PairTwoMasters, join(names) + " are master"
-	}
-
-	master := masters[0]
 	serving := master.Node + " " + serves
 	switch {
-	case master.Lack.Exists():
-		return api.PairNotServed, fmt.Sprintf("%s on %s", master.Lack, master.Node)
-	case master.MissingAddress.Exists():
-		return api.PairNotServed, fmt.Sprintf("it %s on %s", master.MissingAddress.Detail, master.Node)
-	case master.CloudPending != "":
-		return api.PairNotServed, master.Node + " " + master.CloudPending
 	case len(r.Members) == 1 && r.Unnamed:
-		return api.PairUnknown, serving + ", and no other node has been heard"
+		cause := f.causeOf(hindrance.Of(hindrance.Unheard), master.Node)
+		return finding{state: api.PairUnknown, cause: cause, text: serving + ", and no other node has been heard"}
 	case len(r.Members) == 1:
-		return api.PairOK, serving + "; no other node is configured"
+		return finding{state: api.PairOK, text: serving + "; no other node is configured"}
 	}
 
-	best := api.PairNotServed
-	why := []string{}
-	bestBackup := ""
+	backup, found := f.bestBackup(r, master)
+	masterNode, _ := f.Node(master.Node)
+	switch {
+	case found.state == api.PairOK && masterNode.OtherConfig:
+		cause := f.causeOf(hindrance.Of(hindrance.OtherConfig), master.Node)
+		text := fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
+			serving, backup.Node, master.Node)
+		return finding{state: api.PairDiffers, cause: cause, text: text}
+	case found.state == api.PairOK && backup.Ineligible.Is(hindrance.NotLeader):
+		text := fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader",
+			master.Node, serves, backup.Node)
+		return finding{state: api.PairOK, text: text}
+	case found.state == api.PairOK:
+		return finding{state: api.PairOK, text: fmt.Sprintf("%s, %s can take over", serving, backup.Node)}
+	case found.state == api.PairDiffers:
+		found.text = serving + ", " + found.text
+	default:
+		found.text = serving + ", but " + found.text
+	}
+	return found
+}
+
+// bestBackup returns the backup that is most able to take over, and its state. The text describes all backups.
+func (f facts) bestBackup(r eligibility.Router, master eligibility.Member) (backup eligibility.Member, best finding) {
+	best.state = api.PairNotServed
+	unserved := f.unserved([]string{master.Node})
+	var why []string
 	for _, member := range r.Members {
 		if member.Master {
 			continue
 		}
-		unserved := f.unserved([]string{master.Node})
-		state, reason := f.standby(r, member, unserved)
-		outranks := state == best && member.Priority > r.At(bestBackup).Priority
-		if api.Worse(best, state) || outranks {
-			best = state
-			bestBackup = member.Node
+		found := f.standby(r, member, unserved)
+		why = append(why, found.text)
+		switch {
+		case api.Worse(best.state, found.state):
+			backup = member
+			best = found
+		case found.state == best.state:
+			best.cause = graver(best.cause, found.cause)
+			if member.Priority > backup.Priority {
+				backup = member
+			}
 		}
-		why = append(why, reason)
 	}
+	best.text = strings.Join(why, ", ")
+	return backup, best
+}
 
-	follows := r.At(bestBackup).Ineligible.Is(hindrance.NotLeader)
-	masterNode, _ := f.Node(master.Node)
-	switch {
-	case best == api.PairOK && masterNode.OtherConfig:
-		return api.PairDiffers, fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
-			serving, bestBackup, master.Node)
-	case best == api.PairOK && follows:
-		return api.PairOK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader",
-			master.Node, serves, bestBackup)
-	case best == api.PairOK:
-		return api.PairOK, fmt.Sprintf("%s, %s can take over", serving, bestBackup)
-	case best == api.PairDiffers:
-		return api.PairDiffers, serving + ", " + strings.Join(why, ", ")
-	}
-	return best, serving + ", but " + strings.Join(why, ", ")
+// here returns the name of this node.
+func (f facts) here() string {
+	n, _ := slicesx.Find(f.Nodes, func(n eligibility.Node) bool { return n.Here })
+	return n.Name
 }
 
 // cutOff reports whether this node receives neither adverts nor messages from another node. If so, it also returns the

@@ -455,6 +455,11 @@ func TestVerdict(t *testing.T) {
 			if v.Text != test.lines[0] {
 				t.Errorf("text %q, want the first line", v.Text)
 			}
+			for _, p := range append(Parts(f, v), Part{Name: "the pair", State: v.State, Cause: v.Cause}) {
+				if ok := p.State == api.PairOK; ok != (p.Cause.Name == "") || ok != (p.Cause.Node == "") {
+					t.Errorf("%s is %s, and has the cause %+v", p.Name, p.State, p.Cause)
+				}
+			}
 			wantServed := v.State != api.PairNotServed && v.State != api.PairCutOff
 			if v.Served != wantServed {
 				t.Errorf("served is %v in state %s", v.Served, v.State)

@@ -26,14 +26,16 @@ func (v *View) addAnycast(s *api.Status) {
 	if s.OnlyAnycast() {
 		judged := pairverdict.JudgeOffers(offers)
 		s.Pair = api.PairStatus{
-			State:    judged.State,
-			Text:     judged.Text,
-			Lines:    judged.Lines,
-			Remedy:   judged.Remedy,
-			Evidence: v.withLimit(v.evidence(judged, eligibility.Facts{})),
-			Served:   judged.Served,
-			By:       append([]string{}, judged.By...), // never null in JSON
-			Nodes:    []string{s.Node},
+			State:     judged.State,
+			Cause:     judged.Cause.Name,
+			CauseNode: judged.Cause.Node,
+			Text:      judged.Text,
+			Lines:     judged.Lines,
+			Remedy:    judged.Remedy,
+			Evidence:  v.withLimit(v.evidence(judged, eligibility.Facts{})),
+			Served:    judged.Served,
+			By:        append([]string{}, judged.By...), // never null in JSON
+			Nodes:     []string{s.Node},
 		}
 	}
 	for _, o := range offers {
@@ -87,6 +89,7 @@ func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 		Node:    v.Config.Node,
 		Offered: state.State == api.AnycastOffered,
 		Why:     state.Why,
+		Cause:   cmp.Or(state.Cause, api.CauseStarting), // the block may not have been judged yet
 		Failed:  state.Failed,
 		Lingers: a.Lingers.Duration(),
 	}
@@ -105,18 +108,25 @@ func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 		o.Addresses = slicesx.Map(wrong, withoutLength)
 		o.Failed = wrong[0].Error != ""
 		o.Why = cmp.Or(wrong[0].Error, "it is not on "+wrong[0].Interface+" yet")
+		o.Cause = api.CauseStarting
+		if o.Failed {
+			o.Cause = api.CauseHost
+		}
 	case len(wrong) > 0 && !wrong[0].Ours:
 		o.Offered = true
 		o.Addresses = slicesx.Map(wrong, withoutLength)
 		o.Failed = true
 		o.Why = o.Why + ", and another program has added the address"
+		o.Cause = api.CauseAddressConflict
 		o.Remedy = fmt.Sprintf("ip address del %s dev %s", wrong[0].Address, wrong[0].Interface)
 	case o.Offered && !o.Failed && clients.Outage != "":
 		o.Why = clients.Outage
+		o.Cause = api.CauseTraffic
 		o.Remedy = clients.Remedy
 		o.Failed = true
 	case o.Offered && !o.Failed && v.offersInPanic(a.Name):
 		o.Why = "too few real servers pass their checks; clients go to the failed servers"
+		o.Cause = api.CauseRealServers
 		o.Failed = true
 	case v.Maintenance != nil:
 		o.Remedy = api.MaintenanceCommand(false /* on */, "")

@@ -29,8 +29,13 @@ func TestAnycastHasAVerdictWithoutTheKernel(t *testing.T) {
 	block := config.Anycast{Name: "dns", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.1")}}
 	got := JudgeAnycast(eligibility.Inputs{
 		Config: &config.Config{Node: "a", Anycast: []config.Anycast{block}},
-		Offers: map[string]nodeview.Offer{"dns": {State: api.AnycastWithdrawn, Why: "process bird is down"}},
+		Offers: map[string]nodeview.Offer{
+			"dns": {State: api.AnycastWithdrawn, Why: "process bird is down", Cause: api.CauseTracker},
+		},
 	})
+	if got.Cause.Name != api.CauseTracker || got.Cause.Node != "a" {
+		t.Errorf("the cause is %+v", got.Cause)
+	}
 	if want := "Withdrawn: a does not offer 203.0.113.1, because process bird is down."; got.Text != want {
 		t.Errorf("got %q, want %q", got.Text, want)
 	}

@@ -306,7 +306,7 @@ func TestForgedMessageDoesNotHideSecondMaster(t *testing.T) {
 	v.Inputs.OtherMasters = map[string]eligibility.OtherMaster{
 		"edge": {Since: noon.Add(-time.Minute), Seen: noon, With: "192.0.2.2", Evidence: eligibility.ByAdverts},
 	}
-	got := v.pairStatus()
+	got, _ := v.pairStatus()
 	if !strings.HasPrefix(got.Text, "Two masters: lvs1 and 192.0.2.2") {
 		t.Errorf("the verdict is %q", got.Lines)
 	}

@@ -29,8 +29,8 @@ const manyRemovals = 3
 // conflictTime is how long the status reports a problem after another station has claimed a master's address by ARP.
 const conflictTime = 10 * time.Second
 
-// problems lists everything that is wrong, except for the verdict on the pair.
-func (v *View) problems(s *api.Status) []string {
+// problems lists everything that is wrong, except for the verdict on the pair and its cause.
+func (v *View) problems(s *api.Status, cause pairverdict.Cause) []string {
 	var out []string
 	addf := func(format string, args ...any) {
 		text := fmt.Sprintf(format, args...)
@@ -65,7 +65,7 @@ func (v *View) problems(s *api.Status) []string {
 	for _, r := range s.Routers {
 		v.routerProblems(addf, r)
 	}
-	v.trackingProblems(addf, s)
+	v.trackingProblems(addf, s, cause)
 	for _, a := range s.Anycast {
 		anycastProblems(addf, a)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -71,7 +72,7 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 		}
 		if c.first != fine {
 			status := api.Status{Services: []api.ServiceStatus{service}}
-			problems := strings.Join(v.problems(&status), "\n")
+			problems := strings.Join(v.problems(&status, pairverdict.Cause{}), "\n")
 			if !strings.Contains(problems, "192.0.2.11:80") || !strings.Contains(problems, "the remedy") {
 				t.Errorf("%s: the problems do not name the server and the remedy: %s", name, problems)
 			}

@@ -191,12 +191,13 @@ func (v *View) Status() api.Status {
 	}
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
 
-	s.Pair = v.pairStatus(s.Routers...)
+	pair, cause := v.pairStatus(s.Routers...)
+	s.Pair = pair
 	if !s.Pair.Well() && s.Pair.State != api.PairUnknown { // an unknown state is no problem
 		s.Problems = append(s.Problems, s.Pair.Lines...)
 	}
 	v.addAnycast(&s)
-	s.Problems = append(s.Problems, v.problems(&s)...)
+	s.Problems = append(s.Problems, v.problems(&s, cause)...)
 	return s
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -97,7 +98,7 @@ func (v *View) group(g config.SyncGroup) api.GroupStatus {
 }
 
 // trackingProblems adds the problems of trackers and notifications.
-func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
+func (v *View) trackingProblems(addf func(string, ...any), s *api.Status, cause pairverdict.Cause) {
 	reported := make(map[string]bool) // by block, because a block's IPv4 and IPv6 routers share their notifications
 	for _, r := range s.Routers {
 		for _, t := range r.Trackers {
@@ -110,7 +111,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 				addf("%s was never up here (%s): "+
 					"is it configured correctly? This node serves only if no other node can",
 					what, result(t))
-			case t.Effect == effectLast && v.verdictNames(s.Pair, r.Name, t.Name):
+			case t.Effect == effectLast && cause.IsServerDown(s.Node, t.Name): // the verdict has it
 			case t.Effect == effectLast:
 				addf("%s is down: this node serves only if no other node can", what)
 			case t.State == api.HealthDown && v.onlyPrefers(r.Name, t.Name) && !t.Stale:
@@ -137,15 +138,6 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 		notifyProblem(addf, fmt.Sprintf("sync group %q", g.Name), g.Notified)
 	}
 	alarmProblem(addf, v.Tracking.Reports)
-}
-
-// verdictNames reports whether the verdict already reports that a tracked server of this node is down.
-func (v *View) verdictNames(pair api.PairStatus, router, tracker string) bool {
-	aboutFailures := pair.State == api.PairNotRedundant || pair.State == api.PairNotServed
-	otherCause := v.Maintenance != nil || v.Lacking[config.Block(router)].Exists()
-	isServer := v.Priorities[router].DownServers.Subjects.Has(tracker)
-	printed := strings.Contains(strings.Join(pair.Lines, "\n"), tracker) // a line has only its gravest cause
-	return aboutFailures && !otherCause && isServer && printed
 }
 
 // describePatience explains the longer timeout of one of a router's trackers, with a remedy.

@@ -18,7 +18,7 @@ import (
 )
 
 // pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
-func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
+func (v *View) pairStatus(routers ...api.RouterStatus) (api.PairStatus, pairverdict.Cause) {
 	v.HearAdverts(v.Speaker.Value.Routers, v.ageNow(0))
 	if v.Addresses.Err == nil {
 		present := make(map[netif.Address]bool, len(v.Addresses.Value))
@@ -32,20 +32,22 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	v.addNodes(routers, facts)
 	judged := pairverdict.Judge(facts)
 	remedy := judged.Remedy
-	if !facts.FollowsStranger() { // the firewall is right to drop the adverts of a stranger
+	if judged.Cause.MayBeFirewall() {
 		remedy = cmp.Or(v.openFirewall(judged.State), remedy)
 	}
 	return api.PairStatus{
-		State:    judged.State,
-		Since:    v.verdictSince(judged.State),
-		Text:     judged.Text,
-		Lines:    judged.Lines,
-		Remedy:   remedy,
-		Evidence: v.withLimit(v.evidence(judged, facts)),
-		Served:   judged.Served,
-		By:       append([]string{}, judged.By...), // never null in JSON
-		Nodes:    slicesx.Map(facts.Nodes, func(n eligibility.Node) string { return n.Name }),
-	}
+		State:     judged.State,
+		Cause:     judged.Cause.Name,
+		CauseNode: judged.Cause.Node,
+		Since:     v.verdictSince(judged.State),
+		Text:      judged.Text,
+		Lines:     judged.Lines,
+		Remedy:    remedy,
+		Evidence:  v.withLimit(v.evidence(judged, facts)),
+		Served:    judged.Served,
+		By:        append([]string{}, judged.By...), // never null in JSON
+		Nodes:     slicesx.Map(facts.Nodes, func(n eligibility.Node) string { return n.Name }),
+	}, judged.Cause
 }
 
 // withLimit adds a sentence to the evidence if that of a block is only an open port.

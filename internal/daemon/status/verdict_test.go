@@ -26,8 +26,8 @@ func TestFirewallIsNotOpenedForAStranger(t *testing.T) {
 		v.Peers = []peermsg.Peer{{Message: backup, From: netip.MustParseAddr(partner), Interface: "eth0", Last: v.Now}}
 		v.Firewall.In = true
 		v.OpenFirewall.Value = command
-		if got := v.pairStatus().Remedy; !strings.HasPrefix(got, want) {
-			t.Errorf("with the master %s, the remedy is %q, want %q", master, got, want)
+		if got, _ := v.pairStatus(); !strings.HasPrefix(got.Remedy, want) {
+			t.Errorf("with the master %s, the remedy is %q, want %q", master, got.Remedy, want)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestEvidenceOfAnOpenPortStatesItsLimit(t *testing.T) {
 		v.Config.Services = nil
 		v.Config.VRRP[0].Track = test.trackers
 		v.Clients = map[string]clientwatch.Finding{"edge": {Proof: "a server listened", At: noon}}
-		got := v.pairStatus().Evidence
+		got := v.Status().Pair.Evidence
 		if strings.Contains(got, "No request was sent to port 80") != test.limited {
 			t.Errorf("%s: %q", name, got)
 		}

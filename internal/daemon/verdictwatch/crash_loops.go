@@ -63,7 +63,10 @@ func (c crashLoops) hold(
 			held.Text += " This comes and goes."
 			parts[i] = held
 			if !api.Worse(v.State, held.State) {
-				v.State, v.Text, v.Remedy = held.State, held.Text, held.Remedy
+				v.State = held.State
+				v.Cause = held.Cause
+				v.Text = held.Text
+				v.Remedy = held.Remedy
 			}
 		}
 	}

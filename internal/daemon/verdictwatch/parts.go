@@ -31,16 +31,24 @@ func (t Troubles) with(parts []pairverdict.Part) Troubles {
 
 // partWatch finds the parts of a verdict whose states have not been reported.
 type partWatch struct {
-	reported Troubles                      // nil while unknown
-	pending  map[string]pairverdict.Period // by name
+	reported     Troubles                      // nil while unknown
+	pending      map[string]pairverdict.Period // by name
+	maintenances pairverdict.Maintenances
 }
 
 func (w *partWatch) record(parts []pairverdict.Part, now time.Time) {
+	if w.maintenances == nil {
+		w.maintenances = make(pairverdict.Maintenances)
+	}
 	before := w.pending
 	w.pending = make(map[string]pairverdict.Period)
 	for _, p := range parts {
+		unchanged := p.State == w.reported.stateOf(p.Name)
+		ended, outlasted := w.maintenances.Record(p.Name, p.Cause.Name, now)
 		switch {
-		case p.State == w.reported.stateOf(p.Name): // nothing to report
+		case unchanged && outlasted && !p.Implied:
+			w.pending[p.Name] = pairverdict.Period{State: p.State, Since: ended}
+		case unchanged: // nothing to report
 		case p.Implied:
 			if w.reported != nil {
 				w.report([]pairverdict.Part{p})
@@ -68,5 +76,6 @@ func (w *partWatch) report(parts []pairverdict.Part) {
 	w.reported = w.reported.with(parts)
 	for _, p := range parts {
 		delete(w.pending, p.Name)
+		w.maintenances.Forget(p.Name)
 	}
 }
