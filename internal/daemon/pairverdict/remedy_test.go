@@ -252,7 +252,7 @@ func faults() map[string]fault {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
 			},
-			want: "start the program for port 80 on lvs1",
+			want: "start or repair the program for port 80 on lvs1",
 		},
 		"wrong answers": {
 			change: func(f *eligibility.Facts) {
@@ -270,7 +270,7 @@ func faults() map[string]fault {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80", "process haproxy")
 			},
-			want: "start the program for port 80 and haproxy on lvs1",
+			want: "start or repair the program for port 80 and haproxy on lvs1",
 		},
 		"this node lacks ipvs": {
 			change: func(f *eligibility.Facts) {

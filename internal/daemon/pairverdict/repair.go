@@ -75,9 +75,7 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 		default:
 			servers = append(servers, "the program that "+name+" checks")
 		}
-		if t.Check == nil || t.Check.Type != "tcp" {
-			verb = "start or repair " // the server might be running, but give wrong answers
-		}
+		verb = "start or repair " // the server might be running, but hang or give wrong answers
 		checksLeadership := slices.Contains(leaderPaths, path.Base(t.Subject))
 		replica = replica || checksLeadership
 	}
