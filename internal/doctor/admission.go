@@ -50,6 +50,8 @@ type Ports struct {
 	Open, Closed []string
 	// Used lists the ports at which this host has lately had connections to a virtual address. Inspect leaves it empty.
 	Used []string
+	// Incomplete is set if the test of any port has no result.
+	Incomplete bool
 	// Doubt says why the test of a service has no result. It is empty if all have one.
 	Doubt string
 }
@@ -59,6 +61,9 @@ const maxPorts = 16
 
 // PortName returns a port in the form of Ports.
 func PortName(port uint16, protocol string) string { return fmt.Sprintf("%d/%s", port, protocol) }
+
+// AllClosed reports whether the firewall is known to leave clients no port.
+func (p Ports) AllClosed() bool { return len(p.Closed) > 0 && len(p.Open) == 0 && !p.Incomplete }
 
 // AddUsed adds a port to Used, unless that list is full.
 func (p *Ports) AddUsed(port string) {
@@ -70,6 +75,7 @@ func (p *Ports) AddUsed(port string) {
 // add records the state of a request's port. The port is closed if it is closed at any address.
 func (p *Ports) add(r request, state ClientPortState) {
 	if state == Doubtful {
+		p.Incomplete = true
 		return
 	}
 	port := PortName(r.to.Port(), r.protocol)

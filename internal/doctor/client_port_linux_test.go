@@ -290,13 +290,13 @@ func TestBackupKnowsItsPorts(t *testing.T) {
 		},
 		"a rule for the virtual address": {
 			proxy("ip daddr 192.0.2.100 accept\nip6 daddr 2001:db8::100 accept\n", "0.0.0.0:80"),
-			Ports{},
+			Ports{Incomplete: true},
 		},
 		"a service without a firewall": {func(*ward) {}, Ports{Open: []string{"80/tcp"}}},
 		"a service":                    {rules(dropInputExcept(letDirectors)), Ports{Closed: []string{"80/tcp"}}},
 		"a service for some clients": {
 			rules(dropInputExcept("ip saddr 198.51.100.1 accept\nip6 saddr 2001:db8:1::1 accept\n")),
-			Ports{Doubt: "the firewall accepts port 80 only for certain addresses"},
+			Ports{Incomplete: true, Doubt: "the firewall accepts port 80 only for certain addresses"},
 		},
 	}
 	for name, test := range tests {

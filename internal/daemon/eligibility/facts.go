@@ -100,8 +100,8 @@ type Router struct {
 //   - A member with Stranger has only Node, Master and Leader.
 //   - LackedAddress is set only together with Lack, and Interfaces only together with NoAdverts.
 //   - SilentSince is set only together with the hindrance Outdated in Ineligible.
-//   - DownServers, NoAdverts and Interfaces are set only for this node; Leaving, SilentSince and Truncated only
-//     for the others.
+//   - DownServers, AllPortsClosed, NoAdverts and Interfaces are set only for this node; Leaving, SilentSince and
+//     Truncated only for the others.
 //
 // Master and CanTakeOver do not exclude each other, because adverts may be newer than the last message. If a node is
 // silent or has left the router out, a zero field means "unknown". So decide by Facts.Hindrances, not by single fields.
@@ -129,6 +129,8 @@ type Member struct {
 	Outage, Remedy string
 	// OpenPorts, ClosedPorts and UsedPorts are the node's doctor.Ports. Router.ClientPorts selects those that matter.
 	OpenPorts, ClosedPorts, UsedPorts hindrance.Names
+	// AllPortsClosed is set if its firewall is known to leave clients no port.
+	AllPortsClosed bool
 	// CloudPending is set if a cloud does not route the addresses to the node. It completes a sentence that begins with
 	// the node's name, as in "is taking it".
 	CloudPending string

@@ -375,6 +375,7 @@ func (in *Inputs) localState(block config.VRRP, name string, role desired.Role) 
 		UsedPorts:    hindrance.NamesOf(in.Ports[block.Name].Used...),
 		NoAdverts:    role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
+	member.AllPortsClosed = in.Ports[block.Name].AllClosed()
 	lacksInterface := len(in.Interfaces) > 0 && !slices.Contains(in.Interfaces, block.Interface)
 	if member.NoAdverts && lacksInterface {
 		absent := hindrance.Of(hindrance.Absent, block.Interface)

@@ -18,7 +18,7 @@ const takesNoPart = "does not take part in the election"
 // because the master does not serve them either. It also ignores real servers that still await their first check.
 func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved []string) finding {
 	master := eligibility.Hindrances{hindrance.Of(hindrance.Pools, unserved...)}
-	hindrances := f.Hindrances(r, member).Tolerating(hindrance.Unchecked)
+	hindrances := f.hindrances(r, member).Tolerating(hindrance.Unchecked)
 	for _, h := range hindrances {
 		if h.Is(hindrance.Pools) {
 			backup := eligibility.Hindrances{h}
@@ -34,6 +34,21 @@ func (f facts) standby(r eligibility.Router, member eligibility.Member, unserved
 		return f.hindered(r, member, hindrance.Of(hindrance.NoResult))
 	}
 	return finding{state: api.PairOK, text: member.Node + " waits to take over"}
+}
+
+// hindrances is like Hindrances, but also counts closed ports that cannot be compared, because no message of the master
+// arrives. A single port may be closed on purpose, but not all. Elections and planned steps do not use this.
+func (f facts) hindrances(r eligibility.Router, member eligibility.Member) eligibility.Hindrances {
+	all := f.Hindrances(r, member)
+	master, served := r.Master()
+	n, _ := f.Node(master.Node)
+	unreported := served && f.Silent(n)
+	closed := r.ClientPorts(member.ClosedPorts)
+	if !unreported || !member.AllPortsClosed || len(closed) == 0 {
+		return all
+	}
+	all = all.Tolerating(hindrance.NotLeader) // which alone would be OK
+	return append(all, hindrance.Of(hindrance.Firewall, closed...))
 }
 
 // hindered returns the finding for a router whose only backup has a hindrance.

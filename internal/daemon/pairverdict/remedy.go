@@ -103,7 +103,7 @@ func (f facts) nodeRemedy(state api.PairState, r eligibility.Router) string {
 		case n.Maintenance && !wouldNotServe:
 			step := fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name)
 			endMaintenance = append(endMaintenance, step)
-		case intact && f.Hindrances(r, member).Has(hindrance.Firewall):
+		case intact && f.hindrances(r, member).Has(hindrance.Firewall):
 			repair = append(repair, fmt.Sprintf("accept the same ports on %s as on the master; "+
 				"haldir doctor there prints the command", n.Name))
 		case intact && follows:
