@@ -58,7 +58,7 @@ func (logger *testLogger) hear(r peermsg.Router, maintenance bool) {
 		Routers:      []peermsg.Router{r},
 		Maintenance:  maintenance,
 	}
-	logger.v.Peers = []peermsg.Peer{{Message: m, From: lvs1, At: logger.v.Now, Last: logger.v.Now}}
+	logger.v.Peers = []peermsg.Peer{{Message: m, From: lvs1, Since: start, At: logger.v.Now, Last: logger.v.Now}}
 }
 
 // wantNoLine fails if the log has a new line.
@@ -118,6 +118,11 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 			reason: vrrp.ReasonMasterResigned,
 			report: peermsg.Router{State: "init", Ineligible: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")},
 			want:   []string{"WARN", "on lvs1, interface eth1 down"},
+		},
+		"restart": {
+			reason: vrrp.ReasonMasterResigned,
+			report: peermsg.Router{State: "init", Ineligible: hindrance.Of(hindrance.Starting, "tcp 127.0.0.1:80")},
+			want:   []string{"WARN", "haldir restarted on lvs1"},
 		},
 		"weight": {
 			reason: vrrp.ReasonPreempted,

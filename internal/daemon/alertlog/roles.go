@@ -297,6 +297,7 @@ func (pv *peerView) reportedCause(p *peermsg.Peer, router string, reason vrrp.Re
 	configured := block.Priorities.For(p.Node)
 	lostByTrackers := lower && trackers != ""
 	reduced := lower && r.Priority < configured
+	newProcess := pv.Now.Sub(p.Since) <= 2*causeTimeout // it has appeared shortly before or after the takeover
 	unreported := r.Name == ""
 	switch {
 	case p.Maintenance:
@@ -307,6 +308,8 @@ func (pv *peerView) reportedCause(p *peermsg.Peer, router string, reason vrrp.Re
 		return p.Node + " is not the leader", false
 	case r.Ineligible.Is(hindrance.Removed) || unreported:
 		return p.Node + " has a different configuration", false
+	case r.Ineligible.Is(hindrance.Starting) && newProcess:
+		return "haldir restarted on " + p.Node, true
 	case r.Ineligible.Exists() || lostByTrackers:
 		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Ineligible.String())), true
 	case reduced && p.ConfigDigest == pv.Config.Digest():

@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -15,14 +16,14 @@ const NodeStarted = "started"
 // failureTime is how long the status shows a failure.
 const failureTime = 24 * time.Hour
 
-// lastFailure returns the last failure of a master, or nil if there was none lately. A node that dies records no
-// takeover, but its next start follows a mastership that has not ended.
+// lastFailure returns the last outage or failure of a master, or nil if there was none lately. A node that dies records
+// no takeover, but its next start follows a mastership that has not ended.
 func (v *View) lastFailure() *api.Failure {
 	var last journal.Event
 	mastered := make(map[string]bool) // the routers of which this node was master
 	for _, e := range v.Events {
 		switch {
-		case e.Kind == journal.KindTakeover:
+		case e.Kind == journal.KindTakeover, beginsOutage(e):
 			last = e
 		case e.Kind == journal.KindTransition && e.To == vrrpstate.Master:
 			mastered[e.Subject] = true
@@ -41,8 +42,17 @@ func (v *View) lastFailure() *api.Failure {
 	return &api.Failure{At: last.At, Text: v.describeFailure(last)}
 }
 
-// describeFailure describes a takeover, or the start after a crash.
+// beginsOutage reports whether an event is a change of the verdict to "not served". The first verdict of a process is no
+// change: the node may still be starting, or repeat an older one.
+func beginsOutage(e journal.Event) bool {
+	return e.Kind == journal.KindPair && e.From != "" && e.To == api.PairNotServed
+}
+
+// describeFailure describes an outage, a takeover, or the start after a crash.
 func (v *View) describeFailure(e journal.Event) string {
+	if beginsOutage(e) {
+		return strings.TrimSuffix(e.Reason, ".")
+	}
 	here := v.Config.Node
 	t, isTakeover := e.Takeover()
 	if !isTakeover {

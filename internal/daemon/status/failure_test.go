@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
@@ -16,6 +17,11 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 	master := journal.Event{Kind: journal.KindTransition, To: vrrpstate.Master}
 	backup := journal.Event{Kind: journal.KindTransition, To: vrrpstate.Backup}
 	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
+	verdict := func(from, to api.PairState) journal.Event {
+		return journal.Event{Kind: journal.KindPair, At: noon, From: from, To: to, Reason: "The pair is " + to + "."}
+	}
+	outage := verdict(api.PairOK, api.PairNotServed)
+	recovery := verdict(api.PairNotServed, api.PairOK)
 	type events = []journal.Event
 	tests := map[string]struct {
 		events events
@@ -28,6 +34,9 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 		"a dead master":   {events{takeover(time.Hour, "took over"), master, start}, "lvs1 started again"},
 		"a dead backup":   {events{master, backup, start}, ""},
 		"a planned start": {events{master, {Kind: journal.KindStop}, start}, ""},
+		"an outage":       {events{takeover(time.Hour, "took over"), outage, recovery}, "The pair is not served"},
+		"a slow start":    {events{verdict("", api.PairNotServed), recovery}, ""},
+		"a lost backup":   {events{verdict(api.PairOK, api.PairNotRedundant)}, ""},
 		"an upgrade":      {events{master, {Kind: journal.KindStart, At: noon}}, ""},
 	}
 	for name, test := range tests {
