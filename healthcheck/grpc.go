@@ -79,7 +79,8 @@ func (s GRPC) check(ctx context.Context, t Target, scheme string, conn net.Conn)
 
 func judgeGRPC(ctx context.Context, response *http.Response) Result {
 	if response.StatusCode != http.StatusOK {
-		return failure(ReasonStatus, fmt.Sprintf("status %d", response.StatusCode))
+		detail := fmt.Sprintf("status %d", response.StatusCode)
+		return Result{Outcome: Fail, Reason: ReasonStatus, Detail: detail, StatusCode: response.StatusCode}
 	}
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "application/grpc") {
 		return failure(ReasonMalformed, "not gRPC")

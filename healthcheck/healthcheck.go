@@ -174,7 +174,7 @@ type Result struct {
 	Reason  Reason
 	// Detail is an explanation for people, such as the error message of the system.
 	Detail string
-	// StatusCode is the status of the response, if an HTTP check has failed because of it.
+	// StatusCode is the HTTP status of the response, if an HTTP or gRPC check has failed because of it.
 	StatusCode int
 	// Output is the first KiB of the output of a script.
 	Output string

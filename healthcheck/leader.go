@@ -2,6 +2,7 @@ package healthcheck
 
 import (
 	"context"
+	"net/http"
 	"net/netip"
 	"strings"
 	"time"
@@ -16,19 +17,22 @@ func (t Target) deniesLeadership(r Result) bool {
 	case ReasonRefused:
 		return t.onlyConnects() // only the leader opens the port
 	case ReasonStatus:
-		// A status 4xx means that the server has not understood the request. The other three mean that the server has
-		// failed, or that a proxy has not reached it.
-		for _, unclear := range []string{"status 4", "status 500", "status 502", "status 504"} {
-			if strings.HasPrefix(r.Detail, unclear) {
-				return false
-			}
-		}
-		return true
+		return !isUnclear(r.StatusCode)
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
 		return false
 	}
 	return r.Outcome == Fail
+}
+
+// isUnclear reports whether an HTTP status means that the server has not understood the request, that it has failed, or
+// that a proxy has not reached it.
+func isUnclear(status int) bool {
+	switch status {
+	case http.StatusInternalServerError, http.StatusBadGateway, http.StatusGatewayTimeout:
+		return true
+	}
+	return status/100 == 4
 }
 
 // checkLeader makes a check of a target with Leader.

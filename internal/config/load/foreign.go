@@ -8,135 +8,144 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/spelling"
 )
 
+// equivalent is what haldir has in place of another program's keyword.
+type equivalent struct {
+	key   string // a key, or what else to write; empty if the table itself is the equivalent
+	table string // a header; empty if it follows from the key
+	// needless is the reason why haldir has no equivalent. It excludes the other fields.
+	needless string
+}
+
 // foreignKeywords translates the keywords of keepalived, HAProxy, ldirectord and nginx to haldir's keys or tables, or
 // to advice if there is no equivalent.
-var foreignKeywords = map[string]string{
-	"vrrp_instance":              "[[vrrp]]",
-	"vrrp_sync_group":            "[[sync_group]]",
-	"virtual_server":             "[[service]]",
-	"real_server":                "[[service.real]]",
-	"virtual_router_id":          "router_id",
-	"vrid":                       "router_id",
-	"advert_int":                 "interval",
-	"vrrp_version":               "version",
-	"virtual_ipaddress":          "addresses",
-	"virtual_ip":                 "addresses",
-	"vip":                        "addresses",
-	"virtual_ipaddress_excluded": "also",
-	"virtual_routes":             "routes",
-	"virtual_rules":              "rules",
-	"unicast_peer":               "peers",
-	"unicast_peers":              "peers",
-	"auth_pass":                  "authentication",
-	"use_vmac":                   "vmac",
-	"track_interface":            "track = [{ interface = \"eth1\" }]",
-	"track_script":               "track = [{ script = [\"/usr/local/bin/uplink\"] }]",
-	"track_process":              "track = [{ process = \"haproxy\" }]",
-	"track_file":                 "track = [{ file = \"/run/haldir/shift\", number = true }]",
-	"notify_master":              "master in [vrrp.notify]",
-	"notify_backup":              "backup in [vrrp.notify]",
-	"notify_fault":               "fault in [vrrp.notify]",
-	"notify_stop":                "stop in [vrrp.notify]",
-	"garp_master_delay":          "again in [vrrp.garp]",
-	"garp_master_refresh":        "refresh in [vrrp.garp]",
-	"garp_master_repeat":         "burst in [vrrp.garp]",
-	"garp_interval":              "spacing in [vrrp.garp]",
-	"state":                      "not needed: the priority decides which node is master",
-	"auth_type":                  "not needed: authentication is always a password",
-	"unicast_src_ip":             "not needed: haldir finds its own address in peers",
-	"mcast_src_ip":               "not needed: adverts come from the address of the interface",
-	"lvs_sync_daemon":            "[connection_sync]",
-	"lvs_sync_daemon_interface":  "interface in [connection_sync]",
-	"lb_algo":                    "scheduler",
-	"lvs_sched":                  "scheduler",
-	"lvs_scheduler":              "scheduler",
-	"balance":                    "scheduler",
-	"algorithm":                  "scheduler",
-	"lb_kind":                    "forward",
-	"lvs_method":                 "forward",
-	"forward_method":             "forward",
-	"bind":                       "listen",
-	"virtual":                    "listen",
-	"persistence_timeout":        "persistence",
-	"persistent":                 "persistence",
-	"persistence_granularity":    "persistence_mask",
-	"ops":                        "one_packet",
-	"sorry_server":               "sorry",
-	"fallback":                   "sorry",
-	"backup_server":              "sorry",
-	"inhibit_on_failure":         `on_failure = "quiesce"`,
-	"maxconn":                    "upper",
-	"uthreshold":                 "upper",
-	"lthreshold":                 "lower",
-	"delay_loop":                 "every in [service.check]",
-	"checkinterval":              "every in [service.check]",
-	"inter":                      "every in [service.check]",
-	"interval":                   "every in [service.check]",
-	"connect_timeout":            "timeout in [service.check]",
-	"checktimeout":               "timeout in [service.check]",
-	"connect_port":               "port in [service.check]",
-	"checkport":                  "port in [service.check]",
-	"retry":                      "fall in [service.check]",
-	"retries":                    "fall in [service.check]",
-	"nb_get_retry":               "fall in [service.check]",
-	"delay_before_retry":         "every_doubt in [service.check]",
-	"health_check":               "[service.check]",
-	"healthcheck":                "[service.check]",
-	"checktype":                  "type in [service.check]",
-	"tcp_check":                  `type = "tcp" in [service.check]`,
-	"http_get":                   `type = "http" in [service.check]`,
-	"ssl_get":                    `type = "https" in [service.check]`,
-	"misc_check":                 `type = "exec" in [service.check]`,
-	"advert_interval":            "interval",
-	"advertisement_interval":     "interval",
-	"advert":                     "interval",
-	"include":                    "not needed: haldir reads conf.d/*.toml next to haldir.toml",
-	"include_dir":                "not needed: haldir reads conf.d/*.toml next to haldir.toml",
-	"smtp_alert":                 "a program in [vrrp.notify]",
-	"notification_email":         "a program in [vrrp.notify]",
+var foreignKeywords = map[string]equivalent{
+	"vrrp_instance":              {table: "[[vrrp]]"},
+	"vrrp_sync_group":            {table: "[[sync_group]]"},
+	"virtual_server":             {table: "[[service]]"},
+	"real_server":                {table: "[[service.real]]"},
+	"virtual_router_id":          {key: "router_id"},
+	"vrid":                       {key: "router_id"},
+	"advert_int":                 {key: "interval"},
+	"vrrp_version":               {key: "version"},
+	"virtual_ipaddress":          {key: "addresses"},
+	"virtual_ip":                 {key: "addresses"},
+	"vip":                        {key: "addresses"},
+	"virtual_ipaddress_excluded": {key: "also"},
+	"virtual_routes":             {key: "routes"},
+	"virtual_rules":              {key: "rules"},
+	"unicast_peer":               {key: "peers"},
+	"unicast_peers":              {key: "peers"},
+	"auth_pass":                  {key: "authentication"},
+	"use_vmac":                   {key: "vmac"},
+	"track_interface":            {key: "track = [{ interface = \"eth1\" }]"},
+	"track_script":               {key: "track = [{ script = [\"/usr/local/bin/uplink\"] }]"},
+	"track_process":              {key: "track = [{ process = \"haproxy\" }]"},
+	"track_file":                 {key: "track = [{ file = \"/run/haldir/shift\", number = true }]"},
+	"notify_master":              {key: "master", table: "[vrrp.notify]"},
+	"notify_backup":              {key: "backup", table: "[vrrp.notify]"},
+	"notify_fault":               {key: "fault", table: "[vrrp.notify]"},
+	"notify_stop":                {key: "stop", table: "[vrrp.notify]"},
+	"garp_master_delay":          {key: "again", table: "[vrrp.garp]"},
+	"garp_master_refresh":        {key: "refresh", table: "[vrrp.garp]"},
+	"garp_master_repeat":         {key: "burst", table: "[vrrp.garp]"},
+	"garp_interval":              {key: "spacing", table: "[vrrp.garp]"},
+	"state":                      {needless: "the priority decides which node is master"},
+	"auth_type":                  {needless: "authentication is always a password"},
+	"unicast_src_ip":             {needless: "haldir finds its own address in peers"},
+	"mcast_src_ip":               {needless: "adverts come from the address of the interface"},
+	"lvs_sync_daemon":            {table: "[connection_sync]"},
+	"lvs_sync_daemon_interface":  {key: "interface", table: "[connection_sync]"},
+	"lb_algo":                    {key: "scheduler"},
+	"lvs_sched":                  {key: "scheduler"},
+	"lvs_scheduler":              {key: "scheduler"},
+	"balance":                    {key: "scheduler"},
+	"algorithm":                  {key: "scheduler"},
+	"lb_kind":                    {key: "forward"},
+	"lvs_method":                 {key: "forward"},
+	"forward_method":             {key: "forward"},
+	"bind":                       {key: "listen"},
+	"virtual":                    {key: "listen"},
+	"persistence_timeout":        {key: "persistence"},
+	"persistent":                 {key: "persistence"},
+	"persistence_granularity":    {key: "persistence_mask"},
+	"ops":                        {key: "one_packet"},
+	"sorry_server":               {key: "sorry"},
+	"fallback":                   {key: "sorry"},
+	"backup_server":              {key: "sorry"},
+	"inhibit_on_failure":         {key: `on_failure = "quiesce"`},
+	"maxconn":                    {key: "upper"},
+	"uthreshold":                 {key: "upper"},
+	"lthreshold":                 {key: "lower"},
+	"delay_loop":                 {key: "every", table: "[service.check]"},
+	"checkinterval":              {key: "every", table: "[service.check]"},
+	"inter":                      {key: "every", table: "[service.check]"},
+	"interval":                   {key: "every", table: "[service.check]"},
+	"connect_timeout":            {key: "timeout", table: "[service.check]"},
+	"checktimeout":               {key: "timeout", table: "[service.check]"},
+	"connect_port":               {key: "port", table: "[service.check]"},
+	"checkport":                  {key: "port", table: "[service.check]"},
+	"retry":                      {key: "fall", table: "[service.check]"},
+	"retries":                    {key: "fall", table: "[service.check]"},
+	"nb_get_retry":               {key: "fall", table: "[service.check]"},
+	"delay_before_retry":         {key: "every_doubt", table: "[service.check]"},
+	"health_check":               {table: "[service.check]"},
+	"healthcheck":                {table: "[service.check]"},
+	"checktype":                  {key: "type", table: "[service.check]"},
+	"tcp_check":                  {key: `type = "tcp"`, table: "[service.check]"},
+	"http_get":                   {key: `type = "http"`, table: "[service.check]"},
+	"ssl_get":                    {key: `type = "https"`, table: "[service.check]"},
+	"misc_check":                 {key: `type = "exec"`, table: "[service.check]"},
+	"advert_interval":            {key: "interval"},
+	"advertisement_interval":     {key: "interval"},
+	"advert":                     {key: "interval"},
+	"include":                    {needless: "haldir reads conf.d/*.toml next to haldir.toml"},
+	"include_dir":                {needless: "haldir reads conf.d/*.toml next to haldir.toml"},
+	"smtp_alert":                 {key: "a program", table: "[vrrp.notify]"},
+	"notification_email":         {key: "a program", table: "[vrrp.notify]"},
 }
 
 // foreignByTable translates keywords whose meaning depends on the table.
-var foreignByTable = map[string]map[string]string{
+var foreignByTable = map[string]map[string]equivalent{
 	"check": {
-		"status":               "expect = { status = [200] }",
-		"status_code":          "expect = { status = [200] }",
-		"code":                 "expect = { status = [200] }",
-		"url":                  "path, with the keys port and host",
-		"uri":                  "path",
-		"http":                 "path",
-		"request":              "path",
-		"insecure":             "skip_verify",
-		"insecure_skip_verify": "skip_verify",
-		"tls_skip_verify":      "skip_verify",
+		"status":               {key: "expect = { status = [200] }"},
+		"status_code":          {key: "expect = { status = [200] }"},
+		"code":                 {key: "expect = { status = [200] }"},
+		"url":                  {key: "path, with the keys port and host"},
+		"uri":                  {key: "path"},
+		"http":                 {key: "path"},
+		"request":              {key: "path"},
+		"insecure":             {key: "skip_verify"},
+		"insecure_skip_verify": {key: "skip_verify"},
+		"tls_skip_verify":      {key: "skip_verify"},
 	},
 	"service": {
-		"port":     `a part of listen: "192.0.2.100:80"`,
-		"mode":     "forward",
-		"type":     "forward",
-		"vip":      "listen",
-		"address":  "listen",
-		"algo":     "scheduler",
-		"vrrp":     "not needed: listen decides which virtual router the service belongs to",
-		"router":   "not needed: listen decides which virtual router the service belongs to",
-		"server":   "[[service.real]]",
-		"servers":  "[[service.real]]",
-		"backend":  "[[service.real]]",
-		"backends": "[[service.real]]",
-		"upstream": "[[service.real]]",
-		"members":  "[[service.real]]",
+		"port":     {key: `a part of listen: "192.0.2.100:80"`},
+		"mode":     {key: "forward"},
+		"type":     {key: "forward"},
+		"vip":      {key: "listen"},
+		"address":  {key: "listen"},
+		"algo":     {key: "scheduler"},
+		"vrrp":     {needless: "listen decides which virtual router the service belongs to"},
+		"router":   {needless: "listen decides which virtual router the service belongs to"},
+		"server":   {table: "[[service.real]]"},
+		"servers":  {table: "[[service.real]]"},
+		"backend":  {table: "[[service.real]]"},
+		"backends": {table: "[[service.real]]"},
+		"upstream": {table: "[[service.real]]"},
+		"members":  {table: "[[service.real]]"},
 	},
 	"vrrp": {
-		"ip":                "addresses",
-		"ips":               "addresses",
-		"address":           "addresses",
-		"virtual_address":   "addresses",
-		"virtual_addresses": "addresses",
-		"vips":              "addresses",
-		"floating_ip":       "addresses",
+		"ip":                {key: "addresses"},
+		"ips":               {key: "addresses"},
+		"address":           {key: "addresses"},
+		"virtual_address":   {key: "addresses"},
+		"virtual_addresses": {key: "addresses"},
+		"vips":              {key: "addresses"},
+		"floating_ip":       {key: "addresses"},
 		"netmask":           netmaskAdvice,
 		"mask":              netmaskAdvice,
 		"subnet":            netmaskAdvice,
@@ -144,23 +153,28 @@ var foreignByTable = map[string]map[string]string{
 		"prefix":            netmaskAdvice,
 		"prefix_length":     netmaskAdvice,
 		"cidr":              netmaskAdvice,
-		"service":           "not needed: listen of a service decides which virtual router it belongs to",
-		"services":          "not needed: listen of a service decides which virtual router it belongs to",
+		"service":           {needless: "listen of a service decides which virtual router it belongs to"},
+		"services":          {needless: "listen of a service decides which virtual router it belongs to"},
 	},
-	"sync_group": {"vrrp": "members", "group": "members", "routers": "members", "instances": "members"},
-	"notify":     {"notify": "any", "script": "any", "command": "any"},
+	"sync_group": {
+		"vrrp":      {key: "members"},
+		"group":     {key: "members"},
+		"routers":   {key: "members"},
+		"instances": {key: "members"},
+	},
+	"notify": {"notify": {key: "any"}, "script": {key: "any"}, "command": {key: "any"}},
 	"real": {
-		"backup":   "sorry in [[service]]",
-		"ip":       "address",
-		"host":     "address",
-		"server":   "address",
-		"enabled":  "weight = 0 for a server without new connections",
-		"disabled": "weight = 0 for a server without new connections",
+		"backup":   {key: "sorry", table: "[[service]]"},
+		"ip":       {key: "address"},
+		"host":     {key: "address"},
+		"server":   {key: "address"},
+		"enabled":  {key: "weight = 0 for a server without new connections"},
+		"disabled": {key: "weight = 0 for a server without new connections"},
 	},
 }
 
 // netmaskAdvice is the translation of all keywords for a netmask.
-const netmaskAdvice = `a part of addresses: "192.0.2.100/24"`
+var netmaskAdvice = equivalent{key: `a part of addresses: "192.0.2.100/24"`}
 
 // foreignValues translates schedulers and forwarding methods.
 var foreignValues = map[string]string{
@@ -232,9 +246,9 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
 	}
 	lower := strings.ToLower(n.Key)
-	word := cmp.Or(foreignByTable[tableName][lower], foreignKeywords[lower])
-	if word != "" {
-		return t.foreignKey(n, word)
+	ours := cmp.Or(foreignByTable[tableName][lower], foreignKeywords[lower])
+	if ours != (equivalent{}) {
+		return t.foreignKey(n, ours)
 	}
 
 	isArrayOfTables := n.Kind == syntax.Array && n.Origin == syntax.Explicit
@@ -263,23 +277,22 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	return problem{message: "unknown key", legal: commaList(known)}
 }
 
-// foreignKey returns the problem of a keyword of another program. The argument word is its translation.
-func (t *table) foreignKey(n *syntax.Node, word string) problem {
-	key, where, elsewhere := strings.Cut(word, " in ")
+// foreignKey returns the problem of a keyword of another program.
+func (t *table) foreignKey(n *syntax.Node, ours equivalent) problem {
+	const inHaldir = "unknown key: in haldir it is "
 	ownHeader := "[" + t.node.Header() + "]"
-	belongsHere := !elsewhere || where == "[service.check]" || where == ownHeader
-	wordIsHeader := strings.HasPrefix(word, "[")
+	belongsHere := ours.table == "" || ours.table == "[service.check]" || ours.table == ownHeader
 	switch {
-	case wordIsHeader && hasHeader(n):
-		return problem{message: "unknown key: in haldir it is " + word, suggestion: word}
-	case belongsHere && slices.Contains(t.known, key):
-		return t.renamed(n, key)
-	case strings.HasPrefix(word, "not needed"):
-		return problem{message: "unknown key: it is " + word}
-	case elsewhere || headerOf(key) == "":
-		return problem{message: "unknown key: in haldir it is " + word}
+	case ours.needless != "":
+		return problem{message: "unknown key: it is not needed: " + ours.needless}
+	case ours.key == "" && hasHeader(n):
+		return problem{message: inHaldir + ours.table, suggestion: ours.table}
+	case ours.key == "":
+		return problem{message: inHaldir + ours.table}
+	case belongsHere && slices.Contains(t.known, ours.key):
+		return t.renamed(n, ours.key)
 	}
-	return problem{message: "unknown key: in haldir it is " + key + " in " + headerOf(key)}
+	return problem{message: inHaldir + ours.key + phrase.IfSet(" in %s", cmp.Or(ours.table, headerOf(ours.key)))}
 }
 
 func (t *table) hasPriorityFor(node string) bool {

@@ -323,10 +323,10 @@ func invisibleName(r rune) string {
 // Visible removes invisible characters from a text, and replaces unusual spaces with ordinary ones.
 func Visible(text string) string {
 	replace := func(r rune) rune {
-		switch invisibleName(r) {
-		case "":
+		switch {
+		case invisibleName(r) == "":
 			return r
-		case "a no-break space", "an unusual space":
+		case unicode.IsSpace(r):
 			return ' '
 		}
 		return -1

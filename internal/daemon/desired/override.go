@@ -37,7 +37,7 @@ func (all Overrides) Of(service string, real config.Real) []api.Override {
 func (all Overrides) ForPeers() []peermsg.Override {
 	return slicesx.Map(all, func(o Override) peermsg.Override {
 		if o.What == api.OverrideWeight {
-			o.What = o.String()
+			o.What = peermsg.JoinOverride(o.What, o.Weight)
 		}
 		return peermsg.Override{Service: o.Service, Real: o.Real, What: o.What}
 	})

@@ -140,7 +140,7 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 	case r.Reason == healthcheck.ReasonRefused:
 		clue, advice := findServer(t, servers)
 		return string(r.Reason) + clue, advice
-	case redirect:
+	case redirect && t.Check.Type != "grpc":
 		remedy = `expect = { status = ["200-399"] }, or type = "tcp"`
 	case badRequest && t.Check.Type == "http":
 		remedy = `type = "https" if this server expects TLS`

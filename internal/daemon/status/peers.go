@@ -258,7 +258,7 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 		where = "on " + d.Node + " but not here"
 		other = "this node"
 	}
-	action, weight, _ := strings.Cut(o.What, " ")
+	action, weight := peermsg.SplitOverride(o.What)
 	command := fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight)
 	command = strings.TrimSpace(command) // most actions have no weight
 	remedy := fmt.Sprintf("run %s on %s too, or undo it; "+
