@@ -23,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -81,7 +82,13 @@ func (m *machine) start() {
 	n.state = m.state
 	n.answer = m.site.systemd.answersFor(n)
 	if m.site.setup.has(withVerdict) || m.site.setup.has(withMasterHook) {
-		n.answer = m.chat.receive
+		asSystemd := n.answer
+		n.answer = func(c script.Command) script.Result {
+			if c.Args[0] == "/bin/true" {
+				return m.chat.receive(c)
+			}
+			return asSystemd(c)
+		}
 	}
 	n.takes = 23 * time.Millisecond
 	n.inspector = m.newInspector()

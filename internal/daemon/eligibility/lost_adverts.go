@@ -1,11 +1,13 @@
 package eligibility
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // lostAdverts collects what the advice for two masters needs to know about the nodes of a block.
@@ -13,7 +15,11 @@ func (in *Inputs) lostAdverts(block config.VRRP) doctor.LostAdverts {
 	here := in.Config.Node
 	lost := doctor.LostAdverts{Block: block, Known: make(map[string][]netip.Addr)}
 	for _, r := range block.Routers() {
-		lost.Known[here] = append(lost.Known[here], in.Sources[r.Name])
+		source := in.Sources[r.Name]
+		if role := in.Roles[r.Name]; role.State == vrrp.Master { // the verdict for hooks has no Sources
+			source = cmp.Or(source, role.Master)
+		}
+		lost.Known[here] = append(lost.Known[here], source)
 	}
 	others := in.others(block)
 	for _, node := range others {

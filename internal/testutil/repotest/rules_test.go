@@ -35,7 +35,9 @@ func TestImportsPointDownward(t *testing.T) {
 			to, ours := strings.CutPrefix(p, module+"/")
 			upward := ours && groupOf(to) > from
 			allowed := f.test && under(to, "internal/testutil", "internal/daemon/desired")
-			if upward && !allowed {
+			// That test needs the harness of the director, and compares its results with those of the commands.
+			comparesOutputs := f.name == "internal/daemon/director/outputs_test.go" && to == "internal/cli"
+			if upward && !allowed && !comparesOutputs {
 				t.Errorf("%s imports %s, which is in a higher group", f.name, to)
 			}
 		}
