@@ -28,12 +28,13 @@ type keeping struct {
 
 // keepingSetup is what a story adds to the configuration.
 type keepingSetup struct {
-	forward string
-	linger  string
-	sync    bool
-	vmac    bool
-	realD2  bool   // d2 is also a real server, with weight 0
-	service string // further keys
+	forward  string
+	linger   string
+	maxPause time.Duration
+	sync     bool
+	vmac     bool
+	realD2   bool   // d2 is also a real server, with weight 0
+	service  string // further keys
 }
 
 // newKeeping builds the lab, and starts only d1.
@@ -52,6 +53,9 @@ forward = %q
 scheduler = "rr"
 %s
 `, setup.linger, keptPort, setup.forward, setup.service)
+	if setup.maxPause > 0 { // the last release does not know the key
+		spec.Lab.Extra = fmt.Sprintf("max_pause = %q\n", setup.maxPause) + spec.Lab.Extra
+	}
 	withServices := spec
 	withServices.Services = DefaultSpec(setup.forward).Services
 	withServices.Lab.Extra = ""

@@ -1,0 +1,136 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// keepBusy lets the real servers echo a byte of each client, again and again. The result ends that, and checks that no
+// connection has broken.
+func (k keeping) keepBusy(talks []talk) (stop func()) {
+	const pause = 50 * time.Millisecond
+	ctx, cancel := context.WithCancel(k.t.Context())
+	var all errgroup.Group
+	for _, one := range talks {
+		all.Go(func() error {
+			for syncx.Sleep(ctx, pause) == nil {
+				if err := errors.Join(passByte(one.client, one.server), passByte(one.server, one.client)); err != nil {
+					return fmt.Errorf("the connection of %s: %w", one.client.LocalAddr(), err)
+				}
+			}
+			return nil
+		})
+	}
+	return func() {
+		k.t.Helper()
+		cancel()
+		k.must(all.Wait())
+	}
+}
+
+func passByte(from, to net.Conn) error {
+	deadline := time.Now().Add(patience)
+	if err := errors.Join(from.SetDeadline(deadline), to.SetDeadline(deadline)); err != nil {
+		return err
+	}
+	if _, err := from.Write([]byte{1}); err != nil {
+		return err
+	}
+	_, err := io.CopyN(io.Discard, to, 1)
+	return err
+}
+
+// interruption is a way in which a master is not heard for a while.
+type interruption struct{ begin, end func(*Node) error }
+
+var interruptions = []interruption{
+	{begin: (*Node).Silence, end: (*Node).Restore},
+	{
+		begin: func(n *Node) error { return errors.Join(n.Silence(), n.signalDaemon(syscall.SIGSTOP)) },
+		end:   func(n *Node) error { return errors.Join(n.Restore(), n.signalDaemon(syscall.SIGCONT)) },
+	},
+	{begin: (*Node).Cut, end: (*Node).Restore},
+}
+
+// signalDaemon sends a signal to all processes of haldir.
+func (n *Node) signalDaemon(sig syscall.Signal) error {
+	processes, err := n.Processes()
+	for _, role := range everyRole {
+		if pid, runs := processes[role]; runs {
+			err = errors.Join(err, syscall.Kill(pid, sig))
+		}
+	}
+	return err
+}
+
+func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {
+	testenv.IPVS(t)
+	for _, forward := range []string{ForwardDR, ForwardNAT} {
+		t.Run(forward, func(t *testing.T) {
+			k := newKeeping(t, keepingSetup{forward: forward, linger: "1m", maxPause: 5 * time.Second, service: checked})
+			k.startBackup()
+			first := k.open()
+			for i, pause := range interruptions {
+				stop := k.keepBusy(first)
+				k.must(pause.begin(k.d1))
+				k.awaitState(k.d2, "master")
+				meanwhile := k.open()
+				stopMeanwhile := k.keepBusy(meanwhile)
+				k.must(pause.end(k.d1))
+				k.awaitMaster(k.d1)
+				stop()
+				stopMeanwhile()
+				k.push(fmt.Sprint("after pause ", i), slices.Concat(first, meanwhile))
+				closeTalks(meanwhile)
+				k.awaitFinished(k.d2)
+			}
+		})
+	}
+}
+
+// checked gives a service the default check, which a director fails while it is cut off.
+const checked = `check = { type = "tcp" }`
+
+func TestConnectionsThroughIPVSSurviveABootBehindABlockingPort(t *testing.T) {
+	testenv.IPVS(t)
+	const blocked = 10 * time.Second // the announcements of the start are over by then
+	for name, setup := range map[string]keepingSetup{
+		"linger": {service: checked},
+		"sync":   {service: checked + "\nload = \"always\"", sync: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setup.forward = ForwardDR
+			setup.linger = "1m"
+			k := newKeeping(t, setup)
+			k.startBackup()
+			k.stopDirector(k.d1)
+			k.awaitMaster(k.d2)
+			busy, idle := k.open(), k.open()
+			k.must(k.d1.Silence())
+			k.must(k.d1.StartDirector())
+			k.awaitState(k.d1, "master")
+			k.must(syncx.Sleep(t.Context(), blocked))
+
+			stop := k.keepBusy(busy)
+			k.must(k.d1.Restore())
+			k.awaitMaster(k.d1)
+			stop()
+			if setup.sync {
+				k.awaitFinished(k.d2)
+			}
+			k.push("after the port has opened", slices.Concat(busy, idle))
+		})
+	}
+}
