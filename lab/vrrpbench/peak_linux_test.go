@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -102,19 +103,26 @@ func (p *pair) visit(ctx context.Context, answers *atomic.Int64) error {
 	defer conn.Close()
 	reader := bufio.NewReader(conn)
 	for range 5 {
-		_ = conn.SetDeadline(time.Now().Add(userPatience)) // the write reports a closed connection
-		if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: web\r\n\r\n"); err != nil {
+		if err := request(conn, reader); err != nil {
 			return err
 		}
-		response, err := http.ReadResponse(reader, nil)
-		if err != nil {
-			return err
-		}
-		_ = response.Body.Close() // it is empty
 		answers.Add(1)
 		if err := syncx.Sleep(ctx, time.Second/2+rand.N(time.Second)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// request sends one request, and reads its answer.
+func request(conn net.Conn, reader *bufio.Reader) error {
+	_ = conn.SetDeadline(time.Now().Add(userPatience)) // the write reports a closed connection
+	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: web\r\n\r\n"); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(reader, nil)
+	if err != nil {
+		return err
+	}
+	return response.Body.Close() // it is empty
 }

@@ -80,8 +80,14 @@ func (r requests) String() string { return fmt.Sprintf("%d of %d", r.failed, r.a
 // newProxyPair starts a pair with HAProxy on both nodes. The argument keys is added to the block of haldir.
 func newProxyPair(b *testing.B, haldir, keepalived, keys string) *pair {
 	b.Helper()
+	return newProxyPairAt(b, 100*time.Millisecond, haldir, keepalived, keys)
+}
+
+// newProxyPairAt is newProxyPair with another interval.
+func newProxyPairAt(b *testing.B, interval time.Duration, haldir, keepalived, keys string) *pair {
+	b.Helper()
 	haproxy := testenv.Program(b, "haproxy", "haproxy")
-	spec := pairSpec(100*time.Millisecond, withPreemption)
+	spec := pairSpec(interval, withPreemption)
 	spec.Lab.Extra = keys
 	spec.Client.UDP = 100 // only to see which node serves
 	p := newPairOf(b, spec, haldir, keepalived)
