@@ -142,6 +142,14 @@ func TestDoctorWithoutProbes(t *testing.T) {
 	}
 }
 
+func TestDoctorRepeatsAWarningThatOnlyADirectorGets(t *testing.T) {
+	s := newSegment(t, routerOn("br0")+`also = ["10.7.0.1/24 dev eth7"]`)
+	status, kinds := s.runDoctor("--node", "lvs1", "--no-probe")
+	if status != exitDone || !slices.Equal(kinds, []string{"network-mismatch"}) {
+		t.Errorf("status %d, findings %v, want %d and network-mismatch", status, kinds, exitDone)
+	}
+}
+
 func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
 	nft := testenv.Tool(t, "nft")
 	s := newSegment(t, routerOn("br0"))
