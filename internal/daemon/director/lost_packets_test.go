@@ -252,6 +252,7 @@ func TestNodeBehindABlockingPortCutsNoConnection(t *testing.T) {
 			p.nodes["lvs1"].reportMAC()
 			settle(3*election + phase)
 			p.connect("lvs2")
+			p.recount(gap{stream{messagePacket, "lvs1"}, 0, 2}) // its announcement overtakes its messages
 			p.block(false)
 			settle(election)
 			p.wantLinger("lvs2")

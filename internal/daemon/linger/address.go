@@ -145,10 +145,15 @@ func (s situation) mayLinger() bool {
 }
 
 // handedOver reports whether the address has gone to a node on this segment that can relay. Its announcement shows
-// that. If a busy node announces late, adverts by multicast and its own report are enough.
+// that. If a busy node announces late, adverts by multicast and its own report are enough. At the end of a split
+// brain, the announcement may overtake the first message of the winner, so an old one is enough too.
 func (s situation) handedOver() bool {
 	announced := !s.role.Release.Announced.IsZero()
-	if announced {
+	resigned := s.role.Reason == vrrp.ReasonSuccessor
+	switch {
+	case announced && !resigned:
+		return len(s.reports) > 0
+	case announced:
 		return len(s.others) > 0
 	}
 	relaysHere := func(r report) bool { return r.RelaysTo == s.Config.Node }

@@ -217,6 +217,17 @@ func TestTwoMastersRelayToEachOtherForTheTimeOfALinger(t *testing.T) {
 	p.old.want("at its end", "relay")
 }
 
+func TestOnlyTheLoserOfASplitBrainTrustsAnOldMessage(t *testing.T) {
+	for reason, want := range map[vrrp.Reason]string{vrrp.ReasonHigherPriority: "hide", vrrp.ReasonSuccessor: "reset"} {
+		p := newPair(t, longest, longest)
+		p.passUnheard(time.Minute)
+		p.old.giveWay(reason)
+		p.old.want("at the announcement", want)
+		p.passUnheard(confirmTimeout)
+		p.old.want("without a confirmation", "reset")
+	}
+}
+
 func TestRelayStaysUntilTheAddressIsReleased(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
