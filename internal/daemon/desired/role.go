@@ -60,7 +60,8 @@ type Role struct {
 	ReannounceBy time.Time
 	// Interval is the master's advertisement interval.
 	Interval time.Duration
-	// Silent is for how long a master that has stalled had sent no advert. It is zero if that is unknown.
+	// Silent is for how long a former master could send no advert, because it had stalled or had lost its link. It is
+	// zero if there was no such time just before this role, or if its length is unknown.
 	Silent time.Duration
 	// Ceded is true during a requested handover, and after it until the router is master again.
 	Ceded bool
@@ -282,6 +283,11 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		next.WasMasterFor = t.At.Sub(r.MasterSince)
 	case r.State == vrrp.Init && faultIgnored:
 		next.WasMasterFor = r.WasMasterFor
+	}
+
+	linkIsBack := t.Reason == vrrp.ReasonLinkUp || t.Reason == vrrp.ReasonGroupFit
+	if linkIsBack && r.State == vrrp.Init && r.WasMasterFor > 0 {
+		next.Silent = t.At.Sub(r.Since)
 	}
 
 	if r.givesWay() {

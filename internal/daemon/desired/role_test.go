@@ -328,3 +328,30 @@ func TestMasterWithALingerAwaitsTheMessageOfARival(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAMasterIsSilencedByALinkFault(t *testing.T) {
+	began := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	down, up := began.Add(time.Minute), began.Add(time.Minute+time.Second)
+	tests := []struct {
+		before     vrrp.State
+		fault, end vrrp.Reason
+		want       time.Duration
+	}{
+		{vrrp.Master, vrrp.ReasonLinkDown, vrrp.ReasonLinkUp, time.Second},
+		{vrrp.Master, vrrp.ReasonLinkDown, vrrp.ReasonGroupFit, time.Second},
+		{vrrp.Master, vrrp.ReasonTracker, vrrp.ReasonEligible, 0},
+		{vrrp.Backup, vrrp.ReasonLinkDown, vrrp.ReasonLinkUp, 0},
+	}
+	for _, test := range tests {
+		role := Role{State: test.before, Since: began, MasterSince: began}
+		for _, transition := range []vrrp.Transition{
+			{From: test.before, To: vrrp.Init, Reason: test.fault, At: down},
+			{From: vrrp.Init, To: vrrp.Backup, Reason: test.end, At: up},
+		} {
+			role = role.Next(new(config.VRRP), RoleEvent{Transition: &transition}, transition.At)
+		}
+		if role.Silent != test.want {
+			t.Errorf("%+v: silent for %v", test, role.Silent)
+		}
+	}
+}

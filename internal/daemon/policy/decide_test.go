@@ -92,6 +92,14 @@ func pauses(silent time.Duration) change {
 	}
 }
 
+// regainsLink is the end of a link fault of a second.
+func regainsLink(pauseTimeout time.Duration) change {
+	return func(s *Situation) {
+		s.Settings.PauseTimeout = pauseTimeout
+		s.Node.Silent = time.Second
+	}
+}
+
 func stallsAsMaster(s *Situation) {
 	becomesBackup(s)
 	stalls(s)
@@ -175,6 +183,8 @@ func TestDecide(t *testing.T) {
 		"a stall after a pause":    {events{pauses(time.Second), pauses(time.Minute)}, Preempt, Stalled},
 		"two stalls beyond it":     {events{pauses(time.Minute), pauses(time.Minute)}, Wait, Higher},
 		"a pause, and then a flap": {events{pauses(time.Second), ownPriority(90), ownPriority(150)}, Wait, Higher},
+		"a link fault within it":   {events{regainsLink(2 * time.Second)}, Preempt, Stalled},
+		"one without max_pause":    {events{regainsLink(0)}, Wait, Higher},
 		"a stall of a worse node":  {events{stalls, worse}, Stay, Worse},
 
 		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},

@@ -29,7 +29,7 @@ type Memory struct {
 	// StalledAt is when this node last came back from a stall. DelayWaived is true while it may return at once from it.
 	StalledAt   time.Time `json:"stalled_at,omitzero"`
 	DelayWaived bool      `json:"waived,omitempty"`
-	// PausedAt replaces StalledAt for a stall within max_pause, from which the node returns at once each time.
+	// PausedAt replaces StalledAt for a silence within max_pause, from which the node returns at once each time.
 	PausedAt time.Time `json:"paused_at,omitzero"`
 	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it, and a result of the tracker
 	// clears it.
@@ -38,9 +38,15 @@ type Memory struct {
 
 // observe returns the memory with the news of a situation, before a rule is chosen.
 func (m Memory) observe(s *Situation) Memory {
-	lastStall := timex.Later(m.StalledAt, m.PausedAt)
-	if s.Node.Stalled && s.Node.Since.After(lastStall) {
-		m = m.withStall(s)
+	isNews := s.Node.Since.After(timex.Later(m.StalledAt, m.PausedAt))
+	paused := s.Node.Silent > 0 && s.Node.Silent <= s.Settings.PauseTimeout
+	switch {
+	case isNews && paused:
+		m.DelayWaived = true
+		m.PausedAt = s.Node.Since
+	case isNews && s.Node.Stalled:
+		m.DelayWaived = !m.stalledLately(s.Node.Since)
+		m.StalledAt = s.Node.Since
 	}
 
 	if !s.Node.Unsure {
@@ -59,18 +65,6 @@ func (m Memory) observe(s *Situation) Memory {
 	default:
 		m = m.withReport(*report, s.ownFall())
 	}
-	return m
-}
-
-// withStall returns the memory of a node that has just come back from a stall.
-func (m Memory) withStall(s *Situation) Memory {
-	if s.Node.Silent > 0 && s.Node.Silent <= s.Settings.PauseTimeout {
-		m.DelayWaived = true
-		m.PausedAt = s.Node.Since
-		return m
-	}
-	m.DelayWaived = !m.stalledLately(s.Node.Since)
-	m.StalledAt = s.Node.Since
 	return m
 }
 

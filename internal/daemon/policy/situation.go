@@ -25,7 +25,7 @@ type Settings struct {
 	Preempt  bool
 	Delay    time.Duration // preempt_delay
 	Lingers  bool
-	// PauseTimeout is the longest stall that max_pause allows; see config.VRRP.PauseTimeout.
+	// PauseTimeout is the longest silence that max_pause allows; see config.VRRP.PauseTimeout.
 	PauseTimeout time.Duration
 	// Incomplete is true if this node has left out a part of the configuration.
 	Incomplete bool
@@ -65,7 +65,7 @@ type Node struct {
 	Priority   uint8
 	Ineligible vrrp.Reason
 	Stalled    bool          // it has become backup because it was silent for too long
-	Silent     time.Duration // for how long; zero if that is unknown
+	Silent     time.Duration // for how long a stall or a link fault has just interrupted its adverts, if known
 	Unsure     bool          // a tracker has long had no result
 	// StopsUnits is true while a master that has become ineligible waits for its units to stop.
 	StopsUnits bool
