@@ -189,13 +189,13 @@ func describePause(block config.VRRP) string {
 	if block.MaxPause == 0 {
 		return ""
 	}
-	survive := fmt.Sprintf("  Open connections survive a pause of the master of up to %v", block.MaxPause)
 	relay := block.PauseAfterTakeover()
 	if relay == 0 {
-		return survive + ", even without max_pause at this interval.\n"
+		return fmt.Sprintf("  max_pause adds nothing at this interval: a pause of %v causes no takeover.\n", block.MaxPause)
 	}
-	return fmt.Sprintf("%s.\n  If it fails, their reset comes at least %v after the takeover, "+
-		"and new ones wait up to %v longer.\n", survive, relay, config.RelayTimeout)
+	return fmt.Sprintf("  Open connections survive a pause of the master of up to %v.\n"+
+		"  If it fails, their reset comes at least %v after the takeover, and new ones wait up to %v longer.\n",
+		block.MaxPause, relay, config.RelayTimeout)
 }
 
 // normalMaster describes which node is master while all nodes are up.

@@ -11,7 +11,7 @@ import (
 func TestCheckNamesThePriceOfMaxPause(t *testing.T) {
 	byInterval := map[time.Duration]string{
 		100 * time.Millisecond: "their reset comes at least 2.3s after the takeover",
-		time.Second:            "even without max_pause",
+		time.Second:            "adds nothing",
 	}
 	for interval, want := range byInterval {
 		if got := describePause(config.VRRP{Interval: interval, MaxPause: 2 * time.Second}); !strings.Contains(got, want) {

@@ -41,6 +41,7 @@ type Linger struct {
 	Services    bool      `json:"services,omitempty"` // the IPVS services linger too
 	Balanced    int       `json:"balanced,omitempty"` // how many of the Connections pass through IPVS
 
+	overslept  bool             // it follows a pause beyond max_pause
 	activity   desired.Activity // of the IPVS services
 	receipt    receipt
 	receiver   receiver
@@ -110,6 +111,8 @@ func (a Address) advance(s situation) (Address, ending) {
 			Until:    s.Now.Add(s.router.Linger),
 			Expires:  s.Now.Add(confirmTimeout),
 			Services: s.relaysServices(),
+
+			overslept: s.cause == paused && s.role.Silent > s.router.PauseTimeout(),
 		}
 		next.covered = localOnly
 		if next.Linger.Services {

@@ -2,6 +2,7 @@ package linger
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,6 +78,17 @@ func TestConnectionsOfAPausedMasterLinger(t *testing.T) {
 	p.wantFate(finish)
 	if len(p.successor.Addresses.Relays()) != 1 {
 		t.Error("the status lacks the relay")
+	}
+}
+
+func TestEventNamesAPauseThatWasTooLong(t *testing.T) {
+	for silent, want := range map[time.Duration]bool{maxPause: false, 2 * maxPause: true} {
+		p := pairWithPause(t, maxPause, shortInterval)
+		p.old.become(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonStalled, Silent: silent})
+		p.old.count(3)
+		if event := p.old.events[0]; strings.Contains(event, "longer than max_pause") != want {
+			t.Errorf("after %v: %s", silent, event)
+		}
 	}
 }
 

@@ -26,6 +26,7 @@ func (all Addresses) blocks() map[string]Linger {
 			sum.Connections += a.Linger.Connections
 			sum.Balanced += a.Linger.Balanced
 			sum.Reported = sum.Reported || a.Linger.Reported
+			sum.overslept = sum.overslept || a.Linger.overslept
 			sums[a.Block] = sum
 		}
 	}
@@ -80,6 +81,9 @@ func events(before, after Addresses, endings map[string]ending, v *nodeview.View
 		if hasBegun {
 			left := l.Until.Sub(v.Now).Round(time.Second)
 			detail := fmt.Sprintf("%s may finish here within %v", phrase.Count(l.Connections, "connection"), left)
+			if l.overslept {
+				detail += "; but the pause was longer than max_pause, so their clients may have got a reset"
+			}
 			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "began", Detail: detail})
 		}
 	}
