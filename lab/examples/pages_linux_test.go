@@ -78,7 +78,8 @@ func TestREADMEMakesAPair(t *testing.T) {
 
 	// The commands of a remedy open the firewall that has caused it.
 	web2.run("nft 'add table inet filter; add chain inet filter input " +
-		"{ type filter hook input priority 0; policy drop; iifname lo accept; udp dport 9513 accept; }'")
+		"{ type filter hook input priority 0; policy drop; iifname lo accept; " +
+		"udp dport 9513 accept; tcp dport 80 accept; }'")
 	const printRemedy = `haldir status | sed -n '1s/.*Remedy: //p'`
 	web2.await(printRemedy, "nft insert")
 	remedy := web2.run(printRemedy)
