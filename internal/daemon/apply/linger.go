@@ -9,7 +9,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
@@ -38,7 +37,7 @@ type lingerState struct {
 func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	notRelayed := func(r relay.Relay) bool { return !a.linger.hasRelay(r.Address) }
 	if slices.ContainsFunc(w.Lingering.Relays, notRelayed) {
-		a.beginRelays(ctx, w.Lingering)
+		a.beginRelays(ctx, w.Lingering.Relays)
 	}
 	notHidden := func(h relay.Hidden) bool { return !a.linger.hides(h) }
 	if slices.ContainsFunc(w.Lingering.Hidden, notHidden) {
@@ -55,16 +54,16 @@ type relayChange struct {
 }
 
 // beginRelays sets the relays. If they are urgent and take too long, it leaves the wait to finishRelays.
-func (a *Applier) beginRelays(ctx context.Context, l desired.Lingering) {
+func (a *Applier) beginRelays(ctx context.Context, relays []relay.Relay) {
 	change := &relayChange{done: make(chan struct{})}
 	a.linger.relayChange = change
 	var timeout <-chan time.Time
-	if l.Urgent {
+	if slices.ContainsFunc(relays, func(r relay.Relay) bool { return r.Urgent }) {
 		timeout = time.After(config.RelayTimeout)
 	}
 	go func() {
 		defer close(change.done)
-		change.changed, change.err = a.host.SetRelays(ctx, l.Relays)
+		change.changed, change.err = a.host.SetRelays(ctx, relays)
 	}()
 	select {
 	case <-change.done:

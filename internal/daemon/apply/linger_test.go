@@ -89,7 +89,7 @@ func TestOnlyATakeoverOvertakesSlowRules(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newLingerFixture(t, applytest.NewHost())
 				f.applier.host = slowRelays{f.host, test.takes}
-				l := desired.Lingering{Relays: []relay.Relay{{Address: moving.Prefix.Addr()}}, Urgent: test.urgent}
+				l := desired.Lingering{Relays: []relay.Relay{{Address: moving.Prefix.Addr(), Urgent: test.urgent}}}
 				f.wantChanges(withAddress, l, test.want...)
 			})
 		})

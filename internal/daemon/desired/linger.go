@@ -16,9 +16,6 @@ import (
 type Lingering struct {
 	// Relays lists the addresses of this node whose previous master still has connections.
 	Relays []relay.Relay
-	// Urgent is true if a previous master may have crashed. No node then serves the clients, so the addresses wait for
-	// the Relays only for config.RelayTimeout.
-	Urgent bool
 	// Hidden lists the addresses that this node has handed over, and at which its connections may finish.
 	Hidden []relay.Hidden
 	// Services has the IPVS services at hidden addresses that stay in the kernel.
@@ -38,8 +35,7 @@ func (l Lingering) HasRules() bool { return len(l.Relays) > 0 || len(l.Hidden) >
 
 // Equal reports whether two states are equal.
 func (l Lingering) Equal(other Lingering) bool {
-	return l.Urgent == other.Urgent &&
-		slices.Equal(l.Gone, other.Gone) &&
+	return slices.Equal(l.Gone, other.Gone) &&
 		maps.Equal(l.Services, other.Services) &&
 		reflect.DeepEqual(l.Relays, other.Relays) &&
 		reflect.DeepEqual(l.Hidden, other.Hidden)

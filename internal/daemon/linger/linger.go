@@ -162,13 +162,13 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 			In:       desired.InterfaceOf(*router, ip),
 			Out:      router.InterfaceOf(ip),
 			To:       a.Relay.MAC,
+			Urgent:   a.Relay.awaitsReturn,
 			Services: desired.ServicePorts(s.Config.Services, ip),
 		}
 		if a.Relay.Via.IsValid() {
 			r.IPVS = relay.Unknown{Via: a.Relay.Via, Ports: desired.ServicePorts(s.Lingering, ip)}
 		}
 		step.Host.Relays = append(step.Host.Relays, r)
-		step.Host.Urgent = step.Host.Urgent || a.Relay.awaitsReturn
 		step.Next = timex.Earlier(step.Next, a.Relay.Expires)
 	}
 }

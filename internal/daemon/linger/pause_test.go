@@ -35,7 +35,7 @@ func (p *pair) takeOverInSilence() {
 func TestSuccessorWaitsForACrashedMasterOnlyForThePause(t *testing.T) {
 	p := pairWithPause(t, maxPause, shortInterval)
 	p.takeOverInSilence()
-	if !p.successor.Host.Urgent {
+	if !p.successor.Host.Relays[0].Urgent {
 		t.Error("the takeover waits for the rules without a limit")
 	}
 	if relays := p.successor.Addresses.Relays(); relays != nil {

@@ -33,6 +33,9 @@ type Relay struct {
 	// Services are the ports of IPVS. Their segments are not recorded, and only relayed as the field IPVS describes.
 	Services Ports
 	IPVS     Unknown
+	// Urgent is true if the other host may have crashed, so that the address waits only briefly for Set. It has not been
+	// announced yet. So the rules come first, and then the slow search for the connections that this host has already.
+	Urgent bool
 }
 
 // Unknown relays the TCP segments that IPVS does not know. That needs no record, because IPVS has its own table.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Set replaces the relays, and reports whether that changed anything.
@@ -22,7 +21,8 @@ func Set(ctx context.Context, want []Relay) (changed bool, err error) {
 	return changed, nil
 }
 
-// set begins to record connections, adds those that the host has already, and only then relays the others.
+// set begins to record connections, adds those that the host has already, and only then relays the others. For the
+// exception, see Relay.Urgent.
 func set(ctx context.Context, want []Relay) (changed bool, err error) {
 	var chains []relayChain
 	for _, r := range want {
@@ -32,12 +32,15 @@ func set(ctx context.Context, want []Relay) (changed bool, err error) {
 		}
 		chains = append(chains, chain)
 	}
+	begins := false
 	if len(chains) > 0 {
-		if err := record(ctx, chains); err != nil {
+		if begins, err = record(ctx, chains); err != nil {
 			return false, err
 		}
 	}
-	return syncTables(ctx, relayTable(chains, relayChain.allRules), ipvsTable(ipv4, chains), ipvsTable(ipv6, chains))
+	table := relayTable(chains, relayChain.allRules)
+	changed, err = syncTables(ctx, table, ipvsTable(ipv4, chains), ipvsTable(ipv6, chains))
+	return begins || changed, err
 }
 
 // relayTable returns the table with some of the rules of each chain.
@@ -60,15 +63,43 @@ func relayTable(chains []relayChain, rulesOf func(relayChain) []nft.Rule) nft.Ta
 	return table
 }
 
+// firstRules returns the rules that precede the search for the connections of this host.
+func (c relayChain) firstRules() []nft.Rule {
+	if c.Urgent {
+		return c.allRules()
+	}
+	return c.recordRules()
+}
+
 // record makes the kernel record new connections. If it has not done so before, record adds those that this host has
 // already, as after a failback within a linger, or after a short fault.
-func record(ctx context.Context, chains []relayChain) error {
-	table := relayTable(chains, relayChain.recordRules)
-	begins, err := nft.Extend(ctx, table)
+func record(ctx context.Context, chains []relayChain) (begins bool, err error) {
+	table := relayTable(chains, relayChain.firstRules)
+	begins, err = nft.Extend(ctx, table)
 	if err != nil || !begins {
-		return err
+		return false, err
 	}
-	addresses := slicesx.Map(chains, func(c relayChain) netip.Addr { return c.Address })
+	urgentServices := func(c relayChain) bool { return c.Urgent && c.IPVS.Via.IsValid() }
+	if slices.ContainsFunc(chains, urgentServices) {
+		if _, err := syncTables(ctx, ipvsTable(ipv4, chains), ipvsTable(ipv6, chains)); err != nil {
+			return false, err
+		}
+	}
+	return true, recordOpen(table, chains)
+}
+
+// recordOpen adds the open connections of this host to the sets of a table. With connection tracking, the search takes
+// 20 ms or more. So an urgent relay has it only if the host accepts packets for the address, as in its own linger.
+func recordOpen(table nft.Table, chains []relayChain) error {
+	var addresses []netip.Addr
+	for _, c := range chains {
+		if !c.Urgent || tcpconn.HasLocalRoute(c.Address) {
+			addresses = append(addresses, c.Address)
+		}
+	}
+	if len(addresses) == 0 {
+		return nil
+	}
 	open, err := tcpconn.List(addresses)
 	if err != nil {
 		return err

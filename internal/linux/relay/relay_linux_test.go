@@ -133,6 +133,26 @@ func roundTrip(conn net.Conn) error {
 	return errors.Join(errDeadline, errWrite, errRead)
 }
 
+func TestUrgentRelayWorksAfterTheFirstStage(t *testing.T) {
+	s := newSegment(t)
+	s.sendTo(1)
+	ofOne := s.connect()
+	s.sendTo(2)
+	ofTwo := s.connect()
+	urgent := relayTo(1)
+	urgent.Urgent = true
+	s.mustIn(s.servers[2], func() error {
+		chain, err := newRelayChain(urgent)
+		if err != nil {
+			return err
+		}
+		_, err = record(t.Context(), []relayChain{chain})
+		return err
+	})
+	testenv.Must(t, roundTrip(ofOne))
+	testenv.Must(t, roundTrip(ofTwo))
+}
+
 func TestEachServerKeepsItsOwnConnections(t *testing.T) {
 	s := newSegment(t)
 	s.sendTo(1)

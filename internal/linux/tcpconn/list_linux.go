@@ -58,7 +58,7 @@ func Stranded(addresses []netip.Addr) ([]Socket, error) {
 
 // isLocal reports whether this host accepts packets for an address, because an interface has it or by a local route.
 func isLocal(address netip.Addr) (bool, error) {
-	if hasLocalRoute(address) {
+	if HasLocalRoute(address) {
 		return true, nil
 	}
 	assigned, err := nldump.Addresses(nldump.AllInterfaces) // the route does not show an address in a VRF

@@ -11,7 +11,7 @@ import (
 // LacksRoute reports whether this host could send from the local address of a connection, but has no route to its
 // peer. A route that rejects the peer on purpose, as for a ban, is a route too.
 func LacksRoute(c Connection) bool {
-	if !hasLocalRoute(c.Local.Addr()) {
+	if !HasLocalRoute(c.Local.Addr()) {
 		return false // the kernel would report the same error for the source
 	}
 	from := &netlink.RouteGetOptions{SrcAddr: c.Local.Addr().AsSlice()}
@@ -19,8 +19,8 @@ func LacksRoute(c Connection) bool {
 	return errors.Is(err, unix.ENETUNREACH)
 }
 
-// hasLocalRoute reports whether the route to an address ends at this host.
-func hasLocalRoute(address netip.Addr) bool {
+// HasLocalRoute reports whether the route to an address ends at this host.
+func HasLocalRoute(address netip.Addr) bool {
 	routes, _ := netlink.RouteGet(address.AsSlice()) // it fails if there is no route
 	return len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }

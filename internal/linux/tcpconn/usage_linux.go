@@ -60,7 +60,7 @@ func (t *tally) add(s nldump.Socket) {
 	if t.needed[s.Local] == 0 || t.own[client] {
 		return
 	}
-	if hasLocalRoute(client) {
+	if HasLocalRoute(client) {
 		t.own[client] = true
 		return
 	}
