@@ -21,7 +21,7 @@ func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 	}
 	router := eligibility.Router{Members: []eligibility.Member{{Node: "a"}, {Node: "b"}}}
 	got := (facts{f}).nodeRemedy(api.PairNotServed, router)
-	if !strings.HasPrefix(got, "run haldir maintenance off on b") {
+	if !strings.HasPrefix(got, "run haldir maintenance off on b if it can serve now") {
 		t.Errorf("the remedy is %q", got)
 	}
 }
