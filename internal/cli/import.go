@@ -51,7 +51,8 @@ file cannot be read, or is not a keepalived configuration.`,
 		Use:   "ipvsadm [FILE]",
 		Short: "Translate an IPVS table saved by ipvsadm-save",
 		Long: `Translate a saved IPVS table and print the configuration. Without FILE it is read from
-standard input. Save the table with numeric addresses: ipvsadm-save -n.`,
+standard input. Save the table with numeric addresses: ipvsadm-save -n.
+docs/scripts.md has the whole move from a script.`,
 		Example: "  ipvsadm-save -n | haldir import ipvsadm > haldir.toml",
 		RunE:    func(_ *cobra.Command, args []string) error { return c.importIPVS(args) },
 	})
