@@ -139,6 +139,25 @@ func (c *Client) Mark(ctx context.Context, phase string) error {
 	return nil
 }
 
+// EndPhase begins a phase without a name. It returns each stream's report of the phase before, as soon as all requests
+// of that phase have an outcome.
+func (c *Client) EndPhase(ctx context.Context) (reports []Report, err error) {
+	for _, s := range c.streams {
+		s.Mark("")
+	}
+	for _, s := range c.streams {
+		report, ok := s.Previous()
+		for !ok {
+			if err := syncx.Sleep(ctx, ledger.TickLength/10); err != nil {
+				return nil, fmt.Errorf("waiting for the client's last answers: %w", err)
+			}
+			report, ok = s.Previous()
+		}
+		reports = append(reports, report)
+	}
+	return reports, nil
+}
+
 // errStopped is the error that Until reports after the client has ended.
 var errStopped = errors.New("it has ended")
 

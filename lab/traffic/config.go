@@ -82,6 +82,7 @@ type ServerConfig struct {
 	Ports []uint16
 	// IPv6 makes the responder answer over both IPv4 and IPv6.
 	IPv6 bool
-	// Streams are TCP ports on which the responder sends data until the client closes the connection.
+	// Streams are TCP ports on which the responder sends data until the client closes the connection. They may
+	// also be in Ports, for UDP.
 	Streams []uint16
 }

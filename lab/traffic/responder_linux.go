@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,9 +31,10 @@ func Serve(cfg ServerConfig) (*Responder, error) {
 	r.ctx, r.end = context.WithCancel(context.Background())
 	err := inNamespace(cfg.Namespace, func() (err error) {
 		for _, port := range cfg.Ports {
-			udpErr := r.answerUDP(cfg, port)
-			tcpErr := r.answerTCP(cfg, port, greet)
-			err = errors.Join(err, udpErr, tcpErr)
+			err = errors.Join(err, r.answerUDP(cfg, port))
+			if !slices.Contains(cfg.Streams, port) {
+				err = errors.Join(err, r.answerTCP(cfg, port, greet))
+			}
 		}
 		for _, port := range cfg.Streams {
 			streamErr := r.answerTCP(cfg, port, trickle)

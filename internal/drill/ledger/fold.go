@@ -172,9 +172,33 @@ func (l *Ledger) Reports() []Report {
 	}
 	var reports []Report
 	for _, p := range l.phases {
-		p.Latency = spreadOf(p.latency)
-		p.Lateness = spreadOf(p.lateness)
-		reports = append(reports, p.Report)
+		reports = append(reports, p.report())
 	}
 	return reports
+}
+
+// Previous returns the report of the phase that the latest Mark has ended, without waiting for the timeouts of answered
+// requests. The result ok is false while one of its requests is pending. An episode ends with that phase.
+func (l *Ledger) Previous() (r Report, ok bool) {
+	if l.Waiting() {
+		return Report{}, false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	latest := len(l.phases) - 1
+	for l.first < l.phases[latest].first {
+		l.book(l.open[0])
+		l.open = l.open[1:]
+		l.first++
+	}
+	if l.episode != nil {
+		l.endEpisode()
+	}
+	return l.phases[latest-1].report(), true
+}
+
+func (p *phase) report() Report {
+	p.Latency = spreadOf(p.latency)
+	p.Lateness = spreadOf(p.lateness)
+	return p.Report
 }

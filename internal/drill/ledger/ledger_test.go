@@ -301,3 +301,21 @@ func TestSpreadOfDurations(t *testing.T) {
 		t.Errorf("spread of nothing = %+v", got)
 	}
 }
+
+func TestPreviousPhaseIsReportedOnceNothingIsPending(t *testing.T) {
+	l := New("udp", begin, time.Second)
+	playScript(l, "aa..aa")
+	l.Mark("next")
+	l.Sent(6*ms, onTime, noneSkipped)
+	if r, ok := l.Previous(); ok {
+		t.Fatalf("report %+v, although two answers may still arrive", r)
+	}
+	l.Ticks(time.Second + 4*ms)
+	r, ok := l.Previous()
+	if !ok || r.Sent != 6 || r.Lost != 2 || r.Gap.Duration != 3*ms {
+		t.Errorf("report %+v, %v; want 2 of 6 requests lost in 3 ms", r, ok)
+	}
+	if next := l.Reports()[1]; next.Sent != 1 {
+		t.Errorf("the next phase has %d requests, want 1", next.Sent)
+	}
+}
