@@ -86,12 +86,16 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 		}
 	}
 
+	begun, undone := "The fault begins.", report.TakenBack
+	if f.HandsOver {
+		begun, undone = "The handover begins.", "The handover was taken back."
+	}
 	for _, m := range run.moments {
 		switch {
 		case m.Step == Begun: // clients may notice the fault from now on
-			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: "The fault begins."})
+			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: begun})
 		case m.Step == Undone:
-			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: report.TakenBack})
+			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: undone})
 		case m.Problem != "": // here and below, the step is Done
 			all = append(all, report.Moment{
 				At:   m.At,

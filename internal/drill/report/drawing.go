@@ -124,7 +124,7 @@ func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 // drawMoments draws a line through all lanes for the start and end of each fault. The method axis sets the height of
 // the lines later.
 func (r Report) drawMoments(w *window) {
-	moments := append(r.faultMoments(), Moment{At: r.Fault.Restored, Kind: Restored})
+	moments := append(r.faultMoments(), Moment{At: r.Fault.Restored, Subject: string(Restored)})
 	free := 0.0 // where the next text may begin
 	for _, m := range moments {
 		visible := w.shows(m.At, m.At.Add(time.Nanosecond))
@@ -132,7 +132,7 @@ func (r Report) drawMoments(w *window) {
 			continue
 		}
 		x := w.x(m.At)
-		text := cmp.Or(m.Subject, string(m.Kind))
+		text := cmp.Or(m.Subject, r.Fault.Event())
 		w.box("moment", rect{x: x, y: lineHeight, width: 1}, m.Text)
 		if x >= free {
 			w.text("moment-name", x-2, baseline, text)
@@ -291,6 +291,9 @@ func (w *window) outages(c Clients) {
 		right := w.x(t.end())
 		width := max(right-x, 2)
 		w.box("outage", rect{x: x, y: w.y + 3, width: width, height: 3}, "No answer for "+text)
+		if t.For > 2*t.Outage { // as when one of several real servers has died
+			text = "some failed for " + Duration(t.For)
+		}
 		centre := x + width/2
 		halfText := textWidth(len(text)) / 2
 		at := max(centre-halfText, 0)

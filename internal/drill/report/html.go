@@ -137,11 +137,15 @@ func (r Report) pictures() []picture {
 			until = faults[i+1].At
 		}
 		from, to, trouble := r.closeUp(f.At, until)
-		heading := "Around the fault"
+		if i+1 < len(faults) && to.After(until) {
+			to = until // the next step has its own picture
+		}
+		heading := "Around the " + r.Fault.Event()
 		if len(faults) > 1 {
 			heading = Capital(f.Subject)
 		}
-		if len(faults) == 1 || trouble {
+		opensDemo := i == 0 && len(r.Demo.Scenes) > 0
+		if len(faults) == 1 || trouble || opensDemo {
 			length := api.MillisecondsOf(to.Sub(from))
 			note := fmt.Sprintf("%s, in steps of %s", Duration(length), r.step())
 			add(heading, note, from, to, closeUpHeight)

@@ -97,6 +97,21 @@ func TestHTMLIsSelfContained(t *testing.T) {
 	}
 }
 
+func TestPageNamesAHandover(t *testing.T) {
+	r := sample()
+	r.Fault.Name = "failover"
+	var page strings.Builder
+	if err := r.HTML(&page); err != nil {
+		t.Fatal(err)
+	}
+	for _, label := range []string{">fault</text>", "Around the fault", "from the fault"} {
+		want := strings.Replace(label, "fault", "handover", 1)
+		if strings.Contains(page.String(), label) || !strings.Contains(page.String(), want) {
+			t.Errorf("the page should have %q in place of %q", want, label)
+		}
+	}
+}
+
 func TestPageOfALabHasAllParts(t *testing.T) {
 	first := sample()
 	second := sample()

@@ -56,11 +56,8 @@ type Step struct {
 	MustSurvive bool `json:"must_survive,omitempty"`
 }
 
-// The steps of a drill.
-const (
-	StepFault  = "the fault"
-	StepReturn = "the return"
-)
+// StepReturn is the name of a drill's second step.
+const StepReturn = "the return"
 
 // lasting adds up the connections to all services that were opened before the fault.
 func (c Clients) lasting() (sum Lasting) {
@@ -80,7 +77,7 @@ func (r Report) steps() []Step {
 	if r.Clients == nil {
 		return nil
 	}
-	fault := Step{Name: StepFault, Lasting: r.Clients.lasting(), MustSurvive: !r.Announced.Breaks}
+	fault := Step{Name: "the " + r.Fault.Event(), Lasting: r.Clients.lasting(), MustSurvive: !r.Announced.Breaks}
 	all := slices.Concat([]Step{fault}, r.Clients.Steps)
 	return slicesx.Filter(all, func(s Step) bool { return s.Opened > 0 })
 }

@@ -16,6 +16,8 @@ type Report struct {
 	ID string `json:"id"`
 	// Title names a report that is not about a drill, such as one about a lab.
 	Title string `json:"title,omitempty"`
+	// Demo is set only by the demonstration, whose reports are not stored.
+	Demo Demo `json:"-"`
 
 	By  string `json:"by"`            // the operator
 	Why string `json:"why,omitempty"` // the operator's reason
@@ -62,6 +64,17 @@ type Fault struct {
 	At time.Time `json:"at,omitzero"`
 	// Restored is when the fault ended. It is zero until then.
 	Restored time.Time `json:"restored,omitzero"`
+}
+
+// Event returns the noun for what the report is about. A handover is no fault, nor is every step of a lab.
+func (f Fault) Event() string {
+	switch f.Name {
+	case "failover":
+		return "handover"
+	case "lab":
+		return "first step"
+	}
+	return "fault"
 }
 
 // Announced is the predicted effect of a fault on clients.

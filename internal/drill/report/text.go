@@ -357,7 +357,7 @@ func (r Report) Since() string {
 	if r.Fault.At.IsZero() {
 		return "the beginning"
 	}
-	return "the fault"
+	return "the " + r.Fault.Event()
 }
 
 // origin returns the time that offsets refer to.
