@@ -4,70 +4,88 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/probe"
-	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
 
 const (
 	// demoDownloads is the number of connections that the client opens before each step.
 	demoDownloads = 5
-	downloadPort  = 8001
 	demoLinger    = 30 * time.Second
 	// connectTimeout limits the opening of one connection.
 	connectTimeout = 10 * time.Second
 )
 
-// withDownloads returns a cluster that also offers downloads, and lets them linger.
-func (s Spec) withDownloads() Spec {
-	download := Service{Name: "download", Protocol: "tcp", Port: downloadPort, Stream: true}
-	s.Services = append(slices.Clone(s.Services), download)
+// forDemo returns a cluster that offers downloads, and has the settings that keep them. They have the port of the UDP
+// requests, so that the status counts each real server once.
+func (s Spec) forDemo() Spec {
+	udp, _ := s.service("udp")
+	download := Service{Name: "download", Protocol: "tcp", Port: udp.Port, RealPort: udp.RealPort, Stream: true}
+	others := slicesx.Filter(s.Services, func(other Service) bool {
+		return other.Protocol != download.Protocol || other.Port != download.Port
+	})
+	s.Services = append(others, download)
+	s.Client.TCP = 0
 	s.Lab.Linger = demoLinger
+	if s.balances() {
+		// A node that returns may still remember a real server as down, and would break its downloads.
+		s.Lab.PreemptDelay = time.Duration(s.Lab.CheckRise+1) * s.Lab.CheckEvery
+		return s.withSync()
+	}
+	s.Lab.MaxPause = s.demoPause() + 500*time.Millisecond
 	return s
 }
 
-// startDownloads opens connections, to show what a step does to them.
-func (d *demo) startDownloads(ctx context.Context) (open probe.Lasting, err error) {
-	target := netip.AddrPortFrom(d.spec.VIP(), downloadPort)
-	err = d.cluster.Node(Client).Do(func() error {
+// withSync returns a cluster with connection sync. It keeps what the extra lines already set.
+func (s Spec) withSync() Spec {
+	if !strings.Contains(s.Lab.Extra, "[connection_sync]") {
+		s.Lab.Extra += fmt.Sprintf("\n[connection_sync]\ninterface = %q\nid = %d\n", Interface, routerID)
+	}
+	load := regexp.MustCompile(`(?m)^\s*load\s*=`)
+	s.Services = slices.Clone(s.Services)
+	for i, service := range s.Services {
+		if s.Lab.Forward == ForwardTUN && !load.MatchString(service.Extra) { // the sync of a tunnel requires it
+			s.Services[i].Extra = "load = \"always\"\n" + service.Extra
+		}
+	}
+	return s
+}
+
+// openDownloads opens connections, to show what a step does to them.
+func (d *demo) openDownloads(ctx context.Context) (open probe.Lasting, err error) {
+	udp, _ := d.Spec.service("udp")
+	target := netip.AddrPortFrom(d.Spec.VIP(), udp.Port)
+	err = d.Node(Client).Do(func() error {
 		open, err = probe.OpenLasting(ctx, target, demoDownloads, connectTimeout)
 		return err
 	})
 	return open, err
 }
 
-// countDownloads records the state of the connections in the current act, and closes them.
-func (d *demo) countDownloads(open probe.Lasting) {
-	if len(open) == 0 {
-		return
+// awaitLearned waits until the connection sync has brought the downloads to the node's kernel.
+func (n *Node) awaitLearned(ctx context.Context, downloads probe.Lasting) error {
+	missing := make(map[string]bool)
+	for _, download := range downloads {
+		missing[download.LocalAddr().String()] = true
 	}
-	a := &d.acts[len(d.acts)-1]
-	a.downloads = open.Count(time.Now())
-	d.say("Of %d downloads that began before, %d continue, %d were reset, and %d hang.",
-		a.downloads.Opened, a.downloads.Kept, a.downloads.Reset, a.downloads.Hanging)
-	d.recorder.connections = append(d.recorder.connections,
-		report.Step{Name: a.title, Lasting: a.downloads, MustSurvive: a.spotless})
-}
-
-// downloadsTable formats the states of the downloads after each step. It is empty if there were none.
-func (d *demo) downloadsTable() string {
-	rows := [][]string{{"open connections when", "kept", "reset", "hanging"}}
-	for _, a := range d.acts {
-		counts := a.downloads
-		if counts.Opened > 0 {
-			row := []string{a.title, fmt.Sprint(counts.Kept), fmt.Sprint(counts.Reset), fmt.Sprint(counts.Hanging)}
-			rows = append(rows, row)
+	found := func(c ipvsctl.Connection) bool {
+		if c.Protocol == ipvsctl.TCP {
+			delete(missing, c.Client.String())
 		}
+		return len(missing) > 0
 	}
-	if len(rows) == 1 { // only the heading
-		return ""
-	}
-	note := fmt.Sprintf("After a handover, they finish on the old master (linger = %q). After a crash they cannot.",
-		demoLinger)
-	if d.spec.balances() {
-		note += "\n  With [connection_sync], they would survive a crash too."
-	}
-	return fmt.Sprintf("\n%s\n  %s\n", table(rows), note)
+	return Await(ctx, n.Name+" to learn the downloads", func(ctx context.Context) error {
+		err := n.Do(func() error { return ipvsnl.Connections(ctx, found) })
+		if err == nil && len(missing) > 0 {
+			err = fmt.Errorf("it lacks %d", len(missing))
+		}
+		return err
+	})
 }

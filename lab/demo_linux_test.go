@@ -1,9 +1,6 @@
 package lab
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,106 +13,68 @@ import (
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
+// Patterns for the client's line after the title of a scene.
+const (
+	costsNothing  = `: .*\n +client: +all \d+ requests answered, all 5 downloads continue\n`
+	costsRequests = `: .*\n +client: +\d+ requests lost within \d+ ms, `
+)
+
 func TestDemonstrationOfBalancing(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
-	var page report.Report
-	spec := forSlowMachine(DefaultSpec(ForwardDR))
-	terminal := runDemo(t, DemoOptions{Spec: spec, Report: &page},
-		"Election. d1 becomes master", "All real servers answer",
-		"The master crashes.", "d2 is master, and all requests are answered again", "d1 is master again",
-		"what happened", "d1 crashes", "a backup waits 3 x 500ms and a skew of 12ms",
+	expectDemo(t, ForwardDR,
+		`realserver apply`,
+		`tcp 192.0.2.100:8000.* rr +-> +\S+:8000, \S+:8000`,
+		`A real server dies`+costsRequests+`[23] of 5 downloads broken\n.*1 of 2 real servers`,
+		`That server returns`+costsNothing+` +status: +OK: d1`,
+		`The master crashes`+costsRequests+`all 5 downloads continue\n +status: +Not redundant: d2`,
+		`The master returns`+costsNothing,
 	)
-	if !regexp.MustCompile(`d1 comes back +5 +0 +0 *\n`).MatchString(terminal) {
-		t.Error("the table of open connections does not show that the return keeps them")
-	}
-	isCrash := func(m report.Moment) bool { return m.Text == "Step: crash d1." }
-	if !slices.ContainsFunc(page.Timeline, isCrash) {
-		t.Error("the report does not mention the crash")
-	}
-	if page.Result != report.Passed || page.Title != spec.title() {
-		t.Errorf("the report %q has the result %q: %s", page.Title, page.Result, page.Reason)
-	}
 }
 
 func TestDemonstrationOfAPair(t *testing.T) {
 	testenv.Long(t)
 	testenv.Root(t)
-	var page strings.Builder
-	spec := forSlowMachine(DefaultSpec(ForwardNone))
-	terminal := runDemo(t, DemoOptions{Spec: spec, HTML: &page},
-		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
-		"d2 is master, and all requests are answered again", "d1 is master again",
-		"d2 is master, and d1 has removed the address",
+	expectDemo(t, ForwardNone,
+		`A planned handover`+costsNothing+` +status: +OK: d2`,
+		`A handover back`+costsNothing+` +status: +OK: d1`,
+		`The master pauses`+costsRequests+`all 5 downloads continue`,
+		`The master crashes`+costsRequests+`5 of 5 downloads broken\n +status: +Not redundant: d2`,
+		`The master returns`+costsNothing,
 	)
-	rows := []string{ // regular expressions for the step, and the connections that are kept, reset and hanging
-		"is killed +5 +0 +0",
-		"d1 crashes +0 +5 +0",
-		"d1 comes back +5 +0 +0",
-		"d1 is stopped +5 +0 +0",
-	}
-	for _, row := range rows {
-		pattern := regexp.MustCompile(row + ` *\n`)
-		if !pattern.MatchString(terminal) {
-			t.Errorf("the table of open connections lacks the row %q", row)
-		}
-	}
-	wanted := []string{
-		"<html", spec.title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>",
-	}
-	for _, want := range wanted {
-		if !strings.Contains(page.String(), want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
-	summary := regexp.MustCompile(`(?s)The whole run +(\d+ ms) +(\d+ ms) +(\d+) +(\d+).*The budget is (\d+ ms)`)
-	figures := summary.FindStringSubmatch(terminal)
-	if figures == nil {
-		t.Fatal("the output lacks the figures of the whole run")
-	}
-	gap, timers := figures[1], figures[2]
-	lost, sent := figures[3], figures[4]
-	budget := figures[5]
-	withoutTags := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")
-	text := strings.Join(strings.Fields(withoutTags), " ")
-	want := fmt.Sprintf("Outage %s of %s allowed Lost %s of %s requests", gap, budget, lost, sent)
-	if !strings.Contains(text, "No answer for up to "+timers+", by the timers") {
-		t.Errorf("the page lacks the time that the timers allow, %s", timers)
-	}
-	if !strings.Contains(text, want) {
-		got := regexp.MustCompile(`Outage .{0,120}`).FindString(text)
-		t.Errorf("the page lacks the figures of the terminal, %q: %s", want, got)
-	}
 }
 
-// runDemo runs a demonstration whose output must have these texts.
-func runDemo(t *testing.T, o DemoOptions, wanted ...string) string {
+// expectDemo runs a demonstration whose output must match the patterns, and agree with its web page.
+func expectDemo(t *testing.T, forward string, patterns ...string) {
 	t.Helper()
-	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = out.Close() }()
+	var out, page strings.Builder
+	var result report.Report
+	o := DemoOptions{Spec: forSlowMachine(DefaultSpec(forward)), Out: &out, HTML: &page, Report: &result}
 	o.Haldir = haldirBinary(t)
-	o.Out = out
-	o.Kernel = "a test"
-	if err := Demo(timeoutContext(t, 2*demoTimeout), o); err != nil {
-		t.Error(err)
-	}
-	text, err := os.ReadFile(out.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%s", text)
-	for _, want := range wanted {
-		if !strings.Contains(string(text), want) {
-			t.Errorf("the output lacks %q", want)
+	err := Demo(timeoutContext(t, 2*demoTimeout), o)
+	t.Log(out.String())
+	testenv.Must(t, err)
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(out.String()) {
+			t.Errorf("the output lacks %q", pattern)
 		}
 	}
-	if strings.Contains(string(text), "\x1b") {
-		t.Error("escape codes in a file")
+	if lines := strings.Count(out.String(), "\n"); lines > 32 {
+		t.Errorf("%d lines leave no room for the other part on two screens", lines)
 	}
-	return string(text)
+	if result.Result != report.Passed || len(result.Demo.Scenes) == 0 {
+		t.Errorf("the report has %d scenes and the result %q: %s", len(result.Demo.Scenes), result.Result, result.Reason)
+	}
+	pageText := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")
+	for _, s := range result.Demo.Scenes {
+		row := regexp.MustCompile(s.Title + ".* " + s.Lost + " +" + s.Within + " +" + s.Broken)
+		if !row.MatchString(out.String()) || !row.MatchString(pageText) {
+			t.Errorf("the table or the page lacks %q", row)
+		}
+	}
+	if strings.Contains(strings.ToLower(pageText), "the fault") {
+		t.Error("the page calls a step a fault")
+	}
 }
 
 func TestADemonstrationNeedsAPairAndRealServers(t *testing.T) {
@@ -127,128 +86,89 @@ func TestADemonstrationNeedsAPairAndRealServers(t *testing.T) {
 	}
 }
 
-func TestDemoReportsUnexpectedLosses(t *testing.T) {
-	good := traffic.Report{Stream: "udp", Sent: 100, Answered: 100}
-	lossy := traffic.Report{
-		Stream:   "udp",
+// lossOf returns a report with ten requests that were lost within d.
+func lossOf(d time.Duration) traffic.Report {
+	return traffic.Report{
 		Sent:     100,
 		Answered: 90,
 		Failures: ledger.Failures{Lost: 10},
-	}
-	long := lossy
-	long.Gap.Duration = 5 * time.Second
-	busy := lossy
-	busy.Lateness.P99 = 200 * time.Millisecond
-	short := lossy
-	short.Gap.Duration = 310 * time.Millisecond
-	tests := []struct {
-		name   string
-		act    act
-		report traffic.Report
-		want   string
-		note   string
-	}{
-		{
-			name:   "well",
-			act:    act{spotless: true},
-			report: good,
-			want:   "",
-		},
-		{
-			name:   "losses where none may be",
-			act:    act{title: "t", spotless: true},
-			report: lossy,
-			want:   "t: 10 requests were lost, expected none",
-		},
-		{
-			name:   "an outage by the timers",
-			act:    act{floor: 302 * time.Millisecond},
-			report: short,
-			want:   "",
-		},
-		{
-			name:   "an outage beyond",
-			act:    act{title: "t", floor: 302 * time.Millisecond},
-			report: long,
-			want:   "t: the outage was 5s, expected 302ms from the timers",
-		},
-		{
-			name:   "a broken download",
-			act:    act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Kept: 4}},
-			report: good,
-			want:   "t: 4 of 5 downloads continued, expected all",
-		},
-		{
-			name:   "a broken download on a busy machine",
-			act:    act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Reset: 5}},
-			report: busy,
-			want:   "t: 0 of 5 downloads continued, expected all",
-			note:   "t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late",
-		},
-		{
-			name:   "nothing sent",
-			act:    act{title: "t"},
-			report: traffic.Report{Stream: "udp"},
-			want:   "t: no request was sent",
-		},
-		{
-			name:   "losses on a busy machine",
-			act:    act{title: "t", spotless: true},
-			report: busy,
-			want:   "",
-			note:   "t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late",
-		},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			d := &demo{spec: DefaultSpec(ForwardDR), acts: []act{test.act}}
-			notes, err := d.judge([]traffic.Report{test.report})
-			if got := strings.Join(notes, "\n"); got != test.note {
-				t.Errorf("notes = %q, want %q", got, test.note)
-			}
-			if test.want == "" {
-				if err != nil {
-					t.Errorf("judge = %v, want no error", err)
-				}
-				return
-			}
-			if err == nil || err.Error() != test.want {
-				t.Errorf("judge = %v, want %q", err, test.want)
-			}
-		})
+		Episodes: []traffic.Episode{{Duration: d}},
 	}
 }
 
-func TestDemoReportsTheRateOfItsClient(t *testing.T) {
+func TestDemoReportsUnexpectedLosses(t *testing.T) {
+	pair := DefaultSpec(ForwardNone)
+	balancer := DefaultSpec(ForwardDR)
+	good := traffic.Report{Sent: 100, Answered: 100}
+	short := lossOf(310 * time.Millisecond)
+	long := lossOf(5 * time.Second)
+	busy := short
+	busy.Lateness.P99 = 200 * time.Millisecond
 	tests := []struct {
-		sent, skipped uint64
-		want          string
+		scene    scene
+		requests traffic.Report
+		kept     int
+		noticed  string
+		fault    string
 	}{
-		{sent: 5000, skipped: 0, want: "The client sent 1000 requests a second."},
-		{sent: 1000, skipped: 4000, want: "the client sent only 200 a second"},
+		{scene: pair.handover(), requests: good, kept: 5, noticed: "all 100 requests answered, all 5 downloads continue"},
+		{scene: pair.handover(), requests: short, kept: 5, fault: "10 requests were lost, expected none"},
+		{scene: pair.handover(), requests: good, kept: 4, fault: "4 of 5 downloads continued, expected all"},
+		{scene: pair.handover(), requests: busy, kept: 5, noticed: "the client itself was 200 ms late"},
+		{scene: pair.handover(), kept: 5, fault: "no request was sent"},
+		{scene: pair.masterReturns(), requests: busy, fault: "0 of 5 downloads continued"},
+		{scene: pair.masterPauses(), requests: short, kept: 4, fault: "4 of 5 downloads continued"},
+		{scene: pair.masterCrashes(), requests: short, noticed: "10 requests lost within 310 ms, 5 of 5 downloads broken"},
+		{scene: pair.masterCrashes(), requests: long, fault: "requests failed for 5000 ms, expected 302 ms"},
+		{scene: balancer.masterCrashes(), requests: short, kept: 4, fault: "4 of 5 downloads continued"},
+		{scene: balancer.serverDies(), requests: long, kept: 2, fault: "requests failed for 5000 ms, expected 1500 ms"},
 	}
-	for _, c := range tests {
-		if got := describeRate(1000, c.sent, c.skipped); !strings.Contains(got, c.want) {
-			t.Errorf("sent %d, skipped %d: %q, want %q", c.sent, c.skipped, got, c.want)
+	for _, test := range tests {
+		o := outcome{
+			scene:     test.scene,
+			maxLate:   pair.Lab.Interval,
+			requests:  test.requests,
+			downloads: report.Lasting{Opened: 5, Kept: test.kept},
+		}
+		if got := o.noticed(); !strings.Contains(got, test.noticed) {
+			t.Errorf("%s: the client noticed %q, want %q", o.title, got, test.noticed)
+		}
+		err := judge([]outcome{o})
+		if err == nil && test.fault == "" {
+			continue
+		}
+		if err == nil || test.fault == "" || !strings.Contains(err.Error(), test.fault) {
+			t.Errorf("%s: judge = %v, want %q", o.title, err, test.fault)
 		}
 	}
 }
 
-func TestDemoChoosesARateThatTheMachineCanHold(t *testing.T) {
-	wanted := Requests{UDP: 1000, TCP: 20, Timeout: time.Second}
-	tests := []struct {
-		achieved float64
-		udp, tcp int
-	}{
-		{achieved: 990, udp: 1000, tcp: 20},
-		{achieved: 900, udp: 200, tcp: 4},
-		{achieved: 128, udp: 20, tcp: 1},
-		{achieved: 0, udp: 10, tcp: 1},
+func TestDemoTableMarksTheFiguresOfAGuest(t *testing.T) {
+	crash := outcome{
+		scene:     scene{title: "A crash"},
+		requests:  lossOf(310 * time.Millisecond),
+		downloads: report.Lasting{Opened: 5, Kept: 3},
 	}
-	for _, c := range tests {
-		want := Requests{UDP: c.udp, TCP: c.tcp, Timeout: time.Second}
-		if got := wanted.sustainable(c.achieved); got != want {
-			t.Errorf("after a trial with %v requests a second: %+v, want %+v", c.achieved, got, want)
+	scenes := []report.Scene{crash.row()}
+	here := report.Report{Demo: report.Demo{Part: "One", Scenes: scenes}}
+	inGuest := report.Report{Demo: report.Demo{Part: "Two", Scenes: scenes, InGuest: true}}
+	const want = `
+  One   A crash    10 of 100      310 ms  2 of 5
+  Two   A crash *  10 of 100      310 ms  2 of 5
+  * In an emulated guest, by its own clock.
+`
+	if got := DemoTable(here, inGuest); !strings.HasSuffix(got, want) {
+		t.Errorf("the table is\n%swant it to end in%s", got, want)
+	}
+	if got := DemoTable(here); strings.Contains(got, "*") {
+		t.Errorf("a mark without a guest:\n%s", got)
+	}
+}
+
+func TestDemoChoosesARateThatTheMachineCanHold(t *testing.T) {
+	for achieved, want := range map[float64]int{990: 1000, 900: 200, 128: 20, 0: 10} {
+		if got := sustainable(1000, achieved); got != want {
+			t.Errorf("after a trial with %v requests a second: %d, want %d", achieved, got, want)
 		}
 	}
 }
@@ -258,7 +178,7 @@ func TestCalmPeriodNeedsAnswersOfAllServersAndNoLoss(t *testing.T) {
 	byTwo := traffic.Tick{Sent: 1, Answered: map[string]int{"r2": 1}}
 	byStranger := traffic.Tick{Sent: 1, Answered: map[string]int{"d1": 1}}
 	lost := traffic.Tick{Sent: 1}
-	inTurn := slices.Repeat([]traffic.Tick{byOne, byTwo}, 10)
+	inTurn := slices.Repeat([]traffic.Tick{byOne, byTwo}, 5)
 	tests := []struct {
 		name  string
 		ticks []traffic.Tick

@@ -10,9 +10,13 @@ import (
 // trialLength is how long the client sends requests to find out which rate the machine can sustain.
 const trialLength = time.Second
 
-// chooseRate tries the rates of the Spec, and lowers them if this machine cannot sustain them.
+// chooseRate tries the rate of the Spec, and lowers it if this machine cannot sustain it.
 func (d *demo) chooseRate(ctx context.Context) error {
-	client, err := d.cluster.StartClient(ctx, nil)
+	const easyRate = 50 // even for a guest
+	if d.Spec.Client.UDP <= easyRate {
+		return nil
+	}
+	client, err := d.StartClient(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -30,31 +34,26 @@ func (d *demo) chooseRate(ctx context.Context) error {
 	}
 	trial, _ := Find(reports, "udp", "trial")
 	achieved := float64(trial.Sent) / took.Seconds()
-	d.spec.Client = d.spec.Client.sustainable(achieved)
-	d.cluster.Spec.Client = d.spec.Client
+	d.Spec.Client.UDP = sustainable(d.Spec.Client.UDP, achieved)
 	return nil
 }
 
 // roundRates are the rates of UDP requests for a slow machine, the highest first.
 var roundRates = []int{500, 200, 100, 50, 20, 10}
 
-// sustainable returns the rates for a machine that achieved the given rate of UDP requests in a trial of r. If the
-// machine fell behind, the result is at most a third of that rate, because the nodes need its processors too.
-func (r Requests) sustainable(achieved float64) Requests {
-	keptUp := achieved >= 0.95*float64(r.UDP)
+// sustainable returns the rate for a machine that achieved the given one in a trial. If the machine fell behind, the
+// result is at most a third of that, because the nodes need its processors too.
+func sustainable(wanted int, achieved float64) int {
+	keptUp := achieved >= 0.95*float64(wanted)
 	if keptUp {
-		return r
+		return wanted
 	}
-	lower := r
+	lower := wanted
 	for _, rate := range roundRates {
-		lower.UDP = min(rate, r.UDP)
+		lower = min(rate, wanted)
 		if float64(rate) <= achieved/3 {
 			break
 		}
-	}
-	if r.TCP > 0 {
-		proportional := r.TCP * lower.UDP / r.UDP
-		lower.TCP = max(proportional, 1)
 	}
 	return lower
 }

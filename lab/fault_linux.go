@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 var everyRole = []supervisor.Role{supervisor.Supervisor, supervisor.Director, supervisor.Speaker, supervisor.Checker}
@@ -40,6 +42,27 @@ func (n *Node) signal(role supervisor.Role, sig syscall.Signal) (int, error) {
 		return pid, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err)
 	}
 	return pid, nil
+}
+
+// freeze simulates a pause of the machine, in which haldir does not run and no packet passes.
+func (n *Node) freeze(ctx context.Context, length time.Duration) error {
+	processes, err := n.Processes()
+	if err != nil {
+		return err
+	}
+	signalAll := func(sig syscall.Signal) (err error) {
+		for _, pid := range processes {
+			err = errors.Join(err, syscall.Kill(pid, sig))
+		}
+		return err
+	}
+	return errors.Join(
+		n.Silence(),
+		signalAll(syscall.SIGSTOP),
+		syncx.Sleep(ctx, length),
+		n.Restore(),
+		signalAll(syscall.SIGCONT),
+	)
 }
 
 // Crash simulates the crash of the machine: it kills all processes and cuts the cable. The kernel keeps

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -75,7 +76,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 			return err
 		}
 		outage, lost := o.Spec.allowed(step)
-		recorder.step(step, outage, outage, lost) // the outage includes a margin, so it is also the budget
+		recorder.step(step.String(), step, outage, outage, lost) // the outage includes a margin, so it is also the budget
 		if err := cluster.do(ctx, step); err != nil {
 			return fmt.Errorf("step %s: %w", phase, err)
 		}
@@ -194,4 +195,19 @@ func reportTable(reports []traffic.Report, phases []string) string {
 		}
 	}
 	return table(rows)
+}
+
+// formatOutage formats the duration of an outage.
+func formatOutage(d time.Duration) string {
+	if d == 0 {
+		return "none"
+	}
+	milliseconds := float64(d) / float64(time.Millisecond)
+	return fmt.Sprintf("%.0f ms", milliseconds)
+}
+
+// formatServers lists how many requests each server has answered.
+func formatServers(r traffic.Report) string {
+	describe := func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }
+	return strings.Join(slicesx.Map(r.Servers, describe), ", ")
 }

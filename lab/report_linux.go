@@ -115,11 +115,10 @@ func (r *recorder) tick(t traffic.Tick) {
 	}
 }
 
-// step records the next fault. The argument timers is the outage that the timers cause. The step passes if it exceeds
+// step records the next step. The argument timers is the outage that the timers cause. The step passes if it exceeds
 // neither maxOutage nor maxLost requests.
-func (r *recorder) step(s Step, timers, maxOutage time.Duration, maxLost uint64) {
+func (r *recorder) step(name string, s Step, timers, maxOutage time.Duration, maxLost uint64) {
 	now := time.Now()
-	name := s.String()
 	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
 	r.steps = append(r.steps, s)
 	r.report.Timeline = append(r.report.Timeline, report.Moment{

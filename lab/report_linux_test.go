@@ -42,9 +42,8 @@ func TestAllowedFollowsFromTheTimers(t *testing.T) {
 func TestBudgetHasSlack(t *testing.T) {
 	var r recorder
 	const maxLost = 10
-	acts := []act{{spotless: true}, {floor: 302 * time.Millisecond}, {}}
-	for _, a := range acts {
-		r.step(a.step, a.floor, a.budget(), maxLost)
+	for _, s := range []scene{{}, {timers: 302 * time.Millisecond}, {}} {
+		r.step(s.title, s.step, s.timers, s.budget(), maxLost)
 	}
 	want := report.Budget{MaxOutage: 1302, MaxLost: 3 * maxLost}
 	if r.report.Announced.Outage != 302 || r.report.Budget != want {

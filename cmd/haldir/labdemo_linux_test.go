@@ -34,9 +34,12 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 		t.Errorf("the demonstration failed: %v", err)
 	}
 	const want = "lab demo --forward dr   # on Debian"
-	hasFirstPart := strings.Contains(string(out), "d1 has removed the address")
+	hasFirstPart := strings.Contains(string(out), "One address  A planned handover")
 	if !hasFirstPart || strings.Count(string(out), want) != 1 {
 		t.Errorf("the output lacks the first part, or one line with %q:\n%s", want, out)
+	}
+	if !strings.Contains(string(out), page+"\nNext: ") || strings.Contains(string(out), "\x1b") {
+		t.Errorf("the output lacks the page and the next step, or has escape codes:\n%q", out)
 	}
 	text, err := os.ReadFile(page)
 	if err != nil || !strings.Contains(string(text), "<title>2 machines with one address: ") {

@@ -39,15 +39,19 @@ type guestLab struct {
 	ownClock bool     // the guest counts instructions, so that a slow host cannot make haldir miss its timers
 	progress guest.Progress
 	stdout   io.Writer
+	stderr   io.Writer
+	onStart  func()          // called when the guest has booted; may be nil
 	report   io.Writer       // receives the content of the guest's file labReport; may be nil
 	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
 	started  bool            // set by the method run once the guest has booted and started the lab
 }
 
+// announce prints why the lab needs a guest.
+func (l *guestLab) announce(w io.Writer) {
+	fmt.Fprintf(w, "The lab has to run in an emulated guest, because %v.\n", l.reason)
+}
+
 func (l *guestLab) run(ctx context.Context) error {
-	if l.begin == nil {
-		fmt.Fprintf(os.Stderr, "The lab has to run in an emulated guest, because %v.\n", l.reason)
-	}
 	results, err := l.runGuest(ctx)
 	if errors.Is(err, guest.ErrUnprepared) {
 		err = fmt.Errorf("%w\nTo run the lab: %s", err, guestRemedy(os.Args...))
@@ -80,11 +84,15 @@ func (l *guestLab) runGuest(ctx context.Context) ([]guest.Result, error) {
 		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
 	}
 
+	return guest.RunAll(ctx, l.options(), steps)
+}
+
+func (l *guestLab) options() guest.Options {
 	// OnStart redirects the output for the step that prints the report.
 	type redirectable struct{ io.Writer }
 	out := &redirectable{l.stdout}
-	errOut := &redirectable{os.Stderr}
-	options := guest.Options{
+	errOut := &redirectable{l.stderr}
+	return guest.Options{
 		CPUs:             1, // QEMU 7.2 can hang a guest with several, when its kernel patches its own code
 		InstructionClock: l.ownClock,
 		CoarseTimers:     l.ownClock,
@@ -97,8 +105,8 @@ func (l *guestLab) runGuest(ctx context.Context) ([]guest.Result, error) {
 		Progress:         l.progress,
 		Timeout:          labTimeout,
 		OnStart: func(step guest.Step) {
-			if l.ownClock && !l.started {
-				fmt.Fprintln(l.stdout, "The times below are by the guest's own clock, which counts its instructions.")
+			if l.onStart != nil && !l.started {
+				l.onStart()
 			}
 			l.started = true
 			if step.Name == labReport { // a failed demonstration writes no report
@@ -107,13 +115,12 @@ func (l *guestLab) runGuest(ctx context.Context) ([]guest.Result, error) {
 			}
 		},
 	}
-	return guest.RunAll(ctx, options, steps)
 }
 
 // labFile and labReport are paths in the guest: the description of the lab, and the report that the lab writes.
 const (
 	labFile   = "/lab.toml"
-	labReport = "/lab.json"
+	labReport = "/lab.gob"
 )
 
 // labArguments returns the arguments of this command, with the name of the lab's file replaced by its path in the

@@ -2,16 +2,16 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -21,14 +21,15 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// guestInterval is the default advert interval of a demonstration in a guest, which can pause for longer than a backup
-// waits at 100 ms.
-const guestInterval = 500 * time.Millisecond
+// guestRate is the number of requests per second in a guest, where each one takes long to emulate.
+const guestRate = 50
 
 // labDemoCommand is haldir lab demo.
 type labDemoCommand struct {
 	output
 	host labHost
+	// screen is the standard output while the parts run.
+	screen *progressWriter
 }
 
 func newLabDemo(out output) *cobra.Command {
@@ -38,10 +39,11 @@ func newLabDemo(out output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Show failovers, and what a client notices",
-		Long: `Show two machines with one address: an election, the death of a process, the crash and
-the return of the master, and a planned stop. Then show a pair that balances to two real
-servers. A client sends a thousand requests per second, or fewer on a slow machine, and
-a table shows the results.
+		Long: `Show two machines with one address: a planned handover, a pause and a crash of the
+master. Then show a pair that balances to two real servers: one of them dies, and the
+master crashes. Each scene shows what a client noticed, and the first line of haldir
+status. The client has open downloads, and sends a thousand requests per second, or
+fewer on a slow machine.
 
 If this kernel has no ip_vs, the second part runs in a guest kernel, which boots during
 the first part. If no guest can be installed, the demonstration ends after the first
@@ -61,8 +63,8 @@ With --forward, show only that mode.`,
 			for _, mode := range modes {
 				spec := lab.DefaultSpec(mode)
 				spec.Lab.Interval = interval
-				if !cmd.Flags().Changed("interval") && c.host.tryDemo(cmd.Context(), spec) != nil {
-					spec.Lab.Interval = guestInterval
+				if c.host.isGuest {
+					spec.Client.UDP = guestRate
 				}
 				if err := spec.Validate(); err != nil {
 					return usage(err)
@@ -73,55 +75,65 @@ With --forward, show only that mode.`,
 				return usagef("writing the report: %w", err)
 			}
 
-			withReport := htmlFile != ""
-			reports, demoErr := c.labDemo(cmd.Context(), specs, withReport)
-			if withReport && len(reports) > 0 {
-				err := c.writeDemo(htmlFile, reports) // a failed demonstration has reports too
-				if err != nil && demoErr == nil {
-					return fmt.Errorf("writing the report: %w", err)
-				}
+			reports, demoErr := c.labDemo(cmd.Context(), specs)
+			if len(reports) == 0 { // a failed demonstration may have reports too
+				return demoErr
+			}
+			if err := c.conclude(reports, htmlFile); err != nil {
+				return cmp.Or(demoErr, fmt.Errorf("writing the report: %w", err))
 			}
 			return demoErr
 		},
 	}
 	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun, nat or snat")
-	cmd.Flags().DurationVar(&interval, "interval", interval,
-		"VRRP advertisement interval; unless it is set, a guest uses "+guestInterval.String())
+	cmd.Flags().DurationVar(&interval, "interval", interval, "VRRP advertisement interval")
 	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
 	return cmd
 }
 
-// writeDemo writes the reports as a web page. In a guest it writes them as JSON, for the host to read.
-func (c *labDemoCommand) writeDemo(file string, reports []report.Report) error {
-	var out bytes.Buffer
-	if _, inside := guest.Inside(); inside {
-		if err := json.NewEncoder(&out).Encode(reports); err != nil {
+// conclude prints the table and the next step, and writes the web page if there is a file for it. A guest only leaves
+// the reports for its host.
+func (c *labDemoCommand) conclude(reports []report.Report, file string) error {
+	var content bytes.Buffer
+	if c.host.isGuest && file == labReport {
+		if err := gob.NewEncoder(&content).Encode(reports); err != nil {
 			return err
 		}
-		return os.WriteFile(file, out.Bytes(), 0o644)
+		return os.WriteFile(file, content.Bytes(), 0o644)
 	}
-	if err := report.HTML(&out, reports...); err != nil {
-		return err
+	fmt.Fprintf(c.stdout, "\n== What each scene cost the client ==\n%s\n", lab.DemoTable(reports...))
+	if file != "" {
+		if err := report.HTML(&content, reports...); err != nil {
+			return err
+		}
+		if err := os.WriteFile(file, content.Bytes(), 0o644); err != nil {
+			return err
+		}
 	}
-	if err := os.WriteFile(file, out.Bytes(), 0o644); err != nil {
-		return err
-	}
-	fmt.Fprintf(c.stdout, "\n  The report as a web page: %s\n", file)
+	fmt.Fprintln(c.stdout, "The report as a web page:", cmp.Or(file, "add --html FILE"))
+	fmt.Fprintln(c.stdout, `Next: set up your own pair, with the "Quick start" in README.md.`)
 	return nil
 }
 
 // labDemo shows the parts in order, and returns their reports. If the last parts need a guest, the guest boots while
-// the earlier parts run. There are reports only if withReport is set.
-func (c *labDemoCommand) labDemo(
-	ctx context.Context, parts []lab.Spec, withReport bool,
-) (reports []report.Report, err error) {
+// the earlier parts run.
+func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec) (reports []report.Report, err error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
+	c.screen = &progressWriter{
+		out:      c.stdout,
+		show:     func(text string) { showProgress(c.stdout, text) },
+		activity: "measuring",
+	}
+	stopProgress := c.screen.start()
+	defer stopProgress()
+
 	var inGuest *guestDemo
 	needsGuest := func(spec lab.Spec) bool { return c.host.tryDemo(ctx, spec) != nil }
 	if first := slices.IndexFunc(parts, needsGuest); first >= 0 {
 		background := first > 0
-		inGuest = c.bootDemo(ctx, parts[first:], withReport, background)
+		inGuest = c.newGuestDemo(ctx, parts[first:], background)
+		inGuest.running.Go(func() error { return inGuest.lab.run(ctx) })
 		defer func() {
 			stop() // ends the guest if an earlier part has failed
 			_ = inGuest.running.Wait()
@@ -131,18 +143,18 @@ func (c *labDemoCommand) labDemo(
 
 	for i, spec := range parts {
 		if i > 0 {
-			fmt.Println()
+			fmt.Fprintln(c.screen)
 		}
-		options := lab.DemoOptions{Spec: spec, Out: os.Stdout, Kernel: kernelRelease()}
-		if _, inside := guest.Inside(); inside {
-			options.Kernel += " (an emulated guest, which is slow)"
-		}
-		if withReport {
-			options.Report = new(report.Report)
-		}
-		err := lab.Demo(ctx, options)
-		if withReport && options.Report.Result != "" { // there may be a report despite an error
-			reports = append(reports, *options.Report)
+		var result report.Report
+		err := lab.Demo(ctx, lab.DemoOptions{
+			Spec:      spec,
+			Out:       c.screen,
+			Kernel:    "Linux " + kernelRelease(),
+			Report:    &result,
+			OmitTable: true,
+		})
+		if result.Result != "" { // there may be a report despite an error
+			reports = append(reports, result)
 		}
 		if err != nil {
 			return reports, err
@@ -152,11 +164,14 @@ func (c *labDemoCommand) labDemo(
 	if inGuest == nil {
 		return reports, nil
 	}
+	if len(parts) > 0 {
+		fmt.Fprintln(c.screen)
+	}
 	more, err := inGuest.show()
 	if errors.Is(err, guest.ErrUnprepared) && len(parts) > 0 {
 		withoutDetails, _, _ := strings.Cut(err.Error(), "\n")
-		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because %v (%s).\n  To see it: %s\n",
-			inGuest.lab.reason, withoutDetails, guestRemedy(os.Args[0], "lab", "demo", "--forward", lab.ForwardDR))
+		fmt.Fprintf(c.screen, "Not shown: balancing (%s).\nTo see it: %s\n",
+			withoutDetails, guestRemedy(os.Args[0], "lab", "demo", "--forward", lab.ForwardDR))
 		return reports, nil
 	}
 	return append(reports, more...), err
@@ -166,57 +181,83 @@ func (c *labDemoCommand) labDemo(
 type guestDemo struct {
 	lab     guestLab
 	begin   chan struct{} // closed to start a demonstration in the background
-	shown   atomic.Bool   // true once the guest's progress is to be printed
 	running errgroup.Group
 	report  bytes.Buffer
+
+	progress guest.Progress
+	mu       sync.Mutex
+	step     string // the latest step of the preparation
+	shown    bool   // true once the steps are passed on to progress
 }
 
 // lingerModules are the kernel modules of the first linger. An emulated processor needs a second to load them, which
 // would delay that handover.
 var lingerModules = []string{"nft_dup_netdev", "nft_dup_ipv4", "tcp_diag"}
 
-// bootDemo boots a guest for one part of the demonstration, or for both. If background is set, the guest boots while
-// another part is shown, and starts its own when the method show is called.
-func (c *labDemoCommand) bootDemo(ctx context.Context, parts []lab.Spec, withReport, background bool) *guestDemo {
-	d := &guestDemo{begin: make(chan struct{})}
+// newGuestDemo describes a guest for one part of the demonstration, or for both. If background is set, the guest can
+// boot while another part is shown, and starts its own when the method show is called.
+func (c *labDemoCommand) newGuestDemo(ctx context.Context, parts []lab.Spec, background bool) *guestDemo {
+	d := &guestDemo{begin: make(chan struct{}), progress: guest.ShowProgress}
 	d.lab = guestLab{
 		reason:   c.host.tryDemo(ctx, parts[0]),
-		args:     []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String()},
+		args:     []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String(), "--html", labReport},
 		files:    guest.Files{},
 		modules:  lingerModules,
 		ownClock: true,
-		stdout:   os.Stdout,
-		progress: func(step string) {
-			if d.shown.Load() {
-				guest.ShowProgress(step)
-			}
+		progress: d.prepare,
+		stdout:   c.screen,
+		stderr:   c.stderr,
+		report:   &d.report,
+		onStart: func() {
+			c.screen.setActivity("measuring in the guest")
+			fmt.Fprint(c.screen, "The times below are by the guest's own clock, which counts its instructions.\n\n")
 		},
+	}
+	if isTerminal(c.stdout) {
+		d.progress = c.screen.setActivity
+		if isTerminal(c.stderr) {
+			d.lab.stderr = c.screen // an error must not continue the line of progress
+		}
 	}
 	if len(parts) == 1 {
 		d.lab.args = append(d.lab.args, "--forward", parts[0].Lab.Forward)
 	}
-	d.shown.Store(!background)
 	if background {
 		d.lab.begin = d.begin
 	}
-	if withReport {
-		d.lab.args = append(d.lab.args, "--html", labReport)
-		d.lab.report = &d.report
-	}
-	d.running.Go(func() error { return d.lab.run(ctx) })
 	return d
+}
+
+// prepare records a step of the guest's preparation, and shows it unless another part still runs.
+func (d *guestDemo) prepare(step string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.step = step
+	if d.shown {
+		d.progress(step)
+	}
+}
+
+// showPreparation shows the current step of the preparation, and all later ones.
+func (d *guestDemo) showPreparation() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.shown = true
+	if d.step != "" {
+		d.progress(d.step)
+	}
 }
 
 // show shows the demonstration as soon as the guest has booted, and returns its reports.
 func (d *guestDemo) show() (reports []report.Report, err error) {
-	d.shown.Store(true)
-	fmt.Println()
+	d.lab.announce(d.lab.stdout)
+	d.showPreparation()
 	close(d.begin)
 	err = d.running.Wait()
 	if d.report.Len() == 0 {
 		return nil, err
 	}
-	decodeErr := json.Unmarshal(d.report.Bytes(), &reports)
+	decodeErr := gob.NewDecoder(&d.report).Decode(&reports)
 	if err == nil && decodeErr != nil {
 		err = fmt.Errorf("reading the report of the guest: %w", decodeErr)
 	}

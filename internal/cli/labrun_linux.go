@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/lab"
@@ -33,7 +35,9 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 					files:    guest.Files{labFile: args[0]},
 					progress: guest.ShowProgress,
 					stdout:   out.stdout,
+					stderr:   os.Stderr,
 				}
+				inGuest.announce(os.Stderr)
 				return inGuest.run(ctx)
 			}
 			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: out.stdout, JSON: out.json, HTML: asHTML})
