@@ -121,7 +121,7 @@ func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec) (reports
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	c.screen = &progressWriter{
-		out:      c.stdout,
+		out:      wrapIfTerminal(c.stdout),
 		show:     func(text string) { showProgress(c.stdout, text) },
 		activity: "measuring",
 	}

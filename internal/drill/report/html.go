@@ -137,8 +137,10 @@ func (r Report) pictures() []picture {
 			until = faults[i+1].At
 		}
 		from, to, trouble := r.closeUp(f.At, until)
-		if i+1 < len(faults) && to.After(until) {
-			to = until // the next step has its own picture
+		const lead = 200 * time.Millisecond // an outage begins at the last answer before its step
+		sceneFollows := i+1 < len(r.Demo.Scenes)
+		if end := until.Add(-lead); sceneFollows && to.After(end) {
+			to = end
 		}
 		heading := "Around the " + r.Fault.Event()
 		if len(faults) > 1 {
