@@ -22,8 +22,12 @@ type fault struct {
 	breach          string // a part of its text
 }
 
+// without returns a script that removes the keys which a regular expression matches.
+func without(keys string) string { return "sed -Ei '/^(" + keys + ")/d' /etc/haldir/haldir.toml" }
+
 var faults = []fault{
-	{"run", "sed -i /^linger/d /etc/haldir/haldir.toml", "failover", judge.Harmless, `after "failover", busy`},
+	{"run", without("linger|max_pause"), "failover", judge.Harmless, `after "failover", busy`},
+	{"run", without("max_pause"), "stall", judge.Prompt, "connection reset"},
 	{"run", "sed -i s/100ms/300ms/ /etc/haldir/haldir.toml", "crash", judge.Prompt, "the manual allows 361ms"},
 	{"status", "echo OK: web1 serves; exit", "backup-closed", judge.Truthful, "the pair is not redundant"},
 	{"run", "ip route add blackhole 10.9.0.0/24", "reload", judge.Clean, "has blackhole 10.9.0.0/24"},
