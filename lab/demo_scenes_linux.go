@@ -56,7 +56,7 @@ func (s Spec) answering(master string) []string {
 func (s Spec) handover() scene {
 	return scene{
 		title:   "A planned handover",
-		story:   `"haldir failover" moves the address. Downloads stay on d1.`,
+		story:   `"haldir failover" moves the address. d2 relays downloads.`,
 		step:    Step{Do: "failover", Node: "d1"},
 		master:  "d2",
 		servers: s.answering("d2"),
@@ -94,7 +94,7 @@ func (s Spec) masterPauses() scene {
 func (s Spec) masterCrashes() scene {
 	story := "its downloads die with it. d2 notices, and takes over."
 	if s.balances() {
-		story = "d2 takes over, and has the downloads by connection sync."
+		story = "d2 takes over, with a synchronised copy of the connections."
 	}
 	return scene{
 		title:           "The master crashes",

@@ -20,7 +20,7 @@ func (d *demo) introduce(kernel string) {
 	if d.Spec.balances() {
 		d.say("The directors d1 and d2 share %s. The master balances its traffic.", d.Spec.VIP())
 	} else {
-		d.say("d1 and d2 run haldir and a server. The master, now d1, has %s.", d.Spec.VIP())
+		d.say("d1 and d2 run a server and haldir. The master, now d1, has %s.", d.Spec.VIP())
 	}
 	d.say("The backup takes over if the master is silent for %s.", formatOutage(d.Spec.MasterDown()))
 }

@@ -62,7 +62,8 @@ type Settings struct {
 	PreemptDelay time.Duration `toml:"-"`
 	// Linger is how long open connections may finish on the old master: 0..1m. A file cannot set it.
 	Linger time.Duration `toml:"-"`
-	// MaxPause is how long the master may freeze without losing them: 0..10s, less than Linger. A file cannot set it.
+	// MaxPause is how long the master may freeze and keep its connections: 0..10s, less than Linger.
+	// A file cannot set it.
 	MaxPause time.Duration `toml:"-"`
 	// CheckEvery is the time between two checks of a real server, and also the timeout of a check:
 	// 100ms..1h. A server is down after CheckFall consecutive failures, and up again after
