@@ -35,8 +35,6 @@ func (s Spec) forDemo() Spec {
 	s.Client.TCP = 0
 	s.Lab.Linger = demoLinger
 	if s.balances() {
-		// A node that returns may still remember a real server as down, and would break its downloads.
-		s.Lab.PreemptDelay = time.Duration(s.Lab.CheckRise+1) * s.Lab.CheckEvery
 		return s.withSync()
 	}
 	s.Lab.MaxPause = s.demoPause() + 500*time.Millisecond

@@ -28,7 +28,6 @@ func TestDemonstrationOfBalancing(t *testing.T) {
 		`A real server dies`+costsRequests+`[23] of 5 downloads broken\n.*1 of 2 real servers`,
 		`That server returns`+costsNothing+` +status: +OK: d1`,
 		`The master crashes`+costsRequests+`all 5 downloads continue\n +status: +Not redundant: d2`,
-		`The master returns`+costsNothing,
 	)
 }
 

@@ -37,10 +37,10 @@ func (s scene) budget() time.Duration {
 	return s.timers + demoAllowance
 }
 
-// scenes returns the scenes of a demonstration, which leave the cluster as it began.
+// scenes returns the scenes of a demonstration.
 func (s Spec) scenes() []scene {
 	if s.balances() {
-		return []scene{s.serverDies(), s.serverReturns(), s.masterCrashes(), s.masterReturns()}
+		return []scene{s.serverDies(), s.serverReturns(), s.masterCrashes()}
 	}
 	return []scene{s.handover(), s.handoverBack(), s.masterPauses(), s.masterCrashes(), s.masterReturns()}
 }

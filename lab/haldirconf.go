@@ -56,9 +56,6 @@ func (s Spec) Configuration() string {
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
 	fmt.Fprintf(&b, "interval  = %q\n", s.Lab.Interval)
 	fmt.Fprintf(&b, "preempt   = %v\n", s.Lab.Preempt)
-	if s.Lab.PreemptDelay > 0 {
-		fmt.Fprintf(&b, "preempt_delay = %q\n", s.Lab.PreemptDelay)
-	}
 	if s.Lab.Linger > 0 {
 		fmt.Fprintf(&b, "linger    = %q\n", s.Lab.Linger)
 	}

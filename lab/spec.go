@@ -58,8 +58,6 @@ type Settings struct {
 	// Interval between adverts: 10ms..40.95s, a multiple of 10ms.
 	Interval time.Duration `toml:"interval"`
 	Preempt  bool          `toml:"preempt"`
-	// PreemptDelay is how long a better node waits before it takes over. A file cannot set it.
-	PreemptDelay time.Duration `toml:"-"`
 	// Linger is how long open connections may finish on the old master: 0..1m. A file cannot set it.
 	Linger time.Duration `toml:"-"`
 	// MaxPause is how long the master may freeze and keep its connections: 0..10s, less than Linger.
