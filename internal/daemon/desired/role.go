@@ -210,7 +210,7 @@ func (r Role) reannounce(v *config.VRRP, e RoleEvent, now time.Time) Role {
 			r.ReannounceBy = time.Time{}
 			r.Epoch = now
 		}
-	case rival && v.Linger > 0:
+	case rival && v.Linger > 0 && v.Priority != vrrp.OwnerPriority: // as in a preemption, the owner never waits
 		r.ReannounceBy = now.Add(RivalTimeout)
 	case rival, e.Reannounce:
 		r.Epoch = now

@@ -355,3 +355,12 @@ func TestOnlyAMasterIsSilencedByALinkFault(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnerAnnouncesAtOnceBesideARival(t *testing.T) {
+	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	owner := &config.VRRP{Linger: time.Minute, Priority: vrrp.OwnerPriority}
+	role := Role{State: vrrp.Master}.Next(owner, RoleEvent{Rival: true}, now)
+	if !role.Epoch.Equal(now) {
+		t.Errorf("the announcements start at %v, want %v", role.Epoch, now)
+	}
+}
