@@ -20,7 +20,7 @@ jobs:
     name: ${{ matrix.name }}
     strategy:
       fail-fast: false
-      # Together these jobs do the work of .ci/run, and of test-sequences and test-dr-row.
+      # Together these jobs do the work of .ci/run, and of test-sequences, test-moves and test-dr-row.
       # With PACKAGES, testrun leaves out the targets of chores.go.
       matrix:
         include:

@@ -10,7 +10,6 @@ type chore string
 
 const (
 	lint         chore = "lint-all"
-	testMoves    chore = "test-moves"
 	testPackages chore = "test-packages"
 )
 
