@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/forwarding"
@@ -565,6 +566,11 @@ type TrackerStatus struct {
 	Leader bool `json:"leader,omitempty"`
 	// Follows is set if the tracker is down only because this node is not the leader. That is no problem.
 	Follows bool `json:"follows,omitempty"`
+}
+
+// FollowsLeader reports whether one of the trackers of a virtual router has leader = true.
+func FollowsLeader(trackers []TrackerStatus) bool {
+	return slices.ContainsFunc(trackers, func(t TrackerStatus) bool { return t.Leader })
 }
 
 // NotifyStatus is the last notification about a virtual router, group, service or real server, and its result.

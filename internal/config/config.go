@@ -159,6 +159,9 @@ type VRRP struct {
 	Notify *Notify
 }
 
+// RunsHere reports whether this node is one of the directors of the virtual router.
+func (v VRRP) RunsHere() bool { return v.Priority != 0 }
+
 // Six reports whether the first virtual router of the block uses IPv6. Without addresses it uses
 // IPv4.
 func (v VRRP) Six() bool { return len(v.Addresses) > 0 && v.Addresses[0].Addr().Is6() }
@@ -359,7 +362,7 @@ func (c *Config) Directs() bool { return c.Elects() || len(c.Anycast) > 0 }
 
 // Elects reports whether this node takes part in the election of a virtual router.
 func (c *Config) Elects() bool {
-	return slices.ContainsFunc(c.VRRP, func(v VRRP) bool { return v.Priority != 0 })
+	return slices.ContainsFunc(c.VRRP, VRRP.RunsHere)
 }
 
 // Uses reports whether a block or [connection_sync] uses an interface.

@@ -130,6 +130,17 @@ func (c *Config) DecidesService(v VRRP, t Tracker) bool {
 	return !slices.ContainsFunc(c.Trackers(v), required)
 }
 
+// LeaderTracker returns the first of the trackers that has leader = true.
+func LeaderTracker(trackers []Tracker) (Tracker, bool) {
+	return slicesx.Find(trackers, func(t Tracker) bool { return t.Leader })
+}
+
+// FollowsLeader reports whether a tracker of a virtual router, or of its group, has leader = true.
+func (c *Config) FollowsLeader(v VRRP) bool {
+	_, found := LeaderTracker(c.Trackers(v))
+	return found
+}
+
 // OnlyPrefers reports whether the named one of a router's trackers has a weight, and asks a server that another one
 // requires. It then tells healthy nodes apart, such as a primary and a replica, so it is normal for it to be down.
 func OnlyPrefers(trackers []Tracker, name string) bool {

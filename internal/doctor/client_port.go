@@ -216,7 +216,7 @@ type trackedServer struct {
 // meant to reach the real servers. Trackers with leader = true count only if no other tracker checks a server, because
 // they usually ask the manager of a cluster, which clients do not use.
 func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
-	if v.Priority == 0 { // this host is no director of the block
+	if !v.RunsHere() {
 		return nil
 	}
 	trackers := slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {

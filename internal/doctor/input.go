@@ -91,7 +91,7 @@ func newExamination(in Input) *examination {
 		_, linkExists := in.Host.Link(v.Interface)
 		linkMissing := !linkExists && in.Host.Links != nil
 		switch {
-		case v.Priority == 0: // this host takes no part
+		case !v.RunsHere():
 		case linkExists && probablyDirector:
 			e.routers = append(e.routers, v)
 		case linkMissing && surelyDirector:

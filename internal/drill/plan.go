@@ -115,9 +115,8 @@ func Unfit(s api.Status) error {
 		return fmt.Errorf("parts of this node's state cannot be read, so it is unknown whether it is healthy:\n%s",
 			strings.Join(s.Unknown, "\n"))
 	}
-	tracksLeader := func(t api.TrackerStatus) bool { return t.Leader }
 	for _, r := range s.Routers {
-		if slices.ContainsFunc(r.Trackers, tracksLeader) {
+		if api.FollowsLeader(r.Trackers) {
 			return fmt.Errorf("%s follows a leader, so no other node would take over: "+
 				"rehearse with the program that chooses the leader", r.Name)
 		}

@@ -159,7 +159,7 @@ func describeRealServer(serves []config.Service) string {
 // describeElection shows which node takes over when, and what the trackers do.
 func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 	head := fmt.Sprintf("virtual router %q, one advert every %v\n", o.VRRP, o.Interval)
-	leader, hasLeader := slicesx.Find(trackers, func(t config.Tracker) bool { return t.Leader })
+	leader, hasLeader := config.LeaderTracker(trackers)
 	if hasLeader {
 		rule := "  The leader is the node on which " + leader.Name() + " is up.\n" +
 			"  Only the leader has the addresses, whatever its priority.\n"

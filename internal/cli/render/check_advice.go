@@ -14,10 +14,10 @@ import (
 // advice returns a line with the keys of the quick start that a block lacks, and that would help it. It leaves out a
 // key that might do harm there.
 func advice(cfg *config.Config, block config.VRRP, o simulate.Outcome) string {
-	trackers := cfg.Trackers(block)
-	if slices.ContainsFunc(trackers, func(t config.Tracker) bool { return t.Leader }) {
+	if cfg.FollowsLeader(block) {
 		return ""
 	}
+	trackers := cfg.Trackers(block)
 	var keys []string
 	if lingerHelps(cfg, block, trackers) {
 		keys = append(keys, "linger (open connections may finish after a handover)")

@@ -16,7 +16,7 @@ func (doc *document) warnDelayedWeights(b *vrrpBlock) {
 	if !delaysPreemption(&doc.config, b.VRRP) {
 		return
 	}
-	if doc.followsLeader(b) {
+	if doc.config.FollowsLeader(b.VRRP) {
 		return // warnPreemptedLeader advises against any preemption
 	}
 	weighted := failureWeights(&doc.config, b.VRRP)

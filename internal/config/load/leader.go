@@ -3,21 +3,14 @@ package load
 import (
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/track"
 )
-
-// followsLeader reports whether a tracker of a block, or of its group, has leader = true.
-func (doc *document) followsLeader(b *vrrpBlock) bool {
-	tracksLeader := func(t config.Tracker) bool { return t.Leader }
-	return slices.ContainsFunc(doc.config.Trackers(b.VRRP), tracksLeader)
-}
 
 // disableLeaderPreemption switches preemption off for the blocks that follow a leader, unless the file sets the
 // key. A former leader that restarts may claim to lead for some seconds, and writes to it would be lost.
 func (l *loader) disableLeaderPreemption() {
 	for i, b := range l.vrrp {
-		if !b.has("preempt") && l.followsLeader(b) {
+		if !b.has("preempt") && l.config.FollowsLeader(b.VRRP) {
 			b.Preempt = false
 			b.LeaderStays = true
 			l.config.VRRP[i] = b.VRRP
@@ -27,7 +20,7 @@ func (l *loader) disableLeaderPreemption() {
 
 // warnPreemptedLeader warns if a node that only claims to lead can take the addresses from the real leader.
 func (doc *document) warnPreemptedLeader(b *vrrpBlock) {
-	if !doc.followsLeader(b) {
+	if !doc.config.FollowsLeader(b.VRRP) {
 		return
 	}
 	const harm = "a former leader that restarts can take the addresses from the real one, and writes get lost"

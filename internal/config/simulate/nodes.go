@@ -131,7 +131,7 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 			v.Peers = nil // without names, the addresses cannot be assigned to nodes
 		}
 		v.Priority = v.Priorities.For(p.names[i])
-		if v.Priority != 0 {
+		if v.RunsHere() {
 			v.Priority = p.priority(*v, i)
 		}
 	}

@@ -160,7 +160,7 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 	logger.failures = make(map[string]string)
 	for i := range v.Routers {
 		router := &v.Routers[i]
-		if router.Priority == 0 { // this node takes no part in the router
+		if !router.RunsHere() {
 			continue
 		}
 		report := func(level slog.Level, message string, about trackerAttrs) {

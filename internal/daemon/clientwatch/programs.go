@@ -56,7 +56,7 @@ func checksOf(c *config.Config) (checks, scripts []config.Check) {
 		}
 	}
 	for _, block := range c.Blocks() {
-		if block.Priority == 0 {
+		if !block.RunsHere() {
 			continue
 		}
 		for _, t := range c.Trackers(block) {

@@ -101,7 +101,7 @@ func Compute(in Inputs) State {
 	handovers := make(map[string]bool) // the routers whose IPVS entries two directors may have at the moment
 	for _, v := range in.Routers {
 		role := in.Roles[v.Name]
-		elsewhere[v.Name] = v.Priority == 0
+		elsewhere[v.Name] = !v.RunsHere()
 		end := handoverEnd(v, role, in.Now)
 		handingOver := !end.IsZero()
 		if handingOver && len(in.Directors) > 0 {
@@ -315,7 +315,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 	all := cfg.Routers()
 	routers := make([]vrrp.RouterConfig, 0, len(all))
 	for _, v := range all {
-		if v.Priority == 0 {
+		if !v.RunsHere() {
 			continue
 		}
 		r := vrrp.RouterConfig{

@@ -97,7 +97,7 @@ func (in Inputs) stopped() bool {
 // ownedElsewhere reports whether another node owns the addresses of a router. The owner might send its adverts from one
 // of these addresses, even while this node holds it.
 func ownedElsewhere(v config.VRRP) bool {
-	if v.Priority == 0 || v.Priority == vrrp.OwnerPriority {
+	if !v.RunsHere() || v.Priority == vrrp.OwnerPriority {
 		return false
 	}
 	for _, priority := range v.Priorities.ByNode {
@@ -127,8 +127,7 @@ func pathSysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	var interfaces []string
 	for _, v := range cfg.VRRP {
-		runsHere := v.Priority != 0
-		if runsHere && checked[v.Name] {
+		if v.RunsHere() && checked[v.Name] {
 			interfaces = append(interfaces, v.Interfaces()...)
 		}
 		if ownedElsewhere(v) {

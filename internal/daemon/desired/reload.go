@@ -229,9 +229,9 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 	oldPreferred := Favourite(old.Priorities)
 	preferred := Favourite(next.Priorities)
 	newIdentity := next.Interface != old.Interface || next.RouterID != old.RouterID
-	routerStops := next.Priority == 0 || newIdentity
+	routerStops := !next.RunsHere() || newIdentity
 	inElection := role.State == vrrp.Master || role.State == vrrp.Backup
-	staysInElection := inElection && next.Priority > 0
+	staysInElection := inElection && next.RunsHere()
 	staysPreferred := oldPreferred == node && preferred == node
 	preferredRises := staysPreferred && next.Priorities.For(node) > old.Priorities.For(node)
 	own := decideFor(c, next, node, role, others)
@@ -250,7 +250,7 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 		return line
 	case role.State == vrrp.Master && routerStops && len(others.Able) > 0:
 		return "this node hands over its addresses"
-	case role.State == vrrp.Master && next.Priority == 0:
+	case role.State == vrrp.Master && !next.RunsHere():
 		return "this node gives up its addresses, and no other node can take over"
 	case role.State == vrrp.Master && routerStops:
 		gap := vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond)
@@ -360,7 +360,6 @@ func RemovedUnits(old config.VRRP, next *config.Config) []string {
 // hasUnit reports whether a block of this node has a unit.
 func hasUnit(c *config.Config, unit string) bool {
 	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
-		runsHere := v.Priority != 0
-		return runsHere && slices.Contains(v.Units, unit)
+		return v.RunsHere() && slices.Contains(v.Units, unit)
 	})
 }

@@ -26,7 +26,7 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	var interfaces []string // with virtual addresses of this node
 	for _, v := range cfg.VRRP {
-		if v.Priority != 0 {
+		if v.RunsHere() {
 			interfaces = append(interfaces, v.Interfaces()...)
 		}
 	}

@@ -51,7 +51,7 @@ func EffectivePriorities(
 ) map[string]track.EffectivePriority {
 	out := make(map[string]track.EffectivePriority, len(routers))
 	for _, v := range routers {
-		if v.Priority == 0 {
+		if !v.RunsHere() {
 			continue
 		}
 		var factors []track.Factor
@@ -97,7 +97,7 @@ func (ts TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker
 func (ts TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven map[string]bool, added bool) {
 	proven = make(map[string]bool)
 	for _, v := range routers {
-		if v.Priority == 0 {
+		if !v.RunsHere() {
 			continue
 		}
 		for _, t := range c.Trackers(v) {
@@ -161,7 +161,7 @@ func (ts TrackerStates) service(c *config.Config, name string) track.Status {
 // addTrackers adds the targets of this node's trackers.
 func (p *Probes) addTrackers(c *config.Config) {
 	for _, v := range c.Blocks() {
-		if v.Priority == 0 {
+		if !v.RunsHere() {
 			continue
 		}
 		for _, t := range c.Trackers(v) {

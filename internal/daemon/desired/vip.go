@@ -83,8 +83,7 @@ func InterfaceOf(v config.VRRP, a netip.Addr) string {
 func (d *State) addLink(v config.VRRP, role Role) {
 	link, hasLink := VirtualLink(v)
 	stopped := role.Reason == vrrp.ReasonShutdown && !role.Holds()
-	runsHere := v.Priority != 0 && !stopped
-	if !hasLink || !runsHere {
+	if !hasLink || !v.RunsHere() || stopped {
 		return
 	}
 	link.Up = role.Holds()
@@ -104,7 +103,7 @@ func virtualSysctls(cfg *config.Config) []netif.Sysctl {
 	var out []netif.Sysctl
 	for _, v := range cfg.Routers() {
 		link, ok := VirtualLink(v)
-		if !ok || link.IPv6 || v.Priority == 0 {
+		if !ok || link.IPv6 || !v.RunsHere() {
 			continue
 		}
 		for _, s := range netif.VirtualParentSysctls(v.Interface) {

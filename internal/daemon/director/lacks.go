@@ -56,7 +56,7 @@ func (d *Director) hostFacts(v nodeview.View) hostFacts {
 func (l lackRecords) update(h hostFacts, now time.Time) (next time.Time) {
 	for i := range h.Config.VRRP {
 		v := &h.Config.VRRP[i]
-		if v.Priority == 0 {
+		if !v.RunsHere() {
 			continue
 		}
 		found := h.findLack(v)

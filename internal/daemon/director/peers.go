@@ -162,7 +162,7 @@ func (d *Director) eligibilityInputs(v nodeview.View) eligibility.Inputs {
 		p.HearAdverts(last.Routers, 0) // as of that report, which is renewed every second
 	}
 
-	lacksLink := func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }
+	lacksLink := func(b config.VRRP) bool { return b.RunsHere() && !d.links.exist[b.Interface] }
 	if d.links.synced && slices.ContainsFunc(v.Config.VRRP, lacksLink) {
 		names := slices.Sorted(maps.Keys(d.links.exist))
 		p.Interfaces = slices.DeleteFunc(names, func(name string) bool { return name == "lo" })

@@ -23,7 +23,7 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 	for _, v := range old.Routers() {
 		successor, configured := wanted[v.Name]
 		sameIdentity := successor.Interface == v.Interface && successor.RouterID == v.RouterID
-		stays := configured && successor.Priority != 0 && sameIdentity
+		stays := configured && successor.RunsHere() && sameIdentity
 		holdsAddresses := r.byName[v.Name].Holds()
 		if stays || !holdsAddresses || r.isRemoved(v.Name) {
 			continue

@@ -84,7 +84,7 @@ func (t *tracking) applyLacks(index *nodeview.Index) map[string]string {
 		return lacking
 	}
 	for _, v := range index.Routers {
-		if v.Priority == 0 {
+		if !v.RunsHere() {
 			continue
 		}
 		blocks := index.MovingWith(v)

@@ -255,7 +255,7 @@ func (in *Inputs) routerFacts(block config.VRRP) Router {
 	in.compareAddresses(block, out.Members)
 	in.addClients(&out, block)
 	out.Trackers = in.Config.Trackers(block)
-	leader := slices.ContainsFunc(out.Trackers, func(t config.Tracker) bool { return t.Leader })
+	leader := in.Config.FollowsLeader(block)
 	for i := range out.Members {
 		out.Members[i].Leader = leader
 	}

@@ -85,7 +85,7 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 	endings := make(map[string]ending) // by block
 	for i := range v.Routers {
 		router := &v.Routers[i]
-		if router.Priority == 0 {
+		if !router.RunsHere() {
 			continue
 		}
 		loss := s.losses[router.Name].advance(&v, router, in)

@@ -87,7 +87,7 @@ func NewIndex(c *config.Config) *Index {
 	for i, v := range x.Routers {
 		block := config.Block(v.Name)
 		x.byName[v.Name] = i
-		if v.Priority != 0 {
+		if v.RunsHere() {
 			x.settings[v.Name] = policy.SettingsOf(c, &v)
 			x.addTrackers(v)
 		}
@@ -113,11 +113,9 @@ func NewIndex(c *config.Config) *Index {
 
 // addTrackers adds the trackers of a router.
 func (x *Index) addTrackers(v config.VRRP) {
+	x.following[v.Name] = x.Config.FollowsLeader(v)
 	for _, t := range x.Config.Trackers(v) {
 		x.tracking[config.Block(v.Name)] = true
-		if t.Leader {
-			x.following[v.Name] = true
-		}
 		if target := t.Target(); target != "" {
 			x.Checks[target] = TrackerCheck{Tracker: t, Routers: append(x.Checks[target].Routers, v.Name)}
 		}

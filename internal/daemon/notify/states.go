@@ -191,7 +191,7 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 	}
 	own := make(map[string]bool)
 	for _, v := range c.VRRP {
-		if v.Priority != 0 {
+		if v.RunsHere() {
 			own[v.Name] = true
 			add(Subject{Name: v.Name}, v.Notify)
 		}

@@ -34,7 +34,7 @@ type survey struct {
 // whose master may be silent for longer than listenFor.
 func planSurveys(cfg *config.Config, host *facts.Host) (all []*survey) {
 	for _, v := range cfg.VRRP {
-		if v.Priority == 0 || v.Interval >= listenFor {
+		if !v.RunsHere() || v.Interval >= listenFor {
 			continue
 		}
 		for _, vip := range v.VIPs() {

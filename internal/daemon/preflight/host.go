@@ -133,8 +133,7 @@ func checkUnits(cfg *config.Config, problem func(unit string, listed []string) s
 	for _, v := range cfg.VRRP {
 		for i, unit := range v.Units {
 			message := problem(unit, v.Units)
-			runsHere := v.Priority != 0
-			if runsHere && message != "" {
+			if v.RunsHere() && message != "" {
 				found = append(found, config.Diagnostic{
 					File:    cfg.Files[0],
 					Path:    fmt.Sprintf("vrrp %q units[%d]", v.Name, i),
@@ -165,8 +164,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, wants)}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
 	for _, v := range cfg.VRRP {
-		runsHere := v.Priority != 0
-		if runsHere && !slices.Contains(look.Listen, v.Interface) {
+		if v.RunsHere() && !slices.Contains(look.Listen, v.Interface) {
 			look.Listen = append(look.Listen, v.Interface)
 		}
 	}
@@ -210,8 +208,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		rival, used := slicesx.Find(heard, func(a facts.Advert) bool { return isRival(v, a) })
-		runsHere := v.Priority != 0
-		if !runsHere || !used {
+		if !v.RunsHere() || !used {
 			continue
 		}
 		found = append(found, config.Diagnostic{

@@ -16,8 +16,7 @@ import (
 // container that cannot linger, which must still start after an update of its host.
 func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Diagnostics) {
 	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool {
-		runsHere := v.Priority != 0
-		return runsHere && v.Linger > 0
+		return v.RunsHere() && v.Linger > 0
 	})
 	if i < 0 {
 		return nil, nil

@@ -51,7 +51,7 @@ func tryTrackers(
 	for _, v := range cfg.Blocks() {
 		for _, t := range cfg.Trackers(v) {
 			_, known := uses[t.Target()]
-			checkedHere := v.Priority != 0 && t.Check != nil
+			checkedHere := v.RunsHere() && t.Check != nil
 			if checkedHere && !known && wanted(t) {
 				uses[t.Target()] = use{router: v, Tracker: t}
 			}
@@ -216,8 +216,7 @@ var usualServers = map[string]bool{
 // nor a service. Without a check, the addresses stay on a node whose server does not answer.
 func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.Diagnostics) {
 	for _, v := range cfg.Blocks() {
-		runsHere := v.Priority != 0
-		if !runsHere || cfg.KnowsServers(v) {
+		if !v.RunsHere() || cfg.KnowsServers(v) {
 			continue
 		}
 		if text := proposeTracker(cfg, v, servers); text != "" {
@@ -295,11 +294,11 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // Trackers returns warnings about the trackers if this host is a director. Trackers that run a user's program are
 // tried only if withPrograms is set. After an error the warnings are still valid, but give less advice.
 func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warnings config.Diagnostics, err error) {
-	runsHere := func(v config.VRRP) bool {
+	canRun := func(v config.VRRP) bool {
 		_, err := net.InterfaceByName(v.Interface)
-		return v.Priority != 0 && err == nil
+		return v.RunsHere() && err == nil
 	}
-	isDirector := slices.ContainsFunc(cfg.VRRP, runsHere) || len(cfg.Anycast) > 0
+	isDirector := slices.ContainsFunc(cfg.VRRP, canRun) || len(cfg.Anycast) > 0
 	if !isDirector {
 		return nil, nil
 	}

@@ -40,7 +40,7 @@ func FindTaken(ctx context.Context, network Network, running, next *config.Confi
 	added := make(map[string][]Taken) // by interface
 	for _, block := range next.VRRP {
 		for _, vip := range block.VIPs() {
-			if !old[vip] && block.Priority != 0 && block.Move == nil {
+			if !old[vip] && block.RunsHere() && block.Move == nil {
 				ifname := block.InterfaceOf(vip)
 				extra := slices.ContainsFunc(block.Also, func(e config.ExtraAddress) bool { return e.Prefix.Addr() == vip })
 				added[ifname] = append(added[ifname], Taken{Block: block.Name, Address: vip, extra: extra})

@@ -82,7 +82,7 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 	retired := s.leftovers(c, now)
 	next := make(map[string]*block)
 	for i := range c.VRRP {
-		if v := &c.VRRP[i]; v.Priority != 0 {
+		if v := &c.VRRP[i]; v.RunsHere() {
 			if b := s.configureBlock(v, now); b != nil {
 				next[v.Name] = b
 			}

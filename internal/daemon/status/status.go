@@ -265,8 +265,8 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 	out.VirtualMAC = v.virtualMAC(r)
 	out.Moved = v.moved(r)
 	out.BasePriority = r.Priority
-	if r.Priority == 0 {
-		return out // the router belongs to other nodes
+	if !r.RunsHere() {
+		return out
 	}
 
 	out.Units = slicesx.Map(r.Units, func(unit string) api.UnitStatus {

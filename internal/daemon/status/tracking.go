@@ -143,7 +143,7 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status, cause 
 // describePatience explains the longer timeout of one of a router's trackers, with a remedy.
 func describePatience(all []api.TrackerStatus, timeout time.Duration) string {
 	move := "run haldir failover there"
-	if slices.ContainsFunc(all, func(t api.TrackerStatus) bool { return t.Leader }) {
+	if api.FollowsLeader(all) {
 		move = "change the leader"
 	}
 	return fmt.Sprintf("It has timed out while no other node could serve instead, as in a peak of load, "+

@@ -140,7 +140,7 @@ func (d *Driver) reloadOrUndoOrder(ctx context.Context, dir string) error {
 // Names returns the units of all blocks that this node takes part in.
 func Names(c *config.Config) (all []string) {
 	for i := range c.VRRP {
-		if v := &c.VRRP[i]; v.Priority != 0 {
+		if v := &c.VRRP[i]; v.RunsHere() {
 			all = append(all, v.Units...)
 		}
 	}
