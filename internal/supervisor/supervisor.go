@@ -230,6 +230,9 @@ func (s *supervisor) supervise() error {
 	defer hangCheck.Stop()
 	var relocked time.Time
 	for {
+		if len(s.Stop) > 0 { // first, because select might prefer a restart that is due too
+			return nil
+		}
 		reload := s.Reload
 		if !s.children[Director].handlesReload {
 			reload = nil // the signal would kill a director that has just started
