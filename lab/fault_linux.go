@@ -46,23 +46,20 @@ func (n *Node) signal(role supervisor.Role, sig syscall.Signal) (int, error) {
 
 // freeze simulates a pause of the machine, in which haldir does not run and no packet passes.
 func (n *Node) freeze(ctx context.Context, length time.Duration) error {
+	return errors.Join(n.beginFreeze(), syncx.Sleep(ctx, length), n.endFreeze())
+}
+
+func (n *Node) beginFreeze() error { return errors.Join(n.Silence(), n.signalDaemon(syscall.SIGSTOP)) }
+
+func (n *Node) endFreeze() error { return errors.Join(n.Restore(), n.signalDaemon(syscall.SIGCONT)) }
+
+// signalDaemon sends a signal to all processes of haldir.
+func (n *Node) signalDaemon(sig syscall.Signal) error {
 	processes, err := n.Processes()
-	if err != nil {
-		return err
+	for _, pid := range processes {
+		err = errors.Join(err, syscall.Kill(pid, sig))
 	}
-	signalAll := func(sig syscall.Signal) (err error) {
-		for _, pid := range processes {
-			err = errors.Join(err, syscall.Kill(pid, sig))
-		}
-		return err
-	}
-	return errors.Join(
-		n.Silence(),
-		signalAll(syscall.SIGSTOP),
-		syncx.Sleep(ctx, length),
-		n.Restore(),
-		signalAll(syscall.SIGCONT),
-	)
+	return err
 }
 
 // Crash simulates the crash of the machine: it kills all processes and cuts the cable. The kernel keeps

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -57,22 +56,8 @@ type interruption struct{ begin, end func(*Node) error }
 
 var interruptions = []interruption{
 	{begin: (*Node).Silence, end: (*Node).Restore},
-	{
-		begin: func(n *Node) error { return errors.Join(n.Silence(), n.signalDaemon(syscall.SIGSTOP)) },
-		end:   func(n *Node) error { return errors.Join(n.Restore(), n.signalDaemon(syscall.SIGCONT)) },
-	},
+	{begin: (*Node).beginFreeze, end: (*Node).endFreeze},
 	{begin: (*Node).Cut, end: (*Node).Restore},
-}
-
-// signalDaemon sends a signal to all processes of haldir.
-func (n *Node) signalDaemon(sig syscall.Signal) error {
-	processes, err := n.Processes()
-	for _, role := range everyRole {
-		if pid, runs := processes[role]; runs {
-			err = errors.Join(err, syscall.Kill(pid, sig))
-		}
-	}
-	return err
 }
 
 func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {

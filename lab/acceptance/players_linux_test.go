@@ -169,7 +169,7 @@ func (tb *table) playInGuest(places []place, files guest.Files, tests guest.Step
 		InstructionClock: true,
 		Files:            files,
 		Env:              guestVersions.environment(),
-		BootTimeout:      cellTimeout, // make test-all runs these guests with the lowest priority
+		BootTimeout:      cellTimeout, // a busy machine must not fail these rows
 		Timeout:          cellTimeout,
 		Stdout:           &output,
 		Stderr:           &output,
