@@ -72,7 +72,7 @@ var ErrNoCounter = errors.New("no rule counts the segments")
 // all processes in a user namespace like that.
 var ErrForbidden = errors.New("this unprivileged container cannot linger, " +
 	"because Linux does not let it change packets" +
-	phrase.Remedy("remove linger, or use a privileged container"))
+	phrase.Remedy("remove linger and max_pause, or use a privileged container"))
 
 // PortRange is a range of ports of one IP protocol, including both ends.
 type PortRange struct {

@@ -68,5 +68,6 @@ func explain(err error) error {
 	return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, the expression dup, "+
 		"or the lookup in dynamic sets of Linux 5.4%s: %w",
 		phrase.Remedy("modprobe -a nft_dup_netdev nft_dup_ipv4 nft_dup_ipv6, "+
-			"and list them in /etc/modules-load.d, for a container on its host; on an older kernel, remove linger"), err)
+			"and list them in /etc/modules-load.d, for a container on its host; "+
+			"on an older kernel, remove linger and max_pause"), err)
 }
