@@ -101,6 +101,9 @@ func (f facts) describe(r eligibility.Router, member eligibility.Member, h hindr
 	case hindrance.NotLeader:
 		return n.Name + " is not the leader"
 	case hindrance.ClaimsToLead:
+		if _, hasMaster := r.Master(); !hasMaster { // as in a switchover
+			return n.Name + " waits to take over as the leader"
+		}
 		return n.Name + " also claims to be the leader"
 	}
 	if predicate := predicateOf(h); predicate != "" {

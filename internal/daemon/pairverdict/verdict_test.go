@@ -90,6 +90,17 @@ func TestVerdict(t *testing.T) {
 			lines: []string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."},
 		},
 		{
+			name: "a new leader before its election",
+			change: func(f *eligibility.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].Members[0] = eligibility.Member{Node: "lvs1", Ineligible: hindrance.Of(hindrance.NotLeader)}
+				f.Routers[0].Members[1].Leader = true
+			},
+			state: api.PairNotServed,
+			lines: []string{"Not served: nobody has 192.0.2.100: " +
+				"lvs1 is not the leader, lvs2 waits to take over as the leader."},
+		},
+		{
 			name: "no leader",
 			change: func(f *eligibility.Facts) {
 				f.Routers = []eligibility.Router{{
