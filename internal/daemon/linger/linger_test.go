@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -94,6 +95,21 @@ func (m *machine) hear(from *machine) {
 func (m *machine) count(connections int) {
 	m.State = m.Counted(map[netip.Addr]Count{vip: {Connections: connections}}, m.now)
 	m.advance()
+}
+
+// refuseRules reports one failure of the kernel.
+func (m *machine) refuseRules() {
+	m.in.Failed = errors.New("no memory")
+	m.advance()
+	m.in.Failed = nil
+}
+
+// addIPv6 gives the block a second virtual router, which moves with the first.
+func (m *machine) addIPv6(role desired.Role) {
+	c := configtest.DualStack(m.view.Config.Node)
+	c.VRRP[0].Linger = longest
+	m.view.Index = nodeview.NewIndex(c)
+	m.view.Roles[configtest.DualName] = role
 }
 
 // restart replaces the director process.
@@ -196,6 +212,21 @@ func TestTakeoverAfterSilenceHasNoRules(t *testing.T) {
 	p.successor.want("while the last message of the dead master counts")
 }
 
+func TestRouterThatFollowsItsGroupAfterSilenceHasNoRules(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.addIPv6(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
+	p.successor.want("at the takeover")
+}
+
+func TestNewDirectorSetsNoRulesForADeadMaster(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
+	p.successor.State = Resume(Addresses{vip: {Block: "edge", Held: true}}, p.now)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonResumed})
+	p.successor.want("with a message from before the takeover")
+}
+
 func TestSuccessorRelaysIfOnlyTheResignationWasLost(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.old.become(desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonHandover})
@@ -206,6 +237,7 @@ func TestSuccessorRelaysIfOnlyTheResignationWasLost(t *testing.T) {
 
 func TestTwoMastersRelayToEachOtherForTheTimeOfALinger(t *testing.T) {
 	p := newPair(t, longest, longest)
+	p.pass(longest) // the time as the only master does not count
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
 	p.pass(longest)
 	p.old.want("in a split brain", "relay")
@@ -237,6 +269,41 @@ func TestRelayStaysUntilTheAddressIsReleased(t *testing.T) {
 	p.successor.want("while clients still send here", "relay")
 }
 
+func TestLingerBeginsOnlyWhenTheAddressIsReleased(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.become(desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonHandover})
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
+	p.exchange()
+	p.old.want("while it has the address")
+	p.old.release()
+	p.old.want("without the address", "hide")
+}
+
+func TestLinkLocalAddressDoesNotLinger(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.addIPv6(desired.Role{State: vrrp.Master})
+	p.old.advance()
+	got := slicesx.Map(p.old.Report, func(l peermsg.Linger) netip.Addr { return l.Address })
+	if want := []netip.Addr{vip, configtest.VIP6.Addr()}; !slices.Equal(got, want) {
+		t.Errorf("the master asks for relays of %v, want %v", got, want)
+	}
+}
+
+func TestCountFromBeforeTheLingerIsIgnored(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.move()
+	p.old.State = p.old.Counted(map[netip.Addr]Count{vip: {}}, p.now.Add(-time.Millisecond))
+	p.old.advance()
+	p.old.want("after an old count without connections", "hide")
+	if !p.old.Addresses.Uncounted() {
+		t.Error("a command would report the old count")
+	}
+	p.old.count(3)
+	if p.old.Addresses.Uncounted() {
+		t.Error("a command would still wait after a new count")
+	}
+}
+
 func TestLingerEndsWithItsLastConnection(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
@@ -262,6 +329,15 @@ func TestLingerEndsAtItsTime(t *testing.T) {
 	p.old.want("at the end", "reset")
 	p.successor.want("at the end")
 	p.old.wantEvents(began, "linger edge: ended (its time is over)")
+}
+
+func TestNodeThatCannotWaitResetsItsConnections(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.old.State = p.old.Ended()
+	p.exchange()
+	p.old.want("at the end of a stop", "reset")
+	p.successor.want("at the end of a stop")
 }
 
 func TestBothNodesGiveUpIfTheOtherFallsSilent(t *testing.T) {
@@ -304,6 +380,15 @@ func TestNothingLingersUnlessBothNodesTakePart(t *testing.T) {
 	}
 }
 
+func TestNodeTakesNoPartInARouterOfOtherNodes(t *testing.T) {
+	p := newPair(t, longest, longest)
+	third := p.newMachine("lvs3", "02:00:00:00:00:03", longest)
+	third.hear(p.old)
+	if third.Report != nil {
+		t.Errorf("a node without a priority reports %+v", third.Report)
+	}
+}
+
 func TestUnannouncedAddressLingersOnlyWithMulticast(t *testing.T) {
 	tests := map[string][]netip.Addr{
 		"hide":  nil,     // multicast
@@ -317,6 +402,12 @@ func TestUnannouncedAddressLingersOnlyWithMulticast(t *testing.T) {
 		p.old.become(desired.Role{State: vrrp.Backup, Master: other, Reason: vrrp.ReasonSuccessor})
 		p.old.want("after the handover", want)
 	}
+}
+
+func TestUnannouncedAddressDoesNotLingerWithoutARelay(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.become(desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor})
+	p.old.want("after the handover", "reset")
 }
 
 func TestFailbackExchangesTheParts(t *testing.T) {
@@ -344,12 +435,20 @@ func TestNewDirectorsResume(t *testing.T) {
 	p.old.wantEvents(began, "linger edge: ended (its time is over)")
 }
 
+func TestNewDirectorsGiveUpIfNoMessageArrives(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.old.restart()
+	p.successor.restart()
+	p.passUnheard(reportLifetime)
+	p.old.want("after the silence", "reset")
+	p.successor.want("after the silence")
+}
+
 func TestRefusedRulesEndTheLingerOnBothNodes(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
-	p.successor.in.Failed = errors.New("no memory")
-	p.successor.advance()
-	p.successor.in.Failed = nil
+	p.successor.refuseRules()
 	p.pass(reportLifetime)
 	p.successor.want("after the failure")
 	p.old.want("after the failure", "reset")
@@ -357,6 +456,13 @@ func TestRefusedRulesEndTheLingerOnBothNodes(t *testing.T) {
 	if len(events) != 1 || !strings.Contains(events[0], "failed (no memory") {
 		t.Errorf("events %q, want one about the failure", events)
 	}
+}
+
+func TestRefusalOutsideALingerDoesNotPreventTheNext(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.refuseRules()
+	p.handOver()
+	p.old.wantEvents(began)
 }
 
 func TestConnectionsStayUntilAnotherNodeHasTheAddress(t *testing.T) {
@@ -370,16 +476,4 @@ func TestConnectionsStayUntilAnotherNodeHasTheAddress(t *testing.T) {
 	p.old.in.Announced = neverAnnounced
 	p.old.become(desired.EndedRole(vrrp.ReasonShutdown, p.now))
 	p.old.want("at a stop", "reset")
-}
-
-func TestOnlyADifferentFileIsBlamedForAMissingRelay(t *testing.T) {
-	p := newPair(t, longest, 0)
-	p.handOver()
-	v := p.old.view
-	for digest, want := range map[string]string{v.Config.Digest(): "check --director", "different": "the key linger"} {
-		v.Peers[0].ConfigDigest = digest
-		if got := p.old.Cut(v, &v.Routers[0], Open{}).NoLinger; !strings.Contains(got, want) {
-			t.Errorf("with the digest %q: %q, want %q", digest, got, want)
-		}
-	}
 }

@@ -7,8 +7,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -148,10 +146,7 @@ func TestMemberOfAGroupSharesTheFaultOfAnother(t *testing.T) {
 	tests := map[vrrp.Reason]fate{vrrp.ReasonLinkDown: resetLater, vrrp.ReasonMaintenance: finish}
 	for reason, want := range tests {
 		p := newPair(t, longest, longest)
-		c := configtest.DualStack("lvs1")
-		c.VRRP[0].Linger = longest
-		p.old.view.Index = nodeview.NewIndex(c)
-		p.old.view.Roles[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: reason}
+		p.old.addIPv6(desired.Role{State: vrrp.Init, Reason: reason})
 		p.handOver()
 		p.wantFate(want)
 	}
@@ -203,6 +198,14 @@ func TestNodeThatRecoversGetsTheTimeForAnElection(t *testing.T) {
 	p.old.want("after the election", "reset")
 }
 
+func TestRecoveryAfterTheGraceBeginsNoSecondOne(t *testing.T) {
+	p := newPair(t, 0, 0)
+	p.old.lose(vrrp.Init, vrrp.ReasonLinkDown)
+	p.wantFate(resetSoon)
+	p.old.giveWay(vrrp.ReasonLinkUp)
+	p.old.want("as a backup", "reset")
+}
+
 func TestNothingIsResetWhileTheNodeStillHasTheAddress(t *testing.T) {
 	p := newPair(t, 0, 0)
 	pending := desired.Release{Pending: true}
@@ -229,6 +232,8 @@ func TestGraceBeginsWhenTheNewMasterIsHeard(t *testing.T) {
 	p.old.become(desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown})
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
 	p.pass(time.Minute)
+	p.old.become(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonLinkUp})
+	p.pass(time.Second)
 	p.old.giveWay(vrrp.ReasonLinkUp)
 	p.wantFate(resetLater)
 }
@@ -238,6 +243,14 @@ func TestNewDirectorContinuesWhatItFinds(t *testing.T) {
 		p := newPair(t, longest, longest)
 		p.old.track(down(config.TrackCheck, 0))
 		p.handOver()
+		p.old.restart()
+		p.wantFate(resetLater)
+	})
+	t.Run("grace after the tracker has recovered", func(t *testing.T) {
+		p := newPair(t, longest, longest)
+		p.old.track(down(config.TrackCheck, -60))
+		p.handOver()
+		p.old.track(priorityWith())
 		p.old.restart()
 		p.wantFate(resetLater)
 	})

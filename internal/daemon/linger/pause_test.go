@@ -35,6 +35,7 @@ func (p *pair) takeOverInSilence() {
 func TestSuccessorWaitsForACrashedMasterOnlyForThePause(t *testing.T) {
 	p := pairWithPause(t, maxPause, shortInterval)
 	p.takeOverInSilence()
+	p.passUnheard(0) // the last message of the master still counts
 	if !p.successor.Host.Relays[0].Urgent {
 		t.Error("the takeover waits for the rules without a limit")
 	}
@@ -78,6 +79,20 @@ func TestConnectionsOfAPausedMasterLinger(t *testing.T) {
 	p.wantFate(finish)
 	if len(p.successor.Addresses.Relays()) != 1 {
 		t.Error("the status lacks the relay")
+	}
+}
+
+func TestOnlyAStallOrALinkFaultIsAPause(t *testing.T) {
+	tests := map[vrrp.Reason][]string{
+		vrrp.ReasonStalled:  {"hide"},
+		vrrp.ReasonLinkUp:   {"hide"},
+		vrrp.ReasonEligible: nil, // a tracker was down for a moment
+	}
+	for reason, want := range tests {
+		p := pairWithPause(t, maxPause, shortInterval)
+		p.takeOverInSilence()
+		p.old.giveWay(reason)
+		p.old.want(string(reason), want...)
 	}
 }
 
@@ -135,6 +150,19 @@ func TestLinkMayFailForThePause(t *testing.T) {
 		p.passUnheard(pause)
 		p.old.become(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonLinkUp})
 		p.wantFate(finish)
+	})
+	t.Run("it stays down, and nothing else wakes the node", func(t *testing.T) {
+		p := cutOff(t)
+		p.passUnheard(pause)
+		left := p.old.Next.Sub(p.now)
+		if left > 500*time.Millisecond {
+			t.Errorf("the next step is due %v after the pause", left)
+		}
+		p.passUnheard(left)
+		p.old.want("at that step")
+		if !p.old.Next.IsZero() {
+			t.Errorf("a further step is due at %v", p.old.Next)
+		}
 	})
 	t.Run("it stays down, and messages take another link", func(t *testing.T) {
 		p := cutOff(t)

@@ -1,11 +1,9 @@
 package linger
 
 import (
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
@@ -25,11 +23,11 @@ func TestLingerEndsEarlyOnlyOnTheSuccessorsWord(t *testing.T) {
 		"it lacks one":             {own: []peermsg.Sample{open}, theirs: open[1:], want: "hide"},
 		"it has as many old ones":  {own: []peermsg.Sample{open}, theirs: peermsg.Sample{4, 5, 6}, want: "hide"},
 		"its sample is outdated":   {own: []peermsg.Sample{open}, theirs: open, theirAge: time.Hour, want: "hide"},
-		"our sample is outdated":   {own: []peermsg.Sample{nil}, ownAge: time.Second, want: "hide"},
+		"our sample is outdated":   {own: []peermsg.Sample{nil}, theirs: open, ownAge: time.Second, want: "hide"},
 		"our table cannot be read": {theirs: open, want: "hide"},
 	}
 	for name, test := range tests {
-		p := newDirectors(t, unchanged)
+		p := newDirectors(t)
 		p.old.in.Copied = true
 		p.successor.sample = test.theirs
 		p.successor.sampleAge = test.theirAge
@@ -43,11 +41,30 @@ func TestLingerEndsEarlyOnlyOnTheSuccessorsWord(t *testing.T) {
 }
 
 func TestEndOfALingerReportsAnUnconfirmedSync(t *testing.T) {
-	p := newDirectors(t, func(c *config.Config) { c.Sync = new(config.ConnectionSync) })
-	p.move()
-	p.old.State = p.old.Sampled(peermsg.Sample{1}, p.now)
-	p.countFor(longest, Count{Balanced: desired.Traffic{Open: 1}})
-	if last := p.old.events[len(p.old.events)-1]; !strings.Contains(last, "has not confirmed the connection sync") {
-		t.Errorf("the last event is %q", last)
+	const (
+		plain       = "linger edge: ended (its time is over)"
+		unconfirmed = "linger edge: ended (its time is over, " +
+			"the successor has not confirmed the connection sync, so connections through IPVS may be cut)"
+	)
+	own := peermsg.Sample{1}
+	balanced := Count{Balanced: desired.Traffic{Open: 1}}
+	tests := map[string]struct {
+		theirs peermsg.Sample
+		count  Count
+		want   string
+	}{
+		"the successor lacks the connection": {nil, balanced, unconfirmed},
+		"the successor has it":               {own, balanced, plain},
+		"only a socket is left":              {nil, Count{Connections: 1}, plain},
+	}
+	for name, test := range tests {
+		p := newDirectors(t, withSync)
+		p.successor.sample = test.theirs
+		p.move()
+		p.old.State = p.old.Sampled(own, p.now)
+		p.countFor(longest, test.count)
+		if last := p.old.events[len(p.old.events)-1]; last != test.want {
+			t.Errorf("%s: the last event is %q, want %q", name, last, test.want)
+		}
 	}
 }
