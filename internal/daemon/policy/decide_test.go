@@ -116,7 +116,10 @@ func TestDecide(t *testing.T) {
 	ambiguous := func(s *Situation) { s.Settings.Ambiguous = true }
 	gaveWay := func(s *Situation) { s.Memory.GaveWayAt = s.Now }
 	alone := func(s *Situation) { s.Comparison.Successor = false }
+	inMaintenance := func(s *Situation) { s.Node.Ineligible = vrrp.ReasonMaintenance }
+	sure := func(s *Situation) { s.Node.Unsure = false }
 	reloaded := reports(Report{Priority: 90, ConfigDigest: "second"})
+	preferred := reports(Report{Priority: 200, ConfigDigest: "first"})
 	failing := reports(Report{Priority: 100, ConfigDigest: "first", Failing: true})
 	tests := map[string]struct {
 		events events
@@ -127,6 +130,7 @@ func TestDecide(t *testing.T) {
 		"after the delay":             {events{nothing, later(delay)}, Preempt, Higher},
 		"an equal master":             {events{advertises(150)}, Stay, NotHigher},
 		"no master":                   {events{advertises(0)}, Stay, NoMaster},
+		"maintenance":                 {events{inMaintenance, later(delay)}, Stay, NotBackup},
 		"preempt = false":             {events{noPreempt}, Stay, NoPreemption},
 		"a part of the file left out": {events{incomplete, advertises(1)}, Stay, Incomplete},
 		"the owner":                   {events{noPreempt, worse, ownPriority(255)}, Preempt, Owner},
@@ -151,6 +155,11 @@ func TestDecide(t *testing.T) {
 		"a reload of a shared fault": {
 			events{handedOver, ownPriority(130), failsAt(80, "first"), failsAt(95, "second"), ownPriority(145)}, Stay, Ceded,
 		},
+		"a reload of a fault that came here later": {
+			events{handedOver, failsAt(80, "first"), ownPriority(130), failsAt(95, "second"), ownPriority(145)},
+			Stay, Ceded,
+		},
+		"a reload ends its fault": {events{handedOver, failsAt(40, "first"), reloaded, advertises(90)}, Stay, Ceded},
 		"the message comes first": {events{handedOver, reloaded, advertises(90)}, Stay, Ceded},
 
 		"a worse node":               {events{worse, later(time.Hour)}, Stay, Worse},
@@ -160,12 +169,15 @@ func TestDecide(t *testing.T) {
 		"the next process":           {events{worse, forgets}, Wait, NoMessage},
 		"lost messages":              {events{worse, silent, later(time.Hour)}, Stay, Worse},
 		"and then a failure":         {events{worse, silent, advertises(40), later(delay)}, Preempt, Higher},
+		"silence after a repair":     {events{worse, asGood, silent, later(delay)}, Preempt, Higher},
+		"a new master meanwhile":     {events{preferred, away, becomesBackup, worse}, Stay, Worse},
 		"without messages":           {events{silent, worse, later(delay)}, Preempt, Higher},
 
 		"an untested port":        {events{untested, later(delay)}, Wait, Untested},
 		"that stays untested":     {events{untested, later(portsTimeout)}, Preempt, Untested},
 		"that is found open":      {events{untested, later(delay), asGood}, Preempt, Higher},
 		"beside a failing master": {events{untested, failing, later(delay)}, Preempt, Higher},
+		"beside keepalived":       {events{silent, untested, later(delay)}, Preempt, Higher},
 		"unchecked servers":       {events{unchecked, later(time.Minute)}, Wait, Unchecked},
 		"that stay unchecked":     {events{unchecked, later(checksTimeout)}, Preempt, Unchecked},
 
@@ -189,6 +201,8 @@ func TestDecide(t *testing.T) {
 
 		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},
 		"on a new master":   {events{becomesMaster, unsureBesideASuccessor}, Stay, NotBackup},
+		"on a backup":       {events{noPreempt, later(time.Hour), unsureBesideASuccessor}, Stay, NoPreemption},
+		"and then a result": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, sure}, Stay, NotBackup},
 		"after an attempt":  {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, gaveWay}, Stay, NotBackup},
 		"a second time":     {events{becomesMaster, later(time.Hour), gaveWay, unsureBesideASuccessor}, GiveWay, NoResult},
 		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
@@ -197,6 +211,51 @@ func TestDecide(t *testing.T) {
 		if d := play(test.events...); d.Action != test.move || d.Reason != test.reason {
 			t.Errorf("%s: move %d because of %q, want %d because of %q",
 				name, d.Action, d.Reason, test.move, test.reason)
+		}
+	}
+}
+
+func TestMasterThatGivesWayReplacesNobody(t *testing.T) {
+	if d := play(becomesMaster, later(time.Hour), unsureBesideASuccessor); d.Replaces() {
+		t.Errorf("%+v counts as a takeover", d)
+	}
+}
+
+func TestNodesAreComparedOnlyIfThatCanChangeTheDecision(t *testing.T) {
+	unsure := func(s *Situation) { s.Node.Unsure = true }
+	tests := map[string]struct {
+		events []change
+		want   bool
+	}{
+		"a return":                  {nil, true},
+		"a master without a result": {[]change{becomesMaster, later(time.Hour), unsure}, true},
+		"a healthy master":          {[]change{becomesMaster, later(time.Hour)}, false},
+		"preempt = false":           {[]change{noPreempt}, false},
+		"beside a last resort":      {[]change{advertises(1)}, false},
+		"the owner":                 {[]change{ownPriority(255)}, false},
+		"a failback":                {[]change{takeBack}, false},
+	}
+	for name, test := range tests {
+		if got := play(test.events...).Compares; got != test.want {
+			t.Errorf("%s: Compares = %v", name, got)
+		}
+	}
+}
+
+func TestMemoryIsSavedUnlessTheNextAdvertRestoresIt(t *testing.T) {
+	tests := map[string]struct {
+		events []change
+		saved  bool
+	}{
+		"a master":                    {[]change{becomesMaster}, false},
+		"a usual backup":              {[]change{advertises(200)}, false},
+		"during preempt_delay":        {nil, true},
+		"away after a failover":       {[]change{handedOver, away}, true},
+		"after a failover with units": {[]change{handedOver, runsUnits}, true},
+	}
+	for name, test := range tests {
+		if saved := !play(test.events...).Routine(); saved != test.saved {
+			t.Errorf("%s: saved: %v", name, saved)
 		}
 	}
 }
@@ -225,19 +284,23 @@ func TestParamsHoldForTheNextAdvert(t *testing.T) {
 }
 
 func TestParamsOfANode(t *testing.T) {
+	router := func(events ...change) (r vrrp.RouterConfig) {
+		play(events...).Params.Apply(&r)
+		return r
+	}
 	stopsUnits := func(why vrrp.Reason) change {
 		return func(s *Situation) {
 			s.Node = Node{State: vrrp.Master, Priority: 150, Ineligible: why, StopsUnits: true}
 		}
 	}
-	if got := play(stopsUnits(vrrp.ReasonTracker)).Params.Ineligible; got != "" {
+	if got := router(stopsUnits(vrrp.ReasonTracker)).Ineligible; got != "" {
 		t.Errorf("it resigns before its units have stopped: %s", got)
 	}
-	if got := play(stopsUnits(vrrp.ReasonNotLeader)).Params.Ineligible; got != vrrp.ReasonNotLeader {
+	if got := router(stopsUnits(vrrp.ReasonNotLeader)).Ineligible; got != vrrp.ReasonNotLeader {
 		t.Errorf("a replica is ineligible for %q", got)
 	}
 	incomplete := func(s *Situation) { s.Settings.Incomplete = true }
-	if got := play(ownPriority(255), incomplete).Params.Priority; got != 254 {
+	if got := router(ownPriority(255), incomplete).Priority; got != 254 {
 		t.Errorf("an owner without its whole configuration has priority %d, want 254", got)
 	}
 }

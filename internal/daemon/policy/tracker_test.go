@@ -68,6 +68,10 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 	peak := then(busy, other)
 	bothSlow := steps{{6 * time.Minute, slow, otherFails}, {6 * time.Minute, slow, otherFails}}
 	restart := then(hang, steps{{second, refused, onBackup}})
+	script := config.Tracker{Kind: config.TrackScript, Check: proxy.Check}
+	remote := proxy
+	remote.Address = netip.MustParseAddr("192.0.2.11")
+	longHang := then(hang, steps{{time.Minute, timedOut, onMaster}})
 	gateway := proxy
 	gateway.Kind = config.TrackPing
 	tests := map[string]struct {
@@ -81,6 +85,7 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 		"and the same again":     {proxy, then(busy, wait(30*second), busy), usual, false},
 
 		"a peak":                        {proxy, peak, patient, true},
+		"that a script notices":         {script, peak, patient, true},
 		"that began on the other node":  {proxy, then(other, busy), patient, true},
 		"the other node failed earlier": {proxy, then(other, wait(time.Minute), busy), usual, false},
 		"the other node fails later":    {proxy, then(busy, wait(55*second), other), usual, false},
@@ -96,9 +101,11 @@ func TestOnlyAPeakMakesATrackerPatient(t *testing.T) {
 		"or this one does":         {proxy, then(peak, bothSlow, steps{{10 * time.Minute, passed, otherFails}}), usual, false},
 
 		"a hang that lasts":       {proxy, then(other, hang, wait(time.Minute)), usual, false},
+		"on a master that stays":  {proxy, then(longHang, other), usual, false},
 		"a restart after a hang":  {proxy, then(restart, other), usual, false},
 		"a crash":                 {proxy, then(steps{{0, refused, onMaster}}, other), usual, false},
 		"timeouts on a backup":    {proxy, then(steps{{0, timedOut, onBackup}}, other), usual, false},
+		"a server elsewhere":      {remote, peak, usual, false},
 		"timeouts of the gateway": {gateway, peak, usual, false},
 	}
 	for name, test := range tests {
