@@ -43,13 +43,31 @@ func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 	})
 }
 
+func TestServiceThatLosesADestHasChanged(t *testing.T) {
+	before := ipvstest.Pools(1, 2)
+	after := slices.Clone(before)
+	after[0].Dests = after[0].Dests[:1] // the tables share the array
+	if got := ipvsctl.Changed(before, after); len(got) != 1 {
+		t.Errorf("Changed = %v, want the service", got)
+	}
+}
+
+func TestReconcileServicesLeavesTheOthersAlone(t *testing.T) {
+	table := ipvstest.Pools(3, 0)
+	r := ipvsctl.NewReconciler(ipvstest.NewFake())
+	result, err := r.ReconcileServices(t.Context(), table, []ipvsctl.ServiceKey{table[1].Key}, ownsAll)
+	if want := []string{"adding service tcp 10.0.0.2:80"}; err != nil || !slices.Equal(texts(result.Ops), want) {
+		t.Errorf("ReconcileServices = %v, %v, want %q", result.Ops, err, want)
+	}
+}
+
 func TestReplaceOverwritesServicesWithTheSameKey(t *testing.T) {
-	all := ipvstest.Pools(4, 1).Canonical()
-	table := slices.Clone(all[:3])
-	missing := all[3]
-	heavy := all[1]
+	all := ipvstest.Pools(5, 1).Canonical()
+	table := slices.Clone(all[1:4])
+	missingFirst, missingLast := all[0], all[4]
+	heavy := all[2]
 	heavy.Dests = []ipvsctl.Dest{{Key: heavy.Dests[0].Key, Weight: 9}}
-	changed := table.Replace(ipvsctl.Table{all[0], heavy, missing})
+	changed := table.Replace(ipvsctl.Table{missingFirst, all[1], heavy, missingLast})
 	if len(changed) != 1 || changed[0].Key != heavy.Key {
 		t.Errorf("changed services %v, want only %v", changed, heavy.Key)
 	}

@@ -59,6 +59,12 @@ func TestParseServiceKeyRefuses(t *testing.T) {
 	}
 }
 
+func TestMappedAddressIsIPv4(t *testing.T) {
+	if got := ipvsctl.FamilyOf(netip.MustParseAddr("::ffff:192.0.2.1")); got != ipvsctl.IPv4 {
+		t.Errorf("FamilyOf = %v", got)
+	}
+}
+
 func TestWords(t *testing.T) {
 	tests := map[string]interface{ String() string }{
 		"tcp":                 ipvsctl.TCP,

@@ -152,6 +152,16 @@ func TestPlan(t *testing.T) {
 				"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
 			},
 		},
+		"a destination without a port has that of its service": {
+			desired: dests(ipvsctl.Dest{Key: destKey("198.51.100.1:0"), Weight: 1}),
+			actual:  liveOf(dests(d1)),
+			want:    nil,
+		},
+		"the order of the kernel's destinations is no difference": {
+			desired: dests(d1, d2),
+			actual:  ipvsctl.LiveTable{{Service: dests()[0], Dests: []ipvsctl.LiveDest{{Dest: d2}, {Dest: d1}}}},
+			want:    nil,
+		},
 		"defaults are no difference": {
 			desired: change(a, func(s *ipvsctl.Service) {
 				s.Scheduler = ""
@@ -183,6 +193,30 @@ func TestPlan(t *testing.T) {
 				t.Errorf("unexpected plan (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestPlanUpdatesAServiceForOneChangedSetting(t *testing.T) {
+	before := ipvsctl.Service{
+		Key:               key(ipvsctl.UDP, "192.0.2.1:53"),
+		Scheduler:         "sh",
+		Persistence:       time.Minute,
+		PersistencePrefix: 32,
+	}
+	tests := map[string]func(*ipvsctl.Service){
+		"a flag of the scheduler": func(s *ipvsctl.Service) { s.Flags = ipvsctl.SchedPort },
+		"one-packet scheduling":   func(s *ipvsctl.Service) { s.OnePacket = true },
+		"a longer persistence":    func(s *ipvsctl.Service) { s.Persistence = time.Hour },
+		"persistence by network":  func(s *ipvsctl.Service) { s.PersistencePrefix = 24 },
+	}
+	for name, change := range tests {
+		after := before
+		change(&after)
+		got := ipvsctl.Plan(ipvsctl.Table{after}, liveOf(ipvsctl.Table{before}), nil)
+		want := []ipvsctl.Op{{Kind: ipvsctl.UpdateService, Service: after}}
+		if diff := cmp.Diff(want, got, comparer); diff != "" {
+			t.Errorf("%s: unexpected plan (-want +got):\n%s", name, diff)
+		}
 	}
 }
 

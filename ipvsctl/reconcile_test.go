@@ -118,6 +118,17 @@ func TestIgnoredOperationIsAFailure(t *testing.T) {
 	}
 }
 
+func TestIgnoredWeightIsNotBlamedOnATunnel(t *testing.T) {
+	fake := ipvstest.NewFake()
+	table := ipvstest.Pools(1, 1)
+	mustReconcile(t, fake, table, nil)
+	table[0].Dests[0].Weight++
+	result, err := ipvsctl.NewReconciler(liar{fake}).Reconcile(t.Context(), table, nil)
+	if err != nil || !errors.Is(result.Err(), ipvsctl.ErrNotTaken) {
+		t.Errorf("Reconcile = %v, %v, want %v", result.Failed, err, ipvsctl.ErrNotTaken)
+	}
+}
+
 // TestIgnoredTunnelIsNamed: kernels before 5.3 ignore attributes of tunnels, and use IP in IP.
 func TestIgnoredTunnelIsNamed(t *testing.T) {
 	table := ipvstest.Pools(1, 2)
@@ -198,6 +209,30 @@ func TestEntriesMissingInEveryDumpAreNotAFailure(t *testing.T) {
 	result := mustReconcile(t, &rotatingSkipper{Fake: fake}, table, nil)
 	if diff := cmp.Diff(table, result.Live.Table(), comparer); diff != "" {
 		t.Errorf("unexpected table (-want +got):\n%s", diff)
+	}
+}
+
+// meddler executes the operations of another program just before the first change.
+type meddler struct {
+	*ipvstest.Fake
+	theirs []ipvsctl.Op
+}
+
+func (m *meddler) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
+	_ = m.Fake.Apply(ctx, m.theirs)
+	m.theirs = nil
+	return m.Fake.Apply(ctx, ops)
+}
+
+func TestTableThatIsClearedDuringAChangeIsRestored(t *testing.T) {
+	fake := ipvstest.NewFake()
+	table := ipvstest.Pools(3, 1)
+	mustReconcile(t, fake, table, nil)
+	deleteAll := ipvsctl.Plan(nil, liveOf(table), ownsAll)
+	table[0].Dests[0].Weight++
+	mustReconcile(t, &meddler{Fake: fake, theirs: deleteAll}, table, nil)
+	if again := mustReconcile(t, fake, table, nil); len(again.Ops) != 0 {
+		t.Errorf("the first call has left %v", again.Ops)
 	}
 }
 

@@ -63,6 +63,17 @@ func TestCanonicalFillsInAndSorts(t *testing.T) {
 	}
 }
 
+func TestServiceByMarkIsCanonicalWithoutPorts(t *testing.T) {
+	table := ipvsctl.Table{{
+		Key:       ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv4},
+		Scheduler: "rr",
+		Dests:     []ipvsctl.Dest{{Key: destKey("198.51.100.1:0")}},
+	}}
+	if got := table.Canonical(); &got[0] != &table[0] {
+		t.Errorf("Canonical returns the copy %+v", got)
+	}
+}
+
 func TestValidate(t *testing.T) {
 	service := func(change func(*ipvsctl.Service)) ipvsctl.Service {
 		s := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "rr"}
@@ -172,6 +183,9 @@ func TestValidate(t *testing.T) {
 		in + "destination [2001:db8::5]:80: " + needsTUN: dest(func(d *ipvsctl.Dest) {
 			d.Key = destKey("[2001:db8::5]:80")
 		}),
+		in + "destination invalid AddrPort: has no address": dest(func(d *ipvsctl.Dest) {
+			d.Key.Address = netip.Addr{}
+		}),
 		in + "destination 0.0.0.0:80: address 0.0.0.0 is not a unicast address": dest(func(d *ipvsctl.Dest) {
 			d.Key = destKey("0.0.0.0:80")
 		}),
@@ -180,6 +194,19 @@ func TestValidate(t *testing.T) {
 		err := ipvsctl.Table{s}.Validate()
 		if err == nil || err.Error() != want {
 			t.Errorf("Validate = %v, want %s", err, want)
+		}
+	}
+}
+
+func TestValidateAcceptsPortZero(t *testing.T) {
+	dests := []ipvsctl.Dest{{Key: destKey("198.51.100.1:0")}}
+	tests := map[string]ipvsctl.Service{
+		"a destination with the port of its service": {Key: tcp("192.0.2.1:80"), Dests: dests},
+		"a persistent service for every port":        {Key: tcp("192.0.2.1:0"), Persistence: time.Minute, Dests: dests},
+	}
+	for name, s := range tests {
+		if err := (ipvsctl.Table{s}).Validate(); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
@@ -213,6 +240,16 @@ func TestLiveTableFind(t *testing.T) {
 	}
 	if s, ok := live.Find(tcp("203.0.113.1:80")); ok {
 		t.Errorf("Find of a missing service = %v", s)
+	}
+}
+
+func TestEntriesIncludeClosedConnectionsAndTemplates(t *testing.T) {
+	live := ipvsctl.LiveTable{
+		{Dests: []ipvsctl.LiveDest{{ActiveConns: 1}, {InactiveConns: 20}}},
+		{Dests: []ipvsctl.LiveDest{{PersistentConns: 300}}},
+	}
+	if got := live.Entries(); got != 321 {
+		t.Errorf("Entries = %d, want 321", got)
 	}
 }
 

@@ -56,6 +56,10 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 			set:  ipvsctl.Timeouts{TCP: 15 * minute},
 		},
 		"and another program changed it": {held: ours, live: ipvsctl.Timeouts{TCP: 3 * minute}},
+		"the defaults are desired no longer": {
+			held: held{Earlier: kernelDefaults, Set: kernelDefaults},
+			live: kernelDefaults,
+		},
 		"another one is desired instead": {
 			held:    ours,
 			desired: ipvsctl.Timeouts{UDP: minute},
@@ -122,5 +126,19 @@ func TestIgnoredTimeoutIsAnError(t *testing.T) {
 	_, err := ipvsctl.KeepTimeouts(t.Context(), k, ipvsctl.HeldTimeouts{}, ipvsctl.Timeouts{TCP: minute}, k.keep)
 	if !errors.Is(err, ipvsctl.ErrNotTaken) {
 		t.Errorf("KeepTimeouts = %v, want %v", err, ipvsctl.ErrNotTaken)
+	}
+}
+
+func TestOriginalTimeoutStaysRecordedUntilItIsRestored(t *testing.T) {
+	k := &timeoutKernel{live: ipvsctl.Timeouts{TCP: minute}, ignoresChanges: true}
+	held := ipvsctl.HeldTimeouts{Earlier: ipvsctl.Timeouts{TCP: 15 * minute}, Set: k.live}
+	saved := held
+	save := func(h ipvsctl.HeldTimeouts) error {
+		saved = h
+		return nil
+	}
+	_, err := ipvsctl.KeepTimeouts(t.Context(), k, held, ipvsctl.Timeouts{}, save)
+	if !errors.Is(err, ipvsctl.ErrNotTaken) || saved != held {
+		t.Errorf("KeepTimeouts = %v with the record %+v, want %v with %+v", err, saved, ipvsctl.ErrNotTaken, held)
 	}
 }
