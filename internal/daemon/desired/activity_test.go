@@ -62,3 +62,14 @@ func TestStopKeepsSourceNATWhileConnectionsPass(t *testing.T) {
 		}
 	}
 }
+
+func TestTrafficOfAServiceIsThatOfAllItsServers(t *testing.T) {
+	live := liveWeb(
+		ipvsctl.LiveDest{ActiveConns: 1, InactiveConns: 10, Stats: ipvsctl.Stats{InPackets: 100}},
+		ipvsctl.LiveDest{ActiveConns: 2, InactiveConns: 20, Stats: ipvsctl.Stats{InPackets: 200}},
+	)
+	want := Traffic{Open: 3, Uncertain: 30, Packets: 300}
+	if got := TCPTraffic(live[0]); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

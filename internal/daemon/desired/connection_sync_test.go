@@ -2,8 +2,10 @@ package desired
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -69,6 +71,33 @@ func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
 		}
 		if len(got.Untouched) != 0 || len(got.Addresses) != 0 {
 			t.Errorf("%s: untouched %v, addresses %v, want none", name, got.Untouched, got.Addresses)
+		}
+	}
+}
+
+func TestTrackingIsLiberalOnlyForSynchronisedConnections(t *testing.T) {
+	tracks := netif.Sysctl{Path: "net/ipv4/vs/conntrack", Value: "1"}
+	loose := netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_loose", Value: "1"}
+	liberal := netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_be_liberal", Value: "1"}
+	for name, test := range map[string]struct {
+		forward               forwarding.Mode
+		firewall              Firewall
+		withoutSync, withSync []netif.Sysctl
+	}{
+		"the firewall needs tracking": {
+			"nat", Firewall{NeedsTracking: true}, []netif.Sysctl{tracks}, []netif.Sysctl{tracks, loose, liberal},
+		},
+		"the operator has enabled it": {"nat", Firewall{TracksIPVS: true}, nil, []netif.Sysctl{liberal}},
+		"source NAT has it already":   {"snat", Firewall{NeedsTracking: true}, nil, nil},
+	} {
+		c := configtest.ConnectionSync("lvs1")
+		c.Services[0].Forward = test.forward
+		if got := WithTracking(nil, c, test.firewall); !slices.Equal(got, test.withSync) {
+			t.Errorf("%s, with sync: %v, want %v", name, got, test.withSync)
+		}
+		c.Sync = nil
+		if got := WithTracking(nil, c, test.firewall); !slices.Equal(got, test.withoutSync) {
+			t.Errorf("%s, without sync: %v, want %v", name, got, test.withoutSync)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -26,6 +27,16 @@ var (
 
 // edgeRole returns the roles of a node whose only virtual router is "edge".
 func edgeRole(role Role) map[string]Role { return map[string]Role{"edge": role} }
+
+// liveWeb returns a table of the kernel with the service of configtest.Pair.
+func liveWeb(dests ...ipvsctl.LiveDest) ipvsctl.LiveTable {
+	return ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: configtest.WebKey}, Dests: dests}}
+}
+
+// overridden returns one override of the first server of configtest.Pair.
+func overridden(o api.Override) Overrides {
+	return Overrides{{Service: "web", Real: "192.0.2.11", Override: o}}
+}
 
 // onlyDest returns the destination of a table that must have one service with one destination.
 func onlyDest(t *testing.T, table ipvsctl.Table) ipvsctl.Dest {
@@ -299,6 +310,11 @@ func TestSysctls(t *testing.T) {
 	none.Services = nil
 	vmac := configtest.VirtualMAC("lvs1")
 	vmac.Services = nil
+	vmac6 := configtest.VirtualMAC("lvs1")
+	vmac6.Services = nil
+	vmac6.VRRP[0].Addresses = []netip.Prefix{configtest.Local6}
+	vmacElsewhere := configtest.VirtualMAC("rs1")
+	vmacElsewhere.Services = nil
 	ofParent := []netif.Sysctl{
 		{Path: "net/ipv4/conf/eth0/arp_ignore", Value: "1"},
 		{Path: "net/ipv4/conf/eth0/arp_announce", Value: "2"},
@@ -313,6 +329,9 @@ func TestSysctls(t *testing.T) {
 		"tun":         {tun, slices.Concat(redirects, connections, reuse("3"), []netif.Sysctl{tunnels})},
 		"no services": {none, nil},
 		"virtual MAC": {vmac, ofParent},
+
+		"virtual MAC of IPv6, which has no ARP": {vmac6, nil},
+		"virtual MAC of other nodes":            {vmacElsewhere, nil},
 	}
 	for name, c := range tests {
 		if got := Sysctls(c.config); !reflect.DeepEqual(got, c.want) {
@@ -366,5 +385,25 @@ func TestMasterKnowsItsBackupOnlyFromAFileThatNamesIt(t *testing.T) {
 	c.VRRP[0].Priorities = config.Priorities{All: 150}
 	if got := Routers(c)[0].BackupPriority; got != 0 {
 		t.Errorf("with a single number, the backup can reach %d, want unknown", got)
+	}
+}
+
+func TestRoutersGetTheModeOfSignedAdverts(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].HMAC = "enforce"
+	if got := Routers(c)[0].HMAC; got == nil || got.Mode != vrrp.HMACEnforce {
+		t.Errorf("hmac is %+v, want enforce", got)
+	}
+}
+
+func TestNodeWithoutServicesLeavesTheTimeouts(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Timeouts.TCP = time.Hour
+	if got := Timeouts(c).TCP; got != time.Hour {
+		t.Errorf("with a service: %v, want an hour", got)
+	}
+	c.Services = nil
+	if got := Timeouts(c); got != (ipvsctl.Timeouts{}) {
+		t.Errorf("without services: %+v, want none", got)
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
@@ -136,5 +138,37 @@ func TestSysctlsOfIPv6(t *testing.T) {
 	ofDR := Sysctls(configtest.DualStack("lvs1"))
 	if slices.Contains(ofDR, netif.ForwardIPv6("eth0")) {
 		t.Error("DR forwards IPv6")
+	}
+}
+
+func TestEachFamilyHasItsPersistencePrefix(t *testing.T) {
+	c := configtest.DualStack("lvs1")
+	c.Services[0].Persistence = time.Minute
+	c.Services[0].Attributes = config.Attributes{PersistencePrefix: 24, PersistencePrefix6: 64}
+	table := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": asMaster, configtest.DualName: asMaster}}).Table
+	if table[0].PersistencePrefix != 24 || table[1].PersistencePrefix != 64 {
+		t.Errorf("table %+v, want /24 for IPv4 and /64 for IPv6", table)
+	}
+}
+
+func TestMasterOfOneFamilyServesOnlyItsServers(t *testing.T) {
+	s := configtest.DualStack("lvs1").Services[0]
+	roles := map[string]Role{"edge": asBackup, configtest.DualName: asMaster}
+	for _, real := range s.Real {
+		if got := HoldsAny(s, real, roles); got != real.Address.Is6() {
+			t.Errorf("the master of IPv6 serves %s: %v", real, got)
+		}
+	}
+}
+
+func TestServiceOfBothFamiliesIsReportedOnce(t *testing.T) {
+	c := configtest.DualStack("lvs1")
+	want := []string{"web"}
+	if got := Unchecked(c, Compute(Inputs{Config: c}).Pools); !slices.Equal(got, want) {
+		t.Errorf("unchecked: %q, want %q", got, want)
+	}
+	down := map[string]healthcheck.Verdict{configtest.DualTargets[0]: failing, configtest.DualTargets[1]: failing}
+	if got := Unserved(c, Compute(Inputs{Config: c, Health: down}).Pools, nil); !slices.Equal(got, want) {
+		t.Errorf("unserved: %q, want %q", got, want)
 	}
 }

@@ -2,6 +2,8 @@ package desired
 
 import (
 	"errors"
+	"maps"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -31,27 +33,65 @@ func TestSelectFindsAMachineInAllServices(t *testing.T) {
 	}
 }
 
+func TestSelectStaysInTheNamedService(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Services = append(c.Services, config.Service{Name: "admin", Real: c.Services[0].Real})
+	got, err := Select(c, api.MembersRequest{Service: "admin", Addresses: []string{"192.0.2.11"}})
+	if err != nil || !maps.Equal(got, map[ServerName]bool{{"admin", "192.0.2.11"}: true}) {
+		t.Errorf("got %v, %v, want only the server of admin", got, err)
+	}
+}
+
+func TestSelectListsTheServersAfterATypo(t *testing.T) {
+	_, err := Select(configtest.Pair("lvs1"), api.MembersRequest{Addresses: []string{"192.0.2.111"}})
+	if err == nil || !strings.HasSuffix(err.Error(), "there are: 192.0.2.11, 192.0.2.12") {
+		t.Errorf("got %v, want a list of the servers", err)
+	}
+}
+
+func TestMemberShowsWhyItGetsNoClients(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	falling := healthcheck.Verdict{Status: isUp, Falling: 1, Reason: healthcheck.ReasonTimeout, Checked: noon}
+	in := Inputs{Config: c, Probes: NewProbes(c), Roles: master(), Health: healthOfWeb(falling, passing), Now: noon}
+	in.Overrides = overridden(api.Override{What: api.OverrideDrain})
+	got := in.Members(map[ServerName]bool{{"web", "192.0.2.11"}: true}, Compute(in).Table)[0].Member
+	want := api.Member{
+		Service:  "web",
+		Listen:   "192.0.2.100:80",
+		Real:     "192.0.2.11",
+		Node:     "lvs1",
+		Master:   true,
+		Health:   api.HealthUp,
+		Result:   string(healthcheck.ReasonTimeout),
+		TakenOut: []string{"drain"},
+		Idle:     true,
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestPoolNeedsItsFirstServer(t *testing.T) {
 	for _, c := range []struct {
-		policy config.Pool
-		health string
-		needed bool
+		policy  config.Pool
+		members []member
+		needed  bool
 	}{
-		{config.Pool{Quorum: 1}, "uu", false},
-		{config.Pool{Quorum: 1}, "ud", true},
-		{config.Pool{Quorum: 1}, "u?", true},
-		{config.Pool{Quorum: 1}, "dd", false},
-		{config.Pool{Quorum: 2}, "uu", true},
-		{config.Pool{Quorum: 2}, "ud", true},
-		{config.Pool{Quorum: 2}, "du", false},
-		{config.Pool{Quorum: 2, Hysteresis: 1}, "uu", false},
-		{config.Pool{Quorum: 1, Sorry: sorryServer}, "u", true},
-		{config.Pool{Quorum: 1, Panic: 1}, "ud", true},
-		{config.Pool{Quorum: 1, Panic: 1}, "dd", true},
-		{config.Pool{Quorum: 1, Panic: 60}, "du", false},
+		{config.Pool{Quorum: 1}, servers(isUp, isUp), false},
+		{config.Pool{Quorum: 1}, servers(isUp, isDown), true},
+		{config.Pool{Quorum: 1}, servers(isUp, isUnknown), true},
+		{config.Pool{Quorum: 1}, servers(isDown, isDown), false},
+		{config.Pool{Quorum: 2}, servers(isUp, isUp), true},
+		{config.Pool{Quorum: 2}, servers(isUp, isDown), true},
+		{config.Pool{Quorum: 2}, servers(isDown, isUp), false},
+		{config.Pool{Quorum: 2, Hysteresis: 1}, servers(isUp, isUp), false},
+		{config.Pool{Quorum: 1, Sorry: sorryServer}, servers(isUp), true},
+		{config.Pool{Quorum: 1, Panic: 1}, servers(isUp, isDown), true},
+		{config.Pool{Quorum: 1, Panic: 1}, servers(isDown, isDown), true},
+		{config.Pool{Quorum: 1, Panic: 60}, servers(isDown, isUp), false},
 	} {
-		if got := needs(c.policy, servers(c.health), []int{0}, QuorumMet, noon); got != c.needed {
-			t.Errorf("%s with %+v: needed is %v", c.health, c.policy, got)
+		if got := needs(c.policy, c.members, []int{0}, QuorumMet, noon); got != c.needed {
+			t.Errorf("%+v with %+v: needed is %v", c.members, c.policy, got)
 		}
 	}
 }
@@ -78,7 +118,6 @@ func TestPassCountsFromTheStartOfTheLastCheck(t *testing.T) {
 
 func TestVIPTestHoldsAServerBackOnlyIfAnotherAnswers(t *testing.T) {
 	const up = healthcheck.Up
-	const first, second = "dr 192.0.2.100:80 to 192.0.2.11:80", "dr 192.0.2.100:80 to 192.0.2.12:80"
 	passed := healthcheck.Verdict{Status: up, Checked: noon}
 	failedOnce := healthcheck.Verdict{Status: up, Checked: noon, Reason: healthcheck.ReasonVIP, Falling: 1}
 	down := healthcheck.Verdict{Status: healthcheck.Down, Checked: noon, Reason: healthcheck.ReasonVIP}
@@ -99,9 +138,12 @@ func TestVIPTestHoldsAServerBackOnlyIfAnotherAnswers(t *testing.T) {
 		in := Inputs{Config: configtest.Pair("lvs1"), Now: noon}
 		in.Probes = NewProbes(in.Config)
 		in.Health = map[string]healthcheck.Verdict{
-			configtest.Web1: passed, configtest.Web2: passed, first: c.own, second: c.other,
+			configtest.Web1: passed, configtest.Web2: passed, web1AtVIP: c.own, web2AtVIP: c.other,
 		}
 		m := in.Members(map[ServerName]bool{{"web", "192.0.2.11"}: true}, nil)[0]
+		if !c.passes && !strings.Contains(m.Result, string(c.own.Reason)) {
+			t.Errorf("%s: the result is %q, want that of the test", name, m.Result)
+		}
 		if (m.Passed != nil) != c.passes || (m.TestedAtVIP != nil) != c.tested {
 			t.Errorf("%s: %+v, want a pass: %v, with a test: %v", name, m.Member, c.passes, c.tested)
 		}

@@ -171,3 +171,28 @@ func TestRevokedOrdersAreBounded(t *testing.T) {
 		t.Errorf("%d are kept, from stamp %d", len(revoked), revoked[0].Stamp)
 	}
 }
+
+func TestLaterOrderWins(t *testing.T) {
+	earlier := overridden(api.Override{What: "weight", Weight: 9, By: "bob", At: noon})
+	later := overridden(api.Override{What: "weight", Weight: 1, By: "alice", At: noon.Add(time.Second)})
+	if next, adopted := earlier.Merge(later); !slices.Equal(next, later) || !slices.Equal(adopted, later) {
+		t.Errorf("the later order arrives: %+v, of which %+v are new", next, adopted)
+	}
+	// These orders have no stamps, as in earlier releases. A slow clock of the sender must not make one newer.
+	received := earlier.Shared().Received(configtest.Pair("lvs1"), -time.Hour)
+	if next, adopted := later.Merge(received); !slices.Equal(next, later) || len(adopted) > 0 {
+		t.Errorf("the earlier order arrives: %+v, of which %+v are new", next, adopted)
+	}
+}
+
+func TestReceivedOrderIsOnOurClockAndPrintable(t *testing.T) {
+	drain := func(by string, at time.Time) Overrides {
+		return overridden(api.Override{
+			What: "drain", By: by, At: at, Until: at.Add(time.Minute), Ended: at.Add(time.Second),
+		})
+	}
+	got := drain("alice\x1b", noon.Add(time.Hour)).Received(configtest.Pair("lvs1"), time.Hour)
+	if want := drain("alice.", noon); !slices.Equal(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}

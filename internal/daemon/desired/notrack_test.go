@@ -33,6 +33,7 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 		"tracked DR":     {"dr", asBackup, tracking, withRules},
 		"hidden NAT":     {"nat", asBackup, notTracking, withRules},
 		"tracked NAT":    {"nat", asBackup, tracking, withoutRules},
+		"NAT to track":   {"nat", asBackup, Firewall{Exempt: exempt, NeedsTracking: true}, withoutRules},
 		"new source NAT": {"snat", asBackup, notTracking, withoutRules},
 		"stopped":        {"dr", stopped, Firewall{}, withoutRules},
 	}
@@ -51,6 +52,10 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 	in.Removed = []RemovedDest{{Service: ipvsctl.Service{Key: key}, Dest: ipvsctl.Dest{Forward: ipvsctl.DR}}}
 	if got := in.noTrack().Rules; !slices.Equal(got, rules) {
 		t.Errorf("a removed service that drains has the rules %v, want %v", got, rules)
+	}
+	in.Removed[0].Dest.Forward = ipvsctl.NAT
+	if got := in.noTrack().Rules; len(got) > 0 {
+		t.Errorf("a removed service with NAT has the rules %v, want none", got)
 	}
 }
 

@@ -42,6 +42,7 @@ func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 		"[2001:DB8::0011]:80": "2001:db8::11",
 		"10.0.0.1":            `service "web" has several real servers 10.0.0.1; name one of: 10.0.0.1:81, 10.0.0.1:82, 10.0.0.2:81, 10.0.0.3, 2001:db8::11`,
 		"10.0.0.3:81":         `service "web" has no real server 10.0.0.3:81; it has: `,
+		"10.0.0.2:80":         `service "web" has no real server 10.0.0.2:80; it has: `,
 		"web1":                `service "web" has no real server web1; it has: `,
 		"":                    `service "web" has no real server ; it has: `,
 	}
@@ -58,6 +59,14 @@ func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 	_, _, err := FindReal(c, "mail", "10.0.0.3")
 	if !errors.Is(err, api.ErrInvalid) || err.Error() != `there is no service "mail"; there are: web` {
 		t.Errorf("a service that is not there: %v", err)
+	}
+}
+
+func TestServerWithoutAPortIsFoundBesideOneWithAPort(t *testing.T) {
+	c := severalPorts()
+	c.Services[0].Real[1].Port = 0
+	if _, real, err := FindReal(c, "web", "10.0.0.1"); err != nil || real.Port != 0 {
+		t.Errorf("got %v, %v, want the server without a port", real, err)
 	}
 }
 
@@ -155,8 +164,7 @@ func TestDrainEnds(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	key := DestKey(c.Services[0].Real[0], c.Services[0].Listen[0])
 	read := func(dests ...ipvsctl.LiveDest) KernelReading {
-		service := ipvsctl.LiveService{Service: ipvsctl.Service{Key: configtest.WebKey}, Dests: dests}
-		return KernelReading{Live: ipvsctl.LiveTable{service}, OK: true}
+		return KernelReading{Live: liveWeb(dests...), OK: true}
 	}
 	weight0 := ipvsctl.Dest{Key: key}
 	weight1 := ipvsctl.Dest{Key: key, Weight: 1}
@@ -164,6 +172,8 @@ func TestDrainEnds(t *testing.T) {
 	active := read(ipvsctl.LiveDest{Dest: weight0, ActiveConns: 1})
 	closing := read(ipvsctl.LiveDest{Dest: weight0, InactiveConns: 1})
 	busy := read(ipvsctl.LiveDest{Dest: weight0, ActiveConns: 2, InactiveConns: 3})
+	cut := read()
+	cut.Before = cut.Before.After(busy.Live, noon)
 	weighted := read(ipvsctl.LiveDest{Dest: weight1})
 	tests := map[string]struct {
 		reading KernelReading
@@ -177,6 +187,7 @@ func TestDrainEnds(t *testing.T) {
 		"weight 0 is not there yet": {reading: weighted, roles: master(), after: time.Second},
 		"none left":                 {reading: idle, roles: master(), after: time.Second, ended: true},
 		"no entry":                  {reading: read(), roles: master(), after: time.Second, ended: true},
+		"cut by a failed check":     {reading: cut, roles: master(), after: time.Second, ended: true, left: 2},
 		"no service":                {reading: KernelReading{OK: true}, roles: master(), after: time.Second},
 		"nothing was read":          {roles: master(), after: time.Second},
 		"no role":                   {reading: idle, after: time.Second},
@@ -237,6 +248,36 @@ func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
 		in.Overrides = Overrides{{Service: "web", Real: "192.0.2.12", Override: test.override}}
 		if got := weights(); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: weights %v, want %v", test.override, got, test.want)
+		}
+	}
+}
+
+func TestOrderLeavesThoseOfOtherServers(t *testing.T) {
+	first := overridden(api.Override{What: "disable"})
+	second := api.Order{Service: "web", Real: "192.0.2.12", Action: "disable"}
+	if got, _, err := first.Obey(configtest.Pair("lvs1"), second, "alice", noon); err != nil || len(got) != 2 {
+		t.Errorf("got %+v, %v, want both servers disabled", got, err)
+	}
+}
+
+func TestEndedDrainNeitherBeginsNorEndsAgain(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	ended := overridden(api.Override{What: "drain", Until: noon, Ended: noon, Left: 3})
+	later := noon.Add(time.Hour)
+	again := api.Order{Service: "web", Real: "192.0.2.11", Action: "drain"}
+	if got, changed, err := ended.Obey(c, again, "alice", later); changed || err != nil {
+		t.Errorf("after a second order: %+v, %v", got, err)
+	}
+	if got, changed := ended.EndDrains(c, KernelReading{Live: liveWeb(), OK: true}, master(), later); changed {
+		t.Errorf("after a further reading: %+v", got)
+	}
+}
+
+func TestOnlyAnOrderThatEndsAnOverrideIsARevocation(t *testing.T) {
+	for action, want := range map[string]int{"undrain": 1, "enable": 1, "configured": 1, "drain": 0} {
+		order := api.Order{Service: "web", Real: "192.0.2.11", Action: action}
+		if got := Revocation(configtest.Pair("lvs1"), order, "alice", noon); len(got) != want {
+			t.Errorf("%s: %+v, want %d records", action, got, want)
 		}
 	}
 }

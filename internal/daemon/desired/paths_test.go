@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -98,21 +99,19 @@ func TestPathsAreSharedAndKeepTheirMarks(t *testing.T) {
 }
 
 func TestNoTwoPathsShareAMark(t *testing.T) {
-	c := throughVIP("dr")
-	s := &c.Services[0]
-	s.Real = nil
-	address := netip.MustParseAddr("10.1.0.0")
-	for range 2000 {
-		s.Real = append(s.Real, config.Real{Address: address, Weight: 1})
-		address = address.Next()
+	pathsTo := func(addresses ...string) []ipvsctl.Service {
+		c := throughVIP("dr")
+		c.Services[0].Real = slicesx.Map(addresses, func(a string) config.Real {
+			return config.Real{Address: netip.MustParseAddr(a), Weight: 1}
+		})
+		return NewProbes(c).Paths
 	}
-	p := NewProbes(c)
-	seen := make(map[uint32]bool)
-	for _, way := range p.Paths {
-		seen[way.Key.FWMark] = true
+	const first, second = "10.1.7.99", "10.1.8.162"
+	if pathsTo(first)[0].Key != pathsTo(second)[0].Key {
+		t.Fatal("this test needs two servers whose paths have the same hash")
 	}
-	if len(seen) != 2000 {
-		t.Errorf("%d marks for 2000 paths", len(seen))
+	if both := pathsTo(first, second); both[0].Key == both[1].Key {
+		t.Errorf("both paths are %v", both[0].Key)
 	}
 }
 
@@ -153,6 +152,17 @@ func TestAnswersFromTheVirtualAddressAreAccepted(t *testing.T) {
 	sysctls := Sysctls(configtest.Pair("lvs1"))
 	if slices.Contains(sysctls, accept) {
 		t.Errorf("%v is set though no check needs it", accept)
+	}
+}
+
+func TestAnycastNodeAcceptsTheAnswersOnAllInterfaces(t *testing.T) {
+	accept := netif.Sysctl{Path: "net/ipv4/conf/all/accept_local", Value: "1"}
+	for _, viaVIP := range []bool{true, false} {
+		c := anycastNode()
+		c.Services[0].Checks[0].ThroughVIP = viaVIP
+		if got := Sysctls(c); slices.Contains(got, accept) != viaVIP {
+			t.Errorf("checks through the virtual address: %v: %v", viaVIP, got)
+		}
 	}
 }
 

@@ -1,9 +1,9 @@
 package desired
 
 import (
+	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,35 +13,32 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// servers returns members with a weight of 1 each, by their health: u is up, d is down, ? has no verdict.
-func servers(health string) []member {
-	statuses := map[rune]healthcheck.Status{
-		'u': healthcheck.Up,
-		'd': healthcheck.Down,
-		'?': healthcheck.Unknown,
-	}
-	var out []member
-	for _, h := range health {
-		out = append(out, member{weight: 1, health: statuses[h]})
-	}
-	return out
+const (
+	isUp      = healthcheck.Up
+	isDown    = healthcheck.Down
+	isUnknown = healthcheck.Unknown
+)
+
+// servers returns members with a weight of 1 each.
+func servers(health ...healthcheck.Status) []member {
+	return slicesx.Map(health, func(h healthcheck.Status) member { return member{weight: 1, health: h} })
 }
 
-// entries returns the weights of a pool's entries, and - for members that are not in it.
-func entries(p Pool) string {
-	var b strings.Builder
-	for _, s := range p.Entries {
-		if s.In {
-			const digits = "0123456789"
-			b.WriteByte(digits[s.Weight])
-		} else {
-			b.WriteByte('-')
+// absent replaces the weight of a server that has no entry.
+const absent = -1
+
+// entries returns the weights of a pool's entries.
+func entries(p Pool) []int {
+	return slicesx.Map(p.Entries, func(e Entry) int {
+		if !e.In {
+			return absent
 		}
-	}
-	return b.String()
+		return int(e.Weight)
+	})
 }
 
 var sorryServer = &config.Real{Address: configtest.VIP.Prefix.Addr().Next(), Weight: 1}
@@ -54,156 +51,156 @@ func TestPoolPolicy(t *testing.T) {
 		members []member
 		before  Quorum
 		state   api.PoolState
-		entries string
+		entries []int
 	}{
 		"all up": {
 			policy:  config.Pool{Quorum: 1},
-			members: servers("uu"),
+			members: servers(isUp, isUp),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "11",
+			entries: []int{1, 1},
 		},
 		"down is removed": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"down is quiesced": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "10",
+			entries: []int{1, 0},
 		},
 		"not judged is out": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
-			members: servers("u?"),
+			members: servers(isUp, isUnknown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"quorum by weight": {
 			policy:  config.Pool{Quorum: 3},
 			members: []member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}},
 			before:  QuorumUndecided,
 			state:   api.PoolOK,
-			entries: "21",
+			entries: []int{2, 1},
 		},
 		"quorum lost": {
 			policy:  config.Pool{Quorum: 2},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolBelow,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"open at the start": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer},
-			members: servers("u?"),
+			members: servers(isUp, isUnknown),
 			before:  QuorumUndecided,
 			state:   api.PoolUndecided,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"lost at the start": {
 			policy:  config.Pool{Quorum: 2},
-			members: servers("ud?d"),
+			members: servers(isUp, isDown, isUnknown, isDown),
 			before:  QuorumUndecided,
 			state:   api.PoolUndecided,
-			entries: "1---",
+			entries: []int{1, absent, absent, absent},
 		},
 		"never met": {
 			policy:  config.Pool{Quorum: 3},
-			members: servers("ud?d"),
+			members: servers(isUp, isDown, isUnknown, isDown),
 			before:  QuorumUndecided,
 			state:   api.PoolBelow,
-			entries: "1---",
+			entries: []int{1, absent, absent, absent},
 		},
 
 		"within the hysteresis, met": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
-			members: servers("uudd"),
+			members: servers(isUp, isUp, isDown, isDown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "11--",
+			entries: []int{1, 1, absent, absent},
 		},
 		"below the hysteresis": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
-			members: servers("uddd"),
+			members: servers(isUp, isDown, isDown, isDown),
 			before:  QuorumMet,
 			state:   api.PoolBelow,
-			entries: "1---",
+			entries: []int{1, absent, absent, absent},
 		},
 		"within the hysteresis, lost": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
-			members: servers("uuud"),
+			members: servers(isUp, isUp, isUp, isDown),
 			before:  QuorumLost,
 			state:   api.PoolBelow,
-			entries: "111-",
+			entries: []int{1, 1, 1, absent},
 		},
 		"above the hysteresis": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
-			members: servers("uuuu"),
+			members: servers(isUp, isUp, isUp, isUp),
 			before:  QuorumLost,
 			state:   api.PoolOK,
-			entries: "1111",
+			entries: []int{1, 1, 1, 1},
 		},
 
 		"sorry": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, OnFailure: "remove"},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolSorry,
-			entries: "0-",
+			entries: []int{0, absent},
 		},
 		"sorry comes before panic": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolSorry,
-			entries: "0-",
+			entries: []int{0, absent},
 		},
 		"panic without a quorum": {
 			policy:  config.Pool{Quorum: 2, Panic: 60},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolPanic,
-			entries: "11",
+			entries: []int{1, 1},
 		},
 		"panic with a quorum": {
 			policy:  config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer},
-			members: servers("uddd"),
+			members: servers(isUp, isDown, isDown, isDown),
 			before:  QuorumMet,
 			state:   api.PoolPanic,
-			entries: "1111",
+			entries: []int{1, 1, 1, 1},
 		},
 		"no panic at the threshold": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
-			members: servers("ud"),
+			members: servers(isUp, isDown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"panic with no server up": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
-			members: servers("dd"),
+			members: servers(isDown, isDown),
 			before:  QuorumMet,
 			state:   api.PoolPanic,
-			entries: "11",
+			entries: []int{1, 1},
 		},
 		"not judged is no panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
-			members: servers("???"),
+			members: servers(isUnknown, isUnknown, isUnknown),
 			before:  QuorumUndecided,
 			state:   api.PoolUndecided,
-			entries: "---",
+			entries: []int{absent, absent, absent},
 		},
 		"not judged is out in panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 70},
-			members: servers("?dd"),
+			members: servers(isUnknown, isDown, isDown),
 			before:  QuorumMet,
 			state:   api.PoolPanic,
-			entries: "-11",
+			entries: []int{absent, 1, 1},
 		},
 
 		"a share of 0 is no quorum": {
@@ -211,48 +208,48 @@ func TestPoolPolicy(t *testing.T) {
 			members: []member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}},
 			before:  QuorumMet,
 			state:   api.PoolBelow,
-			entries: "0",
+			entries: []int{0},
 		},
 		"half of each is enough": {
 			policy:  config.Pool{Quorum: 1},
 			members: []member{asksForHalf, asksForHalf},
 			before:  QuorumUndecided,
 			state:   api.PoolOK,
-			entries: "11",
+			entries: []int{1, 1},
 		},
 		"drained": {
 			policy:  config.Pool{Quorum: 1},
-			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}),
+			members: append(servers(isUp), member{weight: 1, health: healthcheck.Up, mode: draining}),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "10",
+			entries: []int{1, 0},
 		},
 		"drained and down": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
-			members: append(servers("u"), drainedAndDown),
+			members: append(servers(isUp), drainedAndDown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"taken out": {
 			policy:  config.Pool{Quorum: 1},
-			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: excluded}),
+			members: append(servers(isUp), member{weight: 1, health: healthcheck.Up, mode: excluded}),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "1-",
+			entries: []int{1, absent},
 		},
 		"drained servers are no panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
-			members: append(servers("u"), drainedAndDown, drainedAndDown, drainedAndDown),
+			members: append(servers(isUp), drainedAndDown, drainedAndDown, drainedAndDown),
 			before:  QuorumMet,
 			state:   api.PoolOK,
-			entries: "1---",
+			entries: []int{1, absent, absent, absent},
 		},
 	}
 	for name, c := range tests {
 		p := decidePool(c.policy, c.members, c.before, noon)
-		if p.State != c.state || entries(p) != c.entries {
-			t.Errorf("%s: %s with entries %s, want %s with %s", name, p.State, entries(p), c.state, c.entries)
+		if p.State != c.state || !slices.Equal(entries(p), c.entries) {
+			t.Errorf("%s: %s with entries %v, want %s with %v", name, p.State, entries(p), c.state, c.entries)
 		}
 		below := c.state == api.PoolBelow || c.state == api.PoolSorry
 		if c.state != api.PoolPanic && p.Below() != below {
@@ -268,7 +265,7 @@ func TestPoolPolicy(t *testing.T) {
 func TestSlowStart(t *testing.T) {
 	policy := config.Pool{Quorum: 1, SlowStart: 20 * time.Second}
 	secondCameUp := func(ago time.Duration) []member {
-		m := servers("uu")
+		m := servers(isUp, isUp)
 		m[1].upSince = noon.Add(-ago)
 		return m
 	}
@@ -492,5 +489,22 @@ func TestComputeReturnsTimeOfNextStep(t *testing.T) {
 	}
 	if want := noon.Add(time.Second); !got.Next.Equal(want) {
 		t.Errorf("the next step is at %v, want %v", got.Next, want)
+	}
+}
+
+func TestFallbackOfAPoolWithoutServers(t *testing.T) {
+	for name, test := range map[string]struct {
+		policy config.Pool
+		want   map[string]Fallback
+	}{
+		"none":           {config.Pool{Quorum: 1}, nil},
+		"a sorry server": {config.Pool{Quorum: 1, Sorry: sorryServer}, map[string]Fallback{"web": {"192.0.2.101"}}},
+	} {
+		c := configtest.Pair("lvs1")
+		c.Services[0].Pool = test.policy
+		pools := Compute(Inputs{Config: c, Health: healthOfWeb(failing, failing)}).Pools
+		if got := Fallbacks(c, pools); !maps.Equal(got, test.want) {
+			t.Errorf("%s: %v, want %v", name, got, test.want)
+		}
 	}
 }

@@ -1,14 +1,17 @@
 package desired
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 func ids(p *Probes) []string {
@@ -145,5 +148,62 @@ func TestVerdictSurvivesOldScriptID(t *testing.T) {
 	delete(health, "track script /usr/lib/haldir/uplink --fast #09373b3a")
 	if v, ok := KnownVerdict(target, health); ok {
 		t.Errorf("the verdict of a different script is used: %+v", v)
+	}
+}
+
+func TestUncheckedServerServesBesideACheckedOne(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	s := &c.Services[0]
+	s.Real[0].Checks = s.Checks
+	s.Checks = nil
+	if got := onlyDest(t, Compute(Inputs{Config: c, Roles: master()}).Table); got.Key != dest("12") {
+		t.Errorf("%v serves before the first check, want the unchecked server", got.Key)
+	}
+}
+
+func TestCheckGetsItsSecret(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Secrets = secret.Values{"PLACEHOLDER": "s3cret"}
+	c.Services[0].Checks[0].Options = `{"send":"PLACEHOLDER"}`
+	if got := NewProbes(c).Targets[0]; got.Options != `{"send":"s3cret"}` || !got.Secret {
+		t.Errorf("got %+v, want the secret in its options", got)
+	}
+}
+
+// After a reload, the removed version of a service may still serve beside the new one.
+func TestEachVersionOfAServiceHasItsOwnChecks(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Services = append(c.Services, c.Services[0])
+	c.Services[1].Checks = []config.Check{{Type: "ping"}}
+	p := NewProbes(c)
+	for i, want := range []string{configtest.Web1, "ping 192.0.2.11"} {
+		s := &c.Services[i]
+		if got := p.TargetsAt(s, 0, s.Listen[0])[0].ID; got != want {
+			t.Errorf("version %d has the check %q, want %q", i, got, want)
+		}
+	}
+}
+
+func TestChecksOfAServerAreFoundByItsAddress(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Services[0].Listen = append(c.Services[0].Listen, netip.MustParseAddrPort("192.0.2.100:443"))
+	c.Services[0].Checks[0].Port = 80
+	for address, want := range map[string][]string{
+		"192.0.2.11:0":  {configtest.Web1, web1AtVIP, "dr 192.0.2.100:443 to 192.0.2.11:443"},
+		"192.0.2.11:80": {configtest.Web1, web1AtVIP},
+		"192.0.2.99:80": nil,
+	} {
+		targets := NewProbes(c).TargetsOfAddress(c, netip.MustParseAddrPort(address))
+		if got := ids(&Probes{Targets: targets}); !slices.Equal(got, want) {
+			t.Errorf("%s: %q, want %q", address, got, want)
+		}
+	}
+}
+
+func TestDrainedServerIsNotInUse(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	got := NewProbes(c).OfServersInUse(c, overridden(api.Override{What: "drain"}))
+	if !maps.Equal(got, map[string]bool{configtest.Web2: true, web2AtVIP: true}) {
+		t.Errorf("got %v, want the checks of the second server", got)
 	}
 }

@@ -3,11 +3,13 @@ package desired
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -22,6 +24,7 @@ func TestLosses(t *testing.T) {
 	tests := map[string]struct {
 		node   string
 		state  vrrp.State
+		ceded  bool
 		change func(*config.Config)
 		others Others
 		want   []string
@@ -57,6 +60,33 @@ func TestLosses(t *testing.T) {
 			},
 			others: lvs2,
 			want:   []string{`service "web" no longer listens on 192.0.2.100:80: open connections have 5m0s to end`},
+		},
+		"a service": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: func(c *config.Config) { c.Services = nil },
+			want:   []string{`service "web" is removed: open connections have 5m0s to end`},
+		},
+		"an address": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: func(c *config.Config) { c.VRRP[0].Addresses = nil },
+			want:   []string{"address 192.0.2.100 is removed: this node no longer answers for it"},
+		},
+		"the router of a backup": {
+			node:   "lvs1",
+			state:  vrrp.Backup,
+			change: func(c *config.Config) { c.VRRP = nil },
+			others: lvs2,
+		},
+		"signed adverts in one step": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: func(c *config.Config) { c.VRRP[0].HMAC = "permissive" },
+			others: lvs2,
+			want: []string{
+				twoMasters[0] + ` (remedy: reload all nodes with hmac = "receive", then with hmac = "permissive")`,
+			},
 		},
 		"another router ID": {
 			node:   "lvs1",
@@ -176,7 +206,22 @@ func TestLosses(t *testing.T) {
 			others: lvs2,
 			want:   []string{`virtual router "edge": this node gets a higher priority and may take over`},
 		},
-		"the same without preemption": {
+		"the best backup has handed over on request": {
+			node:   "lvs1",
+			state:  vrrp.Backup,
+			ceded:  true,
+			change: func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs1"] = 250 },
+		},
+		"a new owner needs no preemption": {
+			node:  "lvs1",
+			state: vrrp.Master,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priorities.ByNode["lvs2"] = vrrp.OwnerPriority
+				c.VRRP[0].Preempt = false
+			},
+			want: []string{`virtual router "edge": lvs2 gets the highest priority and takes over`},
+		},
+		"a better backup without preemption": {
 			node:  "lvs2",
 			state: vrrp.Backup,
 			change: func(c *config.Config) {
@@ -193,7 +238,7 @@ func TestLosses(t *testing.T) {
 		old.Services[0].Pool.Drain = 5 * time.Minute
 		next.Services[0].Pool.Drain = 5 * time.Minute
 		c.change(next)
-		roles := edgeRole(Role{State: c.state})
+		roles := edgeRole(Role{State: c.state, Ceded: c.ceded})
 		got, _ := Losses(old, next, roles, map[string]Others{"edge": c.others})
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
@@ -269,5 +314,78 @@ func TestLossesNameTheNodeToReloadFirst(t *testing.T) {
 	}
 	if got, _ := Losses(old, next, roles, nil); len(got) != 0 {
 		t.Errorf("losses %q, want none: lvs2 has the change already", got)
+	}
+	roles["back"] = asMaster
+	if got, _ := Losses(old, next, roles, map[string]Others{"back": behind}); len(got) != 0 {
+		t.Errorf("losses %q, want none: this node is master of both", got)
+	}
+}
+
+func TestLossesNameTheUnitThatStops(t *testing.T) {
+	old := configtest.Pair("lvs1")
+	old.VRRP[0].Units = []string{"dnsmasq.service", "haproxy.service"}
+	next := configtest.Pair("lvs1")
+	next.VRRP[0].Units = []string{"haproxy.service"}
+	want := []string{"dnsmasq.service is stopped, because no virtual router of this node has it any more"}
+	if got, _ := Losses(old, next, master(), nil); !slices.Equal(got, want) {
+		t.Errorf("losses %q, want %q", got, want)
+	}
+}
+
+// RFC 3768, section 7.1: version 2 discards an advert with a different interval.
+func TestNewIntervalSeparatesOnlyItsBlockOfVersion2(t *testing.T) {
+	withInterval := func(interval time.Duration) *config.Config {
+		return &config.Config{VRRP: []config.VRRP{
+			{Name: "version 2", RouterID: 1, Version: 2, Interval: interval},
+			{Name: "version 3", RouterID: 2, Version: 3, Interval: interval},
+			{Name: "unchanged", RouterID: 3, Version: 2, Interval: time.Second},
+		}}
+	}
+	got := AdvertMismatches(withInterval(time.Second), withInterval(2*time.Second))
+	if len(got) != 1 || got[0].Block != "version 2" {
+		t.Errorf("got %+v, want only the changed block of version 2", got)
+	}
+}
+
+func TestReloadThatCausesTwoMastersIsRefused(t *testing.T) {
+	lvs2 := []string{"lvs2"}
+	for name, test := range map[string]struct {
+		others Others
+		backup string // the node that the remedy puts into maintenance; empty if the reload is allowed
+	}{
+		"on the master":          {Others{Able: lvs2, Behind: lvs2, Rivals: lvs2, Master: true}, "lvs2"},
+		"on the backup":          {Others{Able: lvs2, Behind: lvs2, Rivals: lvs2}, "lvs1"},
+		"without a rival":        {Others{Able: lvs2, Behind: lvs2}, ""},
+		"a third node has begun": {Others{Able: []string{"lvs2", "lvs3"}, Behind: lvs2, Rivals: lvs2}, ""},
+	} {
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].RouterID++
+		got := Splits(configtest.Pair("lvs1"), next, map[string]Others{"edge": test.others})
+		refused := len(got) > 0
+		if refused != (test.backup != "") {
+			t.Errorf("%s: refused: %v", name, refused)
+		}
+		want := "the new router_id (remedy: on " + test.backup + ", run haldir maintenance on;"
+		if refused && !strings.Contains(got[0].Message, want) {
+			t.Errorf("%s: %q lacks %q", name, got[0].Message, want)
+		}
+	}
+}
+
+func TestOnlyChangesOfTheElectionConcernTheSpeaker(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*config.Config)
+		same   bool
+	}{
+		"a service":       {func(c *config.Config) { c.Services = nil }, true},
+		"a priority":      {func(c *config.Config) { c.VRRP[0].Priority++ }, false},
+		"a password file": {func(c *config.Config) { c.Secrets = secret.Values{"PLACEHOLDER": "new"} }, false},
+		"a group":         {func(c *config.Config) { c.SyncGroups = []config.SyncGroup{{Name: "both"}} }, false},
+	} {
+		next := configtest.Pair("lvs1")
+		test.change(next)
+		if got := SameRouters(configtest.Pair("lvs1"), next); got != test.same {
+			t.Errorf("%s: the routers are the same: %v, want %v", name, got, test.same)
+		}
 	}
 }

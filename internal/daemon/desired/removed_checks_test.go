@@ -109,3 +109,27 @@ func TestSecretOfRemovedServerIsUsedButNotSaved(t *testing.T) {
 		t.Error("the next process checks the server without the secret")
 	}
 }
+
+// Without accept_local, the check would fail on a healthy server and cut its connections.
+func TestRemovedServerIsNotCheckedWithoutTheKernelParameter(t *testing.T) {
+	old := throughVIP("dr")
+	old.Services[0].Pool.Drain = time.Minute
+	next := throughVIP("dr")
+	next.Services = nil
+	p := NewProbes(old)
+	was := Compute(Inputs{Config: old, Roles: master(), Health: up(ids(p)...)}).Table
+	removed := p.Removed(was, old, next, master(), noon)
+	if got := ids(NewProbes(next, removed...)); len(removed) != 2 || len(got) > 0 {
+		t.Errorf("%d servers drain with the checks %q, want 2 without any", len(removed), got)
+	}
+}
+
+func TestRemovedServerSharesItsCheckWithAnotherService(t *testing.T) {
+	removed := removeSecond(func(*config.Config) {}).Removed
+	c := configtest.Pair("lvs1")
+	c.Services[0].Name = "other"
+	want := []string{configtest.Web1, configtest.Web2}
+	if got := ids(NewProbes(c, removed...)); !slices.Equal(got, want) {
+		t.Errorf("targets %q, want %q", got, want)
+	}
+}

@@ -64,6 +64,16 @@ func TestRoleNext(t *testing.T) {
 			{3 * time.Second, RoleEvent{}, vrrp.Backup, holdsNothing, undecided},
 			{3 * time.Second, RoleEvent{}, vrrp.Backup, holdsNothing, decided},
 		}},
+		"asked to take the addresses from the cloud": {steps: []step{
+			{0, RoleEvent{Asked: true}, vrrp.Init, holdsNothing, undecided},
+			{0, masterKnown, vrrp.Backup, holdsNothing, decided},
+			{0, RoleEvent{Asked: true}, vrrp.Backup, holdsAddresses, decided},
+			{0, RoleEvent{}, vrrp.Backup, holdsNothing, decided},
+		}},
+		"a backup that stalls gains no addresses": {steps: []step{
+			{0, masterKnown, vrrp.Backup, holdsNothing, decided},
+			{0, transit(vrrp.Backup, vrrp.Backup, vrrp.ReasonStalled), vrrp.Backup, holdsNothing, decided},
+		}},
 		"a backup that knows the master": {steps: []step{{0, masterKnown, vrrp.Backup, holdsNothing, decided}}},
 
 		// The node keeps the addresses only if a running master will announce them.
@@ -104,6 +114,8 @@ func TestRoleNext(t *testing.T) {
 			step{longestReleaseDelay, stopping, vrrp.Init, holdsNothing, decided})},
 		"units stop while the link returns, without a source": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
 			step{time.Second, RoleEvent{Units: true, LinkUp: true}, vrrp.Init, holdsNothing, decided})},
+		"units stop while another node adds addresses": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
+			step{time.Second, RoleEvent{AddingAddresses: true}, vrrp.Init, holdsNothing, decided})},
 		"units stop, moved MAC": {vmac: true, steps: cutOff(vrrp.ReasonLinkDown, holdsNothing)},
 
 		"nobody announces": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
@@ -117,6 +129,21 @@ func TestRoleNext(t *testing.T) {
 			step{0, announced, vrrp.Backup, holdsAddresses, decided},
 			step{ReleaseDelay - tick, announced, vrrp.Backup, holdsAddresses, decided},
 			step{tick, announced, vrrp.Backup, holdsNothing, decided})},
+		"announced twice, moved MAC": {vmac: true, steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
+			step{0, announced, vrrp.Backup, holdsAddresses, decided},
+			step{ReleaseDelay, announced, vrrp.Backup, holdsAddresses, decided})},
+		"announced while the successor adds other addresses": {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses,
+			step{0, announced, vrrp.Backup, holdsAddresses, decided},
+			step{longestReleaseDelay, RoleEvent{AddingAddresses: true}, vrrp.Backup, holdsNothing, decided})},
+		"announced before and after the end of the handover": {steps: []step{
+			master,
+			{0, handover, vrrp.Leaving, holdsAddresses, decided},
+			{0, announced, vrrp.Leaving, holdsAddresses, decided},
+			{0, successor, vrrp.Backup, holdsAddresses, decided},
+			{ReleaseDelay, announced, vrrp.Backup, holdsNothing, decided},
+		}},
+		"alone after a stall, until its next election": {steps: lost(vrrp.ReasonStalled, holdsAddresses,
+			step{4 * time.Second, RoleEvent{}, vrrp.Backup, holdsAddresses, decided})},
 		"announced after a stall": {steps: lost(vrrp.ReasonStalled, holdsAddresses,
 			step{0, announced, vrrp.Backup, holdsAddresses, decided},
 			step{ReleaseDelay, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
@@ -165,7 +192,8 @@ func TestRoleNext(t *testing.T) {
 				if overdue {
 					t.Errorf("step %d: due %v ago, and nothing happened", i, now.Sub(due))
 				}
-				again := role.Next(v, RoleEvent{Announced: s.event.Announced, Units: s.event.Units}, now)
+				lasting := RoleEvent{Announced: s.event.Announced, Units: s.event.Units, Asked: s.event.Asked}
+				again := role.Next(v, lasting, now)
 				if again != role {
 					t.Errorf("step %d: a call without an event changes %+v to %+v", i, role, again)
 				}
@@ -218,6 +246,14 @@ func TestMastershipContinues(t *testing.T) {
 	}
 	if got := role.Next(v, RoleEvent{Reannounce: true}, now); got != role {
 		t.Error("a backup has addresses to announce")
+	}
+}
+
+func TestResumedMastershipDoesNotIncludeTheTimeAsBackup(t *testing.T) {
+	backup := Role{State: vrrp.Backup, Since: noon.Add(-time.Hour), Decided: true}
+	resumed := &vrrp.Transition{From: vrrp.Init, To: vrrp.Master, Reason: vrrp.ReasonResumed, At: noon}
+	if got := backup.Next(new(config.VRRP), RoleEvent{Transition: resumed}, noon); !got.MasterSince.Equal(noon) {
+		t.Errorf("master since %v, want %v", got.MasterSince, noon)
 	}
 }
 
@@ -317,7 +353,7 @@ func TestMasterWithALingerAwaitsTheMessageOfARival(t *testing.T) {
 	}
 	for _, test := range tests {
 		v := &config.VRRP{Linger: test.linger}
-		role := Role{State: vrrp.Master, Since: began, Epoch: began, Decided: true}
+		role := Role{State: vrrp.Master, Since: began, Epoch: began, Reason: vrrp.ReasonMasterDown, Decided: true}
 		role = role.Next(v, test.first, heard)
 		if test.linger > 0 && !role.Due().Equal(heard.Add(RivalTimeout)) {
 			t.Errorf("%s: the wait ends at %v", test.name, role.Due())
@@ -325,6 +361,12 @@ func TestMasterWithALingerAwaitsTheMessageOfARival(t *testing.T) {
 		role = role.Next(v, test.then, heard.Add(test.after))
 		if !role.Epoch.Equal(test.want) {
 			t.Errorf("%s: the announcements start at %v, want %v", test.name, role.Epoch, test.want)
+		}
+		if role.Epoch.After(began) && !role.Due().IsZero() {
+			t.Errorf("%s: it has announced, but waits until %v", test.name, role.Due())
+		}
+		if role.Reason != vrrp.ReasonMasterDown {
+			t.Errorf("%s: the reason for the mastership became %q", test.name, role.Reason)
 		}
 	}
 }
@@ -362,5 +404,31 @@ func TestOwnerAnnouncesAtOnceBesideARival(t *testing.T) {
 	role := Role{State: vrrp.Master}.Next(owner, RoleEvent{Rival: true}, now)
 	if !role.Epoch.Equal(now) {
 		t.Errorf("the announcements start at %v, want %v", role.Epoch, now)
+	}
+}
+
+func TestNewDirectorAdoptsTheRoleOfTheSpeaker(t *testing.T) {
+	const own, heard = time.Second, 3 * time.Second
+	for state, want := range map[vrrp.State]Role{
+		vrrp.Init:   {Interval: own},
+		vrrp.Backup: {Interval: heard},
+		vrrp.Master: {Interval: own, Decided: true, MasterSince: noon},
+	} {
+		status := vrrp.RouterStatus{State: state, Since: noon, Heard: &vrrp.Heard{Interval: heard}}
+		status.Interval = own
+		got := ReportedRole(status)
+		if got.Interval != want.Interval || got.Decided != want.Decided || !got.MasterSince.Equal(want.MasterSince) {
+			t.Errorf("%v: %+v, want %+v", state, got, want)
+		}
+	}
+}
+
+func TestAnnouncementCountsFromTheStartOfAHandover(t *testing.T) {
+	leaving := Role{State: vrrp.Leaving, Decided: true, Release: Release{Began: noon}}
+	now := noon.Add(time.Second)
+	successor := &vrrp.Transition{From: vrrp.Leaving, To: vrrp.Backup, Reason: vrrp.ReasonSuccessor, At: now}
+	role := leaving.Next(new(config.VRRP), RoleEvent{Transition: successor, Held: true, Announced: noon}, now)
+	if got := role.Due().Sub(now); got != longestReleaseDelay {
+		t.Errorf("the addresses stay for %v, want %v", got, longestReleaseDelay)
 	}
 }

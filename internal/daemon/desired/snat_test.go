@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -53,5 +54,15 @@ func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
 	got := Sysctls(cfg)
 	if !slices.Contains(got, netif.Sysctl{Path: netif.IPVSConntrack, Value: "1"}) {
 		t.Errorf("the kernel parameters %v lack the tracking of connections", got)
+	}
+}
+
+func TestOtherModesKeepTheAddressOfTheClient(t *testing.T) {
+	for _, forward := range []forwarding.Mode{forwarding.DR, forwarding.TUN, forwarding.NAT} {
+		c := configtest.Pair("lvs1")
+		c.Services[0].Forward = forward
+		if got := SNATRules(c); len(got) > 0 {
+			t.Errorf("%s has the rules %v, want none", forward, got)
+		}
 	}
 }

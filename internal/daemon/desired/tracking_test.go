@@ -71,6 +71,33 @@ func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
 	}
 }
 
+func TestHindranceNamesAnotherBlockOfTheGroup(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inner"}}}
+	roles := map[string]Role{"edge": {Reason: vrrp.ReasonGroupFault}, "inner": {Reason: vrrp.ReasonTracker}}
+	got := WhyIneligible(c, "edge", roles, track.EffectivePriority{}).String()
+	if want := string(vrrp.ReasonTracker) + " (inner)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLinkFaultOutweighsAMilderHindrance(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	for kind, role := range map[hindrance.Kind]Role{
+		hindrance.NotLeader:  {Reason: vrrp.ReasonNotLeader},
+		hindrance.LastResort: asBackup,
+	} {
+		effective := track.EffectivePriority{Ineligible: hindrance.Of(kind)}
+		if got := WhyIneligible(c, "edge", edgeRole(role), effective); !got.Is(kind) {
+			t.Errorf("%v with a link: %v", kind, got.Kind)
+		}
+		role = Role{Reason: vrrp.ReasonLinkDown}
+		if got := WhyIneligible(c, "edge", edgeRole(role), effective); !got.Is(hindrance.Absent) {
+			t.Errorf("%v without a link: %v", kind, got.Kind)
+		}
+	}
+}
+
 // TestLocalServerDecidesEligibility follows a tracked check from the configuration file to a server on this host,
 // and from the response of the server to the eligibility of the router.
 func TestLocalServerDecidesEligibility(t *testing.T) {
@@ -199,6 +226,9 @@ func TestLeaderTrackerThatIsDownMakesTheNodeIneligible(t *testing.T) {
 		test.last.Status = healthcheck.Down
 		r := TrackerStates{Health: map[string]healthcheck.Verdict{leader.Target(): test.last}}
 		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+		if r.Factor(c, c.VRRP[0], leader).NeverUp {
+			t.Errorf("%s: the tracker is reported as never up, which is normal for a replica", name)
+		}
 		if got.IneligibleReason() != test.want {
 			t.Errorf("%s: %+v, want not eligible because of %q", name, got, test.want)
 		}
@@ -274,6 +304,11 @@ func TestProvenTrackersAreThoseOfTheConfiguration(t *testing.T) {
 	if !added || !maps.Equal(proven, map[string]bool{"interface eth1": true}) {
 		t.Errorf("proven %v, new: %v, want eth1, which is new", proven, added)
 	}
+	r.Proven = proven
+	r.Links[InterfaceTrackerOf(eth1)] = track.Down
+	if proven, added := r.Prove(c, c.Routers()); added || !maps.Equal(proven, r.Proven) {
+		t.Errorf("after its failure: proven %v, new: %v, want eth1 still", proven, added)
+	}
 }
 
 // With keep_if_all_down, a router whose trackers are all down still serves if no better node can, even if
@@ -298,6 +333,7 @@ func TestKeepIfAllDownLeavesALastResort(t *testing.T) {
 func TestServiceIsTrackedByItsQuorum(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackService, Subject: "web"}}
+	c.Services = append(c.Services, config.Service{Name: "untracked", Listen: []netip.AddrPort{configtest.Listen6}})
 	tests := map[Quorum]track.Status{
 		QuorumUndecided: track.Unknown,
 		QuorumMet:       track.Up,
@@ -308,5 +344,50 @@ func TestServiceIsTrackedByItsQuorum(t *testing.T) {
 		if got := r.service(c, "web"); got != want {
 			t.Errorf("quorum %v: %v, want %v", quorum, got, want)
 		}
+	}
+}
+
+func trackedServer(name string) config.Tracker {
+	return config.Tracker{Kind: config.TrackCheck, Subject: name, Check: &config.Check{Type: "tcp"}}
+}
+
+func TestTrackerRunsOnceAndOnlyOnDirectors(t *testing.T) {
+	proxy := trackedServer("proxy")
+	for node, want := range map[string]struct{ checks, routers int }{"lvs1": {checks: 1, routers: 2}, "rs1": {}} {
+		c := configtest.Pair(node)
+		c.Services = nil
+		c.VRRP[0].Track = []config.Tracker{proxy, {Kind: config.TrackInterface, Subject: "eth1"}}
+		c.VRRP = append(c.VRRP, c.VRRP[0])
+		c.VRRP[1].Name = "inner"
+		r := TrackerStates{Health: up(proxy.Target())}
+		proven, _ := r.Prove(c, c.Routers())
+		if got := ids(NewProbes(c)); len(got) != want.checks || len(proven) != want.checks {
+			t.Errorf("%s checks %q and proves %v, want %d of each", node, got, proven, want.checks)
+		}
+		if got := EffectivePriorities(c, c.Routers(), r, nil); len(got) != want.routers {
+			t.Errorf("%s has the priorities %v, want %d", node, got, want.routers)
+		}
+	}
+}
+
+func TestDoubtsConcernOnlyTheirTracker(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	proxy := map[string]bool{trackedServer("proxy").Target(): true}
+	r := TrackerStates{Misdirected: proxy, NoResult: proxy, Slow: proxy}
+	for name, want := range map[string]bool{"proxy": true, "database": false} {
+		got := r.Factor(c, c.VRRP[0], trackedServer(name))
+		if got.Misdirected != want || got.NoResult != want || got.Slow != want {
+			t.Errorf("%s: %+v, want doubts: %v", name, got, want)
+		}
+	}
+}
+
+func TestNumberFromAFileIsAddedToThePriority(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	number := config.Tracker{Kind: config.TrackNumber, Subject: "/run/bonus", Check: &config.Check{}}
+	c.VRRP[0].Track = []config.Tracker{number}
+	r := TrackerStates{Numbers: map[string]int{number.Target(): -30}}
+	if got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; got.Priority != 120 {
+		t.Errorf("got %+v, want priority 120", got)
 	}
 }

@@ -19,6 +19,7 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 	c := configtest.VirtualMAC("lvs1")
 	c.VRRP[0].Also = []config.ExtraAddress{
 		{Prefix: netip.MustParsePrefix("192.0.2.101/24")},
+		{Prefix: netip.MustParsePrefix("192.0.2.103/24"), Interface: "eth0"}, // the interface of the router
 		{Prefix: netip.MustParsePrefix("192.0.2.102/24"), Interface: "eth1"},
 		{Prefix: netip.MustParsePrefix("2001:db8::1/64")},
 	}
@@ -41,8 +42,11 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 			t.Errorf("%s is announced with a moving MAC address: %v, want %v", target, moving, want[a.Interface])
 		}
 	}
-	if wantOn := []string{vlink, vlink, "eth1", "eth0"}; !slices.Equal(on, wantOn) {
+	if wantOn := []string{vlink, vlink, vlink, "eth1", "eth0"}; !slices.Equal(on, wantOn) {
 		t.Errorf("addresses on %v, want %v", on, wantOn)
+	}
+	if quick := got.Announce[arp.Target{Interface: vlink, Address: target.Address}].Quick; quick != 3 {
+		t.Errorf("%d quick repetitions, want a third one for the switches", quick)
 	}
 	if r := Routers(c)[0]; r.Via != vlink {
 		t.Errorf("adverts by %q, want %q", r.Via, vlink)
@@ -51,6 +55,11 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 
 func TestVirtualMACWithoutMastership(t *testing.T) {
 	lowered := netif.NewVirtualLink("eth0", 51, false /* ipv6 */)
+	raised := lowered
+	raised.Up = true
+	muted := raised
+	muted.Muted = true
+	announced := Release{Pending: true, Announced: noon}
 	tests := map[string]struct {
 		node string
 		role Role
@@ -58,6 +67,8 @@ func TestVirtualMACWithoutMastership(t *testing.T) {
 	}{
 		"backup":        {"lvs1", Role{State: vrrp.Backup}, []netif.VirtualLink{lowered}},
 		"no director":   {"elsewhere", Role{}, nil},
+		"during a stop": {"lvs1", Role{State: vrrp.Leaving, Reason: vrrp.ReasonShutdown}, []netif.VirtualLink{raised}},
+		"replaced":      {"lvs1", Role{State: vrrp.Backup, Release: announced}, []netif.VirtualLink{muted}},
 		"after the end": {"lvs1", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown}, nil},
 	}
 	for name, test := range tests {
@@ -65,6 +76,18 @@ func TestVirtualMACWithoutMastership(t *testing.T) {
 		got := Compute(Inputs{Config: c, Roles: edgeRole(test.role)}).Links
 		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: links %+v, want %+v", name, got, test.want)
+		}
+	}
+}
+
+func TestRenamedRouterSharesTheVirtualMACWithItsPredecessor(t *testing.T) {
+	c := configtest.VirtualMAC("lvs1")
+	c.VRRP = append(c.VRRP, c.VRRP[0])
+	c.VRRP[1].Name = "renamed"
+	for _, holder := range []string{"edge", "renamed"} {
+		got := Compute(Inputs{Config: c, Roles: map[string]Role{holder: asMaster}}).Links
+		if len(got) != 1 || !got[0].Up {
+			t.Errorf("%s is master: links %+v, want one that is up", holder, got)
 		}
 	}
 }

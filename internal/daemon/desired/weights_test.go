@@ -3,6 +3,7 @@ package desired
 import (
 	"math"
 	"net/netip"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -76,4 +77,22 @@ func TestShGivesEachServerItsShare(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Directors must agree on the weights, or a takeover would send clients to different servers.
+func TestOrderOfServersDoesNotChangeTheWeightsOfSh(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	s := &c.Services[0]
+	s.Scheduler = "sh"
+	s.Checks = nil
+	s.Real = []config.Real{ // the first two share 255 buckets
+		{Address: dest("11").Address, Weight: 1000},
+		{Address: dest("12").Address, Weight: 1000},
+		{Address: dest("13").Address, Weight: 1},
+	}
+	want := Compute(Inputs{Config: c, Roles: master()}).Table
+	slices.Reverse(s.Real)
+	if got := Compute(Inputs{Config: c, Roles: master()}).Table; !reflect.DeepEqual(got, want) {
+		t.Errorf("in reverse order: %+v, want %+v", got, want)
+	}
 }
