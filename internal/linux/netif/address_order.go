@@ -74,13 +74,35 @@ func aheadOnInterface(held []heldAddress) (all []heldAddress) {
 	return all
 }
 
+// networkMoves returns the moves that take a primary address to the end, and leave it the source in its network. The
+// first move promotes a secondary address, and the last one undoes that. There are none if another program has an
+// address in the network, because that would become the source.
+func networkMoves(primary heldAddress, held []heldAddress) []heldAddress {
+	moves := []heldAddress{primary}
+	for _, h := range held {
+		if !h.secondary || h.Interface != primary.Interface || h.Prefix.Masked() != primary.Prefix.Masked() {
+			continue
+		}
+		if !h.Ours {
+			return nil
+		}
+		moves = append(moves, h)
+	}
+	slices.Reverse(moves[1:])
+	return moves
+}
+
 // restoreOrder moves our addresses behind the host's own. It fails only if it cannot read the result. The networks
 // are first, because the kernel puts a promoted address behind the other primary ones.
 func (c *Change) restoreOrder(ctx context.Context) error {
 	if err := c.moveAll(ctx, c.addresses.own.misplaced(c.table.held)); err != nil {
 		return err
 	}
-	return c.moveAll(ctx, aheadOnInterface(c.table.held))
+	var moves []heldAddress
+	for _, primary := range aheadOnInterface(c.table.held) {
+		moves = append(moves, networkMoves(primary, c.table.held)...)
+	}
+	return c.moveAll(ctx, moves)
 }
 
 // moveAll moves addresses to the end until one fails, and reads the result.

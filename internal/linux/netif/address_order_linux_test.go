@@ -93,6 +93,31 @@ func TestKernelOwnAddressStaysTheSourceOfMulticast(t *testing.T) {
 	}
 }
 
+func TestKernelSourceInAnotherNetworkStays(t *testing.T) {
+	for name, c := range map[string]struct{ ours, foreign []string }{
+		"two of ours":     {ours: []string{"198.51.100.1/24", "198.51.100.2/24"}},
+		"three of ours":   {ours: []string{"198.51.100.1/24", "198.51.100.2/24", "198.51.100.3/24"}},
+		"another program": {ours: []string{"198.51.100.1/24"}, foreign: []string{"198.51.100.2/24"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			link, _ := newVeth(t, "eth0", "eth0p")
+			vips := slicesx.Map(c.ours, func(p string) Address { return address("eth0", p) })
+			a := NewAddresses()
+			reconcileWith(t, a, vips...)
+			for _, prefix := range c.foreign {
+				addForeign(t, link, prefix)
+			}
+			addForeign(t, link, ownAddress.Prefix.String())
+			must(t, reconcileWith(t, a, vips...).OrderErr)
+
+			routes, err := netlink.RouteGet(net.ParseIP("198.51.100.99"))
+			if err != nil || routes[0].Src.String() != "198.51.100.1" {
+				t.Errorf("the route is %v (%v), want the source 198.51.100.1", routes, err)
+			}
+		})
+	}
+}
+
 func TestKernelOrderStaysIfAMoveWouldNotHelp(t *testing.T) {
 	for name, c := range map[string]struct{ scope, foreign string }{
 		"only virtual addresses":    {"global", "192.0.2.200/32"},
