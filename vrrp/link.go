@@ -22,7 +22,6 @@ type link struct {
 	routers        [256]*router // by VRID
 	heardBeforeSet VRIDs        // the VRIDs that were received before the first call of Speaker.Set
 	carrier        bool         // as reported by Speaker.Link; true until the first report
-	seenDown       bool         // Speaker.Link has reported a missing carrier at least once
 	// settledAt is the time from which the link is trusted to pass packets after it came up, see carrierSettle.
 	settledAt     time.Time
 	drainedInTurn uint64 // the last loop.turn in which the waiting packets were handled

@@ -39,7 +39,7 @@ type loop struct {
 	resume     map[string]Resume // the roles to resume, from the same call, by router name
 	configured bool              // Set was called
 	// listeningSince is when the ports given to Speaker.Listen began to receive, and readingSince is when the loop
-	// began to read them. The first Set resets both times to zero.
+	// began to read them. The first Set resets listeningSince to zero.
 	listeningSince, readingSince time.Time
 	settledAt                    time.Time         // when those links are sure to forward; zero if they already do
 	stopping                     bool              // Shutdown was called
@@ -255,11 +255,10 @@ func (l *loop) step(now time.Time, r *router, ev Event) {
 	}
 	wasMaster := r.state() == Master
 	late := now.Sub(r.deadline)
-	hadTimer := r.Queued()
 	l.drive(now, r, &ev)
 	// If a stalled master hears its successor before it sends its overdue advert, that advert still counts as late.
 	stalled := wasMaster && r.state() == Backup && r.machine.reason == ReasonStalled
-	if hadTimer && stalled {
+	if stalled {
 		r.noteLateness(late)
 		l.lateness.add(late)
 	}

@@ -119,15 +119,13 @@ func (l *loop) setCarrier(now time.Time, ifname string, up bool) {
 }
 
 func (l *loop) setLinkCarrier(now time.Time, lnk *link, up bool) {
-	wasLost := !lnk.carrier && lnk.seenDown
-	if up && wasLost {
+	if up && !lnk.carrier {
 		lnk.settledAt = now.Add(carrierSettle)
 	}
 	lnk.carrier = up
 	if up {
 		lnk.keeper.nudge()
 	} else {
-		lnk.seenDown = true
 		l.fault(now, lnk, ReasonLinkDown)
 	}
 	l.startUsable(now, lnk)

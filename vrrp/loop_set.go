@@ -31,7 +31,6 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 		return
 	}
 	l.listeningSince = time.Time{}
-	l.readingSince = time.Time{}
 	for _, lnk := range l.links {
 		if lnk.port != nil {
 			l.logNewSources(lnk, nil)
@@ -213,7 +212,6 @@ func (l *loop) open(key linkKey, port Port) *link {
 	lnk := &link{
 		linkKey:   key,
 		carrier:   up || !known,
-		seenDown:  known && !up,
 		settledAt: l.settledAt,
 		problem:   "interface " + key.name + " is not open yet",
 		strangers: map[uint8]stranger{},

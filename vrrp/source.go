@@ -22,13 +22,13 @@ type SourceRule struct {
 // address that is not link-local. If no address fits, Choose returns ErrNoSource.
 func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 	source, err := r.choose(own)
-	if err != nil && len(r.Owned) > 0 {
+	if err != nil {
 		isOwned := func(a netip.Addr) bool { return slices.Contains(r.Owned, a) }
 		owner := *r
 		owner.Virtual = slices.DeleteFunc(slices.Clone(r.Virtual), isOwned)
 		return owner.choose(own)
 	}
-	return source, err
+	return source, nil
 }
 
 func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
