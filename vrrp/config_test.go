@@ -3,6 +3,7 @@ package vrrp
 import (
 	"encoding/json"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +45,11 @@ func TestValidateNamesEveryFault(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate = %v, lacks %q", err, want)
 		}
+	}
+	crowded := config(100)
+	crowded.Addresses = slices.Repeat(crowded.Addresses, 256)
+	if err := crowded.Validate(); err == nil || !strings.Contains(err.Error(), "256 addresses") {
+		t.Errorf("Validate of 256 addresses = %v", err)
 	}
 	var empty RouterConfig
 	err = empty.Validate()

@@ -92,3 +92,20 @@ func TestPriorityOneIsOrdinaryByDefault(t *testing.T) {
 		}
 	})
 }
+
+func TestNewBackupNamesTheMasterThatItRelieves(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.startNode("a", alpha), w.startNode("b", beta)
+		a.setRouters(lastResort(config(vrrp.LastResort)))
+		time.Sleep(4 * time.Second)
+		b.setRouters(lastResort(config(100)))
+		time.Sleep(time.Second)
+		if got := b.status().Master; got != alpha {
+			w.Errorf("master = %v, want %v", got, alpha)
+		}
+		time.Sleep(time.Second)
+		if got := b.status().Displaced; got != alpha {
+			w.Errorf("displaced = %v, want %v", got, alpha)
+		}
+	})
+}

@@ -17,6 +17,7 @@ func TestAnAdvertMovesForwardToItsBatch(t *testing.T) {
 		{name: "a master", state: Master, batch: 300 * time.Millisecond, want: 300 * time.Millisecond},
 		{name: "in step already", state: Master, batch: 0, want: interval},
 		{name: "too soon after the last one", state: Master, batch: answerSpacing / 2, want: interval},
+		{name: "before the first batch", state: Master, batch: 11500 * time.Millisecond, want: interval},
 		{name: "the timer of a backup", state: Backup, batch: 300 * time.Millisecond, want: interval},
 	}
 	for _, c := range tests {

@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -47,6 +48,8 @@ func TestBackupListensUntilTheLinkHasSettled(t *testing.T) {
 	b = begin()
 	b.sleep(600 * time.Millisecond)
 	b.hearWithInterval(alpha, 200, cfg.Interval)
+	b.wantDeadline(350 * time.Millisecond)
+	b.hearWithInterval(gamma, 100, cfg.Interval) // only the first advert shortens the wait
 	b.wantDeadline(350 * time.Millisecond)
 
 	// The owner does not wait, and a long interval needs no extension.
@@ -173,6 +176,14 @@ func TestResume(t *testing.T) {
 			since:    false,
 		},
 		{
+			name:     "backup that knew no interval",
+			priority: 128,
+			resume:   Resume{State: Backup, Master: alpha},
+			want:     []string{"init to backup: start"},
+			deadline: 3500 * time.Millisecond,
+			since:    false,
+		},
+		{
 			name:     "leaving",
 			priority: 128,
 			resume:   Resume{State: Leaving, Silent: time.Second},
@@ -196,12 +207,95 @@ func TestResume(t *testing.T) {
 			actions := b.step(Event{Kind: EventResume, Resume: &test.resume})
 			b.want(actions, test.want...)
 			b.wantDeadline(test.deadline)
+			if _, _, reason := b.m.State(); reason.Resumes() != test.since {
+				t.Errorf("%q resumes a role: %v, want %v", reason, reason.Resumes(), test.since)
+			}
 			_, got, _ := b.m.State()
 			if kept := got.Equal(since); kept != test.since {
 				t.Errorf("since = %v; want the time of the earlier process: %v", got, test.since)
 			}
 		})
 	}
+}
+
+func TestIneligibleRouterResumesAtMostAHandover(t *testing.T) {
+	tests := []struct {
+		name       string
+		ineligible Reason
+		resume     Resume
+		want       []string
+	}{
+		{"master after the patience", ReasonMaintenance, Resume{State: Master, Silent: time.Hour},
+			[]string{"init to init: maintenance"}},
+		{"backup", ReasonMaintenance, Resume{State: Backup, Master: alpha, MasterInterval: time.Second},
+			[]string{"init to init: maintenance"}},
+		{"former leader", ReasonNotLeader, Resume{State: Leaving},
+			[]string{"init to init: not the leader"}},
+		{"handover on request", ReasonMaintenance, Resume{State: Leaving, Ceded: true},
+			[]string{"send 0", "init to leaving: resumed after a crash", "leaving to init: no successor heard"}},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			cfg := config(128)
+			cfg.Ineligible = test.ineligible
+			b := newBench(t, cfg)
+			atOnce := b.step(Event{Kind: EventResume, Resume: &test.resume})
+			b.want(slices.Concat(atOnce, b.sleep(time.Minute)), test.want...)
+			b.wantNoAction(b.configure(&cfg)) // the reason is no news
+		})
+	}
+}
+
+func TestResumedBackupRemembersWhetherToPreempt(t *testing.T) {
+	tests := map[string]struct {
+		waited time.Duration
+		ceded  bool
+		want   State
+	}{
+		"during its delay": {waited: time.Second, want: Backup},
+		"after its delay":  {waited: time.Minute, want: Master},
+		"after a handover": {waited: time.Minute, ceded: true, want: Backup},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			cfg := config(200)
+			cfg.PreemptDelay = time.Minute
+			b := newBench(t, cfg)
+			resume := Resume{State: Backup, Master: alpha, MasterInterval: time.Second}
+			resume.Waited, resume.Ceded = test.waited, test.ceded
+			b.step(Event{Kind: EventResume, Resume: &resume})
+			for range 4 {
+				b.hear(alpha, 100)
+				b.sleep(time.Second)
+			}
+			b.wantState(test.want)
+		})
+	}
+}
+
+func TestResumeAfterTheClockWasSetBack(t *testing.T) {
+	b := newBench(t, config(128))
+	resume := Resume{State: Master, Silent: time.Second, Since: b.now.Add(time.Hour)}
+	b.step(Event{Kind: EventResume, Resume: &resume})
+	if _, since, _ := b.m.State(); !since.Equal(b.now) {
+		t.Errorf("master since %v, want %v", since, b.now)
+	}
+}
+
+func TestBackupListensForOneAdvertAfterALongSilence(t *testing.T) {
+	b := newBench(t, config(200))
+	b.step(Event{Kind: EventStart, Silent: b.now.Add(-4 * time.Second)})
+	b.wantDeadline(time.Second + skew200)
+}
+
+func TestJoinSendsOnlyTheNextAdvertOfAMaster(t *testing.T) {
+	b := startedBench(t, config(200))
+	b.sleep(masterDown200 - time.Millisecond)
+	b.wantNoAction(b.describe(b.m.Join(b.now)))
+	b.sleep(time.Second)
+	b.want(b.describe(b.m.Join(b.now)), "send 200")
+	b.hear(alpha, 0) // the answer has to keep its distance
+	b.wantNoAction(b.describe(b.m.Join(b.now)))
 }
 
 // The priority changes at run time (tracking) without a change of role.

@@ -103,6 +103,35 @@ func TestLateSuccessorDoesNotProlongTheBound(t *testing.T) {
 	b.wantDeadline(50 * time.Millisecond)
 }
 
+func TestFormerMasterWaitsForTheIntervalOfItsSuccessor(t *testing.T) {
+	b := masterBench(t, config(128))
+	b.step(Event{Kind: EventHandover})
+	b.hearWithInterval(alpha, 100, 10*time.Second)
+	b.want(b.sleep(100*time.Millisecond), "leaving to backup: successor heard")
+	b.wantDeadline(35 * time.Second)
+}
+
+func TestTakeoverForgetsTheHandoverAndItsSuccessor(t *testing.T) {
+	b := masterBench(t, config(128))
+	b.step(Event{Kind: EventHandover})
+	b.hearWithInterval(alpha, 100, 2*time.Second)
+	b.sleep(10 * time.Second)
+	b.wantState(Master)
+	if _, interval := b.m.Master(); interval != time.Second || b.m.Ceded() {
+		t.Errorf("interval %v, ceded %v, want its own interval and no handover", interval, b.m.Ceded())
+	}
+}
+
+func TestPreemptDelayAppliesAgainOnceAStalledMasterFollowsABetterOne(t *testing.T) {
+	cfg := config(128)
+	cfg.PreemptDelay = time.Minute
+	b := masterBench(t, cfg)
+	b.stall(5 * time.Second)
+	b.hear(alpha, 200)
+	b.hearTwice(alpha, 100)
+	b.wantDeadline(3500 * time.Millisecond)
+}
+
 func TestFaultForgetsTheMaster(t *testing.T) {
 	b := startedBench(t, config(128))
 	b.hearWithInterval(alpha, 200, 2*time.Second)

@@ -116,6 +116,7 @@ func TestReceiveChecks(t *testing.T) {
 		{"MUST verify that the IPv4 TTL is 255",
 			&Datagram{Source: alpha, Destination: Group, TTL: 0, Payload: literal}, DropTTL},
 		{"IPv4 only", &Datagram{Source: six, Destination: Group, TTL: 255, Payload: literal}, DropFamily},
+		{"no destination", &Datagram{Source: six, TTL: 255, Payload: literal}, DropFamily},
 		{"destination is the group",
 			&Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: literal}, DropDestination},
 		{"MUST verify the VRRP version: 2", datagram(changed(versionAndType, 0x21)), DropVersion},

@@ -30,6 +30,20 @@ func TestShorterDelayCountsTheTimeWaited(t *testing.T) {
 	})
 }
 
+func TestSetPreemptionReplacesEarlierSettings(t *testing.T) {
+	inBubble(t, func(w *world) {
+		cfg := config(200)
+		cfg.DelayAfterStall = true
+		cfg.ReclaimBelow = 100
+		a := w.startNode("a", alpha)
+		a.setRouters(cfg)
+		a.SetPreemption("edge", vrrp.Preemption{})
+		if got := a.status(); got.Preempt || got.DelayAfterStall || got.ReclaimBelow != 0 {
+			w.Errorf("a setting has stayed: %+v", got.RouterConfig)
+		}
+	})
+}
+
 func TestBackupReportsEachPriorityOfItsMasterOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, b := w.startNode("a", alpha), w.startNode("b", beta)

@@ -28,6 +28,57 @@ func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
 	}
 }
 
+func TestWhichNumbersAreRecordings(t *testing.T) {
+	const day = 24 * time.Hour
+	type step struct {
+		ahead time.Duration // of the clock
+		early bool
+		want  DropReason
+	}
+	tests := map[string][]step{
+		"before and behind the firewall, and once more": {{early: true}, {}, {want: DropReplay}},
+		"an older one behind the firewall":              {{early: true}, {ahead: -time.Second, want: DropReplay}},
+		"a clock that is ahead again, and further":      {{ahead: day}, {}, {ahead: 2 * day}},
+		"from the second time that the clock was ahead": {
+			{ahead: day}, {}, {ahead: 2 * day}, {ahead: time.Second}, {ahead: 2 * day, want: DropReplay},
+		},
+	}
+	for name, steps := range tests {
+		now := time.Now()
+		l := idleLoop(t)
+		r := &router{cfg: new(config(100))}
+		for i, s := range steps {
+			number := numberAt(now.Add(s.ahead))
+			if got := l.checkNumber(now, r, &Datagram{Source: alpha, Early: s.early}, number); got != s.want {
+				t.Errorf("%s: advert %d is %v, want %v", name, i+1, got, s.want)
+			}
+		}
+	}
+}
+
+func TestOwnNumbersDoNotFallToAClockThatIsALittleBehind(t *testing.T) {
+	now := time.Now()
+	l := idleLoop(t)
+	sent := l.nextNumber(now.Add(time.Second))
+	l.checkNumber(now, &router{cfg: new(config(100))}, &Datagram{Source: alpha}, numberAt(now))
+	if next := l.nextNumber(now); !isNewer(next, sent) {
+		t.Errorf("%x follows %x", next, sent)
+	}
+}
+
+func TestClockWindowIsThatOfKeepalived(t *testing.T) {
+	windows := map[time.Duration]time.Duration{
+		100 * time.Millisecond: 5 * time.Second,
+		10 * time.Second:       30 * time.Second,
+		MaxInterval2:           5 * time.Minute,
+	}
+	for interval, want := range windows {
+		if got := ClockWindow(interval); got != want {
+			t.Errorf("at an interval of %v: %v, want %v", interval, got, want)
+		}
+	}
+}
+
 // signedSender sends signed adverts to a router that enforces signatures.
 type signedSender struct {
 	source netip.Addr
@@ -119,6 +170,15 @@ func TestLengthOfAnHMACKey(t *testing.T) {
 		valid := err == nil
 		if valid != want {
 			t.Errorf("%d octets: %v", octets, err)
+		}
+	}
+}
+
+func TestOnlyModesThatSignNeedAKey(t *testing.T) {
+	for mode, needsKey := range map[HMACMode]bool{HMACReceive: false, HMACPermissive: true, HMACEnforce: true} {
+		h := &HMAC{Mode: mode}
+		if err := h.validate(); (err != nil) != needsKey {
+			t.Errorf("%s without a key: %v", mode, err)
 		}
 	}
 }

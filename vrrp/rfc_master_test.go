@@ -316,3 +316,47 @@ func TestStalledMasterYieldsSilently(t *testing.T) {
 	b.now = b.now.Add(5 * time.Second)
 	b.want(b.hear(gamma, 200), "master to backup: own silence outlasted the peer's patience")
 }
+
+// successorOfAlpha returns a master that has displaced alpha. It preempts only masters of last resort.
+func successorOfAlpha(t *testing.T, priority uint8) *bench {
+	cfg := config(priority)
+	cfg.SetPreemption(Preemption{LastResort: true})
+	b := startedBench(t, cfg)
+	b.hear(alpha, 100)
+	b.sleep(4 * time.Second)
+	b.wantState(Master)
+	return b
+}
+
+// hearTwice delivers two adverts, an interval apart.
+func (b *bench) hearTwice(from netip.Addr, priority uint8) {
+	b.hear(from, priority)
+	b.sleep(time.Second)
+	b.hear(from, priority)
+}
+
+func TestNoPreemptMasterAndLastResort(t *testing.T) {
+	tests := map[string]struct {
+		own    uint8
+		rival  netip.Addr
+		theirs uint8
+	}{
+		"a healthy master holds out":              {128, gamma, 200},
+		"a last resort holds out against another": {LastResort, gamma, LastResort},
+		"nothing is given back to a last resort":  {128, alpha, LastResort},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := successorOfAlpha(t, test.own)
+			b.hearTwice(test.rival, test.theirs)
+			b.wantState(Master)
+		})
+	}
+}
+
+func TestMasterThatPreemptsGivesNothingBack(t *testing.T) {
+	b := successorOfAlpha(t, 128)
+	b.configure(new(config(128)))
+	b.hearTwice(alpha, 100)
+	b.wantState(Master)
+}

@@ -49,6 +49,11 @@ func TestMismatchIsOfOneRouter(t *testing.T) {
 	if r.mismatch == "" {
 		t.Error("an advert of a router that is not the master cleared the mismatch")
 	}
+	r.recordMismatch(alpha, good)
+	if r.mismatch != "" {
+		t.Errorf("mismatch = %q, want none: its sender agrees now", r.mismatch)
+	}
+	r.recordMismatch(alpha, slower)
 	r.machine.master = gamma
 	r.recordMismatch(gamma, good)
 	if r.mismatch != "" {
@@ -167,6 +172,7 @@ func TestStrangersShareNoAddressOfTheirOwn(t *testing.T) {
 		"link-local in common":      {list("fe80::1", "2001:db8::100"), list("fe80::1", "2001:db8::200"), alpha, true},
 		"only link-local":           {list("fe80::1"), list("fe80::1"), alpha, false},
 		"only link-local there":     {list("fe80::1", "2001:db8::100"), list("fe80::1"), alpha, false},
+		"placeholder in common":     {list("192.0.0.8", "192.0.2.1"), list("192.0.0.8", "192.0.2.2"), alpha, true},
 		"without addresses":         {list("192.0.0.8"), list("192.0.0.8"), alpha, false},
 	}
 	for name, test := range tests {
@@ -198,7 +204,14 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 				"(remedy: the same version on all nodes; keepalived calls it vrrp_version)"},
 		"unsigned, for other addresses": {other, DropUnsigned,
 			"router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
-		"CARP":      {carp, DropVersion, "router_id 51 is also used by 198.51.100.1 for CARP: " + free},
+		"CARP": {carp, DropVersion, "router_id 51 is also used by 198.51.100.1 for CARP: " + free},
+		"signed, for other addresses": {slices.Concat(other, make([]byte, trailerLen)), DropKey,
+			"router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
+		"as long as CARP": {slices.Concat(literal2, make([]byte, 16)), DropLength,
+			"the adverts of 198.51.100.1 are dropped: length"},
+		"only the header of CARP": {carpHeader, DropLength, "the adverts of 198.51.100.1 are dropped: length"},
+		"no advert": {slices.Concat([]byte{0x22}, other[1:]), DropType,
+			"the adverts of 198.51.100.1 are dropped: type"},
 		"damaged":   {other, DropChecksum, "the adverts of 198.51.100.1 are dropped: checksum"},
 		"too short": {other[:5], DropLength, "the adverts of 198.51.100.1 are dropped: length"},
 	}
@@ -208,6 +221,16 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 		if got := rej.problem(&cfg); got != test.want {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
+	}
+}
+
+func TestPeerWithOtherAddressesIsIncompatibleAndNoStranger(t *testing.T) {
+	cfg := unicast(100, alpha)
+	cfg.Addresses = []netip.Addr{vip.Next()}
+	var rej rejected
+	rej.reject(datagram(literal2), DropVersion, time.Time{})
+	if got := rej.problem(&cfg); !strings.Contains(got, "version 2 instead of 3") {
+		t.Errorf("problem %q, want the version", got)
 	}
 }
 

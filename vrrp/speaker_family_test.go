@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 var (
@@ -146,4 +147,17 @@ func TestRouterWithoutLinkLocalAddressLogsNoWarning(t *testing.T) {
 			w.Errorf("the log has a warning:\n%s", log)
 		}
 	})
+}
+
+func TestOpenUsesTheFamilyOfTheRouter(t *testing.T) {
+	host := vrrptest.NewLAN().Host("a", "eth0", alpha, alpha6)
+	for want, cfg := range map[netip.Addr]vrrp.RouterConfig{alpha: config(100), alpha6: config6(100)} {
+		port, err := vrrp.Open(host, &cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := port.Source(vrrp.SourceRule{}); got != want {
+			t.Errorf("Source = %v, %v, want %v", got, err, want)
+		}
+	}
 }

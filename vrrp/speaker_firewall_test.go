@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
@@ -17,6 +19,7 @@ import (
 type walled struct {
 	*vrrptest.Host
 	drops atomic.Bool
+	early atomic.Bool // its port listens before the firewall
 }
 
 func (h *walled) Open(ifname string) (vrrp.Port, error) {
@@ -26,13 +29,12 @@ func (h *walled) Open(ifname string) (vrrp.Port, error) {
 
 type walledPort struct {
 	vrrp.Port
-	host  *walled
-	early atomic.Bool
+	host *walled
 }
 
 func (p *walledPort) ListenEarly(vrids vrrp.VRIDs) error {
 	wantsAny := vrids != vrrp.VRIDs{}
-	p.early.Store(wantsAny)
+	p.host.early.Store(wantsAny)
 	return nil
 }
 
@@ -46,10 +48,93 @@ func (p *walledPort) Receive(into []vrrp.Datagram) (int, error) {
 	for i := range into[:n] {
 		into[i].Early = true
 	}
-	if !p.early.Load() {
+	if !p.host.early.Load() {
 		n = 0
 	}
 	return n, err
+}
+
+// startWalledNode starts node b, which has the address beta.
+func (w *world) startWalledNode() (*node, *walled) {
+	host := &walled{Host: w.lan.Host("b", "eth0", beta)}
+	return w.startSpeakerWith(host, host.Host, ignoreTransition), host
+}
+
+func TestBackupHearsItsMasterThroughAClosedFirewall(t *testing.T) {
+	for obeys, want := range map[bool]vrrp.State{false: vrrp.Backup, true: vrrp.Master} {
+		inBubble(t, func(w *world) {
+			w.startNode("a", alpha).setRouters(config(255))
+			b, host := w.startWalledNode()
+			cfg := config(100)
+			cfg.ObeyFirewall = obeys
+			b.setRouters(cfg)
+			time.Sleep(2500 * time.Millisecond)
+			host.drops.Store(true)
+			host.Starve(true) // so that the dropped advert does not wake the Speaker
+			time.Sleep(1200 * time.Millisecond)
+			if listens := host.early.Load(); listens == obeys {
+				w.Errorf("ObeyFirewall is %v, and it listens before the firewall: %v", obeys, listens)
+			}
+			host.Starve(false)
+			time.Sleep(5 * time.Second)
+			w.wantRoles(want, b)
+		})
+	}
+}
+
+func TestFirewallIsReportedAfterASecondOfDrops(t *testing.T) {
+	inBubble(t, func(w *world) {
+		b, host := w.startWalledNode()
+		host.drops.Store(true)
+		b.setRouters(config(100))
+		advertAfter := func(gap time.Duration, wantReport bool) {
+			w.Helper()
+			time.Sleep(gap)
+			w.injectAdvert(alpha, 255, time.Second, vip)
+			if got := b.status().Blocked.In; got != wantReport {
+				w.Errorf("reported: %v, want %v", got, wantReport)
+			}
+		}
+		advertAfter(time.Second, false)
+		advertAfter(10*time.Second, false) // nothing was dropped during the silence
+		advertAfter(time.Second, true)
+		b.wantLogged("the firewall of this host drops adverts", 1)
+	})
+}
+
+func TestFirewallThatDropsSentAdvertsIsLoggedOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.host.FailSends(vrrp.ErrFirewall)
+		a.setRouters(config(255))
+		time.Sleep(5 * time.Second)
+		a.wantLogged("the firewall of this host drops adverts", 1)
+	})
+}
+
+func TestOnlyNewsFromBeforeTheFirewallIsCounted(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.setRouters(config(100))
+		synctest.Wait()
+		p := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		advert, err := p.Append(nil, beta, vrrp.Group)
+		if err != nil {
+			w.Fatal(err)
+		}
+		passed := vrrp.Datagram{Source: beta, Destination: vrrp.Group, TTL: 255, Payload: advert}
+		duplicate := passed
+		duplicate.Early = true
+		invalid := duplicate
+		invalid.TTL = 1
+		for _, d := range []vrrp.Datagram{invalid, passed, duplicate} {
+			w.lan.Inject(d)
+		}
+		synctest.Wait()
+		if got := a.status(); got.Received != 1 || len(got.Dropped) > 0 {
+			w.Errorf("received %d, dropped %v, want only one received", got.Received, got.Dropped)
+		}
+	})
 }
 
 // A report about the firewall must end even if no later advert can show the end.

@@ -37,6 +37,9 @@ func TestFollowBlocksTakeover(t *testing.T) {
 		if got.State != vrrp.Master || got.Reason != vrrp.ReasonMasterDown {
 			t.Errorf("it is %v (%s), want it to take over at once", got.State, got.Reason)
 		}
+		b.wantLogged("not taking over", 1)
+		b.wantLogged("taking over again", 1)
+		n.wantLogged("not taking over", 0)
 	})
 }
 
@@ -60,6 +63,9 @@ func TestHeartbeatsShareTheTurnsOfAdverts(t *testing.T) {
 		got := countBeats(1500 * time.Millisecond)
 		if got < 10 || got > 11 { // the link's keeper may cause one turn
 			t.Errorf("%d heartbeats during 10 adverts, want one for each", got)
+		}
+		if got := countBeats(250 * time.Millisecond); got < 40 {
+			t.Errorf("%d heartbeats in 10 s, want at least 40, also between the adverts", got)
 		}
 		w.discardEvents()
 	})

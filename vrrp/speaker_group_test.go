@@ -267,6 +267,34 @@ func TestGroupRunsAsOne(t *testing.T) {
 	})
 }
 
+func TestRecoveredMemberWaitsForTheHandoverOfItsGroup(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startGroupNode("a", alpha, alpha6)
+		a.Set(dualStack(255, 255), nil)
+		w.discardEvents()
+		a.host.SetAddresses(alpha)
+		time.Sleep(2500 * time.Millisecond)
+		if all, _ := a.Status(w.Context()); all[0].State != vrrp.Leaving || all[0].Problem != "" {
+			w.Errorf("IPv4 is %v with the problem %q, want leaving without one", all[0].State, all[0].Problem)
+		}
+		w.discardEvents()
+		a.host.SetAddresses(alpha, alpha6)
+		time.Sleep(time.Second)
+		w.wantNoEvents()
+		time.Sleep(3 * time.Second)
+		w.wantRoles(vrrp.Master, a)
+	})
+}
+
+func TestGroupWaitsForAnInvalidMember(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startGroupNode("a", alpha, alpha6)
+		a.Set(dualStack(200, 0), nil)
+		w.wantNoEvents()
+		w.wantRoles(vrrp.Init, a)
+	})
+}
+
 // A planned stop concerns all members. Each sends its own last advert.
 func TestGroupLeavesAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -275,6 +303,7 @@ func TestGroupLeavesAsOne(t *testing.T) {
 			w.Fatal(err)
 		}
 		time.Sleep(time.Second)
+		w.wantRoles(vrrp.Init, a)
 		lines := w.takeEvents()
 		resignations := 0
 		for _, line := range lines {
@@ -332,6 +361,19 @@ func TestLeavingMemberReleasesTheGroup(t *testing.T) {
 		w.wantTransitions("9s b edge: backup to init: removed from the configuration",
 			"9s b edge/ipv6: backup to master: master silent",
 			"9s a edge/ipv6: master to master: second master heard, staying master")
+	})
+}
+
+func TestRoutersOfADissolvedGroupDecideAlone(t *testing.T) {
+	inBubble(t, func(w *world) {
+		_, b := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
+		w.lan.SetFamilyLoss(func(_, _ string, f vrrp.Family) bool { return f == vrrp.IPv6 })
+		time.Sleep(5 * time.Second)
+		apart := dualStack(100, 100)
+		apart[0].Group = ""
+		apart[1].Group = ""
+		b.Set(apart, nil)
+		w.wantTransitions("9s b edge/ipv6: backup to master: master silent")
 	})
 }
 
@@ -427,6 +469,13 @@ func TestNewGroupReportsWhyItCannotRun(t *testing.T) {
 		b.Set(dualStack(100, 100), nil)
 		w.wantTransitions("1s b edge/ipv6: init to init: no source address",
 			"1s b edge: init to init: the group cannot run")
+
+		c := w.startGroupNode("c") // without any address
+		c.Set(dualStack(100, 100), nil)
+		w.discardEvents()
+		if all, _ := c.Status(w.Context()); all[0].Reason != vrrp.ReasonNoSource || all[1].Reason != all[0].Reason {
+			w.Errorf("reasons %q and %q, want both to miss a source", all[0].Reason, all[1].Reason)
+		}
 	})
 }
 
@@ -443,6 +492,9 @@ func TestGroupDoesNotWaitForAnAddressThatIsStillChecked(t *testing.T) {
 		b.Set(dualStack(100, 100), nil)
 		time.Sleep(10 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
+		if all, _ := a.Status(w.Context()); all[1].Sent > 0 || !strings.Contains(all[1].Problem, "duplicates") {
+			w.Errorf("IPv6 has sent %d adverts without an address, and has the problem %q", all[1].Sent, all[1].Problem)
+		}
 		a.host.SetAddresses(alpha, alpha6)
 		a.Link("eth0", true) // reports that the address can be used
 		synctest.Wait()
@@ -454,6 +506,31 @@ func TestGroupDoesNotWaitForAnAddressThatIsStillChecked(t *testing.T) {
 		if six.Source != alpha6 || six.Sent == 0 || six.Problem != "" {
 			w.Errorf("IPv6 has the status %+v; want adverts from %v at once", six, alpha6)
 		}
+	})
+}
+
+func TestGroupStaysMasterWhileAnAddressIsCheckedAgain(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, _ := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
+		a.host.SetPending(alpha6)
+		a.host.SetAddresses(alpha)
+		a.Link("eth0", true)
+		time.Sleep(time.Second)
+		w.want("4.21875s a sends 200") // only over IPv4
+	})
+}
+
+func TestGroupWaitsIfNoMemberCanSend(t *testing.T) {
+	inBubble(t, func(w *world) {
+		routers := dualStack(200, 200)
+		routers[0].Interface = "unplugged"
+		routers[0].WithoutCarrier = true
+		a := w.startGroupNode("a")
+		a.host.SetPending(alpha6)
+		a.Link("unplugged", false)
+		a.Set(routers, nil)
+		time.Sleep(5 * time.Second)
+		w.wantRoles(vrrp.Init, a)
 	})
 }
 

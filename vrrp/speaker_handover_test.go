@@ -230,6 +230,19 @@ func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 	})
 }
 
+func TestMasterForgetsDropsFromLongBeforeItsTakeover(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.startPair()
+		w.injectAdvert(beta.Next(), 254, time.Second, vip)
+		time.Sleep(5 * time.Second)
+		a.crash()
+		time.Sleep(5 * time.Second)
+		if got := b.status(); got.State != vrrp.Master || got.Rejected != "" {
+			w.Errorf("b is %v, and the last rejection %q", got.State, got.Rejected)
+		}
+	})
+}
+
 func TestCountersOfTransitionsAndLateness(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.startNode("a", alpha)
@@ -240,6 +253,7 @@ func TestCountersOfTransitionsAndLateness(t *testing.T) {
 		if got := a.status().Entered; !maps.Equal(got, wantEntered) {
 			w.Errorf("entered %v, want %v", got, wantEntered)
 		}
+		w.injectAdvert(beta, 255, time.Second, vip) // yielding makes no advert late
 		lateness, err := a.Lateness(w.Context())
 		if err != nil || lateness.Count() != 2 || lateness.Max != 0 {
 			w.Errorf("lateness %+v, %v, want two adverts on time", lateness, err)

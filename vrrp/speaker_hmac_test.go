@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
@@ -129,6 +130,35 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 	})
 }
 
+func TestNodeThatSignsNamesAMasterThatDoesNot(t *testing.T) {
+	inBubble(t, func(w *world) {
+		_, b := w.startPair()
+		b.Set(signed(100, vrrp.HMACPermissive, 1), nil)
+		time.Sleep(2 * time.Second)
+		b.wantProblem(`the adverts of 198.51.100.1 would be dropped with hmac = "enforce": not signed`)
+	})
+}
+
+func TestSignaturesDoNotConcernAnotherRouterOfTheNode(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.startNode("a", alpha), w.startNode("b", beta)
+		a.Remember(ownNumberAhead(time.Hour).place)
+		plain := config(100)
+		plain.Name, plain.VRID = "plain", 52
+		b.Set(append(signed(100, vrrp.HMACEnforce, 1), plain), nil)
+		plain.Priority = 255
+		const rightKey, wrongKey = 1, 2
+		for _, key := range []byte{rightKey, wrongKey} {
+			a.Set(append(signed(255, vrrp.HMACEnforce, key), plain), nil)
+			time.Sleep(2500 * time.Millisecond)
+			all, _ := b.Status(w.Context())
+			if got := all[1]; got.Problem != "" || got.Heard.Ahead != 0 || got.Heard.Key != 0 {
+				w.Errorf("the router without HMAC has the problem %q, and has heard %+v", got.Problem, got.Heard)
+			}
+		}
+	})
+}
+
 // Recorded adverts do not keep a dead master alive, not even after a restart of the backup.
 func TestRecordedAdvertsAreDropped(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -160,6 +190,42 @@ func TestRecordedAdvertsAreDropped(t *testing.T) {
 		if got.State != vrrp.Master || got.Dropped["repeated"] != 10 {
 			w.Errorf("the backup is %v and has dropped %v", got.State, got.Dropped)
 		}
+	})
+}
+
+func TestDoubledAdvertIsNoMismatch(t *testing.T) {
+	for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive} {
+		inBubble(t, func(w *world) {
+			var last vrrptest.Frame
+			w.lan.Tap(func(f vrrptest.Frame) { last = f })
+			w.lan.SetCopies(2)
+			a, b := w.startNode("a", alpha), w.startNode("b", beta)
+			a.Set(signed(200, vrrp.HMACPermissive, 1), nil)
+			b.Set(signed(100, mode, 1), nil)
+			time.Sleep(5 * time.Second)
+			b.wantProblem("")
+
+			// A copy that comes seconds later is a recording.
+			a.crash()
+			time.Sleep(2 * time.Second)
+			w.lan.Inject(vrrp.Datagram{Source: alpha, Destination: vrrp.Group, TTL: 255, Payload: last.Message})
+			synctest.Wait()
+			b.wantProblem(`the adverts of 198.51.100.1 would be dropped with hmac = "enforce": repeated`)
+		})
+	}
+}
+
+// A sender can prove that it is alive only to a master that signs.
+func TestMasterThatDoesNotSignAcceptsAnyClock(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.startNode("a", alpha), w.startNode("b", beta)
+		a.Remember(ownNumberAhead(2 * time.Hour).place)
+		b.Remember(ownNumberAhead(time.Hour).place)
+		a.Set(signed(100, vrrp.HMACReceive, 1), nil)
+		time.Sleep(5 * time.Second)
+		b.Set(signed(255, vrrp.HMACPermissive, 1), nil)
+		synctest.Wait()
+		a.wantProblem("")
 	})
 }
 

@@ -272,6 +272,20 @@ func TestDifferentConfigurationIsShownAndFollowed(t *testing.T) {
 	})
 }
 
+// Such differences are normal while the nodes are reloaded one after the other.
+func TestDifferentConfigurationIsLoggedOnceAndIsNoWarning(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.setRouters(config(100))
+		synctest.Wait()
+		w.injectAdvert(beta, 255, 2*time.Second, vip)
+		w.injectAdvert(beta, 255, 40*time.Second, vip) // too soon for another line
+		time.Sleep(time.Minute)
+		w.injectAdvert(beta, 255, 40*time.Second, vip) // no news
+		a.wantLogged(`level=INFO msg="configuration mismatch`, 1)
+	})
+}
+
 // RFC 9568, 7.1, allows to drop adverts with different addresses.
 func TestStrangerWithTheSameVRIDIsIgnored(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -318,6 +332,18 @@ func TestPreviousAddressesCountUntilTheOtherNodeHasTheNewOnes(t *testing.T) {
 	})
 }
 
+func TestMasterWithNewAddressesYieldsToANodeWithThePreviousOnes(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, _ := w.startPair()
+		next := config(200)
+		next.Addresses = []netip.Addr{vip.Next()}
+		a.setRouters(next)
+		synctest.Wait()
+		w.injectAdvert(beta, 255, time.Second, vip)
+		w.wantRoles(vrrp.Backup, a)
+	})
+}
+
 // The master changes first. The other addresses of a router that was never master are still those of a stranger.
 func TestBackupFollowsItsMasterToNewAddresses(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -347,6 +373,34 @@ func TestDroppedAdvertsAreAProblem(t *testing.T) {
 		a.wantProblem("the adverts of 198.51.100.2 are dropped: TTL not 255 " +
 			"(remedy: the same peers on all nodes, or none)")
 		time.Sleep(5 * time.Second)
+		a.wantProblem("")
+	})
+}
+
+func TestBackupShowsAnIncompatibleRouterUntilItIsAccepted(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.setRouters(config(100))
+		synctest.Wait()
+		for _, ttl := range []uint8{255, 254, 255} {
+			w.injectAdvert(beta, ttl, time.Second, vip)
+			got := a.status()
+			if shown := got.Incompatible != nil; shown != (ttl != 255) || got.Rejected != "" {
+				w.Errorf("after TTL %d: incompatible %+v, rejected as master %q", ttl, got.Incompatible, got.Rejected)
+			}
+		}
+	})
+}
+
+func TestMismatchEndsWithTheIntervalOfTheOtherRouter(t *testing.T) {
+	inBubble(t, func(w *world) {
+		cfg := config(100)
+		a := w.startNode("a", alpha)
+		a.setRouters(cfg)
+		synctest.Wait()
+		cfg.Interval = 2 * time.Second
+		w.injectAdvert(beta, 255, cfg.Interval, vip)
+		a.setRouters(cfg)
 		a.wantProblem("")
 	})
 }

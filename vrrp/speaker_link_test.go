@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
@@ -15,6 +16,16 @@ func (n *node) wantProblem(want string) {
 	n.w.Helper()
 	if got := n.status().Problem; got != want {
 		n.w.Errorf("problem = %q, want %q", got, want)
+	}
+}
+
+// wantLogged ends the Speaker, and asserts how often its log has a text.
+func (n *node) wantLogged(text string, want int) {
+	n.w.Helper()
+	synctest.Wait()
+	n.crash()
+	if got := strings.Count(n.log.String(), text); got != want {
+		n.w.Errorf("the log has %q %d times, want %d:\n%s", text, got, want, n.log)
 	}
 }
 
@@ -31,6 +42,7 @@ func TestMissingInterfaceIsRetriedOnceASecond(t *testing.T) {
 		time.Sleep(time.Second)
 		w.want("3s a sends 255", "3s a: init to master: address owner")
 		a.wantProblem("")
+		a.wantLogged("cannot use interface", 1)
 	})
 }
 
@@ -58,6 +70,10 @@ func TestVanishedInterface(t *testing.T) {
 		time.Sleep(time.Second) // the check at 4 s finds it
 		w.want("4s a: master to init: link down")
 		a.wantProblem("interface eth0 is gone")
+		a.Standing("edge", 150, "")
+		if got := a.status().Source; got.IsValid() {
+			w.Errorf("source = %v without an interface", got)
+		}
 		time.Sleep(1500 * time.Millisecond)
 		a.wantProblem("opening eth0: no such interface")
 		a.host.SetExists(true)
@@ -120,6 +136,26 @@ func TestCarrierChanges(t *testing.T) {
 		a.Link("eth0", false)
 		a.Link("eth0", true) // a flap is Shutdown and Startup
 		w.want("13.21875s a: master to init: link down", "13.21875s a: init to backup: link up")
+	})
+}
+
+// A switch port may not forward yet when the carrier returns.
+func TestOnlyAReturningCarrierProlongsTheWait(t *testing.T) {
+	inBubble(t, func(w *world) {
+		cfg := config(128)
+		cfg.Interval = 100 * time.Millisecond
+		a := w.startNode("a")
+		a.setRouters(cfg)
+		w.discardEvents()
+		a.host.SetAddresses(alpha)
+		a.Link("eth0", true) // reports the address
+		time.Sleep(time.Second)
+		w.wantTransitions("0s a: init to backup: start", "350ms a: backup to master: master silent")
+		a.Link("eth0", false)
+		a.Link("eth0", true)
+		w.discardEvents()
+		time.Sleep(time.Second)
+		w.wantTransitions("2s a: backup to master: master silent")
 	})
 }
 
@@ -189,6 +225,16 @@ func TestOwnerSendsFromItsOnlyAddress(t *testing.T) {
 	})
 }
 
+func TestNewOwnerUsesItsAddressAtOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", vip)
+		a.setRouters(config(100))
+		w.want("0s a: init to init: no source address")
+		a.setRouters(config(255))
+		w.want("0s a sends 255", "0s a: init to master: address owner")
+	})
+}
+
 // An owner that is a last resort has a lower priority, but still its address.
 func TestOwnerOfLastResortSendsFromItsOnlyAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
@@ -241,6 +287,22 @@ func TestRouterWithoutCarrierStaysMaster(t *testing.T) {
 		if got := b.status(); got.State != vrrp.Master {
 			w.Errorf("with the carrier back it is %v, want master", got.State)
 		}
+	})
+}
+
+// The port can notice the loss before Link reports it.
+func TestRouterWithoutCarrierIgnoresOnlyThatError(t *testing.T) {
+	inBubble(t, func(w *world) {
+		cfg := config(255)
+		cfg.WithoutCarrier = true
+		a := w.startNode("a", alpha)
+		a.setRouters(cfg)
+		w.discardEvents()
+		a.host.FailReceives(vrrp.ErrNoCarrier)
+		w.wantNoTransitions()
+		a.host.SetExists(false)
+		time.Sleep(time.Second)
+		w.wantTransitions("1s a: master to init: link down")
 	})
 }
 
@@ -307,5 +369,36 @@ func TestSourceGivesWayToAVirtualAddress(t *testing.T) {
 		if got := a.status().Source; got != alpha {
 			w.Errorf("source = %v, want %v", got, alpha)
 		}
+	})
+}
+
+func TestAddressOfARemovedRouterIsNoSourceDuringItsHandover(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", vip, alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
+		a.setRouters()
+		a.host.SetAddresses(vip, beta)
+		time.Sleep(2 * time.Second)
+		if got := a.status().Source; got != beta {
+			w.Errorf("source = %v, want %v", got, beta)
+		}
+	})
+}
+
+func TestRouterWithoutCarrierNeedsASourceOnceTheCarrierIsBack(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha6)
+		a.setRouters(config6(255))
+		w.discardEvents()
+		a.host.FailReceives(vrrp.ErrNoCarrier)
+		w.discardEvents()
+		a.host.FailReceives(nil)
+		time.Sleep(time.Second)
+		w.discardEvents()
+		far := farRouter()
+		far.WithoutCarrier = true
+		a.setRouters(config6(255), far)
+		w.want("1s a: init to init: no source address")
 	})
 }

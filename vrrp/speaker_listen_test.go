@@ -120,6 +120,71 @@ func TestListeningBeforeTheFirstSetCountsForUnicastRouters(t *testing.T) {
 	})
 }
 
+// The router cannot start at once, because it lacks an address.
+func TestEarlySilenceDoesNotCountAfterAnInterruption(t *testing.T) {
+	tests := map[string]func(*node){
+		"an advert":      func(a *node) { a.w.injectAdvert(beta, 255, time.Second, vip) },
+		"a lost carrier": func(a *node) { a.Link("eth0", false) },
+	}
+	for name, interrupt := range tests {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(w *world) {
+				a := w.startNode("a")
+				a.host.SetPending(alpha)
+				a.Listen(a.openEarly())
+				time.Sleep(2 * time.Second)
+				a.setRouters(config(200))
+				w.discardEvents()
+				interrupt(a)
+				w.discardEvents()
+				a.host.SetAddresses(alpha)
+				a.Link("eth0", true)
+				time.Sleep(masterDown200 - 1)
+				w.wantRoles(vrrp.Backup, a)
+			})
+		})
+	}
+}
+
+func TestEarlySilenceCountsOnlyForTheFirstStart(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.Listen(a.openEarly())
+		time.Sleep(2 * time.Second)
+		a.setRouters(config(200))
+		a.Standing("edge", 200, vrrp.ReasonTracker)
+		a.Standing("edge", 200, "")
+		time.Sleep(masterDown200 - 1)
+		w.wantRoles(vrrp.Backup, a)
+	})
+}
+
+func TestEarlySilenceDoesNotCountOnALinkWithoutAnEarlyPort(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha, alpha6)
+		a.Listen(a.openEarly()) // over IPv4
+		time.Sleep(2 * time.Second)
+		a.setRouters(config6(200))
+		time.Sleep(masterDown200 - 1)
+		w.wantRoles(vrrp.Backup, a)
+	})
+}
+
+func TestEarlyPortThatFailsLaterIsReplaced(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.Listen(a.openEarly())
+		w.discardEvents()
+		a.setRouters(config(255))
+		w.discardEvents()
+		a.host.SetExists(false)
+		a.host.SetExists(true)
+		time.Sleep(3 * time.Second)
+		w.wantRoles(vrrp.Master, a)
+		a.wantLogged("using interface", 2)
+	})
+}
+
 // Early ports are a guess: those that no router needs are closed, and those that fail are
 // opened again.
 func TestUnneededEarlyPortsAreClosed(t *testing.T) {

@@ -56,6 +56,10 @@ func TestPortPausesOnlyForMastersAndObeyFirewall(t *testing.T) {
 		wantPaused("a new master", false)
 		worse.PauseEarly(true)
 		wantPaused("a master after the request", true)
+		lesser := w.startNode("lesser", beta.Next())
+		asMaster := map[string]vrrp.Resume{"edge": {State: vrrp.Master, Silent: time.Second}}
+		lesser.Set([]vrrp.RouterConfig{config(50)}, asMaster)
+		wantPaused("a master that has won against another", true)
 		w.startNode("better", alpha).Set([]vrrp.RouterConfig{config(200)}, nil)
 		wantPaused("a former master", false)
 		worse.PauseEarly(true)

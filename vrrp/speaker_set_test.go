@@ -19,6 +19,7 @@ func TestRouterThatComesBackWhileLeavingStartsAfterwards(t *testing.T) {
 		a.Set(nil, nil)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration")
 		a.setRouters(config(254))
+		a.Standing("edge", 253, "")
 		w.wantNoEvents()
 		if got := a.status(); got.State != vrrp.Leaving || got.Priority != 255 {
 			w.Errorf("%v, priority %d, want leaving with the previous 255", got.State, got.Priority)
@@ -40,6 +41,68 @@ func TestRemovedRouterStaysRemoved(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration",
 			"0s a: leaving to init: link down")
+	})
+}
+
+func TestEachRemovedRouterFinishesItsOwnHandover(t *testing.T) {
+	inBubble(t, func(w *world) {
+		quick := config6(255)
+		quick.Interval = 100 * time.Millisecond
+		a := w.startGroupNode("a", alpha, alpha6)
+		a.setRouters(config(255), quick)
+		w.discardEvents()
+		a.setRouters()
+		w.discardEvents()
+		time.Sleep(4 * time.Second)
+		w.want("1.3s a edge6: leaving to init: no successor heard", "4s a edge: leaving to init: no successor heard")
+	})
+}
+
+func TestWaitingRouterDoesNotStartWithAnInvalidConfiguration(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.Link("eth0", false)
+		a.setRouters(config(100))
+		a.setRouters(config(0))
+		a.Link("eth0", true)
+		w.wantNoEvents()
+		a.wantProblem(`virtual router "edge": priority 0: must be 1..255`)
+	})
+}
+
+func TestCallerMayReuseItsArguments(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		release := make(chan struct{})
+		a.Call(func() { <-release })
+		routers := []vrrp.RouterConfig{unicast(200)}
+		resume := map[string]vrrp.Resume{"edge": {State: vrrp.Master, Silent: time.Second}}
+		a.Set(routers, resume)
+		clear(routers[0].Addresses)
+		clear(routers[0].Peers)
+		clear(routers)
+		clear(resume)
+		release <- struct{}{}
+		w.wantTransitions("0s a: init to master: resumed after a crash")
+
+		a.Call(func() { <-release })
+		names := []string{"edge"}
+		a.Handover(names)
+		clear(names)
+		release <- struct{}{}
+		w.wantTransitions("0s a: master to leaving: handed over on request")
+	})
+}
+
+func TestCallerMayChangeAStatus(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.setRouters(unicast(200))
+		clear(a.status().Addresses)
+		clear(a.status().Peers)
+		if got := a.status(); got.Addresses[0] != vip || got.Peers[0] != alpha {
+			w.Errorf("the router now has the addresses %v and the peers %v", got.Addresses, got.Peers)
+		}
 	})
 }
 
@@ -104,6 +167,7 @@ func TestUnusableConfigurationChangesNothing(t *testing.T) {
 		bad := config(255)
 		bad.Interval = 0
 		a.setRouters(bad)
+		a.Standing("edge", 255, "")
 		time.Sleep(time.Second)
 		w.want("1s a sends 255")
 		a.wantProblem(`virtual router "edge": interval 0s: must be a multiple of 10ms from 10ms to 40.95s`)

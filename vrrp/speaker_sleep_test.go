@@ -12,6 +12,7 @@ import (
 func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 	tests := map[string]func(a *node){
 		"timer": func(*node) { time.Sleep(time.Second) },
+		"query": func(a *node) { a.w.wantRoles(vrrp.Backup, a) },
 		"order": func(a *node) { a.Handover([]string{"edge"}) },
 		"packet of a lesser master": func(a *node) {
 			advert := vrrp.Packet{
@@ -43,6 +44,9 @@ func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 				if len(got) != 1 || a.status().Reason != vrrp.ReasonStalled {
 					w.Errorf("%q, want a backup because of its own silence, and nothing else", got)
 				}
+				if late, _ := a.Lateness(w.Context()); late.Max < 59*time.Minute {
+					w.Errorf("the worst lateness is %v, want that of the missed advert", late.Max)
+				}
 				noticedAt := a.status().Since
 				if age := time.Since(noticedAt); age > time.Second {
 					w.Errorf("it noticed %v ago", age)
@@ -68,5 +72,27 @@ func TestSuspensionCountsInAgeOfLastAdvert(t *testing.T) {
 		}
 		time.Sleep(500 * time.Millisecond)
 		w.want("4.21875s a sends 200")
+	})
+}
+
+func TestShortSuspensionBringsTheNextAdvertForwardOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.setRouters(config(255))
+		w.discardEvents()
+		a.host.Sleep(300 * time.Millisecond)
+		w.wantRoles(vrrp.Master, a) // wakes the Speaker
+		time.Sleep(2 * time.Second)
+		w.want("700ms a sends 255", "1.7s a sends 255")
+	})
+}
+
+func TestSuspensionBeforeTheStartIsNoNews(t *testing.T) {
+	inBubble(t, func(w *world) {
+		host := w.lan.Host("a", "eth0", alpha)
+		host.Sleep(time.Hour)
+		a := w.startNodeOn("a", host)
+		a.setRouters(config(255))
+		a.wantLogged("suspended", 0)
 	})
 }

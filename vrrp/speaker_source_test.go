@@ -5,10 +5,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
+
+var global6 = netip.MustParseAddr("2001:db8::1")
 
 // Both nodes have another address before the one in the list of peers.
 func TestUnicastAdvertsComeFromTheListedAddress(t *testing.T) {
@@ -31,18 +35,10 @@ func TestUnicastAdvertsComeFromTheListedAddress(t *testing.T) {
 
 // Routers on one interface have different sources, depending on their peers.
 func TestEachListOfPeersHasItsSource(t *testing.T) {
-	global := netip.MustParseAddr("2001:db8::1")
-	other := netip.MustParseAddr("2001:db8::2")
-	near := config6(255)
-	far := config6(255)
-	far.Name = "far"
-	far.VRID = 52
-	far.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::101")}
-	far.Peers = []netip.Addr{global, other}
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha6)
 		a := w.startNodeOn("a", host)
-		a.setRouters(near, far)
+		a.setRouters(config6(255), farRouter())
 		time.Sleep(time.Second)
 		statuses := func() (near, far vrrp.RouterStatus) {
 			w.discardEvents()
@@ -59,13 +55,13 @@ func TestEachListOfPeersHasItsSource(t *testing.T) {
 		if two.State != vrrp.Init || !strings.Contains(two.Problem, "no non-virtual address") {
 			w.Errorf("the unicast router = %v with problem %q, want one that misses an address", two.State, two.Problem)
 		}
-		host.SetAddresses(global, alpha6)
+		host.SetAddresses(global6, alpha6)
 		time.Sleep(time.Second)
 		one, two = statuses()
 		bothMasters := one.State == vrrp.Master && two.State == vrrp.Master
-		rightSources := one.Source == alpha6 && two.Source == global
+		rightSources := one.Source == alpha6 && two.Source == global6
 		if !bothMasters || !rightSources || two.Problem != "" {
-			w.Errorf("routers = %+v and %+v, want masters that send from %v and %v", one, two, alpha6, global)
+			w.Errorf("routers = %+v and %+v, want masters that send from %v and %v", one, two, alpha6, global6)
 		}
 		host.SetAddresses(alpha6)
 		time.Sleep(2 * time.Second)
@@ -85,10 +81,10 @@ func TestNewPeersHaveTheirSource(t *testing.T) {
 		a := w.startNode("a", alpha, second)
 		cfg := unicast(255)
 		a.setRouters(cfg)
-		time.Sleep(time.Second)
+		synctest.Wait()
 		cfg.Peers = []netip.Addr{second, netip.MustParseAddr("203.0.113.2")}
 		a.setRouters(cfg)
-		time.Sleep(time.Second)
+		synctest.Wait()
 		if got := a.status(); got.Source != second || got.Entered["master"] != 1 {
 			w.Errorf("sends from %v, was master %d times; want %v and once", got.Source, got.Entered["master"], second)
 		}
@@ -146,5 +142,62 @@ func TestStatusHasTheAddressesOfTheMasterIfTheyDiffer(t *testing.T) {
 		if got := b.status().HeardAddresses; got != nil {
 			w.Errorf("heard addresses %v, want none: they are the same", got)
 		}
+	})
+}
+
+// farRouter returns an owner over IPv6 that needs the source global6, because its peer is not link-local.
+func farRouter() vrrp.RouterConfig {
+	far := config6(255)
+	far.Name = "far"
+	far.VRID = 52
+	far.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::101")}
+	far.Peers = []netip.Addr{global6, global6.Next()}
+	return far
+}
+
+func TestLostSourceMayReturnWithinTheShortestInterval(t *testing.T) {
+	inBubble(t, func(w *world) {
+		far := farRouter()
+		far.Interval = 100 * time.Millisecond
+		a := w.startGroupNode("a", alpha6, global6)
+		a.setRouters(config6(255), far)
+		w.discardEvents()
+		a.host.SetAddresses(alpha6)
+		a.Link("eth0", true)
+		time.Sleep(2 * time.Second)
+		w.wantTransitions("100ms a far: master to init: no source address")
+		if all, _ := a.Status(w.Context()); all[1].Source.IsValid() {
+			w.Errorf("source = %v, want none", all[1].Source)
+		}
+	})
+}
+
+func TestNewRouterReportsAMissingSourceAtOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startGroupNode("a", alpha6)
+		a.setRouters(config6(255))
+		w.discardEvents()
+		a.setRouters(config6(255), farRouter())
+		w.want("0s a far: init to init: no source address")
+		a.host.SetPending(global6)
+		a.Link("eth0", true)
+		w.wantNoEvents()
+		all, _ := a.Status(w.Context())
+		if far := all[1]; far.Reason != vrrp.ReasonNoSource || !strings.Contains(far.Problem, "duplicates") {
+			w.Errorf("reason %q, problem %q, want it to wait for the kernel", far.Reason, far.Problem)
+		}
+		a.wantLogged("using interface", 1)
+	})
+}
+
+func TestAdvertsOfOneBatchKeepTheirSources(t *testing.T) {
+	inBubble(t, func(w *world) {
+		near := config6(255)
+		near.Peers = []netip.Addr{beta6}
+		w.lan.Tap(func(f vrrptest.Frame) { w.note("%v sends to %v", f.Source, f.Destination) })
+		w.startNode("a", alpha6, global6).setRouters(near, farRouter())
+		w.discardEvents()
+		time.Sleep(time.Second)
+		w.want("1s fe80::1 sends to fe80::2", "1s 2001:db8::1 sends to 2001:db8::2")
 	})
 }

@@ -56,6 +56,17 @@ func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 	})
 }
 
+func TestStandingAppliesToARouterThatWaitsForItsLink(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.startNode("a", alpha)
+		a.Link("eth0", false)
+		a.setRouters(config(255))
+		a.Standing("edge", 255, vrrp.ReasonTracker)
+		a.Link("eth0", true)
+		w.want("0s a: init to init: tracker down")
+	})
+}
+
 func TestStandingIgnoresUnknownRouters(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.startNode("a", alpha)

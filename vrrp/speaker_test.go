@@ -168,9 +168,14 @@ func (w *world) startNodeOn(name string, host *vrrptest.Host) *node {
 
 // startSpeaker starts a Speaker with the given sink.
 func (w *world) startSpeaker(host *vrrptest.Host, sink func(vrrp.Transition)) *node {
+	return w.startSpeakerWith(host, host, sink)
+}
+
+// startSpeakerWith starts a Speaker on a Network that wraps the host.
+func (w *world) startSpeakerWith(net vrrp.Network, host *vrrptest.Host, sink func(vrrp.Transition)) *node {
 	n := &node{w: w, host: host, log: &bytes.Buffer{}, ended: make(chan error, 1)}
 	log := slog.New(slog.NewTextHandler(n.log, nil))
-	n.Speaker = vrrp.NewSpeaker(host, sink, log)
+	n.Speaker = vrrp.NewSpeaker(net, sink, log)
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(context.Background())
 	go func() { n.ended <- n.Run(ctx) }()
@@ -286,8 +291,10 @@ func TestShutdownWithoutSuccessorIsBounded(t *testing.T) {
 func TestShutdownOfNothingReturnsAtOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.startNode("a", alpha)
-		if err := a.Shutdown(context.Background()); err != nil {
-			w.Errorf("Shutdown = %v", err)
+		for range 2 {
+			if err := a.Shutdown(context.Background()); err != nil {
+				w.Errorf("Shutdown = %v", err)
+			}
 		}
 		if got := time.Since(w.start); got != 0 {
 			w.Errorf("Shutdown took %v", got)
@@ -358,6 +365,8 @@ func TestReplacedRouterWaitsForTheOldOne(t *testing.T) {
 		renamed := config(255)
 		renamed.Name = "other"
 		a.setRouters(renamed)
+		a.Standing("other", 255, "")
+		a.wantProblem("") // the old router's VRID is no conflict
 		time.Sleep(4 * time.Second)
 		w.want("0s a sends 0", "0s a: master to leaving: removed from the configuration",
 			"4s a: leaving to init: no successor heard", "4s a sends 255", "4s a: init to master: address owner")
@@ -417,6 +426,9 @@ func TestResumedSpeakerStaysMaster(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		w.want("6.21875s a sends 200")
+		a.Link("eth0", false)
+		a.Link("eth0", true) // the role is resumed only once
+		w.want("6.21875s a: master to init: link down", "6.21875s a: init to backup: link up")
 	})
 }
 

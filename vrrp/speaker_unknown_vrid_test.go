@@ -56,10 +56,8 @@ func TestAnotherVRIDIsShown(t *testing.T) {
 		if got := a.linkStatus().Strangers; len(got) != 0 {
 			w.Errorf("a stranger that was not heard lately is still shown: %+v", got)
 		}
-		a.crash()
-		if n := strings.Count(a.log.String(), "vrid=15"); n != 1 {
-			w.Errorf("%d lines of log about VRID 15, want one:\n%s", n, a.log)
-		}
+		a.wantLogged("vrid=15", 1)
+		a.wantLogged("level=WARN", 0) // other virtual routers may share the network
 	})
 }
 

@@ -165,6 +165,30 @@ func TestVersionAndIntervalChangeAtRunTime(t *testing.T) {
 	resumed.wantDeadline(12500 * time.Millisecond)
 }
 
+func TestMasterAdvertisesANewFormatAtOnce(t *testing.T) {
+	withPassword := config2(255)
+	withPassword.Authentication = "secret"
+	messageOnly := config(255)
+	messageOnly.Checksum = ChecksumRFC9568
+	tests := map[string]struct{ before, after RouterConfig }{
+		"version":  {config(255), config2(255)},
+		"password": {config2(255), withPassword},
+		"checksum": {config(255), messageOnly},
+	}
+	for name, test := range tests {
+		b := startedBench(t, test.before)
+		actions := b.m.Step(b.now, Event{Kind: EventConfigure, Config: &test.after})
+		if len(actions) != 1 {
+			t.Fatalf("%s: actions %+v, want an advert", name, actions)
+		}
+		var p Packet
+		sent := &Datagram{Source: beta, Destination: Group, TTL: 255, Payload: actions[0].Message}
+		if reason := p.ParseFor(&test.after, sent); reason != Accepted || p.Checksum != test.after.Checksum {
+			t.Errorf("%s: a peer with the new setting finds: %v, checksum %q", name, reason, p.Checksum)
+		}
+	}
+}
+
 func TestVersion2TakesOverAndAdvertises(t *testing.T) {
 	b := startedBench(t, config2(128))
 	b.now = b.now.Add(3500 * time.Millisecond)
@@ -219,6 +243,14 @@ func TestValidateOfVersions(t *testing.T) {
 		"authentication: must not contain NUL": change2(func(c *RouterConfig) {
 			c.Authentication = "a\x00b"
 		}),
+		`checksum "rfc5798": only version 3 over IPv4 has this setting`: change(func(c *RouterConfig) {
+			c.Checksum = ChecksumRFC5798
+			c.Addresses = []netip.Addr{vip6}
+		}),
+		"authentication and HMAC exclude each other": change2(func(c *RouterConfig) {
+			c.Authentication = "x"
+			c.HMAC = &HMAC{Mode: HMACReceive}
+		}),
 		`checksum "none": must be "rfc5798" or "rfc9568"`: change(func(c *RouterConfig) { c.Checksum = "none" }),
 		`checksum "rfc9568": only version 3 over IPv4 has this setting`: change2(func(c *RouterConfig) {
 			c.Checksum = ChecksumRFC9568
@@ -236,7 +268,7 @@ func TestValidateOfVersions(t *testing.T) {
 			Addresses:      cfg.Addresses,
 			Authentication: cfg.Authentication,
 		}
-		packetHasFault := cfg.Checksum == "" // the checksum is not copied
+		packetHasFault := cfg.Checksum == "" && cfg.HMAC == nil // these two are not copied
 		_, err := p.Append(nil, alpha, Group)
 		if err == nil && packetHasFault {
 			t.Errorf("%s: a packet with this value can be encoded", want)
