@@ -82,6 +82,20 @@ func TestBackupHearsItsMasterThroughAClosedFirewall(t *testing.T) {
 	}
 }
 
+func TestListeningEarlyBesideARouterThatNeverRan(t *testing.T) {
+	inBubble(t, func(w *world) {
+		b, host := w.startWalledNode()
+		waiting := dualStack(100, 100) // the node has no IPv6 address
+		running := owner(52)
+		running.Name = "running"
+		b.Set(append(waiting, running), nil)
+		synctest.Wait()
+		if !host.early.Load() {
+			w.Error("it does not listen before the firewall")
+		}
+	})
+}
+
 func TestFirewallIsReportedAfterASecondOfDrops(t *testing.T) {
 	inBubble(t, func(w *world) {
 		b, host := w.startWalledNode()

@@ -520,6 +520,16 @@ func TestGroupStaysMasterWhileAnAddressIsCheckedAgain(t *testing.T) {
 	})
 }
 
+func TestGroupDoesNotCoverAMemberThatGetsNoAddress(t *testing.T) {
+	inBubble(t, func(w *world) {
+		near, far := config6(255), farRouter()
+		near.Group, far.Group = "both", "both"
+		a := w.startGroupNode("a", alpha6)
+		a.setRouters(near, far)
+		w.want("0s a far: init to init: no source address", "0s a edge6: init to init: the group cannot run")
+	})
+}
+
 func TestGroupWaitsIfNoMemberCanSend(t *testing.T) {
 	inBubble(t, func(w *world) {
 		routers := dualStack(200, 200)

@@ -180,6 +180,17 @@ func TestGroupStaysMasterWhenAllMembersAreEligibleAgain(t *testing.T) {
 	})
 }
 
+func TestGroupLeavesIfOneMemberHasHeardASuccessor(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, _ := w.startGroupPair(dualStack(200, 200), dualStack(100, 100))
+		a.Standing("edge", 200, vrrp.ReasonTracker)
+		w.discardEvents()
+		w.injectAdvert(beta, 255, time.Second, vip)
+		a.Standing("edge", 200, "")
+		w.wantRoles(vrrp.Leaving, a)
+	})
+}
+
 func TestFormerLeaderWaitsForNoSuccessor(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.startNode("a", alpha)
