@@ -132,6 +132,9 @@ func (v View) Ineligible(router string) vrrp.Reason {
 func (v View) Situation(router string) policy.Situation {
 	role := v.Roles[router]
 	settings := v.settings[router]
+	if len(v.Peers) == 0 { // keepalived does not relay, so each quick return would cut the connections again
+		settings.PauseTimeout = 0
+	}
 	return policy.Situation{
 		Now:      v.Now,
 		Order:    role.Order(),
