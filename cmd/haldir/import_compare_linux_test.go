@@ -18,7 +18,7 @@ type importCase struct {
 	definitions string // before the vrrp_instance
 	inside      string // in the vrrp_instance VI_1, where the last value of a keyword counts
 	after       string // after the vrrp_instance
-	steps       string // "EVENT: the hosts with addresses [but those of haldir]"
+	steps       string // "EVENT: the hosts with addresses [but those of haldir] [after a delay]"
 	report      string // a part of the report, which names each difference
 }
 
@@ -195,7 +195,7 @@ var importCases = []importCase{
 	{
 		name:   "preempt_delay",
 		inside: "preempt_delay 5\n",
-		steps:  "start lvs1: lvs1\nstart lvs2: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs2\nrun lvs1: lvs1",
+		steps:  "start lvs1: lvs1\nstart lvs2: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1 after 5s",
 	},
 	{
 		name:        "crosswise",

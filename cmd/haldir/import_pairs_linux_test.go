@@ -209,10 +209,14 @@ func (h *host) hookLines() (lines []string) {
 
 // playStep causes an event on a pair with keepalived and on one with haldir. text is "EVENT: HOLDERS", with
 // the hosts that must have the addresses afterwards, or "EVENT: HOLDERS but HOLDERS" if haldir differs from
-// keepalived. playStep waits until both pairs have kept that state for longer than a check and an election take.
+// keepalived. With " after DURATION" at the end, they must not have them sooner. playStep waits until both pairs have
+// kept that state for longer than a check and an election take.
 func playStep(t *testing.T, keepalived, haldir *pair, text string) {
 	t.Helper()
 	event, want, _ := strings.Cut(text, ": ")
+	want, delayText, _ := strings.Cut(want, " after ")
+	delay, err := time.ParseDuration(cmp.Or(delayText, "0s"))
+	testenv.Must(t, err)
 	wantKeepalived, wantHaldir, differ := strings.Cut(want, " but ")
 	if !differ {
 		wantHaldir = wantKeepalived
@@ -229,12 +233,17 @@ func playStep(t *testing.T, keepalived, haldir *pair, text string) {
 			return last == before && bothRanHooks
 		})
 	}
+	began := time.Now()
 	keepalived.event(event)
 	haldir.event(event)
 	var gotKeepalived, gotHaldir state
 	settled := awaitStable(3*time.Second, func() bool {
 		gotKeepalived = keepalived.state()
 		gotHaldir = haldir.state()
+		arrived := gotKeepalived.holders == wantKeepalived || gotHaldir.holders == wantHaldir
+		if arrived && time.Since(began) < delay {
+			t.Fatalf("within %v of %s: keepalived: %s, haldir: %s", delay, event, gotKeepalived.holders, gotHaldir.holders)
+		}
 		rightHolders := gotKeepalived.holders == wantKeepalived && gotHaldir.holders == wantHaldir
 		rightDetails := differ || gotKeepalived.details == gotHaldir.details
 		return rightHolders && rightDetails
