@@ -112,7 +112,8 @@ func (lan *network) replaceDaemon(node, command string) {
 
 func (lan *network) startKeepalived(node, config string) {
 	lan.Helper()
-	lan.replaceDaemon(node, "keepalived --dont-fork --log-console --vrrp --use-file "+lan.write(node+".conf", config))
+	file := lan.write(node+".conf", config)
+	lan.replaceDaemon(node, "keepalived --dont-fork --log-console --no-syslog --vrrp --use-file "+file)
 	lan.Await("keepalived on "+node, func() (string, bool) {
 		log := strings.Join(lan.running[node].Log(), "\n")
 		return log, entering.MatchString(log)

@@ -76,9 +76,9 @@ func trackList(kind, line string) string { return "track_" + kind + " {\n\t" + l
 // hostPrograms are in /etc/keepalived on each host.
 var hostPrograms = map[string]string{
 	"check.sh":  "#!/bin/sh\ntest ! -e /etc/keepalived/fail\n",
-	"hook.sh":   "#!/bin/sh\necho \"$*\" >>/etc/keepalived/hooks\n",
-	"slow.sh":   "#!/bin/sh\nsleep 12\necho \"$*\" >>/etc/keepalived/hooks\n",
-	"behind.sh": "#!/bin/sh\n(sleep 1; echo working && echo \"$*\" >>/etc/keepalived/hooks) &\n",
+	"hook.sh":   "#!/bin/sh\necho \"$$ $*\" >>/etc/keepalived/hooks\n",
+	"slow.sh":   "#!/bin/sh\nsleep 12\necho \"$$ $*\" >>/etc/keepalived/hooks\n",
+	"behind.sh": "#!/bin/sh\n(sleep 1; echo working && echo \"$$ $*\" >>/etc/keepalived/hooks) &\n",
 	"stops.sh":  "#!/bin/sh\nif ! pidof haproxy >/dev/null; then\n\tkillall keepalived\n\texit 1\nfi\n",
 	"node.sh":   "#!/bin/sh\n[ \"$1\" = \"$(hostname)\" ] && test ! -e /etc/keepalived/fail\n",
 	"number":    "0\n",
@@ -416,7 +416,7 @@ func (c importCase) files() nodeFiles {
 
 func (c importCase) play(t *testing.T) {
 	files := c.files()
-	original := newPair(t, "keepalived --dont-fork --log-console --log-detail --vrrp", files)
+	original := newPair(t, "keepalived --dont-fork --log-console --no-syslog --log-detail --vrrp", files)
 	const file = "/etc/keepalived/haldir/haldir.toml"
 	imported := newPair(t, "haldir run --uptime 1h -c "+file, files)
 	first, second := imported.hosts[0], imported.hosts[1]

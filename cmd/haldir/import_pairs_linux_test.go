@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -188,12 +190,19 @@ func (p *pair) ruleLines() (lines []string) {
 	return lines
 }
 
-// hookLines describes the last hook of each kind that has run on a host.
+// hookLines describes the last hook of each kind that was started on a host. keepalived does not wait for a hook before
+// it starts the next one, so the order is that of their process IDs.
 func (h *host) hookLines() (lines []string) {
-	hooks := map[string]string{}
 	list, _ := os.ReadFile(filepath.Join(h.dir, "hooks"))
+	arguments := map[int]string{} // by process ID
 	for line := range strings.Lines(string(list)) {
-		words := append(strings.Fields(line), "", "", "") // missing words are empty
+		first, rest, _ := strings.Cut(line, " ")
+		pid, _ := strconv.Atoi(first) // each hook begins its line with $$
+		arguments[pid] = rest
+	}
+	hooks := map[string]string{}
+	for _, pid := range slices.Sorted(maps.Keys(arguments)) {
+		words := append(strings.Fields(arguments[pid]), "", "", "") // missing words are empty
 		kind, name, entered := words[0], words[1], words[2]
 		if entered == "" { // a hook without arguments, such as notify_master
 			hooks["other"] = kind

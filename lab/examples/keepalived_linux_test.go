@@ -29,7 +29,7 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
 }
 `
 	theirs.Write("/run/keepalived.conf", theirConfig, 0o644)
-	theirs.Start("keepalived --dont-fork --log-console --vrrp --use-file /run/keepalived.conf")
+	theirs.Start("keepalived --dont-fork --log-console --no-syslog --vrrp --use-file /run/keepalived.conf")
 	theirs.await("ip address show eth0 | grep -o 192.0.2.100", "192.0.2.100")
 	const ourConfig = `[[vrrp]]
 name = "edge"
