@@ -15,12 +15,15 @@ import (
 // administer gives the master and one real server the routine commands of their system, and holds the manual to its
 // table of these commands.
 func (p *production) administer() {
-	for _, command := range slices.Concat(p.system.reloads, p.system.routine) {
+	for _, command := range slices.Concat(p.system.reloads, p.system.briefRemovals, p.system.routine) {
 		run := func() {
 			p.onEach("web1,rs1", command)
 			p.Logf("web1,rs1# %s", command)
 		}
 		switch {
+		case p.needsMaintenance(command) && slices.Contains(p.system.briefRemovals, command):
+			p.runHarmless(command, func() { p.runUnprepared(run) }) // only new connections may fail
+			p.runInMaintenance(command, run)
 		case p.needsMaintenance(command):
 			p.runUnprepared(run)
 			p.runInMaintenance(command, run)

@@ -14,6 +14,8 @@ type system struct {
 	openWebPorts   string // before the firewall is enabled
 	// reloads has the commands that close the firewall for a moment.
 	reloads []string
+	// briefRemovals has the commands that remove the addresses of the host for less than an advert interval.
+	briefRemovals []string
 	// routine has the other commands by which an administrator applies changes.
 	routine []string
 }
@@ -40,10 +42,8 @@ var withNetplan = system{
 	enableFirewall: "ufw allow ssh; ufw --force enable",
 	openWebPorts:   "ufw allow 80/tcp; ufw allow 443",
 	reloads:        []string{"ufw reload", "systemctl restart ufw"},
-	routine: []string{
-		"netplan apply", "systemctl restart systemd-networkd",
-		"sysctl --system", "systemctl daemon-reexec",
-	},
+	briefRemovals:  []string{"netplan apply", "systemctl restart systemd-networkd"},
+	routine:        []string{"sysctl --system", "systemctl daemon-reexec"},
 }
 
 // kernelDefaults has the parameters that other distributions take from systemd, with a mode of the reverse path filter.
