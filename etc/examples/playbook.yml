@@ -2,7 +2,7 @@
 # the next version, after a change of the configuration, or after an error.
 # The playbook, the package and the configuration are in one directory.
 #
-#   ansible-playbook -u root -i web1,web2 playbook.yml -e package=haldir_0.10.0_amd64.deb -e config=production-pair.toml -e sandbox=yes
+#   ansible-playbook -u root -i web1,web2 playbook.yml -e package=haldir_0.11.0_amd64.deb -e config=production-pair.toml -e sandbox=yes
 #
 # config is one file for both machines. Its priorities have their host names.
 # sandbox=yes restricts haldir from its next start on; see docs/security.md#least-privilege.

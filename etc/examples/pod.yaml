@@ -15,7 +15,7 @@ spec:
   terminationGracePeriodSeconds: 300
   containers:
     - name: haldir
-      image: localhost/haldir:0.10.0
+      image: localhost/haldir:0.11.0
       resources:
         requests: {cpu: 25m, memory: 64Mi} # no limits, which would delay adverts
       securityContext:

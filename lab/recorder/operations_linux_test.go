@@ -147,3 +147,19 @@ real = [{ address = "192.0.2.11" }, { address = "192.0.2.12" }]
 	p.lvs1.Run("haldir drain web 192.0.2.11")
 	p.save("members.json", p.lvs1.awaitAnswer("members?addresses=192.0.2.11&here=true", `"tested_at_vip_ms_ago"`))
 }
+
+// playPaused freezes the master until the backup takes over. The freeze is shorter than max_pause, so lvs1 saves it as
+// a pause rather than a stall and takes the VIP back without waiting for preempt_delay.
+func playPaused(p *pair) {
+	p.start(edge + `preempt_delay = "5m"
+linger = "30s"
+max_pause = "10s"
+`)
+	p.lvs1.awaitStatus(isWell)
+	p.lvs1.daemon.Suspend()
+	p.lvs2.awaitMessage(`"state":"master"`)
+	p.lvs1.daemon.Resume()
+	p.lvs2.awaitMessage(`"state":"backup"`)
+	p.lvs1.awaitFile("run/policy.json", `"paused_at"`)
+	p.saveAll(isWell)
+}

@@ -33,6 +33,8 @@ var stories = map[string]func(*pair){
 	"failed":     playFailed,
 	"removed":    playRemoved,
 	"members":    playMembers,
+	"paused":     playPaused,
+	"anycast":    playAnycast,
 }
 
 // TestRecord plays the stories that the arguments name, or those that the release needs.

@@ -25,6 +25,8 @@ var subjects = map[string][]string{
 	"failed":     {"failed.json", "health.json"},
 	"removed":    {"leaving.json"},
 	"members":    {"partner/Members"},
+	"paused":     {"policy.json $.routers"},
+	"anycast":    {"anycast.json"},
 }
 
 // storiesOf returns the stories that a release needs. It also returns its new fields that are the subject of none.

@@ -110,3 +110,26 @@ notify = { verdict = ["/bin/bash", "-c", "true"] }
 	p.lvs1.awaitFile("run/verdict.json", `"troubles"`)
 	p.saveAll()
 }
+
+// playAnycast runs a single node with two anycast blocks. It stops the service behind one of them and records the node
+// while the withdrawn address still lingers.
+func playAnycast(p *pair) {
+	p.lvs1.serve()
+	dns := p.lvs1.Listen(":53")
+	p.lvs1.start(`[[anycast]]
+name = "routed"
+addresses = ["203.0.113.10", "2001:db8:a::10"]
+track = [{ check = { port = 80 }, every = "1s" }]
+
+[[anycast]]
+name = "dns"
+addresses = ["203.0.113.53"]
+track = [{ check = { port = 53 }, every = "1s" }]
+linger = "1m"
+`)
+	p.lvs1.awaitFile("state/events.jsonl", `"subject":"routed"`, `"subject":"dns"`)
+	_ = dns.Close()
+	p.lvs1.awaitFile("run/anycast.json", `"offered"`, `"withdrawn"`, `"cause": "tracker"`, `"until"`)
+	p.save("status.json", p.lvs1.awaitStatus(`"withdrawn"`))
+	p.saveFolders()
+}

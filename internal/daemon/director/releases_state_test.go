@@ -51,6 +51,22 @@ func TestPatienceOfEarlierReleasesIsResumed(t *testing.T) {
 	})
 }
 
+// A node that is upgraded after a pause still knows when the pause happened.
+func TestPauseOfEarlierReleasesIsRemembered(t *testing.T) {
+	testenv.StorySince(t, "0.10.0", "paused", func(t *testing.T, story string) {
+		synctest.Test(t, func(t *testing.T) {
+			var recorded elections.Saved
+			testenv.Must(t, json.Unmarshal(testenv.Recorded(t, story, "run", "policy.json"), &recorded))
+			n, _ := resumeNode(t, story, "policy.json")
+			var got time.Time
+			n.onLoop(func() { got = n.director.elections.Saved().Routers["edge"].PausedAt })
+			if want := recorded.Routers["edge"].PausedAt; got.IsZero() || !got.Equal(want) {
+				t.Errorf("the node paused at %v, want %v", got, want)
+			}
+		})
+	})
+}
+
 // A node is upgraded during an outage. It still knows which parts of the verdict it has reported.
 func TestTroublesOfEarlierReleasesAreResumed(t *testing.T) {
 	testenv.StorySince(t, "0.8.0", "failed", func(t *testing.T, story string) {

@@ -106,6 +106,11 @@ import (
 //
 //	members  the answer to a partner that waits for a drained server with DR
 //
+// 0.10.0 repeats handed and records two more stories:
+//
+//	anycast  like the earlier story of that name, but anycast.json now includes the cause of the withdrawal
+//	paused   lvs1 freezes for less than max_pause, takes the VIP back and remembers when it paused
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
