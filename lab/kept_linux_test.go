@@ -53,7 +53,7 @@ forward = %q
 scheduler = "rr"
 %s
 `, setup.linger, keptPort, setup.forward, setup.service)
-	if setup.maxPause > 0 { // the last release does not know the key
+	if setup.maxPause > 0 {
 		spec.Lab.Extra = fmt.Sprintf("max_pause = %q\n", setup.maxPause) + spec.Lab.Extra
 	}
 	withServices := spec

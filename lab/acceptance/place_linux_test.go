@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var (
@@ -25,12 +23,8 @@ func (p place) String() string { return p.recipe.name + "/" + p.column.name }
 // cells returns the places in which an event fits a recipe, row by row.
 func cells(t *testing.T, rows []row, columns []column) (places []place) {
 	for _, r := range rows {
-		printed := r.read(t)
+		recipe := r.read(t)
 		for _, c := range columns {
-			recipe := printed
-			if c.old {
-				recipe.text = testenv.ForLastRelease(recipe.text)
-			}
 			if c.fits == nil || c.fits(recipe) {
 				places = append(places, place{recipe: recipe, column: c})
 			}

@@ -65,7 +65,7 @@ func (s idleSetup) startHaldir(b *testing.B, binary string) *idlePair {
 	})
 	onTheseHosts := strings.NewReplacer("eth0", linkName(0), "web1", "a", "web2", "b",
 		"192.0.2.100/24", "10.0.1.1/16", "router_id = 100", "router_id = 1")
-	text := onTheseHosts.Replace(testenv.ForLastRelease(block.Text))
+	text := onTheseHosts.Replace(block.Text)
 	if strings.Contains(text, "hmac") {
 		key, err := exec.Command(binary, "pair", "key").Output()
 		testenv.Must(b, err)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -99,9 +98,3 @@ func unpackLastRelease(ctx context.Context, folder string) (number string, err e
 	}
 	return strings.TrimSpace(string(out)), nil
 }
-
-// newKeys matches the lines with a key that the last release does not know.
-var newKeys = regexp.MustCompile(`(?m)^max_pause\b.*\n`)
-
-// ForLastRelease returns a recipe of the manual without the keys that the last release would refuse.
-func ForLastRelease(recipe string) string { return newKeys.ReplaceAllString(recipe, "") }
