@@ -101,6 +101,7 @@ var kernelSensitive = []name{
 	{module + "cmd/haldir", "TestCleanup.*"},
 	{module + "internal/doctor/facts", "TestKernel.*"},
 	{module + "internal/linux/netif", "TestKernel.*"},
+	{module + "internal/linux/relay", "TestKernel.*"},
 }
 
 // onEveryKernel returns the tests for the other kernels: the tests of kernel features, and those of kernelSensitive in

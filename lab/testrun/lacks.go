@@ -112,6 +112,6 @@ func (r *runner) requiredHere() string {
 // requiredInGuest is like requiredHere for a guest.
 func requiredInGuest() string {
 	needs, _ := findTools()
-	needs = append(needs, "root", "ipvs", "vlan", "relay")
+	needs = append(needs, "root", "ipvs", "vlan", "bonding", "relay")
 	return testenv.RequireVariable + "=" + strings.Join(needs, ",")
 }

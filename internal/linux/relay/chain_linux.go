@@ -25,6 +25,8 @@ type family struct {
 	etherType               uint16
 	address                 nftables.SetDatatype
 	sourceAt, destinationAt uint32 // the offsets of the addresses in the IP header
+	ttlAt                   uint32 // the offset of the TTL or hop limit
+	checksumAt              uint32 // the offset of the header checksum; zero if there is none
 	icmp                    byte   // the protocol number of ICMP
 	tooBig                  []byte // the type and code of the ICMP error
 }
@@ -37,6 +39,8 @@ var (
 		address:       nftables.TypeIPAddr,
 		sourceAt:      12,
 		destinationAt: 16,
+		ttlAt:         8,
+		checksumAt:    10,
 		icmp:          unix.IPPROTO_ICMP,
 		tooBig:        []byte{3, 4}, // destination unreachable, fragmentation needed
 	}
@@ -47,6 +51,7 @@ var (
 		address:       nftables.TypeIP6Addr,
 		sourceAt:      8,
 		destinationAt: 24,
+		ttlAt:         7,
 		icmp:          unix.IPPROTO_ICMPV6,
 		tooBig:        []byte{2, 0}, // packet too big
 	}
@@ -133,6 +138,9 @@ func (c relayChain) allRules() []nft.Rule { return slices.Concat(c.recordRules()
 //	tcp flags & syn != 0 add @own4 { ip saddr . tcp sport . ip daddr . tcp dport } accept
 //	tcp flags & syn != 0 add @full { meta l4proto } accept
 //	ether saddr TO accept
+//
+// These rules must stay the same from one release to the next. If an upgrade finds different ones, record starts over,
+// and the other host's connections are reset until it's done.
 func (c relayChain) recordRules() []nft.Rule {
 	const syn = 0x02
 	accept := verdict(expr.VerdictAccept)
@@ -164,13 +172,15 @@ func (c relayChain) recordRules() []nft.Rule {
 // forwardRules returns the rules that relay. Both hosts get an ICMP error about the size of packets, because either may have
 // caused it.
 //
+//	ip ttl <= 32 accept
 //	icmp type destination-unreachable icmp code frag-needed COPY
 //	ip saddr . tcp sport . ip daddr . tcp dport != @own4 meta l4proto != @full counter COPY drop
 //
-// COPY is: ether daddr set TO ether saddr set OWN dup to OUT. With the client's MAC address as the source, switches
-// would learn that the client is here.
+// COPY is: ip ttl set 32 ether daddr set TO ether saddr set OWN dup to OUT. With the client's MAC address as the source,
+// switches would learn that the client is here.
 func (c relayChain) forwardRules() []nft.Rule {
 	sendCopy := slices.Concat(
+		c.family.markRelayed(),
 		store(expr.PayloadBaseLLHeader, destinationMACAt, c.To[:]),
 		store(expr.PayloadBaseLLHeader, sourceMACAt, c.mac[:]),
 		[]expr.Any{
@@ -182,6 +192,7 @@ func (c relayChain) forwardRules() []nft.Rule {
 	recordComplete := slices.Concat(loadProtocol(), notIn(fullSet.Name))
 	drop := verdict(expr.VerdictDrop)
 	return []nft.Rule{
+		slices.Concat(c.isFamily(), c.family.wasRelayed(), verdict(expr.VerdictAccept)),
 		slices.Concat(isEthernet(), c.isProtocol(c.family.icmp), tooBig, sendCopy),
 		slices.Concat(isEthernet(), c.isProtocol(tcp), notRecorded, recordComplete, counter(), sendCopy, drop),
 	}
@@ -195,10 +206,6 @@ func (c relayChain) isFamily() []expr.Any {
 // isProtocol matches the version of IP and a transport protocol.
 func (c relayChain) isProtocol(protocol byte) []expr.Any {
 	return slices.Concat(c.isFamily(), meta(expr.MetaKeyL4PROTO, expr.CmpOpEq, protocol))
-}
-
-func (c relayChain) fromOtherHost() []expr.Any {
-	return slices.Concat(isEthernet(), nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:]))
 }
 
 // ingressChainName returns a name that differs for each interface, as nft.Chain.Device demands.

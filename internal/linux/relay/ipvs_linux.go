@@ -91,19 +91,21 @@ func (c relayChain) segmentWith(offset uint32, address netip.Addr) []expr.Any {
 //
 //	iifname != IN accept
 //	ether saddr TO accept
-//	CONDITION counter dup to VIA device OUT drop
+//	ip ttl <= 32 accept
+//	CONDITION counter ip ttl set 32 dup to VIA device OUT drop
 func (c relayChain) ipvsChain(name string, at place, conditions []nft.Rule) nft.Chain {
 	accept := verdict(expr.VerdictAccept)
 	otherInterface := meta(expr.MetaKeyIIFNAME, expr.CmpOpNeq, interfaceName(c.In)...)
 	rules := []nft.Rule{
 		slices.Concat(otherInterface, accept),
 		slices.Concat(c.fromOtherHost(), accept),
+		slices.Concat(c.family.wasRelayed(), accept),
 	}
-	sendCopy := []expr.Any{
+	sendCopy := append(c.family.markRelayed(),
 		&expr.Immediate{Register: unix.NFT_REG_1, Data: c.IPVS.Via.AsSlice()},
 		&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.NativeEndian.AppendUint32(nil, c.index)},
 		&expr.Dup{RegAddr: unix.NFT_REG_1, RegDev: unix.NFT_REG_2, IsRegDevSet: true},
-	}
+	)
 	for _, condition := range conditions {
 		rules = append(rules, slices.Concat(condition, counter(), sendCopy, verdict(expr.VerdictDrop)))
 	}

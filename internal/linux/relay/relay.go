@@ -22,8 +22,8 @@ const (
 // Relay passes those TCP segments for an address to another host that belong to no connection of this host.
 //
 // The kernel records each connection that begins here, and sends all other segments on as Ethernet frames, before the
-// firewall and connection tracking see them. Frames from the other host are never sent back. If the record is full,
-// relaying ends, so that new connections never suffer.
+// firewall and connection tracking see them. No packet is relayed twice; see relayedTTL. If the record is full, relaying
+// ends, so that new connections never suffer.
 type Relay struct {
 	Address netip.Addr
 	// In is the interface on which the segments arrive, and Out the one on which they leave. They differ if the address

@@ -1,0 +1,47 @@
+package relay
+
+import (
+	"slices"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+// relayedTTL keeps a packet from being relayed twice. The rules relay a packet only if its TTL or hop limit is higher,
+// and lower it to this value. Since a TTL never rises, that holds for any number of hosts, whatever rules they have and
+// whatever the network does to MAC addresses.
+//
+// The value splits the usual initial TTL of 64 in half. A client's packet needs one half to get here. The other half is
+// for the relayed reply of a NAT real server, which still has the whole way back to the client ahead of it.
+const relayedTTL = 32
+
+// wasRelayed matches a packet that a host may have relayed already.
+func (f family) wasRelayed() []expr.Any {
+	return []expr.Any{
+		load(1, expr.PayloadBaseNetworkHeader, f.ttlAt, 1),
+		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: []byte{relayedTTL}},
+	}
+}
+
+// markRelayed changes a packet so that wasRelayed matches it on every host from here on.
+func (f family) markRelayed() []expr.Any {
+	write := &expr.Payload{
+		OperationType:  expr.PayloadWrite,
+		SourceRegister: 1,
+		Base:           expr.PayloadBaseNetworkHeader,
+		Offset:         f.ttlAt,
+		Len:            1,
+	}
+	if f.checksumAt != 0 {
+		write.CsumType = expr.CsumTypeInet
+		write.CsumOffset = f.checksumAt
+	}
+	return []expr.Any{&expr.Immediate{Register: 1, Data: []byte{relayedTTL}}, write}
+}
+
+// fromOtherHost matches the frames of the host that we relay to, unless a bond has changed their source address. It's
+// how we recognize packets relayed by 0.10.0 and earlier, which don't lower the TTL.
+func (c relayChain) fromOtherHost() []expr.Any {
+	return slices.Concat(isEthernet(), nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:]))
+}
