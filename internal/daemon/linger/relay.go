@@ -67,14 +67,12 @@ func (s situation) relayAfterSilence() Relay {
 	silence := electionIntervals * s.router.Interval
 	beforeSilence := s
 	beforeSilence.others = livingAt(s.reports, s.Now.Add(-silence))
-	masters := slicesx.Filter(beforeSilence.others, report.holds)
-	if len(masters) == 0 {
+	if !slices.ContainsFunc(beforeSilence.others, report.holds) {
 		return s.relayTo(report.lingers) // if there is a handover, its resignation was lost
 	}
 	relay := beforeSilence.relayTo(report.holds)
 	pause := s.router.PauseAfterTakeover()
-	mayFormRing := len(masters) > 1 // see relayAsMaster
-	if relay.Node == "" || pause == 0 || mayFormRing {
+	if relay.Node == "" || pause == 0 {
 		return Relay{}
 	}
 	relay.Expires = s.Now.Add(pause)
@@ -84,12 +82,10 @@ func (s situation) relayAfterSilence() Relay {
 
 // relayAsMaster returns a new relay of a node that was master before this step. A second master gets one before it
 // gives way, because any announcement moves its clients here. That ends after the time of a linger, so that a lasting
-// split brain does not fill the record of connections. Only a pair does this: three masters could relay in a ring, in
-// which a segment would circle without end.
+// split brain does not fill the record of connections.
 func (a Address) relayAsMaster(s situation) Relay {
 	lasting := !a.rivalSince.IsZero() && s.Now.Sub(a.rivalSince) >= s.router.Linger
-	inPair := len(s.reports) == 1
-	if lasting || !inPair {
+	if lasting {
 		return s.relayTo(report.lingers)
 	}
 	return s.relayTo(report.lingers, s.isRival)
