@@ -37,6 +37,8 @@ const (
 	RivalTimeout = 400 * time.Millisecond
 	// shortFault is how long a link may fail before the other nodes notice the silence.
 	shortFault = 3 * time.Second
+	// FlapWindow is how soon a second loss of carrier has to follow the first for the link to count as flapping.
+	FlapWindow = time.Minute
 	// electionMargin is added to the time that a backup waits for a silent master.
 	electionMargin = time.Second
 )
@@ -61,8 +63,13 @@ type Role struct {
 	// Interval is the master's advertisement interval.
 	Interval time.Duration
 	// Silent is for how long a former master could send no advert, because it had stalled or had lost its link. It is
-	// zero if there was no such time just before this role, or if its length is unknown.
+	// zero if there was no such time just before this role, if its length is unknown, or if the link flaps.
 	Silent time.Duration
+	// CarrierLostAt is when the router, or another one in its group, last lost its carrier.
+	CarrierLostAt time.Time
+	// Flaps is true if that was the second loss within FlapWindow, until the router is master again. It makes the loss an
+	// ordinary fault, which max_pause doesn't cover.
+	Flaps bool
 	// Ceded is true during a requested handover, and after it until the router is master again.
 	Ceded bool
 	// Displaced is the silent master from which this node took over.
@@ -163,10 +170,16 @@ type RoleEvent struct {
 	Units bool
 	// LinkUp is true when the link of the router works again.
 	LinkUp bool
+	// CarrierLost is true if the router, or another one in its group, has just left the election for lack of a carrier.
+	CarrierLost bool
 }
 
 // Next returns the role of a virtual router after an event. It is a pure function.
 func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
+	if e.CarrierLost {
+		r.Flaps = !r.CarrierLostAt.IsZero() && now.Sub(r.CarrierLostAt) < FlapWindow
+		r.CarrierLostAt = now
+	}
 	if e.Transition != nil {
 		r = r.afterTransition(v, e, now)
 	}
@@ -257,6 +270,9 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		Displaced: t.Displaced,
 		Decided:   r.Decided || decides(t.To, t.Master, t.Reason),
 		Release:   Release{Began: now},
+
+		CarrierLostAt: r.CarrierLostAt,
+		Flaps:         r.Flaps && t.To != vrrp.Master,
 	}
 	resumesState := t.Reason.Resumes() && r.State == t.To
 	if t.From == t.To || resumesState {
@@ -286,7 +302,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	}
 
 	linkIsBack := t.Reason == vrrp.ReasonLinkUp || t.Reason == vrrp.ReasonGroupFit
-	if linkIsBack && r.State == vrrp.Init && r.WasMasterFor > 0 {
+	if linkIsBack && r.State == vrrp.Init && r.WasMasterFor > 0 && !r.Flaps {
 		next.Silent = t.At.Sub(r.Since)
 	}
 

@@ -432,3 +432,29 @@ func TestAnnouncementCountsFromTheStartOfAHandover(t *testing.T) {
 		t.Errorf("the addresses stay for %v, want %v", got, longestReleaseDelay)
 	}
 }
+
+func TestSecondLossOfCarrierWithinAMinuteIsAFlap(t *testing.T) {
+	router := &configtest.Pair("lvs1").VRRP[0]
+	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	role := Role{State: vrrp.Master, MasterSince: now.Add(-time.Hour)}
+	enter := func(after time.Duration, state vrrp.State, reason vrrp.Reason) {
+		now = now.Add(after)
+		transition := &vrrp.Transition{From: role.State, To: state, Reason: reason, At: now}
+		role = role.Next(router, RoleEvent{Transition: transition, CarrierLost: reason == vrrp.ReasonLinkDown}, now)
+	}
+	for _, loss := range []struct {
+		afterPrevious time.Duration
+		flaps         bool
+	}{{time.Hour, false}, {59 * time.Second, true}, {59 * time.Second, true}, {time.Minute, false}} {
+		enter(loss.afterPrevious-2*time.Second, vrrp.Init, vrrp.ReasonLinkDown)
+		enter(time.Second, vrrp.Backup, vrrp.ReasonLinkUp)
+		isPause := role.Silent == time.Second
+		if role.Flaps != loss.flaps || isPause == loss.flaps {
+			t.Errorf("after %+v, Flaps is %v and Silent is %v", loss, role.Flaps, role.Silent)
+		}
+		enter(time.Second, vrrp.Master, vrrp.ReasonPreempted)
+		if role.Flaps {
+			t.Errorf("after %+v, max_pause wouldn't cover a stall of the master", loss)
+		}
+	}
+}

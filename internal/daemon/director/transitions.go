@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
@@ -131,6 +132,9 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		d.roles.dropRemoved(t.Router)
 		d.adding.begin(&d.host, now)
 	}
+	if t.Reason == vrrp.ReasonLinkDown && t.From != vrrp.Init {
+		d.recordCarrierLoss(t.Router, now)
+	}
 	held := before.Holds() && d.host.mightHave(d.roles.router(t.Router))
 	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: held}, now)
 	if t.To == vrrp.Backup || secondMaster {
@@ -146,6 +150,24 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	after := d.roles.byName[t.Router]
 	interval := d.roles.router(t.Router).Interval
 	d.splitBrain.Transition(t, after, interval, now)
+}
+
+// recordCarrierLoss counts a loss of carrier for a router and the rest of its group, which moves with it. Members
+// that share a link each report the same loss, so it only counts while none of them is down yet.
+func (d *Director) recordCarrierLoss(name string, now time.Time) {
+	router := d.roles.router(name)
+	members := slicesx.Include([]string{name}, d.index.ByGroup[router.Group]...)
+	isDown := func(member string) bool { return d.roles.byName[member].Reason == vrrp.ReasonLinkDown }
+	if slices.ContainsFunc(members, isDown) {
+		return
+	}
+	for _, member := range members {
+		d.roles.change(member, desired.RoleEvent{CarrierLost: true}, now)
+	}
+	if router.MaxPause > 0 && d.roles.byName[name].Flaps {
+		d.Log.Warn("the link is flapping, so max_pause doesn't cover this loss of carrier",
+			"router", name, "interface", router.Interface)
+	}
 }
 
 // logChanges logs the recorded changes, and adds an event for each move that a failure has caused.

@@ -81,7 +81,7 @@ func (l loss) advancePause(v *nodeview.View, router *config.VRRP) loss {
 	faultAt := cmp.Or(l.faultAt, v.Now.Add(router.PauseTimeout()))
 	l.faultAt = time.Time{}
 	switch {
-	case v.Priorities[router.Name].Faulty:
+	case v.Priorities[router.Name].Faulty, v.Roles[router.Name].Flaps:
 		l.cause = fault
 	case l.cause == paused, v.Roles[router.Name].State == vrrp.Backup:
 		l.cause = paused

@@ -173,3 +173,26 @@ func TestLinkMayFailForThePause(t *testing.T) {
 		p.successor.want("after the pause")
 	})
 }
+
+func TestFlappingLinkIsAFault(t *testing.T) {
+	flapped := desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown, Flaps: true}
+	t.Run("as master", func(t *testing.T) {
+		p := pairWithPause(t, maxPause, shortInterval)
+		p.old.become(flapped)
+		p.takeOverInSilence()
+		p.old.want("without its link")
+		p.old.become(desired.Role{State: vrrp.Backup, Master: other, Reason: vrrp.ReasonLinkUp, Flaps: true})
+		p.exchange()
+		p.successor.want("once the link is back")
+		p.pass(grace)
+		p.old.want("in the end", "reset")
+	})
+	t.Run("in the linger after the first loss", func(t *testing.T) {
+		p := pairWithPause(t, maxPause, shortInterval)
+		p.takeOverInSilence()
+		p.old.giveWay(vrrp.ReasonLinkUp)
+		p.old.count(3)
+		p.old.become(flapped)
+		p.old.wantEvents(began, "linger edge: ended (this node has a fault)")
+	})
+}
