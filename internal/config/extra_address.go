@@ -25,11 +25,23 @@ func (v *VRRP) Advertised(prefix netip.Prefix) ExtraAddress {
 	return e
 }
 
-// InterfaceOf returns the interface that gets the given entry of v.Addresses.
+// Placed returns the addresses of v.VIPs with their attributes. The field Interface is never left to the default.
+func (v *VRRP) Placed() []ExtraAddress {
+	all := slices.Concat(slicesx.Map(v.Addresses, v.Advertised), v.Also)
+	for i := range all {
+		all[i].Interface = cmp.Or(all[i].Interface, v.Interface)
+	}
+	return all
+}
+
+// InterfaceOf returns the interface that gets one of v.VIPs. A link-local address can be on several interfaces, in which
+// case the advertised one counts. Use Placed to go through all addresses.
 func (v *VRRP) InterfaceOf(address netip.Addr) string {
-	e, _ := slicesx.Find(v.Attributes, func(e ExtraAddress) bool {
-		return e.Prefix.Addr() == address
-	})
+	matches := func(p netip.Prefix) bool { return p.Addr() == address }
+	if prefix, advertised := slicesx.Find(v.Addresses, matches); advertised {
+		return cmp.Or(v.Advertised(prefix).Interface, v.Interface)
+	}
+	e, _ := slicesx.Find(v.Also, func(e ExtraAddress) bool { return matches(e.Prefix) })
 	return cmp.Or(e.Interface, v.Interface)
 }
 

@@ -140,7 +140,7 @@ func (e *examination) hiddenAddress(a facts.Address) {
 	}
 	evidence := "ip address shows " + a.Address.String()
 	router, director := e.blockOf(a.Prefix.Addr())
-	heldAsDirector := director && addedByHaldir(a) && e.answersOn(router.Interface, a)
+	heldAsDirector := director && addedByHaldir(a) && e.answersOn(router.InterfaceOf(a.Prefix.Addr()), a)
 	switch {
 	case answersARP(link) && heldAsDirector:
 		// This is right for a director. directorAddresses checks the rest.

@@ -331,9 +331,8 @@ func (b *testBuilder) addTrackedServers(v config.VRRP) {
 		tracked, others := b.listenedRequests(v, s)
 		for _, r := range slices.Concat(tracked, others) {
 			vip := r.to.Addr()
-			hasVIP := func(block config.VRRP) bool { return slices.Contains(block.VIPs(), vip) }
-			holder, _ := slicesx.Find(b.blocks(), hasVIP)
-			ifname := holder.InterfaceOf(vip)
+			holder, _ := b.blockOf(vip)
+			ifname := b.frontOf(holder, vip)
 			to := r.to
 			t := test{
 				what:      "requests for " + r.to.String(),
@@ -418,7 +417,7 @@ func (e *examination) judgeOpenPort(v config.VRRP, s trackedServer, at netip.Add
 		result.What = "it listens on all addresses, and may answer from the wrong one"
 		if e.hasAddress(vip) {
 			result.Untested = at
-			result.Own = e.ownAddress(v.InterfaceOf(vip), vip)
+			result.Own = e.ownAddress(e.frontOf(v, vip), vip)
 		}
 	default:
 		result.State = Open

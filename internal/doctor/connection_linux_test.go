@@ -449,3 +449,20 @@ func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
 		t.Errorf("the remedy does not open the firewall for DR first: %s", remedy)
 	}
 }
+
+func TestServiceInAlsoIsTestedOnItsOwnInterface(t *testing.T) {
+	testenv.HostOnly(t)
+	w := master(t, "dr")
+	w.addCable("eth1", "198.51.100.2/24", "198.51.100.100/24")
+	w.cfg = loadConfig(t, "d1", strings.NewReplacer(
+		"MODE", "dr",
+		"[[service]]", "also = ['198.51.100.100/24 dev eth1']\n[[service]]",
+		"192.0.2.100:80", "198.51.100.100:80",
+	).Replace(clusterText))
+	w.nft(chain("input", "accept", "iifname eth1 tcp dport 80 drop"))
+	ports := w.inspect().ClientPorts
+	want := netip.MustParseAddrPort("198.51.100.100:80")
+	if len(ports) != 1 || ports[0].Listen != want || ports[0].State != Closed || ports[0].Router != "edge" {
+		t.Errorf("the client ports are %+v, want only %v of edge, closed", ports, want)
+	}
+}

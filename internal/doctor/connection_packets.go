@@ -94,7 +94,7 @@ func (e *examination) listeners() (all []listener) {
 		for _, at := range s.Endpoints() {
 			if protocol, tested := protocolNumbers[s.Protocol]; tested {
 				router, _ := e.blockOf(at.Addr())
-				front := router.Interface
+				front := e.frontOf(router, at.Addr())
 				client := e.unusedAddress(front, at.Addr())
 				all = append(all, listener{service: s, at: at, protocol: protocol, client: client, front: front})
 			}

@@ -329,13 +329,14 @@ func (b *testBuilder) addMarked(s config.Service) {
 			router, _ := b.blockOf(at.Addr())
 			protocol, tested := protocolNumbers[s.Protocol]
 			if loaded && tested {
+				front := b.frontOf(router, at.Addr())
 				marked := test{
 					id:     "mark-missing",
 					what:   s.Name,
 					mark:   s.FWMark,
-					packet: receivedOn(router.Interface),
+					packet: receivedOn(front),
 				}
-				client := b.unusedAddress(router.Interface, at.Addr())
+				client := b.unusedAddress(front, at.Addr())
 				b.add(marked, protocol, client, at)
 			}
 		}

@@ -200,9 +200,19 @@ func answersARP(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 // blockOf returns the block that the address belongs to, if this host is a director of that block.
 func (e *examination) blockOf(vip netip.Addr) (config.VRRP, bool) {
 	isVIP := func(a netip.Prefix) bool { return a.Addr() == vip }
+	isExtra := func(a config.ExtraAddress) bool { return isVIP(a.Prefix) }
 	return slicesx.Find(e.blocks(), func(v config.VRRP) bool {
-		return slices.ContainsFunc(v.Addresses, isVIP)
+		return slices.ContainsFunc(v.Addresses, isVIP) || slices.ContainsFunc(v.Also, isExtra)
 	})
+}
+
+// frontOf returns the interface on which clients reach a VIP of a block.
+func (e *examination) frontOf(v config.VRRP, vip netip.Addr) string {
+	ifname := v.InterfaceOf(vip)
+	if link, _ := e.Host.Link(ifname); link.Dummy() {
+		return v.Interface
+	}
+	return ifname
 }
 
 // blockNamed returns the block with this name, if this host is a director of that block.

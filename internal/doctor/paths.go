@@ -108,9 +108,9 @@ func (e *examination) reversePath() {
 	}
 	for _, v := range e.routers {
 		balances := slices.ContainsFunc(e.served, func(s config.Service) bool { return s.VRRP == v.Name })
-		for _, vip := range v.VIPs() {
-			if vip.Is4() && !balances {
-				check("rp-filter-address", v.InterfaceOf(vip))
+		for _, placed := range v.Placed() {
+			if placed.Prefix.Addr().Is4() && !balances {
+				check("rp-filter-address", placed.Interface)
 			}
 		}
 	}

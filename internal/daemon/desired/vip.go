@@ -1,7 +1,7 @@
 package desired
 
 import (
-	"net/netip"
+	"cmp"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -12,22 +12,18 @@ import (
 
 // HeldAddresses returns all addresses that move with a virtual router, the advertised ones first.
 func HeldAddresses(v config.VRRP) []netif.Address {
-	var all []netif.Address
-	for _, prefix := range v.Addresses {
-		all = append(all, netif.Address{Interface: InterfaceOf(v, prefix.Addr()), Prefix: prefix})
-	}
-	for _, e := range v.Also {
-		all = append(all, extraAddress(v, e))
-	}
-	return all
+	return slicesx.Map(v.Placed(), func(e config.ExtraAddress) netif.Address { return HeldAddress(v, e) })
 }
 
-func extraAddress(v config.VRRP, e config.ExtraAddress) netif.Address {
-	onOtherInterface := e.Interface != "" && e.Interface != v.Interface
-	if onOtherInterface {
-		return netif.Address{Interface: e.Interface, Prefix: e.Prefix}
+// HeldAddress returns where the host puts an address of a virtual router. The interface with the virtual MAC address
+// stands in for the router's own interface, but only for addresses of its own family.
+func HeldAddress(v config.VRRP, e config.ExtraAddress) netif.Address {
+	ifname := cmp.Or(e.Interface, v.Interface)
+	link, hasLink := VirtualLink(v)
+	if hasLink && ifname == v.Interface && e.Prefix.Addr().Is6() == link.IPv6 {
+		ifname = link.Name
 	}
-	return netif.Address{Interface: InterfaceOf(v, e.Prefix.Addr()), Prefix: e.Prefix}
+	return netif.Address{Interface: ifname, Prefix: e.Prefix}
 }
 
 // attributes returns the attributes of a router's addresses, for those that have any.
@@ -36,7 +32,7 @@ func attributes(v config.VRRP) map[netif.Address]netif.Attributes {
 	for _, e := range slices.Concat(v.Attributes, v.Also) {
 		attrs := netif.Attributes{Label: e.Label, Scope: e.Scope, Broadcast: e.Broadcast}
 		if attrs != (netif.Attributes{}) {
-			all[extraAddress(v, e)] = attrs
+			all[HeldAddress(v, e)] = attrs
 		}
 	}
 	for _, a := range HeldAddresses(v) {
@@ -66,15 +62,6 @@ func VirtualLink(v config.VRRP) (netif.VirtualLink, bool) {
 	}
 	ipv6 := v.Addresses[0].Addr().Is6()
 	return netif.NewVirtualLink(v.Interface, v.RouterID, ipv6), true
-}
-
-// InterfaceOf returns the interface for an address of a virtual router. The interface with the virtual
-// MAC address only has addresses of its own family.
-func InterfaceOf(v config.VRRP, a netip.Addr) string {
-	if link, ok := VirtualLink(v); ok && a.Is6() == link.IPv6 {
-		return link.Name
-	}
-	return v.InterfaceOf(a)
 }
 
 // addLink adds the interface with the MAC address of a virtual router. It is up while the router holds

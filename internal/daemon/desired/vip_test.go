@@ -99,3 +99,20 @@ func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
 		t.Errorf("sysctls %v lack %v", all, redirects)
 	}
 }
+
+// Routers often have the same link-local address on each of their networks.
+func TestLinkLocalAddressOnSeveralInterfaces(t *testing.T) {
+	gateway := netip.MustParsePrefix("fe80::1/64")
+	v := config.VRRP{
+		Interface: "eth0",
+		Addresses: []netip.Prefix{gateway},
+		Also:      []config.ExtraAddress{{Prefix: gateway, Interface: "eth1"}, {Prefix: gateway, Interface: "eth2"}},
+	}
+	var got []string
+	for _, a := range HeldAddresses(v) {
+		got = append(got, a.Interface)
+	}
+	if want := []string{"eth0", "eth1", "eth2"}; !slices.Equal(got, want) {
+		t.Errorf("the address goes on %v, want %v", got, want)
+	}
+}

@@ -41,6 +41,7 @@ func (d *Director) deriveLingers(now time.Time) (changed bool) {
 	applied := d.host.applier.Outcome()
 	l.Step = l.Advance(d.view(now), linger.Inputs{
 		MACs:      d.links.macs,
+		Dummies:   d.links.dummy,
 		Announced: func(router *config.VRRP) time.Time { return d.roles.announced(router, now) },
 		Copied:    d.copies.complete(),
 		Failed:    applied.LingerErr,

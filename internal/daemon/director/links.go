@@ -19,6 +19,7 @@ type links struct {
 	up     map[string]bool   // an interface has no entry while its state is unknown
 	exist  map[string]bool   // every interface that the watcher has reported
 	macs   map[string]string // the hardware address of each interface that has one
+	dummy  map[string]bool   // see netif.Link.Dummy
 	synced bool              // the watcher has reported all interfaces
 	events chan netif.Event  // the events that the loop has not handled yet
 	unsent map[string]bool   // the interfaces whose state has to be sent to the speaker
@@ -29,6 +30,7 @@ func newLinks() links {
 		up:     make(map[string]bool),
 		exist:  make(map[string]bool),
 		macs:   make(map[string]string),
+		dummy:  make(map[string]bool),
 		events: make(chan netif.Event, batchLimit),
 		unsent: make(map[string]bool),
 	}
@@ -89,8 +91,12 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 		}
 		if e.Kind == netif.LinkGone {
 			delete(d.links.macs, e.Link.Name)
+			delete(d.links.dummy, e.Link.Name)
 		} else if len(e.Link.MAC) > 0 {
 			d.links.macs[e.Link.Name] = e.Link.MAC.String()
+		}
+		if e.Kind != netif.LinkGone && e.Link.Dummy() {
+			d.links.dummy[e.Link.Name] = true
 		}
 		if e.Kind == netif.AddressGone && len(d.index.Holders[e.Address.Prefix.Addr()]) > 0 {
 			d.host.applier.Kick() // a master may have used this address of another program instead of its own

@@ -82,6 +82,7 @@ type situation struct {
 	router    *config.VRRP
 	role      desired.Role
 	cause     cause
+	links     links
 	reports   []report   // what the other nodes have last reported about the address
 	others    []report   // the reports of the living nodes
 	via       netip.Addr // see peermsg.Linger

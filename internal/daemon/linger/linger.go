@@ -47,6 +47,7 @@ type State struct {
 // Inputs are the facts that the view lacks.
 type Inputs struct {
 	MACs    map[string]string      // of the interfaces of this host
+	Dummies map[string]bool        // the interfaces on which no packets arrive; see netif.Link.Dummy
 	Present []netif.PresentAddress // the addresses of this host
 	// Announced returns the time since which another station has announced all addresses of a router, or zero.
 	Announced func(*config.VRRP) time.Time
@@ -96,16 +97,18 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 		}
 		step.Next = timex.Earlier(step.Next, loss.faultAt)
 		here := situation{View: &v, router: router, role: v.Roles[router.Name], cause: loss.cause, balancing: balancing}
-		for _, ip := range router.VIPs() {
+		for _, placed := range router.Placed() {
+			ip := placed.Prefix.Addr()
 			if !canLinger(ip) {
 				continue
 			}
 			var next Address
 			if router.Linger > 0 && !suspended {
 				var ended ending
+				here.links = in.linksOf(router, placed)
 				here.reports = reports[ip]
 				here.others = livingAt(here.reports, v.Now)
-				here.via = own[segment{ifname: router.InterfaceOf(ip), ipv6: ip.Is6()}]
+				here.via = own[segment{ifname: here.links.wire, ipv6: ip.Is6()}]
 				next, ended = s.Addresses[ip].advance(here)
 				if ended != "" {
 					endings[next.Block] = ended
@@ -113,8 +116,7 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 				if warning, failed := networkFailure(ip, s.Addresses[ip], ended); failed {
 					step.Events = append(step.Events, warning)
 				}
-				mac := in.MACs[router.InterfaceOf(ip)]
-				step.add(here, ip, next, mac)
+				step.add(here, ip, next, in.MACs[here.links.wire])
 			}
 			if gone && !next.lingers() {
 				step.Host.Gone = append(step.Host.Gone, ip)
@@ -130,7 +132,6 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 
 // add adds the state of one address, and all that follows from it.
 func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
-	router := s.router
 	step.Addresses[ip] = a
 	step.Report = append(step.Report, peermsg.Linger{
 		Address:   ip,
@@ -144,8 +145,8 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 	if a.lingers() {
 		hidden := relay.Hidden{
 			Address:   ip,
-			Interface: desired.InterfaceOf(*router, ip),
-			In:        router.InterfaceOf(ip),
+			Interface: s.links.held,
+			In:        s.links.wire,
 			Services:  desired.ServicePorts(s.Config.Services, ip),
 		}
 		if a.Linger.Services {
@@ -159,8 +160,8 @@ func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
 	if a.relays() {
 		r := relay.Relay{
 			Address:  ip,
-			In:       desired.InterfaceOf(*router, ip),
-			Out:      router.InterfaceOf(ip),
+			In:       s.links.front,
+			Out:      s.links.wire,
 			To:       a.Relay.MAC,
 			Urgent:   a.Relay.awaitsReturn,
 			Services: desired.ServicePorts(s.Config.Services, ip),

@@ -209,9 +209,9 @@ func appendWatchedPaths(paths []peermsg.Path, c *config.Config) []peermsg.Path {
 			if len(v.Peers) > 0 {
 				continue
 			}
-			for _, a := range v.VIPs() {
-				name := v.InterfaceOf(a)
-				if a.Is6() != ipv6 || name == "lo" {
+			for _, placed := range v.Placed() {
+				name := placed.Interface
+				if placed.Prefix.Addr().Is6() != ipv6 || name == "lo" {
 					continue
 				}
 				samePath := func(p peermsg.Path) bool { return p.Interface == name }

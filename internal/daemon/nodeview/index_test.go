@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
@@ -36,5 +37,14 @@ func TestPathHasTheLowestMinTTLOfItsRouters(t *testing.T) {
 	c.VRRP = append(c.VRRP, second)
 	if got := NewIndex(c).Paths; len(got) != 1 || got[0].MinTTL != 250 {
 		t.Errorf("paths %+v, want one with the TTL 250", got)
+	}
+}
+
+func TestInterfaceOfAnAddressInAlsoIsWatched(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth1"}}
+	want := []peermsg.Path{{Interface: "eth0"}, {Interface: "eth1", Watched: true, Virtual: c.VIPs()}}
+	if got := NewIndex(c).Paths; !reflect.DeepEqual(got, want) {
+		t.Errorf("paths %+v, want %+v", got, want)
 	}
 }

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,11 +36,11 @@ func planSurveys(cfg *config.Config, host *facts.Host) (all []*survey) {
 		if !v.RunsHere() || v.Interval >= listenFor {
 			continue
 		}
-		for _, vip := range v.VIPs() {
+		for _, placed := range v.Placed() {
+			vip, ifname := placed.Prefix.Addr(), placed.Interface
 			if slices.ContainsFunc(host.Has(vip), func(a facts.Address) bool { return a.Interface != "lo" }) {
 				continue
 			}
-			ifname := interfaceOf(v, vip)
 			s, planned := slicesx.Find(all, func(s *survey) bool {
 				return s.ifname == ifname && s.vips[0].Is4() == vip.Is4()
 			})
@@ -53,12 +52,6 @@ func planSurveys(cfg *config.Config, host *facts.Host) (all []*survey) {
 		}
 	}
 	return all
-}
-
-// interfaceOf returns the interface of a virtual address, which may be one of v.Also.
-func interfaceOf(v config.VRRP, vip netip.Addr) string {
-	extra, _ := slicesx.Find(v.Also, func(e config.ExtraAddress) bool { return e.Prefix.Addr() == vip })
-	return cmp.Or(extra.Interface, v.InterfaceOf(vip))
 }
 
 // nodeAddresses returns the known addresses of the nodes on an interface, in the IP family of a virtual address.
@@ -133,9 +126,10 @@ func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) 
 // strangers returns the addresses of a block that other hosts have, by their MAC address.
 func strangers(v config.VRRP, surveys []*survey) map[string][]string {
 	used := make(map[string][]string)
-	for _, vip := range v.VIPs() {
+	for _, placed := range v.Placed() {
+		vip := placed.Prefix.Addr()
 		for _, s := range surveys {
-			if mac, found := s.stranger(vip); found && s.ifname == interfaceOf(v, vip) {
+			if mac, found := s.stranger(vip); found && s.ifname == placed.Interface {
 				used[mac] = append(used[mac], vip.String())
 			}
 		}

@@ -39,10 +39,10 @@ func FindTaken(ctx context.Context, network Network, running, next *config.Confi
 	}
 	added := make(map[string][]Taken) // by interface
 	for _, block := range next.VRRP {
-		for _, vip := range block.VIPs() {
+		for i, placed := range block.Placed() {
+			vip, ifname := placed.Prefix.Addr(), placed.Interface
 			if !old[vip] && block.RunsHere() && block.Move == nil {
-				ifname := block.InterfaceOf(vip)
-				extra := slices.ContainsFunc(block.Also, func(e config.ExtraAddress) bool { return e.Prefix.Addr() == vip })
+				extra := i >= len(block.Addresses)
 				added[ifname] = append(added[ifname], Taken{Block: block.Name, Address: vip, extra: extra})
 			}
 		}

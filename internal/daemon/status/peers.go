@@ -319,7 +319,7 @@ func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 			if v.Omits(d.Node, prefix.Addr()) {
 				continue // it is not configured there, so the peer does not listen for it
 			}
-			ifname := desired.InterfaceOf(r, prefix.Addr())
+			ifname := desired.HeldAddress(r, r.Advertised(prefix)).Interface
 			lacksARP := func(l netif.Link) bool { return l.Name == ifname && l.NoARP }
 			if slices.ContainsFunc(v.Links.Value, lacksARP) {
 				continue // clients reach this address by routes

@@ -24,6 +24,10 @@ type Link struct {
 // Running reports whether the link is administratively up and has a carrier.
 func (l Link) Running() bool { return l.Up && l.Carrier }
 
+// Dummy reports whether the link is a dummy or the loopback interface. Such a link only holds addresses, and packets for
+// them arrive on another one.
+func (l Link) Dummy() bool { return l.Loopback || l.Type == "dummy" }
+
 // namesOf returns the names of links by index.
 func namesOf(links []Link) map[int]string {
 	names := make(map[int]string, len(links))

@@ -1,0 +1,23 @@
+package linger
+
+import (
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+)
+
+// links names the interfaces that matter to one VIP. They're all the same unless the block has a virtual MAC address or
+// the VIP is on a dummy interface.
+type links struct {
+	held  string // has the VIP on the master
+	front string // receives the clients' packets on the master
+	wire  string // carries the relayed packets between the nodes
+}
+
+// linksOf returns the interfaces of an address from router.Placed.
+func (in Inputs) linksOf(router *config.VRRP, placed config.ExtraAddress) links {
+	held := desired.HeldAddress(*router, placed).Interface
+	if in.Dummies[placed.Interface] { // clients get there by a route, most likely through another VIP of the block
+		placed.Interface = router.Interface
+	}
+	return links{held: held, front: desired.HeldAddress(*router, placed).Interface, wire: placed.Interface}
+}
