@@ -2,9 +2,12 @@ package peermsg
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
 const (
@@ -48,7 +51,7 @@ type entry struct {
 	heard   time.Time            // the last one
 	resumed time.Time            // the first one after a silence
 	onLink  time.Time            // the last one on peer.Interface
-	links   map[string]time.Time // the last one on each interface
+	links   map[string]time.Time // the last one on each interface; never changed, because a Peer shares it
 
 	// These fields hold the message that is being assembled.
 	seq   uint64     // its sequence number
@@ -68,7 +71,15 @@ type Peer struct {
 	// LostInterfaces lists the interfaces on which the director was heard before, but no longer is, although it is
 	// heard on others.
 	LostInterfaces []string `json:"Lost"`
+	// LastOn has the arrival of the last datagram on each interface, and Resumed that of the first one after the director
+	// has started or been silent. Use HeardOn to read them.
+	LastOn  map[string]time.Time `json:"-"`
+	Resumed time.Time            `json:"-"`
 }
+
+// HeardOn returns when the director was last heard on an interface. The first datagram after a silence counts for every
+// interface, because its copies on the others may be a moment behind, and the reaction to it can't wait for them.
+func (p *Peer) HeardOn(ifname string) time.Time { return timex.Later(p.LastOn[ifname], p.Resumed) }
 
 // Silent reports whether the director has stopped sending.
 func (p *Peer) Silent(now time.Time) bool { return now.Sub(p.Last) > Silence }
@@ -101,6 +112,7 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 		}
 		in.peers[p.RunID] = e
 	}
+	e.links = maps.Clone(e.links)
 	e.links[d.Interface] = now
 	if d.Watched {
 		return false
@@ -307,6 +319,8 @@ func (in *Inbox) Peers(now time.Time) []Peer {
 	for _, e := range in.peers {
 		if !e.peer.At.IsZero() {
 			e.peer.LostInterfaces = e.lost(now)
+			e.peer.LastOn = e.links
+			e.peer.Resumed = e.resumed
 			list = append(list, e.peer)
 		}
 	}

@@ -350,3 +350,28 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		}
 	}
 }
+
+func TestPeerIsHeardOnEachInterfaceSeparately(t *testing.T) {
+	in := NewInbox("a")
+	hear := func(at time.Duration, links ...string) Peer {
+		for _, name := range links {
+			d := messageFrom(t, "lvs2", "b", 1)
+			d.Interface = name
+			in.Hear(epoch.Add(at), d)
+		}
+		return in.Peers(epoch.Add(at))[0]
+	}
+	want := func(when string, p Peer, onEth1 time.Duration) {
+		t.Helper()
+		if got := p.HeardOn("eth1").Sub(epoch); got != onEth1 {
+			t.Errorf("%s, it was last heard on eth1 at %v, want %v", when, got, onEth1)
+		}
+	}
+	want("after its first datagram", hear(0, "eth0"), 0)
+	earlier := hear(time.Second, "eth0")
+	want("after a datagram on eth0", earlier, 0)
+	want("after a copy on eth1", hear(2*time.Second, "eth0", "eth1"), 2*time.Second)
+	want("in an earlier result", earlier, 0)
+	want("after eth1 has failed", hear(3*time.Second, "eth0"), 2*time.Second)
+	want("after a silence", hear(time.Minute, "eth0"), time.Minute)
+}

@@ -36,6 +36,8 @@ type machine struct {
 
 	sample    peermsg.Sample
 	sampleAge time.Duration
+	deafOn    string // the interface on which no messages arrive
+	heardOn   map[string]time.Time
 }
 
 // pair is two nodes. At first, old is master.
@@ -59,8 +61,9 @@ func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
 	c := configtest.Pair(name)
 	c.VRRP[0].Linger = linger
 	return &machine{
-		pair: p,
-		view: nodeview.View{Index: nodeview.NewIndex(c), Roles: make(map[string]desired.Role)},
+		pair:    p,
+		heardOn: make(map[string]time.Time),
+		view:    nodeview.View{Index: nodeview.NewIndex(c), Roles: make(map[string]desired.Role)},
 		in: Inputs{
 			MACs:      map[string]string{"eth0": mac},
 			Announced: neverAnnounced,
@@ -88,7 +91,12 @@ func (m *machine) become(role desired.Role) {
 func (m *machine) hear(from *machine) {
 	message := peermsg.Message{Node: from.view.Config.Node, Lingers: from.Report, Sample: from.sample}
 	message.Connections = &peermsg.Connections{Learned: uint32(len(from.sample)), AgeMS: from.sampleAge.Milliseconds()}
-	m.view.Peers = []peermsg.Peer{{Message: message, At: m.now, Last: m.now}}
+	for _, ifname := range []string{"eth0", "eth1"} {
+		if ifname != m.deafOn {
+			m.heardOn[ifname] = m.now
+		}
+	}
+	m.view.Peers = []peermsg.Peer{{Message: message, At: m.now, Last: m.now, LastOn: m.heardOn}}
 	m.advance()
 }
 

@@ -53,7 +53,7 @@ func (r Relay) advance(s situation) (next Relay, continues bool) {
 		r.Expires = timex.Later(r.Expires, old.expires)
 		r.sender = r.sender.hear(old.Lull, s.Now)
 	}
-	if heard && old.heardAt.After(s.role.MasterSince) {
+	if heard && (old.lingers() || s.isRival(old)) {
 		r.awaitsReturn = false
 	}
 	if s.role.Release.Pending {
@@ -91,9 +91,13 @@ func (a Address) relayAsMaster(s situation) Relay {
 	return s.relayTo(report.lingers, s.isRival)
 }
 
-// isRival reports whether a node is master beside this one. A report from before the takeover may be that of a dead
-// node.
-func (s situation) isRival(r report) bool { return r.holds() && r.heardAt.After(s.role.MasterSince) }
+// isRival reports whether a node is a second master that relayed segments would reach. Only messages on the interface
+// of the relay show that: a node whose uplink has died is still heard on another network. And only those since the
+// takeover count, because the node may be dead.
+func (s situation) isRival(r report) bool {
+	heardAt := r.heardOn(s.links.wire)
+	return r.holds() && heardAt.After(s.role.MasterSince) && s.Now.Sub(heardAt) < reportLifetime
+}
 
 // relayTo returns a new relay to a node that meets one of the conditions, of which the first is preferred. It returns
 // zero if there is no such node.

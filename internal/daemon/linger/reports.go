@@ -16,8 +16,8 @@ import (
 type report struct {
 	peermsg.Linger
 	node    string
-	heardAt time.Time
-	expires time.Time // when the node counts as silent
+	heardOn func(ifname string) time.Time // see peermsg.Peer.HeardOn
+	expires time.Time                     // when the node counts as silent
 
 	sample    peermsg.Sample
 	learned   uint32    // see peermsg.Connections
@@ -47,7 +47,7 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		if replaced || p.Node == v.Config.Node {
 			continue
 		}
-		r := report{node: p.Node, heardAt: p.Last, expires: expires, sample: p.Sample}
+		r := report{node: p.Node, heardOn: p.HeardOn, expires: expires, sample: p.Sample}
 		if p.Connections != nil {
 			age := time.Duration(p.Connections.AgeMS) * time.Millisecond
 			r.sampledAt = p.At.Add(-age)
