@@ -166,7 +166,7 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 }
 
 func removeOurAddresses(ctx context.Context, host Host) (netif.AddressResult, error) {
-	change, err := host.ChangeAddresses(ctx, nil, nil)
+	change, err := host.ChangeAddresses(ctx, nil, nil, nil)
 	if err != nil {
 		return netif.AddressResult{}, err
 	}

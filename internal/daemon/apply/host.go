@@ -25,9 +25,9 @@ type Host interface {
 	// Links reads the interfaces of the host.
 	Links(ctx context.Context) ([]netif.Link, error)
 	// ChangeAddresses starts to replace our addresses with the desired ones. The map holds the attributes of the
-	// addresses that have any.
+	// addresses that have any. For senders, see netif.Addresses.Senders.
 	ChangeAddresses(
-		ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes,
+		ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes, senders []string,
 	) (netif.AddressChange, error)
 	// AddRouting is the quick part of SetRouting for routes and rules that are probably missing. It returns the added
 	// ones, and whether that was all.

@@ -59,9 +59,10 @@ func (k *Kernel) Close() {
 }
 
 func (k *Kernel) ChangeAddresses(
-	ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes,
+	ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes, senders []string,
 ) (netif.AddressChange, error) {
 	k.addresses.Attributes = with
+	k.addresses.Senders = senders
 	return k.addresses.Begin(ctx, desired)
 }
 

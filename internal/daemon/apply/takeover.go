@@ -35,7 +35,7 @@ func (a *Applier) raiseLinks(ctx context.Context, w Work, out *Outcome) {
 // removeAddresses removes the addresses that are no longer desired. It returns the unfinished change, which
 // addAddresses continues.
 func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) netif.AddressChange {
-	change, err := a.host.ChangeAddresses(ctx, w.State.Addresses, w.State.Attributes)
+	change, err := a.host.ChangeAddresses(ctx, w.State.Addresses, w.State.Attributes, w.State.Senders)
 	if err == nil {
 		err = change.Remove(ctx)
 	}

@@ -58,8 +58,10 @@ type State struct {
 	Addresses []netif.Address
 	// Attributes maps addresses to their attributes. It omits addresses without any.
 	Attributes map[netif.Address]netif.Attributes
-	Routing    netif.Routing
-	Table      ipvsctl.Table
+	// Senders lists the interfaces on which the node's own address has to come before the VIPs.
+	Senders []string
+	Routing netif.Routing
+	Table   ipvsctl.Table
 	// Marks lists the rules that mark the packets of firewall-mark services.
 	Marks []fwmark.Rule
 	// SNAT lists the rules that replace the source of connections.
@@ -90,6 +92,7 @@ func Compute(in Inputs) State {
 	}
 	d := State{
 		Attributes: make(map[netif.Address]netif.Attributes),
+		Senders:    senders(in.Config),
 		Untouched:  make(map[ipvsctl.ServiceKey]bool),
 		Announce:   make(map[arp.Target]arp.Schedule),
 		Epochs:     make(map[arp.Target]time.Time),

@@ -46,6 +46,18 @@ func attributes(v config.VRRP) map[netif.Address]netif.Attributes {
 	return all
 }
 
+// senders returns the interfaces that carry adverts, status messages or the connection sync. A node picks the source
+// itself for the messages that it sends on the other interfaces with VIPs.
+func senders(c *config.Config) (all []string) {
+	for i := range c.VRRP {
+		all = slicesx.Include(all, c.VRRP[i].Interface)
+	}
+	if c.Sync != nil {
+		all = slicesx.Include(all, c.Sync.Interface)
+	}
+	return all
+}
+
 // Routing returns the routes and rules that move with a virtual router.
 func Routing(v config.VRRP) netif.Routing {
 	return netif.Routing{

@@ -116,3 +116,12 @@ func TestLinkLocalAddressOnSeveralInterfaces(t *testing.T) {
 		t.Errorf("the address goes on %v, want %v", got, want)
 	}
 }
+
+func TestOwnAddressComesFirstOnlyWhereTheNodeSends(t *testing.T) {
+	c := configtest.ConnectionSync("lvs1")
+	c.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("198.51.100.10/32"), Interface: "wan"}}
+	got := Compute(Inputs{Config: c, Roles: master()}).Senders
+	if want := []string{"eth0", "eth1"}; !slices.Equal(got, want) {
+		t.Errorf("the senders are %v, want %v", got, want)
+	}
+}

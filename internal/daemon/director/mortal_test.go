@@ -70,12 +70,12 @@ func (h *mortalHost) alive() bool {
 }
 
 func (h *mortalHost) ChangeAddresses(
-	ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes,
+	ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes, senders []string,
 ) (netif.AddressChange, error) {
 	if !h.alive() {
 		return nil, applytest.ErrTest
 	}
-	return h.Host.ChangeAddresses(ctx, desired, with)
+	return h.Host.ChangeAddresses(ctx, desired, with, senders)
 }
 
 func (h *mortalHost) PrepareLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {

@@ -160,7 +160,7 @@ func TestAddressesOfASecondMasterThatDisappearsAreAnnouncedAtOnce(t *testing.T) 
 		}
 		settle(10 * time.Second) // until all announcements of the takeover are over
 		backup.host.Did()
-		change, err := master.host.ChangeAddresses(t.Context(), nil, nil)
+		change, err := master.host.ChangeAddresses(t.Context(), nil, nil, nil)
 		testenv.Must(t, err)
 		testenv.Must(t, change.Remove(t.Context()))
 		master.killSpeaker()

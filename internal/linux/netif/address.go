@@ -78,6 +78,9 @@ type Addresses struct {
 	// Attributes maps desired addresses to their attributes, if they need any. If one of our addresses has different
 	// attributes, Reconcile replaces it.
 	Attributes map[Address]Attributes
+	// Senders lists the interfaces whose first address matters, because this host sends multicast from it. Reconcile puts
+	// the host's own address first there. On other interfaces, it only restores the order within each network.
+	Senders []string
 
 	kernel addressKernel
 	last   addressTable // the reading with which the last Change finished; the next one may reuse it

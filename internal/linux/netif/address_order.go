@@ -100,7 +100,9 @@ func (c *Change) restoreOrder(ctx context.Context) error {
 	}
 	var moves []heldAddress
 	for _, primary := range aheadOnInterface(c.table.held) {
-		moves = append(moves, networkMoves(primary, c.table.held)...)
+		if slices.Contains(c.addresses.Senders, primary.Interface) {
+			moves = append(moves, networkMoves(primary, c.table.held)...)
+		}
 	}
 	return c.moveAll(ctx, moves)
 }

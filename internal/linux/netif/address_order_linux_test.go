@@ -67,6 +67,7 @@ func TestKernelOwnAddressStaysTheSourceOfMulticast(t *testing.T) {
 			vips := slicesx.Map(prefixes, func(p string) Address { return address("eth0", p) })
 			own := ownAddress.Prefix.String()
 			a := NewAddresses()
+			a.Senders = []string{"eth0"}
 			addForeign(t, link, own)
 			reconcileWith(t, a, vips...)
 			before := kernelPrefixes(t, link)
@@ -103,6 +104,7 @@ func TestKernelSourceInAnotherNetworkStays(t *testing.T) {
 			link, _ := newVeth(t, "eth0", "eth0p")
 			vips := slicesx.Map(c.ours, func(p string) Address { return address("eth0", p) })
 			a := NewAddresses()
+			a.Senders = []string{"eth0"}
 			reconcileWith(t, a, vips...)
 			for _, prefix := range c.foreign {
 				addForeign(t, link, prefix)
@@ -128,6 +130,7 @@ func TestKernelOrderStaysIfAMoveWouldNotHelp(t *testing.T) {
 			link, _ := newVeth(t, "eth0", "eth0p")
 			vip := address("eth0", "192.0.2.100/32")
 			a := NewAddresses()
+			a.Senders = []string{"eth0"}
 			a.Attributes = map[Address]Attributes{vip: {Scope: c.scope}}
 			reconcileWith(t, a, vip)
 			addForeign(t, link, c.foreign)
@@ -135,5 +138,21 @@ func TestKernelOrderStaysIfAMoveWouldNotHelp(t *testing.T) {
 				t.Errorf("%v moved", moved)
 			}
 		})
+	}
+}
+
+// A gateway masquerades to the first address of its uplink, so one that's added to reach a modem has to stay behind.
+func TestKernelOrderStaysWhereTheHostSendsNoMulticast(t *testing.T) {
+	link, _ := newVeth(t, "wan", "wanp")
+	vip := address("wan", "198.51.100.10/32")
+	a := NewAddresses()
+	a.Senders = []string{"eth0"}
+	reconcileWith(t, a, vip)
+	addForeign(t, link, "192.168.100.2/24")
+	reconcileWith(t, a, vip)
+
+	routes, err := netlink.RouteGetWithOptions(net.ParseIP("203.0.113.1"), &netlink.RouteGetOptions{Oif: "wan"})
+	if err != nil || routes[0].Src.String() != "198.51.100.10" {
+		t.Errorf("the route is %v (%v), want the source 198.51.100.10", routes, err)
 	}
 }

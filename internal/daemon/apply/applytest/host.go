@@ -170,7 +170,7 @@ func (h *Host) Hang(release <-chan struct{}) {
 }
 
 func (h *Host) ChangeAddresses(
-	_ context.Context, desired []netif.Address, _ map[netif.Address]netif.Attributes,
+	_ context.Context, desired []netif.Address, _ map[netif.Address]netif.Attributes, _ []string,
 ) (netif.AddressChange, error) {
 	h.Mu.Lock()
 	release := h.release
