@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -18,6 +19,8 @@ func TestLingerWithFaults(t *testing.T) {
 		"failed tracker with a weight": func(p *lingerPair) { p.losesUplink(", weight = -100") },
 		"file, then a failed tracker":  (*lingerPair).isSwitchedOff,
 		"link that returns":            (*lingerPair).losesLinkForAMoment,
+		"link that flaps":              (*lingerPair).hasFlappingLink,
+		"dead uplink, second network":  (*lingerPair).losesOneOfTwoNetworks,
 		"port that filters sources":    (*lingerPair).hasFilteredPort,
 		"no route to the clients":      (*lingerPair).hasNoRouteBack,
 		"route on another interface":   (*lingerPair).answersOnAnotherInterface,
@@ -93,6 +96,52 @@ func (p *lingerPair) losesLinkForAMoment() {
 	p.two.awaitLingering(lingering)
 	testenv.Must(p.T, askAll(idle))
 	recent.finish()
+}
+
+func (p *lingerPair) hasFlappingLink() {
+	p.startServing("max_pause = '10s'\npreempt_delay = '5s'")
+	loseCarrier := func() {
+		p.one.PullCable("eth0")
+		p.two.awaitRole("master")
+		p.one.RestoreCable("eth0")
+	}
+	old := p.clientsOf("one")
+	loseCarrier()
+	p.one.awaitRole("master")
+	p.two.awaitRole("backup")
+	old.finish()
+
+	idle := p.open(talkPort, "one")
+	loseCarrier()
+	p.one.awaitLog("WARN", "the link is flapping")
+	p.wantEachBroken(idle)
+}
+
+// addInnerNetwork connects the nodes by a second network.
+func (p *lingerPair) addInnerNetwork() {
+	p.one.Plug("eth1", "inner", "10.1.0.2/24")
+	p.two.Plug("eth1", "inner", "10.1.0.3/24")
+}
+
+// losesOneOfTwoNetworks leaves the master its carrier, so it stays master and says so on the second network.
+func (p *lingerPair) losesOneOfTwoNetworks() {
+	p.addInnerNetwork()
+	p.startServing(`[[vrrp]]
+name = "inner"
+interface = "eth1"
+router_id = 52
+priority = { one = 250, two = 200 }
+addresses = ["10.1.0.1/24"]`)
+	old := p.open(talkPort, "one")
+	p.Switches.Batch("ip -batch -", "link set one.eth0 nomaster")
+	p.two.awaitStatus("two messages since the takeover", func(s api.Status) bool {
+		edge := s.Routers[0]
+		return edge.State == "master" && time.Since(edge.Since) > 2*peermsg.Every
+	})
+	p.wantEachBroken(old)
+	if relays := p.two.status().Relays; len(relays) > 0 {
+		p.Errorf("the new master relays into the dead port: %+v", relays)
+	}
 }
 
 func (p *lingerPair) hasFilteredPort() {

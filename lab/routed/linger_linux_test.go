@@ -2,6 +2,7 @@ package routed
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"sync"
 	"syscall"
@@ -22,6 +23,7 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 	runLingerPairs(t, map[string]func(*lingerPair){
 		"failback within the linger":      (*lingerPair).failsBack,
 		"virtual MAC address":             (*lingerPair).hasVirtualMAC,
+		"also on a second network":        (*lingerPair).hasAddressOnSecondNetwork,
 		"port of a container":             (*lingerPair).publishesPort,
 		"stateful firewall, stop, return": (*lingerPair).stopsBehindFirewall,
 		"upgrade and killed processes":    (*lingerPair).losesProcesses,
@@ -103,6 +105,21 @@ func (p *lingerPair) hasVirtualMAC() {
 	p.two.startTalker(anyAddress)
 	p.start(longLinger+"vmac = true", longLinger+"vmac = true")
 	p.thereAndBack("one", "two")
+}
+
+func (p *lingerPair) hasAddressOnSecondNetwork() {
+	p.addInnerNetwork()
+	inside := p.host("inside")
+	inside.Plug("eth0", "inner", "10.1.0.9/24")
+	p.startServing("also = ['10.1.0.1/24 dev eth1']")
+	conn, err := inside.Dial(net.Dialer{Timeout: testenv.Patience}, "tcp", fmt.Sprint("10.1.0.1:", talkPort))
+	testenv.Must(p.T, err)
+	defer conn.Close()
+	old := []conversation{{Conn: conn, server: "one"}}
+	testenv.Must(p.T, askAll(old))
+	p.one.command("failover", 0, "1 connection may finish on this node")
+	p.two.awaitRole("master")
+	testenv.Must(p.T, askAll(old))
 }
 
 // publishesPort puts each server into a namespace behind destination NAT, as Docker does.
