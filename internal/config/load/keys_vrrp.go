@@ -127,8 +127,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | omitPreset,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
 		help: "How long a node with a higher priority waits before it takes over from a working master. " +
-			"A master that has stalled returns without it, once in ten minutes, " +
-			"and always within `max_pause`.",
+			"A master that stalled skips this delay, at most once in ten minutes. " +
+			"It always skips it after a pause that `max_pause` covers, which excludes a flapping link.",
 	},
 	key{
 		name:   "addresses",
@@ -289,7 +289,9 @@ var vrrpKeys = newSection("[[vrrp]]",
 		with:   `linger = "30s"`,
 		help: "How long the master may be frozen or cut off, as by a snapshot, without losing its open TCP connections " +
 			"(docs/connections.md). New connections still go to the backup after the usual time. " +
-			"After a real crash, open ones get their reset later. It needs a longer `linger`.",
+			"After a real crash, open ones get their reset later. " +
+			"A second loss of carrier within a minute counts as a flapping link and isn't covered. " +
+			"`linger` must be longer than this.",
 	},
 	key{
 		name:   "units",
