@@ -60,6 +60,8 @@ type Role struct {
 	// ReannounceBy is set while a master with a linger waits for the message of a second master, before it announces
 	// again. Without that message it cannot relay, and would reset the connections of the clients that it wins back.
 	ReannounceBy time.Time
+	// RivalHeardAt is when this master last reported an advert of a second master.
+	RivalHeardAt time.Time
 	// Interval is the master's advertisement interval.
 	Interval time.Duration
 	// Silent is for how long a former master could send no advert, because it had stalled or had lost its link. It is
@@ -283,9 +285,11 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	}
 	if t.To == vrrp.Master {
 		next.ReannounceBy = r.ReannounceBy
+		next.RivalHeardAt = r.RivalHeardAt
 	}
 	if t.Reason == vrrp.ReasonRival {
 		next.Reason = r.Reason // a second master is no reason for this mastership
+		next.RivalHeardAt = t.At
 	}
 
 	shortLived := t.At.Sub(r.Since) < shortFault

@@ -91,12 +91,21 @@ func (a Address) relayAsMaster(s situation) Relay {
 	return s.relayTo(report.lingers, s.isRival)
 }
 
-// isRival reports whether a node is a second master that relayed segments would reach. Only messages on the interface
-// of the relay show that: a node whose uplink has died is still heard on another network. And only those since the
-// takeover count, because the node may be dead.
+// isRival reports whether a node is a second master that relayed segments would reach. A report from before the
+// takeover may be that of a dead node.
 func (s situation) isRival(r report) bool {
+	return r.holds() && r.heardAt.After(s.role.MasterSince) && s.hearsOnWire(r)
+}
+
+// hearsOnWire reports whether a second master is heard on the interface of the relay. A node whose uplink has died is
+// still heard on other networks. An advert counts too, because when a switch port opens, this node answers it with
+// announcements, and the next message may be a second away.
+func (s situation) hearsOnWire(r report) bool {
 	heardAt := r.heardOn(s.links.wire)
-	return r.holds() && heardAt.After(s.role.MasterSince) && s.Now.Sub(heardAt) < reportLifetime
+	if s.links.wire == s.router.Interface {
+		heardAt = timex.Later(heardAt, s.role.RivalHeardAt)
+	}
+	return heardAt.After(s.role.MasterSince) && s.Now.Sub(heardAt) < reportLifetime
 }
 
 // relayTo returns a new relay to a node that meets one of the conditions, of which the first is preferred. It returns

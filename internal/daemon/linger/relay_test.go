@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // loseNetwork stops the messages on one interface. They still arrive on the other.
@@ -60,5 +62,24 @@ func TestSecondMasterHasToBeHeardOnTheInterfaceOfEachVIP(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("without messages on %q, the relays use %v, want %v", dead, got, want)
 		}
+	}
+}
+
+// With preempt = false, both masters hold out and announce, so the relay can't wait for one of them to give way.
+func TestAdvertOfASecondMasterShowsThatItsPortHasOpened(t *testing.T) {
+	p := pairWithGateway(t, func(*machine) {})
+	p.takeOverInSilence()
+	p.now = p.now.Add(time.Second)
+	p.successor.hear(p.old)
+	clear(p.successor.heardOn) // the message took a third network
+	p.passUnheard(confirmTimeout)
+	p.successor.want("behind blocking ports")
+
+	role := p.successor.view.Roles["edge"]
+	advert := &vrrp.Transition{From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: p.now}
+	p.successor.view.Roles["edge"] = role.Next(&p.successor.view.Routers[0], desired.RoleEvent{Transition: advert}, p.now)
+	p.passUnheard(0)
+	if relays := p.successor.Host.Relays; len(relays) != 1 || relays[0].Out != "eth0" {
+		t.Errorf("the relays are %+v, want one on the interface of the advert", relays)
 	}
 }

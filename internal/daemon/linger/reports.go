@@ -16,6 +16,7 @@ import (
 type report struct {
 	peermsg.Linger
 	node    string
+	heardAt time.Time                     // on any interface
 	heardOn func(ifname string) time.Time // see peermsg.Peer.HeardOn
 	expires time.Time                     // when the node counts as silent
 
@@ -47,7 +48,7 @@ func readReports(v nodeview.View) map[netip.Addr][]report {
 		if replaced || p.Node == v.Config.Node {
 			continue
 		}
-		r := report{node: p.Node, heardOn: p.HeardOn, expires: expires, sample: p.Sample}
+		r := report{node: p.Node, heardAt: p.Last, heardOn: p.HeardOn, expires: expires, sample: p.Sample}
 		if p.Connections != nil {
 			age := time.Duration(p.Connections.AgeMS) * time.Millisecond
 			r.sampledAt = p.At.Add(-age)
