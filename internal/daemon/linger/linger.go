@@ -116,7 +116,7 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 				if warning, failed := networkFailure(ip, s.Addresses[ip], ended); failed {
 					step.Events = append(step.Events, warning)
 				}
-				step.add(here, ip, next, in.MACs[here.links.wire])
+				step.add(here, ip, next)
 			}
 			if gone && !next.lingers() {
 				step.Host.Gone = append(step.Host.Gone, ip)
@@ -131,12 +131,12 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 }
 
 // add adds the state of one address, and all that follows from it.
-func (step *Step) add(s situation, ip netip.Addr, a Address, mac string) {
+func (step *Step) add(s situation, ip netip.Addr, a Address) {
 	step.Addresses[ip] = a
 	step.Report = append(step.Report, peermsg.Linger{
 		Address:   ip,
 		State:     a.part(s),
-		MAC:       mac,
+		MAC:       s.links.mac,
 		Via:       s.via,
 		RelaysTo:  a.Relay.Node,
 		Lull:      a.Linger.receiver.lull,

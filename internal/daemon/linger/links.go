@@ -11,6 +11,7 @@ type links struct {
 	held  string // has the VIP on the master
 	front string // receives the clients' packets on the master
 	wire  string // carries the relayed packets between the nodes
+	mac   string // of wire; empty if this host lacks that interface
 }
 
 // linksOf returns the interfaces of an address from router.Placed.
@@ -19,5 +20,10 @@ func (in Inputs) linksOf(router *config.VRRP, placed config.ExtraAddress) links 
 	if in.Dummies[placed.Interface] { // clients get there by a route, most likely through another VIP of the block
 		placed.Interface = router.Interface
 	}
-	return links{held: held, front: desired.HeldAddress(*router, placed).Interface, wire: placed.Interface}
+	return links{
+		held:  held,
+		front: desired.HeldAddress(*router, placed).Interface,
+		wire:  placed.Interface,
+		mac:   in.MACs[placed.Interface],
+	}
 }

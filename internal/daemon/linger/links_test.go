@@ -47,3 +47,12 @@ func TestAddressInAlsoLingersWhereItsClientsArrive(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingInterfaceDoesNotPreventTheOtherRelays(t *testing.T) {
+	p := pairWithGateway(t, func(*machine) {})
+	delete(p.successor.in.MACs, "eth1")
+	p.handOver()
+	if relays := p.successor.Host.Relays; len(relays) != 1 || relays[0].Out != "eth0" {
+		t.Errorf("the relays are %+v, want only the one on eth0", relays)
+	}
+}

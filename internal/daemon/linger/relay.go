@@ -111,6 +111,9 @@ func (s situation) hearsOnWire(r report) bool {
 // relayTo returns a new relay to a node that meets one of the conditions, of which the first is preferred. It returns
 // zero if there is no such node.
 func (s situation) relayTo(conditions ...func(report) bool) Relay {
+	if s.links.mac == "" { // the kernel would refuse this relay, and with it those of all other addresses
+		return Relay{}
+	}
 	for _, meets := range conditions {
 		for _, r := range s.others {
 			if mac, known := parseMAC(r.MAC); known && meets(r) {
