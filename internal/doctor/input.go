@@ -44,6 +44,8 @@ type examination struct {
 	// hidden contains the virtual addresses that this host must have without answering ARP for them. It maps each address
 	// to the first service that needs it.
 	hidden map[netip.Addr]config.Service
+	// blockByVIP has the first block of each virtual address that this host is a director of.
+	blockByVIP map[netip.Addr]*config.VRRP
 
 	// onlyClientPorts limits the test packets to those of clients, and to one real server of each listener.
 	onlyClientPorts bool
@@ -100,6 +102,12 @@ func newExamination(in Input) *examination {
 	}
 
 	e.anycastBlocks = e.findAnycastBlocks()
+	e.blockByVIP = make(map[netip.Addr]*config.VRRP)
+	for _, block := range slices.Backward(e.blocks()) {
+		for _, vip := range block.VIPs() {
+			e.blockByVIP[vip] = &block
+		}
+	}
 	e.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
 		_, director := e.blockNamed(s.VRRP)
 		return director
@@ -199,11 +207,10 @@ func answersARP(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
 // blockOf returns the block that the address belongs to, if this host is a director of that block.
 func (e *examination) blockOf(vip netip.Addr) (config.VRRP, bool) {
-	isVIP := func(a netip.Prefix) bool { return a.Addr() == vip }
-	isExtra := func(a config.ExtraAddress) bool { return isVIP(a.Prefix) }
-	return slicesx.Find(e.blocks(), func(v config.VRRP) bool {
-		return slices.ContainsFunc(v.Addresses, isVIP) || slices.ContainsFunc(v.Also, isExtra)
-	})
+	if block, found := e.blockByVIP[vip]; found {
+		return *block, true
+	}
+	return config.VRRP{}, false
 }
 
 // frontOf returns the interface on which clients reach a VIP of a block.
