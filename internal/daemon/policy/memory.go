@@ -29,7 +29,7 @@ type Memory struct {
 	// StalledAt is when this node last came back from a stall. DelayWaived is true while it may return at once from it.
 	StalledAt   time.Time `json:"stalled_at,omitzero"`
 	DelayWaived bool      `json:"waived,omitempty"`
-	// PausedAt replaces StalledAt for a silence within max_pause, from which the node returns at once each time.
+	// PausedAt replaces StalledAt for a silence that max_pause covers. The node returns immediately from every one.
 	PausedAt time.Time `json:"paused_at,omitzero"`
 	// GaveWayAt is when this master last tried to give way. The caller of Decide sets it, and a result of the tracker
 	// clears it.
