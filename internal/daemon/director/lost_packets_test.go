@@ -260,6 +260,42 @@ func TestNodeBehindABlockingPortCutsNoConnection(t *testing.T) {
 	}
 }
 
+// The other network is quicker, so all that arrives on the reopened port is a copy of a known message.
+func TestMasterRelaysAsSoonAsItHearsASecondOneOnItsOwnNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSwitchedPair(t, time.Second, 0)
+		defer p.end()
+		var sent []peermsg.Datagram
+		p.wire.mu.Lock()
+		p.wire.ifname = "eth1"
+		p.wire.recorded = &sent
+		p.wire.mu.Unlock()
+		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		settle(5*election + peermsg.Every/3)
+		lvs2 := p.nodes["lvs2"]
+		relays := func() (n int) {
+			lvs2.onLoop(func() { n = len(lvs2.director.lingers.Host.Relays) })
+			return n
+		}
+		if relays() != 0 {
+			t.Error("lvs2 relays into the blocked port")
+		}
+
+		p.wire.mu.Lock()
+		for _, d := range slices.Backward(sent) {
+			if d.From.String() == addressOf["lvs1"] {
+				lvs2.director.peerTable.enqueue(d) // on eth0
+				break
+			}
+		}
+		p.wire.mu.Unlock()
+		synctest.Wait()
+		if relays() != 1 {
+			t.Error("lvs2 doesn't relay once the port has opened")
+		}
+	})
+}
+
 func TestMasterThatIsCutOffKeepsItsConnections(t *testing.T) {
 	const maxPause = 2 * time.Second
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"strings"
@@ -28,6 +29,7 @@ type wire struct {
 	mute    netip.Addr    // the messages of this director are lost
 	delay   time.Duration // of each message; set it before the wire is used
 	arrives time.Time     // when the last delayed message arrives
+	ifname  string        // the interface on which messages arrive, if it isn't eth0
 	sinks   map[netip.Addr]func(peermsg.Datagram)
 	// recorded has all datagrams, if it is not nil.
 	recorded *[]peermsg.Datagram
@@ -88,7 +90,7 @@ func (e wireEnd) deliver(datagrams [][]byte) {
 	for to, sink := range e.sinks {
 		for _, payload := range datagrams {
 			if to != e.own {
-				sink(peermsg.Datagram{From: e.own, Interface: "eth0", Payload: payload})
+				sink(peermsg.Datagram{From: e.own, Interface: cmp.Or(e.ifname, "eth0"), Payload: payload})
 			}
 		}
 	}

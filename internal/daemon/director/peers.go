@@ -63,6 +63,9 @@ func (d *Director) handleDatagram(datagram peermsg.Datagram, now time.Time) {
 	}
 	before, complete := d.peerTable.Receive(datagram, now)
 	if !complete {
+		if d.lingers.Contested {
+			d.lingers.makeDue(now)
+		}
 		return
 	}
 	d.roles.hearMessage(now)

@@ -12,6 +12,7 @@ package linger
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
@@ -64,6 +65,9 @@ type Step struct {
 	Report []peermsg.Linger  // for the other nodes
 	Events []journal.Event
 	Next   time.Time // when Advance is due even without news; zero if it is not
+	// Contested is true while this master has a report of a second one. Advance is then also due after a copy of a
+	// message, because it matters which interface that arrives on.
+	Contested bool
 }
 
 // Advance returns the state that follows from the roles, the messages of the other nodes and the time.
@@ -133,6 +137,9 @@ func (s State) Advance(v nodeview.View, in Inputs) Step {
 // add adds the state of one address, and all that follows from it.
 func (step *Step) add(s situation, ip netip.Addr, a Address) {
 	step.Addresses[ip] = a
+	if a.master && slices.ContainsFunc(s.others, report.holds) {
+		step.Contested = true
+	}
 	step.Report = append(step.Report, peermsg.Linger{
 		Address:   ip,
 		State:     a.part(s),
