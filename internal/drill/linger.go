@@ -56,7 +56,8 @@ func (p *Plan) predictConnections(f Fault, lasts time.Duration, t Timers) {
 	case !losesRole || !t.Forgets:
 		p.Breaks = f.Breaks
 	case !f.HandsOver && lasts <= t.Pause:
-		p.Breaks = "open connections are cut, unless this node returns within max_pause"
+		p.Breaks = "open connections are cut, unless this node returns within max_pause " +
+			"and its link hasn't already failed in the last minute"
 	case !f.HandsOver || t.Linger == 0:
 		p.Breaks = "open connections are cut, because the other node does not know them"
 	case t.Linger < lasts+countingTime:
