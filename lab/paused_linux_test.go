@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os/exec"
 	"slices"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -62,6 +64,9 @@ var interruptions = []interruption{
 
 func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {
 	testenv.IPVS(t)
+	// The takeover waits only 50 ms for the relay's rules, and the test VM needs half of that. Polling the status at that
+	// moment would take the only CPU away from them.
+	const quietTakeover = 1500 * time.Millisecond
 	for _, forward := range []string{ForwardDR, ForwardNAT} {
 		t.Run(forward, func(t *testing.T) {
 			k := newKeeping(t, keepingSetup{forward: forward, linger: "1m", maxPause: 5 * time.Second, service: checked})
@@ -70,6 +75,7 @@ func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {
 			for i, pause := range interruptions {
 				stop := k.keepBusy(first)
 				k.must(pause.begin(k.d1))
+				k.must(syncx.Sleep(t.Context(), quietTakeover))
 				k.awaitState(k.d2, "master")
 				meanwhile := k.open()
 				stopMeanwhile := k.keepBusy(meanwhile)
@@ -81,6 +87,24 @@ func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {
 				closeTalks(meanwhile)
 				k.awaitFinished(k.d2)
 			}
+		})
+	}
+}
+
+func TestMaxPauseLoadsItsKernelModulesAtStartup(t *testing.T) {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	testenv.GuestOnly(t, "unloads kernel modules")
+	modules := []string{"nft_dup_netdev", "nft_dup_ipv4", "nft_dup_ipv6"}
+	testenv.Await(t, "earlier tests to release the modules", func() bool {
+		return exec.Command("/sbin/modprobe", append([]string{"-r", "-a"}, modules...)...).Run() == nil
+	})
+
+	newKeeping(t, keepingSetup{forward: ForwardDR, linger: "1m", maxPause: 5 * time.Second})
+	for _, module := range modules {
+		testenv.Await(t, module+" to be loaded", func() bool {
+			state, err := netif.Module(module)
+			return err == nil && state == netif.ModuleLoaded
 		})
 	}
 }

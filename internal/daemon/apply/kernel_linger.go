@@ -14,7 +14,7 @@ type LingerHost interface {
 	SetRelays(context.Context, []relay.Relay) (changed bool, err error)
 	// SetHidden replaces our hidden addresses, and reports whether that changed anything.
 	SetHidden(context.Context, []relay.Hidden) (changed bool, err error)
-	// TryLinger returns an error if the kernel lacks something that a linger needs. It changes nothing.
+	// TryLinger returns an error if the kernel lacks something that a linger needs. It only loads modules.
 	TryLinger() error
 	// OpenConnections reads the TCP connections at some addresses.
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)

@@ -80,6 +80,7 @@ func (d *Director) begin(ctx context.Context) error {
 		d.Log.Error("cannot set kernel parameters", "error", err)
 	}
 	if !replacement {
+		d.loadRelayModules()
 		d.beginTracking(ctx)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,15 @@ func (l *lingers) inProgress() bool { return len(l.Host.Hidden) > 0 }
 func (l *lingers) makeDue(now time.Time) {
 	if len(l.Addresses) > 0 {
 		l.Next = now
+	}
+}
+
+// loadRelayModules prepares the kernel for max_pause. Loading the modules during a takeover would use up
+// config.RelayTimeout, so the first pause after each boot would reset connections.
+func (d *Director) loadRelayModules() {
+	coversPauses := func(v config.VRRP) bool { return v.RunsHere() && v.PauseAfterTakeover() > 0 }
+	if slices.ContainsFunc(d.index.Config.VRRP, coversPauses) {
+		_ = d.Host.TryLinger() // a real relay reports the error
 	}
 }
 

@@ -31,10 +31,14 @@ func syncTables(ctx context.Context, tables ...nft.Table) (changed bool, err err
 	return nft.Sync(ctx, tables...)
 }
 
-// example is the address in rules that are only tried.
-var example = netip.AddrFrom4([4]byte{192, 0, 2, 1})
+// The addresses in rules that are only tried.
+var (
+	example  = netip.AddrFrom4([4]byte{192, 0, 2, 1})
+	example6 = netip.MustParseAddr("2001:db8::1")
+)
 
-// Try returns an error if this kernel lacks something that a linger needs. It changes nothing.
+// Try returns an error if this kernel lacks something that a linger needs. It changes no rules, but the kernel loads the
+// modules for them.
 func Try() error {
 	if _, err := tcpconn.List(nil); err != nil {
 		return err
@@ -46,7 +50,20 @@ func Try() error {
 	}
 	relays := relayTable([]relayChain{relay}, relayChain.allRules)
 	arp, inet := hiddenTables([]Hidden{{Address: example, Services: services, In: "lo"}}, probeRequests)
-	return explain(nft.Try(relays, arp, inet))
+	if err := nft.Try(relays, arp, inet); err != nil {
+		return explain(err)
+	}
+	loadIPVSModules(example, services)
+	loadIPVSModules(example6, services)
+	return nil
+}
+
+// loadIPVSModules tries the rules that relay for IPVS in one family. Failure is fine, since not every linger needs them.
+func loadIPVSModules(address netip.Addr, ports Ports) {
+	chain, err := newRelayChain(Relay{Address: address, In: "lo", Out: "lo", IPVS: Unknown{Via: address, Ports: ports}})
+	if err == nil {
+		_ = nft.Try(ipvsTable(chain.family, []relayChain{chain}))
+	}
 }
 
 // isForbidden reports whether an error of nftables has the cause of ErrForbidden.
