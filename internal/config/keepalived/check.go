@@ -96,6 +96,7 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	fall := 1 + t.retries(c, rs, vs, retries)
 
 	b.duration(c.Place, "every", every)
+	b.duration(c.Place, "every_down", every) // keepalived doesn't slow down for a failed server
 	if fall > 1 {
 		retryLine, retryDelay := t.checkTime("delay_before_retry", retryDelay, c, rs, vs)
 		retryDelay = t.clamp(retryLine, retryDelay, 100*time.Millisecond, time.Hour, time.Millisecond)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestChecks translates the options that only some types of checkers have.
@@ -48,6 +49,7 @@ virtual_server 192.0.2.1 25 {
 		joinLines(
 			`expect = { body_regexp = "(?is)welcome" }`,
 			`every = "60s"`,
+			`every_down = "60s"`,
 			`every_doubt = "3s"`,
 			`timeout = "5s"`,
 			`fall = 4`,
@@ -58,6 +60,21 @@ virtual_server 192.0.2.1 25 {
 	wantAll(t, text, wanted...)
 	wantAll(t, report, "extended: regular expressions of Go do not have this option")
 	wantNone(t, report, "unknown", "mcast")
+}
+
+// A failed server is checked every delay_loop, also if it overrides the delay_loop of its virtual server.
+func TestFailedServerKeepsItsRate(t *testing.T) {
+	servers := realServer("192.0.2.11 80", "TCP_CHECK {\n}\n") +
+		realServer("192.0.2.12 80", "TCP_CHECK {\n}\n") +
+		realServer("192.0.2.13 80", "delay_loop 10\nTCP_CHECK {\n}\n")
+	text, _ := imported(t, instance+directService("192.0.2.1 80", "delay_loop 6\n"+servers), nil)
+	service := loadConfig(t, text).Services[0]
+	for i, want := range []time.Duration{6 * time.Second, 6 * time.Second, 10 * time.Second} {
+		check := service.ChecksOf(service.Real[i])[0]
+		if check.Every != want || check.EveryDown != want || check.EverySteady != want {
+			t.Errorf("%v is checked by %v, want every %v in each state", service.Real[i].Address, check, want)
+		}
+	}
 }
 
 // TestDevices translates addresses on other interfaces. An address on lo moves to the interface of
@@ -194,7 +211,7 @@ func TestTimesOfZero(t *testing.T) {
 	text, report := imported(t, file, nil)
 	wanted := []string{
 		`track = [{ script = ["/bin/ask"], every = "1s"`,
-		joinLines(`every = "7s"`, `every_doubt = "7s"`, `timeout = "5s"`, `fall = 4`),
+		joinLines(`every = "7s"`, `every_down = "7s"`, `every_doubt = "7s"`, `timeout = "5s"`, `fall = 4`),
 	}
 	wantAll(t, text, wanted...)
 	wantNone(t, text, "interval")
