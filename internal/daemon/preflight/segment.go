@@ -1,0 +1,176 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// listenFor is how long haldir check --director listens for other virtual routers. Their usual interval is a second.
+const listenFor = 3 * time.Second
+
+// warnedFindings are the findings of the doctor that matter before haldir runs.
+var warnedFindings = []string{
+	"interface-is-port", "not-listening", "not-listening-yet", "one-family",
+	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
+	"firewall-takeover", "tracker-docker-proxy",
+}
+
+// Segment is what this host has heard on the networks of a config's virtual routers.
+type Segment struct {
+	in      doctor.Input
+	surveys []*survey
+}
+
+// Listen spends a few seconds listening for VRRP adverts, asking who has the VIPs, and testing this host's firewall.
+func Listen(ctx context.Context, cfg *config.Config) Segment {
+	wants := facts.Wants{WaysTo: doctor.RealServers(cfg)}
+	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, wants)}
+	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
+	for _, v := range cfg.VRRP {
+		if v.RunsHere() && !slices.Contains(look.Listen, v.Interface) {
+			look.Listen = append(look.Listen, v.Interface)
+		}
+	}
+	if len(look.Listen) == 0 {
+		return Segment{in: in}
+	}
+
+	surveys := planSurveys(cfg, in.Host)
+	var asking sync.WaitGroup
+	for _, s := range surveys {
+		asking.Go(func() { s.ask(ctx) })
+	}
+	in.Segment = facts.LookAround(ctx, look)
+	asking.Wait()
+	return Segment{in: in, surveys: surveys}
+}
+
+// Err returns why a master or the owner of a VIP may have gone unnoticed, or nil.
+func (s Segment) Err() error {
+	for _, survey := range s.surveys {
+		if survey.err != nil {
+			return survey.err
+		}
+	}
+	if unknown := s.in.Segment.Unknown; len(unknown) > 0 {
+		return fmt.Errorf("reading %s: %s", unknown[0].What, unknown[0].Reason)
+	}
+	return nil
+}
+
+// Master returns an advert that lists a VIP.
+func (s Segment) Master(vip netip.Addr) (advert facts.Advert, heard bool) {
+	return slicesx.Find(s.in.Segment.Adverts, func(a facts.Advert) bool { return slices.Contains(a.Addresses, vip) })
+}
+
+// Owner returns the MAC address of another host that answers for a VIP.
+func (s Segment) Owner(vip netip.Addr) (mac string, found bool) {
+	for _, survey := range s.surveys {
+		if mac, found := survey.stranger(vip); found {
+			return mac, true
+		}
+	}
+	return "", false
+}
+
+// FreeRouterID returns a router_id for a VIP that no advert has used.
+func (s Segment) FreeRouterID(vip netip.Addr) (id uint8, found bool) {
+	return freeRouterID(nil, vip, s.in.Segment.Adverts)
+}
+
+// Findings returns the findings of the doctor that matter before haldir runs.
+func (s Segment) Findings() []doctor.Finding {
+	return slicesx.Filter(doctor.Examine(s.in), func(f doctor.Finding) bool {
+		return slices.Contains(warnedFindings, f.ID)
+	})
+}
+
+// warnings warns if unrelated virtual routers use a router_id of this node, if this node's firewall drops packets
+// between the directors, or if an interface is a port of a bridge. It also warns if clients would be stopped on this
+// host, or if another host has a virtual address.
+func (s Segment) warnings() config.Diagnostics {
+	cfg, heard := s.in.Config, s.in.Segment
+	if heard == nil { // no virtual router runs here
+		return nil
+	}
+	found := usedRouterIDs(cfg, heard.Adverts)
+	if len(heard.Unknown) == 0 { // otherwise a master may be unheard
+		found = append(found, usedAddresses(cfg, s.surveys, heard.Adverts)...)
+	}
+	for _, f := range s.Findings() {
+		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: f.Title + phrase.Remedy(f.Remedy)})
+	}
+	if why := heard.Untraced; why != "" {
+		text := "cannot test the firewall, so it may drop packets: " + why
+		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
+	}
+	for _, u := range heard.Unknown {
+		text := fmt.Sprintf("cannot read %s, so an address or a router_id may be in use: %s", u.What, u.Reason)
+		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
+	}
+	return found
+}
+
+// usedRouterIDs returns a warning for each virtual router whose router_id is also used by an unrelated virtual router
+// with different addresses.
+func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
+	for _, v := range cfg.VRRP {
+		rival, used := slicesx.Find(heard, func(a facts.Advert) bool { return isRival(v, a) })
+		if !v.RunsHere() || !used {
+			continue
+		}
+		warning := config.Diagnostic{
+			File:    cfg.Files[0],
+			Path:    fmt.Sprintf("vrrp %q router_id", v.Name),
+			Value:   strconv.Itoa(int(v.RouterID)),
+			Message: fmt.Sprintf("%s uses the same number for other addresses", rival.Source),
+		}
+		if id, free := freeRouterID(cfg.VRRP, v.VIPs()[0], heard); free {
+			warning.Suggestion = fmt.Sprintf("router_id = %d", id)
+		}
+		found = append(found, warning)
+	}
+	return found
+}
+
+// isRival reports whether an advert is from an unrelated virtual router with the router_id of v.
+func isRival(v config.VRRP, a facts.Advert) bool {
+	sameID := a.Interface == v.Interface && a.VRID == v.RouterID
+	if !sameID || slices.Contains(v.Peers, a.Source) {
+		return false
+	}
+	vips := v.VIPs()
+	sameFamily := func(vip netip.Addr) bool { return vip.Is4() == a.Source.Is4() }
+	isOwn := func(address netip.Addr) bool { return slices.Contains(vips, address) }
+	sharesFamily := slices.ContainsFunc(vips, sameFamily)
+	sharesAddress := slices.ContainsFunc(a.Addresses, isOwn)
+	return sharesFamily && !sharesAddress
+}
+
+// freeRouterID returns a router_id that neither the blocks nor the network use. It prefers the last byte of the VIP,
+// because VIPs are unique.
+func freeRouterID(blocks []config.VRRP, vip netip.Addr, heard []facts.Advert) (id uint8, found bool) {
+	const routerIDs = 255 // the valid ones are 1 to 255
+	octets := vip.AsSlice()
+	id = max(1, octets[len(octets)-1])
+	for range routerIDs {
+		configured := slices.ContainsFunc(blocks, func(o config.VRRP) bool { return o.RouterID == id })
+		advertised := slices.ContainsFunc(heard, func(a facts.Advert) bool { return a.VRID == id })
+		if !configured && !advertised {
+			return id, true
+		}
+		id = max(1, id+1) // 255 wraps to 0, which is no router_id
+	}
+	return 0, false
+}

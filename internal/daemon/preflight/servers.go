@@ -1,0 +1,27 @@
+package preflight
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+)
+
+// databases are the usualServers that take writes on only one node, and the poolers in front of them.
+var databases = []string{
+	"postgres", "pgbouncer", "mysqld", "mariadbd", "redis-server", "valkey-server", "mongod", "vault",
+}
+
+// IsDatabase reports whether a VIP in front of a server has to follow a leader.
+func IsDatabase(s facts.Server) bool { return slices.Contains(databases, s.Program) }
+
+// IsProxy reports whether a server is a well-known proxy or web server, which can serve clients on either node.
+func IsProxy(s facts.Server) bool { return usualServers[s.Program] && !IsDatabase(s) }
+
+// HowToListen returns the setting that makes a server accept connections to a VIP on both nodes.
+func HowToListen(s facts.Server, vip netip.Addr) string {
+	if vip.Is6() {
+		return listenOnIPv6(s.Program, s.At.Port())
+	}
+	return listenEverywhere(s.Program, s.At.Port())
+}
