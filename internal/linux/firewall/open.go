@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -17,6 +18,7 @@ type Path struct {
 	Interface string
 	IPv6      bool
 	Out       bool // sent by this host, not received
+	Forward   bool // received, and then forwarded to another host
 }
 
 // Blocker is a chain that drops packets on a Path, and the program that manages it.
@@ -92,6 +94,16 @@ func (b Blocker) hasCommand(m Match) bool {
 		return m.UFW != ""
 	}
 	return true
+}
+
+// Messages matches the status messages between the nodes, and the commands that use the pair key.
+func Messages() []Match { return []Match{toDirectors("udp"), toDirectors("tcp")} }
+
+// toDirectors matches the packets to the port on which directors talk to each other.
+func toDirectors(protocol string) Match {
+	m := ToPort(protocol, peermsg.Port)
+	m.UFW = fmt.Sprintf("to any port %d", peermsg.Port) // one rule for both protocols
+	return m
 }
 
 // dropLevel is how much a chain drops. A higher level is stricter.

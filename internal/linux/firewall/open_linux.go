@@ -15,7 +15,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
-	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // HowToOpen returns a command line that makes the firewall of this host accept the directors' traffic on these paths:
@@ -37,14 +36,21 @@ func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
 			found[p] = all
 		}
 	}
-	return commandLine(found, Adverts, toDirectors("udp"), toDirectors("tcp")), nil
+	return commandLine(found, append([]Match{Adverts}, Messages()...)...), nil
 }
 
-// toDirectors matches the packets to the port on which directors talk to each other.
-func toDirectors(protocol string) Match {
-	m := ToPort(protocol, peermsg.Port)
-	m.UFW = fmt.Sprintf("to any port %d", peermsg.Port) // one rule for both protocols
-	return m
+// Closing returns the chains that drop everything on a path unless a rule accepts it. It leaves out those that only
+// drop certain packets, such as a list of banned hosts. It includes the old iptables, whose rules it can't read.
+func Closing(ctx context.Context, p Path) ([]Blocker, error) {
+	rules, err := ReadRules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	closing := slices.DeleteFunc(rules.blockers(p), func(b Blocker) bool { return b.drops != dropsAll })
+	if len(closing) == 0 {
+		return legacyBlockers(p), nil
+	}
+	return closing, nil
 }
 
 // ReadRules reads the nftables rules of other programs in the network namespace of this thread.
@@ -110,8 +116,11 @@ var identifier = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 // blockers returns the chains that drop packets on a path.
 func (r Rules) blockers(p Path) []Blocker {
 	hooks := []*nftables.ChainHook{nftables.ChainHookPrerouting, nftables.ChainHookInput}
-	if p.Out {
+	switch {
+	case p.Out:
 		hooks = []*nftables.ChainHook{nftables.ChainHookOutput, nftables.ChainHookPostrouting}
+	case p.Forward:
+		hooks = []*nftables.ChainHook{nftables.ChainHookForward}
 	}
 	otherFamily := nftables.TableFamilyIPv6
 	if p.IPv6 {
@@ -260,8 +269,11 @@ func legacyBlockers(p Path) []Blocker {
 		list = "/proc/thread-self/net/ip6_tables_names"
 		b.Program = "ip6tables-legacy"
 	}
-	if p.Out {
+	switch {
+	case p.Out:
 		b.Name = "OUTPUT"
+	case p.Forward:
+		b.Name = "FORWARD"
 	}
 	text, err := os.ReadFile(list)
 	if err != nil {
